@@ -7,7 +7,9 @@ SHELL := /bin/bash
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 # Go notes the commit by itself, but in no worktree: so it is told, and notes nothing.
 COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null)$(if $(shell git status --porcelain 2>/dev/null),-dirty)
-LDFLAGS := -s -w -X github.com/ccm-baremetal/ccm-baremetal/pkg/version.release=$(VERSION) -X github.com/ccm-baremetal/ccm-baremetal/pkg/version.commit=$(COMMIT) -X k8s.io/component-base/version.gitVersion=$(VERSION)
+# Kubernetes' libraries choose their features by their own version, never by ours.
+KUBERNETES = $(patsubst v0.%,v1.%,$(shell go list -m -f '{{.Version}}' k8s.io/component-base))
+LDFLAGS = -s -w -X github.com/ccm-baremetal/ccm-baremetal/pkg/version.release=$(VERSION) -X github.com/ccm-baremetal/ccm-baremetal/pkg/version.commit=$(COMMIT) -X k8s.io/component-base/version.gitVersion=$(KUBERNETES)
 
 .PHONY: help
 help: ## Show this list

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -138,8 +139,12 @@ func (b builder) compile(ctx context.Context, program, arch string) ([]byte, err
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+	flags, err := b.linkerFlags(ctx)
+	if err != nil {
+		return nil, err
+	}
 	path := filepath.Join(dir, program)
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", linkerFlags(b.version, b.commit), "-o", path, "./cmd/"+program)
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", path, "./cmd/"+program)
 	cmd.Dir = b.root
 	// What the builder's machine prefers must not show in the result.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch, "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0")
@@ -149,10 +154,18 @@ func (b builder) compile(ctx context.Context, program, arch string) ([]byte, err
 	return os.ReadFile(path)
 }
 
-// linkerFlags are those of the Makefile.
-func linkerFlags(version, commit string) string {
+// linkerFlags are those of the Makefile. Kubernetes' libraries choose their
+// features by the version that they are told, so it is their own.
+func (b builder) linkerFlags(ctx context.Context) (string, error) {
+	cmd := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Version}}", "k8s.io/component-base")
+	cmd.Dir = b.root
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("ask for the version of Kubernetes' libraries: %w", err)
+	}
+	kubernetes := strings.Replace(strings.TrimSpace(string(out)), "v0.", "v1.", 1)
 	const ours = " -X github.com/ccm-baremetal/ccm-baremetal/pkg/version."
-	return "-s -w" + ours + "release=" + version + ours + "commit=" + commit + " -X k8s.io/component-base/version.gitVersion=" + version
+	return "-s -w" + ours + "release=" + b.version + ours + "commit=" + b.commit + " -X k8s.io/component-base/version.gitVersion=" + kubernetes, nil
 }
 
 // A file of an image, in its root.

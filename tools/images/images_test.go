@@ -92,7 +92,7 @@ func contents(t *testing.T, dir string) map[string][]byte {
 func elsewhere(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "somewhere-else")
-	must[[]byte](t)(exec.Command("git", "clone", "--quiet", "../..", dir).CombinedOutput())
+	must[[]byte](t)(exec.Command("git", "clone", "--quiet", "--no-tags", "../..", dir).CombinedOutput())
 	for _, name := range strings.Split(must[string](t)(git(t.Context(), "../..", "ls-files", "--cached", "--others", "--exclude-standard", "-z")), "\x00") {
 		text, err := os.ReadFile(filepath.Join("../..", name))
 		if name == "" || err != nil { // deleted, and not committed yet
@@ -127,6 +127,32 @@ func TestImagesAreReproducible(t *testing.T) {
 		if !bytes.Equal(one[name], two[name]) {
 			t.Errorf("%s differs between two builds", name)
 		}
+	}
+}
+
+// Most people build from a clone without tags, or from an archive of the source,
+// where no release has a name. Kubernetes' libraries end a program at once if they
+// are given such a version.
+func TestProgramsWithoutAReleaseStart(t *testing.T) {
+	dir := elsewhere(t)
+	for _, source := range []string{"a clone without tags", "an archive of the source"} {
+		if out, err := exec.Command("make", "-C", dir, "build").CombinedOutput(); err != nil {
+			t.Fatalf("make build in %s: %v: %s", source, err, out)
+		}
+		for _, program := range []string{"ccm-baremetal", "announcer", "kubectl-baremetal"} {
+			for _, flag := range []string{"--version", "--help"} {
+				if out, err := exec.Command(filepath.Join(dir, "bin", program), flag).CombinedOutput(); err != nil || len(out) == 0 {
+					t.Errorf("%s %s, built from %s: %v: %.2000s", program, flag, source, err, out)
+				}
+			}
+		}
+		if err := os.RemoveAll(filepath.Join(dir, ".git")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// Only the archive is left. Its images have neither a commit nor a time.
+	if err := run(t.Context(), []string{"-root", dir, "-version", "unknown", "-program", "announcer", "-arch", "amd64", "-out", t.TempDir()}, io.Discard); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -253,7 +279,8 @@ func TestPackageURLEscapesThePlus(t *testing.T) {
 
 func TestImagesAreBuiltByTheFlagsOfTheMakefile(t *testing.T) {
 	out := must[[]byte](t)(exec.Command("make", "-C", "../..", "--no-print-directory", "--dry-run", "build", "VERSION="+tested).Output())
-	if want := "CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '" + linkerFlags(tested, must[string](t)(commit(t.Context(), "../.."))) + "' "; !strings.Contains(string(out), want) {
+	b := builder{root: "../..", version: tested, commit: must[string](t)(commit(t.Context(), "../.."))}
+	if want := "CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '" + must[string](t)(b.linkerFlags(t.Context())) + "' "; !strings.Contains(string(out), want) {
 		t.Errorf("make build runs\n%snot %s", out, want)
 	}
 }

@@ -55,10 +55,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	b := builder{root: *root, version: *version, out: *dir}
-	if b.commit, err = commit(ctx, *root); err != nil {
-		return err
-	}
-	if b.created, err = commitTime(ctx, *root); err != nil {
+	if b.commit, b.created, err = source(ctx, *root); err != nil {
 		return err
 	}
 	for _, p := range chosen {
@@ -81,6 +78,20 @@ func choose(name string) ([]program, error) {
 		}
 	}
 	return nil, fmt.Errorf("there is no image of a program %q", name)
+}
+
+// source returns the commit of the source and its time, which are unknown in an
+// archive of it: no commit, and the beginning of time.
+func source(ctx context.Context, root string) (string, time.Time, error) {
+	if _, err := os.Stat(filepath.Join(root, ".git")); errors.Is(err, os.ErrNotExist) {
+		return "", time.Unix(0, 0).UTC(), nil
+	}
+	head, err := commit(ctx, root)
+	if err != nil {
+		return "", time.Time{}, err
+	}
+	created, err := commitTime(ctx, root)
+	return head, created, err
 }
 
 // commit returns the commit of the source, with "-dirty" at the end if what lies
