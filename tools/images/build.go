@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
@@ -36,6 +37,7 @@ const materialsFile = "sbom.cdx.json"
 // A builder makes the images of one version.
 type builder struct {
 	root, version, commit, out string
+	built                      string    // the directory of programs that are built already; empty: build them
 	created                    time.Time // when the source was committed
 }
 
@@ -82,7 +84,7 @@ func (b builder) path(p program, arch, extension string) string {
 // image makes the image of a program for one architecture, and writes its bill
 // of materials.
 func (b builder) image(ctx context.Context, p program, arch string) (v1.Image, error) {
-	binary, err := b.compile(ctx, p.name, arch)
+	binary, err := b.binary(ctx, p.name, arch)
 	if err != nil {
 		return nil, err
 	}
@@ -130,6 +132,13 @@ func (b builder) config(base *v1.ConfigFile, p program, arch string) *v1.ConfigF
 		},
 	}
 	return c
+}
+
+func (b builder) binary(ctx context.Context, program, arch string) ([]byte, error) {
+	if b.built != "" {
+		return os.ReadFile(filepath.Join(b.built, program))
+	}
+	return b.compile(ctx, program, arch)
 }
 
 // compile builds a program by the flags of `make build`, and returns it.
@@ -189,6 +198,9 @@ func (b builder) layer(files []file) (v1.Layer, error) {
 	}
 	if err := w.Close(); err != nil {
 		return nil, err
+	}
+	if b.built != "" { // for a test on this machine: to compress it would only take time
+		return static.NewLayer(buffer.Bytes(), types.OCIUncompressedLayer), nil
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(buffer.Bytes())), nil }
 	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))

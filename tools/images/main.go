@@ -44,17 +44,18 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	dir := fs.String("out", "", "write the images into this `directory`")
 	arch := fs.String("arch", platforms, "the `architectures` to build for")
 	program := fs.String("program", "", "build the image of this `program` only; default: of each")
+	built := fs.String("built", "", "take the programs from this `directory` instead of building them; then -program can be any")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if *version == "" || *dir == "" {
 		return errors.New("say -version and -out")
 	}
-	chosen, err := choose(*program)
+	chosen, err := choose(*program, *built != "")
 	if err != nil {
 		return err
 	}
-	b := builder{root: *root, version: *version, out: *dir}
+	b := builder{root: *root, version: *version, out: *dir, built: *built}
 	if b.commit, b.created, err = source(ctx, *root); err != nil {
 		return err
 	}
@@ -67,8 +68,9 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return nil
 }
 
-// choose returns the program with a name, or with "" all of them.
-func choose(name string) ([]program, error) {
+// choose returns the program with a name, or with "" all of ours. A foreign one,
+// where such a program may be meant, runs as root.
+func choose(name string, foreign bool) ([]program, error) {
 	if name == "" {
 		return programs, nil
 	}
@@ -76,6 +78,9 @@ func choose(name string) ([]program, error) {
 		if p.name == name {
 			return []program{p}, nil
 		}
+	}
+	if foreign {
+		return []program{{name, "0:0"}}, nil
 	}
 	return nil, fmt.Errorf("there is no image of a program %q", name)
 }
