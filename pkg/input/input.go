@@ -1,0 +1,63 @@
+// Package input reads what a command line names: files, and - for the standard
+// input. It reads no more than a limit, and whoever interrupts need not wait.
+package input
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+)
+
+// Read returns the whole of a file, or of stdin if the name is "-". It refuses
+// what has more than most bytes.
+func Read(name string, stdin io.Reader, most int64) ([]byte, error) {
+	if name == "-" {
+		return Limited(stdin, "the standard input", most)
+	}
+	file, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	text, err := Limited(file, name, most)
+	return text, errors.Join(err, file.Close())
+}
+
+// Limited returns all that r gives, and refuses more than most bytes. The name
+// is for the error.
+func Limited(r io.Reader, name string, most int64) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(r, most+1))
+	if int64(len(text)) > most {
+		return nil, fmt.Errorf("%s has more than the %d MiB that are read", name, most>>20)
+	}
+	return text, err
+}
+
+// Until returns a reader that fails as soon as ctx ends, also while a terminal
+// or a pipe says nothing. What r gives after that is lost.
+func Until(ctx context.Context, r io.Reader) io.Reader { return until{ctx, r} }
+
+type until struct {
+	ctx  context.Context
+	from io.Reader
+}
+
+func (u until) Read(p []byte) (int, error) {
+	type answer struct {
+		text []byte
+		err  error
+	}
+	read := make(chan answer, 1)
+	go func() {
+		text := make([]byte, len(p))
+		n, err := u.from.Read(text)
+		read <- answer{text[:n], err}
+	}()
+	select {
+	case a := <-read:
+		return copy(p, a.text), a.err
+	case <-u.ctx.Done():
+		return 0, fmt.Errorf("interrupted: %w", u.ctx.Err())
+	}
+}
