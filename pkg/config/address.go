@@ -34,13 +34,13 @@ const acceptedForms = "accepted are addresses, CIDRs and ranges of IPv4 or IPv6,
 func addresses(example string, rules listRules) shape[itemList] {
 	entries := list("a list of addresses, CIDRs or ranges", example, entry(), rules)
 	return shape[itemList]{spec: entries.spec, read: func(d *decoder, n node) (itemList, bool) {
-		before := len(d.list)
+		before := d.count()
 		read, ok := entries.from(d, n)
 		var out itemList
 		for _, items := range read {
 			out.items = append(out.items, items...)
 		}
-		out.broken = len(d.list) > before
+		out.broken = d.count() > before
 		return out, ok || out.broken
 	}}
 }
@@ -118,7 +118,7 @@ func legible(text string) error {
 	case strings.Count(text, ".") == 7 && !strings.Contains(text, "-"):
 		parts := strings.Split(text, ".")
 		first, last := strings.Join(parts[:4], "."), strings.Join(parts[4:], ".")
-		return fmt.Errorf("two addresses without a dash between them: %s-%s", first, last)
+		return fmt.Errorf("two addresses without a dash between them: %s-%s", shorten(first), shorten(last))
 	case len(strings.Fields(text)) > 1 && !strings.ContainsAny(text, "-/"):
 		return errors.New("a blank inside: each address is an entry of its own")
 	}

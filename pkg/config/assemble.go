@@ -19,26 +19,64 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		Membership:   doc.membership,
 		ExcludeLabel: doc.excludeLabel, DataPathCheck: doc.dataPathCheck,
 	}
+	s := surroundings{aliases: doc.bgp.aliases}
 	for i, name := range d.poolNames(doc.pools) {
-		pool := d.pool(doc.pools[i].value)
+		pool, whole := d.pool(doc.pools[i].value)
 		pool.Name = name
 		c.Pools = append(c.Pools, pool)
+		s.pools.add(name)
+		s.wholes = append(s.wholes, whole)
 	}
 	d.disjoint(doc.pools, c.Pools)
 	c.BGP = d.bgp(doc.bgp)
+	for _, p := range c.BGP.Peers {
+		s.peers.add(p.Name)
+	}
 	for i, name := range d.advertisementNames(doc.advertisements) {
-		advertisement := d.advertisement(doc.advertisements[i], doc, c)
+		advertisement := d.advertisement(doc.advertisements[i], &s)
 		advertisement.Name = name
 		c.Advertisements = append(c.Advertisements, advertisement)
 	}
 	c.Nodes = d.nodes(doc.nodes, c.Pools)
 	d.communities(doc.advertisements, c.Advertisements)
-	d.preferences(doc.advertisements, c.Advertisements)
+	d.preferences(doc.advertisements, c)
 	if len(c.Advertisements) == 0 {
 		layer2 := defaultLayer2()
 		c.Advertisements = []Advertisement{{Name: defaultName, Layer2: &layer2}}
 	}
 	return c
+}
+
+// surroundings is what an advertisement can refer to.
+type surroundings struct {
+	pools, peers directory
+	wholes       [][]netipx.IPRange // of each pool, what it has before anything is excluded
+	aliases      map[string]Community
+	torn         map[aggregation][]torn
+}
+
+// directory is the names of one kind of things, in the order of the document.
+type directory struct {
+	names []string // empty: it has none that could be used
+	known map[string]bool
+}
+
+func (r *directory) add(name string) {
+	if r.names = append(r.names, name); name != "" {
+		if r.known == nil {
+			r.known = map[string]bool{}
+		}
+		r.known[name] = true
+	}
+}
+
+// refer reports a name that nothing has. Where nothing at all could be read,
+// that has been said.
+func (d *decoder) refer(kind string, name placed[string], to directory) {
+	if len(to.known) > 0 && !to.known[name.value] {
+		known := slices.DeleteFunc(slices.Clone(to.names), func(name string) bool { return name == "" })
+		d.fail(name.place, "there is no %s %s; the %ss are %s", kind, quote(name.value), kind, listing(known))
+	}
 }
 
 // entity is something that has a name of its own.
@@ -88,8 +126,9 @@ func (d *decoder) names(what string, entities []entity) []string {
 	return names
 }
 
-// pool works out what addresses, exclude and reservations leave.
-func (d *decoder) pool(doc poolDoc) Pool {
+// pool works out what addresses, exclude and reservations leave, and returns
+// also what there was before.
+func (d *decoder) pool(doc poolDoc) (Pool, []netipx.IPRange) {
 	d.apart(doc.addresses.items)
 	whole := union(doc.addresses.items)
 	pool := doc.Pool
@@ -100,7 +139,7 @@ func (d *decoder) pool(doc poolDoc) Pool {
 		inside := d.within(reserved, whole.Ranges(), "not in the pool's addresses")
 		d.within(inside, pool.Ranges, "excluded")
 	}
-	return pool
+	return pool, whole.Ranges()
 }
 
 // reservations adds the reservations to the pool and returns all their items.
@@ -147,29 +186,20 @@ func (d *decoder) within(items []item, ranges []netipx.IPRange, fault string) []
 
 // advertisement checks that the pools and peers exist, and that it says how to
 // announce.
-func (d *decoder) advertisement(from placed[advertisementDoc], all documentDoc, c Config) Advertisement {
+func (d *decoder) advertisement(from placed[advertisementDoc], s *surroundings) Advertisement {
 	doc := from.value
 	advertisement := doc.Advertisement
 	advertisement.Layer2 = doc.layer2.value
-	var known, names []string
-	for _, p := range c.Pools {
-		names = append(names, p.Name)
-		if p.Name != "" {
-			known = append(known, p.Name)
-		}
-	}
 	if doc.layer2.value == nil && doc.bgp.value == nil {
 		d.fail(from.place, "says neither layer2 nor bgp: nobody would announce anything; for example layer2: {}")
 	}
 	for _, name := range doc.pools {
-		if !slices.Contains(known, name.value) {
-			d.fail(name.place, "there is no pool %s; the pools are %s", quote(name.value), strings.Join(known, ", "))
-		}
+		d.refer("pool", name, s.pools)
 		advertisement.Pools = append(advertisement.Pools, name.value)
 	}
 	if doc.bgp.value != nil {
-		advertisement.BGP = d.bgpAdvertisement(doc.bgp.place, *doc.bgp.value, c.BGP, all.bgp.aliases)
-		d.aggregates(*doc.bgp.value, advertisement.Pools, all.pools, names)
+		advertisement.BGP = d.bgpAdvertisement(doc.bgp.place, *doc.bgp.value, s)
+		d.aggregates(*doc.bgp.value, advertisement.Pools, s)
 	}
 	return advertisement
 }

@@ -53,7 +53,7 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles map[string]*BFDProfi
 	}
 	d.whereabouts(doc, p)
 	d.times(v, &p)
-	if p.LocalASN == 0 {
+	if p.LocalASN == 0 && !d.lost[join(doc.path, "localASN")] && !d.lost["bgp.localASN"] {
 		d.fail(doc.place, "our AS number is missing: set bgp.localASN, or localASN here")
 	}
 	d.hops(v, p)
@@ -65,6 +65,7 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles map[string]*BFDProfi
 func (d *decoder) whereabouts(doc placed[peerDoc], p Peer) {
 	v := doc.value
 	switch {
+	case d.lost[join(doc.path, "address")] || d.lost[join(doc.path, "interface")]:
 	case v.address.path == "" && v.link.path == "":
 		at := doc.place
 		at.path = join(at.path, "address")
@@ -109,14 +110,22 @@ func (d *decoder) hops(v peerDoc, p Peer) {
 // peersApart reports peers with one address that a Node could have both, each
 // with the first other one: all pairs of a thousand would be more than anybody reads.
 func (d *decoder) peersApart(docs []placed[peerDoc], peers []Peer) {
+	type router struct {
+		address   netip.Addr
+		link, vrf string
+		port      int
+	}
+	there := map[router][]int{} // the peers that are at one place
 	for i, p := range peers {
-		for j, other := range peers[:i] {
-			if p.sameRouter(other) && p.Port == other.Port && !disjoint(p.NodeSelector, other.NodeSelector) {
-				d.fail(docs[i].value.whereabouts(), "%s port %d is the router of %s too, and a Node may match both node selectors: make them exclude each other by a label",
-					p.Router(), p.Port, docs[j].place)
-				break
-			}
+		if !p.Address.IsValid() && p.Interface == "" {
+			continue
 		}
+		at := router{p.Address, p.Interface, p.VRF, p.Port}
+		if j := slices.IndexFunc(there[at], func(j int) bool { return !disjoint(p.NodeSelector, peers[j].NodeSelector) }); j >= 0 {
+			d.fail(docs[i].value.whereabouts(), "%s port %d is the router of %s too, and a Node may match both node selectors: make them exclude each other by a label",
+				p.Router(), p.Port, docs[there[at][j]].place)
+		}
+		there[at] = append(there[at], i)
 	}
 }
 
@@ -184,26 +193,18 @@ func isNoneOf(r labels.Requirement) bool {
 }
 
 // bgpAdvertisement makes the BGP part of an advertisement.
-func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, b BGP, aliases map[string]Community) *BGPAdvertisement {
+func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, s *surroundings) *BGPAdvertisement {
 	a := doc.BGPAdvertisement
 	a.AggregationLength, a.AggregationLengthV6 = doc.length4.value, doc.length6.value
-	var known []string
-	for _, p := range b.Peers {
-		if p.Name != "" {
-			known = append(known, p.Name)
-		}
-	}
-	if known == nil {
+	if len(s.peers.known) == 0 && !d.faulty("bgp") {
 		d.fail(at, "there are no peers to advertise to: list them in bgp.peers")
 	}
 	for _, name := range doc.peers {
-		if known != nil && !slices.Contains(known, name.value) {
-			d.fail(name.place, "there is no peer %s; the peers are %s", quote(name.value), strings.Join(known, ", "))
-		}
+		d.refer("peer", name, s.peers)
 		a.Peers = append(a.Peers, name.value)
 	}
 	for _, text := range doc.communities {
-		if c, ok := d.community(text, aliases); ok {
+		if c, ok := d.community(text, s.aliases); ok {
 			a.Communities = append(a.Communities, c)
 		}
 	}
@@ -252,9 +253,21 @@ func (d *decoder) communities(docs []placed[advertisementDoc], advertisements []
 	}
 }
 
+// aggregation is how long the aggregates of a family are.
+type aggregation struct {
+	family Family
+	length int
+}
+
+// torn is a pool that has a part of an aggregate only.
+type torn struct {
+	pool   string
+	prefix netip.Prefix
+}
+
 // aggregates checks that no aggregate reaches beyond the pools it is for: a
 // router would send us what belongs to others.
-func (d *decoder) aggregates(doc bgpAdvertisementDoc, names []string, pools []placed[poolDoc], poolNames []string) {
+func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *surroundings) {
 	for _, f := range []struct {
 		family Family
 		length placed[int]
@@ -263,15 +276,30 @@ func (d *decoder) aggregates(doc bgpAdvertisementDoc, names []string, pools []pl
 		if f.length.path == "" || f.length.value == f.whole {
 			continue
 		}
-		for i, p := range pools {
-			if len(names) > 0 && !slices.Contains(names, poolNames[i]) {
-				continue
-			}
-			if prefix, found := beyond(union(p.value.addresses.items).Ranges(), f.family, f.length.value); found {
-				d.fail(f.length.place, "%s would reach beyond pool %s: a prefix must be in the pool as a whole", prefix, quote(poolNames[i]))
+		for _, t := range s.tornBy(aggregation{f.family, f.length.value}) {
+			if len(pools) == 0 || slices.Contains(pools, t.pool) {
+				d.fail(f.length.place, "%s would reach beyond pool %s: a prefix must be in the pool as a whole", t.prefix, quote(t.pool))
 			}
 		}
 	}
+}
+
+// tornBy returns the pools beyond which aggregates would reach.
+func (s *surroundings) tornBy(a aggregation) []torn {
+	found, known := s.torn[a]
+	if known {
+		return found
+	}
+	for i, whole := range s.wholes {
+		if prefix, reaches := beyond(whole, a.family, a.length); reaches {
+			found = append(found, torn{s.pools.names[i], prefix})
+		}
+	}
+	if s.torn == nil {
+		s.torn = map[aggregation][]torn{}
+	}
+	s.torn[a] = found
+	return found
 }
 
 // beyond returns a prefix of some length that has an address of the ranges and
@@ -293,26 +321,56 @@ func beyond(ranges []netipx.IPRange, family Family, length int) (netip.Prefix, b
 
 // preferences reports two advertisements of which every route would have both,
 // with different local preferences.
-func (d *decoder) preferences(docs []placed[advertisementDoc], advertisements []Advertisement) {
-	for i, a := range advertisements {
-		for j, b := range advertisements[:i] {
-			if a.BGP == nil || b.BGP == nil || !collide(a, b) {
-				continue
-			}
-			d.fail(docs[i].place, "has local preference %d, and %s has %d for the same routes to the same peers",
-				*a.BGP.LocalPref, docs[j].place, *b.BGP.LocalPref)
+func (d *decoder) preferences(docs []placed[advertisementDoc], c Config) {
+	var before, forAll []int // the advertisements with a preference, and those of them that are for all pools
+	byPool := map[string][]int{}
+	for i, a := range c.Advertisements {
+		if a.BGP == nil || a.BGP.LocalPref == nil {
+			continue
 		}
+		others := before
+		if len(a.Pools) > 0 {
+			others = slices.Clone(forAll)
+			for _, pool := range a.Pools {
+				others = append(others, byPool[pool]...)
+				byPool[pool] = append(byPool[pool], i)
+			}
+			slices.Sort(others)
+		} else {
+			forAll = append(forAll, i)
+		}
+		for _, j := range slices.Compact(others) {
+			if b := c.Advertisements[j]; c.collide(a, b) {
+				d.fail(docs[i].place, "has local preference %d, and %s has %d for the same routes to the same peers",
+					*a.BGP.LocalPref, docs[j].place, *b.BGP.LocalPref)
+			}
+		}
+		before = append(before, i)
 	}
 }
 
 // collide tells whether it can be seen that some route has both preferences.
 // What selectors make of it shows only with the Services and Nodes.
-func collide(a, b Advertisement) bool {
+func (c Config) collide(a, b Advertisement) bool {
 	x, y := a.BGP, b.BGP
-	same := x.AggregationLength == y.AggregationLength || x.AggregationLengthV6 == y.AggregationLengthV6
 	plain := len(a.ServiceSelector)+len(b.ServiceSelector)+len(a.NodeSelector)+len(b.NodeSelector) == 0
-	return same && plain && x.LocalPref != nil && y.LocalPref != nil && *x.LocalPref != *y.LocalPref &&
-		meet(a.Pools, b.Pools) && meet(x.Peers, y.Peers)
+	return plain && x.LocalPref != nil && y.LocalPref != nil && *x.LocalPref != *y.LocalPref && meet(x.Peers, y.Peers) &&
+		slices.ContainsFunc([]Family{IPv4, IPv6}, func(f Family) bool {
+			return x.Length(f) == y.Length(f) && c.shared(a, b, f)
+		})
+}
+
+// shared tells whether two advertisements are for one pool with addresses of a
+// family, and for one peer that is told of them.
+func (c Config) shared(a, b Advertisement, f Family) bool {
+	both := func(a, b []string, name string) bool {
+		return (len(a) == 0 || slices.Contains(a, name)) && (len(b) == 0 || slices.Contains(b, name))
+	}
+	return slices.ContainsFunc(c.Pools, func(p Pool) bool {
+		return both(a.Pools, b.Pools, p.Name) && slices.ContainsFunc(p.Ranges, func(r netipx.IPRange) bool { return FamilyOf(r.From()) == f })
+	}) && slices.ContainsFunc(c.BGP.Peers, func(p Peer) bool {
+		return both(a.BGP.Peers, b.BGP.Peers, p.Name) && slices.Contains(p.Families, f)
+	})
 }
 
 // meet tells whether two lists have a name in common; an empty one has them all.
@@ -329,6 +387,14 @@ func bgpWarnings(c Config) []Error {
 	}
 	if c.BGP.RouterID.IsValid() {
 		out = append(out, Error{Path: "bgp.routerID", Message: "all nodes would have this router ID, and routers refuse the second one: set it only if one node speaks BGP"})
+	}
+	for i, p := range c.BGP.Peers {
+		if p.BFD != nil && p.BFD.EchoMode && p.TTLSecurity > 1 {
+			out = append(out, Error{
+				Path:    fmt.Sprintf("bgp.peers[%d] (%s).bfdProfile", i, p.Name),
+				Message: "has echoMode, which is for routers on the same link (RFC 5883, section 4.3), and ttlSecurity says that this one may be further away",
+			})
+		}
 	}
 	for i, a := range c.Advertisements {
 		if a.BGP != nil && a.BGP.LocalPref != nil && !slices.ContainsFunc(c.BGP.Peers, func(p Peer) bool {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
-	"strconv"
 	"strings"
 	"time"
 
@@ -73,7 +72,7 @@ var bgpShape = object(
 	field("leavePause", duration(0, longestLeavePause, "3s"), func(b *bgpDoc) *time.Duration { return &b.LeavePause },
 		"How long a node that leaves goes on serving what it has asked its routers to avoid, before it withdraws it."),
 	field("peers", list("a list of peers", "[{name: tor-a, address: 192.0.2.1, asn: 65001}]", withPlace(peerShape),
-		listRules{empty: "remove the key if there is no router to speak to"}),
+		listRules{empty: "remove the key if there is no router to speak to", most: 2000}),
 		func(b *bgpDoc) *[]placed[peerDoc] { return &b.peers },
 		"The routers, each with the session that nodes have with it."),
 	field("bfdProfiles", list("a list of BFD profiles", "[{name: fast, receiveInterval: 100ms, transmitInterval: 100ms}]", withPlace(profileShape),
@@ -339,7 +338,7 @@ func dictionaryKey(key *yaml.Node, sample string) string {
 	_, taken := wellKnown[key.Value]
 	switch {
 	case key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str":
-		return "the name is no text: write " + strconv.Quote(key.Value)
+		return "the name is no text: write " + quote(key.Value)
 	case taken:
 		return quote(key.Value) + " has a meaning already"
 	case len(validation.IsDNS1123Subdomain(key.Value)) > 0 || strings.Contains(key.Value, ":"):

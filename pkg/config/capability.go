@@ -65,7 +65,7 @@ func given[T any](of func(peerDoc) placed[T]) func(question) (place, bool) {
 func (q question) beside(differs func(a, b Peer) bool) bool {
 	p := q.peer()
 	return slices.ContainsFunc(q.peers[:q.i], func(other Peer) bool {
-		return p.VRF == other.VRF && !disjoint(p.NodeSelector, other.NodeSelector) && differs(p, other)
+		return p.VRF == other.VRF && differs(p, other) && !disjoint(p.NodeSelector, other.NodeSelector)
 	})
 }
 
@@ -200,7 +200,9 @@ var capabilities = []capability{
 		lacks: map[Backend]string{Embedded: "does not speak BFD"},
 		asked: given(func(p peerDoc) placed[string] { return p.profile }),
 	},
-	{keys: "peers[].gracefulRestart", what: "graceful restart (RFC 4724)"},
+	{keys: "peers[].gracefulRestart", what: "graceful restart (RFC 4724)", note: map[Backend]string{
+		FRRK8s: "routers that know RFC 8538 keep the routes of a dead node as long",
+	}},
 	{
 		keys: "peers[].gracefulRestart", what: "several restart times on one node",
 		lacks: map[Backend]string{FRR: "has one restart time per node and VRF, and another peer of the same nodes has a different one"},

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"regexp"
 	"slices"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -25,7 +25,7 @@ func Unwrap(manifest []byte) (document []byte, before int, err error) {
 		return manifest, 0, nil
 	}
 	var texts []node
-	var others []string
+	var others []string // its other keys
 	for _, m := range maps {
 		for _, data := range m.under("data") {
 			texts = append(texts, data.under(ConfigMapKey)...)
@@ -35,8 +35,8 @@ func Unwrap(manifest []byte) (document []byte, before int, err error) {
 	f := &faults{}
 	switch {
 	case len(texts) == 0:
-		f.fail(maps[0].place(), "the ConfigMap has no data under the key %s, where the document would be; its keys are: %s",
-			ConfigMapKey, strings.Join(others, ", "))
+		f.fail(maps[0].place(), "the ConfigMap has no data under the key %s, where the document would be; its keys are: %s%s",
+			ConfigMapKey, listing(others), ofOthers(maps))
 	case len(texts) > 1:
 		f.fail(texts[1].place(), "a second text under the key %s: the first is in line %d", ConfigMapKey, texts[0].Line)
 	case !texts[0].isText():
@@ -45,6 +45,22 @@ func Unwrap(manifest []byte) (document []byte, before int, err error) {
 		return []byte(texts[0].Value), linesBefore(texts[0]), nil
 	}
 	return nil, 0, f.sorted()
+}
+
+// foreignData is the data of the ConfigMaps that MetalLB and kube-vip read, as
+// KEY: VALUE.
+var foreignData = regexp.MustCompile(`(?s)^(config: .*\baddress-pools:|(cidr|range)-[^ ]+: )`)
+
+// ofOthers says what to do if the ConfigMaps are those of another product.
+func ofOthers(maps []node) string {
+	for _, m := range maps {
+		for _, data := range m.under("data") {
+			if slices.ContainsFunc(data.entries(), func(child node) bool { return foreignData.MatchString(child.name + ": " + child.Value) }) {
+				return toImport
+			}
+		}
+	}
+	return ""
 }
 
 // linesBefore counts the lines before a text's first. That of a block is the
@@ -60,7 +76,7 @@ func linesBefore(text node) int {
 // nothing if the text is not valid.
 func configMaps(text []byte) []node {
 	var maps []node
-	yamls := yaml.NewDecoder(bytes.NewReader(text))
+	yamls := yaml.NewDecoder(bytes.NewReader(readable(text)))
 	for {
 		var root yaml.Node
 		if err := yamls.Decode(&root); errors.Is(err, io.EOF) {

@@ -50,6 +50,8 @@ func TestUnwrapSaysWhyThereIsNoDocument(t *testing.T) {
 	for name, test := range map[string]struct{ manifest, want string }{
 		"other key": {mapHead + "data:\n  config: |\n    a\n  b: c\n",
 			`line 1: the ConfigMap has no data under the key config.yaml, where the document would be; its keys are: "config", "b"`},
+		"of MetalLB": {mapHead + "data:\n  config: |\n    address-pools: []\n",
+			`line 1: the ConfigMap has no data under the key config.yaml, where the document would be; its keys are: "config"; ccm-baremetal import FILE makes a document of ours of it`},
 		"no data": {mapHead,
 			`line 1: the ConfigMap has no data under the key config.yaml, where the document would be; its keys are: `},
 		"doubled key": {mapHead + "data:\n  config.yaml: a\n  config.yaml: b\n",

@@ -76,7 +76,7 @@ var documentShape = object(
 		func(d *documentDoc) *[]placed[poolDoc] { return &d.pools },
 		"Where addresses come from. Addresses of different pools never overlap.")),
 	field("advertisements", list("a list of advertisements", "[{name: lan, pools: [public], layer2: {}}]", withPlace(advertisementShape),
-		listRules{empty: "remove the key to announce every pool from every eligible node"}),
+		listRules{empty: "remove the key to announce every pool from every eligible node", most: 5000}),
 		func(d *documentDoc) *[]placed[advertisementDoc] { return &d.advertisements },
 		"From where addresses are announced. Without this key every pool is announced by layer 2 from all eligible nodes. Several for one pool add up."),
 	field("bgp", bgpShape, func(d *documentDoc) *bgpDoc { return &d.bgp },

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Error is one fault of a document, or one warning about it.
@@ -50,10 +52,22 @@ func (p place) String() string {
 	return fmt.Sprintf("%s, line %d", p.path, p.line)
 }
 
+// mostFaults is how many faults are told: nobody reads more, and a log line has
+// to hold them.
+const mostFaults = 100
+
+// longestMessage is how many bytes one fault has: what others say of a value
+// may quote it whole.
+const longestMessage = 1500
+
 // faults collects what is wrong with a document.
 type faults struct {
-	list []fault
+	list []fault // in the order in which they were found, and not all if they are very many
+	more int     // that are not in the list
 }
+
+// count returns how many faults there are.
+func (f *faults) count() int { return len(f.list) + f.more }
 
 // fault is an Error with what it takes to bring several into the order of the
 // document.
@@ -64,14 +78,26 @@ type fault struct {
 
 // fail records a fault.
 func (f *faults) fail(at place, format string, args ...any) {
+	if len(f.list) == 10*mostFaults {
+		f.more++
+		return
+	}
 	f.list = append(f.list, fault{
-		Error:  Error{Path: at.path, Line: at.line, Message: fmt.Sprintf(format, args...)},
+		Error:  Error{Path: at.path, Line: at.line, Message: printable.Cut(fmt.Sprintf(format, args...), longestMessage)},
 		column: at.column,
 	})
 }
 
+// faulty tells whether something is wrong with a key of the document.
+func (f *faults) faulty(key string) bool {
+	return slices.ContainsFunc(f.list, func(one fault) bool {
+		first, _, _ := strings.Cut(one.Path, ".")
+		return strings.EqualFold(first, key)
+	})
+}
+
 // sorted returns what was recorded, in the order of the document and each
-// fault once; nil if there is none.
+// fault once; nil if there is none. The last of very many says how many there are.
 func (f *faults) sorted() Errors {
 	slices.SortStableFunc(f.list, func(a, b fault) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.column, b.column))
@@ -83,6 +109,9 @@ func (f *faults) sorted() Errors {
 			seen[one.Error] = true
 			errs = append(errs, one.Error)
 		}
+	}
+	if rest := len(errs) - mostFaults + f.more; rest > 0 && len(errs) > mostFaults {
+		errs = append(errs[:mostFaults], Error{Line: errs[mostFaults].Line, Message: fmt.Sprintf("%d more faults from here on", rest)})
 	}
 	return errs
 }

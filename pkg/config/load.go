@@ -3,6 +3,7 @@ package config
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"regexp"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -39,16 +40,35 @@ func (d *decoder) foreign(root node) bool {
 	if scalarUnder(root.Node, "apiVersion") == APIVersion {
 		return false
 	}
-	for _, child := range root.entries() {
-		if child.name != "apiVersion" || child.Kind != yaml.ScalarNode || child.ShortTag() != "!!str" {
+	for i, child := range root.entries() {
+		key := place{path: child.path, line: root.Content[2*i].Line}
+		text := child.Kind == yaml.ScalarNode && child.ShortTag() == "!!str"
+		switch {
+		case child.name == "address-pools":
+			d.fail(key, "is a key of MetalLB's old ConfigMap%s", toImport)
+		case child.name == "apiVersion" && text:
+			d.fail(key, "%s is no document of ours: this release reads %s%s", quote(child.Value), APIVersion, wayOut(root, child.Value))
+		default:
 			continue
 		}
-		hint := ""
-		if scalarUnder(root.Node, "kind") == "ConfigMap" {
-			hint = "; this is a ConfigMap: the document is the text under its key " + ConfigMapKey
-		}
-		d.fail(child.place(), "%s is no document of ours: this release reads %s%s", quote(child.Value), APIVersion, hint)
 		return true
 	}
 	return false
+}
+
+// toImport says what to do with the configuration of another product.
+const toImport = "; ccm-baremetal import FILE makes a document of ours of it"
+
+// products are the ends of the API groups whose objects import reads.
+var products = regexp.MustCompile(`(^|\.)(metallb\.io|cilium\.io|purelb\.io)/`)
+
+// wayOut says what to do with an object that is no document.
+func wayOut(root node, apiVersion string) string {
+	switch {
+	case products.MatchString(apiVersion):
+		return toImport
+	case scalarUnder(root.Node, "kind") == "ConfigMap":
+		return "; this is a ConfigMap: the document is the text under its key " + ConfigMapKey
+	}
+	return ""
 }

@@ -240,10 +240,13 @@ func TestSyntaxFaultsHaveTheirLine(t *testing.T) {
 		"bad indent":     {"pools:\n- name: a\n   addresses: []\n", 3, "mapping values are not allowed in this context"},
 		"open list":      {"a: 1\npools: [1, 2\nb: 3\n", 3, "did not find expected ',' or ']'"},
 		"no colon":       {"a: 1\nb\nc: 2\n", 2, "could not find expected ':'"},
-		"not UTF-8":      {"a: 1\nb: \xff\n", 2, "invalid leading UTF-8 octet"},
+		"not UTF-8":      {"a: 1\nb: \xff\n", 2, `the byte 0xFF after "b:" is no UTF-8`},
+		"Windows-1252":   {head + "# f\xfcr Tests\npools: []\n", 3, `the byte 0xFC after "# f" is no UTF-8: save the file as UTF-8`},
+		"no-break space": {head + "clusterName:\u00a0 prod-a\npools:\n- addresses: [192.0.2.1]\n", 3, `after "clusterName:" there is a no-break space, U+00A0, which looks like a blank`},
 		"control":        {"a: 1\nb: 2\nc: \x01\n", 3, "control characters are not allowed"},
 		"first line":     {"a: b: c\n", 1, "mapping values are not allowed in this context"},
 		"no such anchor": {"a: 1\nb: *c\n", 2, "unknown anchor 'c' referenced"},
+		"YAML 2":         {"%YAML 2.0\n---\na: 1\n", 3, "found incompatible YAML document"},
 		"two documents":  {head + "---\n" + head, 3, "a second YAML document begins here"},
 		"broken second":  {head + "---\n\t- a\n", 4, "a tab in the indentation"},
 		"open second":    {head + "---\na: 1\nb: [\n", 5, "did not find expected node content"},
@@ -254,6 +257,27 @@ func TestSyntaxFaultsHaveTheirLine(t *testing.T) {
 				t.Errorf("got %v, want %q in line %d", faults, test.message, test.line)
 			}
 		})
+	}
+}
+
+func TestWhatSaysNothingBesideTheDocumentDoesNoHarm(t *testing.T) {
+	want := render(load(t, config.Smallest))
+	for name, document := range map[string]string{
+		"final marker":      config.Smallest + "---\n",
+		"several":           "---\n---\n" + config.Smallest + "---\n# nothing\n---\n...\n",
+		"directive":         "%YAML 1.2\n---\n" + config.Smallest,
+		"after a comment":   "\ufeff# ours\r\n\n%YAML 1.2\r\n---\n" + config.Smallest,
+		"the old directive": "%YAML 1.1\n---\n" + config.Smallest,
+	} {
+		t.Run(name, func(t *testing.T) {
+			if diff := cmp.Diff(want, render(load(t, document))); diff != "" {
+				t.Error(diff)
+			}
+		})
+	}
+	manifest := "%YAML 1.2\n---\napiVersion: v1\nkind: ConfigMap\ndata:\n  config.yaml: |\n    a: 1\n"
+	if document, _, err := config.Unwrap([]byte(manifest)); err != nil || string(document) != "a: 1\n" {
+		t.Errorf("in a manifest: %q, %v", document, err)
 	}
 }
 
@@ -295,7 +319,10 @@ func TestHashIsThatOfTheBytes(t *testing.T) {
 // A document that overlaps everywhere must not take minutes, nor drown its
 // reader.
 func TestOverlapsAreBounded(t *testing.T) {
-	document := head + "pools:\n" + strings.Repeat("- name: same\n  addresses: [192.0.2.0/24]\n", 1000)
+	document := head + "pools:\n"
+	for i := range 1000 {
+		document += fmt.Sprintf("- name: p%d\n  addresses: [192.0.2.0/24]\n", i)
+	}
 	overlaps := 0
 	last := ""
 	for _, fault := range faultsOf(t, document) {

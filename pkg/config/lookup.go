@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/bits"
 	"net/netip"
+	"slices"
 	"sort"
 
 	"go4.org/netipx"
@@ -42,6 +43,40 @@ func (c Config) PoolOf(addr netip.Addr) (Pool, bool) {
 		}
 	}
 	return Pool{}, false
+}
+
+// poolIndex finds the pool of an address among very many pools.
+type poolIndex struct {
+	ranges []netipx.IPRange // ascending
+	names  []string         // of the pool of each
+}
+
+// newPoolIndex indexes pools that have no address in common.
+func newPoolIndex(pools []Pool) poolIndex {
+	type owned struct {
+		netipx.IPRange
+		pool string
+	}
+	var all []owned
+	for _, p := range pools {
+		for _, r := range p.Ranges {
+			all = append(all, owned{r, p.Name})
+		}
+	}
+	slices.SortFunc(all, func(a, b owned) int { return a.From().Compare(b.From()) })
+	var out poolIndex
+	for _, o := range all {
+		out.ranges, out.names = append(out.ranges, o.IPRange), append(out.names, o.pool)
+	}
+	return out
+}
+
+func (x poolIndex) find(addr netip.Addr) (pool string, found bool) {
+	i := search(x.ranges, addr)
+	if i == len(x.ranges) || !x.ranges[i].Contains(addr) {
+		return "", false
+	}
+	return x.names[i], true
 }
 
 // Size returns how many addresses of a family the pool has. It saturates at

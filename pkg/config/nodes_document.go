@@ -53,7 +53,7 @@ var nodesShape = object(
 		func(n *nodesDoc) *[]string { return &n.external },
 		"Networks whose addresses are ExternalIPs."),
 	field("excludeAddresses", addresses("[192.0.2.5]", listRules{}), func(n *nodesDoc) *itemList { return &n.exclude },
-		"Addresses that are never a Node's, although one may have them for a while: that of the control plane. Those of Services need not be named."),
+		"Addresses that are never a Node's, although one may have them for a while: that of the control plane. No Service is given one, though a pool may contain it. Addresses of Services need not be named."),
 	field("deleteGone", boolean(), func(n *nodesDoc) *bool { return &n.DeleteGone },
 		"Delete a Node when its machine is gone for certain. Otherwise the event `PossibleNodeDeletion` is all. It also takes the right to delete Nodes: `manifests/delete-nodes`."),
 	field("goneAfter", duration(10*time.Second, 24*time.Hour, "5m"), func(n *nodesDoc) *time.Duration { return &n.GoneAfter },
@@ -263,9 +263,9 @@ func (d *decoder) nodes(doc nodesDoc, pools []Pool) Nodes {
 	nodes.Source = doc.source.value
 	nodes.InternalCIDRs, nodes.ExternalCIDRs = prefixes(doc.internal), prefixes(doc.external)
 	nodes.Exclude = union(doc.exclude.items).Ranges()
-	seen := claims{}
+	seen, taken := claims{}, newPoolIndex(pools)
 	for _, m := range doc.inventory {
-		nodes.Inventory = append(nodes.Inventory, d.machine(m, pools, seen))
+		nodes.Inventory = append(nodes.Inventory, d.machine(m, taken, seen))
 	}
 	switch {
 	case doc.metal3 != nil:
@@ -300,7 +300,7 @@ func (c claims) take(d *decoder, what string, value placed[string]) {
 }
 
 // machine works out one entry of the inventory.
-func (d *decoder) machine(m placed[machineDoc], pools []Pool, seen claims) Machine {
+func (d *decoder) machine(m placed[machineDoc], pools poolIndex, seen claims) Machine {
 	doc, machine := m.value, m.value.Machine
 	machine.Name, machine.ProviderID = doc.name.value, doc.providerID.value
 	switch {
@@ -326,8 +326,8 @@ func (d *decoder) machine(m placed[machineDoc], pools []Pool, seen claims) Machi
 			continue // that has been said
 		}
 		seen.take(d, "address", placed[string]{a.place, addr.String()})
-		if pool, found := (Config{Pools: pools}).PoolOf(addr); found {
-			d.fail(a.place, "%s is in the pool %s: the address of a machine is never given out, exclude it there", addr, pool.Name)
+		if pool, found := pools.find(addr); found {
+			d.fail(a.place, "%s is in the pool %s: the address of a machine is never given out, exclude it there", addr, pool)
 		}
 		machine.Addresses = append(machine.Addresses, addr)
 	}

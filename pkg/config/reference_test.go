@@ -150,8 +150,11 @@ and everything else has a default. ` + "`ccm-baremetal check-config FILE`" + ` c
 
 - It is read strictly: an unknown key, a key given twice, a key without a value and a value of another type are faults.
   All faults are told at once, and a document with a fault is refused as a whole: what was in force before stays in force.
-- It is one YAML 1.2 document. A byte order mark and Windows line ends do no harm. Aliases and merge keys are not read.
-- true and false are written without quotes; whole numbers are decimal.
+  Of more than a hundred faults the first hundred are told, and how many follow.
+- It is one YAML 1.2 document in UTF-8. A byte order mark, Windows line ends and empty YAML documents beside it do no harm.
+  Aliases and merge keys are not read.
+- true and false are written without quotes; yes, no, on and off are refused. Whole numbers are decimal.
+- It has at most 1 MiB, which is what a ConfigMap can hold, with at most 2,000 peers and 5,000 advertisements.
 - An empty list is accepted only where it cannot be taken for "all".
 
 **Addresses.** An entry of a list of addresses is one of

@@ -14,7 +14,8 @@ import (
 )
 
 // boolean is true or false. A quoted "false" is refused: products that take it
-// as text have read it as true.
+// as text have read it as true. So are yes, no, on and off, which are text for
+// YAML 1.2 and truth values for older readers.
 func boolean() shape[bool] {
 	s := spec{
 		what: "true or false, without quotes", example: "true",
@@ -24,19 +25,17 @@ func boolean() shape[bool] {
 		spec:  s,
 		plain: func(b bool) any { return b },
 		read: func(d *decoder, n node) (bool, bool) {
-			if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!bool" {
-				switch strings.ToLower(n.Value) {
-				case "true":
-					return true, true
-				case "false":
-					return false, true
-				}
-			}
-			meant := s
-			if slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(n.Value)) {
+			word, meant := strings.ToLower(strings.TrimSpace(n.Value)), s
+			switch {
+			case n.ShortTag() == "!!bool" && (word == "true" || word == "false"):
+				return word == "true", true
+			case slices.Contains([]string{"false", "no", "n", "off", "0"}, word):
 				meant.example = "false"
+			case n.Kind != yaml.ScalarNode || !slices.Contains([]string{"true", "yes", "y", "on", "1"}, word):
+				d.mismatch(n, s)
+				return false, false
 			}
-			d.mismatch(n, meant)
+			d.fail(n.place(), "%s is not read as a truth value: write %s", n.describe(), meant.sample(n))
 			return false, false
 		},
 	}
@@ -95,7 +94,7 @@ func text(what, example string, check func(string) string, schema map[string]any
 // wrong with it is that YAML does not take it for text.
 func (s spec) quoting(n node, check func(string) string) spec {
 	if n.Kind == yaml.ScalarNode && check(n.Value) == "" {
-		s.example = strconv.Quote(n.Value)
+		s.example = quote(n.Value)
 	}
 	return s
 }

@@ -124,6 +124,10 @@ func keywords() map[string]keyword {
 			list, ok := value.([]any)
 			return unless(!ok || float64(len(list)) >= least.(float64), "%s has too few items", path)
 		},
+		"maxItems": func(_ map[string]any, most, value any, path string) string {
+			list, ok := value.([]any)
+			return unless(!ok || float64(len(list)) <= most.(float64), "%s has too many items", path)
+		},
 		"uniqueItems": func(_ map[string]any, _, value any, path string) string {
 			list, _ := value.([]any)
 			for i, item := range list {

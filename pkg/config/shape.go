@@ -52,7 +52,15 @@ type key[T any] struct {
 // decoder reads a document by its shape and records what is wrong.
 type decoder struct {
 	faults
-	root *spec // of the whole document, to tell where a misplaced key belongs
+	root *spec           // of the whole document, to tell where a misplaced key belongs
+	lost map[string]bool // paths whose values stand under another key, which has been said
+}
+
+func (d *decoder) misnamed(path string) {
+	if d.lost == nil {
+		d.lost = map[string]bool{}
+	}
+	d.lost[path] = true
 }
 
 // from reads n, which may be anything.
@@ -169,6 +177,7 @@ func (d *decoder) given(n node, s spec) map[string]node {
 		suggestion, why := d.unknown(n.Content[2*i], s)
 		if _, ok := meant[suggestion]; !ok && suggestion != "" {
 			meant[suggestion] = node{}
+			d.misnamed(join(n.path, suggestion))
 		}
 		d.fail(at, "unknown key %s%s", quote(child.name), why)
 	}
@@ -227,6 +236,7 @@ func (s *spec) find(name, path string) (string, bool) {
 type listRules struct {
 	empty    string // why an empty list is refused; "": it is not
 	distinct bool   // no scalar twice
+	most     int    // items; 0: any number
 }
 
 // list is a list of items.
@@ -238,6 +248,9 @@ func list[T any](what, example string, item shape[T], rules listRules) shape[[]T
 	if rules.distinct {
 		s.schema["uniqueItems"] = true
 	}
+	if rules.most > 0 {
+		s.schema["maxItems"] = rules.most
+	}
 	return shape[[]T]{spec: s, plain: plainList(item), read: func(d *decoder, n node) ([]T, bool) {
 		switch {
 		case n.Kind != yaml.SequenceNode:
@@ -245,6 +258,9 @@ func list[T any](what, example string, item shape[T], rules listRules) shape[[]T
 			return nil, false
 		case len(n.Content) == 0 && rules.empty != "":
 			d.fail(n.place(), "is empty: %s", rules.empty)
+			return nil, false
+		case rules.most > 0 && len(n.Content) > rules.most:
+			d.fail(n.place(), "has %d items, and at most %d are read", len(n.Content), rules.most)
 			return nil, false
 		}
 		items := n.items()

@@ -3,35 +3,48 @@ package config
 import (
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // borrowed are keys of other products, squashed, with ours for the same thing.
 var borrowed = map[string]string{
-	"addresspools":       "pools",
-	"blocks":             "addresses",
-	"cidr":               "addresses",
-	"cidrs":              "addresses",
-	"class":              "loadBalancerClass",
-	"conflict":           "conflictDetection",
-	"disabled":           "state",
-	"interface":          "interfaces",
-	"ipaddresspools":     "pools",
-	"iprange":            "addresses",
-	"ips":                "addresses",
-	"l2":                 "layer2",
-	"l2advertisements":   "advertisements",
-	"namespaceselectors": "namespaceSelector",
-	"nodeselectors":      "nodeSelector",
-	"range":              "addresses",
-	"ranges":             "addresses",
-	"serviceselectors":   "serviceSelector",
-	"servicenamespaces":  "namespaces",
+	"addresspool":           "pools",
+	"addresspools":          "pools",
+	"bgpadvertisement":      "advertisements",
+	"bgpadvertisements":     "advertisements",
+	"blocks":                "addresses",
+	"cidr":                  "addresses",
+	"cidrs":                 "addresses",
+	"class":                 "loadBalancerClass",
+	"conflict":              "conflictDetection",
+	"disabled":              "state",
+	"ebgpmultihop":          "multihop",
+	"enablegracefulrestart": "gracefulRestart",
+	"interface":             "interfaces",
+	"ipaddresspool":         "pools",
+	"ipaddresspools":        "pools",
+	"iprange":               "addresses",
+	"ips":                   "addresses",
+	"l2":                    "layer2",
+	"l2advertisement":       "advertisements",
+	"l2advertisements":      "advertisements",
+	"myasn":                 "localASN",
+	"namespaceselectors":    "namespaceSelector",
+	"neighbors":             "peers",
+	"nodeselectors":         "nodeSelector",
+	"peeraddress":           "address",
+	"peerasn":               "asn",
+	"peerport":              "port",
+	"range":                 "addresses",
+	"ranges":                "addresses",
+	"servicenamespaces":     "namespaces",
+	"serviceselectors":      "serviceSelector",
 }
 
 // squash leaves of a name what people remember of it.
 func squash(name string) string {
 	return strings.Map(func(r rune) rune {
-		if r == '-' || r == '_' || r == ' ' {
+		if r == '-' || r == '_' || unicode.IsSpace(r) {
 			return -1
 		}
 		return r

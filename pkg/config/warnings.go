@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Warnings returns what is allowed in a configuration and yet may not be what
@@ -19,6 +20,9 @@ func Warnings(c Config) []Error {
 		path := fmt.Sprintf("pools[%d] (%s)", i, p.Name)
 		for _, message := range p.warnings() {
 			out = append(out, Error{Path: path, Message: message})
+		}
+		if aside := c.setAside(p); len(aside) > 0 {
+			out = append(out, Error{Path: path, Message: "contains addresses that nodes.excludeAddresses sets aside, which no Service gets: " + strings.Join(aside, ", ")})
 		}
 		if !c.announced(p) {
 			out = append(out, Error{
@@ -63,6 +67,18 @@ func (n Nodes) warnings() []Error {
 	}
 	if n.Source == SourceStatic && n.Metal3.Namespace != "" {
 		out = append(out, Error{Path: "nodes.metal3", Message: "has no effect without nodes.source: metal3"})
+	}
+	return out
+}
+
+// setAside returns the ranges of nodes.excludeAddresses that the pool has
+// addresses of.
+func (c Config) setAside(p Pool) []string {
+	var out []string
+	for _, r := range c.Nodes.Exclude {
+		if slices.ContainsFunc(p.Ranges, r.Overlaps) {
+			out = append(out, show(r))
+		}
 	}
 	return out
 }

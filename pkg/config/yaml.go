@@ -1,16 +1,14 @@
 package config
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
-	"regexp"
-	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // node is a value of the document and the way to it.
@@ -87,7 +85,7 @@ func (n node) describe() string {
 }
 
 func join(path, name string) string {
-	if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == utf8.RuneError }) {
+	if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r == ' ' || r == utf8.RuneError || !unicode.IsPrint(r) }) {
 		name = quote(name)
 	}
 	name = shorten(name)
@@ -121,89 +119,16 @@ func scalarUnder(n *yaml.Node, key string) string {
 }
 
 // quote quotes what the user wrote, shortened.
-func quote(text string) string {
-	return strconv.Quote(shorten(text))
-}
+func quote(text string) string { return printable.Quote(text) }
 
 // shorten keeps a message readable when a whole document got into one value.
-func shorten(text string) string {
-	const most = 80
-	if utf8.RuneCountInString(text) <= most {
-		return text
+func shorten(text string) string { return printable.Short(text) }
+
+// listing shows the beginning of a list, and says how long it is.
+func listing(names []string) string {
+	const most = 20
+	if len(names) <= most {
+		return strings.Join(names, ", ")
 	}
-	return string([]rune(text)[:most]) + "..."
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
-
-// parse returns the only YAML document in the text, or records why there is
-// none.
-func (d *decoder) parse(document []byte) (node, bool) {
-	lines := &lineReader{rest: bytes.TrimPrefix(document, []byte("\ufeff"))}
-	yamls := yaml.NewDecoder(lines)
-	var first, second yaml.Node
-	switch err := yamls.Decode(&first); {
-	case errors.Is(err, io.EOF) || err == nil && (node{Node: first.Content[0]}).isNull():
-		d.fail(place{line: 1}, "the document is empty; the smallest useful one is:\n%s", Smallest)
-		return node{}, false
-	case err != nil:
-		d.reject(err, lines)
-		return node{}, false
-	}
-	switch err := yamls.Decode(&second); {
-	case err == nil:
-		d.fail(place{line: second.Line}, "a second YAML document begins here: the configuration is a single one")
-		return node{}, false
-	case !errors.Is(err, io.EOF):
-		d.reject(err, lines)
-		return node{}, false
-	}
-	return node{Node: first.Content[0]}, true
-}
-
-// lineReader gives out a text line by line. How far a parser has read when it
-// gives up is where the fault is: more exact than the line in the parser's
-// message, which may be that of the construct around it, the one before, or
-// missing.
-type lineReader struct {
-	rest  []byte
-	last  []byte // the line given out last
-	count int
-}
-
-func (l *lineReader) Read(p []byte) (int, error) {
-	if len(l.rest) == 0 {
-		return 0, io.EOF
-	}
-	if len(l.last) == 0 || bytes.HasSuffix(l.last, []byte("\n")) {
-		l.last = nil
-		l.count++
-	}
-	end := len(l.rest)
-	if i := bytes.IndexByte(l.rest, '\n'); i >= 0 {
-		end = i + 1
-	}
-	n := copy(p, l.rest[:end])
-	l.last = append(l.last, l.rest[:n]...)
-	l.rest = l.rest[n:]
-	return n, nil
-}
-
-var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
-
-// reject records the parser's complaint.
-func (d *decoder) reject(err error, lines *lineReader) {
-	at := place{line: max(lines.count, 1)}
-	indent := lines.last[:len(lines.last)-len(bytes.TrimLeft(lines.last, " \t"))]
-	if bytes.ContainsRune(indent, '\t') {
-		d.fail(at, "a tab in the indentation: YAML takes blanks only")
-		return
-	}
-	parts := yamlError.FindStringSubmatch(err.Error())
-	if line, err := strconv.Atoi(parts[1]); err == nil && parts[2] == missingColon {
-		at.line = line
-	}
-	d.fail(at, "no valid YAML: %s", parts[2])
-}
-
-// missingColon is the complaint that comes up only lines after what it is
-// about, but has the right line in its text.
-const missingColon = "could not find expected ':'"

@@ -1,0 +1,109 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const start = "apiVersion: " + APIVersion + "\nkind: " + Kind + "\n"
+
+func TestOfManyFaultsTheFirstHundredAreTold(t *testing.T) {
+	_, err := Load([]byte(start + "pools:\n- addresses: [" + strings.Repeat("x,", 400_000) + "]\n"))
+	var faults Errors
+	if !errors.As(err, &faults) || len(faults) != mostFaults+1 || len(err.Error()) > 100_000 {
+		t.Fatalf("%d faults in %d bytes", len(faults), len(err.Error()))
+	}
+	if last := faults[mostFaults].Error(); last != "line 4: 399900 more faults from here on" {
+		t.Error(last)
+	}
+}
+
+func TestOneFaultQuotesNoWholeDocument(t *testing.T) {
+	long := strings.Repeat("1", 500_000)
+	for name, pools := range map[string]string{
+		"address":  "- addresses: [" + long + "]",
+		"zone":     "- addresses: ['fe80::1%" + long + "']",
+		"pair":     "- addresses: [1.1.1." + long + ".1.1.1." + long + "]",
+		"selector": "- {addresses: [192.0.2.1], serviceSelector: 'a in (" + long + "'}",
+		"number":   "- {addresses: [192.0.2.1], name: " + long + "}",
+		"key":      "- {addresses: [192.0.2.1], " + long + ": 1}",
+	} {
+		if _, err := Load([]byte(start + "pools:\n" + pools + "\n")); err == nil || len(err.Error()) > 3_000 {
+			t.Errorf("%s: %.200v", name, err)
+		}
+	}
+}
+
+func TestWhatIsTooLargeIsRefusedAtOnce(t *testing.T) {
+	for name, c := range map[string]struct{ document, want string }{
+		"one line":       {start + "clusterName: " + strings.Repeat("x", 10<<20), "at most 1048576 are read"},
+		"advertisements": {start + "pools: [{addresses: [192.0.2.1]}]\nadvertisements:\n" + strings.Repeat("- {layer2: {}}\n", 5_001), "has 5001 items, and at most 5000 are read"},
+		"peers":          {start + "pools: [{addresses: [192.0.2.1]}]\nbgp:\n  peers:\n" + strings.Repeat("  - {}\n", 2_001), "has 2001 items, and at most 2000 are read"},
+	} {
+		began := used(t)
+		_, err := Load([]byte(c.document))
+		if took := used(t) - began; err == nil || !strings.Contains(err.Error(), c.want) || strings.Count(err.Error(), "\n") > 0 || took > time.Second {
+			t.Errorf("%s: after %s: %.300v", name, took, err)
+		}
+	}
+}
+
+// used returns the processor time of this process: a busy machine has no say.
+func used(t *testing.T) time.Duration {
+	t.Helper()
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// repeated joins what is written for each number up to n.
+func repeated(n int, write func(i int) string) string {
+	var b strings.Builder
+	for i := range n {
+		b.WriteString(write(i))
+	}
+	return b.String()
+}
+
+// TestLargestDocumentsAreReadSoon has documents of every kind up to the limits:
+// it fails where the time grows with the square of the length.
+func TestLargestDocumentsAreReadSoon(t *testing.T) {
+	if racing {
+		t.Skip("the race detector costs more than what is looked for")
+	}
+	pools := repeated(8_000, func(i int) string {
+		return fmt.Sprintf("- {name: p%d, addresses: [10.%d.%d.0/24]}\n", i, i/250, i%250)
+	})
+	peers := repeated(2_000, func(i int) string {
+		return fmt.Sprintf("  - {name: r%d, address: 192.0.2.1, asn: 65001, nodeSelector: rack=r%d}\n", i, i)
+	})
+	bgp := "bgp:\n  localASN: 65000\n  backend: frr\n  peers:\n" + peers
+	for name, document := range map[string]string{
+		"one long line": start + "clusterName: a # " + strings.Repeat("x", 1_000_000) + "\npools: [{addresses: [192.0.2.1]}]",
+		"pools":         start + "pools:\n" + pools,
+		"peers":         start + "pools: [{addresses: [192.0.2.1]}]\n" + bgp,
+		"advertisements": start + "pools:\n" + pools + bgp + "advertisements:\n" + repeated(5_000, func(i int) string {
+			return fmt.Sprintf("- {name: a%d, pools: [p%d], bgp: {localPref: %d, aggregationLength: 24}}\n", i, i, i)
+		}),
+		"advertisements of all pools": start + "pools:\n" + pools + bgp + "advertisements:\n" + repeated(5_000, func(i int) string {
+			return fmt.Sprintf("- {name: a%d, bgp: {peers: [r%d], localPref: %d, aggregationLength: 24}}\n", i, i%2_000, i%2_000)
+		}),
+		"machines": start + "pools:\n" + pools + "nodes:\n  inventory:\n" + repeated(10_000, func(i int) string {
+			return fmt.Sprintf("  - {name: n%d, addresses: [172.16.%d.%d]}\n", i, i/250, i%250)
+		}),
+	} {
+		began := used(t)
+		_, err := Load([]byte(document))
+		took := used(t) - began
+		t.Logf("%s: %d kB in %s", name, len(document)>>10, took)
+		if err != nil || took > 5*time.Second {
+			t.Errorf("%s: after %s: %.300v", name, took, err)
+		}
+	}
+}

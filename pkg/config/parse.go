@@ -1,0 +1,147 @@
+package config
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"unicode"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// MostBytes is how long a document may be: a ConfigMap has no room for more.
+const MostBytes = 1 << 20
+
+// parse returns the only YAML document in the text, or records why there is
+// none. Empty ones do not count: tools that join files leave a marker behind.
+func (d *decoder) parse(document []byte) (node, bool) {
+	if len(document) > MostBytes {
+		d.fail(place{line: 1}, "the document has %d bytes: at most %d are read, which is what a ConfigMap can hold", len(document), MostBytes)
+		return node{}, false
+	}
+	lines := &lineReader{text: readable(document)}
+	yamls := yaml.NewDecoder(lines)
+	var found node
+	for {
+		var root yaml.Node
+		err := yamls.Decode(&root)
+		switch {
+		case errors.Is(err, io.EOF) && found.Node == nil:
+			d.fail(place{line: 1}, "the document is empty; the smallest useful one is:\n%s", Smallest)
+			return node{}, false
+		case errors.Is(err, io.EOF):
+			return found, true
+		case err != nil:
+			d.reject(err, lines)
+			return node{}, false
+		case (node{Node: root.Content[0]}).isNull():
+		case found.Node != nil:
+			d.fail(place{line: root.Line}, "a second YAML document begins here: the configuration is a single one")
+			return node{}, false
+		default:
+			found = node{Node: root.Content[0]}
+		}
+	}
+}
+
+// directive is the mark of a document of YAML 1.2, which the parser, made for
+// 1.1, refuses although it reads the language.
+var directive = regexp.MustCompile(`^((?:[ \t]*(?:#[^\n]*)?\r?\n)*)%(YAML[ \t]+1\.)`)
+
+// readable returns a text as the parser takes it, with every line in its place.
+func readable(text []byte) []byte {
+	return directive.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("$1#$2"))
+}
+
+// lineReader gives out a text line by line. How far a parser has read when it
+// gives up is where the fault is: more exact than the line in the parser's
+// message, which may be that of the construct around it, the one before, or
+// missing.
+type lineReader struct {
+	text        []byte
+	begin, end  int // of the line given out last
+	next, count int // the first byte not given out, and the number of that line
+}
+
+func (l *lineReader) Read(p []byte) (int, error) {
+	if l.next == len(l.text) {
+		return 0, io.EOF
+	}
+	if l.next == l.end {
+		l.begin, l.end = l.end, len(l.text)
+		if i := bytes.IndexByte(l.text[l.begin:], '\n'); i >= 0 {
+			l.end = l.begin + i + 1
+		}
+		l.count++
+	}
+	n := copy(p, l.text[l.next:l.end])
+	l.next += n
+	return n, nil
+}
+
+// line returns a line by its number.
+func (l *lineReader) line(number int) []byte {
+	if number == l.count {
+		return l.text[l.begin:l.end]
+	}
+	rest := l.text
+	for ; number > 1; number-- {
+		_, rest, _ = bytes.Cut(rest, []byte("\n"))
+	}
+	line, _, _ := bytes.Cut(rest, []byte("\n"))
+	return line
+}
+
+var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
+
+// missingColon is the complaint that comes up only lines after what it is
+// about, but has the right line in its text.
+const missingColon = "could not find expected ':'"
+
+// reject records the parser's complaint, or what led to it.
+func (d *decoder) reject(err error, lines *lineReader) {
+	at := place{line: max(lines.count, 1)}
+	parts := yamlError.FindStringSubmatch(err.Error())
+	if line, err := strconv.Atoi(parts[1]); err == nil && parts[2] == missingColon {
+		at.line = line
+	}
+	for _, number := range []int{lines.count, at.line} {
+		if cause := Invisible(lines.line(number)); cause != "" {
+			d.fail(place{line: max(number, 1)}, "%s", cause)
+			return
+		}
+	}
+	d.fail(at, "no valid YAML: %s", parts[2])
+}
+
+// Invisible says what is wrong with a line of YAML that people cannot see; empty:
+// nothing.
+func Invisible(line []byte) string {
+	indent := line[:len(line)-len(bytes.TrimLeft(line, " \t"))]
+	if bytes.ContainsRune(indent, '\t') {
+		return "a tab in the indentation: YAML takes blanks only"
+	}
+	for i, r := range string(line) {
+		switch {
+		case r == utf8.RuneError && !bytes.HasPrefix(line[i:], []byte("\ufffd")):
+			return fmt.Sprintf("the byte 0x%02X after %s is no UTF-8: save the file as UTF-8 (it looks like Windows-1252 or Latin-1)", line[i], quote(lastWords(line[:i])))
+		case r > unicode.MaxASCII && unicode.IsSpace(r) || unicode.Is(unicode.Cf, r):
+			name := fmt.Sprintf("%U", r)
+			if r == '\u00a0' || r == '\u202f' {
+				name = "a no-break space, " + name
+			}
+			return fmt.Sprintf("after %s there is %s, which looks like a blank or like nothing: type a plain blank instead (text from web pages and chats has such characters)", quote(lastWords(line[:i])), name)
+		}
+	}
+	return ""
+}
+
+// lastWords returns the end of a text, to show a place in a line.
+func lastWords(text []byte) string {
+	runes := []rune(string(bytes.TrimSpace(text)))
+	return string(runes[max(0, len(runes)-30):])
+}
