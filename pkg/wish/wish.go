@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Said is a wish, and where it stands.
@@ -50,7 +51,7 @@ func (f Fault) Error() string {
 	if f.alone != "" {
 		return f.Where + ": " + f.alone
 	}
-	return fmt.Sprintf("%s says %q, but %s says %q", f.other.Where, f.other.Value, f.Where, f.Value)
+	return fmt.Sprintf("%s says %s, but %s says %s", f.other.Where, printable.Quote(f.other.Value), f.Where, printable.Quote(f.Value))
 }
 
 // Why returns what to say to somebody who looks at f.Where.
@@ -58,7 +59,7 @@ func (f Fault) Why() string {
 	if f.alone != "" {
 		return f.alone
 	}
-	return fmt.Sprintf("says %q, and %s says %q", f.Value, f.other.Where, f.other.Value)
+	return fmt.Sprintf("says %s, and %s says %s", printable.Quote(f.Value), f.other.Where, printable.Quote(f.other.Value))
 }
 
 // Addresses returns the addresses that a Service asks for, at most one of each
@@ -174,11 +175,11 @@ func address(text string) (netip.Addr, string) {
 	a = a.Unmap()
 	switch {
 	case err != nil:
-		return netip.Addr{}, fmt.Sprintf("%q is no address", text)
+		return netip.Addr{}, printable.Quote(text) + " is no address"
 	case zone != "":
-		return netip.Addr{}, fmt.Sprintf("%q has a zone, which the address of a Service cannot have", text)
+		return netip.Addr{}, printable.Quote(text) + " has a zone, which the address of a Service cannot have"
 	case a.IsUnspecified():
-		return netip.Addr{}, fmt.Sprintf("%q asks DHCP for an address, which is not supported", text)
+		return netip.Addr{}, printable.Quote(text) + " asks DHCP for an address, which is not supported"
 	}
 	return a, ""
 }
