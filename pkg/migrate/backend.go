@@ -37,12 +37,16 @@ func (im *importer) metallbMode() {
 		}
 		o.note("", "belongs to frr-k8s, which goes on obeying it: nothing of it is carried over")
 	}
-	for _, o := range im.objects {
-		if o.kind == "" && o.group == "" {
-			valued = cmp.Or(valued, helmMode(im.object(o.source, o.path, o.node)))
+	for _, o := range im.bare {
+		if o.schema == "values" {
+			valued = cmp.Or(valued, helmMode(o))
 		}
-		if m, speakers := o.bgpType(); speakers {
-			running = cmp.Or(running, m)
+	}
+	for _, o := range im.objects {
+		if settings := o.settings("speaker", "METALLB_NODE_NAME"); settings != nil {
+			o.holder = true
+			running = cmp.Or(running, settings.bgpType())
+			im.speaker(o, settings)
 		}
 	}
 	im.mode = cmp.Or(running, written, valued)
@@ -54,27 +58,17 @@ func (im *importer) metallbMode() {
 	}
 }
 
-// bgpType returns what speaks BGP in the pods of a DaemonSet, and whether they
-// are MetalLB's speakers. These speak for themselves if they are told nothing.
-func (o *object) bgpType() (is mode, speakers bool) {
-	if o.group != "apps" || o.kind != "DaemonSet" {
-		return "", false
-	}
-	is = modeNative
-	for _, c := range o.object("spec").object("template").object("spec").items("containers") {
-		for _, e := range c.items("env") {
-			switch e.text("name") {
-			case "METALLB_NODE_NAME":
-				speakers = true
-			case "METALLB_BGP_TYPE":
-				is = mode(e.text("value"))
-			}
-		}
+// bgpType reads what speaks BGP from the environment of speakers. These speak
+// for themselves if they are told nothing.
+func (o *object) bgpType() mode {
+	is := modeNative
+	if n := o.get("METALLB_BGP_TYPE"); n != nil {
+		is = mode(n.Value)
 	}
 	if !slices.Contains([]mode{modeNative, modeFRR, modeFRRK8s}, is) {
-		is = ""
+		return ""
 	}
-	return is, speakers
+	return is
 }
 
 // helmMode reads from values of MetalLB's chart what speaks BGP for it. What
@@ -139,6 +133,8 @@ func (im *importer) whyBackend(needs string) string {
 		return "frr, for " + needs + ": neither the announcer's own BGP nor MetalLB's, with which its speakers run, can do that. Take it out of the document to do without, as now." + own
 	case im.backend == config.FRR && im.mode == modeFRR:
 		return "frr, for " + needs + ": the announcer's own BGP cannot do that, and MetalLB runs an FRR beside its speakers too." + own
+	case im.backend == config.FRR && !im.metallbSpeaks():
+		return "frr, for " + needs + ": the announcer's own BGP cannot do that. If the cluster runs frr-k8s for somebody else, write frr-k8s. It takes manifests/bgp-frr in the place of manifests/base (chart: bgp.backend), with an image that you name"
 	case im.backend == config.FRR:
 		return "frr, for " + needs + ": the announcer's own BGP cannot do that. The sources do not show which FRR MetalLB uses (METALLB_BGP_TYPE of its speakers): " +
 			"if it is frr-k8s, or the cluster runs that for somebody else, write frr-k8s." + own
@@ -148,6 +144,13 @@ func (im *importer) whyBackend(needs string) string {
 		return "the default, the announcer's own BGP, which can do all that is asked for: no FRR is needed any more"
 	}
 	return ""
+}
+
+// metallbSpeaks tells whether any of the sessions are MetalLB's.
+func (im *importer) metallbSpeaks() bool {
+	return slices.ContainsFunc(im.peers, func(p peer) bool {
+		return strings.HasPrefix(p.from.schema, "BGPPeer") || strings.HasPrefix(p.from.schema, "config")
+	})
 }
 
 // passwords says where the Secrets with the passwords of sessions have to be,

@@ -22,13 +22,14 @@ type bfdProfile struct {
 
 	old  string // what it was called
 	echo Remark // where it says that it has echo mode
+	from *object
 }
 
 // metallbProfile reads a BFD profile of MetalLB. Its keys are those of the
 // custom resource, in the spelling of the source.
 func (im *importer) metallbProfile(o *object, name string, spelled func(string) string) {
 	b := bfdProfile{
-		Name: im.profileName(name), old: name, echo: o.at(spelled("echoMode")),
+		Name: im.profileName(name), old: name, echo: o.at(spelled("echoMode")), from: o,
 		ReceiveInterval: o.milliseconds(spelled("receiveInterval")), TransmitInterval: o.milliseconds(spelled("transmitInterval")),
 		DetectMultiplier: o.number(spelled("detectMultiplier"), 255),
 		EchoMode:         o.boolean(spelled("echoMode"), false), EchoInterval: o.milliseconds(spelled("echoInterval")),
@@ -38,6 +39,18 @@ func (im *importer) metallbProfile(o *object, name string, spelled func(string) 
 		o.note("", "the BFD profile %q is called %q now", b.old, b.Name)
 	}
 	im.profiles = append(im.profiles, b)
+}
+
+// addProfile takes in a profile, unless there is one that says the same, and
+// returns the name.
+func (im *importer) addProfile(b bfdProfile) string {
+	for _, other := range im.profiles {
+		if other.old == "" && other.DetectMultiplier == b.DetectMultiplier && other.ReceiveInterval == b.ReceiveInterval && other.TransmitInterval == b.TransmitInterval {
+			return other.Name
+		}
+	}
+	im.profiles = append(im.profiles, b)
+	return b.Name
 }
 
 // profileName makes a name that no profile has yet.

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -24,6 +25,11 @@ func (im *importer) cilium() {
 		im.ciliumPeering(o)
 	}
 	im.ciliumBGP()
+}
+
+// hasIPv6 tells whether a pool has IPv6 addresses.
+func (p pool) hasIPv6() bool {
+	return slices.ContainsFunc(p.Addresses, func(item string) bool { return strings.Contains(item, ":") })
 }
 
 func (im *importer) ciliumPool(o *object) {
@@ -74,7 +80,7 @@ func (o *object) ciliumServices(p *pool) {
 		return
 	}
 	own, namespaces, name := splitMagic(o.selector())
-	p.Namespaces, p.NamespaceSelector, p.ServiceSelector = namespaces.names, one(namespaces.selector), one(own)
+	p.Namespaces, p.NamespaceSelector, p.ServiceSelector = namespaces.names, oneOf(namespaces.selector), oneOf(own)
 	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
 	if name != "" {
 		p.AutoAssign = no()
@@ -141,13 +147,10 @@ func requirements(text string) []string {
 
 func (im *importer) ciliumL2(o *object) {
 	spec := o.part("spec")
-	a := advertisement{Name: o.name, product: config.Cilium, every: true, Layer2: &layer2{}}
-	a.ServiceSelector = one(spec.object("serviceSelector").selector())
-	a.NodeSelector = one(spec.object("nodeSelector").selector())
+	a := advertisement{Name: o.name, product: config.Cilium, every: true, Layer2: &layer2{}, from: spec}
+	im.ciliumSelected(spec, "serviceSelector", spec.object("serviceSelector").selector(), &a)
+	a.NodeSelector = oneOf(spec.object("nodeSelector").selector())
 	a.Layer2.Interfaces = spec.interfaces("interfaces")
-	if spec.boolean("externalIPs", false) {
-		spec.lose("externalIPs", "spec.externalIPs of Services are not announced by us")
-	}
 	balancers := spec.boolean("loadBalancerIPs", false)
 	finish(o, spec)
 	if !balancers {
@@ -155,4 +158,44 @@ func (im *importer) ciliumL2(o *object) {
 		return
 	}
 	im.adverts = append(im.adverts, a)
+}
+
+// ciliumSelected reads for which Services an advertisement is. The source can
+// choose them by namespace; here a pool does that, so it takes pools of which
+// each is for these namespaces or for none of them.
+func (im *importer) ciliumSelected(o *object, key, selector string, a *advertisement) {
+	own, namespaces, name := splitMagic(selector)
+	a.ServiceSelector = oneOf(own)
+	if name != "" {
+		o.lose(key, "%s: the source announces only that Service by it; the document does not look at names: give it a label, and write that into serviceSelector", name)
+	}
+	if len(namespaces.names) == 0 && namespaces.selector == "" {
+		return
+	}
+	inside, divided := im.dividedBy(namespaces.names)
+	if divided && namespaces.selector == "" {
+		a.every, a.Pools = false, inside
+		return
+	}
+	which := cmp.Or(strings.Join(namespaces.names, ", "), namespaces.selector)
+	o.lose(key, "the source announces only Services of some namespaces by it (%s), and the document those of all: give these namespaces a pool of their own (pools[].namespaces), and name that in the pools of the advertisement", which)
+}
+
+// dividedBy returns the pools of Cilium that are for some of the namespaces
+// only, and tells whether all others are for none of them.
+func (im *importer) dividedBy(namespaces []string) (inside []string, divided bool) {
+	divided = true
+	for _, p := range im.pools {
+		among := func(name string) bool { return slices.Contains(namespaces, name) }
+		switch {
+		case p.product != config.Cilium:
+		case len(p.Namespaces) == 0 || len(p.NamespaceSelector) > 0:
+			divided = false
+		case !slices.ContainsFunc(p.Namespaces, func(name string) bool { return !among(name) }):
+			inside = append(inside, p.old)
+		case slices.ContainsFunc(p.Namespaces, among):
+			divided = false
+		}
+	}
+	return inside, divided && len(inside) > 0
 }

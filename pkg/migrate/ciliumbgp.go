@@ -1,10 +1,11 @@
 package migrate
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
+	"strconv"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -15,10 +16,10 @@ const everyService = "somekey notin (never-used-value)"
 // ciliumPeering reads the BGP policy of the first generation.
 func (im *importer) ciliumPeering(o *object) {
 	spec := o.part("spec")
-	nodes := one(spec.object("nodeSelector").selector())
+	nodes := oneOf(spec.object("nodeSelector").selector())
 	for i, router := range spec.items("virtualRouters") {
 		local := router.asn("localASN")
-		a := advertisement{Name: o.name, product: config.Cilium, every: true, NodeSelector: nodes, BGP: &bgpRule{}}
+		a := advertisement{Name: o.name, product: config.Cilium, every: true, NodeSelector: nodes, BGP: &bgpRule{}, from: router}
 		for j, n := range router.items("neighbors") {
 			p := n.ciliumNeighbor(local)
 			p.old, p.NodeSelector = fmt.Sprintf("%s-%d-%d", o.name, i+1, j+1), nodes
@@ -29,14 +30,10 @@ func (im *importer) ciliumPeering(o *object) {
 			}
 			n.done()
 		}
-		advertised := router.ciliumSelector("serviceSelector", &a)
+		advertised := im.ciliumSelector(router, "serviceSelector", &a)
 		if kinds := router.words("serviceAdvertisements"); len(kinds) > 0 {
 			advertised = router.onlyBalancers("serviceAdvertisements", kinds) && advertised
 		}
-		if router.boolean("exportPodCIDR", false) {
-			router.lose("exportPodCIDR", "routes to pods are the business of the network plugin: leave that to Cilium")
-		}
-		router.drop("only addresses of Services are advertised", "podIPPoolSelector")
 		router.done()
 		if advertised && len(a.BGP.Peers) > 0 {
 			im.adverts = append(im.adverts, a)
@@ -46,7 +43,7 @@ func (im *importer) ciliumPeering(o *object) {
 }
 
 // ciliumSelector reads which Services are advertised, and tells whether any are.
-func (o *object) ciliumSelector(key string, a *advertisement) bool {
+func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool {
 	s := o.object(key)
 	if s == nil {
 		o.note(key, "not there: the source advertises no Service by it, and nothing is carried over")
@@ -60,7 +57,7 @@ func (o *object) ciliumSelector(key string, a *advertisement) bool {
 	case "":
 		o.note(key, "empty: taken for all Services. Versions of Cilium differ about that; look at what the routers have")
 	}
-	a.ServiceSelector = one(text)
+	im.ciliumSelected(o, key, text, a)
 	return true
 }
 
@@ -86,8 +83,9 @@ func (o *object) ciliumNeighbor(local uint64) peer {
 	o.ciliumTimers(&p)
 	o.ciliumRestart(&p)
 	o.ciliumPassword(&p)
-	p.Families = o.ciliumFamilies()
-	o.drop("communities and preferences by what is advertised are a matter of an advertisement: bgp.communities, bgp.localPref", "advertisedPathAttributes")
+	if p.Families = o.ciliumFamilies(); len(p.Families) == 0 && slices.ContainsFunc(o.im.pools, pool.hasIPv6) {
+		p.Families = []string{"IPv4", "IPv6"}
+	}
 	return p
 }
 
@@ -101,7 +99,7 @@ func (o *object) ciliumHops(p *peer) {
 
 func (o *object) ciliumTimers(p *peer) {
 	p.ConnectTime = o.duration("connectRetryTimeSeconds")
-	p.HoldTime, p.KeepaliveTime = o.duration("holdTimeSeconds"), o.duration("keepAliveTimeSeconds")
+	o.times(p, "holdTimeSeconds", "keepAliveTimeSeconds")
 }
 
 func (o *object) ciliumRestart(p *peer) {
@@ -160,11 +158,9 @@ func (im *importer) ciliumBGP() {
 	var sessions []told
 	for _, o := range im.of("cilium.io", "CiliumBGPClusterConfig") {
 		spec := o.part("spec")
-		nodes := one(spec.object("nodeSelector").selector())
+		nodes := oneOf(spec.object("nodeSelector").selector())
 		for _, instance := range spec.items("bgpInstances") {
-			instance.skip("name")
 			local := instance.asn("localASN")
-			instance.drop("we open the sessions, and listen on no port", "localPort")
 			for _, p := range instance.items("peers") {
 				sessions = append(sessions, im.ciliumPeer(p, local, nodes, configs)...)
 			}
@@ -185,7 +181,7 @@ func (im *importer) ciliumBGP() {
 
 func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs map[string]*object) []told {
 	p := peer{old: o.text("name"), LocalASN: local, ASN: o.asn("peerASN"), Address: o.text("peerAddress"), NodeSelector: nodes}
-	o.drop("routers are not discovered: name their addresses", "autoDiscovery")
+	o.ciliumRouter(&p)
 	ref := o.object("peerConfigRef")
 	name := ref.text("name")
 	ref.skip("group", "kind")
@@ -208,6 +204,37 @@ func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs 
 	return out
 }
 
+// ciliumRouter reads which router a session is with, where that is not said by
+// an address and a number.
+func (o *object) ciliumRouter(p *peer) {
+	if link := o.text("peerInterface"); link != "" {
+		p.Address += "%" + link
+	}
+	discovery := o.object("autoDiscovery")
+	p.Interface = discovery.object("unnumbered").text("interface")
+	if discovery != nil && p.Interface == "" {
+		o.lose("autoDiscovery", "routers are not looked for: name the address of the default gateway")
+	}
+	if p.ASN == uint64(0) {
+		p.ASN = string(config.External)
+		o.lose("peerASN", "the source takes any AS number, and the document any but our own: write internal if it is ours")
+	}
+}
+
+// ciliumDetection reads whether BFD watches the session.
+func (o *object) ciliumDetection(p *peer) {
+	bfd := o.object("bfd")
+	if bfd.boolean("enabled", false) {
+		interval := func(key string) string { return cmp.Or(bfd.milliseconds(key), "100ms") }
+		p.BFDProfile = o.im.addProfile(bfdProfile{
+			Name: o.im.profileName("cilium"), from: bfd, DetectMultiplier: bfd.number("detectionMultiplier", 255),
+			TransmitInterval: interval("transmitIntervalMilliseconds"), ReceiveInterval: interval("receiveIntervalMilliseconds"),
+		})
+	}
+	bfd.skip("transmitIntervalMilliseconds", "receiveIntervalMilliseconds", "detectionMultiplier")
+	bfd.done()
+}
+
 // ciliumSettings fills in what a CiliumBGPPeerConfig says, and returns which
 // advertisements the session tells of.
 func (o *object) ciliumSettings(p *peer) []string {
@@ -218,10 +245,9 @@ func (o *object) ciliumSettings(p *peer) []string {
 	p.Multihop = o.number("ebgpMultihop", 255)
 	o.ciliumHops(p)
 	o.ciliumRestart(p)
+	o.ciliumDetection(p)
 	transport := o.object("transport")
 	p.Port = transport.number("peerPort", 65535)
-	transport.drop("the port that we connect from is the kernel's choice", "localPort")
-	transport.drop("the address that we connect from is a matter of bgp.peers[].sourceAddress", "sourceInterface")
 	transport.done()
 	var selectors []string
 	for _, f := range o.items("families") {
@@ -246,13 +272,13 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []told) {
 			item.lose("advertisementType", "%s: only addresses of Services are advertised", kind)
 			continue
 		}
-		a := advertisement{Name: o.name, product: config.Cilium, every: true, BGP: &bgpRule{Peers: peers}}
+		a := advertisement{Name: o.name, product: config.Cilium, every: true, BGP: &bgpRule{Peers: peers}, from: item}
 		which := item.object("service")
 		advertised := which.onlyBalancersOf()
-		advertised = item.ciliumSelector("selector", &a) && advertised
+		advertised = im.ciliumSelector(item, "selector", &a) && advertised
 		which.ciliumLengths(a.BGP)
 		which.done()
-		im.ciliumAttributes(item, a.BGP)
+		item.ciliumAttributes(a.BGP)
 		item.done()
 		if len(peers) == 0 {
 			item.note("", "no session selects it by its labels, so nothing is told by it")
@@ -272,13 +298,27 @@ func (o *object) ciliumLengths(r *bgpRule) {
 	r.AggregationLength, r.AggregationLengthV6 = o.number("aggregationLengthIPv4", 32), o.number("aggregationLengthIPv6", 128)
 }
 
-func (im *importer) ciliumAttributes(o *object, r *bgpRule) {
+// ciliumCommunities are the names for communities that are known to Cilium only.
+var ciliumCommunities = map[string]string{
+	"internet": "0:0", "planned-shut": "65535:0", "route-filter-translated-v4": "65535:2", "route-filter-v4": "65535:3",
+	"route-filter-translated-v6": "65535:4", "route-filter-v6": "65535:5",
+}
+
+// ciliumCommunity writes a community in two parts, which Cilium also takes as one
+// number.
+func ciliumCommunity(text string) string {
+	if n, err := strconv.ParseUint(text, 10, 32); err == nil {
+		return fmt.Sprintf("%d:%d", n>>16, n&0xffff)
+	}
+	return cmp.Or(ciliumCommunities[text], text)
+}
+
+func (o *object) ciliumAttributes(r *bgpRule) {
 	attributes := o.object("attributes")
 	r.LocalPref = attributes.number("localPreference", 1<<32-1)
 	communities := attributes.object("communities")
-	r.Communities = slices.Concat(im.known(communities, "standard"), im.known(communities, "large"))
-	for _, name := range communities.words("wellKnown") {
-		r.Communities = append(r.Communities, strings.ToLower(name))
+	for _, text := range slices.Concat(communities.words("standard"), communities.words("large"), communities.words("wellKnown")) {
+		r.Communities = append(r.Communities, ciliumCommunity(text))
 	}
 	communities.done()
 	attributes.done()

@@ -15,7 +15,6 @@ package migrate
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,22 +28,39 @@ type Source struct {
 	Text []byte
 }
 
+// Cluster is the name of a source that is a running cluster. What it has counts
+// before what files say of the same object.
+const Cluster = "cluster"
+
 // Remark is something to know about one place in a source.
 type Remark struct {
-	Source  string `json:"source"`  // as in Source.Name
-	Path    string `json:"path"`    // the object and the way to the value inside of it; empty: the source as a whole
-	Message string `json:"message"` // what is so, and what to do about it
+	Source  string `json:"source"`         // as in Source.Name
+	Line    int    `json:"line,omitempty"` // counted from 1; 0: not known, or the source has one line only
+	Path    string `json:"path"`           // the object and the way to the value inside of it; empty: the source as a whole
+	Message string `json:"message"`        // what is so, and what to do about it
 }
 
-// String returns source, path and message, leaving out what is not known.
+// String returns source, line, path and message, leaving out what is not known.
 func (r Remark) String() string {
 	out := r.Message
-	for _, before := range []string{r.Path, r.Source} {
-		if before != "" {
-			out = before + ": " + out
-		}
+	if r.Path != "" {
+		out = r.Path + ": " + out
+	}
+	switch {
+	case r.Source != "" && r.Line > 0:
+		out = fmt.Sprintf("%s:%d: %s", r.Source, r.Line, out)
+	case r.Source != "":
+		out = r.Source + ": " + out
 	}
 	return out
+}
+
+// where names the place of a remark in the message of another one.
+func (r Remark) where() string {
+	if r.Line > 0 {
+		return fmt.Sprintf("in %s, line %d,", r.Source, r.Line)
+	}
+	return "in " + r.Source
 }
 
 // Faults are all reasons why there is no document, sorted.
@@ -73,7 +89,9 @@ type Result struct {
 func Import(sources []Source) (Result, error) {
 	im := &importer{}
 	im.read(sources)
-	im.objects = sortedObjects(im.objects)
+	sortObjects(im.objects)
+	slices.SortStableFunc(im.bare, func(a, b *object) int { return cmp.Compare(a.source, b.source) })
+	im.once()
 	im.metallb()
 	im.kubevip()
 	im.cilium()
@@ -84,11 +102,14 @@ func Import(sources []Source) (Result, error) {
 	im.chooseBackend()
 	if len(im.faults) == 0 && len(im.pools) == 0 {
 		im.fault(Remark{Message: "no pool of addresses was found that can be carried over: there is nothing to make a document of"})
+		im.faults = append(im.faults, few(im.empty)...)
+	} else {
+		im.notes = append(im.notes, few(im.empty)...)
 	}
 	if len(im.faults) > 0 {
 		return im.refused(im.faults)
 	}
-	text, err := im.document()
+	text, made, err := im.document()
 	if err != nil {
 		return Result{}, Faults{{Message: "write the document: " + err.Error()}}
 	}
@@ -98,10 +119,10 @@ func Import(sources []Source) (Result, error) {
 	}
 	c, err := config.Load(text)
 	if err != nil {
-		return im.refused(im.rejected(err))
+		return im.refused(made.rejected(err))
 	}
 	for _, w := range config.Warnings(c) {
-		im.note(Remark{Path: "the new document: " + w.Path, Message: w.Message})
+		im.note(made.trace(w.Path, w.Message))
 	}
 	im.mute(c)
 	return Result{Document: text, Config: c, Losses: arranged(im.losses), Notes: arranged(im.notes)}, nil
@@ -137,22 +158,11 @@ func (im *importer) mute(c config.Config) {
 	}
 }
 
-// rejected are the faults of the new document, which stem from the sources.
-func (im *importer) rejected(err error) Faults {
-	var errs config.Errors
-	if !errors.As(err, &errs) {
-		return Faults{{Path: "the new document", Message: err.Error()}}
-	}
-	var out Faults
-	for _, e := range errs {
-		out = append(out, Remark{Path: "the new document: " + e.Path, Message: e.Message})
-	}
-	return out
-}
-
 // importer is an import on its way.
 type importer struct {
-	objects []*object
+	objects []*object // of Kubernetes
+	bare    []*object // values of charts, and configurations by themselves
+	empty   []Remark  // places without configuration
 
 	pools       []pool
 	adverts     []advertisement
@@ -160,6 +170,7 @@ type importer struct {
 	profiles    []bfdProfile
 	communities map[string]string // what names for them stand for
 	class       string
+	excluded    bool // Nodes with the label that excludes them announce all the same
 
 	mode    mode           // what speaks BGP for MetalLB
 	frrK8s  bool           // the cluster runs frr-k8s, for MetalLB or for somebody else
@@ -176,9 +187,19 @@ func (im *importer) fault(r Remark) { im.faults = append(im.faults, r) }
 func arranged(remarks []Remark) []Remark {
 	out := slices.Clone(remarks)
 	slices.SortFunc(out, func(a, b Remark) int {
-		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Message, b.Message))
+		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Message, b.Message))
 	})
 	return slices.Compact(out)
+}
+
+// few returns the first of many remarks, and how many there are besides.
+func few(remarks []Remark) []Remark {
+	const most = 20
+	all := arranged(remarks)
+	if len(all) <= most {
+		return all
+	}
+	return append(all[:most:most], Remark{Message: fmt.Sprintf("%d more files and objects are without configuration of a load balancer", len(all)-most)})
 }
 
 // quoted returns texts for a message.

@@ -16,6 +16,7 @@ import (
 type document struct {
 	APIVersion     string          `yaml:"apiVersion"`
 	Kind           string          `yaml:"kind"`
+	ExcludeLabel   string          `yaml:"excludeLabel,omitempty"`
 	Services       *services       `yaml:"services,omitempty"`
 	Pools          []pool          `yaml:"pools"`
 	Advertisements []advertisement `yaml:"advertisements,omitempty"`
@@ -57,6 +58,7 @@ type advertisement struct {
 
 	product config.Dialect
 	every   bool // it is for all pools of the product
+	from    *object
 }
 
 type layer2 struct {
@@ -101,6 +103,7 @@ type peer struct {
 	old      string // what it was called
 	password Remark // where the source names its password; the message is not known yet
 	plain    bool   // the password itself stands there
+	from     *object
 }
 
 // internal tells whether the router is in our own AS.
@@ -109,11 +112,16 @@ func (p peer) internal() bool {
 }
 
 // document puts together what has been collected.
-func (im *importer) document() ([]byte, error) {
+func (im *importer) document() ([]byte, written, error) {
 	im.namePools()
 	d := document{APIVersion: config.APIVersion, Kind: config.Kind, Pools: im.pools, Advertisements: im.announcing()}
+	im.fitRoutes(d.Advertisements)
+	w := written{d.Pools, d.Advertisements, im.peers, im.profiles}
 	if im.class != "" {
 		d.Services = &services{Class: im.class}
+	}
+	if im.excluded {
+		d.ExcludeLabel = "ignore"
 	}
 	if len(im.peers)+len(im.profiles) > 0 {
 		d.BGP = im.routers()
@@ -122,9 +130,9 @@ func (im *importer) document() ([]byte, error) {
 	out := yaml.NewEncoder(&b)
 	out.SetIndent(2)
 	if err := out.Encode(d); err != nil {
-		return nil, err
+		return nil, w, err
 	}
-	return b.Bytes(), out.Close()
+	return b.Bytes(), w, out.Close()
 }
 
 // routers returns how BGP is spoken. Our AS number is said once, and again only
@@ -158,7 +166,6 @@ func (im *importer) announcing() []advertisement {
 		products[p.product] = true
 	}
 	var out []advertisement
-	covered := map[string]bool{}
 	taken := map[string]bool{}
 	for _, a := range im.adverts {
 		names := a.Pools
@@ -168,19 +175,15 @@ func (im *importer) announcing() []advertisement {
 				a.Pools = names
 			}
 		}
+		if a.BGP != nil && len(im.peers) == 0 {
+			a.from.note("", "no router is in what was read, so nothing is advertised by it: give the file with the routers (BGPPeers, for MetalLB) too")
+			continue
+		}
 		if len(names) == 0 {
 			continue
 		}
-		for _, name := range names {
-			covered[name] = true
-		}
 		a.Name = unique(a.Name, taken)
 		out = append(out, a)
-	}
-	for _, p := range im.pools {
-		if !covered[p.Name] {
-			p.from.note("", "pool %s is not announced in the source: no advertisement that was read selects it. That is kept: its addresses are given out and nobody answers for them", p.Name)
-		}
 	}
 	if len(out) == 0 {
 		out = append(out, advertisement{Name: "nobody", NodeSelector: []string{nowhere}, Layer2: &layer2{}})
@@ -203,6 +206,12 @@ func (im *importer) poolsOf(product config.Dialect) []string {
 
 // addPool takes in a pool, under a name that may be one of ours.
 func (im *importer) addPool(p pool) {
+	for _, other := range im.pools {
+		if other.product == p.product && other.old == p.old {
+			p.from.fault("", "the pool %q is %s too: there can be one of each name", p.old, other.from.at("").where())
+			return
+		}
+	}
 	p.Name = p.old
 	im.pools = append(im.pools, p)
 }

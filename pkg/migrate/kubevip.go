@@ -1,47 +1,58 @@
 package migrate
 
 import (
-	"fmt"
+	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// kubeVIPRules is the form of keys in kube-vip's ConfigMap.
+// kubeVIPRules is the form of keys in the ConfigMap of kube-vip's cloud provider.
 var kubeVIPRules = []string{"cidr-", "range-"}
 
-// isKubeVIP tells whether a ConfigMap is that of kube-vip's cloud provider: by
-// its name, or by what is in it.
-func isKubeVIP(o *object) bool {
-	return slices.ContainsFunc(o.object("data").keys(), func(key string) bool {
-		return slices.ContainsFunc(kubeVIPRules, func(p string) bool { return strings.HasPrefix(key, p) })
-	}) || o.name == "kubevip"
+// isKubeVIP tells whether the data of a ConfigMap has pools of kube-vip's cloud
+// provider.
+func isKubeVIP(configMap *yaml.Node) bool {
+	return hasPrefixed(under(configMap, "data"), kubeVIPRules...)
 }
 
+// kubevip carries over kube-vip: its cloud provider, which gives out addresses,
+// and its pods, which announce them.
 func (im *importer) kubevip() {
+	var all []*object
 	for _, o := range im.of("v1", "ConfigMap") {
-		if !isKubeVIP(o) {
-			continue
+		if o.isConfiguration() {
+			all = append(all, o.part("data"))
+			if o.name != "kubevip" && o.name != "plndr" {
+				o.note("", "kube-vip's provider reads the ConfigMap kubevip, unless it was told another one (KUBEVIP_CONFIG_MAP). %s is taken all the same", o.name)
+			}
 		}
-		if o.name != "kubevip" && o.name != "plndr" {
-			o.note("", "kube-vip reads the ConfigMap kubevip, not %s: in the source this one has no effect. It is taken all the same", o.name)
+	}
+	for _, o := range im.bare {
+		if o.schema == "kubevip" {
+			all = append(all, o.object("cm").object("data"))
 		}
-		im.kubeVIPMap(o)
+	}
+	how := im.kubeVIPPods()
+	for _, data := range all {
+		im.kubeVIPMap(data.as("kubevip"), how)
 	}
 }
 
 // kubeVIPMap carries over a ConfigMap. Of the keys for a namespace the source
 // takes the first that there is of cidr-NAMESPACE, cidr-global,
 // range-NAMESPACE, range-global, and nothing else even when that is full.
-func (im *importer) kubeVIPMap(o *object) {
-	data := o.part("data")
+func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 	order := ""
 	if data.text("search-order") == "desc" {
 		order = "highest"
 	}
-	skipEnds := data.text("skip-end-ips-in-cidr") == "true"
 	global := data.firstOf("cidr-global", "range-global")
+	links := map[string][]string{} // pools by the link that has their addresses
 	var own []string
 	for _, namespace := range data.namespaces() {
 		key := "cidr-" + namespace
@@ -53,8 +64,10 @@ func (im *importer) kubeVIPMap(o *object) {
 			continue
 		}
 		data.shadowed(other(key), key)
-		if im.kubeVIPPool(data, key, pool{Namespaces: []string{namespace}, Order: order}, skipEnds) {
+		if im.kubeVIPPool(data, key, pool{Namespaces: []string{namespace}, Order: order}) {
 			own = append(own, namespace)
+			link := cmp.Or(data.text("interface-"+namespace), data.text("interface-global"), how.link)
+			links[link] = append(links[link], namespace)
 		}
 	}
 	if global != "" {
@@ -62,17 +75,24 @@ func (im *importer) kubeVIPMap(o *object) {
 		if len(own) > 0 {
 			p.NamespaceSelector = []string{"kubernetes.io/metadata.name notin (" + strings.Join(own, ",") + ")"}
 		}
-		im.kubeVIPPool(data, global, p, skipEnds)
+		if im.kubeVIPPool(data, global, p) {
+			link := cmp.Or(data.text("interface-global"), how.link)
+			links[link] = append(links[link], "global")
+		}
 		data.shadowed(other(global), global)
 	}
-	im.adverts = append(im.adverts, advertisement{Name: "layer2", product: config.KubeVIP, every: true, Layer2: &layer2{}})
-	data.note("", "how kube-vip announces is not in its ConfigMap but in the environment of its pods. The document announces by layer 2 from all nodes: look at vip_arp, bgp_enable and vip_interface there")
-	data.kubeVIPLosses()
-	finish(o, data)
+	im.kubeVIPAnnounces(data, how, links)
+	for _, key := range data.keys() {
+		if strings.HasPrefix(key, "interface-") && !data.asked[key] && data.has(key) {
+			data.lose(key, "the interface is a matter of an advertisement: give this namespace a pool of its own, and name that beside layer2.interfaces")
+		}
+	}
+	data.done()
 }
 
-// kubeVIPPool takes in the pool of one key, and tells whether there is one.
-func (im *importer) kubeVIPPool(data *object, key string, p pool, skipEnds bool) bool {
+// kubeVIPPool takes in the pool of one key, and tells whether there is one. The
+// source never gives out IPv4 addresses that end in .0 or .255.
+func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 	text := data.text(key)
 	if strings.Contains(text, "0.0.0.0/32") {
 		data.lose(key, "0.0.0.0/32 asks DHCP for addresses, which is not supported: write a range that the DHCP server leaves out")
@@ -80,23 +100,47 @@ func (im *importer) kubeVIPPool(data *object, key string, p pool, skipEnds bool)
 	}
 	p.old, p.product, p.from = key[strings.Index(key, "-")+1:], config.KubeVIP, data
 	for item := range strings.SplitSeq(text, ",") {
-		if strings.TrimSpace(item) == "" {
-			continue
+		if strings.TrimSpace(item) != "" {
+			p.Addresses = append(p.Addresses, data.address(key, item)...)
 		}
-		p.Addresses = append(p.Addresses, data.address(key, item)...)
 	}
 	if len(p.Addresses) == 0 {
 		data.fault(key, "there are no addresses in it")
 		return false
 	}
-	if skipEnds {
-		p.Exclude = data.ends(key, p.Addresses)
+	if data.text("skip-end-ips-in-cidr") == "true" {
+		p.Exclude = data.ends(key, slices.DeleteFunc(slices.Clone(p.Addresses), func(a string) bool { return strings.Contains(a, ":") }))
 	}
+	p.Addresses = disjoint(p.Addresses)
+	p.AvoidBuggyIPs = slices.ContainsFunc(p.Addresses, hasBuggy)
 	if name := p.old; name == "ipv4" || name == "ipv6" {
 		data.note(key, "this is for the namespace called %s, as in the source, not for a family", name)
 	}
-	im.addPool(p)
-	return true
+	if im.givenOnce(data, key, &p) {
+		im.addPool(p)
+		return true
+	}
+	return false
+}
+
+// givenOnce leaves out of a pool what another key has, and tells whether anything
+// remains. The source may give such addresses to Services of both.
+func (im *importer) givenOnce(data *object, key string, p *pool) bool {
+	var others []string
+	for _, other := range im.pools {
+		if other.product == config.KubeVIP {
+			others = append(others, other.Addresses...)
+		}
+	}
+	both := slices.DeleteFunc(slices.Clone(p.Addresses), func(item string) bool { return !overlap(setOf(others), item) })
+	if len(both) == 0 {
+		return true
+	}
+	data.lose(key, "%s: another key has addresses of it too, and the source may give them out twice; here only the other one gives them out", strings.Join(both, ", "))
+	rest := without(setOf(p.Addresses), setOf(others))
+	p.Addresses = ranges(rest)
+	p.Exclude = slices.DeleteFunc(p.Exclude, func(text string) bool { return !overlap(rest, text) })
+	return len(p.Addresses) > 0
 }
 
 // namespaces returns the namespaces that have a key of their own, sorted.
@@ -136,29 +180,30 @@ func (o *object) shadowed(key, by string) {
 	}
 }
 
-func (o *object) kubeVIPLosses() {
-	for _, key := range o.keys() {
-		if strings.HasPrefix(key, "allow-share-") {
-			o.skip(key)
-			o.lose(key, "Services share an address here if they carry the same ccm-baremetal.io/sharing-key")
-		}
-		if strings.HasPrefix(key, "interface-") {
-			o.skip(key)
-			o.lose(key, "the interface is a matter of an advertisement: layer2.interfaces, with the pool of that namespace")
-		}
-	}
-}
-
-// ends returns the first and last addresses of CIDRs that have more than two.
+// ends returns the first and last addresses of CIDRs that have more than two,
+// unless another one of them has them in its midst.
 func (o *object) ends(key string, addresses []string) []string {
 	var out []string
 	for _, text := range addresses {
-		if first, last, ok := edges(text); ok {
-			out = append(out, first, last)
+		first, last, _ := edges(text)
+		for _, end := range []string{first, last} {
+			if end != "" && !slices.Contains(out, end) && !inMidst(addresses, end) {
+				out = append(out, end)
+			}
 		}
 	}
 	if len(out) > 0 {
-		o.note(key, "%s", fmt.Sprintf("left out, as in the source: %s", strings.Join(out, ", ")))
+		o.note(key, "left out, as in the source: %s", strings.Join(out, ", "))
 	}
 	return out
+}
+
+// inMidst tells whether a CIDR has an address that is neither its first nor its
+// last.
+func inMidst(cidrs []string, text string) bool {
+	address, err := netip.ParseAddr(text)
+	return err == nil && slices.ContainsFunc(cidrs, func(cidr string) bool {
+		first, last, ok := edges(cidr)
+		return ok && text != first && text != last && within(cidr, address)
+	})
 }

@@ -35,12 +35,12 @@ func (im *importer) metallb() {
 	for _, o := range im.of("metallb.io", "BGPAdvertisement") {
 		im.bgpAdvertisement(o)
 	}
-	for _, o := range im.objects {
-		switch {
-		case o.kind == "ConfigMap" && o.group == "v1" && !isKubeVIP(o):
-			im.metallbConfigMap(o)
-		case o.kind == "" && o.group == "":
-			im.bare(o)
+	for _, o := range im.bare {
+		switch o.schema {
+		case "values":
+			im.helmValues(o)
+		case "config":
+			im.metallbOld(o)
 		}
 	}
 }
@@ -68,12 +68,6 @@ func (im *importer) alias(o *object, name, value string) {
 		return
 	}
 	im.communities[name] = value
-}
-
-// finish reports what nobody has asked for in an object and its spec.
-func finish(o, spec *object) {
-	spec.done()
-	o.done()
 }
 
 // metallbPools reads IPAddressPools. There the lowest priority number comes
@@ -150,7 +144,6 @@ func (im *importer) metallbPeers() {
 		spec.passwords(&p, spec.object("passwordSecret").secretName())
 		p.NodeSelector = spec.selectors("nodeSelectors")
 		im.bfd(spec, &p, "bfdProfile")
-		spec.skip("disableMP")
 		im.addPeer(spec, p)
 		finish(o, spec)
 	}
@@ -160,7 +153,11 @@ func (im *importer) metallbPeers() {
 func (im *importer) metallbIdentity(spec *object, p *peer) {
 	const ignored = "MetalLB up to 0.16 does not use it in frr-k8s mode"
 	if im.mode == modeFRRK8s {
-		spec.drop(ignored+", so it is left out: add it to the peer if its router does expect it", "localASN", "sourceAddress")
+		for _, key := range []string{"localASN", "sourceAddress"} {
+			if spec.has(key) {
+				spec.lose(key, ignored+", so it is left out: add it to the peer if its router does expect it")
+			}
+		}
 		return
 	}
 	if im.mode == "" {
@@ -188,6 +185,8 @@ func (o *object) times(p *peer, hold, keepalive string) {
 	h, _ := time.ParseDuration(p.HoldTime) // both are empty, or as duration writes them
 	k, _ := time.ParseDuration(p.KeepaliveTime)
 	switch {
+	case h == 0 && o.has(hold):
+		o.note(hold, "0 is taken for the default of 90s; newer versions of MetalLB take it for a session that never ends by itself")
 	case k > 0 && h == 0:
 		p.HoldTime = fmt.Sprintf("%ds", int(3*k.Seconds()))
 	case 3*k > h:
@@ -199,7 +198,6 @@ func (o *object) times(p *peer, hold, keepalive string) {
 // secretName returns the name in a reference to a Secret.
 func (o *object) secretName() string {
 	defer o.done()
-	o.skip("namespace")
 	return o.text("name")
 }
 
@@ -208,9 +206,12 @@ func (o *object) asn(key string) uint64 { return o.number(key, 1<<32-1) }
 
 // peerASN reads the AS number of a router.
 func (o *object) peerASN(p *peer, key, dynamic string) {
-	p.ASN = o.asn(key)
-	if kind := o.text(dynamic); kind != "" {
+	number, kind := o.asn(key), o.text(dynamic)
+	if p.ASN = number; kind != "" {
 		p.ASN = kind
+	}
+	if number != 0 && kind != "" {
+		o.fault(dynamic, "%s is set too, and MetalLB refuses both together: remove one", key)
 	}
 }
 
@@ -259,6 +260,7 @@ func (im *importer) addPeer(o *object, p peer) {
 	for _, other := range im.peers {
 		taken[other.Name] = true
 	}
+	p.from = o
 	p.Name = unique(cmp.Or(p.old, "peer-"+strings.ReplaceAll(p.Address, ":", "-")), taken)
 	if p.old != "" && p.Name != p.old {
 		o.note("", "the peer %q is called %q now", p.old, p.Name)
@@ -283,9 +285,11 @@ func (im *importer) peersCalled(o *object, key string) []string {
 // chosen reads which pools an advertisement of MetalLB is for.
 func (im *importer) chosen(spec *object, a *advertisement) {
 	names := spec.words("ipAddressPools")
-	selectors := spec.selectors("ipAddressPoolSelectors")
-	everything := spec.has("ipAddressPoolSelectors") && len(selectors) == 0
-	a.every = everything || len(names) == 0 && !spec.has("ipAddressPoolSelectors")
+	var selectors []string
+	for _, s := range spec.items("ipAddressPoolSelectors") {
+		selectors = append(selectors, s.selector())
+	}
+	a.every = slices.Contains(selectors, "") || len(names)+len(selectors) == 0
 	for _, p := range im.pools {
 		if p.product == config.MetalLB && (slices.Contains(names, p.old) || matches(selectors, p.labels)) {
 			a.Pools = append(a.Pools, p.old)
@@ -306,7 +310,7 @@ func (im *importer) chosen(spec *object, a *advertisement) {
 
 func (im *importer) l2Advertisement(o *object) {
 	spec := o.part("spec")
-	a := advertisement{Name: o.name, product: config.MetalLB, Layer2: &layer2{}}
+	a := advertisement{Name: o.name, product: config.MetalLB, Layer2: &layer2{}, from: spec}
 	im.chosen(spec, &a)
 	a.NodeSelector = spec.selectors("nodeSelectors")
 	a.ServiceSelector = spec.selectors("serviceSelectors")
@@ -320,7 +324,7 @@ func (im *importer) l2Advertisement(o *object) {
 
 func (im *importer) bgpAdvertisement(o *object) {
 	spec := o.part("spec")
-	a := advertisement{Name: o.name, product: config.MetalLB, BGP: &bgpRule{}}
+	a := advertisement{Name: o.name, product: config.MetalLB, BGP: &bgpRule{}, from: spec}
 	im.chosen(spec, &a)
 	a.NodeSelector = spec.selectors("nodeSelectors")
 	a.ServiceSelector = spec.selectors("serviceSelectors")
@@ -350,15 +354,21 @@ func (im *importer) route(o *object, r *bgpRule, length, lengthV6, preference st
 // known reads communities as numbers. Names are looked up, so that the document
 // needs none.
 func (im *importer) known(o *object, key string) []string {
-	words := o.words(key)
-	for i, text := range words {
-		if number, alias := im.communities[text]; alias {
-			words[i] = number
-			continue
-		}
-		if _, err := config.ParseCommunity(text); err != nil {
-			o.fault(key, "%q %v; the sources give a number to these names: %s", text, err, cmp.Or(quoted(slices.Sorted(maps.Keys(im.communities))), "none"))
+	var out []string
+	for _, text := range o.words(key) {
+		number, alias := im.communities[text]
+		_, err := config.ParseCommunity(text)
+		switch {
+		case alias:
+			out = append(out, number)
+		case err == nil:
+			out = append(out, text)
+		case strings.Contains(text, ":"):
+			o.fault(key, "%q %v", text, err)
+		default:
+			o.lose(key, "%q is no community, and nothing in what was read gives that name a number: the routes go without it. Give the file that does (Community) too; names with a number are %s",
+				text, cmp.Or(quoted(slices.Sorted(maps.Keys(im.communities))), "none"))
 		}
 	}
-	return words
+	return out
 }

@@ -4,98 +4,31 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// metallbConfigMap reads MetalLB's configuration up to 0.12. It is taken from
-// whatever ConfigMap has it.
-func (im *importer) metallbConfigMap(o *object) {
-	data := o.part("data")
-	found := false
-	for _, key := range data.keys() {
-		if key != "config" && key != "config.yaml" {
-			continue
-		}
-		found = true
-		if o.name != "config" || key != "config" {
-			o.note("data."+key, "MetalLB reads the key config of the ConfigMap config; this one is taken all the same")
-		}
-		inner := im.nested(data, key)
-		im.metallbOld(inner)
-	}
-	if !found {
-		o.fault("data", "a ConfigMap of none of the products that are known here: MetalLB's has the key config; kube-vip's is called kubevip and has keys such as range-global")
-		return
-	}
-	finish(o, data)
-}
-
-// nested reads the YAML inside of a text.
-func (im *importer) nested(o *object, key string) *object {
-	inner := &importer{}
-	n := o.get(key)
-	if n == nil || !isText(n) {
-		o.fault(key, "expected the configuration as a text (%s: |)", key)
-		return nil
-	}
-	inner.read([]Source{{Name: o.source, Text: []byte(n.Value)}})
-	for _, r := range inner.faults {
-		o.fault(key, "%s", strings.TrimPrefix(r.String(), o.source+": "))
-	}
-	if len(inner.faults) > 0 || len(inner.objects) == 0 {
-		return nil
-	}
-	if len(inner.objects) > 1 {
-		o.fault(key, "a second YAML document: the configuration is a single one")
-	}
-	return o.inner(o.at(key).Path, inner.objects[0].node)
-}
-
-// bare reads what is no Kubernetes object: values of a chart, or the inner
-// configuration by itself.
-func (im *importer) bare(o *object) {
-	keys := o.keys()
-	has := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(n string) bool { return slices.Contains(keys, n) })
-	}
-	switch {
-	case has("configInline", "existingConfigMap", "arpAddresses", "frrk8s", "speaker"):
-		im.helmValues(o)
-	case has("address-pools", "peers", "bgp-communities"):
-		im.metallbOld(o)
-	default:
-		o.fault("", "this is no object of any product that is known here, nor MetalLB's configuration or Helm values. Variables of an installer are not read: import from the cluster that it has made")
-	}
-}
-
 // helmValues reads the values of MetalLB's chart. Up to 0.12 they may have the
 // configuration in them.
 func (im *importer) helmValues(o *object) {
-	if o.has("existingConfigMap") {
-		if o.has("configInline") {
-			o.fault("configInline", "existingConfigMap is set too: which of them is in force cannot be told")
-			return
-		}
-		o.fault("existingConfigMap", "the configuration is in the ConfigMap %q: import that", o.text("existingConfigMap"))
+	if o.has("existingConfigMap") && o.has("configInline") {
+		o.fault("configInline", "existingConfigMap is set too: which of them is in force cannot be told")
 		return
 	}
-	if inline := o.object("configInline"); inline != nil {
-		im.metallbOld(inline)
+	if name := o.text("existingConfigMap"); !slices.ContainsFunc(im.objects, func(o *object) bool { return o.kind == "ConfigMap" && o.name == name }) {
+		delete(o.asked, "existingConfigMap") // a loss
 	}
+	im.metallbOld(o.object("configInline").as("config"))
 	if text := o.text("arpAddresses"); text != "" {
 		im.addPool(pool{old: "default", product: config.MetalLB, from: o, Addresses: o.address("arpAddresses", text)})
-		im.adverts = append(im.adverts, advertisement{Name: "layer2", Pools: []string{"default"}, product: config.MetalLB, Layer2: &layer2{}})
+		im.adverts = append(im.adverts, advertisement{Name: "layer2", Pools: []string{"default"}, product: config.MetalLB, Layer2: &layer2{}, from: o})
 	}
-	im.class = o.text("loadBalancerClass")
-	o.skip("frrk8s") // metallbMode has read it
-	for _, key := range o.keys() {
-		if !o.asked[key] {
-			o.skip(key)
-			o.lose(key, "a setting of how MetalLB is installed, not of what it does")
-		}
+	im.class = cmp.Or(im.class, o.text("loadBalancerClass"))
+	if speaker := o.object("speaker"); speaker != nil {
+		im.excluded = im.excluded || speaker.boolean("ignoreExcludeLB", false)
+		im.speakerNodes(speaker, under(speaker.node, "nodeSelector"))
 	}
+	o.done()
 }
 
 // metallbOld reads the configuration up to 0.12.
@@ -161,8 +94,7 @@ func (im *importer) oldPool(o *object) {
 func (im *importer) oldProtocol(o *object, name, protocol, advertisements string) {
 	switch p := o.text(protocol); p {
 	case "layer2":
-		im.adverts = append(im.adverts, advertisement{Name: name, Pools: []string{name}, product: config.MetalLB, Layer2: &layer2{}})
-		o.drop("a pool that is announced by layer 2 advertises nothing to routers", advertisements)
+		im.adverts = append(im.adverts, advertisement{Name: name, Pools: []string{name}, product: config.MetalLB, Layer2: &layer2{}, from: o})
 	case "bgp":
 		im.oldRoutes(o, name, advertisements)
 	default:
@@ -173,10 +105,10 @@ func (im *importer) oldProtocol(o *object, name, protocol, advertisements string
 func (im *importer) oldRoutes(o *object, name, advertisements string) {
 	items := o.items(advertisements)
 	if len(items) == 0 {
-		im.adverts = append(im.adverts, advertisement{Name: name, Pools: []string{name}, product: config.MetalLB, BGP: &bgpRule{}})
+		im.adverts = append(im.adverts, advertisement{Name: name, Pools: []string{name}, product: config.MetalLB, BGP: &bgpRule{}, from: o})
 	}
 	for _, item := range items {
-		a := advertisement{Name: name, Pools: []string{name}, product: config.MetalLB, BGP: &bgpRule{}}
+		a := advertisement{Name: name, Pools: []string{name}, product: config.MetalLB, BGP: &bgpRule{}, from: item}
 		if advertisements == "bgpAdvertisements" {
 			im.route(item, a.BGP, "aggregationLength", "aggregationLengthV6", "localPref")
 		} else {

@@ -135,6 +135,19 @@ func TestPasswordsAreNeverShown(t *testing.T) {
 
 var separator = regexp.MustCompile(`(?m)^---\n`)
 
+// unplaced is an outcome without lines, which depend on the order in a file.
+func unplaced(r Result, err error) []txtar.File {
+	var faults Faults
+	errors.As(err, &faults)
+	for _, remarks := range [][]Remark{r.Losses, r.Notes, faults} {
+		for i := range remarks {
+			remarks[i].Line = 0
+		}
+		slices.SortFunc(remarks, func(a, b Remark) int { return strings.Compare(a.String(), b.String()) })
+	}
+	return shown(r, err)
+}
+
 // Neither the order of documents nor their distribution over files changes
 // anything, and Windows line ends and a byte order mark do not either.
 func TestOrderAndFormDoNotMatter(t *testing.T) {
@@ -145,12 +158,12 @@ func TestOrderAndFormDoNotMatter(t *testing.T) {
 				parts = append(parts, Source{s.Name, []byte(text)})
 			}
 		}
-		want := shown(Import(parts))
+		want := unplaced(Import(parts))
 		slices.Reverse(parts)
 		for i := range parts {
 			parts[i].Text = []byte("\ufeff" + strings.ReplaceAll(string(parts[i].Text), "\n", "\r\n"))
 		}
-		if diff := cmp.Diff(string(txtar.Format(&txtar.Archive{Files: want})), string(txtar.Format(&txtar.Archive{Files: shown(Import(parts))}))); diff != "" {
+		if diff := cmp.Diff(string(txtar.Format(&txtar.Archive{Files: want})), string(txtar.Format(&txtar.Archive{Files: unplaced(Import(parts))}))); diff != "" {
 			t.Errorf("%s: reversed:\n%s", name, diff)
 		}
 	}

@@ -3,7 +3,7 @@ package migrate
 import (
 	"cmp"
 	"fmt"
-	"regexp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,11 +14,14 @@ import (
 )
 
 // object is a mapping of a source. It knows which of its keys have been asked
-// for: the others are losses. A nil object has no keys.
+// for: of the others the tables of keys say whether they are losses. A nil
+// object has no keys.
 type object struct {
 	im     *importer
 	source string
-	path   string
+	path   string // for people
+	joint  string // between path and a key
+	schema string // where its keys are in the tables
 	node   *yaml.Node
 	asked  map[string]bool
 	spare  bool // nothing of it goes into the document: what cannot be understood is a loss, no fault
@@ -26,17 +29,31 @@ type object struct {
 	// Of a Kubernetes object; empty inside of one.
 	group, kind, namespace, name string
 	labels                       map[string]string
+	holder                       bool // configuration was found inside of it
 }
 
 // object returns a mapping; nil, with a fault, if n is none.
-func (im *importer) object(source, path string, n *yaml.Node) *object {
-	return (&object{im: im, source: source}).inner(path, n)
+func (im *importer) object(source, path, schema string, n *yaml.Node) *object {
+	return (&object{im: im, source: source}).mapping(path, schema, n)
 }
 
-// inner returns a mapping inside of o; nil, with a fault, if n is none.
-func (o *object) inner(path string, n *yaml.Node) *object {
-	n = resolved(n)
-	o = &object{im: o.im, source: o.source, path: path, node: n, asked: map[string]bool{}, spare: o.spare}
+// inner returns the mapping that stands under a key of o; nil, with a fault, if
+// n is none.
+func (o *object) inner(key string, n *yaml.Node) *object {
+	return o.mapping(o.at(key).Path, o.schema+"."+withoutIndex(key), n)
+}
+
+// withoutIndex turns "peers[3] (tor)" into "peers[]".
+func withoutIndex(key string) string {
+	if name, _, item := strings.Cut(key, "["); item {
+		return name + "[]"
+	}
+	return key
+}
+
+func (o *object) mapping(path, schema string, n *yaml.Node) *object {
+	n = merged(resolved(n))
+	o = &object{im: o.im, source: o.source, path: path, joint: ".", schema: schema, node: n, asked: map[string]bool{}, spare: o.spare}
 	if n.Kind != yaml.MappingNode || isMark(n) {
 		o.fault("", "expected a mapping, got %s", describe(n))
 		return nil
@@ -52,17 +69,34 @@ func (o *object) inner(path string, n *yaml.Node) *object {
 	return o
 }
 
-// sortedObjects brings objects into an order that does not depend on that of
-// the sources.
-func sortedObjects(objects []*object) []*object {
-	slices.SortStableFunc(objects, func(a, b *object) int {
-		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.name, b.name), cmp.Compare(a.source, b.source))
-	})
-	return objects
+// as makes o what the tables know by another name.
+func (o *object) as(schema string) *object {
+	if o != nil {
+		o.schema = schema
+	}
+	return o
 }
 
-// of returns the objects of a kind in an API group, and marks their frame as
-// read.
+// sortObjects brings objects into an order that does not depend on that of the
+// sources. What a cluster has comes before what files say of the same object.
+func sortObjects(objects []*object) {
+	slices.SortStableFunc(objects, func(a, b *object) int {
+		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.name, b.name),
+			-compareBools(a.source == Cluster, b.source == Cluster), cmp.Compare(a.source, b.source))
+	})
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// of returns the objects of some kinds in an API group.
 func (im *importer) of(group string, kinds ...string) []*object {
 	var out []*object
 	for _, o := range im.objects {
@@ -73,89 +107,71 @@ func (im *importer) of(group string, kinds ...string) []*object {
 	return out
 }
 
-// resolved returns what an alias stands for.
-func resolved(n *yaml.Node) *yaml.Node {
-	for range deepest {
-		if n.Kind != yaml.AliasNode {
-			break
+// pair returns the key and the value of a key, nil if it is not there.
+func (o *object) pair(name string) (key, value *yaml.Node) {
+	if o == nil {
+		return nil, nil
+	}
+	for i := 0; i+1 < len(o.node.Content); i += 2 {
+		if o.node.Content[i].Value == name {
+			return o.node.Content[i], resolved(o.node.Content[i+1])
 		}
-		n = n.Alias
 	}
-	return n
-}
-
-func isNull(n *yaml.Node) bool {
-	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
-}
-
-func isText(n *yaml.Node) bool {
-	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str"
-}
-
-// isMark tells whether n is what YAML makes of {{ ... }}.
-func isMark(n *yaml.Node) bool {
-	return n.Kind == yaml.MappingNode && len(n.Content) > 0 && n.Content[0].Kind == yaml.MappingNode
-}
-
-// describe says what stands there, to follow "got". It quotes no text, which
-// may be a password.
-func describe(n *yaml.Node) string {
-	switch {
-	case isMark(n):
-		return "the mark of a template that was not filled in, {{ ... }}"
-	case n.Kind == yaml.MappingNode:
-		return "a mapping"
-	case n.Kind == yaml.SequenceNode:
-		return "a list"
-	case isText(n):
-		return "a text"
-	}
-	return n.Value
+	return nil, nil
 }
 
 // get returns the value of a key, nil if there is none, and marks it as read.
-func (o *object) get(key string) *yaml.Node {
+func (o *object) get(name string) *yaml.Node {
 	if o == nil {
 		return nil
 	}
-	o.asked[key] = true
-	for i := 0; i+1 < len(o.node.Content); i += 2 {
-		if o.node.Content[i].Value == key {
-			if n := resolved(o.node.Content[i+1]); !isNull(n) {
-				return n
-			}
-		}
+	o.asked[name] = true
+	if _, value := o.pair(name); value != nil && !isNull(value) {
+		return value
 	}
 	return nil
 }
 
-// has tells whether a key has a value.
-func (o *object) has(key string) bool { return o.get(key) != nil }
+// has tells whether a key has a value. An empty text is none, to all products
+// that are read here.
+func (o *object) has(name string) bool {
+	n := o.get(name)
+	return n != nil && (n.Kind != yaml.ScalarNode || n.Value != "")
+}
 
 // keys returns the keys in the order of the source.
 func (o *object) keys() []string {
-	var out []string
 	if o == nil {
 		return nil
 	}
+	var out []string
 	for i := 0; i+1 < len(o.node.Content); i += 2 {
 		out = append(out, o.node.Content[i].Value)
 	}
 	return out
 }
 
+// at returns the place of a key, or of an item such as "peers[3] (tor)"; of o
+// itself if the key is empty.
 func (o *object) at(key string) Remark {
-	path := o.path
-	switch {
-	case key == "":
-	case path == "":
-		path = key
-	case o.kind != "":
-		path += ": " + key
-	default:
-		path += "." + key
+	r := Remark{Source: o.source, Line: o.node.Line, Path: o.path}
+	if key == "" {
+		return r
 	}
-	return Remark{Source: o.source, Path: path}
+	if r.Path = key; o.path != "" {
+		r.Path = o.path + o.joint + key
+	}
+	name, rest, isItem := strings.Cut(key, "[")
+	k, value := o.pair(name)
+	if k == nil {
+		return r
+	}
+	r.Line = k.Line
+	number, _, _ := strings.Cut(rest, "]")
+	if i, err := strconv.Atoi(number); isItem && err == nil && value.Kind == yaml.SequenceNode && i < len(value.Content) {
+		r.Line = value.Content[i].Line
+	}
+	return r
 }
 
 func (o *object) remark(key, format string, args ...any) Remark {
@@ -175,15 +191,6 @@ func (o *object) fault(key, format string, args ...any) {
 	o.im.fault(o.remark(key, format, args...))
 }
 
-// drop reports keys that have a value as losses, all for one reason.
-func (o *object) drop(why string, keys ...string) {
-	for _, key := range keys {
-		if o.has(key) {
-			o.lose(key, "%s", why)
-		}
-	}
-}
-
 // skip marks keys as read that need not be carried over.
 func (o *object) skip(keys ...string) {
 	for _, key := range keys {
@@ -191,163 +198,42 @@ func (o *object) skip(keys ...string) {
 	}
 }
 
-// done reports the keys that nobody has asked for.
+// done reports the keys that nobody has asked for and that say something. What
+// the tables have as one key, such as a selector, is known by what is asked for.
 func (o *object) done() {
 	if o == nil {
 		return
 	}
-	known := make([]string, 0, len(o.asked))
-	for key := range o.asked {
-		known = append(known, key)
-	}
-	slices.Sort(known)
-	for _, key := range o.keys() {
-		if o.asked[key] {
-			continue
+	all := levels()[o.schema]
+	for _, name := range o.keys() {
+		k, is := known(o.schema, name)
+		_, value := o.pair(name)
+		switch {
+		case o.kind != "" && slices.Contains(frame, name), all == nil && o.asked[name]:
+		case !is:
+			o.lose(name, "unknown key, not carried over%s", all.meant(name))
+		case o.asked[name], k.fate == needless, saysNothing(value):
+		case k.fate == lost:
+			o.lose(name, "%s", k.here)
+		default:
+			o.lose(name, "it has no effect here, and is not carried over")
 		}
-		hint := ""
-		if near := config.Suggest(key, known); near != "" {
-			hint = fmt.Sprintf("; was %s meant?", near)
-		}
-		o.lose(key, "unknown key, not carried over%s", hint)
 	}
 }
 
-var template = regexp.MustCompile(`\$\{[^}]*\}|\{\{|^<[^<>]*>$`)
-
-// scalar returns a value as it was written; "" if there is none.
-func (o *object) scalar(key string) string {
-	n := o.get(key)
-	switch {
-	case n == nil:
-		return ""
-	case n.Kind != yaml.ScalarNode:
-		o.fault(key, "expected a text, got %s", describe(n))
-		return ""
-	case template.MatchString(n.Value):
-		o.fault(key, "the mark of a template that was not filled in: %s", template.FindString(n.Value))
+// meant asks whether another key was meant by one that is unknown.
+func (l *level) meant(name string) string {
+	if l == nil {
 		return ""
 	}
-	return strings.TrimSpace(n.Value)
-}
-
-func (o *object) text(key string) string { return o.scalar(key) }
-
-// boolean returns a truth value; without one, what is given.
-func (o *object) boolean(key string, without bool) bool {
-	n := o.get(key)
-	switch {
-	case n == nil:
-		return without
-	case n.Kind != yaml.ScalarNode || n.ShortTag() != "!!bool":
-		o.fault(key, "expected true or false without quotes, got %s", describe(n))
-		return without
-	}
-	return n.Value == "true"
-}
-
-// number returns a whole number from 0 to most; 0 if there is none.
-func (o *object) number(key string, most uint64) uint64 {
-	text := o.scalar(key)
-	if text == "" {
-		return 0
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || n > most {
-		o.fault(key, "expected a whole number from 0 to %d", most)
-		return 0
-	}
-	return n
-}
-
-// object returns the mapping under a key, nil if there is none.
-func (o *object) object(key string) *object {
-	n := o.get(key)
-	if n == nil {
-		return nil
-	}
-	return o.inner(o.at(key).Path, n)
-}
-
-// part returns the mapping under a key, an empty one if there is none.
-func (o *object) part(key string) *object {
-	if m := o.object(key); m != nil {
-		return m
-	}
-	return o.inner(o.at(key).Path, &yaml.Node{Kind: yaml.MappingNode})
-}
-
-// sequence returns the items of a list and their paths below o.
-func (o *object) sequence(key string) ([]*yaml.Node, []string) {
-	n := o.get(key)
-	if n == nil {
-		return nil, nil
-	}
-	if n.Kind != yaml.SequenceNode {
-		o.fault(key, "expected a list, got %s", describe(n))
-		return nil, nil
-	}
-	var nodes []*yaml.Node
-	var paths []string
-	for i, item := range n.Content {
-		item = resolved(item)
-		path := fmt.Sprintf("%s[%d]", key, i)
-		if label := labelOf(item); label != "" {
-			path += " (" + label + ")"
-		}
-		nodes, paths = append(nodes, item), append(paths, path)
-	}
-	return nodes, paths
-}
-
-// labelOf returns the name of an item of a list.
-func labelOf(n *yaml.Node) string {
-	if n.Kind != yaml.MappingNode {
-		return ""
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == "name" && n.Content[i+1].Kind == yaml.ScalarNode {
-			return n.Content[i+1].Value
-		}
+	if near := config.Suggest(name, slices.Sorted(maps.Keys(l.keys))); near != "" {
+		return "; was " + near + " meant?"
 	}
 	return ""
 }
 
-// items returns the mappings of a list.
-func (o *object) items(key string) []*object {
-	nodes, paths := o.sequence(key)
-	var out []*object
-	for i, n := range nodes {
-		if item := o.inner(o.at(paths[i]).Path, n); item != nil {
-			out = append(out, item)
-		}
-	}
-	return out
-}
-
-// words returns the texts of a list.
-func (o *object) words(key string) []string {
-	nodes, paths := o.sequence(key)
-	var out []string
-	for i, n := range nodes {
-		switch {
-		case n.Kind != yaml.ScalarNode:
-			o.fault(paths[i], "expected a text, got %s", describe(n))
-		case template.MatchString(n.Value):
-			o.fault(paths[i], "the mark of a template that was not filled in: %s", template.FindString(n.Value))
-		default:
-			out = append(out, strings.TrimSpace(n.Value))
-		}
-	}
-	return out
-}
-
-// texts returns the texts of a mapping.
-func (o *object) texts(key string) map[string]string {
-	m := o.object(key)
-	out := map[string]string{}
-	for _, k := range m.keys() {
-		out[k] = m.scalar(k)
-	}
-	return out
+// finish reports what nobody has asked for in an object and its spec.
+func finish(o, spec *object) {
+	spec.done()
+	o.done()
 }

@@ -1,58 +1,164 @@
 package migrate
 
 import (
+	"net/netip"
 	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	"go4.org/netipx"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 func (im *importer) purelb() {
+	im.pureValues()
 	groups := im.of("purelb.io", "ServiceGroup")
-	if len(groups) == 0 {
-		return
-	}
-	local := false
+	bound := pureBindings(groups)
+	var local, remote []string
 	for _, o := range groups {
 		spec := o.part("spec")
-		local = im.pureGroup(o, spec) || local
-		spec.drop("addresses that NetBox gives out cannot be carried over: list them", "netbox")
+		switch im.pureGroup(o, spec, bound) {
+		case "local":
+			local = append(local, o.name)
+		case "remote":
+			remote = append(remote, o.name)
+		}
 		finish(o, spec)
 	}
-	links := im.pureLinks()
-	if local {
-		im.adverts = append(im.adverts, advertisement{Name: "layer2", product: config.PureLB, every: true, Layer2: &layer2{Interfaces: links}})
+	im.pureLinks(local, len(remote) > 0)
+	im.pureRouters()
+	if len(remote) > 0 && len(im.peers) > 0 {
+		im.adverts = append(im.adverts, advertisement{Name: "routers", Pools: remote, product: config.PureLB, BGP: &bgpRule{}})
 	}
 }
 
-// pureGroup carries over a group, and tells whether there is a pool in it.
-func (im *importer) pureGroup(o, spec *object) bool {
-	p := pool{old: o.name, product: config.PureLB, labels: o.labels, from: o}
-	if o.name != "default" {
-		p.AutoAssign = no()
-		o.note("", "as in the source, this pool is for Services that ask for it; without a wish they get the one called default")
+// pureValues makes objects of what the values of PureLB's chart have of them.
+func (im *importer) pureValues() {
+	for _, o := range im.bare {
+		if o.schema != "purelb values" {
+			continue
+		}
+		if g := o.object("serviceGroup"); g.boolean("create", false) {
+			im.pureObject(g, "ServiceGroup", g.text("name"), under(g.node, "spec"))
+		}
+		if a := o.object("lbnodeagent"); a != nil {
+			local := &yaml.Node{Kind: yaml.MappingNode, Line: a.node.Line}
+			if key, value := a.pair("localint"); key != nil {
+				local.Content = append(local.Content, key, value)
+			}
+			im.pureObject(a, "LBNodeAgent", "default", mapping("local", local))
+		}
+		if who := o.text("defaultAnnouncer"); who != "" && who != "PureLB" {
+			im.class = "purelb.io/purelb"
+		}
+		o.done()
 	}
+}
+
+// pureObject takes in an object that the chart makes.
+func (im *importer) pureObject(from *object, kind, name string, spec *yaml.Node) {
+	if spec == nil {
+		return
+	}
+	o := im.object(from.source, from.path, kind, mapping("spec", spec))
+	o.group, o.kind, o.name = "purelb.io", kind, name
+	im.objects = append(im.objects, o)
+}
+
+// binding is what groups say of a namespace.
+type binding struct {
+	groups, defaults []string
+	enforced         bool
+}
+
+// pureBindings returns the namespaces that groups name.
+func pureBindings(groups []*object) map[string]binding {
+	out := map[string]binding{}
+	for _, o := range groups {
+		spec := o.part("spec")
+		names := spec.words("namespaces")
+		slices.Sort(names)
+		for _, namespace := range slices.Compact(names) {
+			b := out[namespace]
+			b.groups = append(b.groups, o.name)
+			if spec.boolean("namespaceDefault", false) {
+				b.defaults = append(b.defaults, o.name)
+			}
+			b.enforced = b.enforced || spec.boolean("enforceNamespaces", false)
+			out[namespace] = b
+		}
+	}
+	return out
+}
+
+// serves tells whether a Service of the namespace that asks for nothing gets an
+// address of a group.
+func (b binding) serves(group string) bool {
+	if len(b.groups) == 1 {
+		return b.groups[0] == group
+	}
+	return slices.Equal(b.defaults, []string{group})
+}
+
+// pureGroup carries over a group, and tells whether its addresses are on links
+// of the nodes (local) or not (remote); empty: it is left out.
+func (im *importer) pureGroup(o, spec *object, bound map[string]binding) string {
+	p := pool{old: o.name, product: config.PureLB, labels: o.labels, from: o}
+	where := ""
 	for _, key := range []string{"local", "remote"} {
 		part := spec.object(key)
 		if part == nil {
 			continue
 		}
-		p.pureRanges(part)
-		part.drop("a Service has one address of a family", "multiPool", "balancePools")
-		part.done()
-		if key == "remote" {
-			part.lose("", "addresses that are on no link of the nodes are advertised to routers: write bgp.peers and an advertisement with bgp for this pool; the document announces it by layer 2")
+		if !p.pureRanges(part, key == "remote") {
+			spec.skip("namespaces", "enforceNamespaces", "namespaceDefault")
+			return ""
 		}
+		part.done()
+		where = key
 	}
 	if len(p.Addresses) == 0 {
 		spec.lose("", "there are no addresses in the group: it is left out")
-		return false
+		return ""
 	}
+	if where == "remote" && len(im.of("bgp.purelb.io", "BGPConfiguration")) == 0 {
+		spec.lose("remote", "routers are told of these addresses, and which ones was not read: write bgp.peers. Until then nobody announces this pool")
+	}
+	o.pureNamespaces(&p, spec, bound)
 	im.addPool(p)
-	return true
+	return where
 }
 
-// pureRanges reads addresses in all forms that there have been.
-func (p *pool) pureRanges(part *object) {
+// pureNamespaces reads for whom a group is. Without namespaces the one called
+// default is for everybody, and any other for those who ask for it.
+func (o *object) pureNamespaces(p *pool, spec *object, bound map[string]binding) {
+	p.Namespaces = spec.words("namespaces")
+	spec.skip("enforceNamespaces", "namespaceDefault") // bound has them
+	serves := o.name == "default" && len(p.Namespaces) == 0
+	var others []string // namespaces that have groups of their own
+	for namespace, b := range bound {
+		if !slices.Contains(p.Namespaces, namespace) {
+			if slices.ContainsFunc(b.groups, b.serves) || b.enforced {
+				others = append(others, namespace)
+			}
+			continue
+		}
+		p.EnforceNamespaces = p.EnforceNamespaces || b.enforced
+		serves = serves || b.serves(o.name)
+	}
+	if !serves {
+		p.AutoAssign = no()
+		o.note("", "as in the source, this pool is for Services that ask for it")
+	}
+	if slices.Sort(others); len(others) > 0 && len(p.Namespaces) == 0 && serves {
+		p.NamespaceSelector = []string{"kubernetes.io/metadata.name notin (" + strings.Join(others, ",") + ")"}
+	}
+}
+
+// pureRanges reads addresses in all forms that there have been, and tells
+// whether PureLB accepts them.
+func (p *pool) pureRanges(part *object, remote bool) bool {
 	ranges := slices.Concat(part.items("v4pools"), part.items("v6pools"))
 	for _, key := range []string{"v4pool", "v6pool"} {
 		if one := part.object(key); one != nil {
@@ -60,40 +166,130 @@ func (p *pool) pureRanges(part *object) {
 		}
 	}
 	if part.has("pool") {
-		p.pureRange(part)
+		ranges = append(ranges, part)
 	}
 	for _, r := range ranges {
-		p.pureRange(r)
-		r.done()
+		if !p.pureRange(r, remote) {
+			return false
+		}
+		if r != part {
+			r.done()
+		}
 	}
+	p.Addresses = disjoint(p.Addresses)
+	return true
 }
 
-func (p *pool) pureRange(o *object) {
-	if text := o.text("pool"); text != "" {
-		p.Addresses = append(p.Addresses, o.address("pool", text)...)
-	}
-	o.skip("subnet")
-	if a := o.text("aggregation"); a != "" && a != "default" {
+func (p *pool) pureRange(o *object, remote bool) bool {
+	text, subnet := o.text("pool"), o.text("subnet")
+	if length := o.text("aggregation"); remote && !slices.Contains([]string{"", "default", "/32", "/128"}, length) {
 		o.lose("aggregation", "the length of a route to routers is a matter of an advertisement: bgp.aggregationLength")
 	}
+	if text == "" {
+		return true
+	}
+	if prefix, err := netip.ParsePrefix(text); err == nil && prefix != prefix.Masked() {
+		text = prefix.Addr().String() + "-" + netipx.RangeOfPrefix(prefix).To().String()
+		o.note("pool", "it begins at the address that is written, as in the source: %s", text)
+	}
+	items := o.address("pool", text)
+	for _, item := range items {
+		span, wrong := spanOf(item)
+		network, err := netip.ParsePrefix(subnet)
+		if wrong == nil && (err != nil || !network.Contains(span.From()) || !network.Contains(span.To())) {
+			o.lose("pool", "%s is not in the subnet %q: PureLB refuses the whole group for that, so nothing of it is in force, and it is left out", item, subnet)
+			return false
+		}
+	}
+	p.Addresses = append(p.Addresses, items...)
+	return true
 }
 
-// pureLinks reads on which links PureLB answers; nil means the default.
-func (im *importer) pureLinks() []string {
-	var out []string
-	for _, o := range im.of("purelb.io", "LBNodeAgent") {
+// pureLinks reads on which links PureLB answers. Each LBNodeAgent is for the
+// Nodes that it selects.
+func (im *importer) pureLinks(local []string, others bool) {
+	a := advertisement{Name: "layer2", product: config.PureLB, every: !others, Layer2: &layer2{}}
+	if others {
+		a.Pools = local
+	}
+	before := len(im.adverts)
+	agents := im.of("purelb.io", "LBNodeAgent")
+	for _, o := range agents {
 		spec := o.part("spec")
-		local := spec.object("local")
-		for _, key := range []string{"localint", "localInterface"} {
-			if text := local.text(key); text != "" && text != "default" {
-				out = append(out, local.globs(key, text)...)
+		one := a
+		one.Pools, one.from = slices.Clone(a.Pools), spec
+		one.NodeSelector = oneOf(spec.object("nodeSelector").selector())
+		one.Layer2 = &layer2{Interfaces: spec.pureInterfaces()}
+		if len(agents) > 1 {
+			one.Name = o.name
+			if len(one.NodeSelector) == 0 {
+				spec.note("", "it is for the Nodes that no other LBNodeAgent selects, there; here all Nodes announce by it: give it a nodeSelector if that matters")
 			}
 		}
-		local.drop("we configure no address on any interface, so there is no need for one", "extlbint", "dummyInterface")
-		local.drop("gratuitous announcements are always sent; layer2.gratuitousRefresh says how often they are repeated", "sendgarp", "garpConfig")
-		local.done()
+		im.adverts = append(im.adverts, one)
 		finish(o, spec)
 	}
+	if len(local) == 0 {
+		im.adverts = im.adverts[:before]
+	} else if len(agents) == 0 {
+		im.adverts = append(im.adverts, a)
+	}
+}
+
+// pureInterfaces returns the links of an LBNodeAgent; nil means the default,
+// which is the link whose subnet has the address.
+func (o *object) pureInterfaces() []string {
+	local := o.object("local")
+	defer local.done()
+	var out []string
+	byRoute := true
+	for _, key := range []string{"localint", "localInterface"} {
+		if text := local.text(key); text != "" && text != "default" {
+			out, byRoute = append(out, local.globs(key, text)...), false
+		}
+	}
+	more := local.words("interfaces")
+	if byRoute && len(more) > 0 {
+		local.note("interfaces", "%s: nothing has to be said here, as an address is announced on the link whose subnet has it", quoted(more))
+		return nil
+	}
+	out = append(out, more...)
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// pureRouters reads the routers of the GoBGP that comes with PureLB.
+func (im *importer) pureRouters() {
+	for _, o := range im.of("bgp.purelb.io", "BGPConfiguration") {
+		spec := o.part("spec")
+		global := spec.object("global")
+		asn := global.asn("asn")
+		for _, n := range spec.items("neighbors") {
+			c := n.part("config")
+			p := peer{LocalASN: c.asn("localAsn"), ASN: c.asn("peerAsn"), Address: c.text("neighborAddress"), Interface: c.text("neighborInterface"), VRF: c.text("vrf")}
+			if p.LocalASN == 0 {
+				p.LocalASN = asn
+			}
+			p.NodeSelector = oneOf(n.object("nodeSelector").selector())
+			p.PasswordSecret, p.password = c.object("authPasswordSecretRef").text("name"), c.at("authPasswordSecretRef")
+			if c.has("authPassword") {
+				p.PasswordSecret, p.plain = "bgp-"+unique(p.Address, map[string]bool{}), true
+			}
+			if hops := n.object("ebgpMultihop"); hops.boolean("enabled", false) && !p.internal() {
+				p.Multihop = min(max(hops.number("multihopTtl", 255), 2), ttlAnyHops)
+			}
+			if timers := n.object("timers").object("config"); timers != nil {
+				timers.times(&p, "holdTime", "keepaliveInterval")
+				p.ConnectTime = timers.duration("connectRetry")
+			}
+			transport := n.object("transport")
+			p.SourceAddress = transport.text("localAddress")
+			im.addPeer(c, p)
+			transport.done()
+			c.done()
+			n.done()
+		}
+		global.done()
+		finish(o, spec)
+	}
 }

@@ -1,10 +1,8 @@
 package migrate
 
 import (
-	"bytes"
-	"errors"
-	"fmt"
-	"io"
+	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -13,126 +11,126 @@ import (
 // deepest is how many lists of objects may be in one another.
 const deepest = 8
 
-// mostAliased is how many values the aliases of one document may stand for. A
-// few bytes of aliases of lists of aliases stand for more than anybody can read.
-const mostAliased = 100_000
-
 // read takes the sources apart into objects.
 func (im *importer) read(sources []Source) {
 	for _, s := range sources {
-		yamls := yaml.NewDecoder(bytes.NewReader(bytes.TrimPrefix(s.Text, []byte("\ufeff"))))
-		found := false
-		for {
-			var root yaml.Node
-			err := yamls.Decode(&root)
-			if errors.Is(err, io.EOF) {
-				break
-			}
-			if err != nil {
-				im.fault(Remark{Source: s.Name, Message: invalid(s.Text, err)})
-				found = true
-				break
-			}
-			if len(root.Content) > 0 && !isNull(root.Content[0]) {
-				found = true
-				if fault := overgrown(root.Content[0]); fault != "" {
-					im.fault(Remark{Source: s.Name, Message: fault})
-					continue
-				}
-				im.add(s.Name, root.Content[0], 0)
-			}
+		t := file(s)
+		roots, fault := t.documents()
+		switch {
+		case fault != nil && configures.MatchString(t.yaml):
+			im.fault(*fault)
+		case fault != nil:
+			im.barren(*fault)
+		case len(roots) == 0:
+			im.barren(Remark{Source: s.Name, Message: "there is nothing in it"})
 		}
-		if !found {
-			im.fault(Remark{Source: s.Name, Message: "there is nothing in it"})
+		for _, n := range roots {
+			im.add(s.Name, n, 0)
 		}
 	}
 }
 
-// overgrown says what is wrong with the aliases of a document; empty: nothing.
-func overgrown(root *yaml.Node) string {
-	a := aliases{sizes: map[*yaml.Node]int{}}
-	a.size(root)
-	return a.fault
-}
+// configures finds out whether a text that cannot be read, or that stands inside
+// of something else, has configuration of a load balancer in it.
+var configures = regexp.MustCompile(`(?m)(?:^(?:\s*- )?|[{,] ?)"?kind"?: ?"?(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + `)\b` +
+	`|(?:^|[\s{,])"?(?:address-pools|peer-address|configInline|arpAddresses|cidr-global|range-global)"?:`)
 
-// aliases counts what the aliases of a document stand for.
-type aliases struct {
-	sizes map[*yaml.Node]int // values below, with aliases followed; 0: on its way
-	count int
-	fault string // the first
-}
-
-// size returns how many values a node stands for, itself included. Each node is
-// counted once, however often it is meant.
-func (a *aliases) size(n *yaml.Node) int {
-	if known, seen := a.sizes[n]; seen {
-		return known
-	}
-	a.sizes[n] = 0
-	total := 1
-	for _, c := range n.Content {
-		if c.Kind == yaml.AliasNode {
-			total += a.follow(c)
-		} else {
-			total += a.size(c)
-		}
-		total = min(total, mostAliased+1) // more does not matter, and must not overflow
-	}
-	a.sizes[n] = total
-	return total
-}
-
-// follow returns how many values an alias stands for.
-func (a *aliases) follow(alias *yaml.Node) int {
-	size := a.size(alias.Alias)
-	a.count = min(a.count+size, mostAliased+1)
-	switch {
-	case a.fault != "":
-	case size == 0:
-		a.fault = fmt.Sprintf("line %d: the alias *%s stands for something that it is a part of", alias.Line, alias.Value)
-	case a.count > mostAliased:
-		a.fault = fmt.Sprintf("line %d: the aliases up to *%s stand for more than %d values: write out what is meant", alias.Line, alias.Value, mostAliased)
-	}
-	return size
-}
-
-// invalid says why a text is no YAML.
-func invalid(text []byte, err error) string {
-	for i, line := range strings.Split(string(text), "\n") {
-		indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
-		if strings.Contains(indent, "\t") && strings.TrimSpace(line) != "" {
-			return fmt.Sprintf("line %d: a tab in the indentation: YAML takes blanks only", i+1)
-		}
-	}
-	hint := ""
-	if strings.Contains(err.Error(), "did not find expected") {
-		hint = ", there or further down: is the indentation uneven, or is the key of a list missing?"
-	}
-	return "no valid YAML: " + strings.TrimPrefix(err.Error(), "yaml: ") + hint
-}
+// barren takes in a reason why there is no configuration in a place. That is
+// worth knowing; and if there is none anywhere, it is what is wrong.
+func (im *importer) barren(r Remark) { im.empty = append(im.empty, r) }
 
 // add takes in one document, or the items of a list of objects.
 func (im *importer) add(source string, n *yaml.Node, depth int) {
-	o := im.object(source, "", n)
-	if o == nil {
-		return
-	}
-	o.kind = o.text("kind")
-	apiVersion := o.text("apiVersion")
-	o.group, _, _ = strings.Cut(apiVersion, "/")
-	o.spare = o.group == "v1" && o.kind == "Service"
-	if strings.HasSuffix(o.kind, "List") && depth < deepest {
-		o.skip("metadata")
-		for _, item := range o.items("items") {
-			im.add(source, item.node, depth+1)
+	if n = merged(resolved(n)); n.Kind != yaml.MappingNode || isMark(n) {
+		if !im.search(place{source: source, depth: depth}, n) {
+			im.barren(Remark{Source: source, Line: n.Line, Message: "expected an object, got " + describe(n)})
 		}
-		o.done()
 		return
 	}
-	if meta := o.object("metadata"); meta != nil && o.kind != "" {
-		o.name, o.namespace, o.labels = meta.text("name"), meta.text("namespace"), meta.texts("labels")
+	o := im.object(source, "", "", n)
+	o.kind = o.text("kind")
+	o.group, _, _ = strings.Cut(o.text("apiVersion"), "/")
+	o.schema = o.kind
+	o.spare = o.group == "v1" && o.kind == "Service"
+	if items := o.get("items"); strings.HasSuffix(o.kind, "List") && items != nil && items.Kind == yaml.SequenceNode && depth < deepest {
+		for _, item := range items.Content {
+			im.add(source, item, depth+1)
+		}
+		return
+	}
+	if meta := o.get("metadata"); meta != nil && meta.Kind == yaml.MappingNode && o.kind != "" {
+		m := o.object("metadata")
+		o.name, o.namespace, o.labels = m.text("name"), m.text("namespace"), m.texts("labels")
+	}
+	if o.kind != "" {
+		o.joint = ": "
 		o.path = strings.TrimSpace(o.kind + " " + strings.TrimPrefix(o.namespace+"/"+o.name, "/"))
 	}
-	o.skip("status")
-	im.objects = append(im.objects, o)
+	im.sort(o, depth)
+}
+
+// sort decides what an object is to us.
+func (im *importer) sort(o *object, depth int) {
+	at := place{source: o.source, path: o.path, joint: o.joint, depth: depth}
+	switch {
+	case isSealed(o.node):
+		im.sealed(o)
+	case isKustomization(o):
+		im.kustomization(o, at)
+	case o.isConfiguration() || o.group == "v1" && o.kind == "Service":
+		if o.name == "" && !o.spare {
+			o.fault("", "the object has no name: metadata.name is missing")
+		}
+		im.objects = append(im.objects, o)
+	case o.kind == "" && valuesOf(o.node) != "":
+		im.values(at, o.node)
+	case o.kind == "Secret" || o.kind == "CustomResourceDefinition":
+		im.objects = append(im.objects, o)
+	default:
+		if o.holder = im.within(at, o.node); o.kind != "" {
+			im.objects = append(im.objects, o)
+			if o.holder && (o.kind != "ConfigMap" || o.name != "config") {
+				o.note("", "there is configuration of a load balancer inside of it: read as if it were in force")
+			}
+		} else if !o.holder {
+			o.im.barren(o.remark("", "this is no object of any product that is known here, nor MetalLB's configuration or Helm values. Variables of an installer are not read: import from the cluster that it has made"))
+		}
+	}
+}
+
+// isConfiguration tells whether o is an object that configures a load balancer.
+func (o *object) isConfiguration() bool {
+	return slices.Contains(kinds[o.group], o.kind) && o.group != "v1" || o.kind == "ConfigMap" && (isKubeVIP(o.node) || o.name == "kubevip")
+}
+
+// isSealed tells whether SOPS has encrypted something that is read here.
+func isSealed(n *yaml.Node) bool {
+	if n.Kind == yaml.ScalarNode {
+		return strings.HasPrefix(n.Value, "ENC[AES256_GCM,")
+	}
+	for i, c := range n.Content {
+		secret := n.Kind == yaml.MappingNode && i%2 == 1 && slices.Contains([]string{"password", "sops"}, n.Content[i-1].Value)
+		if !secret && isSealed(c) {
+			return true
+		}
+	}
+	return false
+}
+
+// sealed tells of an object that is encrypted.
+func (im *importer) sealed(o *object) {
+	r := Remark{Source: o.source, Message: "encrypted by SOPS: import what it decrypts, sops -d " + o.source + " | ccm-baremetal import -"}
+	if o.source == "-" {
+		r.Message = "encrypted by SOPS: decrypt it first, sops -d FILE | ccm-baremetal import -"
+	}
+	switch {
+	case o.kind == "Secret":
+		im.objects = append(im.objects, o)
+	case o.isConfiguration() || valuesOf(o.node) != "" || o.kind == "ConfigMap" && o.name == "config":
+		im.fault(r)
+	default: // nobody knows what it is
+		r.Path = o.path
+		im.lose(r)
+		im.barren(r)
+	}
 }

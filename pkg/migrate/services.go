@@ -9,20 +9,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
 
-// lostAnnotations are annotations of other products that mean nothing here,
-// with what to do about them. Those that are understood need no mention.
-var lostAnnotations = map[string]string{
-	"kube-vip.io/serviceInterface":              "the interface is a matter of an advertisement: layer2.interfaces",
-	"kube-vip.io/vipHost":                       "which node announces is decided by the announcers",
-	"kube-vip.io/loadbalancerHostname":          "a status has addresses, no name",
-	"lbipam.cilium.io/sharing-cross-namespace":  "Services share an address in any namespaces if all carry the same key",
-	"io.cilium/lb-ipam-sharing-cross-namespace": "Services share an address in any namespaces if all carry the same key",
-	"lb.kubesphere.io/v1alpha1":                 "remove it",
-	"eip.openelb.kubesphere.io/v1alpha2":        "ask for the pool by ccm-baremetal.io/pool",
-	"protocol.openelb.kubesphere.io/v1alpha1":   "how a pool is announced is a matter of an advertisement",
-	"projectcalico.org/ipv4pools":               "ask for the pool by ccm-baremetal.io/pool",
-	"projectcalico.org/ipv6pools":               "ask for the pool by ccm-baremetal.io/pool",
-	"projectcalico.org/loadBalancerIPs":         "ask for the address by ccm-baremetal.io/addresses",
+// prefixes are those of annotations that belong to the products.
+var prefixes = []string{"metallb.io/", "metallb.universe.tf/", "kube-vip.io/", "lbipam.cilium.io/", "io.cilium/lb-ipam", "purelb.io/"}
+
+// loseAnnotations tells of annotations that mean something to the product only.
+func (o *object) loseAnnotations(annotations *object) {
+	for _, name := range annotations.keys() {
+		k, is := known("annotation", name)
+		value := annotations.get(name).Value
+		place := annotations.at(name)
+		place.Path = o.path + ": annotation " + name
+		switch {
+		case value == "" || value == "false":
+			continue
+		case is && k.fate == lost:
+			place.Message = "not understood here: " + k.here
+		case !is && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) }):
+			place.Message = "an annotation that is not known here"
+		default:
+			continue
+		}
+		o.im.lose(place)
+	}
 }
 
 // services looks at the Services among the objects: what their annotations
@@ -34,12 +42,7 @@ func (im *importer) services() {
 		if o.part("spec").text("type") != "LoadBalancer" {
 			continue
 		}
-		annotations := o.object("metadata").object("annotations")
-		for _, key := range annotations.keys() {
-			if why, lost := lostAnnotations[key]; lost {
-				o.lose("annotation "+key, "not understood here: %s", why)
-			}
-		}
+		o.loseAnnotations(o.object("metadata").object("annotations"))
 		for _, s := range wish.SharingKey(o.labels, config.Dialects()).Said {
 			o.note("label "+s.Where, "has no effect as a label, in the source neither: it is an annotation")
 		}
@@ -63,29 +66,32 @@ func (p pool) has(address netip.Addr) bool {
 		!slices.ContainsFunc(p.Exclude, func(text string) bool { return within(text, address) })
 }
 
-// within tells whether an address is in an address, a CIDR or a range.
-func within(text string, address netip.Addr) bool {
-	if prefix, err := netip.ParsePrefix(text); err == nil {
-		return prefix.Contains(address)
-	}
-	left, right, isRange := strings.Cut(text, "-")
-	first, err := netip.ParseAddr(strings.TrimSpace(left))
-	if err != nil || !isRange {
-		return err == nil && first == address
-	}
-	last, err := netip.ParseAddr(strings.TrimSpace(right))
-	return err == nil && first.Compare(address) <= 0 && address.Compare(last) <= 0
-}
-
-// strangers tells of objects that are no configuration of anything known here.
+// strangers tells of objects that are no configuration of anything known here,
+// and of sources that have nothing else.
 func (im *importer) strangers() {
+	useful := map[string]bool{}
+	for _, o := range im.bare {
+		useful[o.source] = true
+	}
 	for _, o := range im.objects {
-		_, speakers := o.bgpType()
-		known := slices.Contains(kinds[o.group], o.kind) || speakers
-		switch _, product := kinds[o.group]; {
-		case known || o.kind == "" && o.group == "":
-		case product && o.group != "v1":
-			o.lose("", "a kind that is not known here: nothing of it is carried over")
+		useful[o.source] = useful[o.source] || o.holder || o.isConfiguration() || o.spare
+	}
+	for _, o := range im.objects {
+		known := o.holder || o.isConfiguration() || o.group == "v1" && o.kind == "Service" || slices.Contains(records[o.group], o.kind)
+		switch why, relevant := lostKinds[o.kind]; {
+		case known:
+		case relevant && strings.Contains(o.group, "."):
+			o.lose("", "%s", why)
+		case o.group == "metallb.io" || o.group == "purelb.io":
+			hint := ""
+			if near := config.Suggest(o.kind, kinds[o.group]); near != "" {
+				hint = "; was " + near + " meant?"
+			}
+			o.lose("", "a kind that is not known here: nothing of it is carried over%s", hint)
+		case o.kind == "ConfigMap" && o.name == "bgpextras":
+			o.lose("", "configuration for MetalLB's FRR in FRR's own words: look what bgp.peers has for it")
+		case !useful[o.source]:
+			im.barren(Remark{Source: o.source, Message: "no configuration of a load balancer is in it"})
 		default:
 			o.note("", "no configuration of a load balancer: nothing of it is carried over")
 		}
@@ -94,12 +100,27 @@ func (im *importer) strangers() {
 
 // kinds are the objects that are read, by API group.
 var kinds = map[string][]string{
-	"v1":         {"ConfigMap", "Service"},
 	"metallb.io": {"IPAddressPool", "AddressPool", "L2Advertisement", "BGPAdvertisement", "BGPPeer", "BFDProfile", "Community"},
 	"cilium.io": {
 		"CiliumLoadBalancerIPPool", "CiliumL2AnnouncementPolicy", "CiliumBGPPeeringPolicy", "CiliumBGPClusterConfig",
 		"CiliumBGPPeerConfig", "CiliumBGPAdvertisement", "CiliumBGPNodeConfigOverride",
 	},
-	groupFRRK8s: {"FRRConfiguration", "FRRK8sConfiguration", "FRRNodeState", "BGPSessionState"},
-	"purelb.io": {"ServiceGroup", "LBNodeAgent"},
+	groupFRRK8s:     {"FRRConfiguration", "FRRK8sConfiguration"},
+	"purelb.io":     {"ServiceGroup", "LBNodeAgent"},
+	"bgp.purelb.io": {"BGPConfiguration"},
 }
+
+// records are objects that products write for people.
+var records = map[string][]string{
+	"metallb.io": {"ServiceL2Status", "ServiceBGPStatus", "ConfigurationState", "ConfigurationStatus"},
+	groupFRRK8s:  {"FRRNodeState", "BGPSessionState"},
+}
+
+// lostKinds are configuration that has no counterpart here.
+var lostKinds = map[string]string{
+	"Egress":                    egressIsForeign,
+	"ClusterEgress":             egressIsForeign,
+	"CiliumEgressGatewayPolicy": egressIsForeign,
+}
+
+const egressIsForeign = "packets of pods leave with the address of their node: leave egress to whoever does it now"

@@ -140,8 +140,8 @@ func (o *object) duration(key string) string {
 	return fmt.Sprintf("%ds", int(d.Seconds()))
 }
 
-// one returns a list of one text, nil if that is empty.
-func one(text string) []string {
+// oneOf returns a list of one text, nil if that is empty.
+func oneOf(text string) []string {
 	if text == "" {
 		return nil
 	}

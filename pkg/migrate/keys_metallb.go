@@ -1,0 +1,141 @@
+package migrate
+
+import "slices"
+
+// metallbTables are the keys of MetalLB: its custom resources, its ConfigMap up
+// to 0.12, the values of its chart, and annotations of Services.
+var metallbTables = []table{
+	{"IPAddressPool", "IPAddressPool", slices.Concat(poolKeys, []key{
+		{"spec.serviceAllocation.priority", "pools with the lowest number first, 0 last", kept, "pools[].priority; the highest comes first here, so the numbers are turned round", "5", "priority: 20"},
+		{"spec.serviceAllocation.namespaces", "namespaces that the pool is for", kept, "pools[].namespaces; with `enforceNamespaces`", "[web]", "namespaces: [web]"},
+		{"spec.serviceAllocation.namespaceSelectors", "the same by labels", kept, "pools[].namespaceSelector; with `enforceNamespaces`", "[{matchLabels: {tier: web}}]", "namespaceSelector: [tier=web]"},
+		{"spec.serviceAllocation.serviceSelectors", "labels of the Services that the pool is for", kept, "pools[].serviceSelector; a Service that asks for the pool gets an address all the same, which is a loss", "[{matchLabels: {tier: web}}]", "serviceSelector: [tier=web]"},
+	})},
+	{"AddressPool", "AddressPool, up to 0.13", slices.Concat(poolKeys, []key{
+		{"spec.protocol", "layer2 or bgp", kept, "advertisements[]", "bgp", "bgp: {}"},
+		{"spec.bgpAdvertisements[].aggregationLength", "routes of this length instead of /32", kept, "advertisements[].bgp.aggregationLength", "30", "aggregationLength: 30"},
+		{"spec.bgpAdvertisements[].aggregationLengthV6", "the same for IPv6", kept, "advertisements[].bgp.aggregationLengthV6", "126", "aggregationLengthV6: 126"},
+		{"spec.bgpAdvertisements[].localPref", "the local preference", kept, "advertisements[].bgp.localPref", "200", "localPref: 200"},
+		{"spec.bgpAdvertisements[].communities", "communities of the routes", kept, "advertisements[].bgp.communities", `["64500:1"]`, "communities: [\"64500:1\"]"},
+	})},
+	{"L2Advertisement", "L2Advertisement", slices.Concat(advertisementKeys, []key{
+		{"spec.interfaces", "the links to answer on; without it all of them", kept, "advertisements[].layer2.interfaces; without it the link whose subnet holds the address", "[eth1]", "interfaces: [eth1]"},
+		{"spec.preferredNodeSelectors", "Nodes that are preferred to others", lost, "nodes are not preferred here: nodeSelector says which may announce", "[{weight: 5, preference: {matchLabels: {rack: a}}}]", ""},
+		{"spec.enableL2Lease", "a Lease that one speaker holds", needless, "the announcers agree on one owner", "true", ""},
+	})},
+	{"BGPAdvertisement", "BGPAdvertisement", slices.Concat(advertisementKeys, []key{
+		{"spec.peers", "the BGPPeers to advertise to", kept, "advertisements[].bgp.peers", "[tor]", "peers: [tor]"},
+		{"spec.communities", "communities of the routes, or names for them", kept, "advertisements[].bgp.communities", `["64500:1"]`, "communities: [\"64500:1\"]"},
+		{"spec.localPref", "the local preference", kept, "advertisements[].bgp.localPref", "200", "localPref: 200"},
+		{"spec.aggregationLength", "routes of this length instead of /32", kept, "advertisements[].bgp.aggregationLength; left out, as a loss, where a route would reach beyond the pool", "30", "aggregationLength: 30"},
+		{"spec.aggregationLengthV6", "the same for IPv6", kept, "advertisements[].bgp.aggregationLengthV6", "126", "aggregationLengthV6: 126"},
+		{"spec.asPathPrepend", "our AS number so many times more in the path", lost, "the path is not lengthened here: let routers choose by a community or by localPref", "2", ""},
+	})},
+	{"BGPPeer", "BGPPeer", []key{
+		{"spec.myASN", "our AS number", kept, "bgp.localASN", "64999", "localASN: 64999"},
+		{"spec.peerASN", "the router's AS number", kept, "bgp.peers[].asn", "64999", "asn: 64999"},
+		{"spec.dynamicASN", "internal or external instead of a number", kept, "bgp.peers[].asn", "internal", "asn: internal"},
+		{"spec.localASN", "our AS number as the router sees it", kept, "bgp.peers[].localASN; in frr-k8s mode, which does not use it up to 0.16, it is a loss", "64999", "localASN: 64999"},
+		{"spec.peerAddress", "the router's address", kept, "bgp.peers[].address", "198.51.100.77", "address: 198.51.100.77"},
+		{"spec.interface", "the link with the router at its other end, instead of an address", kept, "bgp.peers[].interface", "eth1", "interface: eth1"},
+		{"spec.sourceAddress", "the address to connect from", kept, "bgp.peers[].sourceAddress; in frr-k8s mode, which does not use it up to 0.16, it is a loss", "198.51.100.9", "sourceAddress: 198.51.100.9"},
+		{"spec.peerPort", "the router's TCP port", kept, "bgp.peers[].port", "1179", "port: 1179"},
+		{"spec.holdTime", "the session ends after so long without a sign of life", kept, "bgp.peers[].holdTime", "30s", "holdTime: 30s"},
+		{"spec.keepaliveTime", "the time between signs of life", kept, "bgp.peers[].keepaliveTime", "5s", "keepaliveTime: 5s"},
+		{"spec.connectTime", "the pause between attempts to connect", kept, "bgp.peers[].connectTime", "7s", "connectTime: 7s"},
+		{"spec.routerID", "our router ID", kept, "bgp.peers[].routerID", "10.0.0.1", "routerID: 10.0.0.1"},
+		{"spec.nodeSelectors", "the Nodes that have the session", kept, "bgp.peers[].nodeSelector", "[{matchLabels: {rack: a}}]", "nodeSelector: [rack=a]"},
+		{"spec.password", "the password itself", kept, "bgp.peers[].passwordSecret; the loss says which Secret to make", "example", "passwordSecret: bgp-tor"},
+		{"spec.passwordSecret.name", "the Secret with the password", kept, "bgp.peers[].passwordSecret; copy the Secret", "tor-password", "passwordSecret: tor-password"},
+		{"spec.passwordSecret.namespace", "its namespace, which MetalLB does not use", needless, "the Secret is beside what speaks BGP", "metallb-system", ""},
+		{"spec.bfdProfile", "the BFDProfile of the session", kept, "bgp.peers[].bfdProfile", "fast", "bfdProfile: fast"},
+		{"spec.enableGracefulRestart", "the router keeps routes while a speaker restarts", kept, "bgp.peers[].gracefulRestart", "true", "gracefulRestart: 120s"},
+		{"spec.ebgpMultiHop", "the router may be any number of hops away", kept, "bgp.peers[].multihop", "true", "multihop: 254"},
+		{"spec.vrf", "the VRF of the session", kept, "bgp.peers[].vrf", "red", "vrf: red"},
+		{"spec.dualStackAddressFamily", "the session carries both families", kept, "bgp.peers[].families", "true", "families: [IPv4, IPv6]"},
+		{"spec.disableMP", "each session carries one family", needless, "so it is anyway, unless `families` says otherwise", "true", ""},
+	}},
+	{"BFDProfile", "BFDProfile", []key{
+		{"spec.receiveInterval", "milliseconds between packets that we can take", kept, "bgp.bfdProfiles[].receiveInterval", "100", "receiveInterval: 100ms"},
+		{"spec.transmitInterval", "milliseconds between packets that we send", kept, "bgp.bfdProfiles[].transmitInterval", "100", "transmitInterval: 100ms"},
+		{"spec.detectMultiplier", "how many packets have to be missing", kept, "bgp.bfdProfiles[].detectMultiplier", "5", "detectMultiplier: 5"},
+		{"spec.echoMode", "packets that the router returns", kept, "bgp.bfdProfiles[].echoMode; left out where it has no effect: IPv6, and routers that are not on the link", "true", "echoMode: true"},
+		{"spec.echoInterval", "milliseconds between these", kept, "bgp.bfdProfiles[].echoInterval", "70", "echoInterval: 70ms"},
+		{"spec.passiveMode", "wait for packets of the router", kept, "bgp.bfdProfiles[].passiveMode", "true", "passiveMode: true"},
+		{"spec.minimumTtl", "the least TTL of packets over several hops", kept, "bgp.bfdProfiles[].minimumTTL", "250", "minimumTTL: 250"},
+	}},
+	{"Community", "Community", []key{
+		{"spec.communities[].name, spec.communities[].value", "a name for a community", kept, "advertisements[].bgp.communities; as numbers, so that no name is needed", "", ""},
+	}},
+	{"config", "ConfigMap `config`, up to 0.12, and `configInline` of the chart", []key{
+		{"address-pools[].name", "the name of the pool", kept, "pools[].name", "web", "name: web"},
+		{"address-pools[].protocol", "layer2 or bgp", kept, "advertisements[]", "bgp", "bgp: {}"},
+		{"address-pools[].addresses", "CIDRs and ranges", kept, "pools[].addresses", "[192.0.2.8/30]", "addresses: [192.0.2.8/30]"},
+		{"address-pools[].cidr", "the same, up to 0.2", kept, "pools[].addresses", "[192.0.2.128/30]", "192.0.2.128/30"},
+		{"address-pools[].auto-assign", "false: for Services that ask for it only", kept, "pools[].autoAssign", "false", "autoAssign: false"},
+		{"address-pools[].avoid-buggy-ips", "leave out IPv4 addresses that end in .0 and .255", kept, "pools[].avoidBuggyIPs", "true", "avoidBuggyIPs: true"},
+		{"address-pools[].bgp-advertisements[].aggregation-length", "routes of this length instead of /32", kept, "advertisements[].bgp.aggregationLength", "30", "aggregationLength: 30"},
+		{"address-pools[].bgp-advertisements[].aggregation-length-v6", "the same for IPv6", kept, "advertisements[].bgp.aggregationLengthV6", "126", "aggregationLengthV6: 126"},
+		{"address-pools[].bgp-advertisements[].localpref", "the local preference", kept, "advertisements[].bgp.localPref", "200", "localPref: 200"},
+		{"address-pools[].bgp-advertisements[].communities", "communities of the routes, or names for them", kept, "advertisements[].bgp.communities", `["64500:1"]`, "communities: [\"64500:1\"]"},
+		{"bgp-communities.*", "a name for a community", kept, "advertisements[].bgp.communities; as numbers, so that no name is needed", "", ""},
+		{"peers[].my-asn", "our AS number", kept, "bgp.localASN", "64999", "localASN: 64999"},
+		{"peers[].peer-asn", "the router's AS number", kept, "bgp.peers[].asn", "64999", "asn: 64999"},
+		{"peers[].peer-address", "the router's address", kept, "bgp.peers[].address", "198.51.100.77", "address: 198.51.100.77"},
+		{"peers[].peer-port", "the router's TCP port", kept, "bgp.peers[].port", "1179", "port: 1179"},
+		{"peers[].source-address", "the address to connect from", kept, "bgp.peers[].sourceAddress", "198.51.100.9", "sourceAddress: 198.51.100.9"},
+		{"peers[].router-id", "our router ID", kept, "bgp.peers[].routerID", "10.0.0.1", "routerID: 10.0.0.1"},
+		{"peers[].hold-time", "the session ends after so long without a sign of life", kept, "bgp.peers[].holdTime", "30s", "holdTime: 30s"},
+		{"peers[].keepalive-time", "the time between signs of life", kept, "bgp.peers[].keepaliveTime", "5s", "keepaliveTime: 5s"},
+		{"peers[].ebgp-multihop", "the router may be any number of hops away", kept, "bgp.peers[].multihop", "true", "multihop: 254"},
+		{"peers[].password", "the password itself", kept, "bgp.peers[].passwordSecret; the loss says which Secret to make", "example", "passwordSecret: bgp-peer-1"},
+		{"peers[].node-selectors", "the Nodes that have the session", kept, "bgp.peers[].nodeSelector", "[{match-labels: {rack: a}}]", "nodeSelector: [rack=a]"},
+		{"peers[].bfd-profile", "the BFD profile of the session", kept, "bgp.peers[].bfdProfile", "fast", "bfdProfile: fast"},
+		{"bfd-profiles[].name", "its name", kept, "bgp.bfdProfiles[].name", "slow", "name: slow"},
+		{"bfd-profiles[].receive-interval", "milliseconds between packets that we can take", kept, "bgp.bfdProfiles[].receiveInterval", "100", "receiveInterval: 100ms"},
+		{"bfd-profiles[].transmit-interval", "milliseconds between packets that we send", kept, "bgp.bfdProfiles[].transmitInterval", "100", "transmitInterval: 100ms"},
+		{"bfd-profiles[].detect-multiplier", "how many packets have to be missing", kept, "bgp.bfdProfiles[].detectMultiplier", "5", "detectMultiplier: 5"},
+		{"bfd-profiles[].echo-mode", "packets that the router returns", kept, "bgp.bfdProfiles[].echoMode", "true", "echoMode: true"},
+		{"bfd-profiles[].echo-interval", "milliseconds between these", kept, "bgp.bfdProfiles[].echoInterval", "70", "echoInterval: 70ms"},
+		{"bfd-profiles[].passive-mode", "wait for packets of the router", kept, "bgp.bfdProfiles[].passiveMode", "true", "passiveMode: true"},
+		{"bfd-profiles[].minimum-ttl", "the least TTL of packets over several hops", kept, "bgp.bfdProfiles[].minimumTTL", "250", "minimumTTL: 250"},
+	}},
+	{"values", "values of its Helm chart", []key{
+		{"configInline", "the configuration, up to 0.12", kept, "the table above", "{address-pools: [{name: inline, protocol: layer2, addresses: [192.0.2.128/30]}]}", "name: inline"},
+		{"existingConfigMap", "the ConfigMap that has it", lost, "the configuration is in that ConfigMap: import it too", "metallb-config", ""},
+		{"arpAddresses", "one pool for layer 2, in the oldest charts", kept, "pools[].addresses", "192.0.2.128/30", "192.0.2.128/30"},
+		{"loadBalancerClass", "the class of the Services that MetalLB serves", kept, "services.loadBalancerClass", "example.com/metal", "loadBalancerClass: example.com/metal"},
+		{"speaker.ignoreExcludeLB", "announce on Nodes with the label `node.kubernetes.io/exclude-from-external-load-balancers` too", kept, "excludeLabel", "true", "excludeLabel: ignore"},
+		{"speaker.nodeSelector", "the Nodes that run a speaker", lost, "which Nodes announce is a matter of where announcers run (chart: announcer.nodeSelector), or of advertisements[].nodeSelector", "{edge: a}", ""},
+		{"speaker.frr.enabled, frrk8s.enabled, frrk8s.external", "what speaks BGP", kept, "bgp.backend; only where a session needs more than the announcer's own BGP", "", ""},
+		{"USER-SUPPLIED VALUES, COMPUTED VALUES", "what `helm get values` prints first", needless, "no value", "", ""},
+		{"*", "all others: how MetalLB is installed", needless, "not what it does", "{x: 1}", ""},
+	}},
+	{"speaker", "DaemonSet of its speakers", []key{
+		{"--lb-class", "the class of the Services that MetalLB serves", kept, "services.loadBalancerClass", "example.com/metal", "loadBalancerClass: example.com/metal"},
+		{"--ignore-exclude-lb", "announce on Nodes with the label `node.kubernetes.io/exclude-from-external-load-balancers` too", kept, "excludeLabel", "true", "excludeLabel: ignore"},
+		{"METALLB_BGP_TYPE", "what speaks BGP: native, frr or frr-k8s", kept, "bgp.backend; only where a session needs more than the announcer's own BGP", "", ""},
+		{"nodeSelector", "the Nodes that run a speaker", lost, "which Nodes announce is a matter of where announcers run (chart: announcer.nodeSelector), or of advertisements[].nodeSelector", "{edge: a}", ""},
+	}},
+	{"annotation", "annotations of Services", []key{
+		{"metallb.io/loadBalancerIPs, metallb.universe.tf/loadBalancerIPs", "the addresses that it wants", kept, "understood", "192.0.2.1", ""},
+		{"metallb.io/address-pool, metallb.universe.tf/address-pool", "the pool that it wants", kept, "understood", "lan", ""},
+		{"metallb.io/allow-shared-ip, metallb.universe.tf/allow-shared-ip", "the key under which it shares an address", kept, "understood", "k", ""},
+		{"metallb.io/ip-allocated-from-pool, metallb.universe.tf/ip-allocated-from-pool", "a record of MetalLB", needless, "a record", "lan", ""},
+	}},
+}
+
+// poolKeys are the keys that both kinds of pools have.
+var poolKeys = []key{
+	{"spec.addresses", "CIDRs and ranges", kept, "pools[].addresses", "[192.0.2.8/30]", "addresses: [192.0.2.8/30]"},
+	{"spec.autoAssign", "false: for Services that ask for it only", kept, "pools[].autoAssign", "false", "autoAssign: false"},
+	{"spec.avoidBuggyIPs", "leave out IPv4 addresses that end in .0 and .255", kept, "pools[].avoidBuggyIPs", "true", "avoidBuggyIPs: true"},
+}
+
+// advertisementKeys are the keys that both kinds of advertisements have.
+var advertisementKeys = []key{
+	{"spec.ipAddressPools", "the pools, by name", kept, "advertisements[].pools", "[lan]", "pools: [lan]"},
+	{"spec.ipAddressPoolSelectors", "the pools, by labels", kept, "advertisements[].pools; by name", "[{matchLabels: {net: lan}}]", "pools: [lan]"},
+	{"spec.nodeSelectors", "the Nodes that announce", kept, "advertisements[].nodeSelector", "[{matchLabels: {rack: a}}]", "nodeSelector: [rack=a]"},
+	{"spec.serviceSelectors", "the Services that are announced", kept, "advertisements[].serviceSelector", "[{matchLabels: {tier: web}}]", "serviceSelector: [tier=web]"},
+}

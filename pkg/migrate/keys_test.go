@@ -1,0 +1,269 @@
+package migrate
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// trials are objects to which the examples of the tables are added, by table,
+// with what it takes beside them.
+var trials = map[string]struct{ object, beside string }{
+	"IPAddressPool":               {ipAddressPool, l2Advertisement},
+	"AddressPool":                 {"apiVersion: metallb.io/v1beta1\nkind: AddressPool\nmetadata: {name: lan}\nspec: {protocol: layer2, addresses: [192.0.2.0/29, '2001:db8::/125']}\n", bgpPeer},
+	"L2Advertisement":             {l2Advertisement, ipAddressPool},
+	"BGPAdvertisement":            {bgpAdvertisement, ipAddressPool + "---\n" + bgpPeer},
+	"BGPPeer":                     {bgpPeer, ipAddressPool + "---\n" + bgpAdvertisement + "---\n" + bfdProfileFast},
+	"BFDProfile":                  {bfdProfileFast, ipAddressPool},
+	"config":                      {"peers: [{my-asn: 64500, peer-asn: 64501, peer-address: 198.51.100.1}]\naddress-pools: [{name: lan, protocol: layer2, addresses: [192.0.2.0/29, '2001:db8::/125']}]\nbfd-profiles: [{name: fast}]\n", ""},
+	"values":                      {"speaker: {enabled: true}\n", ipAddressPool},
+	"speaker":                     {"apiVersion: apps/v1\nkind: DaemonSet\nmetadata: {name: speaker}\nspec: {template: {spec: {containers: [{env: [{name: METALLB_NODE_NAME}], args: []}]}}}\n", ipAddressPool},
+	"annotation":                  {"apiVersion: v1\nkind: Service\nmetadata: {name: web, annotations: {}}\nspec: {type: LoadBalancer}\n", ipAddressPool},
+	"kubevip":                     {"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: kubevip}\ndata: {range-global: 192.0.2.1-192.0.2.6}\n", ""},
+	"env":                         {"env: {vip_arp: 'true'}\n", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: kubevip}\ndata: {range-global: 192.0.2.1-192.0.2.6}\n"},
+	"CiliumLoadBalancerIPPool":    {ciliumPool, ""},
+	"CiliumL2AnnouncementPolicy":  {"apiVersion: cilium.io/v2\nkind: CiliumL2AnnouncementPolicy\nmetadata: {name: l2}\nspec: {loadBalancerIPs: true}\n", ciliumPool},
+	"CiliumBGPPeeringPolicy":      {"apiVersion: cilium.io/v2\nkind: CiliumBGPPeeringPolicy\nmetadata: {name: p}\nspec: {virtualRouters: [{localASN: 64500, serviceSelector: {}, neighbors: [{peerAddress: 198.51.100.1/32, peerASN: 64501}]}]}\n", ciliumPool},
+	"CiliumBGPClusterConfig":      {ciliumCluster, ciliumPool + "---\n" + ciliumPeerConfig + "---\n" + ciliumRoutes},
+	"CiliumBGPPeerConfig":         {ciliumPeerConfig, ciliumPool + "---\n" + ciliumCluster + "---\n" + ciliumRoutes},
+	"CiliumBGPAdvertisement":      {ciliumRoutes, ciliumPool + "---\n" + ciliumCluster + "---\n" + ciliumPeerConfig},
+	"CiliumBGPNodeConfigOverride": {"apiVersion: cilium.io/v2\nkind: CiliumBGPNodeConfigOverride\nmetadata: {name: n}\n", ciliumPool},
+	"ServiceGroup":                {"apiVersion: purelb.io/v2\nkind: ServiceGroup\nmetadata: {name: default}\nspec: {local: {v4pools: [{pool: 192.0.2.0/29, subnet: 192.0.2.0/24}]}}\n", ""},
+	"LBNodeAgent":                 {"apiVersion: purelb.io/v2\nkind: LBNodeAgent\nmetadata: {name: default}\nspec: {local: {}}\n", "apiVersion: purelb.io/v2\nkind: ServiceGroup\nmetadata: {name: default}\nspec: {local: {v4pool: {pool: 192.0.2.0/29, subnet: 192.0.2.0/24}}}\n"},
+	"BGPConfiguration":            {"apiVersion: bgp.purelb.io/v1\nkind: BGPConfiguration\nmetadata: {name: default}\nspec: {global: {asn: 64500}, neighbors: [{config: {neighborAddress: 198.51.100.1, peerAsn: 64501}}]}\n", "apiVersion: purelb.io/v2\nkind: ServiceGroup\nmetadata: {name: default}\nspec: {remote: {v4pool: {pool: 192.0.2.0/29, subnet: 192.0.2.0/24}}}\n"},
+	"purelb values":               {"serviceGroup: {create: true, name: default, spec: {local: {v4pool: {pool: 192.0.2.0/29, subnet: 192.0.2.0/24}}}}\n", ""},
+}
+
+const (
+	ipAddressPool    = "apiVersion: metallb.io/v1beta1\nkind: IPAddressPool\nmetadata: {name: lan, labels: {net: lan}}\nspec: {addresses: [192.0.2.0/29, '2001:db8::/125']}\n"
+	l2Advertisement  = "apiVersion: metallb.io/v1beta1\nkind: L2Advertisement\nmetadata: {name: adv}\nspec: {}\n"
+	bgpAdvertisement = "apiVersion: metallb.io/v1beta1\nkind: BGPAdvertisement\nmetadata: {name: adv}\nspec: {}\n"
+	bgpPeer          = "apiVersion: metallb.io/v1beta2\nkind: BGPPeer\nmetadata: {name: tor}\nspec: {myASN: 64500, peerASN: 64501, peerAddress: 198.51.100.1}\n"
+	bfdProfileFast   = "apiVersion: metallb.io/v1beta1\nkind: BFDProfile\nmetadata: {name: fast}\nspec: {}\n"
+	ciliumPool       = "apiVersion: cilium.io/v2\nkind: CiliumLoadBalancerIPPool\nmetadata: {name: lan}\nspec: {allowFirstLastIPs: 'Yes', blocks: [{cidr: 192.0.2.0/29}, {cidr: '2001:db8::/125'}]}\n"
+	ciliumCluster    = "apiVersion: cilium.io/v2\nkind: CiliumBGPClusterConfig\nmetadata: {name: c}\nspec: {bgpInstances: [{localASN: 64500, peers: [{name: tor, peerAddress: 198.51.100.1, peerASN: 64501, peerConfigRef: {name: pc}}]}]}\n"
+	ciliumPeerConfig = "apiVersion: cilium.io/v2\nkind: CiliumBGPPeerConfig\nmetadata: {name: pc}\nspec: {families: [{afi: ipv4, safi: unicast, advertisements: {matchLabels: {advertise: bgp}}}]}\n"
+	ciliumRoutes     = "apiVersion: cilium.io/v2\nkind: CiliumBGPAdvertisement\nmetadata: {name: adv, labels: {advertise: bgp}}\nspec: {advertisements: [{advertisementType: Service, service: {addresses: [LoadBalancerIP]}, selector: {}}]}\n"
+)
+
+// instead are keys that an example cannot stand beside, or that it takes.
+var instead = map[string]map[string]string{
+	"BGPPeer.spec.interface":             {"spec.peerAddress": ""},
+	"BGPPeer.spec.dynamicASN":            {"spec.peerASN": "", "spec.dynamicASN": "external"},
+	"AddressPool.spec.bgpAdvertisements": {"spec.protocol": "bgp"},
+	"config.address-pools[].bgp-":        {"address-pools[].protocol": "bgp"},
+	"kubevip.skip-end":                   {"data.cidr-global": "192.0.2.0/29", "data.range-global": ""},
+	"ServiceGroup.spec.local.":           subnets("spec.local"),
+	"ServiceGroup.spec.remote.":          subnets("spec.remote"),
+}
+
+// subnets are the networks that ranges of PureLB must be in.
+func subnets(below string) map[string]string {
+	out := map[string]string{below + ".subnet": "192.0.2.0/24", below + ".v4pools[].pool": "192.0.2.0/29"}
+	for _, one := range []string{"pool", "pools[]"} {
+		out[below+".v4"+one+".subnet"], out[below+".v6"+one+".subnet"] = "192.0.2.0/24", "'2001:db8::/64'"
+	}
+	if below == "spec.remote" {
+		out["spec.local"] = ""
+	}
+	return out
+}
+
+// put sets the value on the way from n; nil removes the key.
+func put(n *yaml.Node, way []string, value *yaml.Node) {
+	name, isList := strings.CutSuffix(way[0], "[]")
+	at := slices.IndexFunc(n.Content, func(k *yaml.Node) bool { return k.Value == name })
+	if at < 0 || at%2 == 1 {
+		if value == nil {
+			return
+		}
+		at = len(n.Content)
+		child := &yaml.Node{Kind: yaml.MappingNode}
+		if isList {
+			child = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{{Kind: yaml.MappingNode}}}
+		}
+		n.Content = append(n.Content, word(name, 0), child)
+	}
+	child := n.Content[at+1]
+	switch {
+	case len(way) == 1 && value == nil:
+		n.Content = slices.Delete(n.Content, at, at+2)
+	case len(way) == 1:
+		n.Content[at+1] = value
+	case isList:
+		put(child.Content[0], way[1:], value)
+	default:
+		put(child, way[1:], value)
+	}
+}
+
+func parsed(t *testing.T, text string) *yaml.Node {
+	t.Helper()
+	var doc yaml.Node
+	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
+		t.Fatalf("%v: %s", err, text)
+	}
+	return doc.Content[0]
+}
+
+// tried imports the trial of a table, with the value of a key or without.
+func tried(t *testing.T, root, name, value string) (Result, string) {
+	t.Helper()
+	trial := trials[root]
+	n := parsed(t, trial.object)
+	for beginning, changes := range instead {
+		for way, other := range changes {
+			if strings.HasPrefix(root+"."+name, beginning) {
+				var to *yaml.Node
+				if other != "" {
+					to = parsed(t, other)
+				}
+				put(n, strings.Split(way, "."), to)
+			}
+		}
+	}
+	if value != "" {
+		put(n, wayTo(root, name), parsed(t, value))
+	}
+	text, err := yaml.Marshal(n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := string(text) + "---\n" + trial.beside
+	r, err := Import([]Source{{Name: "f", Text: []byte(all)}})
+	if err != nil {
+		t.Fatalf("%s.%s: %v\n%s", root, name, err, all)
+	}
+	return r, all
+}
+
+// wayTo returns the way to a key in the trial of its table.
+func wayTo(root, name string) []string {
+	name = strings.NewReplacer("interface-*", "interface-global", "*", "web").Replace(name)
+	switch root {
+	case "annotation":
+		return []string{"metadata", "annotations", name}
+	case "kubevip":
+		return []string{"data", name}
+	case "env":
+		return []string{"env", name}
+	case "speaker":
+		return []string{"spec", "template", "spec", name}
+	}
+	return strings.Split(name, ".")
+}
+
+// TestEveryKeyBecomesWhatItsTableSays tries the examples of the tables.
+func TestEveryKeyBecomesWhatItsTableSays(t *testing.T) {
+	count := 0
+	for _, p := range products {
+		for _, table := range p.tables {
+			for _, k := range table.keys {
+				for name := range strings.SplitSeq(k.name, ", ") {
+					if k.value == "" || strings.HasPrefix(name, "--") {
+						continue
+					}
+					count++
+					without, _ := tried(t, table.root, name, "")
+					with, all := tried(t, table.root, name, k.value)
+					if why := k.wrong(without, with); why != "" {
+						t.Errorf("%s, %s: %s: %s\n%s\n%s%s", p.name, table.root, name, why, all, with.Document, fmt.Sprint(with.Losses))
+					}
+				}
+			}
+		}
+	}
+	if count < 200 {
+		t.Errorf("only %d examples", count)
+	}
+}
+
+// wrong says in what the outcome with a key is not what its table says.
+func (k key) wrong(without, with Result) string {
+	said := slices.ContainsFunc(with.Losses, func(r Remark) bool { return strings.Contains(r.Message, k.here) })
+	unknown := slices.ContainsFunc(with.Losses, func(r Remark) bool {
+		return strings.Contains(r.Message, "not known") || strings.Contains(r.Message, "unknown") || strings.Contains(r.Message, "no effect here")
+	})
+	switch {
+	case unknown:
+		return "unknown"
+	case k.fate == lost && !said:
+		return "no loss"
+	case k.fate == needless && string(without.Document) != string(with.Document):
+		return "the document changes"
+	case k.fate == needless && len(with.Losses) > len(without.Losses):
+		return "a loss"
+	case k.gives != "" && !strings.Contains(string(with.Document), k.gives):
+		return "not in the document: " + k.gives
+	case k.gives != "" && strings.Contains(string(without.Document), k.gives):
+		return "in the document without it too: " + k.gives
+	}
+	return ""
+}
+
+// TestReferenceOfKeysIsUpToDate compares docs/reference/import.md with the tables.
+func TestReferenceOfKeysIsUpToDate(t *testing.T) {
+	const page = "../../docs/reference/import.md"
+	var b strings.Builder
+	b.WriteString(keysHead)
+	for _, p := range products {
+		fmt.Fprintf(&b, "\n## %s\n", p.name)
+		for _, table := range p.tables {
+			fmt.Fprintf(&b, "\n### %s: %s\n\n| key | there | here | example |\n|---|---|---|---|\n", p.name, table.what)
+			for _, k := range table.keys {
+				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", strings.ReplaceAll(k.name, ", ", "`, `"), k.means, k.becomes(), k.example())
+			}
+		}
+	}
+	if flag.Lookup("update").Value.String() == "true" {
+		if err := os.WriteFile(page, []byte(b.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	if is, err := os.ReadFile(page); err != nil || string(is) != b.String() {
+		t.Errorf("%s is not what the tables say (%v): go test ./pkg/migrate -update rewrites it", page, err)
+	}
+}
+
+// becomes says what becomes of a key.
+func (k key) becomes() string {
+	if k.fate != kept {
+		return string(k.fate) + ": " + k.here
+	}
+	where, more, differs := strings.Cut(k.here, ";")
+	if strings.Contains(where, ".") || strings.HasSuffix(where, "[]") || where == "excludeLabel" {
+		where = "`" + where + "`"
+	}
+	if differs {
+		where += ";" + more
+	}
+	return where
+}
+
+// example shows what an example becomes.
+func (k key) example() string {
+	switch {
+	case k.value == "":
+		return ""
+	case k.gives == "":
+		return "`" + k.value + "`"
+	}
+	return "`" + k.value + "` → `" + k.gives + "`"
+}
+
+const keysHead = `<!-- Generated from the source by: go test ./pkg/migrate -update -->
+# What becomes of the keys of other products
+
+` + "`ccm-baremetal import`" + ` knows these keys. One that is *lost* is not in the new document: the report says
+where it stands and what to do, and the exit code is 3. One that is *needless* takes nothing here. Any
+other key is unknown: a loss, with the known one that is nearest. [Moving here](../migrate.md) has the steps.
+
+A key that has no effect in the product has none here: an empty text, an empty list, ` + "`false`" + `. Truth
+values are read as YAML 1.1 has them (` + "`yes`, `on`, `True`" + `), merge keys and aliases are followed.
+`

@@ -1,0 +1,85 @@
+package migrate
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// isKustomization tells whether an object tells kustomize what to do, or Flux,
+// which has it do so.
+func isKustomization(o *object) bool {
+	bare := o.kind == "" && slices.ContainsFunc([]string{"resources", "bases", "components", "configMapGenerator", "helmCharts", "patchesStrategicMerge"}, o.isList)
+	return strings.HasPrefix(o.group, "kustomize.") || bare
+}
+
+func (o *object) isList(key string) bool {
+	n := under(o.node, key)
+	return n != nil && n.Kind == yaml.SequenceNode
+}
+
+// kustomization reads what a kustomization itself has: ConfigMaps that it
+// generates, and values of charts. Patches are not applied.
+func (im *importer) kustomization(o *object, at place) {
+	im.within(at, o.node)
+	if n := under(o.node, "configMapGenerator"); n != nil {
+		for _, g := range n.Content {
+			im.generated(o.source, merged(resolved(g)))
+		}
+	}
+	for _, key := range o.keys() {
+		if _, value := o.pair(key); slices.Contains(notInForce[2:], key) && changesUs(value) {
+			o.lose(key, "it changes objects that are read here, and is not applied: %s", renderKustomize(o.source))
+		}
+	}
+}
+
+// renderKustomize says how to import what is in force.
+func renderKustomize(source string) string {
+	return "import what is in force, kubectl kustomize " + path.Dir(source) + " | ccm-baremetal import -"
+}
+
+var ourKinds = regexp.MustCompile(`\b(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + `|kubevip)\b`)
+
+// changesUs tells whether a patch is for objects that are read here.
+func changesUs(n *yaml.Node) bool {
+	n = resolved(n)
+	return n.Kind == yaml.ScalarNode && ourKinds.MatchString(n.Value) || slices.ContainsFunc(n.Content, changesUs)
+}
+
+// generated reads a ConfigMap that is generated from literals. One from files
+// is read where these are.
+func (im *importer) generated(source string, generator *yaml.Node) {
+	literals := under(generator, "literals")
+	if literals == nil {
+		return
+	}
+	data := &yaml.Node{Kind: yaml.MappingNode, Line: literals.Line}
+	for _, l := range literals.Content {
+		key, value, _ := strings.Cut(l.Value, "=")
+		data.Content = append(data.Content, word(key, l.Line), word(strings.Trim(value, `"'`), l.Line))
+	}
+	im.add(source, mapping(
+		"apiVersion", word("v1", generator.Line), "kind", word("ConfigMap", generator.Line),
+		"metadata", mapping("name", word(scalarUnder(generator, "name"), generator.Line)), "data", data,
+	), 1)
+}
+
+// mapping returns a mapping of keys and values in turn.
+func mapping(pairs ...any) *yaml.Node {
+	out := &yaml.Node{Kind: yaml.MappingNode}
+	for i := 0; i < len(pairs); i += 2 {
+		value := pairs[i+1].(*yaml.Node)
+		out.Line = value.Line
+		out.Content = append(out.Content, word(pairs[i].(string), value.Line), value)
+	}
+	return out
+}
+
+// word returns a text.
+func word(text string, line int) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text, Line: line}
+}

@@ -1,0 +1,68 @@
+package migrate
+
+import (
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// once leaves of objects that were given several times one. Where they differ,
+// as in a base and an overlay, nobody can tell which is in force.
+func (im *importer) once() {
+	first := map[string]*object{}
+	im.objects = slices.DeleteFunc(im.objects, func(o *object) bool {
+		if !o.isConfiguration() || o.name == "" {
+			return false
+		}
+		identity := o.group + "/" + o.kind + "/" + o.name
+		before, seen := first[identity]
+		switch {
+		case !seen:
+			first[identity] = o
+		case before.source == Cluster:
+			o.note("", "what the cluster has under this name counts")
+		case same(before.node, o.node):
+			o.note("", "it is %s too, and the same there: read once", before.at("").where())
+		default:
+			o.fault("", "it is %s too, and they differ: %s, or name only one of the files", before.at("").where(), renderKustomize(o.source))
+		}
+		return seen
+	})
+}
+
+// same tells whether two values say the same. Of metadata only labels count.
+func same(a, b *yaml.Node) bool {
+	a, b = merged(resolved(a)), merged(resolved(b))
+	if a.Kind != b.Kind || a.Kind == yaml.ScalarNode && a.Value != b.Value {
+		return false
+	}
+	if a.Kind == yaml.MappingNode {
+		return includes(a, b) && includes(b, a)
+	}
+	return slices.EqualFunc(a.Content, b.Content, same)
+}
+
+// includes tells whether a has all that b has.
+func includes(a, b *yaml.Node) bool {
+	for i := 0; i+1 < len(b.Content); i += 2 {
+		key, value := b.Content[i].Value, b.Content[i+1]
+		if key == "status" || isNull(resolved(value)) {
+			continue
+		}
+		other := under(a, key)
+		if key == "metadata" {
+			value, other = orNothing(under(value, "labels")), orNothing(under(other, "labels"))
+		}
+		if other == nil || !same(value, other) {
+			return false
+		}
+	}
+	return true
+}
+
+func orNothing(n *yaml.Node) *yaml.Node {
+	if n == nil {
+		return &yaml.Node{Kind: yaml.MappingNode}
+	}
+	return n
+}

@@ -1,0 +1,61 @@
+package migrate
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// fitRoutes takes the length of routes from advertisements by which a route
+// would hold addresses that are in no pool. MetalLB advertises such routes, and
+// here they are refused.
+func (im *importer) fitRoutes(adverts []advertisement) {
+	for _, a := range adverts {
+		if a.BGP == nil {
+			continue
+		}
+		for _, f := range []struct {
+			family config.Family
+			length *uint64
+			whole  uint64
+			key    string
+		}{
+			{config.IPv4, &a.BGP.AggregationLength, 32, "advertisements[].bgp.aggregationLength"},
+			{config.IPv6, &a.BGP.AggregationLengthV6, 128, "advertisements[].bgp.aggregationLengthV6"},
+		} {
+			for _, p := range im.pools {
+				selected := len(a.Pools) == 0 || slices.Contains(a.Pools, p.Name)
+				if *f.length == 0 || *f.length == f.whole || !selected || !p.overflows(f.family, int(*f.length)) {
+					continue
+				}
+				r, _ := a.from.cause(f.key)
+				r.Message = "a route of this length would hold addresses that are not in the pool " + p.old + ", which is refused here: each address has a route of its own instead"
+				im.lose(r)
+				*f.length = 0
+			}
+		}
+	}
+}
+
+// overflows tells whether a route of some length for an address of the pool
+// holds others too, though MetalLB accepts the length: each item of the pool has
+// a part that is as large as a route.
+func (p pool) overflows(family config.Family, length int) bool {
+	var own []string
+	for _, item := range p.Addresses {
+		span, err := spanOf(item)
+		if err != nil || config.FamilyOf(span.From()) != family {
+			continue
+		}
+		if slices.MinFunc(span.Prefixes(), func(a, b netip.Prefix) int { return a.Bits() - b.Bits() }).Bits() > length {
+			return false // refused there too
+		}
+		own = append(own, item)
+	}
+	set := setOf(own)
+	return slices.ContainsFunc(set.Prefixes(), func(part netip.Prefix) bool {
+		route, err := part.Addr().Prefix(length)
+		return err == nil && part.Bits() > length && !set.ContainsPrefix(route)
+	})
+}

@@ -1,0 +1,290 @@
+package migrate
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// resolved returns what an alias stands for.
+func resolved(n *yaml.Node) *yaml.Node {
+	for range deepest {
+		if n.Kind != yaml.AliasNode {
+			break
+		}
+		n = n.Alias
+	}
+	return n
+}
+
+// merged returns a mapping with the keys that its merge keys (<<) bring in.
+// Those of its own come first, then those of the first mapping that has them.
+func merged(n *yaml.Node) *yaml.Node {
+	if n.Kind != yaml.MappingNode {
+		return n
+	}
+	out := *n
+	out.Content = nil
+	var from []*yaml.Node
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		value := resolved(n.Content[i+1])
+		switch {
+		case n.Content[i].ShortTag() != "!!merge":
+			out.Content = append(out.Content, n.Content[i], n.Content[i+1])
+		case value.Kind == yaml.SequenceNode:
+			from = append(from, value.Content...)
+		default:
+			from = append(from, value)
+		}
+	}
+	if len(from) == 0 {
+		return n
+	}
+	own := map[string]bool{}
+	for i := 0; i < len(out.Content); i += 2 {
+		own[out.Content[i].Value] = true
+	}
+	for _, f := range from {
+		f = merged(resolved(f))
+		for i := 0; f.Kind == yaml.MappingNode && i+1 < len(f.Content); i += 2 {
+			if key := f.Content[i]; !own[key.Value] {
+				own[key.Value] = true
+				out.Content = append(out.Content, key, f.Content[i+1])
+			}
+		}
+	}
+	return &out
+}
+
+func isNull(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
+}
+
+func isText(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str"
+}
+
+// isPlain tells whether n is a scalar without quotes.
+func isPlain(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && n.Style&(yaml.DoubleQuotedStyle|yaml.SingleQuotedStyle|yaml.LiteralStyle|yaml.FoldedStyle) == 0
+}
+
+// isMark tells whether n is what YAML makes of {{ ... }}.
+func isMark(n *yaml.Node) bool {
+	return n.Kind == yaml.MappingNode && len(n.Content) > 0 && n.Content[0].Kind == yaml.MappingNode
+}
+
+// truth reads a truth value as YAML 1.1 has them, by which kubectl, Helm and the
+// products read their files.
+func truth(n *yaml.Node) (value, ok bool) {
+	if !isPlain(n) {
+		return false, false
+	}
+	word := strings.ToLower(n.Value)
+	value = slices.Contains([]string{"true", "yes", "on", "y"}, word)
+	return value, value || slices.Contains([]string{"false", "no", "off", "n"}, word)
+}
+
+// saysNothing tells whether a value is what a key means without one.
+func saysNothing(n *yaml.Node) bool {
+	value, is := truth(n)
+	return isNull(n) || is && !value || n.Kind != yaml.ScalarNode && len(n.Content) == 0 || n.Kind == yaml.ScalarNode && n.Value == ""
+}
+
+// describe says what stands there, to follow "got". It quotes no text, which
+// may be a password.
+func describe(n *yaml.Node) string {
+	switch {
+	case isMark(n):
+		return "the mark of a template that was not filled in, {{ ... }}: " + renderFirst
+	case n.Kind == yaml.MappingNode:
+		return "a mapping"
+	case n.Kind == yaml.SequenceNode:
+		return "a list"
+	case isText(n) && strings.ContainsFunc(n.Value, isOddBlank):
+		return "a text with a no-break space in it: type a blank in its place"
+	case isText(n):
+		return "a text"
+	}
+	return n.Value
+}
+
+// unfilled says which mark of a template is in a text, and what to do; empty:
+// there is none.
+func unfilled(text string) string {
+	mark := template.FindString(text)
+	how := ""
+	switch {
+	case mark == "":
+		return ""
+	case strings.HasPrefix(mark, "{"):
+		how = ": " + renderFirst
+	case strings.HasPrefix(mark, "$"):
+		how = ": fill it in first, for example by envsubst"
+	}
+	return "the mark of a template that was not filled in: " + mark + how
+}
+
+const renderFirst = "import what it renders to, helm template ... | ccm-baremetal import -"
+
+var template = regexp.MustCompile(`\$\{[^}]*\}|\{\{|\{%|^<[^<>]*>$`)
+
+// scalar returns a value as it was written; "" if there is none.
+func (o *object) scalar(key string) string {
+	n := o.get(key)
+	if n == nil {
+		return ""
+	}
+	if n.Kind != yaml.ScalarNode {
+		o.fault(key, "expected a text, got %s", describe(n))
+		return ""
+	}
+	if mark := unfilled(n.Value); mark != "" {
+		o.fault(key, "%s", mark)
+		return ""
+	}
+	return strings.TrimSpace(n.Value)
+}
+
+func (o *object) text(key string) string { return o.scalar(key) }
+
+// boolean returns a truth value; without one, what is given.
+func (o *object) boolean(key string, without bool) bool {
+	n := o.get(key)
+	if n == nil {
+		return without
+	}
+	value, ok := truth(n)
+	if !ok {
+		o.fault(key, "expected true or false without quotes, got %s", describe(n))
+		return without
+	}
+	return value
+}
+
+// number returns a whole number from 0 to most; 0 if there is none.
+func (o *object) number(key string, most uint64) uint64 {
+	text := o.scalar(key)
+	if text == "" {
+		return 0
+	}
+	n, ok := whole(text, isPlain(o.get(key)))
+	if !ok || n > most {
+		o.fault(key, "expected a whole number from 0 to %d", most)
+		return 0
+	}
+	return n
+}
+
+// whole reads a number. Without quotes it may be in all forms that YAML has for
+// one: 64_500, 0xfbf4, 6.45e4.
+func whole(text string, plain bool) (uint64, bool) {
+	if n, err := strconv.ParseUint(text, 10, 64); err == nil && (!plain || text == "0" || text[0] != '0') {
+		return n, true
+	}
+	if !plain {
+		return 0, false
+	}
+	text = strings.TrimPrefix(text, "+")
+	if n, err := strconv.ParseUint(text, 0, 64); err == nil {
+		return n, true
+	}
+	f, err := strconv.ParseFloat(text, 64)
+	return uint64(max(f, 0)), err == nil && f >= 0 && f < 1<<53 && f == math.Trunc(f)
+}
+
+// object returns the mapping under a key, nil if there is none.
+func (o *object) object(key string) *object {
+	n := o.get(key)
+	if n == nil {
+		return nil
+	}
+	return o.inner(key, n)
+}
+
+// part returns the mapping under a key, an empty one if there is none.
+func (o *object) part(key string) *object {
+	if m := o.object(key); m != nil {
+		return m
+	}
+	return o.inner(key, &yaml.Node{Kind: yaml.MappingNode, Line: o.node.Line})
+}
+
+// sequence returns the items of a list and their keys below o.
+func (o *object) sequence(key string) ([]*yaml.Node, []string) {
+	n := o.get(key)
+	if n == nil {
+		return nil, nil
+	}
+	if n.Kind != yaml.SequenceNode {
+		o.fault(key, "expected a list, got %s", describe(n))
+		return nil, nil
+	}
+	var nodes []*yaml.Node
+	var keys []string
+	for i, item := range n.Content {
+		item = resolved(item)
+		name := fmt.Sprintf("%s[%d]", key, i)
+		if label := labelOf(item); label != "" {
+			name += " (" + label + ")"
+		}
+		nodes, keys = append(nodes, item), append(keys, name)
+	}
+	return nodes, keys
+}
+
+// labelOf returns the name of an item of a list.
+func labelOf(n *yaml.Node) string {
+	if n.Kind != yaml.MappingNode {
+		return ""
+	}
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		if n.Content[i].Value == "name" && n.Content[i+1].Kind == yaml.ScalarNode {
+			return n.Content[i+1].Value
+		}
+	}
+	return ""
+}
+
+// items returns the mappings of a list.
+func (o *object) items(key string) []*object {
+	nodes, keys := o.sequence(key)
+	var out []*object
+	for i, n := range nodes {
+		if item := o.inner(keys[i], n); item != nil {
+			out = append(out, item)
+		}
+	}
+	return out
+}
+
+// words returns the texts of a list.
+func (o *object) words(key string) []string {
+	nodes, keys := o.sequence(key)
+	var out []string
+	for i, n := range nodes {
+		if n.Kind != yaml.ScalarNode {
+			o.fault(keys[i], "expected a text, got %s", describe(n))
+		} else if mark := unfilled(n.Value); mark != "" {
+			o.fault(keys[i], "%s", mark)
+		} else {
+			out = append(out, strings.TrimSpace(n.Value))
+		}
+	}
+	return out
+}
+
+// texts returns the texts of a mapping.
+func (o *object) texts(key string) map[string]string {
+	m := o.object(key)
+	out := map[string]string{}
+	for _, k := range m.keys() {
+		out[k] = m.scalar(k)
+	}
+	return out
+}

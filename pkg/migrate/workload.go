@@ -1,0 +1,88 @@
+package migrate
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// podSpec returns what a workload says of its pods, nil if o is none.
+func (o *object) podSpec() *yaml.Node {
+	spec := under(o.node, "spec")
+	switch o.kind {
+	case "Pod":
+		return spec
+	case "DaemonSet", "Deployment", "StatefulSet":
+		return under(under(spec, "template"), "spec")
+	}
+	return nil
+}
+
+// settings returns the environment and the flags of the first container of o
+// that has a variable of one of these beginnings; nil if there is none. A value
+// from elsewhere is a mapping.
+func (o *object) settings(schema string, beginnings ...string) *object {
+	containers := under(o.podSpec(), "containers")
+	if containers == nil {
+		return nil
+	}
+	for _, c := range containers.Content {
+		c = merged(resolved(c))
+		if n := environment(c); hasPrefixed(n, beginnings...) {
+			return o.im.object(o.source, o.path+o.joint+"env", schema, n)
+		}
+	}
+	return nil
+}
+
+// environment returns the environment and the flags of a container by name.
+func environment(container *yaml.Node) *yaml.Node {
+	out := &yaml.Node{Kind: yaml.MappingNode, Line: container.Line}
+	if env := under(container, "env"); env != nil {
+		for _, e := range env.Content {
+			e = merged(resolved(e))
+			value := under(e, "value")
+			if value == nil {
+				value = under(e, "valueFrom")
+			}
+			if value == nil {
+				value = word("", e.Line)
+			}
+			out.Content = append(out.Content, word(scalarUnder(e, "name"), e.Line), value)
+		}
+	}
+	if args := under(container, "args"); args != nil {
+		for _, a := range args.Content {
+			if name, value, _ := strings.Cut(a.Value, "="); strings.HasPrefix(name, "--") {
+				out.Content = append(out.Content, word(name, a.Line), word(cmp.Or(value, "true"), a.Line))
+			}
+		}
+	}
+	return out
+}
+
+// flag reads a truth value that is a text, as those of an environment are.
+func (o *object) flag(name string) bool {
+	return slices.Contains([]string{"1", "t", "true"}, strings.ToLower(o.text(name)))
+}
+
+// speaker reads what the flags of MetalLB's speakers say, and which Nodes they
+// are for.
+func (im *importer) speaker(o, settings *object) {
+	im.class = cmp.Or(im.class, settings.text("--lb-class"))
+	im.excluded = im.excluded || settings.flag("--ignore-exclude-lb")
+	im.speakerNodes(o, under(o.podSpec(), "nodeSelector"))
+}
+
+// speakerNodes tells that speakers are limited to some Nodes. All of them are
+// limited to Linux.
+func (im *importer) speakerNodes(o *object, selector *yaml.Node) {
+	for i := 0; selector != nil && i+1 < len(selector.Content); i += 2 {
+		if name := selector.Content[i]; name.Value != "kubernetes.io/os" {
+			k, _ := known("speaker", "nodeSelector")
+			im.lose(Remark{Source: o.source, Line: name.Line, Path: o.path + o.joint + "nodeSelector." + name.Value, Message: k.here})
+		}
+	}
+}
