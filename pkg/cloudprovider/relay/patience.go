@@ -1,0 +1,79 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
+	"k8s.io/apimachinery/pkg/util/wait"
+)
+
+// Pauses double between these, and are up to half as long again.
+const (
+	pauseFirst  = 100 * time.Millisecond
+	pauseLast   = 500 * time.Millisecond
+	pauseDenied = 30 * time.Second // the last one where the API server is there, and says no
+)
+
+// patience reads lists until it has one, and logs an outage once.
+type patience struct {
+	list func(context.Context, metav1.ListOptions) (runtime.Object, error)
+	log  *slog.Logger
+}
+
+// read returns a list. The error is one that another list would help against,
+// or that of ctx.
+func (p *patience) read(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+	said := ""
+	for pause := pauseFirst; ; pause *= 2 {
+		list, err := p.list(ctx, o)
+		if err == nil && said != "" {
+			p.log.Info("can read again", "last error", said)
+		}
+		if err == nil || ctx.Err() != nil || outdated(err) {
+			return list, err
+		}
+		if said == "" {
+			p.log.Warn("cannot read, keeping what is known", "err", err)
+		}
+		said = err.Error()
+		pause = min(pause, lastPause(err))
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(wait.Jitter(pause, 0.5)):
+		}
+	}
+}
+
+// relisted is the error of a watch, in such a form that the reflector goes on
+// with a list, which tells of an outage, and says nothing itself.
+func relisted(o metav1.ListOptions, err error) error {
+	switch {
+	case err == nil || apierrors.IsTooManyRequests(err):
+		return err
+	case o.SendInitialEvents == nil:
+		return apierrors.NewResourceExpired(err.Error())
+	case utilnet.IsConnectionRefused(err): // the one after which it would try to stream the list again
+		return errors.New(err.Error())
+	}
+	return err
+}
+
+// outdated tells whether a state was asked for that the API server has not, or
+// has not any more.
+func outdated(err error) bool {
+	return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) || apierrors.HasStatusCause(err, metav1.CauseTypeResourceVersionTooLarge)
+}
+
+func lastPause(err error) time.Duration {
+	if apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) || apierrors.IsNotFound(err) {
+		return pauseDenied
+	}
+	return pauseLast
+}

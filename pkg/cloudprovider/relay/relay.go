@@ -1,0 +1,191 @@
+// Package relay makes informers that know within two seconds what has happened
+// during an outage of the API server. Those of client-go wait for up to a minute
+// before they look again, and there is no way to tell them otherwise: so they
+// are fed here by a reflector with short pauses, as from an API server that never
+// fails.
+package relay
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+)
+
+// A Kind is a client for one kind of object, as client-go has it.
+type Kind[L runtime.Object] interface {
+	List(context.Context, metav1.ListOptions) (L, error)
+	Watch(context.Context, metav1.ListOptions) (watch.Interface, error)
+}
+
+// Options are what an informer may be given besides its kind.
+type Options struct {
+	Client any                         // that the kind is from; it tells whether it can stream lists
+	Narrow func(o *metav1.ListOptions) // which objects, and how they are read; nil: all
+	Resync time.Duration               // 0: never
+	Log    *slog.Logger                // is told when the kind cannot be read, and when it can again
+}
+
+// New returns an informer of the objects of a kind, of which example is one. It
+// has the index by namespace that listers need.
+func New[L runtime.Object](kind Kind[L], example runtime.Object, o Options) cache.SharedIndexInformer {
+	narrow := func(lo metav1.ListOptions) metav1.ListOptions {
+		if o.Narrow != nil {
+			o.Narrow(&lo)
+		}
+		return lo
+	}
+	p := &patience{
+		log: o.Log,
+		list: func(ctx context.Context, lo metav1.ListOptions) (runtime.Object, error) {
+			return kind.List(ctx, narrow(lo))
+		},
+	}
+	source := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
+		ListWithContextFunc: p.read,
+		WatchFuncWithContext: func(ctx context.Context, lo metav1.ListOptions) (watch.Interface, error) {
+			w, err := kind.Watch(ctx, narrow(lo))
+			return w, relisted(lo, err)
+		},
+	}, o.Client)
+	r := &relay{source: source, example: example, objects: map[string]runtime.Object{}, listed: make(chan struct{})}
+	return cache.NewSharedIndexInformer(lasting{&cache.ListWatch{ListWithContextFunc: r.list, WatchFuncWithContext: r.watch}},
+		example, o.Resync, cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc})
+}
+
+// lasting is what an informer reads from. It has no use for streamed lists.
+type lasting struct{ *cache.ListWatch }
+
+// IsWatchListSemanticsUnSupported is how client-go asks for that.
+func (lasting) IsWatchListSemanticsUnSupported() bool { return true }
+
+// A relay is the store of a reflector, and passes on what that finds out.
+type relay struct {
+	source  cache.ListerWatcher
+	example runtime.Object
+	begin   sync.Once
+
+	mu      sync.Mutex
+	objects map[string]runtime.Object // by key
+	version string
+	known   bool
+	listed  chan struct{} // closed when objects are known
+	next    *stream       // of what has changed since the last list; nil: nobody has asked yet
+}
+
+// list returns all objects. It waits until they are known.
+func (r *relay) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
+	r.begin.Do(func() {
+		go cache.NewReflectorWithOptions(r.source, r.example, r, cache.ReflectorOptions{
+			Backoff: &wait.Backoff{Duration: pauseFirst, Factor: 2, Jitter: 0.5, Steps: 10, Cap: pauseLast},
+		}).RunWithContext(ctx)
+	})
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-r.listed:
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := &metav1.List{ListMeta: metav1.ListMeta{ResourceVersion: r.version}}
+	for _, o := range r.objects {
+		out.Items = append(out.Items, runtime.RawExtension{Object: o})
+	}
+	r.next = newStream(ctx)
+	return out, nil
+}
+
+// watch returns what has changed since the last list. It ends with ctx only.
+func (r *relay) watch(context.Context, metav1.ListOptions) (watch.Interface, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.next, nil
+}
+
+// Add implements cache.ReflectorStore, as do the following methods.
+func (r *relay) Add(obj any) error { return r.note(watch.Added, obj) }
+
+// Update notes a changed object.
+func (r *relay) Update(obj any) error { return r.note(watch.Modified, obj) }
+
+// Delete notes that an object is gone.
+func (r *relay) Delete(obj any) error { return r.note(watch.Deleted, obj) }
+
+// Resync does nothing: informers do that themselves.
+func (r *relay) Resync() error { return nil }
+
+// Replace notes all objects that there are, and passes on what is new.
+func (r *relay) Replace(list []any, version string) error {
+	now := make(map[string]runtime.Object, len(list))
+	for _, obj := range list {
+		key, err := cache.MetaNamespaceKeyFunc(obj)
+		if err != nil {
+			return err
+		}
+		now[key] = obj.(runtime.Object)
+	}
+	r.mu.Lock()
+	before, first := r.objects, !r.known
+	r.objects, r.version, r.known = now, version, true
+	next := r.next
+	r.mu.Unlock()
+	if first {
+		close(r.listed)
+		return nil
+	}
+	for _, e := range difference(before, now) {
+		next.send(e)
+	}
+	return nil
+}
+
+func (r *relay) note(change watch.EventType, obj any) error {
+	key, err := cache.MetaNamespaceKeyFunc(obj)
+	if err != nil {
+		return err
+	}
+	object := obj.(runtime.Object)
+	r.mu.Lock()
+	if r.objects[key] = object; change == watch.Deleted {
+		delete(r.objects, key)
+	}
+	next := r.next
+	r.mu.Unlock()
+	next.send(watch.Event{Type: change, Object: object})
+	return nil
+}
+
+// difference returns how one state of the objects becomes another one.
+func difference(before, now map[string]runtime.Object) []watch.Event {
+	var out []watch.Event
+	for key, o := range before {
+		if now[key] == nil {
+			out = append(out, watch.Event{Type: watch.Deleted, Object: o})
+		}
+	}
+	for key, o := range now {
+		switch was := before[key]; {
+		case was == nil:
+			out = append(out, watch.Event{Type: watch.Added, Object: o})
+		case versionOf(was) != versionOf(o):
+			out = append(out, watch.Event{Type: watch.Modified, Object: o})
+		}
+	}
+	return out
+}
+
+// versionOf returns what differs between two states of an object.
+func versionOf(o runtime.Object) string {
+	m, err := meta.Accessor(o)
+	if err != nil {
+		return "" // it had a key, so it has metadata
+	}
+	return string(m.GetUID()) + " " + m.GetResourceVersion()
+}

@@ -1,0 +1,192 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	v1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+)
+
+// A server is an API server with ConfigMaps that can be stopped. One that
+// starts again knows no state but the last.
+type server struct {
+	mu      sync.Mutex
+	objects map[string]v1.ConfigMap
+	version int
+	down    error
+	watches []*watch.RaceFreeFakeWatcher
+}
+
+func (s *server) List(context.Context, metav1.ListOptions) (*v1.ConfigMapList, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := &v1.ConfigMapList{ListMeta: metav1.ListMeta{ResourceVersion: fmt.Sprint(s.version)}}
+	for _, m := range s.objects {
+		out.Items = append(out.Items, m)
+	}
+	return out, s.down
+}
+
+func (s *server) Watch(_ context.Context, o metav1.ListOptions) (watch.Interface, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.down != nil {
+		return nil, s.down
+	}
+	if o.ResourceVersion != fmt.Sprint(s.version) {
+		return nil, apierrors.NewResourceExpired("too old")
+	}
+	w := watch.NewRaceFreeFake()
+	s.watches = append(s.watches, w)
+	return w, nil
+}
+
+// IsWatchListSemanticsUnSupported says that lists are not streamed.
+func (s *server) IsWatchListSemanticsUnSupported() bool { return true }
+
+func (s *server) put(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.version++
+	_, had := s.objects[name]
+	m := v1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "n", Name: name, ResourceVersion: fmt.Sprint(s.version)}}
+	s.objects[name] = m
+	for _, w := range s.watches {
+		if had {
+			w.Modify(&m)
+		} else {
+			w.Add(&m)
+		}
+	}
+}
+
+func (s *server) remove(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.version++
+	m := s.objects[name]
+	delete(s.objects, name)
+	for _, w := range s.watches {
+		w.Delete(&m)
+	}
+}
+
+// fail ends all watches; with nil the server is there again.
+func (s *server) fail(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.down = err
+	for _, w := range s.watches {
+		w.Stop()
+	}
+	s.watches = nil
+}
+
+// told is what the handler of an informer has heard of.
+type told struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (h *told) note(what string, obj any) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.lines = append(h.lines, what+" "+obj.(*v1.ConfigMap).Name)
+}
+
+// take returns what was heard since the last call.
+func (h *told) take() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	out := strings.Join(h.lines, ", ")
+	h.lines = nil
+	return out
+}
+
+// follow runs an informer of the server's objects in a bubble.
+func follow(t *testing.T, s *server, log *slog.Logger) *told {
+	h := &told{}
+	informer := New(s, &v1.ConfigMap{}, Options{Client: s, Log: log})
+	if _, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc:    func(o any) { h.note("added", o) },
+		UpdateFunc: func(_, o any) { h.note("changed", o) },
+		DeleteFunc: func(o any) { h.note("deleted", o) },
+	}); err != nil {
+		t.Fatal(err)
+	}
+	go informer.RunWithContext(t.Context())
+	return h
+}
+
+func TestNewsOfAnOutageComeWithinTwoSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &server{objects: map[string]v1.ConfigMap{}}
+		s.put("a")
+		s.put("b")
+		var log strings.Builder
+		h := follow(t, s, slog.New(slog.NewTextHandler(&log, nil)))
+		after := func(d time.Duration, want string) {
+			t.Helper()
+			time.Sleep(d)
+			synctest.Wait()
+			if got := h.take(); got != want {
+				t.Fatalf("heard %q, want %q", got, want)
+			}
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		h.take()
+		for _, err := range []error{syscall.ECONNREFUSED, errors.New("EOF"), apierrors.NewInternalError(errors.New("etcd")), syscall.ECONNREFUSED, syscall.ECONNRESET} {
+			s.put("a")
+			after(time.Second, "changed a")
+			s.fail(err)
+			after(10*time.Second, "")
+			s.put("new")
+			s.fail(nil)
+			after(2*time.Second, "added new")
+			s.remove("new")
+			after(time.Second, "deleted new")
+		}
+		s.fail(syscall.ECONNREFUSED)
+		s.remove("b")
+		after(time.Hour, "")
+		s.fail(nil)
+		after(2*time.Second, "deleted b")
+		if n := strings.Count(log.String(), "cannot read"); n > 6 {
+			t.Errorf("%d lines about 6 outages:\n%s", n, log.String())
+		}
+	})
+}
+
+func TestMissingRightIsToldOnceAndAskedForSeldom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &server{objects: map[string]v1.ConfigMap{}}
+		s.put("a")
+		s.fail(apierrors.NewForbidden(v1.Resource("configmaps"), "", errors.New("no right")))
+		var log strings.Builder
+		h := follow(t, s, slog.New(slog.NewTextHandler(&log, nil)))
+		time.Sleep(time.Hour)
+		synctest.Wait()
+		if n := strings.Count(log.String(), "no right"); n != 1 {
+			t.Errorf("told %d times:\n%s", n, log.String())
+		}
+		s.fail(nil)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if got := h.take(); got != "added a" {
+			t.Errorf("heard %q", got)
+		}
+	})
+}
