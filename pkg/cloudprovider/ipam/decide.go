@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -86,15 +87,23 @@ func (a *Allocator) decide(s *service) Decision {
 // an address that is in no pool.
 func (a *Allocator) leaveAlone(s *service, stray netip.Addr) Decision {
 	d := Decision{Addresses: slices.Clone(s.held), Foreign: true, Reason: ForeignAddress,
-		Message: config.Verdict(nil, fmt.Sprintf("%s was not given by this controller and is in no pool: left alone", stray))}
+		Message: config.Verdict(nil, fmt.Sprintf("%s was not given by this controller and is in no pool: left alone", stray), TakeOver(s.key))}
 	for _, addr := range s.held {
-		if b, barred := a.barred[addr]; barred && b.reason == NodeAddress {
+		if b, barred := a.barred.why(addr); barred && b.reason == NodeAddress {
 			d.Reason = NodeAddress
-			d.Message = config.Verdict(nil, fmt.Sprintf("%s was not given by this controller and is %s", addr, b.text))
+			d.Message = config.Verdict(nil, fmt.Sprintf("%s was not given by this controller and is %s", addr, b.text), TakeOver(s.key))
 			break
 		}
 	}
 	return d
+}
+
+// TakeOver says how a Service gets an address from us whose status others have
+// written.
+func TakeOver(key Key) string {
+	namespace, name, _ := strings.Cut(string(key), "/")
+	return fmt.Sprintf("if no other controller serves it, clear its status: kubectl -n %s patch service %s --subresource=status --type=merge -p '{\"status\":{\"loadBalancer\":null}}'",
+		namespace, name)
 }
 
 // foreign tells whether what the status shows was written by others and is
@@ -146,8 +155,8 @@ func (a *Allocator) lost(s *service, addr netip.Addr) bool {
 // asksForOther tells whether a Service asks for another address, or for
 // another pool, than it has in a family.
 func (a *Allocator) asksForOther(s *service, t seat) bool {
-	if addr, ok := s.wantsAddress(t.family); ok {
-		return len(t.kept) != 1 || t.kept[0] != addr
+	if addr, ok := s.wantsAddress(t.family); ok && (len(t.kept) != 1 || t.kept[0] != addr) {
+		return true
 	}
 	names := s.wantsPools()
 	return len(names) > 0 && slices.ContainsFunc(t.kept, func(addr netip.Addr) bool {
@@ -165,7 +174,7 @@ func (a *Allocator) complaint(s *service, addr netip.Addr) (text string, move bo
 		p = h.at.pool
 	}
 	move = p != nil && p.OnMismatch == config.Reassign
-	if b, barred := a.barred[addr]; barred {
+	if b, barred := a.barred.why(addr); barred {
 		return "it is " + b.text, move
 	}
 	if h.at == nil {
@@ -253,9 +262,4 @@ func (a *Allocator) hold(s *service, seats []seat) {
 			s.reassigned = !t.asks
 		}
 	}
-}
-
-func (a *Allocator) isBarred(addr netip.Addr) bool {
-	_, barred := a.barred[addr]
-	return barred
 }

@@ -202,8 +202,7 @@ func (a *Allocator) free(addr netip.Addr, h *holding) {
 
 // offered tells whether an address belongs on its shelf while it is free.
 func (a *Allocator) offered(at *place, addr netip.Addr) bool {
-	_, barred := a.barred[addr]
-	return !barred && !at.pool.avoids(addr)
+	return !a.barred.has(addr) && !at.pool.avoids(addr)
 }
 
 // rest moves what has cooled down to the rested addresses. A time before the

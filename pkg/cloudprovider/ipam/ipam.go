@@ -34,6 +34,8 @@ import (
 	"net/netip"
 	"time"
 
+	"go4.org/netipx"
+
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -152,13 +154,14 @@ type Decision struct {
 type Cluster struct {
 	NodeAddresses map[netip.Addr]string // address -> Node name; never given out
 	Reserved      []netip.Addr          // the API server's endpoints; never given out
+	Excluded      []netipx.IPRange      // set aside by nodes.excludeAddresses, disjoint; not given out any more
 }
 
 // Allocator holds what is assigned. Its methods must not be called
 // concurrently; the caller serialises them.
 type Allocator struct {
 	layout
-	barred map[netip.Addr]bar
+	barred barred
 
 	services map[Key]*service
 	holdings map[netip.Addr]*holding
@@ -195,17 +198,10 @@ func New() *Allocator {
 // Configure replaces pools and cluster. It moves and takes away nothing:
 // what that means for each Service shows in its next Decide.
 func (a *Allocator) Configure(pools []config.Pool, cluster Cluster) {
-	barred := make(map[netip.Addr]bar, len(cluster.NodeAddresses)+len(cluster.Reserved))
-	for _, addr := range cluster.Reserved {
-		barred[addr] = bar{AddressInUse, "an address of the API server"}
-	}
-	for addr, node := range cluster.NodeAddresses {
-		barred[addr] = bar{NodeAddress, "an address of Node " + node}
-	}
-	a.configure(pools, barred)
+	a.configure(pools, barredBy(cluster))
 }
 
-func (a *Allocator) configure(pools []config.Pool, barred map[netip.Addr]bar) {
+func (a *Allocator) configure(pools []config.Pool, barred barred) {
 	a.layout, a.barred = lay(pools, barred), barred
 	for addr, h := range a.holdings {
 		a.put(addr, h)

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"go4.org/netipx"
 
@@ -46,7 +48,7 @@ type layout struct {
 }
 
 // lay works out a layout. Addresses that are barred are on no shelf.
-func lay(pools []config.Pool, barred map[netip.Addr]bar) layout {
+func lay(pools []config.Pool, barred barred) layout {
 	l := layout{byName: map[string]*pool{}, reserved: map[Key][]place{}}
 	for _, c := range pools {
 		p := &pool{Pool: c, perNamespace: map[string]int{}}
@@ -65,12 +67,7 @@ func lay(pools []config.Pool, barred map[netip.Addr]bar) layout {
 	}
 	l.tried = slices.Clone(l.pools)
 	slices.SortStableFunc(l.tried, func(a, b *pool) int { return cmp.Compare(b.Priority, a.Priority) })
-	for addr := range barred {
-		if at := l.at(addr); at != nil {
-			at.shelf.rested.cut(single(addr))
-			at.pool.bar(addr)
-		}
-	}
+	l.bar(barred)
 	return l
 }
 
@@ -123,14 +120,6 @@ func (p *pool) countable(r netipx.IPRange) uint64 {
 		n -= edges(r)
 	}
 	return n
-}
-
-// bar takes an address out of the count of what could be given out.
-func (p *pool) bar(addr netip.Addr) {
-	i := familyOf(addr).index()
-	if p.size[i] < most {
-		p.size[i] -= p.countable(single(addr))
-	}
 }
 
 // avoids tells whether the pool does not give out an address because of its
@@ -208,15 +197,38 @@ func (p *pool) closed() *refusal {
 func (p *pool) serves(s *service, asked bool) *refusal {
 	switch {
 	case asked && p.EnforceNamespaces && !p.forNamespace(s):
-		return refuse(NamespaceNotAllowed, "pool %q is not for namespace %s", p.Name, s.namespace())
+		return refuse(NamespaceNotAllowed, "%s", p.notFor(s.namespace()))
 	case asked:
 		return nil
 	case !p.forNamespace(s):
-		return refuse(NoPool, "pool %q is not for namespace %s", p.Name, s.namespace())
+		return refuse(NoPool, "%s", p.notFor(s.namespace()))
 	case !p.ServiceSelector.Matches(s.labels):
-		return refuse(NoPool, "pool %q does not select this Service", p.Name)
+		return refuse(NoPool, "pool %q does not select this Service (serviceSelector: %s)", p.Name, selectorText(p.ServiceSelector))
 	}
 	return nil
+}
+
+// notFor says that the pool is not for a namespace, and for which it is.
+func (p *pool) notFor(namespace string) string {
+	var rules []string
+	if n := len(p.Namespaces); n > named {
+		rules = append(rules, fmt.Sprintf("namespaces: %s and %d more", strings.Join(p.Namespaces[:named], ", "), n-named))
+	} else if n > 0 {
+		rules = append(rules, "namespaces: "+strings.Join(p.Namespaces, ", "))
+	}
+	if len(p.NamespaceSelector) > 0 {
+		rules = append(rules, "namespaceSelector: "+selectorText(p.NamespaceSelector))
+	}
+	return fmt.Sprintf("pool %q is not for namespace %s (%s)", p.Name, namespace, strings.Join(rules, ", "))
+}
+
+// selectorText returns a selector as people read it.
+func selectorText(s config.Selector) string {
+	var any []string
+	for _, one := range s {
+		any = append(any, one.String())
+	}
+	return strings.Join(any, " or ")
 }
 
 func (p *pool) forNamespace(s *service) bool {

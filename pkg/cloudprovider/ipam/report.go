@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"go4.org/netipx"
+
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -116,12 +118,13 @@ type Loss struct {
 }
 
 // Losses tells which held addresses would be taken away or moved if pools
-// came into force, sorted by address. It changes nothing: it tries the pools
-// on a copy, those first that wait and then the others, oldest first, as if
-// every status were written at once.
-func (a *Allocator) Losses(pools []config.Pool) []Loss {
+// came into force, and with them the ranges in Cluster.Excluded, sorted by
+// address. It changes nothing: it tries the pools on a copy, those first that
+// wait and then the others, oldest first, as if every status were written at
+// once.
+func (a *Allocator) Losses(pools []config.Pool, excluded ...netipx.IPRange) []Loss {
 	trial := a.copy()
-	trial.configure(pools, a.barred)
+	trial.configure(pools, barred{a.barred.others, excluded})
 	var services []*service
 	for _, s := range a.waiting[blocker{kind: onPools}] {
 		services = append(services, trial.services[s.key])

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"go4.org/netipx"
 	"golang.org/x/tools/txtar"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -34,6 +35,7 @@ var update = flag.Bool("update", false, "rewrite what is expected in testdata")
 //	> namespace NAME label=value,...  sets the labels of a namespace
 //	> node NAME ADDRS                 adds a Node ("-" removes it)
 //	> apiserver ADDRS                 says where the API server is
+//	> exclude FROM-TO                 sets a range aside ("-" ends it)
 //	> later DURATION                  lets time pass
 //	> writes fail|work                breaks or mends the API server
 //	> restart                         starts a new controller
@@ -169,6 +171,12 @@ func (s *stage) circumstances(name string, args []string) {
 	case "apiserver":
 		s.cluster.Reserved = list(args[0])
 		s.reconfigure()
+	case "exclude":
+		s.cluster.Excluded = nil
+		if args[0] != "-" {
+			s.cluster.Excluded = []netipx.IPRange{netipx.MustParseIPRange(args[0])}
+		}
+		s.reconfigure()
 	case "later":
 		d, err := time.ParseDuration(args[0])
 		if err != nil {
@@ -246,7 +254,7 @@ func (s *stage) show() string {
 
 func (s *stage) losses(pools []config.Pool) string {
 	var out strings.Builder
-	for _, l := range s.a.Losses(pools) {
+	for _, l := range s.a.Losses(pools, s.cluster.Excluded...) {
 		fmt.Fprintf(&out, "%s %s: %s\n", l.Address, l.Key, l.Message)
 	}
 	return out.String()

@@ -163,7 +163,7 @@ func (q *search) judge(f Family, addr netip.Addr) *refusal {
 	if at == nil {
 		return refuse(AddressNotInPool, "%s is not in any pool%s", addr, q.known(addr))
 	}
-	if b, barred := q.barred[addr]; barred {
+	if b, barred := q.barred.why(addr); barred {
 		return refuse(b.reason, "%s is %s", addr, b.text)
 	}
 	if !q.among(at.pool) {
@@ -213,7 +213,7 @@ func (q *search) permits(at *place, addr netip.Addr) *refusal {
 
 // known adds what else is known of an address in no pool.
 func (q *search) known(addr netip.Addr) string {
-	if b, barred := q.barred[addr]; barred {
+	if b, barred := q.barred.why(addr); barred {
 		return ": it is " + b.text
 	}
 	if use := config.SpecialPurpose(addr); use != "" {
