@@ -8,10 +8,11 @@ import (
 
 // Reasons of events on Nodes. Changing one is an API change.
 const (
-	reasonNotInitialized   = "NodeNotInitialized"   // why the taint of the cloud provider stays
-	reasonPossibleDeletion = "PossibleNodeDeletion" // the machine seems to be gone
-	reasonDeletionHeld     = "NodeDeletionHeld"     // it is gone, and the Node is kept to be on the safe side
-	reasonLabelsRefused    = "NodeLabelsNotWritten" // the API server refused them
+	reasonNotInitialized   = "NodeNotInitialized"    // why the taint of the cloud provider stays
+	reasonPossibleDeletion = "PossibleNodeDeletion"  // the machine seems to be gone
+	reasonDeletionHeld     = "NodeDeletionHeld"      // it is gone, and the Node is kept to be on the safe side
+	reasonLabelsRefused    = "NodeLabelsNotWritten"  // the API server refused them
+	reasonReplaced         = "NodeAddressesReplaced" // the kubelet sets addresses of its own instead of ours
 )
 
 // tell raises an event on a Node, unless the last one of that reason said the

@@ -74,7 +74,11 @@ type Instances struct {
 type memory struct {
 	gone, off decide.Suspicion
 	told      map[string]string // by reason: the message of the last event
+	unknown   map[string]string // by question: why there is no answer; empty: there is one
 	held      bool              // it would be deleted, were there not so many
+
+	given    []decide.Address // the addresses that the framework was told to set last
+	replaced bool             // they were set, and are others again
 }
 
 var _ cloudprovider.InstancesV2 = (*Instances)(nil)
@@ -101,14 +105,17 @@ func New(o Options) *Instances {
 // Watch subscribes to the informer of Nodes. It must be called before that
 // starts.
 func (i *Instances) Watch() error {
-	_, err := i.shared.AddEventHandler(cache.ResourceEventHandlerFuncs{DeleteFunc: func(obj any) {
-		if gone, ok := obj.(cache.DeletedFinalStateUnknown); ok {
-			obj = gone.Obj
-		}
-		if node, ok := obj.(*v1.Node); ok {
-			i.forget(node)
-		}
-	}})
+	_, err := i.shared.AddEventHandler(cache.ResourceEventHandlerFuncs{
+		UpdateFunc: func(was, is any) { i.compareAddresses(was.(*v1.Node), is.(*v1.Node)) },
+		DeleteFunc: func(obj any) {
+			if gone, ok := obj.(cache.DeletedFinalStateUnknown); ok {
+				obj = gone.Obj
+			}
+			if node, ok := obj.(*v1.Node); ok {
+				i.forget(node)
+			}
+		},
+	})
 	if err != nil {
 		return fmt.Errorf("subscribe to Nodes: %w", err)
 	}
@@ -173,7 +180,7 @@ func (i *Instances) inForce() (config.Config, error) {
 func (i *Instances) memory(node *v1.Node) *memory {
 	m := i.memories[node.UID]
 	if m == nil {
-		m = &memory{told: map[string]string{}}
+		m = &memory{told: map[string]string{}, unknown: map[string]string{}}
 		i.memories[node.UID] = m
 	}
 	return m

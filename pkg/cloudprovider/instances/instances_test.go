@@ -3,6 +3,7 @@ package instances
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -69,6 +70,34 @@ func TestAwaitEndsWithTheFirstConfiguration(t *testing.T) {
 		time.AfterFunc(time.Second, func() { fresh.Apply(*configured.config) })
 		if d := took(fresh); d != time.Second {
 			t.Errorf("configured after a second: %s", d)
+		}
+	})
+}
+
+// The framework asks about a Node that is not Ready every five seconds, and logs
+// each error.
+func TestFrameworkIsNotToldWhatIsNotKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, configured := range []bool{true, false} {
+			w := scene(t, "row-unavailable")
+			var log strings.Builder
+			w.log = slog.New(slog.NewTextHandler(&log, nil))
+			if !configured {
+				w.config = nil
+			}
+			cloud, node := w.ForFramework(), w.nodes[0]
+			for range 100 {
+				exists, err := cloud.InstanceExists(t.Context(), node)
+				off, err2 := cloud.InstanceShutdown(t.Context(), node)
+				m, err3 := cloud.InstanceMetadata(t.Context(), node)
+				if !exists || off || m == nil || len(m.NodeAddresses) > 0 || errors.Join(err, err2, err3) != nil {
+					t.Fatalf("exists %v, off %v, metadata %v, %v, %v, %v", exists, off, m, err, err2, err3)
+				}
+				time.Sleep(5 * time.Second)
+			}
+			if lines := strings.Count(log.String(), `question="whether its machine exists"`); configured && lines != 1 || !configured && log.String() != "" {
+				t.Errorf("configured %v: logged %s", configured, log.String())
+			}
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package instances
 
 import (
+	"cmp"
 	"fmt"
 
 	v1 "k8s.io/api/core/v1"
@@ -59,7 +60,7 @@ func (i *Instances) findHost(c config.Metal3, node *v1.Node, m *machine) {
 	m.host = &host
 	id, ok := decide.MachineProviderID(host)
 	if !ok {
-		m.trouble = also(m.trouble, fmt.Errorf("BareMetalHost %s/%s is in use by no Metal3Machine yet", host.Namespace, host.Name))
+		m.trouble = also(m.trouble, fmt.Errorf("BareMetalHost %s/%s is %s and in use by %s: nobody runs a machine on it yet", host.Namespace, host.Name, cmp.Or(host.State, "new"), host.Consumer))
 	}
 	m.text = id
 }

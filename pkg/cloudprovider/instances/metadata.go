@@ -69,7 +69,7 @@ func (i *Instances) metadata(c config.Config, node *v1.Node) (*cloudprovider.Ins
 }
 
 // errNoAddress says what to do about a Node without any address.
-var errNoAddress = errors.New("no address is known: give its kubelet --node-ip, or the Node an entry with addresses in nodes.inventory of the configuration")
+var errNoAddress = errors.New("no address is known: give its kubelet --node-ip (k3s and RKE2 with two families: --kubelet-arg=node-ip=IPV4,IPV6), or the Node an entry with addresses in nodes.inventory of the configuration")
 
 // addressesOf returns the addresses that a Node should have; none if it is
 // initialized and has them.
@@ -94,10 +94,10 @@ func (i *Instances) addressesOf(c config.Config, node *v1.Node, m machine) ([]v1
 		return nil, errNoAddress
 	}
 	want = append(want, namesOf(node)...)
-	if !Uninitialized(node) && agrees(node, want) {
+	if final, err := merged(node, want); err == nil && !i.give(node, final, len(facts.Held) > 0) {
 		return nil, nil
 	}
-	return want, nil
+	return want, nil // with an error, the framework will say the same
 }
 
 // heldOf returns the addresses among those of a Node that Services hold. As
@@ -152,17 +152,54 @@ func isName(a v1.NodeAddress) bool {
 	return a.Type != v1.NodeInternalIP && a.Type != v1.NodeExternalIP
 }
 
-// agrees tells whether the status of a Node has already what the framework
-// would make of the addresses. It puts what the kubelet was given first and
-// drops others of the same type; and it takes two addresses of one type for a
-// change each time it looks, so it must not be shown them again.
-func agrees(node *v1.Node, want []v1.NodeAddress) bool {
+// merged returns what the framework makes of addresses: it puts what the
+// kubelet was given first and drops others of the same type.
+func merged(node *v1.Node, want []v1.NodeAddress) ([]decide.Address, error) {
 	if text, ok := node.Annotations[cloudapi.AnnotationAlphaProvidedIPAddr]; ok {
-		merged, err := helpers.GetNodeAddressesFromNodeIP(text, want)
-		if err != nil {
-			return false // the framework will say the same
+		var err error
+		if want, err = helpers.GetNodeAddressesFromNodeIP(text, want); err != nil {
+			return nil, err
 		}
-		want = merged
 	}
-	return slices.Equal(ipsOf(node.Status.Addresses), ipsOf(want))
+	return ipsOf(want), nil
+}
+
+// give tells whether the framework is to set the addresses of a Node. One that
+// is initialized and has them must not be shown them again: two addresses of
+// one type are taken for a change each time. Nor must one whose kubelet would
+// only replace them, unless it has an address of a Service.
+func (i *Instances) give(node *v1.Node, want []decide.Address, intruder bool) bool {
+	fresh := Uninitialized(node)
+	if !fresh && slices.Equal(ipsOf(node.Status.Addresses), want) {
+		return false
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	m := i.memory(node)
+	if !fresh && !intruder && m.replaced && slices.Equal(m.given, want) {
+		return false
+	}
+	if m.given, m.replaced = want, false; intruder {
+		m.given = nil // the kubelet may well find it again
+	}
+	return true
+}
+
+// compareAddresses notices that a Node had the addresses that it was given and
+// has others now. A kubelet does that if no cloud provider is to set them.
+func (i *Instances) compareAddresses(was, is *v1.Node) {
+	before, after := ipsOf(was.Status.Addresses), ipsOf(is.Status.Addresses)
+	const provided = cloudapi.AnnotationAlphaProvidedIPAddr
+	if slices.Equal(before, after) || was.Annotations[provided] != is.Annotations[provided] {
+		return
+	}
+	i.mu.Lock()
+	m := i.memory(is)
+	replaced := len(m.given) > 0 && slices.Equal(before, m.given)
+	m.replaced = m.replaced || replaced
+	i.mu.Unlock()
+	if replaced {
+		i.tell(is, v1.EventTypeWarning, reasonReplaced, "its kubelet replaces the addresses that the configuration has for it, so it runs without --cloud-provider=external: "+
+			"they are left to it; give it that flag, and then have the Node initialized: kubectl taint node "+is.Name+" "+cloudapi.TaintExternalCloudProvider+"=true:NoSchedule")
+	}
 }

@@ -13,7 +13,8 @@ import (
 // Kinds of what a BareMetalHost is in use by.
 const (
 	KindMachine = "Metal3Machine"
-	KindCluster = "Cluster" // kept for the next machine of that cluster
+	KindCluster = "Cluster"   // kept for the next machine of that cluster
+	KindClaim   = "HostClaim" // of whoever uses hosts without Cluster API
 )
 
 // A Host is what counts of a BareMetalHost and its HardwareData.
@@ -46,30 +47,32 @@ func (c Consumer) String() string {
 // Hosts finds hosts. The answers are in no order.
 type Hosts interface {
 	ByUID(uid string) []Host
-	ByConsumer(name string) []Host // the name of a Metal3Machine
+	ByConsumer(name string) []Host // the name of a Metal3Machine or a HostClaim
 	ByName(name string) []Host
 }
 
 // ErrNoHost says that no host is a Node's.
 var ErrNoHost = errors.New("no BareMetalHost is known for the Node: none has the UID in its label " + LabelHostUID +
-	", and none is in use by a Metal3Machine of its name")
+	", and none is in use by a Metal3Machine or a HostClaim of its name; nodes.metal3.matchHostNames goes by the names of hosts as well")
 
 // LabelHostUID is the label of Nodes by which CAPM3 finds the one of a host.
 const LabelHostUID = "metal3.io/uuid"
 
 // HostOf returns the host of a Node that has no providerID: by the label that
-// names the host's UID, else by the Metal3Machine of the Node's name, else, if
-// names is set, by the host of the Node's name. More than one is an error, and
-// so is none: ErrNoHost.
+// names the host's UID, else by the Metal3Machine or the HostClaim of the
+// Node's name, else, if names is set, by the host of the Node's name. More than
+// one is an error, and so is none: ErrNoHost.
 func HostOf(node string, labels map[string]string, hosts Hosts, names bool) (Host, error) {
 	if uid := labels[LabelHostUID]; uid != "" {
 		if found := hosts.ByUID(uid); len(found) > 0 {
 			return only(found, "the UID "+uid)
 		}
 	}
-	found := slices.DeleteFunc(hosts.ByConsumer(node), func(h Host) bool { return h.Consumer.Kind != KindMachine })
-	if len(found) > 0 {
-		return only(found, "a Metal3Machine "+node)
+	for _, kind := range []string{KindMachine, KindClaim} {
+		found := slices.DeleteFunc(hosts.ByConsumer(node), func(h Host) bool { return h.Consumer.Kind != kind })
+		if len(found) > 0 {
+			return only(found, "a "+kind+" "+node)
+		}
 	}
 	if names {
 		if found := hosts.ByName(node); len(found) > 0 {

@@ -97,11 +97,22 @@ func parts(text, scheme string, least, most int) ([]string, error) {
 // OwnProviderID is the providerID of a machine that nothing else names.
 func OwnProviderID(node string) string { return schemeOurs + node }
 
-// MachineProviderID is the providerID of the machine of a host, exactly as
-// CAPM3 writes it. A host without a Metal3Machine has none yet.
+// MachineProviderID is the providerID of the machine of a host: exactly as
+// CAPM3 writes it, if a Metal3Machine uses the host. Without Cluster API it is
+// metal3://NAMESPACE/HOST, once the host is provisioned: before that, a
+// Metal3Machine may still come.
 func MachineProviderID(h Host) (id string, ok bool) {
-	if h.Consumer.Kind != KindMachine || h.Consumer.Namespace == "" || h.Consumer.Name == "" {
+	switch h.Consumer.Kind {
+	case KindMachine:
+		if h.Consumer.Namespace == "" || h.Consumer.Name == "" {
+			return "", false
+		}
+		return schemeMetal3 + h.Consumer.Namespace + "/" + h.Name + "/" + h.Consumer.Name, true
+	case KindCluster:
 		return "", false
 	}
-	return schemeMetal3 + h.Consumer.Namespace + "/" + h.Name + "/" + h.Consumer.Name, true
+	if h.State != "provisioned" && h.State != "externally provisioned" {
+		return "", false
+	}
+	return schemeMetal3 + h.Namespace + "/" + h.Name, true
 }

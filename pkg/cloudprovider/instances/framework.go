@@ -1,0 +1,59 @@
+package instances
+
+import (
+	"context"
+
+	v1 "k8s.io/api/core/v1"
+	cloudprovider "k8s.io/cloud-provider"
+)
+
+// ForFramework returns what the framework's controllers ask. They log each
+// error, every five seconds for a Node that is not Ready, and try again; but
+// they hear of everything that may change an answer. So here what is not known
+// is no error: it is logged once, and the Node stays as it is.
+func (i *Instances) ForFramework() cloudprovider.InstancesV2 { return quiet{i} }
+
+type quiet struct{ *Instances }
+
+// InstanceExists is true as well if that is not known.
+func (q quiet) InstanceExists(ctx context.Context, node *v1.Node) (bool, error) {
+	exists, err := q.Instances.InstanceExists(ctx, node)
+	q.note(node, "whether its machine exists", err)
+	return exists || err != nil, nil
+}
+
+// InstanceShutdown is false as well if that is not known.
+func (q quiet) InstanceShutdown(ctx context.Context, node *v1.Node) (bool, error) {
+	off, err := q.Instances.InstanceShutdown(ctx, node)
+	q.note(node, "whether its machine is off", err)
+	return off && err == nil, nil
+}
+
+// InstanceMetadata has nothing to change if it is not known. For a Node that
+// waits to be initialized it is nil then, which lets it wait.
+func (q quiet) InstanceMetadata(ctx context.Context, node *v1.Node) (*cloudprovider.InstanceMetadata, error) {
+	metadata, err := q.Instances.InstanceMetadata(ctx, node)
+	if Uninitialized(node) {
+		return metadata, nil // an event says why it waits
+	}
+	if q.note(node, "which addresses it should have", err); err != nil {
+		return &cloudprovider.InstanceMetadata{ProviderID: node.Spec.ProviderID}, nil
+	}
+	return metadata, nil
+}
+
+// note logs why a question about a Node has no answer, unless it did so before.
+// Without a configuration there is none for any Node, which is said elsewhere.
+func (i *Instances) note(node *v1.Node, question string, err error) {
+	i.mu.Lock()
+	m, message := i.memory(node), ""
+	if err != nil && i.config != nil {
+		message = err.Error()
+	}
+	news := message != "" && m.unknown[question] != message
+	m.unknown[question] = message
+	i.mu.Unlock()
+	if news {
+		i.log.Warn("not known about a node", "node", node.Name, "question", question, "err", err)
+	}
+}
