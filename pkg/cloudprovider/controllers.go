@@ -7,12 +7,15 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/go-logr/logr"
 	v1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
 	cloudprovider "k8s.io/cloud-provider"
 	"k8s.io/cloud-provider/app"
 	appconfig "k8s.io/cloud-provider/app/config"
@@ -25,6 +28,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/fence"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/relay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/watchdog"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
@@ -55,6 +59,7 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	}
 	namespace := o.Namespace
 	client := c.ClientBuilder.ClientOrDie(component)
+	relayed(c.SharedInformers, log)
 	events := c.EventBroadcaster.NewRecorder(scheme.Scheme, v1.EventSource{Component: component})
 	services := service.New(service.Options{
 		Client:   client,
@@ -90,6 +95,18 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	legacyregistry.CustomMustRegister(p.service.Collector(), p.instances.Collector(), p.keeper.Collector())
 	legacyregistry.MustRegister(p.service.Latency())
 	return p
+}
+
+// relayed makes the informers that the framework's controllers share with ours
+// know soon what has happened during an outage. It must be called before anybody
+// has asked for them.
+func relayed(shared informers.SharedInformerFactory, log *slog.Logger) {
+	shared.InformerFor(&v1.Node{}, func(client kubernetes.Interface, resync time.Duration) cache.SharedIndexInformer {
+		return relay.New(client.CoreV1().Nodes(), &v1.Node{}, relay.Options{Client: client, Resync: resync, Log: log})
+	})
+	shared.InformerFor(&v1.Namespace{}, func(client kubernetes.Interface, resync time.Duration) cache.SharedIndexInformer {
+		return relay.New(client.CoreV1().Namespaces(), &v1.Namespace{}, relay.Options{Client: client, Resync: resync, Log: log})
+	})
 }
 
 // surveyor returns what reads what the Services of a cluster hold.

@@ -227,8 +227,11 @@ func TestSteadyStateWritesNothingOnDualStackNodes(t *testing.T) {
 
 // own is a Node that joined without the taint and whose kubelet manages its
 // addresses, one of them in a pool.
-func own(name string) *v1.Node {
-	n := registered(name, "192.0.2.100,2001:db8:51::11")
+func own(name string) *v1.Node { return joined(name, "192.0.2.100,2001:db8:51::11") }
+
+// joined is a Node that joined without the taint.
+func joined(name, ips string) *v1.Node {
+	n := registered(name, ips)
 	delete(n.Annotations, "alpha.kubernetes.io/provided-node-ip")
 	n.Spec.Taints = nil
 	return n
@@ -269,6 +272,37 @@ func TestAddressOfAServiceIsTakenOffTheNode(t *testing.T) {
 			t.Errorf("addresses are %v", got)
 		}
 	}, own("n1"))
+}
+
+// Without --cloud-provider=external a kubelet writes its own addresses whenever
+// they are others.
+func TestKubeletThatAsksForNoCloudProviderKeepsItsAddresses(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *nodeCluster) {
+		c.configure("nodes: {inventory: [{name: n1, addresses: [203.0.113.7]}]}\n")
+		c.writes()
+		replaced := 0
+		for range 6 * 60 {
+			if n := c.get("n1"); n.Status.Addresses[0].Address != "198.51.100.11" {
+				replaced++
+				n.Status.Addresses[0].Address = "198.51.100.11"
+				if _, err := c.client.CoreV1().Nodes().UpdateStatus(c.ctx, n, metav1.UpdateOptions{}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.settle(10 * time.Second)
+		}
+		if replaced != 1 {
+			t.Errorf("its addresses were replaced %d times in an hour", replaced)
+		}
+		if told := c.told(); len(told) != 1 || !strings.Contains(told[0], "--cloud-provider=external") {
+			t.Errorf("told %q", told)
+		}
+		c.configure("nodes: {inventory: [{name: n1, addresses: [203.0.113.8]}]}\n")
+		c.settle(6 * time.Minute)
+		if got := c.get("n1").Status.Addresses[0].Address; got != "203.0.113.8" {
+			t.Errorf("another address is not tried: %s", got)
+		}
+	}, joined("n1", "198.51.100.11"))
 }
 
 func TestSecondStackIsAddedLater(t *testing.T) {

@@ -52,7 +52,9 @@ func (p *Provider) LoadBalancer() (cloudprovider.LoadBalancer, bool) {
 func (p *Provider) Instances() (cloudprovider.Instances, bool) { return nil, false }
 
 // InstancesV2 returns what answers for the machines of Nodes.
-func (p *Provider) InstancesV2() (cloudprovider.InstancesV2, bool) { return p.instances, true }
+func (p *Provider) InstancesV2() (cloudprovider.InstancesV2, bool) {
+	return p.instances.ForFramework(), true
+}
 
 // Zones is not supported.
 func (p *Provider) Zones() (cloudprovider.Zones, bool) { return nil, false }

@@ -4,18 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	v1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/eventtext"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/relay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
@@ -74,7 +75,7 @@ func (m *ConfigMap) Missing() string {
 // so that it is put back if somebody changes it.
 func (m *ConfigMap) Run(ctx context.Context, k *Keeper) {
 	kick := make(chan struct{}, 1)
-	user, accepted := m.follow(ctx, UserConfigMap, kick), m.follow(ctx, AcceptedConfigMap, kick)
+	user, accepted := m.follow(ctx, UserConfigMap, kick, k.log), m.follow(ctx, AcceptedConfigMap, kick, k.log)
 	if !cache.WaitForCacheSync(ctx.Done(), user.HasSynced, accepted.HasSynced) {
 		return
 	}
@@ -99,12 +100,11 @@ func (m *ConfigMap) Run(ctx context.Context, k *Keeper) {
 }
 
 // follow watches one ConfigMap and no other.
-func (m *ConfigMap) follow(ctx context.Context, name string, kick chan<- struct{}) cache.SharedIndexInformer {
-	factory := informers.NewSharedInformerFactoryWithOptions(m.Client, 0, informers.WithNamespace(m.Namespace),
-		informers.WithTweakListOptions(func(o *metav1.ListOptions) {
+func (m *ConfigMap) follow(ctx context.Context, name string, kick chan<- struct{}, log *slog.Logger) cache.SharedIndexInformer {
+	informer := relay.New(m.Client.CoreV1().ConfigMaps(m.Namespace), &v1.ConfigMap{}, relay.Options{Client: m.Client, Log: log,
+		Narrow: func(o *metav1.ListOptions) {
 			o.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, name).String()
-		}))
-	informer := factory.Core().V1().ConfigMaps().Informer()
+		}})
 	poke := func() {
 		select {
 		case kick <- struct{}{}:
@@ -117,7 +117,7 @@ func (m *ConfigMap) follow(ctx context.Context, name string, kick chan<- struct{
 		UpdateFunc: func(any, any) { poke() },
 		DeleteFunc: func(any) { poke() },
 	})
-	factory.Start(ctx.Done())
+	go informer.RunWithContext(ctx)
 	return informer
 }
 
@@ -138,14 +138,10 @@ type follower struct {
 // should be. What is recorded is asked of the API server itself: a watch that
 // lags would have us write it twice.
 func (f *follower) pass(ctx context.Context) error {
-	accepted, err := f.Client.CoreV1().ConfigMaps(f.Namespace).Get(ctx, AcceptedConfigMap, metav1.GetOptions{})
-	switch {
-	case apierrors.IsNotFound(err):
-		accepted = nil
-	case err != nil:
-		return fmt.Errorf("get configmap %s: %w", AcceptedConfigMap, err)
+	var err error
+	if f.accepted, err = f.recorded(ctx); err != nil {
+		return err
 	}
-	f.accepted = accepted
 	if !f.resumed {
 		f.resume()
 	}
@@ -168,6 +164,18 @@ func (f *follower) pass(ctx context.Context) error {
 	}
 	f.waiting = true
 	return nil
+}
+
+// recorded returns the accepted ConfigMap, nil if there is none.
+func (f *follower) recorded(ctx context.Context) (*v1.ConfigMap, error) {
+	m, err := f.Client.CoreV1().ConfigMaps(f.Namespace).Get(ctx, AcceptedConfigMap, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("get configmap %s: %w", AcceptedConfigMap, err)
+	}
+	return m, nil
 }
 
 // resume starts from what was accepted before, without judging it again.

@@ -532,3 +532,43 @@ func TestB148StaleEndsWithTheGoodDocumentByteForByte(t *testing.T) {
 		t.Errorf("applied: %q", r.target.applied)
 	}
 }
+
+func TestFreshInstallationAsksForTheUsersConfigMap(t *testing.T) {
+	var log logged
+	source := &ConfigMap{Client: newClient(), Namespace: "kube-system", Events: &events.Recorder{}}
+	follow(t, NewKeeper(source, &target{}, slog.New(slog.NewTextHandler(&log, nil))))
+	eventually(t, "it says what it waits for", func() bool { return log.String() != "" })
+	if got := log.String(); !strings.Contains(got, "no valid document in ConfigMap kube-system/ccm-baremetal,") || strings.Contains(got, AcceptedConfigMap) {
+		t.Error(got)
+	}
+}
+
+func TestAcceptedDocumentIsPutBackWhileTheUsersIsMissing(t *testing.T) {
+	c := newClient(configMap(UserConfigMap, doc("a")))
+	start(t, c, &target{})
+	for _, name := range []string{UserConfigMap, AcceptedConfigMap} {
+		eventually(t, "it is stored", func() bool { return stored(c) == doc("a") })
+		if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), name, metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, "it is stored again", func() bool { return stored(c) == doc("a") })
+}
+
+// logged keeps what is logged.
+type logged struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *logged) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *logged) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}

@@ -60,11 +60,13 @@ func NewBalancer(labels func(namespace string) map[string]string) *Balancer {
 }
 
 // Configure puts a configuration in force. What it means for a Service shows
-// in the next Decide.
+// in the next Decide. What the cluster excludes is replaced by what the
+// configuration does.
 func (b *Balancer) Configure(c config.Config, cluster ipam.Cluster) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.config = c
+	cluster.Excluded = c.Nodes.Exclude
 	b.alloc.Configure(c.Pools, cluster)
 }
 
@@ -100,7 +102,11 @@ func (b *Balancer) holding(svc *v1.Service) (r ipam.Request, holds bool) {
 
 // request must be called with the lock held.
 func (b *Balancer) request(svc *v1.Service) ipam.Request {
-	return request(svc, b.labels(svc.Namespace), b.config.Services.Compatibility)
+	r := request(svc, b.labels(svc.Namespace), b.config.Services.Compatibility)
+	if len(r.Addresses)+len(r.Pools)+len(r.Held)+len(r.Given) == 0 && addressed(svc, b.config.Services) {
+		r.Addresses = b.externalWishes(svc, r.Families)
+	}
+	return r
 }
 
 // Ours tells whether a Service is one that we give addresses to.
@@ -127,7 +133,7 @@ func (b *Balancer) Decide(svc *v1.Service, now time.Time) (Answer, error) {
 	b.uids[key] = svc.UID
 	if host := foreignHost(svc); host != "" {
 		b.alloc.Release(key, now)
-		message := config.Verdict(nil, fmt.Sprintf("the status names host %s, which another controller wrote", host))
+		message := config.Verdict(nil, fmt.Sprintf("the status names host %s, which another controller wrote", host), ipam.TakeOver(key))
 		return Answer{Decision: ipam.Decision{Foreign: true, Reason: ipam.ForeignAddress, Message: message}}, nil
 	}
 	r := b.request(svc)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "k8s.io/api/core/v1"
+	discovery "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -25,6 +26,7 @@ import (
 	"k8s.io/component-base/metrics"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/relay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -38,8 +40,9 @@ const apiServerSlice = "kubernetes"
 
 // A failed write is tried again after a pause that doubles between these.
 const (
-	retryFirst = 20 * time.Millisecond
-	retryLast  = time.Minute
+	retryFirst  = 20 * time.Millisecond
+	retryLast   = time.Minute
+	retryOutage = time.Second // the last one while the API server is away
 )
 
 // Options are what a Controller is made of. All but Reserved are required.
@@ -61,7 +64,7 @@ type Controller struct {
 	workers  int
 	reserved []netip.Addr
 
-	own        []informers.SharedInformerFactory // those that Run starts
+	own        []cache.SharedIndexInformer // those that Run starts
 	watched    []watched
 	informed   cache.SharedIndexInformer // of Services
 	services   corelisters.ServiceLister
@@ -70,13 +73,16 @@ type Controller struct {
 	slices     discoverylisters.EndpointSliceLister
 
 	queue  workqueue.TypedRateLimitingInterface[ipam.Key]
+	retry  workqueue.TypedRateLimiter[ipam.Key] // of the queue
 	writes chan write
 	reads  *reads
 	pace   *pace
 	turns  *turns
 	births *births
-	fails  *troubles
-	counts counts
+	fails  *troubles // of writes
+
+	lasting *troubles // of Services that have not what they ask for
+	counts  counts
 
 	latency *metrics.Histogram // from wanting an address to having it
 
@@ -104,36 +110,36 @@ func New(o Options) *Controller {
 	// The shared factory's first list may come from a cache of the API server
 	// that lags behind: good enough for Nodes, but a Service that is missing in
 	// it would lose its address to another one.
-	services := informers.NewSharedInformerFactoryWithOptions(o.Client, 0, informers.WithTweakListOptions(consistent))
-	apiserver := informers.NewSharedInformerFactoryWithOptions(o.Client, 0, informers.WithNamespace(metav1.NamespaceDefault),
-		informers.WithTweakListOptions(named(apiServerSlice)))
+	services := relay.New(o.Client.CoreV1().Services(metav1.NamespaceAll), &v1.Service{}, relay.Options{Client: o.Client, Narrow: consistent, Log: o.Log})
+	apiserver := relay.New(o.Client.DiscoveryV1().EndpointSlices(metav1.NamespaceDefault), &discovery.EndpointSlice{},
+		relay.Options{Client: o.Client, Narrow: named(apiServerSlice), Log: o.Log})
 	c := &Controller{
 		client:     o.Client,
 		events:     o.Events,
 		log:        o.Log,
 		workers:    o.Workers,
 		reserved:   o.Reserved,
-		own:        []informers.SharedInformerFactory{services, apiserver},
-		informed:   services.Core().V1().Services().Informer(),
-		services:   services.Core().V1().Services().Lister(),
+		own:        []cache.SharedIndexInformer{services, apiserver},
+		informed:   services,
+		services:   corelisters.NewServiceLister(services.GetIndexer()),
 		namespaces: o.Shared.Core().V1().Namespaces().Lister(),
 		nodes:      o.Shared.Core().V1().Nodes().Lister(),
-		slices:     apiserver.Discovery().V1().EndpointSlices().Lister(),
+		slices:     discoverylisters.NewEndpointSliceLister(apiserver.GetIndexer()),
 		writes:     make(chan write),
 		pace:       newPace(),
 		turns:      newTurns(),
 		births:     newBirths(),
 		fails:      newTroubles(),
+		lasting:    newTroubles(),
 		latency:    newLatency(),
 		listed:     make(chan struct{}),
 		configured: make(chan struct{}),
 		restored:   make(chan struct{}),
 		begun:      make(chan struct{}),
 		refused:    map[ipam.Key]struct{}{},
-		queue: workqueue.NewTypedRateLimitingQueueWithConfig(
-			workqueue.NewTypedItemExponentialFailureRateLimiter[ipam.Key](retryFirst, retryLast),
-			workqueue.TypedRateLimitingQueueConfig[ipam.Key]{Name: "service"}),
+		retry:      workqueue.NewTypedItemExponentialFailureRateLimiter[ipam.Key](retryFirst, retryLast),
 	}
+	c.queue = workqueue.NewTypedRateLimitingQueueWithConfig(c.retry, workqueue.TypedRateLimitingQueueConfig[ipam.Key]{Name: "service"})
 	c.begin = sync.OnceFunc(func() { close(c.begun) })
 	c.balancer = NewBalancer(c.namespaceLabels)
 	c.reads = newReads(c.services)
@@ -141,7 +147,7 @@ func New(o Options) *Controller {
 		{informer: c.informed, handler: c.onService()},
 		{informer: o.Shared.Core().V1().Namespaces().Informer(), handler: c.onNamespace()},
 		{informer: o.Shared.Core().V1().Nodes().Informer(), handler: c.onNode()},
-		{informer: apiserver.Discovery().V1().EndpointSlices().Informer(), handler: c.onWorld()},
+		{informer: apiserver, handler: c.onWorld()},
 	}
 	return c
 }
@@ -245,8 +251,8 @@ func (c *Controller) Impact(ctx context.Context, cfg config.Config) (lost []stri
 // configuration is in force.
 func (c *Controller) Run(ctx context.Context) {
 	defer c.queue.ShutDown()
-	for _, f := range c.own {
-		f.Start(ctx.Done())
+	for _, informer := range c.own {
+		go informer.RunWithContext(ctx)
 	}
 	for _, w := range c.watched {
 		if !cache.WaitForCacheSync(ctx.Done(), w.synced) {

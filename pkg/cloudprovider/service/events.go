@@ -38,21 +38,37 @@ func news(svc *v1.Service, want status, answer Answer) []event {
 	}
 	old := allocated(svc)
 	moved := !sameIngress(svc.Status.LoadBalancer.Ingress, want.ingress)
-	said := event{v1.EventTypeWarning, string(answer.Reason), eventtext.Limit(answer.Message)}
-	switch {
-	case answer.Reason == ipam.Allocated && answer.Unmet == "":
-		said.kind = v1.EventTypeNormal
-	case answer.Reason == ipam.Allocated:
-		said.reason = string(answer.Unmet) // it has an address, but not what it asks for
+	if answer.Reason == ipam.Allocated && answer.Unmet != "" {
 		moved = moved || !says(old, config.VerdictParts(answer.Message)...)
 	}
 	if old == nil || old.Reason != string(answer.Reason) || moved {
-		out = append(out, said)
+		out = append(out, answer.event())
 	}
 	if unknown := unknownAnnotations(svc); len(unknown) > 0 && !says(old, notUnderstood(unknown)) {
 		out = append(out, event{v1.EventTypeWarning, reasonUnknown, eventtext.Limit(notUnderstood(unknown))})
 	}
 	return out
+}
+
+// event is an answer as it is told.
+func (a Answer) event() event {
+	out := event{v1.EventTypeWarning, string(a.Reason), eventtext.Limit(a.Message)}
+	switch {
+	case a.Reason == ipam.Allocated && a.Unmet == "":
+		out.kind = v1.EventTypeNormal
+	case a.Reason == ipam.Allocated:
+		out.reason = string(a.Unmet) // it has an address, but not what it asks for
+	}
+	return out
+}
+
+// trouble is what has to be told again while it lasts, nil if nothing is wrong.
+// A Service that another controller serves has none.
+func (a Answer) trouble() *event {
+	if e := a.event(); e.kind == v1.EventTypeWarning && a.Reason != ipam.ForeignAddress {
+		return &e
+	}
+	return nil
 }
 
 // farewell is what is told of a Service that is not ours any more.

@@ -40,6 +40,26 @@ func externalIPs(svc *v1.Service) []netip.Addr {
 	return slices.Compact(out)
 }
 
+// externalWishes returns what a Service asks for by spec.externalIPs, which is
+// how controllers of the Gateway API pass an address on: of each family the
+// first that lies in a pool. It must be called with the lock held.
+func (b *Balancer) externalWishes(svc *v1.Service, families []ipam.Family) []netip.Addr {
+	var out []netip.Addr
+	for _, f := range families {
+		for _, text := range svc.Spec.ExternalIPs {
+			a, err := netip.ParseAddr(text)
+			if err != nil || a.Unmap().Is4() != (f == ipam.IPv4) {
+				continue
+			}
+			if _, ours := b.config.PoolOf(a.Unmap()); ours {
+				out = append(out, a.Unmap())
+				break
+			}
+		}
+	}
+	return out
+}
+
 // externalNews is what is told of the external IPs that a Service has got: was
 // is how it was before, nil if it is new. kube-proxy sends what arrives for an
 // external IP to its Service, whoever was given that address.
@@ -53,7 +73,7 @@ func (b *Balancer) externalNews(was, is *v1.Service) []event {
 		if slices.Contains(before, a) {
 			continue
 		}
-		if why := b.usedAs(a, keyOf(is)); why != "" {
+		if why := b.usedAs(a, is); why != "" {
 			out = append(out, event{v1.EventTypeWarning, reasonExternalIP, fmt.Sprintf("external IP %s %s", a, why)})
 		}
 	}
@@ -61,15 +81,15 @@ func (b *Balancer) externalNews(was, is *v1.Service) []event {
 }
 
 // usedAs says what an address is to anybody but one Service, "" if nothing.
-func (b *Balancer) usedAs(a netip.Addr, but ipam.Key) string {
+func (b *Balancer) usedAs(a netip.Addr, but *v1.Service) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	holders := b.alloc.Holders(a)
-	others := slices.DeleteFunc(slices.Clone(holders), func(key ipam.Key) bool { return key == but })
+	others := slices.DeleteFunc(slices.Clone(holders), func(key ipam.Key) bool { return key == keyOf(but) })
 	if len(others) > 0 {
 		return "is the address of " + joined(others)
 	}
-	if pool, ok := b.config.PoolOf(a); ok && len(holders) == 0 {
+	if pool, ok := b.config.PoolOf(a); ok && len(holders) == 0 && !slices.Contains(b.request(but).Addresses, a) {
 		return fmt.Sprintf("lies in pool %q and may be given to another Service", pool.Name)
 	}
 	return ""

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"strings"
 	"testing"
 
 	v1 "k8s.io/api/core/v1"
@@ -37,5 +38,32 @@ func TestExternalIPsInConflictAreTold(t *testing.T) {
 	l.settle(t)
 	if got := l.events.With("Warning ExternalIPConflict"); len(got) != 3 {
 		t.Errorf("events: %q", got)
+	}
+}
+
+func TestExternalIPOfALoadBalancerIsAWish(t *testing.T) {
+	api := newAPIServer()
+	l := lead(t, api, pool(5))
+	ips := func(addresses ...string) func(*v1.Service) {
+		return func(svc *v1.Service) { svc.Spec.ExternalIPs = addresses }
+	}
+	api.create(lb("gateway", ips("203.0.113.1", "2001:db8::1", "192.0.2.12", "192.0.2.13")))
+	if got := api.awaitAddress(t, "web/gateway"); got != "192.0.2.12" {
+		t.Errorf("the gateway has %s", got)
+	}
+	api.create(lb("other", ips("203.0.113.1")))
+	if got := api.awaitAddress(t, "web/other"); got != "192.0.2.10" {
+		t.Errorf("without one of ours: %s", got)
+	}
+	// Who has an address keeps it.
+	api.edit(t, "web/other", func(svc *v1.Service) { svc.Spec.ExternalIPs = []string{"192.0.2.14"} })
+	l.settle(t)
+	if got := api.address(t, "web/other"); got != "192.0.2.10" {
+		t.Errorf("moved to %s", got)
+	}
+	for _, told := range l.events.With("Warning ExternalIPConflict web/gateway") {
+		if !strings.Contains(told, "192.0.2.13") { // one address of a family is enough
+			t.Error(told)
+		}
 	}
 }

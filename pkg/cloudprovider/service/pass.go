@@ -17,6 +17,8 @@ type write struct {
 	patch []byte
 	news  []event
 
+	trouble *event // what is wrong with the Service, and told again as long as it is; nil: nothing
+
 	reassigned bool // it moves by the rule of a pool, and has to wait for its turn
 }
 
@@ -65,6 +67,7 @@ func (c *Controller) look(key ipam.Key, now time.Time) *write {
 		c.turns.forget(key)
 		c.births.take(key)
 		c.fails.forget(key)
+		c.lasting.forget(key)
 		c.takeRefused(key)
 		c.queue.Forget(key)
 		return nil
@@ -95,6 +98,7 @@ func (c *Controller) pass(svc *v1.Service, now time.Time) *write {
 	if w.patch == nil {
 		c.queue.Forget(key)
 		c.fails.forget(key)
+		c.remind(w, now)
 		return nil
 	}
 	if pause := c.pause(key, w, now); pause > 0 {
@@ -102,6 +106,20 @@ func (c *Controller) pass(svc *v1.Service, now time.Time) *write {
 		return nil
 	}
 	return &w
+}
+
+// remind tells again what has been wrong with a Service for long: its events are
+// gone after an hour, and then kubectl describe would say nothing.
+func (c *Controller) remind(w write, now time.Time) {
+	key := keyOf(w.svc)
+	if w.trouble == nil {
+		c.lasting.forget(key)
+		return
+	}
+	if c.lasting.lasts(key, w.trouble.reason, now) {
+		c.tell(w.svc, []event{*w.trouble})
+	}
+	c.queue.AddAfter(key, retellAfter)
 }
 
 // pause returns how long a write has to wait: because it moves a Service by
@@ -142,7 +160,7 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 	}
 	c.counts.decided(answer.Reason)
 	want := granted(svc, answer.Decision, now)
-	return write{svc: svc, want: want, news: news(svc, want, answer), reassigned: answer.Reassigned}, true
+	return write{svc: svc, want: want, news: news(svc, want, answer), trouble: answer.trouble(), reassigned: answer.Reassigned}, true
 }
 
 // takeRefused tells, once, whether the last write of a Service was refused.

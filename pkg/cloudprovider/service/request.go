@@ -15,6 +15,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
 
@@ -51,7 +52,7 @@ func ignored(svc *v1.Service) (bool, error) {
 	}
 	ignore, err := strconv.ParseBool(value)
 	if err != nil {
-		return false, fmt.Errorf("%s: %q is neither true nor false", AnnotationIgnore, value)
+		return false, fmt.Errorf("%s: %s is neither true nor false", AnnotationIgnore, printable.Quote(value))
 	}
 	return ignore, nil
 }

@@ -14,11 +14,16 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // ConditionAllocated is the type of the condition in which a Service's status
 // says whether it has its address, and why not.
 const ConditionAllocated = config.ConditionAllocated
+
+// longestMessage is what the condition says at most, in bytes. The type takes
+// 32,768, and the announcers' condition and people's patience need room too.
+const longestMessage = 8 << 10
 
 // A status is what we want of a Service: its ingress, our condition (nil:
 // none), and that the announcers' condition or a left-over finalizer of the
@@ -112,6 +117,7 @@ func condition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1.Conditio
 	if unknown := unknownAnnotations(svc); len(unknown) > 0 {
 		c.Message = config.WithRemark(c.Message, notUnderstood(unknown))
 	}
+	c.Message = printable.Cut(c.Message, longestMessage) // what it confirms comes first
 	old := allocated(svc)
 	kept := c.Status == metav1.ConditionFalse || slices.ContainsFunc(held(svc), func(a netip.Addr) bool {
 		return slices.Contains(d.Addresses, a)

@@ -2,6 +2,7 @@ package service
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
@@ -225,4 +227,40 @@ func TestNewsAreTellingOnlyOfChanges(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, text, c.want)
 		}
 	}
+}
+
+func TestMessageFitsIntoTheStatusWhateverAnnotationsSay(t *testing.T) {
+	for name, value := range map[string]string{
+		"long":               strings.Repeat("x", 40_000),
+		"control characters": strings.Repeat("\x01", 40_000),
+		"a list":             strings.Repeat("nowhere,", 5_000),
+	} {
+		for _, annotation := range []string{wish.AnnotationAddresses, wish.AnnotationPool, AnnotationIgnore} {
+			c := messageFor(t, annotation, value)
+			if len(c) > longestMessage {
+				t.Errorf("%s in %s: %d bytes", name, annotation, len(c))
+			}
+		}
+	}
+	unknown := map[string]string{}
+	for i := range 3_000 {
+		unknown[fmt.Sprintf("%sunknown-%d", prefix, i)] = ""
+	}
+	svc := lb("gw", func(svc *v1.Service) { svc.Annotations = unknown })
+	c := condition(svc, allocatedFrom("192.0.2.10"), noon)
+	if confirmed := config.Confirmed(c.Message); len(c.Message) > longestMessage || len(confirmed) != 1 {
+		t.Errorf("%d bytes, which confirm %v", len(c.Message), confirmed)
+	}
+}
+
+// messageFor returns what the condition of a Service says that has a value in
+// an annotation.
+func messageFor(t *testing.T, annotation, value string) string {
+	t.Helper()
+	svc := lb("gw", func(svc *v1.Service) { svc.Annotations = map[string]string{annotation: value} })
+	answer, err := restored(load(t, pool(4)), nil).Decide(svc, noon)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return condition(svc, answer.Decision, noon).Message
 }

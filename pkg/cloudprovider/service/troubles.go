@@ -11,8 +11,8 @@ import (
 // the last time is gone, which the API server keeps for an hour.
 const retellAfter = 45 * time.Minute
 
-// troubles knows what stands in the way of which Service's write, so that it is
-// not told at each of the attempts.
+// troubles knows what stands in the way of which Service, so that it is told
+// neither at each look at the Service nor only once.
 type troubles struct {
 	mu   sync.Mutex
 	told map[ipam.Key]trouble
@@ -35,6 +35,20 @@ func (t *troubles) isNews(key ipam.Key, what string, now time.Time) bool {
 	}
 	t.told[key] = trouble{what, now}
 	return true
+}
+
+// lasts tells whether a trouble is to be told again, and notes that it is. One
+// that is new here has just been told: when the status was written, or before a
+// restart.
+func (t *troubles) lasts(key ipam.Key, what string, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before, known := t.told[key]
+	if known && before.what == what && now.Sub(before.at) < retellAfter {
+		return false
+	}
+	t.told[key] = trouble{what, now}
+	return known && before.what == what
 }
 
 // forget ends the trouble of a Service.

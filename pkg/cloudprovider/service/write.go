@@ -88,10 +88,12 @@ func (c *Controller) write(ctx context.Context, w write) {
 		c.queue.AddRateLimited(key)
 	case refused:
 		c.refuse(key)
-	case gone, unreachable:
+	case gone:
 		// A Service counts as gone when the informer says so, and not before:
 		// an answer that is wrong must cost nobody an address.
 		c.queue.AddRateLimited(key)
+	case unreachable:
+		c.queue.AddAfter(key, min(c.retry.When(key), retryOutage))
 	}
 	c.tellTrouble(w.svc, o, err)
 }

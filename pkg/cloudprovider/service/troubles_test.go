@@ -1,0 +1,43 @@
+package service
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The API server forgets events after an hour.
+func TestEventsOfAPendingServiceDoNotRunOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		l := lead(t, api, pool(1))
+		api.create(lb("has"))
+		api.awaitAddress(t, "web/has")
+		api.create(lb("waits"))
+		api.awaitReason(t, "web/waits", "PoolExhausted")
+		l.settle(t)
+		writes, told := api.writes(), 1
+		for range 5 {
+			time.Sleep(time.Hour)
+			synctest.Wait()
+			now := len(l.events.With("Warning PoolExhausted web/waits"))
+			if now == told || now > told+2 {
+				t.Errorf("told %d times in an hour", now-told)
+			}
+			told = now
+		}
+		if n := len(l.events.With("Normal Allocated web/has")); n != 1 {
+			t.Errorf("the Service with an address was told of %d times", n)
+		}
+		if n := api.writes() - writes; n != 0 {
+			t.Errorf("%d writes at rest", n)
+		}
+		api.remove(t, "web/has")
+		api.awaitAddress(t, "web/waits")
+		l.settle(t)
+		time.Sleep(3 * time.Hour)
+		if n := len(l.events.With("Warning PoolExhausted web/waits")); n != told {
+			t.Errorf("told %d times more after the end of the trouble", n-told)
+		}
+	})
+}
