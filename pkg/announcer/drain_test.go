@@ -20,13 +20,19 @@ func own(edit func(*plan.Node)) func(*plan.Snapshot) {
 // Whoever takes a Node away tells its announcer in one of these ways, and in
 // each of them nothing is lost.
 func TestNodeThatIsToLeaveHandsOverAndComesBack(t *testing.T) {
-	for name, leave := range map[string]func(*plan.Node){
-		"annotation":        func(n *plan.Node) { n.Drain = true },
-		"exclude label":     func(n *plan.Node) { n.Labels = map[string]string{config.LabelExclude: ""} },
-		"cluster scaler":    func(n *plan.Node) { n.Taints = []string{"ToBeDeletedByClusterAutoscaler"} },
-		"shut down":         func(n *plan.Node) { n.Taints = []string{"node.cloudprovider.kubernetes.io/shutdown"} },
-		"out of service":    func(n *plan.Node) { n.Taints = []string{"node.kubernetes.io/out-of-service"} },
-		"several, and none": func(n *plan.Node) { n.Drain, n.Taints = true, []string{"node.kubernetes.io/out-of-service"} },
+	tainted := func(key string) func(*plan.Node) { return func(n *plan.Node) { n.Taints = []string{key} } }
+	for name, way := range map[string]struct {
+		leave func(*plan.Node)
+		cause plan.Reason
+	}{
+		"annotation":     {func(n *plan.Node) { n.Drain = true }, plan.Draining},
+		"exclude label":  {func(n *plan.Node) { n.Labels = map[string]string{config.LabelExclude: ""} }, plan.ExcludeLabel},
+		"cluster scaler": {tainted("ToBeDeletedByClusterAutoscaler"), plan.Tainted},
+		"shut down":      {tainted("node.cloudprovider.kubernetes.io/shutdown"), plan.Tainted},
+		"out of service": {tainted("node.kubernetes.io/out-of-service"), plan.Tainted},
+		"several": {func(n *plan.Node) {
+			n.Drain, n.Taints = true, []string{"node.kubernetes.io/out-of-service"}
+		}, plan.Tainted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -34,13 +40,13 @@ func TestNodeThatIsToLeaveHandsOverAndComesBack(t *testing.T) {
 				r.start(t)
 				defer r.finish()
 				r.logged()
-				r.world.change(own(leave))
+				r.world.change(own(way.leave))
 				r.kickAndWait()
 				if !r.lastSaid().Draining {
 					t.Error("it does not say that it drains")
 				}
 				wantAnswering(t, r, mine+" (yielding)")
-				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n3 was=n1 because=Draining`)
+				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n3 was=n1 because=`+string(way.cause))
 				r.wire.takenOver()
 				r.kickAndWait()
 				wantAnswering(t, r, "")

@@ -22,8 +22,10 @@ import (
 // versions agree.
 //
 // The second rules brought the tiers, and nodes that say themselves that they
-// are unfit.
-const Rules = 2
+// are unfit. With the third a node that is going to be removed is a candidate
+// where nobody else could serve, and only nodes in an address's subnet are if there
+// are any.
+const Rules = 3
 
 // Owner returns the candidate that announces address, and whether there is
 // one. The order of candidates does not matter; none may be listed twice, and

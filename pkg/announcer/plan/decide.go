@@ -90,11 +90,13 @@ func (v *view) elect(d *Verdict, known *election.Favourites) {
 	}
 }
 
-// nameLinks fills in the links of the owners.
+// nameLinks fills in the links of the owners, and whether they are in the
+// address's subnet.
 func (v *view) nameLinks(verdicts []Verdict) {
 	for i := range verdicts {
 		if d := &verdicts[i]; d.Owner != "" {
-			d.OwnerLinks = v.linksOf(d.Owner, d.Address, d.outcome)
+			p := v.partOf(d.Owner, d.Address, d.outcome)
+			d.OwnerLinks, d.NoSubnet = p.names, v.rules >= 3 && p.astray && len(p.links) > 0
 		}
 	}
 }

@@ -70,24 +70,38 @@ func Routed(s Snapshot) map[netip.Addr][]string {
 func (v *view) herald(address netip.Addr) Herald {
 	h := Herald{Node: v.names[v.self]}
 	self := &v.nodes[v.self]
+	if h.Reason = cmp.Or(self.barred, v.unable(address)); h.Reason != "" {
+		return h
+	}
 	voice, ok := self.voice()
 	if !ok {
-		h.Reason = self.fault
+		h.Reason = Draining
 		return h
 	}
-	claims := v.claims(address, v.selectedHere())
+	claims := v.served(address, v.claims(address, v.selectedHere()), voice)
 	if len(claims) == 0 {
-		h.Reason = NotSelected
-		return h
-	}
-	if claims = v.served(address, claims, voice); len(claims) == 0 {
-		h.Reason = cmp.Or(self.member.Unfit, NoLocalEndpoint)
+		h.Reason = cmp.Or(self.member.Unfit, self.removal(), NoLocalEndpoint)
 		return h
 	}
 	if h.Peers = v.hearers(advertised{address: address, claims: claims}); len(h.Peers) == 0 {
 		h.Reason = NoPeer
 	}
 	return h
+}
+
+// unable says why the node at v.self could tell no router of an address even if
+// nobody else did, empty if it could.
+func (v *view) unable(address netip.Addr) Reason {
+	claims := v.claims(address, v.selectedHere())
+	switch {
+	case len(claims) == 0:
+		return NotSelected
+	case !slices.ContainsFunc(claims, func(c claim) bool { return v.serves([]claim{c}) }):
+		return NoLocalEndpoint
+	case len(v.hearers(advertised{address: address, claims: claims})) == 0:
+		return NoPeer
+	}
+	return ""
 }
 
 // hearers names the peers that the node at v.self tells of an address.

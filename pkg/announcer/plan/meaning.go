@@ -76,6 +76,8 @@ func (r Reason) ofNode() string {
 		return "no advertisement's nodeSelector matches"
 	case NoInterface:
 		return "no usable link for the address"
+	case NotInSubnet:
+		return "the address is in no subnet of its links, but in one of another candidate's"
 	case NoLocalEndpoint:
 		return "externalTrafficPolicy is Local and it has no ready endpoint"
 	case NoPeer:

@@ -154,11 +154,12 @@ func naiveMatching(s Snapshot, a netip.Addr, svc Service) []config.Advertisement
 // Service that decided alone.
 func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) string {
 	order := []Reason{"", Settling, Stale, Draining, NodeNotReady, DataPathDown, LinkDown}
+	inSubnet := false
 	try := func(services []Service, lastResort bool) Reason {
 		v.Candidates, v.Excluded, v.Behind = nil, nil, nil
 		byTier := map[Reason][]string{}
 		for _, name := range naiveNodes(s) {
-			if reason := naiveFault(s, a, name, services, lastResort); reason != "" {
+			if reason := naiveFault(s, a, name, services, lastResort, inSubnet); reason != "" {
 				v.Excluded = append(v.Excluded, Exclusion{name, reason})
 				continue
 			}
@@ -178,9 +179,17 @@ func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) string {
 				best = tier
 			}
 		}
+		known := func(name string) bool { return naiveMember(s, name).Links != nil }
+		if inSubnet && !slices.ContainsFunc(v.Candidates, known) {
+			return NoEligibleNode
+		}
 		return best
 	}
-	for _, lastTier := range []Reason{Stale, Draining, DataPathDown, LinkDown, "nobody else"} {
+	tiers := []Reason{Stale, Draining, DataPathDown, LinkDown, "nobody else"}
+	for i, lastTier := range append(tiers, tiers...) {
+		if inSubnet = i < len(tiers); inSubnet && naiveRules(s) < 3 {
+			continue
+		}
 		lastResort := lastTier != Stale && lastTier != LinkDown
 		good := func(best Reason) bool {
 			return best != NoEligibleNode && (slices.Index(order, best) <= slices.Index(order, lastTier) || lastTier == "nobody else")
@@ -199,13 +208,14 @@ func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) string {
 }
 
 func naiveTier(s Snapshot, a netip.Addr, name string, services []Service, lastResort bool) Reason {
+	m := naiveMember(s, name)
+	leaves := m.Draining || naiveRemoval(s, name) != ""
 	if naiveRules(s) == 1 {
-		if m := naiveMember(s, name); m.Draining && lastResort {
+		if leaves && lastResort {
 			return Draining
 		}
 		return ""
 	}
-	m := naiveMember(s, name)
 	for _, svc := range services {
 		if naiveLinksDown(s, a, m, svc) {
 			return LinkDown
@@ -214,7 +224,7 @@ func naiveTier(s Snapshot, a netip.Addr, name string, services []Service, lastRe
 	switch {
 	case m.Unfit != "" && lastResort:
 		return m.Unfit
-	case m.Draining && lastResort:
+	case leaves && lastResort:
 		return Draining
 	case m.Stale:
 		return Stale
@@ -256,7 +266,7 @@ func naiveNodes(s Snapshot) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastResort bool) Reason {
+func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastResort, inSubnet bool) Reason {
 	member := slices.IndexFunc(s.Members, func(m Member) bool { return m.Name == name })
 	object := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == name })
 	switch {
@@ -264,22 +274,18 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 		return NoAnnouncer
 	case s.Members[member].Passive:
 		return Passive
-	case s.Members[member].Draining && !lastResort:
-		return Draining
-	case s.Members[member].Unfit != "" && naiveRules(s) > 1 && !lastResort:
-		return s.Members[member].Unfit
 	case object < 0:
 		return NodeMissing
-	case s.Nodes[object].Deleting:
-		return NodeDeleting
 	case s.Nodes[object].NetworkUnavailable:
 		return NetworkUnavailable
 	case s.Config.ExcludeLabel.Excludes(s.Nodes[object].Labels):
 		return ExcludeLabel
-	case slices.ContainsFunc(s.Nodes[object].Taints, IsAway):
+	case slices.ContainsFunc(s.Nodes[object].Taints, func(taint string) bool { return slices.Contains(awayTaints[:], taint) }):
 		return Tainted
 	case s.Nodes[object].Labels["kubernetes.io/os"] == "windows":
 		return Windows
+	case naiveRules(s) < 3 && naiveRemoval(s, name) != "":
+		return naiveRemoval(s, name)
 	}
 	links := s.Members[member].Links
 	if name == s.Node {
@@ -289,9 +295,57 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 	for _, svc := range services {
 		faults = append(faults, naiveServiceFault(s, a, s.Nodes[object], links, svc, naiveRules(s)))
 	}
-	for _, first := range []Reason{NotSelected, NoInterface, NoLocalEndpoint} {
+	if inSubnet && !slices.ContainsFunc(services, func(svc Service) bool { return !naiveAstray(s, a, name, svc) }) {
+		faults = append(faults, NotInSubnet)
+	}
+	for _, first := range []Reason{NotSelected, NoInterface, NotInSubnet, NoLocalEndpoint} {
 		if slices.Contains(faults, first) {
 			return first
+		}
+	}
+	switch {
+	case lastResort:
+		return ""
+	case s.Members[member].Unfit != "" && naiveRules(s) > 1:
+		return s.Members[member].Unfit
+	case naiveRemoval(s, name) != "":
+		return naiveRemoval(s, name)
+	case s.Members[member].Draining:
+		return Draining
+	}
+	return ""
+}
+
+// naiveAstray tells whether a node would announce an address for a Service
+// outside of its subnet, or may do so.
+func naiveAstray(s Snapshot, a netip.Addr, name string, svc Service) bool {
+	for _, n := range s.Nodes {
+		for _, ad := range naiveMatching(s, a, svc) {
+			if n.Name == name && ad.NodeSelector.Matches(n.Labels) && len(ad.Layer2.Interfaces) > 0 {
+				return false
+			}
+		}
+	}
+	if naiveMember(s, name).Links == nil {
+		return false
+	}
+	for _, l := range naiveMember(s, name).Links {
+		if l.holds(a) && !isVirtual(l.Name) {
+			return false
+		}
+	}
+	return true
+}
+
+// naiveRemoval says how a Node is going to be removed.
+func naiveRemoval(s Snapshot, name string) Reason {
+	for _, n := range s.Nodes {
+		switch {
+		case n.Name != name:
+		case n.Deleting:
+			return NodeDeleting
+		case slices.Contains(n.Taints, leavingTaint):
+			return Tainted
 		}
 	}
 	return ""
@@ -326,7 +380,7 @@ func TestDecideAgreesWithTheNaiveRules(t *testing.T) {
 		s := randomSnapshot(t, seed)
 		got := Decide(s)
 		for i := range got {
-			got[i].Links, got[i].OwnerLinks, got[i].Layer2, got[i].outcome = nil, nil, config.Layer2{}, nil
+			got[i].Links, got[i].OwnerLinks, got[i].NoSubnet, got[i].Layer2, got[i].outcome = nil, nil, false, config.Layer2{}, nil
 		}
 		if diff := difference(naiveDecide(s), got); diff != "" {
 			t.Fatalf("seed %d (-naive +got):\n%s", seed, diff)
@@ -395,7 +449,7 @@ func randomSnapshot(t testing.TB, seed uint64) Snapshot {
 		}
 		if !one(8) {
 			m := Member{
-				Name: name, Rules: election.Rules - r.IntN(2)*r.IntN(2)*r.IntN(2), Passive: one(12), Draining: one(8), Links: randomLinks(r),
+				Name: name, Rules: election.Rules - r.IntN(2)*r.IntN(2)*r.IntN(election.Rules), Passive: one(12), Draining: one(8), Links: randomLinks(r),
 				Standing: Standing{Settling: one(5), Stale: one(8)},
 			}
 			if one(10) {
@@ -424,7 +478,7 @@ func randomNode(r *rand.Rand, name string) Node {
 	case 1:
 		n.Labels[osLabel] = "windows"
 	case 2:
-		n.Taints = []string{"a", awayTaints[r.IntN(3)]}
+		n.Taints = []string{"a", []string{awayTaints[0], awayTaints[1], leavingTaint}[r.IntN(3)]}
 	case 3:
 		n.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.12")}
 	}

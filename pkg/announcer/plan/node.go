@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -10,13 +11,15 @@ import (
 // osLabel names the operating system of a Node.
 const osLabel = "kubernetes.io/os"
 
-// awayTaints say that the machine is out of service, shut down, or will be
-// removed by the cluster autoscaler. Cordon is none of them.
+// awayTaints say that the machine is out of service or shut down, and
+// leavingTaint that the cluster autoscaler is about to remove it: until then it
+// serves. Cordon is none of them.
 var awayTaints = [...]string{
 	"node.kubernetes.io/out-of-service",
 	"node.cloudprovider.kubernetes.io/shutdown",
-	"ToBeDeletedByClusterAutoscaler",
 }
+
+const leavingTaint = "ToBeDeletedByClusterAutoscaler"
 
 // node is what is known under a name: a Node object, a live announcer, or both.
 type node struct {
@@ -24,10 +27,13 @@ type node struct {
 	object *Node
 	member *Member
 
-	// fault is the first filter that the node fails whatever the address,
-	// empty if none. stayFault is the same with those left out that do not
-	// matter when nobody better is left: that it drains or is unfit.
-	fault, stayFault Reason
+	// barred is the first filter that the node fails whatever the address and
+	// whoever else is there, empty if none; fault is the same by the rules in force.
+	barred, fault Reason
+
+	// reserve is why the node is a candidate only when nobody better is left:
+	// it leaves or takes itself for unfit. Empty if it does neither.
+	reserve Reason
 
 	// tier is where the node stands whatever the address, lastTier the same
 	// when nobody better is left.
@@ -44,13 +50,33 @@ func (n *node) labels() map[string]string {
 
 // voice returns where the node stands among those that tell routers of
 // addresses, and whether it is one of them at all. One that takes itself for
-// unfit speaks where no better one does; one that drains is about to be silent.
-// Here is no election, so the number of the rules does not matter.
+// unfit, or is going to be removed, speaks where no better one does; one whose
+// announcer drains for another reason is about to be silent. Here is no
+// election, so the number of the rules does not matter.
 func (n *node) voice() (t tier, ok bool) {
-	if n.stayFault != "" || n.member.Draining {
+	switch {
+	case n.barred != "" || n.object.Drain:
+		return 0, false
+	case n.removal() != "":
+		return max(draining, unfitness(n.member.Unfit)), true
+	case n.member.Draining:
 		return 0, false
 	}
 	return unfitness(n.member.Unfit), true
+}
+
+// removal returns how the Node object says that the node is going to be removed,
+// empty if it does not.
+func (n *node) removal() Reason {
+	switch {
+	case n.object == nil:
+		return ""
+	case n.object.Deleting:
+		return NodeDeleting
+	case slices.Contains(n.object.Taints, leavingTaint):
+		return Tainted
+	}
+	return ""
 }
 
 // told tells whether the node's announcer has told its links.
@@ -81,10 +107,14 @@ func newNodes(s Snapshot) []node {
 }
 
 // judge fills in all that depends on no address. Rules before the second know
-// of no standing: whoever obeys them cannot have heard of it either.
+// of no standing: whoever obeys them cannot have heard of it either. Rules before
+// the third bar a node that is going to be removed.
 func (n *node) judge(label config.ExcludeLabel, rules int) {
-	n.stayFault = n.filter(label)
-	n.fault = n.stayFault
+	n.barred = n.filter(label)
+	n.fault = n.barred
+	if rules < 3 {
+		n.fault = cmp.Or(n.barred, n.removal())
+	}
 	if n.member == nil {
 		return
 	}
@@ -92,19 +122,18 @@ func (n *node) judge(label config.ExcludeLabel, rules int) {
 	if rules < 2 {
 		m.Standing = Standing{}
 	}
+	m.Draining = m.Draining || n.removal() != ""
 	n.tier, n.lastTier = m.tier(), m.lastResort()
 	switch {
-	case m.Passive:
-	case m.Draining:
-		n.fault = Draining
 	case m.Unfit != "":
-		n.fault = m.Unfit
+		n.reserve = m.Unfit
+	case m.Draining:
+		n.reserve = cmp.Or(n.removal(), Draining)
 	}
 }
 
-// filter returns the first filter that the node fails of those that depend on
-// no address, those about draining and fitness left out; empty if it passes
-// them all.
+// filter returns the first filter that the node fails of those that depend on no
+// address and bar it whoever else is there; empty if it passes them all.
 func (n *node) filter(label config.ExcludeLabel) Reason {
 	switch {
 	case n.member == nil:
@@ -113,13 +142,11 @@ func (n *node) filter(label config.ExcludeLabel) Reason {
 		return Passive
 	case n.object == nil:
 		return NodeMissing
-	case n.object.Deleting:
-		return NodeDeleting
 	case n.object.NetworkUnavailable:
 		return NetworkUnavailable
 	case label.Excludes(n.object.Labels):
 		return ExcludeLabel
-	case slices.ContainsFunc(n.object.Taints, IsAway):
+	case slices.ContainsFunc(n.object.Taints, isOut):
 		return Tainted
 	case n.object.Labels[osLabel] == "windows":
 		return Windows
@@ -136,5 +163,9 @@ func Leaving(s Snapshot) bool {
 	})
 }
 
-// IsAway tells whether a taint, by its key, takes its Node out.
-func IsAway(taint string) bool { return slices.Contains(awayTaints[:], taint) }
+// IsAway tells whether a taint, by its key, says that its Node is away or is
+// going to be.
+func IsAway(taint string) bool { return isOut(taint) || taint == leavingTaint }
+
+// isOut tells whether a taint, by its key, says that its Node serves nobody.
+func isOut(taint string) bool { return slices.Contains(awayTaints[:], taint) }

@@ -138,6 +138,11 @@ type Verdict struct {
 	// as it has told none.
 	OwnerLinks []string
 
+	// NoSubnet: no candidate has the address in a subnet of its links, so the owner
+	// announces it on the link of its default route. It is reached by whoever has a
+	// route to it there.
+	NoSubnet bool
+
 	// Links are this node's links for it, sorted by name. There are none if
 	// this node can serve none of the Services: no link is up (an owner has
 	// those that are down: it is the owner because no candidate has one that is
@@ -228,23 +233,25 @@ const (
 )
 
 // Reasons why a node is no candidate for an address, in the order in which
-// they are looked at.
+// they are looked at. With the last ones, and Tainted for the sake of the cluster
+// autoscaler, it is one where nobody else could serve.
 const (
 	NoAnnouncer        Reason = "NoAnnouncer"        // no live announcer on it
 	Passive            Reason = "Passive"            // its announcer has not synced yet
-	Draining           Reason = "Draining"           // it is leaving, and there is another candidate
-	NodeNotReady       Reason = "NodeNotReady"       // its Node has been NotReady for a minute
-	DataPathDown       Reason = "DataPathDown"       // its kube-proxy says that it forwards nothing
 	NodeMissing        Reason = "NodeMissing"        // there is no such Node object
-	NodeDeleting       Reason = "NodeDeleting"       // its Node object is being deleted
 	NetworkUnavailable Reason = "NetworkUnavailable" // the Node says so
 	ExcludeLabel       Reason = "ExcludeLabel"       // node.kubernetes.io/exclude-from-external-load-balancers
 	Tainted            Reason = "Tainted"            // out of service, shut down or about to be removed
 	Windows            Reason = "Windows"            // no announcer runs there
 	NotSelected        Reason = "NotSelected"        // by no advertisement's node selector
 	NoInterface        Reason = "NoInterface"        // no usable link for the address
+	NotInSubnet        Reason = "NotInSubnet"        // the address is in no subnet of its links, but in one of another candidate's
 	NoLocalEndpoint    Reason = "NoLocalEndpoint"    // externalTrafficPolicy: Local and no ready endpoint there
 	NoPeer             Reason = "NoPeer"             // it has no session with a router that is told of such addresses
+	NodeNotReady       Reason = "NodeNotReady"       // its Node has been NotReady for a minute
+	DataPathDown       Reason = "DataPathDown"       // its kube-proxy says that it forwards nothing
+	NodeDeleting       Reason = "NodeDeleting"       // its Node object is being deleted
+	Draining           Reason = "Draining"           // it is leaving, and there is another candidate
 )
 
 // Reasons why a candidate stands behind others, besides Draining where nobody

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"encoding/binary"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -18,11 +19,11 @@ type outcome struct {
 	leftOut  map[Reason]int
 	decisive int // the demand whose candidates they are, -1: of all demands
 
-	advertisements []int               // that the demands match whose candidates they are
-	candidate      bool                // this node is one
-	own            part                // how this node announces as a candidate
-	links          []Link              // of this node on which it could serve them now
-	ownerLinks     map[string][]string // of nodes that own such an address, by name
+	advertisements []int           // that the demands match whose candidates they are
+	candidate      bool            // this node is one
+	own            part            // how this node announces as a candidate
+	links          []Link          // of this node on which it could serve them now
+	owners         map[string]part // how nodes that own such an address announce it, by name
 }
 
 // ground is what the nodes are for demands of equal reach, before it matters
@@ -32,6 +33,7 @@ type ground struct {
 	faults  []Reason // by node: the first filter that it fails, empty if none
 	tiers   []tier   // by node
 	passing []int    // the nodes without a fault, ascending
+	reserve []int    // those that only leave or are unfit, ascending
 	leftOut map[Reason]int
 }
 
@@ -39,8 +41,9 @@ type ground struct {
 // demand. If none does, the oldest demand that any node passes for decides
 // alone: some of the Services announced is better than none. A node that
 // drains or takes itself for unfit is a candidate only where no other could
-// serve: it serves better than nobody. The last to be asked are those whose
-// link is down.
+// serve: it serves better than nobody. Behind them are those whose link is down.
+// The last to be asked are nodes outside of the address's subnet: mostly it has
+// none, and only a route leads to it.
 func (v *view) poll(address netip.Addr, demands []demand) *outcome {
 	var memory keyMemory
 	key := v.appendOutcomeKey(memory[:0], demands)
@@ -54,19 +57,38 @@ func (v *view) poll(address netip.Addr, demands []demand) *outcome {
 }
 
 func (v *view) pollAnew(demands []demand) *outcome {
+	if v.rules >= 3 {
+		if o := v.attempt(demands, true); o != nil {
+			return v.describe(o)
+		}
+	}
+	if o := v.attempt(demands, false); o != nil {
+		return v.describe(o)
+	}
+	return v.describe(v.filter(demands, stage{}))
+}
+
+// stage says who may be a candidate.
+type stage struct {
+	lastResort bool // also who leaves or is unfit
+	inSubnet   bool // nobody known to announce the address outside of its subnet, if somebody is known to be in it
+}
+
+// attempt returns the candidates of the best tier that has any, or nil.
+func (v *view) attempt(demands []demand, inSubnet bool) *outcome {
 	for _, try := range []struct {
 		lastResort bool
 		worst      tier
 	}{{false, stale}, {true, draining}, {true, pathDown}, {false, linkDown}, {true, linkDown}} {
 		accept := func(demands []demand) *outcome {
-			o := v.filter(demands, try.lastResort)
+			o := v.filter(demands, stage{try.lastResort, inSubnet})
 			if best, any := o.field.best(); !any || best > try.worst {
 				return nil
 			}
 			return o
 		}
 		if o := accept(demands); o != nil {
-			return v.describe(o)
+			return o
 		}
 		for i := range demands {
 			if len(demands) == 1 {
@@ -74,11 +96,11 @@ func (v *view) pollAnew(demands []demand) *outcome {
 			}
 			if o := accept(demands[i : i+1]); o != nil {
 				o.decisive = i
-				return v.describe(o)
+				return o
 			}
 		}
 	}
-	return v.describe(v.filter(demands, false))
+	return nil
 }
 
 // fillOwn fills in what the outcome means for this node.
@@ -96,30 +118,32 @@ func (v *view) fillOwn(o *outcome, address netip.Addr, demands []demand) {
 	}
 }
 
-// linksOf names the links of the owner of an address.
-func (v *view) linksOf(owner string, address netip.Addr, o *outcome) []string {
-	names, known := o.ownerLinks[owner]
+// partOf returns how the owner of an address announces it.
+func (v *view) partOf(owner string, address netip.Addr, o *outcome) part {
+	p, known := o.owners[owner]
 	if known {
-		return names
+		return p
 	}
-	if o.ownerLinks == nil {
-		o.ownerLinks = map[string][]string{}
+	if o.owners == nil {
+		o.owners = map[string]part{}
 	}
-	names = v.part(v.index(owner), address, o.advertisements).names
-	o.ownerLinks[owner] = names
-	return names
+	p = v.part(v.index(owner), address, o.advertisements)
+	o.owners[owner] = p
+	return p
 }
 
-// filter finds the candidates for some demands, the nodes among them or not
-// that are only for when nobody better is left.
-func (v *view) filter(demands []demand, lastResort bool) *outcome {
-	o := &outcome{decisive: -1, ground: v.ground(demands, lastResort)}
+// filter finds the candidates for some demands.
+func (v *view) filter(demands []demand, s stage) *outcome {
+	o := &outcome{decisive: -1, ground: v.ground(demands, s)}
 	passing := o.ground.passing
 	for _, d := range demands {
 		if d.local {
 			o.local = append(o.local, d.eligible)
 			passing = intersect(passing, d.eligible)
 		}
+	}
+	if s.inSubnet && !slices.ContainsFunc(passing, func(i int) bool { return v.nodes[i].told() }) {
+		return o // of the others nothing is known: they have just come
 	}
 	for _, i := range passing {
 		o.field.add(o.ground.tiers[i], o.ground.names[i])
@@ -130,11 +154,7 @@ func (v *view) filter(demands []demand, lastResort bool) *outcome {
 // describe fills in what is to be told of the candidates and of the others.
 func (v *view) describe(o *outcome) *outcome {
 	o.behind = o.field.behind()
-	o.leftOut = o.ground.leftOut
-	if away := len(o.ground.passing) - o.field.size; away > 0 {
-		o.leftOut = maps.Clone(o.leftOut)
-		o.leftOut[NoLocalEndpoint] += away
-	}
+	o.leftOut = o.countLeftOut()
 	for i, name := range o.ground.names {
 		if len(o.excluded) >= v.shown {
 			break
@@ -146,38 +166,55 @@ func (v *view) describe(o *outcome) *outcome {
 	return o
 }
 
-// fault returns the first filter that a node fails, empty if none.
-func (o *outcome) fault(node int) Reason {
-	if fault := o.ground.faults[node]; fault != "" {
-		return fault
+// countLeftOut returns how many nodes fail which filter first.
+func (o *outcome) countLeftOut() map[Reason]int {
+	away := len(o.ground.passing) - o.field.size
+	idle := slices.DeleteFunc(slices.Clone(o.ground.reserve), o.serves)
+	if away+len(idle) == 0 {
+		return o.ground.leftOut
 	}
-	for _, eligible := range o.local {
-		if !contains(eligible, node) {
-			return NoLocalEndpoint
+	leftOut := maps.Clone(o.ground.leftOut)
+	for _, i := range idle {
+		if leftOut[o.ground.faults[i]]--; leftOut[o.ground.faults[i]] == 0 {
+			delete(leftOut, o.ground.faults[i])
 		}
 	}
-	return ""
+	leftOut[NoLocalEndpoint] += away + len(idle)
+	return leftOut
+}
+
+// fault returns the first filter that a node fails, empty if none. That it only
+// leaves or is unfit comes last.
+func (o *outcome) fault(node int) Reason {
+	fault := o.ground.faults[node]
+	if (fault == "" || contains(o.ground.reserve, node)) && !o.serves(node) {
+		return NoLocalEndpoint
+	}
+	return fault
+}
+
+// serves tells whether a node has the endpoints that count.
+func (o *outcome) serves(node int) bool {
+	return !slices.ContainsFunc(o.local, func(eligible []int) bool { return !contains(eligible, node) })
 }
 
 // ground works out what the nodes are for demands, or has it from others of
 // the same reach.
-func (v *view) ground(demands []demand, lastResort bool) *ground {
+func (v *view) ground(demands []demand, s stage) *ground {
 	var key []byte
 	for _, d := range demands {
 		key = binary.AppendUvarint(key, uint64(d.reach.id))
 	}
-	if lastResort {
-		key = append(key, "last resort"...)
-	}
+	key = fmt.Appendf(key, "%t %t", s.lastResort, s.inSubnet)
 	if known, ok := v.grounds[string(key)]; ok {
 		return known
 	}
-	g := v.newGround(demands, lastResort)
+	g := v.newGround(demands, s)
 	v.grounds[string(key)] = g
 	return g
 }
 
-func (v *view) newGround(demands []demand, lastResort bool) *ground {
+func (v *view) newGround(demands []demand, s stage) *ground {
 	g := &ground{
 		names: v.names, faults: make([]Reason, len(v.nodes)), tiers: make([]tier, len(v.nodes)),
 		leftOut: map[Reason]int{},
@@ -186,11 +223,18 @@ func (v *view) newGround(demands []demand, lastResort bool) *ground {
 		n := &v.nodes[i]
 		fault, down := n.fault, false
 		g.tiers[i] = n.tier
-		if lastResort {
-			fault, g.tiers[i] = n.stayFault, n.lastTier
-		}
 		if fault == "" {
 			fault, down = reachFault(i, demands)
+		}
+		if fault == "" && s.inSubnet && astray(i, demands) {
+			fault, down = NotInSubnet, false
+		}
+		switch {
+		case s.lastResort:
+			g.tiers[i] = n.lastTier
+		case fault == "" && n.reserve != "":
+			fault, down = n.reserve, false
+			g.reserve = append(g.reserve, i)
 		}
 		if down {
 			g.tiers[i] = linkDown
@@ -219,6 +263,12 @@ func reachFault(node int, demands []demand) (first Reason, down bool) {
 		}
 	}
 	return first, down && first == ""
+}
+
+// astray tells whether a node would announce for all demands outside of the
+// address's subnet.
+func astray(node int, demands []demand) bool {
+	return !slices.ContainsFunc(demands, func(d demand) bool { return !d.reach.astray[node] })
 }
 
 func contains(ascending []int, number int) bool {

@@ -115,9 +115,12 @@ func oneRelease(s Snapshot) Snapshot {
 	return s
 }
 
+// A node that has just come may be given what it leaves again once it has told its
+// links; so the next two are about nodes that have.
+
 func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := oneRelease(randomSnapshot(t, seed))
+		s := told(oneRelease(randomSnapshot(t, seed)))
 		before := owners(Decide(s))
 		for _, lost := range s.Members {
 			after := s
@@ -133,7 +136,7 @@ func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 
 func TestAJoiningNodeTakesAddressesOnlyForItself(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := oneRelease(randomSnapshot(t, seed))
+		s := told(oneRelease(randomSnapshot(t, seed)))
 		after := owners(Decide(s))
 		for _, joins := range s.Members {
 			before := s
@@ -260,7 +263,10 @@ func TestReleasesSideBySideAgreeOnEachOwner(t *testing.T) {
 		old := s
 		old.Members = slices.Clone(s.Members)
 		for i := range old.Members {
-			old.Members[i].Standing, old.Members[i].Rules = Standing{}, 1 // all that it can hear
+			old.Members[i].Rules = rulesOf(s.Members) // all that it can hear
+			if rulesOf(s.Members) == 1 {
+				old.Members[i].Standing = Standing{}
+			}
 		}
 		if got, want := owners(Decide(s)), owners(naiveDecide(old)); !maps.Equal(got, want) {
 			t.Fatalf("seed %d: the old release elects\n%v\nthe new one\n%v", seed, want, got)

@@ -3,6 +3,7 @@ package plan
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -12,6 +13,7 @@ import (
 type reach struct {
 	id     int
 	faults []Reason // by node: NotSelected, NoInterface, LinkDown, or empty
+	astray []bool   // by node: see part
 }
 
 // reach works that out, or has it from another address of the same subnets.
@@ -21,9 +23,10 @@ func (v *view) reach(address netip.Addr, advertisements []int) *reach {
 	if known, ok := v.reaches[string(key)]; ok {
 		return known
 	}
-	r := &reach{id: len(v.reaches), faults: make([]Reason, len(v.nodes))}
+	r := &reach{id: len(v.reaches), faults: make([]Reason, len(v.nodes)), astray: make([]bool, len(v.nodes))}
 	for i := range v.nodes {
 		r.faults[i] = v.linkFault(i, address, v.wishes(i, advertisements))
+		r.astray[i] = v.part(i, address, advertisements).astray
 	}
 	v.reaches[string(key)] = r
 	return r
@@ -54,6 +57,10 @@ type part struct {
 	links  []Link // all up, or all down
 	names  []string
 	layer2 config.Layer2
+
+	// astray: the node has told its links, no subnet of them holds the address, and
+	// nobody has named the links. That of the default route is only a guess.
+	astray bool
 }
 
 // up returns the links that are up.
@@ -99,6 +106,7 @@ func (v *view) part(node int, address netip.Addr, advertisements []int) part {
 		return known
 	}
 	var p part
+	told := node >= 0 && v.nodes[node].told()
 	var wishes []config.Layer2
 	if node >= 0 {
 		wishes = v.wishes(node, advertisements)
@@ -107,10 +115,13 @@ func (v *view) part(node int, address netip.Addr, advertisements []int) part {
 		wishes = v.allWishes(advertisements)
 	}
 	p.layer2 = merge(wishes)
-	if node >= 0 && v.nodes[node].told() {
+	if told {
 		p.links = chooseLinks(v.nodes[node].member.Links, address, wishes)
 	}
 	p.names = linkNames(p.links)
+	holds := func(l Link) bool { return l.holds(address) }
+	names := func(w config.Layer2) bool { return len(w.Interfaces) > 0 }
+	p.astray = told && !slices.ContainsFunc(p.links, holds) && !slices.ContainsFunc(wishes, names)
 	v.parts[string(key)] = p
 	return p
 }

@@ -19,7 +19,7 @@ type Peering struct {
 	Routes  []Route // sorted by prefix
 
 	// Leaving is why this node is about to stop advertising anything, empty if
-	// it is not. The routes are those that it still serves: routers are asked to
+	// it is not, or if a route is needed until it goes. The routes are those that it still serves: routers are asked to
 	// avoid them, and after a pause they are withdrawn and the session is closed.
 	Leaving Reason
 	Pause   time.Duration
@@ -46,6 +46,14 @@ func (r Route) Same(other Route) bool {
 	return r.Prefix == other.Prefix && r.LocalPref == other.LocalPref && slices.Equal(r.Communities, other.Communities)
 }
 
+// Avoided returns the route as a router should use it last (RFC 8326).
+func (r Route) Avoided() Route {
+	communities := append(slices.Clone(r.Communities), config.GracefulShutdown)
+	slices.SortFunc(communities, config.Community.Compare)
+	r.Communities, r.LocalPref = slices.Compact(communities), 0
+	return r
+}
+
 // defaultLocalPref is the local preference of a route for which nobody asks
 // for another.
 const defaultLocalPref = 100
@@ -66,10 +74,14 @@ func (v *view) peerings(s Snapshot) []Peering {
 	if len(s.Config.BGP.Peers) == 0 || v.self < 0 || v.nodes[v.self].object == nil {
 		return nil
 	}
-	fault, leaving := v.advertising(s)
-	var local []advertised
+	fault, leaving, lingers := v.advertising()
+	own := unfitness(s.Self.Unfit)
+	var local, last []advertised
 	if fault == "" || leaving {
-		local = v.advertised(unfitness(s.Self.Unfit))
+		local = v.advertised(own)
+	}
+	if lingers {
+		last = v.advertised(max(draining, own))
 	}
 	var out []Peering
 	for _, p := range s.Config.BGP.Peers {
@@ -77,7 +89,9 @@ func (v *view) peerings(s Snapshot) []Peering {
 			continue
 		}
 		peering := Peering{Backend: s.Config.BGP.Backend, ASN: s.Config.BGP.LocalASN, Peer: p, Pause: s.Config.BGP.LeavePause, Routes: v.routes(p, local)}
-		if leaving {
+		if needed := v.routes(p, last); len(needed) > 0 {
+			peering.Routes = avoidOthers(peering.Routes, needed)
+		} else if leaving {
 			peering.Leaving = fault
 		}
 		out = append(out, peering)
@@ -85,22 +99,35 @@ func (v *view) peerings(s Snapshot) []Peering {
 	return out
 }
 
-// advertising returns the first filter that this node fails whatever the
-// address, empty if none, and whether that leaves it time to leave. That it is
-// unfit is none of them: it depends on who else can serve an address.
-func (v *view) advertising(s Snapshot) (fault Reason, leaving bool) {
-	self := v.nodes[v.self]
-	draining := self.member != nil && self.member.Draining
-	self.member = &Member{Name: s.Node}
-	switch fault = self.filter(v.config.ExcludeLabel); fault {
-	case "":
-		if draining {
-			return Draining, true
+// avoidOthers returns routes, of which routers are to avoid all but those needed.
+func avoidOthers(routes, needed []Route) []Route {
+	for i, r := range routes {
+		at, found := slices.BinarySearchFunc(needed, r, byPrefix)
+		if routes[i] = r.Avoided(); found {
+			routes[i] = needed[at]
 		}
-	case ExcludeLabel, Tainted, NodeDeleting:
-		return fault, true
 	}
-	return fault, false
+	return routes
+}
+
+// advertising returns the first filter that this node fails whatever the
+// address, empty if none, whether that leaves it time to leave, and whether it
+// stays as long as nobody else serves an address. That it is unfit is none of
+// the filters: it depends on who else can serve an address.
+func (v *view) advertising() (fault Reason, leaving, lingers bool) {
+	self := v.nodes[v.self]
+	drains := self.object.Drain || self.member != nil && self.member.Draining && self.removal() == ""
+	self.member = &Member{}
+	switch fault = self.filter(v.config.ExcludeLabel); {
+	case fault == ExcludeLabel, fault == Tainted:
+		return fault, true, false
+	case fault != "":
+		return fault, false, false
+	case drains:
+		return Draining, true, false
+	}
+	going := self.removal() != ""
+	return self.removal(), going, going
 }
 
 // advertised is an address that this node serves, and for whom.
@@ -162,7 +189,8 @@ func (v *view) claims(address netip.Addr, here []bool) []claim {
 // packets for: all of them, if it can serve them all. If no node can, the
 // oldest Service that any node can serve has its nodes advertise the address.
 // A node that takes itself for unfit serves what no fitter one does: if all of
-// them do, something is wrong with what they judge by.
+// them do, something is wrong with what they judge by. So does one that is going
+// to be removed, which serves until then.
 func (v *view) served(address netip.Addr, claims []claim, own tier) []claim {
 	if own == normal && v.serves(claims) {
 		return claims // as for nearly all addresses
@@ -259,9 +287,11 @@ func (v *view) routes(p config.Peer, local []advertised) []Route {
 	for prefix, d := range drafts {
 		out = append(out, d.route(prefix, v.config.Advertisements))
 	}
-	slices.SortFunc(out, func(a, b Route) int { return ComparePrefixes(a.Prefix, b.Prefix) })
+	slices.SortFunc(out, byPrefix)
 	return out
 }
+
+func byPrefix(a, b Route) int { return ComparePrefixes(a.Prefix, b.Prefix) }
 
 // ComparePrefixes orders prefixes by address, and shorter ones first.
 func ComparePrefixes(a, b netip.Prefix) int {

@@ -50,12 +50,12 @@ func (v *view) spoken(n *node, a config.Advertisement) []config.Family {
 }
 
 // voices are the tiers of nodes that tell routers, in the order in which they
-// are asked. Only fit nodes do where there may be some that are not seen.
+// are asked. No unfit node does where there may be fit ones that are not seen.
 func (v *view) voices() []tier {
 	if v.minority {
-		return []tier{normal}
+		return []tier{normal, draining}
 	}
-	return []tier{normal, notReady, pathDown}
+	return []tier{normal, draining, notReady, pathDown}
 }
 
 // among returns those of some nodes that speak in a tier.

@@ -151,6 +151,7 @@ type (
 		Addresses          []netip.Addr
 		Object             string // missing, deleting
 		NetworkUnavailable bool
+		Drain              bool
 		Announcer          string // none, passive, draining, departed; for the last the Node must be ready to be missed
 		Standing           string // settling, stale, or the reason why it is unfit
 		Rules              int    // default: the newest
@@ -213,7 +214,7 @@ func (doc scenarioDoc) snapshot() Snapshot {
 		if n.Object != "missing" {
 			s.Nodes = append(s.Nodes, Node{
 				Name: name, Labels: n.Labels, Taints: n.Taints, Addresses: n.Addresses,
-				Deleting: n.Object == "deleting", NetworkUnavailable: n.NetworkUnavailable, Ready: n.Ready,
+				Deleting: n.Object == "deleting", NetworkUnavailable: n.NetworkUnavailable, Drain: n.Drain, Ready: n.Ready,
 			})
 		}
 		m := n.member(name)

@@ -1,0 +1,119 @@
+package plan
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// flaw is one thing that keeps a node from announcing.
+type flaw struct {
+	reason Reason
+	apply  func(*flawed)
+}
+
+// flawed is a node to which flaws are applied.
+type flawed struct {
+	Node
+	Member
+	absent, mute bool // no Node object, no announcer
+	ready        bool // the endpoint is there
+}
+
+// flaws are sorted: what comes first keeps the node out whatever comes later, and
+// the last ones only put it behind.
+var flaws = []flaw{
+	{NoAnnouncer, func(n *flawed) { n.mute = true }},
+	{Passive, func(n *flawed) { n.Passive = true }},
+	{NodeMissing, func(n *flawed) { n.absent = true }},
+	{NetworkUnavailable, func(n *flawed) { n.NetworkUnavailable = true }},
+	{ExcludeLabel, func(n *flawed) { n.Labels[config.LabelExclude] = "" }},
+	{Tainted, func(n *flawed) { n.Taints = append(n.Taints, "node.kubernetes.io/out-of-service") }},
+	{Windows, func(n *flawed) { n.Labels[osLabel] = "windows" }},
+	{NotSelected, func(n *flawed) { delete(n.Labels, "rack") }},
+	{NoInterface, func(n *flawed) { n.Links = []Link{} }},
+	{NotInSubnet, func(n *flawed) {
+		if len(n.Links) > 0 {
+			n.Links = []Link{{Name: "eth0", Up: true, Default: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")}}}
+		}
+	}},
+	{NoLocalEndpoint, func(n *flawed) { n.ready = false }},
+	{DataPathDown, func(n *flawed) { n.Unfit = DataPathDown }},
+	{NodeDeleting, func(n *flawed) { n.Deleting = true }},
+	{Tainted, func(n *flawed) { n.Taints = append(n.Taints, leavingTaint) }},
+	{Draining, func(n *flawed) { n.Draining = true }},
+}
+
+func TestNoWeakerReasonHidesAStrongerOne(t *testing.T) {
+	for i, stronger := range flaws {
+		for _, weaker := range flaws[i:] {
+			if stronger.reason == NoAnnouncer && weaker.reason == NodeMissing {
+				continue // nobody knows of such a node
+			}
+			s := flawedCluster(t, stronger, weaker)
+			v := Decide(s)[0]
+			if v.Owner != "fine" || len(v.Excluded) != 1 || v.Excluded[0].Reason != stronger.reason {
+				t.Errorf("%s and %s: announced by %q, left out %v", stronger.reason, weaker.reason, v.Owner, v.Excluded)
+			}
+			if !maps.Equal(v.LeftOut, map[Reason]int{stronger.reason: 1}) {
+				t.Errorf("%s and %s: counted as %v", stronger.reason, weaker.reason, v.LeftOut)
+			}
+			if i > slices.IndexFunc(flaws, func(f flaw) bool { return f.reason == NoLocalEndpoint }) {
+				continue // routers hear nothing of a node that drains, and something of the others where nobody else serves
+			}
+			for _, h := range Heralds(s, v.Address) {
+				ofLinks := stronger.reason == NoInterface || stronger.reason == NotInSubnet
+				if h.Node == "bad" && h.Reason != stronger.reason && !ofLinks {
+					t.Errorf("%s and %s: tells no router because of %s", stronger.reason, weaker.reason, h.Reason)
+				}
+			}
+		}
+	}
+}
+
+// flawedCluster has a node with some flaws and one without any.
+func flawedCluster(t *testing.T, flaws ...flaw) Snapshot {
+	t.Helper()
+	c, err := config.Load([]byte(documentHead + defaultPools + `
+bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
+advertisements: [{name: lan, nodeSelector: rack=a, layer2: {}}, {name: tor, nodeSelector: rack=a, bgp: {}}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := netip.MustParseAddr("192.0.2.10")
+	s := Snapshot{Node: "fine", Config: c}
+	ready := []string{"fine"}
+	for _, name := range []string{"bad", "fine"} {
+		n := &flawed{
+			Node:   Node{Name: name, Labels: map[string]string{"rack": "a"}},
+			Member: Member{Name: name, Rules: election.Rules, Links: nodeDoc{}.links()},
+			ready:  true,
+		}
+		if name == "bad" {
+			for _, f := range flaws {
+				f.apply(n)
+			}
+			if n.ready {
+				ready = []string{"bad", "fine"}
+			}
+		} else {
+			s.Links = n.Links
+		}
+		if !n.absent {
+			s.Nodes = append(s.Nodes, n.Node)
+		}
+		if !n.mute {
+			s.Members = append(s.Members, n.Member)
+		}
+	}
+	s.Services = []Service{{
+		Namespace: "shop", Name: "web", Addresses: []netip.Addr{address}, Allocated: true, Local: true,
+		Endpoints: Endpoints{Ready: ready},
+	}}
+	return s
+}
