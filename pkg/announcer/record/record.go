@@ -130,6 +130,21 @@ func (r *Record) Settling(settle time.Duration, founder bool) bool {
 	return on
 }
 
+// Crowded notes that the nodes that settle are a crowd, this one included: it
+// settles for a few minutes more at most.
+func (r *Record) Crowded() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	wait := settling.Shortened(r.settle)
+	until := time.Now().Add(wait)
+	if !until.Before(r.until) {
+		return
+	}
+	r.until = until
+	r.o.Log.Info("settling for less long, too many other nodes do", "for", wait)
+	time.AfterFunc(wait, r.o.Kick)
+}
+
 // Established tells whether the announcer has taken part for the time of
 // settling and is settled. Whoever joins from now on is no founder.
 func (r *Record) Established() bool {

@@ -317,3 +317,34 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// After faults that have met many nodes the few others would have all addresses.
+func TestACrowdSettlesForLessLong(t *testing.T) {
+	inBubble(t, func(t *testing.T, path string) {
+		r := open(t, path)
+		defer r.end()
+		r.Join(settle, true)
+		time.Sleep(time.Hour)
+		r.Crowded()
+		r.wantSettling(t, "settled before", false)
+		for range 5 {
+			r.Died()
+		}
+		if got := r.Remaining(); got != time.Hour {
+			t.Fatalf("settles for %s after five deaths", got)
+		}
+		r.Crowded()
+		kicks := r.kicks.Load()
+		time.Sleep(time.Minute)
+		r.Crowded() // is called in every pass
+		time.Sleep(time.Minute)
+		r.wantSettling(t, "two minutes later", false)
+		if r.kicks.Load() == kicks {
+			t.Error("nobody is told that it has settled")
+		}
+		r.Died()
+		if got := r.Remaining(); got != time.Hour {
+			t.Errorf("settles for %s after a sixth death", got)
+		}
+	})
+}

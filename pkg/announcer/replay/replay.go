@@ -192,7 +192,6 @@ func (c *cluster) depart(e Event) {
 	}
 	n.silent = e.At + e.For
 	n.life++
-	life := n.life
 	noticed := e.At + c.trace.Detection
 	if e.Kind == Restart {
 		n.silent += c.trace.Sync
@@ -202,11 +201,11 @@ func (c *cluster) depart(e Event) {
 		return // nobody has noticed
 	}
 	c.at(noticed, func() { n.gone = true })
-	c.at(n.silent, func() { c.comeBack(n, e.Kind, life) })
+	c.at(n.silent, func() { c.comeBack(n, e.Kind) })
 }
 
 // comeBack is the end of a departure that was noticed.
-func (c *cluster) comeBack(n *node, kind Kind, life int) {
+func (c *cluster) comeBack(n *node, kind Kind) {
 	now := epoch.Add(n.silent)
 	event := settling.Event{At: now, Kind: settling.Start}
 	if kind == Stall {
@@ -214,12 +213,41 @@ func (c *cluster) comeBack(n *node, kind Kind, life int) {
 	}
 	n.history = n.history.With(event)
 	n.gone = false
-	n.until = n.silent + n.history.Wait(now, c.rule.Settle)
-	c.at(n.until, func() {
+	c.settle(n, n.silent+n.history.Wait(now, c.rule.Settle))
+	c.relieve(n.silent)
+}
+
+// settle lets a node settle until a time, unless it departs before.
+func (c *cluster) settle(n *node, until time.Duration) {
+	n.until = until
+	life := n.life
+	c.at(until, func() {
 		if n.life == life {
 			n.until = 0
 		}
 	})
+}
+
+// relieve shortens the settling of all if they are a crowd.
+func (c *cluster) relieve(now time.Duration) {
+	settles, present := 0, 0
+	for _, n := range c.ordered {
+		if !n.gone {
+			present++
+		}
+		if !n.gone && n.until > 0 {
+			settles++
+		}
+	}
+	if !settling.Crowded(settles, present) {
+		return
+	}
+	soon := now + settling.Shortened(c.rule.Settle)
+	for _, n := range c.ordered {
+		if !n.gone && n.until > soon {
+			c.settle(n, soon)
+		}
+	}
 }
 
 // owners returns who announces each address as things are now.

@@ -130,3 +130,31 @@ func TestEqualTracesMoveEqually(t *testing.T) {
 		t.Error("they differ")
 	}
 }
+
+// Whatever meets three of four nodes a few times is no fault of one of them. The
+// fourth must not have all addresses for the hour that the others would settle.
+func TestAddressesAreSpreadAgainAfterFaultsOfMany(t *testing.T) {
+	trace := Incident{Nodes: 4, Addresses: 40}.Trace()
+	last := time.Duration(0)
+	for fault := range 4 {
+		for n, name := range trace.Nodes[1:] {
+			last = time.Duration(fault)*3*time.Minute + time.Duration(n)*time.Minute
+			trace.Events = append(trace.Events, Event{last, name, Stall, 2 * time.Second})
+		}
+	}
+	owners := map[netip.Addr]string{}
+	for i, owner := range newCluster(trace, settled).owners() {
+		owners[trace.Addresses[i]] = owner
+	}
+	want := fmt.Sprint(owners)
+	spread := time.Duration(0)
+	for _, m := range Moves(trace, settled) {
+		owners[m.Address], spread = m.To, m.At
+	}
+	if got := fmt.Sprint(owners); got != want {
+		t.Errorf("in the end they are with %s, at first with %s", got, want)
+	}
+	if took := spread - last; took > 5*time.Minute {
+		t.Errorf("spread again %s after the last fault, want minutes", took)
+	}
+}

@@ -46,6 +46,15 @@ type Event struct {
 // is that of a newcomer.
 type History []Event
 
+// Crowded tells whether so many members settle that the rest would have to bear
+// too much for too long. What has met half of them is no fault of a single node,
+// and one that comes and goes alone is damped in a cluster of any size.
+func Crowded(settling, members int) bool { return settling > 1 && 2*settling >= members }
+
+// Shortened returns for how long a node settles at most from the moment on at
+// which the settling are found to be a crowd.
+func Shortened(settle time.Duration) time.Duration { return growth * settle }
+
 // With returns the history with one more event, without the oldest if there
 // are more than 64.
 func (h History) With(e Event) History {
