@@ -17,6 +17,10 @@ const (
 	// accuseEvery is how often who is refused is told why. A packet may be lost.
 	accuseEvery = 100 * time.Millisecond
 
+	// callEvery is how often it is told by a connection as well: all packets to
+	// it may be lost, and it is a member all the same as long as connections work.
+	callEvery = time.Second
+
 	// accuseFor is how long that goes on after it was last heard of.
 	accuseFor = 10 * time.Second
 
@@ -31,8 +35,9 @@ var errDied = errors.New("it was taken for dead, and has not begun another life"
 // accusation is what a process that was taken for dead is told.
 type accusation struct {
 	letter
-	heard time.Time // when it was last refused
-	told  time.Time
+	heard  time.Time // when it was last refused
+	told   time.Time
+	called time.Time // by a connection
 }
 
 // departure remembers a process that went, to know it if it comes back.
@@ -54,11 +59,10 @@ func (d departure) ends(m metadata) bool {
 
 // accuse notes that a process is to be told that its life has ended.
 func (v *view) accuse(n *memberlist.Node, d departure, now time.Time) {
-	v.accused[n.Name] = accusation{
-		letter: letter{*n, message{kind: kindReturned, life: d.life, counted: true, counter: d.counter}},
-		heard:  now,
-		told:   v.accused[n.Name].told,
-	}
+	a := v.accused[n.Name]
+	a.to, a.message = *n, message{kind: kindReturned, life: d.life, counted: true, counter: d.counter}
+	a.heard = now
+	v.accused[n.Name] = a
 }
 
 // accusations returns what is to be told now.
@@ -70,6 +74,9 @@ func (v *view) accusations(now time.Time) []letter {
 			delete(v.accused, name)
 		case now.Sub(a.told) >= accuseEvery:
 			a.told = now
+			if a.insists = now.Sub(a.called) >= callEvery; a.insists {
+				a.called = now
+			}
 			v.accused[name] = a
 			out = append(out, a.letter)
 		}

@@ -84,7 +84,11 @@ func (m *Members) meet(ctx context.Context, known *troubles) {
 		ping, join = alonePings, aloneJoins
 	}
 	absent := pick(m.view.absent(peers, time.Now()), ping)
-	for _, a := range m.joinAll(ctx, m.answering(absent, join)) {
+	answering := m.answering(absent, join)
+	if len(absent) > 0 && len(answering) == 0 {
+		m.knock(absent[0])
+	}
+	for _, a := range m.joinAll(ctx, answering) {
 		if a.err != nil && !known.joins[a.name] {
 			m.o.Log.Warn("peer answers but cannot be joined, will retry", "peer", a.name, "err", a.err)
 		}
@@ -121,6 +125,16 @@ func (m *Members) answering(absent []absentee, most int) []absentee {
 		}
 	}
 	return out
+}
+
+// knock tries to join a peer that answers no ping, and does not wait for it:
+// packets may be lost where connections are not.
+func (m *Members) knock(a absentee) {
+	m.tasks.run(func() {
+		if _, err := m.list.Join([]string{m.udp(a).String()}); err == nil {
+			signal(m.changed)
+		}
+	})
 }
 
 // joinAll joins all at once.

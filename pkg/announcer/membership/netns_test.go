@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -33,6 +34,7 @@ type memberSpec struct {
 	Peers     map[string]netip.Addr
 	Detection config.Detection
 	DeadFor   time.Duration // GossipToTheDeadTime, if not 0
+	Deaf      bool          // its host drops what comes by UDP
 }
 
 // report is a line that such a member prints whenever its view changes.
@@ -246,7 +248,24 @@ func (l *lan) host(side string, s memberSpec) {
 	a.Flags = 0x02 // IFA_F_NODAD: usable at once
 	l.must(h.AddrAdd(eth0, a))
 	l.must(h.LinkSetUp(eth0))
+	if s.Deaf {
+		l.deafen(space)
+	}
 	l.start(space, s)
+}
+
+// deafen drops what comes to a host by UDP.
+func (l *lan) deafen(space netns.NsHandle) {
+	l.t.Helper()
+	cmd := exec.Command("nft", "table inet deaf { chain in { type filter hook input priority 0; meta l4proto udp drop; }; }")
+	var said bytes.Buffer
+	cmd.Stderr = &said
+	if err := startIn(space, cmd); err != nil {
+		refuse(l.t, "no nft: "+err.Error())
+	}
+	if err := cmd.Wait(); err != nil {
+		l.t.Fatalf("nft: %v: %s", err, &said)
+	}
 }
 
 // start starts a member in a namespace.
@@ -406,6 +425,28 @@ func TestWhoWasOnlyStalledLearnsThatItReturned(t *testing.T) {
 		return ""
 	})
 	t.Logf("known to itself %s after all were one again", took)
+}
+
+// A firewall drops the packets that come to a member, so that only connections
+// tell it anything: that others are there, and that they took it for dead.
+func TestWhoHearsNoPacketsIsToldByConnections(t *testing.T) {
+	t.Parallel()
+	l := newLAN(t)
+	all := []string{"a", "b", "c"}
+	for _, name := range all {
+		l.host("left", memberSpec{Name: name, Peers: spread("192.0.2.%d", all...), Detection: config.Fast, Deaf: name == "c"})
+	}
+	t.Logf("met after %s", l.see(all, all))
+	l.must(l.members["c"].cmd.Process.Signal(syscall.SIGSTOP))
+	l.see(all[:2], all[:2])
+	l.must(l.members["c"].cmd.Process.Signal(syscall.SIGCONT))
+	took := eventually(t, func() string {
+		if l.members["c"].report().Deaths == 0 {
+			return "c does not know that it was taken for dead"
+		}
+		return ""
+	})
+	t.Logf("known to itself after %s, and all are one after %s more", took, l.see(all, all))
 }
 
 // TestEachPresetDetectsACut measures how long each preset takes until the last

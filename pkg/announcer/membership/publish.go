@@ -130,7 +130,7 @@ func (m *Members) stateMessage() message {
 
 func (m *Members) sendAll(msg message) {
 	for _, node := range m.view.nodes() {
-		m.send(letter{node, msg})
+		m.send(letter{to: node, message: msg})
 	}
 }
 
@@ -139,11 +139,12 @@ func (m *Members) sendAll(msg message) {
 // the next full exchange.
 func (m *Members) send(l letter) {
 	b := l.message.encode()
-	if len(b) > maxPacket {
+	if l.insists || len(b) > maxPacket {
 		m.tasks.run(func() { _ = m.list.SendReliable(&l.to, b) })
-		return
 	}
-	_ = m.list.SendBestEffort(&l.to, b)
+	if len(b) <= maxPacket {
+		_ = m.list.SendBestEffort(&l.to, b)
+	}
 }
 
 // insist sends a message to every member over connections, some at a time.
@@ -167,6 +168,6 @@ func (m *Members) insist(ctx context.Context, msg message) {
 // ask asks the members whose links we do not know, or not the newest.
 func (m *Members) ask() {
 	for _, node := range m.view.wanting(askMost) {
-		m.send(letter{node, message{kind: kindAsk, name: m.o.Name}})
+		m.send(letter{to: node, message: message{kind: kindAsk, name: m.o.Name}})
 	}
 }

@@ -76,6 +76,7 @@ type debt struct {
 type letter struct {
 	to      memberlist.Node
 	message message
+	insists bool // it goes by a connection as well
 }
 
 // newView makes a view in which this announcer is alone and passive.
@@ -266,10 +267,10 @@ func (v *view) letters(now time.Time) []letter {
 	for name, d := range v.debts {
 		p := v.live[name]
 		if d.returned {
-			out = append(out, letter{p.node, message{kind: kindReturned, life: p.life}})
+			out = append(out, letter{to: p.node, message: message{kind: kindReturned, life: p.life}, insists: true})
 		}
 		if d.table {
-			out = append(out, letter{p.node, message{kind: kindTable, table: v.own}})
+			out = append(out, letter{to: p.node, message: message{kind: kindTable, table: v.own}})
 		}
 	}
 	clear(v.debts)
