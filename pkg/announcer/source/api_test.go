@@ -52,6 +52,7 @@ type fakeAPI struct {
 	requests map[string]int
 
 	forbidden map[string]bool // by resource
+	strange   string          // a field that the server cannot select by; set before it is asked
 }
 
 type fakeEvent struct {
@@ -185,6 +186,8 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case f.isForbidden(resource):
 		f.fail(w, apierrors.NewForbidden(schema.GroupResource{Resource: resource}, "", errors.New("no such right")))
+	case f.strange != "" && strings.HasPrefix(q.Get("fieldSelector"), f.strange+"="):
+		f.fail(w, apierrors.NewBadRequest(f.strange+" is not a known field selector"))
 	case q.Get("sendInitialEvents") != "":
 		f.fail(w, apierrors.NewInvalid(schema.GroupKind{Kind: "ListOptions"}, "", nil))
 	case q.Get("watch") != "":

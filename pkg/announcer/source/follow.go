@@ -24,19 +24,14 @@ type lister interface {
 // follow keeps store equal to the objects of a kind that the selectors choose,
 // until ctx ends. While the API server is away the store keeps what it has.
 func follow(ctx context.Context, k lister, example runtime.Object, store cache.ReflectorStore, o followOptions) {
-	narrow := func(lo *metav1.ListOptions) {
-		lo.FieldSelector, lo.LabelSelector = o.fields, o.labels
-	}
 	lw := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, lo metav1.ListOptions) (runtime.Object, error) {
-			narrow(&lo)
-			list, err := k.get(ctx, lo)
+			list, err := narrowed(ctx, &o, lo, k.get)
 			o.note(ctx, err)
 			return list, err
 		},
 		WatchFuncWithContext: func(ctx context.Context, lo metav1.ListOptions) (watch.Interface, error) {
-			narrow(&lo)
-			w, err := k.watch(ctx, lo)
+			w, err := narrowed(ctx, &o, lo, k.watch)
 			if lo.SendInitialEvents == nil || !apierrors.IsInvalid(err) { // else: a server that knows no streaming lists
 				o.note(ctx, err)
 			}
@@ -51,9 +46,22 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 	}).RunWithContext(ctx)
 }
 
+// narrowed asks for the objects that the selectors choose. A server that does not
+// know a field that merely saves traffic is asked for all from then on.
+func narrowed[T any](ctx context.Context, o *followOptions, lo metav1.ListOptions, ask func(context.Context, metav1.ListOptions) (T, error)) (T, error) {
+	lo.FieldSelector, lo.LabelSelector = o.fields, o.labels
+	answer, err := ask(ctx, lo)
+	if !o.thrifty || !apierrors.IsBadRequest(err) {
+		return answer, err
+	}
+	o.fields, o.thrifty, lo.FieldSelector = "", false, ""
+	return ask(ctx, lo)
+}
+
 type followOptions struct {
 	what           string      // the plural that the API uses, in CamelCase
 	fields, labels string      // selectors
+	thrifty        bool        // the store itself drops what fields would keep away
 	tell           func(error) // hears how each attempt to read went
 }
 

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
@@ -20,6 +22,10 @@ const (
 	// busy the routing table of the node is.
 	linkSettle   = 5 * time.Millisecond
 	linkInterval = 100 * time.Millisecond
+
+	// linkReadings is how often the links are read at once if they change each
+	// time while the kernel tells them.
+	linkReadings = 10
 
 	linkRetryFirst = 100 * time.Millisecond
 	linkRetryLast  = 5 * time.Second
@@ -113,6 +119,9 @@ func (l *Links) follow(ctx context.Context) error {
 	go l.receive(socket, news, broken)
 	for {
 		due, err := l.look()
+		if errors.Is(err, netlink.ErrDumpInterrupted) {
+			due, err = time.After(linkInterval), nil
+		}
 		if err != nil {
 			return err
 		}
@@ -141,6 +150,9 @@ func (l *Links) follow(ctx context.Context) error {
 // although nothing happens, nil for never.
 func (l *Links) look() (<-chan time.Time, error) {
 	table, err := l.read()
+	for tries := 1; tries < linkReadings && errors.Is(err, netlink.ErrDumpInterrupted); tries++ {
+		table, err = l.read()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read links: %w", err)
 	}
@@ -152,8 +164,8 @@ func (l *Links) look() (<-chan time.Time, error) {
 	return time.After(time.Until(due)), nil
 }
 
-// receive tells of messages until the socket fails or is closed. What is in
-// them does not matter, but that a link was down.
+// receive tells of messages until the socket fails or is closed. What they say
+// does not matter, but that a link was down; those about foreign routes are none.
 func (l *Links) receive(socket receiver, news chan<- struct{}, broken chan<- error) {
 	for {
 		messages, _, err := socket.Receive()
@@ -162,6 +174,9 @@ func (l *Links) receive(socket receiver, news chan<- struct{}, broken chan<- err
 			return
 		}
 		l.drops.note(messages)
+		if len(messages) > 0 && !slices.ContainsFunc(messages, matters) {
+			continue
+		}
 		select {
 		case news <- struct{}{}:
 		default:

@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -31,6 +33,7 @@ type fakeKernel struct {
 	name     string // of the only link
 	down     bool
 	readErr  error
+	unsteady int // how many readings a change will interrupt
 	readings int
 	sockets  int
 	socket   *fakeSocket
@@ -62,6 +65,10 @@ func (k *fakeKernel) read() (*linkTable, error) {
 	k.readings++
 	if k.readErr != nil {
 		return nil, k.readErr
+	}
+	if k.unsteady > 0 {
+		k.unsteady--
+		return nil, fmt.Errorf("list links: %w", netlink.ErrDumpInterrupted)
 	}
 	return &linkTable{links: []link{{Link: plan.Link{Name: k.name, Index: 1, Up: !k.down}}}}, nil
 }
@@ -141,6 +148,23 @@ func TestLinksAreReadAgainAfterEachBatchOfMessages(t *testing.T) {
 		time.Sleep(time.Second)
 		if k.count(&k.readings) != 3 || kicks.Load() != 2 {
 			t.Errorf("a storm that changes nothing: %d readings, %d kicks", k.count(&k.readings), kicks.Load())
+		}
+	})
+}
+
+func TestInterruptedReadingIsRepeatedAtOnceByTheSameSubscription(t *testing.T) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Links, log *journal, _ *atomic.Int64) {
+		for name, interrupted := range map[string]int{"b": 1, "c": linkReadings - 1, "d": 3 * linkReadings} {
+			time.Sleep(time.Second)
+			k.mu.Lock()
+			k.unsteady = interrupted
+			k.mu.Unlock()
+			k.becomes(name, nil)
+			time.Sleep(2*linkSettle + time.Duration(interrupted/linkReadings)*(linkInterval+linkSettle))
+			synctest.Wait()
+			if l.name(t) != name || k.count(&k.sockets) != 1 || log.count("cannot follow links") != 0 {
+				t.Errorf("after %d interruptions %s, %d sockets", interrupted, l.name(t), k.count(&k.sockets))
+			}
 		}
 	})
 }

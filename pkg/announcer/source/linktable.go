@@ -39,7 +39,7 @@ type link struct {
 	addresses []netip.Addr
 }
 
-// readLinks asks the kernel for everything.
+// readLinks asks the kernel for all links, with their addresses and routes.
 func readLinks() (*linkTable, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
@@ -51,7 +51,7 @@ func readLinks() (*linkTable, error) {
 	}
 	var routes []netlink.Route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		some, err := netlink.RouteList(nil, family) // of the main table
+		some, err := readRoutes(family)
 		if err != nil {
 			return nil, fmt.Errorf("list routes: %w", err)
 		}

@@ -2,12 +2,14 @@ package source
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // drainAnnotation asks a Node's announcer to give its addresses away. Changing
@@ -58,6 +60,30 @@ func taints(list []corev1.Taint) []string {
 		keys = append(keys, taint.Key)
 	}
 	return sorted(keys)
+}
+
+// gossipFamily returns the address family by which all announcers can reach each
+// other: IPv4 if each of their Nodes has an InternalIP of it, else IPv6 if that is
+// so, else IPv4. In which order a Node lists its addresses does not matter.
+func gossipFamily(nodes map[string]node) config.Family {
+	for _, family := range []config.Family{config.IPv4, config.IPv6} {
+		lacks := func(n node) bool {
+			return n.announces() && len(n.internal) > 0 && config.FamilyOf(n.prefer(family).internal[0]) != family
+		}
+		if !slices.ContainsFunc(slices.Collect(maps.Values(nodes)), lacks) {
+			return family
+		}
+	}
+	return config.IPv4
+}
+
+// prefer returns the node with an InternalIP of a family first, if it has one.
+func (n node) prefer(family config.Family) node {
+	of := func(a netip.Addr) bool { return config.FamilyOf(a) == family }
+	if i := slices.IndexFunc(n.internal, of); i > 0 {
+		n.internal = append([]netip.Addr{n.internal[i]}, slices.Delete(slices.Clone(n.internal), i, i+1)...)
+	}
+	return n
 }
 
 // gossip returns the address at which the node's announcer is to be reached:

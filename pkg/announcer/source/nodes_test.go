@@ -1,6 +1,7 @@
 package source
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -102,6 +103,36 @@ func TestB115GossipAddress(t *testing.T) {
 			}
 			if got != tt.want {
 				t.Errorf("got %s, want %s", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestAllGossipByOneFamilyWhateverTheOrder(t *testing.T) {
+	tests := []struct {
+		name  string
+		nodes [][]string // InternalIPs
+		want  []string
+	}{
+		{"both orders", [][]string{{"2001:db8::1", "192.0.2.1"}, {"192.0.2.2", "2001:db8::2"}}, []string{"192.0.2.1", "192.0.2.2"}},
+		{"only IPv6", [][]string{{"2001:db8::1"}, {"2001:db8::2"}}, []string{"2001:db8::1", "2001:db8::2"}},
+		{"one has no IPv4", [][]string{{"192.0.2.1", "2001:db8::1"}, {"2001:db8::2"}}, []string{"2001:db8::1", "2001:db8::2"}},
+		{"one has no IPv6", [][]string{{"2001:db8::1", "192.0.2.1"}, {"192.0.2.2"}}, []string{"192.0.2.1", "192.0.2.2"}},
+		{"one has no address yet", [][]string{{"2001:db8::1", "192.0.2.1"}, {}}, []string{"192.0.2.1", ""}},
+		{"the second IPv4 address is not asked for", [][]string{{"192.0.2.1", "10.9.0.1"}, {"2001:db8::2", "192.0.2.2"}}, []string{"192.0.2.1", "192.0.2.2"}},
+		{"nothing in common", [][]string{{"192.0.2.1"}, {"2001:db8::2"}}, []string{"192.0.2.1", "2001:db8::2"}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			nodes := map[string]node{"w": {Node: plan.Node{Labels: map[string]string{corev1.LabelOSStable: "windows"}}, internal: addrs("198.51.100.1")}}
+			for i, internal := range tt.nodes {
+				nodes[fmt.Sprint(i)], _ = convertNode(machine(fmt.Sprint(i), internal...))
+			}
+			for i, want := range tt.want {
+				got, err := nodes[fmt.Sprint(i)].prefer(gossipFamily(nodes)).gossip(netip.Prefix{})
+				if (err == nil) != (want != "") || err == nil && got.String() != want {
+					t.Errorf("node %d: %s, %v, want %q", i, got, err, want)
+				}
 			}
 		})
 	}

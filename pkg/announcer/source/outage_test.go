@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
 func TestB171BrokenWatchesMissNothing(t *testing.T) {
@@ -20,6 +22,23 @@ func TestB171BrokenWatchesMissNothing(t *testing.T) {
 		}
 		r.api.cutWatches()
 		r.has(t, "web/shop[192.0.2.100][n2]", services)
+	}
+}
+
+// Kubernetes 1.30 selects no Services by their type.
+func TestServicesAreReadWhereTheirTypeIsNoSelector(t *testing.T) {
+	api := populated(t)
+	api.strange = "spec.type"
+	inner := balancer("web", "inner", "192.0.2.60")
+	inner.Spec.Type = corev1.ServiceTypeClusterIP
+	api.put(inner)
+	r := run(t, api, nil).known(t)
+	r.has(t, "web/shop[192.0.2.100][n2]", services)
+	r.api.put(balancer("web", "s1", "192.0.2.50"))
+	r.api.cutWatches()
+	r.has(t, "web/s1[192.0.2.50][] web/shop[192.0.2.100][n2]", services)
+	if got := r.log.count("cannot read"); got != 0 {
+		t.Errorf("it was logged %d times that something cannot be read", got)
 	}
 }
 

@@ -85,9 +85,10 @@ func (w *World) Run(ctx context.Context) error {
 	var g errgroup.Group
 	g.Go(func() error {
 		// A field selector keeps Services of other types off the wire, and
-		// one that changes its type looks like one that is deleted.
+		// one that changes its type looks like one that is deleted. Kubernetes
+		// 1.30 does not know the field.
 		o := w.follow("Services")
-		o.fields = "spec.type=" + string(corev1.ServiceTypeLoadBalancer)
+		o.fields, o.thrifty = "spec.type="+string(corev1.ServiceTypeLoadBalancer), true
 		follow(ctx, w.o.API.services(""), &corev1.Service{}, &w.services, o)
 		return nil
 	})
@@ -188,9 +189,9 @@ func (w *World) Peers() (map[string]netip.Addr, error) {
 	if !w.nodes.synced {
 		return nil, errors.New("waiting for Nodes")
 	}
-	peers := map[string]netip.Addr{}
+	peers, family := map[string]netip.Addr{}, gossipFamily(w.nodes.rows)
 	for name, n := range w.nodes.rows {
-		if address, err := n.gossip(advertise); err == nil && n.announces() {
+		if address, err := n.prefer(family).gossip(advertise); err == nil && n.announces() {
 			peers[name] = address
 		}
 	}
@@ -209,7 +210,7 @@ func (w *World) GossipAddress() (netip.Addr, error) {
 	if !ok {
 		return netip.Addr{}, fmt.Errorf("waiting for Node %s", w.o.Node)
 	}
-	return n.gossip(advertise)
+	return n.prefer(gossipFamily(w.nodes.rows)).gossip(advertise)
 }
 
 // advertise returns the prefix that picks gossip addresses, the zero Prefix if

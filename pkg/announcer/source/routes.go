@@ -1,0 +1,87 @@
+package source
+
+import (
+	"encoding/binary"
+	"net"
+	"syscall"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// readRoutes returns the default routes of the main table, and those to the
+// subnets of links. A node may have hundreds of thousands of others: of them it
+// reads the first bytes.
+func readRoutes(family int) ([]netlink.Route, error) {
+	request := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
+	request.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family)}})
+	var out []netlink.Route
+	var broken error
+	err := request.ExecuteIter(unix.NETLINK_ROUTE, unix.RTM_NEWROUTE, func(message []byte) bool {
+		if !ofALink(message) {
+			return true
+		}
+		var r netlink.Route
+		r, broken = parseRoute(message)
+		out = append(out, r)
+		return broken == nil
+	})
+	if err == nil {
+		err = broken
+	}
+	return out, err
+}
+
+// ofALink tells whether a route (struct rtmsg and attributes) can say something
+// about a link: it is a default route, or one to a subnet of the link's own.
+func ofALink(message []byte) bool {
+	if len(message) < unix.SizeofRtMsg {
+		return false
+	}
+	length, table, protocol, scope, kind := message[1], message[4], message[5], message[6], message[7]
+	flags := binary.NativeEndian.Uint32(message[8:])
+	own := scope == unix.RT_SCOPE_LINK || protocol == unix.RTPROT_KERNEL || protocol == unix.RTPROT_RA
+	return table == unix.RT_TABLE_MAIN && kind == unix.RTN_UNICAST && flags&unix.RTM_F_CLONED == 0 && (length == 0 || own)
+}
+
+// parseRoute reads where a route goes, by which links, and its metric.
+func parseRoute(message []byte) (netlink.Route, error) {
+	r := netlink.Route{Type: unix.RTN_UNICAST}
+	attributes, err := nl.ParseRouteAttr(message[unix.SizeofRtMsg:])
+	if err != nil {
+		return r, err
+	}
+	for _, a := range attributes {
+		switch a.Attr.Type &^ unix.NLA_F_NESTED {
+		case unix.RTA_DST:
+			r.Dst = &net.IPNet{IP: a.Value, Mask: net.CIDRMask(int(message[1]), 8*len(a.Value))}
+		case unix.RTA_OIF:
+			r.LinkIndex = int(binary.NativeEndian.Uint32(a.Value))
+		case unix.RTA_PRIORITY:
+			r.Priority = int(binary.NativeEndian.Uint32(a.Value))
+		case unix.RTA_MULTIPATH:
+			r.MultiPath = parseHops(a.Value)
+		}
+	}
+	return r, nil
+}
+
+// parseHops reads the links of a route with several (struct rtnexthop each).
+func parseHops(b []byte) []*netlink.NexthopInfo {
+	var out []*netlink.NexthopInfo
+	for len(b) >= unix.SizeofRtNexthop {
+		length := int(binary.NativeEndian.Uint16(b))
+		if length < unix.SizeofRtNexthop {
+			break
+		}
+		out = append(out, &netlink.NexthopInfo{LinkIndex: int(int32(binary.NativeEndian.Uint32(b[4:])))})
+		b = b[min((length+3)&^3, len(b)):]
+	}
+	return out
+}
+
+// matters tells whether a message of the kernel can be about a change of links.
+func matters(m syscall.NetlinkMessage) bool {
+	return m.Header.Type != unix.RTM_NEWROUTE && m.Header.Type != unix.RTM_DELROUTE || ofALink(m.Data)
+}
