@@ -325,37 +325,6 @@ func TestOwnerRepeatsOnceAfterAMemberHasAnnounced(t *testing.T) {
 	})
 }
 
-// Two owners, as each other's views have it, on one wire for ten minutes.
-func TestTwoOwnersAreNotLoud(t *testing.T) {
-	inBubble(t, func(one *bench) {
-		two := &bench{t: t, net: newNetwork()}
-		two.s = New(Options{sockets: two.net})
-		defer two.s.Close()
-		a, c := own(vip, eth(1)), own(vip, eth(2))
-		a.Peers, c.Peers = map[string]string{ourMAC2.String(): "n2"}, map[string]string{ourMAC.String(): "n1"}
-		one.set(a)
-		two.set(c)
-		sent := 0
-		for range 6000 {
-			for _, f := range one.net.take(1) {
-				two.net.deliver(2, f.frame)
-				sent++
-			}
-			for _, f := range two.net.take(2) {
-				one.net.deliver(1, f.frame)
-				sent++
-			}
-			one.after(100 * time.Millisecond)
-		}
-		if sent > 600 {
-			t.Errorf("%d frames in ten minutes, want at most one in a second", sent)
-		}
-		if got := one.s.Conflicts(); len(got) != 1 || got[0].Cause != MemberAnnounces || got[0].Node != "n2" {
-			t.Errorf("conflicts %+v, want the announcer of n2", got)
-		}
-	})
-}
-
 func TestForeignAnnouncementEndsNoHandOver(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))

@@ -23,6 +23,7 @@ type bench struct {
 	log   *journal
 	kicks chan struct{}
 	start time.Time
+	nodes map[string]string // by MAC, that only the speaker's owner knows
 }
 
 // inBubble runs a test with a speaker. Everything that the speaker started must
@@ -34,6 +35,7 @@ func inBubble(t *testing.T, f func(b *bench)) {
 		b.s = New(Options{
 			Log:     slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 			Kick:    func() { b.kicks <- struct{}{} },
+			NodeOf:  func(mac string) string { return b.nodes[mac] },
 			sockets: b.net,
 		})
 		defer b.s.Close()

@@ -54,11 +54,15 @@ type claim struct {
 	asked  int  // how often, since it is
 	gone   bool // dropped
 
+	gaveWay bool // to another node of ours, until the gossip tells more or nobody answers
+
 	left  holder    // that the address is left to, zero: it is not
 	since time.Time // since when it is asked for or left
 
 	taken    time.Time // since when the address is ours
-	heard    time.Time // when a member announced it last
+	heard    time.Time // when another node of ours announced it last
+	disputed time.Time // since when it does
+	spoke    time.Time // when we announced it last
 	repeated time.Time // when we announced it after a member had, or are going to
 	defended time.Time // when we last insisted on it
 	yieldBy  time.Time // when a hand-over ends without a winner
@@ -74,7 +78,7 @@ type claim struct {
 // holder is somebody else on a link.
 type holder struct {
 	mac  mac
-	node string // the member whose link it is, empty if it is none
+	node string // whose link it is, empty if it is no node of this cluster
 }
 
 // newClaim returns a claim that answers nothing yet.
@@ -117,14 +121,14 @@ func (c *claim) begin(now time.Time) {
 }
 
 // mustAsk tells whether the address may only be claimed if nobody answers.
-func (c *claim) mustAsk() bool { return c.want.Ask || c.refuses() }
+func (c *claim) mustAsk() bool { return c.doubtful() || c.refuses() }
 
 func (c *claim) refuses() bool { return c.first && c.detection() == config.ConflictRefuse }
 
 // heeds tells whether the address is left to a station that answers for it.
 // Without a doubt about who is alive, a member is about to hand it over, or
 // its kernel answers for what is not its.
-func (c *claim) heeds(by holder) bool { return c.want.Ask || c.refuses() && by.node == "" }
+func (c *claim) heeds(by holder) bool { return c.doubtful() || c.refuses() && by.node == "" }
 
 // ask asks the wire, and takes the address if nobody answers.
 func (c *claim) ask(now time.Time) {
@@ -137,7 +141,7 @@ func (c *claim) ask(now time.Time) {
 
 // questions returns how often the wire is asked before a claim.
 func (c *claim) questions() int {
-	if c.want.Ask {
+	if c.doubtful() {
 		return askTimes
 	}
 	return 1
@@ -145,7 +149,7 @@ func (c *claim) questions() int {
 
 // take makes the address ours.
 func (c *claim) take(now time.Time) {
-	c.asking, c.left, c.first = false, holder{}, false
+	c.asking, c.left, c.first, c.gaveWay = false, holder{}, false, false
 	c.taken = now
 	c.state.Store(answering)
 }
@@ -170,7 +174,7 @@ func (c *claim) withheld() bool { return c.asking || c.left != holder{} }
 // askAgainAfter returns how long an address stays left before the wire is
 // asked again. One that is refused is asked for as often as our own are.
 func (c *claim) askAgainAfter() time.Duration {
-	if c.want.Ask {
+	if c.doubtful() {
 		return askAgain
 	}
 	return c.refreshAfter()
@@ -209,7 +213,11 @@ func (c *claim) repeat(now time.Time) {
 	if !c.announces() || c.step <= c.steps.lastRound() {
 		return // a round is still to come
 	}
-	c.repeated = later(now.Add(handOverTime), c.repeated.Add(defence))
+	wait := handOverTime
+	if c.want.Ask {
+		wait /= 2 // the gossip may never tell it
+	}
+	c.repeated = later(now.Add(wait), c.repeated.Add(defence))
 	c.step = c.steps.lastRound()
 	c.schedule(c.repeated)
 }
@@ -223,7 +231,7 @@ func (c *claim) turn(now time.Time) (taken bool) {
 	case c.asking && c.step != probeStep:
 		c.take(now) // nobody has answered
 		return true
-	case !c.asking && c.left != holder{} && c.want.Ask:
+	case !c.asking && c.left != holder{} && c.doubtful():
 		c.asking, c.asked = true, 0
 	}
 	return false
@@ -234,6 +242,9 @@ func (c *claim) sent(now time.Time) {
 	if c.withheld() {
 		c.wasAsked(now)
 		return
+	}
+	if c.steps[c.step].kind != probe {
+		c.spoke = now
 	}
 	c.step++
 	last := len(c.steps) - 1
@@ -297,6 +308,7 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	from := c.want
 	c.want = to
 	c.want.First = to.First || from.First && !c.begun // it has not been asked for yet
+	c.gaveWay = c.gaveWay && from.Returns == to.Returns
 	switch state := c.state.Load(); {
 	case state == released && c.mustAsk():
 		c.ask(now)

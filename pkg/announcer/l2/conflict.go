@@ -13,7 +13,7 @@ type ConflictCause string
 
 // The causes.
 const (
-	// ForeignStation: no member of ours.
+	// ForeignStation: no node of this cluster.
 	ForeignStation ConflictCause = "ForeignStation"
 
 	// KernelAnswers: a member's link answers although its announcer does not
@@ -31,7 +31,7 @@ type Conflict struct {
 	Address netip.Addr
 	Link    string
 	MAC     string
-	Node    string // the member that the MAC belongs to, empty if it is none
+	Node    string // that the MAC belongs to, empty if it is none of this cluster
 	Cause   ConflictCause
 	Since   time.Time
 	Refused bool // the address is not announced on the link because of it
@@ -43,20 +43,23 @@ type Withheld struct {
 	Address netip.Addr
 	Link    string
 	MAC     string // of that station, empty while nobody has answered
-	Node    string // the member that the MAC belongs to, empty if it is none
+	Node    string // that the MAC belongs to, empty if it is none of this cluster
 	Since   time.Time
 }
 
 // sighted judges a foreign claim to an address of ours.
 func (s *Speaker) sighted(now time.Time, g sighting) {
 	c := g.claim
-	by := holder{mac: g.by, node: c.want.Peers[g.by.String()]}
 	if c.gone {
 		return
 	}
+	by := holder{mac: g.by, node: s.node(c, g.by)}
 	if g.announced && by.node != "" {
-		c.heard = now
-		c.release(g.by) // it may not have been known for a member when it was heard
+		c.state.CompareAndSwap(yielding, released) // the reader may not have known it
+		if c.contend(now, s.ahead(c, by.node)) {
+			c.giveWay(now)
+			return
+		}
 		c.repeat(now)
 	}
 	if c.want.Yield {
@@ -68,6 +71,20 @@ func (s *Speaker) sighted(now time.Time, g sighting) {
 	if c.detects() && (by.node == "" || c.announces()) {
 		s.contest(now, c, by, g.announced)
 	}
+}
+
+// node returns the Node of a station, empty if it is none of this cluster. What
+// the links of a member are is not known yet when it has just joined or come
+// back, nor when it has never been met.
+func (s *Speaker) node(c *claim, by mac) string {
+	name := by.String()
+	if node := c.want.Peers[name]; node != "" {
+		return node
+	}
+	if node := s.peers[name]; node != "" {
+		return node
+	}
+	return s.nodeOf(name)
 }
 
 // leave leaves an address to a station. If that is a conflict, it is told as such.
@@ -138,7 +155,7 @@ func (s *Speaker) forgetRivals(now time.Time, c *claim) {
 		s.log.Info("address conflict is over", "address", c.address, "link", c.link.Name, "mac", by)
 		s.kick()
 	}
-	if len(c.rivals) == 0 && c.left != (holder{}) && !c.want.Ask {
+	if len(c.rivals) == 0 && c.left != (holder{}) && !c.doubtful() {
 		c.ask(now)
 	}
 }

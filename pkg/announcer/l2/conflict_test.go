@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -287,4 +288,35 @@ func TestFirstClaimOnALateLinkProbes(t *testing.T) {
 			t.Errorf("sent %q, want a probe first", got)
 		}
 	})
+}
+
+// After a stall, or when all announcers start, the gossip has not told yet, or
+// tells no more, which links a node has. It is no stranger for that.
+func TestNodesOfTheClusterAreNeverForeign(t *testing.T) {
+	member := own(vip, eth(1))
+	member.Peers = map[string]string{winnerMAC.String(): "n2"}
+	for name, before := range map[string]plan.Announcement{"was a member": member, "was never met": own(vip, eth(1))} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(b *bench) {
+				b.nodes = map[string]string{}
+				if before.Peers == nil {
+					b.nodes[winnerMAC.String()] = "n2"
+				}
+				b.set(before)
+				b.set(own(vip, eth(1)))
+				b.after(time.Minute)
+				b.net.deliver(1, announcementOf(vip, winnerMAC, request))
+				synctest.Wait()
+				if got := b.s.Conflicts(); len(got) != 0 || b.log.Len() > 0 {
+					t.Errorf("conflicts %+v, log %s", got, b.log)
+				}
+				b.after(10 * time.Second)
+				b.net.deliver(1, announcementOf(vip, winnerMAC, request))
+				synctest.Wait()
+				if got := b.s.Conflicts(); len(got) != 1 || got[0].Node != "n2" || got[0].Cause != MemberAnnounces {
+					t.Errorf("conflicts %+v, want one with n2", got)
+				}
+			})
+		})
+	}
 }

@@ -52,6 +52,9 @@ func arrange(want []plan.Announcement) (map[int]*wanted, error) {
 func (s *Speaker) set(now time.Time, want []plan.Announcement) error {
 	targets, err := arrange(want)
 	errs := []error{err}
+	if len(want) > 0 {
+		maps.Copy(s.peers, want[0].Peers) // all announcements name the same
+	}
 	s.withdraw(now, targets)
 	s.adopt(now, targets)
 	for _, index := range slices.Sorted(maps.Keys(s.links)) {

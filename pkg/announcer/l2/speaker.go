@@ -12,7 +12,8 @@ import (
 
 // Options is what a Speaker needs. The zero value is useful.
 type Options struct {
-	Log *slog.Logger // nil: no log
+	Node string       // this one
+	Log  *slog.Logger // nil: no log
 
 	// Kick is called when a hand-over has ended, when an address was left to
 	// another station or taken after nobody else answered for it, and when a
@@ -21,14 +22,21 @@ type Options struct {
 	// Speaker. It may be nil.
 	Kick func()
 
+	// NodeOf returns the Node whose MAC this is, or nothing. It is asked for
+	// stations that no announcement has named as a member's. It is called by
+	// one goroutine, which waits for it. It may be nil.
+	NodeOf func(mac string) string
+
 	sockets sockets // nil: real ones
 }
 
 // Speaker announces addresses by ARP and NDP. Its methods may be called at the
 // same time from any goroutine.
 type Speaker struct {
+	self    string // this node
 	log     *slog.Logger
 	kick    func()
+	nodeOf  func(mac string) string
 	sockets sockets
 
 	calls     chan func()   // to be run by the loop
@@ -41,8 +49,9 @@ type Speaker struct {
 	arp, ndp familyStats
 
 	// The loop owns these.
-	links     map[int]*link // by index
-	owns      []mac         // of all links, sorted
+	links     map[int]*link     // by index
+	owns      []mac             // of all links, sorted
+	peers     map[string]string // MACs that were ever a member's, with its Node
 	contested map[*claim]struct{}
 	expireAt  time.Time // when a rival may be forgotten, zero: there is none
 	tellAt    time.Time // when to tell of addresses that were taken, zero: none was
@@ -57,13 +66,14 @@ const sightingRoom = 256
 // New starts a Speaker that announces nothing. The caller ends it with Close.
 func New(o Options) *Speaker {
 	s := &Speaker{
-		log: o.Log, kick: o.Kick, sockets: o.sockets,
+		self: o.Node, log: o.Log, kick: o.Kick, nodeOf: o.NodeOf, sockets: o.sockets,
 		calls:     make(chan func()),
 		sightings: make(chan sighting, sightingRoom),
 		wake:      make(chan struct{}, 1),
 		quit:      make(chan struct{}),
 		done:      make(chan struct{}),
 		links:     map[int]*link{},
+		peers:     map[string]string{},
 		contested: map[*claim]struct{}{},
 	}
 	if s.log == nil {
@@ -71,6 +81,9 @@ func New(o Options) *Speaker {
 	}
 	if s.kick == nil {
 		s.kick = func() {}
+	}
+	if s.nodeOf == nil {
+		s.nodeOf = func(string) string { return "" }
 	}
 	if s.sockets == nil {
 		s.sockets = systemSockets{}

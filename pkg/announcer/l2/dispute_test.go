@@ -1,0 +1,206 @@
+package l2
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// disputant is one of several nodes on one wire, each with a speaker.
+type disputant struct {
+	name string
+	net  *network
+	s    *Speaker
+	link plan.Link
+	want plan.Announcement
+}
+
+// dispute is a wire on which several nodes take themselves for the owner.
+type dispute []*disputant
+
+func newDispute(n int) dispute {
+	d := make(dispute, n)
+	peers := map[string]string{}
+	for i := range d {
+		x := &disputant{name: fmt.Sprint("n", i+1), net: newNetwork(), link: eth(i + 1)}
+		peers[x.link.MAC] = x.name
+		x.s = New(Options{Node: x.name, sockets: x.net})
+		x.want = own(vip, x.link)
+		x.want.Peers = peers
+		d[i] = x
+	}
+	return d
+}
+
+func (d dispute) close() {
+	for _, x := range d {
+		x.s.Close()
+	}
+}
+
+// claims makes a node take itself for the owner, in doubt or not.
+func (x *disputant) claims(t *testing.T, doubt bool) {
+	t.Helper()
+	x.want.Ask = doubt
+	must(t, x.s.Set(t.Context(), []plan.Announcement{x.want}))
+	synctest.Wait()
+}
+
+// pass carries frames over the wire for a while, and returns how many.
+func (d dispute) pass(long time.Duration) (frames int) {
+	for end := time.Now().Add(long); time.Now().Before(end); {
+		for _, from := range d {
+			for _, f := range from.net.take(from.link.Index) {
+				frames++
+				for _, to := range d {
+					if to != from && (mac(f.frame).group() || mac(f.frame).String() == to.link.MAC) {
+						to.net.deliver(to.link.Index, f.frame)
+					}
+				}
+			}
+		}
+		time.Sleep(10 * time.Millisecond)
+		synctest.Wait()
+	}
+	return frames
+}
+
+// owners returns who answers.
+func (d dispute) owners() string {
+	out := ""
+	for _, x := range d {
+		if len(x.s.Answering()) > 0 {
+			out += x.name + " "
+		}
+	}
+	return out
+}
+
+// ranked returns two nodes, the one that ranks first for the address first.
+func (d dispute) ranked() (first, second *disputant) {
+	if name, _ := election.Owner([]string{d[0].name, d[1].name}, vip); name == d[0].name {
+		return d[0], d[1]
+	}
+	return d[1], d[0]
+}
+
+// The gossip between two parts of a cluster is cut, and the LAN is not. Each
+// part elects an owner, and which of them is in doubt when is a matter of luck.
+func TestOfTwoLivingOwnersOneGivesWay(t *testing.T) {
+	for _, c := range []struct {
+		what                      string
+		firstDoubts, secondDoubts bool
+		late                      bool // it is the first that claims what the second has
+		stays                     bool // the one that ranks first
+		within                    time.Duration
+	}{
+		{"two halves", true, true, false, true, 1500 * time.Millisecond},
+		{"two halves, and the first comes late", true, true, true, true, time.Second},
+		{"the first sees nobody", true, false, false, false, 2500 * time.Millisecond},
+		{"the second sees nobody", false, true, false, true, 2500 * time.Millisecond},
+		{"the second sees nobody, and the first comes late", false, true, true, true, time.Second},
+		{"nobody is in doubt", false, false, false, true, 15 * time.Second},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newDispute(2)
+				defer d.close()
+				first, second := d.ranked()
+				old, late := first, second
+				if c.late {
+					old, late = second, first
+				}
+				old.claims(t, false)
+				d.pass(time.Minute)
+				late.claims(t, false) // it has lost the old one, and still sees most others
+				first.claims(t, c.firstDoubts)
+				second.claims(t, c.secondDoubts)
+				d.pass(c.within)
+				want := second.name + " "
+				if c.stays {
+					want = first.name + " "
+				}
+				if got := d.owners(); got != want {
+					t.Errorf("answered by %safter %s, want %s", got, c.within, want)
+				}
+				if n := d.pass(2 * time.Minute); n > 120 {
+					t.Errorf("%d frames in two minutes, want at most one in a second", n)
+				}
+				if got := d.owners(); got != want {
+					t.Errorf("answered by %sin the end, want %s", got, want)
+				}
+			})
+		})
+	}
+}
+
+// Whatever the nodes of a whole LAN believe, in the end one of them answers.
+func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
+	worst := time.Duration(0)
+	for seed := range uint64(30) {
+		synctest.Test(t, func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 5))
+			d := newDispute(2 + r.IntN(3))
+			defer d.close()
+			doubt := false
+			for _, x := range d {
+				doubts := r.IntN(2) == 0
+				doubt = doubt || doubts
+				x.claims(t, false)
+				d.pass(time.Duration(r.IntN(1500)) * time.Millisecond)
+				x.claims(t, doubts)
+			}
+			began := time.Now()
+			one := func() bool { return len(d.owners()) == len("n1 ") }
+			for !one() && time.Since(began) < time.Minute {
+				d.pass(100 * time.Millisecond)
+			}
+			worst = max(worst, time.Since(began))
+			d.pass(20 * time.Second)
+			if !one() {
+				t.Errorf("seed %d: answered by %q", seed, d.owners())
+			}
+			owner := d.owners()
+			d.pass(time.Minute)
+			if got := d.owners(); got != owner {
+				t.Errorf("seed %d: answered by %q, and then by %q", seed, owner, got)
+			}
+		})
+	}
+	t.Logf("one owner after %s at worst", worst)
+}
+
+// Who gave way takes the address back when the other is gone, and at once when
+// the gossip has brought them together: then the other waits to hear it.
+func TestWhoGaveWayComesBack(t *testing.T) {
+	for _, together := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDispute(2)
+			defer d.close()
+			first, second := d.ranked()
+			second.claims(t, false)
+			first.claims(t, false)
+			d.pass(20 * time.Second)
+			if got := d.owners(); got != first.name+" " {
+				t.Fatalf("answered by %s", got)
+			}
+			wait := 6 * time.Second
+			if together {
+				second.want.Returns++
+				second.claims(t, false)
+				wait = 0
+			} else {
+				must(t, first.s.Set(t.Context(), nil))
+			}
+			d.pass(wait)
+			if len(second.s.Answering()) == 0 {
+				t.Errorf("together %t: %s does not answer", together, second.name)
+			}
+		})
+	}
+}
