@@ -40,6 +40,9 @@ RUN = os.environ.get("FRR_RUN", "/var/run/frr")
 CONFIG = RUN if sys.argv[1:2] == ["--daemons"] else os.environ.get("FRR_CONFIG", "/etc/frr")
 USER = os.environ.get("FRR_USER", "frr")
 
+# FRR's daemons in the order in which they start, each with the socket that shows that it is there.
+SOCKETS = {"mgmtd": "mgmtd.vty", "zebra": "zserv.api", "bgpd": "bgpd.vty", "bfdd": "bfdd.vty"}
+
 OURS = re.compile(r"bgp route-map delay-timer |bfd$|route-map ccm-|router bgp ")
 OPENS = re.compile(r"bfd$|route-map ccm-|router bgp | profile | address-family ")
 NEIGHBOUR = re.compile(r"neighbor (\S+) ")
@@ -52,13 +55,14 @@ SINGLE = re.compile(
 )
 OUT = re.compile(r"(neighbor \S+ route-map )\S+( (?:in|out))$")
 SECRET = re.compile(r"(password )\S+")
+INTERNET = re.compile(r"^(set community .*)\binternet\b")  # what FRR 8 shows for 0:0
 
 
 def parse(text):
     """Returns what a configuration has of ours: for each line the contexts that it is in, and itself."""
     out, path, skip = [], (), False
     for raw in text.splitlines():
-        line = raw.strip()
+        line = INTERNET.sub(r"\g<1>0:0", raw.strip())
         deep = len(raw) - len(raw.lstrip(" "))
         if not line or line[0] == "!" or line.startswith(("exit", "end")):
             continue
@@ -312,6 +316,24 @@ class Follower:
         self.looked, self.changed = -PATIENCE, now
 
 
+def options(program, empty):
+    """Returns the options for a daemon, of those that this FRR's has."""
+    name = os.path.basename(program)
+    known = subprocess.run([program, "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout.split()
+    wanted = {
+        "--config_file": empty,
+        "--pid_file": os.path.join(RUN, name + ".pid"),
+        "--socket": os.path.join(RUN, SOCKETS["zebra"]),
+        "--vty_socket": RUN,
+        "--bfdctl": os.path.join(RUN, "bfdd.sock"),
+        "--user": USER,
+        "--group": USER,
+        "--log": "stdout",
+        "--log-level": "warnings",
+    }
+    return [word for option, value in wanted.items() if option in known for word in (option, value)]
+
+
 class Daemons:
     """FRR's daemons. They begin with nothing, and end without a word to routers: those that are to
     hear something have heard it from the announcer, and the others keep the routes."""
@@ -321,16 +343,14 @@ class Daemons:
         empty = os.path.join(RUN, "vtysh.conf")  # which vtysh asks for, and nobody else has anything to say either
         with open(empty, "w", encoding="utf-8"):
             pass
-        socket = os.path.join(RUN, "zserv.api")
-        if os.path.exists(socket):
-            os.remove(socket)
-        for name in ("zebra", "bgpd", "bfdd"):
-            args = ["-f", empty, "-i", os.path.join(RUN, name + ".pid"), "-z", socket, "--vty_socket", RUN]
-            args += ["-u", USER, "-g", USER, "--log", "stdout", "--log-level", "warnings"]
-            if name == "bfdd":
-                args += ["--bfdctl", os.path.join(RUN, "bfdd.sock")]
-            self.all.append(subprocess.Popen([os.path.join(DAEMONS, name), *args]))
-            while not os.path.exists(socket):  # whoever does not find zebra looks again after 10 s
+        for name, socket in SOCKETS.items():
+            program, socket = os.path.join(DAEMONS, name), os.path.join(RUN, socket)
+            if name == "mgmtd" and not os.path.exists(program):
+                continue  # this FRR does without it
+            if os.path.exists(socket):
+                os.remove(socket)
+            self.all.append(subprocess.Popen([program, *options(program, empty)]))
+            while not os.path.exists(socket):  # whoever does not find the one before looks again after seconds
                 self.check()
                 time.sleep(GLANCE)
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
@@ -125,17 +126,26 @@ func (p *peer) unreachable(err error, t Target) error {
 		return errFarewell
 	}
 	var timeout net.Error
-	if !errors.As(err, &timeout) || !timeout.Timeout() {
-		return bare(err)
+	late := errors.As(err, &timeout) && timeout.Timeout()
+	why := bare(err)
+	if late {
+		why = fmt.Errorf("connect: no answer within %s: %s", connectWithin, silence(t))
 	}
-	hint := "it is away, drops our packets, or expects a password"
+	switch far := late || errors.Is(err, syscall.EHOSTUNREACH); {
+	case far && t.TTL == 1 && !t.Address.IsLinkLocalUnicast(): // the router between says that the packet's time was over, or nothing
+		return fmt.Errorf("%w; a router that is not on our link needs multihop", why)
+	case late && t.MinimumTTL > 0:
+		return fmt.Errorf("%w; or it is more hops away than ttlSecurity says", why)
+	}
+	return why
+}
+
+// silence says why a router may not answer.
+func silence(t Target) string {
 	if t.Password != "" {
-		hint = "authentication is failing, or it is away: routers do not answer what is signed with another password than theirs"
+		return "authentication is failing, or it is away: routers do not answer what is signed with another password than theirs, or what NAT has changed"
 	}
-	if t.TTL == 1 {
-		hint += "; a router that is not on our link needs multihop"
-	}
-	return fmt.Errorf("connect: no answer within %s: %s", connectWithin, hint)
+	return "it is away, drops our packets, or expects a password"
 }
 
 // bare leaves the addresses out, which everybody knows and one of which is new

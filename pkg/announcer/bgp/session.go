@@ -213,9 +213,7 @@ func (s *session) takeLeave(pause time.Duration) {
 func avoided(routes []plan.Route) []plan.Route {
 	out := slices.Clone(routes)
 	for i := range out {
-		communities := append(slices.Clone(out[i].Communities), config.GracefulShutdown)
-		slices.SortFunc(communities, config.Community.Compare)
-		out[i].Communities, out[i].LocalPref = slices.Compact(communities), 0
+		out[i] = out[i].Avoided()
 	}
 	return out
 }

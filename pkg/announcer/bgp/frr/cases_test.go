@@ -99,6 +99,10 @@ var policies = map[string]func(*config.Peer){
 var advertisements = map[string][]plan.Route{
 	"nothing": nil,
 	"plain":   {route("198.51.100.1/32", 100), route("2001:db8:1::1/128", 100)},
+	"known": {
+		route("198.51.100.1/32", 100, "0:0", "64500:100", "graceful-shutdown", "accept-own", "llgr-stale"),
+		route("198.51.100.2/32", 100, "no-llgr", "blackhole", "no-export", "no-advertise", "no-export-subconfed", "no-peer"),
+	},
 	"rich": {
 		route("198.51.100.1/32", 100, "64500:100"), route("198.51.100.2/32", 200, "no-export", "64500:100", "64500:1:2", "4200000000:1:2"),
 		route("198.51.100.3/32", 200, "64500:1:2", "64500:100", "4200000000:1:2", "no-export"), route("203.0.113.0/24", 0),

@@ -233,6 +233,7 @@ func (b *writer) restart(peerings []Peering) {
 			if t != defaultRestart {
 				b.line(1, "bgp graceful-restart restart-time %d", int(t.Seconds()))
 			}
+			b.line(1, "no bgp graceful-restart notification")   // else routes of a dead node stay as long (RFC 8538)
 			b.line(1, "bgp graceful-restart preserve-fw-state") // kube-proxy goes on meanwhile
 			return
 		}

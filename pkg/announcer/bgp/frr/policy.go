@@ -109,7 +109,7 @@ func (b *writer) policy(p Peering, of map[place]uint32) {
 // section 4.2).
 func asked(p Peering, r plan.Route) plan.Route {
 	if p.Leaving != "" {
-		r.Communities, r.LocalPref = with(r.Communities, config.GracefulShutdown), 0
+		return r.Avoided()
 	}
 	return r
 }
@@ -135,13 +135,6 @@ func told(p config.Peer, r plan.Route) string {
 		out = append(out, "local-preference "+strconv.FormatUint(uint64(r.LocalPref), 10))
 	}
 	return strings.Join(out, "\n")
-}
-
-// with adds a community where it belongs.
-func with(all []config.Community, c config.Community) []config.Community {
-	out := append(slices.Clone(all), c)
-	slices.SortFunc(out, config.Community.Compare)
-	return slices.Compact(out)
 }
 
 // words are what FRR shows instead of numbers, for communities of 65535.

@@ -19,7 +19,7 @@ import (
 // mute drops all that a host sends, without its peers' links going down.
 func (h *host) mute() {
 	h.t.Helper()
-	h.must(append([]string{"ip"}, h.inside("nft", "add table inet mute; add chain inet mute out { type filter hook output priority 0; policy drop; }")...)...)
+	h.inside("nft", "add table inet mute; add chain inet mute out { type filter hook output priority 0; policy drop; }")
 }
 
 // reaches tells whether the kernel of a host has a route to a prefix.

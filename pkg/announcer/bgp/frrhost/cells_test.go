@@ -137,6 +137,9 @@ type side struct {
 	Messages struct {
 		Keepalives int `json:"keepalivesRecv"`
 	} `json:"messageStats"`
+	Restart struct {
+		KeepsTheDead bool `json:"nBit"` // RFC 8538
+	} `json:"gracefulRestartInfo"`
 }
 
 func (h *host) side(neighbour string) side {
@@ -148,7 +151,7 @@ func (h *host) side(neighbour string) side {
 // begun.
 func (h *host) attempts() int {
 	h.t.Helper()
-	out := h.must(append([]string{"ip"}, h.inside("nft", "list", "table", "inet", "attempts")...)...)
+	out := h.inside("nft", "list", "table", "inet", "attempts")
 	n, err := strconv.Atoi(regexp.MustCompile(`packets (\d+)`).FindStringSubmatch(out)[1])
 	if err != nil {
 		h.t.Fatal(err)
@@ -177,8 +180,8 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 	node.must("ip", "-n", node.ns, "link", "set", "eth1", "up")
 	router.must("ip", "-n", router.ns, "link", "set", "eth1", "up")
 	node.must("ip", "-n", node.ns, "route", "add", "198.51.100.1", "via", "192.0.2.1")
-	router.must(append([]string{"ip"}, router.inside("nft",
-		"add table inet attempts; add chain inet attempts in { type filter hook input priority 0; }; add rule inet attempts in ip daddr 192.0.2.3 tcp dport 1179 tcp flags syn counter")...)...)
+	router.inside("nft",
+		"add table inet attempts; add chain inet attempts in { type filter hook input priority 0; }; add rule inet attempts in ip daddr 192.0.2.3 tcp dport 1179 tcp flags syn counter")
 	router.frr(allWays)
 	birdc := neighbour.bird(linkWay)
 	node.frr("")

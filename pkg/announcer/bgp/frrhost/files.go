@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 )
 
 // The files in the shared directory. Changing a name is an API change.
@@ -78,10 +80,14 @@ func writeConf(dir, text string) error {
 	return nil
 }
 
+// mostSaid is how many bytes FRR may say of its sessions: a thousand times what
+// it says of one.
+const mostSaid = 16 << 20
+
 // read reads one of the files that are written beside FRR. One that is not
 // there yet is no error, and leaves into as it is.
 func read(dir, name string, into any) error {
-	text, err := os.ReadFile(filepath.Join(dir, name))
+	text, err := input.Read(filepath.Join(dir, name), nil, mostSaid)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil

@@ -3,7 +3,6 @@ package frrhost_test
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +20,7 @@ func (h *host) gobgpd(o gobgpd.Options) *gobgpd.Router {
 	return gobgpd.New(h.t, gobgpd.Host{
 		Start: func(program string, args ...string) { h.start(nil, append([]string{program}, args...)...) },
 		Output: func(program string, args ...string) (string, error) {
-			out, err := exec.Command("ip", h.inside(append([]string{program}, args...)...)...).CombinedOutput()
+			out, err := h.command(append([]string{program}, args...)...).CombinedOutput()
 			if err != nil {
 				err = fmt.Errorf("%s %v: %w: %s", program, args, err, out)
 			}

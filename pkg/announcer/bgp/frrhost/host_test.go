@@ -1,6 +1,7 @@
 package frrhost_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,13 +22,31 @@ import (
 // patience is how long a test waits for what takes a moment on a busy machine.
 const patience = 4 * time.Minute
 
-const library = "/usr/lib/frr/"
+// library has the daemons of the machine's own FRR. CCM_FRR names a directory
+// with those of another one, and its vtysh: all tests have that one then.
+var library = cmp.Or(os.Getenv("CCM_FRR"), "/usr/lib/frr")
+
+// later is where scripts/need puts a later FRR than Debian 12 has.
+const later = "/opt/frr-trixie"
+
+// withEachFRR runs a test with the FRR that all tests have, and with a later one.
+func withEachFRR(t *testing.T, test func(t *testing.T, library string)) {
+	t.Parallel()
+	for name, at := range map[string]string{"Usual": library, "Later": later} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			need(t, filepath.Join(at, "bgpd"))
+			test(t, at)
+		})
+	}
+}
 
 // host is a network namespace with an FRR, or a BIRD, of its own.
 type host struct {
-	t   *testing.T
-	ns  string
-	dir string // FRR's, and the one that it shares
+	t       *testing.T
+	ns      string
+	dir     string // FRR's, and the one that it shares
+	library string // where the programs of FRR are
 
 	daemons map[string]*exec.Cmd
 }
@@ -54,12 +73,13 @@ var hosts atomic.Int64
 
 func newHost(t *testing.T, name string) *host {
 	t.Helper()
-	need(t, "ip", "vtysh", "python3", library+"bgpd", library+"zebra", library+"bfdd")
+	need(t, "ip", "vtysh", "python3", filepath.Join(library, "bgpd"))
 	dir, err := os.MkdirTemp("", "frr") // not t.TempDir, whose name is too long for a socket
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &host{t: t, ns: fmt.Sprintf("fh%d%s%d", os.Getpid(), name, hosts.Add(1)), dir: dir, daemons: map[string]*exec.Cmd{}}
+	h := &host{t: t, ns: fmt.Sprintf("fh%d%s%d", os.Getpid(), name, hosts.Add(1)), dir: dir, library: library, daemons: map[string]*exec.Cmd{}}
+	h.must("mkdir", "-p", "/run/frr")
 	h.must("ip", "netns", "add", h.ns)
 	t.Cleanup(func() { exec.Command("ip", "netns", "del", h.ns).Run(); os.RemoveAll(dir) })
 	h.must("ip", "-n", h.ns, "link", "set", "lo", "up")
@@ -86,11 +106,29 @@ func cable(a, b *host, link, net4, net6 string) {
 	}
 }
 
+// command returns a command that runs in the namespace, with the programs of the
+// host's FRR.
+func (h *host) command(command ...string) *exec.Cmd {
+	cmd := exec.Command("ip", append([]string{"netns", "exec", h.ns}, command...)...)
+	cmd.Env = append(os.Environ(), "FRR_DAEMONS="+h.library, "PATH="+h.library+":"+os.Getenv("PATH"))
+	return cmd
+}
+
+// inside runs a command in the namespace, and returns what it says.
+func (h *host) inside(command ...string) string {
+	h.t.Helper()
+	out, err := h.command(command...).CombinedOutput()
+	if err != nil {
+		h.t.Fatalf("%v: %v: %s", command, err, out)
+	}
+	return string(out)
+}
+
 // start runs a program in the namespace until the test ends.
 func (h *host) start(env []string, command ...string) *exec.Cmd {
 	h.t.Helper()
-	cmd := exec.Command("ip", append([]string{"netns", "exec", h.ns}, command...)...)
-	cmd.Env = append(os.Environ(), env...)
+	cmd := h.command(command...)
+	cmd.Env = append(cmd.Env, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	log := &wire.Log{}
 	cmd.Stdout, cmd.Stderr = log, log
@@ -123,24 +161,29 @@ func (h *host) frr(configuration string) {
 		}
 		h.own(path)
 	}
-	for _, d := range []string{"zebra", "bgpd", "bfdd"} {
-		h.daemon(d)
+	for _, d := range []string{"mgmtd", "zebra", "bgpd", "bfdd"} {
+		if _, err := os.Stat(filepath.Join(h.library, d)); err == nil || d != "mgmtd" { // FRR 8 has none
+			h.daemon(d)
+		}
 	}
+}
+
+// seeing is the beginning of a command that has a directory as FRR's own, as in a
+// pod: options move only some of FRR's sockets.
+func seeing(run string) []string {
+	return []string{"sh", "-c", `mount --bind "$0" /run/frr && exec "$@"`, run}
 }
 
 func (h *host) daemon(name string) {
 	h.t.Helper()
-	args := []string{
-		library + name, "-f", filepath.Join(h.dir, name+".conf"), "-i", filepath.Join(h.dir, name+".pid"),
-		"-z", filepath.Join(h.dir, "zserv.api"), "--vty_socket", h.dir, "--log", "stdout",
-	}
-	if name == "bfdd" {
-		args = append(args, "--bfdctl", filepath.Join(h.dir, "bfdd.sock"))
+	args := append(seeing(h.dir), filepath.Join(h.library, name), "--log", "stdout")
+	if name != "mgmtd" { // which has no file of its own
+		args = append(args, "-f", filepath.Join(h.dir, name+".conf"))
 	}
 	cmd := h.start(nil, args...)
 	h.daemons[name] = cmd
 	h.eventually(func() error {
-		_, err := exec.Command("ip", h.inside("vtysh", "--vty_socket", h.dir, "-d", name, "-c", "show version")...).Output()
+		_, err := h.command("vtysh", "--vty_socket", h.dir, "-d", name, "-c", "show version").Output()
 		return err
 	})
 }
@@ -165,10 +208,6 @@ func (h *host) kill(name string) {
 	})
 }
 
-func (h *host) inside(command ...string) []string {
-	return append([]string{"netns", "exec", h.ns}, command...)
-}
-
 // own gives a path to the user that FRR runs as.
 func (h *host) own(path string) {
 	h.t.Helper()
@@ -189,11 +228,7 @@ func (h *host) vtysh(commands ...string) string {
 	for _, c := range commands {
 		args = append(args, "-c", c)
 	}
-	out, err := exec.Command("ip", h.inside(args...)...).CombinedOutput()
-	if err != nil {
-		h.t.Fatalf("%v: %v: %s", commands, err, out)
-	}
-	return string(out)
+	return h.inside(args...)
 }
 
 // reloader runs what runs beside FRR.

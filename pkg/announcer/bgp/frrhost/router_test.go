@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -109,7 +108,7 @@ func (h *host) bird(configuration string) func(...string) string {
 	}
 	h.start(nil, "bird", "-f", "-c", conf, "-s", control)
 	return func(args ...string) string {
-		out, err := exec.Command("ip", h.inside(append([]string{"birdc", "-s", control}, args...)...)...).CombinedOutput()
+		out, err := h.command(append([]string{"birdc", "-s", control}, args...)...).CombinedOutput()
 		if err != nil {
 			return err.Error()
 		}

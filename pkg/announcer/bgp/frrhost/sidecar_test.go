@@ -45,8 +45,8 @@ func (h *host) sidecar(dirs ...string) *exec.Cmd {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	return h.start([]string{"FRR_RUN=" + dirs[0]}, "setpriv", "--bounding-set="+capabilities(h.t), "--inh-caps=-all", "--no-new-privs",
-		"python3", script, "--daemons", dirs[1])
+	return h.start([]string{"FRR_RUN=/run/frr"}, append(seeing(dirs[0]), "setpriv", "--bounding-set="+capabilities(h.t), "--inh-caps=-all", "--no-new-privs",
+		"python3", script, "--daemons", dirs[1])...)
 }
 
 // volumes makes directories as Kubernetes makes empty volumes.
@@ -65,8 +65,12 @@ func (h *host) volumes(names ...string) (out []string) {
 // When the pod is replaced, a router that has agreed to graceful restart keeps
 // the routes throughout.
 func TestB128TheSidecarOfTheOverlayIsReplacedWithoutALostRoute(t *testing.T) {
-	t.Parallel()
+	withEachFRR(t, replaceSidecar)
+}
+
+func replaceSidecar(t *testing.T, library string) {
 	node, tor := newHost(t, "s"), newHost(t, "r")
+	node.library = library
 	need(t, "setpriv")
 	cable(node, tor, "eth0", "192.0.2.", "2001:db8::")
 	tor.frr(torConfiguration)
@@ -93,6 +97,9 @@ func TestB128TheSidecarOfTheOverlayIsReplacedWithoutALostRoute(t *testing.T) {
 		return nil
 	})
 	node.waitPeer(s, "tor", 1)
+	if tor.side("192.0.2.11").Restart.KeepsTheDead {
+		t.Error("the router would keep the routes of a dead node after the hold time")
+	}
 	up := session(s, "tor").Times
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -140,7 +147,7 @@ func (h *host) watch(prefix string) func() int {
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			out, err := exec.Command("ip", h.inside("vtysh", "--vty_socket", h.dir, "-c", "show bgp ipv4 unicast "+prefix)...).Output()
+			out, err := h.command("vtysh", "--vty_socket", h.dir, "-c", "show bgp ipv4 unicast "+prefix).Output()
 			if err == nil && !strings.Contains(string(out), "BGP routing table entry for "+prefix) {
 				missing++
 			}
