@@ -260,7 +260,11 @@ func contest(v *plan.Verdict, c Conflict) string {
 }
 
 func announced(v *plan.Verdict) fate {
-	return fate{announced: true, layer2: true, text: "announcing " + place(v)}
+	text := "announcing " + place(v)
+	if v.NoSubnet {
+		text += " (in no candidate's subnet: clients need a route to it)"
+	}
+	return fate{announced: true, layer2: true, text: text}
 }
 
 func linkDown(v *plan.Verdict) fate {
@@ -297,7 +301,11 @@ func silent(reason plan.Reason, text string) fate {
 func tally(leftOut map[plan.Reason]int) string {
 	var counts []string
 	for _, reason := range slices.Sorted(maps.Keys(leftOut)) {
-		counts = append(counts, fmt.Sprintf("%d %s", leftOut[reason], reason))
+		count := fmt.Sprintf("%d %s", leftOut[reason], reason)
+		if reason == plan.ExcludeLabel { // kubeadm sets it, mostly to the reader's surprise
+			count += " (" + config.LabelExclude + ")"
+		}
+		counts = append(counts, count)
 	}
 	return strings.Join(counts, ", ")
 }

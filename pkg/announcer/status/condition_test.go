@@ -50,6 +50,14 @@ func TestConditionTexts(t *testing.T) {
 			s.Members, s.Nodes = s.Members[:1], s.Nodes[:1]
 			s.Links = nil
 		}, nil, "False NoInterface: not announcing 192.0.2.101: no usable link for the address: 1 NoInterface"},
+		{"all nodes have the label of control-plane nodes", func(s *plan.Snapshot) {
+			s.Members, s.Nodes = slices.Clone(s.Members[:1]), slices.Clone(s.Nodes[:1])
+			s.Nodes[0].Labels, s.Members[0].Draining = map[string]string{config.LabelExclude: ""}, true
+		}, nil, "False NoEligibleNode: not announcing 192.0.2.101: every node is left out: 1 ExcludeLabel (node.kubernetes.io/exclude-from-external-load-balancers)"},
+		{"in nobody's subnet", func(s *plan.Snapshot) {
+			s.Members, s.Links = slices.Clone(s.Members[:1]), slices.Clone(s.Links)
+			s.Members[0].Rules, s.Links[0].Prefixes = 3, nil
+		}, nil, "True Layer2: announcing 192.0.2.101 from n1, eth0 (in no candidate's subnet: clients need a route to it)"},
 		{"no address any more", func(s *plan.Snapshot) {
 			s.Members, s.Services[0].Addresses = s.Members[:1], nil
 		}, nil, "False NotAllocated: it has no address"},

@@ -26,6 +26,11 @@ const (
 	quietAtStart        = 5 * time.Second
 	sureAfter           = 3 * time.Second
 
+	// settledAfter is how long an address has to be announced by another node, or
+	// on another link, before that is told: by then most restarts are over, and
+	// their addresses are back.
+	settledAfter = 10 * time.Second
+
 	// unansweredFor is how long an owner may take to answer for an address: it
 	// may have to ask others first, and passes are up to half a minute apart.
 	unansweredFor = 45 * time.Second
@@ -75,8 +80,14 @@ type Conditions struct {
 // pendingChange is a condition that a Service does not have yet.
 type pendingChange struct {
 	want  Condition
-	sure  time.Duration // how long it has to have been wanted, if it is not True
-	since time.Time     // when its status was first wanted
+	sure  time.Duration // how long it has to have been wanted
+	since time.Time     // when its status was first wanted, or all of it if it is a move
+	moved bool          // the addresses were announced before, only from elsewhere
+}
+
+// continues tells whether a change is news of the same thing as the one after it.
+func (p pendingChange) continues(next pendingChange) bool {
+	return p.want.Status == next.want.Status && p.moved == next.moved && (!p.moved || p.want == next.want)
 }
 
 // writtenChange is the last write of a Service's condition.
@@ -130,11 +141,14 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		if observed == want.Condition {
 			continue
 		}
-		since := now
-		if was, waits := before[key]; waits && was.want.Status == want.Status {
-			since = was.since
+		p := pendingChange{want: want.Condition, sure: want.sure, since: now}
+		if p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason; p.moved {
+			p.sure = settledAfter
 		}
-		c.pending[key] = pendingChange{want.Condition, want.sure, since}
+		if was, waits := before[key]; waits && was.continues(p) {
+			p.since = was.since
+		}
+		c.pending[key] = p
 	}
 	c.written = ours
 	maps.DeleteFunc(c.refused, func(key string, _ refusal) bool {
@@ -203,23 +217,37 @@ func (c *Conditions) sleep(ctx context.Context, wait time.Duration, deaf bool) b
 	return true
 }
 
-// next returns the Service whose condition is to be written first, and when.
+// next returns the Service whose condition is to be written first, and when. Of
+// those that are due a mere move comes last: a node that goes moves thousands,
+// and trouble cannot wait for them.
 func (c *Conditions) next() (key string, due time.Time, any bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	now, moved := time.Now(), false
 	for k, p := range c.pending {
 		at := c.due(k, p)
-		if order := at.Compare(due); !any || order < 0 || order == 0 && cmp.Less(k, key) {
-			key, due, any = k, at, true
+		order := cmp.Or(later(at, now).Compare(later(due, now)), falseFirst(p.moved, moved), at.Compare(due), cmp.Compare(k, key))
+		if !any || order < 0 {
+			key, due, any, moved = k, at, true, p.moved
 		}
 	}
 	return key, due, any
 }
 
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
+}
+
 // due returns when a condition may be written.
 func (c *Conditions) due(key string, p pendingChange) time.Time {
 	at := c.born.Add(quietAtStart)
-	if p.want.Status != metav1.ConditionTrue {
+	if p.moved || p.want.Status != metav1.ConditionTrue {
 		at = later(at, p.since.Add(p.sure))
 	}
 	if w, ok := c.written[key]; ok && w.Condition == p.want {

@@ -243,7 +243,7 @@ func TestSilenceIsSaidAfterThreeSecondsWithCountsAndAnEvent(t *testing.T) {
 				w.wantWritten(t)
 				w.passes(s) // a pass in between does not start the time anew
 				time.Sleep(200 * time.Millisecond)
-				w.wantWritten(t, "web/s101 False NoEligibleNode: not announcing 192.0.2.101: every node is left out: 1 Draining, 2 NoLocalEndpoint")
+				w.wantWritten(t, "web/s101 False NoEligibleNode: not announcing 192.0.2.101: every node is left out: 3 NoLocalEndpoint")
 				if diff := cmp.Diff([]string{"web/s101 NoEligibleNode"}, w.warnings); diff != "" {
 					t.Error(diff)
 				}
@@ -316,6 +316,64 @@ func TestMoveThereAndBackEndsWithTheOwner(t *testing.T) {
 					}
 				}
 			})
+		})
+	})
+}
+
+// crowd returns a world with many Services on an address that n1 announces, all
+// of which say that n2 does.
+func crowd(t *testing.T, b *board) plan.Snapshot {
+	t.Helper()
+	s := world(t)
+	for i := range 500 {
+		svc := s.Services[0]
+		svc.Name = fmt.Sprintf("many%03d", i)
+		s.Services = append(s.Services, svc)
+		b.set("web/"+svc.Name, Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from n2, eth0"})
+	}
+	return s
+}
+
+// A node with thousands of addresses dies, and then a Service has no endpoints.
+func TestTroubleIsToldBeforeThousandsOfMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBoard()
+		withConditions(t, b, func(w *writer) {
+			s := crowd(t, b)
+			w.passes(s)
+			time.Sleep(quietAtStart + settledAfter + 20*time.Second)
+			if told := len(w.lines()); told < 50 || told > 100 {
+				t.Errorf("%d moves were told", told)
+			}
+			s.Services = slices.Clone(s.Services)
+			s.Services[0].Endpoints = plan.Endpoints{}
+			w.passes(s)
+			time.Sleep(sureAfter + time.Second)
+			if got := w.lines(); !slices.ContainsFunc(got, func(line string) bool { return strings.HasPrefix(line, "web/s101 False NoEndpoints") }) {
+				t.Errorf("not among %v", got)
+			}
+		})
+	})
+}
+
+func TestRestartOfAnAnnouncerWritesNoCondition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBoard()
+		withConditions(t, b, func(w *writer) {
+			s := world(t)
+			b.set("web/s103", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.103 from n2, eth0"})
+			w.passes(s)
+			time.Sleep(time.Minute)
+			w.lines()
+			for range 3 {
+				away := s // n2 has stopped, and n1 has its addresses
+				away.Members = slices.Delete(slices.Clone(s.Members), 1, 2)
+				w.passes(away)
+				time.Sleep(settledAfter - time.Second)
+				w.passes(s)
+				time.Sleep(time.Second)
+			}
+			w.wantWritten(t)
 		})
 	})
 }
@@ -453,7 +511,7 @@ func TestRefusedConditionKeepsNoOtherWaiting(t *testing.T) {
 				w.passes(s)
 				time.Sleep(time.Second)
 			}
-			const silence = " False NoEligibleNode: not announcing 192.0.2.101: every node is left out: 1 Draining, 2 NoLocalEndpoint"
+			const silence = " False NoEligibleNode: not announcing 192.0.2.101: every node is left out: 3 NoLocalEndpoint"
 			w.wantWritten(t, "web/other"+silence)
 			if tries := b.refuse(""); tries < 8 || tries > 15 {
 				t.Errorf("the refused one was tried %d times in half an hour", tries)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +15,10 @@ import (
 // passes every 30 s at rest.
 const passAtLeast = 2 * time.Minute
 
-const osLabel = "kubernetes.io/os"
+const (
+	osLabel     = "kubernetes.io/os"
+	unreachable = "node.kubernetes.io/unreachable" // taint of a Node whose kubelet is silent
+)
 
 // Reasons for not being ready. Changing one is an API change.
 const (
@@ -38,14 +42,14 @@ func (s *Status) Healthy(now time.Time) error {
 }
 
 // Ready returns nil once the announcer takes part: its configuration is in
-// force, everything is synced, it has met another announcer if the Nodes say
-// that there are any, and it is worth as much as the others, for which it
+// force, everything is synced, it has met another announcer at any time if the
+// Nodes say that there are any, and it is worth as much as the others, for which it
 // waits once. It stays ready without the API server.
 func (s *Status) Ready() error {
 	p := s.last.Load()
 	switch {
 	case p.known():
-		if err := met(p.Snapshot); err != nil {
+		if err := missed(p.Snapshot); err != nil && !s.met.Load() {
 			return err
 		}
 		return s.warm()
@@ -65,13 +69,14 @@ func (s *Status) warm() error {
 	return nil
 }
 
-// met tells whether the announcer has met one of those that should be there.
-func met(s plan.Snapshot) error {
-	for _, m := range s.Members {
-		if m.Name != s.Node {
-			return nil
-		}
-	}
+// sociable tells whether there is another announcer.
+func sociable(s plan.Snapshot) bool {
+	return slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node })
+}
+
+// missed names the announcers that one which has met nobody should have met, nil
+// if there need not be any.
+func missed(s plan.Snapshot) error {
 	others := announcers(s)
 	if len(others) == 0 {
 		return nil
@@ -79,15 +84,20 @@ func met(s plan.Snapshot) error {
 	return fmt.Errorf("%s: has met no other announcer, though there should be one on %s", MembershipIncomplete, few(others))
 }
 
-// announcers returns the other Nodes on which an announcer is of use.
+// announcers returns the other Nodes on which an announcer is of use, and may live.
 func announcers(s plan.Snapshot) []string {
 	var names []string
 	for _, n := range s.Nodes {
-		if n.Name != s.Node && !n.Deleting && n.Labels[osLabel] != "windows" && selected(s, n) {
+		if n.Name != s.Node && !n.Deleting && !lost(n) && n.Labels[osLabel] != "windows" && selected(s, n) {
 			names = append(names, n.Name)
 		}
 	}
 	return names
+}
+
+// lost tells whether Kubernetes takes a Node for dead or switched off.
+func lost(n plan.Node) bool {
+	return slices.ContainsFunc(n.Taints, func(taint string) bool { return taint == unreachable || plan.IsAway(taint) })
 }
 
 func selected(s plan.Snapshot, n plan.Node) bool {

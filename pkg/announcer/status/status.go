@@ -69,6 +69,7 @@ type Status struct {
 	o        Options
 	born     time.Time
 	last     atomic.Pointer[Pass]
+	met      atomic.Bool // there has been another announcer
 	registry *prometheus.Registry
 	counters counters
 	moves    moves
@@ -96,6 +97,9 @@ func (s *Status) Observe(p Pass) {
 	s.counters.count(p)
 	s.moves.note(s.last.Load(), p)
 	s.tell(p)
+	if sociable(p.Snapshot) {
+		s.met.Store(true)
+	}
 	s.last.Store(&p)
 }
 

@@ -264,4 +264,25 @@ func TestReady(t *testing.T) {
 	}
 }
 
+// Two nodes, one of which dies: the other is all that there is.
+func TestWhoHasMetAnAnnouncerStaysReadyWithoutIt(t *testing.T) {
+	r, s := newRig(), world(t)
+	r.Observe(pass(s, nil))
+	s.Members = s.Members[:1]
+	r.Observe(pass(s, nil))
+	if err := r.Ready(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestWhoStartsBesideDeadNodesIsReady(t *testing.T) {
+	r, s := newRig(), world(t)
+	s.Members = s.Members[:1]
+	s.Nodes[1].Taints, s.Nodes[2].Taints = []string{"node.kubernetes.io/unreachable"}, []string{"node.kubernetes.io/out-of-service"}
+	r.Observe(pass(s, nil))
+	if err := r.Ready(); err != nil {
+		t.Error(err)
+	}
+}
+
 func ptr(p Pass) *Pass { return &p }
