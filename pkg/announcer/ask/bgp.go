@@ -1,6 +1,7 @@
 package ask
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Sessions is the output of bgp. The names in it are those of the JSON
@@ -59,7 +61,7 @@ func newBGPCommand(o Options) *cobra.Command {
 		Long:    bgpHelp,
 		Example: bgpExamples,
 		Args:    cobra.MaximumNArgs(1),
-	}, func(p status.Plan, args []string) (printer, error) {
+	}, func(_ context.Context, p status.Plan, args []string) (printer, error) {
 		list := NewSessions(p)
 		if len(args) == 0 {
 			return list, nil
@@ -130,7 +132,7 @@ func (s Session) print(w io.Writer, now time.Time) {
 	if s.ASN > 0 {
 		asn = fmt.Sprintf(", AS %d", s.ASN)
 	}
-	fmt.Fprintf(w, "%s, %s port %d%s\n", s.Peer, s.Address, s.Port, asn)
+	fmt.Fprintln(w, printable.Line(fmt.Sprintf("%s, %s port %d%s", s.Peer, s.Address, s.Port, asn)))
 	state := s.State
 	if age := now.Sub(s.Since).Round(time.Second); age > 0 {
 		state += " for " + age.String()

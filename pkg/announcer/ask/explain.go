@@ -2,6 +2,8 @@ package ask
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -13,6 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Explanation is what is to say about one address. The names in it are those
@@ -23,7 +26,8 @@ type Explanation struct {
 	Endpoints      []Endpoints `json:"endpoints"` // of each of them
 	Owner          string      `json:"owner"`     // empty: nobody
 	OwnerLinks     []string    `json:"ownerLinks"`
-	Reason         plan.Reason `json:"reason"` // of the node that was asked
+	NoSubnet       bool        `json:"noSubnet,omitempty"` // no candidate has the address in a subnet of its links
+	Reason         plan.Reason `json:"reason"`             // of the node that was asked
 	Advertisements []string    `json:"advertisements"`
 	Candidates     []Candidate `json:"candidates"` // best first
 	Excluded       []Exclusion `json:"excluded"`
@@ -88,7 +92,37 @@ func newExplainCommand(o Options) *cobra.Command {
 		Long:    explainHelp,
 		Example: explainExamples,
 		Args:    cobra.ExactArgs(1),
-	}, func(p status.Plan, args []string) (printer, error) { return Explain(p, args[0]) })
+	}, func(ctx context.Context, p status.Plan, args []string) (printer, error) {
+		answer, err := Explain(p, o.meant(p, args[0]))
+		none := noAddressError("")
+		if errors.As(err, &none) && o.Why != nil {
+			if why := o.Why(ctx, string(none)); why != "" {
+				return nil, fmt.Errorf("the Service %s holds no address: %s", string(none), why)
+			}
+		}
+		return answer, err
+	})
+}
+
+// meant returns the first thing that a question may mean and that there is.
+func (o Options) meant(p status.Plan, question string) string {
+	if o.Names == nil {
+		return question
+	}
+	names := o.Names(question)
+	for _, name := range names {
+		if slices.ContainsFunc(p.World.Services, func(s plan.Service) bool { return s.Namespace+"/"+s.Name == name }) {
+			return name
+		}
+	}
+	return names[len(names)-1]
+}
+
+// noAddressError names a Service of ours without an address.
+type noAddressError string
+
+func (e noAddressError) Error() string {
+	return fmt.Sprintf("the Service %s holds no address; its condition ccm-baremetal.io/Allocated says why", string(e))
 }
 
 // Explain answers a question about a plan: what is an address or
@@ -133,7 +167,7 @@ func asked(s plan.Snapshot, what string) ([]netip.Addr, error) {
 			continue
 		}
 		if len(svc.Addresses) == 0 {
-			return nil, fmt.Errorf("the Service %s holds no address; its condition ccm-baremetal.io/Allocated says why", what)
+			return nil, noAddressError(what)
 		}
 		return svc.Addresses, nil
 	}
@@ -144,7 +178,7 @@ func asked(s plan.Snapshot, what string) ([]netip.Addr, error) {
 func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {
 	e := Explanation{
 		Address: v.Address, Services: v.Services, Endpoints: endpointsOf(s, v),
-		Owner: v.Owner, OwnerLinks: append([]string{}, v.OwnerLinks...), Reason: v.Reason,
+		Owner: v.Owner, OwnerLinks: append([]string{}, v.OwnerLinks...), NoSubnet: v.NoSubnet, Reason: v.Reason,
 		Advertisements: []string{}, Candidates: []Candidate{},
 		Excluded: []Exclusion{}, Overruled: []Holder{}, Links: names(v.Links), Answering: []string{}, Routers: []Herald{},
 	}
@@ -201,6 +235,9 @@ func note(s plan.Snapshot, name string, reason plan.Reason) string {
 			text = "label " + config.LabelExclude + " is " + value
 		}
 		facts = append(facts, text)
+	}
+	if n.Deleting {
+		facts = append(facts, "its Node is being deleted")
 	}
 	for _, taint := range n.Taints {
 		if plan.IsAway(taint) {
@@ -272,7 +309,11 @@ func (e Explanation) print(w io.Writer, node string) {
 	case e.Owner == "":
 		line(w, "announced by", "nobody: "+because(e.Reason))
 	default:
-		line(w, "announced by", strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", "))
+		by := strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", ")
+		if e.NoSubnet {
+			by += ", by its default route: no candidate has the address in a subnet"
+		}
+		line(w, "announced by", by)
 		line(w, "here, on "+node, e.here())
 	}
 	for i, p := range e.Endpoints {
@@ -328,7 +369,9 @@ func (e Explanation) here() string {
 	return text
 }
 
-func line(w io.Writer, title, text string) { fmt.Fprintf(w, "  %-14s  %s\n", title, text) }
+func line(w io.Writer, title, text string) {
+	fmt.Fprintf(w, "  %-14s  %s\n", title, printable.Line(text))
+}
 
 // title is shown on the first line of a list.
 func title(i int, text string) string {
@@ -351,7 +394,10 @@ func because(r plan.Reason) string { return becauseOf(r, "") }
 // becauseOf says a reason, what it means, and what led to it.
 func becauseOf(r plan.Reason, note string) string {
 	text := r.Meaning()
-	if note != "" {
+	switch {
+	case strings.HasPrefix(note, text): // it says the same, and more
+		text = note
+	case note != "":
 		text += ": " + note
 	}
 	if text == "" {

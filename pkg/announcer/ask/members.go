@@ -2,16 +2,17 @@ package ask
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Members is the output of members. The names in it are those of the JSON
@@ -53,7 +54,7 @@ func newMembersCommand(o Options) *cobra.Command {
 		Long:    membersHelp,
 		Example: membersExamples,
 		Args:    cobra.NoArgs,
-	}, func(p status.Plan, _ []string) (printer, error) { return NewMembers(p), nil })
+	}, func(_ context.Context, p status.Plan, _ []string) (printer, error) { return NewMembers(p), nil })
 }
 
 // NewMembers returns the announcers that a plan knows.
@@ -103,18 +104,28 @@ func describeLinks(links []plan.Link) []Link {
 
 // Print shows a line for each announcer.
 func (l Members) Print(w io.Writer) error {
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tLINKS")
-	for _, m := range l.Members {
+	var b strings.Builder
+	printable.Table(&b, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tLINKS", append(slices.Clone(l.Members), missing(l.Missing)...), func(m Member) string {
+		if m.State == noAnnouncer {
+			return m.Name + "\t" + noAnnouncer
+		}
 		name := m.Name
 		if name == l.Node {
 			name += " *"
 		}
-		links := strings.Trim(fmt.Sprint(m.Links), "[]")
-		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%s\t%s\n", name, m.State, m.Owns, m.Rules, cmp.Or(m.Config, "?"), links)
+		return fmt.Sprintf("%s\t%s\t%d\t%d\t%s\t%s", name, m.State, m.Owns, m.Rules, cmp.Or(m.Config, "?"), strings.Trim(fmt.Sprint(m.Links), "[]"))
+	})
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// noAnnouncer is what is shown for Nodes without one.
+const noAnnouncer = "no announcer"
+
+func missing(nodes []string) []Member {
+	var out []Member
+	for _, name := range nodes {
+		out = append(out, Member{Name: name, State: noAnnouncer})
 	}
-	for _, name := range l.Missing {
-		fmt.Fprintf(t, "%s\tno announcer\n", name)
-	}
-	return t.Flush()
+	return out
 }

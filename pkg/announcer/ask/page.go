@@ -20,11 +20,15 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 )
 
 const (
 	pageWithin = 10 * time.Second
-	pageAtMost = 1 << 30 // bytes
+
+	// PageAtMost is how many bytes of a page are read: ten times those of a
+	// cluster with ten thousand Services and a hundred nodes.
+	PageAtMost = 128 << 20
 )
 
 // Options is what the commands of two programs differ in.
@@ -34,6 +38,14 @@ type Options struct {
 
 	// Pages makes, for one command, what finds the announcer.
 	Pages func() Pages
+
+	// Names returns what a question may mean, as an address or NAMESPACE/SERVICE,
+	// the likeliest first; nil: only what it says.
+	Names func(question string) []string
+
+	// Why says why a Service has no address, empty if that is not known. It may
+	// be nil.
+	Why func(ctx context.Context, service string) string
 }
 
 // Pages finds the page that a command is about.
@@ -54,7 +66,7 @@ func Commands(o Options) []*cobra.Command {
 }
 
 // command completes a command that shows what answer makes of a page.
-func (o Options) command(cmd *cobra.Command, answer func(status.Plan, []string) (printer, error)) *cobra.Command {
+func (o Options) command(cmd *cobra.Command, answer func(context.Context, status.Plan, []string) (printer, error)) *cobra.Command {
 	pages, output := o.Pages(), ""
 	cmd.Long, cmd.Example = o.worded(cmd.Long), o.worded(cmd.Example)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -65,7 +77,7 @@ func (o Options) command(cmd *cobra.Command, answer func(status.Plan, []string) 
 		if err != nil {
 			return err
 		}
-		out, err := answer(p, args)
+		out, err := answer(cmd.Context(), p, args)
 		if err != nil {
 			return err
 		}
@@ -96,7 +108,11 @@ func read(cmd *cobra.Command, pages Pages) (status.Plan, error) {
 // Read reads a page. One that shows nothing yet is an error.
 func Read(page io.Reader) (status.Plan, error) {
 	var p status.Plan
-	if err := json.NewDecoder(io.LimitReader(page, pageAtMost)).Decode(&p); err != nil {
+	text, err := input.Limited(page, "the page of the announcer", PageAtMost)
+	if err == nil {
+		err = json.Unmarshal(text, &p)
+	}
+	if err != nil {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
 	if len(p.World.Members) == 0 && p.Error != "" {

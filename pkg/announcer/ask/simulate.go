@@ -2,20 +2,21 @@ package ask
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Simulation is the output of simulate. The names in it are those of the JSON
@@ -65,7 +66,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 		Long:    simulateHelp,
 		Example: simulateExamples,
 		Args:    cobra.NoArgs,
-	}, func(p status.Plan, _ []string) (printer, error) { return c.outcome(p) })
+	}, func(_ context.Context, p status.Plan, _ []string) (printer, error) { return c.outcome(p) })
 	fs := cmd.Flags()
 	fs.SortFlags = false
 	fs.StringSliceVar(&c.Drain, "drain", nil, "suppose that this `node` drains; may be repeated")
@@ -155,7 +156,7 @@ func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 	if c.Config == "" {
 		return s, nil
 	}
-	text, err := os.ReadFile(c.Config)
+	text, err := input.Read(c.Config, nil, 2*config.MostBytes)
 	if err != nil {
 		return s, fmt.Errorf("--config: %w", err)
 	}
@@ -169,30 +170,26 @@ func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 // would tell routers of.
 func (s Simulation) Print(w io.Writer) error {
 	fmt.Fprintf(w, "%d of %d addresses would move\n", len(s.Moves), s.Addresses)
-	if err := s.printMoves(w); err != nil || len(s.Routes) == 0 {
-		return err
-	}
-	fmt.Fprintf(w, "\n%d would be told to routers by other nodes\n", len(s.Routes))
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "ADDRESS\tNO LONGER BY\tNEWLY BY\tNODES\tSERVICES")
-	for _, r := range s.Routes {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\n", r.Address, orNone(r.Gone, "-"), orNone(r.Come, "-"), r.Nodes, strings.Join(r.Services, ", "))
-	}
-	return t.Flush()
-}
-
-func (s Simulation) printMoves(w io.Writer) error {
-	if len(s.Moves) == 0 {
+	s.printMoves(w)
+	if len(s.Routes) == 0 {
 		return nil
 	}
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "ADDRESS\tFROM\tTO\tCAUSE\tSERVICES")
-	for _, m := range s.Moves {
+	fmt.Fprintf(w, "\n%d would be told to routers by other nodes\n", len(s.Routes))
+	printable.Table(w, "ADDRESS\tNO LONGER BY\tNEWLY BY\tNODES\tSERVICES", s.Routes, func(r Rerouting) string {
+		return fmt.Sprintf("%s\t%s\t%s\t%d\t%s", r.Address, orNone(r.Gone, "-"), orNone(r.Come, "-"), r.Nodes, strings.Join(r.Services, ", "))
+	})
+	return nil
+}
+
+func (s Simulation) printMoves(w io.Writer) {
+	if len(s.Moves) == 0 {
+		return
+	}
+	printable.Table(w, "ADDRESS\tFROM\tTO\tCAUSE\tSERVICES", s.Moves, func(m Move) string {
 		to := cmp.Or(m.To, "nobody")
 		if m.Tier != "" && m.Tier != normal {
 			to = fmt.Sprintf("%s (%s)", to, m.Tier)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", m.Address, cmp.Or(m.From, "nobody"), to, m.Cause, strings.Join(m.Services, ", "))
-	}
-	return t.Flush()
+		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s", m.Address, cmp.Or(m.From, "nobody"), to, m.Cause, strings.Join(m.Services, ", "))
+	})
 }

@@ -6,19 +6,22 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/replay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
-// traceAtMost bounds a trace, in events.
-const traceAtMost = 100_000
+const (
+	traceAtMost  = 100_000  // events
+	fileAtMost   = 16 << 20 // bytes
+	faultsAtMost = 100      // that are told
+)
 
 // replayed is the output of simulate --trace. The names in it are those of the
 // JSON output; changing one is an API change. Lists are never null.
@@ -53,7 +56,7 @@ func replayTrace(p status.Plan, file string) (replayed, error) {
 	if err != nil {
 		return replayed{}, err
 	}
-	text, err := os.ReadFile(file)
+	text, err := input.Read(file, nil, fileAtMost)
 	if err != nil {
 		return replayed{}, fmt.Errorf("--trace: %w", err)
 	}
@@ -109,6 +112,9 @@ func parseTrace(text string, nodes []string) ([]replay.Event, error) {
 		}
 		e, err := parseEvent(fields, nodes)
 		if err != nil {
+			if len(errs) == faultsAtMost {
+				return nil, errors.Join(append(errs, fmt.Errorf("line %d: the faults go on", number))...)
+			}
 			errs = append(errs, fmt.Errorf("line %d: %w", number, err))
 		}
 		events = append(events, e)
@@ -124,7 +130,7 @@ func parseTrace(text string, nodes []string) ([]replay.Event, error) {
 
 func parseEvent(fields, nodes []string) (replay.Event, error) {
 	if len(fields) != 4 {
-		return replay.Event{}, fmt.Errorf(`%q is not TIME NODE restart|stall DURATION, for example "1h5m n1 restart 4s"`, strings.Join(fields, " "))
+		return replay.Event{}, fmt.Errorf(`%q is not TIME NODE restart|stall DURATION, for example "1h5m n1 restart 4s"`, printable.Short(strings.Join(fields, " ")))
 	}
 	at, atErr := time.ParseDuration(fields[0])
 	long, longErr := time.ParseDuration(fields[3])
@@ -135,10 +141,10 @@ func parseEvent(fields, nodes []string) (replay.Event, error) {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	fault(atErr != nil || at < 0, "%q is no time since the beginning, such as 1h5m", fields[0])
-	fault(!slices.Contains(nodes, fields[1]), "there is no live announcer on %s", fields[1])
-	fault(kind != replay.Restart && kind != replay.Stall, "%q is neither restart nor stall", fields[2])
-	fault(longErr != nil || long <= 0, "%q is no duration above zero, such as 4s", fields[3])
+	fault(atErr != nil || at < 0, "%s is no time since the beginning, such as 1h5m", printable.Quote(fields[0]))
+	fault(!slices.Contains(nodes, fields[1]), "there is no live announcer on %s", printable.Short(fields[1]))
+	fault(kind != replay.Restart && kind != replay.Stall, "%s is neither restart nor stall", printable.Quote(fields[2]))
+	fault(longErr != nil || long <= 0, "%s is no duration above zero, such as 4s", printable.Quote(fields[3]))
 	return replay.Event{At: at, Node: fields[1], Kind: kind, For: long}, errors.Join(errs...)
 }
 
@@ -149,16 +155,13 @@ func (r replayed) Print(w io.Writer) error {
 	if len(r.ByAddress) == 0 {
 		return nil
 	}
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "ADDRESS\tMOVES\tPLAIN HASH")
-	for _, a := range r.ByAddress {
-		fmt.Fprintf(t, "%s\t%d\t%d\n", a.Address, a.Moves, a.PlainHash)
-	}
+	printable.Table(w, "ADDRESS\tMOVES\tPLAIN HASH", r.ByAddress, func(a moveCounts) string {
+		return fmt.Sprintf("%s\t%d\t%d", a.Address, a.Moves, a.PlainHash)
+	})
 	if len(r.Moves) > 0 {
-		fmt.Fprintln(t, "\nAT\tADDRESS\tFROM\tTO")
+		printable.Table(w, "\nAT\tADDRESS\tFROM\tTO", r.Moves, func(m timedMove) string {
+			return fmt.Sprintf("%s\t%s\t%s\t%s", m.At, m.Address, cmp.Or(m.From, "nobody"), cmp.Or(m.To, "nobody"))
+		})
 	}
-	for _, m := range r.Moves {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", m.At, m.Address, cmp.Or(m.From, "nobody"), cmp.Or(m.To, "nobody"))
-	}
-	return t.Flush()
+	return nil
 }
