@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -45,7 +46,7 @@ func newClient(kubeconfig string, observeOnly bool, log *slog.Logger) (*source.A
 			return nil, fmt.Errorf("set %s: %w", name, err)
 		}
 	}
-	c, err := clientcmd.BuildConfigFromFlags("", kubeconfig) // as a pod if that is empty
+	c, err := connection(kubeconfig)
 	if err != nil {
 		return nil, fmt.Errorf("find the API server: %w", err)
 	}
@@ -54,6 +55,17 @@ func newClient(kubeconfig string, observeOnly bool, log *slog.Logger) (*source.A
 		c.Wrap(rehearse.New(log).Wrap)
 	}
 	return source.NewAPI(c)
+}
+
+// connection says how the API server is reached: as a pod does, unless a file
+// says otherwise.
+func connection(kubeconfig string) (*rest.Config, error) {
+	if kubeconfig == "" {
+		if c, err := rest.InClusterConfig(); !errors.Is(err, rest.ErrNotInCluster) {
+			return c, err
+		}
+	}
+	return clientcmd.BuildConfigFromFlags("", kubeconfig)
 }
 
 // modest makes requests few and small: thousands of these clients may run.

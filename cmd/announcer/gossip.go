@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 )
@@ -31,6 +34,9 @@ const (
 	joinRetryLast  = 5 * time.Second
 	askWithin      = 10 * time.Second // of the API server
 	leaveWithin    = 3 * time.Second
+
+	// lookAtAddress is how often a node is asked for its address.
+	lookAtAddress = time.Second
 
 	// gather is how long the members are not believed after the start. The
 	// others become known one after the other, and whoever decides in between
@@ -53,6 +59,7 @@ type gossipOptions struct {
 	label  string        // what the cluster's label ends with
 	rekey  chan struct{} // capacity 1: the Secret has changed
 	kick   func()
+	end    func() // ends the announcer as SIGTERM does; whoever runs it starts it again
 	log    *slog.Logger
 }
 
@@ -80,7 +87,7 @@ func (g *gossip) Run(ctx context.Context) error {
 		if err == nil {
 			var members *membership.Members
 			if members, err = g.start(ctx, o); err == nil {
-				return g.work(ctx, members)
+				return g.work(ctx, members, o.Address)
 			}
 			retry = min(2*retry, joinRetryLast)
 		}
@@ -95,9 +102,13 @@ func (g *gossip) Run(ctx context.Context) error {
 }
 
 // work keeps the members together, and their keys up to date, until ctx ends.
-func (g *gossip) work(ctx context.Context, members *membership.Members) error {
+func (g *gossip) work(ctx context.Context, members *membership.Members, address netip.Addr) error {
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return members.Run(ctx) })
+	tasks.Go(func() error {
+		g.watchAddress(ctx, address)
+		return nil
+	})
 	tasks.Go(func() error {
 		for {
 			select {
@@ -109,6 +120,40 @@ func (g *gossip) work(ctx context.Context, members *membership.Members) error {
 		}
 	})
 	return tasks.Wait()
+}
+
+// watchAddress ends the announcer when the host has lost the address that the
+// gossip uses, and has the one that its Node has now. Nobody can reach it any
+// more, and others announce what it has.
+func (g *gossip) watchAddress(ctx context.Context, used netip.Addr) {
+	tick := time.NewTicker(lookAtAddress)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		address, err := g.o.world.GossipAddress()
+		if err != nil || address == used || !replaced(used, address) {
+			continue
+		}
+		g.o.log.Warn("the address of this node has changed, ending to start again with the new one", "was", used, "is", address)
+		g.o.end()
+		return
+	}
+}
+
+// replaced tells whether this host has one address and has lost the other.
+func replaced(old, now netip.Addr) bool {
+	addresses, err := net.InterfaceAddrs()
+	has := func(a netip.Addr) bool {
+		return slices.ContainsFunc(addresses, func(own net.Addr) bool {
+			prefix, ok := own.(*net.IPNet)
+			return ok && prefix.IP.Equal(a.AsSlice())
+		})
+	}
+	return err == nil && has(now) && !has(old)
 }
 
 // changeKeys takes over the keys of the Secret. Those in force stay if they
@@ -249,7 +294,24 @@ func (g *gossip) Isolated() bool {
 func (g *gossip) Settling() bool {
 	m, _ := g.started()
 	c, err := g.o.world.Config()
-	return m != nil && err == nil && g.o.record.Settling(c.Membership.Settle, m.Founder())
+	if m == nil || err != nil {
+		return false
+	}
+	if crowded(m.Members()) {
+		g.o.record.Crowded()
+	}
+	return g.o.record.Settling(c.Membership.Settle, m.Founder())
+}
+
+// crowded tells whether those that settle are too many.
+func crowded(members []plan.Member) bool {
+	settles := 0
+	for i := range members {
+		if members[i].Settling {
+			settles++
+		}
+	}
+	return settling.Crowded(settles, len(members))
 }
 
 // Publish tells the others this announcer's state. Without gossip there are no

@@ -9,13 +9,16 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal kills at once
 	if err := run(ctx, os.Args[1:], os.Stdout, os.Stderr); err != nil {
-		fmt.Fprintln(os.Stderr, "announcer:", err)
+		fmt.Fprintln(printable.NewWriter(os.Stderr), "announcer:", err)
 		os.Exit(1)
 	}
 }
@@ -24,7 +27,8 @@ func main() {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cmd := newCommand()
 	cmd.SetArgs(args)
-	cmd.SetOut(stdout)
+	cmd.SetIn(input.Until(ctx, os.Stdin))
+	cmd.SetOut(printable.NewWriter(stdout))
 	cmd.SetErr(stderr)
 	return cmd.ExecuteContext(ctx)
 }

@@ -156,7 +156,8 @@ func (r *silentRouter) Close() {}
 
 // speak makes what announces on this node or, of an announcer that only
 // observes, what would.
-func speak(o options, api *source.API, kick func(), log *slog.Logger) (layer2Speaker, routers) {
+func speak(o options, api *source.API, layer2 l2.Options) (layer2Speaker, routers) {
+	log := layer2.Log
 	if o.observeOnly {
 		silent := routers{}
 		for _, name := range []config.Backend{config.Embedded, config.FRR, config.FRRK8s} {
@@ -164,7 +165,7 @@ func speak(o options, api *source.API, kick func(), log *slog.Logger) (layer2Spe
 		}
 		return &silentSpeaker{log: log}, silent
 	}
-	return l2.New(l2.Options{Log: log, Kick: kick}), routers{
+	return l2.New(layer2), routers{
 		config.Embedded: bgp.New(bgp.Options{
 			Node: o.node, Password: secrets{api, o.namespace}.password, Dial: bgp.Dial, Log: log,
 		}),

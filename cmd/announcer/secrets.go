@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -24,6 +25,10 @@ type secrets struct {
 // there is none is a bgp.NoPasswordError; all others leave that open.
 func (s secrets) password(ctx context.Context, name string) (string, error) {
 	secret, err := s.api.Secret(ctx, s.namespace, name)
+	value := ""
+	if err == nil {
+		value = oneLine(secret.Data[passwordKey])
+	}
 	switch {
 	case apierrors.IsNotFound(err):
 		return "", bgp.NoPasswordError{Why: fmt.Sprintf("there is no Secret %s/%s", s.namespace, name)}
@@ -31,8 +36,14 @@ func (s secrets) password(ctx context.Context, name string) (string, error) {
 		return "", fmt.Errorf("the announcer has no right to read Secret %s/%s: name it in the Role announcer-bgp", s.namespace, name)
 	case err != nil:
 		return "", fmt.Errorf("get secret %s/%s: %w", s.namespace, name, err)
-	case len(secret.Data[passwordKey]) == 0:
+	case value == "":
 		return "", bgp.NoPasswordError{Why: fmt.Sprintf("the Secret %s/%s has no %s", s.namespace, name, passwordKey)}
 	}
-	return string(secret.Data[passwordKey]), nil
+	return value, nil
+}
+
+// oneLine returns a password without the line break at the end that editors and
+// echo leave in a file, from which the Secret was made.
+func oneLine(password []byte) string {
+	return strings.TrimSuffix(strings.TrimSuffix(string(password), "\n"), "\r")
 }

@@ -18,11 +18,14 @@ func TestThatThereIsNoPasswordIsKnownOnlyIfTheAPIServerSaysSo(t *testing.T) {
 		body, want string
 		none       bool
 	}{
-		"there":     {code: 200, body: `{"apiVersion":"v1","kind":"Secret","data":{"password":"aHVzaA=="}}`, want: "hush"},
-		"other key": {code: 200, body: `{"apiVersion":"v1","kind":"Secret","data":{"word":"aHVzaA=="}}`, none: true},
-		"absent":    {code: 404, body: `{"apiVersion":"v1","kind":"Status","reason":"NotFound","code":404}`, none: true},
-		"forbidden": {code: 403, body: `{"apiVersion":"v1","kind":"Status","reason":"Forbidden","code":403}`},
-		"broken":    {code: 400, body: "no etcd"},
+		"there":       {code: 200, body: `{"apiVersion":"v1","kind":"Secret","data":{"password":"aHVzaA=="}}`, want: "hush"},
+		"from a file": {code: 200, body: `{"apiVersion":"v1","kind":"Secret","data":{"password":"aHVzaAo="}}`, want: "hush"},
+		"of Windows":  {code: 200, body: `{"apiVersion":"v1","kind":"Secret","data":{"password":"aHVzaA0K"}}`, want: "hush"},
+		"empty file":  {code: 200, body: `{"apiVersion":"v1","kind":"Secret","data":{"password":"Cg=="}}`, none: true},
+		"other key":   {code: 200, body: `{"apiVersion":"v1","kind":"Secret","data":{"word":"aHVzaA=="}}`, none: true},
+		"absent":      {code: 404, body: `{"apiVersion":"v1","kind":"Status","reason":"NotFound","code":404}`, none: true},
+		"forbidden":   {code: 403, body: `{"apiVersion":"v1","kind":"Status","reason":"Forbidden","code":403}`},
+		"broken":      {code: 400, body: "no etcd"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
@@ -42,6 +43,8 @@ func (b bell) carry(ctx context.Context, kick func()) error {
 // serve announces until ctx ends, and leaves without loss.
 func serve(ctx context.Context, o options, log *slog.Logger) error {
 	frugal()
+	ctx, end := context.WithCancel(ctx)
+	defer end()
 	api, err := newClient(o.kubeconfig, o.observeOnly, log)
 	if err != nil {
 		return err
@@ -60,10 +63,12 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 	rekey := make(bell, 1)
 	secret, follow := keys(o, world, rekey)
 	gossip := newGossip(gossipOptions{
-		node: o.node, api: api, world: world, secret: secret, record: past, rekey: rekey, kick: kick.ring, log: log,
+		node: o.node, api: api, world: world, secret: secret, record: past, rekey: rekey, kick: kick.ring, end: end, log: log,
 		label: o.gossipLabel(),
 	})
-	speaker, router := speak(o, api, kick.ring, log)
+	speaker, router := speak(o, api, l2.Options{
+		Node: o.node, Log: log, Kick: kick.ring, NodeOf: (&neighbours{nodes: world.Peers}).node,
+	})
 	defer speaker.Close()
 	defer router.Close()
 	events, conditions := newReporters(o.node, api, world, log)

@@ -23,6 +23,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -40,17 +41,18 @@ func TestMain(m *testing.M) {
 }
 
 // fakeAPI is an API server of a cluster with one Node, on the loopback. What
-// it serves never changes but for the Secret.
+// it serves never changes but for the Secret and the Node's address.
 type fakeAPI struct {
 	*httptest.Server
 
 	mu     sync.Mutex
+	node   string // its address
 	secret *corev1.Secret
 	asked  map[string]int // requests by their first words
 }
 
 func newFakeAPI(t *testing.T) *fakeAPI {
-	f := &fakeAPI{asked: map[string]int{}}
+	f := &fakeAPI{node: "127.0.0.1", asked: map[string]int{}}
 	f.Server = httptest.NewServer(f)
 	t.Cleanup(func() {
 		f.CloseClientConnections()
@@ -64,6 +66,14 @@ func (f *fakeAPI) put(s *corev1.Secret) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.secret = s
+}
+
+// move gives the Node another address. Whoever watches has to ask again.
+func (f *fakeAPI) move(address string) {
+	f.mu.Lock()
+	f.node = address
+	f.mu.Unlock()
+	f.CloseClientConnections()
 }
 
 // kubeconfig returns a file that leads to the server.
@@ -83,7 +93,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	f.mu.Lock()
 	f.asked[r.Method+" "+r.URL.Path+" by "+r.UserAgent()]++
-	secret := f.secret
+	secret, node := f.secret, f.node
 	f.mu.Unlock()
 	switch {
 	case q.Get("sendInitialEvents") != "":
@@ -107,7 +117,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case strings.HasSuffix(r.URL.Path, "/nodes"):
 		list(w, "v1", "NodeList", corev1.Node{
 			ObjectMeta: metav1.ObjectMeta{Name: "n1"},
-			Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "127.0.0.1"}}},
+			Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: node}}},
 		})
 	case strings.HasSuffix(r.URL.Path, "/services"):
 		list[corev1.Service](w, "v1", "ServiceList")
@@ -272,7 +282,7 @@ func TestB110MissingSecretIsWaitedFor(t *testing.T) {
 	if err := run(context.Background(), []string{"members", "--server", "http://" + r.debug}, &out, &out); err != nil {
 		t.Fatal(err)
 	}
-	if got := strings.Join(strings.Fields(out.String()), " "); !strings.HasPrefix(got, "NAME STATE OWNS RULES CONFIG LINKS n1 * active 0 2 ") {
+	if got := strings.Join(strings.Fields(out.String()), " "); !strings.HasPrefix(got, fmt.Sprintf("NAME STATE OWNS RULES CONFIG LINKS n1 * active 0 %d ", election.Rules)) {
 		t.Errorf("members: %s", &out)
 	}
 	api.mu.Lock()

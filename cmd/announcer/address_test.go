@@ -1,0 +1,52 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
+)
+
+// Nobody reaches an announcer whose host has got another address, and all that
+// it goes on announcing is announced twice.
+func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
+	h := wire.NewHost(t, "n1")
+	h.Address("lo", "192.0.2.1/32")
+	var api *fakeAPI
+	var r *running
+	h.Do(func() {
+		api = newFakeAPI(t)
+		api.move("192.0.2.1")
+		r = start(t, api.URL, "--insecure-membership")
+	})
+	says := func(text string) {
+		t.Helper()
+		wire.Eventually(t, time.Minute, 20*time.Millisecond, func() error {
+			if !strings.Contains(r.log.String(), text) {
+				return fmt.Errorf("the log does not say %q", text)
+			}
+			return nil
+		})
+	}
+	says(`msg="gossip started" address=192.0.2.1 `)
+
+	// As long as the host has the old address the gossip goes on.
+	h.Address("lo", "192.0.2.2/32")
+	api.move("192.0.2.2")
+	time.Sleep(3 * lookAtAddress)
+	if log := r.log.String(); strings.Contains(log, "msg=leaving") {
+		t.Fatal("it leaves although others can reach it")
+	}
+	old, err := netlink.ParseAddr("192.0.2.1/32")
+	h.Must(err)
+	h.Must(h.Net.AddrDel(h.Link("lo"), old))
+	if err := r.ends(t); err != nil {
+		t.Errorf("ended with %v", err)
+	}
+	says("ending to start again with the new one\" was=192.0.2.1 is=192.0.2.2")
+	says("msg=left")
+}
