@@ -126,6 +126,9 @@ func prepare(cmd *cobra.Command, o *options.CloudControllerManagerOptions, f *fl
 			*file = o.Generic.ClientConnection.Kubeconfig
 		}
 	}
+	if o.Master == "" && o.Generic.ClientConnection.Kubeconfig == "" {
+		o.Generic.ClientConnection.Kubeconfig = podKubeconfig()
+	}
 	return nil
 }
 

@@ -30,8 +30,8 @@ the last good one stays in force. The smallest useful document:
 With --cloud-config FILE the document is read from a file instead.
 
 Of several replicas one works; the Lease ccm-baremetal says which. Health,
-metrics and profiles are served by HTTPS on port 10258 (--secure-port), all but
-health to authorized users only. /healthz fails while there is no
+metrics and profiles are served by HTTPS on port 10258 (--secure-port; 7959 in
+the manifests), all but health to authorized users only. /healthz fails while there is no
 configuration, which is right for readiness but no reason for a restart, so a
 liveness probe asks for /healthz?exclude=configuration-controller.
 

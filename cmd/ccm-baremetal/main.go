@@ -16,6 +16,8 @@ import (
 	_ "k8s.io/component-base/metrics/prometheus/version"  // metric of the build
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 func main() {
@@ -23,7 +25,7 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal kills at once
 	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "ccm-baremetal:", err)
+		fmt.Fprintln(printable.NewWriter(os.Stderr), "ccm-baremetal:", err)
 	}
 	os.Exit(inspect.ExitCode(err))
 }
@@ -36,7 +38,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	cmd.SetContext(ctx)
 	cmd.SetArgs(args)
-	cmd.SetOut(stdout)
-	cmd.SetErr(stderr)
+	cmd.SetIn(input.Until(ctx, os.Stdin))
+	cmd.SetOut(printable.NewWriter(stdout))
+	cmd.SetErr(printable.NewWriter(stderr))
 	return cli.RunNoErrOutput(cmd)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 func printCleanupJSON(w io.Writer, c cleanup) error { return inspect.Encode(w, c) }
@@ -14,7 +15,7 @@ func printCleanupJSON(w io.Writer, c cleanup) error { return inspect.Encode(w, c
 func printCleanup(w io.Writer, c cleanup) error {
 	var b strings.Builder
 	if len(c.Services) > 0 {
-		inspect.Table(&b, "SERVICE\tREMOVED\tKEPT"+inspect.IfWide(c.Done, "\tRESULT"), c.Services, func(s cleanedService) string {
+		printable.Table(&b, "SERVICE\tREMOVED\tKEPT"+inspect.IfWide(c.Done, "\tRESULT"), c.Services, func(s cleanedService) string {
 			return fmt.Sprintf("%s\t%s\t%s", s.Service, s.what(), inspect.OrNone(strings.Join(s.Kept, ", "))) + inspect.IfWide(c.Done, "\t"+outcome(s.Error))
 		})
 	}
