@@ -17,10 +17,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 )
 
 const (
@@ -29,8 +31,7 @@ const (
 
 	debugPort   = 7958
 	askWithin   = 15 * time.Second
-	askTogether = 8       // announcers at a time
-	pageAtMost  = 1 << 30 // bytes
+	askTogether = 4 // announcers at a time
 )
 
 // target is an announcer that can be asked.
@@ -180,7 +181,7 @@ func (a *announcers) page(ctx context.Context, t target) ([]byte, error) {
 		return nil, err
 	}
 	defer page.Close()
-	return io.ReadAll(io.LimitReader(page, pageAtMost))
+	return input.Limited(page, "the page", ask.PageAtMost)
 }
 
 // heard is what an announcer said, or why it said nothing.
@@ -191,28 +192,35 @@ type heard struct {
 	err  error
 }
 
-// all asks every announcer. The answers are sorted by node.
-func (a *announcers) all(ctx context.Context) []heard {
+// hear asks one announcer.
+func (a *announcers) hear(ctx context.Context, t target) heard {
+	h := heard{node: t.node}
+	if h.page, h.err = a.page(ctx, t); h.err != nil {
+		return h
+	}
+	h.plan, h.err = ask.Read(bytes.NewReader(h.page))
+	if says := h.plan.World.Node; h.node == "" && len(validation.IsDNS1123Subdomain(says)) == 0 {
+		h.node = says // it alone knows where it is
+	}
+	return h
+}
+
+// all asks every announcer, and gives what each says to see, one at a time: the
+// pages of a whole cluster are too much to be kept.
+func (a *announcers) all(ctx context.Context, see func(heard)) {
 	var mu sync.Mutex
-	var out []heard
 	var g errgroup.Group
 	g.SetLimit(askTogether)
 	for _, t := range a.targets {
 		g.Go(func() error {
-			h := heard{node: t.node}
-			if h.page, h.err = a.page(ctx, t); h.err == nil {
-				h.plan, h.err = ask.Read(bytes.NewReader(h.page))
-				h.node = cmp.Or(h.plan.World.Node, t.node)
-			}
+			h := a.hear(ctx, t)
 			mu.Lock()
 			defer mu.Unlock()
-			out = append(out, h)
+			see(h)
 			return nil
 		})
 	}
 	_ = g.Wait() // each says itself what is wrong
-	slices.SortFunc(out, func(a, b heard) int { return cmp.Compare(a.node, b.node) })
-	return out
 }
 
 // loopback is where a forwarded port can be reached.

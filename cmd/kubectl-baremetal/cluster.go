@@ -5,15 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // cluster is how the commands reach a cluster: by the flags of kubectl.
@@ -22,6 +28,10 @@ type cluster struct {
 	installed    string // namespace of our own objects
 	announcerURL string // empty: through the API server
 }
+
+// answerWithin is how long the API server may take for an answer, unless
+// --request-timeout says something else.
+const answerWithin = 30 * time.Second
 
 var _ inspect.Cluster = (*cluster)(nil)
 
@@ -87,6 +97,9 @@ func (c *cluster) config() (*rest.Config, error) {
 	config.ContentType = runtime.ContentTypeJSON // what is asked for is little, and can be read in a trace
 	config.AcceptContentTypes = runtime.ContentTypeJSON
 	config.UserAgent = "kubectl-baremetal"
+	if config.Timeout == 0 {
+		config.Timeout = answerWithin
+	}
 	return config, nil
 }
 
@@ -96,6 +109,38 @@ func (c *cluster) selected() string {
 		return ""
 	}
 	return *c.flags.Namespace
+}
+
+// names returns what a question may mean: a Service by its name alone or as
+// kubectl takes it, service/NAME, is in the namespace of -n or of the context.
+func (c *cluster) names(question string) []string {
+	kind, name, typed := strings.Cut(question, "/")
+	if !typed {
+		kind, name = "service", question
+	}
+	if !slices.Contains([]string{"service", "services", "svc"}, kind) || len(validation.IsDNS1035Label(name)) > 0 {
+		return []string{question}
+	}
+	namespace, _, err := c.flags.ToRawKubeConfigLoader().Namespace()
+	if err != nil {
+		namespace = metav1.NamespaceDefault
+	}
+	return []string{question, namespace + "/" + name}
+}
+
+// why returns what our condition says of a Service without an address.
+func (c *cluster) why(ctx context.Context, service string) string {
+	client, err := c.Client()
+	if err != nil {
+		return ""
+	}
+	namespace, name, _ := strings.Cut(service, "/")
+	svc, err := client.CoreV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return ""
+	}
+	allocated := conditionOf(*svc, config.ConditionAllocated)
+	return strings.TrimPrefix(allocated.Reason+": "+allocated.Message, ": ")
 }
 
 // pages are the pages of the announcers of a cluster, and saved ones.

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"sigs.k8s.io/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
@@ -37,6 +40,8 @@ func newCommand() *cobra.Command {
 		Program: program,
 		Asked:   "the announcer on --node, or the first that answers, or a saved page (--file)",
 		Pages:   func() ask.Pages { return &pages{cluster: c} },
+		Names:   c.names,
+		Why:     c.why,
 	})...)
 	cmd.AddCommand(newDrainCommand(c), newUndrainCommand(c), inspect.NewCheckConfigCommand(look), inspect.NewImportCommand(look), newDoctorCommand(c), newDumpCommand(c), newUICommand(c))
 	return cmd
@@ -47,17 +52,39 @@ type printer interface{ Print(io.Writer) error }
 
 // show prints a value as the flag --output says.
 func show(cmd *cobra.Command, output string, value printer) error {
-	switch output {
-	case "text":
-		return value.Print(cmd.OutOrStdout())
-	case "json":
-		return ask.PrintJSON(cmd.OutOrStdout(), value)
+	text, err := format(output, value)
+	if err != nil {
+		return err
 	}
-	return fmt.Errorf("--output is text or json, not %q", output)
+	_, err = cmd.OutOrStdout().Write(text)
+	return err
+}
+
+// format returns a value as the flag --output says.
+func format(output string, value printer) ([]byte, error) {
+	var b bytes.Buffer
+	switch output {
+	case "text", "wide":
+		err := value.Print(&b)
+		return b.Bytes(), err
+	case "json":
+		err := ask.PrintJSON(&b, value)
+		return b.Bytes(), err
+	case "yaml":
+		return yaml.Marshal(value)
+	case "name":
+		if list, ok := value.(serviceList); ok {
+			for _, s := range list.Services {
+				fmt.Fprintln(&b, "service/"+s.Service[strings.Index(s.Service, "/")+1:])
+			}
+			return b.Bytes(), nil
+		}
+	}
+	return nil, fmt.Errorf("--output is text, wide, json or yaml, and of services also name; not %q", output)
 }
 
 // withOutput adds the flag --output.
 func withOutput(cmd *cobra.Command, output *string) *cobra.Command {
-	cmd.Flags().StringVarP(output, "output", "o", "text", "text or json")
+	cmd.Flags().StringVarP(output, "output", "o", "text", "text, json or yaml; wide is text")
 	return cmd
 }

@@ -42,6 +42,8 @@ func TestCommandsThatReadTheCluster(t *testing.T) {
 		"status json":    {[]string{"status", "-o", "json"}, []string{`"services": 2`, `"service": "shop/db"`}},
 		"pools":          {[]string{"pools"}, []string{"##........ 25 %", "shop/db  PoolExhausted"}},
 		"services":       {[]string{"services"}, []string{"shop/web  192.0.2.101  Allocated", "announcing 192.0.2.101 from n2, eth0"}},
+		"services yaml":  {[]string{"services", "-A", "-n", "web", "-o", "yaml"}, []string{"service: shop/db"}},
+		"services names": {[]string{"services", "-o", "name"}, []string{"service/db\nservice/web\n"}},
 		"of a namespace": {[]string{"services", "-n", "web"}, []string{"No Service of ours."}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -348,24 +350,6 @@ func unpack(t *testing.T, archive []byte) map[string]string {
 	}
 }
 
-func TestMaskLines(t *testing.T) {
-	for text, want := range map[string]string{
-		"password: a b":               "password: MASKED",
-		"--bgp-password x\nnext":      "--bgp-password MASKED\nnext",
-		"api_token=abc":               "api_token=MASKED",
-		`{"secretKey": "abc"}`:        `{"secretKey": MASKED`,
-		"passwordSecret: router":      "passwordSecret: router",
-		"the password is wrong":       "the password is wrong",
-		"Authorization: Bearer abc":   "Authorization: MASKED",
-		"address: 192.0.2.1":          "address: 192.0.2.1",
-		"# db.password = x, y: z\nok": "# db.password = MASKED\nok",
-	} {
-		if got := maskLines(text); got != want {
-			t.Errorf("%q became %q, want %q", text, got, want)
-		}
-	}
-}
-
 func TestUIPage(t *testing.T) {
 	p := newPlan(t)
 	p.BGP = []status.BGPSession{{Peer: "tor-a", Address: "192.0.2.1", Port: 179, ASN: 64501, State: "Idle", Why: "connection <refused>", Wanted: 3}}
@@ -513,7 +497,7 @@ func TestHelpIsOfOneProgram(t *testing.T) {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
 	}
-	if _, err := command(t, "status", "-o", "yaml", "--kubeconfig", newAPI(t).serve(t)); err == nil || !strings.Contains(err.Error(), "text or json") {
+	if _, err := command(t, "status", "-o", "xml", "--kubeconfig", newAPI(t).serve(t)); err == nil || !strings.Contains(err.Error(), "json or yaml") {
 		t.Error(err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 func newDoctorCommand(c *cluster) *cobra.Command {
@@ -20,7 +21,7 @@ func newDoctorCommand(c *cluster) *cobra.Command {
 		Example: doctorExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, _, err := examine(cmd.Context(), c)
+			d, err := examine(cmd.Context(), c, func(heard) {})
 			if err != nil {
 				return err
 			}
@@ -39,11 +40,21 @@ func newDoctorCommand(c *cluster) *cobra.Command {
 func (d diagnosis) Print(w io.Writer) error {
 	var b strings.Builder
 	for _, c := range d.Checks {
-		fmt.Fprintf(&b, "%-7s  %-18s  %s\n", c.Verdict, c.Name, c.Seen)
+		fmt.Fprintf(&b, "%-7s  %-18s  %s\n", c.Verdict, c.Name, seenLines(c.Seen, 29))
 		if c.Do != "" && c.Verdict != diagnose.OK {
-			fmt.Fprintf(&b, "%29s-> %s\n", "", c.Do)
+			fmt.Fprintf(&b, "%29s-> %s\n", "", printable.Line(c.Do))
 		}
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// seenLines shows what was seen beside the name of a check: the faults of a
+// document are a line each.
+func seenLines(seen string, indent int) string {
+	lines := strings.Split(seen, "\n")
+	for i := range lines {
+		lines[i] = printable.Line(lines[i])
+	}
+	return strings.Join(lines, "\n"+strings.Repeat(" ", indent))
 }

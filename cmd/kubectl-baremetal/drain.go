@@ -19,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // drainAnnotation asks the announcer on a Node to give its addresses away.
@@ -128,7 +129,7 @@ func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) er
 			state += err.Error()
 		}
 		if state != last && ctx.Err() == nil {
-			fmt.Fprintf(w, "node %s: %s\n", node, cmp.Or(state, "drained, it announces nothing any more"))
+			fmt.Fprintf(w, "node %s: %s\n", node, printable.Line(cmp.Or(state, "drained, it announces nothing any more")))
 			last = state
 		}
 		if state == "" {

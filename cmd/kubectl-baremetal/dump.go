@@ -3,6 +3,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +21,7 @@ import (
 	"k8s.io/client-go/metadata"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 const logLines = 5000 // of each container
@@ -40,7 +43,7 @@ func newDumpCommand(c *cluster) *cobra.Command {
 				return err
 			}
 			if file == "-" {
-				_, err = cmd.OutOrStdout().Write(archive)
+				_, err = printable.Raw(cmd.OutOrStdout()).Write(archive)
 				return err
 			}
 			if err := os.WriteFile(file, archive, 0o600); err != nil {
@@ -54,33 +57,56 @@ func newDumpCommand(c *cluster) *cobra.Command {
 	return cmd
 }
 
-// dump collects the files of an archive. What cannot be read becomes a line in
+// dump collects the files of an archive, packed at once: together they may be
+// more than the memory has room for. What cannot be read becomes a line in
 // errors.txt, and the rest goes on.
 type dump struct {
-	files []entry
-	errs  []error
+	now    time.Time
+	out    bytes.Buffer
+	packed *gzip.Writer
+	files  *tar.Writer
+	count  int
+	errs   []string
 }
 
-type entry struct {
-	name string
-	text []byte
+func newDump(now time.Time) *dump {
+	d := &dump{now: now}
+	d.packed = gzip.NewWriter(&d.out)
+	d.files = tar.NewWriter(d.packed)
+	return d
+}
+
+// write packs a file. Its name is never one that a stranger chose.
+func (d *dump) write(name string, text []byte) {
+	head := &tar.Header{Name: "ccm-baremetal/" + name, Mode: 0o600, Size: int64(len(text)), ModTime: d.now, Format: tar.FormatPAX}
+	err := d.files.WriteHeader(head)
+	if err == nil {
+		_, err = d.files.Write(text)
+	}
+	if d.count++; err != nil {
+		d.miss(name, err)
+	}
+}
+
+// miss notes why there is no such file.
+func (d *dump) miss(name string, err error) {
+	d.errs = append(d.errs, name+": "+maskCause(err.Error())+"\n")
 }
 
 // add adds a value as masked JSON.
 func (d *dump) add(name string, value any, err error) {
-	if err != nil {
-		d.errs = append(d.errs, fmt.Errorf("%s: %w", name, err))
-		return
+	var text []byte
+	if err == nil {
+		text, err = json.Marshal(value)
 	}
-	text, err := json.Marshal(value)
 	if err == nil {
 		text, err = masked(text)
 	}
 	if err != nil {
-		d.errs = append(d.errs, fmt.Errorf("%s: %w", name, err))
+		d.miss(name, err)
 		return
 	}
-	d.files = append(d.files, entry{name, text})
+	d.write(name, text)
 }
 
 // pack returns the archive, and how many files are in it.
@@ -89,24 +115,25 @@ func pack(ctx context.Context, c *cluster) ([]byte, int, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	var d dump
-	found, all, err := examine(ctx, c)
+	d := newDump(time.Now())
+	found, err := examine(ctx, c, func(h heard) {
+		if name := "plans/" + cmp.Or(h.node, "announcer") + ".json"; h.page == nil {
+			d.miss(name, h.err)
+		} else {
+			d.add(name, json.RawMessage(h.page), nil)
+		}
+	})
 	if err != nil {
 		return nil, 0, err
 	}
 	d.add("doctor.json", found, nil)
-	for _, h := range all {
-		if h.page == nil {
-			d.errs = append(d.errs, fmt.Errorf("plans/%s.json: %w", h.node, h.err))
-			continue
-		}
-		d.add("plans/"+h.node+".json", json.RawMessage(h.page), nil)
-	}
 	d.objects(ctx, client, c.installed)
 	d.secrets(ctx, c)
 	d.logs(ctx, client, c.installed)
-	archive, err := d.archive(time.Now())
-	return archive, len(d.files), err
+	if err := interrupted(ctx); err != nil {
+		return nil, 0, err
+	}
+	return d.archive()
 }
 
 // objects adds what the API server knows of us and of what we serve.
@@ -155,12 +182,12 @@ func only[T any](all []T, wanted func(T) bool) []T {
 func (d *dump) secrets(ctx context.Context, c *cluster) {
 	config, err := c.config()
 	if err != nil {
-		d.errs = append(d.errs, err)
+		d.miss("secrets.json", err)
 		return
 	}
 	client, err := metadata.NewForConfig(config)
 	if err != nil {
-		d.errs = append(d.errs, err)
+		d.miss("secrets.json", err)
 		return
 	}
 	list, err := client.Resource(v1.SchemeGroupVersion.WithResource("secrets")).Namespace(c.installed).List(ctx, metav1.ListOptions{})
@@ -196,36 +223,24 @@ func (d *dump) logs(ctx context.Context, client kubernetes.Interface, namespace 
 				}
 				text, err := client.CoreV1().Pods(namespace).GetLogs(p.Name, &v1.PodLogOptions{Container: status.Name, Previous: previous, TailLines: &lines}).DoRaw(ctx)
 				if err != nil {
-					d.errs = append(d.errs, fmt.Errorf("%s: %w", name, err))
+					d.miss(name, err)
 					continue
 				}
-				d.files = append(d.files, entry{name, []byte(maskLines(string(text)))})
+				d.write(name, []byte(maskText(string(text))))
 			}
 		}
 	}
 }
 
-// archive packs the files into one.
-func (d *dump) archive(now time.Time) ([]byte, error) {
+// archive ends the archive and returns it, with how many files are in it.
+func (d *dump) archive() ([]byte, int, error) {
 	if len(d.errs) > 0 {
-		d.files = append(d.files, entry{"errors.txt", []byte(maskLines(errors.Join(d.errs...).Error() + "\n"))})
+		d.write("errors.txt", []byte(strings.Join(d.errs, "")))
 	}
-	var out bytes.Buffer
-	packed := gzip.NewWriter(&out)
-	files := tar.NewWriter(packed)
-	for _, f := range d.files {
-		head := &tar.Header{Name: "ccm-baremetal/" + f.name, Mode: 0o600, Size: int64(len(f.text)), ModTime: now, Format: tar.FormatPAX}
-		if err := files.WriteHeader(head); err != nil {
-			return nil, fmt.Errorf("pack %s: %w", f.name, err)
-		}
-		if _, err := files.Write(f.text); err != nil {
-			return nil, fmt.Errorf("pack %s: %w", f.name, err)
-		}
+	if err := errors.Join(d.files.Close(), d.packed.Close()); err != nil {
+		return nil, 0, fmt.Errorf("pack: %w", err)
 	}
-	if err := errors.Join(files.Close(), packed.Close()); err != nil {
-		return nil, fmt.Errorf("pack: %w", err)
-	}
-	return out.Bytes(), nil
+	return d.out.Bytes(), d.count, nil
 }
 
 // masked returns JSON with the secrets in it masked, indented.

@@ -37,13 +37,20 @@ func known[T any](value T, err error) diagnose.Known[T] {
 }
 
 // facts asks the API server for everything, and takes what announcers said.
-func (g gatherer) facts(ctx context.Context, now apiClock, all []heard) diagnose.Facts {
+func (g gatherer) facts(ctx context.Context, now apiClock, views []diagnose.View) diagnose.Facts {
 	return diagnose.Facts{
-		Namespace: g.namespace, Deployment: g.deployment(ctx),
+		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Nodes: g.nodes(ctx, now), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
-		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx), Views: views(all),
+		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx), Views: views,
 		Denied: g.denied(ctx), Clock: now.skew, Others: g.others(ctx),
 	}
+}
+
+// absent tells whether the API server knows that we are not installed.
+func (g gatherer) absent(ctx context.Context) bool {
+	_, controller := g.client.AppsV1().Deployments(g.namespace).Get(ctx, "ccm-baremetal", metav1.GetOptions{})
+	_, announcer := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, "announcer", metav1.GetOptions{})
+	return apierrors.IsNotFound(controller) && apierrors.IsNotFound(announcer)
 }
 
 func (g gatherer) controller(ctx context.Context) diagnose.Known[diagnose.Lease] {
@@ -292,27 +299,41 @@ type diagnosis struct {
 	Checks  []diagnose.Check `json:"checks"`
 }
 
-// examine makes all checks of a cluster.
-func examine(ctx context.Context, c *cluster) (diagnosis, []heard, error) {
+// examine makes all checks of a cluster. It gives what each announcer says to
+// see. One that was interrupted knows nothing, and is an error.
+func examine(ctx context.Context, c *cluster, see func(heard)) (diagnosis, error) {
 	rest, err := c.config()
 	if err != nil {
-		return diagnosis{}, nil, err
+		return diagnosis{}, err
 	}
 	var clock watched
 	client, err := kubernetes.NewForConfig(clock.wrap(rest))
 	if err != nil {
-		return diagnosis{}, nil, fmt.Errorf("find the cluster: %w", err)
+		return diagnosis{}, fmt.Errorf("find the cluster: %w", err)
 	}
 	if _, err := client.Discovery().ServerVersion(); err != nil {
-		return diagnosis{}, nil, fmt.Errorf("reach the API server: %w", err)
+		return diagnosis{}, fmt.Errorf("reach the API server: %w", err)
 	}
-	var all []heard
+	var views []diagnose.View
+	hear := func(h heard) {
+		views = append(views, view(h))
+		see(h)
+	}
 	if a, err := c.announcers(ctx); err != nil {
-		all = []heard{{node: "any node", err: err}}
+		hear(heard{node: "any node", err: err})
 	} else {
-		all = a.all(ctx)
+		a.all(ctx, hear)
 	}
+	slices.SortFunc(views, func(a, b diagnose.View) int { return cmp.Compare(a.Node, b.Node) })
 	g := gatherer{client: client, namespace: c.installed}
-	checks := diagnose.Run(g.facts(ctx, clock.seen(), all))
-	return diagnosis{diagnose.Worst(checks), checks}, all, nil
+	checks := diagnose.Run(g.facts(ctx, clock.seen(), views))
+	return diagnosis{diagnose.Worst(checks), checks}, interrupted(ctx)
+}
+
+// interrupted returns an error if nobody waits any more.
+func interrupted(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("interrupted: %w", ctx.Err())
+	}
+	return nil
 }

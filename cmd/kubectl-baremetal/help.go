@@ -8,7 +8,7 @@ Nothing is changed but by drain and undrain, which set one annotation of a Node.
 
 Where to begin:
   Something does not work         kubectl baremetal status, then doctor
-  One address or Service          kubectl baremetal explain shop/web
+  One address or Service          kubectl baremetal explain web -n shop
   A node is to be rebooted        kubectl baremetal drain NODE --dry-run
 
 What announcers decide is on their debug pages, which listen on the node's own
@@ -25,7 +25,8 @@ const examples = `  kubectl baremetal status
 
 const statusHelp = `Show on one screen whether everything is served: who leads, how many announcers
 are ready, which document is in force, how full the pools are, and each Service
-that has no address or is announced by nobody, with the reason.
+that has no address or is announced by nobody, with the reason. Before a document
+is in force it shows what is wrong with the one that was written.
 
 It takes the rights to list Services, Nodes, Namespaces, and to get ConfigMaps,
 the Lease and the DaemonSet in the namespace of the installation. Announcers are
@@ -60,7 +61,7 @@ namespace are shown, else all.
 
 Exit code: 0, or 1 if the cluster cannot be read.`
 
-const servicesExamples = `  kubectl baremetal services
+const servicesExamples = `  kubectl baremetal services -w
   kubectl baremetal services -n shop -o json`
 
 const drainHelp = `Move all addresses away from a node, without loss, before it is rebooted or
@@ -102,6 +103,7 @@ Each check has a verdict: ok; warn, if it works and may not be meant; fail, if
 something does not work because of it; unknown, if it cannot be seen from here:
 then it is said how to find out, and nothing is guessed.
 
+  installation        only where we are not installed: then without what follows from it
   controller          does one lead
   announcers          are all ready; if none is, do some announce all the same
   configuration       is what was written in force
@@ -133,11 +135,13 @@ all announcers, Services of type LoadBalancer, Nodes, EndpointSlices, our object
 events, and the last lines of our logs.
 
 Of Secrets only the names are asked for, no value leaves the API server. In
-everything else what follows a name like password or token is masked, and so is
-kubectl's copy of what was applied. What could not be read is listed in
-errors.txt. Names and addresses are in it: read it before you send it.
+everything else these are masked: what follows a name like password, token or
+api_key, credentials in URLs, PEM blocks, and kubectl's copy of what was applied.
+What could not be read is listed in errors.txt, with the cause. Names and
+addresses are in it: read it before you send it.
 
-Exit code: 0, also if parts could not be read; 1 if there is no archive.`
+Exit code: 0, also if parts could not be read; 1 if there is no archive, as after
+Ctrl-C.`
 
 const dumpExamples = `  kubectl baremetal dump
   kubectl baremetal dump -f - | tar tzf -`

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 func main() {
@@ -19,7 +21,7 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal kills at once
 	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "kubectl baremetal:", err)
+		fmt.Fprintln(printable.NewWriter(os.Stderr), "kubectl baremetal:", err)
 	}
 	os.Exit(inspect.ExitCode(err))
 }
@@ -28,7 +30,8 @@ func main() {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cmd := newCommand()
 	cmd.SetArgs(args)
-	cmd.SetOut(stdout)
-	cmd.SetErr(stderr)
+	cmd.SetIn(input.Until(ctx, os.Stdin))
+	cmd.SetOut(printable.NewWriter(stdout))
+	cmd.SetErr(printable.NewWriter(stderr))
 	return cmd.ExecuteContext(ctx)
 }

@@ -1,47 +1,55 @@
 package main
 
-import (
-	"regexp"
-	"strings"
-)
+import "regexp"
 
 const maskedAs = "MASKED"
 
-// A name that contains one of these is that of a secret. Names of Secrets are
-// none, so that a report says which one is meant.
+// A name with one of these words is that of a secret. Names of Secrets are none,
+// so that a report says which one is meant.
 var (
-	secretWords = regexp.MustCompile(`(?i)(password|passwd|passphrase|token|api-?key|secret-?key|private-?key|credential|authorization|secret)`)
-	secretNames = regexp.MustCompile(`(?i)^(passwordSecret|secretName|imagePullSecrets|secretRef|secretKeyRef|secrets|automountServiceAccountToken|serviceAccountToken|credentialsName)$`)
-
-	// secretLine is a line, or part of one, that gives a secret: key: value,
-	// key=value, --key value.
-	secretLine = regexp.MustCompile(`(?im)((?:[\w.-]*)(?:password|passwd|passphrase|token|api-?key|secret-?key|private-?key|credential|authorization|secret)[\w.-]*["']?)(\s*[:=]\s*|\s+)(\S[^\n]*)`)
+	secretWords = regexp.MustCompile(`(?i)password|passwd|passphrase|passcode|pwd|token|credential|authorization|cookie|secret|` +
+		`(?:api|access|private|encryption|signing|ssh|client|auth|shared|master|account|session)[-_. ]?key|` +
+		`(?:^|[-_.])(?:pass|pw|psk|auth)(?:$|[-_.])`)
+	secretNames = regexp.MustCompile(`(?i)^(?:(?:\w*\.)*passwordSecrets?|secretName|imagePullSecrets|secretRef|secretKeyRef|secrets|automountServiceAccountToken|serviceAccountToken|credentialsName)$`)
 )
 
 // dropped are annotations that repeat the whole object.
-var dropped = map[string]bool{"kubectl.kubernetes.io/last-applied-configuration": true}
+var dropped = map[string]bool{
+	"kubectl.kubernetes.io/last-applied-configuration": true,
+	"objectset.rio.cattle.io/applied":                  true,
+}
 
 // mask returns a JSON value without secrets: what has the name of one, the
-// value of an environment variable with such a name, and lines of texts.
+// value of an environment variable or a flag with such a name, and those in texts.
 func mask(name string, value any) any {
 	switch v := value.(type) {
 	case map[string]any:
 		return maskObject(v)
 	case []any:
-		for i := range v {
-			v[i] = mask(name, v[i])
-		}
-		return v
+		return maskList(name, v)
 	case string:
 		if isSecret(name) {
 			return maskedAs
 		}
-		return maskLines(v)
+		return maskText(v)
 	}
 	if _, isFlag := value.(bool); isFlag || value == nil || !isSecret(name) {
 		return value
 	}
 	return maskedAs // a number
+}
+
+// maskList masks the items of a list. A flag and its value may be two.
+func maskList(name string, list []any) any {
+	follows := false
+	for i, item := range list {
+		flag, isText := item.(string)
+		if list[i] = mask(name, item); follows && isText {
+			list[i] = maskedAs
+		}
+		follows = isText && len(flag) > 1 && flag[0] == '-' && isSecret(flag)
+	}
+	return list
 }
 
 func maskObject(v map[string]any) any {
@@ -54,24 +62,14 @@ func maskObject(v map[string]any) any {
 			v[key] = mask(key, inner)
 		}
 	}
-	if name, ok := v["name"].(string); ok && isSecret(name) && v["value"] != nil {
-		v["value"] = maskedAs // of an environment variable
+	for _, key := range []string{"name", "key"} { // of an environment variable, for instance
+		if name, ok := v[key].(string); ok && isSecret(name) && v["value"] != nil {
+			v["value"] = maskedAs
+		}
 	}
 	return v
 }
 
 func isSecret(name string) bool {
 	return secretWords.MatchString(name) && !secretNames.MatchString(name)
-}
-
-// maskLines masks what follows the name of a secret, to the end of its line.
-func maskLines(text string) string {
-	return secretLine.ReplaceAllStringFunc(text, func(found string) string {
-		parts := secretLine.FindStringSubmatch(found)
-		name := strings.Trim(parts[1], `"'-`)
-		if secretNames.MatchString(name) || !strings.ContainsAny(parts[2], ":=") && !strings.HasPrefix(parts[1], "--") {
-			return found // a word in a sentence
-		}
-		return parts[1] + parts[2] + maskedAs
-	})
 }

@@ -1,16 +1,20 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // summary is the output of status. The names in it are those of the JSON
@@ -46,21 +50,28 @@ func newStatusCommand(c *cluster) *cobra.Command {
 
 func readSummary(ctx context.Context, client kubernetes.Interface, namespace string) (summary, error) {
 	s := summary{Pools: []inspect.Pool{}, Trouble: []service{}}
+	if _, err := client.Discovery().ServerVersion(); err != nil {
+		return s, fmt.Errorf("reach the API server: %w", err)
+	}
 	g := gatherer{client: client, namespace: namespace}
-	s.Checks = diagnose.Installed(diagnose.Facts{
-		Namespace: namespace, Deployment: g.deployment(ctx),
+	f := diagnose.Facts{
+		Namespace: namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Controller: g.controller(ctx), Announcers: g.announcers(ctx), Config: g.configuration(ctx),
-	})
+	}
+	s.Checks = diagnose.Installed(f)
 	a, err := readAllocations(ctx, client, namespace)
-	if err != nil {
+	if err != nil && !errors.Is(err, inspect.ErrNotInForce) { // the checks say why none is
 		return s, err
 	}
 	services, err := readServices(ctx, client, "", a)
 	if err != nil {
 		return s, err
 	}
-	s.Pools, s.Services = a.Pools, len(services)
+	s.Pools, s.Services = append(s.Pools, a.Pools...), len(services)
 	for _, svc := range services {
+		if d := f.Announcers; d.Why == "" && d.Value.Wanted > 0 && d.Value.Ready == 0 {
+			svc.Announced = svc.Announced.outdated()
+		}
 		if !svc.well() {
 			s.Trouble = append(s.Trouble, svc)
 		}
@@ -72,10 +83,12 @@ func readSummary(ctx context.Context, client kubernetes.Interface, namespace str
 func (s summary) Print(w io.Writer) error {
 	var b strings.Builder
 	for _, c := range s.Checks {
-		fmt.Fprintf(&b, "%-14s %-8s %s\n", c.Name, c.Verdict, c.Seen)
+		fmt.Fprintf(&b, "%-14s %-8s %s\n", c.Name, c.Verdict, seenLines(c.Seen, 24))
 	}
 	fmt.Fprintf(&b, "%-14s %-8s %d of ours, %d not served\n\n", "services", verdictOf(s), s.Services, len(s.Trouble))
-	printPools(&b, s.Pools)
+	if len(s.Pools) > 0 {
+		printPools(&b, s.Pools)
+	}
 	if len(s.Trouble) > 0 {
 		fmt.Fprintln(&b)
 		if err := (serviceList{s.Trouble}).Print(&b); err != nil {
@@ -123,7 +136,7 @@ func (l poolList) Print(w io.Writer) error {
 	var b strings.Builder
 	printPools(&b, l.Pools)
 	if len(l.Waiting) > 0 {
-		inspect.Table(&b, "\nWAITS\tREASON\tPOOLS\tMESSAGE", l.Waiting, func(s inspect.Waiting) string {
+		printable.Table(&b, "\nWAITS\tREASON\tPOOLS\tMESSAGE", l.Waiting, func(s inspect.Waiting) string {
 			return strings.Join([]string{s.Service, s.Reason, inspect.OrNone(strings.Join(s.Pools, ",")), s.Message}, "\t")
 		})
 	}
@@ -132,7 +145,7 @@ func (l poolList) Print(w io.Writer) error {
 }
 
 func printPools(w io.Writer, pools []inspect.Pool) {
-	inspect.Table(w, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING\tUSAGE", pools, func(p inspect.Pool) string {
+	printable.Table(w, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING\tUSAGE", pools, func(p inspect.Pool) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%s\t%d\t%s", p.Name, p.State, p.Family, inspect.Count(p.Size), p.Used, inspect.Count(p.Free), p.Waiting, bar(percent(p)))
 	})
 }
@@ -151,24 +164,60 @@ func bar(percent int) string {
 	return fmt.Sprintf("%s%s %d %%", strings.Repeat("#", full), strings.Repeat(".", 10-full), percent)
 }
 
+// watchEvery is how often --watch looks.
+const watchEvery = 2 * time.Second
+
 func newServicesCommand(c *cluster) *cobra.Command {
 	var output string
-	return withOutput(&cobra.Command{
+	var all, watch bool
+	cmd := withOutput(&cobra.Command{
 		Use:     "services",
 		Short:   "Show where each Service is announced, or why it is not",
 		Long:    servicesHelp,
 		Example: servicesExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, a, err := c.allocations(cmd.Context())
-			if err != nil {
-				return err
+			namespace := c.selected()
+			if all {
+				namespace = ""
 			}
-			services, err := readServices(cmd.Context(), client, c.selected(), a)
-			if err != nil {
-				return err
+			var last []byte
+			for {
+				text, err := c.services(cmd.Context(), namespace, output)
+				if err != nil {
+					return err
+				}
+				if !bytes.Equal(text, last) {
+					if _, err := cmd.OutOrStdout().Write(text); err != nil {
+						return err
+					}
+				}
+				last = text
+				if !watch {
+					return nil
+				}
+				select {
+				case <-cmd.Context().Done():
+					return nil
+				case <-time.After(watchEvery):
+				}
 			}
-			return show(cmd, output, serviceList{services})
 		},
 	}, &output)
+	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "show the Services of all namespaces, as without -n")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show them again whenever something has changed, until Ctrl-C")
+	return cmd
+}
+
+// services returns the Services of a namespace, or of all, as --output says.
+func (c *cluster) services(ctx context.Context, namespace, output string) ([]byte, error) {
+	client, a, err := c.allocations(ctx)
+	if err != nil {
+		return nil, err
+	}
+	services, err := readServices(ctx, client, namespace, a)
+	if err != nil {
+		return nil, err
+	}
+	return format(output, serviceList{services})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // service is a Service of ours. The names in it are those of the JSON output;
@@ -95,10 +96,19 @@ func (l serviceList) Print(w io.Writer) error {
 		_, err := fmt.Fprintln(w, "No Service of ours.")
 		return err
 	}
-	inspect.Table(w, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\tWHY", l.Services, func(s service) string {
+	printable.Table(w, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\tWHY", l.Services, func(s service) string {
 		return strings.Join([]string{s.Service, inspect.OrNone(strings.Join(s.Addresses, ",")), s.Allocated.word(), s.Announced.word(), s.why()}, "\t")
 	})
 	return nil
+}
+
+// outdated is what a condition is worth that announcers wrote of which none is
+// ready any more.
+func (c condition) outdated() condition {
+	if c.Status == string(metav1.ConditionTrue) {
+		c.Status, c.Reason, c.Message = string(metav1.ConditionUnknown), config.NoAnnouncer, "no announcer is ready; before that: "+c.Message
+	}
+	return c
 }
 
 // word is the reason, which says more than the status.

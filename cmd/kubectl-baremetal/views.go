@@ -10,25 +10,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
 )
 
-// views takes out of the pages what is to be compared.
-func views(all []heard) []diagnose.View {
-	var out []diagnose.View
-	for _, h := range all {
-		v := diagnose.View{Node: h.node, Config: map[string]string{}}
-		if h.err != nil {
-			v.Why = h.err.Error()
-		}
-		for _, m := range h.plan.World.Members {
-			v.Members = append(v.Members, m.Name)
-			v.Config[m.Name] = m.Config
-		}
-		v.Aside, v.ObserveOnly = aside(h.plan), h.plan.ObserveOnly
-		v.ReversePath, v.MTU = settings(h.plan)
-		v.Sessions = sessions(h.plan)
-		v.Announces = announces(h.plan)
-		out = append(out, v)
+// view takes out of a page what is to be compared.
+func view(h heard) diagnose.View {
+	v := diagnose.View{Node: h.node, Config: map[string]string{}}
+	if h.err != nil {
+		v.Why = h.err.Error()
 	}
-	return out
+	for _, m := range h.plan.World.Members {
+		v.Members = append(v.Members, m.Name)
+		v.Config[m.Name] = m.Config
+	}
+	v.Aside, v.ObserveOnly = aside(h.plan), h.plan.ObserveOnly
+	v.ReversePath, v.MTU = settings(h.plan)
+	v.Sessions = sessions(h.plan)
+	v.Announces = announces(h.plan)
+	return v
 }
 
 // announces tells whether a node's announcer answers for any address, or has told

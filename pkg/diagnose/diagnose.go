@@ -35,6 +35,7 @@ type Known[T any] struct {
 // Facts is what is known of a cluster. Lists are sorted by name.
 type Facts struct {
 	Namespace  string // of the installation
+	Absent     bool   // nothing of ours is installed there
 	Nodes      Known[[]Node]
 	Controller Known[Lease]
 	Deployment Known[Deployment]
@@ -127,6 +128,9 @@ type Session struct {
 
 // Run makes all checks, in the order in which they are worth reading.
 func Run(f Facts) []Check {
+	if f.Absent {
+		return []Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}
+	}
 	return []Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), routers(f),
@@ -147,4 +151,14 @@ func Worst(checks []Check) Verdict {
 
 // Installed makes the checks of what is installed: the controller, the
 // announcers, and the configuration.
-func Installed(f Facts) []Check { return []Check{controller(f), announcers(f), configuration(f)} }
+func Installed(f Facts) []Check {
+	if f.Absent {
+		return []Check{absent(f)}
+	}
+	return []Check{controller(f), announcers(f), configuration(f)}
+}
+
+// absent says that there is nothing to look at yet.
+func absent(f Facts) Check {
+	return Check{"installation", Warn, "not installed in namespace " + f.Namespace, "if it is in another one: --install-namespace"}
+}

@@ -28,7 +28,7 @@ func proxy(f Facts) Check {
 }
 
 // taken are our ports on every node, and the controller's.
-var taken = map[int]string{7956: "gossip", 7957: "health and metrics", 7958: "debug pages", 10258: "the controller"}
+var taken = map[int]string{7956: "gossip", 7957: "health and metrics", 7958: "debug pages", 7959: "the controller"}
 
 func ports(f Facts) Check {
 	const name = "ports"
@@ -45,9 +45,9 @@ func ports(f Facts) Check {
 	}
 	slices.Sort(clashes)
 	if len(clashes) > 0 {
-		return Check{name, Fail, strings.Join(clashes, ", "), "give that Pod another port, or ours: membership.port, --metrics-port, --debug-address, --secure-port"}
+		return Check{name, Fail, strings.Join(clashes, ", "), "give that Pod another port, or ours: membership.port, --metrics-port, --debug-address, ccm.port of the chart"}
 	}
-	return Check{name, OK, "no Pod on the host's network names 7956, 7957, 7958 or 10258; programs outside of Pods cannot be seen", ""}
+	return Check{name, OK, "no Pod on the host's network names 7956, 7957, 7958 or 7959; programs outside of Pods cannot be seen", ""}
 }
 
 func rights(f Facts) Check {
