@@ -65,6 +65,7 @@ var events = map[string]about{
 	"PossibleNodeDeletion":  {"Node", "Warning"},
 	"NodeDeletionHeld":      {"Node", "Warning"},
 	"NodeLabelsNotWritten":  {"Node", "Warning"},
+	"NodeAddressesReplaced": {"Node", "Warning"},
 }
 
 // A constant is a string that the code has a name for.

@@ -7,12 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // The exit codes of check-config. Changing one is an API change.
@@ -283,11 +284,12 @@ func inspect(name string, stdin io.Reader) checkedFile {
 	return f
 }
 
+// mostInFile is how many bytes of a file are read: manifests have more in them
+// than the document.
+const mostInFile = 16 << 20
+
 func readFile(name string, stdin io.Reader) ([]byte, error) {
-	if name == "-" {
-		return io.ReadAll(stdin)
-	}
-	return os.ReadFile(name)
+	return input.Read(name, stdin, mostInFile)
 }
 
 // describe fills in what a document without faults says.
@@ -331,16 +333,16 @@ func printText(w io.Writer, files []checkedFile) error {
 // write prints one file for people: its faults, or what it says.
 func (f checkedFile) write(b *strings.Builder) {
 	for _, fault := range f.Faults {
-		fmt.Fprintf(b, "%s:%s\n", f.File, located(fault))
+		fmt.Fprintln(b, printable.Line(f.File+":"+located(fault)))
 	}
 	if !f.OK {
 		return
 	}
 	fmt.Fprintf(b, "%s: no faults, hash %s\n", f.File, f.Hash)
-	Table(b, "  POOL\tSTATE\tAUTO\tPRIORITY\tIPV4\tIPV6", f.Pools, func(p checkedPool) string {
+	printable.Table(b, "  POOL\tSTATE\tAUTO\tPRIORITY\tIPV4\tIPV6", f.Pools, func(p checkedPool) string {
 		return fmt.Sprintf("  %s\t%s\t%t\t%d\t%s\t%s", p.Name, p.State, p.AutoAssign, p.Priority, Count(p.IPv4), Count(p.IPv6))
 	})
-	Table(b, "  ADVERTISEMENT\tPOOLS\tBY", f.Advertisements, func(a checkedAdvertisement) string {
+	printable.Table(b, "  ADVERTISEMENT\tPOOLS\tBY", f.Advertisements, func(a checkedAdvertisement) string {
 		pools := strings.Join(a.Pools, ", ")
 		if pools == "" {
 			pools = "all"
@@ -348,7 +350,7 @@ func (f checkedFile) write(b *strings.Builder) {
 		return fmt.Sprintf("  %s\t%s\t%s", a.Name, pools, a.by())
 	})
 	if len(f.Peers) > 0 {
-		Table(b, "  PEER\tADDRESS\tPORT\tAS", f.Peers, checkedPeer.row)
+		printable.Table(b, "  PEER\tADDRESS\tPORT\tAS", f.Peers, checkedPeer.row)
 	}
 	for _, warning := range f.Warnings {
 		fmt.Fprintf(b, "%s: warning: %v\n", f.File, warning)

@@ -28,6 +28,7 @@ var foreign = [][]string{
 	{"/apis/frrk8s.metallb.io/v1beta1/frrconfigurations"},
 	{"/api/v1/namespaces/kube-system/configmaps/kubevip"},
 	{"/api/v1/namespaces/kube-system/configmaps/plndr"},
+	{"/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip-ds", "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-vip"}, // by its generator, by its chart
 	{"/apis/cilium.io/v2/ciliumloadbalancerippools", "/apis/cilium.io/v2alpha1/ciliumloadbalancerippools"},
 	{"/apis/cilium.io/v2/ciliuml2announcementpolicies", "/apis/cilium.io/v2alpha1/ciliuml2announcementpolicies"},
 	{"/apis/cilium.io/v2alpha1/ciliumbgppeeringpolicies"},
@@ -37,6 +38,7 @@ var foreign = [][]string{
 	{"/apis/cilium.io/v2/ciliumbgpnodeconfigoverrides", "/apis/cilium.io/v2alpha1/ciliumbgpnodeconfigoverrides"},
 	{"/apis/purelb.io/v2/servicegroups", "/apis/purelb.io/v1/servicegroups"},
 	{"/apis/purelb.io/v2/lbnodeagents", "/apis/purelb.io/v1/lbnodeagents"},
+	{"/apis/bgp.purelb.io/v1/configs"},
 }
 
 // A reading is what a cluster has of other products.
@@ -58,11 +60,11 @@ func readForeign(ctx context.Context, client rest.Interface) (reading, error) {
 			case apierrors.IsNotFound(err):
 				continue
 			case apierrors.IsForbidden(err):
-				out.unread = append(out.unread, migrate.Remark{Source: "cluster", Path: path, Message: "not read, and so not carried over: you have no right to"})
+				out.unread = append(out.unread, migrate.Remark{Source: migrate.Cluster, Path: path, Message: "not read, and so not carried over: you have no right to"})
 			case err != nil:
 				return reading{}, fmt.Errorf("read %s: %w", path, err)
 			default:
-				out.sources = append(out.sources, migrate.Source{Name: "cluster", Text: text})
+				out.sources = append(out.sources, migrate.Source{Name: migrate.Cluster, Text: text})
 			}
 			found = true
 			break
@@ -75,7 +77,7 @@ func readForeign(ctx context.Context, client rest.Interface) (reading, error) {
 	}
 	for _, group := range slices.Sorted(maps.Keys(there)) {
 		if kinds := missing[group]; len(kinds) > 0 {
-			out.absent = append(out.absent, migrate.Remark{Source: "cluster", Path: group,
+			out.absent = append(out.absent, migrate.Remark{Source: migrate.Cluster, Path: group,
 				Message: "the API server does not have these kinds, so nothing can be in them: " + strings.Join(kinds, ", ")})
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // impact is what a document would do to the Services of a cluster.
@@ -49,9 +50,12 @@ func newJudge(ctx context.Context, reach Cluster, file string) (judge, error) {
 	return judge{survey, c}, err
 }
 
-// judge fills in the impact of a document without faults.
+// judge fills in the impact of a document without faults, and what the cluster
+// makes doubtful about it.
 func (j judge) judge(f *checkedFile) {
-	found := j.survey.Impact(j.inForce, f.config, time.Now())
+	now := time.Now()
+	found := j.survey.Impact(j.inForce, f.config, now)
+	f.Warnings = append(f.Warnings, odd(j.survey, f.config, found, now)...)
 	affected := found.Addresses()
 	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent)}
 	if j.inForce != nil {
@@ -78,7 +82,7 @@ func effects(from []service.Effect) []effect {
 // write prints the impact for people.
 func (i impact) write(w io.Writer, file string) {
 	if len(i.Effects) > 0 {
-		Table(w, "  SERVICE\tADDRESS\tBECOMES", i.Effects, func(e effect) string {
+		printable.Table(w, "  SERVICE\tADDRESS\tBECOMES", i.Effects, func(e effect) string {
 			return fmt.Sprintf("  %s\t%s\t%s", e.Service, e.Address, e.becomes())
 		})
 	}

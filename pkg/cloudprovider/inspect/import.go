@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,11 +23,13 @@ const exitLosses = 3
 const importHelp = `Turn the configuration of another load balancer into a document of ours.
 
 Understood are MetalLB (custom resources, the ConfigMap of the time before them,
-values of its Helm chart), kube-vip's ConfigMap kubevip, Cilium (IP pools, layer 2
-announcement policies, BGP policies and BGP resources) and PureLB (ServiceGroups and
-LBNodeAgents), mixed as they come: each FILE has one or several YAML documents or
-Lists, - is the standard input. With --cluster the cluster is read instead, or as
-well; it is only read, and no Secret is looked at.
+values of its Helm chart), kube-vip (the ConfigMap kubevip, and the environment of its
+pods), Cilium (IP pools, layer 2 announcement policies, BGP policies and BGP resources)
+and PureLB (ServiceGroups, LBNodeAgents, BGPConfigurations), mixed as they come: each
+FILE has one or several YAML documents or Lists, a folder stands for all YAML and JSON
+below it, - is the standard input. Configuration inside of other objects is found too:
+Helm values in a HelmRelease or an Application, manifests in a ConfigMap. With --cluster
+the cluster is read instead, or as well; it is only read, and no Secret is looked at.
 
 The document goes to the standard output, and what there is to know about it to the
 standard error output, or to the file that --report names:
@@ -54,7 +57,7 @@ losses (unless --allow-loss) or a Service would not keep its address.
 With -o json the result is one object; lists are never null:
 
   {"document": "apiVersion: ...",
-   "losses": [{"source": "config.yaml", "path": "...", "message": "..."}],
+   "losses": [{"source": "config.yaml", "line": 7, "path": "...", "message": "..."}],
    "notes": [...], "faults": [...],
    "services": [{"service": "shop/web", "address": "192.0.2.9", "fate": "Lost",
                  "to": "", "message": "..."}],
@@ -64,7 +67,10 @@ const importExamples = `  # MetalLB, from the running cluster
   PROGRAM import --cluster > config.yaml
 
   # from what is in a repository, with the report in a file
-  PROGRAM import metallb/*.yaml --report losses.txt > config.yaml
+  PROGRAM import clusters/prod --report losses.txt > config.yaml
+
+  # from what kustomize, Helm or SOPS makes of it
+  kubectl kustomize overlays/prod | PROGRAM import -
 
   # values of an old chart
   helm get values metallb | PROGRAM import -
@@ -130,14 +136,11 @@ type imported struct {
 
 // importAll reads files and, if asked for, the cluster, and imports them.
 func importAll(cmd *cobra.Command, files []string, cluster bool, reach Cluster) (imported, error) {
-	var sources []migrate.Source
-	for _, name := range files {
-		text, err := readFile(name, cmd.InOrStdin())
-		if err != nil {
-			return imported{}, err
-		}
-		sources = append(sources, migrate.Source{Name: name, Text: text})
+	read, err := readSources(files, cmd.InOrStdin())
+	if err != nil {
+		return imported{}, err
 	}
+	sources := read.sources
 	var survey service.Survey
 	var live reading
 	if cluster {
@@ -156,9 +159,10 @@ func importAll(cmd *cobra.Command, files []string, cluster bool, reach Cluster) 
 	result, err := migrate.Import(sources)
 	found := imported{
 		Document: string(result.Document), Services: []effect{}, surveyed: cluster,
-		Losses: append(live.unread, result.Losses...), Notes: append([]migrate.Remark{}, append(live.absent, result.Notes...)...), Faults: []migrate.Remark{},
+		Losses: slices.Concat([]migrate.Remark{}, live.unread, read.unread, result.Losses),
+		Notes:  slices.Concat([]migrate.Remark{}, live.absent, read.notes(), result.Notes),
+		Faults: []migrate.Remark{},
 	}
-	found.Losses = append([]migrate.Remark{}, found.Losses...)
 	var faults migrate.Faults
 	if errors.As(err, &faults) {
 		found.Faults = faults
@@ -171,9 +175,9 @@ func importAll(cmd *cobra.Command, files []string, cluster bool, reach Cluster) 
 	return found, nil
 }
 
-// balancers returns the Services of type LoadBalancer as a source.
+// balancers returns the Services of type LoadBalancer as sources.
 func balancers(s service.Survey) []migrate.Source {
-	var b strings.Builder
+	var out []migrate.Source
 	for _, svc := range s.Services {
 		if svc.Spec.Type != "LoadBalancer" {
 			continue
@@ -181,15 +185,11 @@ func balancers(s service.Survey) []migrate.Source {
 		one := svc.DeepCopy()
 		one.APIVersion, one.Kind = "v1", "Service"
 		one.ManagedFields = nil
-		text, err := json.Marshal(one)
-		if err == nil { // a Service that was read can be written
-			b.WriteString("---\n" + string(text) + "\n")
+		if text, err := json.Marshal(one); err == nil { // a Service that was read can be written
+			out = append(out, migrate.Source{Name: migrate.Cluster, Text: text})
 		}
 	}
-	if b.Len() == 0 {
-		return nil
-	}
-	return []migrate.Source{{Name: "cluster", Text: []byte(b.String())}}
+	return out
 }
 
 // show prints the document, and the report beside it.

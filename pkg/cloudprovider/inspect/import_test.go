@@ -41,8 +41,8 @@ func TestImportExitCodes(t *testing.T) {
 		code  int
 		say   string
 	}{
-		"whole":    {kubeVIP, []string{"-"}, 0, "note: -: ConfigMap kubevip"},
-		"loss":     {lossy, []string{"-"}, 3, "loss: -: ConfigMap kubevip: data.allow-share-x"},
+		"whole":    {kubeVIP, []string{"-"}, 0, "note: -:4: ConfigMap kubevip"},
+		"loss":     {lossy, []string{"-"}, 3, "loss: -:4: ConfigMap kubevip: data.allow-share-x"},
 		"allowed":  {lossy, []string{"--allow-loss", "-"}, 0, "loss: "},
 		"fault":    {"- 1", []string{"-"}, 1, "fault: "},
 		"nothing":  {"", []string{"-"}, 1, "there is nothing in it"},
@@ -68,6 +68,35 @@ func TestImportReportGoesToItsFile(t *testing.T) {
 	text, _ := os.ReadFile(path)
 	if err != nil || stderr != "" || !strings.HasPrefix(string(text), "note: ") {
 		t.Errorf("%v, %q, %q", err, stderr, text)
+	}
+}
+
+// A folder stands for all YAML and JSON below it. What is not read is told, but
+// for the files of other programs.
+func TestImportReadsFolders(t *testing.T) {
+	root := t.TempDir()
+	for name, text := range map[string]string{
+		"pool.yaml":      "apiVersion: metallb.io/v1beta1\nkind: IPAddressPool\nmetadata: {name: lan}\nspec: {addresses: [192.0.2.0/28]}\n",
+		"more/l2.yml":    "apiVersion: metallb.io/v1beta1\nkind: L2Advertisement\nmetadata: {name: lan}\nspec: {interfaces: [eth0]}\n",
+		"more/peer.json": `{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "metallb-system"}}`,
+		"more/notes.txt": "address-pools:",
+		".git/old.yaml":  "address-pools: [{name: old, protocol: layer2, addresses: [192.0.2.0/28]}]",
+	} {
+		path := filepath.Join(root, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	stdout, stderr, err := importRun(t, "", root, filepath.Join(root, "pool.yaml"))
+	c, wrong := config.Load([]byte(stdout))
+	if err != nil || wrong != nil || len(c.Pools) != 1 || c.Pools[0].Name != "lan" || !slices.Equal(c.Advertisements[0].Layer2.Interfaces, []string{"eth0"}) {
+		t.Errorf("%v, %v: %s%s", err, wrong, stdout, stderr)
+	}
+	if strings.Count(stderr, "\n") != 2 || !strings.Contains(stderr, "not looked at: "+filepath.Join(root, "more/notes.txt")) || !strings.Contains(stderr, "peer.json: no configuration") {
+		t.Errorf("the report is\n%s", stderr)
 	}
 }
 

@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Encode prints a value as JSON for people and tools.
@@ -27,33 +28,23 @@ func printAllocationsWide(w io.Writer, a Allocations) error { return a.print(w, 
 // there are any.
 func (a Allocations) print(w io.Writer, wide bool) error {
 	var b strings.Builder
-	Table(&b, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING", a.Pools, func(p Pool) string {
+	printable.Table(&b, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING", a.Pools, func(p Pool) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%s\t%d", p.Name, p.State, p.Family, Count(p.Size), p.Used, Count(p.Free), p.Waiting)
 	})
 	if len(a.Holders) > 0 {
 		head := "\nADDRESS\tPOOL\tSERVICE" + IfWide(wide, "\tSINCE\tREASON")
-		Table(&b, head, a.Holders, func(h Holder) string {
+		printable.Table(&b, head, a.Holders, func(h Holder) string {
 			return fmt.Sprintf("%s\t%s\t%s", h.Address, OrNone(h.Pool), h.Service) + IfWide(wide, "\t"+Instant(h.Since)+"\t"+h.Reason)
 		})
 	}
 	if len(a.Waiting) > 0 {
 		head := "\nWAITS\tREASON\tPOOLS" + IfWide(wide, "\tSINCE\tMESSAGE")
-		Table(&b, head, a.Waiting, func(s Waiting) string {
+		printable.Table(&b, head, a.Waiting, func(s Waiting) string {
 			return fmt.Sprintf("%s\t%s\t%s", s.Service, s.Reason, OrNone(strings.Join(s.Pools, ","))) + IfWide(wide, "\t"+Instant(s.Since)+"\t"+s.Message)
 		})
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
-}
-
-// Table prints a line for each row under a head.
-func Table[T any](w io.Writer, head string, rows []T, line func(T) string) {
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, head)
-	for _, row := range rows {
-		fmt.Fprintln(t, line(row))
-	}
-	_ = t.Flush() // into memory
 }
 
 // IfWide returns the text, or none.

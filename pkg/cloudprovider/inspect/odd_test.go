@@ -1,0 +1,56 @@
+package inspect
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes/fake"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
+)
+
+func TestClusterMakesADocumentDoubtful(t *testing.T) {
+	node := &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}, Status: v1.NodeStatus{Addresses: []v1.NodeAddress{{Type: v1.NodeInternalIP, Address: "198.51.100.3"}}}}
+	client := fake.NewClientset(node, fakeapi.Held("web", "192.0.2.1"), fakeapi.Held("db", "192.0.2.2"))
+	survey, err := service.NewSurvey(t.Context(), client)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, err := config.Load([]byte(fakeapi.LAN))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct{ pools, want string }{
+		"nothing": {"- {name: lan, addresses: [192.0.2.0/29]}\n", ""},
+		"a Node's address, and everything in use is outside": {"- {name: new, addresses: [198.51.100.0/29]}\n", `pools[0] (new): contains addresses of the cluster itself, which no Service gets: 198.51.100.3 (Node n1)
+pools: contain no longer all addresses in use: Services keep these until they are deleted: 192.0.2.1 (shop/web), 192.0.2.2 (shop/db)`},
+		"they move": {"- {name: lan, addresses: [192.0.2.128/29], onMismatch: reassign}\n", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := checkedFile{}
+			if f.config, err = config.Load([]byte(fakeapi.Head + "pools:\n" + c.pools)); err != nil {
+				t.Fatal(err)
+			}
+			judge{survey, &before}.judge(&f)
+			var got []string
+			for _, w := range f.Warnings {
+				got = append(got, w.Error())
+			}
+			if diff := cmp.Diff(c.want, strings.Join(got, "\n")); diff != "" {
+				t.Errorf("-want +got\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestLongListsAreShortened(t *testing.T) {
+	long := strings.Split(strings.Repeat("a", 12), "")
+	if got := firstOf(long); got != strings.Repeat("a, ", 10)+"and 2 more" {
+		t.Error(got)
+	}
+}
