@@ -5,17 +5,23 @@ metadata:
   labels: &labels {app.kubernetes.io/name: ccm-baremetal}
 spec:
   replicas: 2 # one leads, the other takes over within 15 s
+  minReadySeconds: 10 # two on one host share a port, and one may answer for the other
   selector: {matchLabels: *labels}
-  strategy: # two on one host would want the same port: the old one goes first
-    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   template:
-    metadata: {labels: *labels}
+    metadata: {labels: {app.kubernetes.io/name: ccm-baremetal, ccm-baremetal.io/shares-host: "true"}}
     spec:
       serviceAccountName: ccm-baremetal
-      priorityClassName: system-cluster-critical
+      priorityClassName: system-node-critical # as the rest of the control plane
       hostNetwork: true # so that it runs before the CNI does
       dnsPolicy: Default
-      tolerations: [{operator: Exists}]
+      tolerations: # what a new cluster has; never a dead node, or one that is drained
+      - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+      - {key: CriticalAddonsOnly, operator: Exists}
+      - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
+      - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
+      - {key: node.kubernetes.io/network-unavailable, operator: Exists, effect: NoSchedule}
+      - {key: node.kubernetes.io/not-ready, operator: Exists}
+      - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       nodeSelector: {kubernetes.io/os: linux}
       affinity:
         nodeAffinity:
@@ -23,33 +29,50 @@ spec:
           - weight: 1
             preference:
               matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
-        podAntiAffinity: # for the same reason
+        podAntiAffinity:
+          # Pods of older manifests keep others off their host. This has the scheduler look again once they are gone.
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
-            labelSelector: {matchLabels: *labels}
+            labelSelector:
+              matchLabels: *labels
+              matchExpressions: [{key: ccm-baremetal.io/shares-host, operator: DoesNotExist}]
+          # Only preferred: one node may be all that there is, or all that is left.
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector: {matchLabels: *labels}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
+      # Names the port for monitoring. Named below, it would keep a second replica off the host.
+      initContainers:
+      - name: port
+        image: ccm-baremetal:v0.1.0
+        imagePullPolicy: IfNotPresent
+        args: [--version]
+        ports: [{name: https, containerPort: 7959}]
+        securityContext: &confined
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+        resources: &resources
+          requests: {cpu: 20m, memory: 64Mi}
       containers:
       - name: ccm-baremetal
         image: ccm-baremetal:v0.1.0
         imagePullPolicy: IfNotPresent
-        args: [--leader-elect]
-        ports: [{name: https, containerPort: 10258}]
+        args: [--leader-elect, --secure-port=7959, --permit-port-sharing]
         livenessProbe: # a missing configuration is no reason for a restart
-          httpGet: {path: "/healthz?exclude=configuration-controller", port: https, scheme: HTTPS}
+          httpGet: {path: "/healthz?exclude=configuration-controller", port: 7959, scheme: HTTPS}
           initialDelaySeconds: 20
           periodSeconds: 10
           timeoutSeconds: 5
         readinessProbe:
-          httpGet: {path: /healthz, port: https, scheme: HTTPS}
+          httpGet: {path: /healthz, port: 7959, scheme: HTTPS}
           periodSeconds: 5
           timeoutSeconds: 5
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL]}
-        resources:
-          requests: {cpu: 20m, memory: 64Mi}
+        securityContext: *confined
+        resources: *resources

@@ -23,8 +23,8 @@ rules:
   resourceNames: [kubernetes]
   verbs: [list, watch]
 - apiGroups: [""]
-  resources: [nodes] # the providerID and the taint of a new Node; labels. To delete one: manifests/delete-nodes
-  verbs: [update, patch]
+  resources: [nodes] # providerID, labels and taints, which are read once more before they change. To delete one: manifests/delete-nodes
+  verbs: [get, update, patch]
 - apiGroups: [""]
   resources: [nodes/status] # addresses
   verbs: [patch]

@@ -10,6 +10,7 @@ config: ""
 observeOnly: false
 ccm:
   replicas: 2
+  port: 7959
   hostNetwork: true
   extraArgs: []
   resources:

@@ -11,4 +11,6 @@ spec:
       - name: ccm-baremetal
         args:
         - --leader-elect
+        - --secure-port=7959
+        - --permit-port-sharing
         - --controllers=configuration-controller,gossip-key-controller,service-lb-controller

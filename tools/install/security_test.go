@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/klog/v2"
 	"k8s.io/pod-security-admission/api"
 	"k8s.io/pod-security-admission/policy"
 	"sigs.k8s.io/yaml"
@@ -69,7 +69,7 @@ func TestPodsAreAsRestrictedAsTheirWorkAllows(t *testing.T) {
 	} {
 		pod := pods(t, c.overlay)[c.program]
 		if c.program == "ccm-baremetal" && c.overlay == "base" { // as the API server defaults it
-			pod.Spec.Containers[0].Ports[0].HostPort = pod.Spec.Containers[0].Ports[0].ContainerPort
+			pod.Spec.InitContainers[0].Ports[0].HostPort = pod.Spec.InitContainers[0].Ports[0].ContainerPort
 		}
 		if c.program == "announcer" {
 			for i := range pod.Spec.Containers[0].Ports {
@@ -86,9 +86,9 @@ func TestPodsAreAsRestrictedAsTheirWorkAllows(t *testing.T) {
 }
 
 func TestContainersCannotWriteAndAreNotEvictedFirst(t *testing.T) {
-	for program, class := range map[string]string{"ccm-baremetal": "system-cluster-critical", "announcer": "system-node-critical"} {
+	for _, program := range []string{"ccm-baremetal", "announcer"} {
 		pod := pods(t, "bgp-frr")[program].Spec
-		if pod.PriorityClassName != class {
+		if pod.PriorityClassName != "system-node-critical" {
 			t.Errorf("%s has the priority class %q", program, pod.PriorityClassName)
 		}
 		for _, c := range append(pod.InitContainers, pod.Containers...) {
@@ -124,7 +124,7 @@ func TestOnlyHealthAndMetricsOfTheCCMAreReachable(t *testing.T) {
 		if !slices.Equal(spec.PolicyTypes, []networkingv1.PolicyType{networkingv1.PolicyTypeIngress}) || len(spec.Ingress) != 1 || len(spec.Ingress[0].From) != 0 {
 			t.Fatalf("%s: %+v", overlay, spec)
 		}
-		port := intstr.FromInt32(pod.Spec.Containers[0].Ports[0].ContainerPort)
+		port := intstr.FromInt32(pod.Spec.InitContainers[0].Ports[0].ContainerPort)
 		tcp := corev1.ProtocolTCP
 		if want := []networkingv1.NetworkPolicyPort{{Protocol: &tcp, Port: &port}}; !reflect.DeepEqual(spec.Ingress[0].Ports, want) {
 			t.Errorf("%s lets in to %+v, want %s alone", overlay, spec.Ingress[0].Ports, port.String())
@@ -132,17 +132,72 @@ func TestOnlyHealthAndMetricsOfTheCCMAreReachable(t *testing.T) {
 	}
 }
 
-// Two pods of the CCM want the same port of a host, so one has to go before another
-// can come where every host has one: else a roll-out on one or two nodes never ends.
-func TestRollOutOfTheCCMNeedsNoFurtherNode(t *testing.T) {
-	for what, all := range map[string]map[string]map[string]any{
-		"manifests/base": kustomized(t, "base"),
-		"the chart":      charted(t, "kube-system", "ccm: {replicas: 1}"),
+// A cluster of one node, and what a dead node has left of two, has room for both
+// replicas and for the new ones of a roll-out beside them.
+func TestAllReplicasOfTheCCMFitOneNode(t *testing.T) {
+	for _, overlay := range []string{"base", "lb-only"} {
+		pod := pods(t, overlay)["ccm-baremetal"]
+		spec := pod.Spec
+		if ports := spec.Containers[0].Ports; len(ports) > 0 {
+			t.Errorf("%s: the scheduler lets one pod on each host have %v", overlay, ports)
+		}
+		for _, term := range spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution {
+			if must[labels.Selector](t)(metav1.LabelSelectorAsSelector(term.LabelSelector)).Matches(labels.Set(pod.Labels)) {
+				t.Errorf("%s: required on different hosts: %v", overlay, term)
+			}
+		}
+		if !slices.Contains(spec.Containers[0].Args, "--permit-port-sharing") {
+			t.Errorf("%s: the second process on a host finds its port taken: %v", overlay, spec.Containers[0].Args)
+		}
+	}
+}
+
+// The flag, the probes and what monitoring finds are one port, whichever it is.
+func TestPortOfTheCCMMovesAsAWhole(t *testing.T) {
+	var workload appsv1.Deployment
+	object := charted(t, "kube-system", "ccm: {port: 8443}")["Deployment kube-system/ccm-baremetal"]
+	if err := yaml.Unmarshal(must[[]byte](t)(yaml.Marshal(object)), &workload); err != nil {
+		t.Fatal(err)
+	}
+	spec := workload.Spec.Template.Spec
+	c := spec.Containers[0]
+	got := []int{int(spec.InitContainers[0].Ports[0].ContainerPort), c.LivenessProbe.HTTPGet.Port.IntValue(), c.ReadinessProbe.HTTPGet.Port.IntValue()}
+	if !slices.Equal(got, []int{8443, 8443, 8443}) || !slices.Contains(c.Args, "--secure-port=8443") {
+		t.Errorf("ports %v, flags %v", got, c.Args)
+	}
+}
+
+// Pods that tolerate everything are never evicted from a dead node, and are
+// scheduled onto dead and drained ones.
+func TestCCMLeavesDeadAndDrainedNodes(t *testing.T) {
+	tolerated := func(taint corev1.Taint) bool {
+		for _, toleration := range pods(t, "base")["ccm-baremetal"].Spec.Tolerations {
+			if toleration.TolerationSeconds == nil && toleration.ToleratesTaint(klog.Background(), &taint, false) {
+				return true
+			}
+		}
+		return false
+	}
+	for _, c := range []struct {
+		key    string
+		effect corev1.TaintEffect
+		want   bool
+	}{
+		{"node-role.kubernetes.io/control-plane", corev1.TaintEffectNoSchedule, true},
+		{"node.cloudprovider.kubernetes.io/uninitialized", corev1.TaintEffectNoSchedule, true},
+		{"node.cluster.x-k8s.io/uninitialized", corev1.TaintEffectNoSchedule, true},
+		{"node.kubernetes.io/network-unavailable", corev1.TaintEffectNoSchedule, true},
+		{"node.kubernetes.io/not-ready", corev1.TaintEffectNoSchedule, true},
+		{"node.kubernetes.io/not-ready", corev1.TaintEffectNoExecute, true},
+		{"CriticalAddonsOnly", corev1.TaintEffectNoExecute, true}, // servers of k3s and RKE2
+		{"node.kubernetes.io/unreachable", corev1.TaintEffectNoSchedule, false},
+		{"node.kubernetes.io/unreachable", corev1.TaintEffectNoExecute, false},
+		{"node.kubernetes.io/unschedulable", corev1.TaintEffectNoSchedule, false},
+		{"node.kubernetes.io/out-of-service", corev1.TaintEffectNoExecute, false},
+		{"somebody.example/gpu", corev1.TaintEffectNoSchedule, false},
 	} {
-		spec := all["Deployment kube-system/ccm-baremetal"]["spec"].(map[string]any)
-		strategy := must[[]byte](t)(json.Marshal(spec["strategy"]))
-		if want := `{"rollingUpdate":{"maxSurge":0,"maxUnavailable":1}}`; string(strategy) != want {
-			t.Errorf("%s: the strategy is %s, want %s", what, strategy, want)
+		if got := tolerated(corev1.Taint{Key: c.key, Value: "true", Effect: c.effect}); got != c.want {
+			t.Errorf("%s:%s is tolerated for good: %v, want %v", c.key, c.effect, got, c.want)
 		}
 	}
 }

@@ -18,25 +18,28 @@ type workload struct {
 		Template struct {
 			Metadata struct{ Labels map[string]string }
 			Spec     struct {
-				Containers []struct {
-					Ports []struct {
-						Name          string
-						ContainerPort string `yaml:"containerPort"`
-					}
-				}
+				Containers     []container
+				InitContainers []container `yaml:"initContainers"`
 			}
 		}
 	}
 }
 
+type container struct {
+	Ports []struct {
+		Name          string
+		ContainerPort string `yaml:"containerPort"`
+	}
+}
+
 // found returns the targets that Prometheus sees in a pod of a manifest: one for
-// each port, with the labels of a pod's service discovery.
+// each port of any container, with the labels of a pod's service discovery.
 func found(t *testing.T, manifest string) []labels.Labels {
 	t.Helper()
 	var w workload
 	decode(t, "../../manifests/base/"+manifest, read(t, "../../manifests/base/"+manifest), &w)
 	var all []labels.Labels
-	for _, c := range w.Spec.Template.Spec.Containers {
+	for _, c := range slices.Concat(w.Spec.Template.Spec.Containers, w.Spec.Template.Spec.InitContainers) {
 		for _, port := range c.Ports {
 			all = append(all, labels.FromStrings(
 				"__address__", "192.0.2.11:"+port.ContainerPort,
@@ -92,7 +95,7 @@ func TestScrapeConfigurationFindsBothPrograms(t *testing.T) {
 			}
 		}
 	}
-	if want := []string{"announcer 192.0.2.11:7957 n1", "ccm-baremetal 192.0.2.11:10258"}; !slices.Equal(got, want) {
+	if want := []string{"announcer 192.0.2.11:7957 n1", "ccm-baremetal 192.0.2.11:7959"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

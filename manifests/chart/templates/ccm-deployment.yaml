@@ -6,20 +6,26 @@ metadata:
   labels: {app.kubernetes.io/name: ccm-baremetal, app.kubernetes.io/part-of: ccm-baremetal}
 spec:
   replicas: {{ .Values.ccm.replicas }} # one leads, the other takes over within 15 s
+  minReadySeconds: 10 # two on one host share a port, and one may answer for the other
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
-  strategy: # two on one host would want the same port: the old one goes first
-    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   template:
-    metadata: {labels: {app.kubernetes.io/name: ccm-baremetal}}
+    metadata: {labels: {app.kubernetes.io/name: ccm-baremetal, ccm-baremetal.io/shares-host: "true"}}
     spec:
       serviceAccountName: ccm-baremetal
-      priorityClassName: system-cluster-critical
+      priorityClassName: system-node-critical # as the rest of the control plane
       {{- if .Values.ccm.hostNetwork }}
       hostNetwork: true # so that it runs before the CNI does
       dnsPolicy: Default
       {{- end }}
       {{- include "pullSecrets" . | nindent 6 }}
-      tolerations: [{operator: Exists}]
+      tolerations: # what a new cluster has; never a dead node, or one that is drained
+      - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+      - {key: CriticalAddonsOnly, operator: Exists}
+      - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
+      - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
+      - {key: node.kubernetes.io/network-unavailable, operator: Exists, effect: NoSchedule}
+      - {key: node.kubernetes.io/not-ready, operator: Exists}
+      - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       nodeSelector: {kubernetes.io/os: linux}
       affinity:
         nodeAffinity:
@@ -27,21 +33,45 @@ spec:
           - weight: 1
             preference:
               matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
-        podAntiAffinity: # for the same reason
+        podAntiAffinity:
+          # Pods of older manifests keep others off their host. This has the scheduler look again once they are gone.
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
-            labelSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
+            labelSelector:
+              matchLabels: {app.kubernetes.io/name: ccm-baremetal}
+              matchExpressions: [{key: ccm-baremetal.io/shares-host, operator: DoesNotExist}]
+          # Only preferred: one node may be all that there is, or all that is left.
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
+      # Names the port for monitoring. Named below, it would keep a second replica off the host.
+      initContainers:
+      - name: port
+        image: {{ include "image" (dict "root" . "name" "ccm-baremetal") }}
+        imagePullPolicy: {{ .Values.image.pullPolicy }}
+        args: [--version]
+        ports: [{name: https, containerPort: {{ .Values.ccm.port }}}]
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+        resources:
+          {{- toYaml .Values.ccm.resources | nindent 10 }}
       containers:
       - name: ccm-baremetal
         image: {{ include "image" (dict "root" . "name" "ccm-baremetal") }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args:
         - --leader-elect
+        - --secure-port={{ .Values.ccm.port }}
+        - --permit-port-sharing
         {{- if not .Values.nodes.manage }}
         - --controllers=configuration-controller,gossip-key-controller,service-lb-controller
         {{- end }}
@@ -52,14 +82,13 @@ spec:
         {{- with .Values.ccm.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-        ports: [{name: https, containerPort: 10258}]
         livenessProbe: # a missing configuration is no reason for a restart
-          httpGet: {path: "/healthz?exclude=configuration-controller", port: https, scheme: HTTPS}
+          httpGet: {path: "/healthz?exclude=configuration-controller", port: {{ .Values.ccm.port }}, scheme: HTTPS}
           initialDelaySeconds: 20
           periodSeconds: 10
           timeoutSeconds: 5
         readinessProbe:
-          httpGet: {path: /healthz, port: https, scheme: HTTPS}
+          httpGet: {path: /healthz, port: {{ .Values.ccm.port }}, scheme: HTTPS}
           periodSeconds: 5
           timeoutSeconds: 5
         securityContext:

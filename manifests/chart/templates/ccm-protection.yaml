@@ -6,8 +6,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 spec:
-  maxUnavailable: 1
-  unhealthyPodEvictionPolicy: AlwaysAllow # one that waits for a configuration holds up no drain
+  maxUnavailable: 100% # holds up no drain, and lets the cluster autoscaler remove nodes that run one
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
 {{- end }}
 {{- if .Values.networkPolicy }}
@@ -22,5 +21,5 @@ spec:
   podSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{protocol: TCP, port: 10258}] # health and metrics; the latter to whom the API server lets see them
+  - ports: [{protocol: TCP, port: {{ .Values.ccm.port }}}] # health and metrics; the latter to whom the API server lets see them
 {{- end }}

@@ -27,8 +27,8 @@ rules:
   verbs: [list, watch]
 {{- if .Values.nodes.manage }}
 - apiGroups: [""]
-  resources: [nodes] # the providerID and the taint of a new Node; labels. To delete one: manifests/delete-nodes
-  verbs: [update, patch]
+  resources: [nodes] # providerID, labels and taints, which are read once more before they change. To delete one: manifests/delete-nodes
+  verbs: [get, update, patch]
 - apiGroups: [""]
   resources: [nodes/status] # addresses
   verbs: [patch]

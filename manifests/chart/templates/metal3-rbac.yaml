@@ -1,24 +1,5 @@
 {{- if .Values.nodes.metal3.enabled }}
 apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: ccm-baremetal-metal3
-  labels: {app.kubernetes.io/part-of: ccm-baremetal}
-rules:
-- apiGroups: [""]
-  resources: [nodes] # read again before the Node of a machine that is off gets its taint
-  verbs: [get]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: ccm-baremetal-metal3
-  labels: {app.kubernetes.io/part-of: ccm-baremetal}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ccm-baremetal-metal3}
-subjects:
-- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ .Release.Namespace }}}
----
-apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: ccm-baremetal-metal3
