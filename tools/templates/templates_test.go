@@ -45,7 +45,7 @@ var values = map[string]string{
 	"IMAGE_URL": "http://192.0.2.2/node.raw", "IMAGE_CHECKSUM": "http://192.0.2.2/node.raw.sha256sum",
 	"NODE_INTERFACE": "eth0", "NODE_IP_START": "192.0.2.11", "NODE_IP_END": "192.0.2.40", "NODE_NETWORK_PREFIX": "24", "NODE_GATEWAY": "192.0.2.1",
 	"NODE_IP": "192.0.2.11", "NODE_NAME": "n1", "INFRASTRUCTURE_GROUP": "infrastructure.cluster.x-k8s.io", "MACHINE_TEMPLATE_KIND": "SomeMachineTemplate",
-	"CHART_REPOSITORY": "https://charts.invalid", "SERVICE_ADDRESSES": "192.0.2.100-192.0.2.150",
+	"CHART_REPOSITORY": "https://charts.invalid", "IMAGE_REGISTRY": "registry.test/infra", "SERVICE_ADDRESSES": "192.0.2.100-192.0.2.150",
 	"MANAGEMENT_SERVER": "https://192.0.2.3:6443", "MANAGEMENT_CA": "Y2E=", "MANAGEMENT_TOKEN": "token",
 }
 
@@ -446,8 +446,10 @@ func TestInstallManifestIsThatOfTheRepository(t *testing.T) {
 	}
 	var b strings.Builder
 	b.WriteString("# Generated from manifests/base and manifests/metal3 by: (cd tools/templates && go test . -update)\n" +
-		"apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ccm-baremetal-install\n  namespace: ${NAMESPACE}\ndata:\n  install.yaml: |\n")
-	for line := range strings.Lines(whole.String()) {
+		"apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${CLUSTER_NAME}-ccm-baremetal-install\n  namespace: ${NAMESPACE}\ndata:\n  install.yaml: |\n")
+	// The machines of a new cluster have no image that somebody has loaded by hand.
+	text := strings.ReplaceAll(whole.String(), " image: ", " image: ${IMAGE_REGISTRY}/")
+	for line := range strings.Lines(text) {
 		if line != "\n" {
 			line = "    " + line
 		}
@@ -466,6 +468,47 @@ func TestInstallManifestIsThatOfTheRepository(t *testing.T) {
 	if string(got) != b.String() {
 		t.Errorf("%s is not what manifests/base and manifests/metal3 make: (cd tools/templates && go test . -update) rewrites it", path)
 	}
+}
+
+// Two clusters in one namespace have different addresses, and so no object in
+// common, and nothing that selects both.
+func TestAddOnsOfTwoClustersAreApart(t *testing.T) {
+	of := func(cluster, path string) []string {
+		defer func(name string) { values["CLUSTER_NAME"] = name }(values["CLUSTER_NAME"])
+		values["CLUSTER_NAME"] = cluster
+		return identities(t, path)
+	}
+	for _, path := range []string{"capi/addons/crs.yaml", "capi/addons/install.yaml", proxyFile} {
+		for _, its := range of("staging", path) {
+			if slices.Contains(of("prod", path), its) {
+				t.Errorf("%s: both clusters have %s", path, its)
+			}
+		}
+	}
+}
+
+// identities are the names of a template's objects, and whom they select.
+func identities(t *testing.T, path string) []string {
+	t.Helper()
+	var all []string
+	for _, text := range objects(t, path) {
+		var read struct {
+			object `json:",inline"`
+			Spec   struct {
+				ClusterSelector struct {
+					MatchLabels map[string]string `json:"matchLabels"`
+				} `json:"clusterSelector"`
+			} `json:"spec"`
+		}
+		if err := yaml.Unmarshal([]byte(text), &read); err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, read.Kind+" "+read.Metadata.Name)
+		if selected := read.Spec.ClusterSelector.MatchLabels; len(selected) > 0 {
+			all = append(all, fmt.Sprintf("the selector %v of the %s", selected, read.Kind))
+		}
+	}
+	return all
 }
 
 // What may be read in the management cluster is what is read.

@@ -1,24 +1,25 @@
-# Installs ccm-baremetal into every cluster of the namespace with the label
-# ccm: baremetal, as soon as it has an API server. install.yaml beside this file
-# is manifests/base and manifests/metal3, and must be applied too.
+# Installs ccm-baremetal into the cluster with the label ccm: ${CLUSTER_NAME}, as
+# soon as it has an API server. Each cluster has objects of its own, because each
+# has its own addresses. install.yaml beside this file is manifests/base and
+# manifests/metal3, and must be applied too.
 apiVersion: addons.cluster.x-k8s.io/v1beta2
 kind: ClusterResourceSet
 metadata:
-  name: ccm-baremetal
+  name: ${CLUSTER_NAME}-ccm-baremetal
   namespace: ${NAMESPACE}
 spec:
   strategy: Reconcile # changes here reach the clusters, and undo changes made there
-  clusterSelector: {matchLabels: {ccm: baremetal}}
+  clusterSelector: {matchLabels: {ccm: "${CLUSTER_NAME}"}}
   resources:
-  - {kind: ConfigMap, name: ccm-baremetal-install}
-  - {kind: Secret, name: ccm-baremetal-configuration}
+  - {kind: ConfigMap, name: "${CLUSTER_NAME}-ccm-baremetal-install"}
+  - {kind: Secret, name: "${CLUSTER_NAME}-ccm-baremetal-configuration"}
 ---
 # The configuration, and the way back to this cluster. Its token is made by
 # kubectl create token ccm-baremetal --namespace ${NAMESPACE} --duration 8760h
 apiVersion: v1
 kind: Secret
 metadata:
-  name: ccm-baremetal-configuration
+  name: ${CLUSTER_NAME}-ccm-baremetal-configuration
   namespace: ${NAMESPACE}
 type: addons.cluster.x-k8s.io/resource-set
 stringData:

@@ -1,14 +1,14 @@
 # Instead of crs.yaml and install.yaml, for management clusters with the add-on
-# provider for Helm: installs manifests/chart into every cluster of the namespace
-# with the label ccm: baremetal. What differs between clusters comes from their
-# Cluster objects.
+# provider for Helm: installs manifests/chart into the cluster with the label
+# ccm: ${CLUSTER_NAME}. Each cluster has objects of its own, because each has its
+# own addresses.
 apiVersion: addons.cluster.x-k8s.io/v1alpha1
 kind: HelmChartProxy
 metadata:
-  name: ccm-baremetal
+  name: ${CLUSTER_NAME}-ccm-baremetal
   namespace: ${NAMESPACE}
 spec:
-  clusterSelector: {matchLabels: {ccm: baremetal}}
+  clusterSelector: {matchLabels: {ccm: "${CLUSTER_NAME}"}}
   repoURL: ${CHART_REPOSITORY}
   chartName: ccm-baremetal
   version: 0.1.0
@@ -18,6 +18,7 @@ spec:
   # Nothing waits for its pods: they start before there is a CNI.
   options: {wait: false, install: {createNamespace: false}}
   valuesTemplate: |
+    image: {registry: "${IMAGE_REGISTRY}"}
     nodes:
       metal3: {enabled: true, kubeconfigSecret: ccm-baremetal-management}
     config: |
@@ -35,20 +36,20 @@ spec:
 apiVersion: addons.cluster.x-k8s.io/v1beta2
 kind: ClusterResourceSet
 metadata:
-  name: ccm-baremetal-management
+  name: ${CLUSTER_NAME}-ccm-baremetal-management
   namespace: ${NAMESPACE}
 spec:
   strategy: Reconcile
-  clusterSelector: {matchLabels: {ccm: baremetal}}
+  clusterSelector: {matchLabels: {ccm: "${CLUSTER_NAME}"}}
   resources:
-  - {kind: Secret, name: ccm-baremetal-management}
+  - {kind: Secret, name: "${CLUSTER_NAME}-ccm-baremetal-management"}
 ---
 # Its token is made by
 # kubectl create token ccm-baremetal --namespace ${NAMESPACE} --duration 8760h
 apiVersion: v1
 kind: Secret
 metadata:
-  name: ccm-baremetal-management
+  name: ${CLUSTER_NAME}-ccm-baremetal-management
   namespace: ${NAMESPACE}
 type: addons.cluster.x-k8s.io/resource-set
 stringData:

@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: ccm-baremetal-install
+  name: ${CLUSTER_NAME}-ccm-baremetal-install
   namespace: ${NAMESPACE}
 data:
   install.yaml: |
@@ -57,6 +57,7 @@ data:
       resources:
       - nodes
       verbs:
+      - get
       - update
       - patch
     - apiGroups:
@@ -184,18 +185,16 @@ data:
       name: ccm-baremetal
       namespace: kube-system
     spec:
+      minReadySeconds: 10
       replicas: 2
       selector:
         matchLabels:
           app.kubernetes.io/name: ccm-baremetal
-      strategy:
-        rollingUpdate:
-          maxSurge: 0
-          maxUnavailable: 1
       template:
         metadata:
           labels:
             app.kubernetes.io/name: ccm-baremetal
+            ccm-baremetal.io/shares-host: "true"
         spec:
           affinity:
             nodeAffinity:
@@ -206,32 +205,41 @@ data:
                     operator: Exists
                 weight: 1
             podAntiAffinity:
+              preferredDuringSchedulingIgnoredDuringExecution:
+              - podAffinityTerm:
+                  labelSelector:
+                    matchLabels:
+                      app.kubernetes.io/name: ccm-baremetal
+                  topologyKey: kubernetes.io/hostname
+                weight: 100
               requiredDuringSchedulingIgnoredDuringExecution:
               - labelSelector:
+                  matchExpressions:
+                  - key: ccm-baremetal.io/shares-host
+                    operator: DoesNotExist
                   matchLabels:
                     app.kubernetes.io/name: ccm-baremetal
                 topologyKey: kubernetes.io/hostname
           containers:
           - args:
             - --leader-elect
-            image: ccm-baremetal:v0.1.0
+            - --secure-port=7959
+            - --permit-port-sharing
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.1.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
                 path: /healthz?exclude=configuration-controller
-                port: https
+                port: 7959
                 scheme: HTTPS
               initialDelaySeconds: 20
               periodSeconds: 10
               timeoutSeconds: 5
             name: ccm-baremetal
-            ports:
-            - containerPort: 10258
-              name: https
             readinessProbe:
               httpGet:
                 path: /healthz
-                port: https
+                port: 7959
                 scheme: HTTPS
               periodSeconds: 5
               timeoutSeconds: 5
@@ -247,9 +255,28 @@ data:
               readOnlyRootFilesystem: true
           dnsPolicy: Default
           hostNetwork: true
+          initContainers:
+          - args:
+            - --version
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.1.0
+            imagePullPolicy: IfNotPresent
+            name: port
+            ports:
+            - containerPort: 7959
+              name: https
+            resources:
+              requests:
+                cpu: 20m
+                memory: 64Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
           nodeSelector:
             kubernetes.io/os: linux
-          priorityClassName: system-cluster-critical
+          priorityClassName: system-node-critical
           securityContext:
             runAsGroup: 65532
             runAsNonRoot: true
@@ -258,7 +285,23 @@ data:
               type: RuntimeDefault
           serviceAccountName: ccm-baremetal
           tolerations:
-          - operator: Exists
+          - key: node-role.kubernetes.io/control-plane
+            operator: Exists
+          - key: CriticalAddonsOnly
+            operator: Exists
+          - key: node.cloudprovider.kubernetes.io/uninitialized
+            operator: Exists
+          - key: node.cluster.x-k8s.io/uninitialized
+            operator: Exists
+          - effect: NoSchedule
+            key: node.kubernetes.io/network-unavailable
+            operator: Exists
+          - key: node.kubernetes.io/not-ready
+            operator: Exists
+          - effect: NoExecute
+            key: node.kubernetes.io/unreachable
+            operator: Exists
+            tolerationSeconds: 30
     ---
     apiVersion: policy/v1
     kind: PodDisruptionBudget
@@ -268,11 +311,10 @@ data:
       name: ccm-baremetal
       namespace: kube-system
     spec:
-      maxUnavailable: 1
+      maxUnavailable: 100%
       selector:
         matchLabels:
           app.kubernetes.io/name: ccm-baremetal
-      unhealthyPodEvictionPolicy: AlwaysAllow
     ---
     apiVersion: networking.k8s.io/v1
     kind: NetworkPolicy
@@ -284,7 +326,7 @@ data:
     spec:
       ingress:
       - ports:
-        - port: 10258
+        - port: 7959
           protocol: TCP
       podSelector:
         matchLabels:
@@ -482,7 +524,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
-            image: announcer:v0.1.0
+            image: ${IMAGE_REGISTRY}/announcer:v0.1.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
@@ -544,35 +586,6 @@ data:
         rollingUpdate:
           maxUnavailable: 10%
         type: RollingUpdate
-    ---
-    apiVersion: rbac.authorization.k8s.io/v1
-    kind: ClusterRole
-    metadata:
-      labels:
-        app.kubernetes.io/part-of: ccm-baremetal
-      name: ccm-baremetal-metal3
-    rules:
-    - apiGroups:
-      - ""
-      resources:
-      - nodes
-      verbs:
-      - get
-    ---
-    apiVersion: rbac.authorization.k8s.io/v1
-    kind: ClusterRoleBinding
-    metadata:
-      labels:
-        app.kubernetes.io/part-of: ccm-baremetal
-      name: ccm-baremetal-metal3
-    roleRef:
-      apiGroup: rbac.authorization.k8s.io
-      kind: ClusterRole
-      name: ccm-baremetal-metal3
-    subjects:
-    - kind: ServiceAccount
-      name: ccm-baremetal
-      namespace: kube-system
     ---
     apiVersion: rbac.authorization.k8s.io/v1
     kind: Role

@@ -6,7 +6,7 @@ kind: Cluster
 metadata:
   name: ${CLUSTER_NAME}
   namespace: ${NAMESPACE}
-  labels: {ccm: baremetal} # selected by addons/crs.yaml
+  labels: {ccm: "${CLUSTER_NAME}"} # selected by the files in addons/
 spec:
   clusterNetwork:
     pods: {cidrBlocks: ["${POD_CIDR}"]}
