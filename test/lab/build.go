@@ -8,9 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -20,14 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Version is the Kubernetes that the lab runs; go.mod requires the same.
-const Version = "v1.37.2"
-
 // nodeProgram stands in for a kubelet and is the program in every pod.
 const nodeProgram = "lab-node"
-
-// The programs of a control plane. All are one binary, which goes by its name.
-var controlPlanePrograms = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-proxy", "kubectl"}
 
 // sources is what the programs are built from. They are embedded, so that a
 // test, or a copy of the lab command somewhere else, can build them too.
@@ -35,10 +29,16 @@ var controlPlanePrograms = []string{"etcd", "kube-apiserver", "kube-controller-m
 //go:embed go.mod go.sum controlplane/main.go node/*.go
 var sources embed.FS
 
-// Binaries are the paths of the programs that a lab runs, by their names.
+// Programs are what a lab runs.
+type Programs struct {
+	Kubernetes string   `json:"kubernetes"` // its release, such as "1.34.3"
+	Binaries   Binaries `json:"binaries"`
+}
+
+// Binaries are the paths of programs by their names.
 type Binaries map[string]string
 
-// dir returns the directory of the control plane's programs.
+// dir returns the directory of Kubernetes' programs.
 func (b Binaries) dir() string { return filepath.Dir(b["kubectl"]) }
 
 // Names returns the programs' names, sorted.
@@ -53,52 +53,62 @@ type target struct {
 	links  []string // other names under which it can be called
 }
 
-func controlPlaneTarget() target {
-	major, minor, _ := strings.Cut(strings.TrimPrefix(Version, "v"), ".")
-	minor, _, _ = strings.Cut(minor, ".")
+// compiledVersion returns the release of Kubernetes that go.mod requires.
+func compiledVersion() string {
+	mod, err := sources.ReadFile("go.mod")
+	if err != nil {
+		panic(err) // not embedded: a bug
+	}
+	_, after, _ := strings.Cut(string(mod), "\tk8s.io/kubernetes v")
+	release, _, _ := strings.Cut(after, "\n")
+	return release
+}
+
+func kubernetesTarget(release string) target {
+	major, rest, _ := strings.Cut(release, ".")
+	minor, _, _ := strings.Cut(rest, ".")
 	const v = "-X k8s.io/component-base/version."
 	return target{
-		name: "controlplane", pkg: "./controlplane",
+		name: "kubernetes", pkg: "./controlplane",
 		inputs: []string{"go.mod", "go.sum", "controlplane/main.go"},
-		flags:  []string{"-ldflags", fmt.Sprintf("-s -w %sgitVersion=%s %sgitMajor=%s %sgitMinor=%s", v, Version, v, major, v, minor)},
-		links:  controlPlanePrograms,
+		flags:  []string{"-ldflags", fmt.Sprintf("-s -w %sgitVersion=v%s %sgitMajor=%s %sgitMinor=%s", v, release, v, major, v, minor)},
+		links:  kubernetesPrograms,
 	}
 }
 
 func nodeTarget() target {
-	return target{name: nodeProgram, pkg: "./node", inputs: []string{"node/main.go", "node/pod.go", "node/heartbeat.go"}}
+	inputs, err := fs.Glob(sources, "node/*.go")
+	if err != nil {
+		panic(err) // the pattern is wrong: a bug
+	}
+	return target{name: nodeProgram, pkg: "./node", inputs: inputs}
 }
 
 // Build returns the programs of a lab, and makes those that are missing. The
-// control plane is taken from KUBEBUILDER_ASSETS or from a directory on PATH
-// when all of it is there in the right version; else it is built from its Go
-// modules, once for all labs of this user, below CacheDir. That takes minutes,
-// and out gets a line every ten seconds. Debian packages that the lab needs are
-// installed.
-func Build(ctx context.Context, out io.Writer) (Binaries, error) {
+// wanted Kubernetes is a minor version such as "1.34", or empty for any. It is
+// taken from KUBEBUILDER_ASSETS or from a directory on PATH when all of it is
+// there; else micromamba, mamba or conda installs it from conda-forge, which
+// takes a minute; without them it is compiled from its Go modules, which takes a
+// quarter of an hour. What was made is kept below CacheDir for all labs of this
+// user. Debian packages that the lab needs are installed.
+func Build(ctx context.Context, wanted string, out io.Writer) (Programs, error) {
 	if out == nil {
 		out = io.Discard
 	}
-	if err := installPrograms(ctx, out); err != nil {
-		return nil, err
+	if err := installPrograms(ctx, neededPrograms, out); err != nil {
+		return Programs{}, err
+	}
+	dir, release, err := getKubernetes(ctx, wanted, out)
+	if err != nil {
+		return Programs{}, err
 	}
 	binaries := Binaries{}
-	if dir, ok := findControlPlane(ctx); ok {
-		fmt.Fprintf(out, "control plane: using the one in %s\n", dir)
-		binaries.add(dir, controlPlanePrograms...)
-	} else {
-		dir, err := ensure(ctx, controlPlaneTarget(), out)
-		if err != nil {
-			return nil, err
-		}
-		binaries.add(dir, controlPlanePrograms...)
-	}
-	dir, err := ensure(ctx, nodeTarget(), out)
-	if err != nil {
-		return nil, err
+	binaries.add(dir, kubernetesPrograms...)
+	if dir, err = ensure(ctx, nodeTarget(), out); err != nil {
+		return Programs{}, err
 	}
 	binaries.add(dir, nodeProgram)
-	return binaries, nil
+	return Programs{Kubernetes: release, Binaries: binaries}, nil
 }
 
 func (b Binaries) add(dir string, names ...string) {
@@ -107,34 +117,7 @@ func (b Binaries) add(dir string, names ...string) {
 	}
 }
 
-// findControlPlane looks for a directory that holds every program, all of them
-// of the lab's minor version.
-func findControlPlane(ctx context.Context) (string, bool) {
-	for _, dir := range append([]string{os.Getenv("KUBEBUILDER_ASSETS")}, filepath.SplitList(os.Getenv("PATH"))...) {
-		if dir != "" && fits(ctx, dir) {
-			return dir, true
-		}
-	}
-	return "", false
-}
-
-func fits(ctx context.Context, dir string) bool {
-	for _, name := range controlPlanePrograms {
-		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			return false
-		}
-	}
-	minor := Version[:strings.LastIndexByte(Version, '.')+1]
-	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-proxy"} {
-		out, err := exec.CommandContext(ctx, filepath.Join(dir, name), "--version").Output()
-		if err != nil || !strings.HasPrefix(string(out), "Kubernetes "+minor) {
-			return false
-		}
-	}
-	return true
-}
-
-// CacheDir is where built programs are kept, for all later labs.
+// CacheDir is where programs are kept, for all later labs.
 func CacheDir() (string, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -144,8 +127,19 @@ func CacheDir() (string, error) {
 }
 
 // ensure returns the directory that holds a target, which it builds unless that
-// was done before. Of several programs that want the same, one builds.
+// was done before.
 func ensure(ctx context.Context, t target, out io.Writer) (string, error) {
+	dir, err := kept(t.name+"-"+t.hash(), func(work string) error { return t.buildInto(ctx, work, out) })
+	if err != nil {
+		return "", fmt.Errorf("build %s: %w", t.name, err)
+	}
+	return dir, nil
+}
+
+// kept returns the directory called name in the cache. Unless it is there, fill
+// makes it, under another name: it appears as a whole or not at all. Of several
+// programs that want the same, one makes it.
+func kept(name string, fill func(work string) error) (string, error) {
 	cache, err := CacheDir()
 	if err != nil {
 		return "", err
@@ -153,7 +147,7 @@ func ensure(ctx context.Context, t target, out io.Writer) (string, error) {
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
 	}
-	dir := filepath.Join(cache, t.name+"-"+t.hash())
+	dir := filepath.Join(cache, name)
 	if used(dir) {
 		return dir, nil
 	}
@@ -165,10 +159,17 @@ func ensure(ctx context.Context, t target, out io.Writer) (string, error) {
 	if used(dir) {
 		return dir, nil
 	}
-	if err := t.buildInto(ctx, dir, out); err != nil {
-		return "", fmt.Errorf("build %s: %w", t.name, err)
+	work := dir + ".new"
+	if err := os.RemoveAll(work); err != nil {
+		return "", err
 	}
-	return dir, prune(filepath.Join(cache, t.name+"-*"))
+	if err := fill(work); err != nil {
+		return "", errors.Join(err, os.RemoveAll(work))
+	}
+	if err := os.Rename(work, dir); err != nil {
+		return "", err
+	}
+	return dir, prune(filepath.Join(cache, "*-*"))
 }
 
 // used says whether dir exists, and notes that it is in use.
@@ -212,8 +213,7 @@ func (t target) hash() string {
 	return hex.EncodeToString(h.Sum(nil))[:16]
 }
 
-// buildInto makes dir with the binary and its other names. It appears as a
-// whole or not at all.
+// buildInto makes dir with the binary and its other names.
 func (t target) buildInto(ctx context.Context, dir string, out io.Writer) error {
 	source, err := os.MkdirTemp("", "ccm-lab-build-")
 	if err != nil {
@@ -223,22 +223,18 @@ func (t target) buildInto(ctx context.Context, dir string, out io.Writer) error 
 	if err := os.CopyFS(source, sources); err != nil {
 		return err
 	}
-	work := dir + ".new"
-	if err := os.RemoveAll(work); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(work, 0o755); err != nil {
+	if err := t.compile(ctx, source, filepath.Join(dir, t.name), out); err != nil {
 		return err
-	}
-	if err := t.compile(ctx, source, filepath.Join(work, t.name), out); err != nil {
-		return errors.Join(err, os.RemoveAll(work))
 	}
 	for _, link := range t.links {
-		if err := os.Symlink(t.name, filepath.Join(work, link)); err != nil {
+		if err := os.Symlink(t.name, filepath.Join(dir, link)); err != nil {
 			return err
 		}
 	}
-	return os.Rename(work, dir)
+	return nil
 }
 
 // lockFile waits until nobody else holds the lock called path. The kernel gives

@@ -10,14 +10,34 @@ import (
 	"time"
 )
 
-func TestVersionIsThatOfTheModule(t *testing.T) {
-	mod, err := sources.ReadFile("go.mod")
+// TestDependenciesAreThoseOfTheProduct keeps what both modules need from being
+// compiled twice, which is most of the time that the first demo takes.
+func TestDependenciesAreThoseOfTheProduct(t *testing.T) {
+	products := requirements(t, "../../go.mod")
+	for module, version := range requirements(t, "go.mod") {
+		if other, ok := products[module]; ok && other != version {
+			t.Errorf("%s is %s here and %s in the product's go.mod", module, version, other)
+		}
+	}
+}
+
+// requirements returns the versions of modules that a go.mod requires.
+func requirements(t *testing.T, file string) map[string]string {
+	t.Helper()
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(string(mod), "\tk8s.io/kubernetes "+Version+"\n") {
-		t.Errorf("go.mod does not require k8s.io/kubernetes %s, which the lab says it runs", Version)
+	versions := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		if words := strings.Fields(line); strings.HasPrefix(line, "\t") && len(words) > 1 && words[1][0] == 'v' {
+			versions[words[0]] = words[1]
+		}
 	}
+	if len(versions) < 50 {
+		t.Fatalf("%s requires %d modules, which cannot be all", file, len(versions))
+	}
+	return versions
 }
 
 // TestEnsureBuildsOnce lets several programs want the same binary at once.
@@ -122,44 +142,12 @@ func TestHashCoversInputsAndFlags(t *testing.T) {
 		"other flags":    func(x *target) { x.flags = append(x.flags, "-race") },
 		"another source": func(x *target) { x.inputs = x.inputs[1:] },
 	} {
-		x := controlPlaneTarget()
+		x := kubernetesTarget("1.37.2")
 		change(&x)
 		if other, ok := seen[x.hash()]; ok {
 			t.Errorf("%s has the hash of %s", name, other)
 		}
 		seen[x.hash()] = name
-	}
-}
-
-// TestFoundControlPlane looks at directories of programs that only say their
-// version.
-func TestFoundControlPlane(t *testing.T) {
-	full, old, part := t.TempDir(), t.TempDir(), t.TempDir()
-	for _, name := range controlPlanePrograms {
-		fake(t, full, name, "Kubernetes v1.37.9")
-		fake(t, old, name, "Kubernetes v1.36.1")
-	}
-	fake(t, part, "kube-apiserver", "Kubernetes v1.37.9")
-	for _, test := range []struct {
-		assets, path, want string
-	}{
-		{"", old + ":" + part, ""},
-		{"", old + ":" + full, full},
-		{full, old, full},
-		{part, old, ""},
-	} {
-		t.Setenv("KUBEBUILDER_ASSETS", test.assets)
-		t.Setenv("PATH", test.path+":/usr/bin:/bin")
-		if got, ok := findControlPlane(t.Context()); got != test.want || ok != (test.want != "") {
-			t.Errorf("KUBEBUILDER_ASSETS=%s PATH=%s: %q, want %q", test.assets, test.path, got, test.want)
-		}
-	}
-}
-
-func fake(t *testing.T, dir, name, version string) {
-	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho "+version+"\n"), 0o700); err != nil {
-		t.Fatal(err)
 	}
 }
 

@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/client-go/kubernetes"
 )
 
@@ -83,6 +85,8 @@ func (l *Lab) runAPI(ctx context.Context, a apiServer) error {
 		"--service-account-signing-key-file", l.pki(accountKey),
 		"--service-cluster-ip-range", servicesV4+","+servicesV6,
 		"--allow-privileged",
+		"--enable-admission-plugins", "NodeRestriction",
+		"--kubelet-preferred-address-types", string(corev1.NodeInternalIP),
 		"--audit-policy-file", filepath.Join(l.dir, "audit-policy.yaml"),
 		"--audit-log-path", a.audit,
 		"--audit-log-maxsize", "100000", // megabytes: never start another file
@@ -100,6 +104,12 @@ func (l *Lab) runAPI(ctx context.Context, a apiServer) error {
 func (l *Lab) StopAPI() error { return l.killOwn(ControlPlane, "kube-apiserver") }
 
 func (l *Lab) startControllers(ctx context.Context) error {
+	if l.state.Kubelets {
+		if _, err := l.startOwn(ControlPlane, "kube-scheduler", l.state.Binaries["kube-scheduler"],
+			"--kubeconfig", l.pki("controller-manager.kubeconfig"), "--leader-elect=false", "--cert-dir", l.pki("")); err != nil {
+			return err
+		}
+	}
 	controllers := "*,-node-lifecycle-controller,-node-ipam-controller"
 	if l.state.NodeLifecycle {
 		controllers = "*,-node-ipam-controller"
@@ -113,6 +123,7 @@ func (l *Lab) startControllers(ctx context.Context) error {
 		"--cluster-cidr", podsV4+","+podsV6,
 		"--node-monitor-period", "1s",
 		"--node-monitor-grace-period", NodeGracePeriod.String(),
+		"--flex-volume-plugin-dir", filepath.Join(l.dir, "volume-plugins"), // else it makes a directory in /usr/libexec
 		"--cert-dir", l.pki(""))
 	if err != nil {
 		return err
@@ -123,13 +134,22 @@ func (l *Lab) startControllers(ctx context.Context) error {
 	})
 }
 
+// nftablesByDefault is the first Kubernetes whose kube-proxy has this mode without
+// being told that it may.
+var nftablesByDefault = version.MustParseGeneric("1.31")
+
 // startProxies starts all before it waits for any.
 func (l *Lab) startProxies(ctx context.Context) error {
+	gates := ""
+	if !atLeast(l.state.Kubernetes, nftablesByDefault) {
+		gates = "NFTablesProxyMode=true"
+	}
 	for _, node := range l.Nodes() {
 		if _, err := l.startOwn(node.Name, "kube-proxy", l.state.Binaries["kube-proxy"],
 			"--kubeconfig", l.pki("proxy.kubeconfig"),
 			"--hostname-override", node.Name,
 			"--proxy-mode", "nftables",
+			"--feature-gates", gates,
 			"--cluster-cidr", podsV4+","+podsV6,
 			// These would be written to files that only the real host has.
 			"--conntrack-max-per-core", "0",

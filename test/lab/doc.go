@@ -1,8 +1,13 @@
-// Package lab runs a real Kubernetes cluster on one machine, without container
-// engine and images: etcd, kube-apiserver, kube-controller-manager and a
-// kube-proxy per node, as processes in network namespaces. What is faked is
-// the kubelet: Nodes and Pods are objects that the lab writes, and behind each
-// Pod a process listens on its address.
+// Package lab runs a real Kubernetes cluster on one machine: etcd, kube-apiserver,
+// kube-controller-manager and a kube-proxy per node, as processes in network
+// namespaces.
+//
+// With Options.Kubelets every node is a machine of its own besides: a kubelet and a
+// containerd have their own processes, mounts, /var and control groups, a scheduler
+// places pods, and these run from images. Of a containerd or Docker that is there
+// already only the program is used. Without Kubelets a lab is up sooner and needs
+// less: Nodes and Pods are objects that the lab writes, and behind each Pod a process
+// listens on its address.
 //
 //	                 sw: the switch, a bridge
 //	┌─────────┬─────────┬───┴─────┬─────────┬─────────┐
@@ -17,8 +22,8 @@
 // route. Addresses .100 to .199 are free for pools, and .201 to .254 are the
 // senders of the questions that Watch asks.
 //
-// Outside of its namespaces a lab has only one directory below StateDir. Down
-// removes both and ends what was started, also when the program that called Up
+// Outside of its namespaces a lab has only one directory below StateDir, and a
+// control group for each node with a kubelet. Down removes them all and ends what was started, also when the program that called Up
 // is dead; Up begins by doing that for what it finds of an earlier lab of the
 // same name.
 package lab

@@ -186,14 +186,21 @@ func nft(ctx context.Context, namespace, script string) error {
 // KillNode is a power failure: the node is off the switch, and nothing runs on
 // it any more.
 func (l *Lab) KillNode(ctx context.Context, node string) error {
+	h, err := l.Host(node)
+	if err != nil {
+		return err
+	}
 	if err := l.Cut(ctx, node); err != nil {
 		return err
 	}
-	return l.killAll(l.namespace(node))
+	if err := l.killAll(h.Namespace); err != nil {
+		return err
+	}
+	return l.removeGroups(h)
 }
 
 // ReviveNode turns the power on again: the node is healed, and what the lab
-// itself ran on it (kube-proxy, heartbeat, pods) runs again. What the caller
+// itself ran on it (kube-proxy, kubelet, heartbeat, pods) runs again. What the caller
 // had started is the caller's to start.
 func (l *Lab) ReviveNode(ctx context.Context, node string) error {
 	if err := l.Heal(ctx, node); err != nil {

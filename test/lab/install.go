@@ -18,9 +18,18 @@ var neededPrograms = []program{
 	{"nft", "nftables"}, // also called by kube-proxy
 }
 
+// kubeletPrograms are what nodes with kubelets need besides.
+func kubeletPrograms() []program {
+	needed := []program{{"containerd", "containerd"}, {"ctr", "containerd"}, {"runc", "runc"}}
+	if _, err := networkPlugins(); err != nil {
+		needed = append(needed, program{"ptp", "containernetworking-plugins"}) // it is never on PATH
+	}
+	return needed
+}
+
 // installPrograms installs the packages of missing programs, and says so.
-func installPrograms(ctx context.Context, out io.Writer) error {
-	missing := missingPackages(neededPrograms)
+func installPrograms(ctx context.Context, needed []program, out io.Writer) error {
+	missing := missingPackages(needed)
 	if len(missing) == 0 {
 		return nil
 	}

@@ -24,9 +24,18 @@ type Options struct {
 	Nodes int       // 1 to MaxNodes; default 3
 	Out   io.Writer // gets a line per step; nil means nobody does
 
+	// Kubernetes is the wanted minor version, such as "1.34". Empty means the one
+	// that is had the quickest.
+	Kubernetes string
+
 	// Detach lets the lab live on when the caller ends. Otherwise its
 	// processes are killed with the caller, however that ends.
 	Detach bool
+
+	// Kubelets makes every node a machine of its own with containerd and a
+	// kubelet, on which a scheduler places pods. It includes NodeLifecycle.
+	// Otherwise the lab itself writes Nodes and Pods, which is quicker.
+	Kubelets bool
 
 	// NodeLifecycle has every node renew its Lease once a second, and the
 	// controller-manager declare a node NotReady that has not done so for
@@ -58,22 +67,32 @@ type Lab struct {
 }
 
 // Up makes a lab and returns when its API server, controller-manager and
-// kube-proxies work and its Nodes exist. It first builds what is missing, which
-// takes minutes the first time. What dead labs have left is removed; when a lab
+// kube-proxies work and its Nodes exist. It first gets what is missing, as Build
+// does. What dead labs have left is removed; when a lab
 // of the same name is alive, Up fails. When Up fails it leaves nothing.
 func Up(ctx context.Context, o Options) (*Lab, error) {
 	o = o.withDefaults()
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	binaries, err := Build(ctx, o.Out)
+	programs, err := Build(ctx, o.Kubernetes, o.Out)
 	if err != nil {
 		return nil, err
 	}
-	l, err := replace(o, binaries)
+	var image string
+	if o.Kubelets {
+		if err := installPrograms(ctx, kubeletPrograms(), o.Out); err != nil {
+			return nil, err
+		}
+		if image, err = podArchive(ctx, programs.Binaries); err != nil {
+			return nil, err
+		}
+	}
+	l, err := replace(o, programs)
 	if err != nil {
 		return nil, err
 	}
+	l.state.PodImage = image
 	if err := l.up(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("lab %s: %w", o.Name, err), l.Down())
 	}
@@ -90,6 +109,7 @@ func (o Options) withDefaults() Options {
 	if o.Out == nil {
 		o.Out = io.Discard
 	}
+	o.NodeLifecycle = o.NodeLifecycle || o.Kubelets // who else takes the taint off a new Node?
 	return o
 }
 
@@ -113,7 +133,7 @@ func checkName(name string) error {
 }
 
 // replace makes the files of a new lab in place of those of a dead one.
-func replace(o Options, binaries Binaries) (*Lab, error) {
+func replace(o Options, programs Programs) (*Lab, error) {
 	unlock, err := lockLabs()
 	if err != nil {
 		return nil, err
@@ -122,7 +142,7 @@ func replace(o Options, binaries Binaries) (*Lab, error) {
 	if err := sweep(o.Name, o.Out); err != nil {
 		return nil, err
 	}
-	return create(o, binaries)
+	return create(o, programs)
 }
 
 // lockLabs lets one program at a time sweep and create, so that of two that
@@ -185,14 +205,14 @@ func (l *Lab) Alive() bool {
 }
 
 // create writes the state of a new lab.
-func create(o Options, binaries Binaries) (*Lab, error) {
+func create(o Options, programs Programs) (*Lab, error) {
 	owner, err := identify(os.Getpid())
 	if err != nil {
 		return nil, err
 	}
 	l := newLab(state{
-		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Binaries: binaries,
-		NodeLifecycle: o.NodeLifecycle, Uninitialized: o.Uninitialized,
+		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs,
+		Kubelets: o.Kubelets, NodeLifecycle: o.NodeLifecycle, Uninitialized: o.Uninitialized,
 	}, o.Out)
 	if err := l.checkNamespaces(); err != nil {
 		return nil, err
@@ -258,6 +278,9 @@ func (l *Lab) up(ctx context.Context) error {
 // Name returns the name of the lab.
 func (l *Lab) Name() string { return l.state.Name }
 
+// Kubernetes returns the release that the lab runs, such as "1.34.3".
+func (l *Lab) Kubernetes() string { return l.state.Kubernetes }
+
 // Dir returns a directory for files of the caller, which Down removes.
 func (l *Lab) Dir() string { return l.dir }
 
@@ -275,7 +298,7 @@ func (l *Lab) Down() error {
 		errs = append(errs, l.killAll(ns))
 	}
 	l.spawner.close()
-	errs = append(errs, l.removeNetwork())
+	errs = append(errs, l.removeGroups(l.Nodes()...), l.removeNetwork())
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("take lab %s down: %w", l.state.Name, err)
 	}

@@ -27,6 +27,9 @@ const (
 
 // createNodes makes the Node objects, as each node's kubelet would.
 func (l *Lab) createNodes(ctx context.Context) error {
+	if l.state.Kubelets {
+		return l.startKubelets(ctx)
+	}
 	for _, h := range l.Nodes() {
 		if err := l.createNode(ctx, h); err != nil {
 			return fmt.Errorf("node %s: %w", h.Name, err)
@@ -59,7 +62,7 @@ func (l *Lab) createNode(ctx context.Context, h Host) error {
 	if _, err := nodes.Patch(ctx, h.Name, types.MergePatchType, taints, metav1.PatchOptions{}); err != nil {
 		return err
 	}
-	status, err := json.Marshal(map[string]any{"status": nodeStatus(h)})
+	status, err := json.Marshal(map[string]any{"status": l.nodeStatus(h)})
 	if err != nil {
 		return err
 	}
@@ -86,7 +89,7 @@ func (l *Lab) nodeObject(h Host) *corev1.Node {
 	return node
 }
 
-func nodeStatus(h Host) corev1.NodeStatus {
+func (l *Lab) nodeStatus(h Host) corev1.NodeStatus {
 	now := metav1.Now()
 	return corev1.NodeStatus{
 		Addresses: []corev1.NodeAddress{
@@ -98,7 +101,7 @@ func nodeStatus(h Host) corev1.NodeStatus {
 			Type: corev1.NodeReady, Status: corev1.ConditionTrue, Reason: "KubeletReady",
 			LastHeartbeatTime: now, LastTransitionTime: now,
 		}},
-		NodeInfo: corev1.NodeSystemInfo{OperatingSystem: "linux", Architecture: "amd64", KubeletVersion: Version},
+		NodeInfo: corev1.NodeSystemInfo{OperatingSystem: "linux", Architecture: "amd64", KubeletVersion: "v" + l.state.Kubernetes},
 	}
 }
 

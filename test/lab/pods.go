@@ -25,7 +25,9 @@ const (
 // AppLabel is the label by which a Service selects the pods of an app.
 const AppLabel = "app"
 
-// A Pod is a Pod object with a process behind it that serves on its addresses.
+// A Pod is a Pod object with a process behind it that serves on its addresses. On a
+// node with a kubelet it is in a container; what a kubelet writes, such as whether
+// the pod is ready, the lab does not write there.
 type Pod struct {
 	Namespace, Name, Node string
 	IPv4, IPv6            netip.Addr
@@ -39,6 +41,9 @@ func (p Pod) process() string { return "pod." + p.Namespace + "." + p.Name }
 func (l *Lab) RunPods(ctx context.Context, namespace, app string, nodes ...string) ([]Pod, error) {
 	if err := l.ensureNamespace(ctx, namespace); err != nil {
 		return nil, err
+	}
+	if l.state.Kubelets {
+		return l.runContainers(ctx, namespace, app, nodes)
 	}
 	var pods []Pod
 	for _, node := range nodes {
@@ -148,6 +153,9 @@ func (l *Lab) waitServing(ctx context.Context, p Pod) error {
 // SetPodReady writes the readiness of a pod, as its probe would. The process
 // goes on serving.
 func (l *Lab) SetPodReady(ctx context.Context, p Pod, ready bool) error {
+	if l.state.Kubelets {
+		return fmt.Errorf("set pod %s/%s ready=%v: its kubelet does that", p.Namespace, p.Name, ready)
+	}
 	status := conditionStatus(ready)
 	now := time.Now().UTC().Format(time.RFC3339)
 	patch := fmt.Sprintf(`{"status":{"phase":"Running","startTime":%q,"conditions":[
@@ -185,6 +193,9 @@ func (l *Lab) deletePod(ctx context.Context, p Pod) error {
 	err := l.client.CoreV1().Pods(p.Namespace).Delete(ctx, p.Name, metav1.DeleteOptions{GracePeriodSeconds: &now})
 	if apierrors.IsNotFound(err) {
 		err = nil
+	}
+	if l.state.Kubelets {
+		return err
 	}
 	return errors.Join(err, l.endOwn(p.Node, p.process()), ip(ctx, l.namespace(p.Node), []string{
 		fmt.Sprintf("address delete %s/32 dev lo", p.IPv4),

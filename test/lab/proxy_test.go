@@ -58,10 +58,12 @@ func testProxy(t *testing.T, l *Lab) {
 	}
 
 	proxy.Set(apiproxy.GoneOnce("services"), apiproxy.CutWatches("services", 300*time.Millisecond))
-	if _, err := services.Watch(t.Context(), metav1.ListOptions{}); !apierrors.IsResourceExpired(err) && !apierrors.IsGone(err) {
+	// An API server may take three seconds to begin a watch of the newest version.
+	cached := metav1.ListOptions{ResourceVersion: "0"}
+	if _, err := services.Watch(t.Context(), cached); !apierrors.IsResourceExpired(err) && !apierrors.IsGone(err) {
 		t.Errorf("first watch: %v, want that its history is gone", err)
 	}
-	watch, err := services.Watch(t.Context(), metav1.ListOptions{})
+	watch, err := services.Watch(t.Context(), cached)
 	if err != nil {
 		t.Fatal(err)
 	}

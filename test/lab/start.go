@@ -180,5 +180,6 @@ func environment() []string {
 // environment has the control plane's programs, kubectl among them, before
 // others on its path, and gives them all rights.
 func (l *Lab) environment() []string {
-	return append(environment(), "KUBECONFIG="+l.AdminKubeconfig(), "PATH="+l.state.Binaries.dir()+":"+os.Getenv("PATH"))
+	return append(environment(), "KUBECONFIG="+l.AdminKubeconfig(), "KUBECACHEDIR="+filepath.Join(l.dir, "kubectl"), // what it knows of another lab is wrong here
+		"PATH="+l.state.Binaries.dir()+":"+os.Getenv("PATH"))
 }

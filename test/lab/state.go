@@ -27,7 +27,10 @@ type state struct {
 	Detached bool      `json:"detached"`
 	Owner    processID `json:"owner"` // the program that called Up
 	Up       bool      `json:"up"`    // Up has come to its end
-	Binaries Binaries  `json:"binaries"`
+	Programs
+
+	Kubelets bool   `json:"kubelets,omitempty"`
+	PodImage string `json:"podImage,omitempty"` // the archive with the image of pods
 
 	NodeLifecycle bool `json:"nodeLifecycle,omitempty"`
 	Uninitialized bool `json:"uninitialized,omitempty"`

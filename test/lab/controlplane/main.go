@@ -1,10 +1,11 @@
-// Command controlplane is the Kubernetes control plane of the lab in one
-// binary: which program it is follows from the name it is called by, as in
-// busybox. One binary shares most of the compile and link work, and so much of
-// the disk, that five separate ones would repeat.
+// Command controlplane is the Kubernetes of the lab in one binary: which program
+// it is follows from the name it is called by, as in busybox. One binary shares
+// most of the compile and link work, and so much of the disk, that separate ones
+// would repeat.
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,6 +19,8 @@ import (
 	kubeapiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
 	kubecontrollermanager "k8s.io/kubernetes/cmd/kube-controller-manager/app"
 	kubeproxy "k8s.io/kubernetes/cmd/kube-proxy/app"
+	kubescheduler "k8s.io/kubernetes/cmd/kube-scheduler/app"
+	kubelet "k8s.io/kubernetes/cmd/kubelet/app"
 )
 
 func main() {
@@ -32,10 +35,14 @@ func main() {
 		run(kubeapiserver.NewAPIServerCommand())
 	case "kube-controller-manager":
 		run(kubecontrollermanager.NewControllerManagerCommand())
+	case "kube-scheduler":
+		run(kubescheduler.NewSchedulerCommand())
 	case "kube-proxy":
 		run(kubeproxy.NewProxyCommand())
+	case "kubelet":
+		run(kubelet.NewKubeletCommand(context.Background()))
 	default:
-		fmt.Fprintf(os.Stderr, "controlplane: called as %q; call it as etcd, kube-apiserver, kube-controller-manager, kube-proxy or kubectl\n", name)
+		fmt.Fprintf(os.Stderr, "controlplane: called as %q, which is no program of Kubernetes\n", name)
 		os.Exit(2)
 	}
 }

@@ -44,14 +44,10 @@ func newStorm(t *testing.T, namespace string) *storm {
 	_, err := cluster.Client().CoreV1().Namespaces().Create(bounded(t), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}, metav1.CreateOptions{})
 	must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
-	w, err := cluster.Client().CoreV1().Services(namespace).Watch(ctx, metav1.ListOptions{})
-	must(t, err)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for e := range w.ResultChan() {
-			s.see(e)
-		}
+		s.watch(ctx)
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -74,6 +70,22 @@ func empty(t *testing.T, namespace string) {
 		}
 		return errors.Join(err, listErr, errors.New("there are some"))
 	})
+}
+
+// watch sees all that happens in the namespace until ctx ends. Each watch begins with
+// what the API server has in its cache: one of the newest version may be refused after
+// three seconds.
+func (s *storm) watch(ctx context.Context) {
+	for ctx.Err() == nil {
+		w, err := cluster.Client().CoreV1().Services(s.namespace).Watch(ctx, metav1.ListOptions{ResourceVersion: "0"})
+		if err != nil {
+			time.Sleep(50 * time.Millisecond)
+			continue
+		}
+		for e := range w.ResultChan() {
+			s.see(e)
+		}
+	}
 }
 
 func (s *storm) see(e apiwatch.Event) {
@@ -151,6 +163,8 @@ func (s *storm) lags() []time.Duration {
 	return all
 }
 
+// Slow: the API server needs its time for so many writes, and then for a minute
+// nothing may be written.
 func TestThousandServicesAtOnce(t *testing.T) {
 	atRest(t)
 	const n = 1000

@@ -71,7 +71,7 @@ func wideService(name, app string) *corev1.Service {
 // its announcer, until the test ends.
 func startSidecars(t *testing.T) {
 	t.Helper()
-	root, err := product.Root(bounded(t))
+	root, err := lab.Root(bounded(t))
 	must(t, err)
 	text, err := os.ReadFile(filepath.Join(root, "manifests", "bgp-frr", "frr.yaml"))
 	must(t, err)

@@ -40,7 +40,7 @@ func buildFRRK8s(t *testing.T) *frrK8sRelease {
 	if _, err := os.Stat(frrLibrary + "frr-reload.py"); err != nil {
 		t.Fatalf("frr-k8s reloads FRR by that: %v; scripts/need installs it", err)
 	}
-	root, err := product.Root(t.Context())
+	root, err := lab.Root(t.Context())
 	must(t, err)
 	r := &frrK8sRelease{module: frrK8sModule(t), programs: t.TempDir(), reloader: map[string]string{}}
 	cmd := exec.Command("go", "build", "-ldflags", "-s -w", "-o", r.programs+"/",
@@ -220,7 +220,7 @@ func logTails(t *testing.T, own string) {
 // frrK8sModule returns the directory of frr-k8s's source.
 func frrK8sModule(t *testing.T) string {
 	t.Helper()
-	root, err := product.Root(t.Context())
+	root, err := lab.Root(t.Context())
 	must(t, err)
 	cmd := exec.Command("go", "mod", "download", "-json", "github.com/metallb/frr-k8s")
 	cmd.Dir = filepath.Join(root, "tools", "frrk8s")

@@ -75,6 +75,8 @@ func single(t *testing.T, o *observe.Observation, from time.Time, bound time.Dur
 	return cluster.HostOf(mac)
 }
 
+// Slow: twenty times, for a median, a node is cut off and plugged in again, which
+// counts after five seconds.
 func TestOwnerCutFromTheSwitchIsReplaced(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "cut")
@@ -193,8 +195,8 @@ func TestSIGTERMOfTheOwnerLosesNoRequest(t *testing.T) {
 	}
 }
 
-// For a minute (ten in a soak) there is no API server, and the owner dies
-// meanwhile.
+// For a minute there is no API server, in a soak for five, and the owner dies
+// meanwhile. Slow, because that minute is what is promised.
 func TestB070APIServerDownChangesNothing(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "b070")

@@ -52,7 +52,7 @@ func TestMetricsAreServed(t *testing.T) {
 // made from texts of tests and not from running programs.
 func documented(t *testing.T, page, prefix string) {
 	t.Helper()
-	root, err := product.Root(bounded(t))
+	root, err := lab.Root(bounded(t))
 	must(t, err)
 	reference, err := os.ReadFile(filepath.Join(root, "docs", "reference", "metrics.md"))
 	must(t, err)

@@ -60,7 +60,7 @@ func managed(t *testing.T) (*lab.Management, dynamic.Interface) {
 // by the file of manifests/capi/management.
 func serveHosts(t *testing.T, kubectl func(context.Context, ...string) (string, error)) {
 	t.Helper()
-	root, err := product.Root(bounded(t))
+	root, err := lab.Root(bounded(t))
 	must(t, err)
 	rights, err := os.ReadFile(filepath.Join(root, "manifests", "capi", "management", "rbac.yaml"))
 	must(t, err)
@@ -82,7 +82,7 @@ func serveHosts(t *testing.T, kubectl func(context.Context, ...string) (string, 
 // comes last, judges it too.
 func overlay(t *testing.T, name string) {
 	t.Helper()
-	root, err := product.Root(bounded(t))
+	root, err := lab.Root(bounded(t))
 	must(t, err)
 	_, err = cluster.Kubectl(bounded(t), "apply", "-k", filepath.Join(root, "manifests", name))
 	must(t, err)

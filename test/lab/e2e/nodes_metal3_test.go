@@ -92,7 +92,8 @@ func frozen(name, annotation string) host {
 
 // Every row of the decision table, with the real API servers: what is said of
 // the Nodes, which are tainted, and which are deleted, once that is allowed. The
-// management cluster dies at each stage; Services notice nothing of all that.
+// management cluster dies at each stage; Services notice nothing of all that. Slow,
+// because each stage waits for deletions that must not come.
 func TestB155MachinesOfMetal3(t *testing.T) {
 	atRest(t)
 	s, a, o := serving(t, "metal3")

@@ -13,7 +13,8 @@ import (
 )
 
 // A thousand Nodes that join at once are initialized with the flags of our
-// manifests in less than a minute, and then nothing is written.
+// manifests in less than a minute, and then nothing is written. Slow, because the
+// API server creates and deletes them one by one.
 func TestThousandNodesAreInitialized(t *testing.T) {
 	atRest(t)
 	const n, bound = 1000, 3 * time.Minute // three times the minute, on a shared machine

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -18,7 +19,8 @@ import (
 )
 
 // TestOwnership looks at 50 addresses over four nodes from a client: who
-// answers, and when nobody does, while nodes die, stall, leave and come back.
+// answers, and when nobody does, while nodes die, stall, leave and come back. Slow,
+// because all announcers are restarted for other settings, and settle by them.
 func TestOwnership(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { startMissing(t) })
@@ -40,7 +42,6 @@ func TestOwnership(t *testing.T) {
 	t.Run("ReleasesSideBySide", f.testReleasesSideBySide)
 	t.Run("Drains", f.testDrains)
 	t.Run("B077TwoLeaveAtOnce", f.testB077TwoLeaveAtOnce)
-	t.Run("BusyMachine", f.testBusyMachine)
 	t.Run("Stalls", f.testStalls)
 	t.Run("Crashes", f.testCrashes)
 	t.Run("StaleNode", f.testStaleNode)
@@ -128,18 +129,15 @@ func (f *fleet) testRollingUpdate(t *testing.T) {
 	}
 }
 
-// All announcers are replaced by those of the next release, whose election rules
-// differ: a node that comes back settles by them, and takes its addresses at once
-// by the former ones. As long as one of the former announcers is left, all obey
-// its rules. So each address has one owner all the time, and when the last one has
-// gone the new rules are in force.
+// The announcers of the release before are replaced by today's, one after the other.
+// As long as one of them is left, all obey its election rules, so each address has one
+// owner all the time. A node that comes back settles before it takes its addresses.
 func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	const settle = 8 * time.Second
 	defer restarted(t, document)
-	root, err := product.Root(t.Context())
+	release, err := lab.FormerRelease(t.Context())
 	must(t, err)
-	former, err := product.BuildFormer(t.Context(), root, t.TempDir())
-	must(t, err)
+	former := filepath.Join(release, "bin", product.Announcer)
 	enforce(t, withMembership(fmt.Sprintf("settle: %s", settle)))
 	kill(t)(names()...)
 	forgetThePast(t)
@@ -245,7 +243,9 @@ func (f *fleet) silentNode(t *testing.T, node string) {
 // Eight programs that want all of both CPUs are no reason for any move. The
 // machine may be short of them for reasons of its own, so one attempt of three
 // has to show it.
-func (f *fleet) testBusyMachine(t *testing.T) {
+func TestBusyMachineMovesNoAddress(t *testing.T) {
+	atRest(t)
+	f := launch(t, "busy")
 	const attempts = 3
 	for i := range attempts {
 		f.settled(t, time.Now(), patience)

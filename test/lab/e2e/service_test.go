@@ -190,13 +190,15 @@ func TestB002DoubledPoolNameKeepsTheLastGoodDocument(t *testing.T) {
 	}
 }
 
+// Its addresses are no other test's: one that was just freed is given out last, and
+// then the Services would have others than the first.
 func TestB010PoolGrownAtTheLowEndMovesNobody(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { must(t, installed.Configure(context.Background(), document)) })
 	withPool := func(addresses string) string {
 		return document + "- name: narrow\n  autoAssign: false\n  addresses: " + addresses + "\n"
 	}
-	enforce(t, withPool("[198.51.100.170-198.51.100.177]"))
+	enforce(t, withPool("[198.51.100.190-198.51.100.197]"))
 	for i := range 5 {
 		s := lab.LoadBalancer("b010", fmt.Sprintf("s%d", i), "web")
 		s.Annotations = map[string]string{"ccm-baremetal.io/pool": "narrow"}
@@ -204,7 +206,7 @@ func TestB010PoolGrownAtTheLowEndMovesNobody(t *testing.T) {
 	}
 	before := held(t, "b010")
 	mark := time.Now()
-	for _, addresses := range []string{"[198.51.100.167-198.51.100.177]", "[198.51.100.167-198.51.100.175, 198.51.100.177]"} {
+	for _, addresses := range []string{"[198.51.100.187-198.51.100.197]", "[198.51.100.187-198.51.100.195, 198.51.100.197]"} {
 		enforce(t, withPool(addresses))
 	}
 	time.Sleep(3 * time.Second)

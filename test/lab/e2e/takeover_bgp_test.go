@@ -145,16 +145,19 @@ func (a *advertised) neverGone() {
 	}
 }
 
-// importIt writes the document, and copies the password as the report says.
+// importIt writes the document, and copies the password as the report says. The only
+// loss is the selector that keeps pods from taking the place of the stand-ins.
 func (a *advertised) importIt() {
-	out, code := command(a.t, "import", "--cluster", "-o", "json")
+	out, code := command(a.t, "import", "--cluster", "--allow-loss", "-o", "json")
 	var got struct {
-		Document         string
-		Losses, Services []json.RawMessage
-		Notes            []struct{ Message string }
-		InUse            int
+		Document string
+		Losses   []struct{ Path string }
+		Services []json.RawMessage
+		Notes    []struct{ Message string }
+		InUse    int
 	}
-	if err := json.Unmarshal([]byte(out), &got); err != nil || code != 0 || got.InUse != 1 || len(got.Losses)+len(got.Services) > 0 {
+	if err := json.Unmarshal([]byte(out), &got); err != nil || code != 0 || got.InUse != 1 || len(got.Services) > 0 ||
+		len(got.Losses) != 1 || got.Losses[0].Path != "DaemonSet metallb-system/speaker: nodeSelector.of" {
 		a.t.Fatalf("exit code %d, %v:\n%s", code, err, out)
 	}
 	if len(got.Notes) == 0 || !strings.Contains(fmt.Sprint(got.Notes), "the Secret bgp-tor is read in the namespace of the announcer: copy it there") {

@@ -212,7 +212,7 @@ func (f *foreigner) importIt() {
 
 // rehearse is the second: both programs observe, and nothing changes.
 func (f *foreigner) rehearse() {
-	root, err := product.Root(bounded(f.t))
+	root, err := lab.Root(bounded(f.t))
 	must(f.t, err)
 	kubectl(f.t, "apply", "--dry-run=server", "--validate=strict", "-k", filepath.Join(root, "manifests", "example", "observe"))
 	began := time.Now()

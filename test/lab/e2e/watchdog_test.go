@@ -14,7 +14,7 @@ import (
 
 // No announcer is left to say that none is left: after a minute the CCM does,
 // once for each Service, also for one that gets its address only then. The
-// first announcer that is back has the last word.
+// first announcer that is back has the last word. Slow by that minute.
 func TestServicesSayThatNoAnnouncerIsLeft(t *testing.T) {
 	atRest(t)
 	serve(t, "watchdog", "web")

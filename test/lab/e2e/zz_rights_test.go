@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"flag"
+	"maps"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -15,22 +17,54 @@ import (
 
 // This file's name makes its test the last: it judges what all others made the
 // two programs do. A right that is missing shows as a refused request, one that
-// nothing used is not needed.
+// nothing used is not needed. Of several groups the last to end judges that, by what
+// each of them leaves in the directory CCM_E2E_RIGHTS.
 func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
-	if flag.Lookup("test.run").Value.String() != "" {
+	if group == "" && flag.Lookup("test.run").Value.String() != "" {
 		t.Skip("with -run, most of what the programs can do was not asked of them")
 	}
 	log, err := cluster.Audit(time.Time{})
 	must(t, err)
+	var grants []audit.Grant
 	for _, account := range []string{product.CCM, product.Announcer} {
 		mine, granted := log.User(product.Namespace+"/"+account), rights(t, account)
 		if refused := mine.Forbidden().Where(beyond(granted)); len(refused) > 0 {
 			t.Errorf("%s was refused:\n%s", account, refused)
 		}
 		for _, right := range granted {
-			if len(mine.Where(right.Covers)) == 0 {
-				t.Errorf("%s never used its right to %s", account, right)
-			}
+			grants = append(grants, audit.Grant{Account: account, Right: right, Used: len(mine.Where(right.Covers)) > 0})
+		}
+	}
+	if group != "" {
+		dir := os.Getenv("CCM_E2E_RIGHTS")
+		if dir == "" {
+			t.Skip("without CCM_E2E_RIGHTS, nothing is known of the other groups")
+		}
+		grants, err = audit.Gather(dir, group, slices.Collect(maps.Keys(groups)), grants)
+		must(t, err)
+		if grants == nil {
+			t.Skip("other groups have not ended: the last one judges which rights are used")
+		}
+	}
+	for _, g := range audit.Unused(grants) {
+		t.Errorf("%s never used its right to %s", g.Account, g.Right)
+	}
+	allWereGranted(t, grants)
+}
+
+// allWereGranted looks for the rights of the manifests that go beside
+// manifests/base. They are judged only if they were applied, which is for the tests
+// of what they are for.
+func allWereGranted(t *testing.T, grants []audit.Grant) {
+	t.Helper()
+	for _, want := range []audit.Grant{
+		{Account: product.CCM, Right: audit.Right{Resource: "nodes", Verb: "delete"}},
+		{Account: product.CCM, Right: audit.Right{Namespace: product.Namespace, Resource: "secrets", Verb: "get", Names: []string{managementSecret}}},
+		{Account: product.Announcer, Right: audit.Right{Namespace: frrK8s, Group: "frrk8s.metallb.io", Resource: "frrconfigurations", Verb: "patch"}},
+		{Account: product.CCM, Right: audit.Right{Namespace: hostNamespace, Group: "metal3.io", Resource: "baremetalhosts", Verb: "watch"}},
+	} {
+		if !slices.ContainsFunc(grants, want.Same) {
+			t.Errorf("not granted: %s", want.Right)
 		}
 	}
 }
@@ -72,25 +106,4 @@ func rights(t *testing.T, account string) []audit.Right {
 		}
 	}
 	return all
-}
-
-// The manifests that go beside manifests/base are judged only if they were
-// applied, which is for the tests of what they are for.
-func TestRightsOfAllManifestsWereGranted(t *testing.T) {
-	if flag.Lookup("test.run").Value.String() != "" {
-		t.Skip("with -run, the tests that apply them may not have run")
-	}
-	all := append(rights(t, product.CCM), rights(t, product.Announcer)...)
-	for _, want := range []audit.Right{
-		{Group: "", Resource: "nodes", Verb: "delete"},
-		{Namespace: product.Namespace, Resource: "secrets", Verb: "get", Names: []string{managementSecret}},
-		{Namespace: frrK8s, Group: "frrk8s.metallb.io", Resource: "frrconfigurations", Verb: "patch"},
-		{Namespace: hostNamespace, Group: "metal3.io", Resource: "baremetalhosts", Verb: "watch"},
-	} {
-		if !slices.ContainsFunc(all, func(r audit.Right) bool {
-			return r.Namespace == want.Namespace && r.String() == want.String()
-		}) {
-			t.Errorf("not granted: %s", want)
-		}
-	}
 }

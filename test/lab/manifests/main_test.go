@@ -44,7 +44,7 @@ func run(m *testing.M) (code int, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
-	if root, err = product.Root(ctx); err != nil {
+	if root, err = lab.Root(ctx); err != nil {
 		return 1, err
 	}
 	cluster, err = lab.Up(ctx, lab.Options{Name: "manifests", Nodes: nodes, Out: os.Stderr})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -140,14 +141,21 @@ func (s *stage) recovers(t *testing.T, what string) {
 	}
 }
 
-// stir causes what takes rights: a document to accept and a label to write, somebody
-// to ask the API server about, a Service to give an address to, for every other one a
-// write that conflicts with another, and an endpoint that comes and goes.
+// stir causes what takes rights: a document to accept and a label to write, a taint
+// that is left over from a shutdown, somebody to ask the API server about, a Service to
+// give an address to, for every other one a write that conflicts with another, and an
+// endpoint that comes and goes.
 func (s *stage) stir(t *testing.T) {
 	t.Helper()
 	s.stirred++
 	n := s.stirred
 	expect.Must(t, s.installed.Configure(expect.Bounded(t), trialDocument(n)))
+	expect.Must(t, cluster.EditNode(expect.Bounded(t), spare, func(node *corev1.Node) {
+		shutdown := corev1.Taint{Key: "node.cloudprovider.kubernetes.io/shutdown", Effect: corev1.TaintEffectNoSchedule}
+		if !slices.Contains(node.Spec.Taints, shutdown) {
+			node.Spec.Taints = append(node.Spec.Taints, shutdown)
+		}
+	}))
 	bearer := token(t, "default", "default")
 	url := fmt.Sprintf("https://127.0.0.1:%d/metrics", product.CCMPort)
 	// It may not listen yet, and is asked again.
@@ -197,11 +205,14 @@ func newService(t *testing.T, namespace, name string) *corev1.Service {
 	return s
 }
 
+// spare is a Node without a machine.
+const spare = "spare"
+
 // uninitialized makes a Node as a kubelet with an external provider does, and
 // deletes it after the test.
 func uninitialized(t *testing.T) {
 	t.Helper()
-	const name = "spare"
+	const name = spare
 	nodes := cluster.Client().CoreV1().Nodes()
 	_, err := nodes.Create(expect.Bounded(t), &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{"alpha.kubernetes.io/provided-node-ip": "198.51.100.90"}},
@@ -209,6 +220,7 @@ func uninitialized(t *testing.T) {
 	}, metav1.CreateOptions{})
 	expect.Must(t, err)
 	t.Cleanup(func() { expect.Must(t, nodes.Delete(context.Background(), name, metav1.DeleteOptions{})) })
+	expect.Must(t, cluster.SetNodeReady(expect.Bounded(t), name, true))
 }
 
 // trialDocument is the configuration, in an edition of it, which a label of a Node

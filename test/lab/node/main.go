@@ -1,37 +1,53 @@
-// Command node stands in for what a real node runs beside kube-proxy. Called as
-// `node pod` it is the program in a pod, and as `node heartbeat` the part of a
-// kubelet that says that the node is alive. It has only the standard library,
-// so that many can run at once.
+// Command node is what the nodes of the lab run beside Kubernetes. Called as
+// `node pod` it is the program in a pod, and as `node pause` the one that holds a
+// pod's namespaces. As `node machine` it is a machine for a kubelet; without one,
+// `node heartbeat` is the part of a kubelet that says that the node is alive. It has
+// only the standard library, so that many can run at once.
 package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1:]); err != nil {
+	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "node:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, args []string) error {
-	if len(args) == 0 {
-		return errors.New("call it as `node pod` or `node heartbeat`")
+func run(args []string) error {
+	commands := map[string]func([]string) error{
+		"pod": untilStopped(pod), "pause": untilStopped(pause), "heartbeat": untilStopped(heartbeat),
+		"machine": runMachine, "boot": boot,
 	}
-	switch args[0] {
-	case "pod":
-		return pod(ctx, args[1:])
-	case "heartbeat":
-		return heartbeat(ctx, args[1:])
-	default:
-		return fmt.Errorf("%q is neither pod nor heartbeat", args[0])
+	if len(args) == 0 { // a container runtime gives none
+		args = []string{"pause"}
 	}
+	if commands[args[0]] == nil {
+		return fmt.Errorf("call it as one of: %q", slices.Sorted(maps.Keys(commands)))
+	}
+	return commands[args[0]](args[1:])
+}
+
+// untilStopped gives a command a context that ends when it is asked to end.
+func untilStopped(command func(context.Context, []string) error) func([]string) error {
+	return func(args []string) error {
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		return command(ctx, args)
+	}
+}
+
+// pause does nothing. It has no children to bury: no pod of the lab shares its
+// processes.
+func pause(ctx context.Context, _ []string) error {
+	<-ctx.Done()
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"strings"
 	"syscall"
 )
@@ -20,13 +21,17 @@ const (
 	udpPort  = 8082
 )
 
-// pod serves on every address of one pod: HTTP that says who answers, and TCP
-// and UDP that send back what they get.
+// pod serves on the addresses of one pod: HTTP that says who answers, and TCP and UDP
+// that send back what they get. In a container it needs no flag.
 func pod(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("pod", flag.ContinueOnError)
-	name := flags.String("name", "", "name of the pod")
-	node := flags.String("node", "", "name of its node")
-	ips := flags.String("ips", "", "its addresses, separated by commas")
+	host, err := os.Hostname()
+	if err != nil {
+		return err
+	}
+	name := flags.String("name", host, "name of the pod")
+	node := flags.String("node", os.Getenv("NODE_NAME"), "name of its node")
+	ips := flags.String("ips", "::", "its addresses, separated by commas; :: is all of them")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -56,6 +61,10 @@ func pod(ctx context.Context, args []string) error {
 func handler(name, node string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		if node == "" {
+			fmt.Fprintf(w, "pod %s\n", name)
+			return
+		}
 		fmt.Fprintf(w, "pod %s on %s\n", name, node)
 	})
 	mux.HandleFunc("/client", func(w http.ResponseWriter, r *http.Request) {
@@ -87,7 +96,8 @@ func echoTCP(ip netip.Addr) error {
 
 // widen lets a socket hold some thousand datagrams while the pod gets no CPU: what
 // is lost is to be the fault of whoever leads packets to it. (Package observe
-// does the same; this program is built of nothing but the standard library.)
+// does the same; this program is built of nothing but the standard library.) A
+// container may lack the right to that.
 func widen(conn *net.UDPConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -97,6 +107,9 @@ func widen(conn *net.UDPConn) error {
 	err = raw.Control(func(fd uintptr) {
 		set = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUFFORCE, 8<<20)
 	})
+	if errors.Is(set, syscall.EPERM) {
+		set = nil
+	}
 	return errors.Join(err, set)
 }
 

@@ -38,7 +38,7 @@ func (p *Product) probe(ctx context.Context) {
 
 func (p *Product) probePod(ctx context.Context, pod *corev1.Pod) {
 	node := NodeOf(pod)
-	if ready := p.answersReady(ctx, node); ready != isReady(pod) {
+	if ready := p.answersReady(ctx, node); ready != lab.PodReady(pod) {
 		_ = p.Lab.SetPodReady(ctx, lab.Pod{Namespace: pod.Namespace, Name: pod.Name, Node: node}, ready) // again in a second
 	}
 }
@@ -72,13 +72,4 @@ func NodeOf(pod *corev1.Pod) string {
 		}
 	}
 	return pod.Spec.NodeName
-}
-
-func isReady(pod *corev1.Pod) bool {
-	for _, c := range pod.Status.Conditions {
-		if c.Type == corev1.PodReady {
-			return c.Status == corev1.ConditionTrue
-		}
-	}
-	return false
 }

@@ -43,6 +43,7 @@ type Options struct {
 	Rendered  string // a file of objects to apply instead, as the chart makes them
 	Namespace string // in which these are; default: Namespace
 	Config    string // the user's document; empty: none
+	Programs  string // the directory where Build has put the programs; empty: build them (Deploy only)
 	CCMs      int    // default 1; less than 0: none
 	Nodes     []string
 	Out       io.Writer
@@ -100,7 +101,7 @@ func Install(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
 
 // prepare builds the programs and applies the manifests.
 func prepare(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
-	root, err := Root(ctx)
+	root, err := lab.Root(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -167,9 +168,9 @@ func (p *Product) StartCCMBy(kubeconfig string, i int, flags ...string) (*lab.Pr
 	argv := append(confined("-all"), filepath.Join(p.dir, CCM),
 		"--kubeconfig", kubeconfig,
 		"--authentication-kubeconfig", kubeconfig,
-		"--authorization-kubeconfig", kubeconfig,
-		"--secure-port", fmt.Sprint(CCMPort+i))
-	return p.Lab.Start(lab.ControlPlane, ccmName(i), slices.Concat(argv, p.arguments[CCM], flags), nil)
+		"--authorization-kubeconfig", kubeconfig)
+	port := []string{"--secure-port", fmt.Sprint(CCMPort + i)} // they share a host
+	return p.Lab.Start(lab.ControlPlane, ccmName(i), slices.Concat(argv, p.arguments[CCM], port, flags), nil)
 }
 
 // StartAnnouncer starts the announcer of a node, with NET_RAW as its only
@@ -178,7 +179,7 @@ func (p *Product) StartAnnouncer(node string, flags ...string) (*lab.Process, er
 	return p.StartAnnouncerBy(p.kubeconfigs[Announcer], node, flags...)
 }
 
-// StartFormerAnnouncer starts the announcer of a node that BuildFormer has made.
+// StartFormerAnnouncer starts an announcer of lab.FormerRelease on a node.
 func (p *Product) StartFormerAnnouncer(program, node string) (*lab.Process, error) {
 	return p.startAnnouncer(program, p.kubeconfigs[Announcer], node)
 }
@@ -248,19 +249,7 @@ func (p *Product) Stop(ctx context.Context) error {
 
 // Configure writes the user's document, as `kubectl edit` would.
 func (p *Product) Configure(ctx context.Context, document string) error {
-	maps := p.Lab.Client().CoreV1().ConfigMaps(p.namespace)
-	object := &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: p.namespace, Name: ConfigMap},
-		Data:       map[string]string{ConfigKey: document},
-	}
-	_, err := maps.Update(ctx, object, metav1.UpdateOptions{})
-	if apierrors.IsNotFound(err) {
-		_, err = maps.Create(ctx, object, metav1.CreateOptions{})
-	}
-	if err != nil {
-		return fmt.Errorf("write the configuration: %w", err)
-	}
-	return nil
+	return Configure(ctx, p.Lab, p.namespace, document)
 }
 
 // Debug fetches a page of a node's announcer from its loopback address.
@@ -313,4 +302,21 @@ func (p *Product) Ask(ctx context.Context, node string, args ...string) (string,
 // plane host with all rights, and returns all that it printed.
 func (p *Product) Command(ctx context.Context, args ...string) (string, error) {
 	return p.Lab.Run(ctx, lab.ControlPlane, append([]string{filepath.Join(p.dir, CCM)}, args...)...)
+}
+
+// Configure writes the user's document of an installation in a namespace.
+func Configure(ctx context.Context, l *lab.Lab, namespace, document string) error {
+	maps := l.Client().CoreV1().ConfigMaps(namespace)
+	object := &corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: ConfigMap},
+		Data:       map[string]string{ConfigKey: document},
+	}
+	_, err := maps.Update(ctx, object, metav1.UpdateOptions{})
+	if apierrors.IsNotFound(err) {
+		_, err = maps.Create(ctx, object, metav1.CreateOptions{})
+	}
+	if err != nil {
+		return fmt.Errorf("write the configuration: %w", err)
+	}
+	return nil
 }

@@ -58,7 +58,7 @@ func TestMain(m *testing.M) {
 
 func build(m *testing.M) (code int, err error) {
 	ctx := context.Background()
-	root, err := product.Root(ctx)
+	root, err := lab.Root(ctx)
 	if err != nil {
 		return 1, err
 	}

@@ -1,6 +1,6 @@
-// Command demo shows ccm-baremetal at work: a real control plane, hosts in
-// network namespaces, an ordinary Service, a dead node, a planned stop. It ends
-// non-zero when any step failed, and leaves nothing behind.
+// Command demo shows ccm-baremetal at work as its users have it: nodes with kubelets,
+// the product's images in pods, an ordinary Service, a dead machine, a planned move.
+// It ends non-zero when any step failed, and leaves nothing behind.
 package main
 
 import (
@@ -9,11 +9,11 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
 func main() {
@@ -27,31 +27,23 @@ func main() {
 
 func run(ctx context.Context) (err error) {
 	begin := time.Now()
-	l, err := lab.Up(ctx, lab.Options{Name: "demo", Nodes: 4, Out: os.Stdout})
+	fmt.Printf("==> a cluster of three nodes comes up while ccm-baremetal compiles\n")
+	d, err := product.Up(ctx, lab.Options{Name: "demo", Nodes: 3}, product.Options{Config: configuration, Out: os.Stdout})
 	if err != nil {
 		return err
 	}
 	defer func() {
-		fmt.Println("\n==> cleaning up: processes, namespaces, files")
-		err = errors.Join(err, l.Down())
+		fmt.Println("\n==> cleaning up: machines, namespaces, files")
+		err = errors.Join(err, d.Lab.Down())
 		if err == nil {
 			fmt.Printf("==> done, everything worked (%.0f s, builds included)\n", time.Since(begin).Seconds())
 		}
 	}()
-	if err := newStory(l).tell(ctx); err != nil {
-		lastWords(l)
+	if err := (&story{lab: d.Lab, product: d}).tell(ctx); err != nil {
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
+		defer cancel()
+		fmt.Printf("\n--- what the pods have said last:\n%s", d.LastWords(last))
 		return err
 	}
 	return nil
-}
-
-// lastWords prints the ends of the product's logs, which are gone with the lab.
-func lastWords(l *lab.Lab) {
-	for _, p := range l.Processes() {
-		if p.Own {
-			continue
-		}
-		lines := strings.Split(strings.TrimSpace(p.Log()), "\n")
-		fmt.Printf("\n--- %s on %s, the end of its log:\n%s\n", p.Name, p.Host, strings.Join(lines[max(0, len(lines)-15):], "\n"))
-	}
 }

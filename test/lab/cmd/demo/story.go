@@ -2,12 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
@@ -21,7 +22,20 @@ pools:
 - addresses: [198.51.100.100-198.51.100.150]
 `
 
-const service = `apiVersion: v1
+const replicas = 3 // of the application
+
+const application = `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: 3
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      containers: [{name: web, image: "` + lab.PodImage + `", args: [pod]}]
+---
+apiVersion: v1
 kind: Service
 metadata: {name: web}
 spec:
@@ -33,37 +47,32 @@ spec:
 // What a step may take before it has failed, and what the product promises,
 // twice: the machine may be busy.
 const (
-	patience      = time.Minute      // for a step
-	buildPatience = 20 * time.Minute // for the first, which compiles both programs
+	patience      = 2 * time.Minute
 	takeoverBound = 3 * time.Second
 )
 
-// story is the demo from an installed lab to its end.
+// story is the demo from an installation that was just applied to its end.
 type story struct {
 	lab     *lab.Lab
-	product *product.Product
+	product *product.Deployment
 	address netip.Addr
 	seen    *observe.Observation // the client's view of the address
 }
 
-func newStory(l *lab.Lab) *story { return &story{lab: l} }
-
 // tell runs the steps in their order and stops at the first that fails.
 func (s *story) tell(ctx context.Context) error {
 	for _, step := range []struct {
-		title  string
-		within time.Duration
-		do     func(context.Context) error
+		title string
+		do    func(context.Context) error
 	}{
-		{"installing ccm-baremetal as its manifests say", buildPatience, s.install},
-		{"pods on three nodes, and an ordinary Service of type LoadBalancer", patience, s.create},
-		{"a client in the same network uses the address", patience, s.use},
-		{"who announces it, and why", patience, s.explain},
-		{"the announcing node is cut off the switch", patience, s.cut},
-		{"the new owner is stopped in order (SIGTERM)", patience, s.stop},
+		{"ccm-baremetal was installed by `kubectl apply -k manifests/base` and a document", s.install},
+		{"three pods, and an ordinary Service of type LoadBalancer", s.create},
+		{"a client in the same network uses the address", s.use},
+		{"the machine that answers dies: its power is off", s.kill},
+		{"a planned move: the node that answers now is to be rebooted", s.drain},
 	} {
 		fmt.Println("\n==> " + step.title)
-		bounded, cancel := context.WithTimeout(ctx, step.within)
+		bounded, cancel := context.WithTimeout(ctx, patience)
 		err := step.do(bounded)
 		cancel()
 		if err != nil {
@@ -73,27 +82,23 @@ func (s *story) tell(ctx context.Context) error {
 	return nil
 }
 
-func (s *story) install(ctx context.Context) (err error) {
+func (s *story) install(ctx context.Context) error {
 	fmt.Print(indent(configuration))
-	s.product, err = product.Install(ctx, s.lab, product.Options{Config: configuration, Out: os.Stdout})
-	if err != nil {
+	if err := s.product.RolledOut(ctx); err != nil {
 		return err
 	}
-	if err := s.product.Ready(ctx); err != nil {
+	if err := s.kubectl(ctx, "get", "nodes"); err != nil {
 		return err
 	}
-	return s.kubectl(ctx, "get", "nodes", "-o", "wide")
+	return s.kubectl(ctx, "get", "pods", "--namespace", product.Namespace, "-o", "wide")
 }
 
 func (s *story) create(ctx context.Context) error {
-	if _, err := s.lab.RunPods(ctx, "default", "web", "n1", "n2", "n3"); err != nil {
+	file := filepath.Join(s.lab.Dir(), "web.yaml")
+	if err := os.WriteFile(file, []byte(application), 0o600); err != nil {
 		return err
 	}
-	file := s.lab.Dir() + "/web.yaml"
-	if err := os.WriteFile(file, []byte(service), 0o600); err != nil {
-		return err
-	}
-	fmt.Print(indent(service))
+	fmt.Print(indent(application))
 	created := time.Now()
 	if err := s.kubectl(ctx, "apply", "-f", file); err != nil {
 		return err
@@ -104,6 +109,9 @@ func (s *story) create(ctx context.Context) error {
 	}
 	s.address = addresses[0]
 	fmt.Printf("it has an address %.1f s after kubectl was called\n", time.Since(created).Seconds())
+	if _, err := s.lab.Kubectl(ctx, "rollout", "status", "deployment/web"); err != nil {
+		return err
+	}
 	return s.kubectl(ctx, "get", "service", "web")
 }
 
@@ -116,45 +124,41 @@ func (s *story) use(ctx context.Context) error {
 	if _, err := s.seen.WaitReply(ctx, time.Time{}); err != nil {
 		return err
 	}
-	nodes := map[string]bool{}
-	for range 8 {
+	for answers := map[string]bool{}; len(answers) < replicas; time.Sleep(200 * time.Millisecond) {
 		out, err := s.curl(ctx)
 		if err != nil {
-			return err
+			return fmt.Errorf("%d of %d pods have answered: %w", len(answers), replicas, err)
 		}
-		nodes[out[strings.LastIndex(out, " ")+1:]] = true
+		answers[out] = true
 	}
-	if len(nodes) < 2 {
-		return fmt.Errorf("all answers came from one node")
-	}
-	return nil
+	return s.explain(ctx)
 }
 
+func (s *story) url() string { return "http://" + s.address.String() + "/" }
+
 // curl uses the address as a client would. It tries again for a while, because
-// kube-proxy takes a second to learn of a new address.
+// kube-proxy takes a second to learn of a new address, and more of a dead pod.
 func (s *story) curl(ctx context.Context) (string, error) {
-	url := "http://" + s.address.String() + "/"
-	out, err := s.lab.Run(ctx, lab.Client, "curl", "--silent", "--max-time", "5", "--retry", "20", "--retry-all-errors", "--retry-delay", "1", url)
+	out, err := s.lab.Run(ctx, lab.Client, "curl", "--silent", "--max-time", "2", "--retry", "30", "--retry-all-errors", "--retry-delay", "1", s.url())
 	if err == nil {
-		fmt.Printf("$ curl %s\n%s", url, out)
+		fmt.Printf("$ curl %s\n%s", s.url(), out)
 	}
 	return out, err
 }
 
+// explain shows what the announcer says that answers.
 func (s *story) explain(ctx context.Context) error {
-	if err := s.kubectl(ctx, "get", "events", "--field-selector", "involvedObject.name=web", "-o", "custom-columns=FROM:.source.component,REASON:.reason,MESSAGE:.message"); err != nil {
-		return err
-	}
 	owner, err := s.owner(ctx)
 	if err != nil {
 		return err
 	}
-	out, err := s.product.Explain(ctx, owner, s.address.String())
+	pod, err := s.product.Announcer(ctx, owner)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("$ announcer explain %s\n%s", s.address, out)
-	return nil
+	out, err := s.product.Ask(ctx, pod, "explain", s.address.String())
+	fmt.Printf("$ kubectl exec -n %s %s -- announcer explain %s\n%s", pod.Namespace, pod.Name, s.address, out)
+	return err
 }
 
 // owner returns the one node that answers.
@@ -166,69 +170,82 @@ func (s *story) owner(ctx context.Context) (string, error) {
 	return s.lab.HostOf(mac), nil
 }
 
-func (s *story) cut(ctx context.Context) error {
+func (s *story) kill(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
 		return err
 	}
-	if err := s.lab.Cut(ctx, owner); err != nil {
+	dead, err := s.lab.Host(owner)
+	if err != nil {
 		return err
 	}
 	mark := time.Now()
-	reply, err := s.seen.WaitReply(ctx, mark)
+	if err := s.lab.KillNode(ctx, owner); err != nil {
+		return err
+	}
+	reply, err := s.seen.WaitOther(ctx, mark, dead.MAC)
 	if err != nil {
 		return err
 	}
 	gap := reply.Time.Sub(mark)
-	fmt.Printf("%s is cut off; %s answers %.2f s later (promised: about 1 s, 1.5 s at worst)\n", owner, s.lab.HostOf(reply.MAC), gap.Seconds())
+	fmt.Printf("%s is dead; %s answers %.2f s later (promised: about 1 s, 1.5 s at worst)\n", owner, s.lab.HostOf(reply.MAC), gap.Seconds())
 	if gap > takeoverBound {
-		return fmt.Errorf("that took too long")
+		return errors.New("that took too long")
 	}
 	if _, err := s.curl(ctx); err != nil {
 		return err
 	}
-
-	healed := time.Now()
-	if err := s.lab.Heal(ctx, owner); err != nil {
+	if err := s.lab.WaitNode(ctx, owner, false); err != nil {
 		return err
 	}
-	return s.settled(ctx, healed)
+	if err := s.kubectl(ctx, "get", "nodes"); err != nil {
+		return err
+	}
+	return s.steady(ctx)
 }
 
-// settled waits until one node alone answers, and prints how long that took.
-func (s *story) settled(ctx context.Context, since time.Time) error {
-	mac, alone, err := s.seen.WaitAlone(ctx, since, 2*time.Second)
-	if err != nil {
-		return err
+// steady waits until kube-proxy leads nobody to the dead pod any more: requests have
+// an answer for two seconds, in which the kube-proxies of all nodes follow.
+func (s *story) steady(ctx context.Context) error {
+	for row := 0; row < 20; row++ {
+		if _, err := s.lab.Get(ctx, lab.Client, s.url()); err != nil {
+			row = -1
+		}
+		time.Sleep(100 * time.Millisecond)
+		if ctx.Err() != nil {
+			return fmt.Errorf("wait for a row of requests to be answered: %w", ctx.Err())
+		}
 	}
-	fmt.Printf("plugged in again; %s alone answers after %.2f s\n", s.lab.HostOf(mac), alone.Sub(since).Seconds())
 	return nil
 }
 
-func (s *story) stop(ctx context.Context) error {
+func (s *story) drain(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
 		return err
 	}
+	requests := s.lab.Connects(lab.Client, s.url(), 50*time.Millisecond, 5*time.Second)
 	mark := time.Now()
-	process := s.product.Announcer(owner)
-	if err := process.Signal(syscall.SIGTERM); err != nil {
+	if err := s.kubectl(ctx, "annotate", "node", owner, "ccm-baremetal.io/drain=true"); err != nil {
 		return err
 	}
-	if err := process.Wait(ctx); err != nil {
-		return err
+	next := owner
+	for err == nil && next == owner {
+		next, err = s.owner(ctx)
 	}
-	next, err := s.owner(ctx)
+	end := time.Now().Add(-200 * time.Millisecond)
+	done := requests.Stop()
 	if err != nil {
 		return err
 	}
-	end := time.Now().Add(-200 * time.Millisecond)
 	lost, asked := s.seen.Unanswered(mark, end), s.seen.Questions(mark, end)
-	fmt.Printf("%s has handed over to %s and ended; %d of %d ARP requests in that time were lost\n", owner, next, len(lost), len(asked))
-	if len(lost) > 0 || next == owner {
-		return fmt.Errorf("want none lost, and another owner")
+	fmt.Printf("%s has handed over to %s; of %d HTTP requests %d failed, of %d ARP requests %d were lost\n",
+		owner, next, len(done), len(done.Failed()), len(asked), len(lost))
+	// A connection that is open at the very moment is reset, as by any move.
+	if failed := done.Failed(); len(lost) > 0 || len(failed) > 1 {
+		return fmt.Errorf("want none lost, but for a request that was on its way: %v", failed)
 	}
-	return s.kubectl(ctx, "get", "service", "web")
+	return nil
 }
 
 // kubectl shows a command and what it prints.

@@ -13,9 +13,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
 
-const about = `Lab runs a real Kubernetes cluster on this machine, without containers: etcd,
-kube-apiserver, kube-controller-manager and one kube-proxy per node are
-processes in network namespaces, which a bridge joins to a LAN.
+const about = `Lab runs a real Kubernetes cluster on this machine: etcd, kube-apiserver,
+kube-controller-manager and one kube-proxy per node are processes in network
+namespaces, which a bridge joins to a LAN. With --kubelets the nodes run pods.
 
   cp           control plane    198.51.100.5
   r1           router           198.51.100.1    everybody's default route
@@ -31,10 +31,9 @@ A first round:
   lab heal n1
   lab down
 
-The first "up" builds the control plane from its Go modules, which takes a
-quarter of an hour on two cores; every later one takes seconds. A lab needs
-root and touches nothing of the machine but its own namespaces, called
-NAME-HOST, and its files in ` + lab.StateDir + `/NAME.`
+The first "up" may have to get Kubernetes, as "lab build --help" tells; every later
+one takes seconds. A lab needs root and touches nothing of the machine but its own
+namespaces and control groups, and its files in ` + lab.StateDir + `/NAME.`
 
 // command is what all subcommands share.
 type command struct {
@@ -61,7 +60,7 @@ func (c *command) up() *cobra.Command {
 		Use: "up", Short: "Make a lab and leave it running", Args: cobra.NoArgs,
 		Long: `Up makes a lab and leaves it running until "lab down". What a lab that has
 crashed has left behind is removed first. Each step is told on standard error.`,
-		Example: "  lab up --nodes 5\n  lab up --name second --nodes 2 --node-lifecycle",
+		Example: "  lab up --nodes 5\n  lab up --name second --nodes 2 --kubernetes 1.30",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Name, o.Out, o.Detach = c.name, cmd.ErrOrStderr(), true
 			l, err := lab.Up(cmd.Context(), o)
@@ -74,6 +73,8 @@ crashed has left behind is removed first. Each step is told on standard error.`,
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&o.Nodes, "nodes", 3, fmt.Sprintf("how many nodes, 1 to %d", lab.MaxNodes))
+	kubernetesFlag(cmd, &o.Kubernetes)
+	flags.BoolVar(&o.Kubelets, "kubelets", false, "let every node run containerd and a kubelet, and a scheduler place pods")
 	flags.BoolVar(&o.NodeLifecycle, "node-lifecycle", false, "let nodes send heartbeats, and become NotReady without them")
 	flags.BoolVar(&o.Uninitialized, "uninitialized", false, "create Nodes as kubelets with an external cloud provider do: tainted until a cloud-controller-manager has initialised them")
 	return cmd
@@ -235,23 +236,36 @@ func show(out io.Writer, name string) error {
 	return w.Flush()
 }
 
+// kubernetesFlag lets the caller of a command choose a minor version.
+func kubernetesFlag(cmd *cobra.Command, wanted *string) {
+	cmd.Flags().StringVar(wanted, "kubernetes", "", "which minor version of Kubernetes, such as 1.30, or oldest (default the one that is had the quickest)")
+}
+
 func build() *cobra.Command {
-	return &cobra.Command{
-		Use: "build", Short: "Build what a lab runs, without making one", Args: cobra.NoArgs,
-		Long: `Build makes the programs that a lab runs, unless that was done before: the
-control plane of Kubernetes ` + lab.Version + `, from its Go modules, which takes a quarter of an
-hour on two cores. It is kept in the user's cache directory. A control plane of
-the same minor version in KUBEBUILDER_ASSETS or on PATH is used instead. "lab up"
-does the same when needed.`,
+	var wanted string
+	cmd := &cobra.Command{
+		Use: "build", Short: "Get what a lab runs, without making one", Args: cobra.NoArgs,
+		Long: `Build gets the programs that a lab runs, and prints their paths. "lab up" does the
+same when needed. Kubernetes comes from the first of these that has it:
+
+  1. the directory KUBEBUILDER_ASSETS or one on PATH, if it has all of etcd,
+     kube-apiserver, kube-controller-manager, kube-scheduler, kube-proxy, kubelet
+     and kubectl, of one minor version since 1.30
+  2. conda-forge, if micromamba, mamba or conda is on PATH: up to a minute
+  3. its Go modules: a quarter of an hour on two cores
+
+What was installed or compiled stays in the user's cache directory.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			binaries, err := lab.Build(cmd.Context(), cmd.ErrOrStderr())
+			programs, err := lab.Build(cmd.Context(), wanted, cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
-			for _, name := range binaries.Names() {
-				fmt.Fprintf(cmd.OutOrStdout(), "%s\n", binaries[name])
+			for _, name := range programs.Binaries.Names() {
+				fmt.Fprintf(cmd.OutOrStdout(), "%s\n", programs.Binaries[name])
 			}
 			return nil
 		},
 	}
+	kubernetesFlag(cmd, &wanted)
+	return cmd
 }

@@ -1,0 +1,143 @@
+package e2e
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// groups are tests that may run at the same time, each group in a lab of its own.
+// CCM_E2E_GROUP names the one to run; without it all tests run in one lab. Who is
+// in no group is in takeovers.
+//
+// Those of ownership and takeovers judge times of a second, and want nobody beside
+// them who needs much of a processor. The others do not mind a busy machine.
+var groups = map[string][]string{
+	"allocation": {
+		"TestServiceGetsAnAddressAndIsReachedThroughIt",
+		"TestB002DoubledPoolNameKeepsTheLastGoodDocument",
+		"TestB004RequestedAddressIsTakenAndKept",
+		"TestB005PoolAnnotationOfARunningServiceIsHonoured",
+		"TestB010PoolGrownAtTheLowEndMovesNobody",
+		"TestB013TwoNamespacesNeverGetTheSameAddress",
+		"TestB015AddressesOutsideThePoolsAreNeverGivenNorAnnounced",
+		"TestB023RestartGivesTheWaitingServiceNobodysAddress",
+		"TestB037AndB038FamiliesFollowTheSpec",
+		"TestB041TypeChangedAwayAndBack",
+		"TestB042CleanupAfterAnUninstall",
+		"TestB042NamespaceIsDeletedWhetherACCMRunsOrNot",
+		"TestB043EditsRightAfterCreationLoseNoAddress",
+		"TestB045NodePortsAreNotNeeded",
+		"TestB047ProtocolsCountForSharing",
+		"TestB048ClassDecidesWhoseAServiceIs",
+		"TestB050OtherKindsOfServicesAreLeftAlone",
+		"TestB053AddressOfAnotherControllerIsLeftAlone",
+		"TestB057APIServersServiceAsALoadBalancer",
+		"TestB148StaleIsToldAndEnds",
+		"TestB165NoiseCausesNeitherEventsNorWrites",
+		"TestAddressOfAFormerProductIsAdopted",
+		"TestAllocationsAndCheckConfigWorkWithoutACCM",
+		"TestFightOverAStatusIsPacedAndTold",
+		"TestFrozenLeaderCannotGiveAnAddressTwice",
+		"TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders",
+	},
+	"storms": { // which need much of a processor
+		"TestTwoHundredServicesAtOnce",
+		"TestThousandServicesAtOnce",
+		"TestThousandNodesAreInitialized",
+		"TestBusyMachineMovesNoAddress",
+	},
+	"nodes": { // and whoever does without an API server
+		"TestB025SlowListAtStartGivesNoAddressInUse",
+		"TestB027LeaderThatLosesItsLeaseGivesNothingTwice",
+		"TestB028AddressAnswersAfterEverythingWasOff",
+		"TestB110GossipKeyIsMadeOnceWhenTheAPIServerComes",
+		"TestB155MachinesOfMetal3",
+		"TestB157NodeIsInitialized",
+		"TestB158SecondStackIsAddedLater",
+		"TestB159HostsInTheSameCluster",
+		"TestB171BrokenWatchesMissNoDeletion",
+		"TestBalancersOnly",
+		"TestExternalIsForTheKubelet",
+		"TestNodeWithoutTheTaintIsBroughtUnderManagement",
+		"TestNodesOnly",
+		"TestServicesSayThatNoAnnouncerIsLeft",
+	},
+	"routes": { // and what the product says of itself
+		"TestAnnouncedConditionTellsTheTruth",
+		"TestAnnouncerCannotWriteServices",
+		"TestAnnouncersAccountCanChangeOneConditionOnly",
+		"TestB068ClusterPolicyNeedsNoEndpointOnTheNode",
+		"TestB079NodeAddressIsNeverAnnounced",
+		"TestForeignStationIsNamed",
+		"TestKilledAnnouncerLeavesNothingOnTheNode",
+		"TestMetricsAreServed",
+		"TestPlugin",
+		"TestServiceByARunningFRRK8s",
+		"TestServiceByFRRK8s",
+		"TestSimulatedDrainIsWhatThenHappens",
+	},
+	"ownership": {
+		"TestOwnership",
+		"TestServiceByFRR",
+	},
+	takeovers: nil,
+}
+
+const takeovers = "takeovers"
+
+// inEachGroup are the tests that judge what others have done in the same lab.
+var inEachGroup = []string{"TestRightsAreExactlyThoseThatAreUsed"}
+
+// group is the one to run, empty for all tests.
+var group = os.Getenv("CCM_E2E_GROUP")
+
+// choose makes the testing package run the group only.
+func choose() error {
+	flag.Parse()
+	if group == "" {
+		return nil
+	}
+	if group != takeovers {
+		return flag.Set("test.run", exactly(append(inEachGroup, groups[group]...)))
+	}
+	var others []string
+	for _, tests := range groups {
+		others = append(others, tests...)
+	}
+	return flag.Set("test.skip", exactly(others))
+}
+
+// exactly matches these tests and no others.
+func exactly(tests []string) string { return "^(" + strings.Join(tests, "|") + ")$" }
+
+// TestGroups wants every test that a group names to exist, and in one group only:
+// a test that is renamed would no longer run.
+func TestGroups(t *testing.T) {
+	files, err := filepath.Glob("*_test.go")
+	must(t, err)
+	var all []string
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		must(t, err)
+		for _, match := range regexp.MustCompile(`(?m)^func (Test\w+)\(`).FindAllStringSubmatch(string(text), -1) {
+			all = append(all, match[1])
+		}
+	}
+	seen := map[string]string{}
+	for name, tests := range groups {
+		for _, test := range tests {
+			if !slices.Contains(all, test) {
+				t.Errorf("group %s names %s, which does not exist", name, test)
+			}
+			if other, ok := seen[test]; ok {
+				t.Errorf("%s is in %s and in %s", test, name, other)
+			}
+			seen[test] = name
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+)
+
+// PodImage is what the pods of RunPods run on nodes with kubelets. Called as `pod` it
+// serves on PodHTTPPort and the others, and says the NODE_NAME of its environment.
+const PodImage = nodeProgram + ":1"
+
+// podArchive returns the file with PodImage.
+func podArchive(ctx context.Context, binaries Binaries) (string, error) {
+	dir, err := kept("pod-image-"+nodeTarget().hash(), func(work string) error {
+		return PackImages(ctx, work, filepath.Dir(binaries[nodeProgram]), "1", nodeProgram)
+	})
+	return Archive(dir, nodeProgram), err
+}
+
+// PackImages makes the image of a program that is built already and lies in a
+// directory, or, without a name, the images of the product's programs. For each, out
+// gets the archive that Archive names. The version is the tag.
+func PackImages(ctx context.Context, out, built, version, program string) error {
+	root, err := Root(ctx)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, "go", "run", ".", "-root", root, "-built", built, "-program", program,
+		"-version", version, "-arch", runtime.GOARCH, "-out", out)
+	cmd.Dir = filepath.Join(root, "tools", "images")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
+	if said, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("make images: %w: %s", err, said)
+	}
+	return nil
+}
+
+// Archive names the file that PackImages writes for a program into a directory.
+func Archive(dir, program string) string {
+	return filepath.Join(dir, program+"-"+runtime.GOARCH+".tar")
+}
+
+// Root returns the root of the repository.
+func Root(ctx context.Context) (string, error) {
+	out, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", module).Output()
+	if err != nil {
+		return "", fmt.Errorf("look for the repository: %w", err)
+	}
+	return filepath.Dir(filepath.Dir(strings.TrimSpace(string(out)))), nil
+}
+
+// module is that of the lab, two directories below the root.
+const module = "github.com/ccm-baremetal/ccm-baremetal/test/lab"
+
+// LoadImages gives the images in archives to every node that has a kubelet.
+func (l *Lab) LoadImages(ctx context.Context, archives ...string) error {
+	nodes := l.Nodes()
+	errs := make([]error, len(nodes))
+	var wait sync.WaitGroup
+	for i, h := range nodes {
+		wait.Go(func() { errs[i] = l.loadImages(ctx, h.Name, archives) })
+	}
+	wait.Wait()
+	return errors.Join(errs...)
+}
+
+func (l *Lab) loadImages(ctx context.Context, node string, archives []string) error {
+	socket := filepath.Join(l.machineDir(node), socketFile)
+	for _, a := range archives {
+		if said, err := exec.CommandContext(ctx, "ctr", "--address", socket, "--namespace", "k8s.io", "images", "import", a).CombinedOutput(); err != nil {
+			return fmt.Errorf("load %s on %s: %w: %s", a, node, err, tail(string(said), 5))
+		}
+	}
+	return nil
+}

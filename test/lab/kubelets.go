@@ -1,0 +1,247 @@
+package lab
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// The files of a machine, in its directory.
+const (
+	machineFile    = "machine.json"
+	containerdFile = "containerd.toml"
+	kubeletFile    = "kubelet.yaml"
+	networkFile    = "cni/10-pods.conflist"
+	socketFile     = "containerd.sock"
+)
+
+// machineDir is the disk of a node with a kubelet.
+func (l *Lab) machineDir(node string) string { return filepath.Join(l.dir, "nodes", node) }
+
+// groupPrefix begins the names of control groups.
+const groupPrefix = "ccm-lab."
+
+// group names the control group of a node with a kubelet. No name of a lab has a dot,
+// so that each finds its own.
+func (l *Lab) group(node string) string { return groupPrefix + l.state.Name + "." + node }
+
+// startKubelets starts a machine with containerd and a kubelet on every node, and
+// returns when all Nodes are Ready and have the image of pods.
+func (l *Lab) startKubelets(ctx context.Context) error {
+	for _, h := range l.Nodes() {
+		if err := l.startKubelet(h); err != nil {
+			return fmt.Errorf("node %s: %w", h.Name, err)
+		}
+	}
+	for _, h := range l.Nodes() {
+		if err := l.assignPods(ctx, h); err != nil {
+			return err
+		}
+	}
+	if err := l.LoadImages(ctx, l.state.PodImage); err != nil {
+		return err
+	}
+	for _, h := range l.Nodes() {
+		p, _ := l.Process(h.Name, "kubelet")
+		if err := l.waitFor(ctx, p, "node "+h.Name+" to be Ready", func(ctx context.Context) bool {
+			ready, err := l.nodeReady(ctx, h.Name)
+			return ready && err == nil
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Lab) startKubelet(h Host) error {
+	dir := l.machineDir(h.Name)
+	if err := os.MkdirAll(filepath.Join(dir, "cni"), 0o755); err != nil {
+		return err
+	}
+	files, err := l.machineFiles(h)
+	if err != nil {
+		return err
+	}
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
+			return err
+		}
+	}
+	_, err = l.startOwn(h.Name, "kubelet", l.state.Binaries[nodeProgram], "machine", filepath.Join(dir, machineFile))
+	return err
+}
+
+// A daemon and a machine are what the node program reads.
+type daemon struct {
+	Argv   []string `json:"argv"`
+	Log    string   `json:"log,omitempty"`
+	Socket string   `json:"socket,omitempty"`
+}
+
+type machine struct {
+	Name    string   `json:"name"`
+	Dir     string   `json:"dir"`
+	Group   string   `json:"group"`
+	Daemons []daemon `json:"daemons"`
+}
+
+func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
+	dir := l.machineDir(h.Name)
+	containerd, err := exec.LookPath("containerd")
+	if err != nil {
+		return nil, err
+	}
+	plugins, err := networkPlugins()
+	if err != nil {
+		return nil, err
+	}
+	kubelet := []string{
+		l.state.Binaries["kubelet"], "--v=2",
+		"--config", filepath.Join(dir, kubeletFile),
+		"--kubeconfig", l.pki(h.Name + ".kubeconfig"),
+		"--hostname-override", h.Name,
+		"--node-ip", h.IPv4.String() + "," + h.IPv6.String(),
+	}
+	if l.state.Uninitialized {
+		kubelet = append(kubelet, "--cloud-provider=external")
+	}
+	socket := filepath.Join(dir, socketFile)
+	description, err := json.Marshal(machine{Name: h.Name, Dir: dir, Group: l.group(h.Name), Daemons: []daemon{
+		{Argv: []string{containerd, "-c", filepath.Join(dir, containerdFile)}, Socket: socket, Log: filepath.Join(l.LogDir(), h.Name+".containerd.log")},
+		{Argv: kubelet},
+	}})
+	return map[string][]byte{
+		machineFile:    description,
+		containerdFile: fmt.Appendf(nil, containerdConfig, socket, PodImage, plugins, filepath.Join(dir, "cni")),
+		kubeletFile:    fmt.Appendf(nil, kubeletConfig, socket),
+		networkFile:    fmt.Appendf(nil, networkConfig, h.PodsV4, h.PodsV6),
+	}, err
+}
+
+// networkPlugins returns the directory of the standard CNI plugins: Debian's, or
+// where their own releases and other distributions put them.
+func networkPlugins() (string, error) {
+	for _, dir := range []string{"/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni"} {
+		if _, err := os.Stat(filepath.Join(dir, "ptp")); err == nil {
+			return dir, nil
+		}
+	}
+	return "", errors.New("the CNI plugin ptp is in none of the usual directories; Debian's containernetworking-plugins has it")
+}
+
+// containerdConfig keeps containerd within the directories of its machine, off the
+// kernel's AppArmor profiles, and lets it run without the right to lower OOM scores.
+const containerdConfig = `version = 2
+disabled_plugins = ["io.containerd.internal.v1.opt"]
+[grpc]
+  address = %q
+[plugins."io.containerd.grpc.v1.cri"]
+  sandbox_image = %q
+  restrict_oom_score_adj = true
+  disable_apparmor = true
+[plugins."io.containerd.grpc.v1.cri".cni]
+  bin_dir = %q
+  conf_dir = %q
+`
+
+// kubeletConfig lets everybody in the lab's network ask the kubelet: the API server
+// has no certificate as a client. The node's Lease is renewed every second, and the
+// disk, which is that of the real machine, is never a reason to evict or delete.
+const kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+containerRuntimeEndpoint: unix://%s
+authentication: {anonymous: {enabled: true}, webhook: {enabled: false}}
+authorization: {mode: AlwaysAllow}
+cgroupDriver: cgroupfs
+failCgroupV1: false
+failSwapOn: false
+oomScoreAdj: 0
+maxOpenFiles: 20000
+resolvConf: ""
+nodeLeaseDurationSeconds: 4
+imageGCHighThresholdPercent: 100
+evictionHard: {memory.available: "0%%", nodefs.available: "0%%", nodefs.inodesFree: "0%%", imagefs.available: "0%%"}
+volumePluginDir: /var/lib/kubelet/volume-plugins
+`
+
+const networkConfig = `{"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "ptp", "ipam": {
+  "type": "host-local", "dataDir": "/run/cni-ipam", "ranges": [[{"subnet": %q}], [{"subnet": %q}]],
+  "routes": [{"dst": "0.0.0.0/0"}, {"dst": "::/0"}]}}]}
+`
+
+// assignPods gives a Node the networks of its pods, as a controller of a real
+// cluster does, as soon as its kubelet has made it.
+func (l *Lab) assignPods(ctx context.Context, h Host) error {
+	p, _ := l.Process(h.Name, "kubelet")
+	patch := fmt.Sprintf(`{"spec":{"podCIDR":%q,"podCIDRs":[%q,%q]}}`, h.PodsV4, h.PodsV4, h.PodsV6)
+	return l.waitFor(ctx, p, "the Node "+h.Name, func(ctx context.Context) bool {
+		_, err := l.client.CoreV1().Nodes().Patch(ctx, h.Name, types.StrategicMergePatchType, []byte(patch), metav1.PatchOptions{})
+		return err == nil
+	})
+}
+
+// WaitNode waits until a Node is Ready, or is not.
+func (l *Lab) WaitNode(ctx context.Context, name string, ready bool) error {
+	return poll(ctx, fmt.Sprintf("node %s to be ready=%v", name, ready), func() (bool, error) {
+		is, err := l.nodeReady(ctx, name)
+		return is == ready, err
+	})
+}
+
+func (l *Lab) nodeReady(ctx context.Context, name string) (bool, error) {
+	node, err := l.client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+	}), nil
+}
+
+// removeGroups removes the control groups of nodes. It waits for what still ends in
+// them: the kernel does not kill a machine in one moment.
+func (l *Lab) removeGroups(nodes ...Host) error {
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
+	defer cancel()
+	return poll(ctx, "the end of all control groups", func() (bool, error) {
+		var left []string
+		for _, h := range nodes {
+			for _, pattern := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/*"} { // version 2 and 1
+				found, err := filepath.Glob(filepath.Join(pattern, l.group(h.Name)))
+				if err != nil {
+					return false, err
+				}
+				left = append(left, found...)
+			}
+		}
+		for _, group := range left {
+			removeGroup(group)
+		}
+		return len(left) == 0, nil
+	})
+}
+
+// removeGroup removes a control group and those in it, as far as no process is left.
+func removeGroup(dir string) {
+	var groups []string
+	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() {
+			groups = append(groups, path)
+		}
+		return nil // it went by itself
+	})
+	for _, group := range slices.Backward(groups) {
+		_ = syscall.Rmdir(group) // whoever asks looks again
+	}
+}

@@ -1,0 +1,189 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/version"
+)
+
+// The programs of a cluster. Those that the lab compiles are one binary, which
+// goes by its name.
+var kubernetesPrograms = []string{
+	"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubectl",
+}
+
+// oldest is the first Kubernetes that the product supports.
+var oldest = version.MustParseGeneric("1.30")
+
+// packaged are the releases in conda-forge that the lab installs, the preferred
+// first.
+var packaged = []string{"1.34.3", "1.33.4", "1.32.3", "1.31.4", "1.30.3"}
+
+// An offer is a release of Kubernetes that the lab can have: ready-made in a
+// directory of the user's, as packages of conda-forge, or else compiled.
+type offer struct {
+	version string // such as "1.34.3"
+	dir     string // that holds the programs
+	client  string // micromamba or its like, which installs packages
+}
+
+func (o offer) String() string {
+	switch {
+	case o.dir != "":
+		return o.version + " (in " + o.dir + ")"
+	case o.client != "":
+		return o.version + " (installed by " + filepath.Base(o.client) + ")"
+	}
+	return o.version + " (compiled)"
+}
+
+// Oldest stands for the oldest release of Kubernetes that is to be had.
+const Oldest = "oldest"
+
+// choose returns the first offer of the wanted release, which is a minor version
+// such as "1.34", a whole one, or Oldest. Without a wish the first offer will do.
+func choose(offers []offer, want string) (offer, error) {
+	if want == Oldest {
+		first := offers[0]
+		for _, o := range offers[1:] {
+			if !atLeast(o.version, version.MustParseGeneric(first.version)) {
+				first = o
+			}
+		}
+		return first, nil
+	}
+	want = strings.TrimPrefix(want, "v")
+	for _, o := range offers {
+		if want == "" || o.version == want || strings.HasPrefix(o.version, want+".") {
+			return o, nil
+		}
+	}
+	var all []string
+	for _, o := range offers {
+		all = append(all, o.String())
+	}
+	return offer{}, fmt.Errorf("Kubernetes %s is not to be had here, only %s", want, strings.Join(all, ", "))
+}
+
+// getKubernetes returns the directory with the programs of the wanted release, and
+// its whole version. When packages cannot be installed, it does without them.
+func getKubernetes(ctx context.Context, want string, out io.Writer) (dir, release string, err error) {
+	offers := offers(ctx, out)
+	chosen, err := choose(offers, want)
+	if err != nil {
+		return "", "", err
+	}
+	dir, err = chosen.get(ctx, out)
+	if err == nil || chosen.client == "" || ctx.Err() != nil {
+		return dir, chosen.version, err
+	}
+	rest := slices.DeleteFunc(offers, func(o offer) bool { return o.client != "" })
+	instead, none := choose(rest, want)
+	if none != nil {
+		return "", "", errors.Join(err, none)
+	}
+	fmt.Fprintf(out, "%v\nKubernetes %s instead\n", err, instead)
+	dir, err = instead.get(ctx, out)
+	return dir, instead.version, err
+}
+
+// offers lists what this machine has or can get, the quickest first.
+func offers(ctx context.Context, out io.Writer) []offer {
+	var all []offer
+	for _, dir := range append([]string{os.Getenv("KUBEBUILDER_ASSETS")}, filepath.SplitList(os.Getenv("PATH"))...) {
+		if _, err := os.Stat(filepath.Join(dir, "kube-apiserver")); dir == "" || err != nil {
+			continue
+		}
+		release, err := releaseOf(ask(ctx, dir))
+		if err != nil {
+			fmt.Fprintf(out, "Kubernetes in %s is of no use to the lab: %v\n", dir, err)
+			continue
+		}
+		all = append(all, offer{version: release, dir: dir})
+	}
+	if client := packageClient(); client != "" {
+		for _, release := range packaged {
+			all = append(all, offer{version: release, client: client})
+		}
+	}
+	return append(all, offer{version: compiledVersion()})
+}
+
+// get returns the directory of an offer's programs, which it may have to make.
+func (o offer) get(ctx context.Context, out io.Writer) (string, error) {
+	switch {
+	case o.dir != "":
+		fmt.Fprintf(out, "Kubernetes %s: using the one in %s\n", o.version, o.dir)
+		return o.dir, nil
+	case o.client != "":
+		return installPackages(ctx, o, out)
+	}
+	return ensure(ctx, kubernetesTarget(o.version), out)
+}
+
+// ask returns what each program in a directory says when asked for its version;
+// a program that says nothing has no entry.
+func ask(ctx context.Context, dir string) map[string]string {
+	said := map[string]string{}
+	for _, name := range kubernetesPrograms {
+		args := []string{"--version"}
+		if name == "kubectl" {
+			args = []string{"version", "--client"}
+		}
+		if text, err := exec.CommandContext(ctx, filepath.Join(dir, name), args...).Output(); err == nil {
+			said[name] = string(text)
+		}
+	}
+	return said
+}
+
+var versionSaid = regexp.MustCompile(`\bv(\d+\.\d+\.\d+\S*)`)
+
+// releaseOf returns the release that programs are of, by what they say of
+// themselves. It wants all of them, of one supported minor version; etcd has
+// versions of its own, and any will do.
+func releaseOf(said map[string]string) (string, error) {
+	var release string
+	for _, name := range kubernetesPrograms {
+		text, ok := said[name]
+		if !ok {
+			return "", fmt.Errorf("%s is missing, or does not run", name)
+		}
+		if name == "etcd" {
+			continue
+		}
+		match := versionSaid.FindStringSubmatch(text)
+		if match == nil {
+			return "", fmt.Errorf("%s tells no version: %q", name, text)
+		}
+		if release == "" {
+			release = match[1]
+		}
+		if minor(match[1]) != minor(release) {
+			return "", fmt.Errorf("%s is %s beside %s", name, match[1], release)
+		}
+	}
+	if !atLeast(release, oldest) {
+		return "", fmt.Errorf("it is %s, older than %s", release, oldest)
+	}
+	return release, nil
+}
+
+// minor returns the first two numbers of a version.
+func minor(release string) string {
+	v := version.MustParseGeneric(release)
+	return fmt.Sprintf("%d.%d", v.Major(), v.Minor())
+}
+
+func atLeast(release string, v *version.Version) bool {
+	return version.MustParseGeneric(release).AtLeast(v)
+}

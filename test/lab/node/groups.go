@@ -1,0 +1,125 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// groupsDir is where every program looks for control groups.
+const groupsDir = "/sys/fs/cgroup"
+
+// A hierarchy of control groups. Version 2 has one, version 1 one for each
+// controller or few.
+type hierarchy struct {
+	dir  string // where it is mounted
+	home string // the group from which this process came
+}
+
+type hierarchies []hierarchy
+
+// mountGroups mounts the hierarchies that this process is in, in the place where
+// programs look for them. Their roots are those of the process' namespace.
+func mountGroups() (hierarchies, error) {
+	text, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return nil, err
+	}
+	controllers := parseGroups(string(text))
+	if home, ok := controllers[""]; ok {
+		return hierarchies{{groupsDir, home}}, mount("cgroup2", groupsDir, "cgroup2", 0, "")
+	}
+	if err := mount("tmpfs", groupsDir, "tmpfs", 0, "mode=755"); err != nil {
+		return nil, err
+	}
+	var all hierarchies
+	for option, home := range controllers {
+		dir := filepath.Join(groupsDir, strings.TrimPrefix(option, "name="))
+		if err := os.Mkdir(dir, 0o755); err != nil {
+			return nil, err
+		}
+		if strings.HasPrefix(option, "name=") {
+			option = "none," + option
+		}
+		if err := mount("cgroup", dir, "cgroup", 0, option); err != nil {
+			return nil, err
+		}
+		all = append(all, hierarchy{dir, home})
+	}
+	return all, nil
+}
+
+// parseGroups reads /proc/self/cgroup: the group of the process by the
+// controllers of each hierarchy. That of version 2 has no name, and counts only
+// where it is alone: beside others it has no controllers.
+func parseGroups(text string) map[string]string {
+	groups := map[string]string{}
+	for line := range strings.Lines(text) {
+		if _, rest, ok := strings.Cut(strings.TrimSuffix(line, "\n"), ":"); ok {
+			controllers, group, _ := strings.Cut(rest, ":")
+			groups[controllers] = group
+		}
+	}
+	if len(groups) > 1 {
+		delete(groups, "")
+	}
+	return groups
+}
+
+// enter moves this process into a group below the root of every hierarchy.
+func (all hierarchies) enter(group string) error {
+	for _, h := range all {
+		dir := filepath.Join(h.dir, group)
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		if err := h.open(dir); err != nil {
+			return err
+		}
+		if err := join(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// leave moves this process back to where it came from.
+func (all hierarchies) leave() error {
+	var errs []error
+	for _, h := range all {
+		errs = append(errs, join(filepath.Join(h.dir, h.home)))
+	}
+	return errors.Join(errs...)
+}
+
+func join(dir string) error {
+	return os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0)
+}
+
+// open lets a new group have what the root has: processors and memory, without
+// which version 1 takes no process in, and the controllers of version 2.
+func (h hierarchy) open(dir string) error {
+	for _, file := range []string{"cpuset.cpus", "cpuset.mems"} {
+		whole, err := os.ReadFile(filepath.Join(h.dir, file))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(dir, file), whole, 0); err != nil {
+			return err
+		}
+	}
+	controllers, err := os.ReadFile(filepath.Join(h.dir, "cgroup.controllers"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for c := range strings.FieldsSeq(string(controllers)) {
+		// One that cannot be had is no reason to stop: the kubelet does without.
+		_ = os.WriteFile(filepath.Join(h.dir, "cgroup.subtree_control"), []byte("+"+c), 0)
+	}
+	return err
+}

@@ -1,0 +1,232 @@
+package main
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// A machine is a node with namespaces and control groups of its own, in the
+// network namespace of the caller. Its lab describes it in a file.
+type machine struct {
+	Name    string    `json:"name"`
+	Dir     string    `json:"dir"`   // the machine's disk: its /var is there
+	Group   string    `json:"group"` // its control group, in the root of every hierarchy
+	Daemons []*daemon `json:"daemons"`
+}
+
+// A daemon starts when the one before it answers. The machine is down when one
+// of them has ended.
+type daemon struct {
+	Argv   []string `json:"argv"`
+	Log    string   `json:"log,omitempty"`    // empty: that of the machine
+	Socket string   `json:"socket,omitempty"` // where it answers; empty: nobody waits for it
+}
+
+// answerTimeout bounds the start of a daemon, on a machine that is very busy.
+const answerTimeout = 2 * time.Minute
+
+func readMachine(args []string) (m machine, err error) {
+	if len(args) != 1 {
+		return m, errors.New("name the file that describes the machine")
+	}
+	text, err := os.ReadFile(args[0])
+	if err != nil {
+		return m, err
+	}
+	return m, json.Unmarshal(text, &m)
+}
+
+// runMachine runs a machine until it goes down. Whoever kills this process turns
+// its power off: the kernel then ends all that runs on it.
+func runMachine(args []string) error {
+	m, err := readMachine(args)
+	if err != nil {
+		return err
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	groups, err := mountGroups()
+	if err != nil {
+		return err
+	}
+	runtime.LockOSThread() // the kernel ends the machine with the thread that started it
+	cmd := exec.Command(program, append([]string{"boot"}, args...)...)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Pdeathsig:  syscall.SIGKILL,
+		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC | syscall.CLONE_NEWCGROUP,
+	}
+	// A new namespace of control groups has the groups of its creator as roots.
+	if err := groups.enter(m.Group); err != nil {
+		return err
+	}
+	if err := errors.Join(cmd.Start(), groups.leave()); err != nil {
+		return err
+	}
+	return cmd.Wait()
+}
+
+// boot is process 1 of a machine: when it ends, the kernel ends all others.
+func boot(args []string) error {
+	m, err := readMachine(args)
+	if err != nil {
+		return err
+	}
+	if err := syscall.Sethostname([]byte(m.Name)); err != nil {
+		return fmt.Errorf("set the host name: %w", err)
+	}
+	if err := m.mount(); err != nil {
+		return err
+	}
+	running := map[int]*daemon{}
+	for _, d := range m.Daemons {
+		pid, err := d.start()
+		if err != nil {
+			return fmt.Errorf("start %s: %w", d.Argv[0], err)
+		}
+		running[pid] = d
+	}
+	for { // process 1 also takes note of the ends of orphans
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, 0, nil)
+		if err != nil && !errors.Is(err, syscall.EINTR) {
+			return fmt.Errorf("wait for an end: %w", err)
+		}
+		if d, ok := running[pid]; ok {
+			return fmt.Errorf("%s has ended (exit code %d, signal %d)", d.Argv[0], status.ExitStatus(), status.Signal())
+		}
+	}
+}
+
+// start starts the daemon and returns when it answers.
+func (d *daemon) start() (int, error) {
+	out := os.Stdout
+	if d.Log != "" {
+		log, err := os.OpenFile(d.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		if err != nil {
+			return 0, err
+		}
+		defer log.Close()
+		out = log
+	}
+	process, err := os.StartProcess(d.Argv[0], d.Argv, &os.ProcAttr{Files: []*os.File{nil, out, out}})
+	if err != nil {
+		return 0, err
+	}
+	return process.Pid, d.waitAnswer()
+}
+
+func (d *daemon) waitAnswer() error {
+	if d.Socket == "" {
+		return nil
+	}
+	for deadline := time.Now().Add(answerTimeout); ; time.Sleep(20 * time.Millisecond) {
+		conn, err := net.Dial("unix", d.Socket)
+		if err == nil {
+			return conn.Close()
+		}
+		if time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+// mount gives the machine its own file systems. What it does not name is the
+// disk of the real machine, which has the programs.
+func (m machine) mount() error {
+	steps := []func() error{
+		func() error { return mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "") },
+		func() error { return mount("proc", "/proc", "proc", 0, "") },
+		enterInit,
+		func() error { return mount("tmpfs", "/run", "tmpfs", 0, "mode=755") },
+		m.mountVar,
+		m.mountFiles,
+		func() error { return mount("", "/", "", syscall.MS_REC|syscall.MS_SHARED, "") }, // as systemd has it; pods may ask for propagation
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// enterInit leaves the root of the machine's control groups to the kubelet:
+// version 2 divides a group only while no process is in it.
+func enterInit() error {
+	groups, err := mountGroups()
+	if err != nil {
+		return err
+	}
+	return groups.enter("init")
+}
+
+// mountVar puts the machine's own /var in the place of the real one: kubelet,
+// containerd and the host paths of pods are there.
+func (m machine) mountVar() error {
+	own := filepath.Join(m.Dir, "var")
+	for _, dir := range []string{"lib", "log", "tmp"} {
+		if err := os.MkdirAll(filepath.Join(own, dir), 0o755); err != nil {
+			return err
+		}
+	}
+	if err := os.Symlink("/run", filepath.Join(own, "run")); err != nil && !errors.Is(err, os.ErrExist) {
+		return err
+	}
+	return mount(own, "/var", "", syscall.MS_BIND, "")
+}
+
+// mountFiles hides files of the real machine behind the machine's own.
+func (m machine) mountFiles() error {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/uuid")
+	if err != nil {
+		return err
+	}
+	files := map[string]string{
+		"/etc/machine-id":                 fmt.Sprintf("%.16x\n", sha256.Sum256([]byte(m.Dir))),
+		"/etc/resolv.conf":                "", // no registry can be looked up, and that fails at once
+		"/proc/sys/kernel/random/boot_id": string(boot),
+		// A kubelet sets these for the whole machine; here it finds them set.
+		"/proc/sys/vm/overcommit_memory":      "1\n",
+		"/proc/sys/vm/panic_on_oom":           "0\n",
+		"/proc/sys/kernel/panic":              "10\n",
+		"/proc/sys/kernel/panic_on_oops":      "1\n",
+		"/proc/sys/kernel/keys/root_maxkeys":  "1000000\n",
+		"/proc/sys/kernel/keys/root_maxbytes": "25000000\n",
+	}
+	if err := os.Mkdir("/run/files", 0o755); err != nil {
+		return err
+	}
+	for path, text := range files {
+		if _, err := os.Stat(path); err != nil {
+			continue // there is nothing to hide, or it went with /run
+		}
+		own := filepath.Join("/run/files", strings.ReplaceAll(path, "/", "_"))
+		if err := os.WriteFile(own, []byte(text), 0o644); err != nil {
+			return err
+		}
+		if err := mount(own, path, "", syscall.MS_BIND, ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func mount(source, target, kind string, flags uintptr, data string) error {
+	if err := syscall.Mount(source, target, kind, flags, data); err != nil {
+		return fmt.Errorf("mount %s on %s: %w", kind+source, target, err)
+	}
+	return nil
+}

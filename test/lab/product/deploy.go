@@ -1,0 +1,250 @@
+package product
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+)
+
+// A Deployment is the product in pods, on a lab with kubelets.
+type Deployment struct {
+	Lab *lab.Lab
+
+	programs  string // the directory that Build has filled
+	objects   string // what kubectl applied
+	namespace string
+	out       io.Writer
+}
+
+// Deploy installs the product as its users do: the nodes get its images, kubectl
+// applies the manifests. Of the options, CCMs and Nodes do not count: the manifests
+// say them. Deploy does not wait for anything to be ready; RolledOut does.
+func Deploy(ctx context.Context, l *lab.Lab, o Options) (*Deployment, error) {
+	d := &Deployment{Lab: l, programs: o.Programs, namespace: cmp.Or(o.Namespace, Namespace), out: o.Out}
+	if d.out == nil {
+		d.out = io.Discard
+	}
+	root, err := lab.Root(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if d.programs == "" {
+		d.programs = filepath.Join(l.Dir(), "product")
+		if err := Build(ctx, root, d.programs, d.out); err != nil {
+			return nil, err
+		}
+	}
+	objects, err := o.objects(ctx, l, root)
+	if err != nil {
+		return nil, err
+	}
+	if o.Config != "" {
+		if err := Configure(ctx, l, d.namespace, o.Config); err != nil {
+			return nil, err
+		}
+	}
+	return d, d.install(ctx, objects)
+}
+
+// install gives the nodes the images that objects name, before the objects are there:
+// a kubelet that misses one looks again only after a while.
+func (d *Deployment) install(ctx context.Context, objects string) error {
+	match := ourImage.FindStringSubmatch(objects)
+	if match == nil {
+		return errors.New("the objects name no image of the product")
+	}
+	if err := d.load(ctx, match[2]); err != nil {
+		return err
+	}
+	d.objects = objects
+	file := filepath.Join(d.Lab.Dir(), "product.yaml")
+	if err := os.WriteFile(file, []byte(objects), 0o600); err != nil {
+		return err
+	}
+	_, err := d.Lab.Kubectl(ctx, "apply", "-f", file)
+	return err
+}
+
+// objects returns what the options have kubectl apply.
+func (o Options) objects(ctx context.Context, l *lab.Lab, root string) (string, error) {
+	if o.Rendered != "" {
+		text, err := os.ReadFile(o.Rendered)
+		return string(text), err
+	}
+	return l.Kubectl(ctx, "kustomize", filepath.Join(root, "manifests", cmp.Or(o.Manifests, "base")))
+}
+
+// ourImage finds the product's images in objects, each with its version.
+var ourImage = regexp.MustCompile(`\bimage: "?(` + CCM + `|` + Announcer + `):([^\s"]+)"?`)
+
+// load gives every node images of the programs.
+func (d *Deployment) load(ctx context.Context, version string) error {
+	begin := time.Now()
+	dir, err := os.MkdirTemp(d.Lab.Dir(), "images-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if err := lab.PackImages(ctx, dir, d.programs, version, ""); err != nil {
+		return err
+	}
+	if err := d.Lab.LoadImages(ctx, lab.Archive(dir, CCM), lab.Archive(dir, Announcer)); err != nil {
+		return err
+	}
+	fmt.Fprintf(d.out, "images %s are on all nodes after %.1f s\n", version, time.Since(begin).Seconds())
+	return nil
+}
+
+// RolledOut waits until every pod of the product is ready, and of the version that
+// was asked for last.
+func (d *Deployment) RolledOut(ctx context.Context) error {
+	for _, object := range []string{"deployment/" + CCM, "daemonset/" + Announcer} {
+		if _, err := d.kubectl(ctx, "rollout", "status", object); err != nil {
+			return errors.Join(err, d.complain())
+		}
+	}
+	return nil
+}
+
+// complain tells which pods there are, and what they have said last. It works when
+// a context has ended.
+func (d *Deployment) complain() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	pods, err := d.kubectl(ctx, "get", "pods", "--output", "wide")
+	return errors.Join(errors.New("the pods are:\n"+pods+d.LastWords(ctx)), err)
+}
+
+// LastWords returns the end of what each pod of the product has logged.
+func (d *Deployment) LastWords(ctx context.Context) string {
+	said, err := d.kubectl(ctx, "logs", "--selector", "app.kubernetes.io/name in ("+CCM+","+Announcer+")", "--prefix", "--tail=15")
+	if err != nil {
+		return err.Error()
+	}
+	return said
+}
+
+func (d *Deployment) kubectl(ctx context.Context, args ...string) (string, error) {
+	return d.Lab.Kubectl(ctx, append([]string{"--namespace", d.namespace}, args...)...)
+}
+
+// Upgrade installs the programs in a directory (empty: the same as before) under a
+// new version, as users do: by applying manifests that name other images.
+func (d *Deployment) Upgrade(ctx context.Context, programs, version string) error {
+	d.programs = cmp.Or(programs, d.programs)
+	return d.install(ctx, ourImage.ReplaceAllString(d.objects, "image: $1:"+version))
+}
+
+// Pods returns the pods of a program, CCM or Announcer, those that are being
+// deleted left out.
+func (d *Deployment) Pods(ctx context.Context, program string) ([]corev1.Pod, error) {
+	list, err := d.Lab.Client().CoreV1().Pods(d.namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + program})
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return p.DeletionTimestamp != nil }), nil
+}
+
+// Announcer returns the pod of a node's announcer.
+func (d *Deployment) Announcer(ctx context.Context, node string) (*corev1.Pod, error) {
+	pods, err := d.podsOn(ctx, Announcer, node)
+	if err != nil {
+		return nil, err
+	}
+	return &pods[0], nil
+}
+
+// Leader returns the pod of the CCM that leads.
+func (d *Deployment) Leader(ctx context.Context) (*corev1.Pod, error) {
+	lease, err := d.Lab.Client().CoordinationV1().Leases(d.namespace).Get(ctx, Lease, metav1.GetOptions{})
+	if err != nil {
+		return nil, err
+	}
+	if lease.Spec.HolderIdentity == nil {
+		return nil, errors.New("no CCM leads")
+	}
+	node, _, _ := strings.Cut(*lease.Spec.HolderIdentity, "_") // the pods have the host's network, and so its name
+	pods, err := d.podsOn(ctx, CCM, node)
+	if err != nil {
+		return nil, err
+	}
+	for i := range pods[1:] { // two on one node: the log tells them apart
+		if log, err := d.kubectl(ctx, "logs", pods[i+1].Name); err == nil && strings.Contains(strings.ToLower(log), "successfully acquired lease") {
+			return &pods[i+1], nil
+		}
+	}
+	return &pods[0], nil
+}
+
+// podsOn returns the pods of a program on a node, of which there must be one.
+func (d *Deployment) podsOn(ctx context.Context, program, node string) ([]corev1.Pod, error) {
+	pods, err := d.Pods(ctx, program)
+	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return p.Spec.NodeName != node })
+	if err == nil && len(pods) == 0 {
+		err = fmt.Errorf("there is no pod of %s on %s", program, node)
+	}
+	return pods, err
+}
+
+// Restart deletes a pod, and returns when it has ended. Its controller makes
+// another one.
+func (d *Deployment) Restart(ctx context.Context, pod *corev1.Pod) error {
+	_, err := d.kubectl(ctx, "delete", "pod", pod.Name)
+	return err
+}
+
+// Ask runs a command of a program in its pod, as `kubectl exec` does.
+func (d *Deployment) Ask(ctx context.Context, pod *corev1.Pod, args ...string) (string, error) {
+	return d.kubectl(ctx, append([]string{"exec", pod.Name, "--", pod.Spec.Containers[0].Name}, args...)...)
+}
+
+// Up makes a lab with kubelets, compiles the product meanwhile, and deploys it
+// there. Who calls it takes the lab down. When Up fails it leaves nothing.
+func Up(ctx context.Context, cluster lab.Options, o Options) (d *Deployment, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // of two that run at once, the first to fail ends the other
+	root, err := lab.Root(ctx)
+	if err != nil {
+		return nil, err
+	}
+	programs, err := os.MkdirTemp(filepath.Dir(lab.StateDir), "ccm-lab-product-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(programs)
+	built := make(chan error, 1)
+	go func() { built <- Build(ctx, root, programs, o.Out) }()
+
+	cluster.Kubelets, cluster.Uninitialized, cluster.Out = true, true, o.Out
+	l, err := lab.Up(ctx, cluster)
+	if err != nil {
+		cancel()
+		return nil, errors.Join(err, <-built)
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, l.Down())
+		}
+	}()
+	if err := <-built; err != nil {
+		return nil, err
+	}
+	o.Programs = filepath.Join(l.Dir(), "product")
+	if err := os.Rename(programs, o.Programs); err != nil {
+		return nil, err
+	}
+	return Deploy(ctx, l, o)
+}
