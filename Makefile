@@ -16,9 +16,9 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-18s %s\n", $$1, $$2}' Makefile
 
 .PHONY: demo
-demo: ## Show the product on a real control plane, in network namespaces (root, about two minutes after the first build)
+demo: ## Show the product in pods, on real nodes in namespaces (root, about a minute after the first build)
 	@scripts/need demo
-	@echo "==> building the demo (the first time, this compiles client-go: about two minutes)"
+	@echo "==> building the demo (the first time, this compiles client-go for some minutes)"
 	@cd test/lab && CGO_ENABLED=0 go run ./cmd/demo
 
 .PHONY: build
@@ -46,7 +46,7 @@ release-manifests: ## Write the manifests of VERSION into dist/: install.yaml an
 	cd tools/install && CGO_ENABLED=0 go run . -version $(VERSION) -out ../../dist
 
 .PHONY: test
-test: ## Run every test: lint, unit, wire and lab (root)
+test: ## Run every test; without root, those that can do without
 	@scripts/need
 	@scripts/test
 
@@ -73,6 +73,7 @@ bench: ## Run the benchmarks, each beside what it is compared with
 soak: ## Run the tests of membership, of FRR and of the lab longer and more often, and judge times (about two hours)
 	@scripts/need
 	@CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -p 1 -timeout 1h ./pkg/announcer/membership ./pkg/announcer/bgp/frrhost
+	@CCM_FRR=/opt/frr-trixie CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./pkg/announcer/bgp/frrhost
 	@CCM_SOAK=1 scripts/test lab
 
 .PHONY: clean
