@@ -82,6 +82,10 @@ func (im *importer) sort(o *object, depth int) {
 			o.fault("", "the object has no name: metadata.name is missing")
 		}
 		im.objects = append(im.objects, o)
+	case o.kind == "" && o.group != "v1" && kinds[o.group] != nil:
+		o.lose("", "an object of %s without a kind: no cluster takes it, and it is left out", o.group)
+	case o.group == "" && configures.MatchString("kind: "+o.kind):
+		o.lose("", "an object without an apiVersion: no cluster takes it, and it is left out")
 	case o.kind == "" && valuesOf(o.node) != "":
 		im.values(at, o.node)
 	case o.kind == "Secret" || o.kind == "CustomResourceDefinition":

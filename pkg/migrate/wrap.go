@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,7 +25,8 @@ func (p place) below(key string, line int) place {
 }
 
 // notInForce are keys below which there is nothing that is in force as it stands.
-var notInForce = []string{"metadata", "status", "patches", "patchesStrategicMerge", "patchesJson6902", "postRenderers"}
+// Below "properties" a JSON schema describes keys, as in a chart's values.schema.json.
+var notInForce = []string{"metadata", "status", "patches", "patchesStrategicMerge", "patchesJson6902", "postRenderers", "properties"}
 
 // within looks for configuration inside of an object that is none itself: values
 // of a chart in a HelmRelease, an Application or a HelmChart, manifests in a
@@ -74,6 +76,9 @@ func (im *importer) search(at place, n *yaml.Node) bool {
 	return found
 }
 
+// hereDocument finds where a shell script begins to quote a file: <<EOF.
+var hereDocument = regexp.MustCompile(`(?m)^[^#\n]*<<-? ?['"]?\w`)
+
 // searchText looks for configuration in YAML that stands in a text.
 func (im *importer) searchText(at place, n *yaml.Node) bool {
 	t := text{source: at.source, path: at.path, yaml: n.Value, before: at.line - 1, inline: true}
@@ -81,6 +86,10 @@ func (im *importer) searchText(at place, n *yaml.Node) bool {
 		t.before, t.inline = n.Line, false
 	}
 	roots, fault := t.documents()
+	if fault != nil && hereDocument.MatchString(n.Value) {
+		im.lose(Remark{Source: at.source, Line: at.line, Path: at.path, Message: "a script writes configuration of a load balancer, and scripts are not read: if it is in force, import from the cluster"})
+		return false
+	}
 	if fault != nil {
 		im.fault(*fault)
 	}
