@@ -129,7 +129,7 @@ func (im *importer) metallbPeers() {
 	for _, o := range im.of("metallb.io", "BGPPeer") {
 		spec := o.part("spec")
 		p := peer{old: o.name, Address: spec.text("peerAddress"), Interface: spec.text("interface"), VRF: spec.text("vrf"), Port: spec.number("peerPort", 65535)}
-		p.LocalASN = spec.asn("myASN")
+		p.LocalASN = spec.requiredASN("myASN")
 		spec.peerASN(&p, "peerASN", "dynamicASN")
 		im.metallbIdentity(spec, &p)
 		p.RouterID, p.ConnectTime = spec.text("routerID"), spec.duration("connectTime")
@@ -204,13 +204,23 @@ func (o *object) secretName() string {
 // asn reads an AS number, written as one number.
 func (o *object) asn(key string) uint64 { return o.number(key, 1<<32-1) }
 
+// requiredASN reads an AS number without which the source has no session.
+func (o *object) requiredASN(key string) uint64 {
+	if o.scalar(key) == "" {
+		o.fault(key, "the AS number is missing")
+	}
+	return o.asn(key)
+}
+
 // peerASN reads the AS number of a router.
 func (o *object) peerASN(p *peer, key, dynamic string) {
-	number, kind := o.asn(key), o.text(dynamic)
-	if p.ASN = number; kind != "" {
-		p.ASN = kind
+	kind := o.text(dynamic)
+	if kind == "" {
+		p.ASN = o.requiredASN(key)
+		return
 	}
-	if number != 0 && kind != "" {
+	p.ASN = kind
+	if o.asn(key) != 0 {
 		o.fault(dynamic, "%s is set too, and MetalLB refuses both together: remove one", key)
 	}
 }

@@ -56,8 +56,8 @@ func (im *importer) metallbOld(o *object) {
 
 func (im *importer) oldPeer(o *object, i int) {
 	p := peer{old: fmt.Sprintf("peer-%d", i+1), Address: o.text("peer-address"), Port: o.number("peer-port", 65535)}
-	p.LocalASN = o.asn("my-asn")
-	p.ASN = o.asn("peer-asn")
+	p.LocalASN = o.requiredASN("my-asn")
+	p.ASN = o.requiredASN("peer-asn")
 	p.RouterID, p.SourceAddress = o.text("router-id"), o.text("source-address")
 	o.times(&p, "hold-time", "keepalive-time")
 	o.multihop(&p, "ebgp-multihop")

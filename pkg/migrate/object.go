@@ -61,6 +61,10 @@ func (o *object) mapping(path, schema string, n *yaml.Node) *object {
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i].Value
+		if seen[key] && key == "apiVersion" {
+			o.fault(key, "a second object begins in line %d: put a line with --- before it", n.Content[i].Line)
+			break
+		}
 		if seen[key] {
 			o.fault(key, "this key is there twice: only one of them could be meant")
 		}
