@@ -17,7 +17,7 @@ var kubevipTables = []table{
 		{"vip_arp", "answer by ARP and NDP", kept, "advertisements[].layer2", "", ""},
 		{"vip_interface, vip_servicesinterface", "the link that has the addresses", kept, "advertisements[].layer2.interfaces", "eth1", "interfaces: [eth1]"},
 		{"bgp_enable", "advertise to routers", kept, "advertisements[].bgp", "", ""},
-		{"bgp_as", "our AS number", kept, "bgp.localASN", "", ""},
+		{"bgp_as", "our AS number; without it 65000", kept, "bgp.localASN", "", ""},
 		{"bgp_peers", "the routers: `address:AS:password:multihop:port:options:BFD`, with commas between them", kept, "bgp.peers[].address; and asn, passwordSecret, multihop, port, bfdProfile", "", ""},
 		{"bgp_peeraddress, bgp_peeras, bgp_multihop", "one router more", kept, "bgp.peers[].address", "", ""},
 		{"bgp_peerpass", "its password, or the Secret that has it", kept, "bgp.peers[].passwordSecret", "", ""},
@@ -39,6 +39,7 @@ var kubevipTables = []table{
 		{"disable_service_updates", "write no status", lost, "the status of a Service always has its address here", `"true"`, ""},
 		{"vip_ddns, dns_mode", "addresses by DHCP and DNS names", lost, "addresses come from pools only", `"true"`, ""},
 		{"egress_*", "how packets of pods leave from the address", lost, "packets of pods leave with the address of their node: leave egress to the network plugin", "10.0.0.0/8", ""},
+		{"--arp, --bgp*, --interface, --lbClass*, --localAS, --multihop, --peer*, --serviceInterface, --source*", "flags in the place of the variables above", lost, "flags are not read: write it as a variable of the environment, and import again", "x", ""},
 		{"*", "all others: the control plane, elections, logs", needless, "no matter of Services", "x", ""},
 	}},
 	{"annotation", "annotations of Services", []key{

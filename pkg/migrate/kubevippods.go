@@ -114,7 +114,7 @@ func (im *importer) kubeVIPRouters(env *object) {
 		}
 	}
 	if address := env.text("bgp_peeraddress"); address != "" {
-		p := peer{Address: address, ASN: env.asn("bgp_peeras"), password: env.at("bgp_peerpass")}
+		p := peer{Address: address, ASN: cmp.Or(env.asn("bgp_peeras"), kubeVIPDefaultASN), password: env.at("bgp_peerpass")}
 		if n := env.get("bgp_peerpass"); n != nil && n.Kind == yaml.MappingNode {
 			p.PasswordSecret = scalarUnder(under(n, "secretKeyRef"), "name")
 		} else {
@@ -168,9 +168,12 @@ func (im *importer) kubeVIPDetection(env *object, parts []string) string {
 	return im.addProfile(b)
 }
 
+// kubeVIPDefaultASN is the default of kube-vip's --localAS and --peerAS.
+const kubeVIPDefaultASN = 65000
+
 // kubeVIPSession adds a session, with what all of them have in common.
 func (im *importer) kubeVIPSession(env *object, key string, p peer, far bool) {
-	p.LocalASN = env.asn("bgp_as")
+	p.LocalASN = cmp.Or(env.asn("bgp_as"), kubeVIPDefaultASN)
 	p.SourceAddress = env.text("bgp_sourceip")
 	env.times(&p, "bgp_hold_time", "bgp_keepalive_interval")
 	if n := env.get("bgp_routerid"); n != nil && n.Kind == yaml.ScalarNode {

@@ -53,12 +53,29 @@ func environment(container *yaml.Node) *yaml.Node {
 			out.Content = append(out.Content, word(scalarUnder(e, "name"), e.Line), value)
 		}
 	}
-	if args := under(container, "args"); args != nil {
-		for _, a := range args.Content {
-			if name, value, _ := strings.Cut(a.Value, "="); strings.HasPrefix(name, "--") {
-				out.Content = append(out.Content, word(name, a.Line), word(cmp.Or(value, "true"), a.Line))
-			}
+	for _, key := range []string{"command", "args"} {
+		if args := under(container, key); args != nil {
+			out.Content = append(out.Content, flags(args.Content)...)
 		}
+	}
+	return out
+}
+
+// flags returns names and values in turn, of "--name=value", "--name value" and "--name".
+func flags(args []*yaml.Node) []*yaml.Node {
+	var out []*yaml.Node
+	for i, a := range args {
+		name, value, joined := strings.Cut(a.Value, "=")
+		switch {
+		case !strings.HasPrefix(name, "--"):
+			continue
+		case joined:
+		case i+1 < len(args) && !strings.HasPrefix(args[i+1].Value, "-"):
+			value = args[i+1].Value
+		default:
+			value = "true"
+		}
+		out = append(out, word(name, a.Line), word(value, a.Line))
 	}
 	return out
 }
