@@ -204,16 +204,17 @@ func (a checkedAdvertisement) by() string {
 }
 
 type checkedPeer struct {
-	Name    string `json:"name"`
-	Address string `json:"address"`
-	Port    int    `json:"port"`
-	ASN     uint32 `json:"asn"` // 0: any, inside or outside of ours
+	Name    string          `json:"name"`
+	Address string          `json:"address"`
+	Port    int             `json:"port"`
+	ASN     uint32          `json:"asn"` // 0: Kind says it
+	Kind    config.PeerKind `json:"kind,omitempty"`
 }
 
 func (p checkedPeer) row() string {
 	asn := fmt.Sprint(p.ASN)
 	if p.ASN == 0 {
-		asn = "any"
+		asn = string(p.Kind)
 	}
 	return fmt.Sprintf("  %s\t%s\t%d\t%s", p.Name, p.Address, p.Port, asn)
 }
@@ -313,7 +314,7 @@ func (f *checkedFile) describe(c config.Config) {
 		})
 	}
 	for _, p := range c.BGP.Peers {
-		f.Peers = append(f.Peers, checkedPeer{p.Name, p.Router(), p.Port, p.ASN})
+		f.Peers = append(f.Peers, checkedPeer{p.Name, p.Router(), p.Port, p.ASN, p.Kind})
 	}
 }
 

@@ -142,7 +142,7 @@ bgp: {localASN: 64500, peers: [{name: a, address: 192.0.2.254, asn: 64501}, {nam
   tor            lan         BGP
   PEER  ADDRESS       PORT  AS
   a     192.0.2.254   179   64501
-  b     fe80::1%eth0  179   any
+  b     fe80::1%eth0  179   external
 -: warning: pools[2] (gone): is disabled: nothing is given out, not even on request
 -: warning: pools[2] (gone): no advertisement selects this pool: its addresses are given out and nobody announces them
 `

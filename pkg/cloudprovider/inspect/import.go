@@ -233,11 +233,11 @@ func (i imported) text() string {
 func (i imported) verdict(allowLoss bool) error {
 	switch {
 	case len(i.Faults) > 0:
-		return ExitError{exitFaults, fmt.Errorf("no document: %d faults", len(i.Faults))}
+		return ExitError{exitFaults, fmt.Errorf("no document, because of the faults above (%d)", len(i.Faults))}
 	case len(i.Services) > 0:
 		return ExitError{exitLosses, fmt.Errorf("%d Services would not keep their address, or nobody would announce it", len(i.Services))}
 	case len(i.Losses) > 0 && !allowLoss:
-		return ExitError{exitLosses, fmt.Errorf("the document lacks %d things that the sources say; if that is meant, --allow-loss", len(i.Losses))}
+		return ExitError{exitLosses, fmt.Errorf("the document has the losses above (%d); --allow-loss accepts them", len(i.Losses))}
 	}
 	return nil
 }
