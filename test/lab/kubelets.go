@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	corev1 "k8s.io/api/core/v1"
@@ -189,6 +190,24 @@ func (l *Lab) assignPods(ctx context.Context, h Host) error {
 		_, err := l.client.CoreV1().Nodes().Patch(ctx, h.Name, types.StrategicMergePatchType, []byte(patch), metav1.PatchOptions{})
 		return err == nil
 	})
+}
+
+// RestartKubelet ends the kubelet of a node and waits until it is gone. Its machine
+// starts another one, and the containers run on meanwhile.
+func (l *Lab) RestartKubelet(ctx context.Context, node string) error {
+	inside, err := processesIn(l.namespace(node))
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(inside, func(p processID) bool {
+		argv, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID))
+		return err == nil && strings.HasPrefix(string(argv), l.state.Binaries["kubelet"]+"\x00")
+	})
+	if i < 0 {
+		return fmt.Errorf("no kubelet runs on %s", node)
+	}
+	kubelet := Process{Host: node, Name: "kubelet", processID: inside[i]}
+	return kubelet.Stop(ctx)
 }
 
 // WaitNode waits until a Node is Ready, or is not.

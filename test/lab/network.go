@@ -98,7 +98,7 @@ func (l *Lab) hostCommands(h Host) []string {
 			fmt.Sprintf("route add default via %s", l.router().IPv4),
 			fmt.Sprintf("route add default via %s", l.router().IPv6))
 	}
-	if !h.IsNode() {
+	if !h.IsNode() && h.Name != ControlPlane { // pods ask the API server
 		return commands
 	}
 	for _, peer := range l.Nodes() {

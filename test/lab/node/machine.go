@@ -24,8 +24,8 @@ type machine struct {
 	Daemons []*daemon `json:"daemons"`
 }
 
-// A daemon starts when the one before it answers. The machine is down when one
-// of them has ended.
+// A daemon starts when the one before it answers. One that exits with code 0 is
+// started again, as by systemd. Any other end takes the machine down.
 type daemon struct {
 	Argv   []string `json:"argv"`
 	Log    string   `json:"log,omitempty"`    // empty: that of the machine
@@ -90,23 +90,34 @@ func boot(args []string) error {
 	if err := m.mount(); err != nil {
 		return err
 	}
+	return supervise(m.Daemons)
+}
+
+// supervise runs daemons until one fails. As process 1 it also reaps orphans.
+func supervise(due []*daemon) error {
 	running := map[int]*daemon{}
-	for _, d := range m.Daemons {
-		pid, err := d.start()
-		if err != nil {
-			return fmt.Errorf("start %s: %w", d.Argv[0], err)
+	for {
+		for ; len(due) > 0; due = due[1:] {
+			pid, err := due[0].start()
+			if err != nil {
+				return fmt.Errorf("start %s: %w", due[0].Argv[0], err)
+			}
+			running[pid] = due[0]
 		}
-		running[pid] = d
-	}
-	for { // process 1 also takes note of the ends of orphans
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &status, 0, nil)
 		if err != nil && !errors.Is(err, syscall.EINTR) {
 			return fmt.Errorf("wait for an end: %w", err)
 		}
-		if d, ok := running[pid]; ok {
+		d, ok := running[pid]
+		if !ok {
+			continue
+		}
+		if status.ExitStatus() != 0 {
 			return fmt.Errorf("%s has ended (exit code %d, signal %d)", d.Argv[0], status.ExitStatus(), status.Signal())
 		}
+		delete(running, pid)
+		due = append(due, d)
 	}
 }
 
