@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -20,11 +19,10 @@ import (
 
 const nodes = 3
 
-// cluster, root, renderer and programs are what TestMain has made.
+// cluster, root and programs are what TestMain has made.
 var (
 	cluster  *lab.Lab
 	root     string // of the repository
-	renderer string // the program of tools/install
 	programs string // the directory of ours; product.Install builds into it too, which is then done
 )
 
@@ -52,16 +50,7 @@ func run(m *testing.M) (code int, err error) {
 		return 1, err
 	}
 	defer func() { err = errors.Join(err, cluster.Down()) }()
-	renderer = filepath.Join(cluster.Dir(), "install")
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", renderer, ".")
-	cmd.Dir, cmd.Env = filepath.Join(root, "tools", "install"), append(os.Environ(), "CGO_ENABLED=0")
-	if printed, err := cmd.CombinedOutput(); err != nil {
-		return 1, fmt.Errorf("build what renders the chart: %w: %s", err, printed)
-	}
 	programs = filepath.Join(cluster.Dir(), "product")
-	if err := os.MkdirAll(programs, 0o700); err != nil {
-		return 1, err
-	}
 	if err := product.Build(ctx, root, programs, os.Stderr); err != nil {
 		return 1, err
 	}
@@ -75,11 +64,10 @@ func rendered(t *testing.T, namespace, values string) string {
 	dir := t.TempDir()
 	given := filepath.Join(dir, "values.yaml")
 	expect.Must(t, os.WriteFile(given, []byte(values), 0o600))
-	cmd := exec.CommandContext(expect.Bounded(t), renderer, "-manifests", filepath.Join(root, "manifests"), "-chart", "-namespace", namespace, "-values", given)
-	text, err := cmd.Output()
+	text, err := product.RenderChart(t.Context(), namespace, given)
 	expect.Must(t, err)
 	path := filepath.Join(dir, "objects.yaml")
-	expect.Must(t, os.WriteFile(path, text, 0o600))
+	expect.Must(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
@@ -47,6 +48,9 @@ func reuse(path string) {
 func Build(ctx context.Context, root, dir string, out io.Writer) error {
 	fmt.Fprintln(out, "building ccm-baremetal and announcer")
 	begin := time.Now()
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
 	reuse(filepath.Join(dir, CCM))
 	reuse(filepath.Join(dir, Announcer))
 	if err := goBuild(ctx, root, "-o", dir+"/", "./cmd/"+CCM, "./cmd/"+Announcer); err != nil {
@@ -54,6 +58,23 @@ func Build(ctx context.Context, root, dir string, out io.Writer) error {
 	}
 	fmt.Fprintf(out, "built after %.1f s\n", time.Since(begin).Seconds())
 	return nil
+}
+
+// RenderChart returns the objects that the chart makes of a file of values.
+func RenderChart(ctx context.Context, namespace, values string) (string, error) {
+	root, err := lab.Root(ctx)
+	if err != nil {
+		return "", err
+	}
+	var complaint strings.Builder
+	cmd := exec.CommandContext(ctx, "go", "run", ".", "-manifests", filepath.Join(root, "manifests"), "-chart", "-namespace", namespace, "-values", values)
+	cmd.Dir, cmd.Stderr = filepath.Join(root, "tools", "install"), &complaint
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0")
+	objects, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("render the chart: %w: %s", err, &complaint)
+	}
+	return string(objects), nil
 }
 
 func goBuild(ctx context.Context, root string, args ...string) error {

@@ -70,11 +70,10 @@ func (d *Deployment) install(ctx context.Context, objects string) error {
 		return err
 	}
 	d.objects = objects
-	file := filepath.Join(d.Lab.Dir(), "product.yaml")
-	if err := os.WriteFile(file, []byte(objects), 0o600); err != nil {
+	if err := os.WriteFile(d.file(), []byte(objects), 0o600); err != nil {
 		return err
 	}
-	_, err := d.Lab.Kubectl(ctx, "apply", "-f", file)
+	_, err := d.Lab.Kubectl(ctx, "apply", "-f", d.file())
 	return err
 }
 
@@ -130,7 +129,7 @@ func (d *Deployment) complain() error {
 
 // LastWords returns the end of what each pod of the product has logged.
 func (d *Deployment) LastWords(ctx context.Context) string {
-	said, err := d.kubectl(ctx, "logs", "--selector", "app.kubernetes.io/name in ("+CCM+","+Announcer+")", "--prefix", "--tail=15")
+	said, err := d.kubectl(ctx, "logs", "--selector", "app.kubernetes.io/name in ("+CCM+","+Announcer+")", "--all-containers", "--prefix", "--tail=15")
 	if err != nil {
 		return err.Error()
 	}
@@ -141,12 +140,20 @@ func (d *Deployment) kubectl(ctx context.Context, args ...string) (string, error
 	return d.Lab.Kubectl(ctx, append([]string{"--namespace", d.namespace}, args...)...)
 }
 
-// Upgrade installs the programs in a directory (empty: the same as before) under a
-// new version, as users do: by applying manifests that name other images.
-func (d *Deployment) Upgrade(ctx context.Context, programs, version string) error {
-	d.programs = cmp.Or(programs, d.programs)
+// Upgrade installs the same programs under a new version, as users do: by applying
+// manifests that name other images.
+func (d *Deployment) Upgrade(ctx context.Context, version string) error {
 	return d.install(ctx, ourImage.ReplaceAllString(d.objects, "image: $1:"+version))
 }
+
+// Remove deletes what was applied, and returns when the pods are gone.
+func (d *Deployment) Remove(ctx context.Context) error {
+	_, err := d.Lab.Kubectl(ctx, "delete", "--cascade=foreground", "-f", d.file())
+	return err
+}
+
+// file holds the objects that were applied last.
+func (d *Deployment) file() string { return filepath.Join(d.Lab.Dir(), "product.yaml") }
 
 // Pods returns the pods of a program, CCM or Announcer, those that are being
 // deleted left out.
@@ -160,50 +167,28 @@ func (d *Deployment) Pods(ctx context.Context, program string) ([]corev1.Pod, er
 
 // Announcer returns the pod of a node's announcer.
 func (d *Deployment) Announcer(ctx context.Context, node string) (*corev1.Pod, error) {
-	pods, err := d.podsOn(ctx, Announcer, node)
+	pods, err := d.Pods(ctx, Announcer)
 	if err != nil {
 		return nil, err
 	}
-	return &pods[0], nil
+	i := slices.IndexFunc(pods, func(p corev1.Pod) bool { return p.Spec.NodeName == node })
+	if i < 0 {
+		return nil, fmt.Errorf("there is no announcer on %s", node)
+	}
+	return &pods[i], nil
 }
 
-// Leader returns the pod of the CCM that leads.
-func (d *Deployment) Leader(ctx context.Context) (*corev1.Pod, error) {
+// LeaderNode returns the node of the CCM that leads.
+func (d *Deployment) LeaderNode(ctx context.Context) (string, error) {
 	lease, err := d.Lab.Client().CoordinationV1().Leases(d.namespace).Get(ctx, Lease, metav1.GetOptions{})
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	if lease.Spec.HolderIdentity == nil {
-		return nil, errors.New("no CCM leads")
+		return "", errors.New("no CCM leads")
 	}
 	node, _, _ := strings.Cut(*lease.Spec.HolderIdentity, "_") // the pods have the host's network, and so its name
-	pods, err := d.podsOn(ctx, CCM, node)
-	if err != nil {
-		return nil, err
-	}
-	for i := range pods[1:] { // two on one node: the log tells them apart
-		if log, err := d.kubectl(ctx, "logs", pods[i+1].Name); err == nil && strings.Contains(strings.ToLower(log), "successfully acquired lease") {
-			return &pods[i+1], nil
-		}
-	}
-	return &pods[0], nil
-}
-
-// podsOn returns the pods of a program on a node, of which there must be one.
-func (d *Deployment) podsOn(ctx context.Context, program, node string) ([]corev1.Pod, error) {
-	pods, err := d.Pods(ctx, program)
-	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return p.Spec.NodeName != node })
-	if err == nil && len(pods) == 0 {
-		err = fmt.Errorf("there is no pod of %s on %s", program, node)
-	}
-	return pods, err
-}
-
-// Restart deletes a pod, and returns when it has ended. Its controller makes
-// another one.
-func (d *Deployment) Restart(ctx context.Context, pod *corev1.Pod) error {
-	_, err := d.kubectl(ctx, "delete", "pod", pod.Name)
-	return err
+	return node, nil
 }
 
 // Ask runs a command of a program in its pod, as `kubectl exec` does.

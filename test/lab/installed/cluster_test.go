@@ -1,0 +1,187 @@
+// Package installed tests ccm-baremetal as its users install it: its images run in
+// pods, on nodes with kubelets and containerd, and kubectl applies the manifests. It
+// has the tests that need such nodes: rollouts, evictions, probes, dead machines.
+// Package e2e, which is quicker, has the others.
+//
+// Each test has a cluster of its own. To run one:
+//
+//	cd test/lab && CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v -run TestTwoNodes ./installed
+//
+// CCM_KUBERNETES=1.30 chooses that release, and "oldest" the oldest to be had.
+package installed
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+const configuration = `apiVersion: ccm-baremetal.io/v1alpha1
+kind: CloudConfig
+pools:
+- addresses: [198.51.100.100-198.51.100.159]
+`
+
+// quickConfiguration spares rollouts the time that each announcer settles.
+const quickConfiguration = configuration + "membership: {settle: 0s}\n"
+
+// recovery bounds a rollout, and every wait for Kubernetes to repair what a test broke.
+const recovery = 8 * time.Minute
+
+// A cluster is a lab with kubelets, and what was installed on it last.
+type cluster struct {
+	*lab.Lab
+	installed *product.Deployment
+}
+
+// newCluster makes a cluster for a test, which runs beside the others.
+func newCluster(t *testing.T, o lab.Options) *cluster {
+	t.Helper()
+	t.Parallel()
+	o.Kubelets, o.Kubernetes = true, os.Getenv("CCM_KUBERNETES")
+	c := &cluster{Lab: lab.New(t, o)}
+	t.Cleanup(func() {
+		if t.Failed() && c.installed != nil {
+			t.Log(c.installed.LastWords(expect.Bounded(t)))
+		}
+	})
+	return c
+}
+
+// step runs a subtest on which the later ones build: its failure ends the test.
+func step(t *testing.T, name string, do func(*testing.T)) {
+	t.Helper()
+	if !t.Run(name, do) {
+		t.FailNow()
+	}
+}
+
+// deploy applies the product's manifests, and does not wait for its pods.
+func (c *cluster) deploy(t *testing.T, o product.Options) {
+	t.Helper()
+	d, err := product.Deploy(t.Context(), c.Lab, o)
+	expect.Must(t, err)
+	c.installed = d
+}
+
+// deployFormer applies the manifests and images of the release before this one.
+func (c *cluster) deployFormer(t *testing.T, configuration string) {
+	t.Helper()
+	release, err := lab.FormerRelease(t.Context())
+	expect.Must(t, err)
+	objects := c.kubectl(t, "kustomize", filepath.Join(release, "manifests", "base"))
+	c.deploy(t, product.Options{
+		Rendered: writeFile(t, strings.ReplaceAll(objects, ":v0.1.0", ":former")),
+		Programs: filepath.Join(release, "bin"),
+		Config:   configuration,
+	})
+}
+
+// waitReady waits until every node is Ready, and every pod of the product.
+func (c *cluster) waitReady(t *testing.T) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), recovery)
+	defer cancel()
+	for _, n := range c.Nodes() {
+		expect.Must(t, c.WaitNode(ctx, n.Name, true))
+	}
+	expect.Must(t, c.installed.RolledOut(ctx))
+}
+
+// upgrade rolls out images with another tag, and checks that all pods run them.
+func (c *cluster) upgrade(t *testing.T) {
+	t.Helper()
+	expect.Must(t, c.installed.Upgrade(t.Context(), "next"))
+	c.waitReady(t)
+	for program, want := range map[string]int{product.CCM: 2, product.Announcer: len(c.Nodes())} {
+		pods, err := c.installed.Pods(expect.Bounded(t), program)
+		expect.Must(t, err)
+		if len(pods) != want {
+			t.Errorf("%d pods of %s, want %d", len(pods), program, want)
+		}
+		for _, p := range pods {
+			if image := p.Spec.Containers[0].Image; image != program+":next" {
+				t.Errorf("%s runs %s", p.Name, image)
+			}
+		}
+	}
+}
+
+// waitControllers waits two minutes, as promised, for two ready replicas of the
+// controller on nodes other than those named.
+func (c *cluster) waitControllers(t *testing.T, but ...string) {
+	t.Helper()
+	begin := time.Now()
+	expect.Within(t, 2*time.Minute, fmt.Sprintf("two controllers without %v", but), func(ctx context.Context) error {
+		time.Sleep(time.Second) // the wait is long, and listing pods is not free
+		pods, err := c.installed.Pods(ctx, product.CCM)
+		if err != nil {
+			return err
+		}
+		ready, all := 0, ""
+		for _, p := range pods {
+			all += fmt.Sprintf(" %s on %q %s ready=%v", p.Name, p.Spec.NodeName, p.Status.Phase, lab.PodReady(&p))
+			if lab.PodReady(&p) && !slices.Contains(but, p.Spec.NodeName) {
+				ready++
+			}
+		}
+		if ready != 2 {
+			return fmt.Errorf("%d are ready:%s", ready, all)
+		}
+		return nil
+	})
+	t.Logf("without %v two controllers are ready after %.0f s", but, time.Since(begin).Seconds())
+}
+
+// drain evicts the pods of a node, but those of the test's application, and leaves
+// it cordoned.
+func (c *cluster) drain(t *testing.T, node string) {
+	t.Helper()
+	c.kubectl(t, "drain", node, "--ignore-daemonsets", "--pod-selector", "app!=web")
+}
+
+// kubectl returns what kubectl prints, and ends the test when it fails.
+func (c *cluster) kubectl(t *testing.T, args ...string) string {
+	t.Helper()
+	said, err := c.Kubectl(expect.Bounded(t), args...)
+	expect.Must(t, err)
+	return said
+}
+
+// manifests returns the path of a directory in manifests.
+func manifests(t *testing.T, name string) string {
+	t.Helper()
+	root, err := lab.Root(t.Context())
+	expect.Must(t, err)
+	return filepath.Join(root, "manifests", name)
+}
+
+// writeFile returns the path of a new file with a text.
+func writeFile(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file.yaml")
+	expect.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// waitPrinted waits until kubectl prints a text.
+func (c *cluster) waitPrinted(t *testing.T, text string, args ...string) {
+	t.Helper()
+	expect.Eventually(t, fmt.Sprintf("kubectl %v to print %q", args, text), func(ctx context.Context) error {
+		time.Sleep(time.Second) // each look starts a program
+		said, err := c.Kubectl(ctx, args...)
+		if err == nil && !strings.Contains(said, text) {
+			err = fmt.Errorf("it prints:\n%s", said)
+		}
+		return err
+	})
+}
