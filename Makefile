@@ -19,7 +19,7 @@ help: ## Show this list
 demo: ## Show the product in pods, on real nodes in namespaces (root, about a minute after the first build)
 	@scripts/need demo
 	@echo "==> building the demo (the first time, this compiles client-go for some minutes)"
-	@cd test/lab && CGO_ENABLED=0 go run ./cmd/demo
+	@cd test/lab && CGO_ENABLED=0 GOFLAGS="$$GOFLAGS -trimpath" go run ./cmd/demo
 
 .PHONY: build
 build: ## Build the binaries into bin/
