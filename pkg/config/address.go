@@ -84,7 +84,7 @@ func (s spec) unquotedIPv6(n node) spec {
 // parseItem reads an address, a CIDR or a range. The error says why it is
 // none, or none that could be given out, without quoting it.
 func parseItem(text string) (netipx.IPRange, error) {
-	if err := legible(text); err != nil {
+	if err := checkSpelling(text); err != nil {
 		return netipx.IPRange{}, err
 	}
 	var span netipx.IPRange
@@ -105,9 +105,9 @@ func parseItem(text string) (netipx.IPRange, error) {
 	return span, ordinary(span)
 }
 
-// legible finds what is not meant to be an address, or looks like one only to
+// checkSpelling finds what is not meant to be an address, or looks like one only to
 // people.
-func legible(text string) error {
+func checkSpelling(text string) error {
 	switch {
 	case text == "":
 		return errors.New("there is nothing there")

@@ -19,7 +19,7 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		Membership:   doc.membership,
 		ExcludeLabel: doc.excludeLabel, DataPathCheck: doc.dataPathCheck,
 	}
-	s := surroundings{aliases: doc.bgp.aliases}
+	s := scope{aliases: doc.bgp.aliases}
 	for i, name := range d.poolNames(doc.pools) {
 		pool, whole := d.pool(doc.pools[i].value)
 		pool.Name = name
@@ -47,12 +47,12 @@ func (d *decoder) assemble(doc documentDoc) Config {
 	return c
 }
 
-// surroundings is what an advertisement can refer to.
-type surroundings struct {
+// scope is what an advertisement can refer to.
+type scope struct {
 	pools, peers directory
 	wholes       [][]netipx.IPRange // of each pool, what it has before anything is excluded
 	aliases      map[string]Community
-	torn         map[aggregation][]torn
+	partial      map[aggregation][]partialAggregate
 }
 
 // directory is the names of one kind of things, in the order of the document.
@@ -186,7 +186,7 @@ func (d *decoder) within(items []item, ranges []netipx.IPRange, fault string) []
 
 // advertisement checks that the pools and peers exist, and that it says how to
 // announce.
-func (d *decoder) advertisement(from placed[advertisementDoc], s *surroundings) Advertisement {
+func (d *decoder) advertisement(from placed[advertisementDoc], s *scope) Advertisement {
 	doc := from.value
 	advertisement := doc.Advertisement
 	advertisement.Layer2 = doc.layer2.value

@@ -27,8 +27,8 @@ func (d *decoder) bgp(doc bgpDoc) BGP {
 		p.Name = name
 		b.Peers = append(b.Peers, p)
 	}
-	d.peersApart(doc.peers, b.Peers)
-	d.able(doc, b)
+	d.checkDuplicatePeers(doc.peers, b.Peers)
+	d.checkCapabilities(doc, b)
 	return b
 }
 
@@ -51,7 +51,7 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles map[string]*BFDProfi
 	case p.Address.IsValid():
 		p.Families = []Family{FamilyOf(p.Address)}
 	}
-	d.whereabouts(doc, p)
+	d.location(doc, p)
 	d.times(v, &p)
 	if p.LocalASN == 0 && !d.lost[join(doc.path, "localASN")] && !d.lost["bgp.localASN"] {
 		d.fail(doc.place, "our AS number is missing: set bgp.localASN, or localASN here")
@@ -61,8 +61,8 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles map[string]*BFDProfi
 	return p
 }
 
-// whereabouts checks what says where a peer is, and from where we speak to it.
-func (d *decoder) whereabouts(doc placed[peerDoc], p Peer) {
+// location checks what says where a peer is, and from where we speak to it.
+func (d *decoder) location(doc placed[peerDoc], p Peer) {
 	v := doc.value
 	switch {
 	case d.lost[join(doc.path, "address")] || d.lost[join(doc.path, "interface")]:
@@ -107,9 +107,9 @@ func (d *decoder) hops(v peerDoc, p Peer) {
 	}
 }
 
-// peersApart reports peers with one address that a Node could have both, each
+// checkDuplicatePeers reports peers with one address that a Node could have both, each
 // with the first other one: all pairs of a thousand would be more than anybody reads.
-func (d *decoder) peersApart(docs []placed[peerDoc], peers []Peer) {
+func (d *decoder) checkDuplicatePeers(docs []placed[peerDoc], peers []Peer) {
 	type router struct {
 		address   netip.Addr
 		link, vrf string
@@ -122,15 +122,15 @@ func (d *decoder) peersApart(docs []placed[peerDoc], peers []Peer) {
 		}
 		at := router{p.Address, p.Interface, p.VRF, p.Port}
 		if j := slices.IndexFunc(there[at], func(j int) bool { return !disjoint(p.NodeSelector, peers[j].NodeSelector) }); j >= 0 {
-			d.fail(docs[i].value.whereabouts(), "%s port %d is the router of %s too, and a Node may match both node selectors: make them exclude each other by a label",
+			d.fail(docs[i].value.location(), "%s port %d is the router of %s too, and a Node may match both node selectors: make them exclude each other by a label",
 				p.Router(), p.Port, docs[there[at][j]].place)
 		}
 		there[at] = append(there[at], i)
 	}
 }
 
-// whereabouts is the place of what says where the peer is.
-func (v peerDoc) whereabouts() place {
+// location is the place of what says where the peer is.
+func (v peerDoc) location() place {
 	if v.link.path != "" {
 		return v.link.place
 	}
@@ -193,7 +193,7 @@ func isNoneOf(r labels.Requirement) bool {
 }
 
 // bgpAdvertisement makes the BGP part of an advertisement.
-func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, s *surroundings) *BGPAdvertisement {
+func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, s *scope) *BGPAdvertisement {
 	a := doc.BGPAdvertisement
 	a.AggregationLength, a.AggregationLengthV6 = doc.length4.value, doc.length6.value
 	if len(s.peers.known) == 0 && !d.faulty("bgp") {
@@ -259,15 +259,15 @@ type aggregation struct {
 	length int
 }
 
-// torn is a pool that has a part of an aggregate only.
-type torn struct {
+// partialAggregate is a pool that has a part of an aggregate only.
+type partialAggregate struct {
 	pool   string
 	prefix netip.Prefix
 }
 
 // aggregates checks that no aggregate reaches beyond the pools it is for: a
 // router would send us what belongs to others.
-func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *surroundings) {
+func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *scope) {
 	for _, f := range []struct {
 		family Family
 		length placed[int]
@@ -276,7 +276,7 @@ func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *surroun
 		if f.length.path == "" || f.length.value == f.whole {
 			continue
 		}
-		for _, t := range s.tornBy(aggregation{f.family, f.length.value}) {
+		for _, t := range s.partialAggregates(aggregation{f.family, f.length.value}) {
 			if len(pools) == 0 || slices.Contains(pools, t.pool) {
 				d.fail(f.length.place, "%s would reach beyond pool %s: a prefix must be in the pool as a whole", t.prefix, quote(t.pool))
 			}
@@ -284,21 +284,21 @@ func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *surroun
 	}
 }
 
-// tornBy returns the pools beyond which aggregates would reach.
-func (s *surroundings) tornBy(a aggregation) []torn {
-	found, known := s.torn[a]
+// partialAggregates returns the pools beyond which aggregates would reach.
+func (s *scope) partialAggregates(a aggregation) []partialAggregate {
+	found, known := s.partial[a]
 	if known {
 		return found
 	}
 	for i, whole := range s.wholes {
 		if prefix, reaches := beyond(whole, a.family, a.length); reaches {
-			found = append(found, torn{s.pools.names[i], prefix})
+			found = append(found, partialAggregate{s.pools.names[i], prefix})
 		}
 	}
-	if s.torn == nil {
-		s.torn = map[aggregation][]torn{}
+	if s.partial == nil {
+		s.partial = map[aggregation][]partialAggregate{}
 	}
-	s.torn[a] = found
+	s.partial[a] = found
 	return found
 }
 

@@ -21,22 +21,22 @@ type capability struct {
 
 	// asked tells whether a peer asks for it, and where. It is nil for what all
 	// backends can do.
-	asked func(q question) (place, bool)
+	asked func(q peerInContext) (place, bool)
 }
 
-// question is one peer of a document among the others.
-type question struct {
+// peerInContext is one peer of a document among the others.
+type peerInContext struct {
 	docs  []placed[peerDoc]
 	peers []Peer
 	i     int
 }
 
-func (q question) doc() peerDoc { return q.docs[q.i].value }
-func (q question) peer() Peer   { return q.peers[q.i] }
+func (q peerInContext) doc() peerDoc { return q.docs[q.i].value }
+func (q peerInContext) peer() Peer   { return q.peers[q.i] }
 
-// able reports what the document asks for and the chosen backend cannot do.
+// checkCapabilities reports what the document asks for and the chosen backend cannot do.
 // What is not honoured must not look as if it was.
-func (d *decoder) able(doc bgpDoc, b BGP) {
+func (d *decoder) checkCapabilities(doc bgpDoc, b BGP) {
 	for i := range b.Peers {
 		said := map[string]bool{} // what lacks one thing may lack another for the same reason
 		for _, c := range capabilities {
@@ -44,7 +44,7 @@ func (d *decoder) able(doc bgpDoc, b BGP) {
 			if !lacks || c.asked == nil || said[why] {
 				continue
 			}
-			if at, asked := c.asked(question{doc.peers, b.Peers, i}); asked {
+			if at, asked := c.asked(peerInContext{doc.peers, b.Peers, i}); asked {
 				d.fail(at, "the backend %s %s", b.Backend, why)
 				said[why] = true
 			}
@@ -53,8 +53,8 @@ func (d *decoder) able(doc bgpDoc, b BGP) {
 }
 
 // given is the question whether a key is there.
-func given[T any](of func(peerDoc) placed[T]) func(question) (place, bool) {
-	return func(q question) (place, bool) {
+func given[T any](of func(peerDoc) placed[T]) func(peerInContext) (place, bool) {
+	return func(q peerInContext) (place, bool) {
 		p := of(q.doc())
 		return p.place, p.path != ""
 	}
@@ -62,7 +62,7 @@ func given[T any](of func(peerDoc) placed[T]) func(question) (place, bool) {
 
 // beside tells whether an earlier peer in the same VRF, which a Node may have
 // together with this one, differs.
-func (q question) beside(differs func(a, b Peer) bool) bool {
+func (q peerInContext) beside(differs func(a, b Peer) bool) bool {
 	p := q.peer()
 	return slices.ContainsFunc(q.peers[:q.i], func(other Peer) bool {
 		return p.VRF == other.VRF && differs(p, other) && !disjoint(p.NodeSelector, other.NodeSelector)
@@ -99,7 +99,7 @@ var capabilities = []capability{
 		keys: "peers[].address", what: "a link-local address (`fe80::1%eth0`)",
 		note:  map[Backend]string{FRR: "FRR 8.4 waits for the router to open the session"},
 		lacks: map[Backend]string{FRRK8s: noLink},
-		asked: func(q question) (place, bool) {
+		asked: func(q peerInContext) (place, bool) {
 			return q.doc().address.place, q.peer().Address.IsLinkLocalUnicast()
 		},
 	},
@@ -109,7 +109,7 @@ var capabilities = []capability{
 			FRR:    "knows routers by their address, and another peer of the same nodes has the same on another link: use interface",
 			FRRK8s: noLink,
 		},
-		asked: func(q question) (place, bool) {
+		asked: func(q peerInContext) (place, bool) {
 			return q.doc().address.place, q.beside(func(a, b Peer) bool {
 				return a.Address.Zone() != b.Address.Zone() && a.Address.WithZone("") == b.Address.WithZone("")
 			})
@@ -128,14 +128,14 @@ var capabilities = []capability{
 	{
 		keys: "peers[].passive", what: "a session that the router opens",
 		lacks: map[Backend]string{Embedded: "opens no port, it connects", FRRK8s: "has no such key, and its FRR listens on no port"},
-		asked: func(q question) (place, bool) { return q.doc().passive.place, q.peer().Passive },
+		asked: func(q peerInContext) (place, bool) { return q.doc().passive.place, q.peer().Passive },
 	},
 	{keys: "peers[].asn", what: "AS numbers of 4 bytes, `internal`, `external`"},
 	{
 		keys: "localASN, peers[].localASN", what: "several AS numbers of ours on one node",
 		note:  map[Backend]string{FRR: "by `local-as` with `no-prepend replace-as`"},
 		lacks: map[Backend]string{FRRK8s: oneAS},
-		asked: func(q question) (place, bool) {
+		asked: func(q peerInContext) (place, bool) {
 			return q.docs[q.i].place, q.beside(func(a, b Peer) bool { return a.LocalASN != b.LocalASN })
 		},
 	},
@@ -145,7 +145,7 @@ var capabilities = []capability{
 			FRR:    "has one AS number per node and VRF for internal routers, and another internal peer of the same nodes has a different one",
 			FRRK8s: oneAS,
 		},
-		asked: func(q question) (place, bool) {
+		asked: func(q peerInContext) (place, bool) {
 			return q.docs[q.i].place, q.beside(func(a, b Peer) bool {
 				return a.LocalASN != b.LocalASN && a.Internal() && b.Internal()
 			})
@@ -157,14 +157,14 @@ var capabilities = []capability{
 			FRR:    "takes every router in its own AS for an internal one, and of two peers of the same nodes in that AS only one is to be",
 			FRRK8s: oneAS,
 		},
-		asked: func(q question) (place, bool) {
+		asked: func(q peerInContext) (place, bool) {
 			return q.docs[q.i].place, q.beside(func(a, b Peer) bool { return a.foreignIn(b) || b.foreignIn(a) })
 		},
 	},
 	{
 		keys: "routerID, peers[].routerID", what: "several router IDs on one node",
 		lacks: map[Backend]string{FRR: oneID, FRRK8s: oneID},
-		asked: func(q question) (place, bool) {
+		asked: func(q peerInContext) (place, bool) {
 			return q.docs[q.i].place, q.beside(func(a, b Peer) bool { return a.RouterID != b.RouterID })
 		},
 	},
@@ -172,14 +172,14 @@ var capabilities = []capability{
 	{
 		keys: "peers[].port", what: "several routers at one address, told apart by their ports",
 		lacks: map[Backend]string{FRR: onePeer, FRRK8s: onePeer},
-		asked: func(q question) (place, bool) {
-			return q.doc().whereabouts(), q.beside(func(a, b Peer) bool { return a.sameRouter(b) && a.Port != b.Port })
+		asked: func(q peerInContext) (place, bool) {
+			return q.doc().location(), q.beside(func(a, b Peer) bool { return a.sameRouter(b) && a.Port != b.Port })
 		},
 	},
 	{
 		keys: "peers[].port", what: "any port",
 		lacks: map[Backend]string{FRRK8s: portShort},
-		asked: func(q question) (place, bool) { return q.doc().port.place, q.peer().Port > mostPortFRRK8s },
+		asked: func(q peerInContext) (place, bool) { return q.doc().port.place, q.peer().Port > mostPortFRRK8s },
 	},
 	{keys: "peers[].holdTime, keepaliveTime, connectTime", what: "the times of a session", note: map[Backend]string{
 		FRR: "`connectTime` is the pause between two attempts, without back-off", FRRK8s: "`connectTime` as with frr",
@@ -206,7 +206,7 @@ var capabilities = []capability{
 	{
 		keys: "peers[].gracefulRestart", what: "several restart times on one node",
 		lacks: map[Backend]string{FRR: "has one restart time per node and VRF, and another peer of the same nodes has a different one"},
-		asked: func(q question) (place, bool) {
+		asked: func(q peerInContext) (place, bool) {
 			return q.doc().restart.place, q.peer().GracefulRestart > 0 && q.beside(func(a, b Peer) bool {
 				return b.GracefulRestart > 0 && a.GracefulRestart != b.GracefulRestart
 			})
@@ -215,7 +215,7 @@ var capabilities = []capability{
 	{
 		keys: "peers[].gracefulRestart", what: "another restart time than 120 s",
 		lacks: map[Backend]string{FRRK8s: "knows no other restart time than 120s"},
-		asked: func(q question) (place, bool) {
+		asked: func(q peerInContext) (place, bool) {
 			s := q.peer().GracefulRestart.Seconds()
 			return q.doc().restart.place, s > 0 && s != timeFRRK8s
 		},

@@ -47,7 +47,7 @@ func (d *decoder) foreign(root node) bool {
 		case child.name == "address-pools":
 			d.fail(key, "is a key of MetalLB's old ConfigMap%s", toImport)
 		case child.name == "apiVersion" && text:
-			d.fail(key, "%s is no document of ours: this release reads %s%s", quote(child.Value), APIVersion, wayOut(root, child.Value))
+			d.fail(key, "%s is no document of ours: this release reads %s%s", quote(child.Value), APIVersion, remedy(root, child.Value))
 		default:
 			continue
 		}
@@ -62,8 +62,8 @@ const toImport = "; ccm-baremetal import FILE makes a document of ours of it"
 // products are the ends of the API groups whose objects import reads.
 var products = regexp.MustCompile(`(^|\.)(metallb\.io|cilium\.io|purelb\.io)/`)
 
-// wayOut says what to do with an object that is no document.
-func wayOut(root node, apiVersion string) string {
+// remedy says what to do with an object that is no document.
+func remedy(root node, apiVersion string) string {
 	switch {
 	case products.MatchString(apiVersion):
 		return toImport

@@ -128,20 +128,20 @@ func Invisible(line []byte) string {
 	for i, r := range string(line) {
 		switch {
 		case r == utf8.RuneError && !bytes.HasPrefix(line[i:], []byte("\ufffd")):
-			return fmt.Sprintf("the byte 0x%02X after %s is no UTF-8: save the file as UTF-8 (it looks like Windows-1252 or Latin-1)", line[i], quote(lastWords(line[:i])))
+			return fmt.Sprintf("the byte 0x%02X after %s is no UTF-8: save the file as UTF-8 (it looks like Windows-1252 or Latin-1)", line[i], quote(excerpt(line[:i])))
 		case r > unicode.MaxASCII && unicode.IsSpace(r) || unicode.Is(unicode.Cf, r):
 			name := fmt.Sprintf("%U", r)
 			if r == '\u00a0' || r == '\u202f' {
 				name = "a no-break space, " + name
 			}
-			return fmt.Sprintf("after %s there is %s, which looks like a blank or like nothing: type a plain blank instead (text from web pages and chats has such characters)", quote(lastWords(line[:i])), name)
+			return fmt.Sprintf("after %s there is %s, which looks like a blank or like nothing: type a plain blank instead (text from web pages and chats has such characters)", quote(excerpt(line[:i])), name)
 		}
 	}
 	return ""
 }
 
-// lastWords returns the end of a text, to show a place in a line.
-func lastWords(text []byte) string {
+// excerpt returns the end of a text, to show a place in a line.
+func excerpt(text []byte) string {
 	runes := []rune(string(bytes.TrimSpace(text)))
 	return string(runes[max(0, len(runes)-30):])
 }

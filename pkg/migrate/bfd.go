@@ -109,14 +109,14 @@ func (im *importer) echoes() {
 			}
 		}
 		if len(cannot) > 0 {
-			im.muteEcho(b, cannot, can)
+			im.disableEcho(b, cannot, can)
 		}
 	}
 }
 
-// muteEcho takes echo mode from peers that have a profile; shared says that
+// disableEcho takes echo mode from peers that have a profile; shared says that
 // others need it as it is.
-func (im *importer) muteEcho(b *bfdProfile, peers []*peer, shared bool) {
+func (im *importer) disableEcho(b *bfdProfile, peers []*peer, shared bool) {
 	var names []string
 	for _, p := range peers {
 		names = append(names, p.Name)

@@ -79,7 +79,7 @@ func (o *object) ciliumServices(p *pool) {
 	if o == nil {
 		return
 	}
-	own, namespaces, name := splitMagic(o.selector())
+	own, namespaces, name := splitSelector(o.selector())
 	p.Namespaces, p.NamespaceSelector, p.ServiceSelector = namespaces.names, oneOf(namespaces.selector), oneOf(own)
 	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
 	if name != "" {
@@ -91,15 +91,15 @@ func (o *object) ciliumServices(p *pool) {
 	}
 }
 
-// magic is a selection of namespaces.
-type magic struct {
+// namespaceSelection is a selection of namespaces.
+type namespaceSelection struct {
 	names    []string
 	selector string
 }
 
-// splitMagic takes apart a selector: labels of Services, their namespaces,
+// splitSelector takes apart a selector: labels of Services, their namespaces,
 // and what says their names.
-func splitMagic(text string) (own string, namespaces magic, name string) {
+func splitSelector(text string) (own string, namespaces namespaceSelection, name string) {
 	var labels, others, names []string
 	for _, r := range requirements(text) {
 		switch {
@@ -164,7 +164,7 @@ func (im *importer) ciliumL2(o *object) {
 // choose them by namespace; here a pool does that, so it takes pools of which
 // each is for these namespaces or for none of them.
 func (im *importer) ciliumSelected(o *object, key, selector string, a *advertisement) {
-	own, namespaces, name := splitMagic(selector)
+	own, namespaces, name := splitSelector(selector)
 	a.ServiceSelector = oneOf(own)
 	if name != "" {
 		o.lose(key, "%s: the source announces only that Service by it; the document does not look at names: give it a label, and write that into serviceSelector", name)

@@ -142,8 +142,8 @@ func (o *object) ciliumFamilies() []string {
 	return slices.Compact(out)
 }
 
-// told is what a session tells of: by the labels of advertisements.
-type told struct {
+// ciliumSession is a peer with the selectors of the advertisements that it gets.
+type ciliumSession struct {
 	peer      string
 	selectors []string
 }
@@ -155,7 +155,7 @@ func (im *importer) ciliumBGP() {
 	for _, o := range im.of("cilium.io", "CiliumBGPPeerConfig") {
 		configs[o.name] = o.part("spec")
 	}
-	var sessions []told
+	var sessions []ciliumSession
 	for _, o := range im.of("cilium.io", "CiliumBGPClusterConfig") {
 		spec := o.part("spec")
 		nodes := oneOf(spec.object("nodeSelector").selector())
@@ -179,7 +179,7 @@ func (im *importer) ciliumBGP() {
 	}
 }
 
-func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs map[string]*object) []told {
+func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs map[string]*object) []ciliumSession {
 	p := peer{old: o.text("name"), LocalASN: local, ASN: o.asn("peerASN"), Address: o.text("peerAddress"), NodeSelector: nodes}
 	o.ciliumRouter(&p)
 	ref := o.object("peerConfigRef")
@@ -197,9 +197,9 @@ func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs 
 	}
 	before := len(im.peers)
 	im.addPeer(o, p)
-	var out []told
+	var out []ciliumSession
 	for _, added := range im.peers[before:] {
-		out = append(out, told{added.Name, selectors})
+		out = append(out, ciliumSession{added.Name, selectors})
 	}
 	return out
 }
@@ -259,7 +259,7 @@ func (o *object) ciliumSettings(p *peer) []string {
 	return selectors
 }
 
-func (im *importer) ciliumAdvertisement(o *object, sessions []told) {
+func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 	var peers []string
 	for _, s := range sessions {
 		if matches(s.selectors, o.labels) {

@@ -97,7 +97,7 @@ func Import(sources []Source) (Result, error) {
 	im.cilium()
 	im.purelb()
 	im.services()
-	im.strangers()
+	im.noteUnrelated()
 	im.echoes()
 	im.chooseBackend()
 	if len(im.faults) == 0 && len(im.pools) == 0 {
@@ -124,17 +124,17 @@ func Import(sources []Source) (Result, error) {
 	for _, w := range config.Warnings(c) {
 		im.note(made.trace(w.Path, w.Message))
 	}
-	im.mute(c)
-	return Result{Document: text, Config: c, Losses: arranged(im.losses), Notes: arranged(im.notes)}, nil
+	im.noteUnroutedFamilies(c)
+	return Result{Document: text, Config: c, Losses: sortedUnique(im.losses), Notes: sortedUnique(im.notes)}, nil
 }
 
 // refused is the outcome without a document.
 func (im *importer) refused(faults Faults) (Result, error) {
-	return Result{Losses: arranged(im.losses), Notes: arranged(im.notes)}, Faults(arranged(faults))
+	return Result{Losses: sortedUnique(im.losses), Notes: sortedUnique(im.notes)}, Faults(sortedUnique(faults))
 }
 
-// mute tells of families of pools that no session carries.
-func (im *importer) mute(c config.Config) {
+// noteUnroutedFamilies tells of families of pools that no session carries.
+func (im *importer) noteUnroutedFamilies(c config.Config) {
 	for _, a := range c.Advertisements {
 		if a.BGP == nil {
 			continue
@@ -183,8 +183,8 @@ func (im *importer) lose(r Remark)  { im.losses = append(im.losses, r) }
 func (im *importer) note(r Remark)  { im.notes = append(im.notes, r) }
 func (im *importer) fault(r Remark) { im.faults = append(im.faults, r) }
 
-// arranged returns remarks sorted, each once.
-func arranged(remarks []Remark) []Remark {
+// sortedUnique returns remarks sorted, each once.
+func sortedUnique(remarks []Remark) []Remark {
 	out := slices.Clone(remarks)
 	slices.SortFunc(out, func(a, b Remark) int {
 		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Message, b.Message))
@@ -195,7 +195,7 @@ func arranged(remarks []Remark) []Remark {
 // few returns the first of many remarks, and how many there are besides.
 func few(remarks []Remark) []Remark {
 	const most = 20
-	all := arranged(remarks)
+	all := sortedUnique(remarks)
 	if len(all) <= most {
 		return all
 	}

@@ -187,7 +187,7 @@ func (o *object) ends(key string, addresses []string) []string {
 	for _, text := range addresses {
 		first, last, _ := edges(text)
 		for _, end := range []string{first, last} {
-			if end != "" && !slices.Contains(out, end) && !inMidst(addresses, end) {
+			if end != "" && !slices.Contains(out, end) && !isInterior(addresses, end) {
 				out = append(out, end)
 			}
 		}
@@ -198,9 +198,9 @@ func (o *object) ends(key string, addresses []string) []string {
 	return out
 }
 
-// inMidst tells whether a CIDR has an address that is neither its first nor its
+// isInterior tells whether a CIDR has an address that is neither its first nor its
 // last.
-func inMidst(cidrs []string, text string) bool {
+func isInterior(cidrs []string, text string) bool {
 	address, err := netip.ParseAddr(text)
 	return err == nil && slices.ContainsFunc(cidrs, func(cidr string) bool {
 		first, last, ok := edges(cidr)

@@ -20,9 +20,9 @@ func (im *importer) read(sources []Source) {
 		case fault != nil && configures.MatchString(t.yaml):
 			im.fault(*fault)
 		case fault != nil:
-			im.barren(*fault)
+			im.noConfiguration(*fault)
 		case len(roots) == 0:
-			im.barren(Remark{Source: s.Name, Message: "there is nothing in it"})
+			im.noConfiguration(Remark{Source: s.Name, Message: "there is nothing in it"})
 		}
 		for _, n := range roots {
 			im.add(s.Name, n, 0)
@@ -35,15 +35,15 @@ func (im *importer) read(sources []Source) {
 var configures = regexp.MustCompile(`(?m)(?:^(?:\s*- )?|[{,] ?)"?kind"?: ?"?(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + `)\b` +
 	`|(?:^|[\s{,])"?(?:address-pools|peer-address|configInline|arpAddresses|cidr-global|range-global)"?:`)
 
-// barren takes in a reason why there is no configuration in a place. That is
+// noConfiguration takes in a reason why there is no configuration in a place. That is
 // worth knowing; and if there is none anywhere, it is what is wrong.
-func (im *importer) barren(r Remark) { im.empty = append(im.empty, r) }
+func (im *importer) noConfiguration(r Remark) { im.empty = append(im.empty, r) }
 
 // add takes in one document, or the items of a list of objects.
 func (im *importer) add(source string, n *yaml.Node, depth int) {
 	if n = merged(resolved(n)); n.Kind != yaml.MappingNode || isMark(n) {
 		if !im.search(place{source: source, depth: depth}, n) {
-			im.barren(Remark{Source: source, Line: n.Line, Message: "expected an object, got " + describe(n)})
+			im.noConfiguration(Remark{Source: source, Line: n.Line, Message: "expected an object, got " + describe(n)})
 		}
 		return
 	}
@@ -97,7 +97,7 @@ func (im *importer) sort(o *object, depth int) {
 				o.note("", "there is configuration of a load balancer inside of it: read as if it were in force")
 			}
 		} else if !o.holder {
-			o.im.barren(o.remark("", "this is no object of any product that is known here, nor MetalLB's configuration or Helm values. Variables of an installer are not read: import from the cluster that it has made"))
+			o.im.noConfiguration(o.remark("", "this is no object of any product that is known here, nor MetalLB's configuration or Helm values. Variables of an installer are not read: import from the cluster that it has made"))
 		}
 	}
 }
@@ -135,6 +135,6 @@ func (im *importer) sealed(o *object) {
 	default: // nobody knows what it is
 		r.Path = o.path
 		im.lose(r)
-		im.barren(r)
+		im.noConfiguration(r)
 	}
 }

@@ -66,9 +66,9 @@ func (p pool) has(address netip.Addr) bool {
 		!slices.ContainsFunc(p.Exclude, func(text string) bool { return within(text, address) })
 }
 
-// strangers tells of objects that are no configuration of anything known here,
+// noteUnrelated tells of objects that are no configuration of anything known here,
 // and of sources that have nothing else.
-func (im *importer) strangers() {
+func (im *importer) noteUnrelated() {
 	useful := map[string]bool{}
 	for _, o := range im.bare {
 		useful[o.source] = true
@@ -91,7 +91,7 @@ func (im *importer) strangers() {
 		case o.kind == "ConfigMap" && o.name == "bgpextras":
 			o.lose("", "configuration for MetalLB's FRR in FRR's own words: look what bgp.peers has for it")
 		case !useful[o.source]:
-			im.barren(Remark{Source: o.source, Message: "no configuration of a load balancer is in it"})
+			im.noConfiguration(Remark{Source: o.source, Message: "no configuration of a load balancer is in it"})
 		default:
 			o.note("", "no configuration of a load balancer: nothing of it is carried over")
 		}

@@ -85,7 +85,7 @@ func (t text) documents() ([]*yaml.Node, *Remark) {
 		if len(root.Content) == 0 || isNull(root.Content[0]) {
 			continue
 		}
-		if line, why := overgrown(root.Content[0]); why != "" {
+		if line, why := checkAliases(root.Content[0]); why != "" {
 			return nil, &Remark{Source: t.source, Line: t.line(line), Path: t.path, Message: why}
 		}
 		t.number(root.Content[0])
@@ -141,9 +141,9 @@ func invalid(text string, err error) (int, string) {
 // few bytes of aliases of lists of aliases stand for more than anybody can read.
 const mostAliased = 100_000
 
-// overgrown says in which line the aliases of a document go wrong, and how;
+// checkAliases says in which line the aliases of a document go wrong, and how;
 // empty: nowhere.
-func overgrown(root *yaml.Node) (int, string) {
+func checkAliases(root *yaml.Node) (int, string) {
 	a := aliases{sizes: map[*yaml.Node]int{}}
 	a.size(root)
 	return a.line, a.fault

@@ -70,8 +70,8 @@ func NewAllocationsCommand(o Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "allocations",
 		Short:   "Show pools, who has their addresses and who waits for one",
-		Long:    o.worded(allocationsHelp),
-		Example: o.worded(allocationsExamples),
+		Long:    o.withProgram(allocationsHelp),
+		Example: o.withProgram(allocationsExamples),
 		Args:    NoArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			show, known := map[string]func(io.Writer, Allocations) error{

@@ -122,8 +122,8 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "check-config FILE...",
 		Short:   "Check configuration documents, and what they would do to a cluster",
-		Long:    o.worded(checkConfigHelp),
-		Example: o.worded(checkConfigExamples),
+		Long:    o.withProgram(checkConfigHelp),
+		Example: o.withProgram(checkConfigExamples),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 && !schema {
 				return ExitError{ExitUnreadable, errors.New("which FILE? - is the standard input; see --help")}

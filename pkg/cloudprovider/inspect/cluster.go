@@ -28,8 +28,10 @@ type Options struct {
 	Cluster func() Cluster
 }
 
-// worded returns a text for a program.
-func (o Options) worded(text string) string { return strings.ReplaceAll(text, "PROGRAM", o.Program) }
+// withProgram returns a text for a program.
+func (o Options) withProgram(text string) string {
+	return strings.ReplaceAll(text, "PROGRAM", o.Program)
+}
 
 // A Cluster is how a command reaches a cluster.
 type Cluster interface {

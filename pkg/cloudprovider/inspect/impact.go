@@ -55,7 +55,7 @@ func newJudge(ctx context.Context, reach Cluster, file string) (judge, error) {
 func (j judge) judge(f *checkedFile) {
 	now := time.Now()
 	found := j.survey.Impact(j.inForce, f.config, now)
-	f.Warnings = append(f.Warnings, odd(j.survey, f.config, found, now)...)
+	f.Warnings = append(f.Warnings, clusterWarnings(j.survey, f.config, found, now)...)
 	affected := found.Addresses()
 	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent)}
 	if j.inForce != nil {

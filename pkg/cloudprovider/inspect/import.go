@@ -92,8 +92,8 @@ func NewImportCommand(o Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "import [FILE...]",
 		Short:   "Turn the configuration of MetalLB, kube-vip, Cilium or PureLB into ours",
-		Long:    o.worded(importHelp + "\n\n" + ConnectionHelp),
-		Example: o.worded(importExamples),
+		Long:    o.withProgram(importHelp + "\n\n" + ConnectionHelp),
+		Example: o.withProgram(importExamples),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 && !f.cluster {
 				return ExitError{ExitUnreadable, errors.New("which FILE? - is the standard input, --cluster reads the cluster; see --help")}

@@ -12,10 +12,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// odd returns what a document allows and its cluster makes doubtful: pools with
+// clusterWarnings returns what a document allows and its cluster makes doubtful: pools with
 // addresses of Nodes or of the API server, and addresses in use that are in none
 // of its pools and stay as they are.
-func odd(survey service.Survey, c config.Config, found service.Impact, now time.Time) []config.Error {
+func clusterWarnings(survey service.Survey, c config.Config, found service.Impact, now time.Time) []config.Error {
 	out := taken(survey, c)
 	var outside []string
 	for _, h := range survey.Allocations(c, now).Holders {
