@@ -1,0 +1,196 @@
+package config
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"go4.org/netipx"
+)
+
+// bgpAdvertisement makes the BGP part of an advertisement.
+func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, s *scope) *BGPAdvertisement {
+	a := doc.BGPAdvertisement
+	a.AggregationLength, a.AggregationLengthV6 = doc.length4.value, doc.length6.value
+	if len(s.peers.known) == 0 && !d.faulty("bgp") {
+		d.fail(at, "there are no peers to advertise to: list them in bgp.peers")
+	}
+	for _, name := range doc.peers {
+		d.refer("peer", name, s.peers)
+		a.Peers = append(a.Peers, name.value)
+	}
+	for _, text := range doc.communities {
+		if c, ok := d.community(text, s.aliases); ok {
+			a.Communities = append(a.Communities, c)
+		}
+	}
+	slices.SortFunc(a.Communities, Community.Compare)
+	a.Communities = slices.Compact(a.Communities)
+	return &a
+}
+
+// community reads a community or an alias of one.
+func (d *decoder) community(text placed[string], aliases map[string]Community) (Community, bool) {
+	if c, ok := aliases[text.value]; ok {
+		return c, true
+	}
+	c, err := ParseCommunity(text.value)
+	switch {
+	case err == nil:
+		return c, true
+	case text.value == "" || strings.Contains(text.value, ":"):
+		d.fail(text.place, "%s %v", quote(text.value), err)
+	default:
+		names := slices.Concat(slices.Sorted(maps.Keys(aliases)), slices.Sorted(maps.Keys(wellKnown)))
+		d.fail(text.place, "there is no community %s: neither bgp.communityAliases nor the standards have that name; known are %s",
+			quote(text.value), strings.Join(names, ", "))
+	}
+	return Community{}, false
+}
+
+// mostCommunities bounds what one route may be sent with: an UPDATE has 4,096
+// bytes, and an attribute must leave room for the prefix.
+const mostCommunities = 100
+
+// communities checks that the routes of all advertisements together fit a message.
+func (d *decoder) communities(docs []placed[advertisementDoc], advertisements []Advertisement) {
+	all := map[Community]bool{}
+	for i, a := range advertisements {
+		if a.BGP == nil {
+			continue
+		}
+		for _, c := range a.BGP.Communities {
+			all[c] = true
+		}
+		if len(all) > mostCommunities {
+			d.fail(docs[i].place, "this makes more than %d different communities in all advertisements together: a route could have them all", mostCommunities)
+			return
+		}
+	}
+}
+
+// aggregation is how long the aggregates of a family are.
+type aggregation struct {
+	family Family
+	length int
+}
+
+// partialAggregate is a pool that has a part of an aggregate only.
+type partialAggregate struct {
+	pool   string
+	prefix netip.Prefix
+}
+
+// aggregates checks that no aggregate reaches beyond the pools it is for: a
+// router would send us what belongs to others.
+func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *scope) {
+	for _, f := range []struct {
+		family Family
+		length placed[int]
+		whole  int
+	}{{IPv4, doc.length4, 32}, {IPv6, doc.length6, 128}} {
+		if f.length.path == "" || f.length.value == f.whole {
+			continue
+		}
+		for _, t := range s.partialAggregates(aggregation{f.family, f.length.value}) {
+			if len(pools) == 0 || slices.Contains(pools, t.pool) {
+				d.fail(f.length.place, "%s would reach beyond pool %s: a prefix must be in the pool as a whole", t.prefix, quote(t.pool))
+			}
+		}
+	}
+}
+
+// partialAggregates returns the pools beyond which aggregates would reach.
+func (s *scope) partialAggregates(a aggregation) []partialAggregate {
+	found, known := s.partial[a]
+	if known {
+		return found
+	}
+	for i, whole := range s.wholes {
+		if prefix, reaches := beyond(whole, a.family, a.length); reaches {
+			found = append(found, partialAggregate{s.pools.names[i], prefix})
+		}
+	}
+	if s.partial == nil {
+		s.partial = map[aggregation][]partialAggregate{}
+	}
+	s.partial[a] = found
+	return found
+}
+
+// beyond returns a prefix of some length that has an address of the ranges and
+// one that is in none of them. The ranges neither overlap nor touch.
+func beyond(ranges []netipx.IPRange, family Family, length int) (netip.Prefix, bool) {
+	for _, r := range ranges {
+		if FamilyOf(r.From()) != family {
+			continue
+		}
+		for _, end := range []netip.Addr{r.From(), r.To()} {
+			prefix := netip.PrefixFrom(end, length).Masked()
+			if span := netipx.RangeOfPrefix(prefix); !r.Contains(span.From()) || !r.Contains(span.To()) {
+				return prefix, true
+			}
+		}
+	}
+	return netip.Prefix{}, false
+}
+
+// preferences reports two advertisements of which every route would have both,
+// with different local preferences.
+func (d *decoder) preferences(docs []placed[advertisementDoc], c Config) {
+	var before, forAll []int // the advertisements with a preference, and those of them that are for all pools
+	byPool := map[string][]int{}
+	for i, a := range c.Advertisements {
+		if a.BGP == nil || a.BGP.LocalPref == nil {
+			continue
+		}
+		others := before
+		if len(a.Pools) > 0 {
+			others = slices.Clone(forAll)
+			for _, pool := range a.Pools {
+				others = append(others, byPool[pool]...)
+				byPool[pool] = append(byPool[pool], i)
+			}
+			slices.Sort(others)
+		} else {
+			forAll = append(forAll, i)
+		}
+		for _, j := range slices.Compact(others) {
+			if b := c.Advertisements[j]; c.collide(a, b) {
+				d.fail(docs[i].place, "has local preference %d, and %s has %d for the same routes to the same peers",
+					*a.BGP.LocalPref, docs[j].place, *b.BGP.LocalPref)
+			}
+		}
+		before = append(before, i)
+	}
+}
+
+// collide tells whether it can be seen that some route has both preferences.
+// What selectors make of it shows only with the Services and Nodes.
+func (c Config) collide(a, b Advertisement) bool {
+	x, y := a.BGP, b.BGP
+	plain := len(a.ServiceSelector)+len(b.ServiceSelector)+len(a.NodeSelector)+len(b.NodeSelector) == 0
+	return plain && x.LocalPref != nil && y.LocalPref != nil && *x.LocalPref != *y.LocalPref && meet(x.Peers, y.Peers) &&
+		slices.ContainsFunc([]Family{IPv4, IPv6}, func(f Family) bool {
+			return x.Length(f) == y.Length(f) && c.shared(a, b, f)
+		})
+}
+
+// shared tells whether two advertisements are for one pool with addresses of a
+// family, and for one peer that is told of them.
+func (c Config) shared(a, b Advertisement, f Family) bool {
+	both := func(a, b []string, name string) bool {
+		return (len(a) == 0 || slices.Contains(a, name)) && (len(b) == 0 || slices.Contains(b, name))
+	}
+	return slices.ContainsFunc(c.Pools, func(p Pool) bool {
+		return both(a.Pools, b.Pools, p.Name) && slices.ContainsFunc(p.Ranges, func(r netipx.IPRange) bool { return FamilyOf(r.From()) == f })
+	}) && slices.ContainsFunc(c.BGP.Peers, func(p Peer) bool {
+		return both(a.BGP.Peers, b.BGP.Peers, p.Name) && slices.Contains(p.Families, f)
+	})
+}
+
+// meet tells whether two lists have a name in common; an empty one has them all.
+func meet(a, b []string) bool {
+	return len(a) == 0 || len(b) == 0 || slices.ContainsFunc(a, func(name string) bool { return slices.Contains(b, name) })
+}
