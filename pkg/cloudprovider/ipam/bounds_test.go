@@ -123,3 +123,32 @@ func TestMemoryPerAddress(t *testing.T) {
 		t.Errorf("%d bytes per held address, promised are %d", got, bound)
 	}
 }
+
+// TestBatchCostsOnePassOverTheWaiting makes 1,000 changes before 10,000 waiting
+// Services. A pass for each change would take a hundred times the bound.
+func TestBatchCostsOnePassOverTheWaiting(t *testing.T) {
+	const changes, waiting = 1000, 10000
+	requests := wishes(waiting + changes)
+	for i := range waiting {
+		requests[i].Families, requests[i].Policy = []Family{IPv4, IPv6}, PreferDualStack // no pool has IPv6
+	}
+	a := filled(t, slash16("lowest"), requests[:waiting])
+	got := spent(t, func() {
+		for _, r := range requests[waiting:] {
+			a.Decide(r, epoch)
+		}
+		for _, r := range requests[waiting:] {
+			a.Release(r.Key, epoch)
+		}
+		if woken := a.Wake(); len(woken) != 0 {
+			t.Errorf("%d Services are woken, though their answer is the same", len(woken))
+		}
+	})
+	if n := a.Waiting()[PartialFamilies]; n != waiting {
+		t.Errorf("%d Services wait, not %d", n, waiting)
+	}
+	t.Logf("the batch takes %v", got)
+	if bound := slowdown * 500 * time.Millisecond; got > bound {
+		t.Errorf("the batch takes %v, more than %v", got, bound)
+	}
+}

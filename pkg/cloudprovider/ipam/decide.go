@@ -47,10 +47,12 @@ func (s seat) empty() bool { return len(s.addresses()) == 0 }
 func (a *Allocator) Decide(r Request, now time.Time) Decision {
 	a.rest(now)
 	a.seen(r)
-	a.serve()
+	if a.moreRoom {
+		a.retryWaiting()
+	}
 	s := a.learn(r)
 	d := a.decide(s)
-	delete(a.woken, s.key)
+	delete(a.woken, s)
 	a.seen(r)
 	return d
 }
@@ -67,11 +69,11 @@ func (a *Allocator) seen(r Request) {
 func (a *Allocator) decide(s *service) Decision {
 	if stray, foreign := a.foreign(s); foreign {
 		d := a.leaveAlone(s, stray)
-		a.await(s, d, passage{})
+		a.setWaiting(s, d, nil)
 		return d
 	}
 	seats := a.review(s)
-	passage := a.fill(s, seats)
+	full := a.fill(s, seats)
 	if s.require && !slices.ContainsFunc(seats, seat.keeps) && slices.ContainsFunc(seats, seat.empty) {
 		for i := range seats {
 			seats[i].got = netip.Addr{}
@@ -79,7 +81,7 @@ func (a *Allocator) decide(s *service) Decision {
 	}
 	a.hold(s, seats)
 	d := a.answer(s, seats)
-	a.await(s, d, passage)
+	a.setWaiting(s, d, full)
 	return d
 }
 
@@ -208,9 +210,9 @@ func (a *Allocator) misfit(s *service, addr netip.Addr, at *place) string {
 	return ""
 }
 
-// fill looks for an address for each seat that needs one, and returns what the
-// outcome depends on.
-func (a *Allocator) fill(s *service, seats []seat) passage {
+// fill looks for an address for each seat that needs one, and returns the pools
+// that had no room.
+func (a *Allocator) fill(s *service, seats []seat) []string {
 	q := search{Allocator: a, s: s}
 	var families []Family
 	q.gone = slices.Clone(s.held)
@@ -228,7 +230,7 @@ func (a *Allocator) fill(s *service, seats []seat) passage {
 		t := &seats[i]
 		t.got, t.refused = q.found[t.family.index()], q.refused[t.family.index()]
 	}
-	return q.passage
+	return q.fullPools
 }
 
 // hold makes a Service hold what is in its seats, in their order.
@@ -253,7 +255,7 @@ func (a *Allocator) hold(s *service, seats []seat) {
 	case !s.ours:
 		s.ours, s.since = true, microsOf(a.now)
 		for _, addr := range want {
-			a.stir(addr) // what was only written to a status may be shared from now on
+			a.markChanged(addr, s.sharing != nil) // what was only written to a status may be shared from now on
 		}
 	}
 	s.held = want

@@ -94,36 +94,16 @@ func (a *Allocator) claim(s *service, addr netip.Addr) {
 	s.leaving = without(s.leaving, addr)
 	s.held = append(s.held, addr)
 	a.share(s, addr)
-	a.stir(addr)
-	a.shut(s, h.at, familyOf(addr))
+	a.markChanged(addr, s.sharing != nil)
 }
 
-// shut has those looked at again whose words may be out of date, now that a
-// Service has taken an address: the last one of its pool, or of its quota.
-func (a *Allocator) shut(s *service, at *place, f Family) {
-	if at == nil {
-		return
-	}
-	p := at.pool
-	for _, b := range []blocker{
-		{kind: onFree, pool: p.Name, name: string(f)},
-		{kind: onQuota, pool: p.Name, name: s.namespace()},
-	} {
-		if len(a.doors[b]) > 0 && a.blocks(b) {
-			a.notice(a.doors[b])
-		}
-	}
-}
-
-// stir notes that others share an address now, or on other terms.
-func (a *Allocator) stir(addr netip.Addr) {
-	b := blocker{kind: onAddress, addr: addr}
-	a.lift(b)
-	a.notice(a.doors[b])
-	for s := range a.users(addr) {
-		if key := s.sharingKey(); key != "" {
-			a.lift(blocker{kind: onSharing, name: key})
-		}
+// markChanged notes that the holders of an address, or their terms, have
+// changed. available says that this may let another Service have the address,
+// which counts only if a pool gives it out.
+func (a *Allocator) markChanged(addr netip.Addr, available bool) {
+	a.changed = true
+	if at := a.holdings[addr].at; available && at != nil && at.pool.closed() == nil {
+		a.moreRoom = true
 	}
 }
 
@@ -133,7 +113,7 @@ func (a *Allocator) drop(s *service, addr netip.Addr) {
 	s.held = without(s.held, addr)
 	s.leaving = append(s.leaving, addr)
 	a.unshare(s, addr)
-	a.stir(addr)
+	a.markChanged(addr, true)
 }
 
 // vacate ends the leaving of a Service.
@@ -144,7 +124,7 @@ func (a *Allocator) vacate(s *service, addr netip.Addr) {
 	if h.at != nil {
 		a.uncount(s.namespace(), h)
 	}
-	a.stir(addr)
+	a.markChanged(addr, true)
 	if len(h.holders) == 0 {
 		a.free(addr, h)
 	}
@@ -154,11 +134,9 @@ func (a *Allocator) vacate(s *service, addr netip.Addr) {
 // Services has it any more.
 func (a *Allocator) uncount(namespace string, h *holding) {
 	p := h.at.pool
-	a.lift(blocker{kind: onMoving, pool: p.Name, name: namespace})
 	if h.inNamespace(namespace) {
 		return
 	}
-	a.lift(blocker{kind: onQuota, pool: p.Name, name: namespace})
 	if p.perNamespace[namespace]--; p.perNamespace[namespace] == 0 {
 		delete(p.perNamespace, namespace)
 	}
@@ -193,11 +171,6 @@ func (a *Allocator) free(addr netip.Addr, h *holding) {
 		return
 	}
 	h.at.shelf.tired.add(single(addr))
-	if h.at.owner != "" {
-		a.hurry(h.at.owner)
-		return
-	}
-	a.lift(blocker{kind: onFree, pool: h.at.pool.Name, name: string(f)})
 }
 
 // offered tells whether an address belongs on its shelf while it is free.

@@ -172,11 +172,12 @@ type Allocator struct {
 	cooling map[netip.Addr]time.Time
 	cooled  []freed // in the order of freeing; stale where cooling differs
 
-	waiting map[blocker][]*service // by age
-	doors   map[blocker][]*service // by age: who waits, but not for this
-	lifted  map[blocker]struct{}   // since serve
-	due     map[*service]struct{}  // to be served, whatever blocks them
-	woken   map[Key]struct{}       // whose answer has changed since Wake
+	waiting map[*service]Waiter
+	woken   map[*service]struct{} // their answer has changed since Wake
+
+	// Since the last pass over the waiting Services:
+	changed  bool // pools or holders have changed, so the next Wake makes a pass
+	moreRoom bool // the change may serve one of them, so the next Decide makes it first
 }
 
 // New returns an Allocator without pools in which nothing is held.
@@ -187,11 +188,8 @@ func New() *Allocator {
 		origins:  map[netip.Addr]string{},
 		circles:  map[string]map[circle]*common{},
 		cooling:  map[netip.Addr]time.Time{},
-		waiting:  map[blocker][]*service{},
-		doors:    map[blocker][]*service{},
-		lifted:   map[blocker]struct{}{},
-		due:      map[*service]struct{}{},
-		woken:    map[Key]struct{}{},
+		waiting:  map[*service]Waiter{},
+		woken:    map[*service]struct{}{},
 	}
 }
 
@@ -209,5 +207,5 @@ func (a *Allocator) configure(pools []config.Pool, barred barred) {
 	for addr := range a.cooling {
 		a.tire(addr)
 	}
-	a.lift(blocker{kind: onPools})
+	a.changed, a.moreRoom = true, true
 }

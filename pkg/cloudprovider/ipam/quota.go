@@ -15,20 +15,10 @@ func (q *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
 		return nil
 	}
 	if !p.full(q.s.namespace(), q.givesBack(p, f)) {
-		q.passes(blocker{kind: onQuota, pool: p.Name, name: q.s.namespace()})
 		return nil
 	}
-	kind := onQuota
-	if len(q.giving[0])+len(q.giving[1])+len(q.gone)+len(q.s.leaving) > 0 {
-		kind = onMoving
-	}
-	no := refuse(QuotaExceeded, "namespace %s may not have more than %d addresses of pool %q",
-		q.s.namespace(), p.MaxPerNamespace, p.Name).
-		on(blocker{kind: kind, pool: p.Name, name: q.s.namespace()})
-	if addr.IsValid() {
-		no.on(blocker{kind: onAddress, addr: addr}) // which counts already if others of the namespace get it
-	}
-	return no
+	return refuse(QuotaExceeded, "namespace %s may not have more than %d addresses of pool %q",
+		q.s.namespace(), p.MaxPerNamespace, p.Name).noRoomIn(p)
 }
 
 // givesBack returns by how many addresses the namespace will have less of a

@@ -9,15 +9,14 @@ import (
 	"time"
 )
 
-// service is what an Allocator knows of a Service: what it asked for last,
-// what it holds and, if that is less, what it waits for.
+// service is what an Allocator knows of a Service: what it asked for last and
+// what it holds.
 type service struct {
 	standing
 	terms // replaced as a whole by each request
 
 	held    []netip.Addr // in the order of families; if not ours, in that of the status
 	leaving []netip.Addr // given up, but its status may still show them
-	wait    *wait        // nil: it has what it asked for
 
 	reassigned bool // what it is leaving was replaced by the rule of a pool
 }
@@ -111,14 +110,6 @@ func (f Family) index() int {
 func (s *service) namespace() string {
 	namespace, _, _ := strings.Cut(string(s.key), "/")
 	return namespace
-}
-
-// sharingKey returns "" if none shares with the Service.
-func (s *service) sharingKey() string {
-	if s.sharing == nil {
-		return ""
-	}
-	return s.sharing.key
 }
 
 // alike tells whether two Services share by the same key and on the same

@@ -9,18 +9,18 @@ import (
 
 // refusal is why a Service does not get an address.
 type refusal struct {
-	reason   Reason
-	text     string
-	blockers []blocker // what has to lift before the answer can be another one, besides the pools
+	reason    Reason
+	text      string
+	fullPools []string // that would serve the Service if they had room
 }
 
 func refuse(reason Reason, format string, args ...any) *refusal {
 	return &refusal{reason: reason, text: fmt.Sprintf(format, args...)}
 }
 
-// on adds what the refusal depends on.
-func (r *refusal) on(b blocker) *refusal {
-	r.blockers = append(r.blockers, b)
+// noRoomIn adds a pool that would serve the Service if it had room.
+func (r *refusal) noRoomIn(p *pool) *refusal {
+	r.fullPools = append(r.fullPools, p.Name)
 	return r
 }
 
@@ -50,7 +50,7 @@ func noneOf(f Family, why []*refusal) *refusal {
 				continue
 			}
 			sum.reason = cmp.Or(sum.reason, reason)
-			sum.blockers = append(sum.blockers, no.blockers...)
+			sum.fullPools = append(sum.fullPools, no.fullPools...)
 			texts = append(texts, no.text)
 		}
 	}

@@ -47,7 +47,7 @@ func (a *Allocator) agree(s *service, t terms) {
 		a.share(s, addr)
 	}
 	for _, addr := range slices.Concat(s.held, s.leaving) {
-		a.stir(addr)
+		a.markChanged(addr, true)
 	}
 }
 
@@ -73,7 +73,7 @@ func (a *Allocator) register(s *service, r Request) {
 		for _, u := range rivals {
 			if s.ours && u.ours {
 				a.drop(u, addr)
-				a.woken[u.key] = struct{}{}
+				a.woken[u] = struct{}{}
 			}
 		}
 	}
@@ -118,9 +118,8 @@ func (a *Allocator) Release(key Key, now time.Time) {
 	if s == nil {
 		return
 	}
-	a.settled(s)
-	delete(a.due, s)
-	delete(a.woken, key)
+	delete(a.waiting, s)
+	delete(a.woken, s)
 	a.dropAll(s)
 	a.vacateAll(s)
 	delete(a.services, key)

@@ -126,12 +126,12 @@ func (a *Allocator) Losses(pools []config.Pool, excluded ...netipx.IPRange) []Lo
 	trial := a.copy()
 	trial.configure(pools, barred{a.barred.others, excluded})
 	var services []*service
-	for _, s := range a.waiting[blocker{kind: onPools}] {
+	for _, s := range a.waitingByAge() {
 		services = append(services, trial.services[s.key])
 	}
 	waiting := len(services)
 	for key, s := range trial.services {
-		if a.services[key].wait == nil {
+		if _, waits := a.waiting[a.services[key]]; !waits {
 			services = append(services, s)
 		}
 	}
@@ -155,7 +155,9 @@ func (a *Allocator) loss(s *service, had []netip.Addr) []Loss {
 	}
 	a.decide(s)
 	a.vacateAll(s)
-	a.serve()
+	if a.moreRoom {
+		a.retryWaiting()
+	}
 	var out []Loss
 	for _, addr := range had {
 		if !slices.Contains(s.held, addr) {

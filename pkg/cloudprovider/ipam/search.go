@@ -19,15 +19,9 @@ type search struct {
 	pools  []*pool    // may be asked for addresses, in this order
 	others []*refusal // why the other pools may not
 
-	found   [2]netip.Addr // by family, where valid
-	refused [2]*refusal   // by family
-	passage               // whichever way was tried
-}
-
-// passage is what the outcome of a search depends on, besides the pools.
-type passage struct {
-	blockers []blocker // all that stood in the way
-	open     []blocker // all that did not and might
+	found     [2]netip.Addr // by family, where valid
+	refused   [2]*refusal   // by family
+	fullPools []string      // that had no room, in any attempt
 }
 
 // run finds an address for each family, or why there is none.
@@ -71,29 +65,22 @@ func (q *search) try(families []Family, share bool) bool {
 			q.request(f, addr)
 		} else if addr, ok := q.reservation(f); ok {
 			q.take(f, addr)
-			q.passes(blocker{kind: onAddress, addr: addr})
 		}
 	}
 	if share {
 		for _, f := range q.vacant(families) {
 			if addr, ok := q.shareable(q.s, f, q.suits); ok {
 				q.take(f, addr)
-				q.passes(blocker{kind: onAddress, addr: addr})
 			}
 		}
 	}
 	q.fromPools(q.vacant(families))
 	for _, no := range q.refused {
 		if no != nil {
-			q.blockers = append(q.blockers, no.blockers...)
+			q.fullPools = append(q.fullPools, no.fullPools...)
 		}
 	}
 	return q.refused == [2]*refusal{}
-}
-
-// passes notes what does not stand in the way.
-func (q *search) passes(b blocker) {
-	q.open = append(q.open, b)
 }
 
 // vacant returns the families without an answer yet.
@@ -155,7 +142,6 @@ func (q *search) request(f Family, addr netip.Addr) {
 		return
 	}
 	q.take(f, addr)
-	q.passes(blocker{kind: onAddress, addr: addr})
 }
 
 func (q *search) judge(f Family, addr netip.Addr) *refusal {
@@ -178,7 +164,7 @@ func (q *search) judge(f Family, addr netip.Addr) *refusal {
 		}
 	}
 	if other := q.obstacle(q.s, addr); other != nil {
-		return q.s.clash(addr, other).on(blocker{kind: onAddress, addr: addr})
+		return q.s.clash(addr, other).noRoomIn(at.pool)
 	}
 	return nil
 }
@@ -252,7 +238,7 @@ func (q *search) suits(addr netip.Addr) bool {
 	}
 	no := q.quota(at.pool, familyOf(addr), addr)
 	if no != nil {
-		q.blockers = append(q.blockers, no.blockers...)
+		q.fullPools = append(q.fullPools, no.fullPools...)
 	}
 	return no == nil
 }
@@ -300,8 +286,7 @@ func (q *search) fromFirst(pools []*pool, f Family) {
 		why = append(why, no)
 	}
 	no := noneOf(f, why)
-	if key := q.s.sharingKey(); key != "" {
-		no.on(blocker{kind: onSharing, name: key})
+	if q.s.sharing != nil {
 		if addr, other := q.unsharable(q.s, f); other != nil {
 			no.text += "; " + q.s.clash(addr, other).text
 		}
@@ -317,11 +302,9 @@ func (q *search) free(p *pool, f Family) (netip.Addr, *refusal) {
 	if no := q.quota(p, f, netip.Addr{}); no != nil {
 		return netip.Addr{}, no
 	}
-	free := blocker{kind: onFree, pool: p.Name, name: string(f)}
 	addr, ok := p.pick(p.general[f.index()], f, q.s.key)
 	if !ok {
-		return addr, refuse(PoolExhausted, "pool %q has no %s address free (of %d)", p.Name, f, p.size[f.index()]).on(free)
+		return addr, refuse(PoolExhausted, "pool %q has no %s address free (of %d)", p.Name, f, p.size[f.index()]).noRoomIn(p)
 	}
-	q.passes(free)
 	return addr, nil
 }

@@ -76,7 +76,6 @@ func (a *Allocator) unshare(s *service, addr netip.Addr) {
 	if len(a.circles[id.key]) == 0 {
 		delete(a.circles, id.key)
 	}
-	a.lift(blocker{kind: onSharing, name: s.sharing.key})
 }
 
 // shareable returns the lowest address that others hold and the Service may

@@ -24,14 +24,26 @@ type write struct {
 
 // decideAll looks at one queued key after the other, until the queue shuts
 // down. It alone makes decisions, so that they have an order.
+//
+// A batch is what the queue holds when the last batch ends. After each one it
+// queues the waiting Services whose answer has changed.
 func (c *Controller) decideAll(ctx context.Context) {
 	defer close(c.writes)
+	left := 0 // keys of this batch
 	for {
 		key, shutdown := c.queue.Get()
 		if shutdown {
 			return
 		}
+		if left == 0 {
+			left = 1 + c.queue.Len()
+		}
 		w := c.look(key, time.Now())
+		if left--; left == 0 {
+			for _, waiting := range c.balancer.Wake() {
+				c.queue.Add(waiting)
+			}
+		}
 		if w == nil {
 			c.queue.Done(key)
 			continue
@@ -44,15 +56,9 @@ func (c *Controller) decideAll(ctx context.Context) {
 	}
 }
 
-// look deals with one key of the queue, and then queues the waiting Services
-// that have profited: what became free is kept for them already. It returns a
-// write that has to be made, nil if none.
+// look deals with one key of the queue. It returns a write that has to be made,
+// nil if none.
 func (c *Controller) look(key ipam.Key, now time.Time) *write {
-	defer func() {
-		for _, waiting := range c.balancer.Wake() {
-			c.queue.Add(waiting)
-		}
-	}()
 	if key == world {
 		c.configure()
 		for _, svc := range c.list() {

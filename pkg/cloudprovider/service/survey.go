@@ -152,6 +152,7 @@ func (s Survey) Allocations(c config.Config, now time.Time) Allocations {
 			answers[keyOf(svc)], _ = b.Decide(svc, now) // the error is that of a Balancer without Restore
 		}
 	}
+	b.Wake()
 	pools := map[ipam.Key][]string{}
 	waiting := map[string]int{}
 	for _, w := range b.alloc.Waiters() {
