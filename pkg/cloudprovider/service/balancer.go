@@ -103,8 +103,8 @@ func (b *Balancer) holding(svc *v1.Service) (r ipam.Request, holds bool) {
 // request must be called with the lock held.
 func (b *Balancer) request(svc *v1.Service) ipam.Request {
 	r := request(svc, b.labels(svc.Namespace), b.config.Services.Compatibility)
-	if len(r.Addresses)+len(r.Pools)+len(r.Held)+len(r.Given) == 0 && addressed(svc, b.config.Services) {
-		r.Addresses = b.externalWishes(svc, r.Families)
+	if len(r.Addresses)+len(r.Pools) == 0 && addressed(svc, b.config.Services) {
+		r.Addresses = b.externalWishes(svc, r)
 	}
 	return r
 }

@@ -42,10 +42,15 @@ func externalIPs(svc *v1.Service) []netip.Addr {
 
 // externalWishes returns what a Service asks for by spec.externalIPs, which is
 // how controllers of the Gateway API pass an address on: of each family the
-// first that lies in a pool. It must be called with the lock held.
-func (b *Balancer) externalWishes(svc *v1.Service, families []ipam.Family) []netip.Addr {
+// first that lies in a pool. A Service that has another address of the family
+// keeps that. It must be called with the lock held.
+func (b *Balancer) externalWishes(svc *v1.Service, r ipam.Request) []netip.Addr {
+	has := slices.Clone(r.Held)
+	for _, c := range r.Given {
+		has = append(has, c.Address)
+	}
 	var out []netip.Addr
-	for _, f := range families {
+	for _, f := range r.Families {
 		for _, text := range svc.Spec.ExternalIPs {
 			a, err := netip.ParseAddr(text)
 			if err != nil || a.Unmap().Is4() != (f == ipam.IPv4) {
@@ -57,7 +62,9 @@ func (b *Balancer) externalWishes(svc *v1.Service, families []ipam.Family) []net
 			}
 		}
 	}
-	return out
+	return slices.DeleteFunc(out, func(wish netip.Addr) bool {
+		return slices.ContainsFunc(has, func(a netip.Addr) bool { return a.Is4() == wish.Is4() && a != wish })
+	})
 }
 
 // externalNews is what is told of the external IPs that a Service has got: was

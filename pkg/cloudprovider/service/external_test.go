@@ -67,3 +67,16 @@ func TestExternalIPOfALoadBalancerIsAWish(t *testing.T) {
 		}
 	}
 }
+
+// To ask for an address replaces being selected by its pool, also after the
+// Service has got it.
+func TestExternalIPStaysAWishOnceItIsGranted(t *testing.T) {
+	api := newAPIServer()
+	l := lead(t, api, pool(5)+"- {name: edge, addresses: [198.51.100.1], serviceSelector: tier=edge, onMismatch: reassign}\n")
+	api.create(lb("gateway", func(svc *v1.Service) { svc.Spec.ExternalIPs = []string{"198.51.100.1"} }))
+	api.awaitAddress(t, "web/gateway")
+	l.settle(t)
+	if got := api.address(t, "web/gateway"); got != "198.51.100.1" {
+		t.Errorf("the gateway has %s", got)
+	}
+}
