@@ -122,10 +122,11 @@ func (c *Controller) remind(w write, now time.Time) {
 		c.lasting.forget(key)
 		return
 	}
-	if c.lasting.lasts(key, w.trouble.reason, now) {
+	due, next := c.lasting.lasts(key, w.trouble.reason, now)
+	if due {
 		c.tell(w.svc, []event{*w.trouble})
 	}
-	c.queue.AddAfter(key, retellAfter)
+	c.queue.AddAfter(key, next)
 }
 
 // pause returns how long a write has to wait: because it moves a Service by

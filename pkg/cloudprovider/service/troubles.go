@@ -37,18 +37,19 @@ func (t *troubles) isNews(key ipam.Key, what string, now time.Time) bool {
 	return true
 }
 
-// lasts tells whether a trouble is to be told again, and notes that it is. One
-// that is new here has just been told: when the status was written, or before a
-// restart.
-func (t *troubles) lasts(key ipam.Key, what string, now time.Time) bool {
+// lasts tells whether a problem is due to be reported again, notes that it is,
+// and returns the time until the next report. A problem that is new here has
+// just been reported: when the status was written, or before a restart.
+func (t *troubles) lasts(key ipam.Key, what string, now time.Time) (due bool, next time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	before, known := t.told[key]
-	if known && before.what == what && now.Sub(before.at) < retellAfter {
-		return false
+	same := known && before.what == what
+	if left := retellAfter - now.Sub(before.at); same && left > 0 {
+		return false, left
 	}
 	t.told[key] = trouble{what, now}
-	return known && before.what == what
+	return same, retellAfter
 }
 
 // forget ends the trouble of a Service.

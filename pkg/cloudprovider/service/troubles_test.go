@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	v1 "k8s.io/api/core/v1"
 )
 
 // The API server forgets events after an hour.
@@ -38,6 +40,21 @@ func TestEventsOfAPendingServiceDoNotRunOut(t *testing.T) {
 		time.Sleep(3 * time.Hour)
 		if n := len(l.events.With("Warning PoolExhausted web/waits")); n != told {
 			t.Errorf("told %d times more after the end of the trouble", n-told)
+		}
+	})
+}
+
+func TestEventOfAChangedReasonIsRepeatedWithinTheHour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		l := lead(t, api, pool(1))
+		api.create(lb("waits", func(svc *v1.Service) { svc.Spec.LoadBalancerIP = "nonsense" }))
+		api.awaitReason(t, "web/waits", "InvalidRequest")
+		time.Sleep(5 * time.Minute)
+		api.edit(t, "web/waits", func(svc *v1.Service) { svc.Spec.LoadBalancerIP = "203.0.113.1" })
+		time.Sleep(time.Hour)
+		if n := len(l.events.With("Warning AddressNotInPool web/waits")); n != 2 {
+			t.Errorf("%d events in an hour, want 2", n)
 		}
 	})
 }
