@@ -133,6 +133,11 @@ func (r *relay) Replace(list []any, version string) error {
 	}
 	r.mu.Lock()
 	before, first := r.objects, !r.known
+	for key, o := range now {
+		if was := before[key]; was != nil && versionOf(was) == versionOf(o) {
+			now[key] = was // the informer keeps this one
+		}
+	}
 	r.objects, r.version, r.known = now, version, true
 	next := r.next
 	r.mu.Unlock()
@@ -167,7 +172,8 @@ func difference(before, now map[string]runtime.Object) []watch.Event {
 	var out []watch.Event
 	for key, o := range before {
 		if now[key] == nil {
-			out = append(out, watch.Event{Type: watch.Deleted, Object: o})
+			// Others read o from the informer, whose transform writes to what it gets.
+			out = append(out, watch.Event{Type: watch.Deleted, Object: o.DeepCopyObject()})
 		}
 	}
 	for key, o := range now {

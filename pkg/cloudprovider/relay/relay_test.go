@@ -15,6 +15,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
 )
@@ -189,4 +190,20 @@ func TestMissingRightIsToldOnceAndAskedForSeldom(t *testing.T) {
 			t.Errorf("heard %q", got)
 		}
 	})
+}
+
+func TestRelistKeepsNoSecondCopyAndResendsNoCachedObject(t *testing.T) {
+	stays := &v1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "stays", ResourceVersion: "1"}}
+	goes := &v1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "goes", ResourceVersion: "2"}}
+	r := &relay{objects: map[string]runtime.Object{"stays": stays, "goes": goes}, known: true, next: newStream(t.Context())}
+	r.next.events = make(chan watch.Event, 2)
+	if err := r.Replace([]any{stays.DeepCopy()}, "3"); err != nil || len(r.next.events) != 1 {
+		t.Fatalf("%d events, %v", len(r.next.events), err)
+	}
+	if r.objects["stays"] != stays {
+		t.Error("an unchanged object is in memory twice")
+	}
+	if e := <-r.next.events; e.Type != watch.Deleted || e.Object == goes {
+		t.Errorf("%s with the cached object: %t", e.Type, e.Object == goes)
+	}
 }
