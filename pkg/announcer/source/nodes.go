@@ -2,7 +2,6 @@ package source
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 
@@ -62,17 +61,21 @@ func taints(list []corev1.Taint) []string {
 	return sorted(keys)
 }
 
-// gossipFamily returns the address family by which all announcers can reach each
-// other: IPv4 if each of their Nodes has an InternalIP of it, else IPv6 if that is
-// so, else IPv4. In which order a Node lists its addresses does not matter.
+// gossipFamily returns the address family by which all announcers reach each
+// other. That is IPv6 if each of their Nodes has an InternalIP of it, and either
+// all list it first or one has no IPv4. Else it is IPv4.
 func gossipFamily(nodes map[string]node) config.Family {
-	for _, family := range []config.Family{config.IPv4, config.IPv6} {
-		lacks := func(n node) bool {
-			return n.announces() && len(n.internal) > 0 && config.FamilyOf(n.prefer(family).internal[0]) != family
+	all4, all6, first6 := true, true, true
+	for _, n := range nodes {
+		if !n.announces() || len(n.internal) == 0 {
+			continue
 		}
-		if !slices.ContainsFunc(slices.Collect(maps.Values(nodes)), lacks) {
-			return family
-		}
+		all4 = all4 && slices.ContainsFunc(n.internal, netip.Addr.Is4)
+		all6 = all6 && slices.ContainsFunc(n.internal, netip.Addr.Is6)
+		first6 = first6 && n.internal[0].Is6()
+	}
+	if all6 && (first6 || !all4) {
+		return config.IPv6
 	}
 	return config.IPv4
 }

@@ -118,7 +118,8 @@ func TestAllGossipByOneFamilyWhateverTheOrder(t *testing.T) {
 		{"only IPv6", [][]string{{"2001:db8::1"}, {"2001:db8::2"}}, []string{"2001:db8::1", "2001:db8::2"}},
 		{"one has no IPv4", [][]string{{"192.0.2.1", "2001:db8::1"}, {"2001:db8::2"}}, []string{"2001:db8::1", "2001:db8::2"}},
 		{"one has no IPv6", [][]string{{"2001:db8::1", "192.0.2.1"}, {"192.0.2.2"}}, []string{"192.0.2.1", "192.0.2.2"}},
-		{"one has no address yet", [][]string{{"2001:db8::1", "192.0.2.1"}, {}}, []string{"192.0.2.1", ""}},
+		{"one has no address yet", [][]string{{"2001:db8::1", "192.0.2.1"}, {}}, []string{"2001:db8::1", ""}},
+		{"all list IPv6 first", [][]string{{"2001:db8::1", "192.0.2.1"}, {"2001:db8::2", "192.0.2.2"}}, []string{"2001:db8::1", "2001:db8::2"}},
 		{"the second IPv4 address is not asked for", [][]string{{"192.0.2.1", "10.9.0.1"}, {"2001:db8::2", "192.0.2.2"}}, []string{"192.0.2.1", "192.0.2.2"}},
 		{"nothing in common", [][]string{{"192.0.2.1"}, {"2001:db8::2"}}, []string{"192.0.2.1", "2001:db8::2"}},
 	}
