@@ -74,3 +74,6 @@ func NewSession(p plan.Peering) Session {
 // WaitsForOthers is why a session has not begun that FRR cannot have beside one
 // that takes leave.
 const WaitsForOthers = "begins when those have left that have another AS number or router ID of ours"
+
+// NoNextHop says why a session leaves out a family that its link lacks.
+const NoNextHop = "the link of the session has no such address, so there is no next hop"

@@ -39,7 +39,7 @@ func newSender(c config.Peer, t terms, via Transport) (s sender, mute map[config
 		case f == config.IPv6 && via.ipv6() != nil:
 			s.hops[f] = via.ipv6()
 		default:
-			mute[f] = "the link of the session has no such address, so there is no next hop"
+			mute[f] = NoNextHop
 		}
 	}
 	return s, mute

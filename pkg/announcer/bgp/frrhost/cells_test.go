@@ -190,7 +190,7 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 	var secret atomic.Value
 	secret.Store(password)
 	s := frrhost.New(frrhost.Options{
-		Node: "n1", Dir: node.dir, Log: slog.New(slog.DiscardHandler),
+		Node: "n1", Dir: node.dir, LinkAddresses: node.linkAddresses, Log: slog.New(slog.DiscardHandler),
 		Password: func(context.Context, string) (string, error) { return secret.Load().(string), nil },
 	})
 	t.Cleanup(s.Close)

@@ -28,7 +28,7 @@ func (h *host) speaker() (*frrhost.Speaker, *wire.Log) { return h.speakerIn(h.di
 func (h *host) speakerIn(dir string) (*frrhost.Speaker, *wire.Log) {
 	log := &wire.Log{}
 	s := frrhost.New(frrhost.Options{
-		Node: "n1", Dir: dir,
+		Node: "n1", Dir: dir, LinkAddresses: h.linkAddresses,
 		Password: func(_ context.Context, name string) (string, error) {
 			if name != "tor" {
 				return "", errors.New("no such Secret")

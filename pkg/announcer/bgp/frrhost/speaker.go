@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -18,7 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Options is what a Speaker is made of. All fields are required.
+// Options is what a Speaker is made of. All fields but LinkAddresses are required.
 type Options struct {
 	Node string // whose name makes the router ID where none is configured
 	Dir  string // that is shared with FRR; it need not be there as long as nothing is wanted
@@ -26,6 +27,10 @@ type Options struct {
 	// Password returns the password in a Secret. It may block until ctx ends.
 	// Its error is a bgp.NoPasswordError if there is none, as far as is known.
 	Password func(ctx context.Context, secret string) (string, error)
+
+	// LinkAddresses returns the addresses of FRR's host, link by link. nil: those
+	// that this process sees.
+	LinkAddresses func() ([][]netip.Prefix, error)
 
 	Log *slog.Logger
 }
@@ -49,10 +54,16 @@ type Speaker struct {
 	report    report
 	trouble   string // that has been logged
 	passwords passwords
+	links     [][]netip.Prefix
+	linksRead time.Time
+	noIPv6    map[string]bool // the peers whose session leaves it out, by name
 }
 
 // New returns a Speaker without sessions.
 func New(o Options) *Speaker {
+	if o.LinkAddresses == nil {
+		o.LinkAddresses = bgp.LinkAddresses
+	}
 	s := &Speaker{o: o, roster: roster.New(rules)}
 	s.keeper = keeper.New(s.run)
 	s.passwords = passwords{read: o.Password, news: s.keeper.Wake, known: map[string]*secret{}}
@@ -144,6 +155,7 @@ func (s *Speaker) pass(ctx context.Context, wish keeper.Wish) error {
 	}
 	s.roster.Update(frr.Numbered(wish.Peerings), wish.Ending, now)
 	lineup, secrets, mute := s.readable(ctx, wish.Ending)
+	err = errors.Join(err, s.dropIPv6(lineup, now))
 	err = errors.Join(err, s.write(now, frr.Render(frr.Input{
 		Peerings: lineup, RouterID: bgp.RouterID(s.o.Node, config.Peer{}), Passwords: secrets,
 	})))

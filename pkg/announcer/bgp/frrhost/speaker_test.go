@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,15 +25,19 @@ import (
 // shared is a directory, and whoever writes and reads there, in the time of a
 // bubble.
 type shared struct {
-	t   *testing.T
-	dir string
-	log wire.Log
+	t     *testing.T
+	dir   string
+	log   wire.Log
+	links [][]netip.Prefix
 }
 
 func (d *shared) path(name string) string { return filepath.Join(d.dir, name) }
 
 func (d *shared) speaker(password func(context.Context, string) (string, error)) *frrhost.Speaker {
-	s := frrhost.New(frrhost.Options{Node: "n1", Dir: d.dir, Password: password, Log: slog.New(slog.NewTextHandler(&d.log, nil))})
+	s := frrhost.New(frrhost.Options{
+		Node: "n1", Dir: d.dir, Password: password, Log: slog.New(slog.NewTextHandler(&d.log, nil)),
+		LinkAddresses: func() ([][]netip.Prefix, error) { return d.links, nil },
+	})
 	d.t.Cleanup(s.Close)
 	return s
 }

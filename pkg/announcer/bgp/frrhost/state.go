@@ -132,6 +132,9 @@ func (s *Speaker) established(x *bgp.Session, m roster.Member, n neighbour) {
 				x.Mute = map[config.Family]string{}
 			}
 			x.Mute[f] = "the router does not speak it"
+			if f == config.IPv6 && s.noIPv6[m.Peer.Name] {
+				x.Mute[f] = bgp.NoNextHop
+			}
 			continue
 		}
 		x.Families = append(x.Families, f)
