@@ -277,3 +277,20 @@ func TestARestartWithoutTheAPIServerKeepsSessionsWithPasswords(t *testing.T) {
 		})
 	}
 }
+
+func TestOversizedStateOfFRRIsRefusedAndStopsNoRoute(t *testing.T) {
+	bubble(t, func(t *testing.T, d *shared) {
+		if err := os.WriteFile(d.path("state.json"), []byte("{}"+strings.Repeat(" ", 16<<20)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		s := d.speaker(given)
+		s.Set(bothFamilies())
+		synctest.Wait()
+		if why := session(s, "tor").Why; !strings.Contains(why, "state.json has more than the 16 MiB") {
+			t.Errorf("the session says %q", why)
+		}
+		if !strings.Contains(d.conf(), "203.0.113.1/32") {
+			t.Errorf("the route is missing in\n%s", d.conf())
+		}
+	})
+}
