@@ -101,8 +101,9 @@ type opinion struct {
 // condition returns what to say about a Service that has another condition,
 // and whether this node is the one to say it and knows. There is one writer per
 // Service: the owner of its first address, or without one the node that
-// plan.Reporter names. In a minority only what is answered is known: the others
-// may announce the rest.
+// plan.Reporter names. The owner of another address writes only when a conflict
+// about it begins or ends. In a minority only what is answered is known: the
+// others may announce the rest.
 func (f facts) condition(svc *plan.Service, observed Condition) (opinion, bool) {
 	if svc.Deleting {
 		return opinion{}, false
@@ -110,7 +111,8 @@ func (f facts) condition(svc *plan.Service, observed Condition) (opinion, bool) 
 	if len(svc.Addresses) == 0 {
 		return f.withoutAddress(observed)
 	}
-	if !f.speaks(*f.verdict(svc.Addresses[0])) {
+	reported := ConflictsIn(observed.Message)
+	if !f.speaks(*f.verdict(svc.Addresses[0])) && !f.correctsConflict(svc, reported) {
 		return opinion{}, false
 	}
 	var fates []fate
@@ -118,13 +120,16 @@ func (f facts) condition(svc *plan.Service, observed Condition) (opinion, bool) 
 		if slices.Contains(svc.Addresses[:i], address) {
 			continue
 		}
-		fate, known := f.fate(f.verdict(address), svc)
+		fate, known := f.fate(f.verdict(address), svc, reported[address])
 		if !known {
 			return opinion{}, false
 		}
 		fates = append(fates, fate)
 	}
 	c := summary(fates)
+	if len(ConflictsIn(c.Message)) < len(reported) {
+		c.sure = max(c.sure, conflictOverAfter)
+	}
 	return c, c.Status == metav1.ConditionTrue || !f.plan.Snapshot.Minority()
 }
 
@@ -184,12 +189,16 @@ func way(fates []fate) string {
 }
 
 // fate returns what becomes of an address of a Service, and whether that is
-// known: by layer 2, and what routers are told.
-func (f facts) fate(v *plan.Verdict, svc *plan.Service) (fate, bool) {
+// known: by layer 2, and what routers are told. Conflict is what the condition
+// reports of the address; it stands until the owner takes it back.
+func (f facts) fate(v *plan.Verdict, svc *plan.Service, conflict string) (fate, bool) {
 	local, known := f.layer2(v, svc)
+	if conflict != "" && local.announced && v.Owner != f.plan.Snapshot.Node {
+		local = silent(AddressConflict, conflict)
+	}
 	nodes := v.Routed[svc.Namespace+"/"+svc.Name]
 	switch {
-	case nodes == 0 || !known:
+	case nodes == 0 || !known || local.reason == AddressConflict:
 		return local, known
 	case local.reason == NotAnswered: // it is about to be announced in both ways
 		return fate{}, false
@@ -228,7 +237,7 @@ func holderReason(v *plan.Verdict, svc *plan.Service) plan.Reason {
 // own is fate for an address that this node owns.
 func (f facts) own(v *plan.Verdict) (fate, bool) {
 	if c, contested := f.conflicts[v.Address]; contested {
-		return silent(AddressConflict, contest(v, c)), true
+		return silent(AddressConflict, c.Describe(v.Owner)), true
 	}
 	if f.answers(v.Address) {
 		return announced(v), true
@@ -245,18 +254,6 @@ func unanswered(v *plan.Verdict) fate {
 	f := silent(NotAnswered, fmt.Sprintf("%s does not answer for %s, which it should announce: its log says why", v.Owner, v.Address))
 	f.sure = unansweredFor
 	return f
-}
-
-func contest(v *plan.Verdict, c Conflict) string {
-	whose := "a foreign station"
-	switch {
-	case c.Node == "":
-	case c.Cause == memberAnnounces:
-		whose = "the announcer of node " + c.Node
-	default:
-		whose = "the kernel of node " + c.Node + " (kube-proxy in IPVS mode without strictARP?)"
-	}
-	return fmt.Sprintf("%s of %s: %s, %s, claims it on %s", v.Address, v.Owner, whose, c.MAC, c.Link)
 }
 
 func announced(v *plan.Verdict) fate {

@@ -37,6 +37,8 @@ func TestConditionTexts(t *testing.T) {
 			"False AddressConflict: 192.0.2.101 of n1: the kernel of node n2 (kube-proxy in IPVS mode without strictARP?), 02:00:00:00:00:02, claims it on eth0"},
 		{"conflict with another announcer", func(*plan.Snapshot) {}, []Conflict{{Address: "192.0.2.101", Link: "eth0", MAC: "02:00:00:00:00:02", Node: "n2", Cause: memberAnnounces}},
 			"False AddressConflict: 192.0.2.101 of n1: the announcer of node n2, 02:00:00:00:00:02, claims it on eth0"},
+		{"conflict beside routers", func(s *plan.Snapshot) { s.Config = routed(t, "{layer2: {}, bgp: {}}") }, foreignClaim("192.0.2.101"),
+			"False AddressConflict: 192.0.2.101 of n1" + claimed},
 		{"no endpoint", func(s *plan.Snapshot) {
 			s.Members = s.Members[:1]
 			s.Services[0].Endpoints = plan.Endpoints{}

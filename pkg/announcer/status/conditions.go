@@ -31,6 +31,10 @@ const (
 	// their addresses are back.
 	settledAfter = 10 * time.Second
 
+	// conflictOverAfter is how long an owner has to see no conflict before it takes
+	// the report of one back. A new owner needs up to 10 s to find it again.
+	conflictOverAfter = 15 * time.Second
+
 	// unansweredFor is how long an owner may take to answer for an address: it
 	// may have to ask others first, and passes are up to half a minute apart.
 	unansweredFor = 45 * time.Second
@@ -246,10 +250,7 @@ func falseFirst(a, b bool) int {
 
 // due returns when a condition may be written.
 func (c *Conditions) due(key string, p pendingChange) time.Time {
-	at := c.born.Add(quietAtStart)
-	if p.moved || p.want.Status != metav1.ConditionTrue {
-		at = later(at, p.since.Add(p.sure))
-	}
+	at := later(c.born.Add(quietAtStart), p.since.Add(p.sure))
 	if w, ok := c.written[key]; ok && w.Condition == p.want {
 		at = later(at, w.at.Add(doubled(rewriteFirst, rewriteLast, w.again)))
 	}
