@@ -267,20 +267,8 @@ func (v *view) routes(p config.Peer, local []advertised) []Route {
 	}
 	drafts := map[netip.Prefix]*draft{}
 	for _, a := range local {
-		if !slices.Contains(p.Families, config.FamilyOf(a.address)) {
-			continue
-		}
-		for _, c := range a.claims {
-			for _, i := range c.advertisements {
-				if !told[i] {
-					continue
-				}
-				prefix := prefixOf(a, *v.config.Advertisements[i].BGP)
-				if drafts[prefix] == nil {
-					drafts[prefix] = &draft{}
-				}
-				drafts[prefix].add(i, c.key)
-			}
+		if slices.Contains(p.Families, config.FamilyOf(a.address)) {
+			v.addRoutes(drafts, a, told)
 		}
 	}
 	out := make([]Route, 0, len(drafts))
@@ -289,6 +277,32 @@ func (v *view) routes(p config.Peer, local []advertised) []Route {
 	}
 	slices.SortFunc(out, byPrefix)
 	return out
+}
+
+// addRoutes adds the routes to an address by the advertisements that are for a
+// peer. With policy Local an aggregate is not enough, because nodes without an
+// endpoint advertise it too. So the address gets a host route with the
+// aggregate's attributes, unless an advertisement makes one.
+func (v *view) addRoutes(drafts map[netip.Prefix]*draft, a advertised, forPeer []bool) {
+	add := func(prefixBy func(advertisement int) netip.Prefix) {
+		for _, c := range a.claims {
+			for _, i := range c.advertisements {
+				if !forPeer[i] {
+					continue
+				}
+				prefix := prefixBy(i)
+				if drafts[prefix] == nil {
+					drafts[prefix] = &draft{}
+				}
+				drafts[prefix].add(i, c.key)
+			}
+		}
+	}
+	add(func(i int) netip.Prefix { return prefixOf(a, *v.config.Advertisements[i].BGP) })
+	host := netip.PrefixFrom(a.address, a.address.BitLen())
+	if drafts[host] == nil && slices.ContainsFunc(a.claims, func(c claim) bool { return c.Local }) {
+		add(func(int) netip.Prefix { return host })
+	}
 }
 
 func byPrefix(a, b Route) int { return ComparePrefixes(a.Prefix, b.Prefix) }
