@@ -142,7 +142,7 @@ func TestNewcomerComesAfterTheWaiting(t *testing.T) {
 // TestLossesForetellWhatHappens compares what is foretold of random pools with
 // what they do when they come into force.
 func TestLossesForetellWhatHappens(t *testing.T) {
-	for seed := range 150 {
+	for seed := range 300 {
 		l := &life{model: newModel(newWorld(t)), rand: rand.New(rand.NewPCG(uint64(seed), 99))}
 		for range 3 {
 			l.pools = l.somePools()

@@ -136,9 +136,18 @@ func (a *Allocator) Losses(pools []config.Pool, excluded ...netipx.IPRange) []Lo
 		}
 	}
 	slices.SortFunc(services[waiting:], byAge)
-	var out []Loss
+	var held, out []Loss
 	for _, s := range services {
-		out = append(out, trial.loss(s, a.Assigned(s.key))...)
+		for _, addr := range a.Assigned(s.key) {
+			why, _ := trial.complaint(s, addr)
+			held = append(held, Loss{Key: s.key, Address: addr, Message: why})
+		}
+	}
+	trial.decideAll(services)
+	for _, h := range held {
+		if s := trial.services[h.Key]; !slices.Contains(s.held, h.Address) {
+			out = append(out, lossOf(s, h.Address, h.Message))
+		}
 	}
 	slices.SortFunc(out, func(a, b Loss) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Key, b.Key))
@@ -146,25 +155,19 @@ func (a *Allocator) Losses(pools []config.Pool, excluded ...netipx.IPRange) []Lo
 	return out
 }
 
-// loss decides about a Service, as if its status were written at once, and
-// returns what it has no more of what it had.
-func (a *Allocator) loss(s *service, had []netip.Addr) []Loss {
-	why := map[netip.Addr]string{}
-	for _, addr := range s.held {
-		why[addr], _ = a.complaint(s, addr)
+// decideAll decides about Services in this order, and then about those that wait,
+// as if every status were written at once.
+func (a *Allocator) decideAll(services []*service) {
+	for _, s := range services {
+		a.decide(s)
+		a.vacateAll(s)
 	}
-	a.decide(s)
-	a.vacateAll(s)
-	if a.moreRoom {
+	for a.moreRoom {
 		a.retryWaiting()
-	}
-	var out []Loss
-	for _, addr := range had {
-		if !slices.Contains(s.held, addr) {
-			out = append(out, lossOf(s, addr, why[addr]))
+		for _, s := range services {
+			a.vacateAll(s)
 		}
 	}
-	return out
 }
 
 // lossOf says what a Service has instead of an address, and why.
