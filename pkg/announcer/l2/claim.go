@@ -54,6 +54,8 @@ type claim struct {
 	asked  int  // how often, since it is
 	gone   bool // dropped
 
+	unprobed bool // no probe came before these rounds, so one follows them
+
 	gaveWay bool // to another node of ours, until the gossip tells more or nobody answers
 
 	left  holder    // that the address is left to, zero: it is not
@@ -113,7 +115,7 @@ func (c *claim) begin(now time.Time) {
 		return
 	}
 	c.take(now)
-	c.step = firstStep
+	c.step, c.unprobed = firstStep, !c.want.First
 	if c.want.First && c.detects() {
 		c.step = probeStep
 	}
@@ -191,7 +193,7 @@ func (c *claim) burst(now time.Time) {
 	case c.asking:
 		c.ask(now)
 	case c.announces():
-		c.step = firstStep
+		c.step, c.unprobed = firstStep, true
 		c.schedule(now)
 	}
 }
@@ -247,7 +249,10 @@ func (c *claim) sent(now time.Time) {
 		c.spoke = now
 	}
 	c.step++
-	last := len(c.steps) - 1
+	last := c.steps.check()
+	if c.step == c.steps.refresh() && c.unprobed {
+		c.step, c.unprobed = last, false // the old owner is silent by now
+	}
 	if c.step > last || c.step == last && !c.detects() {
 		c.step = c.steps.refresh()
 	}
@@ -256,6 +261,15 @@ func (c *claim) sent(now time.Time) {
 		gap = c.refreshAfter()
 	}
 	c.schedule(now.Add(gap))
+}
+
+// recheck probes once more when a member that has just answered is no longer
+// excused. The next refresh would confirm the conflict a minute later.
+func (c *claim) recheck(now time.Time) {
+	if c.announces() && c.step == c.steps.refresh() && c.refreshAfter() > excuse {
+		c.step = c.steps.check()
+		c.schedule(now.Add(excuse))
+	}
 }
 
 // wasAsked goes on after a question.

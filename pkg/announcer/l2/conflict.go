@@ -104,6 +104,9 @@ func (s *Speaker) contest(now time.Time, c *claim, by holder, announced bool) {
 	s.contested[c] = struct{}{}
 	s.expireAt = earliest(s.expireAt, now.Add(c.quiet()))
 	if !conflict {
+		if v := c.rivals[by.mac]; v != nil && v.first.Equal(now) && !announced {
+			c.recheck(now)
+		}
 		return
 	}
 	if isNew {

@@ -236,7 +236,8 @@ func TestMemberCausesNoRefusal(t *testing.T) {
 	})
 }
 
-func TestTakeOverProbesNobody(t *testing.T) {
+// Before that the old owner might answer, and turn clients back to itself.
+func TestTakeOverProbesOnlyAfterItsAnnouncements(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
 		a.Layer2.ConflictDetection = "refuse"
@@ -244,13 +245,35 @@ func TestTakeOverProbesNobody(t *testing.T) {
 		if !b.answers(1, vip) {
 			t.Error("a take-over waits")
 		}
-		b.after(10 * time.Second)
-		for _, line := range b.announced(1) {
-			if strings.Contains(line, "probe") {
-				t.Errorf("probed: %s", line)
-			}
+		b.after(30 * time.Second)
+		got := strings.Join(b.announced(1), ",")
+		if strings.Count(got, "probe") != 1 || !strings.HasSuffix(got, ",5s probe 192.0.2.10") {
+			t.Errorf("sent %s", got)
 		}
 	})
+}
+
+// The other station never speaks up. It only answers probes, as a kernel does.
+func TestNewOwnerFindsALastingConflict(t *testing.T) {
+	for by, want := range map[mac]time.Duration{foreignMAC: 5 * time.Second, winnerMAC: 10 * time.Second} {
+		inBubble(t, func(b *bench) {
+			a := own(vip, eth(1))
+			a.Peers = map[string]string{winnerMAC.String(): "n2"}
+			b.set(a)
+			for range 600 {
+				b.after(time.Second)
+				if strings.Contains(strings.Join(b.announced(1), ","), "probe") {
+					b.net.deliver(1, arpPacket{
+						dst: ourMAC, src: by, operation: arpReply,
+						senderMAC: by, senderIP: vip, targetMAC: ourMAC, targetIP: netip.IPv4Unspecified(),
+					}.appendTo(nil))
+				}
+			}
+			if got := b.s.Conflicts(); len(got) != 1 || got[0].Since.Sub(b.start) != want {
+				t.Errorf("%s: conflicts %+v, want one from %s on", by, got, want)
+			}
+		})
+	}
 }
 
 func TestForgedFramesAreBounded(t *testing.T) {

@@ -150,7 +150,7 @@ func TestReturnToTheOwnerDuringAHandOver(t *testing.T) {
 			if !b.answers(1, vip) {
 				t.Error("the owner is silent")
 			}
-			if got := b.announced(1); len(got) != 12 || !strings.HasPrefix(got[0], "0s request") {
+			if got := b.announced(1); len(got) != 13 || !strings.HasPrefix(got[0], "0s request") {
 				t.Errorf("announced %q, want like a new owner", got)
 			}
 			if got := b.s.Conflicts(); len(got) != 0 {

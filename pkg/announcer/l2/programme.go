@@ -35,6 +35,9 @@ const (
 // refresh is the index of the first step that is repeated for ever.
 func (s steps) refresh() int { return len(s) - 2 }
 
+// check is the index of the probe that looks for conflicts.
+func (s steps) check() int { return len(s) - 1 }
+
 // rounds are when a new owner announces an address.
 var rounds = []time.Duration{
 	0, 100 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second,

@@ -26,7 +26,7 @@ func TestNewOwnerAnnouncesInRoundsAndThenRefreshes(t *testing.T) {
 			"500ms request 192.0.2.10", "500ms reply 192.0.2.10",
 			"1s request 192.0.2.10", "1s reply 192.0.2.10",
 			"2s request 192.0.2.10", "2s reply 192.0.2.10",
-			"5s request 192.0.2.10", "5s reply 192.0.2.10",
+			"5s request 192.0.2.10", "5s reply 192.0.2.10", "5s probe 192.0.2.10",
 		}
 		if diff := cmp.Diff(want, b.announced(1)); diff != "" {
 			t.Errorf("a new owner (-want +got):\n%s", diff)
@@ -151,7 +151,7 @@ func TestLinkThatComesUpIsAnnouncedOnAgain(t *testing.T) {
 			b.set(own(vip, down))
 			b.after(time.Minute)
 			got := b.announced(1)
-			if len(got) != 14 || got[0] != "0s request 192.0.2.10" || got[11] != "5s reply 192.0.2.10" || got[13] != "35s reply 192.0.2.10" {
+			if len(got) != 15 || got[0] != "0s request 192.0.2.10" || got[11] != "5s reply 192.0.2.10" || got[14] != "35s reply 192.0.2.10" {
 				t.Errorf("after the link came up: %q", got)
 			}
 		}
@@ -185,8 +185,8 @@ func TestFlapThatNobodySawIsAnnouncedAfter(t *testing.T) {
 		default:
 			t.Error("the old socket is still open")
 		}
-		if got := b.announced(1); len(got) != 14 {
-			t.Errorf("announced %d times, want 14: %q", len(got), got)
+		if got := b.announced(1); len(got) != 15 {
+			t.Errorf("announced %d times, want 15: %q", len(got), got)
 		}
 		if b.log.Len() > 0 {
 			t.Errorf("a link that goes down is no news: %s", b.log)
@@ -328,16 +328,16 @@ func TestFramesThatCannotBeSentAreSentLater(t *testing.T) {
 		b.net.change(1, func(l *fakeLink) { l.jam = syscall.ENOBUFS })
 		b.set(own(vip, eth(1)), own(vip2, eth(2)))
 		b.after(10 * time.Second)
-		if got := b.announced(2); len(got) != 12 {
-			t.Errorf("the other link sent %d frames, want 12", len(got))
+		if got := b.announced(2); len(got) != 13 {
+			t.Errorf("the other link sent %d frames, want 13", len(got))
 		}
 		if n := b.s.Stats().ARP.Unsent; n < 10 || n > 20 {
 			t.Errorf("tried %d times in 10 s, want about once a second", n)
 		}
 		b.net.change(1, func(l *fakeLink) { l.jam = nil })
 		b.after(7 * time.Second)
-		if got := b.announced(1); len(got) != 12 {
-			t.Errorf("sent %d frames, want 12: %q", len(got), got)
+		if got := b.announced(1); len(got) != 13 {
+			t.Errorf("sent %d frames, want 13: %q", len(got), got)
 		}
 	})
 }
