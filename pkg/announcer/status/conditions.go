@@ -39,6 +39,10 @@ const (
 	// may have to ask others first, and passes are up to half a minute apart.
 	unansweredFor = 45 * time.Second
 
+	// remindAfter is when a Warning is repeated. The API server keeps events for
+	// an hour.
+	remindAfter = 45 * time.Minute
+
 	// rewriteFirst is when a condition is written again that somebody else has
 	// changed; each time it takes twice as long, up to rewriteLast.
 	rewriteFirst = 10 * time.Second
@@ -62,7 +66,7 @@ type ConditionOptions struct {
 	Write func(ctx context.Context, service string, was, want Condition) error
 
 	// Warn tells of an address that is not announced as it should be, once it
-	// has been written. It must not block.
+	// has been written and then about hourly. It must not block.
 	Warn func(service, reason, message string)
 
 	Log *slog.Logger
@@ -79,6 +83,7 @@ type Conditions struct {
 	pending map[string]pendingChange // by Service
 	written map[string]writtenChange // what was written last, by Service
 	refused map[string]refusal       // by Service that has a pending change
+	warned  map[string]time.Time     // when a Service that is in trouble had its last Warning
 }
 
 // pendingChange is a condition that a Service does not have yet.
@@ -127,8 +132,8 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	if c.born.IsZero() {
 		c.born = now
 	}
-	before := c.pending
-	c.pending = map[string]pendingChange{}
+	before, warned := c.pending, c.warned
+	c.pending, c.warned = map[string]pendingChange{}, map[string]time.Time{}
 	ours := map[string]writtenChange{}
 	f := newFacts(p, answering, conflicts)
 	for i := range p.Snapshot.Services {
@@ -142,6 +147,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		if w, ok := c.written[key]; ok {
 			ours[key] = w
 		}
+		c.remind(key, observed, cmp.Or(warned[key], now), now)
 		if observed == want.Condition {
 			continue
 		}
@@ -160,6 +166,19 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		return !waits
 	})
 	c.ring()
+}
+
+// remind repeats the Warning of a Service that stays in trouble. The controller
+// does that for Services without an address.
+func (c *Conditions) remind(key string, observed Condition, last, now time.Time) {
+	if observed.Status != metav1.ConditionFalse || observed.Reason == string(plan.NotAllocated) {
+		return
+	}
+	if now.Sub(last) >= remindAfter {
+		c.o.Warn(key, observed.Reason, observed.Message)
+		last = now
+	}
+	c.warned[key] = last
 }
 
 func (c *Conditions) ring() {

@@ -1,0 +1,44 @@
+package status
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+func TestWarningIsRepeatedWhileTheTroubleLasts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withPair(t, func(one, two *writer, see func(plan.Snapshot, time.Duration)) {
+			well := world(t)
+			well.Services = well.Services[:1]
+			for _, s := range []plan.Snapshot{silentWorld(t), well} {
+				see(s, 100*time.Minute)
+				if got := slices.Concat(one.warnings, two.warnings); !slices.Equal(got, slices.Repeat([]string{"web/s101 NoEligibleNode"}, 3)) {
+					t.Errorf("warned %q", got)
+				}
+			}
+		})
+	})
+}
+
+// The first announcer that knows all Services answers for every address until the
+// others know them too.
+func TestStartOfAllAnnouncersWritesNoCondition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withPair(t, func(one, _ *writer, see func(plan.Snapshot, time.Duration)) {
+			s := world(t)
+			s.Services = s.Services[2:3]
+			one.set("web/s103", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.103 from n2, eth0"})
+			s.Members[1].Passive = true
+			see(s, 8*time.Second)
+			s.Members[1].Passive = false
+			see(s, time.Minute)
+			one.wantWritten(t)
+		})
+	})
+}
