@@ -2,6 +2,8 @@ package diagnose
 
 import (
 	"fmt"
+	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 )
@@ -78,7 +80,7 @@ func configuration(f Facts) Check {
 	case f.Config.Why != "":
 		return unknown(name, f.Config.Why, "")
 	case c.Faults != "":
-		return Check{name, Fail, "the ConfigMap ccm-baremetal has faults: " + c.Faults, look}
+		return Check{name, Fail, "the ConfigMap ccm-baremetal has faults: " + c.Faults, "correct them: kubectl -n " + f.Namespace + " edit configmap ccm-baremetal"}
 	case f.rehearsal() && c.User != "" && c.User != c.Accepted:
 		return Check{name, Warn, "hash " + c.User + " is rehearsed, and " + inForce(c.Accepted), "in force is what a controller accepts that does more than observe"}
 	case c.Accepted == "":
@@ -206,4 +208,23 @@ func sameConfig(f Facts) Check {
 		return Check{name, Warn, "other documents are used by " + strings.Join(differ, ", "), "a moment after an edit that is right; else look whether these announcers reach the API server"}
 	}
 	return Check{name, OK, "all announcers act on " + wanted, ""}
+}
+
+// conflicts lists the addresses that somebody else claims. Announcers know it
+// first; conditions still know it while a new owner has not looked yet.
+func conflicts(f Facts) Check {
+	const name = "conflicts"
+	all := map[netip.Addr]string{}
+	maps.Copy(all, f.Conflicts.Value)
+	for _, v := range f.Views {
+		maps.Copy(all, v.Conflicts)
+	}
+	switch {
+	case len(all) > 0:
+		return Check{name, Fail, strings.Join(slices.Sorted(maps.Values(all)), "\n"),
+			"find that MAC and take the address off its machine, or give the Service another address"}
+	case f.Conflicts.Why != "":
+		return unknown(name, f.Conflicts.Why, "")
+	}
+	return Check{name, OK, "no address conflict is reported", ""}
 }

@@ -4,7 +4,10 @@
 // right: such a check says Unknown, and how to find out.
 package diagnose
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Verdict is the outcome of a check. Changing a value is an API change.
 type Verdict string
@@ -47,6 +50,9 @@ type Facts struct {
 	Denied     Known[[]Right]       // of our accounts, that the roles should give
 	Clock      Known[time.Duration] // of the API server, ahead of ours
 	Others     Known[[]string]      // objects of other products that are no Pods
+
+	// Conflicts are those that the conditions of Services report, by address.
+	Conflicts Known[map[netip.Addr]string]
 }
 
 // Node is a Node and what tells of its clock.
@@ -117,6 +123,7 @@ type View struct {
 	ObserveOnly bool // it announces nothing
 	Announces   bool // it answers for an address, or has told a router of one
 	Sessions    []Session
+	Conflicts   map[netip.Addr]string // who else claims its addresses
 }
 
 // Session is what an announcer says of its session with a router.
@@ -133,7 +140,7 @@ func Run(f Facts) []Check {
 	}
 	return []Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), sameConfig(f),
-		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), routers(f),
+		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), routers(f), conflicts(f),
 	}
 }
 
@@ -150,12 +157,16 @@ func Worst(checks []Check) Verdict {
 }
 
 // Installed makes the checks of what is installed: the controller, the
-// announcers, and the configuration.
+// announcers, and the configuration. It adds address conflicts if there are any.
 func Installed(f Facts) []Check {
 	if f.Absent {
 		return []Check{absent(f)}
 	}
-	return []Check{controller(f), announcers(f), configuration(f)}
+	checks := []Check{controller(f), announcers(f), configuration(f)}
+	if c := conflicts(f); c.Verdict == Fail {
+		checks = append(checks, c)
+	}
+	return checks
 }
 
 // absent says that there is nothing to look at yet.

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"cmp"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,6 +59,9 @@ func TestASoundClusterHasNothing(t *testing.T) {
 
 func TestChecks(t *testing.T) {
 	const unseen = "no right"
+	claim := func(text string) map[netip.Addr]string {
+		return map[netip.Addr]string{netip.MustParseAddr("192.0.2.1"): text}
+	}
 	tests := []struct {
 		check   string
 		name    string
@@ -65,6 +69,9 @@ func TestChecks(t *testing.T) {
 		verdict Verdict
 		seen    string
 	}{
+		{"conflicts", "in a condition", func(f *Facts) { f.Conflicts.Value = claim("of n1") }, Fail, "of n1"},
+		{"conflicts", "at a new owner", func(f *Facts) { f.Conflicts.Value, f.Views[1].Conflicts = claim("of n1"), claim("of n2") }, Fail, "of n2"},
+		{"conflicts", "unseen", func(f *Facts) { f.Conflicts.Why = unseen }, Unknown, unseen},
 		{"controller", "nobody", func(f *Facts) { f.Controller.Value = Lease{} }, Fail, "no controller leads"},
 		{"controller", "silent", func(f *Facts) { f.Controller.Value.Age = time.Minute }, Fail, "silent for 1m0s"},
 		{"controller", "rehearsal", func(f *Facts) { rehearse(f) }, Warn, "the controller only observes: it leads nothing and gives no addresses"},
