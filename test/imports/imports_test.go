@@ -52,6 +52,7 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "T
 
 // ours says which of our own packages a package may import.
 var ours = map[string][]string{
+	"pkg/cleanup":                {"pkg/config", "pkg/printable", "pkg/cloudprovider/document", "pkg/cloudprovider/inspect", "pkg/cloudprovider/service"},
 	"pkg/diagnose":               {},
 	"pkg/rehearse":               {},
 	"pkg/version":                {},
