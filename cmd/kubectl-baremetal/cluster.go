@@ -5,21 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/client-go/kubernetes"
+	_ "k8s.io/client-go/plugin/pkg/client/auth" // kubeconfigs with auth-provider
 	"k8s.io/client-go/rest"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // cluster is how the commands reach a cluster: by the flags of kubectl.
@@ -63,16 +60,6 @@ func (c *cluster) Client() (kubernetes.Interface, error) {
 	return client, nil
 }
 
-// allocations reads pools and who has their addresses.
-func (c *cluster) allocations(ctx context.Context) (kubernetes.Interface, inspect.Allocations, error) {
-	client, err := c.Client()
-	if err != nil {
-		return nil, inspect.Allocations{}, err
-	}
-	a, err := readAllocations(ctx, client, c.installed)
-	return client, a, err
-}
-
 // readAllocations goes by the document in force. In a rehearsal, where none is
 // written down as such, it goes by the one that is offered.
 func readAllocations(ctx context.Context, client kubernetes.Interface, namespace string) (inspect.Allocations, error) {
@@ -82,7 +69,7 @@ func readAllocations(ctx context.Context, client kubernetes.Interface, namespace
 	}
 	offered, otherwise := inspect.ReadOffered(ctx, client, namespace)
 	if otherwise != nil {
-		return a, errors.Join(err, otherwise)
+		return a, fmt.Errorf("%w: %w", inspect.ErrNotInForce, otherwise) // err advises flags of the controller
 	}
 	offered.Hash += " (offered, and no controller has accepted it)"
 	return offered, nil
@@ -111,36 +98,22 @@ func (c *cluster) selected() string {
 	return *c.flags.Namespace
 }
 
-// names returns what a question may mean: a Service by its name alone or as
-// kubectl takes it, service/NAME, is in the namespace of -n or of the context.
-func (c *cluster) names(question string) []string {
-	kind, name, typed := strings.Cut(question, "/")
-	if !typed {
-		kind, name = "service", question
-	}
-	if !slices.Contains([]string{"service", "services", "svc"}, kind) || len(validation.IsDNS1035Label(name)) > 0 {
-		return []string{question}
-	}
+// current returns the namespace of -n, or else that of the context.
+func (c *cluster) current() string {
 	namespace, _, err := c.flags.ToRawKubeConfigLoader().Namespace()
 	if err != nil {
-		namespace = metav1.NamespaceDefault
+		return metav1.NamespaceDefault
 	}
-	return []string{question, namespace + "/" + name}
+	return namespace
 }
 
-// why returns what our condition says of a Service without an address.
-func (c *cluster) why(ctx context.Context, service string) string {
-	client, err := c.Client()
-	if err != nil {
-		return ""
+// ping fails unless the API server answers. A command that goes on past errors
+// calls it first, or it would wait once for each of its requests.
+func ping(ctx context.Context, client kubernetes.Interface) error {
+	if err := client.Discovery().RESTClient().Get().AbsPath("/version").Do(ctx).Error(); err != nil {
+		return fmt.Errorf("reach the API server: %w", err)
 	}
-	namespace, name, _ := strings.Cut(service, "/")
-	svc, err := client.CoreV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return ""
-	}
-	allocated := conditionOf(*svc, config.ConditionAllocated)
-	return strings.TrimPrefix(allocated.Reason+": "+allocated.Message, ": ")
+	return nil
 }
 
 // pages are the pages of the announcers of a cluster, and saved ones.

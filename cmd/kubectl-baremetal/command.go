@@ -1,15 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
-	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"sigs.k8s.io/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cleanup"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
@@ -36,55 +33,21 @@ func newCommand() *cobra.Command {
 	c.addFlags(cmd.PersistentFlags())
 	look := inspect.Options{Program: program, Cluster: func() inspect.Cluster { return c }}
 	cmd.AddCommand(newStatusCommand(c), newPoolsCommand(c), newServicesCommand(c))
-	cmd.AddCommand(ask.Commands(ask.Options{
-		Program: program,
-		Asked:   "the announcer on --node, or the first that answers, or a saved page (--file)",
-		Pages:   func() ask.Pages { return &pages{cluster: c} },
-		Names:   c.names,
-		Why:     c.why,
-	})...)
-	cmd.AddCommand(newDrainCommand(c), newUndrainCommand(c), inspect.NewCheckConfigCommand(look), inspect.NewImportCommand(look), newDoctorCommand(c), newDumpCommand(c), newUICommand(c))
-	return cmd
-}
-
-// printer prints itself for people.
-type printer interface{ Print(io.Writer) error }
-
-// show prints a value as the flag --output says.
-func show(cmd *cobra.Command, output string, value printer) error {
-	text, err := format(output, value)
-	if err != nil {
-		return err
-	}
-	_, err = cmd.OutOrStdout().Write(text)
-	return err
-}
-
-// format returns a value as the flag --output says.
-func format(output string, value printer) ([]byte, error) {
-	var b bytes.Buffer
-	switch output {
-	case "text", "wide":
-		err := value.Print(&b)
-		return b.Bytes(), err
-	case "json":
-		err := ask.PrintJSON(&b, value)
-		return b.Bytes(), err
-	case "yaml":
-		return yaml.Marshal(value)
-	case "name":
-		if list, ok := value.(serviceList); ok {
-			for _, s := range list.Services {
-				fmt.Fprintln(&b, "service/"+s.Service[strings.Index(s.Service, "/")+1:])
-			}
-			return b.Bytes(), nil
+	questions := ask.Commands(ask.Options{
+		Program:   program,
+		Asked:     "the announcer on --node, or the first that answers, or a saved page (--file)",
+		Pages:     func() ask.Pages { return &pages{cluster: c} },
+		Names:     c.names,
+		Announced: c.announced,
+	})
+	for _, question := range questions {
+		if question.Name() == "explain" {
+			c.extendExplain(question)
 		}
 	}
-	return nil, fmt.Errorf("--output is text, wide, json or yaml, and of services also name; not %q", output)
-}
-
-// withOutput adds the flag --output.
-func withOutput(cmd *cobra.Command, output *string) *cobra.Command {
-	cmd.Flags().StringVarP(output, "output", "o", "text", "text, json or yaml; wide is text")
+	cmd.AddCommand(questions...)
+	cmd.AddCommand(newDrainCommand(c), newUndrainCommand(c), newDoctorCommand(c), newDumpCommand(c), newUICommand(c))
+	cmd.AddCommand(inspect.NewCheckConfigCommand(look), inspect.NewImportCommand(look), cleanup.NewCommand(look))
+	c.completeFlags(cmd)
 	return cmd
 }

@@ -4,23 +4,15 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
-	"context"
-	"encoding/xml"
 	"errors"
 	"io"
-	"net/http"
-	"net/http/httptest"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/spf13/cobra"
 	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
 
@@ -29,7 +21,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
 func TestCommandsThatReadTheCluster(t *testing.T) {
@@ -44,6 +35,11 @@ func TestCommandsThatReadTheCluster(t *testing.T) {
 		"services":       {[]string{"services"}, []string{"shop/web  192.0.2.101  Allocated", "announcing 192.0.2.101 from n2, eth0"}},
 		"services yaml":  {[]string{"services", "-A", "-n", "web", "-o", "yaml"}, []string{"service: shop/db"}},
 		"services names": {[]string{"services", "-o", "name"}, []string{"service/db\nservice/web\n"}},
+		"services wide":  {[]string{"svc", "-o", "wide"}, []string{"POOLS  SINCE", "Announced  lan  "}},
+		"status wide":    {[]string{"status", "-A", "-o", "wide"}, []string{"POOLS  SINCE"}},
+		"status names":   {[]string{"status", "-o", "name"}, []string{"service/db\n"}},
+		"pools names":    {[]string{"pools", "-o", "name"}, []string{"lan\n"}},
+		"cleanup":        {[]string{"cleanup"}, []string{"shop/web", "still runs: pod kube-system/a-n2", "Nothing has been changed"}},
 		"of a namespace": {[]string{"services", "-n", "web"}, []string{"No Service of ours."}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -66,8 +62,10 @@ func TestCommandsThatAskAnAnnouncer(t *testing.T) {
 	kubeconfig := newAPI(t).serve(t)
 	for want, args := range map[string][]string{
 		"label node.kubernetes.io/exclude-from-external-load-balancers is present and empty": {"explain", "192.0.2.101"},
-		"n2 *":                     {"members"},
-		"n2 speaks with no router": {"bgp"},
+		"n2 *":                        {"members"},
+		"n2 speaks with no router":    {"bgp"},
+		"node/n1\nnode/n2\nnode/n3\n": {"members", "-o", "name"},
+		"- address: 192.0.2.101\n":    {"explain", "shop/s1", "-o", "yaml"},
 	} {
 		out, err := command(t, append(args, "--kubeconfig", kubeconfig, "--announcer-url", url)...)
 		if err != nil || !strings.Contains(out, want) {
@@ -347,146 +345,6 @@ func unpack(t *testing.T, archive []byte) map[string]string {
 			t.Fatal(err)
 		}
 		files[head.Name] = string(text)
-	}
-}
-
-func TestUIPage(t *testing.T) {
-	p := newPlan(t)
-	p.BGP = []status.BGPSession{{Peer: "tor-a", Address: "192.0.2.1", Port: 179, ASN: 64501, State: "Idle", Why: "connection <refused>", Wanted: 3}}
-	p.Moves = []status.Move{
-		{Time: time.Date(2026, 1, 31, 11, 59, 8, 0, time.UTC), Address: netip.MustParseAddr("192.0.2.101"), From: "n1", To: "n2", Cause: plan.Draining, Services: []string{"shop/s1"}},
-		{Time: time.Date(2026, 1, 31, 11, 58, 0, 0, time.UTC), Address: netip.MustParseAddr("192.0.2.102"), From: "n1", Cause: plan.NoEndpoints, Services: []string{"shop/s2"}},
-	}
-	a := inspect.Allocations{Hash: "aa", Pools: []inspect.Pool{
-		{Name: "lan", State: "active", Family: "IPv4", Size: 4, Used: 1, Free: 3},
-		{Name: "full", State: "active", Family: "IPv6", Size: 10, Used: 10, Waiting: 2},
-	}}
-	services := []service{
-		{Service: "shop/s1", Addresses: []string{"192.0.2.101"}, Allocated: condition{Status: "True", Reason: "Allocated"}, Announced: condition{Status: "True", Reason: "Announced", Message: "announcing 192.0.2.101 from n2, eth0"}},
-		{Service: "shop/db", Addresses: []string{}, Allocated: condition{Status: "False", Reason: "PoolExhausted", Message: "no <free> address"}},
-	}
-	now := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
-	var out bytes.Buffer
-	if err := render(&out, newPage(now, a, services, p, nil)); err != nil {
-		t.Fatal(err)
-	}
-	golden.Check(t, filepath.Join("testdata", "ui.html"), out.String())
-	wellFormed(t, out.String())
-	for _, never := range []string{"<script", "http://", "https://", "url(", "<refused>"} {
-		if strings.Contains(out.String(), never) {
-			t.Errorf("the page has %q", never)
-		}
-	}
-	out.Reset()
-	p.ObserveOnly, p.Moves = true, nil
-	if err := render(&out, newPage(now, a, services, p, nil)); err != nil {
-		t.Fatal(err)
-	}
-	wellFormed(t, out.String())
-	for _, want := range []string{"A rehearsal: the announcer on n2 only observes", "None since the announcer on n2 has started"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("an observer's page does not say %q:\n%s", want, out.String())
-		}
-	}
-	out.Reset()
-	if err := render(&out, newPage(now, a, nil, status.Plan{}, errors.New("forbidden"))); err != nil || !strings.Contains(out.String(), "No announcer could be asked") {
-		t.Errorf("%v: %s", err, out.String())
-	}
-}
-
-// wellFormed fails the test unless every element of a page ends where it has to.
-func wellFormed(t *testing.T, page string) {
-	t.Helper()
-	closed := regexp.MustCompile(`<(meta|br)([^>]*)>`).ReplaceAllString(page, "<$1$2/>") // they have no end in HTML
-	d := xml.NewDecoder(strings.NewReader(closed))
-	depth := map[string]int{}
-	for {
-		token, err := d.Token()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			t.Fatalf("at byte %d: %v", d.InputOffset(), err)
-		}
-		if e, ok := token.(xml.StartElement); ok {
-			depth[e.Name.Local]++
-		}
-	}
-	if depth["html"] != 1 || depth["title"] != 1 || depth["table"] < 2 || depth["tr"] < depth["table"] {
-		t.Errorf("elements: %v", depth)
-	}
-}
-
-func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
-	var fault error
-	h := handler("127.0.0.1:8958", func(context.Context) (uiPage, error) { return uiPage{}, fault })
-	ask := func(method, host, path string) *httptest.ResponseRecorder {
-		r := httptest.NewRequest(method, path, nil)
-		r.Host = host
-		w := httptest.NewRecorder()
-		h.ServeHTTP(w, r)
-		if w.Header().Get("Content-Security-Policy") != policy {
-			t.Errorf("%s %s: no policy", method, path)
-		}
-		return w
-	}
-	for _, c := range []struct {
-		method, host, path string
-		want               int
-	}{
-		{"GET", "127.0.0.1:8958", "/", 200}, {"GET", "localhost:8958", "/", 200}, {"GET", "evil.example", "/", 421},
-		{"POST", "127.0.0.1:8958", "/", 405}, {"GET", "127.0.0.1:8958", "/debug", 404},
-	} {
-		if w := ask(c.method, c.host, c.path); w.Code != c.want {
-			t.Errorf("%+v: %d", c, w.Code)
-		}
-	}
-	fault = errors.New("no cluster")
-	if w := ask("GET", "127.0.0.1:8958", "/"); w.Code != http.StatusBadGateway || !strings.Contains(w.Body.String(), "no cluster") {
-		t.Errorf("%d: %s", w.Code, w.Body)
-	}
-	if _, err := listenLoopback("0.0.0.0:0"); err == nil || !strings.Contains(err.Error(), "no loopback address") {
-		t.Error(err)
-	}
-}
-
-func TestReference(t *testing.T) {
-	var b strings.Builder
-	b.WriteString("# kubectl baremetal\n\n<!-- Generated by the tests of cmd/kubectl-baremetal: make update. -->\n\n")
-	root := newCommand()
-	writeReference(&b, root.Long, root.Example, "")
-	commands := root.Commands()
-	slices.SortFunc(commands, func(a, b *cobra.Command) int { return strings.Compare(a.Name(), b.Name()) })
-	for _, cmd := range commands {
-		if cmd.Hidden || cmd.Name() == "help" {
-			continue
-		}
-		if cmd.Example == "" || len(cmd.Long) < 80 {
-			t.Errorf("%s teaches nothing", cmd.Name())
-		}
-		b.WriteString("## kubectl baremetal " + strings.TrimSpace(cmd.Use) + "\n\n")
-		writeReference(&b, cmd.Long, cmd.Example, cmd.LocalNonPersistentFlags().FlagUsages())
-	}
-	b.WriteString("## Flags of every command\n\n```\n" + strings.TrimRight(stripHome(root.PersistentFlags().FlagUsages()), "\n") + "\n```\n")
-	golden.Check(t, filepath.Join("..", "..", "docs", "kubectl-baremetal.md"), b.String())
-}
-
-// stripHome takes out what differs between machines.
-func stripHome(text string) string {
-	home, err := os.UserHomeDir()
-	if err != nil || home == "" {
-		return text
-	}
-	return strings.ReplaceAll(text, home, "~")
-}
-
-func writeReference(b *strings.Builder, long, example, flags string) {
-	b.WriteString("```text\n" + strings.TrimSpace(long) + "\n```\n\n")
-	if example != "" {
-		b.WriteString("```\n" + strings.TrimRight(example, "\n") + "\n```\n\n")
-	}
-	if flags != "" {
-		b.WriteString("```\n" + strings.TrimRight(flags, "\n") + "\n```\n\n")
 	}
 }
 

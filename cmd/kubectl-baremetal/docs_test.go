@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/commands"
@@ -8,4 +10,19 @@ import (
 
 func TestCommandsInTheDocsAreOurs(t *testing.T) {
 	commands.Check(t, "../..", "^[\\s`]*kubectl baremetal ", 40, newCommand)
+}
+
+func TestEveryCommandIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../docs/kubectl-baremetal.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, cmd := range newCommand().Commands() {
+		if cmd.Example == "" || len(cmd.Long) < 80 {
+			t.Errorf("the help of %s teaches nothing", cmd.Name())
+		}
+		if !strings.Contains(string(page), "| `kubectl baremetal "+cmd.Name()) {
+			t.Errorf("the table of commands lacks %s", cmd.Name())
+		}
+	}
 }

@@ -40,6 +40,8 @@ func newDrainCommand(c *cluster) *cobra.Command {
 		Long:    drainHelp,
 		Example: drainExamples,
 		Args:    cobra.ExactArgs(1),
+
+		ValidArgsFunction: onlyFirst(c.complete(nodeNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := c.Client()
 			if err != nil {
@@ -181,6 +183,8 @@ func newUndrainCommand(c *cluster) *cobra.Command {
 		Long:    undrainHelp,
 		Example: "  kubectl baremetal undrain n1",
 		Args:    cobra.ExactArgs(1),
+
+		ValidArgsFunction: onlyFirst(c.complete(nodeNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := c.Client()
 			if err != nil {

@@ -59,7 +59,7 @@ func newAPI(t *testing.T) *api {
 	t.Helper()
 	a := &api{objects: map[string]any{}}
 	now := metav1.NowMicro()
-	holder, lasts := "ccm-1", int32(15)
+	holder, lasts := "ccm-1", int32(3600)
 	lease := coordination.Lease{ObjectMeta: meta("kube-system", "ccm-baremetal"), Spec: coordination.LeaseSpec{HolderIdentity: &holder, LeaseDurationSeconds: &lasts, RenewTime: &now}}
 	leases := coordination.LeaseList{}
 	nodes := v1.NodeList{}

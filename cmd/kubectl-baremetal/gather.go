@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
 )
@@ -38,11 +39,12 @@ func known[T any](value T, err error) diagnose.Known[T] {
 
 // facts asks the API server for everything, and takes what announcers said.
 func (g gatherer) facts(ctx context.Context, now apiClock, views []diagnose.View) diagnose.Facts {
+	services, err := g.services(ctx, "", inspect.Allocations{})
 	return diagnose.Facts{
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Nodes: g.nodes(ctx, now), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
 		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx), Views: views,
-		Denied: g.denied(ctx), Clock: now.skew, Others: g.others(ctx),
+		Denied: g.denied(ctx), Clock: now.skew, Others: g.others(ctx), Conflicts: known(conflictsOf(services), err),
 	}
 }
 
@@ -256,15 +258,7 @@ type watched struct {
 // wrap makes a client's answers known to w.
 func (w *watched) wrap(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper {
-		return roundTripper(func(r *http.Request) (*http.Response, error) {
-			response, err := next.RoundTrip(r)
-			if err == nil {
-				w.note(response.Header.Get("Date"), time.Now())
-			}
-			return response, err
-		})
-	})
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return dateReader{next, w} })
 	return config
 }
 
@@ -288,10 +282,23 @@ func (w *watched) seen() apiClock {
 	return w.clock
 }
 
-type roundTripper func(*http.Request) (*http.Response, error)
+// dateReader passes the date of each answer on to a clock.
+type dateReader struct {
+	next  http.RoundTripper
+	clock *watched
+}
 
-// RoundTrip calls f.
-func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+// RoundTrip sends a request.
+func (d dateReader) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := d.next.RoundTrip(r)
+	if err == nil {
+		d.clock.note(response.Header.Get("Date"), time.Now())
+	}
+	return response, err
+}
+
+// WrappedRoundTripper lets client-go cancel a request without a warning.
+func (d dateReader) WrappedRoundTripper() http.RoundTripper { return d.next }
 
 // diagnosis is the output of doctor.
 type diagnosis struct {
@@ -311,8 +318,8 @@ func examine(ctx context.Context, c *cluster, see func(heard)) (diagnosis, error
 	if err != nil {
 		return diagnosis{}, fmt.Errorf("find the cluster: %w", err)
 	}
-	if _, err := client.Discovery().ServerVersion(); err != nil {
-		return diagnosis{}, fmt.Errorf("reach the API server: %w", err)
+	if err := ping(ctx, client); err != nil {
+		return diagnosis{}, err
 	}
 	var views []diagnose.View
 	hear := func(h heard) {

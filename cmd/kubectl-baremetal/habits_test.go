@@ -1,18 +1,30 @@
 package main
 
 import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"github.com/spf13/cobra"
 	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
 )
 
 func TestExplainTakesServicesAsKubectlDoes(t *testing.T) {
@@ -40,8 +52,15 @@ func TestStatusShowsTheFaultsOfAFirstDocument(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
 	a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal"] = v1.ConfigMap{Data: map[string]string{"config.yaml": documentText + "pool: 1\nx: 2\n"}}
-	out, err := command(t, "status", "--kubeconfig", a.serve(t))
-	if err != nil || !strings.Contains(out, `unknown key "pool"`) || !strings.Contains(out, "\n"+strings.Repeat(" ", 24)+"line 6: x:") {
+	kubeconfig := a.serve(t)
+	for _, args := range [][]string{{"status"}, {"pools"}, {"services"}, {"ui", "--once"}} {
+		said := fmt.Sprint(command(t, append(args, "--kubeconfig", kubeconfig)...))
+		if !strings.Contains(said, "line 6: x:") || strings.Contains(said, "--cloud-config") {
+			t.Errorf("%v: %s", args, said)
+		}
+	}
+	out, err := command(t, "status", "--kubeconfig", kubeconfig)
+	if err != nil || !strings.HasPrefix(out, "configuration  fail") || !strings.Contains(out, `unknown key "pool"`) || !strings.Contains(out, "\n"+strings.Repeat(" ", 24)+"line 6: x:") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -79,4 +98,125 @@ func TestFrozenAPIServerIsTold(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+func TestNoCommandSaysAnnouncedWithoutAnnouncers(t *testing.T) {
+	const path = "/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"
+	deleted, empty := newAPI(t), newAPI(t)
+	delete(deleted.objects, path)
+	empty.objects[path] = appsv1.DaemonSet{}
+	for _, a := range []*api{deleted, empty} {
+		for _, args := range [][]string{{"status"}, {"services"}, {"ui", "--once"}} {
+			if out, err := command(t, append(args, "--kubeconfig", a.serve(t))...); err != nil || !strings.Contains(out, "NoAnnouncer") {
+				t.Errorf("%v: %v\n%s", args, err, out)
+			}
+		}
+	}
+}
+
+func TestPendingServiceIsExplainedWithoutAnnouncers(t *testing.T) {
+	a := newAPI(t)
+	a.objects["/api/v1/namespaces/kube-system/pods"] = v1.PodList{}
+	a.objects["/api/v1/namespaces/shop/services/db"] = a.objects["/api/v1/services"].(v1.ServiceList).Items[1]
+	if _, err := command(t, "explain", "shop/db", "--kubeconfig", a.serve(t)); err == nil || !strings.Contains(err.Error(), "PoolExhausted: no free address") {
+		t.Error(err)
+	}
+}
+
+// contested makes an announced Service report that n3 has seen a conflict.
+func contested(s v1.Service) v1.Service {
+	c := &s.Status.Conditions[1]
+	c.Status, c.Reason = metav1.ConditionFalse, status.AddressConflict
+	c.Message = status.Conflict{Address: s.Status.LoadBalancer.Ingress[0].IP, Link: "eth0", MAC: "02:00:00:00:00:99"}.Describe("n3")
+	return s
+}
+
+// The announcer that is asked sees one conflict, and only a condition has the other.
+func TestConflictsAreShownEverywhere(t *testing.T) {
+	a, p := newAPI(t), newPlan(t)
+	a.objects["/api/v1/namespaces/shop/services/s1"] = contested(a.objects["/api/v1/services"].(v1.ServiceList).Items[0])
+	p.Layer2.Conflicts = []status.Conflict{{Address: "192.0.2.102", Link: "eth0", MAC: "02:00:00:00:00:98"}}
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p })}
+	const reported, seen = "192.0.2.101 of n3: a foreign station, 02:00:00:00:00:99, claims it on eth0", "192.0.2.102 of n2: a foreign"
+	for args, want := range map[string]string{
+		"status":              "conflicts fail " + reported,
+		"doctor":              "fail conflicts " + reported + " " + seen,
+		"ui --once":           `"alarm">conflicts: ` + reported,
+		"explain 192.0.2.101": "conflict " + reported,
+		"explain 192.0.2.102": "conflict " + seen,
+	} {
+		out, _ := command(t, append(strings.Fields(args), flags...)...)
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+			t.Errorf("%s does not say %q:\n%s", args, want, out)
+		}
+	}
+}
+
+func TestCompletion(t *testing.T) {
+	a := newAPI(t)
+	a.objects["/api/v1/namespaces"] = v1.NamespaceList{Items: []v1.Namespace{{ObjectMeta: meta("", "shop")}}}
+	t.Setenv("KUBECONFIG", a.serve(t))
+	for line, want := range map[string]string{
+		"drain ": "n1 n2 n3", "undrain n2": "n2", "drain n1 ": "", "simulate --lose ": "n1 n2 n3", "bgp --node n3": "n3",
+		"explain -n shop ": "web db", "explain -n shop svc/w": "svc/web", "explain shop/d": "shop/db", "explain nowhere/": "",
+		"services -n ": "shop", "services -o ": "text wide json yaml name",
+	} {
+		var out bytes.Buffer
+		err := run(t.Context(), arguments(strings.Split("/bin/kubectl_complete-baremetal "+line, " ")), &out, io.Discard)
+		if got := strings.Fields(out.String()); err != nil || !slices.Equal(got, strings.Fields(want+" :4")) {
+			t.Errorf("%q: %q, %v", line, got, err)
+		}
+	}
+}
+
+func TestKubeconfigWithAnAuthProvider(t *testing.T) {
+	token := "e30." + base64.RawURLEncoding.EncodeToString([]byte(`{"exp":9999999999}`)) + ".x"
+	a := newAPI(t)
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("Authorization"); got != "Bearer "+token {
+			t.Errorf("authorized by %q", got)
+		}
+		a.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
+	if err := os.WriteFile(kubeconfig, fmt.Appendf(nil, `current-context: a
+contexts: [{name: a, context: {cluster: a, user: a}}]
+clusters: [{name: a, cluster: {server: %q, insecure-skip-tls-verify: true}}]
+users: [{name: a, user: {auth-provider: {name: oidc, config: {idp-issuer-url: %[1]q, client-id: a, id-token: %q}}}}]
+`, server.URL, token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := command(t, "services", "--kubeconfig", kubeconfig); err != nil || !strings.Contains(out, "shop/web") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestWatchPrintsChangesAndOutlastsAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		var out bytes.Buffer
+		cmd := &cobra.Command{}
+		cmd.SetContext(ctx)
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		pool := func(name string) poolList { return poolList{Pools: []inspect.Pool{{Name: name}}} }
+		states := []string{"a", "b", "b", "down", "down", "b"}
+		err := watchChanges(cmd, "name", pool("a"), func() (ask.Printer, error) {
+			if len(states) == 0 {
+				interrupt()
+				return nil, ctx.Err()
+			}
+			state := states[0]
+			states = states[1:]
+			if state == "down" {
+				return nil, errors.New(state)
+			}
+			return pool(state), nil
+		})
+		if want := "b\nkubectl baremetal: down; trying again\nb\n"; err != nil || out.String() != want {
+			t.Errorf("%v\n%s", err, &out)
+		}
+	})
 }

@@ -4,7 +4,8 @@ const help = `See what ccm-baremetal and its announcers do, and take nodes out o
 
 It is a plugin of kubectl: put it as kubectl-baremetal into a directory of your
 PATH. It finds the cluster by the flags that kubectl has, and uses your rights.
-Nothing is changed but by drain and undrain, which set one annotation of a Node.
+Only drain, undrain and cleanup --yes change anything. For completion, link it
+into your PATH as kubectl_complete-baremetal too. NO_COLOR=1 turns colour off.
 
 Where to begin:
   Something does not work         kubectl baremetal status, then doctor
@@ -25,8 +26,8 @@ const examples = `  kubectl baremetal status
 
 const statusHelp = `Show on one screen whether everything is served: who leads, how many announcers
 are ready, which document is in force, how full the pools are, and each Service
-that has no address or is announced by nobody, with the reason. Before a document
-is in force it shows what is wrong with the one that was written.
+that is not served, with the reason. Faults of the configuration come first.
+Address conflicts get a line each. It always covers all namespaces.
 
 It takes the rights to list Services, Nodes, Namespaces, and to get ConfigMaps,
 the Lease and the DaemonSet in the namespace of the installation. Announcers are
@@ -57,7 +58,7 @@ they were allocated and are announced, by which node and link, or why not.
 ALLOCATED and ANNOUNCED are the reasons of the conditions
 ccm-baremetal.io/Allocated and ccm-baremetal.io/Announced, WHY is the message of
 the first that is not True, else of the second. With -n only Services of that
-namespace are shown, else all.
+namespace are shown, else all. -o wide adds the pools and the age of the state.
 
 Exit code: 0, or 1 if the cluster cannot be read.`
 
@@ -117,9 +118,10 @@ then it is said how to find out, and nothing is guessed.
   clocks              of Nodes, by their heartbeats
   rp_filter, mtu      of the links, as announcers see them
   bgp                 sessions with routers that are down, and why
+  conflicts           addresses that another machine claims too
 
-It takes the rights to list Nodes, Pods and Leases, to get ConfigMaps and the
-DaemonSet, to create SubjectAccessReviews, and port-forward to the announcers.
+It takes the rights to list Nodes, Pods, Services and Leases, to get ConfigMaps and
+the DaemonSet, to create SubjectAccessReviews, and port-forward to the announcers.
 A check for which a right is missing is unknown.
 
 With -o json: {"verdict": "warn", "checks": [{"name": "gossip", "verdict": "ok",
@@ -146,11 +148,10 @@ Ctrl-C.`
 const dumpExamples = `  kubectl baremetal dump
   kubectl baremetal dump -f - | tar tzf -`
 
-const uiHelp = `Serve a read-only status page on this machine: pools with their use, Services with
-address, state, the node that announces them and since when, Nodes with why they
-are left out, recent moves of addresses, members, and sessions with routers.
+const uiHelp = `Serve a read-only status page on this machine. It begins with what is wrong. Then
+come Services, pools, Nodes, recent moves, announcers and BGP sessions.
 
-The page is made anew for each request, from the API server and one announcer
+The page refreshes every 10 seconds, from the API server and one announcer
 (by port-forward), with your rights. It listens on a loopback address only: whoever
 can log in to this machine can see it. It needs no script, and loads nothing from
 anywhere. End it with Ctrl-C.

@@ -19,7 +19,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal kills at once
-	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	err := run(ctx, arguments(os.Args), os.Stdout, os.Stderr)
 	if err != nil {
 		fmt.Fprintln(printable.NewWriter(os.Stderr), "kubectl baremetal:", err)
 	}

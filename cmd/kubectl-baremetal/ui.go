@@ -1,34 +1,24 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
-	"html/template"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
-
-//go:embed ui.html
-var uiTemplate string
 
 // policy lets the page load nothing and send nothing; its style is its own.
 const policy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+
+// refreshSeconds is how often a browser loads the page again.
+const refreshSeconds = 10
 
 func newUICommand(c *cluster) *cobra.Command {
 	var listen string
@@ -92,12 +82,14 @@ func serve(ctx context.Context, listener net.Listener, read func(context.Context
 func handler(host string, read func(context.Context) (uiPage, error)) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Refresh", strconv.Itoa(refreshSeconds)) // also after an error, so the page comes back
 		p, err := read(r.Context())
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadGateway)
 			return
 		}
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		p.Refresh = refreshSeconds
 		_ = render(w, p) // the reader has gone
 	})
 	_, port, _ := net.SplitHostPort(host) // of a listener: always right
@@ -114,182 +106,4 @@ func handler(host string, read func(context.Context) (uiPage, error)) http.Handl
 		}
 		mux.ServeHTTP(w, r)
 	})
-}
-
-// uiPage is all that the page shows.
-type uiPage struct {
-	Time     time.Time
-	Hash     string
-	Pools    []uiPool
-	Services []uiService
-	Asked    string // the announcer that was asked; empty: none
-	Silence  string // why none was
-	Nodes    []uiNode
-	Members  []ask.Member
-	Sessions []ask.Session
-	Moves    []uiMove // newest first
-
-	Observers string // the announcer that was asked, if it only observes; empty: it announces
-}
-
-// movesShown is how many moves the page has room for.
-const movesShown = 20
-
-// uiMove is a move of an address in words.
-type uiMove struct {
-	When, Address, From, To, Why string
-	Services                     []string
-	Served                       bool // somebody has it now
-}
-
-// movesOf puts the newest moves of a plan into words.
-func movesOf(p status.Plan) []uiMove {
-	var out []uiMove
-	for _, m := range p.Moves[:min(len(p.Moves), movesShown)] {
-		why := string(m.Cause)
-		if meaning := m.Cause.Meaning(); meaning != "" {
-			why += ": " + meaning
-		}
-		out = append(out, uiMove{
-			When: m.Time.UTC().Format("2006-01-02 15:04:05"), Address: m.Address.String(), Services: m.Services,
-			From: cmp.Or(m.From, "nobody"), To: cmp.Or(m.To, "nobody"), Why: why, Served: m.To != "",
-		})
-	}
-	return out
-}
-
-type uiPool struct {
-	inspect.Pool
-	Percent int
-}
-
-// Total and Left are its sizes, as far as addresses can be counted.
-func (p uiPool) Total() string { return inspect.Count(p.Size) }
-func (p uiPool) Left() string  { return inspect.Count(p.Free) }
-
-// Full tells whether the pool deserves a look.
-func (p uiPool) Full() bool { return p.Percent >= 90 || p.Waiting > 0 }
-
-type uiService struct {
-	service
-	Owners []string // for each address of the layer 2 election
-}
-
-// Well tells whether it is served.
-func (s uiService) Well() bool { return s.well() }
-
-// Why is what is most worth reading about it.
-func (s uiService) Why() string { return s.why() }
-
-// Since is when that came to be so.
-func (s uiService) Since() string {
-	if s.Allocated.Status != "True" {
-		return inspect.Instant(s.Allocated.Since)
-	}
-	return inspect.Instant(s.Announced.Since)
-}
-
-type uiNode struct {
-	Name    string
-	Owns    int
-	LeftOut []string // reasons, each with the number of addresses
-}
-
-func readPage(ctx context.Context, c *cluster) (uiPage, error) {
-	client, a, err := c.allocations(ctx)
-	if err != nil {
-		return uiPage{}, err
-	}
-	services, err := readServices(ctx, client, "", a)
-	if err != nil {
-		return uiPage{}, err
-	}
-	var p status.Plan
-	all, err := c.announcers(ctx)
-	if err == nil {
-		p, err = all.plan(ctx, "")
-	}
-	return newPage(time.Now().UTC(), a, services, p, err), nil
-}
-
-// newPage puts the page together. err is why there is no plan.
-func newPage(now time.Time, a inspect.Allocations, services []service, p status.Plan, err error) uiPage {
-	out := uiPage{Time: now, Hash: a.Hash}
-	for _, pool := range a.Pools {
-		out.Pools = append(out.Pools, uiPool{pool, percent(pool)})
-	}
-	owners := map[string]string{}
-	for _, v := range p.Verdicts {
-		owners[v.Address.String()] = cmp.Or(v.Owner, string(v.Reason))
-	}
-	for _, s := range services {
-		u := uiService{service: s}
-		for _, address := range s.Addresses {
-			if owner := owners[address]; owner != "" {
-				u.Owners = append(u.Owners, owner)
-			}
-		}
-		out.Services = append(out.Services, u)
-	}
-	if err != nil {
-		out.Silence = err.Error()
-		return out
-	}
-	out.Asked = p.World.Node
-	out.Nodes = nodesOf(p)
-	out.Moves = movesOf(p)
-	if p.ObserveOnly {
-		out.Observers = out.Asked
-	}
-	out.Members, out.Sessions = ask.NewMembers(p).Members, ask.NewSessions(p).Sessions
-	return out
-}
-
-// nodesOf returns each Node with what it announces and why it is left out.
-func nodesOf(p status.Plan) []uiNode {
-	owns, out := map[string]int{}, map[string]map[string]int{}
-	for _, v := range p.Verdicts {
-		owns[v.Owner]++
-		for _, x := range v.Excluded {
-			if out[x.Node] == nil {
-				out[x.Node] = map[string]int{}
-			}
-			out[x.Node][string(x.Reason)+meaning(x.Reason, x.Node, p)]++
-		}
-	}
-	var nodes []uiNode
-	for _, n := range p.World.Nodes {
-		u := uiNode{Name: n.Name, Owns: owns[n.Name]}
-		for reason, count := range out[n.Name] {
-			u.LeftOut = append(u.LeftOut, fmt.Sprintf("%s: %d addresses", reason, count))
-		}
-		slices.Sort(u.LeftOut)
-		nodes = append(nodes, u)
-	}
-	slices.SortFunc(nodes, func(a, b uiNode) int { return strings.Compare(a.Name, b.Name) })
-	return nodes
-}
-
-// meaning says of the exclude label what its value is: an empty one is easily missed.
-func meaning(r plan.Reason, node string, p status.Plan) string {
-	if r != plan.ExcludeLabel {
-		return ""
-	}
-	for _, n := range p.World.Nodes {
-		if value, present := n.Labels[config.LabelExclude]; n.Name == node && present {
-			if value == "" {
-				return " (present and empty)"
-			}
-			return " (" + value + ")"
-		}
-	}
-	return ""
-}
-
-func render(w io.Writer, p uiPage) error {
-	page, err := template.New("ui").Parse(uiTemplate)
-	if err != nil {
-		return fmt.Errorf("read the template of the page: %w", err)
-	}
-	return page.Execute(w, p)
 }

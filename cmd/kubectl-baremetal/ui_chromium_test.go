@@ -65,10 +65,11 @@ func scene(t *testing.T) (*api, status.Plan) {
 	a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted"] = v1.ConfigMap{
 		ObjectMeta: meta("kube-system", "ccm-baremetal-accepted"), Data: map[string]string{"config.yaml": sceneDocument},
 	}
+	a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal"] = v1.ConfigMap{Data: map[string]string{"config.yaml": sceneDocument}}
 	a.objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{
 		served("shop", "web", "edge", "192.0.2.100", "announcing 192.0.2.100 from n3, eth0"),
 		served("shop", hostile["Service"], "edge", "192.0.2.101", hostile["announced"]),
-		served("media", "stream", "full", "192.0.2.200", "announcing 192.0.2.200 from n3, eth0"),
+		contested(served("media", "stream", "full", "192.0.2.200", "")),
 		served("media", "radio", "full", "192.0.2.201", "announcing 192.0.2.201 from n2, eth0"),
 		served("legacy", "ftp", "old", "192.0.2.240", "announcing 192.0.2.240 from n3, eth0"),
 		waiting("media", "podcast", "PoolExhausted", `no free address in pool "full"`),
@@ -176,6 +177,7 @@ func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 	a, p := scene(t)
 	document, picture := b.open(t, startUI(t, a, p))
 	shown := outline(t, document)
+	shown = regexp.MustCompile(`\d\w+ ago`).ReplaceAllString(shown, "AGE")
 	golden.Check(t, filepath.Join("testdata", "ui.txt"), regexp.MustCompile(`[\d-]{10} [\d:]{8} UTC`).ReplaceAllString(shown, "NOW UTC"))
 	for where, text := range hostile {
 		if !strings.Contains(shown, text) {
@@ -252,8 +254,8 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 // them makes a browser ask for or run anything. (Its style is in the golden file of
 // TestUIPage.)
 var (
-	elements   = strings.Fields("html head meta title style body h1 h2 p table tbody tr th td progress br")
-	attributes = strings.Fields("lang charset name content class colspan max value")
+	elements   = strings.Fields("html head meta title style body h1 h2 p table tbody tr th td progress br time")
+	attributes = strings.Fields("lang charset name content class colspan max value datetime title")
 )
 
 // outline returns the text of a page, a line for each heading, paragraph and row
@@ -295,6 +297,9 @@ func shownIn(n *html.Node) string {
 	text := textOf(n)
 	if bar := find(n, "progress"); bar != nil {
 		text = fmt.Sprintf("[%s] %s", strings.TrimSpace(attribute(bar, "class")+" "+attribute(bar, "value")), text)
+	}
+	if moment := find(n, "time"); moment != nil {
+		text += " [" + attribute(moment, "title") + "]"
 	}
 	for _, class := range strings.Fields(attribute(n, "class")) {
 		if class == "good" || class == "bad" || class == "alarm" {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -24,6 +25,12 @@ func view(h heard) diagnose.View {
 	v.ReversePath, v.MTU = settings(h.plan)
 	v.Sessions = sessions(h.plan)
 	v.Announces = announces(h.plan)
+	v.Conflicts = map[netip.Addr]string{}
+	for _, c := range h.plan.Layer2.Conflicts {
+		if address, err := netip.ParseAddr(c.Address); err == nil {
+			v.Conflicts[address] = c.Describe(h.node)
+		}
+	}
 	return v
 }
 

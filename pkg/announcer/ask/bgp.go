@@ -61,7 +61,7 @@ func newBGPCommand(o Options) *cobra.Command {
 		Long:    bgpHelp,
 		Example: bgpExamples,
 		Args:    cobra.MaximumNArgs(1),
-	}, func(_ context.Context, p status.Plan, args []string) (printer, error) {
+	}, func(_ context.Context, p status.Plan, args []string) (Printer, error) {
 		list := NewSessions(p)
 		if len(args) == 0 {
 			return list, nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Explanation is what is to say about one address. The names in it are those
@@ -37,6 +35,8 @@ type Explanation struct {
 	HandingOver    bool        `json:"handingOver"`
 	ObserveOnly    bool        `json:"observeOnly"` // the node that was asked announces nothing of what it decides
 	Routers        []Herald    `json:"routers"`     // by node; empty if no node may tell any
+
+	Conflicts []string `json:"conflicts,omitempty"` // who else claims the address
 }
 
 // Herald is a node, the routers that it tells of an address, and why it tells none.
@@ -86,18 +86,22 @@ type Answer struct {
 }
 
 func newExplainCommand(o Options) *cobra.Command {
-	return o.command(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "explain ADDRESS|NAMESPACE/SERVICE",
 		Short:   "Explain who announces an address, and why",
 		Long:    explainHelp,
 		Example: explainExamples,
 		Args:    cobra.ExactArgs(1),
-	}, func(ctx context.Context, p status.Plan, args []string) (printer, error) {
+	}
+	return o.command(cmd, func(ctx context.Context, p status.Plan, args []string) (Printer, error) {
 		answer, err := Explain(p, o.meant(p, args[0]))
-		none := noAddressError("")
-		if errors.As(err, &none) && o.Why != nil {
-			if why := o.Why(ctx, string(none)); why != "" {
-				return nil, fmt.Errorf("the Service %s holds no address: %s", string(none), why)
+		if o.Announced == nil || cmd.Flags().Changed("file") {
+			return answer, err
+		}
+		for i := range answer.Addresses {
+			e := &answer.Addresses[i]
+			if text := status.ConflictsIn(o.Announced(ctx, e.Services[0]))[e.Address]; text != "" && len(e.Conflicts) == 0 {
+				e.Conflicts = []string{text}
 			}
 		}
 		return answer, err
@@ -118,12 +122,8 @@ func (o Options) meant(p status.Plan, question string) string {
 	return names[len(names)-1]
 }
 
-// noAddressError names a Service of ours without an address.
-type noAddressError string
-
-func (e noAddressError) Error() string {
-	return fmt.Sprintf("the Service %s holds no address; its condition ccm-baremetal.io/Allocated says why", string(e))
-}
+// ErrNoAddress says that a Service is ours and is pending.
+var ErrNoAddress = errors.New("holds no address")
 
 // Explain answers a question about a plan: what is an address or
 // NAMESPACE/SERVICE. It decides again from the snapshot,
@@ -147,6 +147,11 @@ func Explain(p status.Plan, what string) (Answer, error) {
 		e.Advertisements = advertisements(s, v)
 		e.addAnswering(p.Answering)
 		e.ObserveOnly = p.ObserveOnly
+		for _, c := range p.Layer2.Conflicts {
+			if c.Address == address.String() {
+				e.Conflicts = append(e.Conflicts, c.Describe(s.Node))
+			}
+		}
 		out.Addresses = append(out.Addresses, e)
 	}
 	return out, nil
@@ -167,7 +172,7 @@ func asked(s plan.Snapshot, what string) ([]netip.Addr, error) {
 			continue
 		}
 		if len(svc.Addresses) == 0 {
-			return nil, noAddressError(what)
+			return nil, fmt.Errorf("the Service %s %w; its condition ccm-baremetal.io/Allocated says why", what, ErrNoAddress)
 		}
 		return svc.Addresses, nil
 	}
@@ -286,134 +291,4 @@ func names(links []plan.Link) []string {
 		out = append(out, l.Name)
 	}
 	return out
-}
-
-// Print shows the answer to people.
-func (a Answer) Print(w io.Writer) error {
-	var b strings.Builder
-	for i, e := range a.Addresses {
-		if i > 0 {
-			fmt.Fprintln(&b)
-		}
-		e.print(&b, a.Node)
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
-}
-
-func (e Explanation) print(w io.Writer, node string) {
-	fmt.Fprintf(w, "%s, held by %s\n", e.Address, strings.Join(e.Services, ", "))
-	switch {
-	case e.Reason == plan.OnlyBGP:
-		line(w, "announced by", "every node that can serve it: "+because(e.Reason))
-	case e.Owner == "":
-		line(w, "announced by", "nobody: "+because(e.Reason))
-	default:
-		by := strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", ")
-		if e.NoSubnet {
-			by += ", by its default route: no candidate has the address in a subnet"
-		}
-		line(w, "announced by", by)
-		line(w, "here, on "+node, e.here())
-	}
-	for i, p := range e.Endpoints {
-		line(w, title(i, "endpoints"), p.String())
-	}
-	line(w, "selected by", orNone(e.Advertisements, "no advertisement"))
-	for i, c := range e.Candidates {
-		text := fmt.Sprintf("%d. %s", i+1, c.Node)
-		if c.Tier != normal {
-			text += ": " + becauseOf(c.Tier, c.Note)
-		}
-		line(w, title(i, "candidates"), text)
-	}
-	for i, x := range e.Excluded {
-		line(w, title(i, "left out"), x.Node+": "+becauseOf(x.Reason, x.Note))
-	}
-	e.printRouters(w)
-	for i, h := range e.Overruled {
-		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
-	}
-}
-
-// printRouters shows who tells which routers, and then who tells none.
-func (e Explanation) printRouters(w io.Writer) {
-	told, mute := 0, 0
-	for _, h := range e.Routers {
-		if h.Reason == "" {
-			line(w, title(told, "told routers"), h.Node+": "+strings.Join(h.Peers, ", "))
-			told++
-		}
-	}
-	for _, h := range e.Routers {
-		if h.Reason != "" {
-			line(w, title(mute, "tell no router"), h.Node+": "+becauseOf(h.Reason, h.Note))
-			mute++
-		}
-	}
-}
-
-// here says what the node that was asked decides, and what it really does.
-func (e Explanation) here() string {
-	text := because(e.Reason)
-	switch {
-	case e.HandingOver:
-		text += "; still answering on " + strings.Join(e.Answering, ", ") + " until the new owner is heard"
-	case len(e.Answering) > 0:
-		text += "; answering on " + strings.Join(e.Answering, ", ")
-	case e.ObserveOnly && e.Reason == plan.Owner:
-		text += "; not answering, for it only observes"
-	case e.Reason == plan.Owner:
-		text += "; NOT answering, see the log and announcer_layer2_link_open"
-	}
-	return text
-}
-
-func line(w io.Writer, title, text string) {
-	fmt.Fprintf(w, "  %-14s  %s\n", title, printable.Line(text))
-}
-
-// title is shown on the first line of a list.
-func title(i int, text string) string {
-	if i == 0 {
-		return text
-	}
-	return ""
-}
-
-func orNone(list []string, none string) string {
-	if len(list) == 0 {
-		return none
-	}
-	return strings.Join(list, ", ")
-}
-
-// because says a reason and what it means.
-func because(r plan.Reason) string { return becauseOf(r, "") }
-
-// becauseOf says a reason, what it means, and what led to it.
-func becauseOf(r plan.Reason, note string) string {
-	text := r.Meaning()
-	switch {
-	case strings.HasPrefix(note, text): // it says the same, and more
-		text = note
-	case note != "":
-		text += ": " + note
-	}
-	if text == "" {
-		return string(r)
-	}
-	return fmt.Sprintf("%s (%s)", r, text)
-}
-
-// String says where the endpoints are, for people.
-func (e Endpoints) String() string {
-	text := fmt.Sprintf("%s, policy %s: ready on %s", e.Service, e.Policy, orNone(e.Ready, "no node"))
-	if len(e.Terminating) > 0 {
-		text += ", terminating on " + strings.Join(e.Terminating, ", ")
-	}
-	if e.Nodeless {
-		text += ", some on no node"
-	}
-	return text
 }

@@ -54,7 +54,7 @@ func newMembersCommand(o Options) *cobra.Command {
 		Long:    membersHelp,
 		Example: membersExamples,
 		Args:    cobra.NoArgs,
-	}, func(_ context.Context, p status.Plan, _ []string) (printer, error) { return NewMembers(p), nil })
+	}, func(_ context.Context, p status.Plan, _ []string) (Printer, error) { return NewMembers(p), nil })
 }
 
 // NewMembers returns the announcers that a plan knows.
@@ -128,4 +128,13 @@ func missing(nodes []string) []Member {
 		out = append(out, Member{Name: name, State: noAnnouncer})
 	}
 	return out
+}
+
+// Names returns the Nodes of the live announcers as kubectl names them.
+func (l Members) Names() []string {
+	var names []string
+	for _, member := range l.Members {
+		names = append(names, "node/"+member.Name)
+	}
+	return names
 }

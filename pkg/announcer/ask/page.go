@@ -13,6 +13,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,9 +44,9 @@ type Options struct {
 	// the likeliest first; nil: only what it says.
 	Names func(question string) []string
 
-	// Why says why a Service has no address, empty if that is not known. It may
-	// be nil.
-	Why func(ctx context.Context, service string) string
+	// Announced returns the message of a Service's condition Announced, empty if it
+	// is not known. It names conflicts that only another announcer sees. It may be nil.
+	Announced func(ctx context.Context, service string) string
 }
 
 // Pages finds the page that a command is about.
@@ -57,21 +58,18 @@ type Pages interface {
 	Open(ctx context.Context, stdin io.Reader) (io.ReadCloser, error)
 }
 
-// printer prints itself for people.
-type printer interface{ Print(io.Writer) error }
-
 // Commands returns the commands explain, members, simulate and bgp.
 func Commands(o Options) []*cobra.Command {
 	return []*cobra.Command{newExplainCommand(o), newMembersCommand(o), newSimulateCommand(o), newBGPCommand(o)}
 }
 
 // command completes a command that shows what answer makes of a page.
-func (o Options) command(cmd *cobra.Command, answer func(context.Context, status.Plan, []string) (printer, error)) *cobra.Command {
+func (o Options) command(cmd *cobra.Command, answer func(context.Context, status.Plan, []string) (Printer, error)) *cobra.Command {
 	pages, output := o.Pages(), ""
 	cmd.Long, cmd.Example = o.worded(cmd.Long), o.worded(cmd.Example)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if output != "text" && output != "json" {
-			return fmt.Errorf("--output is text or json, not %q", output)
+		if !slices.Contains(Formats(), output) {
+			return unknownFormat(output)
 		}
 		p, err := read(cmd, pages)
 		if err != nil {
@@ -81,18 +79,15 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, status
 		if err != nil {
 			return err
 		}
-		if output == "json" {
-			return PrintJSON(cmd.OutOrStdout(), out)
-		}
-		if p.ObserveOnly {
+		if p.ObserveOnly && IsText(output) {
 			fmt.Fprintf(cmd.OutOrStdout(), "The announcer on %s only observes: what follows is what would be, and nothing of it is announced.\n\n", p.World.Node)
 		}
-		return out.Print(cmd.OutOrStdout())
+		return Write(cmd.OutOrStdout(), output, out)
 	}
 	fs := cmd.Flags()
 	fs.SortFlags = false
 	pages.AddFlags(fs)
-	fs.StringVarP(&output, "output", "o", "text", "text or json")
+	fs.StringVarP(&output, "output", "o", "text", FormatUsage)
 	return cmd
 }
 
@@ -170,11 +165,4 @@ func Get(ctx context.Context, client *http.Client, address string) (io.ReadClose
 		return nil, fmt.Errorf("ask the announcer: %s says %s", request.URL, response.Status)
 	}
 	return response.Body, nil
-}
-
-// PrintJSON writes a value as indented JSON.
-func PrintJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
 }

@@ -66,7 +66,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 		Long:    simulateHelp,
 		Example: simulateExamples,
 		Args:    cobra.NoArgs,
-	}, func(_ context.Context, p status.Plan, _ []string) (printer, error) { return c.outcome(p) })
+	}, func(_ context.Context, p status.Plan, _ []string) (Printer, error) { return c.outcome(p) })
 	fs := cmd.Flags()
 	fs.SortFlags = false
 	fs.StringSliceVar(&c.Drain, "drain", nil, "suppose that this `node` drains; may be repeated")
@@ -77,7 +77,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 }
 
 // outcome simulates what the flags ask for.
-func (c *Change) outcome(p status.Plan) (printer, error) {
+func (c *Change) outcome(p status.Plan) (Printer, error) {
 	switch {
 	case c.trace == "":
 		return Simulate(p, *c)

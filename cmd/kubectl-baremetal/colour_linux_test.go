@@ -1,0 +1,56 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+	v1 "k8s.io/api/core/v1"
+)
+
+// onTerminal returns what a command prints on a pseudo-terminal.
+func onTerminal(t *testing.T, args ...string) string {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	must(err)
+	defer screen.Close()
+	must(unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(screen.Fd()), unix.TIOCGPTN)
+	must(err)
+	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	must(err)
+	ended := make(chan error, 1)
+	go func() { ended <- errors.Join(run(t.Context(), args, terminal, io.Discard), terminal.Close()) }()
+	out, _ := io.ReadAll(screen) // it ends with EIO
+	must(<-ended)
+	return string(out)
+}
+
+func TestTerminalGetsOurColoursAndNobodyElsesEscapes(t *testing.T) {
+	a := newAPI(t)
+	a.objects["/api/v1/services"].(v1.ServiceList).Items[1].Status.Conditions[0].Message = "\x1b[2J"
+	t.Setenv("KUBECONFIG", a.serve(t))
+	t.Setenv("TERM", "xterm")
+	t.Setenv("NO_COLOR", "")
+	coloured := onTerminal(t, "status")
+	for _, want := range []string{"\x1b[32mok\x1b[0m", "\x1b[31mfail\x1b[0m", "\x1b[31mPoolExhausted\x1b[0m", `\u001b[2J`} {
+		if !strings.Contains(coloured, want) {
+			t.Errorf("no %q in %q", want, coloured)
+		}
+	}
+	t.Setenv("NO_COLOR", "1")
+	if plain := onTerminal(t, "status"); plain != regexp.MustCompile("\x1b\\[\\d+m").ReplaceAllString(coloured, "") {
+		t.Errorf("with NO_COLOR: %q", plain)
+	}
+}

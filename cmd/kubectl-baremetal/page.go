@@ -1,0 +1,224 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"fmt"
+	"html/template"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
+)
+
+//go:embed ui.html
+var uiTemplate string
+
+// uiPage is all that the page shows.
+type uiPage struct {
+	Time     time.Time
+	Refresh  int // seconds; 0: the page is a file
+	Headline string
+	Well     bool // nothing fails
+	Problems []diagnose.Check
+	Hash     string
+	Pools    []uiPool
+	Services []uiService // those in trouble first
+	Asked    string      // the announcer that was asked; empty: none
+	Silence  string      // why none was
+	Nodes    []uiNode
+	Members  []ask.Member
+	Sessions []ask.Session
+	Moves    []uiMove // newest first
+
+	Observers string // the announcer that was asked, if it only observes; empty: it announces
+}
+
+// movesShown is how many moves the page has room for.
+const movesShown = 20
+
+// uiMove is a move of an address in words.
+type uiMove struct {
+	When                   time.Time
+	Address, From, To, Why string
+	Services               []string
+	Served                 bool // somebody has it now
+}
+
+// movesOf puts the newest moves of a plan into words.
+func movesOf(p status.Plan) []uiMove {
+	var out []uiMove
+	for _, m := range p.Moves[:min(len(p.Moves), movesShown)] {
+		why := string(m.Cause)
+		if meaning := m.Cause.Meaning(); meaning != "" {
+			why += ": " + meaning
+		}
+		out = append(out, uiMove{
+			When: m.Time, Address: m.Address.String(), Services: m.Services,
+			From: cmp.Or(m.From, "nobody"), To: cmp.Or(m.To, "nobody"), Why: why, Served: m.To != "",
+		})
+	}
+	return out
+}
+
+type uiPool struct {
+	inspect.Pool
+	Percent int
+}
+
+// Total and Left are its sizes, as far as addresses can be counted.
+func (p uiPool) Total() string { return inspect.Count(p.Size) }
+func (p uiPool) Left() string  { return inspect.Count(p.Free) }
+
+// Full tells whether the pool deserves a look.
+func (p uiPool) Full() bool { return p.Percent >= 90 || p.Waiting > 0 }
+
+type uiService struct {
+	service
+	Owners []string // for each address of the layer 2 election
+}
+
+// Well tells whether it is served.
+func (s uiService) Well() bool { return s.well() }
+
+// Why is what is most worth reading about it.
+func (s uiService) Why() string { return s.why() }
+
+// Since is when that came to be so.
+func (s uiService) Since() time.Time { return s.since() }
+
+type uiNode struct {
+	Name    string
+	Owns    int
+	LeftOut []string // reasons, each with the number of addresses
+}
+
+func readPage(ctx context.Context, c *cluster) (uiPage, error) {
+	client, err := c.Client()
+	if err != nil {
+		return uiPage{}, err
+	}
+	s, services, err := gatherer{client, c.installed}.summary(ctx)
+	if err != nil {
+		return uiPage{}, err
+	}
+	var p status.Plan
+	all, err := c.announcers(ctx)
+	if err == nil {
+		p, err = all.plan(ctx, "")
+	}
+	return newPage(time.Now().UTC(), s, services, p, err), nil
+}
+
+// newPage puts the page together. err is why there is no plan.
+func newPage(now time.Time, state summary, services []service, p status.Plan, err error) uiPage {
+	out := uiPage{Time: now, Hash: state.hash}
+	out.Headline, out.Well = headline(state)
+	out.Problems = slices.DeleteFunc(state.causesFirst(), func(c diagnose.Check) bool { return c.Verdict == diagnose.OK })
+	for _, pool := range state.Pools {
+		out.Pools = append(out.Pools, uiPool{pool, percent(pool)})
+	}
+	owners := map[string]string{}
+	for _, v := range p.Verdicts {
+		owners[v.Address.String()] = cmp.Or(v.Owner, string(v.Reason))
+	}
+	served := slices.DeleteFunc(slices.Clone(services), func(s service) bool { return !s.well() })
+	for _, s := range slices.Concat(state.Trouble, served) {
+		u := uiService{service: s}
+		for _, address := range s.Addresses {
+			if owner := owners[address]; owner != "" {
+				u.Owners = append(u.Owners, owner)
+			}
+		}
+		out.Services = append(out.Services, u)
+	}
+	if err != nil {
+		out.Silence = err.Error()
+		return out
+	}
+	out.Asked = p.World.Node
+	out.Nodes = nodesOf(p)
+	out.Moves = movesOf(p)
+	if p.ObserveOnly {
+		out.Observers = out.Asked
+	}
+	out.Members, out.Sessions = ask.NewMembers(p).Members, ask.NewSessions(p).Sessions
+	return out
+}
+
+// headline says in a few words what is wrong, or that all is well.
+func headline(s summary) (text string, well bool) {
+	switch {
+	case len(s.Trouble) == 1:
+		return fmt.Sprintf("1 of %d Services is not served", s.Services), false
+	case len(s.Trouble) > 1:
+		return fmt.Sprintf("%d of %d Services are not served", len(s.Trouble), s.Services), false
+	case s.hash == "":
+		return "No configuration is in force", false
+	case diagnose.Worst(s.Checks) == diagnose.Fail:
+		return "The installation needs attention", false
+	case s.Services == 0:
+		return "No Service asks for an address", true
+	}
+	return fmt.Sprintf("All Services are served (%d)", s.Services), true
+}
+
+// nodesOf returns each Node with what it announces and why it is left out.
+func nodesOf(p status.Plan) []uiNode {
+	owns, out := map[string]int{}, map[string]map[string]int{}
+	for _, v := range p.Verdicts {
+		owns[v.Owner]++
+		for _, x := range v.Excluded {
+			if out[x.Node] == nil {
+				out[x.Node] = map[string]int{}
+			}
+			out[x.Node][string(x.Reason)+meaning(x.Reason, x.Node, p)]++
+		}
+	}
+	var nodes []uiNode
+	for _, n := range p.World.Nodes {
+		u := uiNode{Name: n.Name, Owns: owns[n.Name]}
+		for reason, count := range out[n.Name] {
+			u.LeftOut = append(u.LeftOut, fmt.Sprintf("%s: %d addresses", reason, count))
+		}
+		slices.Sort(u.LeftOut)
+		nodes = append(nodes, u)
+	}
+	slices.SortFunc(nodes, func(a, b uiNode) int { return strings.Compare(a.Name, b.Name) })
+	return nodes
+}
+
+// meaning says of the exclude label what its value is: an empty one is easily missed.
+func meaning(r plan.Reason, node string, p status.Plan) string {
+	if r != plan.ExcludeLabel {
+		return ""
+	}
+	for _, n := range p.World.Nodes {
+		if value, present := n.Labels[config.LabelExclude]; n.Name == node && present {
+			if value == "" {
+				return " (present and empty)"
+			}
+			return " (" + value + ")"
+		}
+	}
+	return ""
+}
+
+func render(w io.Writer, p uiPage) error {
+	page, err := template.New("ui").Funcs(template.FuncMap{
+		"age":     func(then time.Time) string { return age(then, p.Time) },
+		"instant": inspect.Instant,
+	}).Parse(uiTemplate)
+	if err != nil {
+		return fmt.Errorf("read the template of the page: %w", err)
+	}
+	return page.Execute(w, p)
+}

@@ -1,0 +1,143 @@
+package ask
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
+)
+
+// Print shows the answer to people.
+func (a Answer) Print(w io.Writer) error {
+	var b strings.Builder
+	for i, e := range a.Addresses {
+		if i > 0 {
+			fmt.Fprintln(&b)
+		}
+		e.print(&b, a.Node)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func (e Explanation) print(w io.Writer, node string) {
+	fmt.Fprintf(w, "%s, held by %s\n", e.Address, strings.Join(e.Services, ", "))
+	for i, c := range e.Conflicts {
+		line(w, title(i, "conflict"), c)
+	}
+	switch {
+	case e.Reason == plan.OnlyBGP:
+		line(w, "announced by", "every node that can serve it: "+because(e.Reason))
+	case e.Owner == "":
+		line(w, "announced by", "nobody: "+because(e.Reason))
+	default:
+		by := strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", ")
+		if e.NoSubnet {
+			by += ", by its default route: no candidate has the address in a subnet"
+		}
+		line(w, "announced by", by)
+		line(w, "here, on "+node, e.here())
+	}
+	for i, p := range e.Endpoints {
+		line(w, title(i, "endpoints"), p.String())
+	}
+	line(w, "selected by", orNone(e.Advertisements, "no advertisement"))
+	for i, c := range e.Candidates {
+		text := fmt.Sprintf("%d. %s", i+1, c.Node)
+		if c.Tier != normal {
+			text += ": " + becauseOf(c.Tier, c.Note)
+		}
+		line(w, title(i, "candidates"), text)
+	}
+	for i, x := range e.Excluded {
+		line(w, title(i, "left out"), x.Node+": "+becauseOf(x.Reason, x.Note))
+	}
+	e.printRouters(w)
+	for i, h := range e.Overruled {
+		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
+	}
+}
+
+// printRouters shows who tells which routers, and then who tells none.
+func (e Explanation) printRouters(w io.Writer) {
+	told, mute := 0, 0
+	for _, h := range e.Routers {
+		if h.Reason == "" {
+			line(w, title(told, "told routers"), h.Node+": "+strings.Join(h.Peers, ", "))
+			told++
+		}
+	}
+	for _, h := range e.Routers {
+		if h.Reason != "" {
+			line(w, title(mute, "tell no router"), h.Node+": "+becauseOf(h.Reason, h.Note))
+			mute++
+		}
+	}
+}
+
+// here says what the node that was asked decides, and what it really does.
+func (e Explanation) here() string {
+	text := because(e.Reason)
+	switch {
+	case e.HandingOver:
+		text += "; still answering on " + strings.Join(e.Answering, ", ") + " until the new owner is heard"
+	case len(e.Answering) > 0:
+		text += "; answering on " + strings.Join(e.Answering, ", ")
+	case e.ObserveOnly && e.Reason == plan.Owner:
+		text += "; not answering, for it only observes"
+	case e.Reason == plan.Owner:
+		text += "; NOT answering, see the log and announcer_layer2_link_open"
+	}
+	return text
+}
+
+func line(w io.Writer, title, text string) {
+	fmt.Fprintf(w, "  %-14s  %s\n", title, printable.Line(text))
+}
+
+// title is shown on the first line of a list.
+func title(i int, text string) string {
+	if i == 0 {
+		return text
+	}
+	return ""
+}
+
+func orNone(list []string, none string) string {
+	if len(list) == 0 {
+		return none
+	}
+	return strings.Join(list, ", ")
+}
+
+// because says a reason and what it means.
+func because(r plan.Reason) string { return becauseOf(r, "") }
+
+// becauseOf says a reason, what it means, and what led to it.
+func becauseOf(r plan.Reason, note string) string {
+	text := r.Meaning()
+	switch {
+	case strings.HasPrefix(note, text): // it says the same, and more
+		text = note
+	case note != "":
+		text += ": " + note
+	}
+	if text == "" {
+		return string(r)
+	}
+	return fmt.Sprintf("%s (%s)", r, text)
+}
+
+// String says where the endpoints are, for people.
+func (e Endpoints) String() string {
+	text := fmt.Sprintf("%s, policy %s: ready on %s", e.Service, e.Policy, orNone(e.Ready, "no node"))
+	if len(e.Terminating) > 0 {
+		text += ", terminating on " + strings.Join(e.Terminating, ", ")
+	}
+	if e.Nodeless {
+		text += ", some on no node"
+	}
+	return text
+}
