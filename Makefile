@@ -30,15 +30,18 @@ images: ## Build the container images of VERSION for amd64 and arm64 into dist/i
 	cd tools/images && CGO_ENABLED=0 go run . -version $(VERSION) -out ../../dist/images
 
 PLUGINS := linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
+# Where you will publish the archives. The manifest for krew points there.
+PLUGIN_URL ?= .
 
 .PHONY: plugins
-plugins: ## Build kubectl-baremetal of VERSION for workstations into dist/plugins, with their checksums
+plugins: ## Build kubectl-baremetal of VERSION for workstations into dist/plugins, with checksums and a krew manifest
 	@rm -rf dist/plugins && mkdir -p dist/plugins
 	@set -e; for platform in $(PLUGINS); do \
 		echo "==> kubectl-baremetal for $$platform"; \
 		CGO_ENABLED=0 GOOS=$${platform%-*} GOARCH=$${platform#*-} go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' \
 			-o dist/plugins/kubectl-baremetal-$$platform ./cmd/kubectl-baremetal; \
 	done
+	@cd tools/install && CGO_ENABLED=0 go run ./krew -version $(VERSION) -url $(PLUGIN_URL) $(PLUGINS)
 	@cd dist/plugins && sha256sum kubectl-baremetal-* | tee SHA256SUMS
 
 .PHONY: release-manifests
