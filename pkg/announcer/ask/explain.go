@@ -19,28 +19,28 @@ import (
 // Explanation is what is to say about one address. The names in it are those
 // of the JSON output; changing one is an API change. Lists are never null.
 type Explanation struct {
-	Address        netip.Addr  `json:"address"`
-	Services       []string    `json:"services"`
-	Endpoints      []Endpoints `json:"endpoints"` // of each of them
-	Owner          string      `json:"owner"`     // empty: nobody
-	OwnerLinks     []string    `json:"ownerLinks"`
-	NoSubnet       bool        `json:"noSubnet,omitempty"` // no candidate has the address in a subnet of its links
-	Reason         plan.Reason `json:"reason"`             // of the node that was asked
-	Advertisements []string    `json:"advertisements"`
-	Candidates     []Candidate `json:"candidates"` // best first
-	Excluded       []Exclusion `json:"excluded"`
-	Overruled      []Holder    `json:"overruled"` // Services on the address that have no say
-	Links          []string    `json:"links"`     // of the node that was asked, that it would use
-	Answering      []string    `json:"answering"` // of the node that was asked, on which it answers
-	HandingOver    bool        `json:"handingOver"`
-	ObserveOnly    bool        `json:"observeOnly"` // the node that was asked announces nothing of what it decides
-	Routers        []Herald    `json:"routers"`     // by node; empty if no node may tell any
+	Address        netip.Addr   `json:"address"`
+	Services       []string     `json:"services"`
+	Endpoints      []Endpoints  `json:"endpoints"` // of each of them
+	Owner          string       `json:"owner"`     // empty: nobody
+	OwnerLinks     []string     `json:"ownerLinks"`
+	NoSubnet       bool         `json:"noSubnet,omitempty"` // no candidate has the address in a subnet of its links
+	Reason         plan.Reason  `json:"reason"`             // of the node that was asked
+	Advertisements []string     `json:"advertisements"`
+	Candidates     []Candidate  `json:"candidates"` // best first
+	Excluded       []Exclusion  `json:"excluded"`
+	Overruled      []Holder     `json:"overruled"` // Services on the address that have no say
+	Links          []string     `json:"links"`     // of the node that was asked, that it would use
+	Answering      []string     `json:"answering"` // of the node that was asked, on which it answers
+	HandingOver    bool         `json:"handingOver"`
+	ObserveOnly    bool         `json:"observeOnly"` // the node that was asked announces nothing of what it decides
+	Routers        []Advertiser `json:"routers"`     // by node; empty if no node may tell any
 
 	Conflicts []string `json:"conflicts,omitempty"` // who else claims the address
 }
 
-// Herald is a node, the routers that it tells of an address, and why it tells none.
-type Herald struct {
+// Advertiser is a node, the routers that it tells of an address, and why it tells none.
+type Advertiser struct {
 	Node   string      `json:"node"`
 	Peers  []string    `json:"peers"`
 	Reason plan.Reason `json:"reason,omitempty"`
@@ -185,10 +185,10 @@ func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {
 		Address: v.Address, Services: v.Services, Endpoints: endpointsOf(s, v),
 		Owner: v.Owner, OwnerLinks: append([]string{}, v.OwnerLinks...), NoSubnet: v.NoSubnet, Reason: v.Reason,
 		Advertisements: []string{}, Candidates: []Candidate{},
-		Excluded: []Exclusion{}, Overruled: []Holder{}, Links: names(v.Links), Answering: []string{}, Routers: []Herald{},
+		Excluded: []Exclusion{}, Overruled: []Holder{}, Links: names(v.Links), Answering: []string{}, Routers: []Advertiser{},
 	}
 	for _, h := range plan.Heralds(s, v.Address) {
-		e.Routers = append(e.Routers, Herald{h.Node, append([]string{}, h.Peers...), h.Reason, note(s, h.Node, h.Reason)})
+		e.Routers = append(e.Routers, Advertiser{h.Node, append([]string{}, h.Peers...), h.Reason, note(s, h.Node, h.Reason)})
 	}
 	for _, name := range v.Candidates {
 		e.Candidates = append(e.Candidates, Candidate{name, cmp.Or(v.Behind[name], normal), note(s, name, v.Behind[name])})

@@ -160,9 +160,9 @@ func TestAnswerThatTheLoopHasMissedPreventsAClaim(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(doubted(own(vip, eth(1))))
 		b.after(150 * time.Millisecond)
-		room := b.s.sightings
+		room := b.s.foreignClaims
 		must(t, b.s.do(context.Background(), func() {
-			r := reader{sightings: nil, wake: b.s.wake} // a channel that never has room
+			r := reader{foreignClaims: nil, wake: b.s.wake} // a channel that never has room
 			r.saw(verdict{seen: b.s.links[1].arp.claims[vip], by: winnerMAC})
 		}))
 		if len(room) != 0 {

@@ -17,9 +17,9 @@ const (
 	handOverTime     = 2 * time.Second
 	handOverPerClaim = time.Second / framesPerSecond
 
-	// refusal is how long whoever has the address may take to answer the first
+	// probeWait is how long whoever has the address may take to answer the first
 	// of the questions that precede a claim.
-	refusal = 200 * time.Millisecond
+	probeWait = 200 * time.Millisecond
 
 	// An address whose owner may be alive is asked for three times within
 	// 100 ms, and if it was left to somebody, from time to time after that.
@@ -42,11 +42,11 @@ type claim struct {
 	address netip.Addr
 	state   atomic.Uint32
 
-	link  *link
-	want  plan.Announcement
-	steps steps
-	step  int // the next one to be sent
-	place place
+	link       *link
+	want       plan.Announcement
+	steps      steps
+	step       int // the next one to be sent
+	queueEntry queueEntry
 
 	begun  bool // the socket was open, so that the claim could be made
 	first  bool // nobody of ours has had the address before, this one included
@@ -61,14 +61,14 @@ type claim struct {
 	left  holder    // that the address is left to, zero: it is not
 	since time.Time // since when it is asked for or left
 
-	taken    time.Time // since when the address is ours
-	heard    time.Time // when another node of ours announced it last
-	disputed time.Time // since when it does
-	spoke    time.Time // when we announced it last
-	repeated time.Time // when we announced it after a member had, or are going to
-	defended time.Time // when we last insisted on it
-	yieldBy  time.Time // when a hand-over ends without a winner
-	rivals   rivals
+	taken     time.Time // since when the address is ours
+	heard     time.Time // when another node of ours announced it last
+	disputed  time.Time // since when it does
+	spoke     time.Time // when we announced it last
+	repeated  time.Time // when we announced it after a member had, or are going to
+	defended  time.Time // when we last insisted on it
+	yieldBy   time.Time // when a hand-over ends without a winner
+	claimants claimants
 
 	// missed: there was no room to tell the loop of a station that has the address.
 	missed atomic.Bool
@@ -87,9 +87,9 @@ type holder struct {
 func newClaim(l *link, address netip.Addr, a plan.Announcement) *claim {
 	c := &claim{
 		address: address, link: l, want: a,
-		steps: l.responder(address).protocol.steps(), rivals: rivals{},
+		steps: l.responder(address).protocol.steps(), claimants: claimants{},
 	}
-	c.place.claim = c
+	c.queueEntry.claim = c
 	return c
 }
 
@@ -123,14 +123,14 @@ func (c *claim) begin(now time.Time) {
 }
 
 // mustAsk tells whether the address may only be claimed if nobody answers.
-func (c *claim) mustAsk() bool { return c.doubtful() || c.refuses() }
+func (c *claim) mustAsk() bool { return c.defersToAnyone() || c.refuses() }
 
 func (c *claim) refuses() bool { return c.first && c.detection() == config.ConflictRefuse }
 
-// heeds tells whether the address is left to a station that answers for it.
+// defersTo tells whether the address is left to a station that answers for it.
 // Without a doubt about who is alive, a member is about to hand it over, or
 // its kernel answers for what is not its.
-func (c *claim) heeds(by holder) bool { return c.doubtful() || c.refuses() && by.node == "" }
+func (c *claim) defersTo(by holder) bool { return c.defersToAnyone() || c.refuses() && by.node == "" }
 
 // ask asks the wire, and takes the address if nobody answers.
 func (c *claim) ask(now time.Time) {
@@ -143,7 +143,7 @@ func (c *claim) ask(now time.Time) {
 
 // questions returns how often the wire is asked before a claim.
 func (c *claim) questions() int {
-	if c.doubtful() {
+	if c.defersToAnyone() {
 		return askTimes
 	}
 	return 1
@@ -176,7 +176,7 @@ func (c *claim) withheld() bool { return c.asking || c.left != holder{} }
 // askAgainAfter returns how long an address stays left before the wire is
 // asked again. One that is refused is asked for as often as our own are.
 func (c *claim) askAgainAfter() time.Duration {
-	if c.doubtful() {
+	if c.defersToAnyone() {
 		return askAgain
 	}
 	return c.refreshAfter()
@@ -219,7 +219,7 @@ func (c *claim) repeat(now time.Time) {
 	if c.want.Ask {
 		wait /= 2 // the gossip may never tell it
 	}
-	c.repeated = later(now.Add(wait), c.repeated.Add(defence))
+	c.repeated = later(now.Add(wait), c.repeated.Add(defendInterval))
 	c.step = c.steps.lastRound()
 	c.schedule(c.repeated)
 }
@@ -233,7 +233,7 @@ func (c *claim) turn(now time.Time) (taken bool) {
 	case c.asking && c.step != probeStep:
 		c.take(now) // nobody has answered
 		return true
-	case !c.asking && c.left != holder{} && c.doubtful():
+	case !c.asking && c.left != holder{} && c.defersToAnyone():
 		c.asking, c.asked = true, 0
 	}
 	return false
@@ -266,9 +266,9 @@ func (c *claim) sent(now time.Time) {
 // recheck probes once more when a member that has just answered is no longer
 // excused. The next refresh would confirm the conflict a minute later.
 func (c *claim) recheck(now time.Time) {
-	if c.announces() && c.step == c.steps.refresh() && c.refreshAfter() > excuse {
+	if c.announces() && c.step == c.steps.refresh() && c.refreshAfter() > handOverGrace {
 		c.step = c.steps.check()
-		c.schedule(now.Add(excuse))
+		c.schedule(now.Add(handOverGrace))
 	}
 }
 
@@ -282,15 +282,15 @@ func (c *claim) wasAsked(now time.Time) {
 		c.schedule(now.Add(askGap))
 	default:
 		c.step = firstStep
-		c.schedule(now.Add(refusal - time.Duration(c.asked-1)*askGap))
+		c.schedule(now.Add(probeWait - time.Duration(c.asked-1)*askGap))
 	}
 }
 
 // yield starts the hand-over to another node, and ends it if that one was
 // faster than the news of it.
 func (c *claim) yield(now, by time.Time) {
-	c.link.schedule.remove(&c.place)
-	clear(c.rivals)
+	c.link.schedule.remove(&c.queueEntry)
+	clear(c.claimants)
 	c.yieldBy = by
 	if c.heard.After(c.taken) && now.Sub(c.heard) < handOverTime {
 		c.state.Store(released)
@@ -329,7 +329,7 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	case state == yielding || state == released:
 		c.take(now) // it came back to us
 		c.burst(now)
-	case c.left != holder{} && !c.heeds(c.left), c.asking && !c.mustAsk():
+	case c.left != holder{} && !c.defersTo(c.left), c.asking && !c.mustAsk():
 		c.take(now)
 		c.burst(now)
 	case from.Returns != to.Returns:
@@ -343,11 +343,11 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 func (c *claim) drop() {
 	c.gone = true
 	c.state.Store(silent)
-	c.link.schedule.remove(&c.place)
+	c.link.schedule.remove(&c.queueEntry)
 }
 
 func (c *claim) schedule(due time.Time) {
-	c.link.schedule.put(&c.place, due, c.steps[c.step].rank)
+	c.link.schedule.put(&c.queueEntry, due, c.steps[c.step].rank)
 }
 
 func (c *claim) refreshAfter() time.Duration {

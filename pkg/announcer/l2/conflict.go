@@ -47,8 +47,8 @@ type Withheld struct {
 	Since   time.Time
 }
 
-// sighted judges a foreign claim to an address of ours.
-func (s *Speaker) sighted(now time.Time, g sighting) {
+// handleForeignClaim judges a foreign claim to an address of ours.
+func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	c := g.claim
 	if c.gone {
 		return
@@ -65,11 +65,11 @@ func (s *Speaker) sighted(now time.Time, g sighting) {
 	if c.want.Yield {
 		return
 	}
-	if c.asking && c.heeds(by) {
+	if c.asking && c.defersTo(by) {
 		s.leave(now, c, by)
 	}
 	if c.detects() && (by.node == "" || c.announces()) {
-		s.contest(now, c, by, g.announced)
+		s.recordConflict(now, c, by, g.announced)
 	}
 }
 
@@ -97,21 +97,21 @@ func (s *Speaker) leave(now time.Time, c *claim, to holder) {
 	}
 }
 
-// contest notes that a station has an address that is ours, or should be.
-func (s *Speaker) contest(now time.Time, c *claim, by holder, announced bool) {
+// recordConflict notes that a station has an address that is ours, or should be.
+func (s *Speaker) recordConflict(now time.Time, c *claim, by holder, announced bool) {
 	c.link.responder(c.address).stats.foreign.Add(1)
-	conflict, isNew := c.rivals.hear(now, by, announced, c.taken)
+	conflict, isNew := c.claimants.record(now, by, announced, c.taken)
 	s.contested[c] = struct{}{}
 	s.expireAt = earliest(s.expireAt, now.Add(c.quiet()))
 	if !conflict {
-		if v := c.rivals[by.mac]; v != nil && v.first.Equal(now) && !announced {
+		if v := c.claimants[by.mac]; v != nil && v.first.Equal(now) && !announced {
 			c.recheck(now)
 		}
 		return
 	}
 	if isNew {
 		s.log.Warn("address conflict", "address", c.address, "link", c.link.Name,
-			"mac", by.mac, "node", by.node, "cause", c.rivals[by.mac].cause, "refused", c.left == by)
+			"mac", by.mac, "node", by.node, "cause", c.claimants[by.mac].cause, "refused", c.left == by)
 		s.kick()
 	}
 	s.defend(now, c)
@@ -120,7 +120,7 @@ func (s *Speaker) contest(now time.Time, c *claim, by holder, announced bool) {
 // defend announces an address that is disputed, once in a while.
 func (s *Speaker) defend(now time.Time, c *claim) {
 	l := c.link
-	if !c.announces() || now.Sub(c.defended) < defence || !l.limiter.AllowN(now, 1) {
+	if !c.announces() || now.Sub(c.defended) < defendInterval || !l.limiter.AllowN(now, 1) {
 		return
 	}
 	c.defended = now
@@ -138,32 +138,32 @@ func (s *Speaker) forget(now time.Time) time.Time {
 	s.expireAt = time.Time{}
 	for c := range s.contested {
 		if !c.gone && c.detects() {
-			s.forgetRivals(now, c)
+			s.expireClaimants(now, c)
 		} else {
-			clear(c.rivals)
+			clear(c.claimants)
 		}
-		if len(c.rivals) == 0 {
+		if len(c.claimants) == 0 {
 			delete(s.contested, c)
 			continue
 		}
-		s.expireAt = earliest(s.expireAt, c.rivals.earliest().Add(c.quiet()))
+		s.expireAt = earliest(s.expireAt, c.claimants.earliest().Add(c.quiet()))
 	}
 	return s.expireAt
 }
 
-// forgetRivals ends the conflicts about one address. One that was refused is
+// expireClaimants ends the conflicts about one address. One that was refused is
 // asked for again when nobody is left.
-func (s *Speaker) forgetRivals(now time.Time, c *claim) {
-	for _, by := range c.rivals.forget(now, c.quiet()) {
+func (s *Speaker) expireClaimants(now time.Time, c *claim) {
+	for _, by := range c.claimants.forget(now, c.quiet()) {
 		s.log.Info("address conflict is over", "address", c.address, "link", c.link.Name, "mac", by)
 		s.kick()
 	}
-	if len(c.rivals) == 0 && c.left != (holder{}) && !c.doubtful() {
+	if len(c.claimants) == 0 && c.left != (holder{}) && !c.defersToAnyone() {
 		c.ask(now)
 	}
 }
 
-// quiet is for how long a rival must not be heard to be forgotten: two of our
+// quiet is for how long a claimant must not be heard to be forgotten: two of our
 // probes must have stayed unanswered.
 func (c *claim) quiet() time.Duration { return 2*c.refreshAfter() + time.Second }
 
@@ -174,7 +174,7 @@ func (s *Speaker) conflicts() []Conflict {
 		if c.gone || !c.detects() {
 			continue
 		}
-		for by, v := range c.rivals {
+		for by, v := range c.claimants {
 			if !v.since.IsZero() {
 				out = append(out, Conflict{
 					Address: c.address, Link: c.link.Name, MAC: by.String(), Node: v.node,

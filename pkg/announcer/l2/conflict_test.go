@@ -286,8 +286,8 @@ func TestForgedFramesAreBounded(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if n := len(b.s.Conflicts()); n != maxRivals {
-			t.Errorf("%d conflicts are remembered, want %d", n, maxRivals)
+		if n := len(b.s.Conflicts()); n != maxClaimants {
+			t.Errorf("%d conflicts are remembered, want %d", n, maxClaimants)
 		}
 		if !b.answers(1, vip) {
 			t.Error("does not answer")

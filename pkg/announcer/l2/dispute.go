@@ -14,13 +14,13 @@ import (
 // ahead, then who is in no doubt and ranks behind. The last one never does.
 
 const (
-	// newsWithin is how long an announcement may rest on old news: of an owner
+	// gossipDelay is how long an announcement may rest on old news: of an owner
 	// that is about to hand over, or that has not heard us yet.
-	newsWithin = 500 * time.Millisecond
+	gossipDelay = 500 * time.Millisecond
 
 	// disputeEnds is after what silence a dispute is over. Both sides speak up
 	// more often than that while it lasts.
-	disputeEnds = 2 * defence
+	disputeEnds = 2 * defendInterval
 )
 
 // contend notes that another node of ours has announced the address, and tells
@@ -31,14 +31,14 @@ func (c *claim) contend(now time.Time, ahead bool) (givesWay bool) {
 	}
 	c.heard = now
 	switch {
-	case !c.announces() || now.Sub(c.taken) < newsWithin:
+	case !c.announces() || now.Sub(c.taken) < gossipDelay:
 		return false
 	case c.want.Ask && !ahead:
 		return true
 	case c.want.Ask:
-		return c.spoke.After(c.disputed) && now.Sub(c.spoke) >= newsWithin
+		return c.spoke.After(c.disputed) && now.Sub(c.spoke) >= gossipDelay
 	}
-	return !ahead && now.Sub(c.disputed) >= defence
+	return !ahead && now.Sub(c.disputed) >= defendInterval
 }
 
 // giveWay leaves the address to whoever answers for it, and takes it back when
@@ -48,8 +48,8 @@ func (c *claim) giveWay(now time.Time) {
 	c.ask(now)
 }
 
-// doubtful tells whether the address is left to any station that answers for it.
-func (c *claim) doubtful() bool { return c.want.Ask || c.gaveWay }
+// defersToAnyone tells whether the address is left to any station that answers for it.
+func (c *claim) defersToAnyone() bool { return c.want.Ask || c.gaveWay }
 
 // ahead tells whether this node ranks before another one for an address.
 func (s *Speaker) ahead(c *claim, node string) bool {

@@ -18,9 +18,9 @@ const (
 // link is what the speaker does on one link. The loop owns it.
 type link struct {
 	plan.Link
-	mac      mac
-	arp, ndp *responder
-	ears     ears
+	mac            mac
+	arp, ndp       *responder
+	broadcastCheck broadcastCheck
 
 	schedule schedule
 	limiter  *rate.Limiter
@@ -67,7 +67,7 @@ func (l *link) follow(now time.Time, to plan.Link, address mac) {
 		}
 	}
 	if moved {
-		l.ears.close() // it takes the old address for ours
+		l.broadcastCheck.close() // it takes the old address for ours
 	}
 	if up || moved {
 		l.raise(now)
@@ -186,7 +186,7 @@ func (l *link) close() {
 		}
 		r.stop()
 	}
-	l.ears.close()
+	l.broadcastCheck.close()
 }
 
 // earliest returns the earlier of two times, of which zero means never.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// tellWithin is how late the caller may hear of an address that was taken.
-const tellWithin = 100 * time.Millisecond
+// notifyWithin is how late the caller may hear of an address that was taken.
+const notifyWithin = 100 * time.Millisecond
 
 // run is the loop.
 func (s *Speaker) run() {
@@ -23,26 +23,26 @@ func (s *Speaker) run() {
 			return
 		case call := <-s.calls:
 			call()
-		case g := <-s.sightings:
-			s.sighted(time.Now(), g)
+		case g := <-s.foreignClaims:
+			s.handleForeignClaim(time.Now(), g)
 		case <-s.wake:
 		case <-timer.C:
 		}
 		timer.Stop()
-		s.hear()
+		s.drainForeignClaims()
 		if wake := s.turn(time.Now()); !wake.IsZero() {
 			timer.Reset(time.Until(wake))
 		}
 	}
 }
 
-// hear judges what readers have seen. It comes before everything that is due:
+// drainForeignClaims judges what readers have seen. It comes before everything that is due:
 // after a stall an answer may be waiting to a question whose time is up.
-func (s *Speaker) hear() {
-	for range sightingRoom {
+func (s *Speaker) drainForeignClaims() {
+	for range foreignClaimQueue {
 		select {
-		case g := <-s.sightings:
-			s.sighted(time.Now(), g)
+		case g := <-s.foreignClaims:
+			s.handleForeignClaim(time.Now(), g)
 		default:
 			return
 		}
@@ -55,31 +55,31 @@ func (s *Speaker) turn(now time.Time) time.Time {
 	for _, l := range s.links {
 		wake = earliest(wake, s.handOver(now, l))
 		for _, r := range l.responders() {
-			if err := s.tend(now, l, r); err != nil {
+			if err := s.reconcileSocket(now, l, r); err != nil {
 				s.log.Warn("link is not used as it should be, will retry", "link", l.Name, "err", err)
 			}
 			wake = earliest(wake, r.wake(l.Up))
 		}
 		wake = earliest(wake, l.serve(now))
-		wake = earliest(wake, s.listen(now, l))
+		wake = earliest(wake, s.checkBroadcasts(now, l))
 	}
-	return earliest(wake, s.tellTaken(now))
+	return earliest(wake, s.notifyTaken(now))
 }
 
-// tellTaken tells the caller that addresses which were asked for are ours, and
+// notifyTaken tells the caller that addresses which were asked for are ours, and
 // returns when it will, zero for never. Many are taken one after the other, and
 // each time that the caller looks costs it a pass.
-func (s *Speaker) tellTaken(now time.Time) time.Time {
+func (s *Speaker) notifyTaken(now time.Time) time.Time {
 	for _, l := range s.links {
-		if l.taken && s.tellAt.IsZero() {
-			s.tellAt = now.Add(tellWithin)
+		if l.taken && s.notifyAt.IsZero() {
+			s.notifyAt = now.Add(notifyWithin)
 		}
 		l.taken = false
 	}
-	if s.tellAt.IsZero() || now.Before(s.tellAt) {
-		return s.tellAt
+	if s.notifyAt.IsZero() || now.Before(s.notifyAt) {
+		return s.notifyAt
 	}
-	s.tellAt = time.Time{}
+	s.notifyAt = time.Time{}
 	s.kick()
 	return time.Time{}
 }
@@ -97,9 +97,9 @@ func (s *Speaker) handOver(now time.Time, l *link) time.Time {
 	return wake
 }
 
-// tend opens, replaces, adjusts or closes a socket, whatever the claims need.
+// reconcileSocket opens, replaces, adjusts or closes a socket, whatever the claims need.
 // It returns errors that have not been reported yet.
-func (s *Speaker) tend(now time.Time, l *link, r *responder) error {
+func (s *Speaker) reconcileSocket(now time.Time, l *link, r *responder) error {
 	if r.broken.Swap(false) {
 		r.suspect(now)
 	}

@@ -17,8 +17,8 @@ const (
 	lastPause  = time.Second
 )
 
-// sighting is a station that says it has the address of a claim.
-type sighting struct {
+// foreignClaim is a station that says it has the address of a claim.
+type foreignClaim struct {
 	claim     *claim
 	by        mac
 	announced bool // to everybody
@@ -35,9 +35,9 @@ type reader struct {
 	quit     chan struct{}  // closed before conn is
 	done     chan struct{}  // closed by run
 
-	sightings chan<- sighting
-	broken    *atomic.Bool    // set when reading fails
-	wake      chan<- struct{} // capacity 1: something changed that the loop should look at
+	foreignClaims chan<- foreignClaim
+	broken        *atomic.Bool    // set when reading fails
+	wake          chan<- struct{} // capacity 1: something changed that the loop should look at
 }
 
 func (r *reader) run() {
@@ -52,23 +52,23 @@ func (r *reader) run() {
 			r.handle(frame[:n], buf, send)
 			continue
 		}
-		if !r.endure(pause) {
+		if !r.backOff(pause) {
 			return
 		}
 		pause = min(2*pause, lastPause)
 	}
 }
 
-// endure tells the loop of an error and waits. It returns false when the
+// backOff tells the loop of an error and waits. It returns false when the
 // reader was stopped.
-func (r *reader) endure(pause time.Duration) bool {
+func (r *reader) backOff(pause time.Duration) bool {
 	select {
 	case <-r.quit:
 		return false
 	default:
 	}
 	r.broken.Store(true)
-	r.nudge()
+	r.wakeLoop()
 	select {
 	case <-r.quit:
 		return false
@@ -103,17 +103,17 @@ func (r *reader) handle(frame, buf []byte, send func([]byte) error) {
 // that it is asking for it asks for again.
 func (r *reader) saw(v verdict) {
 	if v.announced && v.seen.release(v.by) {
-		r.nudge()
+		r.wakeLoop()
 		return
 	}
 	select {
-	case r.sightings <- sighting{v.seen, v.by, v.announced}:
+	case r.foreignClaims <- foreignClaim{v.seen, v.by, v.announced}:
 	default:
 		v.seen.missed.Store(true)
 	}
 }
 
-func (r *reader) nudge() {
+func (r *reader) wakeLoop() {
 	select {
 	case r.wake <- struct{}{}:
 	default:

@@ -125,9 +125,9 @@ func (r *responder) start(l *link, s *Speaker) error {
 	r.broken.Store(false)
 	r.reopen = false
 	r.reader = &reader{
-		protocol: r.protocol, conn: c, table: &r.table, stats: r.stats, passed: &l.ears.passed,
+		protocol: r.protocol, conn: c, table: &r.table, stats: r.stats, passed: &l.broadcastCheck.passed,
 		quit: make(chan struct{}), done: make(chan struct{}),
-		sightings: s.sightings, broken: &r.broken, wake: s.wake,
+		foreignClaims: s.foreignClaims, broken: &r.broken, wake: s.wake,
 	}
 	r.send = c.sender()
 	go r.reader.run()

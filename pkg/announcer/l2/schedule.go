@@ -17,14 +17,14 @@ type schedule struct {
 func newSchedule() schedule {
 	return schedule{
 		later: queue{compare: byDue},
-		ready: queue{compare: func(a, b *place) int { return cmp.Or(cmp.Compare(a.rank, b.rank), byDue(a, b)) }},
+		ready: queue{compare: func(a, b *queueEntry) int { return cmp.Or(cmp.Compare(a.rank, b.rank), byDue(a, b)) }},
 	}
 }
 
-func byDue(a, b *place) int { return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.seq, b.seq)) }
+func byDue(a, b *queueEntry) int { return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.seq, b.seq)) }
 
-// place is a claim's place in a schedule.
-type place struct {
+// queueEntry is a claim's place in a schedule.
+type queueEntry struct {
 	due  time.Time
 	rank int
 	seq  uint64 // the order among equals is the order of put
@@ -35,7 +35,7 @@ type place struct {
 }
 
 // put enters a claim, or moves it.
-func (s *schedule) put(p *place, due time.Time, rank int) {
+func (s *schedule) put(p *queueEntry, due time.Time, rank int) {
 	s.remove(p)
 	s.seq++
 	p.due, p.rank, p.seq = due, rank, s.seq
@@ -43,7 +43,7 @@ func (s *schedule) put(p *place, due time.Time, rank int) {
 }
 
 // remove takes a claim out, if it is in.
-func (s *schedule) remove(p *place) {
+func (s *schedule) remove(p *queueEntry) {
 	if p.queue != nil {
 		heap.Remove(p.queue, p.slot)
 	}
@@ -52,48 +52,48 @@ func (s *schedule) remove(p *place) {
 // next returns the claim whose turn it is, or nil if none is due. It stays in
 // the schedule until it is moved or removed.
 func (s *schedule) next(now time.Time) *claim {
-	for len(s.later.places) > 0 && !s.later.places[0].due.After(now) {
+	for len(s.later.entries) > 0 && !s.later.entries[0].due.After(now) {
 		heap.Push(&s.ready, heap.Pop(&s.later))
 	}
-	if len(s.ready.places) == 0 {
+	if len(s.ready.entries) == 0 {
 		return nil
 	}
-	return s.ready.places[0].claim
+	return s.ready.entries[0].claim
 }
 
 // wake returns when the next claim that is not due yet will be, zero for never.
 func (s *schedule) wake() time.Time {
-	if len(s.later.places) == 0 {
+	if len(s.later.entries) == 0 {
 		return time.Time{}
 	}
-	return s.later.places[0].due
+	return s.later.entries[0].due
 }
 
 // queue is a heap.Interface.
 type queue struct {
-	places  []*place
-	compare func(a, b *place) int
+	entries []*queueEntry
+	compare func(a, b *queueEntry) int
 }
 
-func (q *queue) Len() int           { return len(q.places) }
-func (q *queue) Less(i, j int) bool { return q.compare(q.places[i], q.places[j]) < 0 }
+func (q *queue) Len() int           { return len(q.entries) }
+func (q *queue) Less(i, j int) bool { return q.compare(q.entries[i], q.entries[j]) < 0 }
 
 func (q *queue) Swap(i, j int) {
-	q.places[i], q.places[j] = q.places[j], q.places[i]
-	q.places[i].slot, q.places[j].slot = i, j
+	q.entries[i], q.entries[j] = q.entries[j], q.entries[i]
+	q.entries[i].slot, q.entries[j].slot = i, j
 }
 
 func (q *queue) Push(x any) {
-	p := x.(*place)
-	p.queue, p.slot = q, len(q.places)
-	q.places = append(q.places, p)
+	p := x.(*queueEntry)
+	p.queue, p.slot = q, len(q.entries)
+	q.entries = append(q.entries, p)
 }
 
 func (q *queue) Pop() any {
-	end := len(q.places) - 1
-	p := q.places[end]
-	q.places[end] = nil
-	q.places = q.places[:end]
+	end := len(q.entries) - 1
+	p := q.entries[end]
+	q.entries[end] = nil
+	q.entries = q.entries[:end]
 	p.queue = nil
 	return p
 }

@@ -63,9 +63,9 @@ func (s *Speaker) set(now time.Time, want []plan.Announcement) error {
 			if r.changed {
 				errs = append(errs, r.sync(now, l, s.owns))
 			}
-			errs = append(errs, s.tend(now, l, r))
+			errs = append(errs, s.reconcileSocket(now, l, r))
 		}
-		s.listen(now, l) // from the beginning
+		s.checkBroadcasts(now, l) // from the beginning
 	}
 	return errors.Join(errs...)
 }

@@ -39,12 +39,12 @@ type Speaker struct {
 	nodeOf  func(mac string) string
 	sockets sockets
 
-	calls     chan func()   // to be run by the loop
-	sightings chan sighting // from the readers
-	wake      chan struct{} // a reader changed something
-	quit      chan struct{}
-	once      sync.Once
-	done      chan struct{} // closed by the loop
+	calls         chan func()       // to be run by the loop
+	foreignClaims chan foreignClaim // from the readers
+	wake          chan struct{}     // a reader changed something
+	quit          chan struct{}
+	once          sync.Once
+	done          chan struct{} // closed by the loop
 
 	arp, ndp familyStats
 
@@ -53,28 +53,28 @@ type Speaker struct {
 	owns      []mac             // of all links, sorted
 	peers     map[string]string // MACs that were ever a member's, with its Node
 	contested map[*claim]struct{}
-	expireAt  time.Time // when a rival may be forgotten, zero: there is none
-	tellAt    time.Time // when to tell of addresses that were taken, zero: none was
+	expireAt  time.Time // when a claimant may be forgotten, zero: there is none
+	notifyAt  time.Time // when to tell of addresses that were taken, zero: none was
 }
 
 // ErrClosed is what Set returns after Close.
 var ErrClosed = errors.New("layer 2 speaker is closed")
 
-// sightingRoom is how many foreign frames may wait for the loop.
-const sightingRoom = 256
+// foreignClaimQueue is how many foreign frames may wait for the loop.
+const foreignClaimQueue = 256
 
 // New starts a Speaker that announces nothing. The caller ends it with Close.
 func New(o Options) *Speaker {
 	s := &Speaker{
 		self: o.Node, log: o.Log, kick: o.Kick, nodeOf: o.NodeOf, sockets: o.sockets,
-		calls:     make(chan func()),
-		sightings: make(chan sighting, sightingRoom),
-		wake:      make(chan struct{}, 1),
-		quit:      make(chan struct{}),
-		done:      make(chan struct{}),
-		links:     map[int]*link{},
-		peers:     map[string]string{},
-		contested: map[*claim]struct{}{},
+		calls:         make(chan func()),
+		foreignClaims: make(chan foreignClaim, foreignClaimQueue),
+		wake:          make(chan struct{}, 1),
+		quit:          make(chan struct{}),
+		done:          make(chan struct{}),
+		links:         map[int]*link{},
+		peers:         map[string]string{},
+		contested:     map[*claim]struct{}{},
 	}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)

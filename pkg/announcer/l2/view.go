@@ -35,10 +35,10 @@ func (s *Speaker) answering() []plan.Announcement {
 func (s *Speaker) linkStats(now time.Time) []LinkStats {
 	var out []LinkStats
 	for _, l := range s.links {
-		l.ears.count(now)
+		l.broadcastCheck.count(now)
 		st := LinkStats{
 			Name: l.Name, Open: true, Errors: l.errors,
-			Broadcasts: l.ears.heard, Filtered: l.ears.filtered(), Deaf: l.ears.deaf,
+			Broadcasts: l.broadcastCheck.heard, Filtered: l.broadcastCheck.filtered(), Deaf: l.broadcastCheck.deaf,
 		}
 		for _, r := range l.responders() {
 			r.count()

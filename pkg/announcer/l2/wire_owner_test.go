@@ -41,7 +41,7 @@ func TestHandOverLosesNoRequestOnTheWire(t *testing.T) {
 				t.Errorf("move %d: answered by %s, want the winner", move, got)
 			}
 			s.checkOrder(f.vip, s.station.all()[heard:], nodes[loser].mac("eth0"), nodes[winner].mac("eth0"))
-			// The next winner's entry must not be taken for a rival's.
+			// The next winner's entry must not be taken for a claimant's.
 			time.Sleep(50 * time.Millisecond)
 		}
 	})

@@ -269,7 +269,7 @@ func TestCounterOnTheWire(t *testing.T) {
 
 func openCounter(t *testing.T, h *host) counter {
 	t.Helper()
-	f, err := bpf.Assemble(hearing(h.mac("eth0")))
+	f, err := bpf.Assemble(broadcastFilter(h.mac("eth0")))
 	must(t, err)
 	c, err := h.counter(h.link("eth0"), etherTypeARP, f)
 	must(t, err)

@@ -67,18 +67,18 @@ func (f facts) answers(address netip.Addr) bool {
 	return found && !f.answering[i].Yield
 }
 
-// fate is what becomes of one address.
-type fate struct {
+// addressState is what becomes of one address.
+type addressState struct {
 	announced bool // in at least one of both ways
 	layer2    bool
 	routers   bool   // are told
 	reason    string // if it is not
 	text      string
-	sure      time.Duration // how long it has to stay like this to be said
+	holdFor   time.Duration // how long it has to stay like this to be said
 }
 
 // toRouters adds that some nodes tell routers of an address.
-func (f fate) toRouters(address netip.Addr, nodes int) fate {
+func (f addressState) toRouters(address netip.Addr, nodes int) addressState {
 	told := fmt.Sprintf("%d nodes advertise %s to routers", nodes, address)
 	if nodes == 1 {
 		told = fmt.Sprintf("1 node advertises %s to routers", address)
@@ -91,11 +91,11 @@ func (f fate) toRouters(address netip.Addr, nodes int) fate {
 	return f
 }
 
-// An opinion is what to say about a Service, and how long one has to have been
+// proposal is what to say about a Service, and how long one has to have been
 // of it before.
-type opinion struct {
+type proposal struct {
 	Condition
-	sure time.Duration
+	holdFor time.Duration
 }
 
 // condition returns what to say about a Service that has another condition,
@@ -104,67 +104,67 @@ type opinion struct {
 // plan.Reporter names. The owner of another address writes only when a conflict
 // about it begins or ends. In a minority only what is answered is known: the
 // others may announce the rest.
-func (f facts) condition(svc *plan.Service, observed Condition) (opinion, bool) {
+func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool) {
 	if svc.Deleting {
-		return opinion{}, false
+		return proposal{}, false
 	}
 	if len(svc.Addresses) == 0 {
 		return f.withoutAddress(observed)
 	}
 	reported := ConflictsIn(observed.Message)
-	if !f.speaks(*f.verdict(svc.Addresses[0])) && !f.correctsConflict(svc, reported) {
-		return opinion{}, false
+	if !f.reports(*f.verdict(svc.Addresses[0])) && !f.correctsConflict(svc, reported) {
+		return proposal{}, false
 	}
-	var fates []fate
+	var states []addressState
 	for i, address := range svc.Addresses {
 		if slices.Contains(svc.Addresses[:i], address) {
 			continue
 		}
-		fate, known := f.fate(f.verdict(address), svc, reported[address])
+		state, known := f.addressState(f.verdict(address), svc, reported[address])
 		if !known {
-			return opinion{}, false
+			return proposal{}, false
 		}
-		fates = append(fates, fate)
+		states = append(states, state)
 	}
-	c := summary(fates)
+	c := summary(states)
 	if len(ConflictsIn(c.Message)) < len(reported) {
-		c.sure = max(c.sure, conflictOverAfter)
+		c.holdFor = max(c.holdFor, conflictOverAfter)
 	}
 	return c, c.Status == metav1.ConditionTrue || !f.plan.Snapshot.Minority()
 }
 
-// speaks tells whether this node speaks for the Services of an address.
-func (f facts) speaks(v plan.Verdict) bool {
+// reports tells whether this node speaks for the Services of an address.
+func (f facts) reports(v plan.Verdict) bool {
 	return plan.Reporter(v, f.plan.Snapshot.Members) == f.plan.Snapshot.Node
 }
 
 // withoutAddress takes back what a condition says of an address that a Service
 // once had. Of one that never had any, ccm-baremetal says enough.
-func (f facts) withoutAddress(observed Condition) (opinion, bool) {
+func (f facts) withoutAddress(observed Condition) (proposal, bool) {
 	nobodys := plan.Verdict{Address: netip.IPv4Unspecified()}
-	if observed == (Condition{}) || !f.speaks(nobodys) {
-		return opinion{}, false
+	if observed == (Condition{}) || !f.reports(nobodys) {
+		return proposal{}, false
 	}
-	return opinion{Condition{metav1.ConditionFalse, string(plan.NotAllocated), "it has no address"}, sureAfter}, true
+	return proposal{Condition{metav1.ConditionFalse, string(plan.NotAllocated), "it has no address"}, troubleHold}, true
 }
 
 // summary makes one condition of what becomes of each address.
-func summary(fates []fate) opinion {
-	c := opinion{Condition: Condition{Status: metav1.ConditionTrue, Reason: way(fates)}}
+func summary(states []addressState) proposal {
+	c := proposal{Condition: Condition{Status: metav1.ConditionTrue, Reason: way(states)}}
 	var texts []string
 	announced := 0
-	for _, fate := range fates {
-		texts = append(texts, fate.text)
-		if fate.announced {
+	for _, state := range states {
+		texts = append(texts, state.text)
+		if state.announced {
 			announced++
 			continue
 		}
-		c.sure = max(c.sure, fate.sure)
+		c.holdFor = max(c.holdFor, state.holdFor)
 		if c.Status == metav1.ConditionTrue {
-			c.Status, c.Reason = metav1.ConditionFalse, fate.reason
+			c.Status, c.Reason = metav1.ConditionFalse, state.reason
 		}
 	}
-	if announced > 0 && announced < len(fates) {
+	if announced > 0 && announced < len(states) {
 		c.Reason = PartlyAnnounced
 	}
 	c.Message = strings.Join(texts, "; ")
@@ -172,9 +172,9 @@ func summary(fates []fate) opinion {
 }
 
 // way says how addresses are announced, if all are.
-func way(fates []fate) string {
+func way(states []addressState) string {
 	layer2, routers := false, false
-	for _, f := range fates {
+	for _, f := range states {
 		layer2 = layer2 || f.layer2
 		routers = routers || f.routers
 	}
@@ -188,10 +188,10 @@ func way(fates []fate) string {
 	}
 }
 
-// fate returns what becomes of an address of a Service, and whether that is
+// addressState returns what becomes of an address of a Service, and whether that is
 // known: by layer 2, and what routers are told. Conflict is what the condition
 // reports of the address; it stands until the owner takes it back.
-func (f facts) fate(v *plan.Verdict, svc *plan.Service, conflict string) (fate, bool) {
+func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string) (addressState, bool) {
 	local, known := f.layer2(v, svc)
 	if conflict != "" && local.announced && v.Owner != f.plan.Snapshot.Node {
 		local = silent(AddressConflict, conflict)
@@ -201,14 +201,14 @@ func (f facts) fate(v *plan.Verdict, svc *plan.Service, conflict string) (fate, 
 	case nodes == 0 || !known || local.reason == AddressConflict:
 		return local, known
 	case local.reason == NotAnswered: // it is about to be announced in both ways
-		return fate{}, false
+		return addressState{}, false
 	}
 	return local.toRouters(v.Address, nodes), true
 }
 
 // layer2 returns what becomes of an address of a Service, and whether that is
 // known. What only a majority could know is not.
-func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (fate, bool) {
+func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	if own := holderReason(v, svc); own != plan.Honoured && own != plan.Overruled {
 		return silent(own, fmt.Sprintf("not announcing %s: %s", v.Address, own.Meaning())), true
 	}
@@ -234,8 +234,8 @@ func holderReason(v *plan.Verdict, svc *plan.Service) plan.Reason {
 	return plan.Honoured
 }
 
-// own is fate for an address that this node owns.
-func (f facts) own(v *plan.Verdict) (fate, bool) {
+// own is addressState for an address that this node owns.
+func (f facts) own(v *plan.Verdict) (addressState, bool) {
 	if c, contested := f.conflicts[v.Address]; contested {
 		return silent(AddressConflict, c.Describe(v.Owner)), true
 	}
@@ -250,21 +250,21 @@ func (f facts) own(v *plan.Verdict) (fate, bool) {
 
 // unanswered is what becomes of an address that its owner does not answer for:
 // mostly that it is about to. If not, its log has said why.
-func unanswered(v *plan.Verdict) fate {
+func unanswered(v *plan.Verdict) addressState {
 	f := silent(NotAnswered, fmt.Sprintf("%s does not answer for %s, which it should announce: its log says why", v.Owner, v.Address))
-	f.sure = unansweredFor
+	f.holdFor = unansweredFor
 	return f
 }
 
-func announced(v *plan.Verdict) fate {
+func announced(v *plan.Verdict) addressState {
 	text := "announcing " + place(v)
 	if v.NoSubnet {
 		text += " (in no candidate's subnet: clients need a route to it)"
 	}
-	return fate{announced: true, layer2: true, text: text}
+	return addressState{announced: true, layer2: true, text: text}
 }
 
-func linkDown(v *plan.Verdict) fate {
+func linkDown(v *plan.Verdict) addressState {
 	return silent(plan.NoInterface, fmt.Sprintf("not announcing %s: no candidate's link is up", place(v)))
 }
 
@@ -273,11 +273,11 @@ func place(v *plan.Verdict) string {
 	return fmt.Sprintf("%s from %s", v.Address, strings.Join(slices.Concat([]string{v.Owner}, v.OwnerLinks), ", "))
 }
 
-// nobody is fate for an address without an owner. Who is in a minority does
+// nobody is addressState for an address without an owner. Who is in a minority does
 // not know what the others do.
-func (f facts) nobody(v *plan.Verdict) (fate, bool) {
+func (f facts) nobody(v *plan.Verdict) (addressState, bool) {
 	if v.Reason == plan.NoQuorum {
-		return fate{}, false
+		return addressState{}, false
 	}
 	reason := v.Reason
 	if len(v.LeftOut) > 0 && v.LeftOut[plan.NoInterface] == total(v.LeftOut) {
@@ -290,8 +290,8 @@ func (f facts) nobody(v *plan.Verdict) (fate, bool) {
 	return silent(reason, text), true
 }
 
-func silent(reason plan.Reason, text string) fate {
-	return fate{reason: string(reason), text: text, sure: sureAfter}
+func silent(reason plan.Reason, text string) addressState {
+	return addressState{reason: string(reason), text: text, holdFor: troubleHold}
 }
 
 // tally says how many nodes were left out for which reason.

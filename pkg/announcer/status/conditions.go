@@ -24,7 +24,7 @@ const (
 	conditionsPerSecond = 2
 	conditionsBurst     = 20
 	quietAtStart        = 5 * time.Second
-	sureAfter           = 3 * time.Second
+	troubleHold         = 3 * time.Second
 
 	// settledAfter is how long an address has to be announced by another node, or
 	// on another link, before that is told: by then most restarts are over, and
@@ -78,20 +78,20 @@ type Conditions struct {
 	o    ConditionOptions
 	wake chan struct{}
 
-	mu      sync.Mutex
-	born    time.Time                // of the first pass
-	pending map[string]pendingChange // by Service
-	written map[string]writtenChange // what was written last, by Service
-	refused map[string]refusal       // by Service that has a pending change
-	warned  map[string]time.Time     // when a Service that is in trouble had its last Warning
+	mu        sync.Mutex
+	startedAt time.Time                // of the first pass
+	pending   map[string]pendingChange // by Service
+	written   map[string]writtenChange // what was written last, by Service
+	refused   map[string]refusal       // by Service that has a pending change
+	warned    map[string]time.Time     // when a Service that is in trouble had its last Warning
 }
 
 // pendingChange is a condition that a Service does not have yet.
 type pendingChange struct {
-	want  Condition
-	sure  time.Duration // how long it has to have been wanted
-	since time.Time     // when its status was first wanted, or all of it if it is a move
-	moved bool          // the addresses were announced before, only from elsewhere
+	want    Condition
+	holdFor time.Duration // how long it has to have been wanted
+	since   time.Time     // when its status was first wanted, or all of it if it is a move
+	moved   bool          // the addresses were announced before, only from elsewhere
 }
 
 // continues tells whether a change is news of the same thing as the one after it.
@@ -129,8 +129,8 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if c.born.IsZero() {
-		c.born = now
+	if c.startedAt.IsZero() {
+		c.startedAt = now
 	}
 	before, warned := c.pending, c.warned
 	c.pending, c.warned = map[string]pendingChange{}, map[string]time.Time{}
@@ -151,9 +151,9 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		if observed == want.Condition {
 			continue
 		}
-		p := pendingChange{want: want.Condition, sure: want.sure, since: now}
+		p := pendingChange{want: want.Condition, holdFor: want.holdFor, since: now}
 		if p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason; p.moved {
-			p.sure = settledAfter
+			p.holdFor = settledAfter
 		}
 		if was, waits := before[key]; waits && was.continues(p) {
 			p.since = was.since
@@ -165,7 +165,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		_, waits := c.pending[key]
 		return !waits
 	})
-	c.ring()
+	c.notify()
 }
 
 // remind repeats the Warning of a Service that stays in trouble. The controller
@@ -181,7 +181,7 @@ func (c *Conditions) remind(key string, observed Condition, last, now time.Time)
 	c.warned[key] = last
 }
 
-func (c *Conditions) ring() {
+func (c *Conditions) notify() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -204,10 +204,10 @@ func (c *Conditions) Run(ctx context.Context) error {
 			}
 			err := c.write(ctx, key)
 			if isRefusal(err) {
-				c.putOff(key, err)
+				c.backOff(key, err)
 				err = nil
 			}
-			c.tell(err, down)
+			c.logOutage(err, down)
 			if down = err != nil; !down {
 				continue
 			}
@@ -269,7 +269,7 @@ func falseFirst(a, b bool) int {
 
 // due returns when a condition may be written.
 func (c *Conditions) due(key string, p pendingChange) time.Time {
-	at := later(c.born.Add(quietAtStart), p.since.Add(p.sure))
+	at := later(c.startedAt.Add(quietAtStart), p.since.Add(p.holdFor))
 	if w, ok := c.written[key]; ok && w.Condition == p.want {
 		at = later(at, w.at.Add(doubled(rewriteFirst, rewriteLast, w.again)))
 	}
@@ -339,8 +339,8 @@ func isRefusal(err error) bool {
 	}
 }
 
-// putOff has a Service whose condition is refused wait while others go on.
-func (c *Conditions) putOff(key string, err error) {
+// backOff has a Service whose condition is refused wait while others go on.
+func (c *Conditions) backOff(key string, err error) {
 	c.mu.Lock()
 	times := c.refused[key].times
 	c.refused[key] = refusal{time.Now().Add(doubled(conditionRetry, refusedLast, times)), times + 1}
@@ -368,8 +368,8 @@ func (c *Conditions) note(key string, was Condition, p pendingChange) {
 	}
 }
 
-// tell logs when conditions cannot be written any more, and when they can again.
-func (c *Conditions) tell(err error, down bool) {
+// logOutage logs when conditions cannot be written any more, and when they can again.
+func (c *Conditions) logOutage(err error, down bool) {
 	switch {
 	case errors.Is(err, context.Canceled):
 	case err != nil && !down:

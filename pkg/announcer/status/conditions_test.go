@@ -348,7 +348,7 @@ func TestTroubleIsToldBeforeThousandsOfMoves(t *testing.T) {
 			s.Services = slices.Clone(s.Services)
 			s.Services[0].Endpoints = plan.Endpoints{}
 			w.passes(s)
-			time.Sleep(sureAfter + time.Second)
+			time.Sleep(troubleHold + time.Second)
 			if got := w.lines(); !slices.ContainsFunc(got, func(line string) bool { return strings.HasPrefix(line, "web/s101 False NoEndpoints") }) {
 				t.Errorf("not among %v", got)
 			}

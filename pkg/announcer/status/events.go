@@ -72,7 +72,7 @@ func (e *Events) Note(n Note) {
 		return
 	}
 	e.pending[n.Address] = n
-	e.ring()
+	e.notify()
 }
 
 // Warn says what is wrong with a Service, by namespace/name. It does not block.
@@ -80,10 +80,10 @@ func (e *Events) Warn(service, reason, message string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.warnings[service] = warning{reason, message}
-	e.ring()
+	e.notify()
 }
 
-func (e *Events) ring() {
+func (e *Events) notify() {
 	select {
 	case e.wake <- struct{}{}:
 	default:

@@ -31,7 +31,7 @@ const (
 // of this process: an announcer must not be restarted because the API server
 // is away.
 func (s *Status) Healthy(now time.Time) error {
-	since := s.born
+	since := s.startedAt
 	if p := s.last.Load(); !p.Started.IsZero() {
 		since = p.Started.Add(p.Took)
 	}
@@ -69,8 +69,8 @@ func (s *Status) warm() error {
 	return nil
 }
 
-// sociable tells whether there is another announcer.
-func sociable(s plan.Snapshot) bool {
+// hasPeers tells whether there is another announcer.
+func hasPeers(s plan.Snapshot) bool {
 	return slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node })
 }
 

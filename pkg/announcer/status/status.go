@@ -66,13 +66,13 @@ type Note struct {
 
 // Status keeps what the last pass has brought for whoever asks.
 type Status struct {
-	o        Options
-	born     time.Time
-	last     atomic.Pointer[Pass]
-	met      atomic.Bool // there has been another announcer
-	registry *prometheus.Registry
-	counters counters
-	moves    moves
+	o         Options
+	startedAt time.Time
+	last      atomic.Pointer[Pass]
+	met       atomic.Bool // there has been another announcer
+	registry  *prometheus.Registry
+	counters  counters
+	moves     moves
 
 	gained map[netip.Addr]gain // ours, not yet seen answered; Observe's own
 }
@@ -85,7 +85,7 @@ type gain struct {
 
 // New returns a Status that has not seen a pass yet.
 func New(o Options) *Status {
-	s := &Status{o: o, born: time.Now(), gained: map[netip.Addr]gain{}}
+	s := &Status{o: o, startedAt: time.Now(), gained: map[netip.Addr]gain{}}
 	s.last.Store(&Pass{})
 	s.register()
 	return s
@@ -96,16 +96,16 @@ func New(o Options) *Status {
 func (s *Status) Observe(p Pass) {
 	s.counters.count(p)
 	s.moves.note(s.last.Load(), p)
-	s.tell(p)
-	if sociable(p.Snapshot) {
+	s.publishMoves(p)
+	if hasPeers(p.Snapshot) {
 		s.met.Store(true)
 	}
 	s.last.Store(&p)
 }
 
-// tell passes on what this node has lost and begun to announce. Owning an
+// publishMoves passes on what this node has lost and begun to announce. Owning an
 // address is a decision; it is told only when a speaker really answers.
-func (s *Status) tell(p Pass) {
+func (s *Status) publishMoves(p Pass) {
 	for _, c := range p.Changes {
 		delete(s.gained, c.Address)
 		note := Note{Change: c, Services: holders(p.Verdicts, c.Address)}

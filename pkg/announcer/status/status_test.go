@@ -199,10 +199,10 @@ func TestMovesAreRemembered(t *testing.T) {
 
 func TestHealth(t *testing.T) {
 	r := newRig()
-	if err := r.Healthy(r.born.Add(time.Minute)); err != nil {
+	if err := r.Healthy(r.startedAt.Add(time.Minute)); err != nil {
 		t.Errorf("while it starts: %v", err)
 	}
-	if err := r.Healthy(r.born.Add(passAtLeast + time.Second)); err == nil {
+	if err := r.Healthy(r.startedAt.Add(passAtLeast + time.Second)); err == nil {
 		t.Error("healthy though no pass has ended since the start")
 	}
 	p := pass(world(t), nil)

@@ -6,21 +6,21 @@ import (
 )
 
 const (
-	// excuse is how long around a change of owner a member may still, or
+	// handOverGrace is how long around a change of owner a member may still, or
 	// already, answer for an address.
-	excuse = 5 * time.Second
+	handOverGrace = 5 * time.Second
 
-	// defence bounds how often we insist (RFC 5227, 2.4c).
-	defence = 10 * time.Second
+	// defendInterval bounds how often we insist (RFC 5227, 2.4c).
+	defendInterval = 10 * time.Second
 
-	// maxRivals bounds what forged frames can make us remember of an address.
-	maxRivals = 16
+	// maxClaimants bounds what forged frames can make us remember of an address.
+	maxClaimants = 16
 )
 
-// rivals are the stations that were heard to have an address of ours on one link.
-type rivals map[mac]*rival
+// claimants are the stations that were heard to have an address of ours on one link.
+type claimants map[mac]*claimant
 
-type rival struct {
+type claimant struct {
 	first time.Time // heard for the first time
 	last  time.Time
 	since time.Time // when it became a conflict, zero while it is excused
@@ -28,20 +28,20 @@ type rival struct {
 	cause ConflictCause
 }
 
-// hear notes that by has an address that became ours at taken; announced says
+// record notes that by has an address that became ours at taken; announced says
 // that it told everybody. It says whether that is a conflict, and whether a new
 // one.
-func (r rivals) hear(now time.Time, by holder, announced bool, taken time.Time) (conflict, isNew bool) {
+func (r claimants) record(now time.Time, by holder, announced bool, taken time.Time) (conflict, isNew bool) {
 	v := r[by.mac]
 	if v == nil {
-		if len(r) == maxRivals {
+		if len(r) == maxClaimants {
 			return by.node == "", false
 		}
-		v = &rival{first: now}
+		v = &claimant{first: now}
 		r[by.mac] = v
 	}
 	v.last, v.node, v.cause = now, by.node, causeOf(v, by, announced)
-	if by.node != "" && (now.Before(v.first.Add(excuse)) || now.Before(taken.Add(excuse))) {
+	if by.node != "" && (now.Before(v.first.Add(handOverGrace)) || now.Before(taken.Add(handOverGrace))) {
 		return false, false
 	}
 	isNew = v.since.IsZero()
@@ -51,9 +51,9 @@ func (r rivals) hear(now time.Time, by holder, announced bool, taken time.Time) 
 	return true, isNew
 }
 
-// causeOf says what makes a rival one. A kernel answers when it is asked, an
+// causeOf says what makes a claimant one. A kernel answers when it is asked, an
 // announcer also speaks up by itself.
-func causeOf(v *rival, by holder, announced bool) ConflictCause {
+func causeOf(v *claimant, by holder, announced bool) ConflictCause {
 	switch {
 	case by.node == "":
 		return ForeignStation
@@ -63,11 +63,11 @@ func causeOf(v *rival, by holder, announced bool) ConflictCause {
 	return KernelAnswers
 }
 
-// forget drops the rivals that have not been heard for quiet, and returns
+// forget drops the claimants that have not been heard for quiet, and returns
 // those of them that were conflicts.
-func (r rivals) forget(now time.Time, quiet time.Duration) []mac {
+func (r claimants) forget(now time.Time, quiet time.Duration) []mac {
 	var ended []mac
-	maps.DeleteFunc(r, func(by mac, v *rival) bool {
+	maps.DeleteFunc(r, func(by mac, v *claimant) bool {
 		gone := now.Sub(v.last) >= quiet
 		if gone && !v.since.IsZero() {
 			ended = append(ended, by)
@@ -78,7 +78,7 @@ func (r rivals) forget(now time.Time, quiet time.Duration) []mac {
 }
 
 // earliest returns when the first of them was last heard.
-func (r rivals) earliest() time.Time {
+func (r claimants) earliest() time.Time {
 	var out time.Time
 	for _, v := range r {
 		if out.IsZero() || v.last.Before(out) {

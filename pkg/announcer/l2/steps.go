@@ -14,14 +14,14 @@ const (
 	defaultRefresh = time.Minute
 )
 
-// step is one frame of the programme that every claim goes through.
+// step is one frame of the sequence that every claim goes through.
 type step struct {
 	kind kind
 	gap  time.Duration // after the step before it; that of a refresh is configured
 	rank int           // of several claims whose step is due the lowest is served first
 }
 
-// steps is a programme: one probe, the rounds of announcements of a new owner,
+// steps is a sequence: one probe, the rounds of announcements of a new owner,
 // then the refresh and its probe over and over. The ranks see to it that every
 // address is announced once before any is announced again, and in one form
 // before in both.
@@ -44,12 +44,12 @@ var rounds = []time.Duration{
 }
 
 var (
-	arpSteps = programmeOf(request, reply)
-	ndpSteps = programmeOf(request)
+	arpSteps = stepsOf(request, reply)
+	ndpSteps = stepsOf(request)
 )
 
-// programmeOf returns the programme with one frame of each form in every round.
-func programmeOf(forms ...kind) steps {
+// stepsOf returns the sequence with one frame of each form in every round.
+func stepsOf(forms ...kind) steps {
 	out := steps{{kind: probe}}
 	last := time.Duration(0)
 	for i, at := range rounds {

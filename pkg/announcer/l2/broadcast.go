@@ -13,15 +13,15 @@ const (
 	// something by broadcast much more often.
 	deafAfter = 30 * time.Minute
 
-	// listenEvery is how exactly that is known.
-	listenEvery = time.Minute
+	// broadcastCheckEvery is how exactly that is known.
+	broadcastCheckEvery = time.Minute
 )
 
-// ears find out whether a link receives what is sent to all. Port security, a
+// broadcastCheck finds out whether a link receives what is sent to all. Port security, a
 // hypervisor that filters, or a Wi-Fi that answers in the name of its stations
-// may keep requests from a node that does everything right. The loop owns them.
-type ears struct {
-	counter counter       // nil: they are closed
+// may keep requests from a node that does everything right. The loop owns it.
+type broadcastCheck struct {
+	counter counter       // nil: it is closed
 	heard   uint64        // broadcasts since the link is used
 	passed  atomic.Uint64 // those of them that a reader has seen
 	last    time.Time
@@ -29,10 +29,10 @@ type ears struct {
 	deaf    bool
 }
 
-// listen looks whether the link hears anything while it is answered on by ARP,
+// checkBroadcasts looks whether the link hears anything while it is answered on by ARP,
 // and returns when to look again, zero for never.
-func (s *Speaker) listen(now time.Time, l *link) time.Time {
-	e := &l.ears
+func (s *Speaker) checkBroadcasts(now time.Time, l *link) time.Time {
+	e := &l.broadcastCheck
 	if !l.Up || !l.arp.open() {
 		e.close()
 		return time.Time{}
@@ -40,9 +40,9 @@ func (s *Speaker) listen(now time.Time, l *link) time.Time {
 	if now.Before(e.checkAt) {
 		return e.checkAt
 	}
-	e.checkAt = now.Add(listenEvery)
+	e.checkAt = now.Add(broadcastCheckEvery)
 	if e.counter == nil {
-		s.openEars(now, l)
+		s.openBroadcastCheck(now, l)
 	}
 	e.count(now)
 	switch deaf := now.Sub(e.last) >= deafAfter; {
@@ -57,22 +57,22 @@ func (s *Speaker) listen(now time.Time, l *link) time.Time {
 	return e.checkAt
 }
 
-// openEars begins to listen. A link that cannot be listened to is used without:
+// openBroadcastCheck begins to listen. A link that cannot be listened to is used without:
 // that is tried again at the next look.
-func (s *Speaker) openEars(now time.Time, l *link) {
-	f, err := bpf.Assemble(hearing(l.mac))
+func (s *Speaker) openBroadcastCheck(now time.Time, l *link) {
+	f, err := bpf.Assemble(broadcastFilter(l.mac))
 	if err == nil {
-		l.ears.counter, err = s.sockets.counter(l.Link, etherTypeARP, f)
+		l.broadcastCheck.counter, err = s.sockets.counter(l.Link, etherTypeARP, f)
 	}
 	if err != nil {
 		l.errors++
 		s.log.Debug("cannot listen for broadcasts", "link", l.Name, "err", err)
 	}
-	l.ears.last = now
+	l.broadcastCheck.last = now
 }
 
 // count fetches what has been heard.
-func (e *ears) count(now time.Time) {
+func (e *broadcastCheck) count(now time.Time) {
 	if e.counter == nil {
 		e.last = now // it is not known that there was nothing
 		return
@@ -85,12 +85,12 @@ func (e *ears) count(now time.Time) {
 
 // filtered returns how many broadcasts woke no reader, because a filter in the
 // kernel saw that they were about no address of ours.
-func (e *ears) filtered() uint64 {
+func (e *broadcastCheck) filtered() uint64 {
 	return e.heard - min(e.heard, e.passed.Load())
 }
 
 // close ends listening. What a link hears later says nothing about before.
-func (e *ears) close() {
+func (e *broadcastCheck) close() {
 	if e.counter != nil {
 		e.counter.close()
 		e.counter = nil
@@ -98,8 +98,8 @@ func (e *ears) close() {
 	e.checkAt, e.deaf = time.Time{}, false
 }
 
-// hearing is a filter for broadcasts of others.
-func hearing(own mac) []bpf.Instruction {
+// broadcastFilter is a filter for broadcasts of others.
+func broadcastFilter(own mac) []bpf.Instruction {
 	out := dropUnless(bpf.LoadExtension{Num: bpf.ExtType}, toAll)
 	out = append(out, dropFrom(own)...)
 	return append(out, bpf.RetConstant{Val: 1})
