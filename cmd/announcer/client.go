@@ -50,7 +50,7 @@ func newClient(kubeconfig string, observeOnly bool, log *slog.Logger) (*source.A
 	if err != nil {
 		return nil, fmt.Errorf("find the API server: %w", err)
 	}
-	c = modest(c)
+	c = withLimits(c)
 	if observeOnly {
 		c.Wrap(rehearse.New(log).Wrap)
 	}
@@ -68,8 +68,8 @@ func connection(kubeconfig string) (*rest.Config, error) {
 	return clientcmd.BuildConfigFromFlags("", kubeconfig)
 }
 
-// modest makes requests few and small: thousands of these clients may run.
-func modest(c *rest.Config) *rest.Config {
+// withLimits makes requests few and small: thousands of these clients may run.
+func withLimits(c *rest.Config) *rest.Config {
 	c.UserAgent = userAgent
 	c.QPS, c.Burst = 5, 20
 	c.ContentType = runtime.ContentTypeProtobuf
@@ -132,17 +132,17 @@ func (s conditionSink) write(ctx context.Context, service string, was, want stat
 // bridge makes client-go log to our logger. It reports each of its attempts,
 // we report what changes: so everything of it is a debug message.
 func bridge(log *slog.Logger) {
-	klog.SetSlogLogger(slog.New(demoted{log.Handler()}))
+	klog.SetSlogLogger(slog.New(debugHandler{log.Handler()}))
 }
 
-// demoted is a handler that makes everything a debug message.
-type demoted struct{ slog.Handler }
+// debugHandler is a handler that makes everything a debug message.
+type debugHandler struct{ slog.Handler }
 
-func (d demoted) Enabled(ctx context.Context, _ slog.Level) bool {
+func (d debugHandler) Enabled(ctx context.Context, _ slog.Level) bool {
 	return d.Handler.Enabled(ctx, slog.LevelDebug)
 }
 
-func (d demoted) Handle(ctx context.Context, r slog.Record) error {
+func (d debugHandler) Handle(ctx context.Context, r slog.Record) error {
 	if !d.Enabled(ctx, r.Level) { // klog does not ask before it logs an error
 		return nil
 	}
@@ -150,8 +150,10 @@ func (d demoted) Handle(ctx context.Context, r slog.Record) error {
 	return d.Handler.Handle(ctx, r)
 }
 
-func (d demoted) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return demoted{d.Handler.WithAttrs(attrs)}
+func (d debugHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return debugHandler{d.Handler.WithAttrs(attrs)}
 }
 
-func (d demoted) WithGroup(name string) slog.Handler { return demoted{d.Handler.WithGroup(name)} }
+func (d debugHandler) WithGroup(name string) slog.Handler {
+	return debugHandler{d.Handler.WithGroup(name)}
+}

@@ -83,7 +83,7 @@ func newGossip(o gossipOptions) *gossip {
 func (g *gossip) Run(ctx context.Context) error {
 	retry := joinRetryFirst
 	for {
-		o, err := g.remembered()
+		o, err := g.knownOptions()
 		if err == nil {
 			var members *membership.Members
 			if members, err = g.start(ctx, o); err == nil {
@@ -193,9 +193,9 @@ func (g *gossip) set(members *membership.Members, waiting error) {
 	g.members, g.waiting = members, waiting
 }
 
-// remembered returns what the world knows for the membership. An error says
+// knownOptions returns what the world knows for the membership. An error says
 // what is waited for.
-func (g *gossip) remembered() (membership.Options, error) {
+func (g *gossip) knownOptions() (membership.Options, error) {
 	c, err := g.o.world.Config()
 	if err != nil {
 		return membership.Options{}, errStarting // the world says itself what it waits for

@@ -17,19 +17,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
 
-// bell carries kicks from the parts, which are built first, to the loop. What
-// rings while the loop is busy rings once.
-type bell chan struct{}
+// notifier carries kicks from the parts, which are built first, to the loop. Kicks
+// that come while the loop is busy count as one.
+type notifier chan struct{}
 
-func (b bell) ring() {
+func (b notifier) notify() {
 	select {
 	case b <- struct{}{}:
 	default:
 	}
 }
 
-// carry calls kick after each ring until ctx ends.
-func (b bell) carry(ctx context.Context, kick func()) error {
+// forward calls kick after each notification until ctx ends.
+func (b notifier) forward(ctx context.Context, kick func()) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -42,7 +42,7 @@ func (b bell) carry(ctx context.Context, kick func()) error {
 
 // serve announces until ctx ends, and leaves without loss.
 func serve(ctx context.Context, o options, log *slog.Logger) error {
-	frugal()
+	tuneRuntime()
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	api, err := newClient(o.kubeconfig, o.observeOnly, log)
@@ -53,21 +53,21 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	kick := make(bell, 1)
-	links := source.NewLinks(kick.ring, log)
+	kick := make(notifier, 1)
+	links := source.NewLinks(kick.notify, log)
 	world := source.New(source.Options{
-		Node: o.node, API: api, Namespace: o.namespace, File: o.configFile, Links: links, Kick: kick.ring, Log: log,
+		Node: o.node, API: api, Namespace: o.namespace, File: o.configFile, Links: links, Kick: kick.notify, Log: log,
 		Rehearse: o.observeOnly,
 	})
-	past := record.Open(record.Options{Path: o.recordFile(), Kick: kick.ring, Log: log})
-	rekey := make(bell, 1)
+	past := record.Open(record.Options{Path: o.recordFile(), Kick: kick.notify, Log: log})
+	rekey := make(notifier, 1)
 	secret, follow := keys(o, world, rekey)
 	gossip := newGossip(gossipOptions{
-		node: o.node, api: api, world: world, secret: secret, record: past, rekey: rekey, kick: kick.ring, end: end, log: log,
+		node: o.node, api: api, world: world, secret: secret, record: past, rekey: rekey, kick: kick.notify, end: end, log: log,
 		label: o.gossipLabel(),
 	})
 	speaker, router := speak(o, api, l2.Options{
-		Node: o.node, Log: log, Kick: kick.ring, NodeOf: (&neighbours{nodes: world.Peers}).node,
+		Node: o.node, Log: log, Kick: kick.notify, NodeOf: (&neighbours{nodes: world.Peers}).node,
 	})
 	defer speaker.Close()
 	defer router.Close()
@@ -91,18 +91,18 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 	log.Info("starting", "node", o.node, "version", version.String(), "observe only", o.observeOnly)
 	return together(ctx, loop, gossip,
 		links.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run,
-		func(ctx context.Context) error { return kick.carry(ctx, loop.Kick) },
+		func(ctx context.Context) error { return kick.forward(ctx, loop.Kick) },
 		func(ctx context.Context) error { return page.Serve(ctx, public, debug) },
 	)
 }
 
 // keys returns the Secret of the gossip keys and what follows it, which is
 // nothing where gossip is in clear text.
-func keys(o options, world *source.World, rekey bell) (*source.Secret, func(context.Context) error) {
+func keys(o options, world *source.World, rekey notifier) (*source.Secret, func(context.Context) error) {
 	if o.insecureMembership {
 		return nil, func(context.Context) error { return nil }
 	}
-	secret := world.NewSecret(gossipSecret, rekey.ring)
+	secret := world.NewSecret(gossipSecret, rekey.notify)
 	return secret, secret.Run
 }
 

@@ -396,7 +396,7 @@ func TestMessagesOfClientGoAreForDebuggingOnly(t *testing.T) {
 			}
 			return a
 		}
-		handler := demoted{slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level, ReplaceAttr: drop})}
+		handler := debugHandler{slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level, ReplaceAttr: drop})}
 		slog.New(handler.WithAttrs([]slog.Attr{slog.String("reflector", "Nodes")})).Error("Failed to watch")
 		unasked := slog.NewRecord(time.Now(), slog.LevelError, "not asked before", 0)
 		if err := handler.Handle(context.Background(), unasked); err != nil {

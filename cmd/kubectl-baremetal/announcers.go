@@ -184,17 +184,17 @@ func (a *announcers) page(ctx context.Context, t target) ([]byte, error) {
 	return input.Limited(page, "the page", ask.PageAtMost)
 }
 
-// heard is what an announcer said, or why it said nothing.
-type heard struct {
+// pageResult is what an announcer said, or why it said nothing.
+type pageResult struct {
 	node string
 	page []byte
 	plan status.Plan
 	err  error
 }
 
-// hear asks one announcer.
-func (a *announcers) hear(ctx context.Context, t target) heard {
-	h := heard{node: t.node}
+// fetch asks one announcer.
+func (a *announcers) fetch(ctx context.Context, t target) pageResult {
+	h := pageResult{node: t.node}
 	if h.page, h.err = a.page(ctx, t); h.err != nil {
 		return h
 	}
@@ -207,13 +207,13 @@ func (a *announcers) hear(ctx context.Context, t target) heard {
 
 // all asks every announcer, and gives what each says to see, one at a time: the
 // pages of a whole cluster are too much to be kept.
-func (a *announcers) all(ctx context.Context, see func(heard)) {
+func (a *announcers) all(ctx context.Context, see func(pageResult)) {
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(askTogether)
 	for _, t := range a.targets {
 		g.Go(func() error {
-			h := a.hear(ctx, t)
+			h := a.fetch(ctx, t)
 			mu.Lock()
 			defer mu.Unlock()
 			see(h)

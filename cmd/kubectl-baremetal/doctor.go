@@ -21,7 +21,7 @@ func newDoctorCommand(c *cluster) *cobra.Command {
 		Example: doctorExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, err := examine(cmd.Context(), c, func(heard) {})
+			d, err := examine(cmd.Context(), c, func(pageResult) {})
 			if err != nil {
 				return err
 			}

@@ -51,7 +51,7 @@ func newDrainCommand(c *cluster) *cobra.Command {
 				return fmt.Errorf("get node %s: %w", args[0], err)
 			}
 			if o.dryRun {
-				return rehearse(cmd.Context(), c, args[0], cmd.OutOrStdout())
+				return dryRunDrain(cmd.Context(), c, args[0], cmd.OutOrStdout())
 			}
 			return o.drain(cmd.Context(), c, client, args[0], cmd.OutOrStdout())
 		},
@@ -63,8 +63,8 @@ func newDrainCommand(c *cluster) *cobra.Command {
 	return cmd
 }
 
-// rehearse says what would move, from what an announcer knows.
-func rehearse(ctx context.Context, c *cluster, node string, w io.Writer) error {
+// dryRunDrain says what would move, from what an announcer knows.
+func dryRunDrain(ctx context.Context, c *cluster, node string, w io.Writer) error {
 	a, err := c.announcers(ctx)
 	if err != nil {
 		return err

@@ -116,7 +116,7 @@ func pack(ctx context.Context, c *cluster) ([]byte, int, error) {
 		return nil, 0, err
 	}
 	d := newDump(time.Now())
-	found, err := examine(ctx, c, func(h heard) {
+	found, err := examine(ctx, c, func(h pageResult) {
 		if name := "plans/" + cmp.Or(h.node, "announcer") + ".json"; h.page == nil {
 			d.miss(name, h.err)
 		} else {

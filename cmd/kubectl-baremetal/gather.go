@@ -248,21 +248,21 @@ type apiClock struct {
 	skew diagnose.Known[time.Duration] // ahead of ours
 }
 
-// watched takes the time from the answers of the API server. They have it by
+// clockRecorder takes the time from the answers of the API server. They have it by
 // the second only.
-type watched struct {
+type clockRecorder struct {
 	mu    sync.Mutex
 	clock apiClock
 }
 
 // wrap makes a client's answers known to w.
-func (w *watched) wrap(config *rest.Config) *rest.Config {
+func (w *clockRecorder) wrap(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return dateReader{next, w} })
 	return config
 }
 
-func (w *watched) note(date string, now time.Time) {
+func (w *clockRecorder) note(date string, now time.Time) {
 	at, err := http.ParseTime(date)
 	if err != nil {
 		return
@@ -273,7 +273,7 @@ func (w *watched) note(date string, now time.Time) {
 }
 
 // seen returns the last that was noted.
-func (w *watched) seen() apiClock {
+func (w *clockRecorder) seen() apiClock {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.clock.at.IsZero() {
@@ -285,7 +285,7 @@ func (w *watched) seen() apiClock {
 // dateReader passes the date of each answer on to a clock.
 type dateReader struct {
 	next  http.RoundTripper
-	clock *watched
+	clock *clockRecorder
 }
 
 // RoundTrip sends a request.
@@ -308,12 +308,12 @@ type diagnosis struct {
 
 // examine makes all checks of a cluster. It gives what each announcer says to
 // see. One that was interrupted knows nothing, and is an error.
-func examine(ctx context.Context, c *cluster, see func(heard)) (diagnosis, error) {
+func examine(ctx context.Context, c *cluster, see func(pageResult)) (diagnosis, error) {
 	rest, err := c.config()
 	if err != nil {
 		return diagnosis{}, err
 	}
-	var clock watched
+	var clock clockRecorder
 	client, err := kubernetes.NewForConfig(clock.wrap(rest))
 	if err != nil {
 		return diagnosis{}, fmt.Errorf("find the cluster: %w", err)
@@ -322,14 +322,14 @@ func examine(ctx context.Context, c *cluster, see func(heard)) (diagnosis, error
 		return diagnosis{}, err
 	}
 	var views []diagnose.View
-	hear := func(h heard) {
+	collect := func(h pageResult) {
 		views = append(views, view(h))
 		see(h)
 	}
 	if a, err := c.announcers(ctx); err != nil {
-		hear(heard{node: "any node", err: err})
+		collect(pageResult{node: "any node", err: err})
 	} else {
-		a.all(ctx, hear)
+		a.all(ctx, collect)
 	}
 	slices.SortFunc(views, func(a, b diagnose.View) int { return cmp.Compare(a.Node, b.Node) })
 	g := gatherer{client: client, namespace: c.installed}

@@ -12,7 +12,7 @@ import (
 )
 
 // view takes out of a page what is to be compared.
-func view(h heard) diagnose.View {
+func view(h pageResult) diagnose.View {
 	v := diagnose.View{Node: h.node, Config: map[string]string{}}
 	if h.err != nil {
 		v.Why = h.err.Error()
@@ -21,7 +21,7 @@ func view(h heard) diagnose.View {
 		v.Members = append(v.Members, m.Name)
 		v.Config[m.Name] = m.Config
 	}
-	v.Aside, v.ObserveOnly = aside(h.plan), h.plan.ObserveOnly
+	v.Aside, v.ObserveOnly = linksWithoutDefaultRoute(h.plan), h.plan.ObserveOnly
 	v.ReversePath, v.MTU = settings(h.plan)
 	v.Sessions = sessions(h.plan)
 	v.Announces = announces(h.plan)
@@ -66,9 +66,9 @@ func sessions(p status.Plan) []diagnose.Session {
 	return out
 }
 
-// aside names the links of a node that it answers ARP on and that have no default
+// linksWithoutDefaultRoute names the links of a node that it answers ARP on and that have no default
 // route. IPv6 has no reverse path filter.
-func aside(p status.Plan) []string {
+func linksWithoutDefaultRoute(p status.Plan) []string {
 	var out []string
 	for _, a := range p.Answering {
 		if !a.Address.Is4() {

@@ -9,10 +9,10 @@ import (
 // percent of what is in use. Go's own figure is 100.
 const gcPercent = 35
 
-// frugal trades CPU time, of which an announcer needs little, for memory,
+// tuneRuntime trades CPU time, of which an announcer needs little, for memory,
 // which every node pays for. Who sets the environment variable GOGC decides
 // otherwise.
-func frugal() {
+func tuneRuntime() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
