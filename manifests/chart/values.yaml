@@ -1,5 +1,5 @@
 # What can be set, and its default. The defaults make the objects of manifests/base.
-# Each key is explained in docs/reference/chart.md, which is made from the schema
+# Each key is explained in README.md, which is made from the schema
 # beside this file.
 image:
   registry: ""
@@ -13,12 +13,23 @@ ccm:
   port: 7959
   hostNetwork: true
   extraArgs: []
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: system-node-critical
+  podLabels: {}
+  podAnnotations: {}
   resources:
     requests: {cpu: 20m, memory: 64Mi}
 announcer:
   maxUnavailable: 10%
   extraArgs: []
   nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: system-node-critical
+  podLabels: {}
+  podAnnotations: {}
   resources:
     requests: {cpu: 20m, memory: 48Mi}
 bgp:
@@ -40,3 +51,10 @@ nodes:
     kubeconfigSecret: ccm-baremetal-management
 networkPolicy: true
 podDisruptionBudget: true
+podMonitor:
+  enabled: false
+  labels: {}
+  interval: 30s
+prometheusRule:
+  enabled: false
+  labels: {}

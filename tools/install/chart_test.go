@@ -17,9 +17,12 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/reference/chart.md")
+var update = flag.Bool("update", false, "rewrite the tables of values")
 
 const reference = "../../docs/reference/chart.md"
+
+// tableHead begins the generated part of a page.
+const tableHead = "| value | default | what it does |\n"
 
 type schema struct {
 	Description string
@@ -79,42 +82,57 @@ func TestValuesAreDocumented(t *testing.T) {
 		t.Errorf("the schema has %v, values.yaml %v", paths, has)
 	}
 	var b bytes.Buffer
-	fmt.Fprint(&b, "# Values of the Helm chart\n\nGenerated from `manifests/chart` by `make update`. The defaults make the objects of `manifests/base`.\n\n| value | default | what it does |\n|---|---|---|\n")
+	fmt.Fprint(&b, tableHead+"|---|---|---|\n")
 	for _, path := range paths {
 		if described[path] == "" {
 			t.Errorf("%s has no description", path)
 		}
 		fmt.Fprintf(&b, "| `%s` | `%s` | %s |\n", path, given[path], described[path])
 	}
-	if *update {
-		if err := os.WriteFile(reference, b.Bytes(), 0o644); err != nil {
-			t.Fatal(err)
+	for _, page := range []string{reference, filepath.Join(manifests, "chart", "README.md")} {
+		have := string(must[[]byte](t)(os.ReadFile(page)))
+		prose, _, _ := strings.Cut(have, tableHead)
+		switch want := prose + b.String(); {
+		case *update:
+			if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		case have != want:
+			t.Errorf("%s is not what the chart says: make update rewrites it", page)
 		}
-	}
-	if have, err := os.ReadFile(reference); err != nil || !bytes.Equal(have, b.Bytes()) {
-		t.Errorf("%s is not what the chart says (%v): (cd tools/install && go test . -update) rewrites it", reference, err)
 	}
 }
 
 // effects has for each value one setting, and what is in the objects with it and
 // not without it (after "not ": the other way around).
 var effects = map[string]struct{ values, text string }{
+	"announcer.affinity":            {"announcer: {affinity: {podAffinity: {}}}", "podAffinity: {}"},
 	"announcer.extraArgs":           {"announcer: {extraArgs: [--log-level=debug]}", "- --log-level=debug"},
 	"announcer.maxUnavailable":      {"announcer: {maxUnavailable: 3}", "maxUnavailable: 3"},
 	"announcer.nodeSelector":        {`announcer: {nodeSelector: {edge: "true"}}`, `edge: "true"`},
+	"announcer.podAnnotations":      {"announcer: {podAnnotations: {note: mine}}", "note: mine"},
+	"announcer.podLabels":           {"announcer: {podLabels: {team: net}}", "team: net"},
+	"announcer.priorityClassName":   {"announcer: {priorityClassName: high}", "priorityClassName: high"},
 	"announcer.resources":           {"announcer: {resources: {limits: {memory: 96Mi}}}", "memory: 96Mi"},
-	"bgp.frrK8s.enabled":            {"bgp: {frrK8s: {enabled: true}}", "name: announcer-frr-k8s"},
-	"bgp.frrK8s.namespace":          {"bgp: {frrK8s: {enabled: true, namespace: metallb-system}}", "- --frr-k8s-namespace=metallb-system"},
-	"bgp.frrK8s.passwordSecrets":    {"bgp: {frrK8s: {enabled: true, passwordSecrets: [tor-c]}}", "- tor-c"},
+	"announcer.tolerations":         {"announcer: {tolerations: [{key: edge, operator: Exists}]}", "- key: edge"},
 	"bgp.backend":                   {"bgp: {backend: frr}", "image: frr:8.4.4"},
 	"bgp.frr.image":                 {"bgp: {backend: frr, frr: {image: mine:9}}", "image: mine:9"},
 	"bgp.frr.resources":             {"bgp: {backend: frr, frr: {resources: {limits: {memory: 77Mi}}}}", "memory: 77Mi"},
+	"bgp.frrK8s.enabled":            {"bgp: {frrK8s: {enabled: true}}", "name: announcer-frr-k8s"},
+	"bgp.frrK8s.namespace":          {"bgp: {frrK8s: {enabled: true, namespace: metallb-system}}", "- --frr-k8s-namespace=metallb-system"},
+	"bgp.frrK8s.passwordSecrets":    {"bgp: {frrK8s: {enabled: true, passwordSecrets: [tor-c]}}", "- tor-c"},
 	"bgp.passwordSecrets":           {"bgp: {passwordSecrets: [tor-a, tor-b]}", "- tor-b"},
+	"ccm.affinity":                  {"ccm: {affinity: {podAffinity: {}}}", "podAffinity: {}"},
 	"ccm.extraArgs":                 {"ccm: {extraArgs: [--v=4]}", "- --v=4"},
 	"ccm.hostNetwork":               {"ccm: {hostNetwork: false}", "not hostNetwork: true\n      initContainers:\n      - args:\n        - --version"},
+	"ccm.nodeSelector":              {"ccm: {nodeSelector: {rack: a}}", "rack: a"},
+	"ccm.podAnnotations":            {"ccm: {podAnnotations: {note: mine}}", "note: mine"},
+	"ccm.podLabels":                 {"ccm: {podLabels: {team: net}}", "team: net"},
 	"ccm.port":                      {"ccm: {port: 8443}", "port: 8443"},
+	"ccm.priorityClassName":         {"ccm: {priorityClassName: high}", "priorityClassName: high"},
 	"ccm.replicas":                  {"ccm: {replicas: 3}", "replicas: 3"},
 	"ccm.resources":                 {"ccm: {resources: {limits: {cpu: 321m}}}", "cpu: 321m"},
+	"ccm.tolerations":               {"ccm: {tolerations: [{key: edge, operator: Exists}]}", "- key: edge"},
 	"config":                        {"config: \"apiVersion: ccm-baremetal.io/v1alpha1\\nkind: CloudConfig\\n\"", "kind: CloudConfig"},
 	"image.pullPolicy":              {"image: {pullPolicy: Always}", "imagePullPolicy: Always"},
 	"image.pullSecrets":             {"image: {pullSecrets: [pull]}", "- name: pull"},
@@ -127,6 +145,11 @@ var effects = map[string]struct{ values, text string }{
 	"nodes.metal3.kubeconfigSecret": {"nodes: {metal3: {enabled: true, kubeconfigSecret: mine}}", "- mine"},
 	"observeOnly":                   {"observeOnly: true", "- --observe-only"},
 	"podDisruptionBudget":           {"podDisruptionBudget: false", "not kind: PodDisruptionBudget"},
+	"podMonitor.enabled":            {"podMonitor: {enabled: true}", "kind: PodMonitor"},
+	"podMonitor.interval":           {"podMonitor: {enabled: true, interval: 1m}", "interval: 1m"},
+	"podMonitor.labels":             {"podMonitor: {enabled: true, labels: {release: mine}}", "release: mine"},
+	"prometheusRule.enabled":        {"prometheusRule: {enabled: true}", "kind: PrometheusRule"},
+	"prometheusRule.labels":         {"prometheusRule: {enabled: true, labels: {release: mine}}", "release: mine"},
 }
 
 // print writes objects in one form, without the comments of templates.
@@ -186,6 +209,54 @@ func TestChartIsClean(t *testing.T) {
 	for _, m := range linted.Messages {
 		if m.Severity >= support.WarningSev {
 			t.Error(m)
+		}
+	}
+}
+
+// field returns what a path of keys leads to, as JSON.
+func field(t *testing.T, object any, path string) string {
+	t.Helper()
+	for key := range strings.SplitSeq(path, ".") {
+		object = object.(map[string]any)[key]
+	}
+	return string(must[[]byte](t)(json.Marshal(object)))
+}
+
+func TestSchedulingValuesKeepWhatTheControllerNeeds(t *testing.T) {
+	const key = "Deployment kube-system/ccm-baremetal"
+	plain, set := charted(t, "kube-system", "")[key], charted(t, "kube-system", `ccm:
+  podLabels: {app.kubernetes.io/name: other}
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: [{key: edge}]
+  affinity: {nodeAffinity: {}}
+  priorityClassName: ""`)[key]
+	for path, want := range map[string]string{
+		"metadata.labels":               field(t, plain, "spec.template.metadata.labels"),
+		"spec.affinity.podAntiAffinity": field(t, plain, "spec.template.spec.affinity.podAntiAffinity"),
+		"spec.affinity.nodeAffinity":    "{}",
+		"spec.priorityClassName":        "null",
+		"spec.tolerations":              strings.TrimSuffix(field(t, plain, "spec.template.spec.tolerations"), "]") + `,{"key":"edge"}]`,
+	} {
+		if got := field(t, set, "spec.template."+path); got != want {
+			t.Errorf("%s is %s, want %s", path, got, want)
+		}
+	}
+}
+
+func TestMonitoringFitsThePodsAndTheAlerts(t *testing.T) {
+	all := charted(t, "lb", "podMonitor: {enabled: true}\nprometheusRule: {enabled: true}")
+	alerts := must[map[string]any](t)(readValues(filepath.Join(manifests, "monitoring", "alerts.yaml")))
+	if got := field(t, all["PrometheusRule lb/ccm-baremetal"], "spec.groups"); got != field(t, alerts, "groups") {
+		t.Errorf("the rules are %s", got)
+	}
+	for name, kind := range map[string]string{"announcer": "DaemonSet", "ccm-baremetal": "Deployment"} {
+		monitor, workload := all["PodMonitor lb/"+name], all[kind+" lb/"+name]
+		if got := field(t, monitor, "spec.selector"); got != field(t, workload, "spec.selector") {
+			t.Errorf("%s selects %s", name, got)
+		}
+		port := field(t, monitor["spec"].(map[string]any)["podMetricsEndpoints"].([]any)[0], "port")
+		if !strings.Contains(field(t, workload, "spec.template.spec"), `,"name":`+port+"}") {
+			t.Errorf("%s has no port %s", name, port)
 		}
 	}
 }

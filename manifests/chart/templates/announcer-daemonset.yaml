@@ -11,18 +11,17 @@ spec:
     type: RollingUpdate
     rollingUpdate: {maxUnavailable: {{ if .Values.observeOnly }}100%{{ else }}{{ .Values.announcer.maxUnavailable }}{{ end }}} # a new announcer is Ready when it has settled; rounded up
   template:
-    metadata: {labels: {app.kubernetes.io/name: announcer}}
+    metadata:
+      {{- include "podMetadata" (dict "own" (dict "app.kubernetes.io/name" "announcer") "values" .Values.announcer) | nindent 6 }}
     spec:
       serviceAccountName: announcer
-      priorityClassName: system-node-critical
+      {{- include "scheduling" .Values.announcer | nindent 6 }}
       hostNetwork: true # it answers ARP on the host's links
       dnsPolicy: Default
-      tolerations: [{operator: Exists}]
-      nodeSelector:
-        kubernetes.io/os: linux
-        {{- with .Values.announcer.nodeSelector }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      tolerations: {{ .Values.announcer.tolerations | default (list (dict "operator" "Exists")) | toJson }}
+      {{- with .Values.announcer.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       {{- include "pullSecrets" . | nindent 6 }}
       terminationGracePeriodSeconds: 30 # a hand-over takes up to 2 s, leaving routers up to 22 s
       securityContext:

@@ -9,10 +9,12 @@ spec:
   minReadySeconds: 10 # two on one host share a port, and one may answer for the other
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   template:
-    metadata: {labels: {app.kubernetes.io/name: ccm-baremetal, ccm-baremetal.io/shares-host: "true"}}
+    metadata:
+      {{- $own := dict "app.kubernetes.io/name" "ccm-baremetal" "ccm-baremetal.io/shares-host" "true" }}
+      {{- include "podMetadata" (dict "own" $own "values" .Values.ccm) | nindent 6 }}
     spec:
       serviceAccountName: ccm-baremetal
-      priorityClassName: system-node-critical # as the rest of the control plane
+      {{- include "scheduling" .Values.ccm | nindent 6 }}
       {{- if .Values.ccm.hostNetwork }}
       hostNetwork: true # so that it runs before the CNI does
       dnsPolicy: Default
@@ -26,13 +28,22 @@ spec:
       - {key: node.kubernetes.io/network-unavailable, operator: Exists, effect: NoSchedule}
       - {key: node.kubernetes.io/not-ready, operator: Exists}
       - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
-      nodeSelector: {kubernetes.io/os: linux}
+      {{- with .Values.ccm.tolerations }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
       affinity:
+        {{- $affinity := .Values.ccm.affinity | default dict }}
+        {{- with $affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if not (hasKey $affinity "nodeAffinity") }}
         nodeAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
           - weight: 1
             preference:
               matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
+        {{- end }}
+        {{- if not (hasKey $affinity "podAntiAffinity") }}
         podAntiAffinity:
           # Pods of older manifests keep others off their host. This has the scheduler look again once they are gone.
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -46,6 +57,7 @@ spec:
             podAffinityTerm:
               topologyKey: kubernetes.io/hostname
               labelSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
+        {{- end }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -57,7 +69,7 @@ spec:
         image: {{ include "image" (dict "root" . "name" "ccm-baremetal") }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args: [--version]
-        ports: [{name: https, containerPort: {{ .Values.ccm.port }}}]
+        ports: [{name: https, containerPort: {{ include "port" . }}}]
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -70,7 +82,7 @@ spec:
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args:
         - --leader-elect
-        - --secure-port={{ .Values.ccm.port }}
+        - --secure-port={{ include "port" . }}
         - --permit-port-sharing
         {{- if not .Values.nodes.manage }}
         - --controllers=configuration-controller,gossip-key-controller,service-lb-controller
@@ -83,12 +95,12 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
         livenessProbe: # a missing configuration is no reason for a restart
-          httpGet: {path: "/healthz?exclude=configuration-controller", port: {{ .Values.ccm.port }}, scheme: HTTPS}
+          httpGet: {path: "/healthz?exclude=configuration-controller", port: {{ include "port" . }}, scheme: HTTPS}
           initialDelaySeconds: 20
           periodSeconds: 10
           timeoutSeconds: 5
         readinessProbe:
-          httpGet: {path: /healthz, port: {{ .Values.ccm.port }}, scheme: HTTPS}
+          httpGet: {path: /healthz, port: {{ include "port" . }}, scheme: HTTPS}
           periodSeconds: 5
           timeoutSeconds: 5
         securityContext:

@@ -21,5 +21,5 @@ spec:
   podSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{protocol: TCP, port: {{ .Values.ccm.port }}}] # health and metrics; the latter to whom the API server lets see them
+  - ports: [{protocol: TCP, port: {{ include "port" . }}}] # health and metrics; the latter to whom the API server lets see them
 {{- end }}

@@ -1,0 +1,68 @@
+{{- if (.Values.podMonitor).enabled }}
+{{- $interval := .Values.podMonitor.interval | default "30s" }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: announcer
+  namespace: {{ .Release.Namespace }}
+  labels: {{ include "labels" .Values.podMonitor }}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: announcer}}
+  podMetricsEndpoints:
+  - port: http
+    interval: {{ $interval }}
+    relabelings: # alerts name the node
+    - {action: replace, sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: instance}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: ccm-baremetal
+  namespace: {{ .Release.Namespace }}
+  labels: {{ include "labels" .Values.podMonitor }}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
+  podMetricsEndpoints:
+  - port: https
+    interval: {{ $interval }}
+    scheme: https
+    tlsConfig: {insecureSkipVerify: true} # the controller signs its own certificate
+    authorization: # a PodMonitor cannot use the token of Prometheus itself
+      credentials: {name: ccm-baremetal-metrics, key: token}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: ccm-baremetal-metrics
+  namespace: {{ .Release.Namespace }}
+  labels: {app.kubernetes.io/part-of: ccm-baremetal}
+automountServiceAccountToken: false
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: ccm-baremetal-metrics
+  namespace: {{ .Release.Namespace }}
+  labels: {app.kubernetes.io/part-of: ccm-baremetal}
+  annotations: {kubernetes.io/service-account.name: ccm-baremetal-metrics}
+type: kubernetes.io/service-account-token
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ccm-baremetal-metrics
+  labels: {app.kubernetes.io/part-of: ccm-baremetal}
+rules:
+- {nonResourceURLs: [/metrics], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: ccm-baremetal-metrics
+  labels: {app.kubernetes.io/part-of: ccm-baremetal}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ccm-baremetal-metrics}
+subjects:
+- kind: ServiceAccount
+  name: ccm-baremetal-metrics
+  namespace: {{ .Release.Namespace }}
+{{- end }}

@@ -1,0 +1,10 @@
+{{- if (.Values.prometheusRule).enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: ccm-baremetal
+  namespace: {{ .Release.Namespace }}
+  labels: {{ include "labels" .Values.prometheusRule }}
+spec:
+  {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
+{{- end }}
