@@ -9,9 +9,9 @@ import (
 	"go4.org/netipx"
 )
 
-// most is where the counters of addresses stop: an IPv6 pool may hold more
+// maxCount is where the counters of addresses stop: an IPv6 pool may hold more
 // than a number can say.
-const most = math.MaxInt64
+const maxCount = math.MaxInt64
 
 // halves returns an address as a number of 128 bits.
 func halves(addr netip.Addr) (high, low uint64) {
@@ -25,15 +25,15 @@ func size(r netipx.IPRange) uint64 {
 	toHigh, toLow := halves(r.To())
 	low, borrow := bits.Sub64(toLow, fromLow, 0)
 	high, _ := bits.Sub64(toHigh, fromHigh, borrow)
-	if high > 0 || low >= most {
-		return most
+	if high > 0 || low >= maxCount {
+		return maxCount
 	}
 	return low + 1
 }
 
 // plus adds two sizes, up to most.
 func plus(a, b uint64) uint64 {
-	return min(a+b, most) // both are at most most, so that the sum cannot wrap
+	return min(a+b, maxCount) // both are at most most, so that the sum cannot wrap
 }
 
 // sizes returns how many addresses some ranges hold together, at most most.

@@ -10,18 +10,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// seat is what a decision works out for one family that a Service wants.
-type seat struct {
-	family  Family
-	kept    []netip.Addr // what it holds and may go on holding
-	asks    bool         // whether it asks for another address than it holds
-	seeks   bool         // whether it has to look for an address, whatever the cause
-	got     netip.Addr   // what it found, if it is valid
-	refused *refusal     // why it found nothing
+// familyDecision is what a decision works out for one family that a Service wants.
+type familyDecision struct {
+	family        Family
+	kept          []netip.Addr // what it holds and may go on holding
+	requestsOther bool         // whether it asks for another address than it holds
+	needsSearch   bool         // whether it has to look for an address, whatever the cause
+	got           netip.Addr   // what it found, if it is valid
+	refused       *refusal     // why it found nothing
 }
 
 // addresses are what the Service has of the family in the end.
-func (s seat) addresses() []netip.Addr {
+func (s familyDecision) addresses() []netip.Addr {
 	if s.got.IsValid() {
 		return []netip.Addr{s.got}
 	}
@@ -30,9 +30,9 @@ func (s seat) addresses() []netip.Addr {
 
 // keeps tells whether the Service goes on holding an address of the family, or
 // replaces it.
-func (s seat) keeps() bool { return len(s.kept) > 0 }
+func (s familyDecision) keeps() bool { return len(s.kept) > 0 }
 
-func (s seat) empty() bool { return len(s.addresses()) == 0 }
+func (s familyDecision) empty() bool { return len(s.addresses()) == 0 }
 
 // Decide answers a request and remembers the answer as held (assumed, until
 // the Service's status shows it). It is idempotent: the same request in the
@@ -45,23 +45,23 @@ func (s seat) empty() bool { return len(s.addresses()) == 0 }
 // status that could not be written never shows an address that another
 // Service has.
 func (a *Allocator) Decide(r Request, now time.Time) Decision {
-	a.rest(now)
-	a.seen(r)
+	a.expireCooldowns(now)
+	a.confirmStatus(r)
 	if a.moreRoom {
 		a.retryWaiting()
 	}
-	s := a.learn(r)
+	s := a.upsert(r)
 	d := a.decide(s)
 	delete(a.woken, s)
-	a.seen(r)
+	a.confirmStatus(r)
 	return d
 }
 
-// seen frees what a Service was moved away from, if its status shows just
+// confirmStatus frees what a Service was moved away from, if its status shows just
 // what it holds now.
-func (a *Allocator) seen(r Request) {
+func (a *Allocator) confirmStatus(r Request) {
 	if s := a.services[r.Key]; s != nil && sameAddresses(r.Held, s.held) {
-		a.vacateAll(s)
+		a.releaseDropped(s)
 	}
 }
 
@@ -72,15 +72,15 @@ func (a *Allocator) decide(s *service) Decision {
 		a.setWaiting(s, d, nil)
 		return d
 	}
-	seats := a.review(s)
-	full := a.fill(s, seats)
-	if s.require && !slices.ContainsFunc(seats, seat.keeps) && slices.ContainsFunc(seats, seat.empty) {
-		for i := range seats {
-			seats[i].got = netip.Addr{}
+	decisions := a.checkHeld(s)
+	full := a.findAddresses(s, decisions)
+	if s.require && !slices.ContainsFunc(decisions, familyDecision.keeps) && slices.ContainsFunc(decisions, familyDecision.empty) {
+		for i := range decisions {
+			decisions[i].got = netip.Addr{}
 		}
 	}
-	a.hold(s, seats)
-	d := a.answer(s, seats)
+	a.assign(s, decisions)
+	d := a.answer(s, decisions)
 	a.setWaiting(s, d, full)
 	return d
 }
@@ -91,7 +91,7 @@ func (a *Allocator) leaveAlone(s *service, stray netip.Addr) Decision {
 	d := Decision{Addresses: slices.Clone(s.held), Foreign: true, Reason: ForeignAddress,
 		Message: config.Verdict(nil, fmt.Sprintf("%s was not given by this controller and is in no pool: left alone", stray), TakeOver(s.key))}
 	for _, addr := range s.held {
-		if b, barred := a.barred.why(addr); barred && b.reason == NodeAddress {
+		if b, excluded := a.exclusions.why(addr); excluded && b.reason == NodeAddress {
 			d.Reason = NodeAddress
 			d.Message = config.Verdict(nil, fmt.Sprintf("%s was not given by this controller and is %s", addr, b.text), TakeOver(s.key))
 			break
@@ -115,92 +115,92 @@ func (a *Allocator) foreign(s *service) (netip.Addr, bool) {
 		return netip.Addr{}, false
 	}
 	for _, addr := range s.held {
-		if a.holdings[addr].at == nil {
+		if a.allocations[addr].segment == nil {
 			return addr, true
 		}
 	}
 	return netip.Addr{}, false
 }
 
-// review sorts what a Service holds by family, without what it cannot keep,
+// checkHeld sorts what a Service holds by family, without what it cannot keep,
 // and says for which families it has to look for an address.
-func (a *Allocator) review(s *service) []seat {
-	seats := make([]seat, 0, len(s.families))
+func (a *Allocator) checkHeld(s *service) []familyDecision {
+	decisions := make([]familyDecision, 0, len(s.families))
 	contradiction := s.contradiction() != nil
 	for _, f := range s.families {
-		t := seat{family: f}
+		t := familyDecision{family: f}
 		for _, addr := range s.held {
 			if familyOf(addr) == f && !a.lost(s, addr) {
 				t.kept = append(t.kept, addr)
 			}
 		}
-		t.asks = contradiction || a.asksForOther(s, t)
-		t.seeks = len(t.kept) == 0 || t.asks
+		t.requestsOther = contradiction || a.asksForOther(s, t)
+		t.needsSearch = len(t.kept) == 0 || t.requestsOther
 		for _, addr := range t.kept {
-			_, move := a.complaint(s, addr)
-			t.seeks = t.seeks || move
+			_, move := a.mismatch(s, addr)
+			t.needsSearch = t.needsSearch || move
 		}
-		seats = append(seats, t)
+		decisions = append(decisions, t)
 	}
-	return seats
+	return decisions
 }
 
 // lost tells whether a Service cannot keep an address because of others who
 // hold it: it has changed so that they do not share any more, or its status
 // showed an address that was theirs.
 func (a *Allocator) lost(s *service, addr netip.Addr) bool {
-	return slices.ContainsFunc(a.rivals(s, addr), func(u *service) bool {
-		return u.ours || !s.ours && seniority(u.standing, s.standing) < 0
+	return slices.ContainsFunc(a.conflictingUsers(s, addr), func(u *service) bool {
+		return u.ours || !s.ours && seniority(u.precedence, s.precedence) < 0
 	})
 }
 
 // asksForOther tells whether a Service asks for another address, or for
 // another pool, than it has in a family.
-func (a *Allocator) asksForOther(s *service, t seat) bool {
+func (a *Allocator) asksForOther(s *service, t familyDecision) bool {
 	if addr, ok := s.wantsAddress(t.family); ok && (len(t.kept) != 1 || t.kept[0] != addr) {
 		return true
 	}
 	names := s.wantsPools()
 	return len(names) > 0 && slices.ContainsFunc(t.kept, func(addr netip.Addr) bool {
-		at := a.holdings[addr].at
-		return at == nil || !slices.Contains(names, at.pool.Name)
+		seg := a.allocations[addr].segment
+		return seg == nil || !slices.Contains(names, seg.pool.Name)
 	})
 }
 
-// complaint says what is wrong with an address that a Service holds, "" if
+// mismatch says what is wrong with an address that a Service holds, "" if
 // nothing, and whether the pool wants such an address replaced.
-func (a *Allocator) complaint(s *service, addr netip.Addr) (text string, move bool) {
-	h := a.holdings[addr]
+func (a *Allocator) mismatch(s *service, addr netip.Addr) (text string, move bool) {
+	h := a.allocations[addr]
 	p := a.byName[a.origins[addr]]
-	if h.at != nil {
-		p = h.at.pool
+	if h.segment != nil {
+		p = h.segment.pool
 	}
 	move = p != nil && p.OnMismatch == config.Reassign
-	if b, barred := a.barred.why(addr); barred {
+	if b, excluded := a.exclusions.why(addr); excluded {
 		return "it is " + b.text, move
 	}
-	if h.at == nil {
+	if h.segment == nil {
 		return "it is in no pool any more", move
 	}
-	if text = a.misfit(s, addr, h.at); text == "" {
+	if text = a.violatedRule(s, addr, h.segment); text == "" {
 		return "", false
 	}
 	return text, move
 }
 
-// misfit says which rule of its pool an address offends that a Service holds,
+// violatedRule says which rule of its pool an address offends that a Service holds,
 // "" if none. Rules about what is given out next are none of them.
-func (a *Allocator) misfit(s *service, addr netip.Addr, at *place) string {
-	p := at.pool
+func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) string {
+	p := seg.pool
 	switch {
 	case p.State == config.Disabled:
 		return p.closed().text
 	case p.avoids(addr):
 		return fmt.Sprintf("pool %q avoids .0 and .255", p.Name)
-	case at.owner == s.key:
+	case seg.owner == s.key:
 		return ""
-	case at.owner != "":
-		return "it is reserved for " + string(at.owner)
+	case seg.owner != "":
+		return "it is reserved for " + string(seg.owner)
 	}
 	requested, _ := s.wantsAddress(familyOf(addr))
 	asked := requested == addr || slices.Contains(s.wantsPools(), p.Name)
@@ -210,33 +210,33 @@ func (a *Allocator) misfit(s *service, addr netip.Addr, at *place) string {
 	return ""
 }
 
-// fill looks for an address for each seat that needs one, and returns the pools
-// that had no room.
-func (a *Allocator) fill(s *service, seats []seat) []string {
+// findAddresses searches for an address of each family that needs one. It returns
+// the pools that had no room.
+func (a *Allocator) findAddresses(s *service, decisions []familyDecision) []string {
 	q := search{Allocator: a, s: s}
 	var families []Family
 	q.gone = slices.Clone(s.held)
-	for _, t := range seats {
+	for _, t := range decisions {
 		q.gone = slices.DeleteFunc(q.gone, func(addr netip.Addr) bool { return slices.Contains(t.kept, addr) })
-		if t.seeks {
+		if t.needsSearch {
 			families = append(families, t.family)
-			q.giving[t.family.index()] = t.kept
-		} else if at := a.holdings[t.kept[0]].at; at != nil && q.anchor == nil {
-			q.anchor = at.pool
+			q.replaced[t.family.index()] = t.kept
+		} else if seg := a.allocations[t.kept[0]].segment; seg != nil && q.preferredPool == nil {
+			q.preferredPool = seg.pool
 		}
 	}
 	q.run(families)
-	for i := range seats {
-		t := &seats[i]
+	for i := range decisions {
+		t := &decisions[i]
 		t.got, t.refused = q.found[t.family.index()], q.refused[t.family.index()]
 	}
 	return q.fullPools
 }
 
-// hold makes a Service hold what is in its seats, in their order.
-func (a *Allocator) hold(s *service, seats []seat) {
+// assign makes a Service hold the addresses of the decisions, in their order.
+func (a *Allocator) assign(s *service, decisions []familyDecision) {
 	var want []netip.Addr
-	for _, t := range seats {
+	for _, t := range decisions {
 		want = append(want, t.addresses()...)
 	}
 	for _, addr := range slices.Clone(s.held) {
@@ -259,9 +259,9 @@ func (a *Allocator) hold(s *service, seats []seat) {
 		}
 	}
 	s.held = want
-	for _, t := range seats {
+	for _, t := range decisions {
 		if t.got.IsValid() && t.keeps() {
-			s.reassigned = !t.asks
+			s.reassigned = !t.requestsOther
 		}
 	}
 }

@@ -215,7 +215,7 @@ func TestB162LargePoolsCostNoMoreThanSmallOnes(t *testing.T) {
 	}
 	for _, u := range w.a.Usage(w.now) {
 		switch {
-		case u.Family == IPv6 && u.Size != most:
+		case u.Family == IPv6 && u.Size != maxCount:
 			t.Errorf("%+v: the size does not saturate", u)
 		case u.Pool == "large" && u.Family == IPv6 && u.Held != 5001:
 			t.Errorf("%+v: 5001 are held", u)
@@ -224,7 +224,7 @@ func TestB162LargePoolsCostNoMoreThanSmallOnes(t *testing.T) {
 		}
 	}
 	// What is free of the /64 is one range, and what a pool avoids is no part of the cost.
-	if n := len(w.a.byName["large"].general[1].rested.ranges()); n != 1 {
+	if n := len(w.a.byName["large"].unreserved[1].ready.ranges()); n != 1 {
 		t.Errorf("the free addresses of a /64 are kept in %d pieces", n)
 	}
 }

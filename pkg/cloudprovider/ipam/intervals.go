@@ -93,7 +93,7 @@ func (s *intervals) pick(order config.Order, start netip.Addr) (netip.Addr, bool
 		last, _ := s.tree.Max()
 		return last.To(), true
 	case config.Hashed:
-		if at, ok := s.upTo(start); ok && at.Contains(start) {
+		if seg, ok := s.upTo(start); ok && seg.Contains(start) {
 			return start, true
 		}
 		if after, ok := s.from(start); ok {

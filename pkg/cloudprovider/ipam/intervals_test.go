@@ -95,10 +95,10 @@ func TestSizes(t *testing.T) {
 		{"192.0.2.1-192.0.3.254", 510, 2},
 		{"0.0.0.0-255.255.255.255", 1 << 32, 1 << 25},
 		{"2001:db8::-2001:db8::1", 2, 0},
-		{"2001:db8::-2001:db8::ffff:ffff:ffff:ffff", most, 0},
-		{"2001:db8::-2001:db8::7fff:ffff:ffff:fffe", most, 0},
-		{"2001:db8::-2001:db8::7fff:ffff:ffff:fffd", most - 1, 0},
-		{"::-ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff", most, 0},
+		{"2001:db8::-2001:db8::ffff:ffff:ffff:ffff", maxCount, 0},
+		{"2001:db8::-2001:db8::7fff:ffff:ffff:fffe", maxCount, 0},
+		{"2001:db8::-2001:db8::7fff:ffff:ffff:fffd", maxCount - 1, 0},
+		{"::-ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff", maxCount, 0},
 	} {
 		r := netipx.MustParseIPRange(tc.span)
 		if got := size(r); got != tc.size {
@@ -108,7 +108,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%s holds %d addresses that end in .0 or .255, not %d", tc.span, got, tc.edges)
 		}
 	}
-	if got := plus(most, most); got != most {
+	if got := plus(maxCount, maxCount); got != maxCount {
 		t.Errorf("the sum of two full counters is %d", got)
 	}
 }

@@ -161,16 +161,16 @@ type Cluster struct {
 // concurrently; the caller serialises them.
 type Allocator struct {
 	layout
-	barred barred
+	exclusions exclusions
 
-	services map[Key]*service
-	holdings map[netip.Addr]*holding
-	origins  map[netip.Addr]string         // the pool that an address in no pool lay in last
-	circles  map[string]map[circle]*common // by sharing key
+	services      map[Key]*service
+	allocations   map[netip.Addr]*allocation
+	origins       map[netip.Addr]string                        // the pool that an address in no pool lay in last
+	sharingGroups map[string]map[sharingGroup]*sharedAddresses // by sharing key
 
-	now     time.Time // of the last call that told it
-	cooling map[netip.Addr]time.Time
-	cooled  []freed // in the order of freeing; stale where cooling differs
+	now           time.Time // of the last call that told it
+	cooling       map[netip.Addr]time.Time
+	cooldownQueue []cooldownEntry // in the order of freeing; stale where cooling differs
 
 	waiting map[*service]Waiter
 	woken   map[*service]struct{} // their answer has changed since Wake
@@ -183,29 +183,29 @@ type Allocator struct {
 // New returns an Allocator without pools in which nothing is held.
 func New() *Allocator {
 	return &Allocator{
-		services: map[Key]*service{},
-		holdings: map[netip.Addr]*holding{},
-		origins:  map[netip.Addr]string{},
-		circles:  map[string]map[circle]*common{},
-		cooling:  map[netip.Addr]time.Time{},
-		waiting:  map[*service]Waiter{},
-		woken:    map[*service]struct{}{},
+		services:      map[Key]*service{},
+		allocations:   map[netip.Addr]*allocation{},
+		origins:       map[netip.Addr]string{},
+		sharingGroups: map[string]map[sharingGroup]*sharedAddresses{},
+		cooling:       map[netip.Addr]time.Time{},
+		waiting:       map[*service]Waiter{},
+		woken:         map[*service]struct{}{},
 	}
 }
 
 // Configure replaces pools and cluster. It moves and takes away nothing:
 // what that means for each Service shows in its next Decide.
 func (a *Allocator) Configure(pools []config.Pool, cluster Cluster) {
-	a.configure(pools, barredBy(cluster))
+	a.configure(pools, exclusionsOf(cluster))
 }
 
-func (a *Allocator) configure(pools []config.Pool, barred barred) {
-	a.layout, a.barred = lay(pools, barred), barred
-	for addr, h := range a.holdings {
-		a.put(addr, h)
+func (a *Allocator) configure(pools []config.Pool, excluded exclusions) {
+	a.layout, a.exclusions = newLayout(pools, excluded), excluded
+	for addr, h := range a.allocations {
+		a.bindToPool(addr, h)
 	}
 	for addr := range a.cooling {
-		a.tire(addr)
+		a.markCooling(addr)
 	}
 	a.changed, a.moreRoom = true, true
 }

@@ -17,97 +17,99 @@ import (
 // pool is a pool with what is free of it.
 type pool struct {
 	config.Pool
-	general      [2]*shelf // by family: what any Service may get
-	size         [2]uint64 // by family: what could be given out, held or not
-	held         [2]int    // by family
-	odd          [2]int    // how many of them would not be given out
+	unreserved   [2]*freeRanges // by family: what any Service may get
+	size         [2]uint64      // by family: what could be given out, held or not
+	held         [2]int         // by family
+	unassignable [2]int         // how many of them would not be given out
 	perNamespace map[string]int
 }
 
-// shelf is what is free of a part of a pool.
-type shelf struct {
-	rested intervals
-	tired  intervals // freed a moment ago: given out last
+// freeRanges are the free addresses of a reservation, or of the unreserved part
+// of a pool.
+type freeRanges struct {
+	ready   intervals
+	cooling intervals // freed a moment ago: given out last
 }
 
-// place is a range of a pool whose addresses lie on one shelf.
-type place struct {
+// segment is a contiguous range of a pool: reserved for one Service, or for none.
+type segment struct {
 	netipx.IPRange
 	pool  *pool
-	shelf *shelf
+	free  *freeRanges
 	owner Key // the only Service that may have them; empty: any
 }
 
 // layout is what pools mean, before anything is held.
 type layout struct {
-	pools    []*pool // in the order of the document
-	tried    []*pool // in the order of priority
-	byName   map[string]*pool
-	places   []place // ascending
-	reserved map[Key][]place
+	pools      []*pool // in the order of the document
+	byPriority []*pool // in the order of priority
+	byName     map[string]*pool
+	segments   []segment // ascending
+	reserved   map[Key][]segment
 }
 
-// lay works out a layout. Addresses that are barred are on no shelf.
-func lay(pools []config.Pool, barred barred) layout {
-	l := layout{byName: map[string]*pool{}, reserved: map[Key][]place{}}
+// newLayout splits pools into segments. All addresses but the excluded ones are
+// free.
+func newLayout(pools []config.Pool, excluded exclusions) layout {
+	l := layout{byName: map[string]*pool{}, reserved: map[Key][]segment{}}
 	for _, c := range pools {
 		p := &pool{Pool: c, perNamespace: map[string]int{}}
 		l.pools = append(l.pools, p)
 		l.byName[c.Name] = p
-		l.places = append(l.places, p.places()...)
+		l.segments = append(l.segments, p.segments()...)
 	}
-	slices.SortFunc(l.places, func(a, b place) int { return a.From().Compare(b.From()) })
-	for _, at := range l.places {
-		if at.owner != "" {
-			l.reserved[at.owner] = append(l.reserved[at.owner], at)
+	slices.SortFunc(l.segments, func(a, b segment) int { return a.From().Compare(b.From()) })
+	for _, seg := range l.segments {
+		if seg.owner != "" {
+			l.reserved[seg.owner] = append(l.reserved[seg.owner], seg)
 		}
 	}
 	for _, own := range l.reserved {
-		slices.SortStableFunc(own, func(a, b place) int { return cmp.Compare(b.pool.Priority, a.pool.Priority) })
+		slices.SortStableFunc(own, func(a, b segment) int { return cmp.Compare(b.pool.Priority, a.pool.Priority) })
 	}
-	l.tried = slices.Clone(l.pools)
-	slices.SortStableFunc(l.tried, func(a, b *pool) int { return cmp.Compare(b.Priority, a.Priority) })
-	l.bar(barred)
+	l.byPriority = slices.Clone(l.pools)
+	slices.SortStableFunc(l.byPriority, func(a, b *pool) int { return cmp.Compare(b.Priority, a.Priority) })
+	l.exclude(excluded)
 	return l
 }
 
-// at returns the place of an address, nil if it is in no pool.
-func (l *layout) at(addr netip.Addr) *place {
+// segmentOf returns the segment of an address, nil if it is in no pool.
+func (l *layout) segmentOf(addr netip.Addr) *segment {
 	if addr.Zone() != "" {
 		return nil // valid on one node only
 	}
-	i, found := slices.BinarySearchFunc(l.places, addr, func(p place, a netip.Addr) int { return p.From().Compare(a) })
+	i, found := slices.BinarySearchFunc(l.segments, addr, func(p segment, a netip.Addr) int { return p.From().Compare(a) })
 	if !found {
 		i--
 	}
-	if i < 0 || !l.places[i].Contains(addr) {
+	if i < 0 || !l.segments[i].Contains(addr) {
 		return nil
 	}
-	return &l.places[i]
+	return &l.segments[i]
 }
 
-// places fills the shelves with all addresses of the pool and returns what
-// lies where.
-func (p *pool) places() []place {
-	p.general = [2]*shelf{{}, {}}
+// segments splits the pool by its reservations, and marks all its addresses as
+// free.
+func (p *pool) segments() []segment {
+	p.unreserved = [2]*freeRanges{{}, {}}
 	for _, r := range p.Ranges {
 		i := familyOf(r.From()).index()
-		p.general[i].rested.add(r)
+		p.unreserved[i].ready.add(r)
 		p.size[i] = plus(p.size[i], p.countable(r))
 	}
-	var out []place
+	var out []segment
 	for _, reservation := range p.Reservations {
 		owner := Key(reservation.Namespace + "/" + reservation.Name)
 		for _, r := range reservation.Ranges {
-			p.general[familyOf(r.From()).index()].rested.cut(r)
-			own := &shelf{}
-			own.rested.add(r)
-			out = append(out, place{r, p, own, owner})
+			p.unreserved[familyOf(r.From()).index()].ready.cut(r)
+			own := &freeRanges{}
+			own.ready.add(r)
+			out = append(out, segment{r, p, own, owner})
 		}
 	}
-	for _, shelf := range p.general {
-		for _, r := range shelf.rested.ranges() {
-			out = append(out, place{r, p, shelf, ""})
+	for _, free := range p.unreserved {
+		for _, r := range free.ready.ranges() {
+			out = append(out, segment{r, p, free, ""})
 		}
 	}
 	return out
@@ -128,11 +130,11 @@ func (p *pool) avoids(addr netip.Addr) bool {
 	return p.AvoidBuggyIPs && edge(addr)
 }
 
-// pick returns the address of a shelf of the pool that is next for a Service.
-// What the pool avoids goes off the shelf when it is come across, once.
-func (p *pool) pick(from *shelf, f Family, key Key) (netip.Addr, bool) {
+// pick returns the next free address for a Service. It removes the addresses that
+// the pool avoids as it meets them.
+func (p *pool) pick(from *freeRanges, f Family, key Key) (netip.Addr, bool) {
 	start := p.start(f, key)
-	for _, set := range []*intervals{&from.rested, &from.tired} {
+	for _, set := range []*intervals{&from.ready, &from.cooling} {
 		for {
 			addr, ok := set.pick(p.Order, start)
 			if !ok {
@@ -211,8 +213,8 @@ func (p *pool) serves(s *service, asked bool) *refusal {
 // notFor says that the pool is not for a namespace, and for which it is.
 func (p *pool) notFor(namespace string) string {
 	var rules []string
-	if n := len(p.Namespaces); n > named {
-		rules = append(rules, fmt.Sprintf("namespaces: %s and %d more", strings.Join(p.Namespaces[:named], ", "), n-named))
+	if n := len(p.Namespaces); n > maxNamed {
+		rules = append(rules, fmt.Sprintf("namespaces: %s and %d more", strings.Join(p.Namespaces[:maxNamed], ", "), n-maxNamed))
 	} else if n > 0 {
 		rules = append(rules, "namespaces: "+strings.Join(p.Namespaces, ", "))
 	}
@@ -224,11 +226,11 @@ func (p *pool) notFor(namespace string) string {
 
 // selectorText returns a selector as people read it.
 func selectorText(s config.Selector) string {
-	var any []string
+	var texts []string
 	for _, one := range s {
-		any = append(any, one.String())
+		texts = append(texts, one.String())
 	}
-	return strings.Join(any, " or ")
+	return strings.Join(texts, " or ")
 }
 
 func (p *pool) forNamespace(s *service) bool {

@@ -11,7 +11,7 @@ func (q *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
 	if p.MaxPerNamespace == 0 {
 		return nil
 	}
-	if h := q.holdings[addr]; h != nil && h.inNamespace(q.s.namespace()) {
+	if h := q.allocations[addr]; h != nil && h.inNamespace(q.s.namespace()) {
 		return nil
 	}
 	if !p.full(q.s.namespace(), q.givesBack(p, f)) {
@@ -24,27 +24,27 @@ func (q *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
 // givesBack returns by how many addresses the namespace will have less of a
 // pool if the Service gets one of family f, that one not counted.
 func (q *search) givesBack(p *pool, f Family) int {
-	n := q.alone(p, q.s.leaving) + q.alone(p, q.gone) + q.alone(p, q.giving[f.index()])
+	n := q.countExclusive(p, q.s.dropped) + q.countExclusive(p, q.gone) + q.countExclusive(p, q.replaced[f.index()])
 	for other, addr := range q.found {
 		if !addr.IsValid() {
 			continue
 		}
-		n += q.alone(p, q.giving[other])
-		if h := q.holdings[addr]; q.at(addr).pool == p && (h == nil || !h.inNamespace(q.s.namespace())) {
+		n += q.countExclusive(p, q.replaced[other])
+		if h := q.allocations[addr]; q.segmentOf(addr).pool == p && (h == nil || !h.inNamespace(q.s.namespace())) {
 			n--
 		}
 	}
 	return n
 }
 
-// alone returns how many of some addresses are of a pool and not kept in the
+// countExclusive returns how many of some addresses are of a pool and not kept in the
 // namespace by another Service.
-func (q *search) alone(p *pool, addresses []netip.Addr) int {
+func (q *search) countExclusive(p *pool, addresses []netip.Addr) int {
 	n := 0
 	for _, addr := range addresses {
-		h := q.holdings[addr]
+		h := q.allocations[addr]
 		another := func(u *service) bool { return u != q.s && u.namespace() == q.s.namespace() }
-		if h.at != nil && h.at.pool == p && !slices.ContainsFunc(h.holders, another) {
+		if h.segment != nil && h.segment.pool == p && !slices.ContainsFunc(h.holders, another) {
 			n++
 		}
 	}

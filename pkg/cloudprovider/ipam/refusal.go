@@ -30,12 +30,12 @@ func (r *refusal) about(addr netip.Addr) *refusal {
 	return r
 }
 
-// graver lists the reasons that several pools can have, the most telling
+// reasonOrder lists the reasons that several pools can have, the most telling
 // first: a Service waits for the one that came closest to serving it.
-var graver = [...]Reason{PoolExhausted, QuotaExceeded, FamilyUnavailable, NamespaceNotAllowed, NoPool}
+var reasonOrder = [...]Reason{PoolExhausted, QuotaExceeded, FamilyUnavailable, NamespaceNotAllowed, NoPool}
 
-// named is how many pools a message names.
-const named = 5
+// maxNamed is how many pools a message names.
+const maxNamed = 5
 
 // noneOf sums up why no pool gave an address of a family.
 func noneOf(f Family, why []*refusal) *refusal {
@@ -44,7 +44,7 @@ func noneOf(f Family, why []*refusal) *refusal {
 	}
 	sum := &refusal{}
 	var texts []string
-	for _, reason := range graver {
+	for _, reason := range reasonOrder {
 		for _, no := range why {
 			if no.reason != reason {
 				continue
@@ -54,8 +54,8 @@ func noneOf(f Family, why []*refusal) *refusal {
 			texts = append(texts, no.text)
 		}
 	}
-	if more := len(texts) - named; more > 0 {
-		texts = append(texts[:named], fmt.Sprintf("and %d more", more))
+	if more := len(texts) - maxNamed; more > 0 {
+		texts = append(texts[:maxNamed], fmt.Sprintf("and %d more", more))
 	}
 	sum.text = fmt.Sprintf("no %s address: %s", f, strings.Join(texts, ", "))
 	return sum

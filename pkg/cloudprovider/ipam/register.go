@@ -8,23 +8,23 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// learn takes in a request, and what the status shows where that counts: of
-// a Service that holds nothing of ours. Else we know better.
-func (a *Allocator) learn(r Request) *service {
+// upsert records a request. It believes the status only of a Service that holds
+// nothing from us.
+func (a *Allocator) upsert(r Request) *service {
 	s := a.services[r.Key]
 	if s == nil {
-		s = &service{standing: standingOf(r), terms: termsOf(r)}
+		s = &service{precedence: precedenceOf(r), spec: specOf(r)}
 		a.services[r.Key] = s
 		a.register(s, r)
 		return s
 	}
-	a.agree(s, termsOf(r))
+	a.updateSpec(s, specOf(r))
 	switch {
 	case s.ours && len(r.Given) > 0:
 		s.since = microsOf(r.HeldSince)
-	case !s.ours && len(s.leaving) == 0 && !slices.Equal(s.held, distinct(r.Held)):
+	case !s.ours && len(s.dropped) == 0 && !slices.Equal(s.held, distinct(r.Held)):
 		a.dropAll(s)
-		a.vacateAll(s)
+		a.releaseDropped(s)
 		// We know that we gave it nothing, whatever its condition says: that was
 		// written by others, for instance by a leader that had been frozen.
 		r.Given = nil
@@ -33,20 +33,20 @@ func (a *Allocator) learn(r Request) *service {
 	return s
 }
 
-// agree replaces the terms of a Service.
-func (a *Allocator) agree(s *service, t terms) {
-	if s.alike(&t) && slices.Equal(s.ports, t.ports) {
-		s.terms = t
+// updateSpec replaces the spec of a Service.
+func (a *Allocator) updateSpec(s *service, t spec) {
+	if s.sameSharing(&t) && slices.Equal(s.ports, t.ports) {
+		s.spec = t
 		return
 	}
 	for _, addr := range s.held {
 		a.unshare(s, addr)
 	}
-	s.terms = t
+	s.spec = t
 	for _, addr := range s.held {
 		a.share(s, addr)
 	}
-	for _, addr := range slices.Concat(s.held, s.leaving) {
+	for _, addr := range slices.Concat(s.held, s.dropped) {
 		a.markChanged(addr, true)
 	}
 }
@@ -57,16 +57,16 @@ func (a *Allocator) agree(s *service, t terms) {
 // beside what we gave, and the next decision sorts it out; only what is about to
 // become free is not for it.
 func (a *Allocator) register(s *service, r Request) {
-	s.standing = standingOf(r)
+	s.precedence = precedenceOf(r)
 	shown := r.Held
 	if s.ours {
 		shown = addressesOf(r.Given)
 	}
 	for _, addr := range distinct(shown) {
-		rivals := a.rivals(s, addr)
-		late := !s.ours && len(rivals) == 0 && a.obstacle(s, addr) != nil
+		rivals := a.conflictingUsers(s, addr)
+		late := !s.ours && len(rivals) == 0 && a.firstConflict(s, addr) != nil
 		a.claim(s, addr)
-		if s.ours && slices.ContainsFunc(rivals, func(u *service) bool { return seniority(u.standing, s.standing) < 0 }) || late {
+		if s.ours && slices.ContainsFunc(rivals, func(u *service) bool { return seniority(u.precedence, s.precedence) < 0 }) || late {
 			a.drop(s, addr)
 			continue
 		}
@@ -77,13 +77,13 @@ func (a *Allocator) register(s *service, r Request) {
 			}
 		}
 	}
-	a.recall(r.Given)
+	a.restoreOrigins(r.Given)
 }
 
-// recall notes from which pools addresses were given that are in none now.
-func (a *Allocator) recall(given []config.Confirmation) {
+// restoreOrigins notes from which pools addresses were given that are in none now.
+func (a *Allocator) restoreOrigins(given []config.Confirmation) {
 	for _, c := range given {
-		if h := a.holdings[c.Address]; h != nil && h.at == nil && c.Pool != "" {
+		if h := a.allocations[c.Address]; h != nil && h.segment == nil && c.Pool != "" {
 			a.origins[c.Address] = c.Pool
 		}
 	}
@@ -104,16 +104,16 @@ func addressesOf(given []config.Confirmation) []netip.Addr {
 // after its Release.
 func (a *Allocator) Restore(requests []Request) {
 	oldest := slices.Clone(requests)
-	slices.SortFunc(oldest, func(a, b Request) int { return seniority(standingOf(a), standingOf(b)) })
+	slices.SortFunc(oldest, func(a, b Request) int { return seniority(precedenceOf(a), precedenceOf(b)) })
 	for _, r := range oldest {
-		a.learn(r)
+		a.upsert(r)
 	}
 }
 
 // Release forgets a Service: what it held is free (and for 30 s chosen last),
 // and it waits no longer.
 func (a *Allocator) Release(key Key, now time.Time) {
-	a.rest(now)
+	a.expireCooldowns(now)
 	s := a.services[key]
 	if s == nil {
 		return
@@ -121,7 +121,7 @@ func (a *Allocator) Release(key Key, now time.Time) {
 	delete(a.waiting, s)
 	delete(a.woken, s)
 	a.dropAll(s)
-	a.vacateAll(s)
+	a.releaseDropped(s)
 	delete(a.services, key)
 }
 

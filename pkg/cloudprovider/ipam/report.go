@@ -37,14 +37,14 @@ type Usage struct {
 // only as long as they are held nevertheless, so that what is not held can be
 // given out.
 func (a *Allocator) Usage(now time.Time) []Usage {
-	a.rest(now)
+	a.expireCooldowns(now)
 	cooling := map[*pool]*[2]int{}
 	for addr := range a.cooling {
-		if at := a.at(addr); at != nil && a.offered(at, addr) {
-			if cooling[at.pool] == nil {
-				cooling[at.pool] = new([2]int)
+		if seg := a.segmentOf(addr); seg != nil && a.assignable(seg, addr) {
+			if cooling[seg.pool] == nil {
+				cooling[seg.pool] = new([2]int)
 			}
-			cooling[at.pool][familyOf(addr).index()]++
+			cooling[seg.pool][familyOf(addr).index()]++
 		}
 	}
 	var out []Usage
@@ -53,7 +53,7 @@ func (a *Allocator) Usage(now time.Time) []Usage {
 			if len(p.of(f)) == 0 {
 				continue
 			}
-			u := Usage{Pool: p.Name, Family: f, Size: plus(p.size[f.index()], uint64(p.odd[f.index()])), Held: p.held[f.index()]}
+			u := Usage{Pool: p.Name, Family: f, Size: plus(p.size[f.index()], uint64(p.unassignable[f.index()])), Held: p.held[f.index()]}
 			if c := cooling[p]; c != nil {
 				u.Cooling = c[f.index()]
 			}
@@ -73,14 +73,14 @@ type Holding struct {
 // Holdings returns all held addresses in ascending order.
 func (a *Allocator) Holdings() []Holding {
 	var out []Holding
-	for _, addr := range slices.SortedFunc(maps.Keys(a.holdings), netip.Addr.Compare) {
+	for _, addr := range slices.SortedFunc(maps.Keys(a.allocations), netip.Addr.Compare) {
 		holders := a.Holders(addr)
 		if len(holders) == 0 {
 			continue
 		}
 		h := Holding{Address: addr, Services: holders}
-		if at := a.holdings[addr].at; at != nil {
-			h.Pool = at.pool.Name
+		if seg := a.allocations[addr].segment; seg != nil {
+			h.Pool = seg.pool.Name
 		}
 		out = append(out, h)
 	}
@@ -124,7 +124,7 @@ type Loss struct {
 // once.
 func (a *Allocator) Losses(pools []config.Pool, excluded ...netipx.IPRange) []Loss {
 	trial := a.copy()
-	trial.configure(pools, barred{a.barred.others, excluded})
+	trial.configure(pools, exclusions{a.exclusions.hosts, excluded})
 	var services []*service
 	for _, s := range a.waitingByAge() {
 		services = append(services, trial.services[s.key])
@@ -139,7 +139,7 @@ func (a *Allocator) Losses(pools []config.Pool, excluded ...netipx.IPRange) []Lo
 	var held, out []Loss
 	for _, s := range services {
 		for _, addr := range a.Assigned(s.key) {
-			why, _ := trial.complaint(s, addr)
+			why, _ := trial.mismatch(s, addr)
 			held = append(held, Loss{Key: s.key, Address: addr, Message: why})
 		}
 	}
@@ -160,12 +160,12 @@ func (a *Allocator) Losses(pools []config.Pool, excluded ...netipx.IPRange) []Lo
 func (a *Allocator) decideAll(services []*service) {
 	for _, s := range services {
 		a.decide(s)
-		a.vacateAll(s)
+		a.releaseDropped(s)
 	}
 	for a.moreRoom {
 		a.retryWaiting()
 		for _, s := range services {
-			a.vacateAll(s)
+			a.releaseDropped(s)
 		}
 	}
 }
@@ -189,23 +189,23 @@ func (a *Allocator) copy() *Allocator {
 	out.now = a.now
 	twins := make(map[*service]*service, len(a.services))
 	for key, s := range a.services {
-		twin := &service{standing: s.standing, terms: s.terms, held: slices.Clone(s.held), leaving: slices.Clone(s.leaving)}
+		twin := &service{precedence: s.precedence, spec: s.spec, held: slices.Clone(s.held), dropped: slices.Clone(s.dropped)}
 		out.services[key], twins[s] = twin, twin
 	}
 	out.origins = maps.Clone(a.origins)
-	for addr, h := range a.holdings {
-		if h.at != nil {
-			out.origins[addr] = h.at.pool.Name
+	for addr, h := range a.allocations {
+		if h.segment != nil {
+			out.origins[addr] = h.segment.pool.Name
 		}
-		own := &holding{}
+		own := &allocation{}
 		for _, s := range h.holders {
 			own.holders = append(own.holders, twins[s])
 		}
-		out.holdings[addr] = own
+		out.allocations[addr] = own
 		for s := range out.users(addr) {
 			out.share(s, addr)
 		}
 	}
-	out.cooling, out.cooled = maps.Clone(a.cooling), slices.Clone(a.cooled)
+	out.cooling, out.cooldownQueue = maps.Clone(a.cooling), slices.Clone(a.cooldownQueue)
 	return out
 }

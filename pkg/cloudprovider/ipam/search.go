@@ -11,10 +11,10 @@ import (
 // nothing.
 type search struct {
 	*Allocator
-	s      *service
-	gone   []netip.Addr    // what the Service gives up anyway
-	giving [2][]netip.Addr // by family: what it gives up if something is found
-	anchor *pool           // the pool of its other address, if it has one
+	s             *service
+	gone          []netip.Addr    // what the Service gives up anyway
+	replaced      [2][]netip.Addr // by family: what it gives up if something is found
+	preferredPool *pool           // the pool of its other address, if it has one
 
 	pools  []*pool    // may be asked for addresses, in this order
 	others []*refusal // why the other pools may not
@@ -36,7 +36,7 @@ func (q *search) run(families []Family) {
 		return
 	}
 	q.choosePools()
-	anchor := q.anchor
+	anchor := q.preferredPool
 	if q.try(families, true) || len(families) < 2 {
 		return
 	}
@@ -47,7 +47,7 @@ func (q *search) run(families []Family) {
 		order []Family
 		share bool
 	}{{backwards, true}, {families, false}, {backwards, false}} {
-		q.anchor = anchor
+		q.preferredPool = anchor
 		if q.try(other.order, other.share) {
 			return
 		}
@@ -68,13 +68,13 @@ func (q *search) try(families []Family, share bool) bool {
 		}
 	}
 	if share {
-		for _, f := range q.vacant(families) {
-			if addr, ok := q.shareable(q.s, f, q.suits); ok {
+		for _, f := range q.undecided(families) {
+			if addr, ok := q.shareable(q.s, f, q.mayShare); ok {
 				q.take(f, addr)
 			}
 		}
 	}
-	q.fromPools(q.vacant(families))
+	q.fromPools(q.undecided(families))
 	for _, no := range q.refused {
 		if no != nil {
 			q.fullPools = append(q.fullPools, no.fullPools...)
@@ -83,8 +83,8 @@ func (q *search) try(families []Family, share bool) bool {
 	return q.refused == [2]*refusal{}
 }
 
-// vacant returns the families without an answer yet.
-func (q *search) vacant(families []Family) []Family {
+// undecided returns the families without an answer yet.
+func (q *search) undecided(families []Family) []Family {
 	var out []Family
 	for _, f := range families {
 		if i := f.index(); !q.found[i].IsValid() && q.refused[i] == nil {
@@ -96,8 +96,8 @@ func (q *search) vacant(families []Family) []Family {
 
 func (q *search) take(f Family, addr netip.Addr) {
 	q.found[f.index()] = addr
-	if at := q.at(addr); q.anchor == nil && at != nil {
-		q.anchor = at.pool
+	if seg := q.segmentOf(addr); q.preferredPool == nil && seg != nil {
+		q.preferredPool = seg.pool
 	}
 }
 
@@ -114,7 +114,7 @@ func (q *search) choosePools() {
 		}
 		return
 	}
-	for _, p := range q.tried {
+	for _, p := range q.byPriority {
 		q.consider(p, false)
 	}
 }
@@ -137,69 +137,69 @@ func (q *search) consider(p *pool, asked bool) {
 // request takes the very address that the Service asks for, or says what is
 // wrong with it.
 func (q *search) request(f Family, addr netip.Addr) {
-	if no := q.judge(f, addr); no != nil {
+	if no := q.checkRequested(f, addr); no != nil {
 		q.refused[f.index()] = no
 		return
 	}
 	q.take(f, addr)
 }
 
-func (q *search) judge(f Family, addr netip.Addr) *refusal {
-	at := q.at(addr)
-	if at == nil {
-		return refuse(AddressNotInPool, "%s is not in any pool%s", addr, q.known(addr))
+func (q *search) checkRequested(f Family, addr netip.Addr) *refusal {
+	seg := q.segmentOf(addr)
+	if seg == nil {
+		return refuse(AddressNotInPool, "%s is not in any pool%s", addr, q.specialUse(addr))
 	}
-	if b, barred := q.barred.why(addr); barred {
+	if b, excluded := q.exclusions.why(addr); excluded {
 		return refuse(b.reason, "%s is %s", addr, b.text)
 	}
-	if !q.among(at.pool) {
-		return refuse(AddressNotInPool, "%s is in pool %q, which is not requested", addr, at.pool.Name)
+	if !q.poolRequested(seg.pool) {
+		return refuse(AddressNotInPool, "%s is in pool %q, which is not requested", addr, seg.pool.Name)
 	}
-	if no := q.permits(at, addr); no != nil {
+	if no := q.permits(seg, addr); no != nil {
 		return no.about(addr)
 	}
-	if at.owner == "" {
-		if no := q.quota(at.pool, f, addr); no != nil {
+	if seg.owner == "" {
+		if no := q.quota(seg.pool, f, addr); no != nil {
 			return no
 		}
 	}
-	if other := q.obstacle(q.s, addr); other != nil {
-		return q.s.clash(addr, other).noRoomIn(at.pool)
+	if other := q.firstConflict(q.s, addr); other != nil {
+		return q.s.explainConflict(addr, other).noRoomIn(seg.pool)
 	}
 	return nil
 }
 
-// among tells whether a pool is one of those that the Service names, if it
+// poolRequested tells whether a pool is one of those that the Service names, if it
 // names any.
-func (q *search) among(p *pool) bool {
+func (q *search) poolRequested(p *pool) bool {
 	names := q.s.wantsPools()
 	return len(names) == 0 || slices.Contains(names, p.Name)
 }
 
 // permits says which rule of its pool keeps an address from a Service that
 // asks for it, nil if none.
-func (q *search) permits(at *place, addr netip.Addr) *refusal {
-	if no := at.pool.closed(); no != nil {
+func (q *search) permits(seg *segment, addr netip.Addr) *refusal {
+	if no := seg.pool.closed(); no != nil {
 		return no
 	}
-	if at.pool.avoids(addr) {
-		return refuse(AddressNotInPool, "pool %q avoids .0 and .255", at.pool.Name)
+	if seg.pool.avoids(addr) {
+		return refuse(AddressNotInPool, "pool %q avoids .0 and .255", seg.pool.Name)
 	}
-	if at.owner == q.s.key {
+	if seg.owner == q.s.key {
 		return nil
 	}
-	if no := at.pool.serves(q.s, true); no != nil {
+	if no := seg.pool.serves(q.s, true); no != nil {
 		return no
 	}
-	if at.owner != "" {
-		return refuse(AddressInUse, "it is reserved for %s", at.owner)
+	if seg.owner != "" {
+		return refuse(AddressInUse, "it is reserved for %s", seg.owner)
 	}
 	return nil
 }
 
-// known adds what else is known of an address in no pool.
-func (q *search) known(addr netip.Addr) string {
-	if b, barred := q.barred.why(addr); barred {
+// specialUse adds what else is known of an address in no pool.
+func (q *search) specialUse(addr netip.Addr) string {
+	if b, excluded := q.exclusions.why(addr); excluded {
 		return ": it is " + b.text
 	}
 	if use := config.SpecialPurpose(addr); use != "" {
@@ -210,33 +210,33 @@ func (q *search) known(addr netip.Addr) string {
 
 // reservation returns an address that is kept for the Service and free.
 func (q *search) reservation(f Family) (netip.Addr, bool) {
-	for _, at := range q.reserved[q.s.key] {
-		if familyOf(at.From()) != f || at.pool.closed() != nil || !q.among(at.pool) {
+	for _, seg := range q.reserved[q.s.key] {
+		if familyOf(seg.From()) != f || seg.pool.closed() != nil || !q.poolRequested(seg.pool) {
 			continue
 		}
-		if addr, ok := at.pool.pick(at.shelf, f, q.s.key); ok {
+		if addr, ok := seg.pool.pick(seg.free, f, q.s.key); ok {
 			return addr, true
 		}
 	}
 	return netip.Addr{}, false
 }
 
-// suits tells whether the Service may have an address that others hold
+// mayShare tells whether the Service may have an address that others hold
 // because of its sharing key. To carry the key is to ask for the address, so a
 // pool need not give out addresses by itself. What others have only written to
 // a status is not shared before it is adopted.
-func (q *search) suits(addr netip.Addr) bool {
-	at := q.at(addr)
-	if at == nil || !q.offered(at, addr) || at.pool.closed() != nil || !q.among(at.pool) || !q.given(addr) {
+func (q *search) mayShare(addr netip.Addr) bool {
+	seg := q.segmentOf(addr)
+	if seg == nil || !q.assignable(seg, addr) || seg.pool.closed() != nil || !q.poolRequested(seg.pool) || !q.given(addr) {
 		return false
 	}
-	if at.owner != "" {
-		return at.owner == q.s.key
+	if seg.owner != "" {
+		return seg.owner == q.s.key
 	}
-	if at.pool.serves(q.s, len(q.s.wantsPools()) > 0) != nil {
+	if seg.pool.serves(q.s, len(q.s.wantsPools()) > 0) != nil {
 		return false
 	}
-	no := q.quota(at.pool, familyOf(addr), addr)
+	no := q.quota(seg.pool, familyOf(addr), addr)
 	if no != nil {
 		q.fullPools = append(q.fullPools, no.fullPools...)
 	}
@@ -247,8 +247,8 @@ func (q *search) suits(addr netip.Addr) bool {
 // one pool if possible.
 func (q *search) fromPools(families []Family) {
 	pools := q.pools
-	if i := slices.Index(pools, q.anchor); i > 0 {
-		pools = slices.Concat([]*pool{q.anchor}, pools[:i], pools[i+1:])
+	if i := slices.Index(pools, q.preferredPool); i > 0 {
+		pools = slices.Concat([]*pool{q.preferredPool}, pools[:i], pools[i+1:])
 	}
 	if len(families) == 2 {
 		for _, p := range pools {
@@ -288,7 +288,7 @@ func (q *search) fromFirst(pools []*pool, f Family) {
 	no := noneOf(f, why)
 	if q.s.sharing != nil {
 		if addr, other := q.unsharable(q.s, f); other != nil {
-			no.text += "; " + q.s.clash(addr, other).text
+			no.text += "; " + q.s.explainConflict(addr, other).text
 		}
 	}
 	q.refused[f.index()] = no
@@ -302,7 +302,7 @@ func (q *search) free(p *pool, f Family) (netip.Addr, *refusal) {
 	if no := q.quota(p, f, netip.Addr{}); no != nil {
 		return netip.Addr{}, no
 	}
-	addr, ok := p.pick(p.general[f.index()], f, q.s.key)
+	addr, ok := p.pick(p.unreserved[f.index()], f, q.s.key)
 	if !ok {
 		return addr, refuse(PoolExhausted, "pool %q has no %s address free (of %d)", p.Name, f, p.size[f.index()]).noRoomIn(p)
 	}

@@ -5,40 +5,39 @@ import (
 	"slices"
 )
 
-// circle names the Services with a sharing key that may share addresses,
+// sharingGroup names the Services with a sharing key that may share addresses,
 // ports permitting, and their addresses of one family.
-type circle struct {
+type sharingGroup struct {
 	sharing
 	family Family
 }
 
-// common is what a circle holds.
-type common struct {
+// sharedAddresses are the addresses that a sharing group holds.
+type sharedAddresses struct {
 	addresses []netip.Addr // ascending
 	ports     map[Port]int // on how many of the addresses it is in use
 }
 
-// circle must not be called for a Service without a sharing key.
-func (s *service) circle(f Family) circle {
-	return circle{*s.sharing, f}
+// sharingGroup must not be called for a Service without a sharing key.
+func (s *service) sharingGroup(f Family) sharingGroup {
+	return sharingGroup{*s.sharing, f}
 }
 
-// share enters an address that a Service has begun to hold, or holds under
-// new terms, in its circle.
+// share adds an address that a Service holds to its sharing group.
 func (a *Allocator) share(s *service, addr netip.Addr) {
 	if s.sharing == nil {
 		return
 	}
-	id := s.circle(familyOf(addr))
-	circles := a.circles[id.key]
-	if circles == nil {
-		circles = map[circle]*common{}
-		a.circles[id.key] = circles
+	id := s.sharingGroup(familyOf(addr))
+	groups := a.sharingGroups[id.key]
+	if groups == nil {
+		groups = map[sharingGroup]*sharedAddresses{}
+		a.sharingGroups[id.key] = groups
 	}
-	c := circles[id]
+	c := groups[id]
 	if c == nil {
-		c = &common{ports: map[Port]int{}}
-		circles[id] = c
+		c = &sharedAddresses{ports: map[Port]int{}}
+		groups[id] = c
 	}
 	if i, found := slices.BinarySearchFunc(c.addresses, addr, netip.Addr.Compare); !found {
 		c.addresses = slices.Insert(c.addresses, i, addr)
@@ -48,14 +47,14 @@ func (a *Allocator) share(s *service, addr netip.Addr) {
 	}
 }
 
-// unshare undoes share, with the same terms. The address must not count the
+// unshare undoes share, with the same spec. The address must not count the
 // Service as a user any more, unless it is about to be entered again.
 func (a *Allocator) unshare(s *service, addr netip.Addr) {
 	if s.sharing == nil {
 		return
 	}
-	id := s.circle(familyOf(addr))
-	c := a.circles[id.key][id]
+	id := s.sharingGroup(familyOf(addr))
+	c := a.sharingGroups[id.key][id]
 	for _, port := range s.ports {
 		if c.ports[port]--; c.ports[port] == 0 {
 			delete(c.ports, port)
@@ -63,7 +62,7 @@ func (a *Allocator) unshare(s *service, addr netip.Addr) {
 	}
 	another := false
 	for u := range a.users(addr) {
-		another = another || u != s && u.alike(&s.terms)
+		another = another || u != s && u.sameSharing(&s.spec)
 	}
 	if !another {
 		if i, found := slices.BinarySearchFunc(c.addresses, addr, netip.Addr.Compare); found {
@@ -71,10 +70,10 @@ func (a *Allocator) unshare(s *service, addr netip.Addr) {
 		}
 	}
 	if len(c.addresses) == 0 {
-		delete(a.circles[id.key], id)
+		delete(a.sharingGroups[id.key], id)
 	}
-	if len(a.circles[id.key]) == 0 {
-		delete(a.circles, id.key)
+	if len(a.sharingGroups[id.key]) == 0 {
+		delete(a.sharingGroups, id.key)
 	}
 }
 
@@ -84,12 +83,12 @@ func (a *Allocator) shareable(s *service, f Family, suits func(netip.Addr) bool)
 	if s.sharing == nil {
 		return netip.Addr{}, false
 	}
-	c := a.circles[s.sharing.key][s.circle(f)]
-	if c == nil || c.crowded(s.ports) {
+	c := a.sharingGroups[s.sharing.key][s.sharingGroup(f)]
+	if c == nil || c.portTakenEverywhere(s.ports) {
 		return netip.Addr{}, false
 	}
 	for _, addr := range c.addresses {
-		if !slices.Contains(s.held, addr) && a.obstacle(s, addr) == nil && suits(addr) {
+		if !slices.Contains(s.held, addr) && a.firstConflict(s, addr) == nil && suits(addr) {
 			return addr, true
 		}
 	}
@@ -99,7 +98,7 @@ func (a *Allocator) shareable(s *service, f Family, suits func(netip.Addr) bool)
 // unsharable returns the lowest address that is held under the sharing key of
 // a Service and that it cannot share all the same, and who is in its way.
 func (a *Allocator) unsharable(s *service, f Family) (lowest netip.Addr, holder *service) {
-	for id, c := range a.circles[s.sharing.key] {
+	for id, c := range a.sharingGroups[s.sharing.key] {
 		if id.family != f {
 			continue
 		}
@@ -107,7 +106,7 @@ func (a *Allocator) unsharable(s *service, f Family) (lowest netip.Addr, holder 
 			if holder != nil && lowest.Less(addr) {
 				break
 			}
-			if other := a.obstacle(s, addr); other != nil {
+			if other := a.firstConflict(s, addr); other != nil {
 				lowest, holder = addr, other
 				break
 			}
@@ -116,16 +115,16 @@ func (a *Allocator) unsharable(s *service, f Family) (lowest netip.Addr, holder 
 	return lowest, holder
 }
 
-// crowded tells whether one of the ports is in use on every address: then
+// portTakenEverywhere tells whether one of the ports is in use on every address: then
 // there is no need to look at each.
-func (c *common) crowded(ports []Port) bool {
+func (c *sharedAddresses) portTakenEverywhere(ports []Port) bool {
 	return slices.ContainsFunc(ports, func(p Port) bool { return c.ports[p] >= len(c.addresses) })
 }
 
-// obstacle returns the first Service, by name, that does not let another one
+// firstConflict returns the first Service, by name, that does not let another one
 // have an address with it, nil if there is none. Who is about to leave counts.
-func (a *Allocator) obstacle(s *service, addr netip.Addr) *service {
-	h := a.holdings[addr]
+func (a *Allocator) firstConflict(s *service, addr netip.Addr) *service {
+	h := a.allocations[addr]
 	if h == nil {
 		return nil
 	}
@@ -138,8 +137,8 @@ func (a *Allocator) obstacle(s *service, addr netip.Addr) *service {
 	return first
 }
 
-// rivals returns the Services that hold an address and cannot share it with s.
-func (a *Allocator) rivals(s *service, addr netip.Addr) []*service {
+// conflictingUsers returns the Services that hold an address and cannot share it with s.
+func (a *Allocator) conflictingUsers(s *service, addr netip.Addr) []*service {
 	var out []*service
 	for u := range a.users(addr) {
 		if u != s && !s.mayShareWith(u) {

@@ -8,24 +8,24 @@ import (
 )
 
 // answer puts a decision into words.
-func (a *Allocator) answer(s *service, seats []seat) Decision {
-	d := Decision{Addresses: slices.Clone(s.held), Reason: a.reason(s, seats), Reassigned: s.reassigned && !slices.ContainsFunc(s.leaving, a.barred.has)}
+func (a *Allocator) answer(s *service, decisions []familyDecision) Decision {
+	d := Decision{Addresses: slices.Clone(s.held), Reason: a.reason(s, decisions), Reassigned: s.reassigned && !slices.ContainsFunc(s.dropped, a.exclusions.has)}
 	confirmed := make([]config.Confirmation, 0, len(s.held))
 	for _, addr := range s.held {
 		confirmed = append(confirmed, a.describe(s, addr))
 	}
 	var remarks []string
-	if s.require && slices.ContainsFunc(seats, seat.empty) {
+	if s.require && slices.ContainsFunc(decisions, familyDecision.empty) {
 		remarks = append(remarks, "both families are required")
 	}
-	for _, t := range seats {
+	for _, t := range decisions {
 		if t.refused == nil {
 			continue
 		}
 		if d.Unmet == "" && d.Reason.OK() {
 			d.Unmet = t.refused.reason
 		}
-		if text := t.excuse(); !slices.Contains(remarks, text) {
+		if text := t.explain(); !slices.Contains(remarks, text) {
 			remarks = append(remarks, text)
 		}
 	}
@@ -33,20 +33,20 @@ func (a *Allocator) answer(s *service, seats []seat) Decision {
 	return d
 }
 
-// excuse says why a seat has not what it should have.
-func (s seat) excuse() string {
+// explain says why the Service does not have what it should of this family.
+func (s familyDecision) explain() string {
 	switch {
 	case len(s.kept) == 0:
 		return s.refused.text
-	case s.asks:
+	case s.requestsOther:
 		return "the request cannot be met: " + s.refused.text
 	}
 	return "nothing to replace it: " + s.refused.text
 }
 
-func (a *Allocator) reason(s *service, seats []seat) Reason {
+func (a *Allocator) reason(s *service, decisions []familyDecision) Reason {
 	out := Allocated
-	for _, t := range seats {
+	for _, t := range decisions {
 		if t.empty() && len(s.held) > 0 {
 			out = PartialFamilies
 		}
@@ -55,10 +55,10 @@ func (a *Allocator) reason(s *service, seats []seat) Reason {
 		}
 	}
 	for _, addr := range s.held {
-		if _, others := a.barred.others[addr]; others {
+		if _, others := a.exclusions.hosts[addr]; others {
 			return NodeAddress
 		}
-		if a.holdings[addr].at == nil {
+		if a.allocations[addr].segment == nil {
 			out = AddressOutsidePools
 		}
 	}
@@ -69,10 +69,10 @@ func (a *Allocator) reason(s *service, seats []seat) Reason {
 // wrong with it.
 func (a *Allocator) describe(s *service, addr netip.Addr) config.Confirmation {
 	c := config.Confirmation{Address: addr, Pool: a.origins[addr]}
-	if at := a.holdings[addr].at; at != nil {
-		c.Pool = at.pool.Name
+	if seg := a.allocations[addr].segment; seg != nil {
+		c.Pool = seg.pool.Name
 	}
-	if wrong, _ := a.complaint(s, addr); wrong != "" {
+	if wrong, _ := a.mismatch(s, addr); wrong != "" {
 		c.Note = "kept though " + wrong
 	}
 	return c

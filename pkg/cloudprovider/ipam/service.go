@@ -12,17 +12,17 @@ import (
 // service is what an Allocator knows of a Service: what it asked for last and
 // what it holds.
 type service struct {
-	standing
-	terms // replaced as a whole by each request
+	precedence
+	spec // replaced as a whole by each request
 
 	held    []netip.Addr // in the order of families; if not ours, in that of the status
-	leaving []netip.Addr // given up, but its status may still show them
+	dropped []netip.Addr // given up, but its status may still show them
 
-	reassigned bool // what it is leaving was replaced by the rule of a pool
+	reassigned bool // what it has dropped was replaced by the rule of a pool
 }
 
-// standing is what decides between Services that want the same.
-type standing struct {
+// precedence is what decides between Services that want the same.
+type precedence struct {
 	key     Key
 	created micros
 	ours    bool   // what it holds was given or adopted by us, not just found in its status
@@ -34,19 +34,19 @@ type micros int64
 
 func microsOf(t time.Time) micros { return micros(t.UnixMicro()) }
 
-// terms are what a Service asks for and what its being served depends on.
-type terms struct {
+// spec is what a Service asks for, and the labels that pools select it by.
+type spec struct {
 	labels          map[string]string
 	namespaceLabels map[string]string
-	families        []Family // those that it wants
-	require         bool     // all of them or nothing
-	asked           *asked   // nil: for nothing in particular
-	sharing         *sharing // nil: none shares with it
+	families        []Family         // those that it wants
+	require         bool             // all of them or nothing
+	asked           *explicitRequest // nil: for nothing in particular
+	sharing         *sharing         // nil: none shares with it
 	ports           []Port
 }
 
-// asked is what a Service asks for by name.
-type asked struct {
+// explicitRequest is what a Service asks for by name.
+type explicitRequest struct {
 	addresses []netip.Addr
 	pools     []string
 	invalid   string
@@ -59,8 +59,8 @@ type sharing struct {
 	selector string // for local only: elsewhere any node serves any Service
 }
 
-func termsOf(r Request) terms {
-	t := terms{
+func specOf(r Request) spec {
+	t := spec{
 		labels:          r.Labels,
 		namespaceLabels: r.NamespaceLabels,
 		families:        wanted(r.Families, r.Policy),
@@ -74,7 +74,7 @@ func termsOf(r Request) terms {
 		}
 	}
 	if len(r.Addresses)+len(r.Pools) > 0 || r.Invalid != "" {
-		t.asked = &asked{addresses: r.Addresses, pools: r.Pools, invalid: r.Invalid}
+		t.asked = &explicitRequest{addresses: r.Addresses, pools: r.Pools, invalid: r.Invalid}
 	}
 	return t
 }
@@ -112,9 +112,9 @@ func (s *service) namespace() string {
 	return namespace
 }
 
-// alike tells whether two Services share by the same key and on the same
+// sameSharing tells whether two Services share by the same key and on the same
 // conditions.
-func (t *terms) alike(other *terms) bool {
+func (t *spec) sameSharing(other *spec) bool {
 	return t.sharing == other.sharing || t.sharing != nil && other.sharing != nil && *t.sharing == *other.sharing
 }
 
@@ -123,10 +123,10 @@ func byAge(a, b *service) int {
 	return cmp.Or(cmp.Compare(a.created, b.created), cmp.Compare(a.key, b.key))
 }
 
-// standingOf takes the condition of a Service at its word: what it holds is
+// precedenceOf takes the condition of a Service at its word: what it holds is
 // ours if the condition says so.
-func standingOf(r Request) standing {
-	s := standing{key: r.Key, created: microsOf(r.Created), ours: len(r.Given) > 0}
+func precedenceOf(r Request) precedence {
+	s := precedence{key: r.Key, created: microsOf(r.Created), ours: len(r.Given) > 0}
 	if s.ours {
 		s.since = microsOf(r.HeldSince)
 	}
@@ -135,7 +135,7 @@ func standingOf(r Request) standing {
 
 // seniority orders Services that claim the same address: who has it from us
 // comes before who has not, and then who has held it longest.
-func seniority(a, b standing) int {
+func seniority(a, b precedence) int {
 	switch {
 	case a.ours && !b.ours:
 		return -1
@@ -191,17 +191,17 @@ func (s *service) contradiction() *refusal {
 
 // mayShareWith tells whether two Services may have one address.
 func (s *service) mayShareWith(other *service) bool {
-	if s.sharing == nil || !s.alike(&other.terms) {
+	if s.sharing == nil || !s.sameSharing(&other.spec) {
 		return false
 	}
 	_, taken := s.commonPort(other)
 	return !taken
 }
 
-// clash says, from the side of s, why two Services may not have addr
+// explainConflict says, from the side of s, why two Services may not have addr
 // together.
-func (s *service) clash(addr netip.Addr, other *service) *refusal {
-	inUse := fmt.Sprintf("%s is in use by %s", addr, other.named())
+func (s *service) explainConflict(addr netip.Addr, other *service) *refusal {
+	inUse := fmt.Sprintf("%s is in use by %s", addr, other.nameWithPorts())
 	port, taken := s.commonPort(other)
 	switch {
 	case s.sharing == nil:
@@ -232,8 +232,8 @@ func (p Port) String() string {
 	return fmt.Sprintf("%s %d", p.Protocol, p.Number)
 }
 
-// named is the Service with its first ports, as messages name it.
-func (s *service) named() string {
+// nameWithPorts is the Service with its first ports, as messages name it.
+func (s *service) nameWithPorts() string {
 	const enough = 4
 	var ports []string
 	for i, port := range s.ports {

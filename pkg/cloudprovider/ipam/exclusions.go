@@ -1,0 +1,80 @@
+package ipam
+
+import (
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+)
+
+// exclusions are the addresses that are never given out.
+type exclusions struct {
+	hosts  map[netip.Addr]exclusion // a Node or the API server has them: no Service is announced with one
+	ranges []netipx.IPRange         // disjoint; a Service that has one keeps it
+}
+
+// exclusionsOf returns the addresses of a cluster that are never given out.
+func exclusionsOf(c Cluster) exclusions {
+	b := exclusions{hosts: make(map[netip.Addr]exclusion, len(c.NodeAddresses)+len(c.Reserved)), ranges: c.Excluded}
+	for _, addr := range c.Reserved {
+		b.hosts[addr] = exclusion{AddressInUse, "an address of the API server"}
+	}
+	for addr, node := range c.NodeAddresses {
+		b.hosts[addr] = exclusion{NodeAddress, "an address of Node " + node}
+	}
+	return b
+}
+
+// why tells why an address is never given out, and whether that is so.
+func (b exclusions) why(addr netip.Addr) (exclusion, bool) {
+	if why, ok := b.hosts[addr]; ok {
+		return why, true
+	}
+	return exclusion{AddressInUse, "set aside by nodes.excludeAddresses"}, b.inRanges(addr)
+}
+
+func (b exclusions) has(addr netip.Addr) bool {
+	_, has := b.why(addr)
+	return has
+}
+
+func (b exclusions) inRanges(addr netip.Addr) bool {
+	return slices.ContainsFunc(b.ranges, func(r netipx.IPRange) bool { return r.Contains(addr) })
+}
+
+// exclude removes the exclusions from the free ranges and from the pools' sizes.
+func (l *layout) exclude(b exclusions) {
+	for _, r := range b.ranges {
+		for _, seg := range l.segments {
+			if common, ok := intersection(r, seg.IPRange); ok {
+				seg.exclude(common)
+			}
+		}
+	}
+	for addr := range b.hosts {
+		if seg := l.segmentOf(addr); seg != nil && !b.inRanges(addr) {
+			seg.exclude(single(addr))
+		}
+	}
+}
+
+// exclude removes a part of the segment from what is given out.
+func (seg *segment) exclude(r netipx.IPRange) {
+	seg.free.ready.cut(r)
+	i := familyOf(r.From()).index()
+	if seg.pool.size[i] < maxCount {
+		seg.pool.size[i] -= seg.pool.countable(r)
+	}
+}
+
+func intersection(a, b netipx.IPRange) (netipx.IPRange, bool) {
+	from, to := a.From(), a.To()
+	if from.Less(b.From()) {
+		from = b.From()
+	}
+	if b.To().Less(to) {
+		to = b.To()
+	}
+	common := netipx.IPRangeFrom(from, to)
+	return common, common.IsValid()
+}
