@@ -93,7 +93,7 @@ func (b *Balancer) Restore(services []*v1.Service) int {
 // until it is cleaned up, its address is not free. It must be called with the
 // lock held.
 func (b *Balancer) holding(svc *v1.Service) (r ipam.Request, holds bool) {
-	if !addressed(svc, b.config.Services) && allocated(svc) == nil {
+	if !isManaged(svc, b.config.Services) && allocated(svc) == nil {
 		return r, false
 	}
 	r = b.request(svc)
@@ -103,8 +103,8 @@ func (b *Balancer) holding(svc *v1.Service) (r ipam.Request, holds bool) {
 // request must be called with the lock held.
 func (b *Balancer) request(svc *v1.Service) ipam.Request {
 	r := request(svc, b.labels(svc.Namespace), b.config.Services.Compatibility)
-	if len(r.Addresses)+len(r.Pools) == 0 && addressed(svc, b.config.Services) {
-		r.Addresses = b.externalWishes(svc, r)
+	if len(r.Addresses)+len(r.Pools) == 0 && isManaged(svc, b.config.Services) {
+		r.Addresses = b.requestedExternalIPs(svc, r)
 	}
 	return r
 }
@@ -116,7 +116,7 @@ func (b *Balancer) Ours(svc *v1.Service) (bool, error) {
 	if !b.restored {
 		return false, ErrNotReady
 	}
-	return addressed(svc, b.config.Services), nil
+	return isManaged(svc, b.config.Services), nil
 }
 
 // Decide answers a Service of ours, and remembers the answer.

@@ -30,9 +30,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// world is the key, in the queue of Services, of everything that is not a
+// resyncKey is the key, in the queue of Services, of everything that is not a
 // Service: configuration and Nodes. No Service has an empty name.
-const world ipam.Key = ""
+const resyncKey ipam.Key = ""
 
 // apiServerSlice is the EndpointSlice, in the namespace default, with the
 // addresses of the API server.
@@ -64,25 +64,25 @@ type Controller struct {
 	workers  int
 	reserved []netip.Addr
 
-	own        []cache.SharedIndexInformer // those that Run starts
-	watched    []watched
-	informed   cache.SharedIndexInformer // of Services
-	services   corelisters.ServiceLister
-	namespaces corelisters.NamespaceLister
-	nodes      corelisters.NodeLister
-	slices     discoverylisters.EndpointSliceLister
+	own             []cache.SharedIndexInformer // those that Run starts
+	watched         []watched
+	serviceInformer cache.SharedIndexInformer // of Services
+	services        corelisters.ServiceLister
+	namespaces      corelisters.NamespaceLister
+	nodes           corelisters.NodeLister
+	slices          discoverylisters.EndpointSliceLister
 
-	queue  workqueue.TypedRateLimitingInterface[ipam.Key]
-	retry  workqueue.TypedRateLimiter[ipam.Key] // of the queue
-	writes chan write
-	reads  *reads
-	pace   *pace
-	turns  *turns
-	births *births
-	fails  *troubles // of writes
+	queue           workqueue.TypedRateLimitingInterface[ipam.Key]
+	retry           workqueue.TypedRateLimiter[ipam.Key] // of the queue
+	writes          chan write
+	latest          *mutationCache
+	repairBackoff   *repairBackoff
+	reassignLimiter *reassignLimiter
+	waitingSince    *waitingSince
+	writeWarnings   *warningLimiter // of writes
 
-	lasting *troubles // of Services that have not what they ask for
-	counts  counts
+	serviceWarnings *warningLimiter // of Services that have not what they ask for
+	counts          counts
 
 	latency *metrics.Histogram // from wanting an address to having it
 
@@ -114,40 +114,40 @@ func New(o Options) *Controller {
 	apiserver := relay.New(o.Client.DiscoveryV1().EndpointSlices(metav1.NamespaceDefault), &discovery.EndpointSlice{},
 		relay.Options{Client: o.Client, Narrow: named(apiServerSlice), Log: o.Log})
 	c := &Controller{
-		client:     o.Client,
-		events:     o.Events,
-		log:        o.Log,
-		workers:    o.Workers,
-		reserved:   o.Reserved,
-		own:        []cache.SharedIndexInformer{services, apiserver},
-		informed:   services,
-		services:   corelisters.NewServiceLister(services.GetIndexer()),
-		namespaces: o.Shared.Core().V1().Namespaces().Lister(),
-		nodes:      o.Shared.Core().V1().Nodes().Lister(),
-		slices:     discoverylisters.NewEndpointSliceLister(apiserver.GetIndexer()),
-		writes:     make(chan write),
-		pace:       newPace(),
-		turns:      newTurns(),
-		births:     newBirths(),
-		fails:      newTroubles(),
-		lasting:    newTroubles(),
-		latency:    newLatency(),
-		listed:     make(chan struct{}),
-		configured: make(chan struct{}),
-		restored:   make(chan struct{}),
-		begun:      make(chan struct{}),
-		refused:    map[ipam.Key]struct{}{},
-		retry:      workqueue.NewTypedItemExponentialFailureRateLimiter[ipam.Key](retryFirst, retryLast),
+		client:          o.Client,
+		events:          o.Events,
+		log:             o.Log,
+		workers:         o.Workers,
+		reserved:        o.Reserved,
+		own:             []cache.SharedIndexInformer{services, apiserver},
+		serviceInformer: services,
+		services:        corelisters.NewServiceLister(services.GetIndexer()),
+		namespaces:      o.Shared.Core().V1().Namespaces().Lister(),
+		nodes:           o.Shared.Core().V1().Nodes().Lister(),
+		slices:          discoverylisters.NewEndpointSliceLister(apiserver.GetIndexer()),
+		writes:          make(chan write),
+		repairBackoff:   newRepairBackoff(),
+		reassignLimiter: newReassignLimiter(),
+		waitingSince:    newWaitingSince(),
+		writeWarnings:   newWarningLimiter(),
+		serviceWarnings: newWarningLimiter(),
+		latency:         newLatency(),
+		listed:          make(chan struct{}),
+		configured:      make(chan struct{}),
+		restored:        make(chan struct{}),
+		begun:           make(chan struct{}),
+		refused:         map[ipam.Key]struct{}{},
+		retry:           workqueue.NewTypedItemExponentialFailureRateLimiter[ipam.Key](retryFirst, retryLast),
 	}
 	c.queue = workqueue.NewTypedRateLimitingQueueWithConfig(c.retry, workqueue.TypedRateLimitingQueueConfig[ipam.Key]{Name: "service"})
 	c.begin = sync.OnceFunc(func() { close(c.begun) })
 	c.balancer = NewBalancer(c.namespaceLabels)
-	c.reads = newReads(c.services)
+	c.latest = newMutationCache(c.services)
 	c.watched = []watched{
-		{informer: c.informed, handler: c.onService()},
+		{informer: c.serviceInformer, handler: c.onService()},
 		{informer: o.Shared.Core().V1().Namespaces().Informer(), handler: c.onNamespace()},
 		{informer: o.Shared.Core().V1().Nodes().Informer(), handler: c.onNode()},
-		{informer: apiserver, handler: c.onWorld()},
+		{informer: apiserver, handler: c.onAPIServerSlice()},
 	}
 	return c
 }
@@ -181,7 +181,7 @@ func (c *Controller) Balancer() *Balancer { return c.balancer }
 
 // Watch subscribes to the informers. It must be called before they start.
 func (c *Controller) Watch() error {
-	if err := c.informed.AddIndexers(externalIPIndex()); err != nil {
+	if err := c.serviceInformer.AddIndexers(externalIPIndex()); err != nil {
 		return fmt.Errorf("index Services by external IP: %w", err)
 	}
 	for i, w := range c.watched {
@@ -200,17 +200,17 @@ func (c *Controller) Watch() error {
 // Resume tells, before the first Apply, which configuration was in force
 // before this process. What the Services hold is registered under it, and
 // Impact compares with it; nothing is decided by it. It returns at once.
-func (c *Controller) Resume(cfg config.Config) { c.know(cfg) }
+func (c *Controller) Resume(cfg config.Config) { c.setConfig(cfg) }
 
 // Apply puts a configuration in force. It returns at once.
 func (c *Controller) Apply(cfg config.Config) {
-	c.know(cfg)
+	c.setConfig(cfg)
 	c.begin()
-	c.queue.Add(world)
+	c.queue.Add(resyncKey)
 }
 
-// know records the configuration.
-func (c *Controller) know(cfg config.Config) {
+// setConfig records the configuration.
+func (c *Controller) setConfig(cfg config.Config) {
 	c.mu.Lock()
 	first := c.config == nil
 	c.config = &cfg
@@ -293,7 +293,7 @@ func (c *Controller) restore() {
 	c.log.Info("registered what the services hold", "services", len(before), "with addresses", holders)
 	close(c.restored)
 	for _, svc := range append(c.list(), before...) {
-		c.births.wants(svc, born(svc, time.Now()))
+		c.waitingSince.start(svc, createdAt(svc, time.Now()))
 		c.queue.Add(keyOf(svc))
 	}
 }

@@ -24,14 +24,14 @@ const (
 	reasonExternalIP  = "ExternalIPConflict" // an external IP of one Service is, or may become, the address of another
 )
 
-// An event is what is told about a Service once.
+// An event is a Kubernetes event about a Service.
 type event struct {
 	kind, reason, message string
 }
 
-// news compares what a Service's status says with what it will say after an
-// answer. It is empty if nothing but the wording changes.
-func news(svc *v1.Service, want status, answer Answer) []event {
+// eventsFor returns the events for a change of a Service's status: none if only
+// the wording changes.
+func eventsFor(svc *v1.Service, want status, answer Answer) []event {
 	var out []event
 	if answer.Duplicate != "" {
 		out = append(out, event{v1.EventTypeWarning, reasonDuplicate, answer.Duplicate})
@@ -50,7 +50,7 @@ func news(svc *v1.Service, want status, answer Answer) []event {
 	return out
 }
 
-// event is an answer as it is told.
+// event returns the event that reports the answer.
 func (a Answer) event() event {
 	out := event{v1.EventTypeWarning, string(a.Reason), eventtext.Limit(a.Message)}
 	switch {
@@ -62,17 +62,17 @@ func (a Answer) event() event {
 	return out
 }
 
-// trouble is what has to be told again while it lasts, nil if nothing is wrong.
-// A Service that another controller serves has none.
-func (a Answer) trouble() *event {
+// warning returns the event to repeat while the problem lasts, nil if there is
+// none. A Service that another controller serves has none.
+func (a Answer) warning() *event {
 	if e := a.event(); e.kind == v1.EventTypeWarning && a.Reason != ipam.ForeignAddress {
 		return &e
 	}
 	return nil
 }
 
-// farewell is what is told of a Service that is not ours any more.
-func farewell(svc *v1.Service) []event {
+// releasedEvents returns the events for a Service that is not ours any more.
+func releasedEvents(svc *v1.Service) []event {
 	if allocated(svc) == nil {
 		return nil
 	}

@@ -40,11 +40,11 @@ func externalIPs(svc *v1.Service) []netip.Addr {
 	return slices.Compact(out)
 }
 
-// externalWishes returns what a Service asks for by spec.externalIPs, which is
+// requestedExternalIPs returns what a Service asks for by spec.externalIPs, which is
 // how controllers of the Gateway API pass an address on: of each family the
 // first that lies in a pool. A Service that has another address of the family
 // keeps that. It must be called with the lock held.
-func (b *Balancer) externalWishes(svc *v1.Service, r ipam.Request) []netip.Addr {
+func (b *Balancer) requestedExternalIPs(svc *v1.Service, r ipam.Request) []netip.Addr {
 	has := slices.Clone(r.Held)
 	for _, c := range r.Given {
 		has = append(has, c.Address)
@@ -67,10 +67,10 @@ func (b *Balancer) externalWishes(svc *v1.Service, r ipam.Request) []netip.Addr 
 	})
 }
 
-// externalNews is what is told of the external IPs that a Service has got: was
+// externalIPEvents returns the events about the external IPs that a Service has got: was
 // is how it was before, nil if it is new. kube-proxy sends what arrives for an
 // external IP to its Service, whoever was given that address.
-func (b *Balancer) externalNews(was, is *v1.Service) []event {
+func (b *Balancer) externalIPEvents(was, is *v1.Service) []event {
 	before := []netip.Addr(nil)
 	if was != nil {
 		before = externalIPs(was)
@@ -102,7 +102,7 @@ func (b *Balancer) usedAs(a netip.Addr, but *v1.Service) string {
 	return ""
 }
 
-// externalConflicts is what is told of addresses that a Service was given just
+// externalConflicts returns the events about addresses that a Service was given just
 // now and that are external IPs of others.
 func externalConflicts(svc *v1.Service, given []netip.Addr, index cache.Indexer) []event {
 	var out []event

@@ -77,7 +77,7 @@ func (b *Balancer) Impact(c config.Config, services []*v1.Service, nodes []*v1.N
 	defer b.mu.Unlock()
 	var effects []Effect
 	for _, svc := range services {
-		if addressed(svc, b.config.Services) && !addressed(svc, c.Services) {
+		if isManaged(svc, b.config.Services) && !isManaged(svc, c.Services) {
 			effects = append(effects, disowned(keyOf(svc), b.alloc.Assigned(keyOf(svc)))...)
 		}
 	}
@@ -116,7 +116,7 @@ func disowned(key ipam.Key, addresses []netip.Addr) []Effect {
 // silent returns the addresses that no Node is selected to announce under a
 // configuration. It must be called with the lock held.
 func (b *Balancer) silent(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
-	audience := newAudience(c, nodes)
+	covered := newCoverage(c, nodes)
 	byKey := make(map[ipam.Key]*v1.Service, len(services))
 	for _, svc := range services {
 		byKey[keyOf(svc)] = svc
@@ -129,7 +129,7 @@ func (b *Balancer) silent(c config.Config, services []*v1.Service, nodes []*v1.N
 				holders = append(holders, svc)
 			}
 		}
-		if audience.has(h.Address, holders) {
+		if covered.has(h.Address, holders) {
 			continue
 		}
 		for _, svc := range holders {

@@ -286,7 +286,7 @@ func TestHandMadeStatusIsPutRightAndAFightIsPaced(t *testing.T) {
 	if got := l.counts.repairs.Load(); got != 3 {
 		t.Errorf("%d repairs counted", got)
 	}
-	if got := l.pace.written["web/s"].inARow; got != 3 {
+	if got := l.repairBackoff.written["web/s"].inARow; got != 3 {
 		t.Errorf("the next repair would count as number %d in a row", got+1)
 	}
 }

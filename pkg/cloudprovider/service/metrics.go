@@ -122,7 +122,7 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	for _, reason := range sortedReasons(state.Waiting) {
 		gauge(c.waiting, float64(state.Waiting[reason]), string(reason))
 	}
-	gauge(c.moving, float64(c.controller.turns.waiting(time.Now())))
+	gauge(c.moving, float64(c.controller.reassignLimiter.waiting(time.Now())))
 	counts := &c.controller.counts
 	decisions := counts.decisionsByReason()
 	for _, reason := range sortedReasons(decisions) {

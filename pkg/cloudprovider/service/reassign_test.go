@@ -35,8 +35,8 @@ func TestReassignMovesOneServiceAfterTheOther(t *testing.T) {
 	l.Apply(load(t, movers("1h")))
 	eventually(t, "the first moves", func() bool { return moved() == 1 })
 	l.settle(t)
-	if moved() != 1 || l.turns.waiting(time.Now()) != 3 {
-		t.Errorf("%d have moved, %d wait for their turn", moved(), l.turns.waiting(time.Now()))
+	if moved() != 1 || l.reassignLimiter.waiting(time.Now()) != 3 {
+		t.Errorf("%d have moved, %d wait for their turn", moved(), l.reassignLimiter.waiting(time.Now()))
 	}
 	for i := 1; i < 4; i++ {
 		if got := api.reason(t, fmt.Sprintf("web/s%d", i)); got != "Allocated" {

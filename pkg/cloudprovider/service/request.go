@@ -30,9 +30,9 @@ func keyOf(svc *v1.Service) ipam.Key {
 	return ipam.Key(svc.Namespace + "/" + svc.Name)
 }
 
-// addressed tells whether a Service is one that we give addresses to, as far
+// isManaged tells whether a Service is one that we give addresses to, as far
 // as its type, its class and its annotations say; it may be on its way out.
-func addressed(svc *v1.Service, rules config.Services) bool {
+func isManaged(svc *v1.Service, rules config.Services) bool {
 	if svc.Spec.Type != v1.ServiceTypeLoadBalancer {
 		return false
 	}

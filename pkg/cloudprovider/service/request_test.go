@@ -137,7 +137,7 @@ func TestWhoseServicesAreOurs(t *testing.T) {
 		"our class on another type": {lb("s", class("ccm-baremetal.io/announcer"), nodePort), true, false},
 	} {
 		rules := config.Services{LoadBalancerClass: "ccm-baremetal.io/announcer", HandleUnclassed: c.unclassed}
-		if got := addressed(c.svc, rules); got != c.want {
+		if got := isManaged(c.svc, rules); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

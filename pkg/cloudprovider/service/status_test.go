@@ -220,7 +220,7 @@ func TestNewsAreTellingOnlyOfChanges(t *testing.T) {
 		"a mistyped annotation still":   {lb("s", mistyped, told(allocatedFrom("192.0.2.10"))), Answer{Decision: allocatedFrom("192.0.2.10")}, ""},
 	} {
 		var got []string
-		for _, e := range news(c.svc, granted(c.svc, c.answer.Decision, noon), c.answer) {
+		for _, e := range eventsFor(c.svc, granted(c.svc, c.answer.Decision, noon), c.answer) {
 			got = append(got, e.kind+" "+e.reason)
 		}
 		if text := strings.Join(got, ", "); text != c.want {

@@ -100,7 +100,7 @@ func (s Survey) Impact(before *config.Config, c config.Config, now time.Time) Im
 
 // asks tells whether a Service is one that is to be decided about.
 func asks(svc *v1.Service, rules config.Services) bool {
-	return svc.DeletionTimestamp == nil && addressed(svc, rules)
+	return svc.DeletionTimestamp == nil && isManaged(svc, rules)
 }
 
 // Allocations is who has and who waits for which addresses.

@@ -32,15 +32,15 @@ func (c *Controller) onService() cache.ResourceEventHandler {
 	return cache.ResourceEventHandlerFuncs{
 		AddFunc: func(obj any) {
 			if svc, ok := obj.(*v1.Service); ok && c.listening() {
-				c.births.wants(svc, born(svc, time.Now()))
-				c.tell(svc, c.balancer.externalNews(nil, svc))
+				c.waitingSince.start(svc, createdAt(svc, time.Now()))
+				c.emit(svc, c.balancer.externalIPEvents(nil, svc))
 			}
 			look(obj)
 		},
 		UpdateFunc: func(was, is any) {
 			if before, after := was.(*v1.Service), is.(*v1.Service); c.listening() {
-				c.births.wants(after, time.Now()) // of another type before, or without its address
-				c.tell(after, c.balancer.externalNews(before, after))
+				c.waitingSince.start(after, time.Now()) // of another type before, or without its address
+				c.emit(after, c.balancer.externalIPEvents(before, after))
 			}
 			look(is)
 		},
@@ -53,8 +53,8 @@ func (c *Controller) onService() cache.ResourceEventHandler {
 	}
 }
 
-// tell emits events about a Service.
-func (c *Controller) tell(svc *v1.Service, events []event) {
+// emit emits events about a Service.
+func (c *Controller) emit(svc *v1.Service, events []event) {
 	for _, e := range events {
 		c.events.Event(svc, e.kind, e.reason, e.message)
 	}
@@ -62,17 +62,17 @@ func (c *Controller) tell(svc *v1.Service, events []event) {
 
 func (c *Controller) onNamespace() cache.ResourceEventHandler {
 	return cache.ResourceEventHandlerFuncs{
-		AddFunc: func(obj any) { c.lookInto(obj.(*v1.Namespace).Name) },
+		AddFunc: func(obj any) { c.enqueueNamespace(obj.(*v1.Namespace).Name) },
 		UpdateFunc: func(was, is any) {
 			if !maps.Equal(was.(*v1.Namespace).Labels, is.(*v1.Namespace).Labels) {
-				c.lookInto(is.(*v1.Namespace).Name)
+				c.enqueueNamespace(is.(*v1.Namespace).Name)
 			}
 		},
 	}
 }
 
-// lookInto queues the Services of a namespace, oldest first.
-func (c *Controller) lookInto(namespace string) {
+// enqueueNamespace queues the Services of a namespace, oldest first.
+func (c *Controller) enqueueNamespace(namespace string) {
 	if !c.listening() {
 		return
 	}
@@ -87,27 +87,27 @@ func (c *Controller) lookInto(namespace string) {
 
 func (c *Controller) onNode() cache.ResourceEventHandler {
 	return cache.ResourceEventHandlerFuncs{
-		AddFunc: func(any) { c.lookAround() },
+		AddFunc: func(any) { c.enqueueResync() },
 		UpdateFunc: func(was, is any) {
 			if !slices.Equal(nodeAddresses(was.(*v1.Node)), nodeAddresses(is.(*v1.Node))) {
-				c.lookAround()
+				c.enqueueResync()
 			}
 		},
-		DeleteFunc: func(any) { c.lookAround() },
+		DeleteFunc: func(any) { c.enqueueResync() },
 	}
 }
 
-func (c *Controller) onWorld() cache.ResourceEventHandler {
+func (c *Controller) onAPIServerSlice() cache.ResourceEventHandler {
 	return cache.ResourceEventHandlerFuncs{
-		AddFunc:    func(any) { c.lookAround() },
-		UpdateFunc: func(any, any) { c.lookAround() },
-		DeleteFunc: func(any) { c.lookAround() },
+		AddFunc:    func(any) { c.enqueueResync() },
+		UpdateFunc: func(any, any) { c.enqueueResync() },
+		DeleteFunc: func(any) { c.enqueueResync() },
 	}
 }
 
-// lookAround queues a look at everything.
-func (c *Controller) lookAround() {
+// enqueueResync queues a pass over the configuration, the Nodes and all Services.
+func (c *Controller) enqueueResync() {
 	if c.listening() {
-		c.queue.Add(world)
+		c.queue.Add(resyncKey)
 	}
 }

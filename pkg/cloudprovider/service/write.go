@@ -95,17 +95,17 @@ func (c *Controller) write(ctx context.Context, w write) {
 	case unreachable:
 		c.queue.AddAfter(key, min(c.retry.When(key), retryOutage))
 	}
-	c.tellTrouble(w.svc, o, err)
+	c.reportWriteError(w.svc, o, err)
 }
 
-// tellTrouble tells why a status is not written. What stands in its way for
-// long is told again now and then, however often that is tried.
-func (c *Controller) tellTrouble(svc *v1.Service, o outcome, err error) {
+// reportWriteError logs why a status was not written, and emits an event if it
+// was refused. It repeats the same error only now and then.
+func (c *Controller) reportWriteError(svc *v1.Service, o outcome, err error) {
 	key, what := keyOf(svc), string(o)
 	if o == refused {
 		what = err.Error()
 	}
-	if !c.fails.isNews(key, what, time.Now()) {
+	if !c.writeWarnings.allow(key, what, time.Now()) {
 		return
 	}
 	c.log.Warn("status of a service not written", "service", key, "outcome", string(o), "err", err)
@@ -118,22 +118,22 @@ func (c *Controller) tellTrouble(svc *v1.Service, o outcome, err error) {
 func (c *Controller) wrote(w write, fresh *v1.Service) {
 	key := keyOf(w.svc)
 	fresh.SetManagedFields(nil)
-	c.reads.put(fresh)
+	c.latest.put(fresh)
 	c.queue.Forget(key)
-	c.fails.forget(key)
+	c.writeWarnings.forget(key)
 	if w.want.condition == nil {
 		c.queue.Add(key) // it holds nothing any more, and is to be forgotten
 	}
-	for _, e := range w.news {
+	for _, e := range w.events {
 		if e.reason == reasonDuplicate {
 			c.counts.duplicates.Add(1)
 		}
 	}
-	c.tell(w.svc, w.news)
-	c.gave(w)
-	if n := c.pace.wrote(key, w.want.String(), time.Now()); n > 0 {
+	c.emit(w.svc, w.events)
+	c.observeAllocated(w)
+	if n := c.repairBackoff.wrote(key, w.want.String(), time.Now()); n > 0 {
 		c.counts.repairs.Add(1)
-		if n == fightAt {
+		if n == warnAtRepairs {
 			c.events.Event(w.svc, v1.EventTypeWarning, reasonOverwritten,
 				"something else keeps changing the status of this Service; it is put right again at growing intervals")
 		}
@@ -141,8 +141,8 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 	c.log.Info("status of a service written", "service", key, "status", w.want.String())
 }
 
-// gave looks at the addresses that a Service did not have before a write.
-func (c *Controller) gave(w write) {
+// observeAllocated looks at the addresses that a Service did not have before a write.
+func (c *Controller) observeAllocated(w write) {
 	if w.want.condition == nil || w.want.condition.Status != metav1.ConditionTrue {
 		return
 	}
@@ -153,8 +153,8 @@ func (c *Controller) gave(w write) {
 			given = append(given, confirmed.Address)
 		}
 	}
-	c.tell(w.svc, externalConflicts(w.svc, given, c.informed.GetIndexer()))
-	if since, waited := c.births.take(keyOf(w.svc)); waited && len(given) > 0 {
+	c.emit(w.svc, externalConflicts(w.svc, given, c.serviceInformer.GetIndexer()))
+	if since, waited := c.waitingSince.take(keyOf(w.svc)); waited && len(given) > 0 {
 		c.latency.Observe(time.Since(since).Seconds())
 	}
 }
@@ -166,7 +166,7 @@ func (c *Controller) refresh(ctx context.Context, svc *v1.Service) bool {
 	switch {
 	case err == nil:
 		fresh.SetManagedFields(nil)
-		c.reads.put(fresh)
+		c.latest.put(fresh)
 		return fresh.UID == svc.UID
 	case apierrors.IsForbidden(err):
 		c.log.Warn("cannot look at a changed service, waiting to be told of it", "service", keyOf(svc), "err", err)

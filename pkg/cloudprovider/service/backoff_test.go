@@ -13,7 +13,7 @@ import (
 )
 
 func TestPausesBetweenRepairsDouble(t *testing.T) {
-	p, now := newPace(), noon
+	p, now := newRepairBackoff(), noon
 	if n := p.wrote("web/s", "a", now); n != 0 {
 		t.Fatalf("the first write is no repair, but counts as %d", n)
 	}
@@ -38,10 +38,10 @@ func TestPausesBetweenRepairsDouble(t *testing.T) {
 	if got := p.pause("web/s", "a", now); got != longPause {
 		t.Errorf("the longest pause is %s", got)
 	}
-	if got := p.pause("web/s", "a", now.Add(peaceAfter+time.Second)); got != 0 {
+	if got := p.pause("web/s", "a", now.Add(resetBackoffAfter+time.Second)); got != 0 {
 		t.Errorf("after a long peace: %s", got)
 	}
-	if n := p.wrote("web/s", "a", now.Add(peaceAfter+time.Second)); n != 1 {
+	if n := p.wrote("web/s", "a", now.Add(resetBackoffAfter+time.Second)); n != 1 {
 		t.Errorf("the first repair after a long peace counts as %d", n)
 	}
 	p.forget("web/s")
@@ -51,7 +51,7 @@ func TestPausesBetweenRepairsDouble(t *testing.T) {
 }
 
 func TestMovesTakeTurns(t *testing.T) {
-	turns := newTurns()
+	turns := newReassignLimiter()
 	pause := func(key ipam.Key, at, want time.Duration) {
 		t.Helper()
 		if got := turns.pause(key, 10*time.Second, noon.Add(at)); got != want {
@@ -87,7 +87,7 @@ func TestMovesTakeTurns(t *testing.T) {
 
 func TestReadsNeverGoBehindAnAnswer(t *testing.T) {
 	store := cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
-	r := newReads(corelisters.NewServiceLister(store))
+	r := newMutationCache(corelisters.NewServiceLister(store))
 	at := func(version, uid string) *v1.Service {
 		return lb("s", func(svc *v1.Service) { svc.ResourceVersion, svc.UID = version, types.UID(uid) })
 	}

@@ -11,23 +11,23 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// reads shows each Service as it is known best: as the informer has it, or, as
+// mutationCache shows each Service as it is known best: as the informer has it, or, as
 // long as the informer lags behind, as the API server itself said last. So a
 // pass between our write and its appearance does not write again.
-type reads struct {
+type mutationCache struct {
 	lister corelisters.ServiceLister
 
 	mu    sync.Mutex
 	newer map[ipam.Key]*v1.Service
 }
 
-func newReads(lister corelisters.ServiceLister) *reads {
-	return &reads{lister: lister, newer: map[ipam.Key]*v1.Service{}}
+func newMutationCache(lister corelisters.ServiceLister) *mutationCache {
+	return &mutationCache{lister: lister, newer: map[ipam.Key]*v1.Service{}}
 }
 
 // get returns a Service, nil if the informer knows none: no single answer tells
 // that one is gone. It must not be modified.
-func (r *reads) get(key ipam.Key) *v1.Service {
+func (r *mutationCache) get(key ipam.Key) *v1.Service {
 	namespace, name, _ := strings.Cut(string(key), "/")
 	// The lister reads from memory; its only error is that there is none.
 	listed, err := r.lister.Services(namespace).Get(name)
@@ -52,7 +52,7 @@ func older(a, b *v1.Service) bool {
 }
 
 // put records what the API server answered.
-func (r *reads) put(svc *v1.Service) {
+func (r *mutationCache) put(svc *v1.Service) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.newer[keyOf(svc)] = svc

@@ -9,17 +9,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// An audience knows which addresses a configuration has announced by some
+// A coverage knows which addresses a configuration has announced by some
 // Node. It looks at what configuration and labels say and at nothing that
 // passes, such as taints or the health of a Node: else the same document would
 // be refused today and accepted tomorrow.
-type audience struct {
+type coverage struct {
 	config         config.Config
 	advertisements []config.Advertisement // those that select a Node
 }
 
-func newAudience(c config.Config, nodes []*v1.Node) audience {
-	a := audience{config: c}
+func newCoverage(c config.Config, nodes []*v1.Node) coverage {
+	a := coverage{config: c}
 	for _, ad := range c.Advertisements {
 		if slices.ContainsFunc(nodes, func(n *v1.Node) bool {
 			return announces(n, ad, c.ExcludeLabel) && (ad.Layer2 != nil || advertises(n, ad, c.BGP.Peers))
@@ -45,7 +45,7 @@ func advertises(n *v1.Node, ad config.Advertisement, peers []config.Peer) bool {
 // has tells whether an address that these Services hold is announced. One
 // Service is enough: where not all can be announced together, the announcers
 // settle for some. An address in no pool is announced by all advertisements.
-func (a audience) has(address netip.Addr, holders []*v1.Service) bool {
+func (a coverage) has(address netip.Addr, holders []*v1.Service) bool {
 	pool, found := a.config.PoolOf(address)
 	return slices.ContainsFunc(a.advertisements, func(ad config.Advertisement) bool {
 		if found && len(ad.Pools) > 0 && !slices.Contains(ad.Pools, pool.Name) {

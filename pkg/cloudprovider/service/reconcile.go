@@ -12,12 +12,12 @@ import (
 
 // A write is one patch that has to be made, and what to tell when it is.
 type write struct {
-	svc   *v1.Service
-	want  status
-	patch []byte
-	news  []event
+	svc    *v1.Service
+	want   status
+	patch  []byte
+	events []event
 
-	trouble *event // what is wrong with the Service, and told again as long as it is; nil: nothing
+	warning *event // what is wrong with the Service, repeated while it lasts; nil: nothing
 
 	reassigned bool // it moves by the rule of a pool, and has to wait for its turn
 }
@@ -38,7 +38,7 @@ func (c *Controller) decideAll(ctx context.Context) {
 		if left == 0 {
 			left = 1 + c.queue.Len()
 		}
-		w := c.look(key, time.Now())
+		w := c.processKey(key, time.Now())
 		if left--; left == 0 {
 			for _, waiting := range c.balancer.Wake() {
 				c.queue.Add(waiting)
@@ -56,24 +56,24 @@ func (c *Controller) decideAll(ctx context.Context) {
 	}
 }
 
-// look deals with one key of the queue. It returns a write that has to be made,
+// processKey deals with one key of the queue. It returns a write that has to be made,
 // nil if none.
-func (c *Controller) look(key ipam.Key, now time.Time) *write {
-	if key == world {
+func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
+	if key == resyncKey {
 		c.configure()
 		for _, svc := range c.list() {
 			c.queue.Add(keyOf(svc))
 		}
 		return nil
 	}
-	svc := c.reads.get(key)
+	svc := c.latest.get(key)
 	if svc == nil {
 		c.balancer.Release(key, now)
-		c.pace.forget(key)
-		c.turns.forget(key)
-		c.births.take(key)
-		c.fails.forget(key)
-		c.lasting.forget(key)
+		c.repairBackoff.forget(key)
+		c.reassignLimiter.forget(key)
+		c.waitingSince.take(key)
+		c.writeWarnings.forget(key)
+		c.serviceWarnings.forget(key)
 		c.takeRefused(key)
 		c.queue.Forget(key)
 		return nil
@@ -83,11 +83,11 @@ func (c *Controller) look(key ipam.Key, now time.Time) *write {
 		c.queue.AddRateLimited(key)
 		return nil
 	}
-	return c.pass(svc, now)
+	return c.reconcile(svc, now)
 }
 
-// pass decides about one Service. No write is needed most of the time.
-func (c *Controller) pass(svc *v1.Service, now time.Time) *write {
+// reconcile decides about one Service. No write is needed most of the time.
+func (c *Controller) reconcile(svc *v1.Service, now time.Time) *write {
 	key := keyOf(svc)
 	w, stays := c.decide(svc, now)
 	var err error
@@ -99,12 +99,12 @@ func (c *Controller) pass(svc *v1.Service, now time.Time) *write {
 		c.balancer.Release(key, now) // else when the write has been made
 	}
 	if !w.reassigned {
-		c.turns.forget(key)
+		c.reassignLimiter.forget(key)
 	}
 	if w.patch == nil {
 		c.queue.Forget(key)
-		c.fails.forget(key)
-		c.remind(w, now)
+		c.writeWarnings.forget(key)
+		c.repeatWarning(w, now)
 		return nil
 	}
 	if pause := c.pause(key, w, now); pause > 0 {
@@ -114,17 +114,17 @@ func (c *Controller) pass(svc *v1.Service, now time.Time) *write {
 	return &w
 }
 
-// remind tells again what has been wrong with a Service for long: its events are
-// gone after an hour, and then kubectl describe would say nothing.
-func (c *Controller) remind(w write, now time.Time) {
+// repeatWarning emits the warning about a lasting problem again. Events expire
+// after an hour, and kubectl describe would then show nothing.
+func (c *Controller) repeatWarning(w write, now time.Time) {
 	key := keyOf(w.svc)
-	if w.trouble == nil {
-		c.lasting.forget(key)
+	if w.warning == nil {
+		c.serviceWarnings.forget(key)
 		return
 	}
-	due, next := c.lasting.lasts(key, w.trouble.reason, now)
+	due, next := c.serviceWarnings.repeatDue(key, w.warning.reason, now)
 	if due {
-		c.tell(w.svc, []event{*w.trouble})
+		c.emit(w.svc, []event{*w.warning})
 	}
 	c.queue.AddAfter(key, next)
 }
@@ -132,12 +132,12 @@ func (c *Controller) remind(w write, now time.Time) {
 // pause returns how long a write has to wait: because it moves a Service by
 // the rule of a pool, or because it repeats what somebody else has undone.
 func (c *Controller) pause(key ipam.Key, w write, now time.Time) time.Duration {
-	pause := c.pace.pause(key, w.want.String(), now)
+	pause := c.repairBackoff.pause(key, w.want.String(), now)
 	if w.reassigned {
 		c.mu.Lock()
 		interval := c.config.Services.ReassignInterval
 		c.mu.Unlock()
-		pause = max(pause, c.turns.pause(key, interval, now))
+		pause = max(pause, c.reassignLimiter.pause(key, interval, now))
 	}
 	return pause
 }
@@ -157,9 +157,9 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 	case leaving:
 		return write{svc: svc, want: untouched(svc)}, true
 	case !ours:
-		c.births.take(key)
+		c.waitingSince.take(key)
 		want := abandoned(svc, c.balancer.Assigned(key))
-		return write{svc: svc, want: want, news: farewell(svc)}, false
+		return write{svc: svc, want: want, events: releasedEvents(svc)}, false
 	}
 	answer, err := c.balancer.Decide(svc, now)
 	if err != nil {
@@ -167,7 +167,7 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 	}
 	c.counts.decided(answer.Reason)
 	want := granted(svc, answer.Decision, now)
-	return write{svc: svc, want: want, news: news(svc, want, answer), trouble: answer.trouble(), reassigned: answer.Reassigned}, true
+	return write{svc: svc, want: want, events: eventsFor(svc, want, answer), warning: answer.warning(), reassigned: answer.Reassigned}, true
 }
 
 // takeRefused tells, once, whether the last write of a Service was refused.

@@ -7,12 +7,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 )
 
-// turns spaces the moves that nobody has asked for, those by the rule of a
+// reassignLimiter spaces the moves that nobody has asked for, those by the rule of a
 // pool: each breaks the connections of a Service and has its clients learn a
 // new address. A Service takes a turn when it is known where it moves to, and
 // keeps it until it has moved or need not move any more, or the interval is
 // another one.
-type turns struct {
+type reassignLimiter struct {
 	mu       sync.Mutex
 	interval time.Duration
 	at       map[ipam.Key]time.Time // when the turn of a Service is
@@ -20,12 +20,12 @@ type turns struct {
 	done     time.Time              // the latest one that was taken
 }
 
-func newTurns() *turns {
-	return &turns{at: map[ipam.Key]time.Time{}}
+func newReassignLimiter() *reassignLimiter {
+	return &reassignLimiter{at: map[ipam.Key]time.Time{}}
 }
 
 // pause returns how long a Service has to wait for its turn.
-func (t *turns) pause(key ipam.Key, interval time.Duration, now time.Time) time.Duration {
+func (t *reassignLimiter) pause(key ipam.Key, interval time.Duration, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if interval != t.interval {
@@ -48,7 +48,7 @@ func (t *turns) pause(key ipam.Key, interval time.Duration, now time.Time) time.
 }
 
 // forget takes back the turn of a Service that has moved, or need not move.
-func (t *turns) forget(key ipam.Key) {
+func (t *reassignLimiter) forget(key ipam.Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.at, key)
@@ -58,7 +58,7 @@ func (t *turns) forget(key ipam.Key) {
 }
 
 // waiting returns how many Services wait for their turn.
-func (t *turns) waiting(now time.Time) int {
+func (t *reassignLimiter) waiting(now time.Time) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := 0

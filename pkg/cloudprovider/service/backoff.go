@@ -1,0 +1,75 @@
+package service
+
+import (
+	"sync"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
+)
+
+// The backoff for repairs of a status that others keep changing.
+const (
+	firstPause        = time.Second
+	longPause         = 5 * time.Minute
+	resetBackoffAfter = 10 * time.Minute // without a repair: the next one counts as the first
+	warnAtRepairs     = 3                // repairs in a row that raise a warning
+)
+
+// repairBackoff slows down repeated repairs. A repair writes a status again that
+// somebody else has changed. The first is made at once, the next ones after
+// pauses that double. So two controllers that compete for a status do not flood
+// the API server.
+type repairBackoff struct {
+	mu      sync.Mutex
+	written map[ipam.Key]*repairs
+}
+
+// repairs is the history of one Service.
+type repairs struct {
+	want   string // what was written last
+	last   time.Time
+	inARow int
+}
+
+func newRepairBackoff() *repairBackoff {
+	return &repairBackoff{written: map[ipam.Key]*repairs{}}
+}
+
+// pause returns how long a write of want has to wait.
+func (p *repairBackoff) pause(key ipam.Key, want string, now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.written[key]
+	if r == nil || r.want != want || r.inARow == 0 || now.Sub(r.last) > resetBackoffAfter {
+		return 0
+	}
+	pause := longPause
+	if shift := r.inARow - 1; shift < 10 {
+		pause = min(pause, firstPause<<shift)
+	}
+	return max(0, r.last.Add(pause).Sub(now))
+}
+
+// wrote records a write, and returns how many in a row were repairs.
+func (p *repairBackoff) wrote(key ipam.Key, want string, now time.Time) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.written[key]
+	if r == nil || r.want != want {
+		p.written[key] = &repairs{want: want, last: now}
+		return 0
+	}
+	if now.Sub(r.last) > resetBackoffAfter {
+		r.inARow = 0
+	}
+	r.inARow++
+	r.last = now
+	return r.inARow
+}
+
+// forget drops the history of a Service that is gone.
+func (p *repairBackoff) forget(key ipam.Key) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.written, key)
+}

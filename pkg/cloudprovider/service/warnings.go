@@ -1,0 +1,59 @@
+package service
+
+import (
+	"sync"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
+)
+
+// repeatWarningAfter is when a warning is repeated. The API server keeps an event
+// for an hour.
+const repeatWarningAfter = 45 * time.Minute
+
+// warningLimiter remembers the last warning about each Service, so that a lasting
+// problem is reported once per repeatWarningAfter.
+type warningLimiter struct {
+	mu   sync.Mutex
+	last map[ipam.Key]lastWarning
+}
+
+type lastWarning struct {
+	what string
+	at   time.Time // when it was reported
+}
+
+func newWarningLimiter() *warningLimiter { return &warningLimiter{last: map[ipam.Key]lastWarning{}} }
+
+// allow tells whether a warning is new or due again, and records it if so.
+func (t *warningLimiter) allow(key ipam.Key, what string, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if before, known := t.last[key]; known && before.what == what && now.Sub(before.at) < repeatWarningAfter {
+		return false
+	}
+	t.last[key] = lastWarning{what, now}
+	return true
+}
+
+// repeatDue tells whether a problem is due to be reported again, notes that it is,
+// and returns the time until the next report. A problem that is new here has
+// just been reported: when the status was written, or before a restart.
+func (t *warningLimiter) repeatDue(key ipam.Key, what string, now time.Time) (due bool, next time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before, known := t.last[key]
+	same := known && before.what == what
+	if left := repeatWarningAfter - now.Sub(before.at); same && left > 0 {
+		return false, left
+	}
+	t.last[key] = lastWarning{what, now}
+	return same, repeatWarningAfter
+}
+
+// forget drops the last warning about a Service.
+func (t *warningLimiter) forget(key ipam.Key) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.last, key)
+}
