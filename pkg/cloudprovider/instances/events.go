@@ -15,14 +15,14 @@ const (
 	reasonReplaced         = "NodeAddressesReplaced" // the kubelet sets addresses of its own instead of ours
 )
 
-// tell raises an event on a Node, unless the last one of that reason said the
+// emit raises an event on a Node, unless the last one of that reason said the
 // same.
-func (i *Instances) tell(node *v1.Node, kind, reason, message string) {
+func (i *Instances) emit(node *v1.Node, kind, reason, message string) {
 	message = eventtext.Line(message)
 	i.mu.Lock()
-	m := i.memory(node)
-	news := m.told[reason] != message
-	m.told[reason] = message
+	m := i.stateOf(node)
+	news := m.lastEvents[reason] != message
+	m.lastEvents[reason] = message
 	i.mu.Unlock()
 	if !news {
 		return

@@ -30,7 +30,7 @@ func (i *Instances) InstanceExists(ctx context.Context, node *v1.Node) (bool, er
 
 // clear answers for a Node that nothing stands against, for now.
 func (i *Instances) clear(node *v1.Node, answer decide.Answer) (exists bool, err error) {
-	i.acquit(node)
+	i.clearSuspicion(node)
 	if answer.Verdict == decide.Exists {
 		return true, nil
 	}
@@ -50,8 +50,8 @@ func (i *Instances) existence(c config.Config, node *v1.Node) decide.Answer {
 		return decide.Answer{Verdict: decide.Exists, Reason: decide.ReasonForeign, Message: m.text + " is another provider's"}
 	case !m.hosted(c, node):
 		return decide.Answer{Verdict: decide.Exists, Reason: decide.ReasonStatic, Message: "nothing says that the machine is gone"}
-	case m.trouble != nil:
-		return decide.Answer{Verdict: decide.Unknown, Reason: decide.ReasonUnavailable, Message: m.trouble.Error()}
+	case m.hostErr != nil:
+		return decide.Answer{Verdict: decide.Unknown, Reason: decide.ReasonUnavailable, Message: m.hostErr.Error()}
 	}
 	return decide.Existence(m.id, m.host, c.Nodes.Metal3.OnMissingHost)
 }
@@ -65,14 +65,14 @@ func (m machine) hosted(c config.Config, node *v1.Node) bool {
 	return m.id.Form != decide.FormOurs && m.id.Form != decide.FormForeign
 }
 
-// acquit forgets that the machine of a Node seemed to be gone.
-func (i *Instances) acquit(node *v1.Node) {
+// clearSuspicion forgets that the machine of a Node seemed to be gone.
+func (i *Instances) clearSuspicion(node *v1.Node) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	m := i.memory(node)
+	m := i.stateOf(node)
 	m.gone, m.held = decide.Suspicion{}, false
-	delete(m.told, reasonPossibleDeletion)
-	delete(m.told, reasonDeletionHeld)
+	delete(m.lastEvents, reasonPossibleDeletion)
+	delete(m.lastEvents, reasonDeletionHeld)
 }
 
 // suspect deals with a Node whose machine seems to be gone. It answers that it
@@ -81,7 +81,7 @@ func (i *Instances) suspect(ctx context.Context, c config.Nodes, node *v1.Node, 
 	now := time.Now()
 	facts, all := factsOf(node), i.all()
 	i.mu.Lock()
-	m := i.memory(node)
+	m := i.stateOf(node)
 	m.gone = m.gone.Again(now, i.hosts.epoch())
 	confirmed, _ := m.gone.Confirmed(facts, now, c.GoneAfter, c.GoneSightings)
 	allowed, why := false, ""
@@ -91,25 +91,25 @@ func (i *Instances) suspect(ctx context.Context, c config.Nodes, node *v1.Node, 
 	}
 	i.mu.Unlock()
 
-	i.tell(node, v1.EventTypeWarning, reasonPossibleDeletion, deletionMessage(c, answer))
+	i.emit(node, v1.EventTypeWarning, reasonPossibleDeletion, deletionMessage(c, answer))
 	switch {
 	case !confirmed || !c.DeleteGone:
 		return true, nil
 	case !allowed:
-		i.tell(node, v1.EventTypeWarning, reasonDeletionHeld, "this Node is not deleted although its machine is gone: "+why)
+		i.emit(node, v1.EventTypeWarning, reasonDeletionHeld, "this Node is not deleted although its machine is gone: "+why)
 		return false, fmt.Errorf("node %s: its machine is gone, but the Node is kept: %s", node.Name, why)
 	}
-	if answer = i.lookAgain(ctx, c.Metal3, node, answer); answer.Verdict != decide.Gone {
+	if answer = i.confirmGone(ctx, c.Metal3, node, answer); answer.Verdict != decide.Gone {
 		return i.clear(node, answer)
 	}
 	i.log.Warn("node to be deleted: its machine is gone", "node", node.Name, "reason", string(answer.Reason), "evidence", answer.Message)
 	return false, nil
 }
 
-// lookAgain asks the management cluster itself before a Node is deleted: what
+// confirmGone asks the management cluster itself before a Node is deleted: what
 // is kept of it may be from before an outage that nobody has noticed yet. The
 // word of the inventory needs no second look.
-func (i *Instances) lookAgain(ctx context.Context, c config.Metal3, node *v1.Node, seen decide.Answer) decide.Answer {
+func (i *Instances) confirmGone(ctx context.Context, c config.Metal3, node *v1.Node, seen decide.Answer) decide.Answer {
 	if seen.Reason == decide.ReasonDecommissioned {
 		return seen
 	}
@@ -117,7 +117,7 @@ func (i *Instances) lookAgain(ctx context.Context, c config.Metal3, node *v1.Nod
 	if err != nil {
 		return decide.Answer{Verdict: decide.Unknown, Reason: decide.ReasonMalformed, Message: err.Error()}
 	}
-	now, err := i.hosts.look(ctx, c)
+	now, err := i.hosts.relist(ctx, c)
 	if err != nil {
 		return decide.Answer{Verdict: decide.Unknown, Reason: decide.ReasonUnavailable, Message: err.Error()}
 	}
@@ -145,8 +145,8 @@ func (i *Instances) InstanceShutdown(_ context.Context, node *v1.Node) (bool, er
 		return false, fmt.Errorf("node %s: %w", node.Name, err)
 	case m.foreign || !m.hosted(c, node):
 		return false, nil
-	case m.trouble != nil:
-		return false, fmt.Errorf("node %s: whether its machine is off is not known: %w", node.Name, m.trouble)
+	case m.hostErr != nil:
+		return false, fmt.Errorf("node %s: whether its machine is off is not known: %w", node.Name, m.hostErr)
 	}
 	off := false
 	if m.host != nil && decide.Existence(m.id, m.host, c.Nodes.Metal3.OnMissingHost).Verdict == decide.Exists {
@@ -161,7 +161,7 @@ func (i *Instances) offLongEnough(node *v1.Node, off bool, after time.Duration) 
 	now := time.Now()
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	m := i.memory(node)
+	m := i.stateOf(node)
 	if !off {
 		m.off = decide.Suspicion{}
 		return false

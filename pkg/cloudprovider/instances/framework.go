@@ -11,42 +11,42 @@ import (
 // error, every five seconds for a Node that is not Ready, and try again; but
 // they hear of everything that may change an answer. So here what is not known
 // is no error: it is logged once, and the Node stays as it is.
-func (i *Instances) ForFramework() cloudprovider.InstancesV2 { return quiet{i} }
+func (i *Instances) ForFramework() cloudprovider.InstancesV2 { return frameworkAdapter{i} }
 
-type quiet struct{ *Instances }
+type frameworkAdapter struct{ *Instances }
 
 // InstanceExists is true as well if that is not known.
-func (q quiet) InstanceExists(ctx context.Context, node *v1.Node) (bool, error) {
+func (q frameworkAdapter) InstanceExists(ctx context.Context, node *v1.Node) (bool, error) {
 	exists, err := q.Instances.InstanceExists(ctx, node)
-	q.note(node, "whether its machine exists", err)
+	q.logUnknown(node, "whether its machine exists", err)
 	return exists || err != nil, nil
 }
 
 // InstanceShutdown is false as well if that is not known.
-func (q quiet) InstanceShutdown(ctx context.Context, node *v1.Node) (bool, error) {
+func (q frameworkAdapter) InstanceShutdown(ctx context.Context, node *v1.Node) (bool, error) {
 	off, err := q.Instances.InstanceShutdown(ctx, node)
-	q.note(node, "whether its machine is off", err)
+	q.logUnknown(node, "whether its machine is off", err)
 	return off && err == nil, nil
 }
 
 // InstanceMetadata has nothing to change if it is not known. For a Node that
 // waits to be initialized it is nil then, which lets it wait.
-func (q quiet) InstanceMetadata(ctx context.Context, node *v1.Node) (*cloudprovider.InstanceMetadata, error) {
+func (q frameworkAdapter) InstanceMetadata(ctx context.Context, node *v1.Node) (*cloudprovider.InstanceMetadata, error) {
 	metadata, err := q.Instances.InstanceMetadata(ctx, node)
 	if Uninitialized(node) {
 		return metadata, nil // an event says why it waits
 	}
-	if q.note(node, "which addresses it should have", err); err != nil {
+	if q.logUnknown(node, "which addresses it should have", err); err != nil {
 		return &cloudprovider.InstanceMetadata{ProviderID: node.Spec.ProviderID}, nil
 	}
 	return metadata, nil
 }
 
-// note logs why a question about a Node has no answer, unless it did so before.
+// logUnknown logs why a question about a Node has no answer, unless it did so before.
 // Without a configuration there is none for any Node, which is said elsewhere.
-func (i *Instances) note(node *v1.Node, question string, err error) {
+func (i *Instances) logUnknown(node *v1.Node, question string, err error) {
 	i.mu.Lock()
-	m, message := i.memory(node), ""
+	m, message := i.stateOf(node), ""
 	if err != nil && i.config != nil {
 		message = err.Error()
 	}

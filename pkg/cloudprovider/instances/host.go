@@ -112,31 +112,31 @@ func (h *hardware) addTo(host *decide.Host) {
 	}
 }
 
-// A kept is an object as it is kept in memory: the informer wants to know its
+// A cachedObject is an object as it is kept in memory: the informer wants to know its
 // name.
-type kept struct {
+type cachedObject struct {
 	metav1.ObjectMeta
 	host     decide.Host // of a BareMetalHost
 	hardware *hardware   // of a HardwareData
 }
 
 // same tells whether nothing that counts has changed.
-func (k *kept) same(other *kept) bool {
+func (k *cachedObject) same(other *cachedObject) bool {
 	return reflect.DeepEqual(k.host, other.host) && reflect.DeepEqual(k.hardware, other.hardware)
 }
 
-// keepHost reduces a BareMetalHost to what counts.
-func keepHost(obj any) (any, error) {
+// trimHost reduces a BareMetalHost to what counts.
+func trimHost(obj any) (any, error) {
 	u, ok := obj.(*unstructured.Unstructured)
 	if !ok {
 		return obj, nil // a tombstone, or reduced already
 	}
 	host, err := HostFrom(u)
-	return &kept{ObjectMeta: identity(u), host: host}, err
+	return &cachedObject{ObjectMeta: identity(u), host: host}, err
 }
 
-// keepHardware reduces a HardwareData to what counts.
-func keepHardware(obj any) (any, error) {
+// trimHardware reduces a HardwareData to what counts.
+func trimHardware(obj any) (any, error) {
 	u, ok := obj.(*unstructured.Unstructured)
 	if !ok {
 		return obj, nil
@@ -145,7 +145,7 @@ func keepHardware(obj any) (any, error) {
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(u.Object, &read); err != nil {
 		return nil, fmt.Errorf("read HardwareData %s/%s: %w", u.GetNamespace(), u.GetName(), err)
 	}
-	return &kept{ObjectMeta: identity(u), hardware: read.Spec.Hardware}, nil
+	return &cachedObject{ObjectMeta: identity(u), hardware: read.Spec.Hardware}, nil
 }
 
 func identity(u *unstructured.Unstructured) metav1.ObjectMeta {

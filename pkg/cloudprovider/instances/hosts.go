@@ -20,7 +20,7 @@ var hostIndexers = cache.Indexers{
 }
 
 func index(of func(decide.Host) string) cache.IndexFunc {
-	return func(obj any) ([]string, error) { return []string{of(obj.(*kept).host)}, nil }
+	return func(obj any) ([]string, error) { return []string{of(obj.(*cachedObject).host)}, nil }
 }
 
 // hosts are the BareMetalHosts as they were last known; the zero hosts are
@@ -73,12 +73,12 @@ func (h hosts) named(id decide.ProviderID) *decide.Host {
 
 // whole returns a host together with its HardwareData, which has its name.
 func (h hosts) whole(obj any) decide.Host {
-	host := obj.(*kept).host
+	host := obj.(*cachedObject).host
 	if h.hardware == nil {
 		return host
 	}
 	if data, ok, _ := h.hardware.GetByKey(host.Namespace + "/" + host.Name); ok { // reads from memory
-		data.(*kept).hardware.addTo(&host)
+		data.(*cachedObject).hardware.addTo(&host)
 	}
 	return host
 }

@@ -66,16 +66,16 @@ type Instances struct {
 	mu        sync.Mutex
 	config    *config.Config // nil before the first
 	listeners []func()
-	memories  map[types.UID]*memory // by Node
+	states    map[types.UID]*nodeState // by Node
 	breaker   decide.Breaker
 }
 
-// A memory is what must be remembered of a Node between two questions.
-type memory struct {
-	gone, off decide.Suspicion
-	told      map[string]string // by reason: the message of the last event
-	unknown   map[string]string // by question: why there is no answer; empty: there is one
-	held      bool              // it would be deleted, were there not so many
+// A nodeState is what must be remembered of a Node between two questions.
+type nodeState struct {
+	gone, off  decide.Suspicion
+	lastEvents map[string]string // by reason: the message of the last event
+	unknown    map[string]string // by question: why there is no answer; empty: there is one
+	held       bool              // it would be deleted, were there not so many
 
 	given    []decide.Address // the addresses that the framework was told to set last
 	replaced bool             // they were set, and are others again
@@ -93,7 +93,7 @@ func New(o Options) *Instances {
 		services: o.Services,
 		events:   o.Events,
 		log:      o.Log,
-		memories: map[types.UID]*memory{},
+		states:   map[types.UID]*nodeState{},
 
 		configured: make(chan struct{}),
 	}
@@ -175,13 +175,13 @@ func (i *Instances) inForce() (config.Config, error) {
 	return *i.config, nil
 }
 
-// memory returns what is remembered of a Node. It must be called with the lock
+// stateOf returns what is remembered of a Node. It must be called with the lock
 // held.
-func (i *Instances) memory(node *v1.Node) *memory {
-	m := i.memories[node.UID]
+func (i *Instances) stateOf(node *v1.Node) *nodeState {
+	m := i.states[node.UID]
 	if m == nil {
-		m = &memory{told: map[string]string{}, unknown: map[string]string{}}
-		i.memories[node.UID] = m
+		m = &nodeState{lastEvents: map[string]string{}, unknown: map[string]string{}}
+		i.states[node.UID] = m
 	}
 	return m
 }
@@ -190,7 +190,7 @@ func (i *Instances) memory(node *v1.Node) *memory {
 func (i *Instances) forget(node *v1.Node) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	delete(i.memories, node.UID)
+	delete(i.states, node.UID)
 }
 
 // all returns what counts of all Nodes.

@@ -193,7 +193,7 @@ func TestRefusedLabelsAreToldOnceAndTriedAgain(t *testing.T) {
 		l := NewLabeller(w.Instances)
 		defer l.queue.ShutDown()
 		for range 3 {
-			l.look(t.Context(), "n1")
+			l.reconcile(t.Context(), "n1")
 		}
 		if told := w.told(); len(told) != 1 || !strings.Contains(told[0], "NodeLabelsNotWritten") {
 			t.Errorf("told %q", told)
@@ -202,7 +202,7 @@ func TestRefusedLabelsAreToldOnceAndTriedAgain(t *testing.T) {
 			t.Errorf("tried again %d times", n)
 		}
 		refuse = false
-		l.look(t.Context(), "n1")
+		l.reconcile(t.Context(), "n1")
 		n, err := client.CoreV1().Nodes().Get(t.Context(), "n1", metav1.GetOptions{})
 		if err != nil || n.Labels["rack"] != "a7" || n.Annotations[AnnotationLabels] != "example.com/disk,rack" {
 			t.Errorf("labels %v, annotations %v, %v", n.Labels, n.Annotations, err)
@@ -221,11 +221,11 @@ func TestDeletedNodeIsForgotten(t *testing.T) {
 	if _, err := w.InstanceExists(context.Background(), w.nodes[0]); err != nil {
 		t.Fatal(err)
 	}
-	if suspects, _ := w.doubtful(); suspects != 1 {
+	if suspects, _ := w.countSuspects(); suspects != 1 {
 		t.Errorf("%d suspects", suspects)
 	}
 	w.forget(w.nodes[0])
-	if len(w.memories) != 0 {
+	if len(w.states) != 0 {
 		t.Error("still remembered")
 	}
 }

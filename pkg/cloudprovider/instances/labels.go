@@ -68,12 +68,12 @@ func (l *Labeller) Watch() error {
 		return fmt.Errorf("subscribe to Nodes: %w", err)
 	}
 	l.synced = registration.HasSynced
-	l.instances.OnChange(l.lookAround)
+	l.instances.OnChange(l.enqueueAll)
 	return nil
 }
 
-// lookAround queues all Nodes.
-func (l *Labeller) lookAround() {
+// enqueueAll queues all Nodes.
+func (l *Labeller) enqueueAll() {
 	nodes, _ := l.instances.nodes.List(labels.Everything()) // reads from memory
 	for _, node := range nodes {
 		l.queue.Add(node.Name)
@@ -95,13 +95,13 @@ func (l *Labeller) Run(ctx context.Context) {
 		if shutdown {
 			return
 		}
-		l.look(ctx, name)
+		l.reconcile(ctx, name)
 		l.queue.Done(name)
 	}
 }
 
-// look brings one Node into step.
-func (l *Labeller) look(ctx context.Context, name string) {
+// reconcile brings one Node into step.
+func (l *Labeller) reconcile(ctx context.Context, name string) {
 	node, err := l.instances.nodes.Get(name)
 	if err != nil {
 		l.queue.Forget(name)
@@ -116,7 +116,7 @@ func (l *Labeller) look(ctx context.Context, name string) {
 		l.queue.Forget(name)
 	case ctx.Err() == nil:
 		if apierrors.IsInvalid(err) || apierrors.IsForbidden(err) {
-			l.instances.tell(node, v1.EventTypeWarning, reasonLabelsRefused, err.Error())
+			l.instances.emit(node, v1.EventTypeWarning, reasonLabelsRefused, err.Error())
 		}
 		l.instances.log.Debug("labels of a node not written, will retry", "node", name, "err", err)
 		l.queue.AddRateLimited(name)
@@ -131,7 +131,7 @@ func (i *Instances) labelChange(node *v1.Node) (decide.LabelChange, bool) {
 		return decide.LabelChange{}, false
 	}
 	m, err := i.machineOf(c, node)
-	if err != nil || m.foreign || m.trouble != nil {
+	if err != nil || m.foreign || m.hostErr != nil {
 		return decide.LabelChange{}, false
 	}
 	change := decide.Labels(node.Labels, ownedLabels(node), m.describe(c, node))

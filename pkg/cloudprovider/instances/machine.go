@@ -16,7 +16,7 @@ type machine struct {
 	id      decide.ProviderID
 	text    string       // what the Node's providerID is or, if it has none, will be; empty: not known yet
 	host    *decide.Host // nil: none, or not known
-	trouble error        // why the host is not known, or must not be believed
+	hostErr error        // why the host is not known, or must not be believed
 	foreign bool         // the Node is another provider's
 }
 
@@ -47,26 +47,26 @@ func (i *Instances) findHost(c config.Metal3, node *v1.Node, m *machine) {
 		return // it has no host
 	}
 	var hosts hosts
-	hosts, m.trouble = i.hosts.known(c)
+	hosts, m.hostErr = i.hosts.known(c)
 	if m.id.Form != decide.FormNone {
 		m.host = hosts.named(m.id)
 		return
 	}
 	host, err := decide.HostOf(node.Name, node.Labels, hosts, c.MatchHostNames)
 	if err != nil {
-		m.trouble = also(m.trouble, err)
+		m.hostErr = joinErrors(m.hostErr, err)
 		return
 	}
 	m.host = &host
 	id, ok := decide.MachineProviderID(host)
 	if !ok {
-		m.trouble = also(m.trouble, fmt.Errorf("BareMetalHost %s/%s is %s and in use by %s: nobody runs a machine on it yet", host.Namespace, host.Name, cmp.Or(host.State, "new"), host.Consumer))
+		m.hostErr = joinErrors(m.hostErr, fmt.Errorf("BareMetalHost %s/%s is %s and in use by %s: nobody runs a machine on it yet", host.Namespace, host.Name, cmp.Or(host.State, "new"), host.Consumer))
 	}
 	m.text = id
 }
 
-// also adds an error to another one, or to none, in one line.
-func also(before, err error) error {
+// joinErrors adds an error to another one, or to none, in one line.
+func joinErrors(before, err error) error {
 	if before == nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func (i *Instances) InstanceMetadata(_ context.Context, node *v1.Node) (*cloudpr
 		return metadata, nil
 	}
 	if Uninitialized(node) {
-		i.tell(node, v1.EventTypeWarning, reasonNotInitialized, err.Error())
+		i.emit(node, v1.EventTypeWarning, reasonNotInitialized, err.Error())
 	}
 	return nil, fmt.Errorf("node %s: %w", node.Name, err)
 }
@@ -49,9 +49,9 @@ func (i *Instances) metadata(c config.Config, node *v1.Node) (*cloudprovider.Ins
 	case m.foreign:
 		return &cloudprovider.InstanceMetadata{ProviderID: m.text}, nil
 	case m.text == "":
-		return nil, fmt.Errorf("its providerID is not known yet: %w", m.trouble)
-	case fresh && m.trouble != nil && !c.Nodes.Metal3.InitializeWithoutHost:
-		return nil, m.trouble
+		return nil, fmt.Errorf("its providerID is not known yet: %w", m.hostErr)
+	case fresh && m.hostErr != nil && !c.Nodes.Metal3.InitializeWithoutHost:
+		return nil, m.hostErr
 	}
 	addresses, err := i.addressesOf(c, node, m)
 	if err != nil {
@@ -94,7 +94,7 @@ func (i *Instances) addressesOf(c config.Config, node *v1.Node, m machine) ([]v1
 		return nil, errNoAddress
 	}
 	want = append(want, namesOf(node)...)
-	if final, err := merged(node, want); err == nil && !i.give(node, final, len(facts.Held) > 0) {
+	if final, err := merged(node, want); err == nil && !i.shouldSetAddresses(node, final, len(facts.Held) > 0) {
 		return nil, nil
 	}
 	return want, nil // with an error, the framework will say the same
@@ -164,22 +164,22 @@ func merged(node *v1.Node, want []v1.NodeAddress) ([]decide.Address, error) {
 	return ipsOf(want), nil
 }
 
-// give tells whether the framework is to set the addresses of a Node. One that
+// shouldSetAddresses tells whether the framework is to set the addresses of a Node. One that
 // is initialized and has them must not be shown them again: two addresses of
 // one type are taken for a change each time. Nor must one whose kubelet would
 // only replace them, unless it has an address of a Service.
-func (i *Instances) give(node *v1.Node, want []decide.Address, intruder bool) bool {
+func (i *Instances) shouldSetAddresses(node *v1.Node, want []decide.Address, hasServiceAddress bool) bool {
 	fresh := Uninitialized(node)
 	if !fresh && slices.Equal(ipsOf(node.Status.Addresses), want) {
 		return false
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	m := i.memory(node)
-	if !fresh && !intruder && m.replaced && slices.Equal(m.given, want) {
+	m := i.stateOf(node)
+	if !fresh && !hasServiceAddress && m.replaced && slices.Equal(m.given, want) {
 		return false
 	}
-	if m.given, m.replaced = want, false; intruder {
+	if m.given, m.replaced = want, false; hasServiceAddress {
 		m.given = nil // the kubelet may well find it again
 	}
 	return true
@@ -194,12 +194,12 @@ func (i *Instances) compareAddresses(was, is *v1.Node) {
 		return
 	}
 	i.mu.Lock()
-	m := i.memory(is)
+	m := i.stateOf(is)
 	replaced := len(m.given) > 0 && slices.Equal(before, m.given)
 	m.replaced = m.replaced || replaced
 	i.mu.Unlock()
 	if replaced {
-		i.tell(is, v1.EventTypeWarning, reasonReplaced, "its kubelet replaces the addresses that the configuration has for it, so it runs without --cloud-provider=external: "+
+		i.emit(is, v1.EventTypeWarning, reasonReplaced, "its kubelet replaces the addresses that the configuration has for it, so it runs without --cloud-provider=external: "+
 			"they are left to it; give it that flag, and then have the Node initialized: kubectl taint node "+is.Name+" "+cloudapi.TaintExternalCloudProvider+"=true:NoSchedule")
 	}
 }

@@ -27,11 +27,11 @@ var errUnavailable = errors.New("the BareMetalHosts of the management cluster ca
 
 // Times of a session with a management cluster.
 const (
-	beatEvery  = 10 * time.Second // how often it is asked whether it is still there
-	beatWithin = 5 * time.Second  // and how long it may take to answer
-	syncWithin = time.Minute      // how long the first lists may take
-	retryFirst = time.Second      // after the end of a session
-	retryLast  = 30 * time.Second
+	probeEvery   = 10 * time.Second // how often it is asked whether it is still there
+	probeTimeout = 5 * time.Second  // and how long it may take to answer
+	syncWithin   = time.Minute      // how long the first lists may take
+	retryFirst   = time.Second      // after the end of a session
+	retryLast    = 30 * time.Second
 )
 
 // connect returns a client of the management cluster.
@@ -92,7 +92,7 @@ type metal3 struct {
 	restart  chan struct{}  // closed when want has changed
 	from     config.Metal3  // where hosts are from
 	hosts    hosts
-	believed bool
+	trusted  bool
 	sessions int
 
 	// read reads all hosts from the management cluster of the session.
@@ -114,7 +114,7 @@ func (m *metal3) configure(n config.Nodes) {
 	same := want == nil && m.want == nil || want != nil && m.want != nil && place(*want) == place(*m.want)
 	m.want = want
 	if !same {
-		m.believed = false
+		m.trusted = false
 		close(m.restart)
 		m.restart = make(chan struct{})
 	}
@@ -131,15 +131,15 @@ func (m *metal3) known(c config.Metal3) (hosts, error) {
 	if place(m.from) != place(c) {
 		return hosts{}, errUnavailable
 	}
-	if !m.believed {
+	if !m.trusted {
 		return m.hosts, errUnavailable
 	}
 	return m.hosts, nil
 }
 
-// look reads the hosts once more, without their HardwareData. The error says
+// relist reads the hosts once more, without their HardwareData. The error says
 // that they are not known.
-func (m *metal3) look(ctx context.Context, c config.Metal3) (hosts, error) {
+func (m *metal3) relist(ctx context.Context, c config.Metal3) (hosts, error) {
 	if _, err := m.known(c); err != nil {
 		return hosts{}, err
 	}
@@ -165,7 +165,7 @@ func (m *metal3) epoch() int {
 func (m *metal3) state() (wanted, up bool, hosts int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.want != nil, m.believed, m.hosts.len()
+	return m.want != nil, m.trusted, m.hosts.len()
 }
 
 // Run holds sessions until ctx ends.
@@ -209,21 +209,21 @@ func (m *metal3) session(ctx context.Context, want config.Metal3, restart <-chan
 	}
 	// A management cluster without HardwareData, or one that does not show it,
 	// has the same in the status of the hosts.
-	hardware := m.follow(ctx, client, want.Namespace, followed{hardwareResource, keepHardware, nil, func(error) {}})
+	hardware := m.follow(ctx, client, want.Namespace, watchedResource{hardwareResource, trimHardware, nil, func(error) {}})
 	read := hosts{hardware: hardware.GetIndexer()}
 	go func() { // nobody waits for it, so it may come after the hosts
 		if cache.WaitForCacheSync(ctx.Done(), hardware.HasSynced) {
 			m.changed()
 		}
 	}()
-	informer := m.follow(ctx, client, want.Namespace, followed{hostResource, keepHost, hostIndexers, cancel})
+	informer := m.follow(ctx, client, want.Namespace, watchedResource{hostResource, trimHost, hostIndexers, cancel})
 	read.hosts = informer.GetIndexer()
 	if err := m.sync(ctx, informer); err != nil {
 		return err
 	}
 	m.begin(want, read, func(ctx context.Context) (hosts, error) { return list(ctx, client, want.Namespace) })
 	defer m.end()
-	beat := time.NewTicker(beatEvery)
+	beat := time.NewTicker(probeEvery)
 	defer beat.Stop()
 	for {
 		select {
@@ -232,29 +232,29 @@ func (m *metal3) session(ctx context.Context, want config.Metal3, restart <-chan
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-beat.C:
-			if err := ask(ctx, client, want.Namespace); err != nil {
+			if err := probe(ctx, client, want.Namespace); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// followed is a resource and what to do with it.
-type followed struct {
+// watchedResource is a resource and what to do with it.
+type watchedResource struct {
 	resource schema.GroupVersionResource
 	keep     cache.TransformFunc
 	indexers cache.Indexers
-	trouble  func(error)
+	onError  func(error)
 }
 
 // follow keeps the objects of a resource until ctx ends.
-func (m *metal3) follow(ctx context.Context, client dynamic.Interface, namespace string, f followed) cache.SharedIndexInformer {
+func (m *metal3) follow(ctx context.Context, client dynamic.Interface, namespace string, f watchedResource) cache.SharedIndexInformer {
 	informer := dynamicinformer.NewFilteredDynamicInformer(client, f.resource, namespace, 0, f.indexers, nil).Informer()
 	// The setters fail only when the informer runs already.
 	_ = informer.SetTransform(f.keep)
 	_ = informer.SetWatchErrorHandler(func(_ *cache.Reflector, err error) {
 		if !apierrors.IsResourceExpired(err) && !apierrors.IsGone(err) {
-			f.trouble(fmt.Errorf("follow %s: %w", f.resource.Resource, err))
+			f.onError(fmt.Errorf("follow %s: %w", f.resource.Resource, err))
 		}
 	})
 	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerDetailedFuncs{
@@ -264,7 +264,7 @@ func (m *metal3) follow(ctx context.Context, client dynamic.Interface, namespace
 			}
 		},
 		UpdateFunc: func(was, is any) {
-			if !was.(*kept).same(is.(*kept)) {
+			if !was.(*cachedObject).same(is.(*cachedObject)) {
 				m.changed()
 			}
 		},
@@ -289,7 +289,7 @@ func (m *metal3) sync(ctx context.Context, informer cache.SharedIndexInformer) e
 
 func (m *metal3) begin(from config.Metal3, found hosts, read func(context.Context) (hosts, error)) {
 	m.mu.Lock()
-	m.from, m.hosts, m.believed, m.read = from, found, true, read
+	m.from, m.hosts, m.trusted, m.read = from, found, true, read
 	m.sessions++
 	m.mu.Unlock()
 	m.log.Info("hosts read", "namespace", from.Namespace, "hosts", found.len())
@@ -299,12 +299,12 @@ func (m *metal3) begin(from config.Metal3, found hosts, read func(context.Contex
 func (m *metal3) end() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.believed = false
+	m.trusted = false
 }
 
 // list reads all hosts of a namespace.
 func list(ctx context.Context, client dynamic.Interface, namespace string) (hosts, error) {
-	ctx, cancel := context.WithTimeout(ctx, beatWithin)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	found, err := client.Resource(hostResource).Namespace(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -312,7 +312,7 @@ func list(ctx context.Context, client dynamic.Interface, namespace string) (host
 	}
 	all := cache.NewIndexer(cache.MetaNamespaceKeyFunc, hostIndexers)
 	for n := range found.Items {
-		host, err := keepHost(&found.Items[n])
+		host, err := trimHost(&found.Items[n])
 		if err != nil {
 			return hosts{}, err
 		}
@@ -321,10 +321,10 @@ func list(ctx context.Context, client dynamic.Interface, namespace string) (host
 	return hosts{hosts: all}, nil
 }
 
-// ask asks for one host, to see whether there is an answer: a watch that hangs
+// probe asks for one host, to see whether there is an answer: a watch that hangs
 // says nothing, as one does when nothing changes.
-func ask(ctx context.Context, client dynamic.Interface, namespace string) error {
-	ctx, cancel := context.WithTimeout(ctx, beatWithin)
+func probe(ctx context.Context, client dynamic.Interface, namespace string) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if _, err := client.Resource(hostResource).Namespace(namespace).List(ctx, metav1.ListOptions{Limit: 1}); err != nil {
 		return fmt.Errorf("ask for a BareMetalHost: %w", err)

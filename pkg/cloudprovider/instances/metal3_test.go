@@ -106,7 +106,7 @@ func TestHostsAreBelievedOnlyWhileTheManagementClusterAnswers(t *testing.T) {
 			t.Errorf("within reach: %v, %v, %d kicks", h.named(id), err, kicks.Load())
 		}
 		first := followed.epoch()
-		if h, err := followed.look(t.Context(), inHosts.Metal3); err != nil || h.named(id) == nil {
+		if h, err := followed.relist(t.Context(), inHosts.Metal3); err != nil || h.named(id) == nil {
 			t.Errorf("a look: %v, %v", h.named(id), err)
 		}
 
@@ -118,10 +118,10 @@ func TestHostsAreBelievedOnlyWhileTheManagementClusterAnswers(t *testing.T) {
 		if _, known := followed.known(inHosts.Metal3); known != nil {
 			t.Error("noticed before anybody could")
 		}
-		if _, err := followed.look(t.Context(), inHosts.Metal3); err == nil {
+		if _, err := followed.relist(t.Context(), inHosts.Metal3); err == nil {
 			t.Error("a look at what is out of reach")
 		}
-		time.Sleep(beatEvery + beatWithin)
+		time.Sleep(probeEvery + probeTimeout)
 		h, err = followed.known(inHosts.Metal3)
 		if err == nil || h.named(id) == nil {
 			t.Errorf("lost: %v, and what was known is %v", err, h.named(id))

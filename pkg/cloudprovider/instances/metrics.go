@@ -69,7 +69,7 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	gauge := func(d *metrics.Desc, value int) {
 		ch <- metrics.NewLazyConstMetric(d, metrics.GaugeValue, float64(value))
 	}
-	suspects, held := c.instances.doubtful()
+	suspects, held := c.instances.countSuspects()
 	gauge(c.suspects, suspects)
 	gauge(c.held, held)
 	if wanted, up, hosts := c.instances.hosts.state(); wanted {
@@ -85,12 +85,12 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	ch <- metrics.NewLazyConstMetric(c.labels, metrics.CounterValue, float64(counts.labels))
 }
 
-// doubtful counts the Nodes whose machine seems to be gone, and those among
+// countSuspects counts the Nodes whose machine seems to be gone, and those among
 // them that are kept to be on the safe side.
-func (i *Instances) doubtful() (suspects, held int) {
+func (i *Instances) countSuspects() (suspects, held int) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	for _, m := range i.memories {
+	for _, m := range i.states {
 		if m.gone.Times > 0 {
 			suspects++
 		}

@@ -196,9 +196,9 @@ func hostsFrom(t *testing.T, text []byte) hosts {
 	}
 	for _, doc := range documents(text) {
 		object := objectFrom(t, doc)
-		keep, store := keepHost, h.hosts
+		keep, store := trimHost, h.hosts
 		if object.GetKind() == "HardwareData" {
-			keep, store = keepHardware, h.hardware
+			keep, store = trimHardware, h.hardware
 		}
 		reduced, err := keep(object)
 		if err != nil {
