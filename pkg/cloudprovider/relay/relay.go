@@ -42,7 +42,7 @@ func New[L runtime.Object](kind Kind[L], example runtime.Object, o Options) cach
 		}
 		return lo
 	}
-	p := &patience{
+	p := &retryingLister{
 		log: o.Log,
 		list: func(ctx context.Context, lo metav1.ListOptions) (runtime.Object, error) {
 			return kind.List(ctx, narrow(lo))
@@ -52,19 +52,19 @@ func New[L runtime.Object](kind Kind[L], example runtime.Object, o Options) cach
 		ListWithContextFunc: p.read,
 		WatchFuncWithContext: func(ctx context.Context, lo metav1.ListOptions) (watch.Interface, error) {
 			w, err := kind.Watch(ctx, narrow(lo))
-			return w, relisted(lo, err)
+			return w, forceRelist(lo, err)
 		},
 	}, o.Client)
 	r := &relay{source: source, example: example, objects: map[string]runtime.Object{}, listed: make(chan struct{})}
-	return cache.NewSharedIndexInformer(lasting{&cache.ListWatch{ListWithContextFunc: r.list, WatchFuncWithContext: r.watch}},
+	return cache.NewSharedIndexInformer(plainListWatch{&cache.ListWatch{ListWithContextFunc: r.list, WatchFuncWithContext: r.watch}},
 		example, o.Resync, cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc})
 }
 
-// lasting is what an informer reads from. It has no use for streamed lists.
-type lasting struct{ *cache.ListWatch }
+// plainListWatch is what an informer reads from. It has no use for streamed lists.
+type plainListWatch struct{ *cache.ListWatch }
 
 // IsWatchListSemanticsUnSupported is how client-go asks for that.
-func (lasting) IsWatchListSemanticsUnSupported() bool { return true }
+func (plainListWatch) IsWatchListSemanticsUnSupported() bool { return true }
 
 // A relay is the store of a reflector, and passes on what that finds out.
 type relay struct {

@@ -20,15 +20,15 @@ const (
 	pauseDenied = 30 * time.Second // the last one where the API server is there, and says no
 )
 
-// patience reads lists until it has one, and logs an outage once.
-type patience struct {
+// retryingLister reads lists until it has one, and logs an outage once.
+type retryingLister struct {
 	list func(context.Context, metav1.ListOptions) (runtime.Object, error)
 	log  *slog.Logger
 }
 
 // read returns a list. The error is one that another list would help against,
 // or that of ctx.
-func (p *patience) read(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+func (p *retryingLister) read(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 	said := ""
 	for pause := pauseFirst; ; pause *= 2 {
 		list, err := p.list(ctx, o)
@@ -51,9 +51,9 @@ func (p *patience) read(ctx context.Context, o metav1.ListOptions) (runtime.Obje
 	}
 }
 
-// relisted is the error of a watch, in such a form that the reflector goes on
+// forceRelist is the error of a watch, in such a form that the reflector goes on
 // with a list, which tells of an outage, and says nothing itself.
-func relisted(o metav1.ListOptions, err error) error {
+func forceRelist(o metav1.ListOptions, err error) error {
 	switch {
 	case err == nil || apierrors.IsTooManyRequests(err):
 		return err
