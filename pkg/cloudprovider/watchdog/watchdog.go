@@ -2,9 +2,9 @@
 // announcer has been ready for a minute: then nobody else is there to say so.
 //
 // It goes by the status of the announcers' DaemonSet. Whatever is not known is
-// no silence: neither a DaemonSet that does not exist nor an API server that
-// cannot be reached makes it speak. It speaks once of each Service for as long
-// as the silence lasts: whoever says something else afterwards is an announcer
+// no outage: neither a DaemonSet that does not exist nor an API server that
+// cannot be reached makes it write. It marks each Service once for as long
+// as the outage lasts: whoever says something else afterwards is an announcer
 // that lives, and knows better.
 package watchdog
 
@@ -59,18 +59,18 @@ type Options struct {
 type Watchdog struct {
 	o Options
 
-	silence silence
-	told    map[types.UID]bool // Services that were spoken of, in this silence
-	pending []*v1.Service      // those to be spoken of next
+	outage  outage
+	marked  map[types.UID]bool // Services that were reported, in this outage
+	pending []*v1.Service      // those to be reported next
 
-	spoke  bool   // the log says that there is silence
+	spoke  bool   // the log says that there is an outage
 	absent bool   // the log says that there is no DaemonSet
-	said   string // the trouble that the log speaks of
+	said   string // the error that was logged last
 }
 
 // New returns a Watchdog, which Run sets to work.
 func New(o Options) *Watchdog {
-	return &Watchdog{o: o, told: map[types.UID]bool{}}
+	return &Watchdog{o: o, marked: map[types.UID]bool{}}
 }
 
 // Run watches until ctx ends.
@@ -80,7 +80,7 @@ func (w *Watchdog) Run(ctx context.Context) {
 		if err := w.observe(ctx); err == nil {
 			pause = retryFirst
 		} else {
-			w.lose(err)
+			w.onReadError(err)
 			pause = min(2*pause, retryLast)
 		}
 		select {
@@ -107,10 +107,10 @@ func (w *Watchdog) observe(ctx context.Context) error {
 	defer events.Stop()
 	w.said = ""
 	if len(list.Items) == 0 {
-		w.lack()
+		w.onMissing()
 	}
 	for i := range list.Items {
-		w.see(&list.Items[i], time.Now())
+		w.onDaemonSet(&list.Items[i], time.Now())
 	}
 	return w.follow(ctx, events.ResultChan())
 }
@@ -132,7 +132,7 @@ func (w *Watchdog) only() metav1.ListOptions {
 
 func (w *Watchdog) name() string { return "daemonset " + w.o.Namespace + "/" + DaemonSet }
 
-// follow lets events in, and speaks when it is time to, until the watch ends.
+// follow lets events in, and marks Services when it is time to, until the watch ends.
 func (w *Watchdog) follow(ctx context.Context, events <-chan watch.Event) error {
 	var rest time.Duration // since the last turn; what has happened meanwhile comes first
 	for {
@@ -146,10 +146,10 @@ func (w *Watchdog) follow(ctx context.Context, events <-chan watch.Event) error 
 			if !ok || e.Type == watch.Error {
 				return nil
 			}
-			w.hear(e)
+			w.handleEvent(e)
 		case <-timer.C:
 			var err error
-			if rest, err = w.turn(ctx); err != nil {
+			if rest, err = w.markNext(ctx); err != nil {
 				return err
 			}
 		}
@@ -158,39 +158,39 @@ func (w *Watchdog) follow(ctx context.Context, events <-chan watch.Event) error 
 
 // wait returns how long there is nothing to do.
 func (w *Watchdog) wait(now time.Time) time.Duration {
-	at, silent := w.silence.due()
+	at, silent := w.outage.due()
 	if !silent {
 		return watchFor
 	}
 	return at.Sub(now)
 }
 
-func (w *Watchdog) hear(e watch.Event) {
+func (w *Watchdog) handleEvent(e watch.Event) {
 	set, ok := e.Object.(*appsv1.DaemonSet)
 	switch {
 	case e.Type == watch.Deleted:
-		w.lack()
+		w.onMissing()
 	case ok:
-		w.see(set, time.Now())
+		w.onDaemonSet(set, time.Now())
 	}
 }
 
-// see takes in the state of the DaemonSet.
-func (w *Watchdog) see(set *appsv1.DaemonSet, now time.Time) {
+// onDaemonSet takes in the state of the DaemonSet.
+func (w *Watchdog) onDaemonSet(set *appsv1.DaemonSet, now time.Time) {
 	w.absent = false
-	w.silence = w.silence.after(sight{wanted: set.Status.DesiredNumberScheduled, ready: set.Status.NumberReady}, now)
-	if _, silent := w.silence.due(); silent {
+	w.outage = w.outage.after(podCounts{wanted: set.Status.DesiredNumberScheduled, ready: set.Status.NumberReady}, now)
+	if _, silent := w.outage.due(); silent {
 		return
 	}
 	if w.spoke {
 		w.o.Log.Info("an announcer is ready again", "daemonset", DaemonSet, "ready", set.Status.NumberReady)
 	}
 	w.spoke, w.pending = false, nil
-	clear(w.told)
+	clear(w.marked)
 }
 
-// lack takes in that there is no DaemonSet: announcers may run in another way.
-func (w *Watchdog) lack() {
+// onMissing takes in that there is no DaemonSet: announcers may run in another way.
+func (w *Watchdog) onMissing() {
 	if !w.absent {
 		w.o.Log.Info("there is no such daemonset, so whether announcers run is not known", "namespace", w.o.Namespace, "daemonset", DaemonSet)
 	}
@@ -198,8 +198,8 @@ func (w *Watchdog) lack() {
 	w.unknown()
 }
 
-// lose takes in that nothing can be seen.
-func (w *Watchdog) lose(err error) {
+// onReadError takes in that nothing can be seen.
+func (w *Watchdog) onReadError(err error) {
 	w.unknown()
 	if errors.Is(err, context.Canceled) || err.Error() == w.said {
 		return
@@ -208,6 +208,6 @@ func (w *Watchdog) lose(err error) {
 	w.o.Log.Warn("cannot look after the announcers, will retry", "err", err)
 }
 
-// unknown ends the silence, but not what is known of what was said in it: that
+// unknown ends the outage, but not what is known of what was said in it: that
 // it was a new one is not known either.
-func (w *Watchdog) unknown() { w.silence, w.pending = silence{}, nil }
+func (w *Watchdog) unknown() { w.outage, w.pending = outage{}, nil }

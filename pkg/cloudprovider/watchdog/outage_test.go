@@ -9,22 +9,22 @@ func TestSilenceIsAnUninterruptedStretch(t *testing.T) {
 	const none = -1
 	for _, test := range []struct {
 		name string
-		seen []sight // one a minute
-		want int     // in which minute the silence began
+		seen []podCounts // one a minute
+		want int         // in which minute the silence began
 	}{
 		{"nothing was seen", nil, none},
-		{"all are ready", []sight{{3, 3}}, none},
-		{"one is ready", []sight{{3, 1}}, none},
-		{"none is ready", []sight{{3, 0}}, 0},
-		{"it began with the first sight of it", []sight{{3, 1}, {3, 0}, {2, 0}}, 1},
-		{"one was ready in between", []sight{{3, 0}, {3, 1}, {3, 0}}, 2},
-		{"none is ready any more", []sight{{3, 0}, {3, 3}}, none},
-		{"no pod is wanted", []sight{{0, 0}}, none},
-		{"no pod is wanted any more", []sight{{3, 0}, {0, 0}}, none},
+		{"all are ready", []podCounts{{3, 3}}, none},
+		{"one is ready", []podCounts{{3, 1}}, none},
+		{"none is ready", []podCounts{{3, 0}}, 0},
+		{"it began with the first sight of it", []podCounts{{3, 1}, {3, 0}, {2, 0}}, 1},
+		{"one was ready in between", []podCounts{{3, 0}, {3, 1}, {3, 0}}, 2},
+		{"none is ready any more", []podCounts{{3, 0}, {3, 3}}, none},
+		{"no pod is wanted", []podCounts{{0, 0}}, none},
+		{"no pod is wanted any more", []podCounts{{3, 0}, {0, 0}}, none},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			began := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-			var s silence
+			var s outage
 			for i, seen := range test.seen {
 				s = s.after(seen, began.Add(time.Duration(i)*time.Minute))
 			}

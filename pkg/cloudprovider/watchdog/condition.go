@@ -18,14 +18,14 @@ import (
 // fieldManager owns, in a Service's managedFields, what is written here.
 const fieldManager = "ccm-baremetal-watchdog"
 
-// turn speaks of one Service if it is time to, and returns how long to rest
+// markNext marks one Service if it is time to, and returns how long to rest
 // then.
-func (w *Watchdog) turn(ctx context.Context) (time.Duration, error) {
+func (w *Watchdog) markNext(ctx context.Context) (time.Duration, error) {
 	if w.wait(time.Now()) > 0 {
 		return 0, nil
 	}
 	if len(w.pending) == 0 {
-		w.pending = w.unaware()
+		w.pending = w.unmarked()
 	}
 	if len(w.pending) == 0 {
 		return lookEvery, nil
@@ -40,15 +40,15 @@ func (w *Watchdog) turn(ctx context.Context) (time.Duration, error) {
 	if len(w.pending) == 0 {
 		rest = lookEvery // until the write can be seen
 	}
-	return rest, w.tell(ctx, svc)
+	return rest, w.writeCondition(ctx, svc)
 }
 
-// unaware returns the Services that were not spoken of and do not say already
+// unmarked returns the Services that were not reported and do not say already
 // what there is to say.
-func (w *Watchdog) unaware() []*v1.Service {
+func (w *Watchdog) unmarked() []*v1.Service {
 	var out []*v1.Service
 	for _, svc := range w.o.Services() {
-		if !w.told[svc.UID] && !says(svc, w.condition()) {
+		if !w.marked[svc.UID] && !says(svc, w.condition()) {
 			out = append(out, svc)
 		}
 	}
@@ -75,10 +75,10 @@ func announced(svc *v1.Service) *metav1.Condition {
 	return meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAnnounced)
 }
 
-// tell writes the condition of a Service. What has changed meanwhile is looked
+// writeCondition writes the condition of a Service. What has changed meanwhile is looked
 // at again; what the API server refuses it would refuse again. Any other error
 // means that nothing is seen any more either.
-func (w *Watchdog) tell(ctx context.Context, svc *v1.Service) error {
+func (w *Watchdog) writeCondition(ctx context.Context, svc *v1.Service) error {
 	body, err := patch(svc, w.condition(), time.Now())
 	if err != nil {
 		return err
@@ -89,10 +89,10 @@ func (w *Watchdog) tell(ctx context.Context, svc *v1.Service) error {
 		metav1.PatchOptions{FieldManager: fieldManager}, "status")
 	switch {
 	case err == nil:
-		w.told[svc.UID] = true
+		w.marked[svc.UID] = true
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 	case apierrors.IsForbidden(err), apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
-		w.told[svc.UID] = true
+		w.marked[svc.UID] = true
 		w.o.Log.Warn("a service cannot say that nobody announces it", "service", svc.Namespace+"/"+svc.Name, "err", err)
 	default:
 		return fmt.Errorf("write the condition of service %s/%s: %w", svc.Namespace, svc.Name, err)
