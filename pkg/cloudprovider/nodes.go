@@ -32,8 +32,8 @@ func nodeController(_ app.ControllerInitContext, c *appconfig.CompletedConfig, c
 		if err := p.follow(ctx); err != nil {
 			return nil, false, err
 		}
-		nodes := &kicked{NodeInformer: c.SharedInformers.Core().V1().Nodes()}
-		p.instances.OnChange(nodes.kick)
+		nodes := &resyncInformer{NodeInformer: c.SharedInformers.Core().V1().Nodes()}
+		p.instances.OnChange(nodes.resync)
 		n, err := node.NewCloudNodeController(nodes, c.ClientBuilder.ClientOrDie(component), cloud,
 			c.ComponentConfig.NodeStatusUpdateFrequency.Duration,
 			c.ComponentConfig.NodeController.ConcurrentNodeSyncs,
@@ -61,9 +61,9 @@ func lifecycleController(i app.ControllerInitContext, c *appconfig.CompletedConf
 	}
 }
 
-// kicked is an informer of Nodes whose handlers can be made to look at Nodes
+// resyncInformer is an informer of Nodes whose handlers can be made to look at Nodes
 // that have not changed.
-type kicked struct {
+type resyncInformer struct {
 	coreinformers.NodeInformer
 
 	mu       sync.Mutex
@@ -71,25 +71,25 @@ type kicked struct {
 }
 
 // Informer returns an informer that remembers its handlers.
-func (k *kicked) Informer() cache.SharedIndexInformer {
-	return handled{k.NodeInformer.Informer(), k}
+func (k *resyncInformer) Informer() cache.SharedIndexInformer {
+	return handlerRecorder{k.NodeInformer.Informer(), k}
 }
 
-type handled struct {
+type handlerRecorder struct {
 	cache.SharedIndexInformer
-	by *kicked
+	by *resyncInformer
 }
 
 // AddEventHandler adds a handler, and remembers it.
-func (h handled) AddEventHandler(handler cache.ResourceEventHandler) (cache.ResourceEventHandlerRegistration, error) {
+func (h handlerRecorder) AddEventHandler(handler cache.ResourceEventHandler) (cache.ResourceEventHandlerRegistration, error) {
 	h.by.mu.Lock()
 	h.by.handlers = append(h.by.handlers, handler)
 	h.by.mu.Unlock()
 	return h.SharedIndexInformer.AddEventHandler(handler)
 }
 
-// kick has the handlers look at the Nodes that wait to be initialized.
-func (k *kicked) kick() {
+// resync has the handlers look at the Nodes that wait to be initialized.
+func (k *resyncInformer) resync() {
 	k.mu.Lock()
 	handlers := k.handlers
 	k.mu.Unlock()

@@ -71,8 +71,8 @@ func (c *nodeCluster) start(shared informers.SharedInformerFactory) {
 	if err := c.labels.Watch(); err != nil {
 		c.t.Fatal(err)
 	}
-	nodes := &kicked{NodeInformer: shared.Core().V1().Nodes()}
-	c.instances.OnChange(nodes.kick)
+	nodes := &resyncInformer{NodeInformer: shared.Core().V1().Nodes()}
+	c.instances.OnChange(nodes.resync)
 	initializer, err := node.NewCloudNodeController(nodes, c.client, c, 5*time.Minute, 1, 1)
 	if err != nil {
 		c.t.Fatal(err)
