@@ -82,22 +82,22 @@ type transport struct {
 
 // RoundTrip lets r pass, or withholds it. It never blocks on what is withheld.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if harmless(r) {
+	if isReadOnly(r) {
 		return t.next.RoundTrip(r)
 	}
 	body := drain(r)
 	t.rehearsal.withhold(r, body)
 	if ResourceOf(r.URL.Path) == events {
-		return told(r), nil
+		return fakeEventResponse(r), nil
 	}
 	return nil, fmt.Errorf("%s %s was not sent: %w", r.Method, r.URL.Path, ErrWithheld)
 }
 
 const events = "events"
 
-// told answers as if an event had been written: nobody decides by what becomes
+// fakeEventResponse answers as if an event had been written: nobody decides by what becomes
 // of one, and the client library would try it a dozen times.
-func told(r *http.Request) *http.Response {
+func fakeEventResponse(r *http.Request) *http.Response {
 	const event = `{"apiVersion":"v1","kind":"Event"}`
 	return &http.Response{
 		Status: "200 OK", StatusCode: http.StatusOK, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
@@ -111,8 +111,8 @@ func told(r *http.Request) *http.Response {
 // WrappedRoundTripper lets the client library find the transport below.
 func (t *transport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
-// harmless tells whether a request changes nothing.
-func harmless(r *http.Request) bool {
+// isReadOnly tells whether a request changes nothing.
+func isReadOnly(r *http.Request) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
 		return true
@@ -137,7 +137,7 @@ func (r *Rehearsal) withhold(request *http.Request, body []byte) {
 	resource := ResourceOf(request.URL.Path)
 	count := Count{Verb: verbOf(request.Method), Resource: resource}
 	shown := show(request, resource, body)
-	key, says := request.Method+" "+request.URL.Path, fleeting.ReplaceAllString(shown, "")
+	key, says := request.Method+" "+request.URL.Path, volatile.ReplaceAllString(shown, "")
 	level := slog.LevelInfo
 	r.mu.Lock()
 	r.counts[count]++
@@ -158,8 +158,8 @@ func (r *Rehearsal) withhold(request *http.Request, body []byte) {
 	r.log.Log(context.Background(), level, "only observing, would "+count.Verb, "resource", resource, "path", request.URL.Path, "body", shown)
 }
 
-// fleeting is what differs each time although the same is meant.
-var fleeting = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z|"(renewTime|resourceVersion)":"[^"]*"`)
+// volatile is what differs each time although the same is meant.
+var volatile = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z|"(renewTime|resourceVersion)":"[^"]*"`)
 
 // show returns of a body what may be logged: text, and nothing of a Secret.
 func show(r *http.Request, resource string, body []byte) string {
