@@ -102,15 +102,15 @@ type Announcer struct {
 	o    Options
 	kick chan struct{}
 
-	knownSince time.Time // when the source first knew everything
-	ready      bool      // there has been a decision
-	draining   bool      // this announcer is about to end
-	away       bool      // its Node says that it is to give its addresses away
-	merges     int       // how often strangers came
-	planner    plan.Planner
-	last       Pass
-	trouble    string                     // what kept the last pass from succeeding; empty: nothing
-	gained     map[netip.Addr]plan.Change // ours by decision, not yet seen answered
+	knownSince  time.Time // when the source first knew everything
+	ready       bool      // there has been a decision
+	draining    bool      // this announcer is about to end
+	away        bool      // its Node says that it is to give its addresses away
+	merges      int       // how often strangers came
+	planner     plan.Planner
+	last        Pass
+	lastFailure string                     // what kept the last pass from succeeding; empty: nothing
+	gained      map[netip.Addr]plan.Change // ours by decision, not yet seen answered
 }
 
 // New returns an Announcer that does nothing before Run.
@@ -163,8 +163,8 @@ func (a *Announcer) pass(ctx context.Context) bool {
 	}
 	p.Took = time.Since(p.Started)
 	a.last = p
-	a.tellTrouble(p.Err)
-	a.tellChanges(p)
+	a.logFailure(p.Err)
+	a.logChanges(p)
 	a.o.Observe(p)
 	return p.Err == nil
 }
@@ -175,10 +175,10 @@ func (a *Announcer) decide(p *Pass) error {
 	if err != nil {
 		return err
 	}
-	if !a.ready && !a.met(s) {
+	if !a.ready && !a.membersKnown(s) {
 		return errAlone
 	}
-	if a.ready && strangers(p.Snapshot.Members, s.Members) {
+	if a.ready && partitionMerged(p.Snapshot.Members, s.Members) {
 		a.merges++
 	}
 	s.Returns += a.merges
@@ -193,8 +193,8 @@ func (a *Announcer) decide(p *Pass) error {
 	return nil
 }
 
-// met tells whether it can be known who else announces.
-func (a *Announcer) met(s plan.Snapshot) bool {
+// membersKnown tells whether it can be known who else announces.
+func (a *Announcer) membersKnown(s plan.Snapshot) bool {
 	if a.knownSince.IsZero() {
 		a.knownSince = time.Now()
 	}
@@ -203,12 +203,12 @@ func (a *Announcer) met(s plan.Snapshot) bool {
 		!slices.ContainsFunc(s.Nodes, func(n plan.Node) bool { return n.Name != s.Node })
 }
 
-// strangers tells whether a member has come that was not passive when first
+// partitionMerged tells whether a member has come that was not passive when first
 // seen. A process is born passive, so that one has been alive elsewhere: two
 // parts of the network have met that never were one in its life. It may own
 // what this announcer owns, hence owners repeat their announcements, just as
 // for a member that returns.
-func strangers(before, after []plan.Member) bool {
+func partitionMerged(before, after []plan.Member) bool {
 	return slices.ContainsFunc(after, func(m plan.Member) bool {
 		return !m.Passive && !slices.ContainsFunc(before, func(known plan.Member) bool { return known.Name == m.Name })
 	})

@@ -51,7 +51,7 @@ func (a *Announcer) leave(ctx context.Context) error {
 // handOver goes on passing while somebody may still take something over.
 func (a *Announcer) handOver(ctx context.Context, deadline <-chan time.Time) {
 	a.pass(ctx)
-	for a.awaited() {
+	for a.handOverPending() {
 		select {
 		case <-deadline:
 			return
@@ -62,9 +62,9 @@ func (a *Announcer) handOver(ctx context.Context, deadline <-chan time.Time) {
 	}
 }
 
-// awaited tells whether the speakers answer for anything that another node
+// handOverPending tells whether the speakers answer for anything that another node
 // could announce.
-func (a *Announcer) awaited() bool {
+func (a *Announcer) handOverPending() bool {
 	answering := a.answering()
 	for _, v := range a.last.Verdicts {
 		_, ours := answering[v.Address]

@@ -9,16 +9,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// tellTrouble logs a failure when it begins, changes and ends, not while it
+// logFailure logs a failure when it begins, changes and ends, not while it
 // lasts.
-func (a *Announcer) tellTrouble(err error) {
-	was := a.trouble
-	a.trouble = ""
+func (a *Announcer) logFailure(err error) {
+	was := a.lastFailure
+	a.lastFailure = ""
 	if err != nil {
-		a.trouble = err.Error()
+		a.lastFailure = err.Error()
 	}
 	switch {
-	case a.trouble == was:
+	case a.lastFailure == was:
 	case err == nil:
 		a.o.Log.Info("pass succeeded, the network agrees with the world")
 	case !a.ready:
@@ -28,11 +28,11 @@ func (a *Announcer) tellTrouble(err error) {
 	}
 }
 
-// tellChanges logs what has changed for this node, and what nobody announces
+// logChanges logs what has changed for this node, and what nobody announces
 // if this node is the one to say so. A gain is told when a speaker answers.
-func (a *Announcer) tellChanges(p Pass) {
+func (a *Announcer) logChanges(p Pass) {
 	for _, c := range p.Changes {
-		a.tellChange(p, c)
+		a.logChange(p, c)
 	}
 	if len(a.gained) == 0 {
 		return
@@ -47,7 +47,7 @@ func (a *Announcer) tellChanges(p Pass) {
 	}
 }
 
-func (a *Announcer) tellChange(p Pass, c plan.Change) {
+func (a *Announcer) logChange(p Pass, c plan.Change) {
 	_, unseen := a.gained[c.Address]
 	delete(a.gained, c.Address)
 	switch {
