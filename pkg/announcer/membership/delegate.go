@@ -45,12 +45,12 @@ func (d delegate) NotifyMsg(buf []byte) {
 	}
 	switch m.kind {
 	case kindState:
-		d.m.kickIf(d.m.view.hear(m.name, m.state))
+		d.m.kickIf(d.m.view.mergeState(m.name, m.state))
 	case kindTable:
 		d.m.kickIf(d.m.view.put(m.table, time.Now()))
 	case kindAsk:
-		if d.m.view.asked(m.name) {
-			signal(d.m.owing)
+		if d.m.view.tableRequested(m.name) {
+			signal(d.m.outboxReady)
 		}
 	case kindReturned:
 		if d.m.view.wasGone(m, time.Now()) {
@@ -69,7 +69,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	d.m.count(err)
 	if errors.Is(err, errDied) {
 		d.m.o.Log.Debug("member was taken for dead, and is told so", "member", n.Name, "address", addressOf(n))
-		signal(d.m.owing)
+		signal(d.m.outboxReady)
 	}
 	return err
 }
@@ -79,14 +79,14 @@ func (d delegate) NotifyJoin(n *memberlist.Node) {
 	if n.Name == d.m.o.Name {
 		return
 	}
-	if d.m.view.trusts(n.Name) {
+	if d.m.view.clearSuspicion(n.Name) {
 		d.m.kickIf(d.m.view.update(n))
 		return
 	}
 	returned := d.m.view.join(n)
 	d.m.o.Log.Info("member joined", "member", n.Name, "address", addressOf(n), "returned", returned)
 	if returned {
-		signal(d.m.owing)
+		signal(d.m.outboxReady)
 	}
 	d.m.o.Kick()
 }
@@ -101,7 +101,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 		return
 	}
 	now := time.Now()
-	if d.m.view.doubts(n.Name, d.m.door.silenceOf(addressOf(n), now), now) {
+	if d.m.view.suspect(n.Name, d.m.transport.silenceOf(addressOf(n), now), now) {
 		d.m.o.Log.Debug("member is said to be dead, and was heard a moment ago", "member", n.Name)
 		return
 	}
@@ -111,12 +111,12 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 		d.m.o.Log.Info("member left", "member", n.Name)
 		d.m.o.Kick()
 	default:
-		d.m.tellLost(n)
+		d.m.reportLost(n)
 	}
 }
 
-// tellLost tells that a member is one no more.
-func (m *Members) tellLost(n *memberlist.Node) {
+// reportLost tells that a member is one no more.
+func (m *Members) reportLost(n *memberlist.Node) {
 	m.o.Log.Warn("member lost", "member", n.Name, "address", addressOf(n))
 	m.o.Kick()
 }

@@ -267,7 +267,7 @@ func TestPacketsAreCountedByTheDoor(t *testing.T) {
 		{[]byte{244, 200, 'x'}, foreignLabel},
 		{nil, foreignLabel},
 	} {
-		if got := a.door.refuses(c.packet); got != c.want {
+		if got := a.transport.refuses(c.packet); got != c.want {
 			t.Errorf("packet %d: %q, want %q", i, got, c.want)
 		}
 	}
@@ -285,7 +285,7 @@ func FuzzDoor(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	g := &guard{keys: k, label: "test"}
+	g := &authTransport{keys: k, label: "test"}
 	f.Add([]byte{244, 4, 't', 'e', 's', 't', 1})
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		if cause := g.refuses(packet); cause == "" {

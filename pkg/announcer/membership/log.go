@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	sayAgainAfter = time.Minute // a kind of complaint that goes on
-	maxComplaints = 64          // kinds that are told apart
+	sayAgainAfter   = time.Minute // a kind of warning that goes on
+	maxWarningKinds = 64          // kinds that are told apart
 )
 
 // rejections begin, or contain, what memberlist logs about what it refuses and
-// our door has let pass: connections of another cluster or with another key,
+// authTransport has let pass: connections of another cluster or with another key,
 // and what is unreadable. It tells nobody otherwise.
 func rejections() []string {
 	return []string{
@@ -39,40 +39,40 @@ func rejections() []string {
 	}
 }
 
-// bridge takes memberlist's log lines. What it is informed of, we log in our
+// logAdapter takes memberlist's log lines. What it is informed of, we log in our
 // own words, so that is for debugging. What it complains of it says again with
 // every packet: of each kind the first is a warning, and what follows within a
 // minute is counted.
-type bridge struct {
+type logAdapter struct {
 	log     *slog.Logger
 	refusal []string
 
-	mu         sync.Mutex
-	rejected   int
-	complaints map[string]complaint
+	mu       sync.Mutex
+	rejected int
+	warnings map[string]repeatedWarning
 }
 
-// complaint is a kind of line that was logged as a warning.
-type complaint struct {
+// repeatedWarning is a kind of line that was logged as a warning.
+type repeatedWarning struct {
 	last     time.Time // when it was
 	repeated int       // since then
 }
 
-func newBridge(l *slog.Logger) *bridge {
-	return &bridge{log: l, refusal: rejections(), complaints: map[string]complaint{}}
+func newLogAdapter(l *slog.Logger) *logAdapter {
+	return &logAdapter{log: l, refusal: rejections(), warnings: map[string]repeatedWarning{}}
 }
 
-// logger returns the bridge as memberlist wants it.
-func (b *bridge) logger() *log.Logger { return log.New(b, "", 0) }
+// logger returns the adapter as memberlist wants it.
+func (b *logAdapter) logger() *log.Logger { return log.New(b, "", 0) }
 
 // Write takes one line. It never fails.
-func (b *bridge) Write(line []byte) (int, error) {
+func (b *logAdapter) Write(line []byte) (int, error) {
 	level, text := parseLine(string(line))
 	if level < slog.LevelWarn || strings.HasPrefix(text, "ignoring alive message") { // because we have refused it
 		b.log.Debug("memberlist reports", "text", text)
 		return len(line), nil
 	}
-	if repeated, say := b.complain(text, time.Now()); say {
+	if repeated, say := b.countWarning(text, time.Now()); say {
 		b.log.Warn("memberlist complains", "text", text, "repeated", repeated)
 	} else {
 		b.log.Debug("memberlist complains again", "text", text)
@@ -80,9 +80,9 @@ func (b *bridge) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// complain counts a complaint. It reports whether to log it as a warning, and
+// countWarning counts a warning. It reports whether to log it as a warning, and
 // how often its kind was not since the last time.
-func (b *bridge) complain(text string, now time.Time) (repeated int, say bool) {
+func (b *logAdapter) countWarning(text string, now time.Time) (repeated int, say bool) {
 	if b.refuses(text) {
 		b.mu.Lock()
 		b.rejected++
@@ -91,28 +91,28 @@ func (b *bridge) complain(text string, now time.Time) (repeated int, say bool) {
 	return b.again(kindOf(text), now)
 }
 
-// again reports whether to log a kind of complaint, and how often it was not
+// again reports whether to log a kind of warning, and how often it was not
 // since the last time. Beyond a number of kinds they share one.
-func (b *bridge) again(kind string, now time.Time) (repeated int, say bool) {
+func (b *logAdapter) again(kind string, now time.Time) (repeated int, say bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c, known := b.complaints[kind]
-	if !known && len(b.complaints) >= maxComplaints {
+	c, known := b.warnings[kind]
+	if !known && len(b.warnings) >= maxWarningKinds {
 		kind = ""
-		c, known = b.complaints[kind]
+		c, known = b.warnings[kind]
 	}
 	if known && now.Sub(c.last) < sayAgainAfter {
 		c.repeated++
-		b.complaints[kind] = c
+		b.warnings[kind] = c
 		return 0, false
 	}
-	b.complaints[kind] = complaint{last: now}
+	b.warnings[kind] = repeatedWarning{last: now}
 	return c.repeated, true
 }
 
 // refuses reports whether memberlist says that it has refused something. A
 // connection that was closed without a word has no label either.
-func (b *bridge) refuses(text string) bool {
+func (b *logAdapter) refuses(text string) bool {
 	if strings.Contains(text, `stream with unacceptable label ""`) {
 		return false
 	}
@@ -126,7 +126,7 @@ func (b *bridge) refuses(text string) bool {
 
 // refused logs a packet that was not let in: of each source and cause the
 // first, and what follows within a minute is counted.
-func (b *bridge) refused(from netip.Addr, member, cause string) {
+func (b *logAdapter) refused(from netip.Addr, member, cause string) {
 	repeated, say := b.again("refused "+cause+" "+from.String(), time.Now())
 	if say {
 		b.log.Warn("refused a gossip packet", "from", from, "member", member, "because", cause, "repeated", repeated)
@@ -134,7 +134,7 @@ func (b *bridge) refused(from netip.Addr, member, cause string) {
 }
 
 // rejections returns how many packets and streams were refused.
-func (b *bridge) rejections() int {
+func (b *logAdapter) rejections() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.rejected

@@ -22,7 +22,7 @@ func plainLog(b *bytes.Buffer, level slog.Level) *slog.Logger {
 func TestComplaintsAreLoggedAsEdges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		l := newBridge(plainLog(&out, slog.LevelInfo)).logger()
+		l := newLogAdapter(plainLog(&out, slog.LevelInfo)).logger()
 		for range 50 {
 			l.Printf("[ERR] memberlist: Decrypt packet failed: no installed keys from=192.0.2.1:7956")
 			time.Sleep(time.Second)
@@ -43,7 +43,7 @@ level=WARN msg="memberlist complains" text="Decrypt packet failed: no installed 
 
 func TestDebuggingShowsEveryLine(t *testing.T) {
 	var out bytes.Buffer
-	l := newBridge(plainLog(&out, slog.LevelDebug)).logger()
+	l := newLogAdapter(plainLog(&out, slog.LevelDebug)).logger()
 	l.Printf("[INFO] memberlist: Marking n1 as failed")
 	l.Printf("[WARN] memberlist: Refuting a dead message")
 	l.Printf("[WARN] memberlist: Refuting a dead message")
@@ -59,11 +59,11 @@ level=DEBUG msg="memberlist reports" text="no level"
 }
 
 func TestKindsOfComplaintAreBounded(t *testing.T) {
-	b := newBridge(slog.New(slog.DiscardHandler))
+	b := newLogAdapter(slog.New(slog.DiscardHandler))
 	for i := range 1000 {
-		b.complain(strings.Repeat("x", i), time.Now())
+		b.countWarning(strings.Repeat("x", i), time.Now())
 	}
-	if n := len(b.complaints); n > maxComplaints+1 {
+	if n := len(b.warnings); n > maxWarningKinds+1 {
 		t.Errorf("%d kinds are remembered", n)
 	}
 }

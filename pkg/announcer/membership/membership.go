@@ -1,5 +1,5 @@
 // Package membership knows which announcers are alive: memberlist behind a
-// narrow door.
+// small API.
 //
 // What a member says of itself travels in three ways. Its metadata (a few
 // bytes: rules, passive, draining, how fit it is) is gossiped by memberlist. Its table of
@@ -26,9 +26,9 @@ import (
 )
 
 const (
-	leaveAtMost = 3 * time.Second // if the context allows more
-	lookEvery   = 20 * time.Millisecond
-	goodByeLead = 20 * time.Millisecond
+	leaveAtMost     = 3 * time.Second // if the context allows more
+	lookEvery       = 20 * time.Millisecond
+	leaveNoticeLead = 20 * time.Millisecond
 
 	// quietAtLeast is how long nothing authentic may come before that is a
 	// sign of isolation. Where probes are rarer it is two and a half of them.
@@ -96,15 +96,15 @@ type Stats struct {
 // Members is this announcer's view of the live announcers. Its methods may be
 // called from any goroutine.
 type Members struct {
-	o    Options
-	list *memberlist.Memberlist
-	view *view
-	keys *keys
-	door *guard
-	log  *bridge
+	o         Options
+	list      *memberlist.Memberlist
+	view      *view
+	keys      *keys
+	transport *authTransport
+	log       *logAdapter
 
-	changed chan struct{} // capacity 1: there is something to publish
-	owing   chan struct{} // capacity 1: there is something to tell one member
+	changed     chan struct{} // capacity 1: there is something to publish
+	outboxReady chan struct{} // capacity 1: there is something to tell one member
 
 	counts    counts
 	stop      context.CancelFunc // ends the publisher and what works for it
@@ -114,7 +114,7 @@ type Members struct {
 
 	quietAfter time.Duration // without an authentic packet: isolated
 	isolated   atomic.Bool   // as it was last looked at
-	born       time.Time
+	started    time.Time
 	gathering  atomic.Int64 // until when, since born, members come back after an isolation
 
 	leaving sync.Once
@@ -150,9 +150,9 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	m := &Members{
-		o: o, view: newView(o.Name), keys: keys, log: newBridge(o.Log), stop: stop,
-		changed: make(chan struct{}, 1), owing: make(chan struct{}, 1),
-		published: make(chan struct{}), departing: make(chan struct{}, 1), born: time.Now(),
+		o: o, view: newView(o.Name), keys: keys, log: newLogAdapter(o.Log), stop: stop,
+		changed: make(chan struct{}, 1), outboxReady: make(chan struct{}, 1),
+		published: make(chan struct{}), departing: make(chan struct{}, 1), started: time.Now(),
 	}
 	if err := m.open(c); err != nil {
 		stop()
@@ -162,10 +162,10 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	return m, nil
 }
 
-// open opens the port and puts memberlist behind the door.
+// open opens the port and starts memberlist on an authTransport.
 func (m *Members) open(c *memberlist.Config) error {
 	if m.keys.ring != nil {
-		m.view.hold(m.keys.holds())
+		m.view.setKeyIDs(m.keys.holds())
 		c.Keyring = m.keys.ring
 	}
 	d := delegate{m}
@@ -178,11 +178,11 @@ func (m *Members) open(c *memberlist.Config) error {
 	if err != nil {
 		return err
 	}
-	m.door = newGuard(transport, m.keys, c.Label, m.refused)
+	m.transport = newAuthTransport(transport, m.keys, c.Label, m.refused)
 	m.quietAfter = max(quietAtLeast, c.ProbeInterval*5/2)
-	c.Transport = m.door
+	c.Transport = m.transport
 	if m.list, err = memberlist.Create(c); err != nil {
-		return errors.Join(err, m.door.Shutdown())
+		return errors.Join(err, m.transport.Shutdown())
 	}
 	return nil
 }
@@ -236,12 +236,12 @@ func (m *Members) Founder() bool { return m.view.founder() }
 // knows who is missing. Members that are lost meanwhile are not to blame.
 func (m *Members) Isolated() bool {
 	now := time.Now()
-	return m.silent(now) || now.Sub(m.born) < time.Duration(m.gathering.Load())
+	return m.silent(now) || now.Sub(m.started) < time.Duration(m.gathering.Load())
 }
 
 // silent tells whether nobody is heard.
 func (m *Members) silent(now time.Time) bool {
-	return m.view.accompanied() && m.door.silence(now) >= m.quietAfter
+	return m.view.hadPeers() && m.transport.silence(now) >= m.quietAfter
 }
 
 // SetKeys replaces the gossip keys, as Options.Keys gives them. Keys that are
@@ -257,7 +257,7 @@ func (m *Members) SetKeys(secrets [][]byte) error {
 	if err := m.keys.set(next, time.Now()); err != nil {
 		return err
 	}
-	if m.view.hold(m.keys.holds()) {
+	if m.view.setKeyIDs(m.keys.holds()) {
 		m.o.Log.Info("gossip keys changed", "keys", len(next))
 		signal(m.changed)
 	}
@@ -303,13 +303,13 @@ func (m *Members) leave(ctx context.Context) error {
 	// memberlist handles what has queued up last in, first out: the good-bye
 	// gets a lead over its own message, which looks like that of a death.
 	m.view.leave()
-	m.tellState()
-	time.Sleep(goodByeLead)
+	m.sendState()
+	time.Sleep(leaveNoticeLead)
 	var errs []error
 	if err := m.broadcastDeparture(ctx); err != nil {
 		errs = append(errs, fmt.Errorf("broadcast departure: %w", err))
 	}
-	m.tellState() // again: the first may have been lost
+	m.sendState() // again: the first may have been lost
 	if err := m.list.Shutdown(); err != nil {
 		errs = append(errs, fmt.Errorf("close gossip: %w", err))
 	}

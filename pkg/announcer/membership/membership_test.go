@@ -541,7 +541,7 @@ func TestPeersThatAreNotKnownChangeNothing(t *testing.T) {
 		}
 	}
 	c.start(o)
-	time.Sleep(meetEvery + meetEvery/2)
+	time.Sleep(joinEvery + joinEvery/2)
 	close(known)
 	c.converge()
 	if n := strings.Count(log.String(), "peers are not known"); n != 1 {

@@ -12,7 +12,7 @@ const (
 	repeats     = 3
 	repeatEvery = 100 * time.Millisecond
 
-	lookAtEvery = 100 * time.Millisecond // at keys, isolation and the accused
+	lookAtEvery = 100 * time.Millisecond // at keys, isolation and death notices
 	askEvery    = 500 * time.Millisecond // for links that were not told
 	askMost     = 32                     // members at a time
 
@@ -46,17 +46,17 @@ func (m *Members) publisher(ctx context.Context) {
 			return
 		case <-ask.C:
 			m.view.sweep(time.Now())
-			m.ask()
+			m.requestTables()
 			continue
 		case <-look.C:
-			m.look(time.Now())
+			m.checkTimers(time.Now())
 			continue
-		case <-m.owing:
-			m.post(time.Now())
+		case <-m.outboxReady:
+			m.sendPending(time.Now())
 			continue
 		case <-m.changed:
 			left = repeats
-			told = m.tell(ctx, told)
+			told = m.sendChanges(ctx, told)
 		case <-repeat.C:
 		}
 		if left > 0 {
@@ -67,22 +67,22 @@ func (m *Members) publisher(ctx context.Context) {
 	}
 }
 
-// look does what no event tells of.
-func (m *Members) look(now time.Time) {
-	m.post(now)
-	for _, n := range m.view.lapsed(now, m.Isolated()) {
-		m.tellLost(&n)
+// checkTimers does what no event tells of.
+func (m *Members) checkTimers(now time.Time) {
+	m.sendPending(now)
+	for _, n := range m.view.expireSuspects(now, m.Isolated()) {
+		m.reportLost(&n)
 	}
 	if m.silent(now) {
-		m.gathering.Store(int64(now.Add(gatherFor).Sub(m.born)))
+		m.gathering.Store(int64(now.Add(gatherFor).Sub(m.started)))
 	}
 	if isolated := m.Isolated(); m.isolated.Swap(isolated) != isolated {
 		m.o.Kick()
 	}
-	if !m.keys.pending() || !m.view.calm(now) {
+	if !m.keys.pending() || !m.view.stable(now) {
 		return
 	}
-	changed, err := m.keys.review(m.view.holdings(), now)
+	changed, err := m.keys.review(m.view.peerKeyIDs(), now)
 	switch {
 	case err != nil:
 		m.o.Log.Error("gossip keys are in disorder", "err", err)
@@ -91,9 +91,9 @@ func (m *Members) look(now time.Time) {
 	}
 }
 
-// post sends what is owed to single members.
-func (m *Members) post(now time.Time) {
-	for _, l := range m.view.letters(now) {
+// sendPending sends the queued direct messages.
+func (m *Members) sendPending(now time.Time) {
+	for _, l := range m.view.takeMessages(now) {
 		m.send(l)
 	}
 }
@@ -105,24 +105,24 @@ func (m *Members) update() {
 	m.counts.updates.Add(1)
 }
 
-// tell sends directly what has changed since told and cannot wait for the
+// sendChanges sends directly what has changed since told and cannot wait for the
 // gossip. It returns what is told now.
-func (m *Members) tell(ctx context.Context, told metadata) metadata {
+func (m *Members) sendChanges(ctx context.Context, told metadata) metadata {
 	now, table := m.view.metadata(), m.view.table()
 	if now.linksSeq != told.linksSeq {
 		m.sendAll(message{kind: kindTable, table: table})
 	}
 	if now.draining != told.draining {
-		m.tellState()
-		m.tasks.run(func() { m.insist(ctx, m.stateMessage()) })
+		m.sendState()
+		m.tasks.run(func() { m.sendAllReliably(ctx, m.stateMessage()) })
 	} else if now != told && m.view.staying() <= fewMembers {
-		m.tellState()
+		m.sendState()
 	}
 	return now
 }
 
-// tellState sends this announcer's metadata to every member.
-func (m *Members) tellState() { m.sendAll(m.stateMessage()) }
+// sendState sends this announcer's metadata to every member.
+func (m *Members) sendState() { m.sendAll(m.stateMessage()) }
 
 func (m *Members) stateMessage() message {
 	return message{kind: kindState, name: m.o.Name, state: m.view.metadata()}
@@ -130,16 +130,16 @@ func (m *Members) stateMessage() message {
 
 func (m *Members) sendAll(msg message) {
 	for _, node := range m.view.nodes() {
-		m.send(letter{to: node, message: msg})
+		m.send(directMessage{to: node, message: msg})
 	}
 }
 
 // send sends one message to one member, and does not wait for anything. A
 // packet that is lost is made good by the gossip, by another question or by
 // the next full exchange.
-func (m *Members) send(l letter) {
+func (m *Members) send(l directMessage) {
 	b := l.message.encode()
-	if l.insists || len(b) > maxPacket {
+	if l.reliable || len(b) > maxPacket {
 		m.tasks.run(func() { _ = m.list.SendReliable(&l.to, b) })
 	}
 	if len(b) <= maxPacket {
@@ -147,8 +147,8 @@ func (m *Members) send(l letter) {
 	}
 }
 
-// insist sends a message to every member over connections, some at a time.
-func (m *Members) insist(ctx context.Context, msg message) {
+// sendAllReliably sends a message to every member over connections, some at a time.
+func (m *Members) sendAllReliably(ctx context.Context, msg message) {
 	b := msg.encode()
 	free := make(chan struct{}, connections)
 	for _, node := range m.view.nodes() {
@@ -165,9 +165,9 @@ func (m *Members) insist(ctx context.Context, msg message) {
 	}
 }
 
-// ask asks the members whose links we do not know, or not the newest.
-func (m *Members) ask() {
-	for _, node := range m.view.wanting(askMost) {
-		m.send(letter{to: node, message: message{kind: kindAsk, name: m.o.Name}})
+// requestTables asks the members whose links we do not know, or not the newest.
+func (m *Members) requestTables() {
+	for _, node := range m.view.outdatedTables(askMost) {
+		m.send(directMessage{to: node, message: message{kind: kindAsk, name: m.o.Name}})
 	}
 }

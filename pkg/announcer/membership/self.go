@@ -62,8 +62,8 @@ func (v *view) table() table {
 	return v.own
 }
 
-// accompanied tells whether there are other members, or were until they were lost.
-func (v *view) accompanied() bool {
+// hadPeers tells whether there are other members, or were until they were lost.
+func (v *view) hadPeers() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.live) > 0 {
@@ -77,12 +77,12 @@ func (v *view) accompanied() bool {
 	return false
 }
 
-// calm tells whether nobody has come for a while, so that all are known who
+// stable tells whether nobody has come for a while, so that all are known who
 // are there.
-func (v *view) calm(now time.Time) bool {
+func (v *view) stable(now time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return now.Sub(v.lastJoin) >= calmAfter
+	return now.Sub(v.lastJoin) >= stableAfter
 }
 
 // nameAt returns the member at an address, if there is one.
@@ -97,9 +97,9 @@ func (v *view) nameAt(address netip.Addr) string {
 	return ""
 }
 
-// hold says which gossip keys this announcer holds. It reports whether that
+// setKeyIDs says which gossip keys this announcer holds. It reports whether that
 // has changed.
-func (v *view) hold(keys string) bool {
+func (v *view) setKeyIDs(keys string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.self.keys == keys {
@@ -110,8 +110,8 @@ func (v *view) hold(keys string) bool {
 	return true
 }
 
-// holdings returns what the other members say which keys they hold.
-func (v *view) holdings() []string {
+// peerKeyIDs returns what the other members say which keys they hold.
+func (v *view) peerKeyIDs() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	out := make([]string, 0, len(v.live))

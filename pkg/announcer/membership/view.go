@@ -25,8 +25,8 @@ const (
 	// answers while it leaves; a process that follows it joins by itself.
 	leftFor = 5 * time.Second
 
-	// calmAfter is for how long nobody must have come before all are known.
-	calmAfter = 3 * time.Second
+	// stableAfter is for how long nobody must have come before all are known.
+	stableAfter = 3 * time.Second
 
 	// ownReturnEvery: everybody who took this announcer for dead says so when
 	// it is back. Within this time they speak of the same return.
@@ -39,16 +39,16 @@ const (
 type view struct {
 	name string
 
-	mu       sync.Mutex
-	self     metadata
-	own      table // seq 0: none told yet
-	live     map[string]peer
-	gone     map[string]departure
-	shelf    shelf
-	debts    map[string]debt
-	accused  map[string]accusation
-	returns  int
-	lastBack time.Time // when this announcer was last told that it had returned
+	mu           sync.Mutex
+	self         metadata
+	own          table // seq 0: none told yet
+	live         map[string]peer
+	gone         map[string]departure
+	linkTables   linkTables
+	pending      map[string]pending
+	deathNotices map[string]deathNotice
+	returns      int
+	lastBack     time.Time // when this announcer was last told that it had returned
 
 	lastJoin time.Time // when a member last came; at first, when this one did
 
@@ -62,21 +62,21 @@ type view struct {
 type peer struct {
 	node memberlist.Node
 	metadata
-	answered time.Time // when it last answered a ping of this announcer
-	doubt    *doubt    // nil: nobody says that it is dead
+	answered  time.Time       // when it last answered a ping of this announcer
+	suspected *suspectedDeath // nil: nobody says that it is dead
 }
 
-// debt is what one member is still to be told.
-type debt struct {
+// pending is what still has to be sent to one member.
+type pending struct {
 	table    bool // it has asked for our links
 	returned bool // it was taken for dead here
 }
 
-// letter is a message for one member.
-type letter struct {
-	to      memberlist.Node
-	message message
-	insists bool // it goes by a connection as well
+// directMessage is a message for one member.
+type directMessage struct {
+	to       memberlist.Node
+	message  message
+	reliable bool // it goes by a connection as well
 }
 
 // newView makes a view in which this announcer is alone and passive.
@@ -84,13 +84,13 @@ func newView(name string) *view {
 	var life [8]byte
 	rand.Read(life[:]) // never fails
 	return &view{
-		name:    name,
-		self:    metadata{passive: true, rules: election.Rules, life: binary.BigEndian.Uint64(life[:]), seq: 1, second: true},
-		live:    map[string]peer{},
-		gone:    map[string]departure{},
-		shelf:   shelf{tables: map[string]table{}},
-		debts:   map[string]debt{},
-		accused: map[string]accusation{},
+		name:         name,
+		self:         metadata{passive: true, rules: election.Rules, life: binary.BigEndian.Uint64(life[:]), seq: 1, second: true},
+		live:         map[string]peer{},
+		gone:         map[string]departure{},
+		linkTables:   linkTables{tables: map[string]table{}},
+		pending:      map[string]pending{},
+		deathNotices: map[string]deathNotice{},
 
 		lastJoin: time.Now(),
 	}
@@ -116,7 +116,7 @@ func (v *view) refuse(n *memberlist.Node, now time.Time) error {
 		return errors.New("it has left") // old gossip that somebody else still has
 	}
 	if known && before.ends(d) {
-		v.accuse(n, before, now)
+		v.queueDeathNotice(n, before, now)
 		return errDied
 	}
 	if _, known := v.live[n.Name]; !known && len(v.live) >= maxMembers {
@@ -138,7 +138,7 @@ func (v *view) join(n *memberlist.Node) (returned bool) {
 	known = known && before.life == d.life
 	returned = known && !before.left
 	delete(v.gone, n.Name)
-	delete(v.accused, n.Name)
+	delete(v.deathNotices, n.Name)
 	v.live[n.Name] = peer{node: *n, metadata: d}
 	v.lastJoin = time.Now()
 	v.preceded = v.preceded || d.established && !known
@@ -146,7 +146,7 @@ func (v *view) join(n *memberlist.Node) (returned bool) {
 		v.returns++
 	}
 	if returned && !d.second {
-		v.owe(n.Name, debt{returned: true}) // it knows of no counter to raise
+		v.enqueue(n.Name, pending{returned: true}) // it knows of no counter to raise
 	}
 	return returned
 }
@@ -164,27 +164,27 @@ func (v *view) update(n *memberlist.Node) bool {
 	p.node = *n
 	v.live[n.Name] = p
 	if d.life == p.life {
-		return v.hearLocked(n.Name, d)
+		return v.mergeStateLocked(n.Name, d)
 	}
 	v.live[n.Name] = peer{node: *n, metadata: d} // another process, restarted too quickly to be missed
 	return true
 }
 
-// hear takes over what a live member told directly. It reports whether that
+// mergeState takes over what a live member told directly. It reports whether that
 // changed anything.
-func (v *view) hear(name string, d metadata) bool {
+func (v *view) mergeState(name string, d metadata) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if gone, ok := v.gone[name]; ok && d.leaving && gone.life == d.life {
 		gone.left = true // its good-bye was overtaken
 		v.gone[name] = gone
 	}
-	return v.hearLocked(name, d)
+	return v.mergeStateLocked(name, d)
 }
 
-// hearLocked lets the newest metadata of a process win: gossip and direct
+// mergeStateLocked lets the newest metadata of a process win: gossip and direct
 // messages overtake each other.
-func (v *view) hearLocked(name string, d metadata) bool {
+func (v *view) mergeStateLocked(name string, d metadata) bool {
 	p, ok := v.live[name]
 	if !ok || p.life != d.life || p.seq >= d.seq {
 		return false
@@ -210,11 +210,11 @@ func (v *view) leftOrLost(name string, now time.Time, cutOff bool) (was, left bo
 // lose removes a live member. The mutex is held.
 func (v *view) lose(name string, p peer, now time.Time, cutOff bool) {
 	delete(v.live, name)
-	delete(v.debts, name)
-	v.shelf.drop(name)
-	ours := cutOff || p.doubt != nil && p.doubt.answered
+	delete(v.pending, name)
+	v.linkTables.drop(name)
+	ours := cutOff || p.suspected != nil && p.suspected.answered
 	v.gone[name] = departure{life: p.life, counter: p.counter, left: p.leaving, at: now, ours: ours}
-	v.blame(now)
+	v.detectOwnPartition(now)
 	if len(v.gone) > maxMembers {
 		v.forgetOldest()
 	}
@@ -228,7 +228,7 @@ func (v *view) forgetOldest() {
 		}
 	}
 	delete(v.gone, oldest)
-	delete(v.accused, oldest)
+	delete(v.deathNotices, oldest)
 }
 
 // put takes in a table. It reports whether members show it.
@@ -240,45 +240,46 @@ func (v *view) put(t table, now time.Time) bool {
 	}
 	p := v.live[t.name]
 	t.heard = now
-	return v.shelf.put(t, p.life) && t.life == p.life
+	return v.linkTables.put(t, p.life) && t.life == p.life
 }
 
-// asked notes that a member wants our links. It reports whether it gets them.
-func (v *view) asked(name string) bool {
+// tableRequested notes that a member wants our links. It reports whether it gets them.
+func (v *view) tableRequested(name string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if _, ok := v.live[name]; !ok || v.own.seq == 0 {
 		return false
 	}
-	v.owe(name, debt{table: true})
+	v.enqueue(name, pending{table: true})
 	return true
 }
 
-func (v *view) owe(name string, d debt) {
-	old := v.debts[name]
-	v.debts[name] = debt{table: old.table || d.table, returned: old.returned || d.returned}
+func (v *view) enqueue(name string, d pending) {
+	old := v.pending[name]
+	v.pending[name] = pending{table: old.table || d.table, returned: old.returned || d.returned}
 }
 
-// letters returns what is owed, and owes it no more but to the accused.
-func (v *view) letters(now time.Time) []letter {
+// takeMessages returns the pending messages and the death notices that are due.
+// Only death notices stay queued.
+func (v *view) takeMessages(now time.Time) []directMessage {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	out := v.accusations(now)
-	for name, d := range v.debts {
+	out := v.dueDeathNotices(now)
+	for name, d := range v.pending {
 		p := v.live[name]
 		if d.returned {
-			out = append(out, letter{to: p.node, message: message{kind: kindReturned, life: p.life}, insists: true})
+			out = append(out, directMessage{to: p.node, message: message{kind: kindReturned, life: p.life}, reliable: true})
 		}
 		if d.table {
-			out = append(out, letter{to: p.node, message: message{kind: kindTable, table: v.own}})
+			out = append(out, directMessage{to: p.node, message: message{kind: kindTable, table: v.own}})
 		}
 	}
-	clear(v.debts)
+	clear(v.pending)
 	return out
 }
 
-// wanting returns up to so many members that have newer links than we know.
-func (v *view) wanting(most int) []memberlist.Node {
+// outdatedTables returns up to so many members that have newer links than we know.
+func (v *view) outdatedTables(most int) []memberlist.Node {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var out []memberlist.Node
@@ -286,7 +287,7 @@ func (v *view) wanting(most int) []memberlist.Node {
 		if len(out) == most {
 			break // by the order of a map: others have their turn the next time
 		}
-		t, ok := v.shelf.get(name, p.life)
+		t, ok := v.linkTables.get(name, p.life)
 		if !p.leaving && p.linksSeq > 0 && (!ok || t.seq < p.linksSeq) {
 			out = append(out, p.node)
 		}
@@ -298,7 +299,7 @@ func (v *view) wanting(most int) []memberlist.Node {
 func (v *view) sweep(now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.shelf.sweep(now, func(name string) bool {
+	v.linkTables.sweep(now, func(name string) bool {
 		_, ok := v.live[name]
 		return ok
 	})
@@ -324,7 +325,7 @@ func (v *view) state() []table {
 		out = append(out, v.own)
 	}
 	for name, p := range v.live {
-		if t, ok := v.shelf.get(name, p.life); ok {
+		if t, ok := v.linkTables.get(name, p.life); ok {
 			out = append(out, t)
 		}
 	}
@@ -340,19 +341,19 @@ func (v *view) has(name string) bool {
 }
 
 // absent returns the peers that are no live members and did not just leave, by name.
-func (v *view) absent(peers map[string]netip.Addr, now time.Time) []absentee {
+func (v *view) absent(peers map[string]netip.Addr, now time.Time) []missingPeer {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var out []absentee
+	var out []missingPeer
 	for name, address := range peers {
 		_, live := v.live[name]
 		before := v.gone[name]
 		left := before.left && now.Sub(before.at) < leftFor
 		if !live && !left && name != v.name && usable(address) {
-			out = append(out, absentee{name, address.Unmap()})
+			out = append(out, missingPeer{name, address.Unmap()})
 		}
 	}
-	slices.SortFunc(out, func(a, b absentee) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(out, func(a, b missingPeer) int { return cmp.Compare(a.name, b.name) })
 	return out
 }
 
@@ -366,7 +367,7 @@ func (v *view) members() []plan.Member {
 		if p.leaving {
 			continue
 		}
-		t, ok := v.shelf.get(name, p.life)
+		t, ok := v.linkTables.get(name, p.life)
 		if !ok {
 			t.links = nil
 		}

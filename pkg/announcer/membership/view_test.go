@@ -107,14 +107,14 @@ func TestReturns(t *testing.T) {
 		}, 0},
 		{"said good-bye", func(v *view) {
 			v.join(node("b", metadata{life: 1}))
-			v.hear("b", metadata{life: 1, seq: 9, leaving: true})
+			v.mergeState("b", metadata{life: 1, seq: 9, leaving: true})
 			v.leftOrLost("b", now, false)
 			v.join(node("b", metadata{life: 1}))
 		}, 0},
 		{"said good-bye, which was overtaken", func(v *view) {
 			v.join(node("b", metadata{life: 1}))
 			v.leftOrLost("b", now, false)
-			v.hear("b", metadata{life: 1, seq: 9, leaving: true})
+			v.mergeState("b", metadata{life: 1, seq: 9, leaving: true})
 			v.join(node("b", metadata{life: 1}))
 		}, 0},
 		{"everybody, after this announcer was cut off", func(v *view) {
@@ -149,11 +149,11 @@ func TestWhoReturnedWithoutAnotherLifeIsToldSo(t *testing.T) {
 	v.join(node("b", metadata{life: 8}))
 	v.leftOrLost("b", time.Now(), false)
 	v.join(node("b", metadata{life: 8}))
-	got := v.letters(time.Now())
+	got := v.takeMessages(time.Now())
 	if len(got) != 1 || got[0].to.Name != "b" || got[0].message.kind != kindReturned || got[0].message.life != 8 {
 		t.Errorf("letters are %+v", got)
 	}
-	if again := v.letters(time.Now()); len(again) != 0 {
+	if again := v.takeMessages(time.Now()); len(again) != 0 {
 		t.Errorf("told again: %+v", again)
 	}
 }
@@ -161,7 +161,7 @@ func TestWhoReturnedWithoutAnotherLifeIsToldSo(t *testing.T) {
 func TestOldGossipDoesNotBringBackWhoLeft(t *testing.T) {
 	v := newView("a")
 	v.join(node("b", metadata{life: 1}))
-	v.hear("b", metadata{life: 1, seq: 9, leaving: true})
+	v.mergeState("b", metadata{life: 1, seq: 9, leaving: true})
 	v.leftOrLost("b", time.Now(), false)
 	if v.refuse(node("b", metadata{life: 1}), time.Now()) == nil {
 		t.Error("the process that left is let in")
@@ -174,13 +174,13 @@ func TestOldGossipDoesNotBringBackWhoLeft(t *testing.T) {
 func TestNewestMetadataOfAProcessWins(t *testing.T) {
 	v := newView("a")
 	v.join(node("b", metadata{life: 1, seq: 4, passive: true}))
-	if !v.hear("b", metadata{life: 1, seq: 6, draining: true}) {
+	if !v.mergeState("b", metadata{life: 1, seq: 6, draining: true}) {
 		t.Error("a direct message is no change")
 	}
 	if v.update(node("b", metadata{life: 1, seq: 5})) {
 		t.Error("gossip that was overtaken is a change")
 	}
-	if v.hear("b", metadata{life: 2, seq: 9}) {
+	if v.mergeState("b", metadata{life: 2, seq: 9}) {
 		t.Error("a message of another process is a change")
 	}
 	if m := member(t, v, "b"); !m.Draining || m.Passive {
@@ -197,7 +197,7 @@ func TestNewestMetadataOfAProcessWins(t *testing.T) {
 func TestWhoSaysGoodByeIsGoneAtOnce(t *testing.T) {
 	v := newView("a")
 	v.join(node("b", metadata{life: 1, seq: 4}))
-	v.hear("b", metadata{life: 1, seq: 5, leaving: true})
+	v.mergeState("b", metadata{life: 1, seq: 5, leaving: true})
 	if got := names(v.members()); got != "a" {
 		t.Errorf("members are %s", got)
 	}
@@ -219,7 +219,7 @@ func TestLinksBelongToAProcess(t *testing.T) {
 	if got := member(t, v, "b").Links; got != nil {
 		t.Errorf("links are %v before any were told", got)
 	}
-	if w := v.wanting(5); len(w) != 1 || w[0].Name != "b" {
+	if w := v.outdatedTables(5); len(w) != 1 || w[0].Name != "b" {
 		t.Errorf("links are wanted of %v", w)
 	}
 	links := exampleLinks()
@@ -229,7 +229,7 @@ func TestLinksBelongToAProcess(t *testing.T) {
 	if d := cmp.Diff(links, member(t, v, "b").Links, cmpopts.EquateComparable(netip.Prefix{})); d != "" {
 		t.Error(d)
 	}
-	if w := v.wanting(5); len(w) != 0 {
+	if w := v.outdatedTables(5); len(w) != 0 {
 		t.Errorf("links are still wanted of %v", w)
 	}
 	if v.put(newTable("b", 7, 9, nil), now) {
@@ -251,12 +251,12 @@ func TestTablesOfOthersThanMembersAreForgotten(t *testing.T) {
 	v.join(node("b", metadata{life: 1, linksSeq: 1}))
 	v.put(newTable("b", 1, 1, exampleLinks()), now)
 	v.sweep(now.Add(forgetAfter + 1))
-	if len(v.shelf.tables) != 1 {
-		t.Errorf("%d tables are left, want that of b", len(v.shelf.tables))
+	if len(v.linkTables.tables) != 1 {
+		t.Errorf("%d tables are left, want that of b", len(v.linkTables.tables))
 	}
 	v.leftOrLost("b", now, false)
-	if len(v.shelf.tables) != 0 || v.shelf.bytes != 0 {
-		t.Errorf("%d tables with %d bytes are left", len(v.shelf.tables), v.shelf.bytes)
+	if len(v.linkTables.tables) != 0 || v.linkTables.bytes != 0 {
+		t.Errorf("%d tables with %d bytes are left", len(v.linkTables.tables), v.linkTables.bytes)
 	}
 }
 
@@ -299,8 +299,8 @@ func TestTablesAreBoundedTogether(t *testing.T) {
 		big.name = fmt.Sprintf("n%d", i)
 		v.put(big, time.Now())
 	}
-	if v.shelf.bytes > maxState || v.shelf.bytes < maxState-maxTable {
-		t.Errorf("%d bytes are stored, want up to %d", v.shelf.bytes, maxState)
+	if v.linkTables.bytes > maxState || v.linkTables.bytes < maxState-maxTable {
+		t.Errorf("%d bytes are stored, want up to %d", v.linkTables.bytes, maxState)
 	}
 }
 
@@ -315,8 +315,8 @@ func TestAbsentPeers(t *testing.T) {
 		"x": {},
 		"y": netip.MustParseAddr("fe80::1%eth0"),
 	}, time.Now())
-	want := []absentee{{"c", netip.MustParseAddr("192.0.2.3")}, {"d", netip.MustParseAddr("192.0.2.4")}}
-	if d := cmp.Diff(want, got, cmp.AllowUnexported(absentee{}), cmpopts.EquateComparable(netip.Addr{})); d != "" {
+	want := []missingPeer{{"c", netip.MustParseAddr("192.0.2.3")}, {"d", netip.MustParseAddr("192.0.2.4")}}
+	if d := cmp.Diff(want, got, cmp.AllowUnexported(missingPeer{}), cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Error(d)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	meetEvery = time.Second
+	joinEvery = time.Second
 
 	// Who is alone looks harder: it is starting, or was cut off.
 	alonePings, aloneJoins = 9, 3
@@ -20,34 +20,34 @@ const (
 	refuteWithin = 50 * time.Millisecond
 )
 
-// absentee is a peer that is no live member.
-type absentee struct {
+// missingPeer is a peer that is no live member.
+type missingPeer struct {
 	name    string
 	address netip.Addr
 }
 
 // attempt is the outcome of joining a peer.
 type attempt struct {
-	absentee
+	missingPeer
 	err error
 }
 
-// troubles are what has been logged and not been overcome yet.
-type troubles struct {
+// loggedFailures are what has been logged and not been overcome yet.
+type loggedFailures struct {
 	peers bool            // they are not known
 	joins map[string]bool // peers that answer a ping and cannot be joined
 }
 
 // Run joins, and rejoins whom it lost, until ctx ends. It does not leave.
 func (m *Members) Run(ctx context.Context) error {
-	tick := time.NewTicker(meetEvery)
+	tick := time.NewTicker(joinEvery)
 	defer tick.Stop()
-	known := &troubles{joins: map[string]bool{}}
+	known := &loggedFailures{joins: map[string]bool{}}
 	for {
 		done := make(chan struct{})
 		if !m.tasks.run(func() {
 			defer close(done)
-			m.meet(ctx, known)
+			m.joinMissing(ctx, known)
 		}) {
 			return nil // after Leave
 		}
@@ -64,14 +64,14 @@ func (m *Members) Run(ctx context.Context) error {
 	}
 }
 
-// meet joins some of the peers that are missing. memberlist alone never heals
+// joinMissing joins some of the peers that are missing. memberlist alone never heals
 // a partition. A switched-off peer costs a connection attempt of a second, so
 // some are pinged first, at once, and only who answers is joined.
-func (m *Members) meet(ctx context.Context, known *troubles) {
+func (m *Members) joinMissing(ctx context.Context, known *loggedFailures) {
 	peers, err := m.o.Peers()
 	switch {
 	case err != nil && !known.peers:
-		m.o.Log.Warn("peers are not known, will retry", "err", err, "after", meetEvery)
+		m.o.Log.Warn("peers are not known, will retry", "err", err, "after", joinEvery)
 	case err == nil && known.peers:
 		m.o.Log.Info("peers are known again")
 	}
@@ -86,7 +86,7 @@ func (m *Members) meet(ctx context.Context, known *troubles) {
 	absent := pick(m.view.absent(peers, time.Now()), ping)
 	answering := m.answering(absent, join)
 	if len(absent) > 0 && len(answering) == 0 {
-		m.knock(absent[0])
+		m.joinInBackground(absent[0])
 	}
 	for _, a := range m.joinAll(ctx, answering) {
 		if a.err != nil && !known.joins[a.name] {
@@ -96,26 +96,26 @@ func (m *Members) meet(ctx context.Context, known *troubles) {
 	}
 }
 
-// pick returns up to n of the absentees, at random.
-func pick(absent []absentee, n int) []absentee {
+// pick returns up to n of the missing peers, at random.
+func pick(absent []missingPeer, n int) []missingPeer {
 	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] })
 	return absent[:min(n, len(absent))]
 }
 
 // answering pings all at once and returns the first that answer, up to most.
-func (m *Members) answering(absent []absentee, most int) []absentee {
-	answers := make(chan absentee, len(absent))
+func (m *Members) answering(absent []missingPeer, most int) []missingPeer {
+	answers := make(chan missingPeer, len(absent))
 	for _, a := range absent {
 		go func() {
 			// The name is part of the ping: another host with the address of
 			// an absent one does not answer. The time-out is that of a probe.
 			if _, err := m.list.Ping(a.name, m.udp(a)); err != nil {
-				a = absentee{}
+				a = missingPeer{}
 			}
 			answers <- a
 		}()
 	}
-	var out []absentee
+	var out []missingPeer
 	for range absent {
 		if a := <-answers; a.name != "" {
 			out = append(out, a)
@@ -127,9 +127,9 @@ func (m *Members) answering(absent []absentee, most int) []absentee {
 	return out
 }
 
-// knock tries to join a peer that answers no ping, and does not wait for it:
+// joinInBackground tries to join a peer that answers no ping, and does not wait for it:
 // packets may be lost where connections are not.
-func (m *Members) knock(a absentee) {
+func (m *Members) joinInBackground(a missingPeer) {
 	m.tasks.run(func() {
 		if _, err := m.list.Join([]string{m.udp(a).String()}); err == nil {
 			signal(m.changed)
@@ -138,7 +138,7 @@ func (m *Members) knock(a absentee) {
 }
 
 // joinAll joins all at once.
-func (m *Members) joinAll(ctx context.Context, absent []absentee) []attempt {
+func (m *Members) joinAll(ctx context.Context, absent []missingPeer) []attempt {
 	attempts := make(chan attempt, len(absent))
 	for _, a := range absent {
 		go func() { attempts <- attempt{a, m.join(ctx, a)} }()
@@ -153,7 +153,7 @@ func (m *Members) joinAll(ctx context.Context, absent []absentee) []attempt {
 // join exchanges all state with a peer. If each side holds the other for dead,
 // that only lets them hear so and refute it, and it takes a second exchange
 // to tell.
-func (m *Members) join(ctx context.Context, a absentee) error {
+func (m *Members) join(ctx context.Context, a missingPeer) error {
 	for range 2 {
 		m.counts.joins.Add(1)
 		if _, err := m.list.Join([]string{m.udp(a).String()}); err != nil {
@@ -177,6 +177,6 @@ func (m *Members) join(ctx context.Context, a absentee) error {
 	return nil
 }
 
-func (m *Members) udp(a absentee) *net.UDPAddr {
+func (m *Members) udp(a missingPeer) *net.UDPAddr {
 	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(a.address, uint16(m.o.Port)))
 }

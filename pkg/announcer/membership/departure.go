@@ -14,30 +14,31 @@ import (
 // that has crashed.
 
 const (
-	// accuseEvery is how often who is refused is told why. A packet may be lost.
-	accuseEvery = 100 * time.Millisecond
+	// deathNoticeEvery is how often a refused process gets a death notice. A packet
+	// may be lost.
+	deathNoticeEvery = 100 * time.Millisecond
 
-	// callEvery is how often it is told by a connection as well: all packets to
+	// reliableNoticeEvery is how often it is told by a connection as well: all packets to
 	// it may be lost, and it is a member all the same as long as connections work.
-	callEvery = time.Second
+	reliableNoticeEvery = time.Second
 
-	// accuseFor is how long that goes on after it was last heard of.
-	accuseFor = 10 * time.Second
+	// deathNoticeFor is how long that goes on after it was last heard of.
+	deathNoticeFor = 10 * time.Second
 
-	// together is within what time losses are one event: if more than half of
+	// massLossWindow is within what time losses are one event: if more than half of
 	// the members are lost, it is this announcer that was cut off.
-	together = time.Second
+	massLossWindow = time.Second
 )
 
 // errDied refuses a life that has ended here.
 var errDied = errors.New("it was taken for dead, and has not begun another life")
 
-// accusation is what a process that was taken for dead is told.
-type accusation struct {
-	letter
-	heard  time.Time // when it was last refused
-	told   time.Time
-	called time.Time // by a connection
+// deathNotice tells a process that it was declared dead.
+type deathNotice struct {
+	directMessage
+	heard        time.Time // when it was last refused
+	sent         time.Time
+	sentReliably time.Time // by a connection
 }
 
 // departure remembers a process that went, to know it if it comes back.
@@ -57,36 +58,36 @@ func (d departure) ends(m metadata) bool {
 	return !d.left && !d.ours && m.second && m.life == d.life && m.counter <= d.counter
 }
 
-// accuse notes that a process is to be told that its life has ended.
-func (v *view) accuse(n *memberlist.Node, d departure, now time.Time) {
-	a := v.accused[n.Name]
+// queueDeathNotice schedules death notices for a process.
+func (v *view) queueDeathNotice(n *memberlist.Node, d departure, now time.Time) {
+	a := v.deathNotices[n.Name]
 	a.to, a.message = *n, message{kind: kindReturned, life: d.life, counted: true, counter: d.counter}
 	a.heard = now
-	v.accused[n.Name] = a
+	v.deathNotices[n.Name] = a
 }
 
-// accusations returns what is to be told now.
-func (v *view) accusations(now time.Time) []letter {
-	var out []letter
-	for name, a := range v.accused {
+// dueDeathNotices returns the death notices to send now.
+func (v *view) dueDeathNotices(now time.Time) []directMessage {
+	var out []directMessage
+	for name, a := range v.deathNotices {
 		switch {
-		case now.Sub(a.heard) > accuseFor:
-			delete(v.accused, name)
-		case now.Sub(a.told) >= accuseEvery:
-			a.told = now
-			if a.insists = now.Sub(a.called) >= callEvery; a.insists {
-				a.called = now
+		case now.Sub(a.heard) > deathNoticeFor:
+			delete(v.deathNotices, name)
+		case now.Sub(a.sent) >= deathNoticeEvery:
+			a.sent = now
+			if a.reliable = now.Sub(a.sentReliably) >= reliableNoticeEvery; a.reliable {
+				a.sentReliably = now
 			}
-			v.accused[name] = a
-			out = append(out, a.letter)
+			v.deathNotices[name] = a
+			out = append(out, a.directMessage)
 		}
 	}
 	return out
 }
 
-// blame takes the blame for what was lost within the last moment, if that is
-// more than half of all members.
-func (v *view) blame(now time.Time) {
+// detectOwnPartition holds this node responsible for what was lost within the
+// last moment, if that is more than half of all members.
+func (v *view) detectOwnPartition(now time.Time) {
 	recent := 0
 	for _, d := range v.gone {
 		if d.lostWithin(now) {
@@ -104,7 +105,7 @@ func (v *view) blame(now time.Time) {
 	}
 }
 
-func (d departure) lostWithin(now time.Time) bool { return !d.left && now.Sub(d.at) <= together }
+func (d departure) lostWithin(now time.Time) bool { return !d.left && now.Sub(d.at) <= massLossWindow }
 
 // wasGone takes in that another member has taken this announcer for dead. It
 // reports whether that is news: then another life has begun. Members of the

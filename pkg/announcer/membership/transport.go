@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// guard is memberlist's own transport with a door: packets that are not from a
-// member of this cluster go no further, are counted by cause, and do not count
-// as a sign of life. memberlist would only log them.
-type guard struct {
+// authTransport wraps memberlist's transport and drops packets that are not from
+// a member of this cluster. It counts them by cause, where memberlist would only
+// log them. They are no sign of life.
+type authTransport struct {
 	*memberlist.NetTransport
 	keys  *keys
 	label string
@@ -21,7 +21,7 @@ type guard struct {
 
 	packets chan *memberlist.Packet
 	heard   atomic.Int64 // when the last authentic packet came, since born
-	born    time.Time
+	started time.Time
 
 	mu      sync.Mutex
 	senders map[netip.Addr]time.Time // when the last one came from whom
@@ -37,10 +37,10 @@ const (
 	wrongKey     = "wrong key or clear text"
 )
 
-// newGuard puts a door into a transport, which it owns from then on.
-func newGuard(t *memberlist.NetTransport, keys *keys, label string, note func(netip.Addr, string)) *guard {
-	g := &guard{
-		NetTransport: t, keys: keys, label: label, note: note, born: time.Now(),
+// newAuthTransport wraps a transport, which it owns from then on.
+func newAuthTransport(t *memberlist.NetTransport, keys *keys, label string, note func(netip.Addr, string)) *authTransport {
+	g := &authTransport{
+		NetTransport: t, keys: keys, label: label, note: note, started: time.Now(),
 		senders: map[netip.Addr]time.Time{},
 		packets: make(chan *memberlist.Packet), closed: make(chan struct{}), ended: make(chan struct{}),
 	}
@@ -49,17 +49,17 @@ func newGuard(t *memberlist.NetTransport, keys *keys, label string, note func(ne
 }
 
 // PacketCh returns what is let in.
-func (g *guard) PacketCh() <-chan *memberlist.Packet { return g.packets }
+func (g *authTransport) PacketCh() <-chan *memberlist.Packet { return g.packets }
 
 // Shutdown closes the transport.
-func (g *guard) Shutdown() error {
+func (g *authTransport) Shutdown() error {
 	err := g.NetTransport.Shutdown()
 	g.closing.Do(func() { close(g.closed) })
 	<-g.ended
 	return err
 }
 
-func (g *guard) run() {
+func (g *authTransport) run() {
 	defer close(g.ended)
 	for {
 		select {
@@ -70,7 +70,7 @@ func (g *guard) run() {
 				g.note(addressFrom(p.From), cause)
 				continue
 			}
-			g.hear(addressFrom(p.From), time.Now())
+			g.recordPacket(addressFrom(p.From), time.Now())
 			select {
 			case g.packets <- p:
 			case <-g.closed:
@@ -81,7 +81,7 @@ func (g *guard) run() {
 }
 
 // refuses returns why a packet is not from a member, nothing if it is.
-func (g *guard) refuses(packet []byte) string {
+func (g *authTransport) refuses(packet []byte) string {
 	payload, label, err := memberlist.RemoveLabelHeaderFromPacket(packet)
 	switch {
 	case err != nil || label != g.label:
@@ -93,13 +93,13 @@ func (g *guard) refuses(packet []byte) string {
 }
 
 // silence returns how long nothing authentic has come.
-func (g *guard) silence(now time.Time) time.Duration {
-	return now.Sub(g.born.Add(time.Duration(g.heard.Load())))
+func (g *authTransport) silence(now time.Time) time.Duration {
+	return now.Sub(g.started.Add(time.Duration(g.heard.Load())))
 }
 
-// hear notes an authentic packet.
-func (g *guard) hear(from netip.Addr, now time.Time) {
-	g.heard.Store(int64(now.Sub(g.born)))
+// recordPacket notes an authentic packet.
+func (g *authTransport) recordPacket(from netip.Addr, now time.Time) {
+	g.heard.Store(int64(now.Sub(g.started)))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if _, known := g.senders[from]; !known && len(g.senders) >= maxMembers {
@@ -109,7 +109,7 @@ func (g *guard) hear(from netip.Addr, now time.Time) {
 }
 
 // silenceOf returns how long nothing authentic has come from an address.
-func (g *guard) silenceOf(a netip.Addr, now time.Time) time.Duration {
+func (g *authTransport) silenceOf(a netip.Addr, now time.Time) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return now.Sub(g.senders[a])

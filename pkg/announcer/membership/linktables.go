@@ -9,8 +9,8 @@ import (
 // may arrive before the news that its member lives.
 const forgetAfter = 30 * time.Second
 
-// shelf holds the newest table of each member, within bounds.
-type shelf struct {
+// linkTables holds the newest table of each member, within bounds.
+type linkTables struct {
 	tables map[string]table
 	bytes  int // encoded, of all tables
 }
@@ -18,7 +18,7 @@ type shelf struct {
 // put takes in a table unless a better one is there. life is that of the
 // member if it is live, else 0: the table of the live process is never
 // replaced by another's.
-func (s *shelf) put(t table, life uint64) bool {
+func (s *linkTables) put(t table, life uint64) bool {
 	old, ok := s.tables[t.name]
 	switch {
 	case ok && old.life == t.life && old.seq >= t.seq:
@@ -37,18 +37,18 @@ func (s *shelf) put(t table, life uint64) bool {
 }
 
 // get returns the table that a process has told, if it is there.
-func (s *shelf) get(name string, life uint64) (table, bool) {
+func (s *linkTables) get(name string, life uint64) (table, bool) {
 	t, ok := s.tables[name]
 	return t, ok && t.life == life
 }
 
-func (s *shelf) drop(name string) {
+func (s *linkTables) drop(name string) {
 	s.bytes -= len(s.tables[name].encoded)
 	delete(s.tables, name)
 }
 
 // sweep drops what is old and not of a live member.
-func (s *shelf) sweep(now time.Time, live func(name string) bool) {
+func (s *linkTables) sweep(now time.Time, live func(name string) bool) {
 	for name, t := range s.tables {
 		if !live(name) && now.Sub(t.heard) > forgetAfter {
 			s.drop(name)

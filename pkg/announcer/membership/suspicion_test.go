@@ -30,7 +30,7 @@ func TestWhoWasJustHeardIsDoubted(t *testing.T) {
 			v := newView("a")
 			v.fresh = freshness(c)
 			v.join(node("b", metadata{life: 1, second: true}))
-			if got := v.doubts("b", silence, time.Now()); got != want {
+			if got := v.suspect("b", silence, time.Now()); got != want {
 				t.Errorf("%s: said to be dead %s after its last packet: doubted is %v", detection, silence, got)
 			}
 		}
@@ -57,13 +57,13 @@ func TestDoubtsEnd(t *testing.T) {
 			v.join(node(name, metadata{life: 1, second: true}))
 		}
 		v.answered("b", c.answered)
-		if !v.doubts("b", time.Second/4, now) || len(v.lapsed(now, false)) > 0 || !v.has("b") {
+		if !v.suspect("b", time.Second/4, now) || len(v.expireSuspects(now, false)) > 0 || !v.has("b") {
 			t.Fatalf("%s: lost at once", c.what)
 		}
-		if c.shown && (!v.trusts("b") || v.trusts("b")) {
+		if c.shown && (!v.clearSuspicion("b") || v.clearSuspicion("b")) {
 			t.Errorf("%s: the doubt does not end, or not for good", c.what)
 		}
-		if lost := v.lapsed(now.Add(3*time.Second/4), false); len(lost) == 0 != c.shown {
+		if lost := v.expireSuspects(now.Add(3*time.Second/4), false); len(lost) == 0 != c.shown {
 			t.Errorf("%s: lost are %v", c.what, lost)
 		}
 		if v.has("b") != c.shown {
@@ -100,13 +100,13 @@ func TestOldNewsOfADeathChangeNothing(t *testing.T) {
 		v := c.live["c"].view
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		if p := v.live["b"]; p.doubt != nil {
+		if p := v.live["b"]; p.suspected != nil {
 			return "b is doubted"
 		}
 		return ""
 	})
 	c.converge()
-	time.Sleep(3 * accuseEvery) // in which b would be told
+	time.Sleep(3 * deathNoticeEvery) // in which b would be told
 	if lost := said.times("member lost"); lost > 0 || len(died) > 0 {
 		t.Errorf("%d members were lost, %d take themselves for dead", lost, len(died))
 	}

@@ -11,9 +11,9 @@ import (
 // that in a moment. Until then its addresses would move, and its life would have
 // ended. So it remains a member for that moment if it has just been heard.
 
-// doubt is what is known of a member that is said to be dead and was heard a
+// suspectedDeath is what is known of a member that is said to be dead and was heard a
 // moment ago.
-type doubt struct {
+type suspectedDeath struct {
 	until    time.Time // it is lost then
 	answered bool      // it has not only been heard but has heard us too
 }
@@ -35,42 +35,42 @@ func (v *view) answered(name string, at time.Time) {
 	}
 }
 
-// doubts tells whether a member that is said to be dead remains one for a
+// suspect tells whether a member that is said to be dead remains one for a
 // moment: until what was last heard of it, so long ago, is old.
-func (v *view) doubts(name string, silence time.Duration, now time.Time) bool {
+func (v *view) suspect(name string, silence time.Duration, now time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p, ok := v.live[name]
 	if !ok || p.leaving || silence >= v.fresh {
 		return false
 	}
-	p.doubt = &doubt{now.Add(v.fresh - silence), now.Sub(p.answered) < v.fresh}
+	p.suspected = &suspectedDeath{now.Add(v.fresh - silence), now.Sub(p.answered) < v.fresh}
 	v.live[name] = p
 	return true
 }
 
-// trusts ends the doubt in a member that has shown that it lives. It reports
+// clearSuspicion ends the suspicion of a member that has shown that it lives. It reports
 // whether there was one.
-func (v *view) trusts(name string) bool {
+func (v *view) clearSuspicion(name string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p, ok := v.live[name]
-	if !ok || p.doubt == nil {
+	if !ok || p.suspected == nil {
 		return false
 	}
-	p.doubt = nil
+	p.suspected = nil
 	v.live[name] = p
 	return true
 }
 
-// lapsed removes the members that have been doubted for long enough, and returns
+// expireSuspects removes the members that have been suspected for long enough, and returns
 // them. Those that show themselves at this very moment stay, or come back.
-func (v *view) lapsed(now time.Time, cutOff bool) []memberlist.Node {
+func (v *view) expireSuspects(now time.Time, cutOff bool) []memberlist.Node {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var out []memberlist.Node
 	for name, p := range v.live {
-		if p.doubt != nil && !now.Before(p.doubt.until) {
+		if p.suspected != nil && !now.Before(p.suspected.until) {
 			out = append(out, p.node)
 			v.lose(name, p, now, cutOff)
 		}

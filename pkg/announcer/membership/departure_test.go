@@ -20,15 +20,15 @@ func TestALifeThatHasEndedIsRefusedUntilAnotherBegins(t *testing.T) {
 	if err := v.refuse(node("b", metadata{life: 1, second: true}), now); !errors.Is(err, errDied) {
 		t.Fatalf("the life that has ended: %v", err)
 	}
-	got := v.letters(now)
+	got := v.takeMessages(now)
 	if len(got) != 1 || got[0].to.Name != "b" || got[0].message.kind != kindReturned || got[0].message.life != 1 ||
 		!got[0].message.counted || got[0].message.counter != 0 {
 		t.Fatalf("letters are %+v", got)
 	}
-	if again := v.letters(now.Add(accuseEvery - 1)); len(again) != 0 {
+	if again := v.takeMessages(now.Add(deathNoticeEvery - 1)); len(again) != 0 {
 		t.Errorf("told again too soon: %+v", again)
 	}
-	if again := v.letters(now.Add(accuseEvery)); len(again) != 1 {
+	if again := v.takeMessages(now.Add(deathNoticeEvery)); len(again) != 1 {
 		t.Errorf("not told again: %+v", again)
 	}
 	if err := v.refuse(node("b", metadata{life: 1, counter: 1, second: true}), now); err != nil {
@@ -37,7 +37,7 @@ func TestALifeThatHasEndedIsRefusedUntilAnotherBegins(t *testing.T) {
 	if !v.join(node("b", metadata{life: 1, counter: 1, second: true})) {
 		t.Error("it is not known as one that returned")
 	}
-	if got := v.letters(now.Add(time.Second)); len(got) != 0 {
+	if got := v.takeMessages(now.Add(time.Second)); len(got) != 0 {
 		t.Errorf("told although it has begun another life: %+v", got)
 	}
 	v.leftOrLost("b", now, false)
@@ -59,8 +59,8 @@ func TestAccusationsEndWithTime(t *testing.T) {
 	if err := v.refuse(node("b", metadata{life: 1, second: true}), now); err == nil {
 		t.Fatal("it is let in")
 	}
-	if got := v.letters(now.Add(accuseFor + 1)); len(got) != 0 || len(v.accused) != 0 {
-		t.Errorf("told %v, %d accused", got, len(v.accused))
+	if got := v.takeMessages(now.Add(deathNoticeFor + 1)); len(got) != 0 || len(v.deathNotices) != 0 {
+		t.Errorf("told %v, %d accused", got, len(v.deathNotices))
 	}
 }
 
@@ -154,7 +154,7 @@ func TestFounders(t *testing.T) {
 		{"with another that is new too", func(v *view) { v.join(node("b", metadata{life: 1, second: true})) }, true},
 		{"with one that establishes itself later", func(v *view) {
 			v.join(node("b", metadata{life: 1, second: true}))
-			v.hear("b", metadata{life: 1, seq: 2, second: true, established: true})
+			v.mergeState("b", metadata{life: 1, seq: 2, second: true, established: true})
 		}, true},
 		{"with one that was established before", func(v *view) { v.join(node("b", established)) }, false},
 		{"with one that was, and has gone", func(v *view) {
