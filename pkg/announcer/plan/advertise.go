@@ -49,9 +49,9 @@ func (v *view) matching(among []int, pool string) []int {
 	return slices.DeleteFunc(slices.Clone(among), other)
 }
 
-// wishes returns how the node is to announce according to those of some
+// layer2Settings returns how the node is to announce according to those of some
 // advertisements that select it.
-func (v *view) wishes(node int, among []int) []config.Layer2 {
+func (v *view) layer2Settings(node int, among []int) []config.Layer2 {
 	var out []config.Layer2
 	for _, i := range among {
 		if v.advertisements[i].nodes[node] {
@@ -61,8 +61,8 @@ func (v *view) wishes(node int, among []int) []config.Layer2 {
 	return out
 }
 
-// allWishes is wishes for advertisements that select the node or not.
-func (v *view) allWishes(among []int) []config.Layer2 {
+// allLayer2Settings is layer2Settings, whichever nodes the advertisements select.
+func (v *view) allLayer2Settings(among []int) []config.Layer2 {
 	out := make([]config.Layer2, len(among))
 	for i, ad := range among {
 		out[i] = v.advertisements[ad].layer2
@@ -72,9 +72,9 @@ func (v *view) allWishes(among []int) []config.Layer2 {
 
 // merge makes one of several ways to announce: the shortest refresh and the
 // strictest conflict detection.
-func merge(wishes []config.Layer2) config.Layer2 {
+func merge(settings []config.Layer2) config.Layer2 {
 	var out config.Layer2
-	for i, w := range wishes {
+	for i, w := range settings {
 		if i == 0 || w.GratuitousRefresh < out.GratuitousRefresh {
 			out.GratuitousRefresh = w.GratuitousRefresh
 		}

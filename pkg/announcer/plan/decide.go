@@ -54,13 +54,13 @@ func (v *view) decide(d *Verdict, address netip.Addr) {
 	held := v.held[address]
 	d.Address, d.Services, d.Holders = address, held.services, make([]Holder, len(held.by))
 	demands := v.demands(address, held.by, d.Holders)
-	v.tell(d, address, held.by)
+	v.fillAdvertisers(d, address, held.by)
 	if len(demands) == 0 {
-		d.Reason = gravest(d.Holders)
+		d.Reason = mainReason(d.Holders)
 		return
 	}
-	o := v.poll(address, demands)
-	d.outcome, d.Eligible, d.Behind, d.Excluded, d.LeftOut = o, o.field.size, o.behind, o.excluded, o.leftOut
+	o := v.selectCandidates(address, demands)
+	d.selection, d.Eligible, d.Behind, d.Excluded, d.LeftOut = o, o.candidates.size, o.behind, o.excluded, o.leftOut
 	d.Links, d.Layer2 = o.links, o.own.layer2
 	if o.decisive >= 0 {
 		overrule(d.Holders, demands, o.decisive)
@@ -82,8 +82,8 @@ func (v *view) elect(d *Verdict, known *election.Favourites) {
 	case v.forbidden:
 		d.Owner, d.Reason = "", NoQuorum
 	case d.Owner == v.node:
-		d.Reason, d.Links = Owner, d.outcome.own.links
-	case d.outcome.candidate:
+		d.Reason, d.Links = Owner, d.selection.own.links
+	case d.selection.candidate:
 		d.Reason = NotOwner
 	default:
 		d.Reason = NotCandidate
@@ -95,8 +95,8 @@ func (v *view) elect(d *Verdict, known *election.Favourites) {
 func (v *view) nameLinks(verdicts []Verdict) {
 	for i := range verdicts {
 		if d := &verdicts[i]; d.Owner != "" {
-			p := v.partOf(d.Owner, d.Address, d.outcome)
-			d.OwnerLinks, d.NoSubnet = p.names, v.rules >= 3 && p.astray && len(p.links) > 0
+			p := v.ownerLinkChoice(d.Owner, d.Address, d.selection)
+			d.OwnerLinks, d.NoSubnet = p.names, v.rules >= 3 && p.offSubnet && len(p.links) > 0
 		}
 	}
 }
@@ -107,7 +107,7 @@ const fewNodes = 8
 
 // rank fills in the candidates, best first, tier by tier.
 func (v *view) rank(d *Verdict, known *election.Favourites) {
-	for t, names := range d.outcome.field.tiers {
+	for t, names := range d.selection.candidates.tiers {
 		most := v.shown - len(d.Candidates)
 		switch {
 		case len(names) == 0 || most == 0:
@@ -121,10 +121,10 @@ func (v *view) rank(d *Verdict, known *election.Favourites) {
 
 // best returns the first most candidates of a tier.
 func (v *view) best(d *Verdict, known *election.Favourites, t tier, most int) []string {
-	names := d.outcome.field.tiers[t]
+	names := d.selection.candidates.tiers[t]
 	if known != nil && len(names) > fewNodes {
 		passes := func(node int) bool {
-			return d.outcome.ground.tiers[node] == t && d.outcome.fault(node) == ""
+			return d.selection.eligibility.tiers[node] == t && d.selection.fault(node) == ""
 		}
 		if best, ok := known.Best(v.names, passes, len(names), most); ok {
 			return best
@@ -133,9 +133,9 @@ func (v *view) best(d *Verdict, known *election.Favourites, t tier, most int) []
 	return election.Best(names, d.Address, most)
 }
 
-// gravest returns the reason to give for an address that no Service may have
+// mainReason returns the reason to give for an address that no Service may have
 // announced: that of the Service which came nearest to it.
-func gravest(holders []Holder) Reason {
+func mainReason(holders []Holder) Reason {
 	order := []Reason{Deleting, NotAllocated, NoEndpoints, NoAdvertisement, NoEligibleNode, OnlyBGP, NodeAddress, SpecialPurpose}
 	nearest := slices.MaxFunc(holders, func(a, b Holder) int {
 		return slices.Index(order, a.Reason) - slices.Index(order, b.Reason)

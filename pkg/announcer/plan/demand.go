@@ -20,26 +20,26 @@ type demand struct {
 // demands returns what the Services on an address ask for, oldest first, and
 // fills in the reason for each of them. They are valid until the next call.
 func (v *view) demands(address netip.Addr, holders []holder, reasons []Holder) []demand {
-	out := v.room[:0]
+	out := v.demandBuffer[:0]
 	pool, _ := v.config.PoolOf(address)
-	ban := v.ban(address)
+	ban := v.forbiddenReason(address)
 	for i, h := range holders {
 		matching := v.matching(h.selected, pool.Name)
 		reason := ban
 		if reason == "" {
-			reason = h.objection(matching)
+			reason = h.skipReason(matching)
 		}
 		reasons[i] = Holder{Service: h.key, Reason: reason}
 		if reason == Honoured {
 			out = append(out, demand{i, matching, v.reach(address, matching), h.Local, h.eligible, h.serving})
 		}
 	}
-	v.room = out
+	v.demandBuffer = out
 	return out
 }
 
-// ban says why an address is announced for nobody, whatever a status says.
-func (v *view) ban(address netip.Addr) Reason {
+// forbiddenReason says why an address is announced for nobody, whatever a status says.
+func (v *view) forbiddenReason(address netip.Addr) Reason {
 	switch {
 	case !address.IsValid() || address.Zone() != "" || config.SpecialPurpose(address) != "":
 		return SpecialPurpose
@@ -49,8 +49,8 @@ func (v *view) ban(address netip.Addr) Reason {
 	return ""
 }
 
-// objection says why the Service has no say in the election, Honoured if it has.
-func (h holder) objection(matching []int) Reason {
+// skipReason says why the Service has no say in the election, Honoured if it has.
+func (h holder) skipReason(matching []int) Reason {
 	switch {
 	case h.Deleting:
 		return Deleting

@@ -85,14 +85,14 @@ func (v Verdict) whyNot(node string) Reason {
 			return e.Reason
 		}
 	}
-	if v.outcome == nil {
+	if v.selection == nil {
 		return NoAnnouncer
 	}
-	i, known := slices.BinarySearch(v.outcome.ground.names, node)
+	i, known := slices.BinarySearch(v.selection.eligibility.names, node)
 	if !known {
 		return NoAnnouncer
 	}
-	return cmp.Or(v.outcome.fault(i), v.Behind[node], NotOwner)
+	return cmp.Or(v.selection.fault(i), v.Behind[node], NotOwner)
 }
 
 func linkNames(links []Link) []string {

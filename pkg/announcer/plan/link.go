@@ -18,16 +18,16 @@ var virtual = [...]string{
 }
 
 // chooseLinks returns the links of a node on which it announces address,
-// sorted by name: for each wish with patterns all links that they match, for
+// sorted by name: for each setting with patterns all links that they match, for
 // one without the link that the address belongs to. Of several links in one
 // LAN only the best is left, so that a LAN sees one MAC per address. Links
 // that are down are left out, unless none of those wanted is up.
-func chooseLinks(links []Link, address netip.Addr, wishes []config.Layer2) []Link {
+func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2) []Link {
 	best := slices.SortedFunc(slices.Values(links), preference(address))
 	wanted := make([]bool, len(best))
-	for _, w := range wishes {
+	for _, w := range settings {
 		if len(w.Interfaces) == 0 {
-			if i := home(best, address); i >= 0 {
+			if i := defaultLink(best, address); i >= 0 {
 				wanted[i] = true
 			}
 			continue
@@ -71,11 +71,11 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// home returns the place of the link that an address belongs to if nobody
+// defaultLink returns the place of the link that an address belongs to if nobody
 // names one: the link whose subnet holds it, else the default route's. It is
 // -1 if there is none. If all links in the address's subnet are down, another
 // LAN is no place for it.
-func home(best []Link, address netip.Addr) int {
+func defaultLink(best []Link, address netip.Addr) int {
 	real := func(l Link) bool { return !isVirtual(l.Name) }
 	i := slices.IndexFunc(best, func(l Link) bool { return real(l) && l.holds(address) })
 	if i >= 0 {

@@ -50,7 +50,7 @@ func naiveVerdict(s Snapshot, a netip.Addr) Verdict {
 	}
 	slices.Sort(v.Services)
 	if len(heard) == 0 {
-		v.Reason = gravest(v.Holders)
+		v.Reason = mainReason(v.Holders)
 		return v
 	}
 	decisive := naivePoll(s, a, heard, &v)
@@ -380,7 +380,7 @@ func TestDecideAgreesWithTheNaiveRules(t *testing.T) {
 		s := randomSnapshot(t, seed)
 		got := Decide(s)
 		for i := range got {
-			got[i].Links, got[i].OwnerLinks, got[i].NoSubnet, got[i].Layer2, got[i].outcome = nil, nil, false, config.Layer2{}, nil
+			got[i].Links, got[i].OwnerLinks, got[i].NoSubnet, got[i].Layer2, got[i].selection = nil, nil, false, config.Layer2{}, nil
 		}
 		if diff := difference(naiveDecide(s), got); diff != "" {
 			t.Fatalf("seed %d (-naive +got):\n%s", seed, diff)

@@ -27,13 +27,13 @@ type node struct {
 	object *Node
 	member *Member
 
-	// barred is the first filter that the node fails whatever the address and
+	// excluded is the first filter that the node fails whatever the address and
 	// whoever else is there, empty if none; fault is the same by the rules in force.
-	barred, fault Reason
+	excluded, fault Reason
 
-	// reserve is why the node is a candidate only when nobody better is left:
+	// fallback is why the node is a candidate only when nobody better is left:
 	// it leaves or takes itself for unfit. Empty if it does neither.
-	reserve Reason
+	fallback Reason
 
 	// tier is where the node stands whatever the address, lastTier the same
 	// when nobody better is left.
@@ -48,14 +48,14 @@ func (n *node) labels() map[string]string {
 	return n.object.Labels
 }
 
-// voice returns where the node stands among those that tell routers of
+// bgpTier returns where the node stands among those that tell routers of
 // addresses, and whether it is one of them at all. One that takes itself for
-// unfit, or is going to be removed, speaks where no better one does; one whose
+// unfit, or is going to be removed, advertises where no better one does; one whose
 // announcer drains for another reason is about to be silent. Here is no
 // election, so the number of the rules does not matter.
-func (n *node) voice() (t tier, ok bool) {
+func (n *node) bgpTier() (t tier, ok bool) {
 	switch {
-	case n.barred != "" || n.object.Drain:
+	case n.excluded != "" || n.object.Drain:
 		return 0, false
 	case n.removal() != "":
 		return max(draining, unfitness(n.member.Unfit)), true
@@ -79,8 +79,8 @@ func (n *node) removal() Reason {
 	return ""
 }
 
-// told tells whether the node's announcer has told its links.
-func (n *node) told() bool { return n.member != nil && n.member.Links != nil }
+// linksKnown tells whether the node's announcer has told its links.
+func (n *node) linksKnown() bool { return n.member != nil && n.member.Links != nil }
 
 // newNodes returns all nodes by name. This announcer knows its own links best.
 func newNodes(s Snapshot) []node {
@@ -100,20 +100,20 @@ func newNodes(s Snapshot) []node {
 	rules := rulesOf(s.Members)
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		n := known[name]
-		n.judge(s.Config.ExcludeLabel, rules)
+		n.classify(s.Config.ExcludeLabel, rules)
 		nodes = append(nodes, n)
 	}
 	return nodes
 }
 
-// judge fills in all that depends on no address. Rules before the second know
+// classify fills in all that depends on no address. Rules before the second know
 // of no standing: whoever obeys them cannot have heard of it either. Rules before
 // the third bar a node that is going to be removed.
-func (n *node) judge(label config.ExcludeLabel, rules int) {
-	n.barred = n.filter(label)
-	n.fault = n.barred
+func (n *node) classify(label config.ExcludeLabel, rules int) {
+	n.excluded = n.filter(label)
+	n.fault = n.excluded
 	if rules < 3 {
-		n.fault = cmp.Or(n.barred, n.removal())
+		n.fault = cmp.Or(n.excluded, n.removal())
 	}
 	if n.member == nil {
 		return
@@ -126,9 +126,9 @@ func (n *node) judge(label config.ExcludeLabel, rules int) {
 	n.tier, n.lastTier = m.tier(), m.lastResort()
 	switch {
 	case m.Unfit != "":
-		n.reserve = m.Unfit
+		n.fallback = m.Unfit
 	case m.Draining:
-		n.reserve = cmp.Or(n.removal(), Draining)
+		n.fallback = cmp.Or(n.removal(), Draining)
 	}
 }
 

@@ -177,7 +177,7 @@ type Verdict struct {
 	// it is for; nil if none does. What becomes of it only they know.
 	Routed map[string]int
 
-	outcome *outcome // where the reason of any node can be looked up; nil without candidates
+	selection *selection // where the reason of any node can be looked up; nil without candidates
 }
 
 // Ranked is how many candidates a Verdict of Decide names at most, and how

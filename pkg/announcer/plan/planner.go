@@ -18,9 +18,9 @@ type Planner struct {
 	verdicts []Verdict
 	peerings []Peering
 
-	nodes      []string // those that tenancy and favourites are of
-	tenancy    *tenancy
-	favourites []*election.Favourites // by place of the address in tenancy, nil without an election
+	nodes        []string // those that addressIndex and favourites are of
+	addressIndex *addressIndex
+	favourites   []*election.Favourites // by place of the address in addressIndex, nil without an election
 }
 
 // Decide returns Decide(s), and prepares what Peerings returns. Verdicts of
@@ -33,22 +33,22 @@ func (p *Planner) Decide(s Snapshot) []Verdict {
 	verdicts := v.cases()
 	favourites := p.follow(v, verdicts)
 	inParallel(len(verdicts), func(i int) {
-		favourites[i].bring(verdicts[i].Address)
+		favourites[i].update(verdicts[i].Address)
 		v.elect(&verdicts[i], favourites[i].Favourites)
 	})
 	v.nameLinks(verdicts)
-	p.nodes, p.tenancy = v.names, v.tenancy
+	p.nodes, p.addressIndex = v.names, v.addressIndex
 	p.last, p.verdicts, p.peerings = s, verdicts, v.peerings(s)
 	return p.verdicts
 }
 
-// view returns newView(s, Ranked), with the tenancy of the last pass if it is
+// view returns newView(s, Ranked), with the addressIndex of the last pass if it is
 // the same.
 func (p *Planner) view(s Snapshot) *view {
 	v := newEmptyView(s, Ranked)
-	v.tenancy = p.tenancy
-	if p.tenancy == nil || !sameServices(p.last, s) || !slices.Equal(p.nodes, v.names) {
-		v.tenancy = v.newTenancy(s.Services)
+	v.addressIndex = p.addressIndex
+	if p.addressIndex == nil || !sameServices(p.last, s) || !slices.Equal(p.nodes, v.names) {
+		v.addressIndex = v.newAddressIndex(s.Services)
 	}
 	return v
 }
@@ -60,12 +60,12 @@ func (p *Planner) Peerings() []Peering { return p.peerings }
 // favourites of an address that still have to follow the nodes.
 type favourites struct {
 	*election.Favourites
-	news *election.Renumbering // nil: nothing has changed
+	renumbering *election.Renumbering // nil: nothing has changed
 }
 
-func (f favourites) bring(address netip.Addr) {
-	if f.news != nil {
-		f.Follow(*f.news, address)
+func (f favourites) update(address netip.Addr) {
+	if f.renumbering != nil {
+		f.Follow(*f.renumbering, address)
 	}
 }
 
@@ -101,10 +101,10 @@ func (p *Planner) known(addresses []netip.Addr) []*election.Favourites {
 	out := make([]*election.Favourites, len(addresses))
 	j := 0
 	for i, address := range addresses {
-		for j < len(p.favourites) && p.tenancy.addresses[j].Less(address) {
+		for j < len(p.favourites) && p.addressIndex.addresses[j].Less(address) {
 			j++
 		}
-		if j < len(p.favourites) && p.tenancy.addresses[j] == address {
+		if j < len(p.favourites) && p.addressIndex.addresses[j] == address {
 			out[i] = p.favourites[j]
 		}
 	}

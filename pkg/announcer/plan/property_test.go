@@ -73,7 +73,7 @@ func TestNodesWithOneViewAgreeOnOneOwner(t *testing.T) {
 func common(verdicts []Verdict) []Verdict {
 	out := slices.Clone(verdicts)
 	for i := range out {
-		out[i].Reason, out[i].Links, out[i].Layer2, out[i].outcome = "", nil, config.Layer2{}, nil
+		out[i].Reason, out[i].Links, out[i].Layer2, out[i].selection = "", nil, config.Layer2{}, nil
 	}
 	return out
 }

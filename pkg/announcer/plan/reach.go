@@ -11,38 +11,38 @@ import (
 // reach is, for addresses in the same subnets and some advertisements, which
 // nodes are selected and have a usable link.
 type reach struct {
-	id     int
-	faults []Reason // by node: NotSelected, NoInterface, LinkDown, or empty
-	astray []bool   // by node: see part
+	id        int
+	faults    []Reason // by node: NotSelected, NoInterface, LinkDown, or empty
+	offSubnet []bool   // by node: see linkChoice
 }
 
 // reach works that out, or has it from another address of the same subnets.
 func (v *view) reach(address netip.Addr, advertisements []int) *reach {
-	var memory keyMemory
+	var memory keyBuffer
 	key := appendNumbers(v.subnets.appendKey(memory[:0], address), advertisements)
 	if known, ok := v.reaches[string(key)]; ok {
 		return known
 	}
-	r := &reach{id: len(v.reaches), faults: make([]Reason, len(v.nodes)), astray: make([]bool, len(v.nodes))}
+	r := &reach{id: len(v.reaches), faults: make([]Reason, len(v.nodes)), offSubnet: make([]bool, len(v.nodes))}
 	for i := range v.nodes {
-		r.faults[i] = v.linkFault(i, address, v.wishes(i, advertisements))
-		r.astray[i] = v.part(i, address, advertisements).astray
+		r.faults[i] = v.linkFault(i, address, v.layer2Settings(i, advertisements))
+		r.offSubnet[i] = v.linkChoice(i, address, advertisements).offSubnet
 	}
 	v.reaches[string(key)] = r
 	return r
 }
 
 // linkFault says what keeps a node's links from announcing an address as
-// wished. Rules before the second make no difference between a link that is
+// configured. Rules before the second make no difference between a link that is
 // down and none.
-func (v *view) linkFault(node int, address netip.Addr, wishes []config.Layer2) Reason {
+func (v *view) linkFault(node int, address netip.Addr, settings []config.Layer2) Reason {
 	switch {
-	case len(wishes) == 0:
+	case len(settings) == 0:
 		return NotSelected
-	case !v.nodes[node].told():
+	case !v.nodes[node].linksKnown():
 		return ""
 	}
-	links := chooseLinks(v.nodes[node].member.Links, address, wishes)
+	links := chooseLinks(v.nodes[node].member.Links, address, settings)
 	switch {
 	case len(links) == 0 || !links[0].Up && v.rules < 2:
 		return NoInterface
@@ -52,19 +52,19 @@ func (v *view) linkFault(node int, address netip.Addr, wishes []config.Layer2) R
 	return ""
 }
 
-// part is how this node announces addresses of the same subnets.
-type part struct {
+// linkChoice is how this node announces addresses of the same subnets.
+type linkChoice struct {
 	links  []Link // all up, or all down
 	names  []string
 	layer2 config.Layer2
 
-	// astray: the node has told its links, no subnet of them holds the address, and
+	// offSubnet: the node has told its links, no subnet of them holds the address, and
 	// nobody has named the links. That of the default route is only a guess.
-	astray bool
+	offSubnet bool
 }
 
 // up returns the links that are up.
-func (p part) up() []Link {
+func (p linkChoice) up() []Link {
 	if len(p.links) > 0 && !p.links[0].Up {
 		return nil
 	}
@@ -96,33 +96,33 @@ func (v *view) servable(demands []demand) []demand {
 	return out
 }
 
-// part returns how a node, by its place, announces an address as some
+// linkChoice returns how a node, by its place, announces an address as some
 // advertisements want it, or has it from another address of the same subnets.
-func (v *view) part(node int, address netip.Addr, advertisements []int) part {
-	var memory keyMemory
+func (v *view) linkChoice(node int, address netip.Addr, advertisements []int) linkChoice {
+	var memory keyBuffer
 	key := binary.AppendVarint(memory[:0], int64(node))
 	key = appendNumbers(v.subnets.appendKey(key, address), advertisements)
-	if known, ok := v.parts[string(key)]; ok {
+	if known, ok := v.linkChoices[string(key)]; ok {
 		return known
 	}
-	var p part
-	told := node >= 0 && v.nodes[node].told()
-	var wishes []config.Layer2
+	var p linkChoice
+	told := node >= 0 && v.nodes[node].linksKnown()
+	var settings []config.Layer2
 	if node >= 0 {
-		wishes = v.wishes(node, advertisements)
+		settings = v.layer2Settings(node, advertisements)
 	}
-	if len(wishes) == 0 {
-		wishes = v.allWishes(advertisements)
+	if len(settings) == 0 {
+		settings = v.allLayer2Settings(advertisements)
 	}
-	p.layer2 = merge(wishes)
+	p.layer2 = merge(settings)
 	if told {
-		p.links = chooseLinks(v.nodes[node].member.Links, address, wishes)
+		p.links = chooseLinks(v.nodes[node].member.Links, address, settings)
 	}
 	p.names = linkNames(p.links)
 	holds := func(l Link) bool { return l.holds(address) }
 	names := func(w config.Layer2) bool { return len(w.Interfaces) > 0 }
-	p.astray = told && !slices.ContainsFunc(p.links, holds) && !slices.ContainsFunc(wishes, names)
-	v.parts[string(key)] = p
+	p.offSubnet = told && !slices.ContainsFunc(p.links, holds) && !slices.ContainsFunc(settings, names)
+	v.linkChoices[string(key)] = p
 	return p
 }
 
@@ -135,7 +135,7 @@ type subnets struct {
 func newSubnets(nodes []node) subnets {
 	s := subnets{ids: map[netip.Prefix]int{}}
 	for i := range nodes {
-		if !nodes[i].told() {
+		if !nodes[i].linksKnown() {
 			continue
 		}
 		for _, link := range nodes[i].member.Links {

@@ -65,7 +65,7 @@ func TestNoWeakerReasonHidesAStrongerOne(t *testing.T) {
 			if i > slices.IndexFunc(flaws, func(f flaw) bool { return f.reason == NoLocalEndpoint }) {
 				continue // routers hear nothing of a node that drains, and something of the others where nobody else serves
 			}
-			for _, h := range Heralds(s, v.Address) {
+			for _, h := range Advertisers(s, v.Address) {
 				ofLinks := stronger.reason == NoInterface || stronger.reason == NotInSubnet
 				if h.Node == "bad" && h.Reason != stronger.reason && !ofLinks {
 					t.Errorf("%s and %s: tells no router because of %s", stronger.reason, weaker.reason, h.Reason)

@@ -169,7 +169,7 @@ func (v *view) selectedHere() []bool {
 // claims returns the Services on an address that may be told to routers, oldest
 // first, by those advertisements that are here.
 func (v *view) claims(address netip.Addr, here []bool) []claim {
-	if v.ban(address) != "" {
+	if v.forbiddenReason(address) != "" {
 		return nil
 	}
 	pool, _ := v.config.PoolOf(address)
@@ -195,7 +195,7 @@ func (v *view) served(address netip.Addr, claims []claim, own tier) []claim {
 	if own == normal && v.serves(claims) {
 		return claims // as for nearly all addresses
 	}
-	for _, t := range v.voices() {
+	for _, t := range v.bgpTiers() {
 		for _, group := range groups(claims) {
 			if own == t && v.serves(group) {
 				return group
@@ -234,13 +234,13 @@ func (v *view) othersServe(address netip.Addr, claims []claim, t tier) bool {
 	pool, _ := v.config.PoolOf(address)
 	var places []int
 	for i, c := range claims {
-		could, _ := v.couldTell(c.holder, pool.Name, config.FamilyOf(address))
+		could, _ := v.possibleAdvertisers(c.holder, pool.Name, config.FamilyOf(address))
 		if i > 0 {
 			could = intersect(places, could)
 		}
 		places = could
 	}
-	return slices.ContainsFunc(v.among(places, t), func(place int) bool { return place != v.self })
+	return slices.ContainsFunc(v.inTier(places, t), func(place int) bool { return place != v.self })
 }
 
 // selecting returns the advertisements for a Service's address in a pool, in
@@ -265,14 +265,14 @@ func (v *view) routes(p config.Peer, local []advertised) []Route {
 	for i, a := range v.config.Advertisements {
 		told[i] = isFor(a, p)
 	}
-	drafts := map[netip.Prefix]*draft{}
+	builders := map[netip.Prefix]*routeBuilder{}
 	for _, a := range local {
 		if slices.Contains(p.Families, config.FamilyOf(a.address)) {
-			v.addRoutes(drafts, a, told)
+			v.addRoutes(builders, a, told)
 		}
 	}
-	out := make([]Route, 0, len(drafts))
-	for prefix, d := range drafts {
+	out := make([]Route, 0, len(builders))
+	for prefix, d := range builders {
 		out = append(out, d.route(prefix, v.config.Advertisements))
 	}
 	slices.SortFunc(out, byPrefix)
@@ -283,7 +283,7 @@ func (v *view) routes(p config.Peer, local []advertised) []Route {
 // peer. With policy Local an aggregate is not enough, because nodes without an
 // endpoint advertise it too. So the address gets a host route with the
 // aggregate's attributes, unless an advertisement makes one.
-func (v *view) addRoutes(drafts map[netip.Prefix]*draft, a advertised, forPeer []bool) {
+func (v *view) addRoutes(builders map[netip.Prefix]*routeBuilder, a advertised, forPeer []bool) {
 	add := func(prefixBy func(advertisement int) netip.Prefix) {
 		for _, c := range a.claims {
 			for _, i := range c.advertisements {
@@ -291,16 +291,16 @@ func (v *view) addRoutes(drafts map[netip.Prefix]*draft, a advertised, forPeer [
 					continue
 				}
 				prefix := prefixBy(i)
-				if drafts[prefix] == nil {
-					drafts[prefix] = &draft{}
+				if builders[prefix] == nil {
+					builders[prefix] = &routeBuilder{}
 				}
-				drafts[prefix].add(i, c.key)
+				builders[prefix].add(i, c.key)
 			}
 		}
 	}
 	add(func(i int) netip.Prefix { return prefixOf(a, *v.config.Advertisements[i].BGP) })
 	host := netip.PrefixFrom(a.address, a.address.BitLen())
-	if drafts[host] == nil && slices.ContainsFunc(a.claims, func(c claim) bool { return c.Local }) {
+	if builders[host] == nil && slices.ContainsFunc(a.claims, func(c claim) bool { return c.Local }) {
 		add(func(int) netip.Prefix { return host })
 	}
 }
@@ -322,13 +322,13 @@ func prefixOf(a advertised, how config.BGPAdvertisement) netip.Prefix {
 	return netip.PrefixFrom(a.address, length).Masked()
 }
 
-// draft is a Route in the making.
-type draft struct {
+// routeBuilder collects the advertisements and Services of a Route.
+type routeBuilder struct {
 	advertisements []int // by place, may repeat
 	services       []string
 }
 
-func (d *draft) add(advertisement int, service string) {
+func (d *routeBuilder) add(advertisement int, service string) {
 	d.advertisements = append(d.advertisements, advertisement)
 	if len(d.services) == 0 || d.services[len(d.services)-1] != service {
 		d.services = append(d.services, service)
@@ -337,7 +337,7 @@ func (d *draft) add(advertisement int, service string) {
 
 // route unites what the advertisements say. Of several local preferences the
 // first in the document counts.
-func (d *draft) route(prefix netip.Prefix, all []config.Advertisement) Route {
+func (d *routeBuilder) route(prefix netip.Prefix, all []config.Advertisement) Route {
 	r := Route{Prefix: prefix, LocalPref: defaultLocalPref, Services: sortedOnce(d.services)}
 	chosen := false
 	for _, i := range distinctOrdered(d.advertisements) {

@@ -7,14 +7,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// heralds are the nodes that could tell routers of addresses of a family by an
+// bgpNodes are the nodes that could tell routers of addresses of a family by an
 // advertisement, by place, ascending.
-type heralds map[config.Family][]int
+type bgpNodes map[config.Family][]int
 
-// newHeralds works them out for each advertisement; those that are not by BGP
+// newBGPNodes works them out for each advertisement; those that are not by BGP
 // have nil.
-func (v *view) newHeralds() []heralds {
-	out := make([]heralds, len(v.config.Advertisements))
+func (v *view) newBGPNodes() []bgpNodes {
+	out := make([]bgpNodes, len(v.config.Advertisements))
 	if len(v.config.BGP.Peers) == 0 {
 		return out
 	}
@@ -22,13 +22,13 @@ func (v *view) newHeralds() []heralds {
 		if a.BGP == nil {
 			continue
 		}
-		out[i] = heralds{}
+		out[i] = bgpNodes{}
 		for place := range v.nodes {
 			n := &v.nodes[place]
-			if _, ok := n.voice(); !ok || !a.NodeSelector.Matches(n.labels()) {
+			if _, ok := n.bgpTier(); !ok || !a.NodeSelector.Matches(n.labels()) {
 				continue
 			}
-			for _, f := range v.spoken(n, a) {
+			for _, f := range v.sessionFamilies(n, a) {
 				out[i][f] = append(out[i][f], place)
 			}
 		}
@@ -36,9 +36,9 @@ func (v *view) newHeralds() []heralds {
 	return out
 }
 
-// spoken returns the families of the sessions of a node that an advertisement is
+// sessionFamilies returns the families of the sessions of a node that an advertisement is
 // for, each once.
-func (v *view) spoken(n *node, a config.Advertisement) []config.Family {
+func (v *view) sessionFamilies(n *node, a config.Advertisement) []config.Family {
 	var out []config.Family
 	for _, p := range v.config.BGP.Peers {
 		if p.NodeSelector.Matches(n.labels()) && isFor(a, p) {
@@ -49,41 +49,41 @@ func (v *view) spoken(n *node, a config.Advertisement) []config.Family {
 	return slices.Compact(out)
 }
 
-// voices are the tiers of nodes that tell routers, in the order in which they
+// bgpTiers are the tiers of nodes that tell routers, in the order in which they
 // are asked. No unfit node does where there may be fit ones that are not seen.
-func (v *view) voices() []tier {
+func (v *view) bgpTiers() []tier {
 	if v.minority {
 		return []tier{normal, draining}
 	}
 	return []tier{normal, draining, notReady, pathDown}
 }
 
-// among returns those of some nodes that speak in a tier.
-func (v *view) among(places []int, t tier) []int {
+// inTier returns those of some nodes that advertise in a tier.
+func (v *view) inTier(places []int, t tier) []int {
 	var out []int
 	for _, place := range places {
-		if voice, ok := v.nodes[place].voice(); ok && voice == t {
+		if ownTier, ok := v.nodes[place].bgpTier(); ok && ownTier == t {
 			out = append(out, place)
 		}
 	}
 	return out
 }
 
-// speaking returns those of some nodes that speak in the best tier that has any.
-func (v *view) speaking(places []int) []int {
-	for _, t := range v.voices() {
-		if out := v.among(places, t); len(out) > 0 {
+// inBestTier returns those of some nodes that advertise in the best tier that has any.
+func (v *view) inBestTier(places []int) []int {
+	for _, t := range v.bgpTiers() {
+		if out := v.inTier(places, t); len(out) > 0 {
 			return out
 		}
 	}
 	return nil
 }
 
-// couldTell returns the nodes that could tell routers of an address for a
+// possibleAdvertisers returns the nodes that could tell routers of an address for a
 // Service that has it alone, ascending, and says whether any advertisement by
 // BGP selects it at all.
-func (v *view) couldTell(h holder, pool string, family config.Family) (places []int, selected bool) {
-	for i, of := range v.heralds {
+func (v *view) possibleAdvertisers(h holder, pool string, family config.Family) (places []int, selected bool) {
+	for i, of := range v.bgpNodes {
 		a := v.config.Advertisements[i]
 		if of == nil || !a.ServiceSelector.Matches(h.Labels) || !forPool(a, pool) {
 			continue
@@ -98,9 +98,9 @@ func (v *view) couldTell(h holder, pool string, family config.Family) (places []
 	return distinctOrdered(places), selected
 }
 
-// tell fills in who tells routers of an address. A Service that only
+// fillAdvertisers fills in who tells routers of an address. A Service that only
 // advertisements by BGP select has its say there.
-func (v *view) tell(d *Verdict, address netip.Addr, holders []holder) {
+func (v *view) fillAdvertisers(d *Verdict, address netip.Addr, holders []holder) {
 	if len(v.config.BGP.Peers) == 0 {
 		return
 	}
@@ -115,8 +115,8 @@ func (v *view) tell(d *Verdict, address netip.Addr, holders []holder) {
 		if *reason != Honoured && *reason != NoAdvertisement {
 			continue
 		}
-		places, selected := v.couldTell(h, pool.Name, config.FamilyOf(address))
-		nodes := len(v.speaking(places))
+		places, selected := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(address))
+		nodes := len(v.inBestTier(places))
 		if together != nil {
 			nodes = together[h.key]
 		}
@@ -143,12 +143,12 @@ func (v *view) routedTogether(address netip.Addr) map[string]int {
 	there := *v
 	for place := range v.nodes {
 		there.self = place
-		voice, ok := v.nodes[place].voice()
+		ownTier, ok := v.nodes[place].bgpTier()
 		if !ok {
 			continue
 		}
-		for _, c := range there.served(address, there.claims(address, there.selectedHere()), voice) {
-			if len(there.hearers(advertised{address: address, claims: []claim{c}})) > 0 {
+		for _, c := range there.served(address, there.claims(address, there.selectedHere()), ownTier) {
+			if len(there.receivingPeers(advertised{address: address, claims: []claim{c}})) > 0 {
 				out[c.key]++
 			}
 		}

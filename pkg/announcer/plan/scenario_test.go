@@ -96,7 +96,7 @@ func deeds(s Snapshot) string {
 func heraldsOf(s Snapshot) string {
 	var b strings.Builder
 	for _, v := range Decide(s) {
-		all := Heralds(s, v.Address)
+		all := Advertisers(s, v.Address)
 		fmt.Fprintf(&b, "%s", v.Address)
 		if len(all) == 0 {
 			fmt.Fprintf(&b, " nobody")

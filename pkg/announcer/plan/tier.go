@@ -74,19 +74,19 @@ func rulesOf(members []Member) int {
 	return rules
 }
 
-// field are candidates by tier.
-type field struct {
+// tieredCandidates are candidates by tier.
+type tieredCandidates struct {
 	tiers [linkDown + 1][]string // by name
 	size  int
 }
 
-func (f *field) add(t tier, node string) {
+func (f *tieredCandidates) add(t tier, node string) {
 	f.tiers[t] = append(f.tiers[t], node)
 	f.size++
 }
 
 // best returns the best tier that has a candidate, and whether there is one.
-func (f *field) best() (tier, bool) {
+func (f *tieredCandidates) best() (tier, bool) {
 	for t := range f.tiers {
 		if len(f.tiers[t]) > 0 {
 			return tier(t), true
@@ -96,7 +96,7 @@ func (f *field) best() (tier, bool) {
 }
 
 // has tells whether a node is a candidate.
-func (f *field) has(node string) bool {
+func (f *tieredCandidates) has(node string) bool {
 	for _, names := range f.tiers {
 		if _, found := slices.BinarySearch(names, node); found {
 			return true
@@ -107,7 +107,7 @@ func (f *field) has(node string) bool {
 
 // behind returns all candidates that do not stand in the normal tier, each
 // with the reason; nil if there are none.
-func (f *field) behind() map[string]Reason {
+func (f *tieredCandidates) behind() map[string]Reason {
 	var out map[string]Reason
 	for t, names := range f.tiers {
 		for _, name := range names {

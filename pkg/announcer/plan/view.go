@@ -23,39 +23,39 @@ type view struct {
 	shown          int  // how many candidates and excluded nodes a Verdict names at most
 	self           int  // the place of this announcer's Node among them, -1 if it is not there
 	advertisements []advertisement
-	heralds        []heralds // by place of the advertisement in the document
+	bgpNodes       []bgpNodes // by place of the advertisement in the document
 	subnets        subnets
 	taken          map[netip.Addr]bool // the Nodes' addresses and the reserved ones
 
-	*tenancy
+	*addressIndex
 
-	reaches  map[string]*reach
-	grounds  map[string]*ground
-	outcomes map[string]*outcome
-	parts    map[string]part
-	room     []demand // memory for those of one address
+	reaches       map[string]*reach
+	eligibilities map[string]*eligibility
+	selections    map[string]*selection
+	linkChoices   map[string]linkChoice
+	demandBuffer  []demand // memory for those of one address
 }
 
 func newView(s Snapshot, shown int) *view {
 	v := newEmptyView(s, shown)
-	v.tenancy = v.newTenancy(s.Services)
+	v.addressIndex = v.newAddressIndex(s.Services)
 	return v
 }
 
-// newEmptyView returns a view without a tenancy.
+// newEmptyView returns a view without an address index.
 func newEmptyView(s Snapshot, shown int) *view {
 	v := &view{
-		node:     s.Node,
-		rules:    rulesOf(s.Members),
-		shown:    shown,
-		minority: s.Minority(),
-		nodes:    newNodes(s),
-		config:   s.Config,
-		taken:    taken(s),
-		reaches:  map[string]*reach{},
-		grounds:  map[string]*ground{},
-		outcomes: map[string]*outcome{},
-		parts:    map[string]part{},
+		node:          s.Node,
+		rules:         rulesOf(s.Members),
+		shown:         shown,
+		minority:      s.Minority(),
+		nodes:         newNodes(s),
+		config:        s.Config,
+		taken:         taken(s),
+		reaches:       map[string]*reach{},
+		eligibilities: map[string]*eligibility{},
+		selections:    map[string]*selection{},
+		linkChoices:   map[string]linkChoice{},
 	}
 	v.forbidden = v.minority && s.Config.Membership.Quorum == config.QuorumMajority
 	v.names = make([]string, len(v.nodes))
@@ -65,7 +65,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 	v.self = v.index(s.Node)
 	v.subnets = newSubnets(v.nodes)
 	v.advertisements = newAdvertisements(s.Config, v.nodes)
-	v.heralds = v.newHeralds()
+	v.bgpNodes = v.newBGPNodes()
 	return v
 }
 
@@ -104,31 +104,31 @@ type holder struct {
 	selected []int  // the advertisements that select it, ascending
 }
 
-// tenancy says which Services hold which address. It changes with Services, with
+// addressIndex says which Services hold which address. It changes with Services, with
 // the configuration, and when a Node is known that was not, or the other way
 // round; but not when an announcer comes or goes.
-type tenancy struct {
+type addressIndex struct {
 	addresses []netip.Addr // all that Services hold, sorted
-	held      map[netip.Addr]held
+	held      map[netip.Addr]addressHolders
 }
 
-// held is by whom one address is.
-type held struct {
+// addressHolders are the Services that hold one address.
+type addressHolders struct {
 	by       []holder // oldest first
 	services []string // their keys, sorted
 }
 
-func (v *view) newTenancy(services []Service) *tenancy {
-	t := &tenancy{held: make(map[netip.Addr]held, len(services))}
+func (v *view) newAddressIndex(services []Service) *addressIndex {
+	t := &addressIndex{held: make(map[netip.Addr]addressHolders, len(services))}
 	for i := range services {
 		h := v.newHolder(&services[i])
 		for _, address := range distinct(h.Addresses) {
-			t.held[address] = held{by: append(t.held[address].by, h)}
+			t.held[address] = addressHolders{by: append(t.held[address].by, h)}
 		}
 	}
 	for address, h := range t.held {
 		slices.SortFunc(h.by, byAge)
-		t.held[address] = held{h.by, keys(h.by)}
+		t.held[address] = addressHolders{h.by, keys(h.by)}
 	}
 	t.addresses = slices.SortedFunc(maps.Keys(t.held), netip.Addr.Compare)
 	return t

@@ -8,55 +8,55 @@ import (
 	"slices"
 )
 
-// outcome is what the nodes are for addresses with equal demands in the same
-// subnets. Most addresses of a cluster share one.
-type outcome struct {
-	ground   *ground
-	local    [][]int // for each demand with policy Local, the nodes whose endpoints count
-	field    field   // the candidates
-	behind   map[string]Reason
-	excluded []Exclusion // the first of them
+// selection is the candidates and the excluded nodes for addresses with equal
+// demands in the same subnets. Most addresses of a cluster share one.
+type selection struct {
+	eligibility *eligibility
+	local       [][]int          // for each demand with policy Local, the nodes whose endpoints count
+	candidates  tieredCandidates // the candidates
+	behind      map[string]Reason
+	excluded    []Exclusion // the first of them
+	leftOut     map[Reason]int
+	decisive    int // the demand whose candidates they are, -1: of all demands
+
+	advertisements []int                 // that the demands match whose candidates they are
+	candidate      bool                  // this node is one
+	own            linkChoice            // how this node announces as a candidate
+	links          []Link                // of this node on which it could serve them now
+	owners         map[string]linkChoice // how nodes that own such an address announce it, by name
+}
+
+// eligibility says which nodes pass the filters for demands of equal reach,
+// before endpoints count. Thousands of Services with policy Local share one.
+type eligibility struct {
+	names    []string
+	faults   []Reason // by node: the first filter that it fails, empty if none
+	tiers    []tier   // by node
+	passing  []int    // the nodes without a fault, ascending
+	fallback []int    // those that only leave or are unfit, ascending
 	leftOut  map[Reason]int
-	decisive int // the demand whose candidates they are, -1: of all demands
-
-	advertisements []int           // that the demands match whose candidates they are
-	candidate      bool            // this node is one
-	own            part            // how this node announces as a candidate
-	links          []Link          // of this node on which it could serve them now
-	owners         map[string]part // how nodes that own such an address announce it, by name
 }
 
-// ground is what the nodes are for demands of equal reach, before it matters
-// where endpoints are. Thousands of Services with policy Local share one.
-type ground struct {
-	names   []string
-	faults  []Reason // by node: the first filter that it fails, empty if none
-	tiers   []tier   // by node
-	passing []int    // the nodes without a fault, ascending
-	reserve []int    // those that only leave or are unfit, ascending
-	leftOut map[Reason]int
-}
-
-// poll sorts the nodes into candidates and others. A node must pass for every
+// selectCandidates sorts the nodes into candidates and others. A node must pass for every
 // demand. If none does, the oldest demand that any node passes for decides
 // alone: some of the Services announced is better than none. A node that
 // drains or takes itself for unfit is a candidate only where no other could
 // serve: it serves better than nobody. Behind them are those whose link is down.
 // The last to be asked are nodes outside of the address's subnet: mostly it has
 // none, and only a route leads to it.
-func (v *view) poll(address netip.Addr, demands []demand) *outcome {
-	var memory keyMemory
-	key := v.appendOutcomeKey(memory[:0], demands)
-	if known, ok := v.outcomes[string(key)]; ok {
+func (v *view) selectCandidates(address netip.Addr, demands []demand) *selection {
+	var memory keyBuffer
+	key := v.appendSelectionKey(memory[:0], demands)
+	if known, ok := v.selections[string(key)]; ok {
 		return known
 	}
-	o := v.pollAnew(demands)
+	o := v.newSelection(demands)
 	v.fillOwn(o, address, demands)
-	v.outcomes[string(key)] = o
+	v.selections[string(key)] = o
 	return o
 }
 
-func (v *view) pollAnew(demands []demand) *outcome {
+func (v *view) newSelection(demands []demand) *selection {
 	if v.rules >= 3 {
 		if o := v.attempt(demands, true); o != nil {
 			return v.describe(o)
@@ -75,14 +75,14 @@ type stage struct {
 }
 
 // attempt returns the candidates of the best tier that has any, or nil.
-func (v *view) attempt(demands []demand, inSubnet bool) *outcome {
+func (v *view) attempt(demands []demand, inSubnet bool) *selection {
 	for _, try := range []struct {
 		lastResort bool
 		worst      tier
 	}{{false, stale}, {true, draining}, {true, pathDown}, {false, linkDown}, {true, linkDown}} {
-		accept := func(demands []demand) *outcome {
+		accept := func(demands []demand) *selection {
 			o := v.filter(demands, stage{try.lastResort, inSubnet})
-			if best, any := o.field.best(); !any || best > try.worst {
+			if best, any := o.candidates.best(); !any || best > try.worst {
 				return nil
 			}
 			return o
@@ -103,59 +103,59 @@ func (v *view) attempt(demands []demand, inSubnet bool) *outcome {
 	return nil
 }
 
-// fillOwn fills in what the outcome means for this node.
-func (v *view) fillOwn(o *outcome, address netip.Addr, demands []demand) {
+// fillOwn fills in what the selection means for this node.
+func (v *view) fillOwn(o *selection, address netip.Addr, demands []demand) {
 	deciding := demands
 	if o.decisive >= 0 {
 		deciding = demands[o.decisive : o.decisive+1]
 	}
 	o.advertisements = advertisementsOf(deciding)
-	o.own = v.part(v.self, address, o.advertisements)
-	o.candidate = o.field.has(v.node)
+	o.own = v.linkChoice(v.self, address, o.advertisements)
+	o.candidate = o.candidates.has(v.node)
 	o.links = o.own.up()
 	if !o.candidate {
-		o.links = v.part(v.self, address, advertisementsOf(v.servable(demands))).up()
+		o.links = v.linkChoice(v.self, address, advertisementsOf(v.servable(demands))).up()
 	}
 }
 
-// partOf returns how the owner of an address announces it.
-func (v *view) partOf(owner string, address netip.Addr, o *outcome) part {
+// ownerLinkChoice returns how the owner of an address announces it.
+func (v *view) ownerLinkChoice(owner string, address netip.Addr, o *selection) linkChoice {
 	p, known := o.owners[owner]
 	if known {
 		return p
 	}
 	if o.owners == nil {
-		o.owners = map[string]part{}
+		o.owners = map[string]linkChoice{}
 	}
-	p = v.part(v.index(owner), address, o.advertisements)
+	p = v.linkChoice(v.index(owner), address, o.advertisements)
 	o.owners[owner] = p
 	return p
 }
 
 // filter finds the candidates for some demands.
-func (v *view) filter(demands []demand, s stage) *outcome {
-	o := &outcome{decisive: -1, ground: v.ground(demands, s)}
-	passing := o.ground.passing
+func (v *view) filter(demands []demand, s stage) *selection {
+	o := &selection{decisive: -1, eligibility: v.eligibility(demands, s)}
+	passing := o.eligibility.passing
 	for _, d := range demands {
 		if d.local {
 			o.local = append(o.local, d.eligible)
 			passing = intersect(passing, d.eligible)
 		}
 	}
-	if s.inSubnet && !slices.ContainsFunc(passing, func(i int) bool { return v.nodes[i].told() }) {
+	if s.inSubnet && !slices.ContainsFunc(passing, func(i int) bool { return v.nodes[i].linksKnown() }) {
 		return o // of the others nothing is known: they have just come
 	}
 	for _, i := range passing {
-		o.field.add(o.ground.tiers[i], o.ground.names[i])
+		o.candidates.add(o.eligibility.tiers[i], o.eligibility.names[i])
 	}
 	return o
 }
 
 // describe fills in what is to be told of the candidates and of the others.
-func (v *view) describe(o *outcome) *outcome {
-	o.behind = o.field.behind()
+func (v *view) describe(o *selection) *selection {
+	o.behind = o.candidates.behind()
 	o.leftOut = o.countLeftOut()
-	for i, name := range o.ground.names {
+	for i, name := range o.eligibility.names {
 		if len(o.excluded) >= v.shown {
 			break
 		}
@@ -167,16 +167,16 @@ func (v *view) describe(o *outcome) *outcome {
 }
 
 // countLeftOut returns how many nodes fail which filter first.
-func (o *outcome) countLeftOut() map[Reason]int {
-	away := len(o.ground.passing) - o.field.size
-	idle := slices.DeleteFunc(slices.Clone(o.ground.reserve), o.serves)
+func (o *selection) countLeftOut() map[Reason]int {
+	away := len(o.eligibility.passing) - o.candidates.size
+	idle := slices.DeleteFunc(slices.Clone(o.eligibility.fallback), o.serves)
 	if away+len(idle) == 0 {
-		return o.ground.leftOut
+		return o.eligibility.leftOut
 	}
-	leftOut := maps.Clone(o.ground.leftOut)
+	leftOut := maps.Clone(o.eligibility.leftOut)
 	for _, i := range idle {
-		if leftOut[o.ground.faults[i]]--; leftOut[o.ground.faults[i]] == 0 {
-			delete(leftOut, o.ground.faults[i])
+		if leftOut[o.eligibility.faults[i]]--; leftOut[o.eligibility.faults[i]] == 0 {
+			delete(leftOut, o.eligibility.faults[i])
 		}
 	}
 	leftOut[NoLocalEndpoint] += away + len(idle)
@@ -185,37 +185,36 @@ func (o *outcome) countLeftOut() map[Reason]int {
 
 // fault returns the first filter that a node fails, empty if none. That it only
 // leaves or is unfit comes last.
-func (o *outcome) fault(node int) Reason {
-	fault := o.ground.faults[node]
-	if (fault == "" || contains(o.ground.reserve, node)) && !o.serves(node) {
+func (o *selection) fault(node int) Reason {
+	fault := o.eligibility.faults[node]
+	if (fault == "" || contains(o.eligibility.fallback, node)) && !o.serves(node) {
 		return NoLocalEndpoint
 	}
 	return fault
 }
 
 // serves tells whether a node has the endpoints that count.
-func (o *outcome) serves(node int) bool {
+func (o *selection) serves(node int) bool {
 	return !slices.ContainsFunc(o.local, func(eligible []int) bool { return !contains(eligible, node) })
 }
 
-// ground works out what the nodes are for demands, or has it from others of
-// the same reach.
-func (v *view) ground(demands []demand, s stage) *ground {
+// eligibility filters the nodes for demands. The result is cached by their reach.
+func (v *view) eligibility(demands []demand, s stage) *eligibility {
 	var key []byte
 	for _, d := range demands {
 		key = binary.AppendUvarint(key, uint64(d.reach.id))
 	}
 	key = fmt.Appendf(key, "%t %t", s.lastResort, s.inSubnet)
-	if known, ok := v.grounds[string(key)]; ok {
+	if known, ok := v.eligibilities[string(key)]; ok {
 		return known
 	}
-	g := v.newGround(demands, s)
-	v.grounds[string(key)] = g
+	g := v.newEligibility(demands, s)
+	v.eligibilities[string(key)] = g
 	return g
 }
 
-func (v *view) newGround(demands []demand, s stage) *ground {
-	g := &ground{
+func (v *view) newEligibility(demands []demand, s stage) *eligibility {
+	g := &eligibility{
 		names: v.names, faults: make([]Reason, len(v.nodes)), tiers: make([]tier, len(v.nodes)),
 		leftOut: map[Reason]int{},
 	}
@@ -226,15 +225,15 @@ func (v *view) newGround(demands []demand, s stage) *ground {
 		if fault == "" {
 			fault, down = reachFault(i, demands)
 		}
-		if fault == "" && s.inSubnet && astray(i, demands) {
+		if fault == "" && s.inSubnet && offSubnet(i, demands) {
 			fault, down = NotInSubnet, false
 		}
 		switch {
 		case s.lastResort:
 			g.tiers[i] = n.lastTier
-		case fault == "" && n.reserve != "":
-			fault, down = n.reserve, false
-			g.reserve = append(g.reserve, i)
+		case fault == "" && n.fallback != "":
+			fault, down = n.fallback, false
+			g.fallback = append(g.fallback, i)
 		}
 		if down {
 			g.tiers[i] = linkDown
@@ -265,10 +264,10 @@ func reachFault(node int, demands []demand) (first Reason, down bool) {
 	return first, down && first == ""
 }
 
-// astray tells whether a node would announce for all demands outside of the
+// offSubnet tells whether a node would announce for all demands outside of the
 // address's subnet.
-func astray(node int, demands []demand) bool {
-	return !slices.ContainsFunc(demands, func(d demand) bool { return !d.reach.astray[node] })
+func offSubnet(node int, demands []demand) bool {
+	return !slices.ContainsFunc(demands, func(d demand) bool { return !d.reach.offSubnet[node] })
 }
 
 func contains(ascending []int, number int) bool {
@@ -290,14 +289,14 @@ func intersect(a, b []int) []int {
 	return out
 }
 
-// keyMemory is room for the key of a map, so that looking up one of ordinary
+// keyBuffer is room for the key of a map, so that looking up one of ordinary
 // length costs no memory: it is done for each of thousands of addresses.
-type keyMemory [64]byte
+type keyBuffer [64]byte
 
-// appendOutcomeKey appends what is equal for demands that get the same outcome:
+// appendSelectionKey appends what is equal for demands that get the same selection:
 // how far they reach and, with policy Local, where endpoints are, and whether
 // one that serves is here.
-func (v *view) appendOutcomeKey(key []byte, demands []demand) []byte {
+func (v *view) appendSelectionKey(key []byte, demands []demand) []byte {
 	for _, d := range demands {
 		key = binary.AppendUvarint(key, uint64(d.reach.id))
 		switch {

@@ -8,18 +8,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Herald is a node as far as telling routers of an address is concerned.
-type Herald struct {
+// Advertiser is a node and the BGP peers to which it advertises an address.
+type Advertiser struct {
 	Node   string
 	Peers  []string // that it tells, in the order of the document
 	Reason Reason   // why it tells none; empty if it tells one
 }
 
-// Heralds returns what each node that is known tells routers of an address, by
+// Advertisers returns what each node that is known tells routers of an address, by
 // name. It is empty if no node may: no Service on the address has a usable
 // endpoint and is selected by an advertisement by BGP. Nodes with the same view
 // say the same. A node that is about to leave counts as one that has left.
-func Heralds(s Snapshot, address netip.Addr) []Herald {
+func Advertisers(s Snapshot, address netip.Addr) []Advertiser {
 	if len(s.Config.BGP.Peers) == 0 {
 		return nil
 	}
@@ -34,16 +34,16 @@ func Heralds(s Snapshot, address netip.Addr) []Herald {
 	if len(v.claims(address, everywhere)) == 0 {
 		return nil
 	}
-	out := make([]Herald, len(v.nodes))
+	out := make([]Advertiser, len(v.nodes))
 	for place := range v.nodes {
 		v.self = place
-		out[place] = v.herald(address)
+		out[place] = v.advertiser(address)
 	}
 	return out
 }
 
 // Routed returns which nodes tell routers of each address that any tells of,
-// sorted by name, as Heralds does.
+// sorted by name, as Advertisers does.
 func Routed(s Snapshot) map[netip.Addr][]string {
 	out := map[netip.Addr][]string{}
 	if len(s.Config.BGP.Peers) == 0 {
@@ -52,12 +52,12 @@ func Routed(s Snapshot) map[netip.Addr][]string {
 	v := newView(s, 0)
 	for place := range v.nodes {
 		v.self = place
-		voice, ok := v.nodes[place].voice()
+		ownTier, ok := v.nodes[place].bgpTier()
 		if !ok {
 			continue
 		}
-		for _, a := range v.advertised(voice) {
-			if len(v.hearers(a)) > 0 {
+		for _, a := range v.advertised(ownTier) {
+			if len(v.receivingPeers(a)) > 0 {
 				out[a.address] = append(out[a.address], v.names[place])
 			}
 		}
@@ -65,47 +65,47 @@ func Routed(s Snapshot) map[netip.Addr][]string {
 	return out
 }
 
-// herald is what the node at v.self tells of an address that some node may
+// advertiser is what the node at v.self tells of an address that some node may
 // tell of.
-func (v *view) herald(address netip.Addr) Herald {
-	h := Herald{Node: v.names[v.self]}
+func (v *view) advertiser(address netip.Addr) Advertiser {
+	h := Advertiser{Node: v.names[v.self]}
 	self := &v.nodes[v.self]
-	if h.Reason = cmp.Or(self.barred, v.unable(address)); h.Reason != "" {
+	if h.Reason = cmp.Or(self.excluded, v.cannotAdvertise(address)); h.Reason != "" {
 		return h
 	}
-	voice, ok := self.voice()
+	ownTier, ok := self.bgpTier()
 	if !ok {
 		h.Reason = Draining
 		return h
 	}
-	claims := v.served(address, v.claims(address, v.selectedHere()), voice)
+	claims := v.served(address, v.claims(address, v.selectedHere()), ownTier)
 	if len(claims) == 0 {
 		h.Reason = cmp.Or(self.member.Unfit, self.removal(), NoLocalEndpoint)
 		return h
 	}
-	if h.Peers = v.hearers(advertised{address: address, claims: claims}); len(h.Peers) == 0 {
+	if h.Peers = v.receivingPeers(advertised{address: address, claims: claims}); len(h.Peers) == 0 {
 		h.Reason = NoPeer
 	}
 	return h
 }
 
-// unable says why the node at v.self could tell no router of an address even if
+// cannotAdvertise says why the node at v.self could tell no router of an address even if
 // nobody else did, empty if it could.
-func (v *view) unable(address netip.Addr) Reason {
+func (v *view) cannotAdvertise(address netip.Addr) Reason {
 	claims := v.claims(address, v.selectedHere())
 	switch {
 	case len(claims) == 0:
 		return NotSelected
 	case !slices.ContainsFunc(claims, func(c claim) bool { return v.serves([]claim{c}) }):
 		return NoLocalEndpoint
-	case len(v.hearers(advertised{address: address, claims: claims})) == 0:
+	case len(v.receivingPeers(advertised{address: address, claims: claims})) == 0:
 		return NoPeer
 	}
 	return ""
 }
 
-// hearers names the peers that the node at v.self tells of an address.
-func (v *view) hearers(a advertised) []string {
+// receivingPeers names the peers that the node at v.self tells of an address.
+func (v *view) receivingPeers(a advertised) []string {
 	var out []string
 	labels := v.nodes[v.self].labels()
 	for _, p := range v.config.BGP.Peers {
