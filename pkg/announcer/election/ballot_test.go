@@ -12,7 +12,7 @@ import (
 func TestBallotSumsLikeSHA256(t *testing.T) {
 	for _, a := range []string{"0.0.0.0", "192.0.2.10", "2001:db8:51::40", "2001:db8:1111:2222:3333:4444:5555:6666"} {
 		address := netip.MustParseAddr(a)
-		b := newBallot(address)
+		b := newHasher(address)
 		for length := range 254 { // no Node has a longer name
 			for _, letter := range []string{"n", "m"} { // two names of each length
 				node := strings.Repeat(letter, length)

@@ -47,7 +47,7 @@ func Best(candidates []string, address netip.Addr, most int) []string {
 	case most >= len(candidates):
 		return Rank(candidates, address)
 	}
-	b := newBallot(address)
+	b := newHasher(address)
 	best := make([]score, 0, most)
 	for _, candidate := range candidates {
 		b.add(candidate)
@@ -67,7 +67,7 @@ func Best(candidates []string, address netip.Addr, most int) []string {
 // Rank returns all candidates, the owner first. If the owner goes, the next
 // one is the owner.
 func Rank(candidates []string, address netip.Addr) []string {
-	b := newBallot(address)
+	b := newHasher(address)
 	all := make([]score, len(candidates))
 	for i, candidate := range candidates {
 		b.add(candidate)
@@ -83,12 +83,12 @@ type score struct {
 	node string
 }
 
-// ballot computes sums for one address. It keeps its memory from node to node,
+// hasher computes sums for one address. It keeps its memory from node to node,
 // because this is where a pass over a large cluster spends its time. For the
 // same reason it pads the text itself (RFC 6234 section 4.1) and reads the sum
 // from the state that the hash offers to save: asking the hash for its sum costs
 // as much as the hashing, because it works on a copy.
-type ballot struct {
+type hasher struct {
 	suffix []byte // what is hashed after the node's name
 	length int    // of the name of the node last added, -1 at first
 	text   []byte // of the node last added: its name, the suffix and the padding
@@ -100,8 +100,8 @@ type ballot struct {
 	sum   []byte // of the node last added; valid until the next one
 }
 
-func newBallot(address netip.Addr) *ballot {
-	b := &ballot{
+func newHasher(address netip.Addr) *hasher {
+	b := &hasher{
 		length: -1,
 		suffix: address.AppendTo([]byte{'#'}),
 		text:   make([]byte, 0, 2*sha256.BlockSize),
@@ -114,7 +114,7 @@ func newBallot(address netip.Addr) *ballot {
 	return b
 }
 
-func (b *ballot) add(node string) {
+func (b *hasher) add(node string) {
 	if len(node) == b.length { // as most names are: all but the name is there
 		copy(b.text, node)
 	} else {
@@ -131,7 +131,7 @@ func (b *ballot) add(node string) {
 }
 
 // score returns that of the node last added.
-func (b *ballot) score(node string) score { return score{[sha256.Size]byte(b.sum), node} }
+func (b *hasher) score(node string) score { return score{[sha256.Size]byte(b.sum), node} }
 
 // stateHeader is how many bytes precede the sum in the state of a SHA-256.
 const stateHeader = 4

@@ -85,7 +85,7 @@ func (f *Favourites) Follow(r Renumbering, address netip.Addr) {
 	if !again && len(r.added) == 0 {
 		return
 	}
-	b := newBallot(address)
+	b := newHasher(address)
 	if again {
 		f.best, f.some = f.best[:0], false
 		for i := range r.nodes {
@@ -99,7 +99,7 @@ func (f *Favourites) Follow(r Renumbering, address netip.Addr) {
 }
 
 // add takes a node in if it is good enough.
-func (f *Favourites) add(b *ballot, nodes []string, node int32) {
+func (f *Favourites) add(b *hasher, nodes []string, node int32) {
 	b.add(nodes[node])
 	x := newFavourite(b.sum, node)
 	closed := len(f.best) == favoured || f.some && len(f.best) > 0
@@ -122,7 +122,7 @@ func (f *Favourites) add(b *ballot, nodes []string, node int32) {
 }
 
 // place returns where the node last added belongs.
-func (f *Favourites) place(b *ballot, nodes []string, x favourite) int {
+func (f *Favourites) place(b *hasher, nodes []string, x favourite) int {
 	i, _ := slices.BinarySearch(f.best, x.moved(0))
 	if i == len(f.best) || f.best[i].sum() != x.sum() {
 		return i
