@@ -24,7 +24,7 @@ type API struct {
 	core, discovery rest.Interface
 	others          dynamic.Interface
 	params          runtime.ParameterCodec
-	pulse           *pulse
+	activity        *apiActivity
 }
 
 // NewAPI returns a client. It does not connect.
@@ -35,7 +35,7 @@ func NewAPI(c *rest.Config) (*API, error) {
 			return nil, fmt.Errorf("register the kinds of the API server: %w", err)
 		}
 	}
-	p := &pulse{born: time.Now()}
+	p := &apiActivity{started: time.Now()}
 	c = rest.CopyConfig(c)
 	c.Dial = p.dial
 	c.Wrap(p.wrap)
@@ -65,7 +65,7 @@ func NewAPI(c *rest.Config) (*API, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a client for other groups: %w", err)
 	}
-	return &API{core: core, discovery: discovery, others: others, params: runtime.NewParameterCodec(scheme), pulse: p}, nil
+	return &API{core: core, discovery: discovery, others: others, params: runtime.NewParameterCodec(scheme), activity: p}, nil
 }
 
 // Namespace returns a Namespace.

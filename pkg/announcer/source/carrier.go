@@ -65,14 +65,14 @@ func (c carrier) next(up, dropped bool, now time.Time) carrier {
 	return c
 }
 
-// drops collects which links were reported to be down. It exists because a
+// linkDowns collects which links were reported to be down. It exists because a
 // flap may be over before the links are read.
-type drops struct {
+type linkDowns struct {
 	mu      sync.Mutex
 	indices map[int]bool
 }
 
-func (d *drops) note(messages []syscall.NetlinkMessage) {
+func (d *linkDowns) note(messages []syscall.NetlinkMessage) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, m := range messages {
@@ -86,7 +86,7 @@ func (d *drops) note(messages []syscall.NetlinkMessage) {
 }
 
 // take returns what was collected since the last time.
-func (d *drops) take() map[int]bool {
+func (d *linkDowns) take() map[int]bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	out := d.indices

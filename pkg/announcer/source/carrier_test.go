@@ -103,7 +103,7 @@ func FuzzLinkMessage(f *testing.F) {
 	f.Add(uint16(unix.RTM_NEWLINK), []byte{1, 2, 3})
 	f.Add(uint16(unix.RTM_DELLINK), newLinkMessage(2, 0).Data)
 	f.Fuzz(func(t *testing.T, kind uint16, data []byte) {
-		var d drops
+		var d linkDowns
 		d.note([]syscall.NetlinkMessage{{Header: syscall.NlMsghdr{Type: kind}, Data: data}})
 		noted := d.take()
 		if len(noted) > 1 || len(noted) == 1 && (kind != unix.RTM_NEWLINK || len(data) < unix.SizeofIfInfomsg) {

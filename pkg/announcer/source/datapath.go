@@ -27,9 +27,9 @@ func (w *World) followDataPath(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		if c, err := w.Config(); err == nil && c.DataPathCheck == config.DataPathAuto {
-			w.vitals.noteDataPath(w.probe(ctx), time.Now())
+			w.health.noteDataPath(w.probe(ctx), time.Now())
 		} else {
-			w.vitals.forgetDataPath()
+			w.health.forgetDataPath()
 		}
 		select {
 		case <-ctx.Done():
@@ -41,47 +41,47 @@ func (w *World) followDataPath(ctx context.Context) {
 
 // askProxy asks this node's kube-proxy how it is: on loopback, where it listens
 // unless it was told to use the node's address only.
-func (w *World) askProxy(ctx context.Context) health {
+func (w *World) askProxy(ctx context.Context) probeResult {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: dataPathWithin}
 	hosts := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}
 	w.mu.Lock()
 	hosts = append(hosts, w.nodes.rows[w.o.Node].internal...)
 	w.mu.Unlock()
 	for _, host := range hosts {
-		if v := askHealth(ctx, client, net.JoinHostPort(host.String(), proxyPort)); v != noSign {
+		if v := askHealth(ctx, client, net.JoinHostPort(host.String(), proxyPort)); v != probeUnknown {
 			return v
 		}
 	}
-	return noSign
+	return probeUnknown
 }
 
 // askHealth reads kube-proxy's answer. It says 503 when its rules are out of
 // date, but also when the Node is about to be removed, which is for others to
 // judge and no fault of the data path.
-func askHealth(ctx context.Context, client *http.Client, address string) health {
+func askHealth(ctx context.Context, client *http.Client, address string) probeResult {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/healthz", nil)
 	if err != nil {
-		return noSign
+		return probeUnknown
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return noSign
+		return probeUnknown
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
 	switch {
 	case err != nil:
-		return noSign
+		return probeUnknown
 	case response.StatusCode == http.StatusOK:
-		return well
+		return probeHealthy
 	case response.StatusCode != http.StatusServiceUnavailable:
-		return noSign
+		return probeUnknown
 	}
 	var answer struct {
 		NodeEligible *bool `json:"nodeEligible"`
 	}
 	if json.Unmarshal(body, &answer) == nil && answer.NodeEligible != nil && !*answer.NodeEligible {
-		return noSign
+		return probeUnknown
 	}
-	return unwell
+	return probeUnhealthy
 }

@@ -51,18 +51,18 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 func narrowed[T any](ctx context.Context, o *followOptions, lo metav1.ListOptions, ask func(context.Context, metav1.ListOptions) (T, error)) (T, error) {
 	lo.FieldSelector, lo.LabelSelector = o.fields, o.labels
 	answer, err := ask(ctx, lo)
-	if !o.thrifty || !apierrors.IsBadRequest(err) {
+	if !o.fieldsOptional || !apierrors.IsBadRequest(err) {
 		return answer, err
 	}
-	o.fields, o.thrifty, lo.FieldSelector = "", false, ""
+	o.fields, o.fieldsOptional, lo.FieldSelector = "", false, ""
 	return ask(ctx, lo)
 }
 
 type followOptions struct {
 	what           string      // the plural that the API uses, in CamelCase
 	fields, labels string      // selectors
-	thrifty        bool        // the store itself drops what fields would keep away
-	tell           func(error) // hears how each attempt to read went
+	fieldsOptional bool        // the store itself drops what fields would keep away
+	report         func(error) // hears how each attempt to read went
 }
 
 // note tells how an attempt went, unless that is no news of the API server's
@@ -71,12 +71,12 @@ func (o followOptions) note(ctx context.Context, err error) {
 	if ctx.Err() != nil || apierrors.IsResourceExpired(err) || apierrors.IsGone(err) {
 		return
 	}
-	o.tell(err)
+	o.report(err)
 }
 
-// reach logs when something cannot be read any more and when it can again,
+// readErrors logs when something cannot be read any more and when it can again,
 // once each, however often that is tried meanwhile.
-type reach struct {
+type readErrors struct {
 	log *slog.Logger
 
 	mu    sync.Mutex
@@ -84,7 +84,7 @@ type reach struct {
 	since time.Time // when the first of what is down now went down; zero: nothing is
 }
 
-func (r *reach) note(what string, err error) {
+func (r *readErrors) note(what string, err error) {
 	r.mu.Lock()
 	was := r.down[what]
 	r.down[what] = err
@@ -99,7 +99,7 @@ func (r *reach) note(what string, err error) {
 }
 
 // date notes since when something is down.
-func (r *reach) date(now time.Time) {
+func (r *readErrors) date(now time.Time) {
 	for _, err := range r.down {
 		if err == nil {
 			continue
@@ -113,14 +113,14 @@ func (r *reach) date(now time.Time) {
 }
 
 // downSince returns since when something cannot be read, zero if all can.
-func (r *reach) downSince() time.Time {
+func (r *readErrors) downSince() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.since
 }
 
 // unreachable returns what cannot be read at the moment, sorted.
-func (r *reach) unreachable() []string {
+func (r *readErrors) unreachable() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var down []string
@@ -134,7 +134,7 @@ func (r *reach) unreachable() []string {
 
 // missing names something that is not known. If that is for want of a right,
 // waiting alone will not help, so it says which.
-func (r *reach) missing(what string) string {
+func (r *readErrors) missing(what string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.down[what]; apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {

@@ -45,7 +45,7 @@ type Links struct {
 	subscribe func() (receiver, error)
 	read      func() (*linkTable, error)
 	carriers  carriers // Run's own
-	drops     drops
+	downs     linkDowns
 
 	mu    sync.Mutex
 	table *linkTable // replaced, never changed
@@ -118,7 +118,7 @@ func (l *Links) follow(ctx context.Context) error {
 	news, broken := make(chan struct{}, 1), make(chan error, 1)
 	go l.receive(socket, news, broken)
 	for {
-		due, err := l.look()
+		due, err := l.refresh()
 		if errors.Is(err, netlink.ErrDumpInterrupted) {
 			due, err = time.After(linkInterval), nil
 		}
@@ -146,9 +146,9 @@ func (l *Links) follow(ctx context.Context) error {
 	}
 }
 
-// look reads the links, and returns a channel that tells when to look again
+// refresh reads the links, and returns a channel that tells when to look again
 // although nothing happens, nil for never.
-func (l *Links) look() (<-chan time.Time, error) {
+func (l *Links) refresh() (<-chan time.Time, error) {
 	table, err := l.read()
 	for tries := 1; tries < linkReadings && errors.Is(err, netlink.ErrDumpInterrupted); tries++ {
 		table, err = l.read()
@@ -156,7 +156,7 @@ func (l *Links) look() (<-chan time.Time, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read links: %w", err)
 	}
-	due := l.carriers.settle(table, l.drops.take(), time.Now())
+	due := l.carriers.settle(table, l.downs.take(), time.Now())
 	l.set(table)
 	if due.IsZero() {
 		return nil, nil
@@ -173,7 +173,7 @@ func (l *Links) receive(socket receiver, news chan<- struct{}, broken chan<- err
 			broken <- err
 			return
 		}
-		l.drops.note(messages)
+		l.downs.note(messages)
 		if len(messages) > 0 && !slices.ContainsFunc(messages, matters) {
 			continue
 		}

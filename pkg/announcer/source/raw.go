@@ -56,7 +56,7 @@ type Texts interface {
 // hears how it went.
 func (r Raw) Follow(ctx context.Context, s Selection, texts Texts, tell func(error)) {
 	k := otherKind{r.api.others.Resource(schema.GroupVersionResource{Group: s.Group, Version: s.Version, Resource: s.Resource}).Namespace(s.Namespace)}
-	follow(ctx, k, &unstructured.Unstructured{}, textStore{texts}, followOptions{what: s.Resource, fields: s.Fields, labels: s.Labels, tell: tell})
+	follow(ctx, k, &unstructured.Unstructured{}, textStore{texts}, followOptions{what: s.Resource, fields: s.Fields, labels: s.Labels, report: tell})
 }
 
 // otherKind lists and watches a kind without a type.

@@ -51,7 +51,7 @@ func (s *Secret) Data() (map[string][]byte, error) {
 	case s.seen:
 		return nil, fmt.Errorf("there is no %s yet", s.String())
 	}
-	return nil, errors.New(s.world.reach.missing(s.String()))
+	return nil, errors.New(s.world.readErrors.missing(s.String()))
 }
 
 // Add takes what the Secret holds.

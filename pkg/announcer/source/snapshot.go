@@ -78,7 +78,7 @@ func (w *World) snapshot() (plan.Snapshot, error) {
 		"Nodes": !w.nodes.synced, "Service " + apiService: !w.api.synced,
 	} {
 		if unknown {
-			missing = append(missing, w.reach.missing(what))
+			missing = append(missing, w.readErrors.missing(what))
 		}
 	}
 	for _, err := range []error{configErr, linksErr} {
@@ -323,7 +323,7 @@ func (w *World) nodeChanged(name string, _, after *node) bool {
 	w.views.nodes = nil
 	if name == w.o.Node {
 		w.views.links = nil
-		w.vitals.noteReady(after == nil || !after.notReady, time.Now())
+		w.health.noteReady(after == nil || !after.notReady, time.Now())
 	}
 	return true
 }

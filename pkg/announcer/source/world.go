@@ -43,11 +43,11 @@ type Options struct {
 
 // World is what this node knows besides the members.
 type World struct {
-	o        Options
-	reach    *reach
-	document *document
-	vitals   vitals
-	probe    func(context.Context) health // of the data path
+	o          Options
+	readErrors *readErrors
+	document   *document
+	health     nodeHealth
+	probe      func(context.Context) probeResult // of the data path
 
 	mu       sync.Mutex // guards all that follows
 	services table[*corev1.Service, service]
@@ -61,11 +61,11 @@ type World struct {
 // New returns a World that knows nothing until Run is called.
 func New(o Options) *World {
 	w := &World{
-		o:        o,
-		reach:    &reach{log: o.Log, down: map[string]error{}},
-		document: &document{log: o.Log, changed: o.Kick},
-		owned:    map[string][]string{},
-		views:    views{endpoints: map[string]plan.Endpoints{}, outdated: map[string]bool{}},
+		o:          o,
+		readErrors: &readErrors{log: o.Log, down: map[string]error{}},
+		document:   &document{log: o.Log, changed: o.Kick},
+		owned:      map[string][]string{},
+		views:      views{endpoints: map[string]plan.Endpoints{}, outdated: map[string]bool{}},
 	}
 	w.probe = w.askProxy
 	w.services = newTable(w, convertService, w.serviceChanged)
@@ -88,7 +88,7 @@ func (w *World) Run(ctx context.Context) error {
 		// one that changes its type looks like one that is deleted. Kubernetes
 		// 1.30 does not know the field.
 		o := w.follow("Services")
-		o.fields, o.thrifty = "spec.type="+string(corev1.ServiceTypeLoadBalancer), true
+		o.fields, o.fieldsOptional = "spec.type="+string(corev1.ServiceTypeLoadBalancer), true
 		follow(ctx, w.o.API.services(""), &corev1.Service{}, &w.services, o)
 		return nil
 	})
@@ -114,7 +114,7 @@ func (w *World) Run(ctx context.Context) error {
 		return nil
 	})
 	g.Go(func() error {
-		w.followVitals(ctx)
+		w.followHealth(ctx)
 		return nil
 	})
 	g.Go(func() error {
@@ -135,7 +135,7 @@ func (w *World) followDocument(ctx context.Context) {
 }
 
 func (w *World) follow(what string) followOptions {
-	return followOptions{what: what, tell: func(err error) { w.reach.note(what, err) }}
+	return followOptions{what: what, report: func(err error) { w.readErrors.note(what, err) }}
 }
 
 // where the configuration is expected.
@@ -155,7 +155,7 @@ func (w *World) Config() (config.Config, error) {
 	case err != nil:
 		return c, fmt.Errorf("a valid configuration in %s: %w", w.where(), err)
 	default:
-		return c, fmt.Errorf("a configuration in %s", w.reach.missing(w.where()))
+		return c, fmt.Errorf("a configuration in %s", w.readErrors.missing(w.where()))
 	}
 }
 
@@ -175,7 +175,7 @@ func (w *World) Document() string {
 
 // Unreachable returns what cannot be read from the API server at the moment,
 // sorted. What was read before stays in force.
-func (w *World) Unreachable() []string { return w.reach.unreachable() }
+func (w *World) Unreachable() []string { return w.readErrors.unreachable() }
 
 // Peers returns the gossip addresses of all Nodes on which an announcer can
 // run, by name. A Node that has no address yet is left out.

@@ -21,51 +21,51 @@ const (
 	notReadyAfter = time.Minute
 
 	// The data path must have been down for downAfter to count, and well for
-	// wellAfter to count no more: it cannot flap.
-	downAfter = 15 * time.Second
-	wellAfter = time.Minute
+	// healthyAfter to count no more: it cannot flap.
+	downAfter    = 15 * time.Second
+	healthyAfter = time.Minute
 
-	vitalsEvery = time.Second
+	healthEvery = time.Second
 )
 
-// health is what one look at the data path brings.
-type health int
+// probeResult is what one look at the data path brings.
+type probeResult int
 
 const (
-	noSign health = iota // nobody answers there, or not in words that we know
-	well
-	unwell
+	probeUnknown probeResult = iota // nobody answers there, or not in words that we know
+	probeHealthy
+	probeUnhealthy
 )
 
-// vitals is what this node knows of its own fitness: since when what has been
+// nodeHealth is what this node knows of its own fitness: since when what has been
 // so. All of it is judged by this node alone, and told to the others.
-type vitals struct {
-	mu       sync.Mutex
-	lost     time.Time // the API server is away since then; zero: it is not
-	served   time.Time // more than half of the members have had one since then; zero: they have not
-	notReady time.Time // the own Node is NotReady since then; zero: it is not, or nobody knows
-	unwell   time.Time // the data path is down since then; zero: it is not
-	fine     time.Time // nothing was wrong with it since then; zero: something was
-	down     bool      // it counts as down
-	told     plan.Standing
+type nodeHealth struct {
+	mu        sync.Mutex
+	lost      time.Time // the API server is away since then; zero: it is not
+	served    time.Time // more than half of the members have had one since then; zero: they have not
+	notReady  time.Time // the own Node is NotReady since then; zero: it is not, or nobody knows
+	unhealthy time.Time // the data path is down since then; zero: it is not
+	healthy   time.Time // nothing was wrong with it since then; zero: something was
+	down      bool      // it counts as down
+	published plan.Standing
 }
 
 // noteReady takes in whether the own Node is other than NotReady.
-func (v *vitals) noteReady(ready bool, now time.Time) {
+func (v *nodeHealth) noteReady(ready bool, now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.notReady = begin(v.notReady, !ready, now)
 }
 
 // noteAPI takes in since when the API server is away.
-func (v *vitals) noteAPI(lost time.Time) {
+func (v *nodeHealth) noteAPI(lost time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.lost = lost
 }
 
 // noteMembers takes in what the members, this one included, say of their API server.
-func (v *vitals) noteMembers(members []plan.Member, now time.Time) {
+func (v *nodeHealth) noteMembers(members []plan.Member, now time.Time) {
 	have := 0
 	for _, m := range members {
 		if !m.NoAPI {
@@ -78,24 +78,24 @@ func (v *vitals) noteMembers(members []plan.Member, now time.Time) {
 }
 
 // noteDataPath takes in a look at the data path.
-func (v *vitals) noteDataPath(seen health, now time.Time) {
+func (v *nodeHealth) noteDataPath(seen probeResult, now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.unwell = begin(v.unwell, seen == unwell, now)
-	v.fine = begin(v.fine, seen != unwell, now)
+	v.unhealthy = begin(v.unhealthy, seen == probeUnhealthy, now)
+	v.healthy = begin(v.healthy, seen != probeUnhealthy, now)
 	switch {
-	case !v.unwell.IsZero() && now.Sub(v.unwell) >= downAfter:
+	case !v.unhealthy.IsZero() && now.Sub(v.unhealthy) >= downAfter:
 		v.down = true
-	case !v.fine.IsZero() && now.Sub(v.fine) >= wellAfter:
+	case !v.healthy.IsZero() && now.Sub(v.healthy) >= healthyAfter:
 		v.down = false
 	}
 }
 
 // forgetDataPath is for when nobody is to look at it.
-func (v *vitals) forgetDataPath() {
+func (v *nodeHealth) forgetDataPath() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.unwell, v.fine, v.down = time.Time{}, time.Time{}, false
+	v.unhealthy, v.healthy, v.down = time.Time{}, time.Time{}, false
 }
 
 // begin returns since when something is so: as before if it still is, from now
@@ -111,7 +111,7 @@ func begin(since time.Time, is bool, now time.Time) time.Time {
 }
 
 // standing returns how fit this node is, but for what the membership knows.
-func (v *vitals) standing(now time.Time) plan.Standing {
+func (v *nodeHealth) standing(now time.Time) plan.Standing {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	s := plan.Standing{
@@ -135,27 +135,27 @@ func longer(since, now time.Time, long time.Duration) bool {
 // standing returns how fit this node is for a decision among members.
 func (w *World) standing(members []plan.Member) plan.Standing {
 	now := time.Now()
-	w.vitals.noteAPI(w.apiLost(now))
-	w.vitals.noteMembers(members, now)
-	s := w.vitals.standing(now)
-	w.vitals.mu.Lock()
-	defer w.vitals.mu.Unlock()
-	w.vitals.told = s
+	w.health.noteAPI(w.apiLost(now))
+	w.health.noteMembers(members, now)
+	s := w.health.standing(now)
+	w.health.mu.Lock()
+	defer w.health.mu.Unlock()
+	w.health.published = s
 	return s
 }
 
 // apiLost returns since when the API server is away, zero if it is not.
 func (w *World) apiLost(now time.Time) time.Time {
-	lost, silent := w.reach.downSince(), w.o.API.pulse.silentSince(now)
+	lost, silent := w.readErrors.downSince(), w.o.API.activity.silentSince(now)
 	if lost.IsZero() || !silent.IsZero() && silent.Before(lost) {
 		return silent
 	}
 	return lost
 }
 
-// followVitals kicks when time alone has changed how fit this node is.
-func (w *World) followVitals(ctx context.Context) {
-	tick := time.NewTicker(vitalsEvery)
+// followHealth kicks when time alone has changed how fit this node is.
+func (w *World) followHealth(ctx context.Context) {
+	tick := time.NewTicker(healthEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -164,11 +164,11 @@ func (w *World) followVitals(ctx context.Context) {
 		case <-tick.C:
 		}
 		now := time.Now()
-		w.vitals.noteAPI(w.apiLost(now))
-		s := w.vitals.standing(now)
-		w.vitals.mu.Lock()
-		changed := s != w.vitals.told
-		w.vitals.mu.Unlock()
+		w.health.noteAPI(w.apiLost(now))
+		s := w.health.standing(now)
+		w.health.mu.Lock()
+		changed := s != w.health.published
+		w.health.mu.Unlock()
 		if changed {
 			w.o.Kick()
 		}

@@ -43,7 +43,7 @@ func TestStaleOnlyWhileMostOthersHaveAnAPIServer(t *testing.T) {
 		{"lost by all, and just back for the others", 4, 1, 10 * time.Minute, time.Minute, 10*time.Minute + 20*time.Second, true, false},
 		{"lost by all, and back for the others for long", 4, 1, 10 * time.Minute, time.Minute, 10*time.Minute + 30*time.Second, true, true},
 	} {
-		v := &vitals{}
+		v := &nodeHealth{}
 		if c.lost >= 0 {
 			v.noteAPI(begin.Add(c.lost))
 		}
@@ -57,7 +57,7 @@ func TestStaleOnlyWhileMostOthersHaveAnAPIServer(t *testing.T) {
 }
 
 func TestNotReadyForAMinute(t *testing.T) {
-	v, now := &vitals{}, time.Now()
+	v, now := &nodeHealth{}, time.Now()
 	v.noteReady(false, now)
 	v.noteReady(false, now.Add(30*time.Second))
 	if s := v.standing(now.Add(time.Minute - 1)); s.Unfit != "" {
@@ -85,29 +85,29 @@ func TestReadyUnknownNeverCounts(t *testing.T) {
 }
 
 func TestDataPathCannotFlap(t *testing.T) {
-	v, now := &vitals{}, time.Now()
-	look := func(seen health, n int) {
+	v, now := &nodeHealth{}, time.Now()
+	look := func(seen probeResult, n int) {
 		for range n {
 			now = now.Add(dataPathEvery)
 			v.noteDataPath(seen, now)
 		}
 	}
 	steps := []struct {
-		seen health
+		seen probeResult
 		n    int
 		want plan.Reason
 	}{
-		{well, 100, ""},
-		{unwell, 3, ""}, // 10 s
-		{well, 1, ""},
-		{unwell, 3, ""},
-		{unwell, 1, plan.DataPathDown}, // 15 s
-		{well, 12, plan.DataPathDown},  // 55 s
-		{unwell, 1, plan.DataPathDown}, // it begins anew
-		{well, 12, plan.DataPathDown},
-		{well, 1, ""}, // a minute
-		{unwell, 4, plan.DataPathDown},
-		{noSign, 13, ""}, // nobody says any more that anything is wrong
+		{probeHealthy, 100, ""},
+		{probeUnhealthy, 3, ""}, // 10 s
+		{probeHealthy, 1, ""},
+		{probeUnhealthy, 3, ""},
+		{probeUnhealthy, 1, plan.DataPathDown}, // 15 s
+		{probeHealthy, 12, plan.DataPathDown},  // 55 s
+		{probeUnhealthy, 1, plan.DataPathDown}, // it begins anew
+		{probeHealthy, 12, plan.DataPathDown},
+		{probeHealthy, 1, ""}, // a minute
+		{probeUnhealthy, 4, plan.DataPathDown},
+		{probeUnknown, 13, ""}, // nobody says any more that anything is wrong
 	}
 	for i, s := range steps {
 		look(s.seen, s.n)
@@ -115,7 +115,7 @@ func TestDataPathCannotFlap(t *testing.T) {
 			t.Errorf("after step %d: %q, want %q", i, got, s.want)
 		}
 	}
-	look(unwell, 4)
+	look(probeUnhealthy, 4)
 	v.forgetDataPath()
 	if got := v.standing(now).Unfit; got != "" {
 		t.Errorf("it counts though nobody is to look: %q", got)
@@ -139,14 +139,14 @@ func TestAnswersOfKubeProxy(t *testing.T) {
 	for _, c := range []struct {
 		code int
 		body string
-		want health
+		want probeResult
 	}{
-		{200, `{"lastUpdated": "now","currentTime": "now", "nodeEligible": true}`, well},
-		{503, `{"lastUpdated": "long ago","currentTime": "now", "nodeEligible": true}`, unwell},
-		{503, `{"lastUpdated": "now","currentTime": "now", "nodeEligible": false}`, noSign},
-		{503, `it is raining`, unwell},
-		{404, ``, noSign},
-		{500, ``, noSign},
+		{200, `{"lastUpdated": "now","currentTime": "now", "nodeEligible": true}`, probeHealthy},
+		{503, `{"lastUpdated": "long ago","currentTime": "now", "nodeEligible": true}`, probeUnhealthy},
+		{503, `{"lastUpdated": "now","currentTime": "now", "nodeEligible": false}`, probeUnknown},
+		{503, `it is raining`, probeUnhealthy},
+		{404, ``, probeUnknown},
+		{500, ``, probeUnknown},
 	} {
 		client := &http.Client{Transport: withCase(fmt.Sprintf("%d %q", c.code, c.body))}
 		if got := askHealth(context.Background(), client, address); got != c.want {
@@ -154,7 +154,7 @@ func TestAnswersOfKubeProxy(t *testing.T) {
 		}
 	}
 	server.Close()
-	if got := askHealth(context.Background(), http.DefaultClient, address); got != noSign {
+	if got := askHealth(context.Background(), http.DefaultClient, address); got != probeUnknown {
 		t.Errorf("nobody there: %d", got)
 	}
 }
@@ -169,8 +169,8 @@ func (c withCase) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestSilenceOfTheAPIServer(t *testing.T) {
 	here, there := net.Pipe()
-	p := &pulse{born: time.Now().Add(-time.Hour)}
-	c := pulseConn{here, p}
+	p := &apiActivity{started: time.Now().Add(-time.Hour)}
+	c := activityConn{here, p}
 	if since := p.silentSince(time.Now()); !since.IsZero() {
 		t.Errorf("silent before it is known whether silence means anything: since %s", since)
 	}
@@ -199,7 +199,7 @@ func TestSilenceOfTheAPIServer(t *testing.T) {
 func TestOwnStandingIsPartOfTheSnapshot(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	now := time.Now()
-	r.vitals.noteReady(false, now.Add(-time.Hour))
+	r.health.noteReady(false, now.Add(-time.Hour))
 	s, err := r.With(members{}).Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -216,7 +216,7 @@ func TestTimeAloneKicks(t *testing.T) {
 		t.Fatal(err)
 	}
 	kicks := r.kicks.Load()
-	r.vitals.noteReady(false, time.Now().Add(-notReadyAfter))
+	r.health.noteReady(false, time.Now().Add(-notReadyAfter))
 	eventually(t, "a kick", func() string {
 		if r.kicks.Load() == kicks {
 			return "none came"
@@ -230,9 +230,9 @@ func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	r := &running{api: api, log: &journal{}}
 	r.World = New(Options{Node: "n1", API: api.client(), Kick: func() {}, Log: r.log.logger()})
 	looks := make(chan struct{}, 1)
-	r.probe = func(context.Context) health {
+	r.probe = func(context.Context) probeResult {
 		looks <- struct{}{}
-		return unwell
+		return probeUnhealthy
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -249,9 +249,9 @@ func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	stop()
 	r.document.offer([]byte(documentFor("192.0.2.0/24")+"\ndataPathCheck: off\n"), nil)
 	r.followDataPath(off)
-	r.vitals.mu.Lock()
-	defer r.vitals.mu.Unlock()
-	if !r.vitals.unwell.IsZero() || len(looks) > 0 {
+	r.health.mu.Lock()
+	defer r.health.mu.Unlock()
+	if !r.health.unhealthy.IsZero() || len(looks) > 0 {
 		t.Error("it was looked at though that is switched off")
 	}
 }
