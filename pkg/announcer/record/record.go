@@ -95,14 +95,14 @@ func (r *Record) Join(settle time.Duration, founder bool) {
 	r.note(settling.Start, now)
 	founder = founder && r.history.Departures(now) <= forgiven
 	r.joined, r.founder, r.settle = now, founder, settle
-	var b begun
+	var b settlingStart
 	if !founder {
 		b = r.begin(now)
 		r.first = now.Add(min(settle, b.wait))
 	}
 	r.mu.Unlock()
 	time.AfterFunc(settle, r.o.Kick) // it may be established then
-	r.tell(b)
+	r.report(b)
 }
 
 // Settling tells whether others are to be preferred to this node or, before it
@@ -119,14 +119,14 @@ func (r *Record) Settling(settle time.Duration, founder bool) bool {
 		return settle > 0 && !(founder && h.Departures(now) <= forgiven)
 	}
 	r.settle = settle
-	var b begun
+	var b settlingStart
 	if r.founder && !founder && now.Sub(r.joined) < settle {
 		r.founder = false
 		b = r.begin(now)
 	}
 	on := now.Before(r.until)
 	r.mu.Unlock()
-	r.tell(b)
+	r.report(b)
 	return on
 }
 
@@ -157,13 +157,13 @@ func (r *Record) Established() bool {
 // Died notes that others took this announcer for dead: the node settles.
 func (r *Record) Died() {
 	r.mu.Lock()
-	var b begun
+	var b settlingStart
 	if now := time.Now(); !r.joined.IsZero() { // before, it owned nothing
 		r.note(settling.Death, now)
 		b = r.begin(now)
 	}
 	r.mu.Unlock()
-	r.tell(b)
+	r.report(b)
 }
 
 // Stopped notes an end in the orderly way. The file has it when Run returns.
@@ -192,23 +192,23 @@ func (r *Record) Remaining() time.Duration {
 	return max(0, time.Until(r.until))
 }
 
-// begun is what there is to tell of a settling.
-type begun struct {
+// settlingStart is what there is to tell of a settling.
+type settlingStart struct {
 	wait       time.Duration // zero: nothing has begun
 	departures int
 }
 
 // begin makes the node settle by its history, with the mutex held.
-func (r *Record) begin(now time.Time) begun {
-	b := begun{r.history.Wait(now, r.settle), r.history.Departures(now)}
+func (r *Record) begin(now time.Time) settlingStart {
+	b := settlingStart{r.history.Wait(now, r.settle), r.history.Departures(now)}
 	if until := now.Add(b.wait); until.After(r.until) {
 		r.until = until
 	}
 	return b
 }
 
-// tell logs and kicks, with the mutex free.
-func (r *Record) tell(b begun) {
+// report logs and kicks, with the mutex free.
+func (r *Record) report(b settlingStart) {
 	if b.wait == 0 {
 		return
 	}
