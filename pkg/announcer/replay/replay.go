@@ -124,7 +124,7 @@ type cluster struct {
 	rule   Rule
 	nodes  map[string]*node
 	events []Event // still to come, by time
-	due    []deed  // by time, and then in the order of planning
+	due    []timer // by time, and then in the order of planning
 
 	snapshot plan.Snapshot
 	known    map[string][]string // owners of each state that there has been
@@ -141,8 +141,8 @@ type node struct {
 	history settling.History
 }
 
-// deed is something that will happen.
-type deed struct {
+// timer is an action that is due at a simulated time.
+type timer struct {
 	at time.Duration
 	do func()
 }
@@ -178,10 +178,10 @@ func world(t Trace) plan.Snapshot {
 	return s
 }
 
-// at plans a deed.
+// at schedules an action.
 func (c *cluster) at(when time.Duration, do func()) {
-	i, _ := slices.BinarySearchFunc(c.due, when+1, func(d deed, at time.Duration) int { return cmp.Compare(d.at, at) })
-	c.due = slices.Insert(c.due, i, deed{when, do})
+	i, _ := slices.BinarySearchFunc(c.due, when+1, func(d timer, at time.Duration) int { return cmp.Compare(d.at, at) })
+	c.due = slices.Insert(c.due, i, timer{when, do})
 }
 
 // depart is the beginning of a departure. Who is away already goes on being so.
@@ -214,7 +214,7 @@ func (c *cluster) comeBack(n *node, kind Kind) {
 	n.history = n.history.With(event)
 	n.gone = false
 	c.settle(n, n.silent+n.history.Wait(now, c.rule.Settle))
-	c.relieve(n.silent)
+	c.shortenSettling(n.silent)
 }
 
 // settle lets a node settle until a time, unless it departs before.
@@ -228,8 +228,8 @@ func (c *cluster) settle(n *node, until time.Duration) {
 	})
 }
 
-// relieve shortens the settling of all if they are a crowd.
-func (c *cluster) relieve(now time.Duration) {
+// shortenSettling shortens the settling of all if they are a crowd.
+func (c *cluster) shortenSettling(now time.Duration) {
 	settles, present := 0, 0
 	for _, n := range c.ordered {
 		if !n.gone {
