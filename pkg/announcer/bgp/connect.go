@@ -17,9 +17,9 @@ const (
 
 	// openWithin is how long a router that has accepted may take to open the
 	// session: one that has just started has all nodes to answer. Before that,
-	// after muteAfter, it is shown that it says nothing.
-	openWithin = time.Minute
-	muteAfter  = 10 * time.Second
+	// after awaitingOpenAfter, it is shown that it says nothing.
+	openWithin        = time.Minute
+	awaitingOpenAfter = 10 * time.Second
 
 	longestPassword = 80 // bytes, of the kernel
 )
@@ -50,13 +50,13 @@ func (p *peer) connect() error {
 		stopWatching() // from here on the session takes leave by itself
 		err = s.serve()
 		restart := p.config.GracefulRestart
-		if !s.t.restart || errors.Is(err, errFarewell) {
+		if !s.t.restart || errors.Is(err, errShutdown) {
 			restart = 0
 		}
-		p.ended(keptUntil(time.Now(), restart, s.patience()))
+		p.ended(keptUntil(time.Now(), restart, s.holdTimeout()))
 	}
 	if p.leftBeforeUp(ctx) {
-		return errFarewell
+		return errShutdown
 	}
 	s.report(err)
 	return err
@@ -123,13 +123,13 @@ func (p *peer) target(ctx context.Context) (Target, error) {
 // unreachable puts into words why a router could not be connected to.
 func (p *peer) unreachable(err error, t Target) error {
 	if p.ctx.Err() == nil && errors.Is(err, context.Canceled) {
-		return errFarewell
+		return errShutdown
 	}
 	var timeout net.Error
 	late := errors.As(err, &timeout) && timeout.Timeout()
-	why := bare(err)
+	why := withoutAddresses(err)
 	if late {
-		why = fmt.Errorf("connect: no answer within %s: %s", connectWithin, silence(t))
+		why = fmt.Errorf("connect: no answer within %s: %s", connectWithin, timeoutHint(t))
 	}
 	switch far := late || errors.Is(err, syscall.EHOSTUNREACH); {
 	case far && t.TTL == 1 && !t.Address.IsLinkLocalUnicast(): // the router between says that the packet's time was over, or nothing
@@ -140,17 +140,17 @@ func (p *peer) unreachable(err error, t Target) error {
 	return why
 }
 
-// silence says why a router may not answer.
-func silence(t Target) string {
+// timeoutHint says why a router may not answer.
+func timeoutHint(t Target) string {
 	if t.Password != "" {
 		return "authentication is failing, or it is away: routers do not answer what is signed with another password than theirs, or what NAT has changed"
 	}
 	return "it is away, drops our packets, or expects a password"
 }
 
-// bare leaves the addresses out, which everybody knows and one of which is new
+// withoutAddresses leaves the addresses out, which everybody knows and one of which is new
 // each time.
-func bare(err error) error {
+func withoutAddresses(err error) error {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		return op.Err
@@ -164,7 +164,7 @@ func (s *session) open() error {
 	if err := s.via.SetDeadline(time.Now().Add(openWithin)); err != nil {
 		return fmt.Errorf("set a time limit: %w", err)
 	}
-	defer time.AfterFunc(muteAfter, p.mute).Stop()
+	defer time.AfterFunc(awaitingOpenAfter, p.showAwaitingOpen).Stop()
 	open, err := p.openMessage(p.fresh)
 	if err != nil {
 		return fmt.Errorf("make an OPEN: %w", err)
@@ -176,7 +176,7 @@ func (s *session) open() error {
 	if err != nil {
 		return err
 	}
-	if s.t, err = p.agree(body); err != nil {
+	if s.t, err = p.negotiate(body); err != nil {
 		return err
 	}
 	if err := s.write(bgp.NewBGPKeepAliveMessage()); err != nil {
@@ -186,23 +186,23 @@ func (s *session) open() error {
 	return err
 }
 
-const mute = "the router accepts the connection and says nothing"
+const awaitingOpen = "the router accepts the connection and says nothing"
 
-// mute shows what a session that is being opened waits for.
-func (p *peer) mute() {
+// showAwaitingOpen shows what a session that is being opened waits for.
+func (p *peer) showAwaitingOpen() {
 	p.note(func(s *Session) {
 		if s.State == Opening {
-			s.Why = mute
+			s.Why = awaitingOpen
 		}
 	})
 }
 
 // expect reads the next message, which must be of a kind.
 func (s *session) expect(kind uint8) ([]byte, error) {
-	m, err := readMessage(s.in, make([]byte, mostMessage))
+	m, err := readMessage(s.in, make([]byte, maxMessageSize))
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, &fault{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, mute}
+		return nil, &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, awaitingOpen}
 	case err != nil:
 		return nil, lost(err)
 	case m.kind == bgp.BGP_MSG_NOTIFICATION:

@@ -17,15 +17,15 @@ const asTrans = 23456
 // families by their names, as messages have them.
 var families = map[config.Family]bgp.Family{config.IPv4: bgp.RF_IPv4_UC, config.IPv6: bgp.RF_IPv6_UC}
 
-// terms is what both sides of a session have agreed on.
-type terms struct {
-	asn       uint32        // the router's
-	hold      time.Duration // 0: signs of life are not asked for
-	keepalive time.Duration
-	wide      bool // AS numbers have four bytes
-	families  []config.Family
-	overIPv6  bool // IPv4 routes may have an IPv6 next hop (RFC 8950)
-	restart   bool // it keeps our routes while we restart (RFC 4724)
+// negotiated is what both sides of a session have agreed on.
+type negotiated struct {
+	asn             uint32        // the router's
+	hold            time.Duration // 0: signs of life are not asked for
+	keepalive       time.Duration
+	fourByteASN     bool // AS numbers have four bytes
+	families        []config.Family
+	extendedNextHop bool // IPv4 routes may have an IPv6 next hop (RFC 8950)
+	restart         bool // it keeps our routes while we restart (RFC 4724)
 }
 
 // openMessage returns our OPEN. restarting says that the announcer has just
@@ -60,13 +60,13 @@ func (p *peer) openMessage(restarting bool) (*bgp.BGPMessage, error) {
 		[]bgp.OptionParameterInterface{bgp.NewOptionParameterCapability(capabilities)})
 }
 
-// agree works out what an OPEN of the router means, or a *fault.
-func (p *peer) agree(body []byte) (terms, error) {
-	o, err := readOffer(body)
+// negotiate works out what an OPEN of the router means, or a *protocolError.
+func (p *peer) negotiate(body []byte) (negotiated, error) {
+	o, err := parseOpen(body)
 	if err != nil {
-		return terms{}, err
+		return negotiated{}, err
 	}
-	t := terms{asn: uint32(o.asn), hold: min(p.config.HoldTime, o.hold)}
+	t := negotiated{asn: uint32(o.asn), hold: min(p.config.HoldTime, o.hold)}
 	spoken := map[bgp.Family]bool{}
 	multiprotocol := false
 	for _, c := range o.capabilities {
@@ -84,16 +84,16 @@ func (p *peer) agree(body []byte) (terms, error) {
 	}
 	t.restart = t.restart && p.config.GracefulRestart > 0
 	t.keepalive = min(p.config.KeepaliveTime, t.hold/3)
-	return t, p.judge(o, t)
+	return t, p.validateOpen(o, t)
 }
 
 // take reads one capability.
-func (t *terms) take(c bgp.ParameterCapabilityInterface) {
+func (t *negotiated) take(c bgp.ParameterCapabilityInterface) {
 	switch c := c.(type) {
 	case *bgp.CapFourOctetASNumber:
-		t.wide, t.asn = true, c.CapValue
+		t.fourByteASN, t.asn = true, c.CapValue
 	case *bgp.CapExtendedNexthop:
-		t.overIPv6 = slices.ContainsFunc(c.Tuples, func(x *bgp.CapExtendedNexthopTuple) bool {
+		t.extendedNextHop = slices.ContainsFunc(c.Tuples, func(x *bgp.CapExtendedNexthopTuple) bool {
 			return x.NLRIAFI == bgp.AFI_IP && x.NLRISAFI == uint16(bgp.SAFI_UNICAST) && x.NexthopAFI == bgp.AFI_IP6
 		})
 	case *bgp.CapGracefulRestart:
@@ -101,9 +101,9 @@ func (t *terms) take(c bgp.ParameterCapabilityInterface) {
 	}
 }
 
-// judge says what of the router's OPEN we do not accept (RFC 4271, section
+// validateOpen says what of the router's OPEN we do not accept (RFC 4271, section
 // 6.2).
-func (p *peer) judge(o offer, t terms) error {
+func (p *peer) validateOpen(o peerOpen, t negotiated) error {
 	c := p.config
 	ours := t.asn == c.LocalASN
 	switch {
@@ -122,14 +122,14 @@ func (p *peer) judge(o offer, t terms) error {
 	case ours && o.id == RouterID(p.o.Node, c):
 		return refuse(bgp.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER, "Bad BGP Identifier: the router has our router ID %s", o.id)
 	case len(t.families) == 0:
-		return p.lacking()
+		return p.unsupportedFamilies()
 	}
 	return nil
 }
 
-// lacking refuses a router for its families, and names those it should speak
+// unsupportedFamilies refuses a router for its families, and names those it should speak
 // (RFC 5492, section 5).
-func (p *peer) lacking() error {
+func (p *peer) unsupportedFamilies() error {
 	var missing []byte
 	for _, f := range p.config.Families {
 		b, err := bgp.NewCapMultiProtocol(families[f]).Serialize()
@@ -139,5 +139,5 @@ func (p *peer) lacking() error {
 		missing = append(missing, b...)
 	}
 	text := fmt.Sprintf("the router speaks none of the families %v", p.config.Families)
-	return &fault{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_CAPABILITY, missing, text}
+	return &protocolError{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_CAPABILITY, missing, text}
 }

@@ -45,9 +45,9 @@ type peer struct {
 	// attempt ends an attempt to bring the session up.
 	attempt context.CancelFunc
 
-	password string // last known; the goroutine's own, as are all below
-	told     string // trouble that has been logged
-	fresh    bool   // no session has come up since the process started
+	password    string // last known; the goroutine's own, as are all below
+	lastFailure string // the failure that has been logged
+	fresh       bool   // no session has come up since the process started
 
 	since time.Time // when the session came up that there is, or was last; zero: the last attempt brought none
 }
@@ -111,16 +111,16 @@ func (p *peer) keeps() bool { return time.Now().Before(p.kept) }
 // before. The mutex is held.
 func (p *peer) idle() bool { return p.want.Leaving != "" && !p.keeps() }
 
-// outlook returns what is wanted now, and whether sessions are over or idle.
-func (p *peer) outlook() (w plan.Peering, over, idle bool) {
+// desired returns what is wanted now, and whether sessions are over or idle.
+func (p *peer) desired() (w plan.Peering, over, idle bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.want, p.ctx.Err() != nil || p.over(), p.idle()
 }
 
-// hurried tells whether the next attempt, or the end of all, is not worth a
+// skipsBackoff tells whether the next attempt, or the end of all, is not worth a
 // pause.
-func (p *peer) hurried() bool {
+func (p *peer) skipsBackoff() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.ending != staying || p.idle()
@@ -203,7 +203,7 @@ func (p *peer) run() {
 	defer p.cancel()
 	pause := firstPause
 	for {
-		w, over, idle := p.outlook()
+		w, over, idle := p.desired()
 		switch {
 		case over:
 			p.enter(Left, "")
@@ -215,7 +215,7 @@ func (p *peer) run() {
 		}
 		p.since = time.Time{}
 		err := p.connect()
-		if errors.Is(err, errFarewell) {
+		if errors.Is(err, errShutdown) {
 			continue
 		}
 		p.fail(err)
@@ -237,7 +237,7 @@ func (p *peer) wait(over <-chan time.Time) {
 		case <-p.ctx.Done():
 			return
 		case <-p.kick:
-			if over == nil || p.hurried() {
+			if over == nil || p.skipsBackoff() {
 				return
 			}
 		}
@@ -262,10 +262,10 @@ func (p *peer) fail(err error) {
 	switch {
 	case was == Established || was == Leaving:
 		p.o.Log.Warn("BGP session lost", "peer", p.config.Name, "address", p.config.Address, "err", err)
-	case err.Error() != p.told:
+	case err.Error() != p.lastFailure:
 		p.o.Log.Warn("BGP session does not come up", "peer", p.config.Name, "address", p.config.Address, "err", err)
 	}
-	p.told = err.Error()
+	p.lastFailure = err.Error()
 }
 
 // RouterID returns the router ID of a node on a session. Where none is

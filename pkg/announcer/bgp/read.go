@@ -16,7 +16,7 @@ import (
 // read takes what the router says until the connection ends.
 func (s *session) read() {
 	defer close(s.done)
-	buffer := make([]byte, mostMessage)
+	buffer := make([]byte, maxMessageSize)
 	for {
 		var deadline time.Time
 		if s.t.hold > 0 {
@@ -28,12 +28,12 @@ func (s *session) read() {
 		}
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			err = &fault{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, fmt.Sprintf("the router has been silent for the hold time of %s", s.t.hold)}
+			err = &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, fmt.Sprintf("the router has been silent for the hold time of %s", s.t.hold)}
 		case err != nil:
 			err = lost(err)
 		}
 		if err != nil {
-			s.broke = err
+			s.readErr = err
 			close(s.ended)
 			_ = s.via.SetWriteDeadline(time.Now()) // what is being sent now has nobody to wait for
 			return
@@ -72,16 +72,16 @@ func (s *session) take(m message) error {
 
 // refreshes tells whether a ROUTE-REFRESH asks for routes that both sides
 // speak of. Any other means nothing (RFC 2918, section 4).
-func (t terms) refreshes(body []byte) bool {
+func (t negotiated) refreshes(body []byte) bool {
 	asked := bgp.NewFamily(binary.BigEndian.Uint16(body), body[3])
 	return slices.ContainsFunc(t.families, func(f config.Family) bool { return families[f] == asked })
 }
 
 // lost puts the end of a connection into words; faults have theirs already.
 func lost(err error) error {
-	var f *fault
+	var f *protocolError
 	if errors.As(err, &f) {
 		return err
 	}
-	return fmt.Errorf("the router has closed the connection: %w", bare(err))
+	return fmt.Errorf("the router has closed the connection: %w", withoutAddresses(err))
 }

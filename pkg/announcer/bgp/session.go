@@ -20,39 +20,39 @@ import (
 // closeWithin bounds the last word on a connection.
 const closeWithin = time.Second
 
-// errFarewell: the session has ended as it was wanted to.
-var errFarewell = errors.New("farewell")
+// errShutdown: the session has ended as it was wanted to.
+var errShutdown = errors.New("farewell")
 
 // session is one connection to a router that has been brought up.
 type session struct {
-	p    *peer
-	via  Transport
-	in   *bufio.Reader
-	t    terms
-	send sender
-	mute map[config.Family]string
+	p               *peer
+	via             Transport
+	in              *bufio.Reader
+	t               negotiated
+	send            sender
+	skippedFamilies map[config.Family]string
 
-	sent    []plan.Route // what the router has been told, sorted by prefix
-	again   bool         // it wants to be told all of it again
-	torn    bool         // a message has not got through whole: nothing can follow it
-	leaving <-chan time.Time
-	refresh chan struct{} // capacity 1: the router asks to be told everything again
-	reading bool          // there is a reader
-	broke   error         // why it has ended; to be read after ended only
-	ended   chan struct{} // closed when the reader takes no more
-	done    chan struct{} // closed after that, when it touches the connection no more
+	sent         []plan.Route // what the router has been told, sorted by prefix
+	again        bool         // it wants to be told all of it again
+	partialWrite bool         // a message has not got through whole: nothing can follow it
+	leaving      <-chan time.Time
+	refresh      chan struct{} // capacity 1: the router asks to be told everything again
+	reading      bool          // there is a reader
+	readErr      error         // why it has ended; to be read after ended only
+	ended        chan struct{} // closed when the reader takes no more
+	done         chan struct{} // closed after that, when it touches the connection no more
 }
 
 func newSession(p *peer, via Transport) *session {
 	return &session{
-		p: p, via: via, in: bufio.NewReaderSize(via, mostMessage),
+		p: p, via: via, in: bufio.NewReaderSize(via, maxMessageSize),
 		refresh: make(chan struct{}, 1), ended: make(chan struct{}), done: make(chan struct{}),
 	}
 }
 
 // report sends the NOTIFICATION that belongs to an error.
 func (s *session) report(err error) {
-	var f *fault
+	var f *protocolError
 	if errors.As(err, &f) {
 		s.notify(f.code, f.subcode, f.data)
 	}
@@ -66,7 +66,7 @@ func (s *session) notify(code, subcode uint8, data []byte) {
 		<-s.done
 	default:
 	}
-	if s.torn || s.via.SetDeadline(time.Now().Add(closeWithin)) != nil || s.write(bgp.NewBGPNotificationMessage(code, subcode, data)) != nil {
+	if s.partialWrite || s.via.SetDeadline(time.Now().Add(closeWithin)) != nil || s.write(bgp.NewBGPNotificationMessage(code, subcode, data)) != nil {
 		return // there is nobody to hear it
 	}
 	half, ok := s.via.Conn.(interface{ CloseWrite() error })
@@ -92,12 +92,12 @@ func (s *session) write(m *bgp.BGPMessage) error {
 
 func (s *session) writeBytes(b []byte) error {
 	_, err := s.via.Write(b)
-	s.torn = err != nil
+	s.partialWrite = err != nil
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return errors.New("the router takes nothing of what is sent to it")
 	case err != nil:
-		return fmt.Errorf("send to the router: %w", bare(err))
+		return fmt.Errorf("send to the router: %w", withoutAddresses(err))
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (s *session) serve() error {
 	}
 	for first := true; ; first = false {
 		switch err := s.step(first); {
-		case errors.Is(err, errFarewell):
+		case errors.Is(err, errShutdown):
 			return err // whatever the router has said or done after that
 		case err != nil:
 			return s.cause(err)
@@ -129,9 +129,9 @@ func (s *session) serve() error {
 		case <-s.refresh:
 			s.again = true
 		case <-s.leaving:
-			return s.depart()
+			return s.finishShutdown()
 		case <-s.ended:
-			return s.broke
+			return s.readErr
 		case <-s.p.ctx.Done():
 			return s.p.ctx.Err()
 		}
@@ -143,7 +143,7 @@ func (s *session) serve() error {
 func (s *session) cause(err error) error {
 	select {
 	case <-s.ended:
-		return s.broke
+		return s.readErr
 	case <-time.After(closeWithin):
 		return err
 	}
@@ -152,11 +152,11 @@ func (s *session) cause(err error) error {
 // up notes that the session is established.
 func (s *session) up() {
 	p := s.p
-	s.send, s.mute = newSender(p.config, s.t, s.via)
-	p.fresh, p.told, p.since = false, "", time.Now()
+	s.send, s.skippedFamilies = newSender(p.config, s.t, s.via)
+	p.fresh, p.lastFailure, p.since = false, "", time.Now()
 	p.note(func(x *Session) {
 		x.State, x.Why, x.ASN, x.Internal, x.Restarting = Established, "", s.t.asn, s.send.internal, s.t.restart
-		x.Families, x.Mute = nil, s.mute
+		x.Families, x.Mute = nil, s.skippedFamilies
 		for _, f := range p.config.Families {
 			if s.send.sends(f) {
 				x.Families = append(x.Families, f)
@@ -165,7 +165,7 @@ func (s *session) up() {
 		x.Times++
 	})
 	p.o.Log.Info("BGP session established", "peer", p.config.Name, "address", p.config.Address, "asn", s.t.asn, "holdTime", s.t.hold)
-	for f, why := range s.mute {
+	for f, why := range s.skippedFamilies {
 		p.o.Log.Warn("BGP session does not carry a family", "peer", p.config.Name, "family", string(f), "because", why)
 	}
 }
@@ -179,30 +179,30 @@ func (s *session) step(first bool) error {
 	leaving := ending != staying || w.Leaving != ""
 	switch {
 	case ending == stopping && w.Leaving == "" && s.t.restart:
-		if err := s.tell(routes); err != nil {
+		if err := s.sendRoutes(routes); err != nil {
 			return err
 		}
-		return errFarewell // the router keeps the routes, and must hear of no end (RFC 4724, section 4)
+		return errShutdown // the router keeps the routes, and must hear of no end (RFC 4724, section 4)
 	case leaving && len(routes) == 0 && len(s.sent) == 0:
-		return s.depart()
+		return s.finishShutdown()
 	case leaving:
-		s.takeLeave(w.Pause)
+		s.beginShutdown(w.Pause)
 		routes = avoided(routes)
 	case s.leaving != nil:
 		s.leaving = nil
 		s.p.note(func(x *Session) { x.State = Established })
 	}
-	if err := s.tell(routes); err != nil {
+	if err := s.sendRoutes(routes); err != nil {
 		return err
 	}
 	if !first {
 		return nil
 	}
-	return s.toldAll()
+	return s.sendEndOfRIB()
 }
 
-// takeLeave starts the pause after which the routes are withdrawn.
-func (s *session) takeLeave(pause time.Duration) {
+// beginShutdown starts the pause after which the routes are withdrawn.
+func (s *session) beginShutdown(pause time.Duration) {
 	if s.leaving == nil {
 		s.leaving = time.After(pause)
 		s.p.note(func(x *Session) { x.State = Leaving })
@@ -218,10 +218,10 @@ func avoided(routes []plan.Route) []plan.Route {
 	return out
 }
 
-// depart withdraws everything and closes the session.
-func (s *session) depart() error {
+// finishShutdown withdraws everything and closes the session.
+func (s *session) finishShutdown() error {
 	w, ending := s.p.wanted()
-	if err := s.tell(nil); err != nil {
+	if err := s.sendRoutes(nil); err != nil {
 		return s.cause(err)
 	}
 	subcode := uint8(bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN) // RFC 4486, section 4
@@ -233,12 +233,12 @@ func (s *session) depart() error {
 	}
 	s.notify(bgp.BGP_ERROR_CEASE, subcode, nil)
 	s.p.o.Log.Info("BGP session closed", "peer", s.p.config.Name, "address", s.p.config.Address, "because", string(w.Leaving))
-	return errFarewell
+	return errShutdown
 }
 
-// tell sends what differs between routes and what the router knows:
+// sendRoutes sends what differs between routes and what the router knows:
 // withdrawals first, but a changed route is replaced in place.
-func (s *session) tell(routes []plan.Route) error {
+func (s *session) sendRoutes(routes []plan.Route) error {
 	gone, changed := difference(s.sent, routes)
 	if s.again {
 		changed = routes
@@ -261,8 +261,8 @@ func (s *session) tell(routes []plan.Route) error {
 	return nil
 }
 
-// toldAll says so for every family both sides speak.
-func (s *session) toldAll() error {
+// sendEndOfRIB says so for every family both sides speak.
+func (s *session) sendEndOfRIB() error {
 	for _, f := range s.t.families {
 		b, err := s.send.endOfRIB(f)
 		if err != nil {
@@ -276,7 +276,7 @@ func (s *session) toldAll() error {
 }
 
 func (s *session) update(b []byte) error {
-	if err := s.limit(); err != nil {
+	if err := s.setWriteDeadline(); err != nil {
 		return err
 	}
 	if err := s.writeBytes(b); err != nil {
@@ -287,29 +287,29 @@ func (s *session) update(b []byte) error {
 }
 
 func (s *session) keepalive() error {
-	if err := s.limit(); err != nil {
+	if err := s.setWriteDeadline(); err != nil {
 		return err
 	}
 	return s.write(bgp.NewBGPKeepAliveMessage())
 }
 
-// limit bounds the next write: a router that reads nothing for the hold time is
+// setWriteDeadline bounds the next write: a router that reads nothing for the hold time is
 // gone. An error says that there must be none: the reader cuts short what is
 // being sent when it ends, but not what begins later.
-func (s *session) limit() error {
-	_ = s.via.SetWriteDeadline(time.Now().Add(s.patience())) // fails on a closed connection, and so does the write
+func (s *session) setWriteDeadline() error {
+	_ = s.via.SetWriteDeadline(time.Now().Add(s.holdTimeout())) // fails on a closed connection, and so does the write
 	select {
 	case <-s.ended:
-		return s.broke
+		return s.readErr
 	default:
 		return nil
 	}
 }
 
-// patience is for how long a side that is not heard counts as there. A router
+// holdTimeout is for how long a side that is not heard counts as there. A router
 // that asks for no signs of life says nothing of it: then it is what we would
 // have agreed to.
-func (s *session) patience() time.Duration {
+func (s *session) holdTimeout() time.Duration {
 	if s.t.hold == 0 {
 		return s.p.config.HoldTime
 	}

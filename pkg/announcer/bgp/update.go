@@ -16,17 +16,17 @@ import (
 
 // sender makes the UPDATE messages of one session.
 type sender struct {
-	localASN uint32
-	internal bool
-	wide     bool // AS numbers have four bytes
-	mapped   bool // IPv4 routes have an IPv6 next hop (RFC 8950)
-	hops     map[config.Family][]netip.Addr
+	localASN        uint32
+	internal        bool
+	fourByteASN     bool // AS numbers have four bytes
+	extendedNextHop bool // IPv4 routes have an IPv6 next hop (RFC 8950)
+	hops            map[config.Family][]netip.Addr
 }
 
 // newSender works out the next hops of a session. A family that is left out
 // has none; mute says why.
-func newSender(c config.Peer, t terms, via Transport) (s sender, mute map[config.Family]string) {
-	s = sender{localASN: c.LocalASN, internal: t.asn == c.LocalASN, wide: t.wide, hops: map[config.Family][]netip.Addr{}}
+func newSender(c config.Peer, t negotiated, via Transport) (s sender, mute map[config.Family]string) {
+	s = sender{localASN: c.LocalASN, internal: t.asn == c.LocalASN, fourByteASN: t.fourByteASN, hops: map[config.Family][]netip.Addr{}}
 	mute = map[config.Family]string{}
 	for _, f := range c.Families {
 		switch {
@@ -34,8 +34,8 @@ func newSender(c config.Peer, t terms, via Transport) (s sender, mute map[config
 			mute[f] = "the router does not speak it"
 		case f == config.IPv4 && via.IPv4.IsValid():
 			s.hops[f] = []netip.Addr{via.IPv4}
-		case f == config.IPv4 && t.overIPv6 && via.ipv6() != nil:
-			s.hops[f], s.mapped = via.ipv6(), true
+		case f == config.IPv4 && t.extendedNextHop && via.ipv6() != nil:
+			s.hops[f], s.extendedNextHop = via.ipv6(), true
 		case f == config.IPv6 && via.ipv6() != nil:
 			s.hops[f] = via.ipv6()
 		default:
@@ -92,7 +92,7 @@ func (s sender) withdrawal(f config.Family, prefixes []netip.Prefix) (batch, err
 	if err != nil {
 		return batch{}, err
 	}
-	if f == config.IPv4 && !s.mapped {
+	if f == config.IPv4 && !s.extendedNextHop {
 		return pack(bgp.NewBGPUpdateMessage(nlri, nil, nil), prefixes)
 	}
 	gone, err := bgp.NewPathAttributeMpUnreachNLRI(families[f], nlri)
@@ -163,7 +163,7 @@ func (s sender) reach(f config.Family, attributes []bgp.PathAttributeInterface, 
 	if err != nil {
 		return batch{}, err
 	}
-	if f == config.IPv4 && !s.mapped {
+	if f == config.IPv4 && !s.extendedNextHop {
 		hop, err := bgp.NewPathAttributeNextHop(s.hops[f][0])
 		if err != nil {
 			return batch{}, fmt.Errorf("make a next hop: %w", err)
@@ -217,7 +217,7 @@ func (s sender) path() []bgp.PathAttributeInterface {
 	switch {
 	case s.internal:
 		return []bgp.PathAttributeInterface{bgp.NewPathAttributeAsPath(nil)}
-	case s.wide:
+	case s.fourByteASN:
 		return []bgp.PathAttributeInterface{bgp.NewPathAttributeAsPath(
 			[]bgp.AsPathParamInterface{bgp.NewAs4PathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, []uint32{s.localASN})})}
 	}
@@ -264,7 +264,7 @@ func fitting(prefixes []netip.Prefix, taken int) (some, rest []netip.Prefix) {
 	n := 0
 	for n < len(prefixes) {
 		taken += 1 + (prefixes[n].Bits()+7)/8
-		if taken > mostMessage && n > 0 {
+		if taken > maxMessageSize && n > 0 {
 			break
 		}
 		n++
@@ -290,7 +290,7 @@ func pack(m *bgp.BGPMessage, prefixes []netip.Prefix) (batch, error) {
 	if err != nil {
 		return batch{}, fmt.Errorf("encode an UPDATE: %w", err)
 	}
-	if len(b) > mostMessage || int(binary.BigEndian.Uint16(b[16:])) != len(b) {
+	if len(b) > maxMessageSize || int(binary.BigEndian.Uint16(b[16:])) != len(b) {
 		return batch{}, fmt.Errorf("an UPDATE of %d prefixes has %d bytes", len(prefixes), len(b))
 	}
 	return batch{b, prefixes}, nil

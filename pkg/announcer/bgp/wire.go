@@ -12,8 +12,8 @@ import (
 
 // Sizes of a message (RFC 4271, section 4.1).
 const (
-	headerSize  = 19
-	mostMessage = 4096
+	headerSize     = 19
+	maxMessageSize = 4096
 )
 
 // message is one message as it came: its type, and its body unread.
@@ -22,27 +22,27 @@ type message struct {
 	body []byte
 }
 
-// fault is what we end a session for. The router is told.
-type fault struct {
+// protocolError is what we end a session for. The router is told.
+type protocolError struct {
 	code, subcode uint8
 	data          []byte
 	text          string
 }
 
-func (f *fault) Error() string { return f.text }
+func (f *protocolError) Error() string { return f.text }
 
 // unexpected is a message of a type that has no place in a state of the session
 // (RFC 6608).
 func unexpected(subcode, kind uint8, when string) error {
-	return &fault{bgp.BGP_ERROR_FSM_ERROR, subcode, []byte{kind}, fmt.Sprintf("the router sends a message of type %d %s", kind, when)}
+	return &protocolError{bgp.BGP_ERROR_FSM_ERROR, subcode, []byte{kind}, fmt.Sprintf("the router sends a message of type %d %s", kind, when)}
 }
 
-// readMessage reads one message. An error that is a *fault is the router's.
+// readMessage reads one message. An error that is a *protocolError is the router's.
 func readMessage(r io.Reader, buffer []byte) (message, error) {
 	if _, err := io.ReadFull(r, buffer[:headerSize]); err != nil {
 		return message{}, err
 	}
-	size, err := judgeHeader(buffer[:headerSize])
+	size, err := validateHeader(buffer[:headerSize])
 	if err != nil {
 		return message{}, err
 	}
@@ -61,18 +61,18 @@ var least = map[uint8]int{
 	bgp.BGP_MSG_ROUTE_REFRESH: 23,
 }
 
-// judgeHeader returns the size of the message that a header belongs to, or a
-// *fault (RFC 4271, section 6.1).
-func judgeHeader(header []byte) (int, error) {
+// validateHeader returns the size of the message that a header belongs to, or a
+// *protocolError (RFC 4271, section 6.1).
+func validateHeader(header []byte) (int, error) {
 	refuse := func(subcode uint8, data []byte, format string, args ...any) (int, error) {
-		return 0, &fault{bgp.BGP_ERROR_MESSAGE_HEADER_ERROR, subcode, slices.Clone(data), fmt.Sprintf(format, args...)}
+		return 0, &protocolError{bgp.BGP_ERROR_MESSAGE_HEADER_ERROR, subcode, slices.Clone(data), fmt.Sprintf(format, args...)}
 	}
 	size, kind := int(binary.BigEndian.Uint16(header[16:])), header[18]
 	shortest, known := least[kind]
 	switch {
 	case slices.ContainsFunc(header[:16], func(b byte) bool { return b != 0xff }):
 		return refuse(bgp.BGP_ERROR_SUB_CONNECTION_NOT_SYNCHRONIZED, nil, "the router sends what is no BGP")
-	case size < headerSize || size > mostMessage:
+	case size < headerSize || size > maxMessageSize:
 		return refuse(bgp.BGP_ERROR_SUB_BAD_MESSAGE_LENGTH, header[16:18], "the router sends a message of %d bytes", size)
 	case !known:
 		return refuse(bgp.BGP_ERROR_SUB_BAD_MESSAGE_TYPE, header[18:], "the router sends a message of the unknown type %d", kind)
@@ -91,12 +91,12 @@ func notified(body []byte) error {
 	if text == "" {
 		text = bgp.NewNotificationErrorCode(body[0], body[1]).String()
 	}
-	return fmt.Errorf("the router has closed the session: %s%s", text, inWords(body))
+	return fmt.Errorf("the router has closed the session: %s%s", text, shutdownCommunication(body))
 }
 
-// inWords returns what the people of a router have to say about a shutdown or a
+// shutdownCommunication returns what the people of a router have to say about a shutdown or a
 // reset (RFC 9003), fit for a log.
-func inWords(body []byte) string {
+func shutdownCommunication(body []byte) string {
 	told := body[0] == bgp.BGP_ERROR_CEASE && (body[1] == bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN || body[1] == bgp.BGP_ERROR_SUB_ADMINISTRATIVE_RESET)
 	if !told || len(body) < 3 || body[2] == 0 || len(body) < 3+int(body[2]) {
 		return ""

@@ -9,8 +9,8 @@ import (
 	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
 )
 
-// offer is what a router's OPEN says.
-type offer struct {
+// peerOpen is what a router's OPEN says.
+type peerOpen struct {
 	asn          uint16
 	hold         time.Duration
 	id           netip.Addr
@@ -19,7 +19,7 @@ type offer struct {
 
 // refuse is a fault of an OPEN (RFC 4271, section 6.2).
 func refuse(subcode uint8, format string, args ...any) error {
-	return &fault{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, subcode, nil, fmt.Sprintf(format, args...)}
+	return &protocolError{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, subcode, nil, fmt.Sprintf(format, args...)}
 }
 
 // unreadable refuses parameters that are known and malformed: that has no
@@ -28,33 +28,33 @@ func unreadable(format string, args ...any) error {
 	return refuse(0, "the router's OPEN is unreadable: "+format, args...)
 }
 
-// readOffer reads the body of an OPEN, which has its least length. It looks at
+// parseOpen reads the body of an OPEN, which has its least length. It looks at
 // nothing that we have no use for, so that no fault there keeps the session from
-// coming up. The error is a *fault.
-func readOffer(body []byte) (offer, error) {
+// coming up. The error is a *protocolError.
+func parseOpen(body []byte) (peerOpen, error) {
 	if body[0] != 4 {
-		return offer{}, &fault{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_VERSION_NUMBER, []byte{0, 4}, fmt.Sprintf("the router speaks version %d of BGP", body[0])}
+		return peerOpen{}, &protocolError{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_VERSION_NUMBER, []byte{0, 4}, fmt.Sprintf("the router speaks version %d of BGP", body[0])}
 	}
-	o := offer{
+	o := peerOpen{
 		asn:  binary.BigEndian.Uint16(body[1:]),
 		hold: time.Duration(binary.BigEndian.Uint16(body[3:])) * time.Second,
 		id:   netip.AddrFrom4([4]byte(body[5:9])),
 	}
 	parameters, width, err := optional(body[9:])
 	if err != nil {
-		return offer{}, err
+		return peerOpen{}, err
 	}
 	for len(parameters) > 0 {
 		var kind uint8
 		var value []byte
 		if kind, value, parameters, err = cut(parameters, width); err != nil {
-			return offer{}, err
+			return peerOpen{}, err
 		}
 		if kind != bgp.BGP_OPT_CAPABILITY {
-			return offer{}, refuse(bgp.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER, "the router's OPEN has a parameter of the unknown type %d", kind)
+			return peerOpen{}, refuse(bgp.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER, "the router's OPEN has a parameter of the unknown type %d", kind)
 		}
 		if err := o.read(value); err != nil {
-			return offer{}, err
+			return peerOpen{}, err
 		}
 	}
 	return o, nil
@@ -92,7 +92,7 @@ func cut(b []byte, width int) (kind uint8, value, rest []byte, err error) {
 }
 
 // read takes what means something to us out of a list of capabilities.
-func (o *offer) read(list []byte) error {
+func (o *peerOpen) read(list []byte) error {
 	for len(list) > 0 {
 		kind, value, rest, err := cut(list, 1)
 		if err != nil {
