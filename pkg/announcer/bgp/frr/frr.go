@@ -196,7 +196,7 @@ func suits(asn uint32, peerings []Peering) bool {
 }
 
 // router writes the sessions of a VRF.
-func (b *writer) router(in Input, vrf string, tags map[place]uint32) {
+func (b *writer) router(in Input, vrf string, tags map[vrfPrefix]uint32) {
 	var peerings []Peering
 	for _, p := range in.Peerings {
 		if p.Peer.VRF == vrf {
@@ -241,7 +241,7 @@ func (b *writer) restart(peerings []Peering) {
 }
 
 // family writes what is advertised of a family, and to whom.
-func (b *writer) family(f config.Family, peerings []Peering, tags map[place]uint32) {
+func (b *writer) family(f config.Family, peerings []Peering, tags map[vrfPrefix]uint32) {
 	var prefixes []netip.Prefix
 	var speakers []Peering
 	for _, p := range peerings {
@@ -260,7 +260,7 @@ func (b *writer) family(f config.Family, peerings []Peering, tags map[place]uint
 	slices.SortFunc(prefixes, plan.ComparePrefixes)
 	b.line(1, "address-family %s unicast", keyword(f))
 	for _, p := range slices.Compact(prefixes) {
-		b.line(2, "network %s route-map %s", p, tagMap(tags[place{peerings[0].Peer.VRF, p}]))
+		b.line(2, "network %s route-map %s", p, tagMap(tags[vrfPrefix{peerings[0].Peer.VRF, p}]))
 	}
 	for _, p := range speakers {
 		b.line(2, "neighbor %s activate", neighbour(p.Peer))

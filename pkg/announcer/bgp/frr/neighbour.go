@@ -36,7 +36,7 @@ func (b *writer) neighbour(session Peering, routerASN uint32, passwords map[stri
 		b.line(1, "neighbor %s bfd", n) // FRR shows both lines
 		b.line(1, "neighbor %s bfd profile %s", n, p.BFD.Name)
 	}
-	b.way(n, p)
+	b.transport(n, p)
 	if password := passwords[p.PasswordSecret]; p.PasswordSecret != "" {
 		b.line(1, "neighbor %s password %s", n, password)
 	}
@@ -51,8 +51,8 @@ func (b *writer) neighbour(session Peering, routerASN uint32, passwords map[stri
 	b.line(1, "neighbor %s timers connect %d", n, int(p.ConnectTime.Seconds()))
 }
 
-// way writes how the connection comes about.
-func (b *writer) way(n string, p config.Peer) {
+// transport writes how the connection comes about.
+func (b *writer) transport(n string, p config.Peer) {
 	if zone := p.Address.Zone(); zone != "" {
 		b.line(1, "neighbor %s interface %s", n, zone)
 	}

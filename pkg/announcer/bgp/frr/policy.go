@@ -26,8 +26,8 @@ func outMap(p config.Peer) string {
 	return "ccm-to-" + neighbour(p)
 }
 
-// place is a prefix in a VRF.
-type place struct {
+// vrfPrefix is a prefix in a VRF.
+type vrfPrefix struct {
 	vrf    string
 	prefix netip.Prefix
 }
@@ -36,12 +36,12 @@ type place struct {
 // if all peers are told the same of them. Prefix lists would do as well, if FRR
 // did not take time for each entry that grows with their number. That a peer
 // takes leave changes no tag.
-func classify(all []Peering) map[place]uint32 {
-	heard := map[place][]string{}
+func classify(all []Peering) map[vrfPrefix]uint32 {
+	heard := map[vrfPrefix][]string{}
 	for _, p := range all {
 		for _, r := range routes(p) {
-			at := place{p.Peer.VRF, r.Prefix}
-			heard[at] = append(heard[at], outMap(p.Peer)+" "+told(p.Peer, r))
+			at := vrfPrefix{p.Peer.VRF, r.Prefix}
+			heard[at] = append(heard[at], outMap(p.Peer)+" "+setCommands(p.Peer, r))
 		}
 	}
 	whole := func(heard []string) string { return strings.Join(slices.Sorted(slices.Values(heard)), "\n") }
@@ -50,10 +50,10 @@ func classify(all []Peering) map[place]uint32 {
 		classes[whole(h)] = 0
 	}
 	keys := sortedKeys(classes)
-	for i, tag := range numbered(keys, func(key string) string { return key }, mostTag) {
+	for i, tag := range numbered(keys, func(key string) string { return key }, maxTag) {
 		classes[keys[i]] = tag
 	}
-	out := map[place]uint32{}
+	out := map[vrfPrefix]uint32{}
 	for at, h := range heard {
 		out[at] = classes[whole(h)]
 	}
@@ -71,7 +71,7 @@ func routes(p Peering) []plan.Route {
 func tagMap(tag uint32) string { return "ccm-tag-" + strconv.FormatUint(uint64(tag), 10) }
 
 // tags writes the route maps that give routes their tags.
-func (b *writer) tags(of map[place]uint32) {
+func (b *writer) tags(of map[vrfPrefix]uint32) {
 	for _, tag := range slices.Compact(slices.Sorted(maps.Values(of))) {
 		b.line(0, "route-map %s permit 1", tagMap(tag))
 		b.line(1, "set tag %d", tag)
@@ -81,18 +81,18 @@ func (b *writer) tags(of map[place]uint32) {
 
 // policy writes the route map of a peer. What has none of the tags in it is not
 // told.
-func (b *writer) policy(p Peering, of map[place]uint32) {
+func (b *writer) policy(p Peering, of map[vrfPrefix]uint32) {
 	name := outMap(p.Peer)
 	sets := map[uint32]string{}
 	if !p.Closed {
 		for _, r := range routes(p) {
-			sets[of[place{p.Peer.VRF, r.Prefix}]] = told(p.Peer, asked(p, r))
+			sets[of[vrfPrefix{p.Peer.VRF, r.Prefix}]] = setCommands(p.Peer, effectiveRoute(p, r))
 		}
 	}
 	b.line(0, "route-map %s deny 65535", name)
 	b.line(0, "exit")
 	tags := slices.Sorted(maps.Keys(sets))
-	for i, number := range numbered(tags, tagMap, mostMapNumber) {
+	for i, number := range numbered(tags, tagMap, maxMapNumber) {
 		b.line(0, "route-map %s permit %d", name, number)
 		b.line(1, "match tag %d", tags[i])
 		for set := range strings.SplitSeq(sets[tags[i]], "\n") {
@@ -104,24 +104,24 @@ func (b *writer) policy(p Peering, of map[place]uint32) {
 	}
 }
 
-// asked returns a route as its router is told it. One that is about to be
+// effectiveRoute returns a route as its router is told it. One that is about to be
 // withdrawn has the community that says so, and no preference (RFC 8326,
 // section 4.2).
-func asked(p Peering, r plan.Route) plan.Route {
+func effectiveRoute(p Peering, r plan.Route) plan.Route {
 	if p.Leaving != "" {
 		return r.Avoided()
 	}
 	return r
 }
 
-// told returns the set commands for a route, a line each.
-func told(p config.Peer, r plan.Route) string {
+// setCommands returns the set commands for a route, a line each.
+func setCommands(p config.Peer, r plan.Route) string {
 	var standard, large []string
 	for _, c := range r.Communities {
 		if c.Large {
 			large = append(large, c.String())
 		} else {
-			standard = append(standard, word(c))
+			standard = append(standard, communityName(c))
 		}
 	}
 	var out []string
@@ -137,15 +137,15 @@ func told(p config.Peer, r plan.Route) string {
 	return strings.Join(out, "\n")
 }
 
-// words are what FRR shows instead of numbers, for communities of 65535.
-var words = map[uint32]string{
+// communityNames are what FRR shows instead of numbers, for communities of 65535.
+var communityNames = map[uint32]string{
 	0: "graceful-shutdown", 1: "accept-own", 2: "route-filter-translated-v4", 3: "route-filter-v4", 4: "route-filter-translated-v6",
 	5: "route-filter-v6", 6: "llgr-stale", 7: "no-llgr", 8: "accept-own-nexthop", 666: "blackhole",
 	65281: "no-export", 65282: "no-advertise", 65283: "local-AS", 65284: "no-peer",
 }
 
-func word(c config.Community) string {
-	if w, ok := words[c.Local1]; ok && c.Global == 65535 {
+func communityName(c config.Community) string {
+	if w, ok := communityNames[c.Local1]; ok && c.Global == 65535 {
 		return w
 	}
 	return c.String()
@@ -154,8 +154,8 @@ func word(c config.Community) string {
 // The largest numbers of entries; that of a route map leaves room for the last
 // one, which denies.
 const (
-	mostMapNumber = 65534
-	mostTag       = 1<<32 - 1
+	maxMapNumber = 65534
+	maxTag       = 1<<32 - 1
 )
 
 // numbered gives each thing a number from 1 to most that depends on its key
