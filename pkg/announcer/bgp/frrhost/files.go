@@ -80,14 +80,14 @@ func writeConf(dir, text string) error {
 	return nil
 }
 
-// mostSaid is how many bytes FRR may say of its sessions: a thousand times what
+// maxFileSize is how many bytes FRR may say of its sessions: a thousand times what
 // it says of one.
-const mostSaid = 16 << 20
+const maxFileSize = 16 << 20
 
 // read reads one of the files that are written beside FRR. One that is not
 // there yet is no error, and leaves into as it is.
 func read(dir, name string, into any) error {
-	text, err := input.Read(filepath.Join(dir, name), nil, mostSaid)
+	text, err := input.Read(filepath.Join(dir, name), nil, maxFileSize)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil

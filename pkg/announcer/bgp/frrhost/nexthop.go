@@ -35,7 +35,7 @@ func (s *Speaker) dropIPv6(peerings []frr.Peering, now time.Time) (err error) {
 
 func (s *Speaker) sendsIPv6(p config.Peer, now time.Time) bool {
 	n, _ := s.neighbour(p, now)
-	return states[n.State] == bgp.Established && n.Families[words[config.IPv6]].Sent != nil
+	return states[n.State] == bgp.Established && n.Families[familyNames[config.IPv6]].Sent != nil
 }
 
 func (s *Speaker) readLinks(now time.Time) error {

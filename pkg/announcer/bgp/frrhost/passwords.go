@@ -20,8 +20,8 @@ const (
 // passwords reads those in Secrets, beside whoever needs them: an API server
 // that hangs holds nothing up. Its methods may be called from any goroutine.
 type passwords struct {
-	read func(ctx context.Context, secret string) (string, error)
-	news func() // is called after each attempt to read a Secret
+	read   func(ctx context.Context, secret string) (string, error)
+	onRead func() // is called after each attempt to read a Secret
 
 	reading sync.WaitGroup
 
@@ -47,9 +47,9 @@ func (p *passwords) secret(name string) *secret {
 	return p.known[name]
 }
 
-// recall takes a password that an announcer before this one has used, until the
+// seed takes a password that an announcer before this one has used, until the
 // Secret has been read: that it cannot be read just now ends no session.
-func (p *passwords) recall(name, value string) {
+func (p *passwords) seed(name, value string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s := p.secret(name); value != "" && s.value == "" && s.tried.IsZero() {
@@ -61,7 +61,7 @@ func (p *passwords) recall(name, value string) {
 func (p *passwords) refresh(ctx context.Context, name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, again := p.secret(name), rest
+	s, again := p.secret(name), pollIdle
 	if s.value != "" && !s.before {
 		again = rereadPasswords
 	}
@@ -69,10 +69,10 @@ func (p *passwords) refresh(ctx context.Context, name string) {
 		return
 	}
 	s.busy = true
-	p.reading.Go(func() { p.ask(ctx, name) })
+	p.reading.Go(func() { p.fetch(ctx, name) })
 }
 
-func (p *passwords) ask(ctx context.Context, name string) {
+func (p *passwords) fetch(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, passwordWithin)
 	defer cancel()
 	value, err := p.read(ctx, name)
@@ -84,7 +84,7 @@ func (p *passwords) ask(ctx context.Context, name string) {
 	p.mu.Lock()
 	p.secret(name).learn(value, err)
 	p.mu.Unlock()
-	p.news()
+	p.onRead()
 }
 
 // learn takes the outcome of an attempt. What has been read stays known

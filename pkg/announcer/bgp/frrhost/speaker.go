@@ -43,20 +43,20 @@ type Speaker struct {
 	writes atomic.Uint64
 
 	// What follows is the goroutine's own.
-	roster    roster.Roster
-	known     bool              // what the file has had before the first write
-	before    map[router]string // the passwords in that
-	written   string            // what the file has
-	since     time.Time         // for how long; of that from before: when it was first read
-	current   bool              // it is what the roster wants
-	reported  bool              // what became of it has been logged
-	result    result
-	report    report
-	trouble   string // that has been logged
-	passwords passwords
-	links     [][]netip.Prefix
-	linksRead time.Time
-	noIPv6    map[string]bool // the peers whose session leaves it out, by name
+	roster      roster.Roster
+	known       bool              // what the file has had before the first write
+	before      map[router]string // the passwords in that
+	written     string            // what the file has
+	since       time.Time         // for how long; of that from before: when it was first read
+	current     bool              // it is what the roster wants
+	reported    bool              // what became of it has been logged
+	result      result
+	report      report
+	lastFailure string // that has been logged
+	passwords   passwords
+	links       [][]netip.Prefix
+	linksRead   time.Time
+	noIPv6      map[string]bool // the peers whose session leaves it out, by name
 }
 
 // New returns a Speaker without sessions.
@@ -66,17 +66,17 @@ func New(o Options) *Speaker {
 	}
 	s := &Speaker{o: o, roster: roster.New(rules)}
 	s.keeper = keeper.New(s.run)
-	s.passwords = passwords{read: o.Password, news: s.keeper.Wake, known: map[string]*secret{}}
+	s.passwords = passwords{read: o.Password, onRead: s.keeper.Wake, known: map[string]*secret{}}
 	return s
 }
 
 const (
-	glance = 200 * time.Millisecond // between two looks at what FRR says, while something is under way
-	rest   = time.Second            // and at rest
+	pollBusy = 200 * time.Millisecond // between two looks at what FRR says, while something is under way
+	pollIdle = time.Second            // and at rest
 
-	// silence is how old what FRR says may be before it counts as away, and how
+	// staleAfter is how old what FRR says may be before it counts as away, and how
 	// long a configuration may stay without an answer.
-	silence = 15 * time.Second
+	staleAfter = 15 * time.Second
 )
 
 // Set makes routers agree with want: FRR has a session with each of them, and
@@ -121,7 +121,7 @@ func (s *Speaker) run(ctx context.Context) {
 	defer cancel()
 	for ctx.Err() == nil {
 		wish := s.keeper.Wish()
-		s.tell(s.pass(ctx, wish))
+		s.logResult(s.pass(ctx, wish))
 		if wish.Ending && !s.roster.Leaving() {
 			return // what is left is to be forgotten, which FRR does by itself
 		}
@@ -133,9 +133,9 @@ func (s *Speaker) run(ctx context.Context) {
 // does not answer, is not worth many looks.
 func (s *Speaker) pause(now time.Time) time.Duration {
 	if s.current && !s.unanswered(now) && (!s.settled() || s.roster.Leaving()) {
-		return glance
+		return pollBusy
 	}
-	return rest
+	return pollIdle
 }
 
 // settled tells whether FRR has what is written, or has said that it has not.
@@ -143,18 +143,18 @@ func (s *Speaker) settled() bool { return s.result.Hash == hashOf(s.written) }
 
 // unanswered tells whether nobody has said for long what became of the file.
 func (s *Speaker) unanswered(now time.Time) bool {
-	return s.current && !s.settled() && now.Sub(s.since) >= silence
+	return s.current && !s.settled() && now.Sub(s.since) >= staleAfter
 }
 
 // pass brings the file, what is known of FRR, and the sessions up to date.
 func (s *Speaker) pass(ctx context.Context, wish keeper.Wish) error {
 	now := time.Now()
-	err := errors.Join(s.recall(now), read(s.o.Dir, resultFile, &s.result), read(s.o.Dir, stateFile, &s.report))
+	err := errors.Join(s.loadExisting(now), read(s.o.Dir, resultFile, &s.result), read(s.o.Dir, stateFile, &s.report))
 	if s.current && s.settled() && s.result.Error == "" {
 		s.roster.Applied(now)
 	}
 	s.roster.Update(frr.Numbered(wish.Peerings), wish.Ending, now)
-	lineup, secrets, mute := s.readable(ctx, wish.Ending)
+	lineup, secrets, passwordErrs := s.readable(ctx, wish.Ending)
 	err = errors.Join(err, s.dropIPv6(lineup, now))
 	err = errors.Join(err, s.write(now, frr.Render(frr.Input{
 		Peerings: lineup, RouterID: bgp.RouterID(s.o.Node, config.Peer{}), Passwords: secrets,
@@ -165,12 +165,12 @@ func (s *Speaker) pass(ctx context.Context, wish keeper.Wish) error {
 	case s.unanswered(now):
 		err = errors.Join(err, errors.New("nobody gives FRR its configuration: does reload.py run beside it, with this directory?"))
 	}
-	s.show(now, mute, err)
+	s.show(now, passwordErrs, err)
 	return err
 }
 
-// recall finds out what an announcer before this one has left in the file.
-func (s *Speaker) recall(now time.Time) error {
+// loadExisting finds out what an announcer before this one has left in the file.
+func (s *Speaker) loadExisting(now time.Time) error {
 	if s.known {
 		return nil
 	}
@@ -185,8 +185,8 @@ func (s *Speaker) recall(now time.Time) error {
 // readable returns the sessions that FRR is to have, but those whose password is not known: a session is
 // never brought up without it. It returns the passwords, by Secret, and why
 // they are not known, by peer. At the end no Secret is worth a request.
-func (s *Speaker) readable(ctx context.Context, ending bool) (out []frr.Peering, secrets map[string]string, mute map[string]error) {
-	secrets, mute = map[string]string{}, map[string]error{}
+func (s *Speaker) readable(ctx context.Context, ending bool) (out []frr.Peering, secrets map[string]string, passwordErrs map[string]error) {
+	secrets, passwordErrs = map[string]string{}, map[string]error{}
 	for _, m := range s.roster.Lineup() {
 		p := frr.Peering{Peering: m.Peering, Closed: m.Step == roster.Closing}
 		name := p.Peer.PasswordSecret
@@ -194,19 +194,19 @@ func (s *Speaker) readable(ctx context.Context, ending bool) (out []frr.Peering,
 			out = append(out, p)
 			continue
 		}
-		s.passwords.recall(name, s.before[routerOf(p.Peer)])
+		s.passwords.seed(name, s.before[routerOf(p.Peer)])
 		if !ending {
 			s.passwords.refresh(ctx, name)
 		}
 		value, err := s.passwords.get(name)
 		if err != nil {
-			mute[p.Peer.Name] = err
+			passwordErrs[p.Peer.Name] = err
 			continue
 		}
 		secrets[name] = value
 		out = append(out, p)
 	}
-	return out, secrets, mute
+	return out, secrets, passwordErrs
 }
 
 // write replaces the configuration if it is another one. What is there and
@@ -224,21 +224,21 @@ func (s *Speaker) write(now time.Time, text string) error {
 	return nil
 }
 
-// tell logs trouble when it comes and when it is over, and each reload.
-func (s *Speaker) tell(err error) {
+// logResult logs trouble when it comes and when it is over, and each reload.
+func (s *Speaker) logResult(err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
 	}
 	switch {
-	case text != "" && text != s.trouble:
+	case text != "" && text != s.lastFailure:
 		s.o.Log.Warn("FRR does not advertise what it should, will retry", "err", err)
-	case text == "" && s.trouble != "":
+	case text == "" && s.lastFailure != "":
 		s.o.Log.Info("FRR advertises what it should again")
 	case text == "" && s.settled() && !s.reported:
 		s.o.Log.Info("FRR has its configuration", "peers", strings.Join(slices.Sorted(maps.Keys(s.names())), " "))
 	}
-	s.trouble = text
+	s.lastFailure = text
 	s.reported = s.reported || text == "" && s.settled()
 }
 

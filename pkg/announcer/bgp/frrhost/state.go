@@ -47,15 +47,15 @@ var states = map[string]bgp.State{
 	"OpenSent": bgp.Opening, "OpenConfirm": bgp.Opening, "Established": bgp.Established,
 }
 
-// words are families by FRR's names.
-var words = map[config.Family]string{config.IPv4: "ipv4Unicast", config.IPv6: "ipv6Unicast"}
+// familyNames are families by FRR's names.
+var familyNames = map[config.Family]string{config.IPv4: "ipv4Unicast", config.IPv6: "ipv6Unicast"}
 
 // show works the sessions out, for people and metrics.
-func (s *Speaker) show(now time.Time, mute map[string]error, trouble error) {
+func (s *Speaker) show(now time.Time, passwordErrs map[string]error, trouble error) {
 	var out []bgp.Session
 	for _, m := range s.roster.Members() {
 		x := s.session(m, now)
-		switch err := mute[m.Peer.Name]; {
+		switch err := passwordErrs[m.Peer.Name]; {
 		case m.Step == roster.Waits:
 		case err != nil:
 			x.Why = "the password: " + err.Error()
@@ -127,7 +127,7 @@ func (s *Speaker) established(x *bgp.Session, m roster.Member, n neighbour) {
 	}
 	sent := 0
 	for _, f := range m.Peer.Families {
-		if of, ok := n.Families[words[f]]; !ok || of.Sent == nil {
+		if of, ok := n.Families[familyNames[f]]; !ok || of.Sent == nil {
 			if x.Mute == nil {
 				x.Mute = map[config.Family]string{}
 			}
@@ -138,7 +138,7 @@ func (s *Speaker) established(x *bgp.Session, m roster.Member, n neighbour) {
 			continue
 		}
 		x.Families = append(x.Families, f)
-		sent += *n.Families[words[f]].Sent
+		sent += *n.Families[familyNames[f]].Sent
 	}
 	if !s.settled() || s.result.Error != "" {
 		return // what FRR has told is between two configurations
@@ -156,7 +156,7 @@ func (s *Speaker) neighbour(p config.Peer, now time.Time) (n neighbour, why stri
 	switch age := s.report.age(now); {
 	case s.report.At == 0:
 		return n, "nothing has been heard of FRR: does reload.py run beside it, with this directory?"
-	case age > silence:
+	case age > staleAfter:
 		return n, fmt.Sprintf("nothing has been heard of FRR for %s: does reload.py run beside it?", age.Round(time.Second))
 	case s.report.Error != "":
 		return n, "FRR does not answer: " + s.report.Error
