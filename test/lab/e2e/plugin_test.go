@@ -157,6 +157,13 @@ func TestPlugin(t *testing.T) {
 	t.Run("Dump", func(t *testing.T) { p.t = t; p.testDump(a.String()) })
 	t.Run("UI", func(t *testing.T) { p.t = t; p.testUI(a.String(), holder) })
 	t.Run("Drain", func(t *testing.T) { p.t = t; p.testDrain(holder, a.String(), func() string { return owner(t, o) }) })
+	t.Run("Habits", func(t *testing.T) { p.t = t; p.testHabits(a.String()) })
+	t.Run("Pending", func(t *testing.T) { p.t = t; p.testPending() })
+	t.Run("BeforeTheInstallation", func(t *testing.T) { p.t = t; p.testBeforeTheInstallation() })
+	t.Run("ExcludeLabel", func(t *testing.T) { p.t = t; p.testExcludeLabel(s) })
+	t.Run("Conflict", func(t *testing.T) { p.t = t; p.testConflict() })
+	t.Run("FrozenAPIServer", func(t *testing.T) { p.t = t; p.testFrozenAPIServer() })
+	t.Run("DeadAnnouncers", func(t *testing.T) { p.t = t; p.testDeadAnnouncers(s) })
 	t.Logf("all of it took %.1f s", time.Since(began).Seconds())
 }
 
@@ -187,7 +194,7 @@ func (p *plugin) testDoctor() {
 	for _, c := range got.Checks {
 		verdicts[c.Name] = c.Verdict
 	}
-	for _, name := range []string{"controller", "announcers", "configuration", "exclude-label", "gossip", "same-configuration", "ports", "rights", "other-products", "rp_filter", "mtu", "bgp"} {
+	for _, name := range []string{"controller", "announcers", "configuration", "exclude-label", "gossip", "same-configuration", "ports", "rights", "other-products", "rp_filter", "mtu", "bgp", "conflicts"} {
 		if verdicts[name] != "ok" {
 			p.t.Errorf("%s is %q:\n%s", name, verdicts[name], out)
 		}
