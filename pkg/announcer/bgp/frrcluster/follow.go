@@ -35,18 +35,18 @@ type follower struct {
 	err    error             // why it cannot be read
 }
 
-// known is what a follower knows at a moment. The texts must not be changed.
-type known struct {
+// followerState is what a follower knows at a moment. The texts must not be changed.
+type followerState struct {
 	items  map[string][]byte
 	synced bool
 	heard  uint64
 	err    error
 }
 
-func (f *follower) state() known {
+func (f *follower) state() followerState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return known{maps.Clone(f.items), f.synced, f.heard, f.err}
+	return followerState{maps.Clone(f.items), f.synced, f.heard, f.err}
 }
 
 // forget makes everything unknown. The follower must not run.

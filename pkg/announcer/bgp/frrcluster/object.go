@@ -22,8 +22,8 @@ func (s *Speaker) object() string {
 	return group + "/namespaces/" + url.PathEscape(s.o.Namespace) + "/" + configurations + "/" + url.PathEscape(frrk8s.Name(s.o.Node))
 }
 
-// judged is what was wanted and what was there when they last agreed.
-type judged struct{ want, live string }
+// lastMatch is what was wanted and what was there when they last agreed.
+type lastMatch struct{ want, live string }
 
 // applied is what the last write has led to. A difference that is left after it
 // is not ours to repair, and one from before it is repaired: the generation of
@@ -90,7 +90,7 @@ func (s *Speaker) identify(ctx context.Context) error {
 const hostname = "kubernetes.io/hostname"
 
 // write makes the FRRConfiguration what it should be, if it is not.
-func (s *Speaker) write(ctx context.Context, now time.Time, lineup []plan.Peering, known known) error {
+func (s *Speaker) write(ctx context.Context, now time.Time, lineup []plan.Peering, known followerState) error {
 	there := known.items[frrk8s.Name(s.o.Node)]
 	if len(lineup) == 0 {
 		return s.remove(ctx, there, known.heard)
@@ -156,8 +156,8 @@ func (s *Speaker) agrees(want frrk8s.Object, text, there []byte) (bool, error) {
 	if there == nil {
 		return false, nil
 	}
-	now := judged{string(text), string(there)}
-	if s.judged == now {
+	now := lastMatch{string(text), string(there)}
+	if s.lastMatch == now {
 		return true, nil
 	}
 	live, err := frrk8s.ReadLive(there)
@@ -167,6 +167,6 @@ func (s *Speaker) agrees(want frrk8s.Object, text, there []byte) (bool, error) {
 	if !live.Has(want) && !s.applied.covers(string(text), live) {
 		return false, nil
 	}
-	s.judged = now
+	s.lastMatch = now
 	return true, nil
 }

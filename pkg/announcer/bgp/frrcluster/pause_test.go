@@ -13,7 +13,7 @@ import (
 func TestPauseEndsWhenThereIsSomethingToDo(t *testing.T) {
 	now := time.Unix(1000, 0)
 	in := func(d time.Duration) time.Time { return now.Add(d) }
-	seen := map[string]checked{"tor": {seen: true, again: in(5 * time.Minute)}}
+	seen := map[string]secretCheck{"tor": {seen: true, again: in(5 * time.Minute)}}
 	bad := errors.New("connection refused")
 	const (
 		stays = iota + 1
@@ -22,7 +22,7 @@ func TestPauseEndsWhenThereIsSomethingToDo(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		peer      int
-		passwords map[string]checked
+		passwords map[string]secretCheck
 		relook    time.Time
 		err       error
 		deadline  time.Time
@@ -37,7 +37,7 @@ func TestPauseEndsWhenThereIsSomethingToDo(t *testing.T) {
 		"the end":                            {deadline: in(11 * time.Second), want: 11 * time.Second},
 		"the end that was":                   {deadline: in(-time.Second), want: 20 * time.Millisecond},
 		"a failure":                          {err: bad, want: longestPause},
-		"a failure with a Secret":            {peer: stays, passwords: map[string]checked{"tor": {again: in(time.Second)}}, err: bad, want: longestPause},
+		"a failure with a Secret":            {peer: stays, passwords: map[string]secretCheck{"tor": {again: in(time.Second)}}, err: bad, want: longestPause},
 		"a failure with a leave":             {peer: leaves, passwords: seen, err: bad, want: 13 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -53,9 +53,9 @@ func TestPauseEndsWhenThereIsSomethingToDo(t *testing.T) {
 			if c.peer == has {
 				s.roster.Hurry()
 			}
-			s.passwords, s.relook, s.outcome.err = c.passwords, c.relook, c.err
-			s.attempts = attempts{failures: 20, asked: s.asked()}
-			s.attempts.note(now, s.asked, c.err)
+			s.passwords, s.recheck, s.outcome.err = c.passwords, c.relook, c.err
+			s.backoff = backoff{failures: 20, asked: s.asked()}
+			s.backoff.note(now, s.asked, c.err)
 			got := s.pause(now, c.deadline)
 			if least := c.want * 3 / 4; got > c.want || got < c.want && (c.want != longestPause || got < least) {
 				t.Errorf("pauses %s, want %s", got, c.want)

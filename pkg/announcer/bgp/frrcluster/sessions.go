@@ -17,8 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// checked is what was found out about a Secret.
-type checked struct {
+// secretCheck is what was found out about a Secret.
+type secretCheck struct {
 	seen  bool      // it could be looked at: it is there or not
 	err   error     // what is wrong with it, or why it could not be looked at
 	again time.Time // when to look again
@@ -64,7 +64,7 @@ func refers(object []byte, secret string) bool {
 
 // check looks at a Secret if it is time to. What is known of it stays known
 // while it cannot be read.
-func (s *Speaker) check(ctx context.Context, name string, now time.Time) checked {
+func (s *Speaker) check(ctx context.Context, name string, now time.Time) secretCheck {
 	c, known := s.passwords[name]
 	if known && now.Before(c.again) {
 		return c
@@ -85,7 +85,7 @@ func (s *Speaker) check(ctx context.Context, name string, now time.Time) checked
 			err = fmt.Errorf("the Secret %s/%s: %w", s.o.Namespace, name, err)
 		}
 	}
-	c = checked{seen, err, now.Add(knownSecret)}
+	c = secretCheck{seen, err, now.Add(knownSecret)}
 	if err != nil {
 		c.again = now.Add(missedSecret)
 	}
@@ -99,8 +99,8 @@ var states = map[string]bgp.State{
 	"OpenSent": bgp.Opening, "OpenConfirm": bgp.Opening, "Established": bgp.Established,
 }
 
-// told is what frr-k8s says of this node.
-type told struct {
+// reportedState is what frr-k8s says of this node.
+type reportedState struct {
 	sessions map[string]frrk8s.Session // by key of sessionKey
 	node     frrk8s.NodeState
 	fault    string // why that is not to be had; empty: it is
@@ -108,9 +108,9 @@ type told struct {
 
 func sessionKey(vrf, peer string) string { return vrf + "|" + peer }
 
-// hear reads what frr-k8s has told.
-func (s *Speaker) hear() told {
-	t := told{sessions: map[string]frrk8s.Session{}}
+// readState reads what frr-k8s has told.
+func (s *Speaker) readState() reportedState {
+	t := reportedState{sessions: map[string]frrk8s.Session{}}
 	states := s.states.state()
 	for _, text := range states.items {
 		if x, err := frrk8s.ReadSession(text); err == nil {
@@ -140,7 +140,7 @@ func (s *Speaker) show(now time.Time, last outcome) {
 	for _, old := range s.Sessions() {
 		before[old.Peer] = old
 	}
-	heard := s.hear()
+	heard := s.readState()
 	var out []bgp.Session
 	for _, m := range s.roster.Members() {
 		x := s.session(m, heard)
@@ -164,7 +164,7 @@ func (s *Speaker) show(now time.Time, last outcome) {
 func up(s bgp.State) bool { return s == bgp.Established || s == bgp.Leaving }
 
 // session is one session as frr-k8s has last told it.
-func (s *Speaker) session(m roster.Member, heard told) bgp.Session {
+func (s *Speaker) session(m roster.Member, heard reportedState) bgp.Session {
 	p := m.Peer
 	x := bgp.NewSession(m.Peering)
 	x.RouterID, x.Uncounted = p.RouterID, true

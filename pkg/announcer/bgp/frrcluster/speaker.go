@@ -54,26 +54,26 @@ type Speaker struct {
 	configurations, states, node *follower
 
 	// What follows is the goroutine's own.
-	following sync.WaitGroup
-	stop      context.CancelFunc // of the followers; nil: they do not run
-	looked    bool               // whether an announcer before has left an object
-	relook    time.Time          // when to look for that again; zero: not before it is asked for
-	roster    roster.Roster
-	self      frrk8s.Node // empty: to be read
-	passwords map[string]checked
-	judged    judged
-	applied   applied
-	written   written
-	repairs   repairs
-	times     map[string]uint64 // how often sessions have come up, by key
-	attempts  attempts
-	outcome   outcome
-	trouble   string // that has been logged
+	following   sync.WaitGroup
+	stop        context.CancelFunc // of the followers; nil: they do not run
+	looked      bool               // whether an announcer before has left an object
+	recheck     time.Time          // when to look for that again; zero: not before it is asked for
+	roster      roster.Roster
+	self        frrk8s.Node // empty: to be read
+	passwords   map[string]secretCheck
+	lastMatch   lastMatch
+	applied     applied
+	written     written
+	repairs     repairs
+	times       map[string]uint64 // how often sessions have come up, by key
+	backoff     backoff
+	outcome     outcome
+	lastFailure string // that has been logged
 }
 
 // New returns a Speaker without sessions.
 func New(o Options) *Speaker {
-	s := &Speaker{o: o, roster: roster.New(rules), passwords: map[string]checked{}, times: map[string]uint64{}}
+	s := &Speaker{o: o, roster: roster.New(rules), passwords: map[string]secretCheck{}, times: map[string]uint64{}}
 	s.keeper = keeper.New(s.run)
 	follow := func(what Selection) *follower { return &follower{what: what, kick: s.keeper.Wake} }
 	s.configurations = follow(Selection{Resource: configurations, Namespace: o.Namespace, Fields: "metadata.name=" + frrk8s.Name(o.Node)})
@@ -122,10 +122,10 @@ func (s *Speaker) run(ctx context.Context) {
 		if late {
 			s.roster.Hurry()
 		}
-		if late || !s.attempts.held(now, s.asked) {
+		if late || !s.backoff.held(now, s.asked) {
 			s.outcome.why, s.outcome.err = s.pass(ctx, now)
-			s.attempts.note(now, s.asked, s.outcome.err)
-			s.tell(s.outcome.err)
+			s.backoff.note(now, s.asked, s.outcome.err)
+			s.logResult(s.outcome.err)
 		}
 		s.show(now, s.outcome)
 		if wish.Ending && !s.roster.Leaving() && (s.outcome.err == nil || late) {
@@ -155,9 +155,9 @@ type outcome struct {
 func (s *Speaker) pause(now, deadline time.Time) time.Duration {
 	next := []time.Time{deadline, s.roster.Next(now)}
 	if s.outcome.err == nil {
-		next = append(next, s.relooks()...)
+		next = append(next, s.rechecks()...)
 	} else {
-		next = append(next, s.attempts.next(s.asked))
+		next = append(next, s.backoff.next(s.asked))
 	}
 	next = slices.DeleteFunc(next, time.Time.IsZero)
 	if len(next) == 0 {
@@ -166,12 +166,12 @@ func (s *Speaker) pause(now, deadline time.Time) time.Duration {
 	return max(slices.MinFunc(next, time.Time.Compare).Sub(now), 20*time.Millisecond)
 }
 
-// relooks returns when to look again at what nobody tells of: Secrets that have
+// rechecks returns when to look again at what nobody tells of: Secrets that have
 // been looked at, and what an announcer before has left.
-func (s *Speaker) relooks() []time.Time {
+func (s *Speaker) rechecks() []time.Time {
 	var out []time.Time
 	if !s.looked {
-		out = append(out, s.relook)
+		out = append(out, s.recheck)
 	}
 	for _, p := range s.lineup() {
 		if c, known := s.passwords[p.Peer.PasswordSecret]; known {
@@ -209,7 +209,7 @@ func (s *Speaker) pass(life context.Context, now time.Time) (why map[string]erro
 	switch {
 	case errors.Is(there.err, ErrAbsent) && idle:
 		s.roster.Applied(time.Now()) // not before it was: the API server may be slow
-		s.rest()
+		s.stopFollowing()
 		return why, nil
 	case errors.Is(there.err, ErrAbsent):
 		return why, errNotInstalled
@@ -223,14 +223,14 @@ func (s *Speaker) pass(life context.Context, now time.Time) (why map[string]erro
 	}
 	s.roster.Applied(time.Now()) // not before it was: the API server may be slow
 	if idle {
-		s.rest()
+		s.stopFollowing()
 	}
 	return why, nil
 }
 
-// rest stops following: there is nothing that it could tell. The Node may be
+// stopFollowing stops following: there is nothing that it could tell. The Node may be
 // another one when it is over.
-func (s *Speaker) rest() {
+func (s *Speaker) stopFollowing() {
 	s.self = frrk8s.Node{}
 	s.stop()
 	s.following.Wait()
@@ -246,7 +246,7 @@ func (s *Speaker) followers() []*follower { return []*follower{s.configurations,
 // configuration. Where frr-k8s is not installed there is nothing, and nothing
 // comes that is not of this one.
 func (s *Speaker) sweep(ctx context.Context, now time.Time) error {
-	if s.looked || now.Before(s.relook) {
+	if s.looked || now.Before(s.recheck) {
 		return nil
 	}
 	if _, err := s.o.API.Get(ctx, group, nil); err != nil {
@@ -277,7 +277,7 @@ func (s *Speaker) nothingThere(err error, now time.Time) error {
 	case errors.Is(err, ErrAbsent):
 		s.looked = true
 	case errors.Is(err, ErrForbidden):
-		s.relook = now.Add(bgp.Jitter(forbiddenPause))
+		s.recheck = now.Add(bgp.Jitter(forbiddenPause))
 	default:
 		return fmt.Errorf("look for an FRRConfiguration of an announcer before: %w", err)
 	}
@@ -302,17 +302,17 @@ func (s *Speaker) begin(ctx, life context.Context) error {
 	return nil
 }
 
-// tell logs trouble when it comes and when it is over.
-func (s *Speaker) tell(err error) {
+// logResult logs trouble when it comes and when it is over.
+func (s *Speaker) logResult(err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
 	}
 	switch {
-	case text != "" && text != s.trouble:
+	case text != "" && text != s.lastFailure:
 		s.o.Log.Warn("frr-k8s is not told what it should be, will retry", "err", err)
-	case text == "" && s.trouble != "":
+	case text == "" && s.lastFailure != "":
 		s.o.Log.Info("frr-k8s is told what it should be again")
 	}
-	s.trouble = text
+	s.lastFailure = text
 }

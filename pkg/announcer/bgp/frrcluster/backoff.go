@@ -15,9 +15,9 @@ const (
 	longestPause = time.Minute
 )
 
-// attempts spaces the passes after one that went wrong, however often something
+// backoff spaces the passes after one that went wrong, however often something
 // is heard meanwhile: what frr-k8s tells of sessions is no reason to try again.
-type attempts struct {
+type backoff struct {
 	failures int           // in a row, with one thing asked
 	last     time.Time     // when the last one was
 	pause    time.Duration // after it
@@ -25,9 +25,9 @@ type attempts struct {
 }
 
 // note takes how a pass went in which something was asked.
-func (a *attempts) note(now time.Time, asked func() string, err error) {
+func (a *backoff) note(now time.Time, asked func() string, err error) {
 	if err == nil {
-		*a = attempts{}
+		*a = backoff{}
 		return
 	}
 	if this := asked(); this != a.asked {
@@ -40,7 +40,7 @@ func (a *attempts) note(now time.Time, asked func() string, err error) {
 
 // next returns when to try again; zero: at any time. What is asked may be
 // another thing now, and be taken: that is tried sooner.
-func (a *attempts) next(asked func() string) time.Time {
+func (a *backoff) next(asked func() string) time.Time {
 	switch {
 	case a.failures == 0:
 		return time.Time{}
@@ -51,7 +51,7 @@ func (a *attempts) next(asked func() string) time.Time {
 }
 
 // held tells whether it is too early for another attempt.
-func (a *attempts) held(now time.Time, asked func() string) bool { return now.Before(a.next(asked)) }
+func (a *backoff) held(now time.Time, asked func() string) bool { return now.Before(a.next(asked)) }
 
 // asked is what a pass asks for, and whether frr-k8s can be asked: a text to
 // compare.
