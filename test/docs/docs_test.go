@@ -224,7 +224,7 @@ func TestTargetsOfMakeAreThere(t *testing.T) {
 	}
 }
 
-// Tables of behaviours name the tests that prove them, some by their beginning.
+// A page may name a test by its beginning.
 func TestTestsAreThere(t *testing.T) {
 	var tests strings.Builder
 	for _, text := range read(t, "_test.go") {
