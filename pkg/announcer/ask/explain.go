@@ -187,7 +187,7 @@ func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {
 		Advertisements: []string{}, Candidates: []Candidate{},
 		Excluded: []Exclusion{}, Overruled: []Holder{}, Links: names(v.Links), Answering: []string{}, Routers: []Advertiser{},
 	}
-	for _, h := range plan.Heralds(s, v.Address) {
+	for _, h := range plan.Advertisers(s, v.Address) {
 		e.Routers = append(e.Routers, Advertiser{h.Node, append([]string{}, h.Peers...), h.Reason, note(s, h.Node, h.Reason)})
 	}
 	for _, name := range v.Candidates {
