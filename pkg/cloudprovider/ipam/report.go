@@ -118,11 +118,15 @@ type Loss struct {
 }
 
 // Losses tells which held addresses would be taken away or moved if pools
-// came into force, and with them the ranges in Cluster.Excluded, sorted by
-// address. It changes nothing: it tries the pools on a copy, those first that
-// wait and then the others, oldest first, as if every status were written at
-// once.
-func (a *Allocator) Losses(pools []config.Pool, excluded ...netipx.IPRange) []Loss {
+// came into force, sorted by address. It changes nothing: it tries the pools on a
+// copy, those first that wait and then the others, oldest first, as if every
+// status were written at once.
+func (a *Allocator) Losses(pools []config.Pool) []Loss {
+	return a.LossesExcluding(pools, a.exclusions.ranges)
+}
+
+// LossesExcluding is Losses for pools that come with a new Cluster.Excluded.
+func (a *Allocator) LossesExcluding(pools []config.Pool, excluded []netipx.IPRange) []Loss {
 	trial := a.copy()
 	trial.configure(pools, exclusions{a.exclusions.hosts, excluded})
 	var services []*service

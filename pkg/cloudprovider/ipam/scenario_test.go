@@ -254,7 +254,7 @@ func (s *stage) show() string {
 
 func (s *stage) losses(pools []config.Pool) string {
 	var out strings.Builder
-	for _, l := range s.a.Losses(pools, s.cluster.Excluded...) {
+	for _, l := range s.a.LossesExcluding(pools, s.cluster.Excluded) {
 		fmt.Fprintf(&out, "%s %s: %s\n", l.Address, l.Key, l.Message)
 	}
 	return out.String()

@@ -81,7 +81,7 @@ func (b *Balancer) Impact(c config.Config, services []*v1.Service, nodes []*v1.N
 			effects = append(effects, disowned(keyOf(svc), b.alloc.Assigned(keyOf(svc)))...)
 		}
 	}
-	for _, l := range b.alloc.Losses(c.Pools, c.Nodes.Exclude...) {
+	for _, l := range b.alloc.LossesExcluding(c.Pools, c.Nodes.Exclude) {
 		effects = append(effects, effect(l))
 	}
 	before := map[Effect]struct{}{}
