@@ -1,5 +1,4 @@
-// Package imports holds the architecture to its word: which package may import
-// what is a rule of docs/design.md, and here it is checked.
+// Package imports lists which package may import what, and checks it.
 package imports
 
 import (
@@ -203,7 +202,7 @@ func TestPackagesImportOnlyWhatTheirRowSays(t *testing.T) {
 		}
 		allowed, ok := ours[name]
 		if !ok {
-			t.Errorf("%s: no row says what it may import: add one here and in docs/design.md", name)
+			t.Errorf("%s: no row says what it may import: add one here", name)
 			continue
 		}
 		for _, path := range p.Imports {
