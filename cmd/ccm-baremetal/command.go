@@ -18,6 +18,7 @@ import (
 	cliflag "k8s.io/component-base/cli/flag"
 	controllerapp "k8s.io/controller-manager/app"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cleanup"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
@@ -75,7 +76,7 @@ func newCommand(ctx context.Context) (*cobra.Command, error) {
 		return manage(cmd, args)
 	}
 	looking := inspect.Options{Program: "ccm-baremetal", Cluster: func() inspect.Cluster { return &inspect.Connection{} }}
-	cmd.AddCommand(inspect.NewCheckConfigCommand(looking), inspect.NewAllocationsCommand(looking), inspect.NewImportCommand(looking), newCleanupCommand())
+	cmd.AddCommand(inspect.NewCheckConfigCommand(looking), inspect.NewAllocationsCommand(looking), inspect.NewImportCommand(looking), cleanup.NewCommand(looking))
 	describe(cmd, own)
 	return cmd, nil
 }
