@@ -109,19 +109,6 @@ type link struct {
 	addresses []netip.Prefix
 }
 
-// LinkAddresses returns the addresses of this node, link by link.
-func LinkAddresses() ([][]netip.Prefix, error) {
-	links, err := net.Interfaces()
-	if err != nil {
-		return nil, fmt.Errorf("list links: %w", err)
-	}
-	var out [][]netip.Prefix
-	for _, l := range linkAddresses(links) {
-		out = append(out, l.addresses)
-	}
-	return out, nil
-}
-
 // linkAddresses returns all links; one that has just gone has no addresses.
 func linkAddresses(links []net.Interface) []link {
 	var out []link

@@ -49,6 +49,26 @@ func (s *Speaker) readable(ctx context.Context, all []plan.Peering, there []byte
 	return out, why
 }
 
+// dropIPv6 takes IPv6 and its routes from the sessions that have no next hop for it.
+func (s *Speaker) dropIPv6(peerings []plan.Peering, now time.Time) (err error) {
+	s.noIPv6 = map[string]bool{}
+	for i := range peerings {
+		p := &peerings[i]
+		lacks, failure := s.links.LacksIPv6(p.Peer, now)
+		err = cmp.Or(err, failure)
+		if lacks {
+			*p, s.noIPv6[p.Peer.Name] = onlyIPv4(*p), true
+		}
+	}
+	return err
+}
+
+func onlyIPv4(p plan.Peering) plan.Peering {
+	p.Peer.Families = []config.Family{config.IPv4}
+	p.Routes = slices.DeleteFunc(slices.Clone(p.Routes), func(r plan.Route) bool { return r.Prefix.Addr().Is6() })
+	return p
+}
+
 // refers tells whether an FRRConfiguration names a Secret already.
 func refers(object []byte, secret string) bool {
 	var o frrk8s.Object
@@ -187,15 +207,18 @@ func (s *Speaker) session(m roster.Member, heard reportedState) bgp.Session {
 	if x.State != bgp.Established {
 		return x
 	}
-	x.ASN, x.Families, x.Restarting = p.ASN, p.Families, p.GracefulRestart > 0
+	if s.noIPv6[p.Name] {
+		m.Peering, x.Mute = onlyIPv4(m.Peering), map[config.Family]string{config.IPv6: bgp.NoNextHop}
+	}
+	x.ASN, x.Families, x.Restarting = p.ASN, m.Peer.Families, p.GracefulRestart > 0
 	if m.Leaves() {
 		x.State = bgp.Leaving
 	}
 	x.Advertised = slices.DeleteFunc(slices.Clone(m.Routes), func(r plan.Route) bool {
 		return !heard.node.Running[frrk8s.Network{VRF: p.VRF, Prefix: r.Prefix}] || !slices.Contains(p.Families, config.FamilyOf(r.Prefix.Addr()))
 	})
-	if x.Why == "" && len(x.Advertised) < x.Wanted {
-		x.Why = fmt.Sprintf("frr-k8s has told of %d of %d prefixes so far: it looks every 30 s", len(x.Advertised), x.Wanted)
+	if x.Why == "" && len(x.Advertised) < len(m.Routes) {
+		x.Why = fmt.Sprintf("frr-k8s has told of %d of %d prefixes so far: it looks every 30 s", len(x.Advertised), len(m.Routes))
 	}
 	return x
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"net/url"
 	"slices"
 	"sync"
@@ -37,12 +38,15 @@ type API interface {
 // kind.
 var ErrAbsent = errors.New("there is no such thing")
 
-// Options is what a Speaker is made of. All fields are required.
+// Options is what a Speaker is made of. All fields but LinkAddresses are required.
 type Options struct {
 	Node      string
 	Namespace string // of frr-k8s
 	API       API
 	Log       *slog.Logger
+
+	// LinkAddresses is the Read of bgp.Links.
+	LinkAddresses func() ([][]netip.Prefix, error)
 }
 
 // Speaker has the sessions of a node by frr-k8s. Its methods may be called from
@@ -61,6 +65,8 @@ type Speaker struct {
 	roster      roster.Roster
 	self        frrk8s.Node // empty: to be read
 	passwords   map[string]secretCheck
+	links       bgp.Links
+	noIPv6      map[string]bool // the peers whose session leaves it out, by name
 	lastMatch   lastMatch
 	applied     applied
 	written     written
@@ -74,6 +80,7 @@ type Speaker struct {
 // New returns a Speaker without sessions.
 func New(o Options) *Speaker {
 	s := &Speaker{o: o, roster: roster.New(rules), passwords: map[string]secretCheck{}, times: map[string]uint64{}}
+	s.links.Read = o.LinkAddresses
 	s.keeper = keeper.New(s.run)
 	follow := func(what Selection) *follower { return &follower{what: what, kick: s.keeper.Wake} }
 	s.configurations = follow(Selection{Resource: configurations, Namespace: o.Namespace, Fields: "metadata.name=" + frrk8s.Name(o.Node)})
@@ -155,7 +162,7 @@ type outcome struct {
 func (s *Speaker) pause(now, deadline time.Time) time.Duration {
 	next := []time.Time{deadline, s.roster.Next(now)}
 	if s.outcome.err == nil {
-		next = append(next, s.rechecks()...)
+		next = append(next, s.rechecks(now)...)
 	} else {
 		next = append(next, s.backoff.next(s.asked))
 	}
@@ -167,8 +174,8 @@ func (s *Speaker) pause(now, deadline time.Time) time.Duration {
 }
 
 // rechecks returns when to look again at what nobody tells of: Secrets that have
-// been looked at, and what an announcer before has left.
-func (s *Speaker) rechecks() []time.Time {
+// been looked at, the node's addresses, and what an announcer before has left.
+func (s *Speaker) rechecks(now time.Time) []time.Time {
 	var out []time.Time
 	if !s.looked {
 		out = append(out, s.recheck)
@@ -176,6 +183,9 @@ func (s *Speaker) rechecks() []time.Time {
 	for _, p := range s.lineup() {
 		if c, known := s.passwords[p.Peer.PasswordSecret]; known {
 			out = append(out, c.again)
+		}
+		if bgp.IPv6OverIPv4(p.Peer) {
+			out = append(out, now.Add(bgp.RereadLinks))
 		}
 	}
 	return out
@@ -218,6 +228,7 @@ func (s *Speaker) pass(life context.Context, now time.Time) (why map[string]erro
 	case !there.synced:
 		return why, nil // a kick follows
 	}
+	unread := s.dropIPv6(lineup, now)
 	if err := s.write(ctx, now, lineup, there); err != nil {
 		return why, err
 	}
@@ -225,7 +236,7 @@ func (s *Speaker) pass(life context.Context, now time.Time) (why map[string]erro
 	if idle {
 		s.stopFollowing()
 	}
-	return why, nil
+	return why, unread
 }
 
 // stopFollowing stops following: there is nothing that it could tell. The Node may be

@@ -28,8 +28,7 @@ type Options struct {
 	// Its error is a bgp.NoPasswordError if there is none, as far as is known.
 	Password func(ctx context.Context, secret string) (string, error)
 
-	// LinkAddresses returns the addresses of FRR's host, link by link. nil: those
-	// that this process sees.
+	// LinkAddresses is the Read of bgp.Links.
 	LinkAddresses func() ([][]netip.Prefix, error)
 
 	Log *slog.Logger
@@ -54,17 +53,13 @@ type Speaker struct {
 	report      report
 	lastFailure string // that has been logged
 	passwords   passwords
-	links       [][]netip.Prefix
-	linksRead   time.Time
+	links       bgp.Links
 	noIPv6      map[string]bool // the peers whose session leaves it out, by name
 }
 
 // New returns a Speaker without sessions.
 func New(o Options) *Speaker {
-	if o.LinkAddresses == nil {
-		o.LinkAddresses = bgp.LinkAddresses
-	}
-	s := &Speaker{o: o, roster: roster.New(rules)}
+	s := &Speaker{o: o, links: bgp.Links{Read: o.LinkAddresses}, roster: roster.New(rules)}
 	s.keeper = keeper.New(s.run)
 	s.passwords = passwords{read: o.Password, onRead: s.keeper.Wake, known: map[string]*secret{}}
 	return s
