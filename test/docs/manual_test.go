@@ -37,7 +37,7 @@ func tooWide(page string) []int {
 
 func TestManualIsWrapped(t *testing.T) {
 	for page, text := range pages(t) {
-		if generated.MatchString(text) || filepath.Base(page) == "CHANGELOG.md" {
+		if generated.MatchString(text) {
 			continue
 		}
 		for _, number := range tooWide(text) {
