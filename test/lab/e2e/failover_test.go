@@ -246,7 +246,8 @@ func TestB070APIServerDownChangesNothing(t *testing.T) {
 }
 
 // A short partition of the announcing node from its peers and the API server,
-// with its link up: on return one node owns, and says so again.
+// with its link up: on return one node owns, and says so again. Slow after an outage
+// of the API server, because Kubernetes' own controllers back off for over a minute.
 func TestB065OwnerAnnouncesAgainAfterAPartition(t *testing.T) {
 	atRest(t)
 	_, a, o := serving(t, "b065")
@@ -256,6 +257,9 @@ func TestB065OwnerAnnouncesAgainAfterAPartition(t *testing.T) {
 	time.Sleep(8 * time.Second)
 	healed := time.Now()
 	must(t, cluster.Heal(context.Background(), who))
+	// Until the members meet again, the successor answers alone: the owner gave way.
+	whole(t)
+	time.Sleep(time.Second) // single looks back that far
 	now := single(t, o, healed, healBound)
 
 	eventuallyWithin(t, healBound, now+" to announce after the heal", func(context.Context) error {
@@ -278,7 +282,6 @@ func TestB065OwnerAnnouncesAgainAfterAPartition(t *testing.T) {
 		}
 		return err
 	})
-	whole(t)
 }
 
 func macOf(host string) string {
