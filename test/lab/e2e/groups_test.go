@@ -82,6 +82,7 @@ var groups = map[string][]string{
 		"TestSimulatedDrainIsWhatThenHappens",
 	},
 	"ownership": {
+		"TestOwnerCutFromTheSwitchIsReplaced",
 		"TestOwnership",
 		"TestServiceByFRR",
 	},
