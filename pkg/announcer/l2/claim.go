@@ -3,6 +3,7 @@ package l2
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -329,7 +330,7 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	case state == yielding || state == released:
 		c.take(now) // it came back to us
 		c.burst(now)
-	case c.left != holder{} && !c.defersTo(c.left), c.asking && !c.mustAsk():
+	case c.left != holder{} && !c.defersTo(c.left), c.asking && !c.mustAsk(), c.holderReturned(from):
 		c.take(now)
 		c.burst(now)
 	case from.Returns != to.Returns:
@@ -337,6 +338,13 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	case from.Layer2.GratuitousRefresh != to.Layer2.GratuitousRefresh && c.announces() && c.step == c.steps.refresh():
 		c.schedule(now.Add(c.refreshAfter()))
 	}
+}
+
+// holderReturned tells whether the node that the address is left to has become a
+// member since the announcement before. That node now waits to hear ours.
+func (c *claim) holderReturned(before plan.Announcement) bool {
+	return c.left.node != "" && before.Ask &&
+		slices.Contains(c.want.Members, c.left.node) && !slices.Contains(before.Members, c.left.node)
 }
 
 // drop ends the claim at once.

@@ -204,3 +204,35 @@ func TestWhoGaveWayComesBack(t *testing.T) {
 		})
 	}
 }
+
+// An owner that was cut off stays in doubt for as long as a hand-over lasts. It must
+// not wait that out once its successor is a member again, and must wait until then.
+func TestOwnerInDoubtTakesOverFromASuccessorThatReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDispute(2)
+		defer d.close()
+		owner, successor := d.ranked()
+		owner.claims(t, false)
+		d.pass(time.Minute)
+		owner.want.Members = []string{successor.name}
+		owner.claims(t, true)
+		successor.claims(t, false)
+		d.pass(7 * time.Second)
+		for _, step := range []struct {
+			what    string
+			members []string
+			answers bool
+		}{
+			{"the successor is not lost yet", []string{successor.name}, false},
+			{"it is lost", nil, false},
+			{"another node returns", []string{"n9"}, false},
+			{"the successor returns", []string{"n9", successor.name}, true},
+		} {
+			owner.want.Members = step.members
+			owner.claims(t, true)
+			if answers := len(owner.s.Answering()) > 0; answers != step.answers {
+				t.Errorf("%s: the owner answers: %t", step.what, answers)
+			}
+		}
+	})
+}

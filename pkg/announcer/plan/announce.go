@@ -11,6 +11,12 @@ import "github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
 	peers, ask := peerMACs(s), s.Minority() || s.Isolated
+	var members []string
+	if ask {
+		for i := range s.Members {
+			members = append(members, s.Members[i].Name)
+		}
+	}
 	for _, v := range verdicts {
 		if v.Owner == "" || len(v.Links) == 0 {
 			continue
@@ -21,6 +27,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 			Yield:   v.Owner != s.Node,
 			Returns: s.Returns,
 			Ask:     ask && v.Owner == s.Node,
+			Members: members,
 			Peers:   peers,
 			Layer2:  v.Layer2,
 		})

@@ -276,6 +276,10 @@ type Announcement struct {
 	// when it changes.
 	Returns int
 
+	// Members names the live members while Ask is set. An address that was left to
+	// a node is taken when that node returns as one of them: it hands over.
+	Members []string
+
 	// First: nobody of ours has announced the address before, so a speaker
 	// that detects conflicts asks the wire for it first. False on a take-over
 	// or hand-over, where the one who answers is the old owner.
