@@ -184,7 +184,7 @@ func (a *advertised) startController() {
 func (a *advertised) switchOver() {
 	for i, node := range speakers {
 		a.end(a.old[node])
-		a.router.waitNeighbours(slices.Concat(speakers[:i], speakers[i+1:])...)
+		a.waitWithout(i)
 		_, err := installed.StartAnnouncer(node)
 		must(a.t, err)
 		a.router.waitForwards(a.vip, speakers...)
@@ -205,12 +205,20 @@ func (a *advertised) switchOver() {
 	a.unchanged()
 }
 
+// waitWithout waits until the router has neither a session with one of the speakers'
+// nodes nor a route by it. The kernel's route outlasts the session for a moment.
+func (a *advertised) waitWithout(i int) {
+	others := slices.Concat(speakers[:i], speakers[i+1:])
+	a.router.waitNeighbours(others...)
+	a.router.waitForwards(a.vip, others...)
+}
+
 // goBack replaces the announcers by speakers, one after the other, and ends the
 // controller.
 func (a *advertised) goBack() {
 	for i, node := range speakers {
 		a.end(installed.Announcer(node))
-		a.router.waitNeighbours(slices.Concat(speakers[:i], speakers[i+1:])...)
+		a.waitWithout(i)
 		a.speak(node)
 		a.router.waitForwards(a.vip, speakers...)
 	}
