@@ -54,9 +54,20 @@ func (l *Lab) StartEtcd(context.Context) error {
 func (l *Lab) StopEtcd() error { return l.killOwn(ControlPlane, "etcd") }
 
 // StartAPI starts the API server and returns when it is ready, for which it
-// needs etcd.
+// needs etcd. After an outage it restarts the controller-manager, as the loss of its
+// Lease does in a real cluster. The old one's informers would recover one by one over
+// a minute, and an EndpointSlice that changes meanwhile can stay stale for much longer.
 func (l *Lab) StartAPI(ctx context.Context) error {
-	return l.runAPI(ctx, apiServer{name: "kube-apiserver", port: APIPort, prefix: "/registry", audit: l.auditLog(), client: l.client})
+	err := l.runAPI(ctx, apiServer{name: "kube-apiserver", port: APIPort, prefix: "/registry", audit: l.auditLog(), client: l.client})
+	controllers, started := l.Process(ControlPlane, "kube-controller-manager")
+	if err != nil || !started {
+		return err
+	}
+	if err := controllers.Kill(); err != nil {
+		return err
+	}
+	_, err = l.Restart(controllers)
+	return err
 }
 
 // An apiServer is one of those on the control plane host.

@@ -44,7 +44,9 @@ func TestB071OldOwnerStops(t *testing.T) {
 		if now := single(t, o, time.Now(), healBound); now != pods[1].Node {
 			eventually(t, "the node with the endpoint to announce", func(context.Context) error {
 				if now := single(t, o, time.Now(), healBound); now != pods[1].Node {
-					return fmt.Errorf("%s announces", now)
+					endpoints, err := cluster.Kubectl(bounded(t), "-n", "b071", "get", "endpointslices", "-o", "jsonpath={..endpoints}")
+					must(t, err)
+					return fmt.Errorf("%s announces, and the endpoints are %s", now, endpoints)
 				}
 				return nil
 			})
