@@ -20,14 +20,14 @@ addresses and labels; the others are left alone. For load balancers only:
 --controllers=configuration-controller,gossip-key-controller,service-lb-controller
 and for Nodes only: --controllers=*,-service-lb-controller,-gossip-key-controller
 
-Configuration is one document. It is read from the key config.yaml of the
-ConfigMap ccm-baremetal, and again whenever that changes. A document that is
+The configuration is read from the key config.yaml of the ConfigMap
+ccm-baremetal, and again whenever that changes. A configuration that is
 wrong, or that would take away, move or silence more than a fifth of the addresses
 in use, and more than five, is refused: an event on the ConfigMap says why, and
-the last good one stays in force. The smallest useful document:
+the last good one stays in force. The smallest useful configuration:
 
 %s
-With --cloud-config FILE the document is read from a file instead.
+With --cloud-config FILE the configuration is read from a file instead.
 
 Of several replicas one works; the Lease ccm-baremetal says which. Health,
 metrics and profiles are served by HTTPS on port 10258 (--secure-port; 7959 in
@@ -42,7 +42,7 @@ Examples:
   # outside of a cluster, configured by a file
   ccm-baremetal --kubeconfig admin.conf --cloud-config config.yaml
 
-  # what is wrong with a document, without a cluster
+  # what is wrong with a configuration, without a cluster
   ccm-baremetal check-config config.yaml
 `
 

@@ -105,7 +105,7 @@ func TestARehearsalDoesNotLookBroken(t *testing.T) {
 	for _, args := range [][]string{{"status"}, {"doctor", "--announcer-url", url}} {
 		out, _ := command(t, append(args, "--kubeconfig", kubeconfig)...)
 		for check, want := range map[string]string{
-			"controller": "the controller only observes", "announcers": "only observe", "configuration": "is rehearsed, and no document is in force",
+			"controller": "the controller only observes", "announcers": "only observe", "configuration": "is rehearsed, and no configuration is in force",
 		} {
 			line := regexp.MustCompile(`(?m)^.*\b` + check + ` .*$`).FindString(out)
 			if !strings.Contains(line, "warn ") || !strings.Contains(line, want) {

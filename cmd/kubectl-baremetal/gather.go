@@ -121,7 +121,7 @@ func (g gatherer) accepted(ctx context.Context) (*config.Config, error) {
 	}
 	c, err := config.Load([]byte(text))
 	if err != nil {
-		return nil, fmt.Errorf("read the document in force: %w", err)
+		return nil, fmt.Errorf("read the configuration in force: %w", err)
 	}
 	return &c, nil
 }

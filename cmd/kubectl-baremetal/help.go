@@ -25,7 +25,7 @@ const examples = `  kubectl baremetal status
   kubectl baremetal ui`
 
 const statusHelp = `Show on one screen whether everything is served: who leads, how many announcers
-are ready, which document is in force, how full the pools are, and each Service
+are ready, which configuration is in force, how full the pools are, and each Service
 that is not served, with the reason. Faults of the configuration come first.
 Address conflicts get a line each. It always covers all namespaces.
 
@@ -44,7 +44,7 @@ const poolsHelp = `Show how full the pools are, and which Services wait for an a
   USED     those that Services have
   WAITING  Services that would get one if the pool had room for them
 
-It is worked out from the Services themselves and the document in force, so it
+It is worked out from the Services themselves and the configuration in force, so it
 also works while no controller runs.
 
 Exit code: 0, or 1 if the cluster cannot be read.`
@@ -110,7 +110,7 @@ then it is said how to find out, and nothing is guessed.
   configuration       is what was written in force
   exclude-label       which Nodes carry it, also with an empty value
   gossip              do all announcers see each other
-  same-configuration  do all act on the document in force
+  same-configuration  do all act on the configuration in force
   kube-proxy          IPVS without strictARP answers for every address
   ports               Pods on the host's network that have our ports
   rights              what our accounts may not do, and need

@@ -1,5 +1,5 @@
 # Drains need not wait for ccm-baremetal, and only its port takes connections. (Most
-# network plugins apply no policy to pods in the host's network, as the CCM is here.
+# network plugins apply no policy to pods in the host's network, as the controller is here.
 # They do in manifests/lb-only.)
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -1,5 +1,5 @@
 # manifests/base for a cluster whose Nodes are somebody else's: no right to change
-# a Node, none of the controllers that do. The CCM need not run before the network
+# a Node, none of the controllers that do. The controller need not run before the network
 # plugin then, so it leaves the host's network, and its NetworkPolicy takes effect.
 #
 #   kubectl apply -k manifests/lb-only

@@ -27,7 +27,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: "the configuration document was refused, and an older one is in force"
+      summary: "the configuration was refused, and an older one is in force"
   - alert: CCMBaremetalWithoutLeader
     expr: absent(leader_election_master_status{name="ccm-baremetal"} == 1)
     for: 2m

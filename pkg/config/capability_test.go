@@ -157,7 +157,7 @@ func (c capability) cell(b Backend) string {
 const backendsHead = `<!-- Generated from the source by: go test ./pkg/config -update -->
 # What the BGP backends can do
 
-` + "`bgp.backend`" + ` says what speaks BGP. A document that asks for what its backend cannot do is refused, by ` + "`ccm-baremetal check-config`" + ` too,
+` + "`bgp.backend`" + ` says what speaks BGP. A configuration that asks for what its backend cannot do is refused, by ` + "`ccm-baremetal check-config`" + ` too,
 with the words of this table. Keys are those below ` + "`bgp`" + `, and below ` + "`advertisements[].bgp`" + ` for what is advertised.
 
 | keys | what | embedded | frr | frr-k8s |

@@ -35,12 +35,12 @@ func Unwrap(manifest []byte) (document []byte, before int, err error) {
 	f := &faults{}
 	switch {
 	case len(texts) == 0:
-		f.fail(maps[0].place(), "the ConfigMap has no data under the key %s, where the document would be; its keys are: %s%s",
+		f.fail(maps[0].place(), "the ConfigMap has no data under the key %s, where the configuration would be; its keys are: %s%s",
 			ConfigMapKey, listing(others), ofOthers(maps))
 	case len(texts) > 1:
 		f.fail(texts[1].place(), "a second text under the key %s: the first is in line %d", ConfigMapKey, texts[0].Line)
 	case !texts[0].isText():
-		f.fail(texts[0].place(), "expected the document as text (%s: |), got %s", ConfigMapKey, texts[0].describe())
+		f.fail(texts[0].place(), "expected the configuration as text (%s: |), got %s", ConfigMapKey, texts[0].describe())
 	default:
 		return []byte(texts[0].Value), linesBefore(texts[0]), nil
 	}

@@ -49,17 +49,17 @@ func TestUnwrapSaysWhyThereIsNoDocument(t *testing.T) {
 	mapHead := "apiVersion: v1\nkind: ConfigMap\n"
 	for name, test := range map[string]struct{ manifest, want string }{
 		"other key": {mapHead + "data:\n  config: |\n    a\n  b: c\n",
-			`line 1: the ConfigMap has no data under the key config.yaml, where the document would be; its keys are: "config", "b"`},
+			`line 1: the ConfigMap has no data under the key config.yaml, where the configuration would be; its keys are: "config", "b"`},
 		"of MetalLB": {mapHead + "data:\n  config: |\n    address-pools: []\n",
-			`line 1: the ConfigMap has no data under the key config.yaml, where the document would be; its keys are: "config"; ccm-baremetal import FILE makes a document of ours of it`},
+			`line 1: the ConfigMap has no data under the key config.yaml, where the configuration would be; its keys are: "config"; ccm-baremetal import FILE converts it`},
 		"no data": {mapHead,
-			`line 1: the ConfigMap has no data under the key config.yaml, where the document would be; its keys are: `},
+			`line 1: the ConfigMap has no data under the key config.yaml, where the configuration would be; its keys are: `},
 		"doubled key": {mapHead + "data:\n  config.yaml: a\n  config.yaml: b\n",
 			`line 5: data.config.yaml: a second text under the key config.yaml: the first is in line 4`},
 		"two of them": {mapHead + "data: {config.yaml: a}\n---\n" + mapHead + "data: {config.yaml: b}\n",
 			`line 7: data.config.yaml: a second text under the key config.yaml: the first is in line 3`},
 		"not as text": {mapHead + "data:\n  config.yaml:\n    pools: []\n",
-			`line 5: data.config.yaml: expected the document as text (config.yaml: |), got a mapping`},
+			`line 5: data.config.yaml: expected the configuration as text (config.yaml: |), got a mapping`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := config.Unwrap([]byte(test.manifest))

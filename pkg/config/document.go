@@ -110,7 +110,7 @@ var servicesShape = object(
 		func(s *Services) *[]Dialect { return &s.Compatibility },
 		"Whose Service annotations are understood besides our own. An empty list: nobody's."),
 	field("allowMassChange", boolean(), func(s *Services) *bool { return &s.AllowMassChange },
-		"Accept a document that takes away or moves more than 20 %, and more than 5, of the addresses in use."),
+		"Accept a configuration that takes away or moves more than 20 %, and more than 5, of the addresses in use."),
 	field("reassignInterval", duration(0, time.Hour, "5s"), func(s *Services) *time.Duration { return &s.ReassignInterval },
 		"How long to wait between two Services that `onMismatch: reassign` moves. Until its turn has come, a Service keeps the address that it has."),
 )
@@ -128,7 +128,7 @@ var poolShape = object(
 	field("exclude", addresses("[192.0.2.20]", listRules{}), func(p *poolDoc) *itemList { return &p.exclude },
 		"Addresses of the pool that are not given out. Another pool may have them."),
 	field("priority", integer(math.MinInt32, math.MaxInt32, "10"), func(p *poolDoc) *int { return &p.Priority },
-		"Pools with a higher priority are tried first, those with the same in the order of the document."),
+		"Pools with a higher priority are tried first, those with the same in the order of the configuration."),
 	field("autoAssign", boolean(), func(p *poolDoc) *bool { return &p.AutoAssign },
 		"Give addresses also to Services that do not ask for this pool or for one of its addresses."),
 	field("state", oneOf(Active, Draining, Disabled), func(p *poolDoc) *PoolState { return &p.State },

@@ -47,7 +47,7 @@ func (d *decoder) foreign(root node) bool {
 		case child.name == "address-pools":
 			d.fail(key, "is a key of MetalLB's old ConfigMap%s", toImport)
 		case child.name == "apiVersion" && text:
-			d.fail(key, "%s is no document of ours: this release reads %s%s", quote(child.Value), APIVersion, remedy(root, child.Value))
+			d.fail(key, "%s is no configuration of ours: this release reads %s%s", quote(child.Value), APIVersion, remedy(root, child.Value))
 		default:
 			continue
 		}
@@ -57,7 +57,7 @@ func (d *decoder) foreign(root node) bool {
 }
 
 // toImport says what to do with the configuration of another product.
-const toImport = "; ccm-baremetal import FILE makes a document of ours of it"
+const toImport = "; ccm-baremetal import FILE converts it"
 
 // products are the ends of the API groups whose objects import reads.
 var products = regexp.MustCompile(`(^|\.)(metallb\.io|cilium\.io|purelb\.io)/`)
@@ -68,7 +68,7 @@ func remedy(root node, apiVersion string) string {
 	case products.MatchString(apiVersion):
 		return toImport
 	case scalarUnder(root.Node, "kind") == "ConfigMap":
-		return "; this is a ConfigMap: the document is the text under its key " + ConfigMapKey
+		return "; this is a ConfigMap: the configuration is the text under its key " + ConfigMapKey
 	}
 	return ""
 }

@@ -284,7 +284,7 @@ func TestWhatSaysNothingBesideTheDocumentDoesNoHarm(t *testing.T) {
 func TestEmptyDocumentIsAnsweredWithTheSmallest(t *testing.T) {
 	for _, document := range []string{"", "\n\n", "# nothing yet\n", "---\n", "\ufeff", "null\n", "~", "  \r\n"} {
 		faults := faultsOf(t, document)
-		if len(faults) != 1 || !strings.HasPrefix(faults[0].Message, "the document is empty") ||
+		if len(faults) != 1 || !strings.HasPrefix(faults[0].Message, "the configuration is empty") ||
 			!strings.Contains(faults[0].Message, config.Smallest) {
 			t.Errorf("%q: got %v", document, faults)
 		}

@@ -20,7 +20,7 @@ const MostBytes = 1 << 20
 // none. Empty ones do not count: tools that join files leave a marker behind.
 func (d *decoder) parse(document []byte) (node, bool) {
 	if len(document) > MostBytes {
-		d.fail(place{line: 1}, "the document has %d bytes: at most %d are read, which is what a ConfigMap can hold", len(document), MostBytes)
+		d.fail(place{line: 1}, "the configuration has %d bytes: at most %d are read, which is what a ConfigMap can hold", len(document), MostBytes)
 		return node{}, false
 	}
 	lines := &lineReader{text: readable(document)}
@@ -31,7 +31,7 @@ func (d *decoder) parse(document []byte) (node, bool) {
 		err := yamls.Decode(&root)
 		switch {
 		case errors.Is(err, io.EOF) && found.Node == nil:
-			d.fail(place{line: 1}, "the document is empty; the smallest useful one is:\n%s", Smallest)
+			d.fail(place{line: 1}, "the configuration is empty; the smallest useful one is:\n%s", Smallest)
 			return node{}, false
 		case errors.Is(err, io.EOF):
 			return found, true

@@ -198,7 +198,7 @@ func (d *decoder) unknown(key *yaml.Node, s spec) (suggestion, why string) {
 		return suggestion, fmt.Sprintf("; did you mean %q?", suggestion)
 	}
 	if owner, found := d.root.find(key.Value, ""); found {
-		return "", "; it is a key of " + cmp.Or(owner, "the document itself")
+		return "", "; it is a key of " + cmp.Or(owner, "the configuration itself")
 	}
 	return "", "; known here: " + strings.Join(names, ", ")
 }

@@ -95,7 +95,7 @@ func configuration(f Facts) Check {
 
 func inForce(hash string) string {
 	if hash == "" {
-		return "no document is in force"
+		return "no configuration is in force"
 	}
 	return "hash " + hash + " is in force"
 }
@@ -191,7 +191,7 @@ func sameConfig(f Facts) Check {
 	const name = "same-configuration"
 	wanted := f.acted()
 	if f.Config.Why != "" || wanted == "" {
-		return unknown(name, "the document in force is not known", "")
+		return unknown(name, "the configuration in force is not known", "")
 	}
 	i := slices.IndexFunc(f.Views, func(v View) bool { return v.Why == "" })
 	if i < 0 {
@@ -205,7 +205,7 @@ func sameConfig(f Facts) Check {
 	}
 	slices.Sort(differ)
 	if len(differ) > 0 {
-		return Check{name, Warn, "other documents are used by " + strings.Join(differ, ", "), "a moment after an edit that is right; else look whether these announcers reach the API server"}
+		return Check{name, Warn, "other configurations are used by " + strings.Join(differ, ", "), "a moment after an edit that is right; else look whether these announcers reach the API server"}
 	}
 	return Check{name, OK, "all announcers act on " + wanted, ""}
 }

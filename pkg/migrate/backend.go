@@ -116,7 +116,7 @@ func (im *importer) chooseBackend() {
 		im.backend = config.FRR
 	}
 	if message := im.whyBackend(strings.Join(needs, ", ")); message != "" {
-		im.note(Remark{Path: "the new document: bgp.backend", Message: message})
+		im.note(Remark{Path: "the new configuration: bgp.backend", Message: message})
 	}
 	im.passwords()
 }
@@ -130,7 +130,7 @@ func (im *importer) whyBackend(needs string) string {
 		return "frr-k8s, for " + needs + ": the announcer's own BGP cannot do that, and the cluster runs frr-k8s. It takes manifests/bgp-frr-k8s in the place of manifests/base (chart: bgp.frrK8s.enabled); " +
 			"and frr-k8s has to stay: if it came with MetalLB's chart it goes with that, so install it by itself then"
 	case im.backend == config.FRR && im.mode == modeNative:
-		return "frr, for " + needs + ": neither the announcer's own BGP nor MetalLB's, with which its speakers run, can do that. Take it out of the document to do without, as now." + own
+		return "frr, for " + needs + ": neither the announcer's own BGP nor MetalLB's, with which its speakers run, can do that. Take it out of the configuration to do without, as now." + own
 	case im.backend == config.FRR && im.mode == modeFRR:
 		return "frr, for " + needs + ": the announcer's own BGP cannot do that, and MetalLB runs an FRR beside its speakers too." + own
 	case im.backend == config.FRR && !im.metallbSpeaks():
@@ -163,7 +163,7 @@ func (im *importer) passwords() {
 	for _, p := range im.peers {
 		switch r := p.password; {
 		case p.plain:
-			r.Message = "a password is not written into a document: put it into the Secret " + p.PasswordSecret + " beside " + by + ", under the key password" + form
+			r.Message = "a password is not written into a configuration: put it into the Secret " + p.PasswordSecret + " beside " + by + ", under the key password" + form
 			im.lose(r)
 		case p.PasswordSecret != "":
 			r.Message = "the Secret " + p.PasswordSecret + " is read in the namespace of " + by + ": copy it there" + form

@@ -40,7 +40,7 @@ func (im *importer) ciliumPool(o *object) {
 	case edge == "No":
 		p.Exclude = spec.ends("allowFirstLastIPs", cidrs)
 	case edge == "" && len(cidrs) > 0:
-		spec.note("allowFirstLastIPs", "not said: Cilium gives out the first and last addresses of a CIDR since 1.16, and not before. The document has them; if your version is older and they must not be used, list them under exclude")
+		spec.note("allowFirstLastIPs", "not said: Cilium gives out the first and last addresses of a CIDR since 1.16, and not before. The configuration has them; if your version is older and they must not be used, list them under exclude")
 	}
 	if spec.boolean("disabled", false) {
 		p.State = "draining"
@@ -167,7 +167,7 @@ func (im *importer) ciliumSelected(o *object, key, selector string, a *advertise
 	own, namespaces, name := splitSelector(selector)
 	a.ServiceSelector = oneOf(own)
 	if name != "" {
-		o.lose(key, "%s: the source announces only that Service by it; the document does not look at names: give it a label, and write that into serviceSelector", name)
+		o.lose(key, "%s: the source announces only that Service by it; the configuration does not look at names: give it a label, and write that into serviceSelector", name)
 	}
 	if len(namespaces.names) == 0 && namespaces.selector == "" {
 		return
@@ -178,7 +178,7 @@ func (im *importer) ciliumSelected(o *object, key, selector string, a *advertise
 		return
 	}
 	which := cmp.Or(strings.Join(namespaces.names, ", "), namespaces.selector)
-	o.lose(key, "the source announces only Services of some namespaces by it (%s), and the document those of all: give these namespaces a pool of their own (pools[].namespaces), and name that in the pools of the advertisement", which)
+	o.lose(key, "the source announces only Services of some namespaces by it (%s), and the configuration those of all: give these namespaces a pool of their own (pools[].namespaces), and name that in the pools of the advertisement", which)
 }
 
 // dividedBy returns the pools of Cilium that are for some of the namespaces

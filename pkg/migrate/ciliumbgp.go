@@ -217,7 +217,7 @@ func (o *object) ciliumRouter(p *peer) {
 	}
 	if p.ASN == uint64(0) {
 		p.ASN = string(config.External)
-		o.lose("peerASN", "the source takes any AS number, and the document any but our own: write internal if it is ours")
+		o.lose("peerASN", "the source takes any AS number, and the configuration any but our own: write internal if it is ours")
 	}
 }
 

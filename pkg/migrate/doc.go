@@ -101,7 +101,7 @@ func Import(sources []Source) (Result, error) {
 	im.echoes()
 	im.chooseBackend()
 	if len(im.faults) == 0 && len(im.pools) == 0 {
-		im.fault(Remark{Message: "no pool of addresses was found that can be carried over: there is nothing to make a document of"})
+		im.fault(Remark{Message: "no pool of addresses was found that can be carried over: there is nothing to convert"})
 		im.faults = append(im.faults, few(im.empty)...)
 	} else {
 		im.notes = append(im.notes, few(im.empty)...)
@@ -111,7 +111,7 @@ func Import(sources []Source) (Result, error) {
 	}
 	text, made, err := im.document()
 	if err != nil {
-		return Result{}, Faults{{Message: "write the document: " + err.Error()}}
+		return Result{}, Faults{{Message: "write the configuration: " + err.Error()}}
 	}
 	im.wishes()
 	if len(im.faults) > 0 {
@@ -150,7 +150,7 @@ func (im *importer) noteUnroutedFamilies(c config.Config) {
 		for _, p := range c.Pools {
 			for _, f := range []config.Family{config.IPv4, config.IPv6} {
 				if (len(a.Pools) == 0 || slices.Contains(a.Pools, p.Name)) && p.Size(f) > 0 && !carried[f] {
-					im.note(Remark{Path: "the new document: pool " + p.Name, Message: fmt.Sprintf(
+					im.note(Remark{Path: "the new configuration: pool " + p.Name, Message: fmt.Sprintf(
 						"no session of the advertisement %s carries %s, so its %s addresses are not advertised by it: add families: [IPv4, IPv6] to a peer whose router takes both", a.Name, f, f)})
 				}
 			}

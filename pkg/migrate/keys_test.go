@@ -195,13 +195,13 @@ func (k key) wrong(without, with Result) string {
 	case k.fate == lost && !said:
 		return "no loss"
 	case k.fate == needless && string(without.Document) != string(with.Document):
-		return "the document changes"
+		return "the configuration changes"
 	case k.fate == needless && len(with.Losses) > len(without.Losses):
 		return "a loss"
 	case k.gives != "" && !strings.Contains(string(with.Document), k.gives):
-		return "not in the document: " + k.gives
+		return "not in the configuration: " + k.gives
 	case k.gives != "" && strings.Contains(string(without.Document), k.gives):
-		return "in the document without it too: " + k.gives
+		return "in the configuration without it too: " + k.gives
 	}
 	return ""
 }
@@ -260,7 +260,7 @@ func (k key) example() string {
 const keysHead = `<!-- Generated from the source by: go test ./pkg/migrate -update -->
 # What becomes of the keys of other products
 
-` + "`ccm-baremetal import`" + ` knows these keys. One that is *lost* is not in the new document: the report says
+` + "`ccm-baremetal import`" + ` knows these keys. One that is *lost* is not in the new configuration: the report says
 where it stands and what to do, and the exit code is 3. One that is *needless* takes nothing here. Any
 other key is unknown: a loss, with the known one that is nearest. [Moving here](../migrate.md) has the steps.
 

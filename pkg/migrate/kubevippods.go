@@ -86,7 +86,7 @@ func (im *importer) kubeVIPAnnounces(data *object, how kubeVIPMode, links map[st
 	if how.env == nil {
 		how.layer2 = true
 		data.note("", "how kube-vip announces is not in its ConfigMap but in the environment of its pods, which were not read. "+
-			"The document announces by layer 2 from all nodes: give the file of its DaemonSet or static pod too")
+			"The configuration announces by layer 2 from all nodes: give the file of its DaemonSet or static pod too")
 	}
 	from := data
 	if how.env != nil {

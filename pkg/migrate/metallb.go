@@ -284,7 +284,7 @@ func (im *importer) peersCalled(o *object, key string) []string {
 	for _, name := range o.words(key) {
 		i := slices.IndexFunc(im.peers, func(p peer) bool { return p.old == name })
 		if i < 0 {
-			o.note(key, "there is no peer %q: the source ignores that name, and so does the document", name)
+			o.note(key, "there is no peer %q: the source ignores that name, and so does the configuration", name)
 			continue
 		}
 		out = append(out, im.peers[i].Name)
@@ -307,7 +307,7 @@ func (im *importer) chosen(spec *object, a *advertisement) {
 	}
 	for _, name := range names {
 		if !slices.Contains(a.Pools, name) {
-			spec.note("ipAddressPools", "there is no pool %q in what was read: the source ignores that name, and so does the document", name)
+			spec.note("ipAddressPools", "there is no pool %q in what was read: the source ignores that name, and so does the configuration", name)
 		}
 	}
 	if len(a.Pools) == 0 && !a.every {

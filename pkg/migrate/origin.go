@@ -44,12 +44,12 @@ func (w written) origin(list string, i int) *object {
 func (w written) trace(path, message string) Remark {
 	m := part.FindStringSubmatch(path)
 	if m == nil {
-		return Remark{Path: "the new document: " + path, Message: w.rename(message)}
+		return Remark{Path: "the new configuration: " + path, Message: w.rename(message)}
 	}
 	i, _ := strconv.Atoi(m[2])
 	from := w.origin(m[1], i)
 	if from == nil {
-		return Remark{Path: "the new document: " + path, Message: w.rename(message)}
+		return Remark{Path: "the new configuration: " + path, Message: w.rename(message)}
 	}
 	r, _ := from.cause(m[1] + "[]" + m[3])
 	r.Message = w.rename(message)
@@ -92,7 +92,7 @@ func (o *object) cause(here string) (Remark, bool) {
 func (w written) rejected(err error) Faults {
 	var errs config.Errors
 	if !errors.As(err, &errs) {
-		return Faults{{Path: "the new document", Message: err.Error()}}
+		return Faults{{Path: "the new configuration", Message: err.Error()}}
 	}
 	var out Faults
 	for _, e := range errs {

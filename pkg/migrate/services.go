@@ -55,7 +55,7 @@ func (im *importer) holds(o *object) {
 	for _, i := range o.object("status").object("loadBalancer").items("ingress") {
 		address, err := netip.ParseAddr(i.text("ip"))
 		if err == nil && !slices.ContainsFunc(im.pools, func(p pool) bool { return p.has(address) }) {
-			o.lose("status", "has the address %s, which is in no pool of the document: it will be left alone and not announced", address)
+			o.lose("status", "has the address %s, which is in no pool of the configuration: it will be left alone and not announced", address)
 		}
 	}
 }

@@ -72,8 +72,8 @@ func (im *importer) checkPools(service *object, s wish.Said) {
 	switch {
 	case len(missing) == 0:
 	case len(missing) == len(names):
-		service.lose(place, "the document has no pool %s: %s", quoted(missing), unfulfilled)
+		service.lose(place, "the configuration has no pool %s: %s", quoted(missing), unfulfilled)
 	default:
-		service.note(place, "the document has no pool %s; an address of the others is given", quoted(missing))
+		service.note(place, "the configuration has no pool %s; an address of the others is given", quoted(missing))
 	}
 }

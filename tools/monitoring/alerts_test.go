@@ -44,8 +44,8 @@ var scenes = []scene{
 		ccm_baremetal_services_waiting{reason="PoolExhausted"} 2x90`, []string{"2 Services do not have what they ask for: PoolExhausted"}},
 	{"Services waited for a moment", "CCMBaremetalServicesWaiting", `
 		ccm_baremetal_services_waiting{reason="PoolExhausted"} 0x82 2x5`, nil},
-	{"a document was refused", "CCMBaremetalConfigurationStale", `
-		ccm_baremetal_config_stale{instance="a"} 1x90`, []string{"the configuration document was refused, and an older one is in force"}},
+	{"a configuration was refused", "CCMBaremetalConfigurationStale", `
+		ccm_baremetal_config_stale{instance="a"} 1x90`, []string{"the configuration was refused, and an older one is in force"}},
 	{"it was mended", "CCMBaremetalConfigurationStale", `
 		ccm_baremetal_config_stale{instance="a"} 1x80 0x9`, nil},
 	{"two that do not lead", "CCMBaremetalWithoutLeader", `

@@ -112,6 +112,6 @@ spec:
       - name: record # the node's own record of its starts, stops and deaths: it outlives pods
         hostPath: {path: /var/lib/ccm-baremetal, type: DirectoryOrCreate}
       {{- if .Values.observeOnly }}
-      - name: config # as it was written: a CCM that observes stores none that it has accepted
+      - name: config # as it was written: a controller that observes stores none that it has accepted
         configMap: {name: ccm-baremetal}
       {{- end }}

@@ -61,14 +61,14 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [ccm-baremetal, ccm-baremetal-accepted] # the user's document, and the one in force
+  resourceNames: [ccm-baremetal, ccm-baremetal-accepted] # the user's configuration, and the one in force
   verbs: [get, list, watch]
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [ccm-baremetal-accepted]
   verbs: [update]
 - apiGroups: [""]
-  resources: [configmaps, secrets] # the document in force and the gossip key, when absent; create cannot be limited by name
+  resources: [configmaps, secrets] # the configuration in force and the gossip key, when absent; create cannot be limited by name
   verbs: [create]
 - apiGroups: [apps]
   resources: [daemonsets]

@@ -1,6 +1,6 @@
 # manifests/base as a rehearsal: both programs decide and say what they would do,
-# and announce and write nothing. The announcers read the document that you have
-# written, because the CCM stores none that it has accepted. docs/migrate.md has
+# and announce and write nothing. The announcers read the configuration that you have
+# written, because the controller stores none that it has accepted. docs/migrate.md has
 # the steps before and after.
 #
 #   kubectl apply -k manifests/example/observe

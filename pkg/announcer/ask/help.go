@@ -37,7 +37,7 @@ What is asked: ASKED.
 
 A member is active; or passive, draining, settling or stale, or says why it is
 unfit. OWNS counts the addresses that it announces by layer 2, CONFIG is the hash
-of the document that it acts on.
+of the configuration that it acts on.
 
 Exit code: 0, or 1 if the announcer cannot be asked.`
 

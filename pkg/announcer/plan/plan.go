@@ -208,7 +208,7 @@ const (
 	Owner           Reason = "Owner"           // this node announces it
 	NotOwner        Reason = "NotOwner"        // another candidate ranks before this node
 	NotCandidate    Reason = "NotCandidate"    // another node announces it, this one could not: see Excluded
-	NotAllocated    Reason = "NotAllocated"    // the CCM has not confirmed the address
+	NotAllocated    Reason = "NotAllocated"    // the controller has not confirmed the address
 	Deleting        Reason = "Deleting"        // the Service is being deleted
 	NodeAddress     Reason = "NodeAddress"     // it is an address of a Node or of the API server
 	SpecialPurpose  Reason = "SpecialPurpose"  // loopback, multicast, link-local and the like

@@ -38,11 +38,11 @@ const (
 // annotationRefused is, on the accepted ConfigMap, the hash of the user's
 // document if that was refused because it would change too much. Changing it is
 // an API change.
-const annotationRefused = "ccm-baremetal.io/refused" // the hash of a document that was refused because it would change too much
+const annotationRefused = "ccm-baremetal.io/refused" // the hash of a configuration that was refused because it would change too much
 
 // Reasons of events on the user's ConfigMap. Changing one is an API change.
 const (
-	reasonAccepted = "ConfigurationAccepted" // the document is in force
+	reasonAccepted = "ConfigurationAccepted" // the configuration is in force
 	reasonRefused  = "ConfigurationRefused"  // it is not, and the message says why
 )
 
@@ -68,7 +68,7 @@ var _ Source = (*ConfigMap)(nil)
 
 // Missing names the ConfigMap to create.
 func (m *ConfigMap) Missing() string {
-	return fmt.Sprintf("no configuration: there is no valid document in ConfigMap %s/%s, key %s", m.Namespace, UserConfigMap, config.ConfigMapKey)
+	return fmt.Sprintf("no configuration: there is no valid one in ConfigMap %s/%s, key %s", m.Namespace, UserConfigMap, config.ConfigMapKey)
 }
 
 // Run follows both ConfigMaps: the user's for what is wanted, the accepted one
@@ -188,7 +188,7 @@ func (f *follower) resume() {
 	document := []byte(f.accepted.Data[config.ConfigMapKey])
 	c, err := config.Load(document)
 	if err != nil {
-		f.keeper.log.Warn("the accepted document cannot be read, only a new one can help", "configmap", AcceptedConfigMap, "err", err)
+		f.keeper.log.Warn("the accepted configuration cannot be read, only a new one can help", "configmap", AcceptedConfigMap, "err", err)
 		return
 	}
 	f.keeper.resume(c, document)
@@ -269,7 +269,7 @@ func (f *follower) store(ctx context.Context, document []byte) error {
 		return nil // who only observes stores nothing, and goes on as if it had
 	}
 	if err != nil {
-		return fmt.Errorf("store the accepted document in configmap %s: %w", AcceptedConfigMap, err)
+		return fmt.Errorf("store the accepted configuration in configmap %s: %w", AcceptedConfigMap, err)
 	}
 	return nil
 }

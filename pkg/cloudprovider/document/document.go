@@ -147,7 +147,7 @@ func (k *Keeper) judge(ctx context.Context, document []byte) (config.Config, err
 	}
 	lost, inUse, err := k.target.Impact(ctx, c)
 	if err != nil {
-		return config.Config{}, fmt.Errorf("judge the document: %w", err)
+		return config.Config{}, fmt.Errorf("judge the configuration: %w", err)
 	}
 	if err := MassChange(lost, inUse, c.Services.AllowMassChange); err != nil {
 		return config.Config{}, &Refusal{Err: err, Hash: c.Hash}
@@ -206,7 +206,7 @@ func (k *Keeper) fresh() {
 	k.stale = false
 	k.mu.Unlock()
 	if was {
-		k.log.Info("the document in force is the one that is wanted again")
+		k.log.Info("the configuration in force is the one that is wanted again")
 	}
 }
 
@@ -216,5 +216,5 @@ func (k *Keeper) refused(err error) {
 	k.stale = true
 	hash := k.hash
 	k.mu.Unlock()
-	k.log.Warn("document refused, the last good one stays in force", "in force", hash, "err", err)
+	k.log.Warn("configuration refused, the last good one stays in force", "in force", hash, "err", err)
 }

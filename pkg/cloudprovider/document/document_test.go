@@ -206,7 +206,7 @@ func storedWrites(c *fake.Clientset) int {
 func TestB002RefusedDocumentLeavesTheLastGoodOneInForce(t *testing.T) {
 	c := newClient(configMap(UserConfigMap, doc("default", "gold")))
 	r := start(t, c, &target{})
-	eventually(t, "the first document is in force", func() bool { return r.target.last() == "default+gold" && stored(c) != "" })
+	eventually(t, "the first configuration is in force", func() bool { return r.target.last() == "default+gold" && stored(c) != "" })
 
 	write(t, c, configMap(UserConfigMap, doc("default", "gold", "default")))
 	eventually(t, "the refusal is told", func() bool { return len(r.events.With("Warning ConfigurationRefused kube-system/"+UserConfigMap)) == 1 })
@@ -471,7 +471,7 @@ func TestWithoutAnyDocumentItWaitsAndIsNotReady(t *testing.T) {
 		return len(told) == 1 && strings.Contains(told[0], "there is no key config.yaml")
 	})
 	write(t, c, configMap(UserConfigMap, doc("a")))
-	eventually(t, "a document ends the wait", func() bool { return r.HealthChecker().Check(nil) == nil })
+	eventually(t, "a configuration ends the wait", func() bool { return r.HealthChecker().Check(nil) == nil })
 }
 
 func TestDocumentThatCannotBeStoredIsNotInForceYet(t *testing.T) {
@@ -538,7 +538,7 @@ func TestFreshInstallationAsksForTheUsersConfigMap(t *testing.T) {
 	source := &ConfigMap{Client: newClient(), Namespace: "kube-system", Events: &events.Recorder{}}
 	follow(t, NewKeeper(source, &target{}, slog.New(slog.NewTextHandler(&log, nil))))
 	eventually(t, "it says what it waits for", func() bool { return log.String() != "" })
-	if got := log.String(); !strings.Contains(got, "no valid document in ConfigMap kube-system/ccm-baremetal,") || strings.Contains(got, AcceptedConfigMap) {
+	if got := log.String(); !strings.Contains(got, "no valid one in ConfigMap kube-system/ccm-baremetal,") || strings.Contains(got, AcceptedConfigMap) {
 		t.Error(got)
 	}
 }

@@ -22,7 +22,7 @@ var _ Source = (*File)(nil)
 
 // Missing names the file.
 func (f *File) Missing() string {
-	return fmt.Sprintf("no configuration: there is no valid document in %s", f.Path)
+	return fmt.Sprintf("no configuration: there is no valid one in %s", f.Path)
 }
 
 // Run reads the file again and again.

@@ -12,12 +12,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const info = `# HELP ccm_baremetal_config_info [ALPHA] Hash of the document in force; absent without one.
+const info = `# HELP ccm_baremetal_config_info [ALPHA] Hash of the configuration in force; absent without one.
 # TYPE ccm_baremetal_config_info gauge
 ccm_baremetal_config_info{hash="0123456789ab"} 1
 `
 
-const stale = `# HELP ccm_baremetal_config_stale [ALPHA] Whether the document that is wanted was refused, and an older one is in force.
+const stale = `# HELP ccm_baremetal_config_stale [ALPHA] Whether the configuration that is wanted was refused, and an older one is in force.
 # TYPE ccm_baremetal_config_stale gauge
 ccm_baremetal_config_stale `
 

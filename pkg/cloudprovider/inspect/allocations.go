@@ -18,7 +18,7 @@ import (
 
 const allocationsHelp = `Show the pools of a cluster, who has their addresses, and who waits for one.
 
-It is worked out from the Services themselves and the document in force, by the
+It is worked out from the Services themselves and the configuration in force, by the
 same code as in the controller. So it also works while no controller runs; and
 it only reads.
 
@@ -48,7 +48,7 @@ Lists are never null. An address in no pool has "" for its pool; since is when i
 was given, for those who wait when the Service was created; sizes stop at
 9223372036854775807.
 
-Exit code: 0, or 1 if the cluster or the document in force cannot be read, 2 if
+Exit code: 0, or 1 if the cluster or the configuration in force cannot be read, 2 if
 the command line makes no sense.`
 
 const allocationsExamples = `  # what is left
@@ -92,7 +92,7 @@ func NewAllocationsCommand(o Options) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", "", "json or wide")
-	cmd.Flags().StringVar(&file, "cloud-config", "", "the document in force is this file, as for a controller with that flag")
+	cmd.Flags().StringVar(&file, "cloud-config", "", "the configuration in force is this file, as for a controller with that flag")
 	reach.AddFlags(cmd.Flags())
 	return Quiet(cmd)
 }
@@ -151,7 +151,7 @@ type Waiting struct {
 }
 
 // ErrNotInForce says that a cluster has no document in force.
-var ErrNotInForce = errors.New("no document is in force")
+var ErrNotInForce = errors.New("no configuration is in force")
 
 // ReadAllocations reads a cluster. The error is ErrNotInForce if no document
 // is in force.
@@ -176,7 +176,7 @@ func ReadOffered(ctx context.Context, client kubernetes.Interface, namespace str
 	}
 	c, err := config.Load([]byte(m.Data[config.ConfigMapKey]))
 	if err != nil {
-		return Allocations{}, fmt.Errorf("read the document in configmap %s/%s: %w", namespace, document.UserConfigMap, err)
+		return Allocations{}, fmt.Errorf("read the configuration in configmap %s/%s: %w", namespace, document.UserConfigMap, err)
 	}
 	return readAllocations(ctx, client, c)
 }

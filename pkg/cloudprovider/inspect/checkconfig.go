@@ -48,29 +48,29 @@ func ExitCode(err error) int {
 	}
 }
 
-const checkConfigHelp = `Check configuration documents, with --cluster also what they would do to Services.
+const checkConfigHelp = `Check configurations, with --cluster also what they would do to Services.
 
-Each FILE is a document, or a manifest with a ConfigMap that holds one under the
-key config.yaml; - is the standard input. All faults are shown at once, one
-a line:
+Each FILE is a configuration, or a manifest with a ConfigMap that holds one under
+the key config.yaml; - is the standard input. All faults are shown at once, one a
+line:
 
   FILE:LINE: path: what is wrong and what would be right
 
-A document without faults is followed by its pools with the number of addresses
-in each family, its advertisements and peers, and warnings about what is allowed and yet
-may not be meant. The hash is that which every process reports for the document
-that it uses.
+A configuration without faults is followed by its pools with the number of
+addresses in each family, its advertisements and peers, and warnings about what is
+allowed and yet may not be meant. The hash is that which every process reports for
+the configuration that it uses.
 
-Without --cluster nothing is read from a cluster. With it, each document is
+Without --cluster nothing is read from a cluster. With it, each configuration is
 compared with the one in force there, and it is said which Services would lose
 their address, get another one, or keep one that no Node is selected to announce;
-whether the controller would refuse the document because it changes too much (more
-than 20 %, and more than 5, of the addresses in use, without
+whether the controller would refuse the configuration because it changes too much
+(more than 20 %, and more than 5, of the addresses in use, without
 services.allowMassChange); and which addresses would be announced by no Node,
 newly or still. Nothing is ever written.
 
-Exit code: 0 if all documents are right, 1 if one has faults, 2 if a file or the
-cluster cannot be read or the command line makes no sense, 3 if the controller
+Exit code: 0 if all configurations are right, 1 if one has faults, 2 if a file or
+the cluster cannot be read or the command line makes no sense, 3 if the controller
 would refuse one. Of several the gravest: 2, then 1, then 3.
 
 With -o json the result is one object:
@@ -89,14 +89,14 @@ With -o json the result is one object:
       "silent":  [{"service": "shop/db", "address": "192.0.2.9", "fate": "Unannounced",
                    "to": "", "message": "..."}]}}]}
 
-Lists are never null; a document with faults has neither pools nor
-advertisements nor peers; no pools in an advertisement means all; line 0 means not known;
-numbers of addresses stop at 9223372036854775807. A file that cannot be read
-has the reason as its only fault. There is an impact with --cluster only, for a
-document without faults; its fates are Lost, Moved and Unannounced; inUse and
-affected count addresses; refused is why the controller would refuse the document;
-inForce is "" if there is no document in force, and then the Services themselves
-say what they were given.`
+Lists are never null; a configuration with faults has neither pools nor
+advertisements nor peers; no pools in an advertisement means all; line 0 means not
+known; numbers of addresses stop at 9223372036854775807. A file that cannot be
+read has the reason as its only fault. There is an impact with --cluster only, for
+a configuration without faults; its fates are Lost, Moved and Unannounced; inUse
+and affected count addresses; refused is why the controller would refuse the
+configuration; inForce is "" if there is no configuration in force, and then the
+Services themselves say what they were given.`
 
 const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
   PROGRAM check-config deploy/ccm-baremetal/configmap.yaml
@@ -121,7 +121,7 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 	var schema, cluster bool
 	cmd := &cobra.Command{
 		Use:     "check-config FILE...",
-		Short:   "Check configuration documents, and what they would do to a cluster",
+		Short:   "Check configurations, and what they would do to a cluster",
 		Long:    o.withProgram(checkConfigHelp),
 		Example: o.withProgram(checkConfigExamples),
 		Args: func(_ *cobra.Command, args []string) error {
@@ -151,9 +151,9 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", "text", "text or json")
-	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the document and check nothing")
-	cmd.Flags().BoolVar(&cluster, "cluster", false, "say what each document would do to the Services of a cluster")
-	cmd.Flags().StringVar(&inForce, "cloud-config", "", "with --cluster: the document in force is this file, as for a controller with that flag")
+	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the configuration and check nothing")
+	cmd.Flags().BoolVar(&cluster, "cluster", false, "say what each configuration would do to the Services of a cluster")
+	cmd.Flags().StringVar(&inForce, "cloud-config", "", "with --cluster: the configuration in force is this file, as for a controller with that flag")
 	reach.AddFlags(cmd.Flags())
 	return Quiet(cmd)
 }
@@ -249,7 +249,7 @@ func checkConfig(cmd *cobra.Command, names []string, judge func(*checkedFile), s
 	case faulty > 0:
 		return ExitError{exitFaults, fmt.Errorf("faults: %d, in %d of %d files", faults, faulty, len(files))}
 	case refused > 0:
-		return ExitError{exitRefused, fmt.Errorf("documents that the controller would refuse: %d of %d", refused, len(files))}
+		return ExitError{exitRefused, fmt.Errorf("configurations that the controller would refuse: %d of %d", refused, len(files))}
 	}
 	return nil
 }

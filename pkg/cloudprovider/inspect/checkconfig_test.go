@@ -162,7 +162,7 @@ func TestCheckConfigUnderstandsConfigMapsWithTheLinesOfTheFile(t *testing.T) {
 		t.Errorf("exit code %d\ngot  %swant %s", r.code, r.stdout, want)
 	}
 	r = checkConfigRun(t, "apiVersion: v1\nkind: ConfigMap\ndata: {config: a}\n", "-")
-	want = "-:1: the ConfigMap has no data under the key config.yaml, where the document would be; its keys are: \"config\"\n"
+	want = "-:1: the ConfigMap has no data under the key config.yaml, where the configuration would be; its keys are: \"config\"\n"
 	if r.stdout != want || r.code != 1 {
 		t.Errorf("exit code %d\ngot  %swant %s", r.code, r.stdout, want)
 	}

@@ -107,7 +107,7 @@ func InForce(ctx context.Context, client kubernetes.Interface, namespace, file s
 func loaded(text []byte, where string) (*config.Config, error) {
 	c, err := config.Load(text)
 	if err != nil {
-		return nil, fmt.Errorf("read the document in force out of %s: %w", where, err)
+		return nil, fmt.Errorf("read the configuration in force out of %s: %w", where, err)
 	}
 	return &c, nil
 }

@@ -94,7 +94,7 @@ func (i impact) write(w io.Writer, file string) {
 			fmt.Fprintf(w, "%s: warning: %s; that is so already\n", file, e.Message)
 		}
 	}
-	compared := "the document in force"
+	compared := "the configuration in force"
 	if i.InForce == "" {
 		compared = "what Services say that they were given"
 	}

@@ -20,7 +20,7 @@ import (
 // in the document. Changing it is an API change.
 const exitLosses = 3
 
-const importHelp = `Turn the configuration of another load balancer into a document of ours.
+const importHelp = `Turn the configuration of another load balancer into ours.
 
 Understood are MetalLB (custom resources, the ConfigMap of the time before them,
 values of its Helm chart), kube-vip (the ConfigMap kubevip, and the environment of its
@@ -31,28 +31,28 @@ below it, - is the standard input. Configuration inside of other objects is foun
 Helm values in a HelmRelease or an Application, manifests in a ConfigMap. With --cluster
 the cluster is read instead, or as well; it is only read, and no Secret is looked at.
 
-The document goes to the standard output, and what there is to know about it to the
-standard error output, or to the file that --report names:
+The configuration goes to the standard output, and what there is to know about it
+to the standard error output, or to the file that --report names:
 
-  loss   the sources say it, and the document does not: where, and what to do
+  loss   the sources say it, and the configuration does not: where, and what to do
   note   it is the same, and yet worth knowing
-  fault  it cannot be understood: there is no document
+  fault  it cannot be understood: there is no configuration
 
-An unknown key is a loss, never silence. The document always passes check-config.
-BFD, sessions in VRFs and unnumbered ones take more than the announcer's own BGP:
-then the document has bgp.backend, and a note says why that one and what it takes.
-Passwords are neither printed nor written: the document names a Secret, and a loss
-says which one to make.
+An unknown key is a loss, never silence. The configuration always passes
+check-config. BFD, sessions in VRFs and unnumbered ones take more than the
+announcer's own BGP: then the configuration has bgp.backend, and a note says why
+that one and what it takes. Passwords are neither printed nor written: the
+configuration names a Secret, and a loss says which one to make.
 
 With --cluster it is also said which Services would lose the address that they
-have, or get another one, when the document is in force.
+have, or get another one, when the configuration is in force.
 
-  PROGRAM check-config FILE says more about the document.
+  PROGRAM check-config FILE says more about the configuration.
   docs/migrate.md has the steps of a take-over for each product, and the way back.
 
-Exit code: 0 if everything is carried over, 1 if there is no document, 2 if a file
-or the cluster cannot be read or the command line makes no sense, 3 if there are
-losses (unless --allow-loss) or a Service would not keep its address.
+Exit code: 0 if everything is carried over, 1 if there is no configuration, 2 if a
+file or the cluster cannot be read or the command line makes no sense, 3 if there
+are losses (unless --allow-loss) or a Service would not keep its address.
 
 With -o json the result is one object; lists are never null:
 
@@ -75,7 +75,7 @@ const importExamples = `  # MetalLB, from the running cluster
   # values of an old chart
   helm get values metallb | PROGRAM import -
 
-  # into the ConfigMap, once the document has been read by somebody
+  # into the ConfigMap, once the configuration has been read by somebody
   kubectl -n kube-system create configmap ccm-baremetal --from-file=config.yaml`
 
 // importFlags are the flags of import.
@@ -233,11 +233,11 @@ func (i imported) text() string {
 func (i imported) verdict(allowLoss bool) error {
 	switch {
 	case len(i.Faults) > 0:
-		return ExitError{exitFaults, fmt.Errorf("no document, because of the faults above (%d)", len(i.Faults))}
+		return ExitError{exitFaults, fmt.Errorf("no configuration, because of the faults above (%d)", len(i.Faults))}
 	case len(i.Services) > 0:
 		return ExitError{exitLosses, fmt.Errorf("%d Services would not keep their address, or nobody would announce it", len(i.Services))}
 	case len(i.Losses) > 0 && !allowLoss:
-		return ExitError{exitLosses, fmt.Errorf("the document has the losses above (%d); --allow-loss accepts them", len(i.Losses))}
+		return ExitError{exitLosses, fmt.Errorf("the configuration has the losses above (%d); --allow-loss accepts them", len(i.Losses))}
 	}
 	return nil
 }

@@ -172,7 +172,7 @@ func TestImportFromAClusterSeesWhichFRRMetalLBUses(t *testing.T) {
 	if err != nil || c.BGP.Backend != config.FRRK8s || c.BGP.Peers[0].BFD == nil || c.BGP.Peers[0].BFD.ReceiveInterval != 100*time.Millisecond {
 		t.Errorf("%v: %s", err, stdout)
 	}
-	if !strings.Contains(stderr, "note: the new document: bgp.backend: frr-k8s, for BFD") {
+	if !strings.Contains(stderr, "note: the new configuration: bgp.backend: frr-k8s, for BFD") {
 		t.Errorf("the report does not say why:\n%s", stderr)
 	}
 }

@@ -185,7 +185,7 @@ func (d *Deployment) LeaderNode(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if lease.Spec.HolderIdentity == nil {
-		return "", errors.New("no CCM leads")
+		return "", errors.New("no controller leads")
 	}
 	node, _, _ := strings.Cut(*lease.Spec.HolderIdentity, "_") // the pods have the host's network, and so its name
 	return node, nil

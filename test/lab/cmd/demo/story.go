@@ -65,7 +65,7 @@ func (s *story) tell(ctx context.Context) error {
 		title string
 		do    func(context.Context) error
 	}{
-		{"ccm-baremetal was installed by `kubectl apply -k manifests/base` and a document", s.install},
+		{"ccm-baremetal was installed by `kubectl apply -k manifests/base` and a configuration", s.install},
 		{"three pods, and an ordinary Service of type LoadBalancer", s.create},
 		{"a client in the same network uses the address", s.use},
 		{"the machine that answers dies: its power is off", s.kill},
