@@ -26,21 +26,21 @@ func defaultProfile() profileDoc {
 var profileShape = object(
 	"a mapping", "{name: fast, receiveInterval: 100ms, transmitInterval: 100ms}", defaultProfile,
 	field("name", withPlace(name("fast")), func(p *profileDoc) *placed[string] { return &p.name },
-		"The name by which peers choose the profile. One may go without: it is called `default`."),
+		"Unique. Default: `default`."),
 	field("receiveInterval", wholeMilliseconds("300ms"), func(p *profileDoc) *time.Duration { return &p.ReceiveInterval },
 		"How often the router may send."),
 	field("transmitInterval", wholeMilliseconds("300ms"), func(p *profileDoc) *time.Duration { return &p.TransmitInterval },
 		"How often we want to send."),
 	field("detectMultiplier", integer(2, math.MaxUint8, "3"), func(p *profileDoc) *int { return &p.DetectMultiplier },
-		"How many packets have to be missing for the other side to be dead: it is noticed after so many intervals."),
+		"Missed packets that end the session."),
 	field("echoMode", boolean(), func(p *profileDoc) *bool { return &p.EchoMode },
-		"Also send packets that the router returns by its forwarding plane. Only for IPv4 routers on the same link."),
+		"Send echo packets. IPv4 routers on the same link only."),
 	field("echoInterval", wholeMilliseconds("50ms"), func(p *profileDoc) *time.Duration { return &p.EchoInterval },
-		"How often such packets may come and go."),
+		"Interval of echo packets, both ways."),
 	field("passiveMode", boolean(), func(p *profileDoc) *bool { return &p.PassiveMode },
-		"Wait for packets of the router before sending any."),
+		"Let the router send first."),
 	field("minimumTTL", integer(1, 254, "254"), func(p *profileDoc) *int { return &p.MinimumTTL },
-		"Packets of a router that is more than a hop away are dropped if their TTL is less: 254 is two hops."),
+		"Drop multihop packets with a lower TTL. 254 is two hops."),
 )
 
 // wholeMilliseconds is an interval of BFD.

@@ -103,17 +103,41 @@ func renderReference(whole []byte) string {
 	var b strings.Builder
 	b.WriteString(referenceHead)
 	walk(&documentShape.spec, "", func(path string, s *spec) {
-		title := "The document"
+		title := "Top level"
 		if path != "" {
 			title = "`" + path + "`"
 		}
-		fmt.Fprintf(&b, "\n## %s\n\n| Key | Value | Default | Meaning |\n|---|---|---|---|\n", title)
+		fmt.Fprintf(&b, "\n## %s\n\n| Key | Values or example | Meaning |\n|---|---|---|\n", title)
 		for _, k := range s.keys {
-			fmt.Fprintf(&b, "| `%s` | %s, for example `%s` | %s | %s |\n", k.name, k.spec.what, k.spec.example, defaultOf(k), k.doc)
+			fmt.Fprintf(&b, "| `%s` | %s | %s%s |\n", k.name, valuesOf(k.spec, join(path, k.name)), k.doc, defaultOf(k))
 		}
 	})
 	fmt.Fprintf(&b, referenceTail, whole)
 	return b.String()
+}
+
+var bounds = regexp.MustCompile(`^a (?:duration|whole number) from (\S+) to (\S+)$`)
+
+// valuesOf shows what the key at path takes: a link to its own table, its range
+// or its choices, or else an example.
+func valuesOf(s *spec, path string) string {
+	anchor := strings.NewReplacer("[]", "", ".", "").Replace(strings.ToLower(path))
+	choices, isChoice := strings.CutPrefix(s.what, "one of ")
+	switch {
+	case s.keys != nil:
+		return "[mapping](#" + anchor + ")"
+	case s.item != nil && s.item.keys != nil:
+		return "[list](#" + anchor + ")"
+	case s.what == selector().what:
+		return "[selector](#selectors)"
+	case s.what == boolean().what:
+		return "boolean"
+	case isChoice:
+		return "`" + strings.ReplaceAll(choices, ", ", "`, `") + "`"
+	case bounds.MatchString(s.what):
+		return bounds.ReplaceAllString(s.what, "$1..$2")
+	}
+	return "`" + s.example + "`"
 }
 
 // defaultOf is what happens without the key.
@@ -121,66 +145,66 @@ func defaultOf(k keySpec) string {
 	switch v := k.initial.(type) {
 	case nil:
 		if k.required {
-			return "must be there"
+			return " **Required.**"
 		}
 		return ""
 	case string:
-		return "`" + v + "`"
+		return " Default: `" + v + "`."
 	default:
 		text, err := json.Marshal(v)
 		if err != nil {
 			panic(err)
 		}
-		return "`" + strings.NewReplacer(`"`, "", ",", ", ").Replace(string(text)) + "`"
+		return " Default: `" + strings.NewReplacer(`"`, "", ",", ", ").Replace(string(text)) + "`."
 	}
 }
 
 const referenceHead = `<!-- Generated from the source by: go test ./pkg/config -update -->
-# The configuration document
+# Configuration
 
-One document configures both binaries. It is the text under the key ` + "`" + ConfigMapKey + "`" + ` of the
-ConfigMap ` + "`ccm-baremetal`" + `, or a file given with ` + "`--cloud-config`" + `. The smallest useful one is
+The configuration is ` + "`config.yaml`" + ` in the ConfigMap ` + "`ccm-baremetal`" + `, or the file of
+` + "`--cloud-config`" + `. This is enough:
 
 ` + "```yaml\n" + Smallest + "```" + `
 
-and everything else has a default. ` + "`ccm-baremetal check-config FILE`" + ` checks a document without a cluster;
-` + "[`configuration.schema.json`](configuration.schema.json)" + ` is its JSON Schema, for editors.
+` + "`ccm-baremetal check-config FILE`" + ` checks it without a cluster. Editors can use the
+[JSON Schema](configuration.schema.json).
 
-## Rules for the whole document
+## Syntax
 
-- It is read strictly: an unknown key, a key given twice, a key without a value and a value of another type are faults.
-  All faults are told at once, and a document with a fault is refused as a whole: what was in force before stays in force.
-  Of more than a hundred faults the first hundred are told, and how many follow.
-- It is one YAML 1.2 document in UTF-8. A byte order mark, Windows line ends and empty YAML documents beside it do no harm.
-  Aliases and merge keys are not read.
-- true and false are written without quotes; yes, no, on and off are refused. Whole numbers are decimal.
-- It has at most 1 MiB, which is what a ConfigMap can hold, with at most 2,000 peers and 5,000 advertisements.
-- An empty list is accepted only where it cannot be taken for "all".
+- One YAML 1.2 document in UTF-8, without aliases or merge keys. A byte order mark, CRLF and empty
+  documents are ignored.
+- Unknown, repeated and valueless keys are faults. So are wrong types, and empty lists that could
+  mean "all".
+- Any fault leaves the previous configuration in force. The first 100 are listed.
+- Booleans are ` + "`true` or `false`" + `, unquoted. Numbers are decimal.
+- Limits: 1 MiB, 2,000 peers, 5,000 advertisements. Pools may have any size.
 
-**Addresses.** An entry of a list of addresses is one of
+### Addresses
 
-| Form | Example |
-|---|---|
-| an address | ` + "`192.0.2.10`, `2001:db8::10`" + ` |
-| a CIDR, all addresses of which are meant, first and last too | ` + "`192.0.2.0/28`, `2001:db8::/64`" + ` |
-| a range, both ends of which are meant; blanks round the dash do no harm | ` + "`192.0.2.10-192.0.2.20`, `2001:db8::10 - 2001:db8::1f`" + ` |
+Pools, exclusions and reservations take addresses, CIDRs and ranges (` + "`192.0.2.10-192.0.2.20`" + `), also
+separated by commas. First and last addresses are included. Quote an address that ends in a colon.
+These are refused:
 
-An entry with commas is as many entries. Refused, because every reader takes them differently: a CIDR with host bits
-set, a reversed range, a range with a short end (` + "`192.0.2.10-20`" + `), leading zeros, IPv4-mapped addresses, zones.
-Refused, because no Service can use them: 0.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 224.0.0.0/4, 240.0.0.0/4, ::, ::1,
-::ffff:0:0/96, fe80::/10, ff00::/8. No address may be listed twice in a pool, nor be given out by two; what one pool
-excludes, another may have. The size of a pool costs nothing: a /64 is as good as a /28. In YAML an IPv6 address that
-ends in a colon needs quotes (` + "`\"2001:db8::\"`" + `).
+- Ambiguous forms: host bits in a CIDR, reversed or shortened ranges, leading zeros, zones.
+- 0.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 224.0.0.0/4, 240.0.0.0/4, ::, ::1, ::ffff:0:0/96,
+  fe80::/10, ff00::/8.
+- Overlaps within or between pools.
 
-**Communities** are two numbers of 16 bits (` + "`65000:100`" + `, RFC 1997), three of 32 bits (` + "`65000:1:2` or `large:65000:1:2`" + `,
-RFC 8092), a well-known name (` + "`no-export`, `no-advertise`, `no-peer`, `blackhole`, `graceful-shutdown`" + ` and so on), or a name that
-` + "`bgp.communityAliases`" + ` gives one of these numbers. A number that does not fit is a fault.
+### Communities
 
-**Label selectors** are strings as kubectl takes them (` + "`tier in (web, edge),!internal`" + `), or a list of them of which
-any may match. Without a selector, and with an empty string, everything is selected.
+- Standard, two 16-bit numbers: ` + "`65000:100`" + `.
+- Large, three 32-bit numbers: ` + "`65000:1:2` or `large:65000:1:2`" + `.
+- Well-known, such as ` + "`no-export`, `no-advertise`, `no-peer`, `blackhole`, `graceful-shutdown`" + `.
+- A name from ` + "`bgp.communityAliases`" + `.
+
+### Selectors
+
+A label selector is a string as for kubectl (` + "`tier in (web, edge),!internal`" + `), or a list of which
+any may match. A missing or empty string selects everything.
 `
 
 const referenceTail = `
-## A document with every key
+## An example with every key
 
 ` + "```yaml\n%s```\n"
