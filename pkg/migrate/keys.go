@@ -22,7 +22,6 @@ const (
 // says which keys there are: one that is in none is unknown.
 type key struct {
 	name  string // below its table; several with ", " between them share a fate
-	means string // in the source
 	fate  fate
 	here  string // kept: the key of the document, and after "; " what differs; else why, and what to do
 	value string // an example, as YAML
@@ -119,9 +118,9 @@ func known(schema, name string) (key, bool) {
 // otherTables are annotations of products that are not read.
 var otherTables = []table{
 	{"annotation", "annotations of Services", []key{
-		{"lb.kubesphere.io/v1alpha1", "OpenELB serves it", lost, "remove it", "openelb", ""},
-		{"eip.openelb.kubesphere.io/v1alpha2, projectcalico.org/ipv4pools, projectcalico.org/ipv6pools", "the pool that it wants", lost, "ask for the pool by ccm-baremetal.io/pool", "lan", ""},
-		{"protocol.openelb.kubesphere.io/v1alpha1", "how it is announced", lost, "how a pool is announced is a matter of an advertisement", "layer2", ""},
-		{"projectcalico.org/loadBalancerIPs", "the addresses that it wants", lost, "ask for the address by ccm-baremetal.io/addresses", "192.0.2.1", ""},
+		{"lb.kubesphere.io/v1alpha1", lost, "remove it", "openelb", ""},
+		{"eip.openelb.kubesphere.io/v1alpha2, projectcalico.org/ipv4pools, projectcalico.org/ipv6pools", lost, "ask for the pool by ccm-baremetal.io/pool", "lan", ""},
+		{"protocol.openelb.kubesphere.io/v1alpha1", lost, "use an advertisement", "layer2", ""},
+		{"projectcalico.org/loadBalancerIPs", lost, "ask for the address by ccm-baremetal.io/addresses", "192.0.2.1", ""},
 	}},
 }

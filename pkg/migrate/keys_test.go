@@ -214,10 +214,7 @@ func TestReferenceOfKeysIsUpToDate(t *testing.T) {
 	for _, p := range products {
 		fmt.Fprintf(&b, "\n## %s\n", p.name)
 		for _, table := range p.tables {
-			fmt.Fprintf(&b, "\n### %s: %s\n\n| key | there | here | example |\n|---|---|---|---|\n", p.name, table.what)
-			for _, k := range table.keys {
-				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", strings.ReplaceAll(k.name, ", ", "`, `"), k.means, k.becomes(), k.example())
-			}
+			fmt.Fprintf(&b, "\n### %s\n\n| Key | Becomes |\n|---|---|\n%s", strings.ToUpper(table.what[:1])+table.what[1:], table.rows())
 		}
 	}
 	if flag.Lookup("update").Value.String() == "true" {
@@ -246,24 +243,34 @@ func (k key) becomes() string {
 	return where
 }
 
-// example shows what an example becomes.
-func (k key) example() string {
-	switch {
-	case k.value == "":
-		return ""
-	case k.gives == "":
-		return "`" + k.value + "`"
+// rows renders a table. Keys that become the same share a row.
+func (t table) rows() string {
+	var outcomes []string
+	names := map[string][]string{}
+	for _, k := range t.keys {
+		outcome := k.becomes()
+		if names[outcome] == nil {
+			outcomes = append(outcomes, outcome)
+		}
+		names[outcome] = append(names[outcome], strings.Split(k.name, ", ")...)
 	}
-	return "`" + k.value + "` → `" + k.gives + "`"
+	var b strings.Builder
+	for _, outcome := range outcomes {
+		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.Join(names[outcome], "`, `"), outcome)
+	}
+	return b.String()
 }
 
 const keysHead = `<!-- Generated from the source by: go test ./pkg/migrate -update -->
 # What becomes of the keys of other products
 
-` + "`ccm-baremetal import`" + ` knows these keys. One that is *lost* is not in the new configuration: the report says
-where it stands and what to do, and the exit code is 3. One that is *needless* takes nothing here. Any
-other key is unknown: a loss, with the known one that is nearest. [Moving here](../migrate.md) has the steps.
+` + "`ccm-baremetal import`" + ` converts these keys to [ours](configuration.md). [Moving here](../migrate.md)
+has the steps.
 
-A key that has no effect in the product has none here: an empty text, an empty list, ` + "`false`" + `. Truth
-values are read as YAML 1.1 has them (` + "`yes`, `on`, `True`" + `), merge keys and aliases are followed.
+- **Lost** and unknown keys are reported with their place and a remedy. The exit code is 3.
+- **Needless** keys need no counterpart.
+- **Understood** annotations [keep working](services.md#annotations).
+
+Values without effect in the product are ignored: empty strings, empty lists, ` + "`false`" + `. Input is
+YAML 1.1, with ` + "`yes`, `on`" + `, aliases and merge keys. A ` + "`*`" + ` matches keys that no other row names.
 `

@@ -183,7 +183,7 @@ func (p *pool) pureRanges(part *object, remote bool) bool {
 func (p *pool) pureRange(o *object, remote bool) bool {
 	text, subnet := o.text("pool"), o.text("subnet")
 	if length := o.text("aggregation"); remote && !slices.Contains([]string{"", "default", "/32", "/128"}, length) {
-		o.lose("aggregation", "the length of a route to routers is a matter of an advertisement: bgp.aggregationLength")
+		o.lose("aggregation", "use advertisements[].bgp.aggregationLength")
 	}
 	if text == "" {
 		return true

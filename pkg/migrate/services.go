@@ -89,7 +89,7 @@ func (im *importer) noteUnrelated() {
 			}
 			o.lose("", "a kind that is not known here: nothing of it is carried over%s", hint)
 		case o.kind == "ConfigMap" && o.name == "bgpextras":
-			o.lose("", "configuration for MetalLB's FRR in FRR's own words: look what bgp.peers has for it")
+			o.lose("", "configuration for MetalLB's FRR in FRR's own words: see bgp.peers")
 		case !useful[o.source]:
 			im.noConfiguration(Remark{Source: o.source, Message: "no configuration of a load balancer is in it"})
 		default:
