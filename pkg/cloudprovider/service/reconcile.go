@@ -122,7 +122,7 @@ func (c *Controller) repeatWarning(w write, now time.Time) {
 		c.serviceWarnings.forget(key)
 		return
 	}
-	due, next := c.serviceWarnings.repeatDue(key, w.warning.reason, now)
+	due, next := c.serviceWarnings.repeatDue(key, w.warning.reason, w.want.condition.LastTransitionTime.Time, now)
 	if due {
 		c.emit(w.svc, []event{*w.warning})
 	}

@@ -37,18 +37,20 @@ func (t *warningLimiter) allow(key ipam.Key, what string, now time.Time) bool {
 }
 
 // repeatDue tells whether a problem is due to be reported again, notes that it is,
-// and returns the time until the next report. A problem that is new here has
-// just been reported: when the status was written, or before a restart.
-func (t *warningLimiter) repeatDue(key ipam.Key, what string, now time.Time) (due bool, next time.Duration) {
+// and returns the time until the next report. If a former leader reported it,
+// only the report at since, when the condition changed, is certain.
+func (t *warningLimiter) repeatDue(key ipam.Key, what string, since, now time.Time) (due bool, next time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	before, known := t.last[key]
-	same := known && before.what == what
-	if left := repeatWarningAfter - now.Sub(before.at); same && left > 0 {
-		return false, left
+	if before, known := t.last[key]; known && before.what == what {
+		since = before.at
 	}
-	t.last[key] = lastWarning{what, now}
-	return same, repeatWarningAfter
+	age := max(now.Sub(since), 0) // that leader's clock may be ahead
+	if due = age >= repeatWarningAfter; due {
+		age = 0
+	}
+	t.last[key] = lastWarning{what, now.Add(-age)}
+	return due, repeatWarningAfter - age
 }
 
 // forget drops the last warning about a Service.

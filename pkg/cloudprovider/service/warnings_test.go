@@ -58,3 +58,31 @@ func TestEventOfAChangedReasonIsRepeatedWithinTheHour(t *testing.T) {
 		}
 	})
 }
+
+func TestRestartsDoNotPostponeAWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		api.create(lb("waits", func(svc *v1.Service) { svc.Spec.LoadBalancerIP = "nonsense" }))
+		// The third leader sees minute 45. The fourth cannot know that it warned.
+		for i, want := range []int{1, 0, 1, 1} {
+			l := lead(t, api, pool(1))
+			time.Sleep(20 * time.Minute)
+			l.stop()
+			if n := len(l.events.With("Warning InvalidRequest web/waits")); n != want {
+				t.Errorf("leader %d warned %d times, want %d", i+1, n, want)
+			}
+		}
+	})
+}
+
+func TestNewReasonInAnOldConditionWarnsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		api.create(lb("old", given(time.Hour, "203.0.113.1")))
+		l := lead(t, api, pool(1))
+		time.Sleep(40 * time.Minute)
+		if n := len(l.events.With("Warning AddressOutsidePools web/old")); n != 1 {
+			t.Errorf("%d warnings, want 1", n)
+		}
+	})
+}

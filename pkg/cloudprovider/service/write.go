@@ -130,6 +130,9 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 		}
 	}
 	c.emit(w.svc, w.events)
+	if w.warning != nil && slices.Contains(w.events, *w.warning) {
+		c.serviceWarnings.allow(key, w.warning.reason, time.Now()) // starts the wait for its repetition
+	}
 	c.observeAllocated(w)
 	if n := c.repairBackoff.wrote(key, w.want.String(), time.Now()); n > 0 {
 		c.counts.repairs.Add(1)
