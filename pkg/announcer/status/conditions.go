@@ -42,6 +42,9 @@ const (
 	// remindAfter is when a Warning is repeated. The API server keeps events for
 	// an hour.
 	remindAfter = 45 * time.Minute
+	// remindInherited replaces it once if another process warned last. That may
+	// have been remindAfter ago.
+	remindInherited = 10 * time.Minute
 
 	// rewriteFirst is when a condition is written again that somebody else has
 	// changed; each time it takes twice as long, up to rewriteLast.
@@ -147,7 +150,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		if w, ok := c.written[key]; ok {
 			ours[key] = w
 		}
-		c.remind(key, observed, cmp.Or(warned[key], now), now)
+		c.remind(key, observed, cmp.Or(warned[key], c.firstWarned(key, observed, now)), now)
 		if observed == want.Condition {
 			continue
 		}
@@ -166,6 +169,14 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		return !waits
 	})
 	c.notify()
+}
+
+// firstWarned returns the time to count from for trouble that remind has not seen yet.
+func (c *Conditions) firstWarned(key string, observed Condition, now time.Time) time.Time {
+	if c.written[key].Condition == observed {
+		return now
+	}
+	return now.Add(remindInherited - remindAfter)
 }
 
 // remind repeats the Warning of a Service that stays in trouble. The controller

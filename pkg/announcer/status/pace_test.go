@@ -26,6 +26,24 @@ func TestWarningIsRepeatedWhileTheTroubleLasts(t *testing.T) {
 	})
 }
 
+func TestInheritedWarningIsRepeatedBeforeItsEventExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var left Condition
+		withPair(t, func(one, _ *writer, see func(plan.Snapshot, time.Duration)) {
+			see(silentWorld(t), time.Minute)
+			left = one.o.Observed("web/s101")
+		})
+		withPair(t, func(one, two *writer, see func(plan.Snapshot, time.Duration)) {
+			one.set("web/s101", left)
+			see(silentWorld(t), 14*time.Minute)
+			one.wantWritten(t)
+			if got := slices.Concat(one.warnings, two.warnings); !slices.Equal(got, []string{"web/s101 NoEligibleNode"}) {
+				t.Errorf("warned %q", got)
+			}
+		})
+	})
+}
+
 // The first announcer that knows all Services answers for every address until the
 // others know them too.
 func TestStartOfAllAnnouncersWritesNoCondition(t *testing.T) {
