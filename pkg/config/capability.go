@@ -177,7 +177,7 @@ var capabilities = []capability{
 		},
 	},
 	{
-		keys: "peers[].port", what: "any port",
+		keys: "peers[].port", what: "a port above 16384",
 		lacks: map[Backend]string{FRRK8s: portShort},
 		asked: func(q peerInContext) (place, bool) { return q.doc().port.place, q.peer().Port > mostPortFRRK8s },
 	},
@@ -185,7 +185,7 @@ var capabilities = []capability{
 		FRR: "`connectTime` is the pause between two attempts, without back-off", FRRK8s: "`connectTime` as with frr",
 	}},
 	{keys: "peers[].multihop", what: "external routers more than a hop away", note: map[Backend]string{
-		FRRK8s: "a switch: any number of hops",
+		FRRK8s: "without a hop limit",
 	}},
 	{
 		keys: "peers[].ttlSecurity", what: "TTL security (RFC 5082)",
@@ -193,7 +193,7 @@ var capabilities = []capability{
 		asked: given(func(p peerDoc) placed[int] { return p.security }),
 	},
 	{keys: "peers[].passwordSecret", what: "TCP MD5 with a password from a Secret, rotated without a restart", note: map[Backend]string{
-		FRR: "the password stands in the file for FRR, which only FRR and root can read", FRRK8s: "the Secret is beside frr-k8s and of type kubernetes.io/basic-auth",
+		FRR: "stored in a file that only FRR and root can read", FRRK8s: "the Secret is beside frr-k8s and of type kubernetes.io/basic-auth",
 	}},
 	{
 		keys: "bfdProfiles, peers[].bfdProfile", what: "BFD",

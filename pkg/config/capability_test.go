@@ -21,7 +21,7 @@ var asking = map[string]string{
 	"one link-local address on several links of a node":                          `{address: "fe80::1%eth0", asn: 1}, {name: two, address: "fe80::1%eth1", asn: 1}`,
 	"several router IDs on one node":                                             `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.2, asn: 1, routerID: 10.0.0.1}`,
 	"several routers at one address, told apart by their ports":                  `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.1, asn: 1, port: 1179}`,
-	"any port":                          `{address: 203.0.113.1, asn: 1, port: 16385}`,
+	"a port above 16384":                          `{address: 203.0.113.1, asn: 1, port: 16385}`,
 	"TTL security (RFC 5082)":           `{address: 203.0.113.1, asn: 1, ttlSecurity: 1}`,
 	"BFD":                               `{address: 203.0.113.1, asn: 1, bfdProfile: fast}`,
 	"another restart time than 120 s":   `{address: 203.0.113.1, asn: 1, gracefulRestart: 60s}`,
@@ -126,27 +126,31 @@ func TestBackendReferenceIsUpToDate(t *testing.T) {
 	upToDate(t, "../../docs/reference/bgp-backends.md", renderBackends())
 }
 
+// renderBackends lists what all backends do alike, and tabulates the rest.
 func renderBackends() string {
-	var b strings.Builder
-	b.WriteString(backendsHead)
+	var common, rows strings.Builder
 	for _, c := range capabilities {
-		keys := ""
+		what := c.what
 		if c.keys != "" {
-			keys = "`" + strings.ReplaceAll(c.keys, ", ", "`, `") + "`"
+			what += ": `" + strings.ReplaceAll(c.keys, ", ", "`, `") + "`"
 		}
-		fmt.Fprintf(&b, "| %s | %s |", keys, c.what)
+		if len(c.lacks) == 0 && len(c.note) == 0 {
+			fmt.Fprintf(&common, "- %s\n", what)
+			continue
+		}
+		fmt.Fprintf(&rows, "| %s |", what)
 		for _, backend := range backends {
-			fmt.Fprintf(&b, " %s |", c.cell(backend))
+			fmt.Fprintf(&rows, " %s |", c.cell(backend))
 		}
-		b.WriteString("\n")
+		rows.WriteString("\n")
 	}
-	return b.String()
+	return fmt.Sprintf(backendsPage, &common, &rows)
 }
 
 func (c capability) cell(b Backend) string {
-	switch why, lacks := c.lacks[b]; {
+	switch _, lacks := c.lacks[b]; {
 	case lacks:
-		return "no: it " + why
+		return "**no**"
 	case c.note[b] != "":
 		return "yes; " + c.note[b]
 	default:
@@ -154,12 +158,18 @@ func (c capability) cell(b Backend) string {
 	}
 }
 
-const backendsHead = `<!-- Generated from the source by: go test ./pkg/config -update -->
+const backendsPage = `<!-- Generated from the source by: go test ./pkg/config -update -->
 # What the BGP backends can do
 
-` + "`bgp.backend`" + ` says what speaks BGP. A configuration that asks for what its backend cannot do is refused, by ` + "`ccm-baremetal check-config`" + ` too,
-with the words of this table. Keys are those below ` + "`bgp`" + `, and below ` + "`advertisements[].bgp`" + ` for what is advertised.
+` + "`bgp.backend`" + ` chooses what speaks BGP. A configuration that needs more than its backend offers is
+refused, and ` + "`ccm-baremetal check-config`" + ` says why. Keys are below ` + "`bgp` or `advertisements[].bgp`" + `.
 
-| keys | what | embedded | frr | frr-k8s |
-|---|---|---|---|---|
-`
+All backends support:
+
+%s
+FRR identifies routers by address, so use ` + "`interface`" + ` where link-local addresses do not work. Its
+limits on AS numbers, router IDs and restart times apply per node and VRF.
+
+| Feature | embedded | frr | frr-k8s |
+|---|---|---|---|
+%s`

@@ -46,8 +46,8 @@ var others = map[string]string{
 	domain + "Announced":    "condition of Services, by the announcers; `NoAnnouncer` by `ccm-baremetal`: [reasons](services.md#status)",
 	domain + "announcer":    "`loadBalancerClass` of the Services that are ours, unless `services.loadBalancerClass` says otherwise",
 	domain + "v1alpha1":     "`apiVersion` of the [configuration](configuration.md)",
-	domain + "gossip/v1":    "goes into what the gossip's keys are made of",
-	domain + "gossip/v1/id": "goes into what the gossip's keys are told apart by",
+	domain + "gossip/v1":    "derives gossip keys",
+	domain + "gossip/v1/id": "derives the IDs of gossip keys",
 }
 
 // events are the reasons of Events, besides those of the conditions.

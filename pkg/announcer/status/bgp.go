@@ -40,14 +40,14 @@ type BGPSession struct {
 // up tells whether routes are advertised.
 func (b BGPSession) up() bool { return b.State == "Established" || b.State == "Leaving" }
 
-const sessionUp = "Whether the session with a router is established. No value where the node has taken leave of the router, nor in a rehearsal."
+const sessionUp = "Whether the session is established. Absent after a planned close and in a rehearsal."
 
 // due tells whether a session should be up: a node that is drained or left out
 // has none, and nor has one that only observes.
 func (s state) due(b BGPSession) bool { return b.State != "Left" && !s.o.ObserveOnly }
 
 func (s state) collectBGP(ch chan<- prometheus.Metric) {
-	emit(ch, prometheus.CounterValue, "bgp_reloads_total", "How often FRR has been given another configuration; 0 with other backends.", nil, value(s.o.Reloads()))
+	emit(ch, prometheus.CounterValue, "bgp_reloads_total", "FRR reconfigurations; 0 with other backends.", nil, value(s.o.Reloads()))
 	for _, b := range s.o.BGP() {
 		gauge := func(name, help string, labels []string, x sample) {
 			emit(ch, prometheus.GaugeValue, "bgp_"+name, help, labels, x)
@@ -57,7 +57,7 @@ func (s state) collectBGP(ch chan<- prometheus.Metric) {
 			gauge("session_up", sessionUp, peer, truth(b.up(), b.Peer))
 		}
 		if b.up() {
-			gauge("session_established_timestamp_seconds", "When the session came up, or began to take leave.", peer, sample{float64(b.Since.Unix()), []string{b.Peer}})
+			gauge("session_established_timestamp_seconds", "When the session came up, or began to close.", peer, sample{float64(b.Since.Unix()), []string{b.Peer}})
 		}
 		if b.BFD != "" {
 			gauge("bfd_up", "Whether BFD says that a router is alive.", peer, truth(b.BFD == "up", b.Peer))
@@ -67,16 +67,16 @@ func (s state) collectBGP(ch chan<- prometheus.Metric) {
 			told[config.FamilyOf(r.Prefix.Addr())]++
 		}
 		for _, f := range b.Families {
-			gauge("advertised_prefixes", "Prefixes that a router has been told.", []string{"peer", "family"}, value(told[f], b.Peer, string(f)))
+			gauge("advertised_prefixes", "Prefixes advertised to a router.", []string{"peer", "family"}, value(told[f], b.Peer, string(f)))
 		}
-		gauge("wanted_prefixes", "Prefixes that a router should be told.", peer, value(b.Wanted, b.Peer))
+		gauge("wanted_prefixes", "Prefixes to advertise to a router.", peer, value(b.Wanted, b.Peer))
 		counters := []struct {
 			name, help string
 			n          uint64
 		}{
-			{"sessions_total", "How often the session with a router has come up.", b.Times},
+			{"sessions_total", "Sessions established.", b.Times},
 			{"updates_sent_total", "UPDATE messages to a router.", b.UpdatesSent},
-			{"updates_received_total", "UPDATE messages of a router, all of which are dropped.", b.UpdatesReceived},
+			{"updates_received_total", "UPDATE messages received and dropped.", b.UpdatesReceived},
 		}
 		if b.Uncounted {
 			counters = counters[:1]

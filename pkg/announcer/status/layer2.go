@@ -89,11 +89,11 @@ func (s state) collectLayer2(ch chan<- prometheus.Metric) {
 		collectLink(ch, link)
 	}
 	for _, c := range l.Conflicts {
-		emit(ch, prometheus.GaugeValue, "layer2_conflict", "A station that claims an address of ours; node is the member whose link it is, cause says what makes it do so.",
+		emit(ch, prometheus.GaugeValue, "layer2_conflict", "A station that claims our address, with the cause, and its node if a member.",
 			[]string{"address", "link", "mac", "node", "cause"}, value(1, c.Address, c.Link, c.MAC, c.Node, c.Cause))
 	}
 	for _, h := range l.Withheld {
-		emit(ch, prometheus.GaugeValue, "layer2_withheld", "An address that is not announced because the wire is asked for it, or because the station mac has answered.",
+		emit(ch, prometheus.GaugeValue, "layer2_withheld", "An address held back during a probe, or because mac answered.",
 			[]string{"address", "link", "mac", "node"}, value(1, h.Address, h.Link, h.MAC, h.Node))
 	}
 }
@@ -103,12 +103,12 @@ func collectFrames(ch chan<- prometheus.Metric, protocol string, f Frames) {
 		name, help string
 		n          uint64
 	}{
-		{"layer2_requests_total", "Requests for an address that is answered for.", f.Requests},
-		{"layer2_replies_total", "Replies to them.", f.Replies},
+		{"layer2_requests_total", "Requests for announced addresses.", f.Requests},
+		{"layer2_replies_total", "ARP and NDP replies sent.", f.Replies},
 		{"layer2_unsent_total", "Frames that the kernel did not take.", f.Unsent},
-		{"layer2_gratuitous_total", "Announcements sent unasked.", f.Gratuitous},
-		{"layer2_probes_total", "Questions whether somebody else has an address.", f.Probes},
-		{"layer2_foreign_total", "Frames by which another station claimed an address of ours.", f.Foreign},
+		{"layer2_gratuitous_total", "Gratuitous announcements sent.", f.Gratuitous},
+		{"layer2_probes_total", "Duplicate address probes sent.", f.Probes},
+		{"layer2_foreign_total", "Foreign frames that claimed our addresses.", f.Foreign},
 	} {
 		emit(ch, prometheus.CounterValue, c.name, c.help, []string{"protocol"}, value(c.n, protocol))
 	}
@@ -116,21 +116,21 @@ func collectFrames(ch chan<- prometheus.Metric, protocol string, f Frames) {
 	for _, cause := range slices.Sorted(maps.Keys(f.Dropped)) {
 		dropped = append(dropped, value(f.Dropped[cause], protocol, cause))
 	}
-	emit(ch, prometheus.CounterValue, "layer2_dropped_total", "Frames that were looked at for nothing, by why.", []string{"protocol", "cause"}, dropped...)
+	emit(ch, prometheus.CounterValue, "layer2_dropped_total", "Frames ignored, by reason.", []string{"protocol", "cause"}, dropped...)
 }
 
 func collectLink(ch chan<- prometheus.Metric, link Layer2Link) {
 	labels := []string{"link"}
 	emit(ch, prometheus.GaugeValue, "layer2_link_open", "Whether every socket of the link is open.", labels, truth(link.Open, link.Name))
-	emit(ch, prometheus.GaugeValue, "layer2_link_deaf", "Whether the link has received no broadcast of any kind for half an hour.", labels, truth(link.Deaf, link.Name))
+	emit(ch, prometheus.GaugeValue, "layer2_link_deaf", "Whether no broadcast has arrived for 30 minutes.", labels, truth(link.Deaf, link.Name))
 	for _, c := range []struct {
 		name, help string
 		n          uint64
 	}{
-		{"layer2_link_errors_total", "Sockets that failed, and frames that could not be sent.", link.Errors},
-		{"layer2_link_overflow_total", "Frames that the kernel threw away because they were not read in time.", link.Overflow},
-		{"layer2_link_broadcasts_total", "Broadcast ARP frames of others, whatever they are about.", link.Broadcasts},
-		{"layer2_link_filtered_total", "Those of them that the kernel's filter kept from waking the announcer.", link.Filtered},
+		{"layer2_link_errors_total", "Socket and send errors.", link.Errors},
+		{"layer2_link_overflow_total", "Frames lost to a full receive buffer.", link.Overflow},
+		{"layer2_link_broadcasts_total", "ARP broadcasts received.", link.Broadcasts},
+		{"layer2_link_filtered_total", "ARP broadcasts dropped by the socket filter.", link.Filtered},
 	} {
 		emit(ch, prometheus.CounterValue, c.name, c.help, labels, value(c.n, link.Name))
 	}

@@ -38,11 +38,11 @@ func (s *Status) register() {
 		}),
 		moves: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "announcer_moves_total",
-			Help: "Addresses that were seen to lose their node, by why it does not announce them any more.",
+			Help: "Addresses that left their node, by reason.",
 		}, []string{"cause"}),
 		takeover: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "announcer_takeover_duration_seconds",
-			Help:    "From the beginning of the pass that found this node to be the owner of another one's address until it answered.",
+			Help:    "From the start of the pass that won an address until it is answered.",
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5},
 		}),
 	}
@@ -110,12 +110,12 @@ func truth(set bool, labels ...string) sample {
 
 func (s state) collectConfig(ch chan<- prometheus.Metric, p *Pass) {
 	emit(ch, prometheus.GaugeValue, "ready", "Whether the announcer takes part, as /readyz says.", nil, truth(s.Ready() == nil))
-	emit(ch, prometheus.GaugeValue, "observe_only", "Whether the announcer only observes: what it decides is not announced.", nil, truth(s.o.ObserveOnly))
+	emit(ch, prometheus.GaugeValue, "observe_only", "Whether the announcer only observes.", nil, truth(s.o.ObserveOnly))
 	emit(ch, prometheus.GaugeValue, "config_refused", "Whether the newest configuration was refused.", nil, truth(s.o.ConfigFault() != nil))
 	if p.known() {
 		emit(ch, prometheus.GaugeValue, "config_info", "The hash of the configuration in force.", []string{"hash"}, value(1, p.Snapshot.Config.Hash))
 	}
-	emit(ch, prometheus.GaugeValue, "api_unreachable", "Kinds of object that cannot be read from the API server at the moment.", nil, value(len(s.o.Unreachable())))
+	emit(ch, prometheus.GaugeValue, "api_unreachable", "Kinds of object that cannot be read now.", nil, value(len(s.o.Unreachable())))
 }
 
 func (s state) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
@@ -126,9 +126,9 @@ func (s state) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
 			excluded[reason] += n
 		}
 	}
-	emit(ch, prometheus.GaugeValue, "addresses", "Addresses that Services hold, by why this node announces them or does not.",
+	emit(ch, prometheus.GaugeValue, "addresses", "Addresses, by why this node announces them or not.",
 		[]string{"reason"}, byReason(reasons)...)
-	emit(ch, prometheus.GaugeValue, "excluded_candidates", "Nodes that are left out, summed over all addresses, by the first filter that they fail.",
+	emit(ch, prometheus.GaugeValue, "excluded_candidates", "Excluded nodes, summed over addresses, by first reason.",
 		[]string{"reason"}, byReason(excluded)...)
 	emit(ch, prometheus.GaugeValue, "services", "Services of ours.", nil, value(len(p.Snapshot.Services)))
 	emit(ch, prometheus.GaugeValue, "nodes", "Node objects.", nil, value(len(p.Snapshot.Nodes)))
@@ -155,13 +155,13 @@ func (s state) collectAnswering(ch chan<- prometheus.Metric) {
 		}
 	}
 	emit(ch, prometheus.GaugeValue, "announced", "An address that this node announces, and the link.", []string{"address", "link"}, announced...)
-	emit(ch, prometheus.GaugeValue, "handing_over", "Addresses that this node still answers for until their new owner is heard.", nil, value(yielding))
+	emit(ch, prometheus.GaugeValue, "handing_over", "Addresses answered until their new owner is heard.", nil, value(yielding))
 }
 
 func (s state) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
 	g := s.o.Gossip()
 	emit(ch, prometheus.GaugeValue, "members", "Live announcers, this one included.", nil, value(len(p.Snapshot.Members)))
-	emit(ch, prometheus.GaugeValue, "member_states", "Live announcers by what keeps them from owning addresses as others do; one may count for several.",
+	emit(ch, prometheus.GaugeValue, "member_states", "Live announcers, by each state that restricts ownership.",
 		[]string{"state"}, states(p.Snapshot.Members)...)
 	emit(ch, prometheus.GaugeValue, "member_returns", "How often a member came back that had been alive meanwhile.", nil, value(p.Snapshot.Returns))
 	emit(ch, prometheus.GaugeValue, "gossip_health_score", "How badly this process keeps up with the gossip; 0 is healthy.", nil, value(g.HealthScore))
@@ -170,10 +170,10 @@ func (s state) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
 		n          int
 	}{
 		{"gossip_joins_total", "Attempts to join a member that had answered.", g.Joins},
-		{"gossip_join_failures_total", "Such attempts that failed.", g.JoinFailures},
+		{"gossip_join_failures_total", "Failed attempts to join a member.", g.JoinFailures},
 		{"gossip_rejected_total", "Packets and streams refused: wrong key, other cluster, or unreadable.", g.Rejected},
 		{"gossip_garbled_total", "Authentic messages refused: unreadable or out of bounds.", g.Garbled},
-		{"gossip_updates_total", "Updates of this announcer's state that were handed to the gossip.", g.Updates},
+		{"gossip_updates_total", "State updates gossiped.", g.Updates},
 	} {
 		emit(ch, prometheus.CounterValue, c.name, c.help, nil, value(c.n))
 	}

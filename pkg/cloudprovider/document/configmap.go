@@ -38,12 +38,12 @@ const (
 // annotationRefused is, on the accepted ConfigMap, the hash of the user's
 // document if that was refused because it would change too much. Changing it is
 // an API change.
-const annotationRefused = "ccm-baremetal.io/refused" // the hash of a configuration that was refused because it would change too much
+const annotationRefused = "ccm-baremetal.io/refused" // the hash of a configuration refused as a mass change
 
 // Reasons of events on the user's ConfigMap. Changing one is an API change.
 const (
 	reasonAccepted = "ConfigurationAccepted" // the configuration is in force
-	reasonRefused  = "ConfigurationRefused"  // it is not, and the message says why
+	reasonRefused  = "ConfigurationRefused"  // the message says why
 )
 
 // After an error a source tries again after a pause that doubles between these.

@@ -16,7 +16,7 @@ func (k *Keeper) Collector() metrics.StableCollector {
 	return &collector{
 		keeper: k,
 		stale: metrics.NewDesc("ccm_baremetal_config_stale",
-			"Whether the configuration that is wanted was refused, and an older one is in force.", nil, nil, metrics.ALPHA, ""),
+			"Whether the newest configuration was refused and an older one applies.", nil, nil, metrics.ALPHA, ""),
 		info: metrics.NewDesc("ccm_baremetal_config_info",
 			"Hash of the configuration in force; absent without one.", []string{"hash"}, nil, metrics.ALPHA, ""),
 	}

@@ -17,7 +17,7 @@ const info = `# HELP ccm_baremetal_config_info [ALPHA] Hash of the configuration
 ccm_baremetal_config_info{hash="0123456789ab"} 1
 `
 
-const stale = `# HELP ccm_baremetal_config_stale [ALPHA] Whether the configuration that is wanted was refused, and an older one is in force.
+const stale = `# HELP ccm_baremetal_config_stale [ALPHA] Whether the newest configuration was refused and an older one applies.
 # TYPE ccm_baremetal_config_stale gauge
 ccm_baremetal_config_stale `
 

@@ -10,7 +10,7 @@ import (
 const (
 	reasonNotInitialized   = "NodeNotInitialized"    // why the taint of the cloud provider stays
 	reasonPossibleDeletion = "PossibleNodeDeletion"  // the machine seems to be gone
-	reasonDeletionHeld     = "NodeDeletionHeld"      // it is gone, and the Node is kept to be on the safe side
+	reasonDeletionHeld     = "NodeDeletionHeld"      // the machine is gone, but a safety limit keeps the Node
 	reasonLabelsRefused    = "NodeLabelsNotWritten"  // the API server refused them
 	reasonReplaced         = "NodeAddressesReplaced" // the kubelet sets addresses of its own instead of ours
 )

@@ -48,9 +48,9 @@ type collector struct {
 func (i *Instances) Collector() metrics.StableCollector {
 	return &collector{
 		instances: i,
-		verdicts:  metric("node_existence_total", "Questions whether the machine of a Node that is not Ready exists, by the verdict.", "verdict"),
-		suspects:  metric("nodes_possibly_gone", "Nodes that are not Ready and whose machine seems to be gone."),
-		held:      metric("nodes_deletion_held", "Nodes that are kept although their machine is gone, because too many are, or because the control plane needs them."),
+		verdicts:  metric("node_existence_total", "Existence checks of NotReady Nodes, by verdict.", "verdict"),
+		suspects:  metric("nodes_possibly_gone", "NotReady Nodes whose machine seems gone."),
+		held:      metric("nodes_deletion_held", "Gone Nodes kept by the deletion limit or for the control plane."),
 		labels:    metric("node_label_patches_total", "Patches of the labels of Nodes."),
 		up:        metric("metal3_up", "Whether the BareMetalHosts of the management cluster are known. Absent without nodes.source: metal3."),
 		hosts:     metric("metal3_hosts", "BareMetalHosts that are known. Absent without nodes.source: metal3."),

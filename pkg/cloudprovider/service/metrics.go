@@ -70,7 +70,7 @@ type collector struct {
 func newLatency() *metrics.Histogram {
 	return metrics.NewHistogram(&metrics.HistogramOpts{
 		Name:           "ccm_baremetal_allocation_latency_seconds",
-		Help:           "From the creation of a Service, or from its becoming a LoadBalancer, to the writing of its first address.",
+		Help:           "From becoming a LoadBalancer Service to the first address.",
 		Buckets:        []float64{0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100, 300},
 		StabilityLevel: metrics.ALPHA,
 	})
@@ -85,16 +85,16 @@ func (c *Controller) Latency() metrics.Registerable { return c.latency }
 func (c *Controller) Collector() metrics.StableCollector {
 	return &collector{
 		controller: c,
-		size:       metric("pool_addresses", "Addresses of a pool that can be given out or are held.", "pool", "family"),
-		used:       metric("pool_addresses_used", "Addresses of a pool that Services hold, or that a status still shows.", "pool", "family"),
-		cooling:    metric("pool_addresses_cooling", "Addresses of a pool that were freed so recently that they are given out last.", "pool", "family"),
-		waiting:    metric("services_waiting", "Services that do not have what they ask for, by the reason in their condition.", "reason"),
-		moving:     metric("services_moving", "Services that wait for their turn to be moved by onMismatch: reassign."),
-		decisions:  metric("decisions_total", "How often it was decided about a Service, by the reason of the outcome.", "reason"),
-		patches:    metric("service_patches_total", "Patches of a Service's status, by what became of them.", "result"),
-		duplicates: metric("duplicate_addresses_total", "Addresses found in the status of a Service although another one holds them."),
-		repairs:    metric("status_repairs_total", "Writes that put right what something else had changed."),
-		restored:   metric("restored_services", "Services that were found holding an address when this process became leader."),
+		size:       metric("pool_addresses", "Free and held addresses.", "pool", "family"),
+		used:       metric("pool_addresses_used", "Addresses held, or still in a status.", "pool", "family"),
+		cooling:    metric("pool_addresses_cooling", "Recently freed addresses, which are allocated last.", "pool", "family"),
+		waiting:    metric("services_waiting", "Services with unmet requests, by reason.", "reason"),
+		moving:     metric("services_moving", "Services queued for onMismatch: reassign."),
+		decisions:  metric("decisions_total", "Allocation decisions, by reason.", "reason"),
+		patches:    metric("service_patches_total", "Status patches, by result.", "result"),
+		duplicates: metric("duplicate_addresses_total", "Addresses found in a second Service's status."),
+		repairs:    metric("status_repairs_total", "Repairs of foreign status changes."),
+		restored:   metric("restored_services", "Services with an address when this leader started."),
 	}
 }
 

@@ -23,10 +23,10 @@ var stable = []string{"ccm_baremetal_pool_addresses", "ccm_baremetal_pool_addres
 
 // The two metrics whose samples depend on time or on what came together.
 const (
-	latencyText = `# HELP ccm_baremetal_allocation_latency_seconds [ALPHA] From the creation of a Service, or from its becoming a LoadBalancer, to the writing of its first address.
+	latencyText = `# HELP ccm_baremetal_allocation_latency_seconds [ALPHA] From becoming a LoadBalancer Service to the first address.
 # TYPE ccm_baremetal_allocation_latency_seconds histogram
 `
-	decisionsText = `# HELP ccm_baremetal_decisions_total [ALPHA] How often it was decided about a Service, by the reason of the outcome.
+	decisionsText = `# HELP ccm_baremetal_decisions_total [ALPHA] Allocation decisions, by reason.
 # TYPE ccm_baremetal_decisions_total counter
 `
 )
