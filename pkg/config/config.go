@@ -150,6 +150,10 @@ type Membership struct {
 	// as long, up to an hour. Zero: not at all.
 	Settle time.Duration
 	Quorum Quorum
+
+	// StandIn is how long a machine that lives keeps its addresses without its
+	// announcer. Zero: not at all.
+	StandIn time.Duration
 }
 
 // Quorum says whether announcers in a minority may claim addresses.

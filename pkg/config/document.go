@@ -200,7 +200,7 @@ var layer2Shape = object(
 )
 
 func defaultMembership() Membership {
-	return Membership{Port: 7956, Detection: Fast, Settle: 30 * time.Second, Quorum: QuorumOff}
+	return Membership{Port: 7956, Detection: Fast, Settle: 30 * time.Second, Quorum: QuorumOff, StandIn: 10 * time.Minute}
 }
 
 var membershipShape = object(
@@ -213,6 +213,8 @@ var membershipShape = object(
 		"How soon a silent announcer is taken for dead. Machines that are live-migrated use `lan`."),
 	field("settle", duration(0, 10*time.Minute, "30s"), func(m *Membership) *time.Duration { return &m.Settle },
 		"How long a node that comes back leaves addresses to others; each further unplanned departure within six hours makes it four times as long, an hour at most. `0s`: not at all."),
+	field("standIn", duration(0, 24*time.Hour, "10m"), func(m *Membership) *time.Duration { return &m.StandIn },
+		"How long a live machine keeps its addresses without its announcer, while another node answers for it. `0s`: they move with the announcer."),
 	field("quorum", oneOf(QuorumOff, QuorumMajority), func(m *Membership) *Quorum { return &m.Quorum },
 		"What announcers do that see no more than half of the announcers: with `off` they ask the network before they take an address over, with `majority` they announce nothing."),
 )
