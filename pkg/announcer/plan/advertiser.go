@@ -70,6 +70,10 @@ func Routed(s Snapshot) map[netip.Addr][]string {
 func (v *view) advertiser(address netip.Addr) Advertiser {
 	h := Advertiser{Node: v.names[v.self]}
 	self := &v.nodes[v.self]
+	if self.away() {
+		h.Reason = NoAnnouncer
+		return h
+	}
 	if h.Reason = cmp.Or(self.excluded, v.cannotAdvertise(address)); h.Reason != "" {
 		return h
 	}

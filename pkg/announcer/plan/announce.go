@@ -1,12 +1,16 @@
 package plan
 
-import "github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+import (
+	"cmp"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+)
 
 // Announcements returns what the speakers of s.Node are to do, sorted by
-// address: the addresses it owns, and as Yield those that another node owns
-// while this one could serve them, so that a speaker which answers for one
+// address: the addresses it owns or stands in for, and as Yield those that another
+// node owns while this one could serve them, so that a speaker which answers for one
 // goes on until the owner has announced it. For all others a speaker is to
-// fall silent at once: they have no entry. First is for the caller to fill in,
+// fall silent at once: they have no entry. First and Known are for the caller,
 // who knows what was before.
 func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
@@ -14,26 +18,37 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var members []string
 	if ask {
 		for i := range s.Members {
-			members = append(members, s.Members[i].Name)
+			if !s.Members[i].Away {
+				members = append(members, s.Members[i].Name)
+			}
 		}
 	}
 	for _, v := range verdicts {
 		if v.Owner == "" || len(v.Links) == 0 {
 			continue
 		}
+		answers := v.Answerer() == s.Node
 		out = append(out, Announcement{
-			Address: v.Address,
-			Links:   v.Links,
-			Yield:   v.Owner != s.Node,
-			Returns: s.Returns,
-			Ask:     ask && v.Owner == s.Node,
-			Members: members,
-			Peers:   peers,
-			Layer2:  v.Layer2,
+			Address:   v.Address,
+			Links:     v.Links,
+			Yield:     !answers,
+			OwnerMACs: v.ownerMACs,
+			Returns:   s.Returns,
+			Ask:       ask && answers,
+			Members:   members,
+			Peers:     peers,
+			Layer2:    v.Layer2,
 		})
 	}
 	return out
 }
+
+// Answerer returns the Node whose announcer answers for the address: the stand-in,
+// or else the owner.
+func (v *Verdict) Answerer() string { return cmp.Or(v.StandIn, v.Owner) }
+
+// Owns tells whether the address is announced as this node's own, to stay.
+func (a Announcement) Owns() bool { return !a.Yield && a.OwnerMACs == nil }
 
 // peerMACs returns the MACs of the other members' links, each with its Node. A
 // member that has departed may not know it yet, and go on answering.
@@ -52,17 +67,17 @@ func peerMACs(s Snapshot) map[string]string {
 }
 
 // Reporter returns the one node that says in public what becomes of an
-// address: its owner, or without one the live announcer that ranks first for
+// address: its Answerer, or without one the live announcer that ranks first for
 // the address among those that are neither passive nor about to leave, or, if
 // all of them leave, not passive. It is empty if there is none.
 func Reporter(v Verdict, members []Member) string {
 	if v.Owner != "" {
-		return v.Owner
+		return v.Answerer()
 	}
 	var staying, live []string
 	for i := range members {
 		switch m := &members[i]; {
-		case m.Passive:
+		case m.Passive || m.Away:
 		case m.Draining:
 			live = append(live, m.Name)
 		default:

@@ -90,13 +90,14 @@ func (v *view) elect(d *Verdict, known *election.Favourites) {
 	}
 }
 
-// nameLinks fills in the links of the owners, and whether they are in the
-// address's subnet.
+// nameLinks fills in the links of the owners, whether they are in the address's
+// subnet, and who stands in.
 func (v *view) nameLinks(verdicts []Verdict) {
 	for i := range verdicts {
 		if d := &verdicts[i]; d.Owner != "" {
 			p := v.ownerLinkChoice(d.Owner, d.Address, d.selection)
 			d.OwnerLinks, d.NoSubnet = p.names, v.rules >= 3 && p.offSubnet && len(p.links) > 0
+			v.fillStandIn(d, p)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (n *node) labels() map[string]string {
 // election, so the number of the rules does not matter.
 func (n *node) bgpTier() (t tier, ok bool) {
 	switch {
-	case n.excluded != "" || n.object.Drain:
+	case n.excluded != "" || n.object.Drain || n.away():
 		return 0, false
 	case n.removal() != "":
 		return max(draining, unfitness(n.member.Unfit)), true

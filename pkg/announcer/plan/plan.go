@@ -89,6 +89,11 @@ type Member struct {
 	Draining bool
 	Standing
 
+	// Away: its announcer is gone while its machine lives. It counts as it last
+	// did, and others stand in for it. NoEcho: its machine answers no echo
+	// requests, so gossip alone judges it. These two are this node's findings.
+	Away, NoEcho bool
+
 	// Config is the hash of the configuration that it acts on, empty if it has
 	// not told one. It decides nothing: people look for who differs.
 	Config string
@@ -124,6 +129,10 @@ type Link struct {
 	NodeIP   bool // holds the Node's first InternalIP
 	Default  bool // has a default route
 	Metric   int  // the lowest metric of its routes
+
+	// Address is the machine's own on the link, for echo requests. It is invalid if
+	// there is none, and on the links of other nodes.
+	Address netip.Addr `json:",omitzero"`
 }
 
 // Verdict is the decision about one address. Verdicts share memory: whoever
@@ -133,6 +142,11 @@ type Verdict struct {
 	Services []string // namespace/name of all Services that hold the address, sorted
 	Owner    string   // the Node that announces it by layer 2; empty: nobody
 	Reason   Reason   // why this node announces it, or does not
+
+	// StandIn is the Node that answers with the owner's MAC while the owner's
+	// announcer is away; empty if none does.
+	StandIn   string            `json:",omitempty"`
+	ownerMACs map[string]string // if this node is the one, by the name of its link
 
 	// OwnerLinks are the names of the owner's links for it, sorted; nil as long
 	// as it has told none.
@@ -271,6 +285,13 @@ type Announcement struct {
 	// goes on until it has seen the new owner's announcement (2 s at most),
 	// and one that does not answers nothing.
 	Yield bool
+
+	// OwnerMACs is set if this node stands in for the owner. It has the MAC to
+	// answer with, by the name of the link.
+	OwnerMACs map[string]string `json:",omitempty"`
+
+	// Known: clients know that MAC already, so a stand-in begins in silence.
+	Known bool `json:",omitempty"`
 
 	// Returns is Snapshot.Returns: a speaker repeats its announcement once
 	// when it changes.

@@ -73,6 +73,9 @@ func deeds(s Snapshot) string {
 		links[m.Name] = m.Links
 	}
 	for _, m := range s.Members {
+		if m.Away {
+			continue
+		}
 		s.Node, s.Links = m.Name, links[m.Name]
 		for _, a := range Announcements(Decide(s), s) {
 			deed := "announces"
@@ -80,6 +83,9 @@ func deeds(s Snapshot) string {
 				deed = "would hand over"
 			}
 			fmt.Fprintf(&b, "%s %s %s on %s", m.Name, deed, a.Address, strings.Join(linkNames(a.Links), ", "))
+			if a.OwnerMACs != nil {
+				fmt.Fprintf(&b, ", with the MACs %v", a.OwnerMACs)
+			}
 			if a.Ask {
 				b.WriteString(", asking first")
 			}
@@ -152,7 +158,7 @@ type (
 		Object             string // missing, deleting
 		NetworkUnavailable bool
 		Drain              bool
-		Announcer          string // none, passive, draining, departed; for the last the Node must be ready to be missed
+		Announcer          string // none, away, passive, draining, departed; for the last the Node must be ready to be missed
 		Standing           string // settling, stale, or the reason why it is unfit
 		Rules              int    // default: the newest
 		Ready              bool
@@ -238,7 +244,10 @@ func (doc scenarioDoc) snapshot() Snapshot {
 func (n nodeDoc) member(name string) Member {
 	m := Member{
 		Name: name, Rules: cmp.Or(n.Rules, election.Rules), Links: n.links(),
-		Passive: n.Announcer == "passive", Draining: n.Announcer == "draining",
+		Passive: n.Announcer == "passive", Draining: n.Announcer == "draining", Away: n.Announcer == "away",
+	}
+	for i := range m.Links {
+		m.Links[i].MAC = name + "/" + m.Links[i].Name
 	}
 	switch n.Standing {
 	case "settling":

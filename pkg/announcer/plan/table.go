@@ -75,6 +75,9 @@ func (v Verdict) headline() string {
 	if v.Owner == "" {
 		return "nobody: " + string(v.Reason)
 	}
+	if v.StandIn != "" {
+		return v.Owner + " (" + v.StandIn + " stands in)"
+	}
 	return v.Owner
 }
 

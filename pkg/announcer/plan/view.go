@@ -48,7 +48,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 		node:          s.Node,
 		rules:         rulesOf(s.Members),
 		shown:         shown,
-		minority:      s.Minority(),
+		minority:      s.Minority() || s.Isolated && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Away }),
 		nodes:         newNodes(s),
 		config:        s.Config,
 		taken:         taken(s),
@@ -57,7 +57,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 		selections:    map[string]*selection{},
 		linkChoices:   map[string]linkChoice{},
 	}
-	v.forbidden = v.minority && s.Config.Membership.Quorum == config.QuorumMajority
+	v.forbidden = s.Config.Membership.Quorum == config.QuorumMajority && s.Minority()
 	v.names = make([]string, len(v.nodes))
 	for i := range v.nodes {
 		v.names[i] = v.nodes[i].name

@@ -131,6 +131,9 @@ func (l *link) addAddresses(all []netlink.Addr) {
 		}
 		l.addresses = append(l.addresses, prefix.Addr())
 		l.Prefixes = append(l.Prefixes, prefix.Masked())
+		if !l.Address.IsValid() && !prefix.IsSingleIP() && a.Flags&unix.IFA_F_SECONDARY == 0 {
+			l.Address = prefix.Addr() // others may be temporary, or float between machines
+		}
 	}
 	slices.SortFunc(l.addresses, netip.Addr.Compare)
 	slices.SortFunc(l.Prefixes, netip.Prefix.Compare)

@@ -126,7 +126,7 @@ func TestLinkAddressesAndRoutes(t *testing.T) {
 			&netlink.Device{LinkAttrs: attrs(5, "eth3")},
 		},
 		[]netlink.Addr{
-			{IPNet: ipNet("192.0.2.11/24"), LinkIndex: 2},
+			{IPNet: ipNet("192.0.2.11/24"), LinkIndex: 2, Flags: unix.IFA_F_SECONDARY},
 			{IPNet: ipNet("192.0.2.12/24"), LinkIndex: 2},
 			{IPNet: ipNet("2001:db8::11/64"), LinkIndex: 2},
 			{IPNet: ipNet("fe80::11/64"), LinkIndex: 2},
@@ -139,9 +139,9 @@ func TestLinkAddressesAndRoutes(t *testing.T) {
 			{Priority: 300, Type: unix.RTN_UNICAST, MultiPath: []*netlink.NexthopInfo{{LinkIndex: 3}, {LinkIndex: 4}}},
 		})
 	want := []link{
-		{Link: plan.Link{Name: "eth0", Index: 2, MAC: "02:00:00:00:00:02", Up: true, Default: true, Metric: 90,
+		{Link: plan.Link{Name: "eth0", Index: 2, MAC: "02:00:00:00:00:02", Up: true, Default: true, Metric: 90, Address: addrs("192.0.2.12")[0],
 			Prefixes: prefixes("192.0.2.0/24", "2001:db8::/64")}, addresses: addrs("192.0.2.11", "192.0.2.12", "2001:db8::11")},
-		{Link: plan.Link{Name: "eth1", Index: 3, MAC: "02:00:00:00:00:03", Up: true, Default: true, Metric: 200,
+		{Link: plan.Link{Name: "eth1", Index: 3, MAC: "02:00:00:00:00:03", Up: true, Default: true, Metric: 200, Address: addrs("198.51.100.11")[0],
 			Prefixes: prefixes("198.51.100.0/25")}, addresses: addrs("198.51.100.11")},
 		{Link: plan.Link{Name: "eth2", Index: 4, MAC: "02:00:00:00:00:04", Up: true, Default: true, Metric: 300}},
 		{Link: plan.Link{Name: "eth3", Index: 5, MAC: "02:00:00:00:00:05", Up: true}},

@@ -20,11 +20,12 @@ type node struct {
 	plan.Node
 	internal []netip.Addr // of type InternalIP, in the order of the status
 	notReady bool         // condition Ready is False, which Unknown is not
+	cordoned bool
 }
 
 // convertNode keeps every Node, and of it nothing that a heartbeat changes.
 func convertNode(o *corev1.Node) (node, bool) {
-	n := node{Node: plan.Node{
+	n := node{cordoned: o.Spec.Unschedulable, Node: plan.Node{
 		Name:     o.Name,
 		Labels:   o.Labels,
 		Taints:   taints(o.Spec.Taints),

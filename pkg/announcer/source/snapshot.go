@@ -219,6 +219,9 @@ func (w *World) linksView(from *linkTable, c config.Config) []plan.Link {
 	for _, l := range from.links {
 		if plan.MayUse(c, l.Name) {
 			l.NodeIP = len(internal) > 0 && slices.Contains(l.addresses, internal[0])
+			if l.NodeIP {
+				l.Address = internal[0]
+			}
 			links = append(links, l.Link)
 		}
 	}

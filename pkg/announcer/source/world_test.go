@@ -164,7 +164,7 @@ func TestSnapshot(t *testing.T) {
 			{Name: "n2", Labels: map[string]string{corev1.LabelOSStable: "linux"}, Addresses: addrs("192.0.2.12")},
 		},
 		Members:  []plan.Member{{Name: "n1"}},
-		Links:    []plan.Link{{Name: "eth0", Index: 2, Up: true, NodeIP: true}},
+		Links:    []plan.Link{{Name: "eth0", Index: 2, Up: true, NodeIP: true, Address: addrs("192.0.2.11")[0]}},
 		Reserved: addrs("10.96.0.1", "192.0.2.1", "fd00:96::1"),
 		Returns:  7,
 	}
