@@ -106,9 +106,10 @@ func (arpProtocol) judge(t *table, frame, buf []byte) verdict {
 	}
 	// RFC 5227, 1.1: a request for the sender's own address announces it and
 	// wants no answer.
-	if p.operation == arpRequest && p.senderIP != p.targetIP && t.claims[p.targetIP].answers() {
+	c := t.claims[p.targetIP]
+	if p.operation == arpRequest && p.senderIP != p.targetIP && c.answers() && (!p.senderIP.IsUnspecified() || c.answersProbes()) {
 		v.cause = accepted
-		v.reply = p.answer(t.mac).appendTo(buf[:0])
+		v.reply = sentFrom(t.mac, p.answer(c.target(t.mac)).appendTo(buf[:0]))
 	}
 	return v
 }

@@ -42,6 +42,7 @@ const (
 type claim struct {
 	address netip.Addr
 	state   atomic.Uint32
+	owner   atomic.Pointer[mac] // that this node stands in for; nil: it is the owner
 
 	link       *link
 	want       plan.Announcement
@@ -91,6 +92,7 @@ func newClaim(l *link, address netip.Addr, a plan.Announcement) *claim {
 		steps: l.responder(address).protocol.steps(), claimants: claimants{},
 	}
 	c.queueEntry.claim = c
+	c.retarget(time.Time{})
 	return c
 }
 
@@ -116,6 +118,11 @@ func (c *claim) begin(now time.Time) {
 		return
 	}
 	c.take(now)
+	if c.want.Known {
+		c.step = c.steps.refresh()
+		c.schedule(now.Add(c.refreshAfter()))
+		return
+	}
 	c.step, c.unprobed = firstStep, !c.want.First
 	if c.want.First && c.detects() {
 		c.step = probeStep
@@ -325,6 +332,9 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	c.want.First = to.First || from.First && !c.begun // it has not been asked for yet
 	c.gaveWay = c.gaveWay && from.Returns == to.Returns
 	switch state := c.state.Load(); {
+	case c.retarget(now):
+	case (state == yielding || state == released) && to.Known:
+		c.begin(now)
 	case state == released && c.mustAsk():
 		c.ask(now)
 	case state == yielding || state == released:

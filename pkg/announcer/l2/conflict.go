@@ -50,7 +50,7 @@ type Withheld struct {
 // handleForeignClaim judges a foreign claim to an address of ours.
 func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	c := g.claim
-	if c.gone {
+	if c.gone || g.by == c.target(c.link.mac) { // the owner that this node stands in for
 		return
 	}
 	by := holder{mac: g.by, node: s.node(c, g.by)}

@@ -12,6 +12,7 @@ import (
 // tells them apart. The first to give way is in doubt, which means that it sees
 // few of the others, and ranks behind; then comes who is in doubt and ranks
 // ahead, then who is in no doubt and ranks behind. The last one never does.
+// A stand-in gives way before any of them.
 
 const (
 	// gossipDelay is how long an announcement may rest on old news: of an owner
@@ -33,7 +34,7 @@ func (c *claim) contend(now time.Time, ahead bool) (givesWay bool) {
 	switch {
 	case !c.announces() || now.Sub(c.taken) < gossipDelay:
 		return false
-	case c.want.Ask && !ahead:
+	case c.standsIn(), c.want.Ask && !ahead:
 		return true
 	case c.want.Ask:
 		return c.spoke.After(c.disputed) && now.Sub(c.spoke) >= gossipDelay

@@ -133,8 +133,11 @@ func (l *link) advance(now time.Time, c *claim) {
 
 // send sends one frame about a claim.
 func (l *link) send(c *claim, k kind) error {
-	r := l.responder(c.address)
-	if err := r.send(r.protocol.frame(k, l.mac, c.address)); err != nil {
+	r, sender := l.responder(c.address), c.target(l.mac)
+	if k == probe {
+		sender = l.mac // the answer is for this node
+	}
+	if err := r.send(sentFrom(l.mac, r.protocol.frame(k, sender, c.address))); err != nil {
 		r.stats.unsent.Add(1)
 		return err
 	}

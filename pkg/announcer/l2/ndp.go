@@ -231,11 +231,11 @@ func (ndpProtocol) judge(t *table, frame, buf []byte) verdict {
 		return verdict{seen: c, by: p.station(), announced: p.destIP.IsMulticast()}
 	case p.sourceIP == p.target:
 		return verdict{seen: c, by: p.station()}
-	case !c.answers():
+	case !c.answers() || p.sourceIP.IsUnspecified() && !c.answersProbes():
 		return verdict{cause: NotClaimed}
 	}
-	a := p.answer(t.mac)
-	return verdict{reply: a.appendTo(buf[:0])}
+	a := p.answer(c.target(t.mac))
+	return verdict{reply: sentFrom(t.mac, a.appendTo(buf[:0]))}
 }
 
 // answer makes the advertisement that answers a solicitation out of our own

@@ -1,0 +1,93 @@
+package l2
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+var awayMAC = mac{2, 0, 0, 0, 0, 0xaa}
+
+// asStandIn runs a test for both families, with an announcement for a machine that is away.
+func asStandIn(t *testing.T, test func(*bench, plan.Announcement)) {
+	for _, address := range []netip.Addr{vip, vip6} {
+		a := own(address, eth(1))
+		a.OwnerMACs, a.Known = map[string]string{"eth1": awayMAC.String()}, true
+		a.Peers = map[string]string{winnerMAC.String(): "n2", awayMAC.String(): "n3"}
+		inBubble(t, func(b *bench) { test(b, a) })
+	}
+}
+
+// wantTold wants that the frames since the last call give one MAC for an address, or
+// that there are none, and that all come from this node.
+func (b *bench) wantTold(a netip.Addr, want mac) {
+	b.t.Helper()
+	b.after(0)
+	frames := b.net.take(1)
+	if len(frames) == 0 && want != (mac{}) {
+		b.t.Errorf("%s: nothing was sent, want %s", a, want)
+	}
+	for _, f := range frames {
+		var told mac
+		if a.Is6() {
+			told = mustNDP(b.t, f.frame).option
+		} else {
+			told = mustARP(b.t, f.frame).senderMAC
+		}
+		if from := mac(f.frame[6:]); told != want || from != ourMAC {
+			b.t.Errorf("%s: %s tells %s, want %s", a, from, told, want)
+		}
+	}
+}
+
+func (b *bench) wantAnswer(a netip.Addr, want mac) {
+	b.t.Helper()
+	b.after(0)
+	b.net.take(1)
+	b.net.deliver(1, requestFor(a))
+	b.wantTold(a, want)
+}
+
+func TestStandInAnswersForTheOwnerUntilItIsBack(t *testing.T) {
+	asStandIn(t, func(b *bench, a plan.Announcement) {
+		b.set(a)
+		b.after(30 * time.Second)
+		b.wantTold(a.Address, mac{})
+		b.net.deliver(1, announcementOf(a.Address, awayMAC, request)) // only its gossip is cut
+		b.wantAnswer(a.Address, awayMAC)
+
+		a.Yield, a.OwnerMACs, a.Known = true, nil, false
+		b.set(a)
+		b.wantAnswer(a.Address, awayMAC)
+		b.net.deliver(1, announcementOf(a.Address, awayMAC, request))
+		b.wantAnswer(a.Address, mac{})
+	})
+}
+
+func TestStandInAnnouncesEachChangeOfOwner(t *testing.T) {
+	asStandIn(t, func(b *bench, a plan.Announcement) {
+		a.Known = false
+		b.set(a)
+		b.wantTold(a.Address, awayMAC)
+		a.OwnerMACs = nil
+		b.set(a)
+		b.wantTold(a.Address, ourMAC)
+		b.wantAnswer(a.Address, ourMAC)
+	})
+}
+
+func TestStandInGivesWayToAnotherOwner(t *testing.T) {
+	asStandIn(t, func(b *bench, a plan.Announcement) {
+		b.set(a)
+		b.after(time.Second)
+		b.net.deliver(1, announcementOf(a.Address, winnerMAC, request))
+		b.after(0)
+		b.net.deliver(1, answerTo(a, winnerMAC))
+		b.after(time.Second)
+		b.wantAnswer(a.Address, mac{})
+		b.after(2 * askAgain) // nobody answers any more
+		b.wantAnswer(a.Address, awayMAC)
+	})
+}
