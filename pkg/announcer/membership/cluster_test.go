@@ -239,12 +239,12 @@ func noLeak(t *testing.T) {
 // to do.
 func soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
-// hold tells how long something took, in the median and at worst. With CCM_SOAK it
+// within tells how long something took, in the median and at worst. With CCM_SOAK it
 // also holds the median to twice the bound. Without, the machine runs other tests
 // and the race detector, and what a clock shows is how long members waited for a
 // processor: twenty of them, with a twentieth of one, take 6 to 17 s for what
 // takes a tenth of one. What never comes fails by patience, then as ever.
-func hold(t *testing.T, what string, bound time.Duration, times ...time.Duration) {
+func within(t *testing.T, what string, bound time.Duration, times ...time.Duration) {
 	t.Helper()
 	middle, worst := median(times)
 	t.Logf("%s: median %s, worst %s of %d", what, middle, worst, len(times))

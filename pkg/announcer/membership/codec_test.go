@@ -150,7 +150,7 @@ func TestTooManyLinksAreCutByTheRule(t *testing.T) {
 func TestStateSkipsWhatItCannotRead(t *testing.T) {
 	a, b := newTable("a", 1, 1, exampleLinks()), newTable("b", 2, 1, nil)
 	bad := table{encoded: []byte{1, 'x', 0}}
-	got, err := decodeState(encodeState([]table{a, bad, b}))
+	got, _, err := decodeState(encodeState([]table{a, bad, b}))
 	if err == nil {
 		t.Error("no error for a table that cannot be read")
 	}
@@ -213,8 +213,8 @@ func FuzzMessage(f *testing.F) {
 func FuzzState(f *testing.F) {
 	f.Add(encodeState([]table{newTable("a", 1, 1, exampleLinks()), newTable("b", 2, 1, nil)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		tables, _ := decodeState(b)
-		again, err := decodeState(encodeState(tables))
+		tables, holds, _ := decodeState(b)
+		again, _, err := decodeState(encodeState(tables, holds...))
 		if err != nil || len(again) != len(tables) {
 			t.Errorf("%d tables became %d, %v", len(tables), len(again), err)
 		}

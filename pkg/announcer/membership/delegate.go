@@ -20,12 +20,15 @@ func (d delegate) NodeMeta(int) []byte { return d.m.view.metadata().padded().enc
 // directly.
 func (d delegate) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState gives the tables of links to whom we exchange all state with.
-func (d delegate) LocalState(bool) []byte { return encodeState(d.m.view.state()) }
+// LocalState gives the tables of links and the holds to whom we exchange all state with.
+func (d delegate) LocalState(bool) []byte {
+	holds, tables := d.m.view.heldMachines(time.Now())
+	return encodeState(append(d.m.view.state(), tables...), holds...)
+}
 
-// MergeRemoteState takes in the tables that the other side knows.
+// MergeRemoteState takes in the tables and holds that the other side knows.
 func (d delegate) MergeRemoteState(buf []byte, _ bool) {
-	tables, err := decodeState(buf)
+	tables, holds, err := decodeState(buf)
 	d.m.count(err)
 	changed := false
 	for _, t := range tables {
@@ -33,7 +36,8 @@ func (d delegate) MergeRemoteState(buf []byte, _ bool) {
 			changed = true
 		}
 	}
-	d.m.kickIf(changed)
+	covered := d.m.view.mergeHolds(holds, tables, time.Now())
+	d.m.kickIf(changed || covered)
 }
 
 // NotifyMsg takes in a direct message.
@@ -52,12 +56,18 @@ func (d delegate) NotifyMsg(buf []byte) {
 		if d.m.view.tableRequested(m.name) {
 			signal(d.m.outboxReady)
 		}
+	case kindSuspect:
+		if d.m.view.noteMachine(m, time.Now()) {
+			signal(d.m.alerted)
+		}
+	case kindExited, kindReleased:
+		d.m.kickIf(d.m.view.noteMachine(m, time.Now()))
 	case kindReturned:
 		if d.m.view.wasGone(m, time.Now()) {
 			d.m.o.Log.Warn("was taken for dead by other members, and am back")
 			signal(d.m.changed) // another life has begun
 			d.m.o.Died()
-			d.m.o.Kick()
+			d.m.kick()
 		}
 	}
 }
@@ -88,7 +98,7 @@ func (d delegate) NotifyJoin(n *memberlist.Node) {
 	if returned {
 		signal(d.m.outboxReady)
 	}
-	d.m.o.Kick()
+	d.m.kick()
 }
 
 // NotifyUpdate takes over new metadata.
@@ -101,7 +111,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 		return
 	}
 	now := time.Now()
-	if d.m.view.suspect(n.Name, d.m.transport.silenceOf(addressOf(n), now), now) {
+	if d.m.view.suspect(n.Name, now.Sub(d.m.transport.lastFrom(addressOf(n))), now) {
 		d.m.o.Log.Debug("member is said to be dead, and was heard a moment ago", "member", n.Name)
 		return
 	}
@@ -109,7 +119,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	case !was:
 	case left:
 		d.m.o.Log.Info("member left", "member", n.Name)
-		d.m.o.Kick()
+		d.m.kick()
 	default:
 		d.m.reportLost(n)
 	}
@@ -118,7 +128,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 // reportLost tells that a member is one no more.
 func (m *Members) reportLost(n *memberlist.Node) {
 	m.o.Log.Warn("member lost", "member", n.Name, "address", addressOf(n))
-	m.o.Kick()
+	m.kick()
 }
 
 // AckPayload has nothing to add to the answer to a ping.
@@ -135,9 +145,16 @@ func addressOf(n *memberlist.Node) netip.Addr {
 	return a.Unmap()
 }
 
+// kick tells the caller and the watcher that the members have changed.
+func (m *Members) kick() {
+	m.unreviewed.Store(true)
+	signal(m.alerted)
+	m.o.Kick()
+}
+
 func (m *Members) kickIf(changed bool) {
 	if changed {
-		m.o.Kick()
+		m.kick()
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package membership knows which announcers are alive: memberlist behind a
-// small API.
+// Package membership knows which announcers are alive, by memberlist, and
+// which machines are, by echo requests.
 //
 // What a member says of itself travels in three ways. Its metadata (a few
 // bytes: rules, passive, draining, how fit it is) is gossiped by memberlist. Its table of
@@ -38,7 +38,7 @@ const (
 	gatherFor = 2 * time.Second
 )
 
-// Options is what a membership needs. All fields but Keys, Died, Kick and Log are required.
+// Options is what a membership needs. All fields but Keys, Machines, Died, Kick and Log are required.
 type Options struct {
 	Name      string     // the Node's name
 	Address   netip.Addr // the Node's gossip address, bound and advertised
@@ -55,6 +55,9 @@ type Options struct {
 	// rejoin. An error leaves the membership as it is.
 	Peers func() (map[string]netip.Addr, error)
 
+	// Machines has machines watched too. Nil: gossip alone decides.
+	Machines *Machines
+
 	// Died is called when others turn out to have taken this announcer for dead.
 	// It must not block.
 	Died func()
@@ -68,6 +71,12 @@ type State struct {
 	Passive  bool
 	Draining bool
 	plan.Standing
+
+	// Restarting: it is about to end, and its machine stays. Members that do not
+	// hold the machine take that for Draining.
+	Restarting bool
+
+	EchoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
 
 	// Established: it is settled, and has taken part for the time of settling.
 	// Whoever joins from now on is no founder.
@@ -105,6 +114,8 @@ type Members struct {
 
 	changed     chan struct{} // capacity 1: there is something to publish
 	outboxReady chan struct{} // capacity 1: there is something to tell one member
+	alerted     chan struct{} // capacity 1: the watcher is not to wait for its next round
+	unreviewed  atomic.Bool   // the members have changed since the watcher's last review
 
 	counts    counts
 	stop      context.CancelFunc // ends the publisher and what works for it
@@ -151,14 +162,18 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	m := &Members{
 		o: o, view: newView(o.Name), keys: keys, log: newLogAdapter(o.Log), stop: stop,
-		changed: make(chan struct{}, 1), outboxReady: make(chan struct{}, 1),
+		changed: make(chan struct{}, 1), outboxReady: make(chan struct{}, 1), alerted: make(chan struct{}, 1),
 		published: make(chan struct{}), departing: make(chan struct{}, 1), started: time.Now(),
 	}
+	m.view.self.watches = o.Machines != nil
 	if err := m.open(c); err != nil {
 		stop()
 		return nil, fmt.Errorf("open gossip on %s: %w", netip.AddrPortFrom(o.Address, uint16(o.Port)), err)
 	}
 	go m.publisher(ctx)
+	if t, err := timingOf(o.Detection); err == nil && o.Machines != nil {
+		m.tasks.run(func() { m.watch(ctx, t) })
+	}
 	return m, nil
 }
 
@@ -216,14 +231,18 @@ func (m *Members) Publish(s State) {
 	}
 }
 
-// Members returns the live announcers, this one included, sorted by name. The
-// caller must not change what the Links of a member hold.
+// Members returns the live announcers, this one included, and those that are
+// Away, sorted by name. This one is Away until it ends being passive, if its machine
+// was held. The caller must not change what the Links of a member hold.
 func (m *Members) Members() []plan.Member { return m.view.members() }
 
 // Returns counts how often a member came back that had been alive meanwhile:
 // it was taken for dead here and is the same process as before. This announcer
 // counts as such a member too, when others took it for dead.
 func (m *Members) Returns() int { return m.view.returned() }
+
+// Coverage returns what the other members do for this machine.
+func (m *Members) Coverage() Coverage { return m.view.coverage() }
 
 // Founder tells whether no member that this process has met was established
 // when it met it: there was no cluster before it.

@@ -149,7 +149,7 @@ func TestDeathIsDetected(t *testing.T) {
 		c.start(c.options(victim))
 		c.converge()
 	}
-	hold(t, "fast, until the last of four survivors knew", time.Second, times...)
+	within(t, "fast, until the last of four survivors knew", time.Second, times...)
 }
 
 // TestARestartIsNoReturn: only who is the same process as before returns.
@@ -216,7 +216,7 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 			return ""
 		}))
 	}
-	hold(t, "20 updates at once in all 20 views", time.Second, times...)
+	within(t, "20 updates at once in all 20 views", time.Second, times...)
 }
 
 // TestFiftyMembersFindEachOther: they start at once, as after a power failure,
@@ -258,7 +258,7 @@ func TestDrainingIsKnownAtOnce(t *testing.T) {
 		c.live[name].Publish(State{Draining: true})
 		times = append(times, c.eventually(drained(name, true)))
 	}
-	hold(t, "draining known to all of 6", 200*time.Millisecond, times...)
+	within(t, "draining known to all of 6", 200*time.Millisecond, times...)
 	for _, name := range c.names() {
 		c.leave(name)
 	}
@@ -291,7 +291,7 @@ func TestLeaveIsSeenAsLeaveAtOnce(t *testing.T) {
 		r.cancel()
 		<-r.done
 	}
-	hold(t, "departure known to all", 200*time.Millisecond, times...)
+	within(t, "departure known to all", 200*time.Millisecond, times...)
 	c.eventually(func() string {
 		text := log.String()
 		if strings.Contains(text, "member lost") || strings.Count(text, "member left") != 4 {
@@ -389,11 +389,11 @@ func TestLinksReachEverybody(t *testing.T) {
 	c.eventually(sees("a", nil)) // the new process has told nothing yet
 	c.live["a"].Publish(State{Links: exampleLinks()})
 	restarted := c.eventually(sees("a", exampleLinks()))
-	hold(t, "links known to all", time.Second, told)
-	hold(t, "changed links", time.Second, changed)
-	hold(t, "60 links", time.Second, large)
-	hold(t, "to a newcomer", time.Second, newcomer)
-	hold(t, "after a restart", time.Second, restarted)
+	within(t, "links known to all", time.Second, told)
+	within(t, "changed links", time.Second, changed)
+	within(t, "60 links", time.Second, large)
+	within(t, "to a newcomer", time.Second, newcomer)
+	within(t, "after a restart", time.Second, restarted)
 }
 
 // TestLostLinksAreAskedFor: neither the message on change nor the full

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"encoding/binary"
 )
 
@@ -13,6 +14,11 @@ const (
 	kindTable    kind = 2 // a table of links
 	kindAsk      kind = 3 // the name of a member that wants the receiver's table
 	kindReturned kind = 4 // the life of a member that was taken for dead and lives, and its counter then
+
+	// About a machine, by the name and life of its member.
+	kindSuspect  kind = 5 // it misses echo requests: check for yourself
+	kindExited   kind = 6 // its announcer's lifeline has broken
+	kindReleased kind = 7 // it is held no more
 )
 
 // message is what one member sends to another directly. Only the fields of
@@ -39,6 +45,8 @@ func (m message) encode() []byte {
 		b = append(b, m.table.encoded...)
 	case kindAsk:
 		b = appendChunk(b, m.name)
+	case kindSuspect, kindExited, kindReleased:
+		b = binary.BigEndian.AppendUint64(appendChunk(b, m.name), m.life)
 	case kindReturned:
 		b = binary.BigEndian.AppendUint64(b, m.life)
 		if m.counted {
@@ -63,6 +71,8 @@ func decodeMessage(b []byte) (message, error) {
 		m.table, err = decodeTable(r.buf)
 	case kindAsk:
 		m.name = r.text(maxName)
+	case kindSuspect, kindExited, kindReleased:
+		m.name, m.life = r.text(maxName), r.uint64()
 	case kindReturned:
 		m.life = r.uint64()
 		if len(r.buf) > 0 {
@@ -75,18 +85,18 @@ func decodeMessage(b []byte) (message, error) {
 	return m, nil
 }
 
-// encodeState joins tables to what a full exchange carries.
-func encodeState(tables []table) []byte {
+// encodeState joins tables and holds to what a full exchange carries.
+func encodeState(tables []table, holds ...hold) []byte {
 	b := []byte{formatVersion}
 	b = binary.AppendUvarint(b, uint64(len(tables)))
 	for _, t := range tables {
 		b = appendChunk(b, t.encoded)
 	}
-	return b
+	return appendHolds(b, holds)
 }
 
-// decodeState returns the tables that can be read, and an error if some cannot.
-func decodeState(b []byte) ([]table, error) {
+// decodeState returns what can be read, and an error if something cannot.
+func decodeState(b []byte) ([]table, []hold, error) {
 	r := reader{buf: b}
 	r.version()
 	var tables []table
@@ -103,8 +113,6 @@ func decodeState(b []byte) ([]table, error) {
 		}
 		tables = append(tables, t)
 	}
-	if err := r.err(); err != nil {
-		return tables, err
-	}
-	return tables, fault
+	holds := r.holds()
+	return tables, holds, cmp.Or(r.err(), fault)
 }

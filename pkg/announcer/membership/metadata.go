@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 	"math/rand/v2"
+	"net"
+	"net/netip"
 
 	"github.com/hashicorp/memberlist"
 
@@ -27,10 +29,11 @@ const (
 	flagStale
 	flagNoAPI
 	flagEstablished
+	flagRestarting
 )
 
 // metadata is what a member says of itself in its gossip. Encoded it has about
-// 40 bytes, less than 140 in any case, and the padding.
+// 40 bytes, less than 160 in any case, and the padding.
 //
 // The first release ended with the padding. What follows it is new in the
 // second; a reader of the first ignores it, and a reader of the second takes
@@ -56,11 +59,15 @@ type metadata struct {
 	config string // hash of the configuration
 	unfit  string // a plan.Reason
 	keys   string // the identities of the gossip keys that it holds, one after the other
+
+	watches     bool       // it watches machines, and all that follows is told
+	restarting  bool       // it ends, and wants its machine to be held
+	echoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
 }
 
 // encode returns the metadata as it travels.
 func (d metadata) encode() []byte {
-	b := make([]byte, 0, 140+maxPadding)
+	b := make([]byte, 0, 160+maxPadding)
 	b = append(b, formatVersion, d.flags())
 	b = binary.AppendUvarint(b, uint64(d.rules))
 	b = binary.BigEndian.AppendUint64(b, d.life)
@@ -73,13 +80,17 @@ func (d metadata) encode() []byte {
 	}
 	b = appendChunk(b, d.config)
 	b = appendChunk(b, d.unfit)
-	return appendChunk(b, d.keys)
+	b = appendChunk(b, d.keys)
+	if !d.watches {
+		return b
+	}
+	return appendChunk(b, d.echoAddress.AsSlice())
 }
 
 func (d metadata) flags() byte {
 	return flag(d.passive, flagPassive) | flag(d.draining, flagDraining) | flag(d.leaving, flagLeaving) |
 		flag(d.settling, flagSettling) | flag(d.stale, flagStale) | flag(d.noAPI, flagNoAPI) |
-		flag(d.established, flagEstablished)
+		flag(d.established, flagEstablished) | flag(d.restarting, flagRestarting)
 }
 
 // padded gives the metadata a random length. memberlist (v0.7.0) loses a
@@ -107,6 +118,7 @@ func decodeMetadata(b []byte) (metadata, error) {
 		stale:       flags&flagStale != 0,
 		noAPI:       flags&flagNoAPI != 0,
 		established: flags&flagEstablished != 0,
+		restarting:  flags&flagRestarting != 0,
 		rules:       r.number(maxRules),
 		life:        r.uint64(),
 		counter:     r.uvarint(),
@@ -119,6 +131,10 @@ func decodeMetadata(b []byte) (metadata, error) {
 		d.config = r.word(maxConfig)
 		d.unfit = r.word(maxUnfit)
 		d.keys = string(r.chunk(maxKeys * keyIDBytes))
+	}
+	if len(r.buf) > 0 {
+		d.watches = true
+		d.echoAddress, _ = netip.AddrFromSlice(r.chunk(net.IPv6len))
 	}
 	if err := r.err(); err != nil {
 		return metadata{}, err
@@ -146,7 +162,7 @@ func (d metadata) standing() plan.Standing {
 // member returns what Members shows of a member.
 func (d metadata) member(name string, links []plan.Link) plan.Member {
 	return plan.Member{
-		Name: name, Rules: d.rules, Passive: d.passive, Draining: d.draining,
+		Name: name, Rules: d.rules, Passive: d.passive, Draining: d.draining || d.restarting,
 		Standing: d.standing(), Config: d.config, Links: links,
 	}
 }

@@ -386,8 +386,8 @@ func TestPartitionHeals(t *testing.T) {
 
 			l.up("cable-left")
 			healed := l.see(all, all)
-			hold(t, "each half alone", time.Second, cut)
-			hold(t, "one view after healing", 3*time.Second, healed)
+			within(t, "each half alone", time.Second, cut)
+			within(t, "one view after healing", 3*time.Second, healed)
 			for i, name := range all {
 				back := len(right)
 				if i >= len(left) {
@@ -491,8 +491,8 @@ func measureCuts(t *testing.T, preset config.Detection, want time.Duration) {
 		l.up(victim)
 		healed = append(healed, l.see(all, all))
 	}
-	hold(t, string(preset)+", cut off: known to the last of four", want, detected...)
-	hold(t, string(preset)+", back in all views", 3*time.Second+want, healed...)
+	within(t, string(preset)+", cut off: known to the last of four", want, detected...)
+	within(t, string(preset)+", back in all views", 3*time.Second+want, healed...)
 }
 
 // TestWhoWasCutOffBeginsAnotherLife: who was cut off begins another life when it is back, and

@@ -112,7 +112,7 @@ func (m *Members) sendChanges(ctx context.Context, told metadata) metadata {
 	if now.linksSeq != told.linksSeq {
 		m.sendAll(message{kind: kindTable, table: table})
 	}
-	if now.draining != told.draining {
+	if now.draining != told.draining || now.restarting != told.restarting {
 		m.sendState()
 		m.tasks.run(func() { m.sendAllReliably(ctx, m.stateMessage()) })
 	} else if now != told && m.view.staying() <= fewMembers {

@@ -14,6 +14,7 @@ func (v *view) publish(s State) bool {
 	defer v.mu.Unlock()
 	next := v.self
 	next.passive, next.draining = s.Passive, s.Draining
+	next.restarting, next.echoAddress = s.Restarting, s.EchoAddress
 	next.settling, next.stale, next.noAPI = s.Settling, s.Stale, s.NoAPI
 	next.established, next.config, next.unfit = s.Established, s.Config, string(s.Unfit)
 	if t, ok := v.newLinks(s.Links); ok {

@@ -14,6 +14,7 @@ type timing struct {
 	probeInterval, probeTimeout time.Duration
 	suspicion                   int           // multiplier
 	gossip                      time.Duration // between two rounds of gossip
+	echo, echoRetry             time.Duration // between two echo requests: at rest, and after a miss
 }
 
 // timingOf returns the times of a preset. Gossip costs nothing while there is
@@ -23,13 +24,13 @@ func timingOf(d config.Detection) (timing, error) {
 	const ms = time.Millisecond
 	switch d {
 	case config.Rapid:
-		return timing{100 * ms, 50 * ms, 3, 50 * ms}, nil
+		return timing{100 * ms, 50 * ms, 3, 50 * ms, 30 * ms, 10 * ms}, nil
 	case config.Fast:
-		return timing{200 * ms, 100 * ms, 3, 100 * ms}, nil
+		return timing{200 * ms, 100 * ms, 3, 100 * ms, 50 * ms, 15 * ms}, nil
 	case config.LAN:
-		return timing{1000 * ms, 500 * ms, 4, 100 * ms}, nil
+		return timing{1000 * ms, 500 * ms, 4, 100 * ms, 500 * ms, 400 * ms}, nil
 	case config.WAN:
-		return timing{5000 * ms, 3000 * ms, 6, 200 * ms}, nil
+		return timing{5000 * ms, 3000 * ms, 6, 200 * ms, 3000 * ms, 2500 * ms}, nil
 	}
 	return timing{}, fmt.Errorf("unknown detection %q", string(d))
 }

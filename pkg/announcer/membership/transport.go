@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"sync"
@@ -19,16 +20,18 @@ type authTransport struct {
 	label string
 	note  func(from netip.Addr, cause string) // of what was refused
 
-	packets chan *memberlist.Packet
-	heard   atomic.Int64 // when the last authentic packet came, since born
-	started time.Time
+	packets   chan *memberlist.Packet
+	streams   chan net.Conn
+	lifelines atomic.Int32 // accepted and open
+	heard     atomic.Int64 // when the last authentic packet came, since born
+	started   time.Time
 
 	mu      sync.Mutex
 	senders map[netip.Addr]time.Time // when the last one came from whom
 
-	closing sync.Once
-	closed  chan struct{}
-	ended   chan struct{}
+	open  context.Context // ends with Shutdown
+	close context.CancelFunc
+	ended chan struct{}
 }
 
 // Causes of a refusal, for people.
@@ -42,8 +45,9 @@ func newAuthTransport(t *memberlist.NetTransport, keys *keys, label string, note
 	g := &authTransport{
 		NetTransport: t, keys: keys, label: label, note: note, started: time.Now(),
 		senders: map[netip.Addr]time.Time{},
-		packets: make(chan *memberlist.Packet), closed: make(chan struct{}), ended: make(chan struct{}),
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), ended: make(chan struct{}),
 	}
+	g.open, g.close = context.WithCancel(context.Background())
 	go g.run()
 	return g
 }
@@ -51,10 +55,13 @@ func newAuthTransport(t *memberlist.NetTransport, keys *keys, label string, note
 // PacketCh returns what is let in.
 func (g *authTransport) PacketCh() <-chan *memberlist.Packet { return g.packets }
 
+// StreamCh returns the connections that are no lifelines.
+func (g *authTransport) StreamCh() <-chan net.Conn { return g.streams }
+
 // Shutdown closes the transport.
 func (g *authTransport) Shutdown() error {
 	err := g.NetTransport.Shutdown()
-	g.closing.Do(func() { close(g.closed) })
+	g.close()
 	<-g.ended
 	return err
 }
@@ -63,8 +70,10 @@ func (g *authTransport) run() {
 	defer close(g.ended)
 	for {
 		select {
-		case <-g.closed:
+		case <-g.open.Done():
 			return
+		case conn := <-g.NetTransport.StreamCh():
+			go g.sortStream(conn)
 		case p := <-g.NetTransport.PacketCh():
 			if cause := g.refuses(p.Buf); cause != "" {
 				g.note(addressFrom(p.From), cause)
@@ -73,7 +82,7 @@ func (g *authTransport) run() {
 			g.recordPacket(addressFrom(p.From), time.Now())
 			select {
 			case g.packets <- p:
-			case <-g.closed:
+			case <-g.open.Done():
 				return
 			}
 		}
@@ -108,11 +117,11 @@ func (g *authTransport) recordPacket(from netip.Addr, now time.Time) {
 	g.senders[from] = now
 }
 
-// silenceOf returns how long nothing authentic has come from an address.
-func (g *authTransport) silenceOf(a netip.Addr, now time.Time) time.Duration {
+// lastFrom returns when the last authentic packet came from an address.
+func (g *authTransport) lastFrom(a netip.Addr) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return now.Sub(g.senders[a])
+	return g.senders[a]
 }
 
 func addressFrom(a net.Addr) netip.Addr {

@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 const (
@@ -56,6 +55,13 @@ type view struct {
 	preceded bool
 
 	fresh time.Duration // freshness of the settings
+
+	machines    map[string]*machine
+	missed      []message // releases that a member has missed, to be told again
+	allWatch    bool      // every live member watches machines; else none acts on that
+	cutOffAt    time.Time // when most watched machines were last missing
+	covered     bool      // others would hold this machine
+	predecessor *metadata // the process before this one, if others held its machine
 }
 
 // peer is a live member.
@@ -91,6 +97,7 @@ func newView(name string) *view {
 		linkTables:   linkTables{tables: map[string]table{}},
 		pending:      map[string]pending{},
 		deathNotices: map[string]deathNotice{},
+		machines:     map[string]*machine{},
 
 		lastJoin: time.Now(),
 	}
@@ -115,7 +122,7 @@ func (v *view) refuse(n *memberlist.Node, now time.Time) error {
 	if known && before.left && before.life == d.life {
 		return errors.New("it has left") // old gossip that somebody else still has
 	}
-	if known && before.ends(d) {
+	if known && before.ends(d) && !v.holds(v.machines[n.Name]) {
 		v.queueDeathNotice(n, before, now)
 		return errDied
 	}
@@ -209,7 +216,9 @@ func (v *view) leftOrLost(name string, now time.Time, cutOff bool) (was, left bo
 
 // lose removes a live member. The mutex is held.
 func (v *view) lose(name string, p peer, now time.Time, cutOff bool) {
+	v.trackMachines(now) // while its last words are known
 	delete(v.live, name)
+	delete(v.deathNotices, name)
 	delete(v.pending, name)
 	v.linkTables.drop(name)
 	ours := cutOff || p.suspected != nil && p.suspected.answered
@@ -354,26 +363,6 @@ func (v *view) absent(peers map[string]netip.Addr, now time.Time) []missingPeer 
 		}
 	}
 	slices.SortFunc(out, func(a, b missingPeer) int { return cmp.Compare(a.name, b.name) })
-	return out
-}
-
-// members returns what Members shows. Who has said good-bye is not shown any more.
-func (v *view) members() []plan.Member {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	out := make([]plan.Member, 0, len(v.live)+1)
-	out = append(out, v.self.member(v.name, v.own.links))
-	for name, p := range v.live {
-		if p.leaving {
-			continue
-		}
-		t, ok := v.linkTables.get(name, p.life)
-		if !ok {
-			t.links = nil
-		}
-		out = append(out, p.member(name, t.links))
-	}
-	slices.SortFunc(out, func(a, b plan.Member) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 
