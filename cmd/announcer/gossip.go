@@ -19,7 +19,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 )
@@ -49,18 +48,19 @@ var (
 	errGathering = errors.New("the other announcers to answer")
 )
 
-// gossipOptions is what a gossip needs. All fields but secret are required.
+// gossipOptions is what a gossip needs. All fields but secret and machines are required.
 type gossipOptions struct {
-	node   string
-	api    *source.API
-	world  *source.World
-	secret *source.Secret // with the keys; nil: clear text
-	record *record.Record
-	label  string        // what the cluster's label ends with
-	rekey  chan struct{} // capacity 1: the Secret has changed
-	kick   func()
-	end    func() // ends the announcer as SIGTERM does; whoever runs it starts it again
-	log    *slog.Logger
+	node     string
+	api      *source.API
+	world    *source.World
+	secret   *source.Secret // with the keys; nil: clear text
+	record   *record.Record
+	machines *membership.Machines
+	label    string        // what the cluster's label ends with
+	rekey    chan struct{} // capacity 1: the Secret has changed
+	kick     func()
+	end      func() // ends the announcer as SIGTERM does; whoever runs it starts it again
+	log      *slog.Logger
 }
 
 // gossip is the membership together with what it has to know before it can
@@ -210,6 +210,7 @@ func (g *gossip) knownOptions() (membership.Options, error) {
 		Port:      c.Membership.Port,
 		Detection: c.Membership.Detection,
 		Peers:     g.o.world.Peers,
+		Machines:  g.o.machines,
 		Died:      g.o.record.Died,
 		Kick:      g.o.kick,
 		Log:       g.o.log,
@@ -297,21 +298,20 @@ func (g *gossip) Settling() bool {
 	if m == nil || err != nil {
 		return false
 	}
-	if crowded(m.Members()) {
-		g.o.record.Crowded()
+	coverage := m.Coverage()
+	if coverage.Resumed {
+		g.o.record.Resume(c.Membership.Settle, m.Founder())
+	}
+	if coverage.Granted {
+		g.o.record.Shorten()
 	}
 	return g.o.record.Settling(c.Membership.Settle, m.Founder())
 }
 
-// crowded tells whether those that settle are too many.
-func crowded(members []plan.Member) bool {
-	settles := 0
-	for i := range members {
-		if members[i].Settling {
-			settles++
-		}
-	}
-	return settling.Crowded(settles, len(members))
+// Stays tells whether this machine is to keep its addresses when this announcer ends.
+func (g *gossip) Stays() bool {
+	m, _ := g.started()
+	return m != nil && m.Coverage().Possible && g.o.world.StandIn()[g.o.node] > 0
 }
 
 // Publish tells the others this announcer's state. Without gossip there are no
@@ -328,6 +328,7 @@ func (g *gossip) Publish(s announcer.State) {
 	m.Publish(membership.State{
 		Passive: s.Passive, Draining: s.Draining, Standing: s.Standing,
 		Established: g.o.record.Established(), Config: s.Config, Links: s.Links,
+		Restarting: s.Restarting, EchoAddress: s.EchoAddress,
 	})
 }
 

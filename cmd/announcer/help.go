@@ -3,7 +3,7 @@ package main
 const help = `announcer runs on every node that may receive the traffic for Services of type
 LoadBalancer. For each address in the status of such a Service, exactly one
 node answers ARP (for IPv6: NDP); when that node goes away, another one takes
-over within about a second. Which one it is follows from the address and the
+over within half a second. Which one it is follows from the address and the
 nodes that could announce it, so all announcers agree without asking anybody;
 they know by gossip who is alive. To the routers in bgp.peers every node that
 can serve an address advertises it, and no election is needed.
@@ -11,6 +11,7 @@ can serve an address advertises it, and no election is needed.
 What it needs:
   - the Linux capability NET_RAW, and the network namespace of the host
   - TCP and UDP port 7956 between the nodes (membership.port), for the gossip
+  - ICMP echo between the nodes, so that a restart moves no address
   - with routers in bgp.peers: TCP port 179 of each, and the right to get the
     Secrets with their passwords; with bgp.backend: frr-k8s instead the rights
     of manifests/bgp-frr-k8s

@@ -10,7 +10,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/echo"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
@@ -64,7 +66,7 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 	secret, follow := keys(o, world, rekey)
 	gossip := newGossip(gossipOptions{
 		node: o.node, api: api, world: world, secret: secret, record: past, rekey: rekey, kick: kick.notify, end: end, log: log,
-		label: o.gossipLabel(),
+		label: o.gossipLabel(), machines: machines(o, world, log),
 	})
 	speaker, router := speak(o, api, l2.Options{
 		Node: o.node, Log: log, Kick: kick.notify, NodeOf: (&neighbours{nodes: world.Peers}).node,
@@ -78,6 +80,7 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 		Speakers: []announcer.Speaker{speaker},
 		Router:   router,
 		Publish:  gossip.Publish,
+		Stays:    gossip.Stays,
 		Observe: func(p announcer.Pass) {
 			page.Observe(status.Pass(p))
 			if o.observeOnly {
@@ -104,6 +107,20 @@ func keys(o options, world *source.World, rekey notifier) (*source.Secret, func(
 	}
 	secret := world.NewSecret(gossipSecret, rekey.notify)
 	return secret, secret.Run
+}
+
+// machines returns what watches the other machines, nil if this announcer is not
+// to or cannot. Its sockets last as long as the process.
+func machines(o options, world *source.World, log *slog.Logger) *membership.Machines {
+	if o.observeOnly {
+		return nil
+	}
+	conn, err := echo.Open()
+	if err != nil {
+		log.Warn("cannot send echo requests, so no node stands in and failover is slower; add the capability NET_RAW", "err", err)
+		return nil
+	}
+	return &membership.Machines{Echo: conn, StandIn: world.StandIn, Unwell: world.Unwell}
 }
 
 // newReporters makes what tells of this node's announcements on the Services.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -51,6 +52,9 @@ type State struct {
 	plan.Standing
 	Config string // hash of the configuration in force
 	Links  []plan.Link
+
+	Restarting  bool       // it ends, and others are to stand in
+	EchoAddress netip.Addr // see plan.EchoAddress
 }
 
 // Pass is the outcome of one pass.
@@ -66,7 +70,7 @@ type Pass struct {
 	Took    time.Duration
 }
 
-// Options is what an Announcer is made of. All fields but Observe are required.
+// Options is what an Announcer is made of. All fields but Observe and Stays are required.
 type Options struct {
 	Source   Source
 	Speakers []Speaker
@@ -79,6 +83,10 @@ type Options struct {
 	// Observe is called after every pass, in the loop's goroutine. It must not
 	// block, nor change what it gets.
 	Observe func(Pass)
+
+	// Stays is asked when the announcer ends. It tells whether the machine is to
+	// keep its addresses, with others standing in. Nil: they are handed over.
+	Stays func() bool
 
 	Log *slog.Logger
 }
@@ -93,6 +101,10 @@ const (
 	// before, and turn all clients away from the owners. That it may be the
 	// only announcer is why it does not wait for longer.
 	meetWithin = 2 * time.Second
+
+	// knownAfter is how long after a move its owner has surely announced an
+	// address, or been missed.
+	knownAfter = 10 * time.Second
 )
 
 var errAlone = errors.New("waiting for contact with another announcer")
@@ -105,12 +117,15 @@ type Announcer struct {
 	knownSince  time.Time // when the source first knew everything
 	ready       bool      // there has been a decision
 	draining    bool      // this announcer is about to end
+	restarting  bool      // the same, but its machine keeps its addresses
 	away        bool      // its Node says that it is to give its addresses away
 	merges      int       // how often strangers came
 	planner     plan.Planner
 	last        Pass
 	lastFailure string                     // what kept the last pass from succeeding; empty: nothing
 	gained      map[netip.Addr]plan.Change // ours by decision, not yet seen answered
+	moved       map[netip.Addr]time.Time   // when the owner changed, within knownAfter
+	standingIn  map[string]int             // for how many addresses, by owner
 }
 
 // New returns an Announcer that does nothing before Run.
@@ -118,7 +133,7 @@ func New(o Options) *Announcer {
 	if o.Observe == nil {
 		o.Observe = func(Pass) {}
 	}
-	return &Announcer{o: o, kick: make(chan struct{}, 1), gained: map[netip.Addr]plan.Change{}}
+	return &Announcer{o: o, kick: make(chan struct{}, 1), gained: map[netip.Addr]plan.Change{}, moved: map[netip.Addr]time.Time{}}
 }
 
 // Kick asks for a pass soon. It never blocks, may be called from any
@@ -159,12 +174,14 @@ func (a *Announcer) pass(ctx context.Context) bool {
 	p.Err = a.decide(&p)
 	if p.Err == nil {
 		p.Err = a.set(ctx, a.want(p))
+		a.publish(p) // only now may a stand-in fall silent
 		a.route()
 	}
 	p.Took = time.Since(p.Started)
 	a.last = p
 	a.logFailure(p.Err)
 	a.logChanges(p)
+	a.logStandIns(p)
 	a.o.Observe(p)
 	return p.Err == nil
 }
@@ -185,9 +202,12 @@ func (a *Announcer) decide(p *Pass) error {
 	s.Departed = departed(p.Snapshot, s)
 	a.ready = true
 	a.away = plan.Leaving(s)
-	a.publish(s)
-	s.Members = drained(s.Members, s.Node, a.drains())
+	resumes := slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == s.Node && m.Away })
+	s.Members = withSelf(s.Members, s.Node, a.drains())
 	verdicts := a.planner.Decide(s)
+	if resumes {
+		p.Verdicts = verdicts // all is as the process before left it
+	}
 	p.Changes = plan.Diff(p.Verdicts, verdicts)
 	p.Snapshot, p.Verdicts = s, verdicts
 	return nil
@@ -234,24 +254,26 @@ func departed(before, now plan.Snapshot) []plan.Member {
 
 // publish tells the others about this announcer, which stays passive until
 // it knows everything.
-func (a *Announcer) publish(s plan.Snapshot) {
+func (a *Announcer) publish(p Pass) {
+	s := p.Snapshot
 	a.o.Publish(State{
 		Passive: !a.ready, Draining: a.drains(), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
+		Restarting: a.restarting, EchoAddress: plan.EchoAddress(p.Verdicts),
 	})
 }
 
 // drains tells whether this announcer wants to get rid of its addresses.
 func (a *Announcer) drains() bool { return a.draining || a.away }
 
-// drained returns members with one of them draining or not. What a node says
-// of itself takes a moment to come back to it by gossip.
-func drained(members []plan.Member, node string, drains bool) []plan.Member {
+// withSelf returns members with this node present, and draining or not. What it
+// says of itself takes a moment to come back to it by gossip.
+func withSelf(members []plan.Member, node string, drains bool) []plan.Member {
 	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == node })
-	if i < 0 || members[i].Draining == drains {
+	if i < 0 || members[i].Draining == drains && !members[i].Away {
 		return members
 	}
 	members = slices.Clone(members)
-	members[i].Draining = drains
+	members[i].Draining, members[i].Away = drains, false
 	return members
 }
 
@@ -262,20 +284,22 @@ func (a *Announcer) want(p Pass) []plan.Announcement {
 	for address, c := range a.gained {
 		from[address] = c.From
 	}
+	maps.DeleteFunc(a.moved, func(_ netip.Addr, at time.Time) bool { return p.Started.Sub(at) > knownAfter })
 	for _, c := range p.Changes {
-		from[c.Address] = c.From
+		from[c.Address], a.moved[c.Address] = c.From, p.Started
 	}
 	want := plan.Announcements(p.Verdicts, p.Snapshot)
 	for i := range want {
 		was, gained := from[want[i].Address]
 		want[i].First = gained && was == "" && !want[i].Yield
-		want[i].Ask = want[i].Ask && !isMember(p.Snapshot, was) // who is there hands over, and answers until then
+		want[i].Known = want[i].OwnerMACs != nil && a.moved[want[i].Address].IsZero()
+		want[i].Ask = want[i].Ask && !want[i].Known && !isMember(p.Snapshot, was) // who is there hands over, and answers until then
 	}
 	return want
 }
 
 func isMember(s plan.Snapshot, node string) bool {
-	return node != s.Node && slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == node })
+	return node != s.Node && slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == node && !m.Away })
 }
 
 // route gives the routers what they are to be told. They have their own way of
@@ -303,7 +327,7 @@ func (a *Announcer) answering() map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	for _, speaker := range a.o.Speakers {
 		for _, an := range speaker.Answering() {
-			out[an.Address] = out[an.Address] || !an.Yield
+			out[an.Address] = out[an.Address] || an.Owns()
 		}
 	}
 	return out

@@ -11,6 +11,10 @@ const (
 	// so when it sees that this announcer is gone.
 	leaveWithin = 2 * time.Second
 
+	// standInWithin is how long an announcer whose machine stays answers beside
+	// its stand-ins. They begin in silence, so there is nothing to wait for.
+	standInWithin = time.Second
+
 	// routersWithin bounds taking leave of the routers: the longest pause that
 	// the configuration allows, and what goes with it: an FRR has to take two
 	// configurations.
@@ -24,12 +28,14 @@ const (
 // leave ends without loss: the others learn that this announcer drains, their
 // new owners announce, and the speakers here answer until they have seen it.
 // What nobody else can announce is kept until the end, but not waited for.
+// If the machine stays, the others learn that instead, and stand in.
 // Meanwhile the routers are taken leave of, who take their time.
 func (a *Announcer) leave(ctx context.Context) error {
 	began := time.Now()
-	a.draining = true
+	a.restarting = a.ready && !a.away && a.o.Stays != nil && a.o.Stays()
+	a.draining = !a.restarting
 	a.o.Log.Info("leaving", "addresses", len(a.answering()))
-	a.publish(a.last.Snapshot)
+	a.publish(a.last)
 	routers := make(chan struct{})
 	go func() {
 		defer close(routers)
@@ -38,7 +44,11 @@ func (a *Announcer) leave(ctx context.Context) error {
 		a.o.Router.Leave(ctx)
 	}()
 	defer func() { <-routers }()
-	a.handOver(ctx, time.After(leaveWithin))
+	if a.restarting {
+		a.awaitStandIns(ctx)
+	} else {
+		a.handOver(ctx, time.After(leaveWithin))
+	}
 	left := len(a.answering())
 	err := a.set(ctx, nil)
 	a.o.Log.Info("left", "withdrawn", left, "took", time.Since(began))
@@ -46,6 +56,18 @@ func (a *Announcer) leave(ctx context.Context) error {
 		return fmt.Errorf("withdraw everything: %w", err)
 	}
 	return nil
+}
+
+// awaitStandIns answers a little longer. It yields, in case the others cannot
+// reach this machine by echo requests and take its addresses after all.
+func (a *Announcer) awaitStandIns(ctx context.Context) {
+	a.o.Log.Info("this machine keeps its addresses, other nodes stand in")
+	want := a.want(a.last)
+	for i := range want {
+		want[i].Yield = true
+	}
+	a.logFailure(a.set(ctx, want))
+	time.Sleep(standInWithin)
 }
 
 // handOver goes on passing while somebody may still take something over.

@@ -64,6 +64,27 @@ func (a *Announcer) logChange(p Pass, c plan.Change) {
 	}
 }
 
+// logStandIns logs when this node begins and ends to stand in for another.
+func (a *Announcer) logStandIns(p Pass) {
+	now := map[string]int{}
+	for i := range p.Verdicts {
+		if v := &p.Verdicts[i]; v.StandIn == p.Snapshot.Node {
+			now[v.Owner]++
+		}
+	}
+	for owner, n := range now {
+		if a.standingIn[owner] == 0 {
+			a.o.Log.Info("standing in: the announcer is away, the machine lives", "for", owner, "addresses", n)
+		}
+	}
+	for owner := range a.standingIn {
+		if now[owner] == 0 {
+			a.o.Log.Info("no longer standing in", "for", owner)
+		}
+	}
+	a.standingIn = now
+}
+
 func isReporter(p Pass, c plan.Change) bool {
 	i, _ := slices.BinarySearchFunc(p.Verdicts, c.Address, func(v plan.Verdict, address netip.Addr) int {
 		return v.Address.Compare(address)

@@ -30,7 +30,7 @@ type replayed struct {
 	Events    int          `json:"events"`
 	Settle    string       `json:"settle"` // membership.settle
 	Moves     []timedMove  `json:"moves"`
-	PlainHash int          `json:"plainHash"` // moves if nobody settled
+	PlainHash int          `json:"plainHash"` // moves if nobody stood in or settled
 	ByAddress []moveCounts `json:"byAddress"` // those that move under either rule
 }
 
@@ -60,7 +60,8 @@ func replayTrace(p status.Plan, file string) (replayed, error) {
 	if err != nil {
 		return replayed{}, fmt.Errorf("--trace: %w", err)
 	}
-	trace := replay.Trace{Detection: replay.Silence(s.Config.Membership.Detection), Sync: replay.Sync}
+	trace := replay.Trace{Sync: replay.Sync}
+	trace.Detection, trace.Echo = replay.Silence(s.Config.Membership.Detection)
 	for _, m := range s.Members {
 		trace.Nodes = append(trace.Nodes, m.Name)
 	}
@@ -74,7 +75,7 @@ func replayTrace(p status.Plan, file string) (replayed, error) {
 	}
 	settle := s.Config.Membership.Settle
 	out := replayed{Addresses: len(trace.Addresses), Events: len(trace.Events), Settle: settle.String(), Moves: []timedMove{}, ByAddress: []moveCounts{}}
-	moves, plain := replay.Moves(trace, replay.Rule{Settle: settle}), replay.Moves(trace, replay.Rule{})
+	moves, plain := replay.Moves(trace, replay.Rule{Settle: settle, StandIn: s.Config.Membership.StandIn}), replay.Moves(trace, replay.Rule{})
 	for _, m := range moves {
 		out.Moves = append(out.Moves, timedMove{m.At.String(), m.Address, m.From, m.To})
 	}
@@ -130,7 +131,7 @@ func parseTrace(text string, nodes []string) ([]replay.Event, error) {
 
 func parseEvent(fields, nodes []string) (replay.Event, error) {
 	if len(fields) != 4 {
-		return replay.Event{}, fmt.Errorf(`%q is not TIME NODE restart|stall DURATION, for example "1h5m n1 restart 4s"`, printable.Short(strings.Join(fields, " ")))
+		return replay.Event{}, fmt.Errorf(`%q is not TIME NODE restart|stall|outage DURATION, for example "1h5m n1 restart 4s"`, printable.Short(strings.Join(fields, " ")))
 	}
 	at, atErr := time.ParseDuration(fields[0])
 	long, longErr := time.ParseDuration(fields[3])
@@ -143,14 +144,14 @@ func parseEvent(fields, nodes []string) (replay.Event, error) {
 	}
 	fault(atErr != nil || at < 0, "%s is no time since the beginning, such as 1h5m", printable.Quote(fields[0]))
 	fault(!slices.Contains(nodes, fields[1]), "there is no live announcer on %s", printable.Short(fields[1]))
-	fault(kind != replay.Restart && kind != replay.Stall, "%s is neither restart nor stall", printable.Quote(fields[2]))
+	fault(kind != replay.Restart && kind != replay.Stall && kind != replay.Outage, "%s is not restart, stall or outage", printable.Quote(fields[2]))
 	fault(longErr != nil || long <= 0, "%s is no duration above zero, such as 4s", printable.Quote(fields[3]))
 	return replay.Event{At: at, Node: fields[1], Kind: kind, For: long}, errors.Join(errs...)
 }
 
 // Print shows how often each address moves.
 func (r replayed) Print(w io.Writer) error {
-	fmt.Fprintf(w, "%d moves of %d addresses in %d events, settling for %s; %d if nobody settled\n",
+	fmt.Fprintf(w, "%d moves of %d addresses in %d events, settling for %s; %d if nobody stood in or settled\n",
 		len(r.Moves), r.Addresses, r.Events, r.Settle, r.PlainHash)
 	if len(r.ByAddress) == 0 {
 		return nil

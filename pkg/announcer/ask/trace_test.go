@@ -28,6 +28,7 @@ func TestSimulateTrace(t *testing.T) {
 1h1m   n1 restart 4s   # again
 1h2m   n1 restart 4s
 1h3m   n1 restart 4s
+1h10m  n1 outage 5s
 1h20m  n4 stall 1s
 
 2h     n1 stall 100ms`)
@@ -62,8 +63,8 @@ func TestSimulateTraceErrors(t *testing.T) {
 	for text, want := range map[string][]string{
 		"":                       {"no event in it"},
 		"# nothing\n":            {"no event in it"},
-		"1h n1":                  {`line 1: "1h n1" is not TIME NODE restart|stall DURATION`},
-		"\nx n9 crash 0s\n1h n1": {`line 2: "x" is no time`, "no live announcer on n9", `"crash" is neither`, `"0s" is no duration above zero`, "line 3: "},
+		"1h n1":                  {`line 1: "1h n1" is not TIME NODE restart|stall|outage DURATION`},
+		"\nx n9 crash 0s\n1h n1": {`line 2: "x" is no time`, "no live announcer on n9", `"crash" is not restart`, `"0s" is no duration above zero`, "line 3: "},
 		"-1h n1 stall 1s":        {`"-1h" is no time since the beginning`},
 	} {
 		_, err := ask(t, page(t), "simulate", "--trace", trace(t, text))

@@ -105,6 +105,26 @@ func (r *Record) Join(settle time.Duration, founder bool) {
 	r.report(b)
 }
 
+// Resume is Join for a process whose machine has kept its addresses since the one
+// before. That was no departure, and the node does not settle. Readiness waits as
+// after Join: it paces a rollout, in which sessions with routers must come back.
+func (r *Record) Resume(settle time.Duration, founder bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.joined.IsZero() {
+		return
+	}
+	now := time.Now()
+	r.joined, r.settle = now, settle
+	if !founder {
+		r.first = now.Add(settle)
+	}
+	if last := len(r.history) - 1; last >= 0 && r.history[last].Kind == settling.Stop {
+		r.set(r.history[:last])
+	}
+	time.AfterFunc(settle, r.o.Kick) // it is established then
+}
+
 // Settling tells whether others are to be preferred to this node or, before it
 // has joined, whether they will be. settle is that of the configuration in
 // force. founder says that no member that the node has met was established
@@ -130,9 +150,8 @@ func (r *Record) Settling(settle time.Duration, founder bool) bool {
 	return on
 }
 
-// Crowded notes that the nodes that settle are a crowd, this one included: it
-// settles for a few minutes more at most.
-func (r *Record) Crowded() {
+// Shorten ends a long wait early, for a node whose machine is watched.
+func (r *Record) Shorten() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wait := settling.Shortened(r.settle)
@@ -141,7 +160,7 @@ func (r *Record) Crowded() {
 		return
 	}
 	r.until = until
-	r.o.Log.Info("settling for less long, too many other nodes do", "for", wait)
+	r.o.Log.Info("settling for less long, other nodes watch this machine", "for", wait)
 	time.AfterFunc(wait, r.o.Kick)
 }
 
@@ -219,7 +238,12 @@ func (r *Record) report(b settlingStart) {
 
 // note adds an event, with the mutex held.
 func (r *Record) note(kind settling.Kind, now time.Time) {
-	r.history = r.history.With(settling.Event{At: now.Round(0), Kind: kind})
+	r.set(r.history.With(settling.Event{At: now.Round(0), Kind: kind}))
+}
+
+// set replaces the history, with the mutex held.
+func (r *Record) set(h settling.History) {
+	r.history = h
 	select {
 	case r.dirty <- struct{}{}:
 	default:

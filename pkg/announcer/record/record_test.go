@@ -319,13 +319,13 @@ func FuzzParse(f *testing.F) {
 }
 
 // After faults that have met many nodes the few others would have all addresses.
-func TestACrowdSettlesForLessLong(t *testing.T) {
+func TestAWatchedMachineSettlesForLessLong(t *testing.T) {
 	inBubble(t, func(t *testing.T, path string) {
 		r := open(t, path)
 		defer r.end()
 		r.Join(settle, true)
 		time.Sleep(time.Hour)
-		r.Crowded()
+		r.Shorten()
 		r.wantSettling(t, "settled before", false)
 		for range 5 {
 			r.Died()
@@ -333,10 +333,10 @@ func TestACrowdSettlesForLessLong(t *testing.T) {
 		if got := r.Remaining(); got != time.Hour {
 			t.Fatalf("settles for %s after five deaths", got)
 		}
-		r.Crowded()
+		r.Shorten()
 		kicks := r.kicks.Load()
 		time.Sleep(time.Minute)
-		r.Crowded() // is called in every pass
+		r.Shorten() // is called in every pass
 		time.Sleep(time.Minute)
 		r.wantSettling(t, "two minutes later", false)
 		if r.kicks.Load() == kicks {
@@ -345,6 +345,30 @@ func TestACrowdSettlesForLessLong(t *testing.T) {
 		r.Died()
 		if got := r.Remaining(); got != time.Hour {
 			t.Errorf("settles for %s after a sixth death", got)
+		}
+	})
+}
+
+// Restarts that moved nothing are no departures, however many and however they ended.
+func TestResumingIsNoDeparture(t *testing.T) {
+	inBubble(t, func(t *testing.T, path string) {
+		r := open(t, path)
+		r.Join(settle, true)
+		for i := range 10 {
+			if i%2 == 0 {
+				r.Stopped()
+			}
+			r.end()
+			r = open(t, path)
+			r.Resume(settle, false)
+			if r.Settling(settle, false) || r.Warming() != settle {
+				t.Fatalf("restart %d: settles for %s, ready in %s", i, r.Remaining(), r.Warming())
+			}
+		}
+		defer r.end()
+		r.Died()
+		if got := r.Remaining(); got != settle {
+			t.Errorf("settles for %s after its first death, want %s", got, settle)
 		}
 	})
 }

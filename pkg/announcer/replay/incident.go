@@ -35,7 +35,8 @@ const (
 
 // Trace returns what happens in an incident.
 func (i Incident) Trace() Trace {
-	t := Trace{Detection: Silence(config.Fast), Sync: Sync}
+	t := Trace{Sync: Sync}
+	t.Detection, t.Echo = Silence(config.Fast)
 	for n := range orDefault(i.Nodes, 8) {
 		t.Nodes = append(t.Nodes, fmt.Sprintf("n%d", n+1))
 	}

@@ -24,6 +24,7 @@ type Kind string
 const (
 	Restart Kind = "restart" // it crashes and is started again
 	Stall   Kind = "stall"   // it says nothing for a while, and is the same as before
+	Outage  Kind = "outage"  // its machine is off, or off the network
 )
 
 // Event is one departure.
@@ -43,29 +44,33 @@ type Trace struct {
 	// Detection is after what silence a node is taken for dead, and Sync how
 	// long a new announcer takes to know the world.
 	Detection, Sync time.Duration
+
+	Echo time.Duration // after what silence a machine is taken for dead
 }
 
 // Sync is how long a new announcer takes to know the world, as measured.
 const Sync = 500 * time.Millisecond
 
-// Silence returns after what silence a node is taken for dead, as measured in
-// clusters of a few nodes.
-func Silence(d config.Detection) time.Duration {
+// Silence returns after what silence an announcer is taken for dead, and a
+// machine, in clusters of a few nodes.
+func Silence(d config.Detection) (announcer, machine time.Duration) {
 	switch d {
 	case config.Rapid:
-		return 450 * time.Millisecond
+		return 450 * time.Millisecond, 150 * time.Millisecond
 	case config.LAN:
-		return 5 * time.Second
+		return 5 * time.Second, 5 * time.Second
 	case config.WAN:
-		return 30 * time.Second
+		return 30 * time.Second, 30 * time.Second
 	}
-	return 800 * time.Millisecond
+	return 800 * time.Millisecond, 250 * time.Millisecond
 }
 
-// Rule says for how long a node settles that has come back.
+// Rule says for how long a node keeps its addresses without its announcer, and
+// for how long it settles when it has lost them.
 type Rule struct {
-	Name   string
-	Settle time.Duration // of the configuration; zero: whoever ranks first has it at once
+	Name    string
+	Settle  time.Duration // of the configuration; zero: whoever ranks first has it at once
+	StandIn time.Duration // of the configuration; zero also stands for machines that answer no echo
 }
 
 // Move is a change of who announces an address.
@@ -191,15 +196,20 @@ func (c *cluster) depart(e Event) {
 		return
 	}
 	n.silent = e.At + e.For
-	n.life++
 	noticed := e.At + c.trace.Detection
 	if e.Kind == Restart {
 		n.silent += c.trace.Sync
 		noticed = min(noticed, e.At+e.For) // the new process says that it is passive
 	}
-	if noticed > n.silent {
-		return // nobody has noticed
+	if e.Kind == Outage {
+		noticed = e.At + c.trace.Echo
+	} else {
+		noticed += c.rule.StandIn
 	}
+	if noticed > n.silent {
+		return // it has kept its addresses
+	}
+	n.life++
 	c.at(noticed, func() { n.gone = true })
 	c.at(n.silent, func() { c.comeBack(n, e.Kind) })
 }
@@ -208,13 +218,16 @@ func (c *cluster) depart(e Event) {
 func (c *cluster) comeBack(n *node, kind Kind) {
 	now := epoch.Add(n.silent)
 	event := settling.Event{At: now, Kind: settling.Start}
-	if kind == Stall {
+	if kind != Restart {
 		event.Kind = settling.Death
 	}
 	n.history = n.history.With(event)
 	n.gone = false
-	c.settle(n, n.silent+n.history.Wait(now, c.rule.Settle))
-	c.shortenSettling(n.silent)
+	wait := n.history.Wait(now, c.rule.Settle)
+	if c.rule.StandIn > 0 {
+		wait = min(wait, settling.Shortened(c.rule.Settle))
+	}
+	c.settle(n, n.silent+wait)
 }
 
 // settle lets a node settle until a time, unless it departs before.
@@ -226,28 +239,6 @@ func (c *cluster) settle(n *node, until time.Duration) {
 			n.until = 0
 		}
 	})
-}
-
-// shortenSettling shortens the settling of all if they are a crowd.
-func (c *cluster) shortenSettling(now time.Duration) {
-	settles, present := 0, 0
-	for _, n := range c.ordered {
-		if !n.gone {
-			present++
-		}
-		if !n.gone && n.until > 0 {
-			settles++
-		}
-	}
-	if !settling.Crowded(settles, present) {
-		return
-	}
-	soon := now + settling.Shortened(c.rule.Settle)
-	for _, n := range c.ordered {
-		if !n.gone && n.until > soon {
-			c.settle(n, soon)
-		}
-	}
 }
 
 // owners returns who announces each address as things are now.

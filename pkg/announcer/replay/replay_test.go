@@ -14,6 +14,7 @@ const seeds = 40
 var (
 	plain    = Rule{Name: "plain hash"}
 	settled  = Rule{Name: "settling", Settle: 30 * time.Second}
+	defaults = Rule{Name: "stand-ins", Settle: 30 * time.Second, StandIn: 10 * time.Minute}
 	addressA = netip.MustParseAddr("192.0.2.10")
 )
 
@@ -24,7 +25,7 @@ func random(seed int) func(time.Duration) time.Duration {
 }
 
 // TestIncident replays the incident over and over, whichever node it befalls,
-// and bounds how often addresses move. The plain hash rule stands beside it.
+// and wants no move. Without stand-ins it bounds the moves; the plain hash rule stands beside it.
 func TestIncident(t *testing.T) {
 	for _, c := range []struct {
 		what   string
@@ -49,13 +50,16 @@ func TestIncident(t *testing.T) {
 						i.Bad = append(i.Bad, (bad+1+seed%7)%8)
 					}
 					trace := i.Trace()
+					if moves := Moves(trace, defaults); len(moves) > 0 {
+						t.Fatalf("360 %ss, %s, seed %d: %d moves with stand-ins", kind, c.what, seed, len(moves))
+					}
 					worst = max(worst, len(Moves(trace, settled)))
 					if seed < seeds/10 { // for the eye
 						naive = max(naive, len(Moves(trace, plain)))
 					}
 				}
 			}
-			t.Logf("360 %ss, %s: at most %d moves, plain hash %d", kind, c.what, worst, naive)
+			t.Logf("360 %ss, %s: no move; without stand-ins at most %d, plain hash %d", kind, c.what, worst, naive)
 			if worst > c.most {
 				t.Errorf("360 %ss, %s: %d moves, want at most %d", kind, c.what, worst, c.most)
 			}
@@ -107,6 +111,13 @@ func TestMoves(t *testing.T) {
 	}
 }
 
+func TestStandInEndsWithItsTime(t *testing.T) {
+	got := Moves(three(Event{time.Minute, owner(t), Restart, time.Hour}), defaults)
+	if len(got) != 2 || got[0].At != 11*time.Minute+time.Second || got[1].At != 61*time.Minute+31*time.Second {
+		t.Errorf("moves are %v", got)
+	}
+}
+
 func TestNobodyIsLeftWhenAllAreAway(t *testing.T) {
 	var all []Event
 	for _, name := range []string{"a", "b", "c"} {
@@ -139,7 +150,7 @@ func TestAddressesAreSpreadAgainAfterFaultsOfMany(t *testing.T) {
 	for fault := range 4 {
 		for n, name := range trace.Nodes[1:] {
 			last = time.Duration(fault)*3*time.Minute + time.Duration(n)*time.Minute
-			trace.Events = append(trace.Events, Event{last, name, Stall, 2 * time.Second})
+			trace.Events = append(trace.Events, Event{last, name, Outage, 2 * time.Second})
 		}
 	}
 	owners := map[netip.Addr]string{}
@@ -148,13 +159,13 @@ func TestAddressesAreSpreadAgainAfterFaultsOfMany(t *testing.T) {
 	}
 	want := fmt.Sprint(owners)
 	spread := time.Duration(0)
-	for _, m := range Moves(trace, settled) {
+	for _, m := range Moves(trace, defaults) {
 		owners[m.Address], spread = m.To, m.At
 	}
 	if got := fmt.Sprint(owners); got != want {
 		t.Errorf("in the end they are with %s, at first with %s", got, want)
 	}
-	if took := spread - last; took > 5*time.Minute {
-		t.Errorf("spread again %s after the last fault, want minutes", took)
+	if took := spread - last; took < 0 || took > 2*time.Minute {
+		t.Errorf("spread again %s after the last fault, want two minutes", took)
 	}
 }

@@ -46,14 +46,10 @@ type Event struct {
 // is that of a newcomer.
 type History []Event
 
-// Crowded tells whether so many members settle that the rest would have to bear
-// too much for too long. What has met half of them is no fault of a single node,
-// and one that comes and goes alone is damped in a cluster of any size.
-func Crowded(settling, members int) bool { return settling > 1 && 2*settling >= members }
-
-// Shortened returns for how long a node settles at most from the moment on at
-// which the settling are found to be a crowd.
-func Shortened(settle time.Duration) time.Duration { return growth * settle }
+// Shortened returns for how long a node settles at most whose machine is watched.
+// Its crashes move nothing, so the long waits that damp a crash loop would only
+// keep addresses on few nodes after faults of the network.
+func Shortened(settle time.Duration) time.Duration { return 3 * settle }
 
 // With returns the history with one more event, without the oldest if there
 // are more than 64.
