@@ -110,6 +110,7 @@ then it is said how to find out, and nothing is guessed.
   configuration       is what was written in force
   exclude-label       which Nodes carry it, also with an empty value
   gossip              do all announcers see each other
+  machines            who stands in for whom, who answers no echo requests
   same-configuration  do all act on the configuration in force
   kube-proxy          IPVS without strictARP answers for every address
   ports               Pods on the host's network that have our ports

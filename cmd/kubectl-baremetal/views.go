@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
@@ -17,9 +18,17 @@ func view(h pageResult) diagnose.View {
 	if h.err != nil {
 		v.Why = h.err.Error()
 	}
-	for _, m := range h.plan.World.Members {
-		v.Members = append(v.Members, m.Name)
-		v.Config[m.Name] = m.Config
+	for _, m := range ask.NewMembers(h.plan).Members {
+		if slices.Contains(m.StandIns, h.node) {
+			v.StandsInFor = append(v.StandsInFor, m.Name)
+		}
+		if m.NoEcho {
+			v.NoEcho = append(v.NoEcho, m.Name)
+		}
+		if m.State != ask.Away {
+			v.Members = append(v.Members, m.Name)
+			v.Config[m.Name] = m.Config
+		}
 	}
 	v.Aside, v.ObserveOnly = linksWithoutDefaultRoute(h.plan), h.plan.ObserveOnly
 	v.ReversePath, v.MTU = settings(h.plan)

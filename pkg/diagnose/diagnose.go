@@ -116,6 +116,9 @@ type View struct {
 	Config  map[string]string // hash by member; empty: not told
 	Aside   []string          // links that it announces on without a default route
 
+	StandsInFor []string // the owners that it answers for
+	NoEcho      []string // the members that answer none of its echo requests
+
 	// ReversePath is the rp_filter that counts for each of its links that may
 	// carry announcements; a link that is missing is not known.
 	ReversePath map[string]int
@@ -139,7 +142,7 @@ func Run(f Facts) []Check {
 		return []Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}
 	}
 	return []Check{
-		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), sameConfig(f),
+		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), routers(f), conflicts(f),
 	}
 }

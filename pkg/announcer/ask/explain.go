@@ -36,6 +36,9 @@ type Explanation struct {
 	ObserveOnly    bool         `json:"observeOnly"` // the node that was asked announces nothing of what it decides
 	Routers        []Advertiser `json:"routers"`     // by node; empty if no node may tell any
 
+	StandIn string `json:"standIn,omitempty"` // answers for the owner, whose announcer is away
+	NoEcho  bool   `json:"noEcho,omitempty"`  // the owner answers no echo requests
+
 	Conflicts []string `json:"conflicts,omitempty"` // who else claims the address
 }
 
@@ -184,6 +187,7 @@ func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {
 	e := Explanation{
 		Address: v.Address, Services: v.Services, Endpoints: endpointsOf(s, v),
 		Owner: v.Owner, OwnerLinks: append([]string{}, v.OwnerLinks...), NoSubnet: v.NoSubnet, Reason: v.Reason,
+		StandIn: v.StandIn, NoEcho: slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == v.Owner && m.NoEcho }),
 		Advertisements: []string{}, Candidates: []Candidate{},
 		Excluded: []Exclusion{}, Overruled: []Holder{}, Links: names(v.Links), Answering: []string{}, Routers: []Advertiser{},
 	}

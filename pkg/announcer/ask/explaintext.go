@@ -38,6 +38,7 @@ func (e Explanation) print(w io.Writer, node string) {
 			by += ", by its default route: no candidate has the address in a subnet"
 		}
 		line(w, "announced by", by)
+		e.printStandIn(w)
 		line(w, "here, on "+node, e.here())
 	}
 	for i, p := range e.Endpoints {
@@ -57,6 +58,15 @@ func (e Explanation) print(w io.Writer, node string) {
 	e.printRouters(w)
 	for i, h := range e.Overruled {
 		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
+	}
+}
+
+func (e Explanation) printStandIn(w io.Writer) {
+	switch {
+	case e.StandIn != "":
+		line(w, "stand-in", e.StandIn+" answers with the MAC of "+e.Owner+", whose announcer is away")
+	case e.NoEcho:
+		line(w, "stand-in", "none is possible: "+e.Owner+" answers no echo requests")
 	}
 }
 

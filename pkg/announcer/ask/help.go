@@ -39,12 +39,15 @@ A member is active; or passive, draining, settling or stale, or says why it is
 unfit. OWNS counts the addresses that it announces by layer 2, CONFIG is the hash
 of the configuration that it acts on.
 
+"away": its announcer is gone, its machine lives, and others stand in for it.
+"no echo": its machine answers no echo requests, so nobody can stand in.
+
 Exit code: 0, or 1 if the announcer cannot be asked.`
 
 const membersExamples = `  PROGRAM members
   PROGRAM members -o json | jq -r '.missing[]'`
 
-const simulateHelp = `Say which addresses would move where if nodes drained, if announcers died, or if
+const simulateHelp = `Say which addresses would move where if nodes drained, if machines died, or if
 another configuration were accepted.
 
 Nothing is done: it decides once from what an announcer knows, and once from the
@@ -54,11 +57,11 @@ begin to tell routers of an address. Addresses stay with the Services that
 hold them: what another configuration would allocate, ccm-baremetal
 check-config says.
 
-With --trace it replays a file of restarts and stalls, a line for each, and says
-how often addresses move by the rules, membership.settle included, and how often
-they would if nobody settled:
+With --trace it replays a file of restarts and stalls of announcers and of outages
+of machines. It says how often addresses move by membership.standIn and
+membership.settle, and how often they would without them:
 
-  TIME NODE restart|stall DURATION   # 1h5m n1 restart 4s
+  TIME NODE restart|stall|outage DURATION   # 1h5m n1 restart 4s
 
 Every announcer is taken to be able to announce every address that has an owner
 now, and to have been there from the beginning.

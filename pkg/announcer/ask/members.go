@@ -23,14 +23,31 @@ type Members struct {
 	Missing []string `json:"missing"` // Nodes without a live announcer
 }
 
-// Member is a live announcer.
+// Member is a live announcer, or one that is away while its machine lives.
 type Member struct {
 	Name   string `json:"name"`
-	State  string `json:"state"` // active, passive, draining, settling, stale, or why it is unfit
+	State  string `json:"state"` // active, away, passive, draining, settling, stale, or why it is unfit
 	Owns   int    `json:"owns"`  // addresses
 	Rules  int    `json:"rules"`
 	Config string `json:"config"` // the hash of the configuration that it acts on; empty: it has not told
 	Links  []Link `json:"links"`
+
+	StandIns []string `json:"standIns,omitempty"` // the nodes that answer for it while it is away
+	NoEcho   bool     `json:"noEcho,omitempty"`   // its machine answers no echo requests
+}
+
+// Away is the state of a member whose machine lives without its announcer.
+const Away = "away"
+
+// Described returns the state, with who stands in or that nobody can.
+func (m Member) Described() string {
+	switch {
+	case len(m.StandIns) > 0:
+		return m.State + " (stand-in: " + strings.Join(m.StandIns, ", ") + ")"
+	case m.NoEcho:
+		return m.State + " (no echo)"
+	}
+	return m.State
 }
 
 // Link is a link of an announcer.
@@ -59,14 +76,18 @@ func newMembersCommand(o Options) *cobra.Command {
 
 // NewMembers returns the announcers that a plan knows.
 func NewMembers(p status.Plan) Members {
-	owns := map[string]int{}
+	owns, standIns := map[string]int{}, map[string][]string{}
 	for _, v := range p.Verdicts {
 		owns[v.Owner]++
+		if i, found := slices.BinarySearch(standIns[v.Owner], v.StandIn); !found && v.StandIn != "" {
+			standIns[v.Owner] = slices.Insert(standIns[v.Owner], i, v.StandIn)
+		}
 	}
 	list := Members{Node: p.World.Node, Members: []Member{}, Missing: []string{}}
 	for _, m := range p.World.Members {
 		list.Members = append(list.Members, Member{
 			Name: m.Name, State: stateOf(m), Rules: m.Rules, Config: m.Config, Links: describeLinks(m.Links), Owns: owns[m.Name],
+			StandIns: standIns[m.Name], NoEcho: m.NoEcho,
 		})
 	}
 	for _, n := range p.World.Nodes {
@@ -79,6 +100,8 @@ func NewMembers(p status.Plan) Members {
 
 func stateOf(m plan.Member) string {
 	switch {
+	case m.Away:
+		return Away
 	case m.Passive:
 		return "passive"
 	case m.Draining:
@@ -113,7 +136,7 @@ func (l Members) Print(w io.Writer) error {
 		if name == l.Node {
 			name += " *"
 		}
-		return fmt.Sprintf("%s\t%s\t%d\t%d\t%s\t%s", name, m.State, m.Owns, m.Rules, cmp.Or(m.Config, "?"), strings.Trim(fmt.Sprint(m.Links), "[]"))
+		return fmt.Sprintf("%s\t%s\t%d\t%d\t%s\t%s", name, m.Described(), m.Owns, m.Rules, cmp.Or(m.Config, "?"), strings.Trim(fmt.Sprint(m.Links), "[]"))
 	})
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -61,7 +62,7 @@ func (f facts) verdict(address netip.Addr) *plan.Verdict {
 	return &f.plan.Verdicts[i]
 }
 
-// answers tells whether this node answers for an address as its owner.
+// answers tells whether this node answers for an address as its owner or stand-in.
 func (f facts) answers(address netip.Addr) bool {
 	i, found := slices.BinarySearchFunc(f.answering, address, func(an plan.Announcement, a netip.Addr) int { return an.Address.Compare(a) })
 	return found && !f.answering[i].Yield
@@ -127,6 +128,9 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		states = append(states, state)
 	}
 	c := summary(states)
+	if s := f.plan.Snapshot; s.Isolated && len(s.Members) > 2 && sameButStandIns(c.Message, observed.Message) {
+		return proposal{}, false // it is more likely this announcer that is away
+	}
 	if len(ConflictsIn(c.Message)) < len(reported) {
 		c.holdFor = max(c.holdFor, conflictOverAfter)
 	}
@@ -193,7 +197,7 @@ func way(states []addressState) string {
 // reports of the address; it stands until the owner takes it back.
 func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string) (addressState, bool) {
 	local, known := f.layer2(v, svc)
-	if conflict != "" && local.announced && v.Owner != f.plan.Snapshot.Node {
+	if conflict != "" && local.announced && v.Answerer() != f.plan.Snapshot.Node {
 		local = silent(AddressConflict, conflict)
 	}
 	nodes := v.Routed[svc.Namespace+"/"+svc.Name]
@@ -212,7 +216,7 @@ func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	if own := holderReason(v, svc); own != plan.Honoured && own != plan.Overruled {
 		return silent(own, fmt.Sprintf("not announcing %s: %s", v.Address, own.Meaning())), true
 	}
-	switch v.Owner {
+	switch v.Answerer() {
 	case "":
 		return f.nobody(v)
 	case f.plan.Snapshot.Node:
@@ -251,7 +255,7 @@ func (f facts) own(v *plan.Verdict) (addressState, bool) {
 // unanswered is what becomes of an address that its owner does not answer for:
 // mostly that it is about to. If not, its log has said why.
 func unanswered(v *plan.Verdict) addressState {
-	f := silent(NotAnswered, fmt.Sprintf("%s does not answer for %s, which it should announce: its log says why", v.Owner, v.Address))
+	f := silent(NotAnswered, fmt.Sprintf("%s does not answer for %s, which it should announce: its log says why", v.Answerer(), v.Address))
 	f.holdFor = unansweredFor
 	return f
 }
@@ -261,7 +265,19 @@ func announced(v *plan.Verdict) addressState {
 	if v.NoSubnet {
 		text += " (in no candidate's subnet: clients need a route to it)"
 	}
+	if v.StandIn != "" {
+		text += " (" + v.StandIn + standsIn
+	}
 	return addressState{announced: true, layer2: true, text: text}
+}
+
+const standsIn = " stands in for its announcer)"
+
+var standInNote = regexp.MustCompile(` \(\S+` + regexp.QuoteMeta(standsIn))
+
+// sameButStandIns tells whether two messages differ at most in who stands in.
+func sameButStandIns(a, b string) bool {
+	return standInNote.ReplaceAllString(a, "") == standInNote.ReplaceAllString(b, "")
 }
 
 func linkDown(v *plan.Verdict) addressState {

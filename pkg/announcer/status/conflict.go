@@ -52,10 +52,10 @@ func ConflictsIn(message string) map[netip.Addr]string {
 // a conflict that is not the reported one, or no longer sees the reported one.
 func (f facts) correctsConflict(svc *plan.Service, reported map[netip.Addr]string) bool {
 	return slices.ContainsFunc(svc.Addresses, func(address netip.Addr) bool {
-		seen := ""
+		v, seen := f.verdict(address), ""
 		if c, ok := f.conflicts[address]; ok {
-			seen = c.Describe(f.plan.Snapshot.Node)
+			seen = c.Describe(v.Owner)
 		}
-		return seen != reported[address] && f.verdict(address).Owner == f.plan.Snapshot.Node
+		return seen != reported[address] && v.Answerer() == f.plan.Snapshot.Node
 	})
 }

@@ -60,18 +60,18 @@ func (s *Status) Ready() error {
 	}
 }
 
-// warm tells whether a rollout may go on to the next node: the addresses of
-// this one are not to be handed back while it settles.
+// warm tells whether a rollout may go on to the next node: this one has
+// settled, and has run for long enough to have its sessions with routers.
 func (s *Status) warm() error {
 	if left := s.o.Warming(); left > 0 {
-		return fmt.Errorf("%s: has started a short while ago, other nodes are preferred; ready in %s", Settling, left.Round(time.Second))
+		return fmt.Errorf("%s: has started a short while ago; ready in %s", Settling, left.Round(time.Second))
 	}
 	return nil
 }
 
 // hasPeers tells whether there is another announcer.
 func hasPeers(s plan.Snapshot) bool {
-	return slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node })
+	return slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node && !m.Away })
 }
 
 // missed names the announcers that one which has met nobody should have met, nil

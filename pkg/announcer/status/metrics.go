@@ -81,6 +81,7 @@ func (s state) Collect(ch chan<- prometheus.Metric) {
 	s.collectConfig(ch, p)
 	s.collectPlan(ch, p)
 	s.collectAnswering(ch)
+	s.collectStandIns(ch, p)
 	s.collectGossip(ch, p)
 	s.collectLayer2(ch)
 	s.collectBGP(ch)
@@ -148,6 +149,8 @@ func (s state) collectAnswering(ch chan<- prometheus.Metric) {
 	for _, a := range s.o.Answering() {
 		if a.Yield {
 			yielding++
+		}
+		if !a.Owns() {
 			continue
 		}
 		for _, l := range a.Links {
@@ -158,10 +161,25 @@ func (s state) collectAnswering(ch chan<- prometheus.Metric) {
 	emit(ch, prometheus.GaugeValue, "handing_over", "Addresses answered until their new owner is heard.", nil, value(yielding))
 }
 
+func (s state) collectStandIns(ch chan<- prometheus.Metric, p *Pass) {
+	counts := map[string]int{}
+	for i := range p.Verdicts {
+		if v := &p.Verdicts[i]; v.StandIn == s.o.Node {
+			counts[v.Owner]++
+		}
+	}
+	var samples []sample
+	for _, owner := range slices.Sorted(maps.Keys(counts)) {
+		samples = append(samples, value(counts[owner], owner))
+	}
+	emit(ch, prometheus.GaugeValue, "standing_in", "Addresses answered for an owner whose announcer is away.", []string{"owner"}, samples...)
+}
+
 func (s state) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
 	g := s.o.Gossip()
-	emit(ch, prometheus.GaugeValue, "members", "Live announcers, this one included.", nil, value(len(p.Snapshot.Members)))
-	emit(ch, prometheus.GaugeValue, "member_states", "Live announcers, by each state that restricts ownership.",
+	live := slices.DeleteFunc(slices.Clone(p.Snapshot.Members), func(m plan.Member) bool { return m.Away })
+	emit(ch, prometheus.GaugeValue, "members", "Live announcers, this one included.", nil, value(len(live)))
+	emit(ch, prometheus.GaugeValue, "member_states", "Members, by each state other than the normal one.",
 		[]string{"state"}, states(p.Snapshot.Members)...)
 	emit(ch, prometheus.GaugeValue, "member_returns", "How often a member came back that had been alive meanwhile.", nil, value(p.Snapshot.Returns))
 	emit(ch, prometheus.GaugeValue, "gossip_health_score", "How badly this process keeps up with the gossip; 0 is healthy.", nil, value(g.HealthScore))
@@ -181,11 +199,12 @@ func (s state) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
 
 // states counts the members in each state that is not the normal one.
 func states(members []plan.Member) []sample {
-	counts := map[string]int{"passive": 0, "draining": 0, "settling": 0, "stale": 0, "unfit": 0}
+	counts := map[string]int{"passive": 0, "draining": 0, "settling": 0, "stale": 0, "unfit": 0, "away": 0, "no_echo": 0}
 	for i := range members {
 		m := &members[i]
 		for state, is := range map[string]bool{
 			"passive": m.Passive, "draining": m.Draining, "settling": m.Settling, "stale": m.Stale, "unfit": m.Unfit != "",
+			"away": m.Away, "no_echo": m.NoEcho,
 		} {
 			if is {
 				counts[state]++

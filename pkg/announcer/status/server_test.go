@@ -78,7 +78,7 @@ func TestServe(t *testing.T) {
 		t.Errorf("readyz: %d %s", code, body)
 	}
 	r.warming = 12*time.Second + 400*time.Millisecond
-	if code, body := get(false, "/readyz"); code != 503 || body != "Settling: has started a short while ago, other nodes are preferred; ready in 12s\n" {
+	if code, body := get(false, "/readyz"); code != 503 || body != "Settling: has started a short while ago; ready in 12s\n" {
 		t.Errorf("readyz while it settles: %d %s", code, body)
 	}
 	r.warming = 0
@@ -184,6 +184,7 @@ func TestMetrics(t *testing.T) {
 	second := pass(s, first.Verdicts)
 	r.answers(second)
 	r.answering[1].Yield = true
+	second.Verdicts[1].Owner, second.Verdicts[1].StandIn = "n2", "n1"
 	r.Observe(second)
 	r.down = []string{"Nodes"}
 	r.gossip = Gossip{Joins: 3, JoinFailures: 1, Rejected: 4, Garbled: 5, Updates: 6, HealthScore: 2}

@@ -122,7 +122,7 @@ func (s *Status) publishMoves(p Pass) {
 	}
 	for _, a := range s.o.Answering() {
 		gained, ok := s.gained[a.Address]
-		if ok && !a.Yield {
+		if ok && a.Owns() {
 			delete(s.gained, a.Address)
 			s.o.Moved(gained.Note)
 			if gained.From != "" {

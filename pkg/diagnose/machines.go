@@ -1,0 +1,34 @@
+package diagnose
+
+import (
+	"slices"
+	"strings"
+)
+
+// machines says who stands in for whom, and which machines answer no echo requests.
+func machines(f Facts) Check {
+	const name = "machines"
+	var seen, do, mute []string
+	asked := false
+	for _, v := range f.Views {
+		asked = asked || v.Why == ""
+		mute = append(mute, v.NoEcho...)
+		if len(v.StandsInFor) > 0 {
+			seen = append(seen, v.Node+" stands in for "+strings.Join(v.StandsInFor, ", "))
+		}
+	}
+	if len(seen) > 0 {
+		do = append(do, "that is normal in a rollout, else check the missing announcer's pod and the gossip port: its addresses move after membership.standIn")
+	}
+	if slices.Sort(mute); len(mute) > 0 {
+		seen = append(seen, "no echo replies from "+strings.Join(slices.Compact(mute), ", "))
+		do = append(do, "allow ICMP echo between all nodes: without it a restart of the announcer resets connections, and failover is slower")
+	}
+	switch {
+	case !asked:
+		return unknown(name, "no announcer could be asked", "")
+	case len(seen) > 0:
+		return Check{name, Warn, strings.Join(seen, "; "), strings.Join(do, "; ")}
+	}
+	return Check{name, OK, "no machine misses echo requests, and none needs a stand-in", ""}
+}
