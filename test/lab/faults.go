@@ -105,6 +105,12 @@ add rule bridge ccm_lab %%[1]s meta l4proto { tcp, udp } th dport %[1]d drop`, p
 	return l.onPorts(ctx, hosts, rule)
 }
 
+// Drop has the switch drop the packets from and to hosts that an expression of
+// nftables matches.
+func (l *Lab) Drop(ctx context.Context, match string, hosts ...string) error {
+	return l.onPorts(ctx, hosts, "add rule bridge ccm_lab %[1]s "+match+" drop")
+}
+
 // onPorts applies an nft script for the port of each host to the switch, all of
 // them as one transaction.
 func (l *Lab) onPorts(ctx context.Context, hosts []string, script string) error {
@@ -197,6 +203,21 @@ func (l *Lab) KillNode(ctx context.Context, node string) error {
 		return err
 	}
 	return l.removeGroups(h)
+}
+
+// KillProgram sends SIGKILL to the process of that name in the network of a node,
+// such as a container of a pod with the host's network.
+func (l *Lab) KillProgram(node, name string) error {
+	inside, err := processesIn(l.namespace(node))
+	if err != nil {
+		return err
+	}
+	for _, p := range inside {
+		if comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID)); string(comm) == name+"\n" {
+			return p.signal(syscall.SIGKILL)
+		}
+	}
+	return fmt.Errorf("no %s runs on %s", name, node)
 }
 
 // ReviveNode turns the power on again: the node is healed, and what the lab

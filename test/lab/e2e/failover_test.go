@@ -21,6 +21,13 @@ const (
 	healBound   = 6 * time.Second
 )
 
+// A dead machine is found by echo requests. Gossip finds a dead announcer, and a
+// machine that too few others can watch.
+var (
+	byEcho   = takeover{600 * time.Millisecond, worstBound}
+	byGossip = takeover{medianBound, worstBound}
+)
+
 // heal plugs hosts in again and waits until the installation is whole.
 func heal(t *testing.T, hosts ...string) {
 	t.Helper()
@@ -33,6 +40,12 @@ func heal(t *testing.T, hosts ...string) {
 func whole(t *testing.T) {
 	t.Helper()
 	must(t, installed.Ready(bounded(t)))
+	allSeeAll(t)
+}
+
+// allSeeAll is whole for announcers that need not be Ready yet.
+func allSeeAll(t *testing.T) {
+	t.Helper()
 	eventually(t, "every announcer to see all others", func(ctx context.Context) error {
 		for _, n := range names() {
 			page, err := debug(ctx, n)
@@ -76,32 +89,42 @@ func single(t *testing.T, o *observe.Observation, from time.Time, bound time.Dur
 }
 
 // Slow: twenty times, for a median, a node is cut off and plugged in again, which
-// counts after five seconds.
+// counts after five seconds. A soak has as many without an API server as with one.
 func TestOwnerCutFromTheSwitchIsReplaced(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "cut")
+	judge(t, "from the cut to the next answer", pullPlugs(t, o, times(20, 50)))
+	if soak() {
+		must(t, cluster.StopAPI())
+		defer func() { must(t, cluster.StartAPI(bounded(t))); keepCCMs(t) }()
+		judge(t, "the same without an API server", pullPlugs(t, o, 50))
+	}
+}
+
+// pullPlugs cuts the owner off n times, and returns how long each takeover took.
+func pullPlugs(t *testing.T, o *observe.Observation, n int) []time.Duration {
 	var gaps []time.Duration
-	for range times(20, 100) {
+	for range n {
 		who := owner(t, o)
 		must(t, cluster.Cut(t.Context(), who))
 		mark := time.Now()
-		reply, err := o.WaitReply(bounded(t), mark)
+		reply, err := o.WaitOther(bounded(t), mark, macOf(who))
 		must(t, err)
 		gaps = append(gaps, reply.Time.Sub(mark))
 
 		healed := time.Now()
 		must(t, cluster.Heal(context.Background(), who))
 		single(t, o, healed, healBound)
-		whole(t)
+		allSeeAll(t)
 		time.Sleep(time.Second)
 	}
-	judge(t, "from the cut to the next answer", gaps)
+	return gaps
 }
 
 // judge prints a distribution and holds it to the bounds of a takeover.
 func judge(t *testing.T, what string, gaps []time.Duration) {
 	t.Helper()
-	judgeBy(t, what, gaps, takeover{medianBound, worstBound})
+	judgeBy(t, what, gaps, byEcho)
 }
 
 // takeover is how long one may take. A few have no median to speak of: they are
@@ -135,6 +158,7 @@ func TestB063HardFailureOfTheOwner(t *testing.T) {
 	_, _, o := serving(t, "b063")
 	t.Cleanup(func() { startMissing(t) })
 	t.Run("Killed", func(t *testing.T) {
+		withoutStandIns(t)
 		who := owner(t, o)
 		must(t, installed.Announcer(who).Kill())
 		mark := time.Now()
@@ -157,7 +181,7 @@ func TestB063HardFailureOfTheOwner(t *testing.T) {
 // announced the address. It returns how long the first answer took.
 func takenOver(t *testing.T, o *observe.Observation, lost string, since time.Time) time.Duration {
 	t.Helper()
-	reply, err := o.WaitReply(bounded(t), since)
+	reply, err := o.WaitOther(bounded(t), since, macOf(lost))
 	must(t, err)
 	heir := single(t, o, since, healBound)
 	if heir == lost {
@@ -169,12 +193,12 @@ func takenOver(t *testing.T, o *observe.Observation, lost string, since time.Tim
 	return reply.Time.Sub(since)
 }
 
-// A planned stop: every question is answered, and the old owner's last answer
+// A planned stop without stand-ins: every question is answered, and the old owner's last answer
 // comes after the new owner's first.
 func TestSIGTERMOfTheOwnerLosesNoRequest(t *testing.T) {
 	atRest(t)
 	_, _, o := serving(t, "sigterm")
-	t.Cleanup(func() { startMissing(t) })
+	withoutStandIns(t)
 	for range times(3, 20) {
 		who := owner(t, o)
 		mark := time.Now()
@@ -218,7 +242,7 @@ func TestB070APIServerDownChangesNothing(t *testing.T) {
 
 	must(t, cluster.Cut(t.Context(), who))
 	cut := time.Now()
-	reply, err := o.WaitReply(bounded(t), cut)
+	reply, err := o.WaitOther(bounded(t), cut, macOf(who))
 	must(t, err)
 	judge(t, "from the cut to the next answer, without an API server", []time.Duration{reply.Time.Sub(cut)})
 	must(t, cluster.Heal(context.Background(), who))

@@ -86,7 +86,9 @@ var groups = map[string][]string{
 		"TestOwnership",
 		"TestServiceByFRR",
 	},
-	takeovers: nil,
+	"machines": {"TestAddressesStayWithTheirMachines"},
+	"chaos":    {"TestRandomFaults"},
+	takeovers:  nil,
 }
 
 const takeovers = "takeovers"

@@ -21,6 +21,7 @@ func TestB071OldOwnerStops(t *testing.T) {
 	time.Sleep(time.Second)
 
 	t.Run("Paused", func(t *testing.T) {
+		withoutStandIns(t)
 		who := owner(t, o)
 		must(t, installed.Announcer(who).Pause())
 		time.Sleep(time.Duration(times(10, 30)) * time.Second)

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
@@ -32,13 +34,17 @@ type fleet struct {
 }
 
 // launch makes a fleet with pods on all nodes, and returns when all of its
-// addresses are answered.
-func launch(t *testing.T, namespace string) *fleet {
+// addresses are answered. edits change each Service before it is made.
+func launch(t *testing.T, namespace string, edits ...func(int, *corev1.Service)) *fleet {
 	t.Helper()
 	serve(t, namespace, "web")
 	f := &fleet{}
 	for i := range fleetSize {
-		f.addresses = append(f.addresses, address(t, create(t, lab.LoadBalancer(namespace, fmt.Sprintf("s%02d", i), "web"))))
+		s := lab.LoadBalancer(namespace, fmt.Sprintf("s%02d", i), "web")
+		for _, edit := range edits {
+			edit(i, s)
+		}
+		f.addresses = append(f.addresses, address(t, create(t, s)))
 	}
 	var err error
 	f.watcher, err = cluster.Watch(lab.Client, fleetEvery, f.addresses...)
@@ -116,7 +122,7 @@ type loss struct {
 }
 
 // lose takes away the nodes with the most addresses by a fault, and waits until
-// each of their addresses is answered again.
+// each of their addresses has another MAC.
 func (f *fleet) lose(t *testing.T, n int, fault func(hosts ...string)) loss {
 	t.Helper()
 	l := loss{owners: f.settled(t, time.Now(), healBound)}
@@ -124,7 +130,7 @@ func (f *fleet) lose(t *testing.T, n int, fault func(hosts ...string)) loss {
 	fault(l.victims...)
 	l.at = time.Now()
 	for _, a := range owned(l.owners, l.victims...) {
-		reply, err := f.watcher.Of(a).WaitReply(bounded(t), l.at)
+		reply, err := f.watcher.Of(a).WaitOther(bounded(t), l.at, macOf(l.owners[a]))
 		must(t, err)
 		l.gaps = append(l.gaps, reply.Time.Sub(l.at))
 	}
@@ -266,6 +272,13 @@ func plug(t *testing.T) func(hosts ...string) {
 // withMembership is the shared document with other settings of the membership.
 func withMembership(settings string) string {
 	return strings.Replace(document, "{settle: 0s}", "{"+settings+"}", 1)
+}
+
+// withoutStandIns has addresses move with their announcers until the test ends.
+func withoutStandIns(t *testing.T) {
+	t.Helper()
+	t.Cleanup(func() { startMissing(t); enforce(t, document) })
+	enforce(t, withMembership("settle: 0s, standIn: 0s"))
 }
 
 // enforce puts a document in force.

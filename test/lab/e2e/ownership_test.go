@@ -26,18 +26,18 @@ func TestOwnership(t *testing.T) {
 	t.Cleanup(func() { startMissing(t) })
 	f := launch(t, "ownership")
 	t.Run("B072Failures", func(t *testing.T) {
-		f.testFailures(t, 4, takeover{medianBound, worstBound}, f.unmoved)
+		withoutStandIns(t)
+		f.testFailures(t, 4, byGossip, f.unmoved)
 	})
 	t.Run("HalfOfTheNodes", f.testHalfOfTheNodes)
 	t.Run("Rapid", func(t *testing.T) {
 		defer restarted(t, document)
-		restarted(t, withMembership("settle: 0s, detection: rapid"))
+		restarted(t, withMembership("settle: 0s, standIn: 0s, detection: rapid"))
 		// Who is that quick may take a stall of the busy machine for a death, so
 		// what happens to other addresses is not judged.
 		f.testFailures(t, 2, takeover{2 * 600 * time.Millisecond, 2 * time.Second}, func(*testing.T, loss) {})
 	})
 	t.Run("ColdStart", f.testColdStart)
-	t.Run("Terminations", f.testTerminations)
 	t.Run("RollingUpdate", f.testRollingUpdate)
 	t.Run("ReleasesSideBySide", f.testReleasesSideBySide)
 	t.Run("Drains", f.testDrains)
@@ -111,16 +111,9 @@ func (f *fleet) testColdStart(t *testing.T) {
 	}
 }
 
-func (f *fleet) testTerminations(t *testing.T) {
-	for range times(4, 20) {
-		node := busiest(f.settled(t, time.Now(), healBound), 1)[0]
-		f.planned(t, node, func() { terminate(t, node) })
-		f.planned(t, node, func() { revive(t)(node); whole(t) })
-	}
-}
-
-// All announcers are replaced one after the other, as a DaemonSet does it.
+// All announcers are replaced one after the other, as a DaemonSet does it, and hand over.
 func (f *fleet) testRollingUpdate(t *testing.T) {
+	withoutStandIns(t)
 	for range times(1, 5) {
 		for _, n := range names() {
 			f.planned(t, n, func() { terminate(t, n) })
@@ -191,6 +184,7 @@ func (f *fleet) owns(t *testing.T, node string, addresses []netip.Addr) {
 // them: their pods are deleted at once. An address may go from the one that
 // hears of it first to the other, and from there to one that stays.
 func (f *fleet) testB077TwoLeaveAtOnce(t *testing.T) {
+	withoutStandIns(t)
 	leaving := busiest(f.settled(t, time.Now(), healBound), 2)
 	f.plannedBy(t, 1+len(leaving), leaving[0], func() {
 		for _, n := range leaving {
@@ -240,47 +234,11 @@ func (f *fleet) silentNode(t *testing.T, node string) {
 	})
 }
 
-// Eight programs that want all of both CPUs are no reason for any move. The
-// machine may be short of them for reasons of its own, so one attempt of three
-// has to show it.
-func TestBusyMachineMovesNoAddress(t *testing.T) {
-	atRest(t)
-	f := launch(t, "busy")
-	const attempts = 3
-	for i := range attempts {
-		f.settled(t, time.Now(), patience)
-		moves := f.movesWhileBusy(t)
-		if moves == 0 {
-			return
-		}
-		t.Logf("attempt %d: %d addresses changed hands", i+1, moves)
-	}
-	t.Errorf("addresses changed hands in each of %d attempts", attempts)
-}
-
-// movesWhileBusy keeps the machine busy for some time, and returns how often
-// addresses changed hands meanwhile.
-func (f *fleet) movesWhileBusy(t *testing.T) int {
-	t.Helper()
-	mark := time.Now()
-	var loops []*lab.Process
-	for i := range 8 {
-		p, err := cluster.Start(lab.Client, fmt.Sprintf("busy-%d", i), []string{"sh", "-c", "while :; do :; done"}, nil)
-		must(t, err)
-		loops = append(loops, p)
-	}
-	time.Sleep(time.Duration(times(20, 300)) * time.Second)
-	for _, p := range loops {
-		must(t, p.Kill())
-	}
-	return f.moves(mark)
-}
-
 // A node stalls again and again, for some time that is or is not taken for its
-// death: its addresses move away once, and come back once.
+// death. Without stand-ins its addresses move away once, and come back once.
 func (f *fleet) testStalls(t *testing.T) {
 	defer restarted(t, document)
-	restarted(t, withMembership(settling))
+	restarted(t, withMembership(settling+", standIn: 0s"))
 	owners := f.settled(t, time.Now(), healBound)
 	node := busiest(owners, 1)[0]
 	share := len(owned(owners, node))
@@ -309,11 +267,11 @@ func (f *fleet) damped(t *testing.T, what string, share int, since time.Time) {
 }
 
 // An announcer is killed and started again and again, sooner and later than its
-// death is noticed: its addresses move away once, and come back once at most.
+// death is noticed. Without stand-ins its addresses move away once, and come back once at most.
 func (f *fleet) testCrashes(t *testing.T) {
 	const settle = 5 * time.Second
 	defer restarted(t, document)
-	restarted(t, withMembership(fmt.Sprintf("settle: %s", settle)))
+	restarted(t, withMembership(fmt.Sprintf("standIn: 0s, settle: %s", settle)))
 	time.Sleep(settle + 2*time.Second) // until then whoever comes is a founder
 	owners := f.settled(t, time.Now(), healBound)
 	node := busiest(owners, 1)[0]

@@ -28,6 +28,7 @@ type debugPage struct {
 type debugMember struct {
 	Name, Config, Unfit                       string
 	Passive, Draining, Settling, Stale, NoAPI bool
+	Away, NoEcho                              bool
 	Links                                     []struct{ Up bool }
 }
 
@@ -45,11 +46,11 @@ func debug(ctx context.Context, node string) (debugPage, error) {
 }
 
 // sees says whether the announcer sees other members than these, not counting
-// those that are passive.
+// those that are passive or away.
 func (p debugPage) sees(want ...string) error {
 	var all []string
 	for _, m := range p.World.Members {
-		if !m.Passive {
+		if !m.Passive && !m.Away {
 			all = append(all, m.Name)
 		}
 	}
@@ -78,7 +79,7 @@ func (p debugPage) idle(configs map[string][]string) error {
 		return fmt.Errorf("it knows the Services %v, answers for %s, and has the sessions %s", w.Services, p.Answering, p.BGP)
 	}
 	for _, m := range w.Members {
-		if m.Passive || m.Draining || m.Settling || m.Stale || m.NoAPI || m.Unfit != "" || m.linkDown() {
+		if m.Passive || m.NoEcho || m.Draining || m.Settling || m.Stale || m.NoAPI || m.Unfit != "" || m.linkDown() {
 			return fmt.Errorf("it sees %+v", m)
 		}
 		if !slices.Contains(configs[m.Config], m.Name) {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // Ports of every pod.
@@ -57,7 +58,8 @@ func pod(ctx context.Context, args []string) error {
 	}
 }
 
-// handler says who answers; /client says whom the pod believes to answer.
+// handler says who answers; /client says whom the pod believes to answer, and
+// /download never ends.
 func handler(name, node string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
@@ -69,6 +71,11 @@ func handler(name, node string) http.Handler {
 	})
 	mux.HandleFunc("/client", func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintln(w, r.RemoteAddr)
+	})
+	mux.HandleFunc("/download", func(w http.ResponseWriter, _ *http.Request) {
+		for chunk := make([]byte, 1000); http.NewResponseController(w).Flush() == nil; time.Sleep(250 * time.Millisecond) {
+			w.Write(chunk) // Flush has the error
+		}
 	})
 	return mux
 }

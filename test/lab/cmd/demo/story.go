@@ -68,6 +68,7 @@ func (s *story) tell(ctx context.Context) error {
 		{"ccm-baremetal was installed by `kubectl apply -k manifests/base` and a configuration", s.install},
 		{"three pods, and an ordinary Service of type LoadBalancer", s.create},
 		{"a client in the same network uses the address", s.use},
+		{"the announcer that answers is killed during a download", s.crash},
 		{"the machine that answers dies: its power is off", s.kill},
 		{"a planned move: the node that answers now is to be rebooted", s.drain},
 	} {
@@ -170,6 +171,33 @@ func (s *story) owner(ctx context.Context) (string, error) {
 	return s.lab.HostOf(mac), nil
 }
 
+func (s *story) crash(ctx context.Context) error {
+	owner, err := s.owner(ctx)
+	if err != nil {
+		return err
+	}
+	download, err := s.lab.Download(ctx, lab.Client, s.address)
+	if err != nil {
+		return err
+	}
+	mark := time.Now()
+	if err := s.lab.KillProgram(owner, product.Announcer); err != nil {
+		return err
+	}
+	time.Sleep(8 * time.Second) // gossip misses it, and the kubelet starts another
+	bytes, err := download.Stop()
+	if err != nil {
+		return err
+	}
+	end := time.Now().Add(-200 * time.Millisecond)
+	if macs := s.seen.MACs(mark, end); len(macs) != 1 {
+		return fmt.Errorf("the address has moved: %v answered", macs)
+	}
+	fmt.Printf("the download goes on after %d bytes, and %s keeps the address; of %d ARP requests %d were lost\n",
+		bytes, owner, len(s.seen.Questions(mark, end)), len(s.seen.Unanswered(mark, end)))
+	return s.kubectl(ctx, "get", "pods", "--namespace", product.Namespace, "--field-selector", "spec.nodeName="+owner)
+}
+
 func (s *story) kill(ctx context.Context) error {
 	owner, err := s.owner(ctx)
 	if err != nil {
@@ -188,7 +216,7 @@ func (s *story) kill(ctx context.Context) error {
 		return err
 	}
 	gap := reply.Time.Sub(mark)
-	fmt.Printf("%s is dead; %s answers %.2f s later (promised: about 1 s, 1.5 s at worst)\n", owner, s.lab.HostOf(reply.MAC), gap.Seconds())
+	fmt.Printf("%s is dead; %s answers %.2f s later (promised: about 0.3 s)\n", owner, s.lab.HostOf(reply.MAC), gap.Seconds())
 	if gap > takeoverBound {
 		return errors.New("that took too long")
 	}

@@ -1,0 +1,59 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"sync/atomic"
+	"time"
+)
+
+// A Download is one long-lived TCP connection through which a pod sends without end.
+type Download struct {
+	body  io.Closer
+	bytes atomic.Int64
+	ended chan error
+}
+
+// Download starts one from a host, through port 80 of an address. The caller ends
+// it with Stop, or by ending ctx.
+func (l *Lab) Download(ctx context.Context, host string, a netip.Addr) (*Download, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+netip.AddrPortFrom(a, 80).String()+"/download", nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := l.HTTPClient(host).Transport.RoundTrip(request) // without the client's time-out
+	if err != nil {
+		return nil, fmt.Errorf("download from %s: %w", a, err)
+	}
+	d := &Download{body: response.Body, ended: make(chan error, 1)}
+	go func() {
+		for buf := make([]byte, 4<<10); ; {
+			n, err := response.Body.Read(buf)
+			if d.bytes.Add(int64(n)); err != nil {
+				d.ended <- err
+				return
+			}
+		}
+	}()
+	return d, nil
+}
+
+// Stop ends the download and returns how many bytes came. It fails unless data
+// still arrives.
+func (d *Download) Stop() (int64, error) {
+	defer d.body.Close()
+	stalled := time.After(10 * time.Second)
+	for before := d.bytes.Load(); d.bytes.Load() == before; {
+		select {
+		case err := <-d.ended:
+			return before, fmt.Errorf("the download broke after %d bytes: %w", before, err)
+		case <-stalled:
+			return before, fmt.Errorf("the download hangs after %d bytes", before)
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+	return d.bytes.Load(), nil
+}

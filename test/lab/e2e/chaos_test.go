@@ -1,0 +1,168 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+// A fault befalls a node until it is mended.
+type fault struct {
+	name        string
+	begin, mend func(hosts ...string)
+
+	// silences: requests may stay unanswered until the others notice. A stalled
+	// announcer answers none either, but its machine forwards.
+	silences bool
+}
+
+func faults(t *testing.T) []fault {
+	gossip := func(direction string) func(...string) {
+		return func(hosts ...string) {
+			h, err := cluster.Host(hosts[0])
+			must(t, err)
+			match := fmt.Sprintf("ip %s %s meta l4proto { tcp, udp } th dport %d", direction, h.IPv4, product.GossipPort)
+			must(t, cluster.Drop(t.Context(), match, hosts...))
+		}
+	}
+	return []fault{
+		{"plug", cut(t), plug(t), true},
+		{"kill", kill(t), revive(t), false},
+		{"rollout", func(h ...string) { terminate(t, h[0]) }, revive(t), false},
+		{"stall", func(h ...string) { must(t, installed.Announcer(h[0]).Pause()) }, func(h ...string) { must(t, installed.Announcer(h[0]).Resume()) }, true},
+		{"no gossip to", gossip("daddr"), plug(t), false},
+		{"no gossip from", gossip("saddr"), plug(t), false},
+		{"no API server for", func(h ...string) { must(t, cluster.CutAPI(t.Context(), h...)) }, plug(t), false},
+	}
+}
+
+// TestRandomFaults has two faults at a time befall 50 addresses, while Services come
+// and go and the API server fails. CCM_SEED chooses another order. Slow: it takes ten
+// minutes, and an hour in a soak.
+func TestRandomFaults(t *testing.T) {
+	const evenWithin = 2 * time.Minute
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CCM_SEED"), "1"), 10, 64)
+	must(t, err)
+	r := rand.New(rand.NewPCG(seed, 0))
+	atRest(t)
+	t.Cleanup(func() { restarted(t, document); keepCCMs(t) })
+	enforce(t, withMembership(settling))
+	f := launch(t, "chaos")
+	before := f.settled(t, time.Now(), healBound)
+
+	until := time.Now().Add(time.Duration(times(10, 60))*time.Minute - evenWithin)
+	for round := 0; time.Now().Before(until) && !t.Failed(); round++ {
+		keepCCMs(t)
+		passing := create(t, lab.LoadBalancer("chaos", fmt.Sprint("churn-", round), "web"))
+		f.befall(t, r, round%8 == 7)
+		keepCCMs(t)
+		address(t, passing)
+		distinct(t, held(t, "chaos"), fleetSize+1)
+		remove(t, passing)
+	}
+	for last := time.Now(); !t.Failed(); {
+		after := f.settled(t, time.Now(), healBound)
+		if maps.Equal(after, before) {
+			t.Logf("spread as before %s after the last fault: %v", time.Since(last).Round(time.Second), shares(after))
+			return
+		}
+		if time.Since(last) > evenWithin {
+			t.Errorf("the nodes own %v, at first %v", shares(after), shares(before))
+		}
+	}
+}
+
+// befall lets two faults overlap on two nodes, and judges what the client has seen.
+func (f *fleet) befall(t *testing.T, r *rand.Rand, apiOutage bool) {
+	all, order, mark := faults(t), r.Perm(nodes), time.Now()
+	pair := []fault{all[r.IntN(len(all))], all[r.IntN(len(all))]}
+	pause := func() { time.Sleep(time.Duration(200+r.IntN(3800)) * time.Millisecond) }
+	if apiOutage {
+		must(t, cluster.StopAPI())
+	}
+	for i, fault := range pair {
+		t.Logf("%s %s %s", time.Now().Format("15:04:05.000"), fault.name, names()[order[i]])
+		fault.begin(names()[order[i]])
+		pause()
+	}
+	for _, i := range r.Perm(len(pair)) {
+		t.Logf("%s mended %s", time.Now().Format("15:04:05.000"), names()[order[i]])
+		pair[i].mend(names()[order[i]])
+		pause()
+	}
+	if apiOutage {
+		must(t, cluster.StartAPI(bounded(t)))
+	}
+	allSeeAll(t)
+
+	longest := time.Second
+	if slices.ContainsFunc(pair, func(f fault) bool { return f.silences }) {
+		longest = 2 * byGossip.worst
+	}
+	for _, a := range f.addresses {
+		o := f.watcher.Of(a)
+		for _, gap := range o.Gaps(longest) {
+			if gap.To.After(mark) {
+				t.Errorf("%s was not answered for %s from %s on", a, gap.Length(), gap.From.Format("15:04:05.000"))
+			}
+		}
+		if from, long := twoMACs(o.Replies(mark, time.Time{})); long > 2*time.Second {
+			t.Errorf("%v answered for %s for %s from %s on, want a second at most", o.MACs(from, from.Add(long)), a, long, from.Format("15:04:05.000"))
+		} else if long > time.Second {
+			t.Logf("two MACs answered for %s for %s", a, long)
+		}
+	}
+}
+
+// twoMACs returns the longest stretch in which the replies kept changing their MAC.
+func twoMACs(replies []observe.Reply) (from time.Time, long time.Duration) {
+	var began, last time.Time
+	for i := 1; i < len(replies); i++ {
+		if replies[i].MAC == replies[i-1].MAC {
+			continue
+		}
+		if replies[i].Time.Sub(last) > 4*fleetEvery {
+			began = replies[i].Time
+		}
+		if last = replies[i].Time; last.Sub(began) > long {
+			from, long = began, last.Sub(began)
+		}
+	}
+	return from, long
+}
+
+// Twenty programs that want both CPUs, 5 % loss between the nodes and announcers that
+// stall for up to 10 s are no reason for any move. A soak takes an hour.
+func TestBusyMachineMovesNoAddress(t *testing.T) {
+	atRest(t)
+	f := launch(t, "busy")
+	owners, mark := f.settled(t, time.Now(), patience), time.Now()
+	defer heal(t, names()...)
+	for _, n := range cluster.Nodes() {
+		must(t, cluster.Drop(t.Context(), "ether saddr "+n.MAC+" numgen random mod 100 < 5", n.Name))
+	}
+	for i := range 20 {
+		p, err := cluster.Start(lab.Client, fmt.Sprintf("busy-%d", i), []string{"sh", "-c", "while :; do :; done"}, nil)
+		must(t, err)
+		defer func() { must(t, p.Kill()) }()
+	}
+	for i := 0; time.Since(mark) < time.Duration(times(25, 3600))*time.Second; i++ {
+		stall(t, names()[i%nodes], 10*time.Second>>(i%5))
+		time.Sleep(2 * time.Second)
+	}
+	for a, who := range owners {
+		if macs := f.watcher.Of(a).MACs(mark, time.Now()); !slices.Equal(macs, []string{macOf(who)}) {
+			t.Errorf("%v answered for %s, which %s owns", macs, a, who)
+		}
+	}
+}
