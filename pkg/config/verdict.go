@@ -19,6 +19,10 @@ const (
 	NoAnnouncer        = "NoAnnouncer"
 )
 
+// MaxAddressCount is how many addresses of one family a Service can ask for.
+// Both conditions name each address, and their messages are bounded.
+const MaxAddressCount = 16
+
 // The message of the condition Allocated is more than words: it consists of
 // parts, and a part that begins with an address confirms that the Service was
 // given this address. Announcers announce no other one, and a controller that

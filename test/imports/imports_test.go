@@ -60,7 +60,7 @@ var ours = map[string][]string{
 	"pkg/config":                 {"pkg/printable"},
 	"pkg/wish":                   {"pkg/config", "pkg/printable"},
 	"pkg/migrate":                {"pkg/config", "pkg/wish"},
-	"pkg/cloudprovider/ipam":     {"pkg/config"},
+	"pkg/cloudprovider/ipam":     {"pkg/config", "pkg/printable"},
 	"pkg/cloudprovider/document": {"pkg/config", "pkg/cloudprovider/eventtext", "pkg/cloudprovider/relay", "pkg/rehearse"},
 	"pkg/cloudprovider/service":  {"pkg/config", "pkg/wish", "pkg/cloudprovider/ipam", "pkg/cloudprovider/eventtext", "pkg/cloudprovider/relay", "pkg/printable", "pkg/rehearse"},
 	"pkg/cloudprovider/relay":    {},

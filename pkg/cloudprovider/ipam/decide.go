@@ -10,30 +10,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// familyDecision is what a decision works out for one family that a Service wants.
-type familyDecision struct {
-	family        Family
-	kept          []netip.Addr // what it holds and may go on holding
-	requestsOther bool         // whether it asks for another address than it holds
-	needsSearch   bool         // whether it has to look for an address, whatever the cause
-	got           netip.Addr   // what it found, if it is valid
-	refused       *refusal     // why it found nothing
-}
-
-// addresses are what the Service has of the family in the end.
-func (s familyDecision) addresses() []netip.Addr {
-	if s.got.IsValid() {
-		return []netip.Addr{s.got}
-	}
-	return s.kept
-}
-
-// keeps tells whether the Service goes on holding an address of the family, or
-// replaces it.
-func (s familyDecision) keeps() bool { return len(s.kept) > 0 }
-
-func (s familyDecision) empty() bool { return len(s.addresses()) == 0 }
-
 // Decide answers a request and remembers the answer as held (assumed, until
 // the Service's status shows it). It is idempotent: the same request in the
 // same state gets the same answer. A Service that gets less than it asked for
@@ -72,17 +48,18 @@ func (a *Allocator) decide(s *service) Decision {
 		a.setWaiting(s, d, nil)
 		return d
 	}
-	decisions := a.checkHeld(s)
-	full := a.findAddresses(s, decisions)
-	if s.require && !slices.ContainsFunc(decisions, familyDecision.keeps) && slices.ContainsFunc(decisions, familyDecision.empty) {
-		for i := range decisions {
-			decisions[i].got = netip.Addr{}
+	// Each round fills at most one slot per family, so the next sees what that
+	// took of pools and quotas.
+	for {
+		slots := a.slots(s)
+		full := a.findAddresses(s, slots)
+		a.assign(s, slots)
+		if !slices.ContainsFunc(slots, slot.gains) || !slices.ContainsFunc(slots, slot.unmet) {
+			d := a.answer(s, slots)
+			a.setWaiting(s, d, full)
+			return d
 		}
 	}
-	a.assign(s, decisions)
-	d := a.answer(s, decisions)
-	a.setWaiting(s, d, full)
-	return d
 }
 
 // leaveAlone is the answer to a Service whose status others have written, with
@@ -122,48 +99,12 @@ func (a *Allocator) foreign(s *service) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// checkHeld sorts what a Service holds by family, without what it cannot keep,
-// and says for which families it has to look for an address.
-func (a *Allocator) checkHeld(s *service) []familyDecision {
-	decisions := make([]familyDecision, 0, len(s.families))
-	contradiction := s.contradiction() != nil
-	for _, f := range s.families {
-		t := familyDecision{family: f}
-		for _, addr := range s.held {
-			if familyOf(addr) == f && !a.lost(s, addr) {
-				t.kept = append(t.kept, addr)
-			}
-		}
-		t.requestsOther = contradiction || a.asksForOther(s, t)
-		t.needsSearch = len(t.kept) == 0 || t.requestsOther
-		for _, addr := range t.kept {
-			_, move := a.mismatch(s, addr)
-			t.needsSearch = t.needsSearch || move
-		}
-		decisions = append(decisions, t)
-	}
-	return decisions
-}
-
 // lost tells whether a Service cannot keep an address because of others who
 // hold it: it has changed so that they do not share any more, or its status
 // showed an address that was theirs.
 func (a *Allocator) lost(s *service, addr netip.Addr) bool {
 	return slices.ContainsFunc(a.conflictingUsers(s, addr), func(u *service) bool {
 		return u.ours || !s.ours && seniority(u.precedence, s.precedence) < 0
-	})
-}
-
-// asksForOther tells whether a Service asks for another address, or for
-// another pool, than it has in a family.
-func (a *Allocator) asksForOther(s *service, t familyDecision) bool {
-	if addr, ok := s.wantsAddress(t.family); ok && (len(t.kept) != 1 || t.kept[0] != addr) {
-		return true
-	}
-	names := s.wantsPools()
-	return len(names) > 0 && slices.ContainsFunc(t.kept, func(addr netip.Addr) bool {
-		seg := a.allocations[addr].segment
-		return seg == nil || !slices.Contains(names, seg.pool.Name)
 	})
 }
 
@@ -202,43 +143,62 @@ func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) stri
 	case seg.owner != "":
 		return "it is reserved for " + string(seg.owner)
 	}
-	requested, _ := s.wantsAddress(familyOf(addr))
-	asked := requested == addr || slices.Contains(s.wantsPools(), p.Name)
+	r := s.request()
+	asked := slices.Contains(r.addresses, addr) || slices.Contains(r.pools, p.Name)
 	if no := p.serves(s, asked); no != nil {
 		return no.text
 	}
 	return ""
 }
 
-// findAddresses searches for an address of each family that needs one. It returns
-// the pools that had no room.
-func (a *Allocator) findAddresses(s *service, decisions []familyDecision) []string {
-	q := search{Allocator: a, s: s}
-	var families []Family
-	q.gone = slices.Clone(s.held)
-	for _, t := range decisions {
-		q.gone = slices.DeleteFunc(q.gone, func(addr netip.Addr) bool { return slices.Contains(t.kept, addr) })
-		if t.needsSearch {
-			families = append(families, t.family)
-			q.replaced[t.family.index()] = t.kept
-		} else if seg := a.allocations[t.kept[0]].segment; seg != nil && q.preferredPool == nil {
-			q.preferredPool = seg.pool
+// findAddresses searches for the open slots, one of each family at a time, until
+// it finds something. It returns the pools that had no room.
+func (a *Allocator) findAddresses(s *service, slots []slot) (full []string) {
+	v4, v6 := openSlots(make([]*slot, 0, 1), slots, IPv4), openSlots(make([]*slot, 0, 1), slots, IPv6)
+	bothOrNone := s.require && len(s.families) == 2 && !slices.ContainsFunc(slots, slot.keeps)
+	for _, pair := range pairs(v4, v6, bothOrNone) {
+		q := a.newSearch(s, slots, pair)
+		q.run()
+		full = append(full, q.fullPools...)
+		if bothOrNone && q.refused != [2]*refusal{} {
+			q.found = [2]netip.Addr{}
+		}
+		for i, t := range pair {
+			if t != nil {
+				t.got, t.refused = q.found[i], q.refused[i]
+			}
+		}
+		if q.found != [2]netip.Addr{} {
+			break
 		}
 	}
-	q.run(families)
-	for i := range decisions {
-		t := &decisions[i]
-		t.got, t.refused = q.found[t.family.index()], q.refused[t.family.index()]
-	}
-	return q.fullPools
+	return full
 }
 
-// assign makes a Service hold the addresses of the decisions, in their order.
-func (a *Allocator) assign(s *service, decisions []familyDecision) {
-	var want []netip.Addr
-	for _, t := range decisions {
-		want = append(want, t.addresses()...)
+// pairs returns slots to search for together, by family: every combination, or
+// else each slot once, with nil where the other family has run out.
+func pairs(v4, v6 []*slot, every bool) [][2]*slot {
+	if !every {
+		out := make([][2]*slot, max(len(v4), len(v6)))
+		for family, slots := range [2][]*slot{v4, v6} {
+			for i, t := range slots {
+				out[i][family] = t
+			}
+		}
+		return out
 	}
+	var out [][2]*slot
+	for _, t := range v4 {
+		for _, u := range v6 {
+			out = append(out, [2]*slot{t, u})
+		}
+	}
+	return out
+}
+
+// assign makes a Service hold the addresses of its slots.
+func (a *Allocator) assign(s *service, slots []slot) {
+	want := outcome(s, slots)
 	for _, addr := range slices.Clone(s.held) {
 		if !slices.Contains(want, addr) {
 			a.drop(s, addr)
@@ -259,8 +219,8 @@ func (a *Allocator) assign(s *service, decisions []familyDecision) {
 		}
 	}
 	s.held = want
-	for _, t := range decisions {
-		if t.got.IsValid() && t.keeps() {
+	for _, t := range slots {
+		if t.gains() && t.keeps() {
 			s.reassigned = !t.requestsOther
 		}
 	}

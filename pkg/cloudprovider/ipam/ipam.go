@@ -14,6 +14,9 @@
 // reservation needs no other right and no quota. A quota counts addresses: a
 // shared one once, one of a reservation as well.
 //
+// A Service that wants several addresses of a family gets each by these rules,
+// and as many as there are.
+//
 // # What is kept
 //
 // What a Service holds it keeps, whatever changes around it: a rule that it
@@ -25,9 +28,9 @@
 // nobody either, nor does the wish for a second family: a Service that requires
 // both gets both or none, but one that holds an address already keeps it until
 // the other can be had. A Service loses an address without getting another one
-// only by its own change: if it gives up the family, or if it does not fit those
-// any more with which it shares; or if its address turns out to be another
-// Service's for longer.
+// only by its own change: if it gives up the family, asks for fewer addresses,
+// or does not fit those any more with which it shares; or if its address turns
+// out to be another Service's for longer.
 package ipam
 
 import (
@@ -86,6 +89,12 @@ type Request struct {
 	Local      bool   // externalTrafficPolicy: Local
 	Selector   string // canonical text of the selector; compared for Local only
 
+	// Count is how many addresses of each family it wants, Addresses included, up
+	// to config.MaxAddressCount. Zero: those of Addresses, or else as many as it
+	// holds and at least one. PerPool asks instead for one from each of Pools.
+	Count   int
+	PerPool bool
+
 	// Held is status.loadBalancer.ingress, in its order, never older than what
 	// the caller wrote last. Given is what the condition Allocated confirms, if
 	// it is True or its reason NodeAddress, and HeldSince its transition time.
@@ -138,7 +147,7 @@ type Decision struct {
 	Reassigned bool // they replace working ones by the rule of a pool: nobody has asked for that, so it may take its time
 
 	// Unmet says, if the Reason is OK, why the Service has not all that it
-	// asks for or should have: a family is missing, a newer request cannot be
+	// asks for or should have: an address is missing, a newer request cannot be
 	// met, or there is nothing to move to. What it holds is kept until then,
 	// so that asking for the impossible costs nobody a working address.
 	// Empty: nothing is wanting.

@@ -24,7 +24,8 @@ func (l *life) judge(had, shown map[Key][]netip.Addr) {
 		l.judgeWords(key)
 		l.judgeMessage(key)
 		l.judgeLosses(key, had[key])
-		l.judgeGains(key, slices.Concat(had[key], shown[key]))
+		l.judgeNumber(key, had[key])
+		l.judgeGains(key, slices.Concat(had[key], shown[key]), had)
 	}
 }
 
@@ -103,7 +104,7 @@ func (l *life) judgeLosses(key Key, before []netip.Addr) {
 
 // judgeGains looks for addresses that were given against the rules, or out of
 // order.
-func (l *life) judgeGains(key Key, before []netip.Addr) {
+func (l *life) judgeGains(key Key, before []netip.Addr, had map[Key][]netip.Addr) {
 	o := l.objects[key]
 	if o.answer.Foreign {
 		return
@@ -127,6 +128,9 @@ func (l *life) judgeGains(key Key, before []netip.Addr) {
 		if joining := shared || l.re && o.spec.SharingKey != ""; !l.grantable(o.spec, addr, joining) && !l.wasGrantable(o.spec, addr, joining) {
 			l.t.Errorf("%s got %s, which is not for it", key, addr)
 			continue
+		}
+		for other, object := range l.objects { // it may have joined one that has moved on since
+			shared = shared || l.re && slices.Contains(had[other], addr) && compatible(o.spec, object.spec)
 		}
 		p := l.pool(addr)
 		if shared || l.rough || slices.Contains(o.spec.Addresses, addr) || owner(p, addr) != "" {

@@ -1,61 +1,86 @@
 package ipam
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // answer puts a decision into words.
-func (a *Allocator) answer(s *service, decisions []familyDecision) Decision {
-	d := Decision{Addresses: slices.Clone(s.held), Reason: a.reason(s, decisions), Reassigned: s.reassigned && !slices.ContainsFunc(s.dropped, a.exclusions.has)}
+func (a *Allocator) answer(s *service, slots []slot) Decision {
+	d := Decision{Addresses: slices.Clone(s.held), Reason: a.reason(s, slots), Reassigned: s.reassigned && !slices.ContainsFunc(s.dropped, a.exclusions.has)}
 	confirmed := make([]config.Confirmation, 0, len(s.held))
 	for _, addr := range s.held {
 		confirmed = append(confirmed, a.describe(s, addr))
 	}
-	var remarks []string
-	if s.require && slices.ContainsFunc(decisions, familyDecision.empty) {
-		remarks = append(remarks, "both families are required")
-	}
-	for _, t := range decisions {
+	remarks := shortfalls(s, slots)
+	for _, t := range slots {
 		if t.refused == nil {
 			continue
 		}
 		if d.Unmet == "" && d.Reason.OK() {
 			d.Unmet = t.refused.reason
 		}
-		if text := t.explain(); !slices.Contains(remarks, text) {
+		if text := t.explain(s); !slices.Contains(remarks, text) {
 			remarks = append(remarks, text)
 		}
+	}
+	if d.Unmet == "" && d.Reason.OK() && slices.ContainsFunc(s.held, a.isHost) {
+		d.Unmet = NodeAddress
 	}
 	d.Message = config.Verdict(confirmed, remarks...)
 	return d
 }
 
-// explain says why the Service does not have what it should of this family.
-func (s familyDecision) explain() string {
-	switch {
-	case len(s.kept) == 0:
-		return s.refused.text
-	case s.requestsOther:
-		return "the request cannot be met: " + s.refused.text
+// shortfalls says where a Service has fewer addresses than it needs.
+func shortfalls(s *service, slots []slot) []string {
+	var out []string
+	if s.require && s.lacksFamily() {
+		out = append(out, "both families are required")
 	}
-	return "nothing to replace it: " + s.refused.text
+	var has, wants [2]int
+	for _, addr := range s.held {
+		has[familyOf(addr).index()]++
+	}
+	for _, t := range slots {
+		wants[t.family.index()]++
+	}
+	for _, f := range s.families {
+		if i := f.index(); 0 < has[i] && has[i] < wants[i] {
+			out = append(out, fmt.Sprintf("it has %d of %d %s addresses", has[i], wants[i], f))
+		}
+	}
+	return out
 }
 
-func (a *Allocator) reason(s *service, decisions []familyDecision) Reason {
-	out := Allocated
-	for _, t := range decisions {
-		if t.empty() && len(s.held) > 0 {
-			out = PartialFamilies
-		}
+// explain says why a Service does not have what it should in this slot.
+func (t slot) explain(s *service) string {
+	switch {
+	case !s.has(t.family):
+		return t.refused.text
+	case t.requestsOther || !t.keeps():
+		return "the request cannot be met: " + t.refused.text
+	}
+	return "nothing to replace it: " + t.refused.text
+}
+
+func (a *Allocator) reason(s *service, slots []slot) Reason {
+	for _, t := range slots {
 		if t.refused != nil && len(s.held) == 0 {
 			return t.refused.reason
 		}
 	}
+	out := Allocated
+	if s.lacksFamily() {
+		out = PartialFamilies
+	}
 	for _, addr := range s.held {
-		if _, others := a.exclusions.hosts[addr]; others {
+		// NodeAddress silences the whole Service. While the family has another
+		// address, it is enough that announcers never answer for a host's.
+		if a.isHost(addr) && len(slices.DeleteFunc(inFamily(familyOf(addr), s.held), a.isHost)) == 0 {
 			return NodeAddress
 		}
 		if a.allocations[addr].segment == nil {
@@ -65,6 +90,16 @@ func (a *Allocator) reason(s *service, decisions []familyDecision) Reason {
 	return out
 }
 
+// isHost tells whether a Node or the API server has an address.
+func (a *Allocator) isHost(addr netip.Addr) bool {
+	_, is := a.exclusions.hosts[addr]
+	return is
+}
+
+// noteBudget is how many bytes all notes of a message may take. They stand
+// between the confirmations, which must all fit into the condition.
+const noteBudget = 4 << 10
+
 // describe says where an address that a Service holds is from, and what is
 // wrong with it.
 func (a *Allocator) describe(s *service, addr netip.Addr) config.Confirmation {
@@ -73,7 +108,7 @@ func (a *Allocator) describe(s *service, addr netip.Addr) config.Confirmation {
 		c.Pool = seg.pool.Name
 	}
 	if wrong, _ := a.mismatch(s, addr); wrong != "" {
-		c.Note = "kept though " + wrong
+		c.Note = printable.Cut("kept though "+wrong, noteBudget/min(len(s.held), 2*config.MaxAddressCount))
 	}
 	return c
 }

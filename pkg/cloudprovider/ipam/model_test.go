@@ -120,7 +120,7 @@ func (m *model) grantable(r Request, addr netip.Addr, joining bool) bool {
 		return false
 	case len(r.Pools) > 0 && !slices.Contains(r.Pools, p.Name):
 		return false
-	case slices.ContainsFunc(r.Addresses, func(a netip.Addr) bool { return a.Is4() == addr.Is4() && a != addr }):
+	case len(of(familyOf(addr), r.Addresses)) >= max(1, r.Count) && !slices.Contains(r.Addresses, addr):
 		return false
 	case owner(p, addr) != "":
 		return owner(p, addr) == r.Key
@@ -260,29 +260,11 @@ func contradictory(r Request) bool {
 	}
 	for _, f := range []Family{IPv4, IPv6} {
 		n := len(of(f, r.Addresses))
-		if n > 1 || n > 0 && !slices.Contains(families(r), f) {
+		if r.Count > 0 && n > r.Count || r.PerPool && (n > 0 || len(r.Pools) == 0) || n > 0 && !slices.Contains(families(r), f) {
 			return true
 		}
 	}
 	return false
-}
-
-// seeks tells whether what a Service has of a family is not what it asks for,
-// or is to be replaced.
-func (m *model) seeks(r Request, has []netip.Addr) bool {
-	for _, addr := range has {
-		p := m.pool(addr)
-		if _, replace := m.wrong(r, addr); replace {
-			return true
-		}
-		if asked := of(familyOf(addr), r.Addresses); len(asked) > 0 && asked[0] != addr {
-			return true
-		}
-		if len(r.Pools) > 0 && len(of(familyOf(addr), r.Addresses)) == 0 && (p == nil || !slices.Contains(r.Pools, p.Name)) {
-			return true
-		}
-	}
-	return len(has) == 0
 }
 
 // starves says what a Service could have and does not get, "" if nothing.
@@ -303,10 +285,7 @@ func (m *model) starves(key Key) string {
 		return ""
 	}
 	for _, f := range families(r) {
-		if !m.seeks(r, of(f, has)) {
-			continue
-		}
-		if free := m.available(r, f, of(f, has)); len(free) > 0 {
+		if free := m.better(r, f, of(f, has)); len(free) > 0 {
 			return fmt.Sprintf("%s could have %v", key, free)
 		}
 	}

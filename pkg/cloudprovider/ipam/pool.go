@@ -88,6 +88,14 @@ func (l *layout) segmentOf(addr netip.Addr) *segment {
 	return &l.segments[i]
 }
 
+// poolOf returns the pool of an address, nil if it is in none.
+func (l *layout) poolOf(addr netip.Addr) *pool {
+	if seg := l.segmentOf(addr); seg != nil {
+		return seg.pool
+	}
+	return nil
+}
+
 // segments splits the pool by its reservations, and marks all its addresses as
 // free.
 func (p *pool) segments() []segment {

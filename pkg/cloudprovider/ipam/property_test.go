@@ -26,6 +26,7 @@ var lives = flag.Int("lives", 60, "how many random lives to live")
 //   - nobody waits while an address that fits is free,
 //   - nobody loses an address without a rule that says so,
 //   - nobody gets an address that the rules keep from him,
+//   - a Service that grows or shrinks keeps the addresses that can stay,
 //   - addresses are given out in order, those just freed last,
 //   - a new controller that reads the Services in any order writes nothing,
 //   - a patch of its predecessor that arrives late costs nobody an address.
@@ -172,7 +173,7 @@ func (l *life) wish() Request {
 
 // edit changes one thing that a Service asks for.
 func (l *life) edit(r *Request) {
-	switch l.rand.IntN(9) {
+	switch l.rand.IntN(13) {
 	case 0:
 		r.Families, r.Policy = []Family{IPv4, IPv6}, []FamilyPolicy{PreferDualStack, RequireDualStack}[l.rand.IntN(2)]
 	case 1:
@@ -191,6 +192,12 @@ func (l *life) edit(r *Request) {
 		r.Labels = map[string]string{"expose": []string{"public", "no"}[l.rand.IntN(2)]}
 	case 8:
 		r.Addresses, r.Pools, r.Invalid = nil, nil, []string{"", "", "nonsense"}[l.rand.IntN(3)]
+	case 9, 10:
+		r.Count, r.PerPool = l.rand.IntN(5), false
+	case 11:
+		r.Count, r.PerPool, r.Pools = 0, true, [][]string{{"p0", "p2"}, {"p1", "p0"}, {"p2", "p9", "p1"}}[l.rand.IntN(3)]
+	case 12:
+		r.Addresses = distinct(slices.Concat(r.Addresses, l.anyAddresses(), l.anyAddresses()))
 	}
 	l.tell("%s asks for %+v", r.Key, *r)
 }

@@ -24,12 +24,12 @@ func (q *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
 // givesBack returns by how many addresses the namespace will have less of a
 // pool if the Service gets one of family f, that one not counted.
 func (q *search) givesBack(p *pool, f Family) int {
-	n := q.countExclusive(p, q.s.dropped) + q.countExclusive(p, q.gone) + q.countExclusive(p, q.replaced[f.index()])
+	n := q.countExclusive(p, q.s.dropped) + q.countExclusive(p, q.gone) + q.countExclusive(p, q.slots[f.index()].kept)
 	for other, addr := range q.found {
 		if !addr.IsValid() {
 			continue
 		}
-		n += q.countExclusive(p, q.replaced[other])
+		n += q.countExclusive(p, q.slots[other].kept)
 		if h := q.allocations[addr]; q.segmentOf(addr).pool == p && (h == nil || !h.inNamespace(q.s.namespace())) {
 			n--
 		}

@@ -125,12 +125,13 @@ func (a *Allocator) Release(key Key, now time.Time) {
 	delete(a.services, key)
 }
 
-// distinct returns the valid addresses of a list, each once.
-func distinct(list []netip.Addr) []netip.Addr {
-	var out []netip.Addr
-	for _, addr := range list {
-		if addr.IsValid() && !slices.Contains(out, addr) {
-			out = append(out, addr)
+// distinct returns the items of a list, each once and without zero values.
+func distinct[T comparable](list []T) []T {
+	var out []T
+	var zero T
+	for _, item := range list {
+		if item != zero && !slices.Contains(out, item) {
+			out = append(out, item)
 		}
 	}
 	return out

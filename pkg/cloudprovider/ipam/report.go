@@ -150,7 +150,7 @@ func (a *Allocator) LossesExcluding(pools []config.Pool, excluded []netipx.IPRan
 	trial.decideAll(services)
 	for _, h := range held {
 		if s := trial.services[h.Key]; !slices.Contains(s.held, h.Address) {
-			out = append(out, lossOf(s, h.Address, h.Message))
+			out = append(out, lossOf(h.Key, h.Address, Replacement(h.Address, a.Assigned(h.Key), s.held), h.Message))
 		}
 	}
 	slices.SortFunc(out, func(a, b Loss) int {
@@ -174,17 +174,28 @@ func (a *Allocator) decideAll(services []*service) {
 	}
 }
 
+// Replacement returns the address that takes the place of lost when the
+// addresses of a Service change from before to after. It is not valid if there
+// is none. Within a family, the first new address replaces the first lost one,
+// and so on.
+func Replacement(lost netip.Addr, before, after []netip.Addr) netip.Addr {
+	onlyIn := func(list, other []netip.Addr) []netip.Addr {
+		return slices.DeleteFunc(inFamily(familyOf(lost), list), func(addr netip.Addr) bool { return slices.Contains(other, addr) })
+	}
+	gained := onlyIn(after, before)
+	if i := slices.Index(onlyIn(before, after), lost); 0 <= i && i < len(gained) {
+		return gained[i]
+	}
+	return netip.Addr{}
+}
+
 // lossOf says what a Service has instead of an address, and why.
-func lossOf(s *service, addr netip.Addr, why string) Loss {
-	if why == "" {
-		why = "it is not what the Service asks for"
+func lossOf(key Key, addr, to netip.Addr, why string) Loss {
+	why = cmp.Or(why, "it is not what the Service asks for")
+	if to.IsValid() {
+		return Loss{key, addr, to, fmt.Sprintf("%s moves from %s to %s: %s", key, addr, to, why)}
 	}
-	for _, other := range s.held {
-		if familyOf(other) == familyOf(addr) {
-			return Loss{s.key, addr, other, fmt.Sprintf("%s moves from %s to %s: %s", s.key, addr, other, why)}
-		}
-	}
-	return Loss{Key: s.key, Address: addr, Message: fmt.Sprintf("%s loses %s: %s", s.key, addr, why)}
+	return Loss{Key: key, Address: addr, Message: fmt.Sprintf("%s loses %s: %s", key, addr, why)}
 }
 
 // copy returns an Allocator without pools in which the same is held.

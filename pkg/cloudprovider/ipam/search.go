@@ -7,27 +7,43 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// search looks for addresses of the families that a Service needs. It changes
+// search looks for addresses for at most one slot of each family. It changes
 // nothing.
 type search struct {
 	*Allocator
 	s             *service
-	gone          []netip.Addr    // what the Service gives up anyway
-	replaced      [2][]netip.Addr // by family: what it gives up if something is found
-	preferredPool *pool           // the pool of its other address, if it has one
+	slots         [2]*slot     // by family; nil: none
+	gone          []netip.Addr // what the Service gives up anyway
+	preferredPool *pool        // the pool of its first other address, if it has one
 
-	pools  []*pool    // may be asked for addresses, in this order
-	others []*refusal // why the other pools may not
+	pools  [2][]*pool    // by family: may be asked for addresses, in this order
+	others [2][]*refusal // by family: why the other pools may not
 
 	found     [2]netip.Addr // by family, where valid
 	refused   [2]*refusal   // by family
 	fullPools []string      // that had no room, in any attempt
 }
 
-// run finds an address for each family, or why there is none.
-func (q *search) run(families []Family) {
-	if len(families) == 0 {
-		return
+// newSearch prepares the search for a pair out of all slots of a Service.
+func (a *Allocator) newSearch(s *service, all []slot, pair [2]*slot) search {
+	q := search{Allocator: a, s: s, slots: pair}
+	for _, addr := range s.held {
+		if t := slotOf(all, addr); t == nil {
+			q.gone = append(q.gone, addr)
+		} else if !t.needsSearch && q.preferredPool == nil {
+			q.preferredPool = a.poolOf(addr)
+		}
+	}
+	return q
+}
+
+// run finds an address for each slot, or why there is none.
+func (q *search) run() {
+	families := make([]Family, 0, len(q.slots))
+	for _, f := range q.s.families {
+		if q.slots[f.index()] != nil {
+			families = append(families, f)
+		}
 	}
 	if no := q.s.contradiction(); no != nil {
 		for _, f := range families {
@@ -35,7 +51,9 @@ func (q *search) run(families []Family) {
 		}
 		return
 	}
-	q.choosePools()
+	for _, f := range families {
+		q.choosePools(f)
+	}
 	anchor := q.preferredPool
 	if q.try(families, true) || len(families) < 2 {
 		return
@@ -61,7 +79,7 @@ func (q *search) run(families []Family) {
 func (q *search) try(families []Family, share bool) bool {
 	q.found, q.refused = [2]netip.Addr{}, [2]*refusal{}
 	for _, f := range families {
-		if addr, ok := q.s.wantsAddress(f); ok {
+		if addr := q.slots[f.index()].address; addr.IsValid() {
 			q.request(f, addr)
 		} else if addr, ok := q.reservation(f); ok {
 			q.take(f, addr)
@@ -101,25 +119,25 @@ func (q *search) take(f Family, addr netip.Addr) {
 	}
 }
 
-// choosePools works out which pools may be asked: those that the Service
-// names, else all that give out addresses by themselves and are for it.
-func (q *search) choosePools() {
-	if names := q.s.wantsPools(); len(names) > 0 {
+// choosePools works out which pools may be asked: those that the slot names,
+// else all that give out addresses by themselves and are for the Service.
+func (q *search) choosePools(f Family) {
+	if names := q.slots[f.index()].pools; len(names) > 0 {
 		for _, name := range names {
 			if p := q.byName[name]; p != nil {
-				q.consider(p, true)
+				q.consider(p, f, true)
 			} else {
-				q.others = append(q.others, refuse(NoPool, "no pool is named %q", name))
+				q.others[f.index()] = append(q.others[f.index()], refuse(NoPool, "no pool is named %q", name))
 			}
 		}
 		return
 	}
 	for _, p := range q.byPriority {
-		q.consider(p, false)
+		q.consider(p, f, false)
 	}
 }
 
-func (q *search) consider(p *pool, asked bool) {
+func (q *search) consider(p *pool, f Family, asked bool) {
 	no := p.closed()
 	if no == nil && !asked && !p.AutoAssign {
 		no = refuse(NoPool, "pool %q gives out addresses only on request", p.Name)
@@ -128,10 +146,10 @@ func (q *search) consider(p *pool, asked bool) {
 		no = p.serves(q.s, asked)
 	}
 	if no != nil {
-		q.others = append(q.others, no)
+		q.others[f.index()] = append(q.others[f.index()], no)
 		return
 	}
-	q.pools = append(q.pools, p)
+	q.pools[f.index()] = append(q.pools[f.index()], p)
 }
 
 // request takes the very address that the Service asks for, or says what is
@@ -152,7 +170,7 @@ func (q *search) checkRequested(f Family, addr netip.Addr) *refusal {
 	if b, excluded := q.exclusions.why(addr); excluded {
 		return refuse(b.reason, "%s is %s", addr, b.text)
 	}
-	if !q.poolRequested(seg.pool) {
+	if !q.poolRequested(seg) {
 		return refuse(AddressNotInPool, "%s is in pool %q, which is not requested", addr, seg.pool.Name)
 	}
 	if no := q.permits(seg, addr); no != nil {
@@ -169,11 +187,9 @@ func (q *search) checkRequested(f Family, addr netip.Addr) *refusal {
 	return nil
 }
 
-// poolRequested tells whether a pool is one of those that the Service names, if it
-// names any.
-func (q *search) poolRequested(p *pool) bool {
-	names := q.s.wantsPools()
-	return len(names) == 0 || slices.Contains(names, p.Name)
+// poolRequested tells whether the slot of a segment's family allows its pool.
+func (q *search) poolRequested(seg *segment) bool {
+	return q.slots[familyOf(seg.From()).index()].allowsPool(seg.pool)
 }
 
 // permits says which rule of its pool keeps an address from a Service that
@@ -211,7 +227,7 @@ func (q *search) specialUse(addr netip.Addr) string {
 // reservation returns an address that is kept for the Service and free.
 func (q *search) reservation(f Family) (netip.Addr, bool) {
 	for _, seg := range q.reserved[q.s.key] {
-		if familyOf(seg.From()) != f || seg.pool.closed() != nil || !q.poolRequested(seg.pool) {
+		if familyOf(seg.From()) != f || seg.pool.closed() != nil || !q.poolRequested(&seg) {
 			continue
 		}
 		if addr, ok := seg.pool.pick(seg.free, f, q.s.key); ok {
@@ -227,13 +243,13 @@ func (q *search) reservation(f Family) (netip.Addr, bool) {
 // a status is not shared before it is adopted.
 func (q *search) mayShare(addr netip.Addr) bool {
 	seg := q.segmentOf(addr)
-	if seg == nil || !q.assignable(seg, addr) || seg.pool.closed() != nil || !q.poolRequested(seg.pool) || !q.given(addr) {
+	if seg == nil || !q.assignable(seg, addr) || seg.pool.closed() != nil || !q.poolRequested(seg) || !q.given(addr) {
 		return false
 	}
 	if seg.owner != "" {
 		return seg.owner == q.s.key
 	}
-	if seg.pool.serves(q.s, len(q.s.wantsPools()) > 0) != nil {
+	if seg.pool.serves(q.s, len(q.s.request().pools) > 0) != nil {
 		return false
 	}
 	no := q.quota(seg.pool, familyOf(addr), addr)
@@ -246,20 +262,25 @@ func (q *search) mayShare(addr netip.Addr) bool {
 // fromPools takes the next free addresses of the pools: of both families from
 // one pool if possible.
 func (q *search) fromPools(families []Family) {
-	pools := q.pools
-	if i := slices.Index(pools, q.preferredPool); i > 0 {
-		pools = slices.Concat([]*pool{q.preferredPool}, pools[:i], pools[i+1:])
-	}
+	preferred := q.preferredPool
 	if len(families) == 2 {
-		for _, p := range pools {
-			if q.both(p, families) {
+		for _, p := range withFirst(preferred, q.pools[0]) {
+			if q.slots[1].allowsPool(p) && q.both(p, families) {
 				return
 			}
 		}
 	}
 	for _, f := range families {
-		q.fromFirst(pools, f)
+		q.fromFirst(withFirst(preferred, q.pools[f.index()]), f)
 	}
+}
+
+// withFirst returns pools with p in front, if it is among them.
+func withFirst(p *pool, pools []*pool) []*pool {
+	if i := slices.Index(pools, p); i > 0 {
+		return slices.Concat([]*pool{p}, pools[:i], pools[i+1:])
+	}
+	return pools
 }
 
 // both takes addresses of two families from one pool, if it has them.
@@ -276,7 +297,7 @@ func (q *search) both(p *pool, families []Family) bool {
 }
 
 func (q *search) fromFirst(pools []*pool, f Family) {
-	why := slices.Clone(q.others)
+	why := slices.Clone(q.others[f.index()])
 	for _, p := range pools {
 		addr, no := q.free(p, f)
 		if no == nil {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // service is what an Allocator knows of a Service: what it asked for last and
@@ -49,6 +51,8 @@ type spec struct {
 type explicitRequest struct {
 	addresses []netip.Addr
 	pools     []string
+	count     int
+	perPool   bool
 	invalid   string
 }
 
@@ -73,8 +77,8 @@ func specOf(r Request) spec {
 			t.sharing.selector = r.Selector
 		}
 	}
-	if len(r.Addresses)+len(r.Pools) > 0 || r.Invalid != "" {
-		t.asked = &explicitRequest{addresses: r.Addresses, pools: r.Pools, invalid: r.Invalid}
+	if len(r.Addresses)+len(r.Pools) > 0 || r.Count != 0 || r.PerPool || r.Invalid != "" {
+		t.asked = &explicitRequest{addresses: distinct(r.Addresses), pools: distinct(r.Pools), count: r.Count, perPool: r.PerPool, invalid: r.Invalid}
 	}
 	return t
 }
@@ -96,6 +100,17 @@ func familyOf(addr netip.Addr) Family {
 		return IPv4
 	}
 	return IPv6
+}
+
+// inFamily returns the addresses of one family, in their order.
+func inFamily(f Family, addresses []netip.Addr) []netip.Addr {
+	var out []netip.Addr
+	for _, addr := range addresses {
+		if familyOf(addr) == f {
+			out = append(out, addr)
+		}
+	}
+	return out
 }
 
 // index is the place of a family in arrays that have one for each.
@@ -145,25 +160,22 @@ func seniority(a, b precedence) int {
 	return cmp.Or(cmp.Compare(a.since, b.since), cmp.Compare(a.created, b.created), cmp.Compare(a.key, b.key))
 }
 
-// wantsAddress returns the address that the Service asks for in a family.
-func (s *service) wantsAddress(f Family) (netip.Addr, bool) {
-	if s.asked != nil {
-		for _, addr := range s.asked.addresses {
-			if familyOf(addr) == f {
-				return addr, true
-			}
-		}
+// request returns what the Service asks for by name, which may be nothing.
+func (s *service) request() explicitRequest {
+	if s.asked == nil {
+		return explicitRequest{}
 	}
-	return netip.Addr{}, false
+	return *s.asked
 }
 
-// wantsPools returns the names of the pools that the Service asks for, in its
-// order; none if any will do.
-func (s *service) wantsPools() []string {
-	if s.asked == nil {
-		return nil
-	}
-	return s.asked.pools
+// has tells whether the Service holds an address of a family.
+func (s *service) has(f Family) bool {
+	return slices.ContainsFunc(s.held, func(addr netip.Addr) bool { return familyOf(addr) == f })
+}
+
+// lacksFamily tells whether the Service holds no address of a family that it wants.
+func (s *service) lacksFamily() bool {
+	return slices.ContainsFunc(s.families, func(f Family) bool { return !s.has(f) })
 }
 
 // contradiction returns why what the Service asks for cannot be met in any
@@ -177,14 +189,28 @@ func (s *service) contradiction() *refusal {
 	case s.asked.invalid != "":
 		return refuse(InvalidRequest, "%s", s.asked.invalid)
 	}
-	for i, addr := range s.asked.addresses {
-		f := familyOf(addr)
-		if !slices.Contains(s.families, f) {
+	for _, addr := range s.asked.addresses {
+		if f := familyOf(addr); !slices.Contains(s.families, f) {
 			return refuse(FamilyUnavailable, "%s is requested, but the Service has no %s", addr, f)
 		}
-		if first, _ := s.wantsAddress(f); slices.Index(s.asked.addresses, first) != i {
-			return refuse(InvalidRequest, "both %s and %s are requested: a Service has one address per family", first, addr)
-		}
+	}
+	return s.asked.checkCount()
+}
+
+// checkCount says what is wrong with the number of addresses, nil if nothing.
+func (r *explicitRequest) checkCount() *refusal {
+	named := max(len(inFamily(IPv4, r.addresses)), len(inFamily(IPv6, r.addresses)))
+	count := cmp.Or(r.count, named)
+	if r.perPool {
+		count = len(r.pools)
+	}
+	switch {
+	case r.perPool && (count == 0 || named > 0):
+		return refuse(InvalidRequest, "one address per pool is requested: name the pools, and no addresses")
+	case count < 0 || count > config.MaxAddressCount:
+		return refuse(InvalidRequest, "%d addresses of a family are requested: ask for 1 to %d", count, config.MaxAddressCount)
+	case named > count:
+		return refuse(InvalidRequest, "%d addresses of a family are named, but the address count is %d: raise or remove it", named, count)
 	}
 	return nil
 }

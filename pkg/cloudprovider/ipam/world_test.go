@@ -245,6 +245,11 @@ func (r *Request) ask(word string) error {
 		r.Addresses = addresses(list...)
 	case "pool":
 		r.Pools = list
+	case "count":
+		if r.Count, r.PerPool = 0, value == "per-pool"; value != "" && !r.PerPool {
+			_, err := fmt.Sscan(value, &r.Count)
+			return err
+		}
 	case "invalid":
 		r.Invalid = strings.ReplaceAll(value, "_", " ")
 	case "key":
