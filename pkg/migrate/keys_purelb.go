@@ -2,6 +2,9 @@ package migrate
 
 import "slices"
 
+// multiPool says how to get what the option of that name gives in PureLB.
+const multiPool = "Services keep their addresses; for new ones, name a pool per range and set ccm-baremetal.io/address-count: per-pool"
+
 // purelbTables are the keys of PureLB: its custom resources, the values of its
 // chart, and annotations of Services.
 var purelbTables = []table{
@@ -56,7 +59,7 @@ var purelbTables = []table{
 		{"purelb.io/addresses", kept, "understood", "192.0.2.1", ""},
 		{"purelb.io/service-group", kept, "understood", "lan", ""},
 		{"purelb.io/allow-shared-ip", kept, "understood", "k", ""},
-		{"purelb.io/multi-pool", lost, "a Service has one address of a family", `"true"`, ""},
+		{"purelb.io/multi-pool", lost, multiPool, `"true"`, ""},
 		{"purelb.io/node-affinity", lost, "externalTrafficPolicy: Local does that", "service-endpoints", ""},
 		{"purelb.io/allow-local", needless, "`externalTrafficPolicy: Local` always applies", `"true"`, ""},
 		{"purelb.io/skip-ipv6-dad, purelb.io/re-evaluate, purelb.io/allocated-by, purelb.io/allocated-from, purelb.io/pool-type, purelb.io/announcing*", needless, "the product's own records", "x", ""},
@@ -89,7 +92,7 @@ func rangeKeys(below string) []key {
 		)
 	}
 	return append(pools,
-		key{below + ".multiPool", lost, "a Service has one address of a family", "true", ""},
+		key{below + ".multiPool", lost, multiPool, "true", ""},
 		key{below + ".balancePools", lost, "ranges of a pool are filled one after the other", "true", ""},
 	)
 }

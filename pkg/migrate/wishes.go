@@ -18,7 +18,7 @@ func (im *importer) wishes() {
 		annotations := o.wishes()
 		addresses := wish.Addresses(annotations, spec.text("loadBalancerIP"), config.Dialects())
 		pools, key := wish.Pools(annotations, config.Dialects()), wish.SharingKey(annotations, config.Dialects())
-		o.loseWishes(slices.Concat(addresses.Faults, pools.Faults, key.Faults))
+		o.loseWishes(slices.Concat(addresses.Faults, pools.Faults, key.Faults, wish.AddressCount(annotations).Faults))
 		for _, s := range addresses.Said {
 			if s.Dialect == config.KubeVIP {
 				o.note("annotation "+s.Where, "read as a wish for that address; where kube-vip's provider wrote it, it is a record and may be removed")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -62,9 +63,9 @@ func (f Fault) Why() string {
 	return fmt.Sprintf("says %s, and %s says %s", printable.Quote(f.Value), f.other.Where, printable.Quote(f.other.Value))
 }
 
-// Addresses returns the addresses that a Service asks for, at most one of each
-// family. Its spec.loadBalancerIP, which has room for one only, may name any of
-// those that its annotations ask for.
+// Addresses returns the addresses that a Service asks for. Its
+// spec.loadBalancerIP, which has room for one only, may name any of those that
+// its annotations ask for.
 func Addresses(annotations map[string]string, loadBalancerIP string, dialects []config.Dialect) Asked[[]netip.Addr] {
 	all := said(annotations, dialects, func(v vocabulary) []string { return v.addresses })
 	spec := Said{Where: InSpec, Value: strings.TrimSpace(loadBalancerIP)}
@@ -79,6 +80,33 @@ func Addresses(annotations map[string]string, loadBalancerIP string, dialects []
 		asked.Value, asked.Faults = nil, []Fault{{Said: spec, other: all[0]}}
 	}
 	return asked
+}
+
+// Count is how many addresses a Service asks for. The zero value says nothing.
+type Count struct {
+	PerFamily int
+	PerPool   bool // instead: one from each pool that it names
+}
+
+// perPool is a value of AnnotationAddressCount. Changing it is an API change.
+const perPool = "per-pool"
+
+// AddressCount returns how many addresses a Service asks for. No other product
+// has a word for that.
+func AddressCount(annotations map[string]string) Asked[Count] {
+	all := said(annotations, nil, func(v vocabulary) []string { return v.count })
+	return agreed(all, count, func(a, b Count) bool { return a == b })
+}
+
+func count(value string) (Count, []string) {
+	if value == perPool {
+		return Count{PerPool: true}, nil
+	}
+	n, err := strconv.Atoi(value)
+	if err != nil || n < 1 || n > config.MaxAddressCount {
+		return Count{}, []string{fmt.Sprintf("%s is neither a number from 1 to %d nor %q", printable.Quote(value), config.MaxAddressCount, perPool)}
+	}
+	return Count{PerFamily: n}, nil
 }
 
 // Pools returns the names of the pools that a Service may have addresses from.
@@ -142,7 +170,7 @@ func List(value string) []string {
 	return out
 }
 
-// addresses reads a list of addresses, at most one of each family.
+// addresses reads a list of addresses, each at most once.
 func addresses(value string) (out []netip.Addr, faults []string) {
 	for _, item := range List(value) {
 		a, fault := address(item)
@@ -150,8 +178,11 @@ func addresses(value string) (out []netip.Addr, faults []string) {
 			faults = append(faults, fault)
 			continue
 		}
-		if i := slices.IndexFunc(out, func(other netip.Addr) bool { return other.Is4() == a.Is4() }); i >= 0 {
-			faults = append(faults, fmt.Sprintf("%s and %s are of the same family, and a Service has one address of each", out[i], a))
+		if len(out) == 2*config.MaxAddressCount {
+			return nil, append(faults, fmt.Sprintf("too many addresses: name at most %d of each family", config.MaxAddressCount))
+		}
+		if slices.Contains(out, a) {
+			faults = append(faults, fmt.Sprintf("%s is named twice", a))
 			continue
 		}
 		out = append(out, a)

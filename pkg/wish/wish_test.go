@@ -17,13 +17,13 @@ func TestAllFaultsAreFound(t *testing.T) {
 	}{
 		"none": {annotations: map[string]string{AnnotationAddresses: "2001:DB8::1 ,, ::ffff:192.0.2.1", "lbipam.cilium.io/ips": "192.0.2.1,2001:db8::1"}, spec: "2001:db8:0::1"},
 		"several in one list": {
-			annotations: map[string]string{AnnotationAddresses: "x,192.0.2.1,fe80::1%eth0,::ffff:0.0.0.0,::,192.0.2.2"},
+			annotations: map[string]string{AnnotationAddresses: "x,192.0.2.1,fe80::1%eth0,::ffff:0.0.0.0,::,192.0.2.2,::ffff:192.0.2.1"},
 			want: []string{
 				`ccm-baremetal.io/addresses | "x" is no address | ccm-baremetal.io/addresses: "x" is no address`,
 				`ccm-baremetal.io/addresses | "fe80::1%eth0" has a zone, which the address of a Service cannot have | ccm-baremetal.io/addresses: "fe80::1%eth0" has a zone, which the address of a Service cannot have`,
 				`ccm-baremetal.io/addresses | "::ffff:0.0.0.0" asks DHCP for an address, which is not supported | ccm-baremetal.io/addresses: "::ffff:0.0.0.0" asks DHCP for an address, which is not supported`,
 				`ccm-baremetal.io/addresses | "::" asks DHCP for an address, which is not supported | ccm-baremetal.io/addresses: "::" asks DHCP for an address, which is not supported`,
-				`ccm-baremetal.io/addresses | 192.0.2.1 and 192.0.2.2 are of the same family, and a Service has one address of each | ccm-baremetal.io/addresses: 192.0.2.1 and 192.0.2.2 are of the same family, and a Service has one address of each`,
+				`ccm-baremetal.io/addresses | 192.0.2.1 is named twice | ccm-baremetal.io/addresses: 192.0.2.1 is named twice`,
 			},
 		},
 		"in several places; with one that is not understood nothing is compared": {
@@ -54,6 +54,31 @@ func TestAllFaultsAreFound(t *testing.T) {
 				t.Errorf("asks for %v, with the error %v", asked.Value, asked.Err())
 			}
 		})
+	}
+}
+
+func TestAddressCount(t *testing.T) {
+	read := func(value string) Asked[Count] { return AddressCount(map[string]string{AnnotationAddressCount: value}) }
+	for value, want := range map[string]Count{"": {}, "1": {PerFamily: 1}, " 16 ": {PerFamily: 16}, "per-pool": {PerPool: true}} {
+		if got := read(value); got.Value != want || got.Err() != nil {
+			t.Errorf("%q: %+v", value, got)
+		}
+	}
+	for _, value := range []string{"0", "-1", "17", "2.5", "three", "a,b", "99999999999999999999"} {
+		if got := read(value); got.Value != (Count{}) || got.Err() == nil {
+			t.Errorf("%q: %+v", value, got)
+		}
+	}
+}
+
+func TestListsOfAddressesAreBounded(t *testing.T) {
+	list, a := "", netip.MustParseAddr("192.0.2.0")
+	for n := 1; n <= 40; n++ {
+		a = a.Next()
+		list += a.String() + ","
+		if err := Addresses(map[string]string{AnnotationAddresses: list}, "", nil).Err(); (err != nil) != (n > 32) {
+			t.Errorf("%d addresses: %v", n, err)
+		}
 	}
 }
 
@@ -106,8 +131,8 @@ func FuzzAddresses(f *testing.F) {
 		if len(asked.Faults) > 0 && got != nil {
 			t.Fatalf("both %v and %v", got, asked.Faults)
 		}
-		if len(got) > 2 || (len(got) == 2 && got[0].Is4() == got[1].Is4()) {
-			t.Fatalf("more than one address of a family: %v", got)
+		if len(got) > 2*config.MaxAddressCount || len(slices.Compact(sorted(got))) < len(got) {
+			t.Fatalf("too many addresses, or one twice: %v", got)
 		}
 		if slices.ContainsFunc(got, func(a netip.Addr) bool { return !a.IsValid() || a.Is4In6() || a.Zone() != "" || a.IsUnspecified() }) {
 			t.Fatalf("%v are no addresses for a Service", got)

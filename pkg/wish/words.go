@@ -8,9 +8,10 @@ import (
 
 // Our own annotations of a Service that are wishes. Changing a name is an API change.
 const (
-	AnnotationAddresses  = prefix + "addresses"   // the addresses it wants, comma-separated, one per family
-	AnnotationPool       = prefix + "pool"        // the pools that it may have addresses from, comma-separated
-	AnnotationSharingKey = prefix + "sharing-key" // Services with one key may share an address
+	AnnotationAddresses    = prefix + "addresses"     // the addresses it wants, comma-separated
+	AnnotationAddressCount = prefix + "address-count" // how many addresses of each family it wants, or "per-pool"
+	AnnotationPool         = prefix + "pool"          // the pools that it may have addresses from, comma-separated
+	AnnotationSharingKey   = prefix + "sharing-key"   // Services with one key may share an address
 )
 
 const prefix = "ccm-baremetal.io/"
@@ -20,7 +21,7 @@ const ours config.Dialect = ""
 
 // vocabulary is how one product spells what a Service can ask for.
 type vocabulary struct {
-	addresses, pools, sharing []string
+	addresses, count, pools, sharing []string
 }
 
 // words returns the annotations of a dialect.
@@ -29,6 +30,7 @@ func words(d config.Dialect) vocabulary {
 	case ours:
 		return vocabulary{
 			addresses: []string{AnnotationAddresses},
+			count:     []string{AnnotationAddressCount},
 			pools:     []string{AnnotationPool},
 			sharing:   []string{AnnotationSharingKey},
 		}
@@ -61,7 +63,7 @@ func Words(dialects []config.Dialect) []string {
 	var out []string
 	for _, d := range slices.Concat([]config.Dialect{ours}, dialects) {
 		v := words(d)
-		out = append(out, slices.Concat(v.addresses, v.pools, v.sharing)...)
+		out = append(out, slices.Concat(v.addresses, v.count, v.pools, v.sharing)...)
 	}
 	return out
 }

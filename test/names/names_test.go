@@ -31,13 +31,14 @@ type about struct{ on, writer string }
 
 // annotations are all that we know.
 var annotations = map[string]about{
-	domain + "addresses":   {"Service", "you"},
-	domain + "pool":        {"Service", "you"},
-	domain + "sharing-key": {"Service", "you"},
-	domain + "ignore":      {"Service", "you"},
-	domain + "drain":       {"Node", "you, or `kubectl baremetal drain`"},
-	domain + "node-labels": {"Node", "`ccm-baremetal`"},
-	domain + "refused":     {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
+	domain + "addresses":     {"Service", "you"},
+	domain + "pool":          {"Service", "you"},
+	domain + "address-count": {"Service", "you"},
+	domain + "sharing-key":   {"Service", "you"},
+	domain + "ignore":        {"Service", "you"},
+	domain + "drain":         {"Node", "you, or `kubectl baremetal drain`"},
+	domain + "node-labels":   {"Node", "`ccm-baremetal`"},
+	domain + "refused":       {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
 }
 
 // others are names with our domain that are no annotations.

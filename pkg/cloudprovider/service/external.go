@@ -41,30 +41,28 @@ func externalIPs(svc *v1.Service) []netip.Addr {
 }
 
 // requestedExternalIPs returns what a Service asks for by spec.externalIPs, which is
-// how controllers of the Gateway API pass an address on: of each family the
-// first that lies in a pool. A Service that has another address of the family
-// keeps that. It must be called with the lock held.
+// how controllers of the Gateway API pass addresses on: those that lie in a pool.
+// The field has other uses, so a Service that holds only other addresses of a
+// family keeps those, unless it has an address count. It must be called with the
+// lock held.
 func (b *Balancer) requestedExternalIPs(svc *v1.Service, r ipam.Request) []netip.Addr {
 	has := slices.Clone(r.Held)
 	for _, c := range r.Given {
 		has = append(has, c.Address)
 	}
+	holds := func(a netip.Addr) bool { return slices.Contains(has, a) }
+	inPool := func(a netip.Addr) bool { _, ok := b.config.PoolOf(a); return ok }
 	var out []netip.Addr
 	for _, f := range r.Families {
-		for _, text := range svc.Spec.ExternalIPs {
-			a, err := netip.ParseAddr(text)
-			if err != nil || a.Unmap().Is4() != (f == ipam.IPv4) {
-				continue
-			}
-			if _, ours := b.config.PoolOf(a.Unmap()); ours {
-				out = append(out, a.Unmap())
-				break
-			}
+		inFamily := func(a netip.Addr) bool { return a.Is4() == (f == ipam.IPv4) }
+		// One of several that has left the pools stays a wish, or the Service would shrink.
+		wishes := slices.DeleteFunc(externalIPs(svc), func(a netip.Addr) bool { return !inFamily(a) || !inPool(a) && !holds(a) })
+		keepsOthers := r.Count == 0 && slices.ContainsFunc(has, inFamily) && !slices.ContainsFunc(wishes, holds)
+		if !keepsOthers && slices.ContainsFunc(wishes, inPool) {
+			out = append(out, wishes...)
 		}
 	}
-	return slices.DeleteFunc(out, func(wish netip.Addr) bool {
-		return slices.ContainsFunc(has, func(a netip.Addr) bool { return a.Is4() == wish.Is4() && a != wish })
-	})
+	return out
 }
 
 // externalIPEvents returns the events about the external IPs that a Service has got: was

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"strings"
 	"testing"
 
 	v1 "k8s.io/api/core/v1"
@@ -48,7 +47,7 @@ func TestExternalIPOfALoadBalancerIsAWish(t *testing.T) {
 		return func(svc *v1.Service) { svc.Spec.ExternalIPs = addresses }
 	}
 	api.create(lb("gateway", ips("203.0.113.1", "2001:db8::1", "192.0.2.12", "192.0.2.13")))
-	if got := api.awaitAddress(t, "web/gateway"); got != "192.0.2.12" {
+	if got := api.awaitAddress(t, "web/gateway"); got != "192.0.2.12,192.0.2.13" {
 		t.Errorf("the gateway has %s", got)
 	}
 	api.create(lb("other", ips("203.0.113.1")))
@@ -61,10 +60,8 @@ func TestExternalIPOfALoadBalancerIsAWish(t *testing.T) {
 	if got := api.address(t, "web/other"); got != "192.0.2.10" {
 		t.Errorf("moved to %s", got)
 	}
-	for _, told := range l.events.With("Warning ExternalIPConflict web/gateway") {
-		if !strings.Contains(told, "192.0.2.13") { // one address of a family is enough
-			t.Error(told)
-		}
+	if told := l.events.With("Warning ExternalIPConflict web/gateway"); len(told) > 0 {
+		t.Error(told)
 	}
 }
 

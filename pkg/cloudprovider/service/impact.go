@@ -20,7 +20,7 @@ type Fate string
 
 // The fates.
 const (
-	Lost        Fate = "Lost"        // the Service would have no address of this family any more
+	Lost        Fate = "Lost"        // the Service would have no other address in its place
 	Moved       Fate = "Moved"       // the Service would have another one
 	Unannounced Fate = "Unannounced" // the Service would keep it, but no Node would be selected to announce it
 )
@@ -182,11 +182,9 @@ func (b *Balancer) firstEffects(svc *v1.Service, given []netip.Addr, now time.Ti
 			continue
 		}
 		e := Effect{Service: key, Address: a, Fate: Lost, Message: fmt.Sprintf("%s loses %s: %s", key, a, answer.Message)}
-		for _, other := range answer.Addresses {
-			if other.Is4() == a.Is4() {
-				e.Fate, e.To = Moved, other
-				e.Message = fmt.Sprintf("%s moves from %s to %s: %s", key, a, other, answer.Message)
-			}
+		if to := ipam.Replacement(a, given, answer.Addresses); to.IsValid() {
+			e.Fate, e.To = Moved, to
+			e.Message = fmt.Sprintf("%s moves from %s to %s: %s", key, a, to, answer.Message)
 		}
 		out = append(out, e)
 	}

@@ -62,6 +62,7 @@ func ignored(svc *v1.Service) (bool, error) {
 func request(svc *v1.Service, namespace map[string]string, dialects []config.Dialect) ipam.Request {
 	addresses := wish.Addresses(svc.Annotations, svc.Spec.LoadBalancerIP, dialects)
 	pools, key := wish.Pools(svc.Annotations, dialects), wish.SharingKey(svc.Annotations, dialects)
+	count := wish.AddressCount(svc.Annotations)
 	_, ignoreErr := ignored(svc)
 	r := ipam.Request{
 		Key:             keyOf(svc),
@@ -74,7 +75,9 @@ func request(svc *v1.Service, namespace map[string]string, dialects []config.Dia
 		Policy:          policy(svc),
 		Addresses:       addresses.Value,
 		Pools:           pools.Value,
-		Invalid:         sentence(addresses.Err(), pools.Err(), key.Err(), ignoreErr),
+		Count:           count.Value.PerFamily,
+		PerPool:         count.Value.PerPool,
+		Invalid:         sentence(addresses.Err(), pools.Err(), count.Err(), key.Err(), ignoreErr),
 		SharingKey:      key.Value,
 		Ports:           ports(svc),
 		Local:           svc.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal,

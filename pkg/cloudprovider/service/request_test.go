@@ -87,7 +87,7 @@ func TestWishes(t *testing.T) {
 		"no address in spec":             {spec: "x", invalid: `spec.loadBalancerIP: "x" is no address`},
 		"several addresses in spec":      {spec: "192.0.2.1,2001:db8::1", invalid: `spec.loadBalancerIP: "192.0.2.1,2001:db8::1" is no address`},
 		"the first fault of each kind":   {annotations: map[string]string{wish.AnnotationAddresses: "x,y", "metallb.io/loadBalancerIPs": "z"}, invalid: `ccm-baremetal.io/addresses: "x" is no address`},
-		"two of a family":                {annotations: map[string]string{wish.AnnotationAddresses: "192.0.2.1,192.0.2.2"}, invalid: "192.0.2.1 and 192.0.2.2 are of the same family"},
+		"the same twice":                 {annotations: map[string]string{wish.AnnotationAddresses: "192.0.2.1,192.0.2.1"}, invalid: "192.0.2.1 is named twice"},
 		"neither true nor false":         {annotations: map[string]string{AnnotationIgnore: "maybe"}, invalid: `ccm-baremetal.io/ignore: "maybe" is neither true nor false`},
 		"all faults at once":             {annotations: map[string]string{wish.AnnotationAddresses: "x", AnnotationIgnore: "y"}, invalid: `"x" is no address; ccm-baremetal.io/ignore`},
 	} {
