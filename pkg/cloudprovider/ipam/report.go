@@ -147,6 +147,9 @@ func (a *Allocator) LossesExcluding(pools []config.Pool, excluded []netipx.IPRan
 			held = append(held, Loss{Key: s.key, Address: addr, Message: why})
 		}
 	}
+	for _, s := range services[:waiting] { // as in Wake: all of them before any status is written
+		trial.decide(s)
+	}
 	trial.decideAll(services)
 	for _, h := range held {
 		if s := trial.services[h.Key]; !slices.Contains(s.held, h.Address) {
