@@ -3,7 +3,6 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -220,15 +219,9 @@ func logTails(t *testing.T, own string) {
 // frrK8sModule returns the directory of frr-k8s's source.
 func frrK8sModule(t *testing.T) string {
 	t.Helper()
-	root, err := lab.Root(t.Context())
+	dir, err := lab.ModuleDir(t.Context(), "frrk8s", "github.com/metallb/frr-k8s")
 	must(t, err)
-	cmd := exec.Command("go", "mod", "download", "-json", "github.com/metallb/frr-k8s")
-	cmd.Dir = filepath.Join(root, "tools", "frrk8s")
-	out, err := cmd.Output()
-	must(t, err)
-	var module struct{ Dir string }
-	must(t, json.Unmarshal(out, &module))
-	return module.Dir
+	return dir
 }
 
 // fitting changes manifests of frr-k8s so that API servers since 1.37 take its

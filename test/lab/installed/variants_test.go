@@ -39,6 +39,7 @@ func TestWaysToInstall(t *testing.T) {
 			c.serveAndRemove(t)
 		})
 	}
+	step(t, "AddedRights", c.addedRights) // last, because it removes nothing
 }
 
 // serveAndRemove checks that the installation serves a new Service, and removes both.
