@@ -42,6 +42,7 @@ var groups = map[string][]string{
 		"TestAddressOfAFormerProductIsAdopted",
 		"TestAllocationsAndCheckConfigWorkWithoutACCM",
 		"TestFightOverAStatusIsPacedAndTold",
+		"TestExpiredWarningComesBackAfterARestart",
 		"TestFrozenLeaderCannotGiveAnAddressTwice",
 		"TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders",
 	},

@@ -5,11 +5,15 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/tools/clientcmd/api"
+	"k8s.io/client-go/util/retry"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
@@ -51,6 +55,77 @@ func (p *plugin) testHabits(address string) {
 		if out := p.kubectl(strings.Split("__complete baremetal "+line, " ")...); !strings.Contains(out, want) {
 			p.t.Errorf("kubectl completes %q with:\n%s", line, out)
 		}
+	}
+}
+
+// script(1) gives the plugin a terminal.
+func (p *plugin) testColour() {
+	pipe := []string{p.path, "--announcer-url", p.url, "doctor"}
+	terminal := []string{"script", "--quiet", "--command", strings.Join(pipe, " "), os.DevNull}
+	for _, c := range []struct {
+		env      string
+		argv     []string
+		coloured bool
+	}{
+		{"NO_COLOR=", terminal, true},
+		{"NO_COLOR=1", terminal, false},
+		{"TERM=dumb", terminal, false},
+		{"NO_COLOR=", pipe, false},
+	} {
+		argv := append([]string{"env", "SHELL=/bin/sh", "TERM=xterm", "NO_COLOR=", c.env}, c.argv...)
+		out, err := cluster.Run(bounded(p.t), lab.ControlPlane, argv...) // testDoctor judges the exit code
+		if !strings.Contains(out, "gossip") || strings.Contains(out, "\x1b[32mok\x1b[0m") != c.coloured {
+			p.t.Errorf("%v printed %q (%v), want colour: %t", argv, out, err, c.coloured)
+		}
+	}
+}
+
+// A service account's token is a JWT, so the OIDC provider sends it as its ID token.
+func (p *plugin) testAuthProvider() {
+	p.kubectl("-n", "plugin", "create", "serviceaccount", "operator")
+	defer p.kubectl("-n", "plugin", "delete", "serviceaccount", "operator")
+	p.kubectl("create", "clusterrolebinding", "operator", "--clusterrole=cluster-admin", "--serviceaccount=plugin:operator")
+	defer p.kubectl("delete", "clusterrolebinding", "operator")
+	path, err := cluster.Kubeconfig(bounded(p.t), "plugin", "operator")
+	must(p.t, err)
+	kubeconfig, err := clientcmd.LoadFromFile(path)
+	must(p.t, err)
+	user := kubeconfig.AuthInfos["operator"]
+	*user = api.AuthInfo{AuthProvider: &api.AuthProviderConfig{Name: "oidc", Config: map[string]string{
+		"idp-issuer-url": cluster.RESTConfig().Host, "client-id": "kubectl", "id-token": user.Token,
+	}}}
+	must(p.t, clientcmd.WriteToFile(*kubeconfig, path))
+	p.prints("services -n plugin --kubeconfig "+path, 0, "plugin/web")
+}
+
+// Instead of waiting for an hour, the test ages the condition and deletes the events.
+func TestExpiredWarningComesBackAfterARestart(t *testing.T) {
+	atRest(t)
+	s := lab.LoadBalancer("reminder", "web", "web")
+	s.Spec.LoadBalancerIP = "192.0.2.1"
+	s = create(t, s)
+	const warning = "Warning AddressNotInPool"
+	described := func() bool {
+		out, err := cluster.Kubectl(bounded(t), "-n", s.Namespace, "describe", "service", s.Name)
+		must(t, err)
+		return strings.Contains(strings.Join(strings.Fields(out), " "), warning)
+	}
+	waitEvent(t, s.Namespace, s.Name, warning)
+	core := cluster.Client().CoreV1()
+	must(t, retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		aged := get(t, s)
+		condition(aged).LastTransitionTime = metav1.NewTime(time.Now().Add(-time.Hour))
+		_, err := core.Services(s.Namespace).UpdateStatus(bounded(t), aged, metav1.UpdateOptions{})
+		return err
+	}))
+	must(t, core.Events(s.Namespace).DeleteCollection(bounded(t), metav1.DeleteOptions{}, metav1.ListOptions{}))
+	if described() {
+		t.Fatal("the leader repeated a Warning that it had just raised")
+	}
+	restartCCMs(t, 2)
+	waitEvent(t, s.Namespace, s.Name, warning)
+	if !described() {
+		t.Error("kubectl describe does not show the Warning")
 	}
 }
 

@@ -158,6 +158,8 @@ func TestPlugin(t *testing.T) {
 	t.Run("UI", func(t *testing.T) { p.t = t; p.testUI(a.String(), holder) })
 	t.Run("Drain", func(t *testing.T) { p.t = t; p.testDrain(holder, a.String(), func() string { return owner(t, o) }) })
 	t.Run("Habits", func(t *testing.T) { p.t = t; p.testHabits(a.String()) })
+	t.Run("Colour", func(t *testing.T) { p.t = t; p.testColour() })
+	t.Run("AuthProvider", func(t *testing.T) { p.t = t; p.testAuthProvider() })
 	t.Run("Pending", func(t *testing.T) { p.t = t; p.testPending() })
 	t.Run("BeforeTheInstallation", func(t *testing.T) { p.t = t; p.testBeforeTheInstallation() })
 	t.Run("ExcludeLabel", func(t *testing.T) { p.t = t; p.testExcludeLabel(s) })
