@@ -1,0 +1,141 @@
+// Package compare measures ccm-baremetal beside MetalLB, for docs/performance.md. Both
+// run on the same nodes at the same time, so they share each fault and the machine's
+// load. It runs only with CCM_SOAK=1.
+package compare
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+const (
+	nodes    = 4
+	services = 16 // of each product: enough for every node to own an address
+	pulls    = 20
+)
+
+// With settling, a node that was cut off would own nothing at its next turn.
+const configuration = `apiVersion: ccm-baremetal.io/v1alpha1
+kind: CloudConfig
+membership: {settle: 0s}
+pools: [{addresses: [198.51.100.100-198.51.100.119]}]
+`
+
+// Each node's cable is pulled in turn. Slow, because both products must have
+// recovered before the next pull.
+func TestFailoverBesideMetalLB(t *testing.T) {
+	if os.Getenv("CCM_SOAK") == "" {
+		t.Skip("builds MetalLB and takes ten minutes: set CCM_SOAK=1")
+	}
+	l := lab.New(t, lab.Options{Nodes: nodes})
+	for _, n := range l.Nodes() {
+		_, err := l.RunPods(expect.Bounded(t), "shop", "web", n.Name)
+		expect.Must(t, err)
+	}
+	theirAddresses, ourAddresses := serveByMetalLB(t, l), serveByUs(t, l)
+	var ours, theirs []time.Duration
+	for i := range pulls {
+		node := l.Nodes()[i%nodes].Name
+		their := owned(t, l, theirAddresses)[node]
+		// memberlist probes more slowly for a while after a cut. The random part
+		// spreads the pulls over the probe intervals.
+		time.Sleep(10*time.Second + rand.N(time.Second))
+		gaps := pull(t, l, node, owned(t, l, ourAddresses)[node], their)
+		ours, theirs = append(ours, gaps[0]), append(theirs, gaps[1])
+		load, err := os.ReadFile("/proc/loadavg")
+		expect.Must(t, err)
+		t.Logf("%s: ours %s, MetalLB %s, load %.4s", node, gaps[0], gaps[1], load)
+	}
+	if median(t, "ours", ours) >= median(t, "MetalLB", theirs) {
+		t.Error("docs/performance.md says that our failover is faster")
+	}
+}
+
+// serveByUs installs the product and returns the addresses of its Services.
+func serveByUs(t *testing.T, l *lab.Lab) (addresses []netip.Addr) {
+	t.Helper()
+	p, err := product.Install(t.Context(), l, product.Options{Config: configuration})
+	expect.Must(t, err)
+	expect.Must(t, p.Ready(expect.Bounded(t)))
+	for i := range services {
+		s, err := l.CreateService(expect.Bounded(t), lab.LoadBalancer("shop", fmt.Sprint("ours-", i), "web"))
+		expect.Must(t, err)
+		given, err := l.WaitIngress(expect.Bounded(t), s)
+		expect.Must(t, err)
+		addresses = append(addresses, given...)
+	}
+	return addresses
+}
+
+// owned waits until each address has one owner and each node owns some. It returns
+// one address per node.
+func owned(t *testing.T, l *lab.Lab, addresses []netip.Addr) map[string]netip.Addr {
+	t.Helper()
+	w, err := l.Watch(lab.Client, 250*time.Millisecond, addresses...)
+	expect.Must(t, err)
+	defer func() { expect.Must(t, w.Close()) }()
+	byNode := map[string]netip.Addr{}
+	expect.Within(t, 3*time.Minute, "every node to own an address", func(context.Context) error {
+		clear(byNode)
+		begin := time.Now()
+		time.Sleep(time.Second)
+		for _, a := range addresses {
+			macs := w.Of(a).MACs(begin, time.Now())
+			if len(macs) != 1 {
+				return fmt.Errorf("%v answer for %s", macs, a)
+			}
+			byNode[l.HostOf(macs[0])] = a
+		}
+		if len(byNode) != nodes {
+			return fmt.Errorf("the owners are %v", byNode)
+		}
+		return nil
+	})
+	return byNode
+}
+
+// pull unplugs the owner of the addresses until other nodes answer for them. It
+// returns for each the time from the owner's last ARP reply to another node's first.
+func pull(t *testing.T, l *lab.Lab, node string, addresses ...netip.Addr) (gaps []time.Duration) {
+	t.Helper()
+	w, err := l.Watch(lab.Client, 20*time.Millisecond, addresses...)
+	expect.Must(t, err)
+	defer func() { expect.Must(t, w.Close()) }()
+	begin := time.Now()
+	var mac string
+	for _, a := range addresses {
+		mac, begin, err = w.Of(a).WaitAlone(expect.Bounded(t), begin, time.Second)
+		expect.Must(t, err)
+		if owner := l.HostOf(mac); owner != node {
+			t.Fatalf("%s moved from %s to %s before the pull", a, node, owner)
+		}
+	}
+	expect.Must(t, l.Cut(t.Context(), node))
+	for _, a := range addresses {
+		first, err := w.Of(a).WaitOther(expect.Bounded(t), begin, mac)
+		expect.Must(t, err)
+		before := w.Of(a).Replies(begin, first.Time.Add(-time.Nanosecond))
+		gaps = append(gaps, first.Time.Sub(before[len(before)-1].Time).Round(time.Millisecond))
+	}
+	expect.Must(t, l.Heal(t.Context(), node))
+	return gaps
+}
+
+// median logs a distribution and returns its middle.
+func median(t *testing.T, who string, gaps []time.Duration) time.Duration {
+	t.Helper()
+	slices.Sort(gaps)
+	middle := gaps[len(gaps)/2]
+	t.Logf("%s, %d times: best %s, median %s, worst %s", who, len(gaps), gaps[0], middle, gaps[len(gaps)-1])
+	return middle
+}
