@@ -17,6 +17,7 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		ClusterName:  doc.clusterName,
 		Services:     doc.services,
 		Membership:   doc.membership,
+		Placement:    doc.placement,
 		ExcludeLabel: doc.excludeLabel, DataPathCheck: doc.dataPathCheck,
 	}
 	s := scope{aliases: doc.bgp.aliases}

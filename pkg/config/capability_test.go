@@ -21,11 +21,11 @@ var asking = map[string]string{
 	"one link-local address on several links of a node":                          `{address: "fe80::1%eth0", asn: 1}, {name: two, address: "fe80::1%eth1", asn: 1}`,
 	"several router IDs on one node":                                             `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.2, asn: 1, routerID: 10.0.0.1}`,
 	"several routers at one address, told apart by their ports":                  `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.1, asn: 1, port: 1179}`,
-	"a port above 16384":                          `{address: 203.0.113.1, asn: 1, port: 16385}`,
-	"TTL security (RFC 5082)":           `{address: 203.0.113.1, asn: 1, ttlSecurity: 1}`,
-	"BFD":                               `{address: 203.0.113.1, asn: 1, bfdProfile: fast}`,
-	"another restart time than 120 s":   `{address: 203.0.113.1, asn: 1, gracefulRestart: 60s}`,
-	"several restart times on one node": `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
+	"a port above 16384":                                                         `{address: 203.0.113.1, asn: 1, port: 16385}`,
+	"TTL security (RFC 5082)":                                                    `{address: 203.0.113.1, asn: 1, ttlSecurity: 1}`,
+	"BFD":                                                                        `{address: 203.0.113.1, asn: 1, bfdProfile: fast}`,
+	"another restart time than 120 s":                                            `{address: 203.0.113.1, asn: 1, gracefulRestart: 60s}`,
+	"several restart times on one node":                                          `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
 }
 
 // notAsking has peers that come close to what some backends lack.

@@ -26,6 +26,7 @@ type Config struct {
 	Advertisements []Advertisement // never empty: without any in the document, one that selects everything
 	BGP            BGP
 	Membership     Membership
+	Placement      Placement
 	ExcludeLabel   ExcludeLabel
 	DataPathCheck  DataPathCheck
 	Nodes          Nodes
@@ -127,6 +128,7 @@ type Layer2 struct {
 	Interfaces        []string // exact names or globs (path.Match); empty: by the rule of design.md
 	GratuitousRefresh time.Duration
 	ConflictDetection ConflictDetection
+	Prefer            []Preference `json:"-"` // empty: all nodes are equally good
 }
 
 // ConflictDetection says what to do about a foreign MAC that answers for an address of ours.

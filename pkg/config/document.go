@@ -20,6 +20,7 @@ type documentDoc struct {
 	advertisements []placed[advertisementDoc]
 	bgp            bgpDoc
 	membership     Membership
+	placement      Placement
 	excludeLabel   ExcludeLabel
 	dataPathCheck  DataPathCheck
 	nodes          nodesDoc
@@ -58,6 +59,7 @@ var documentShape = object(
 			services:      defaultServices(),
 			bgp:           defaultBGP(),
 			membership:    defaultMembership(),
+			placement:     PlaceSpread,
 			excludeLabel:  HonourLabel,
 			dataPathCheck: DataPathAuto,
 			nodes:         defaultNodes(),
@@ -83,6 +85,8 @@ var documentShape = object(
 		"Routers. Only advertisements with `bgp` use them."),
 	field("membership", membershipShape, func(d *documentDoc) *Membership { return &d.membership },
 		"How the announcers find each other."),
+	field("placement", oneOf(PlaceSpread, PlaceByHash), func(d *documentDoc) *Placement { return &d.placement },
+		"`spread` gives each layer 2 address a home on the emptiest node. With `hash`, a returning node takes its addresses back."),
 	field("excludeLabel", oneOf(HonourLabel, IgnoreLabel), func(d *documentDoc) *ExcludeLabel { return &d.excludeLabel },
 		"Whether `node.kubernetes.io/exclude-from-external-load-balancers` stops a Node from announcing."),
 	field("dataPathCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.dataPathCheck },
@@ -193,6 +197,8 @@ var layer2Shape = object(
 		listRules{empty: "remove the key to choose the link by the address", distinct: true}),
 		func(l *Layer2) *[]string { return &l.Interfaces },
 		"Link names or globs (`*`, `?`, `[a-z]`). Default: the link whose subnet holds the address."),
+	field("prefer", preferences(), func(l *Layer2) *[]Preference { return &l.Prefer },
+		"One node selector, or several with weights. Other nodes announce only when none of these can."),
 	field("gratuitousRefresh", duration(5*time.Second, time.Hour, "60s"), func(l *Layer2) *time.Duration { return &l.GratuitousRefresh },
 		"How often an owner repeats its announcement."),
 	field("conflictDetection", oneOf(ConflictOff, ConflictWarn, ConflictRefuse), func(l *Layer2) *ConflictDetection { return &l.ConflictDetection },

@@ -101,6 +101,9 @@ func render(c config.Config) string {
 		line("advertisement %s: pools %v, services %v, nodes %v", a.Name, a.Pools, a.ServiceSelector, a.NodeSelector)
 		if a.Layer2 != nil {
 			line("  layer 2 on %v, every %s, conflicts: %s", a.Layer2.Interfaces, a.Layer2.GratuitousRefresh, a.Layer2.ConflictDetection)
+			for _, p := range a.Layer2.Prefer {
+				line("  prefers %v with weight %d", p.NodeSelector, p.Weight)
+			}
 		}
 		if a.BGP != nil {
 			line("  BGP to %v, communities %v, local preference %s, lengths /%d and /%d",

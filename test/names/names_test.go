@@ -44,6 +44,7 @@ var annotations = map[string]about{
 // others are names with our domain that are no annotations.
 var others = map[string]string{
 	domain + "Allocated":    "condition of Services, by `ccm-baremetal`: [reasons](services.md#status)",
+	domain + "Placed":       "condition of Services with the [homes](../placement.md) of their addresses",
 	domain + "Announced":    "condition of Services, by the announcers; `NoAnnouncer` by `ccm-baremetal`: [reasons](services.md#status)",
 	domain + "announcer":    "`loadBalancerClass` of the Services that are ours, unless `services.loadBalancerClass` says otherwise",
 	domain + "v1alpha1":     "`apiVersion` of the [configuration](configuration.md)",

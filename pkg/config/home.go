@@ -1,0 +1,89 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+)
+
+// ConditionPlaced is the type of the condition that stores the homes of a
+// Service's addresses, and HasHome is its only reason. Changing either, or the
+// form of the message, is an API change.
+const (
+	ConditionPlaced = "ccm-baremetal.io/Placed"
+	HasHome         = "HasHome"
+
+	atHome = " has its home on "
+)
+
+// A Home is the node that announces an address by layer 2 whenever no other
+// candidate is better.
+type Home struct {
+	Address netip.Addr
+	Node    string
+}
+
+// Homes are those of one Service's addresses.
+type Homes []Home
+
+// ParseHomes reads the message of the condition Placed. It skips what it does
+// not understand.
+func ParseHomes(message string) Homes {
+	var homes Homes
+	for part := range strings.SplitSeq(message, partSeparator) {
+		text, node, _ := strings.Cut(part, atHome)
+		if address, err := netip.ParseAddr(text); err == nil && node != "" {
+			homes = append(homes, Home{address, node})
+		}
+	}
+	return homes
+}
+
+// String returns the message of the condition Placed.
+func (homes Homes) String() string {
+	parts := make([]string, len(homes))
+	for i, h := range homes {
+		parts[i] = h.Address.String() + atHome + h.Node
+	}
+	return strings.Join(parts, partSeparator)
+}
+
+// Of returns the home of an address, empty if it has none.
+func (homes Homes) Of(address netip.Addr) string {
+	for _, h := range homes {
+		if h.Address == address {
+			return h.Node
+		}
+	}
+	return ""
+}
+
+// An OwnerReport is what the condition Announced says about one address.
+type OwnerReport struct {
+	Owner      string // the node that announces it
+	Unsuitable string // a home that the announcers pass over although it is well; empty: none
+	NoSubnet   bool   // see InNoSubnet
+}
+
+// UnsuitableHome returns the words by which the condition Announced asks for
+// another home. Changing their form is an API change.
+func UnsuitableHome(home, why string) string {
+	return fmt.Sprintf(" (not from its home %s: %s)", home, why)
+}
+
+var ownerReport = regexp.MustCompile(`^announcing (\S+) from ([^\s,]+)(?:.* \(not from its home ([^\s:]+): )?`)
+
+// ParseOwnerReports reads the message of the condition Announced. Addresses that
+// nobody announces by layer 2 have no entry.
+func ParseOwnerReports(message string) map[netip.Addr]OwnerReport {
+	reports := map[netip.Addr]OwnerReport{}
+	for part := range strings.SplitSeq(message, partSeparator) {
+		if match := ownerReport.FindStringSubmatch(part); match != nil {
+			if address, err := netip.ParseAddr(match[1]); err == nil {
+				reports[address] = OwnerReport{Owner: match[2], Unsuitable: match[3], NoSubnet: strings.Contains(part, InNoSubnet)}
+			}
+		}
+	}
+	return reports
+}

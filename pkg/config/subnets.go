@@ -1,0 +1,51 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+)
+
+// InNoSubnet is how the condition Announced says that an address is announced on
+// the link of a default route. Changing it is an API change.
+const InNoSubnet = " (in no candidate's subnet: clients need a route to it)"
+
+// ChoosesLinkBySubnet tells whether a pool has layer 2 advertisements, and none of
+// them names links.
+func (c Config) ChoosesLinkBySubnet(pool string) bool {
+	found := false
+	for _, ad := range c.Advertisements {
+		if ad.Layer2 == nil || len(ad.Pools) > 0 && !slices.Contains(ad.Pools, pool) {
+			continue
+		}
+		if len(ad.Layer2.Interfaces) > 0 {
+			return false
+		}
+		found = true
+	}
+	return found
+}
+
+// SubnetWarnings names the pools with addresses that would be announced on the
+// link of a default route, because none of the nodes' subnets holds them.
+func SubnetWarnings(c Config, subnets []netip.Prefix) []Error {
+	var b netipx.IPSetBuilder
+	for _, p := range subnets {
+		b.AddPrefix(p)
+	}
+	set, _ := b.IPSet() // an invalid prefix is left out: it holds nothing
+	covered := set.Ranges()
+	var out []Error
+	for i, p := range c.Pools {
+		for _, r := range p.Ranges {
+			if first, found := outside(covered, r); found && c.ChoosesLinkBySubnet(p.Name) {
+				out = append(out, Error{Path: fmt.Sprintf("pools[%d] (%s)", i, p.Name), Message: fmt.Sprintf(
+					"has addresses in no node's subnet, first %s: clients need a route to them", first)})
+				break
+			}
+		}
+	}
+	return out
+}
