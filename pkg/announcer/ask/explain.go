@@ -39,6 +39,9 @@ type Explanation struct {
 	StandIn string `json:"standIn,omitempty"` // answers for the owner, whose announcer is away
 	NoEcho  bool   `json:"noEcho,omitempty"`  // the owner answers no echo requests
 
+	Home      string    `json:"home,omitempty"`
+	DecidedBy plan.Rule `json:"decidedBy,omitempty"` // empty: the hash
+
 	Conflicts []string `json:"conflicts,omitempty"` // who else claims the address
 }
 
@@ -55,6 +58,8 @@ type Candidate struct {
 	Node string      `json:"node"`
 	Tier plan.Reason `json:"tier"`           // Normal, or why it stands behind others
 	Note string      `json:"note,omitempty"` // what its Node object says about that
+
+	Weight int `json:"weight,omitempty"` // by layer2.prefer
 }
 
 // Endpoints says on which nodes a Service has endpoints.
@@ -188,14 +193,14 @@ func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {
 		Address: v.Address, Services: v.Services, Endpoints: endpointsOf(s, v),
 		Owner: v.Owner, OwnerLinks: append([]string{}, v.OwnerLinks...), NoSubnet: v.NoSubnet, Reason: v.Reason,
 		StandIn: v.StandIn, NoEcho: slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == v.Owner && m.NoEcho }),
-		Advertisements: []string{}, Candidates: []Candidate{},
+		Advertisements: []string{}, Candidates: []Candidate{}, Home: v.Home, DecidedBy: v.DecidedBy,
 		Excluded: []Exclusion{}, Overruled: []Holder{}, Links: names(v.Links), Answering: []string{}, Routers: []Advertiser{},
 	}
 	for _, h := range plan.Advertisers(s, v.Address) {
 		e.Routers = append(e.Routers, Advertiser{h.Node, append([]string{}, h.Peers...), h.Reason, note(s, h.Node, h.Reason)})
 	}
 	for _, name := range v.Candidates {
-		e.Candidates = append(e.Candidates, Candidate{name, cmp.Or(v.Behind[name], normal), note(s, name, v.Behind[name])})
+		e.Candidates = append(e.Candidates, Candidate{name, cmp.Or(v.Behind[name], normal), note(s, name, v.Behind[name]), v.Weights[name]})
 	}
 	for _, x := range v.Excluded {
 		e.Excluded = append(e.Excluded, Exclusion{x.Node, x.Reason, note(s, x.Node, x.Reason)})

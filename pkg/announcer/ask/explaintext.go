@@ -38,6 +38,7 @@ func (e Explanation) print(w io.Writer, node string) {
 			by += ", by its default route: no candidate has the address in a subnet"
 		}
 		line(w, "announced by", by)
+		e.printRule(w)
 		e.printStandIn(w)
 		line(w, "here, on "+node, e.here())
 	}
@@ -47,6 +48,9 @@ func (e Explanation) print(w io.Writer, node string) {
 	line(w, "selected by", orNone(e.Advertisements, "no advertisement"))
 	for i, c := range e.Candidates {
 		text := fmt.Sprintf("%d. %s", i+1, c.Node)
+		if c.Weight > 0 {
+			text += fmt.Sprintf(", preferred with weight %d", c.Weight)
+		}
 		if c.Tier != normal {
 			text += ": " + becauseOf(c.Tier, c.Note)
 		}
@@ -67,6 +71,21 @@ func (e Explanation) printStandIn(w io.Writer) {
 		line(w, "stand-in", e.StandIn+" answers with the MAC of "+e.Owner+", whose announcer is away")
 	case e.NoEcho:
 		line(w, "stand-in", "none is possible: "+e.Owner+" answers no echo requests")
+	}
+}
+
+// printRule shows what chose the owner, unless the hash alone did.
+func (e Explanation) printRule(w io.Writer) {
+	switch e.DecidedBy {
+	case plan.ByHome:
+		line(w, "decided by", "home (the address stays on this node while it can)")
+	case plan.ByPreference:
+		line(w, "decided by", "preferred (layer2.prefer puts this node before others)")
+	case plan.BySpread:
+		line(w, "decided by", "spread (the first choice has another address of the Service)")
+	}
+	if e.Home != "" && e.Home != e.Owner {
+		line(w, "away from home", e.Home)
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 // The second rules brought the tiers, and nodes that say themselves that they
 // are unfit. With the third a node that is going to be removed is a candidate
 // where nobody else could serve, and only nodes in an address's subnet are if there
-// are any.
+// are any. Preferences, homes and the other addresses of a Service count too.
 const Rules = 3
 
 // Owner returns the candidate that announces address, and whether there is

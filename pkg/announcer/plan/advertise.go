@@ -11,6 +11,7 @@ type advertisement struct {
 	services config.Selector
 	pools    map[string]bool // nil: all
 	nodes    []bool          // by place
+	weights  []int           // by place; nil if it prefers no node
 	layer2   config.Layer2
 }
 
@@ -23,6 +24,9 @@ func newAdvertisements(c config.Config, nodes []node) []advertisement {
 		ad := advertisement{services: from.ServiceSelector, layer2: *from.Layer2, nodes: make([]bool, len(nodes))}
 		for i := range nodes {
 			ad.nodes[i] = from.NodeSelector.Matches(nodes[i].labels())
+			if len(ad.layer2.Prefer) > 0 {
+				ad.weights = append(ad.weights, ad.layer2.Weight(nodes[i].labels()))
+			}
 		}
 		for _, name := range from.Pools {
 			if ad.pools == nil {

@@ -1,29 +1,26 @@
 package plan
 
 import (
+	"cmp"
 	"math"
 	"net/netip"
 	"runtime"
 	"slices"
 	"sync"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
 // Decide returns one Verdict per address that a Service in s holds, sorted by
 // address. Owner, Candidates, Excluded and Holders are the same on every node
 // that has the same view; Reason, Links and Layer2 are s.Node's.
 func Decide(s Snapshot) []Verdict {
-	return decide(s, Ranked)
+	return newView(s, Ranked).verdicts()
 }
 
 // Explain returns the Verdict about one address with all its candidates, and
 // whether a Service holds the address.
 func Explain(s Snapshot, address netip.Addr) (Verdict, bool) {
-	s.Services = slices.DeleteFunc(slices.Clone(s.Services), func(svc Service) bool {
-		return !slices.Contains(svc.Addresses, address)
-	})
-	for _, verdict := range decide(s, math.MaxInt) {
+	s.Services = related(s.Services, address)
+	for _, verdict := range newView(s, math.MaxInt).verdicts() {
 		if verdict.Address == address {
 			return verdict, true
 		}
@@ -31,12 +28,11 @@ func Explain(s Snapshot, address netip.Addr) (Verdict, bool) {
 	return Verdict{}, false
 }
 
-// decide names at most shown candidates and excluded nodes in each Verdict.
-func decide(s Snapshot, shown int) []Verdict {
-	v := newView(s, shown)
+// verdicts decides about all addresses.
+func (v *view) verdicts() []Verdict {
 	verdicts := v.cases()
-	inParallel(len(verdicts), func(i int) { v.elect(&verdicts[i], nil) })
-	v.nameLinks(verdicts)
+	inParallel(len(verdicts), func(i int) { v.rank(&verdicts[i], nil) })
+	v.conclude(verdicts)
 	return verdicts
 }
 
@@ -61,18 +57,36 @@ func (v *view) decide(d *Verdict, address netip.Addr) {
 	}
 	o := v.selectCandidates(address, demands)
 	d.selection, d.Eligible, d.Behind, d.Excluded, d.LeftOut = o, o.candidates.size, o.behind, o.excluded, o.leftOut
-	d.Links, d.Layer2 = o.links, o.own.layer2
+	d.Links, d.Layer2, d.Weights = o.links, o.own.layer2, o.weights
+	if v.spreads() {
+		d.Home = held.home
+	}
 	if o.decisive >= 0 {
 		overrule(d.Holders, demands, o.decisive)
 	}
 }
 
-// elect ranks the candidates, and says what that means for this node.
-func (v *view) elect(d *Verdict, known *election.Favourites) {
+// conclude makes owners of the ranked candidates.
+func (v *view) conclude(verdicts []Verdict) {
+	if v.spreads() {
+		for _, group := range v.siblings {
+			v.spread(group, verdicts)
+		}
+	}
+	for i := range verdicts {
+		d := &verdicts[i]
+		if v.elect(d); d.Owner != "" {
+			v.describeOwner(d)
+		}
+	}
+}
+
+// elect takes the first candidate, and says what that means for this node.
+func (v *view) elect(d *Verdict) {
 	if d.Reason != "" {
 		return
 	}
-	v.rank(d, known)
+	d.Candidates = d.Candidates[:min(len(d.Candidates), v.shown)]
 	if len(d.Candidates) > 0 {
 		d.Owner = d.Candidates[0]
 	}
@@ -90,48 +104,16 @@ func (v *view) elect(d *Verdict, known *election.Favourites) {
 	}
 }
 
-// nameLinks fills in the links of the owners, whether they are in the address's
-// subnet, and who stands in.
-func (v *view) nameLinks(verdicts []Verdict) {
-	for i := range verdicts {
-		if d := &verdicts[i]; d.Owner != "" {
-			p := v.ownerLinkChoice(d.Owner, d.Address, d.selection)
-			d.OwnerLinks, d.NoSubnet = p.names, v.rules >= 3 && p.offSubnet && len(p.links) > 0
-			v.fillStandIn(d, p)
-		}
+// describeOwner fills in why it is the owner, its links, whether they are in the
+// address's subnet, and who stands in.
+func (v *view) describeOwner(d *Verdict) {
+	d.DecidedBy, d.HomeUnsuitable = cmp.Or(d.DecidedBy, d.rule()), d.unsuitable()
+	p := v.ownerLinkChoice(d.Owner, d.Address, d.selection)
+	d.OwnerLinks, d.NoSubnet = p.names, v.rules >= 3 && p.offSubnet && len(p.links) > 0
+	if d.NoSubnet {
+		d.LostSubnet = v.lostSubnet(d.Address)
 	}
-}
-
-// fewNodes is up to how many nodes it costs less to rank than to look for them
-// among favourites.
-const fewNodes = 8
-
-// rank fills in the candidates, best first, tier by tier.
-func (v *view) rank(d *Verdict, known *election.Favourites) {
-	for t, names := range d.selection.candidates.tiers {
-		most := v.shown - len(d.Candidates)
-		switch {
-		case len(names) == 0 || most == 0:
-		case d.Candidates == nil:
-			d.Candidates = v.best(d, known, tier(t), most)
-		default:
-			d.Candidates = append(d.Candidates, v.best(d, known, tier(t), most)...)
-		}
-	}
-}
-
-// best returns the first most candidates of a tier.
-func (v *view) best(d *Verdict, known *election.Favourites, t tier, most int) []string {
-	names := d.selection.candidates.tiers[t]
-	if known != nil && len(names) > fewNodes {
-		passes := func(node int) bool {
-			return d.selection.eligibility.tiers[node] == t && d.selection.fault(node) == ""
-		}
-		if best, ok := known.Best(v.names, passes, len(names), most); ok {
-			return best
-		}
-	}
-	return election.Best(names, d.Address, most)
+	v.fillStandIn(d, p)
 }
 
 // mainReason returns the reason to give for an address that no Service may have

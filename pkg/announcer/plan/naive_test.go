@@ -33,6 +33,10 @@ func naiveDecide(s Snapshot) []Verdict {
 	for _, a := range slices.SortedFunc(maps.Keys(addresses), netip.Addr.Compare) {
 		out = append(out, naiveVerdict(s, a))
 	}
+	naiveSpread(s, out)
+	for i := range out {
+		out[i] = naiveOwner(s, out[i])
+	}
 	return out
 }
 
@@ -55,6 +59,7 @@ func naiveVerdict(s Snapshot, a netip.Addr) Verdict {
 	}
 	decisive := naivePoll(s, a, heard, &v)
 	if decisive != "" {
+		heard = slices.DeleteFunc(heard, func(svc Service) bool { return svc.Namespace+"/"+svc.Name != decisive })
 		for i := range v.Holders {
 			if v.Holders[i].Reason == Honoured && v.Holders[i].Service != decisive {
 				v.Holders[i].Reason = Overruled
@@ -65,7 +70,13 @@ func naiveVerdict(s Snapshot, a netip.Addr) Verdict {
 	for _, e := range v.Excluded {
 		v.LeftOut[e.Reason]++
 	}
+	naiveOrder(s, &v, heard)
+	return v
+}
+
+func naiveOwner(s Snapshot, v Verdict) Verdict {
 	switch {
+	case v.Reason != "":
 	case v.Eligible == 0:
 		v.Reason = NoEligibleNode
 	case s.Config.Membership.Quorum == config.QuorumMajority && naiveMinority(s):
@@ -378,8 +389,12 @@ func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Servi
 func TestDecideAgreesWithTheNaiveRules(t *testing.T) {
 	for seed := range uint64(2000) {
 		s := randomSnapshot(t, seed)
+		if seed%2 == 0 {
+			s = oneRelease(s)
+		}
 		got := Decide(s)
 		for i := range got {
+			got[i].DecidedBy, got[i].HomeUnsuitable = "", ""
 			got[i].Links, got[i].OwnerLinks, got[i].NoSubnet, got[i].Layer2, got[i].selection = nil, nil, false, config.Layer2{}, nil
 		}
 		if diff := difference(naiveDecide(s), got); diff != "" {
@@ -412,6 +427,12 @@ var documents = []string{
 	`advertisements:
 - {name: a, serviceSelector: app=x, nodeSelector: rack=a, layer2: {}}
 - {name: b, pools: [high], serviceSelector: app=y, nodeSelector: "rack in (a,b)", layer2: {interfaces: ["*"]}}
+`,
+	`placement: hash
+`,
+	`advertisements:
+- {name: a, layer2: {prefer: "rack in (a,b)"}}
+- {name: b, serviceSelector: app=x, nodeSelector: "rack!=a", layer2: {prefer: [{nodeSelector: rack}, {weight: 5, nodeSelector: rack=c}]}}
 `,
 }
 
@@ -514,8 +535,11 @@ func randomService(r *rand.Rand, name string) Service {
 		Allocated: r.IntN(10) > 0, Deleting: r.IntN(10) == 0, Local: r.IntN(2) == 0,
 		Endpoints: Endpoints{Ready: randomNames(r), Terminating: randomNames(r), Nodeless: r.IntN(4) == 0},
 	}
-	for range r.IntN(3) {
+	for i := range r.IntN(4) {
 		svc.Addresses = append(svc.Addresses, netip.MustParseAddr(pool[r.IntN(len(pool))]))
+		if r.IntN(2) == 0 {
+			svc.Homes = append(svc.Homes, config.Home{Address: svc.Addresses[i], Node: fmt.Sprint("n", r.IntN(9))})
+		}
 	}
 	return svc
 }

@@ -53,6 +53,7 @@ type Service struct {
 	Deleting        bool
 	Local           bool // externalTrafficPolicy: Local
 	Endpoints       Endpoints
+	Homes           config.Homes `json:",omitempty"` // by the condition ccm-baremetal.io/Placed
 }
 
 // Endpoints says on which nodes a Service has endpoints, each list sorted and
@@ -156,6 +157,19 @@ type Verdict struct {
 	// announces it on the link of its default route. It is reached by whoever has a
 	// route to it there.
 	NoSubnet bool
+
+	// LostSubnet is set with NoSubnet if a member that has departed was in the
+	// address's subnet. Clients most likely still look for the address there.
+	LostSubnet netip.Prefix `json:",omitzero"`
+
+	// Home is the node that comes first among equally good candidates, if any.
+	// HomeUnsuitable says why it is not the owner although it is well. The
+	// controller then makes the owner the home.
+	Home           string `json:",omitempty"`
+	HomeUnsuitable Reason `json:",omitempty"`
+
+	DecidedBy Rule           `json:",omitempty"`
+	Weights   map[string]int `json:"-"` // of the preferred candidates
 
 	// Links are this node's links for it, sorted by name. There are none if
 	// this node can serve none of the Services: no link is up (an owner has

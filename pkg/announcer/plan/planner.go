@@ -34,9 +34,9 @@ func (p *Planner) Decide(s Snapshot) []Verdict {
 	favourites := p.follow(v, verdicts)
 	inParallel(len(verdicts), func(i int) {
 		favourites[i].update(verdicts[i].Address)
-		v.elect(&verdicts[i], favourites[i].Favourites)
+		v.rank(&verdicts[i], favourites[i].Favourites)
 	})
-	v.nameLinks(verdicts)
+	v.conclude(verdicts)
 	p.nodes, p.addressIndex = v.names, v.addressIndex
 	p.last, p.verdicts, p.peerings = s, verdicts, v.peerings(s)
 	return p.verdicts

@@ -18,6 +18,9 @@ func TestPlannerDecidesLikeDecide(t *testing.T) {
 		if seed%3 == 0 {
 			s = largeCluster(t, 40, 60+r.IntN(60), seed%2 == 0)
 		}
+		if seed%9 == 0 {
+			s = withHomes(s, 4)
+		}
 		all := s
 		var p Planner
 		for step := range 25 {
@@ -109,7 +112,16 @@ func TestPlannerNoticesEveryPartOfASnapshot(t *testing.T) {
 // processor per worker: machines that run tests have other things to do.
 func TestLargeClusterIsDecidedInTime(t *testing.T) {
 	s := largeCluster(t, manyAddresses, 1000, false)
-	lost := Lose(s, nodeName(500))
+	t.Run("Hash", func(t *testing.T) { decidedInTime(t, s) })
+	t.Run("HomesSiblingsAndPreferences", func(t *testing.T) { decidedInTime(t, withHomes(s, 4)) })
+	s.Services = s.Services[:manyAddresses/100]
+	before := processorTime(t)
+	naiveRanking(s)
+	t.Logf("the rule of others, cold: 100 times %s", processorTime(t)-before)
+}
+
+func decidedInTime(t *testing.T, s Snapshot) {
+	lost := Lose(s, nodeName(501))
 	var p Planner
 	for _, step := range []struct {
 		what  string
@@ -129,11 +141,6 @@ func TestLargeClusterIsDecidedInTime(t *testing.T) {
 			t.Errorf("%s: %s, want %s", step.what, took, step.bound)
 		}
 	}
-	some := s
-	some.Services = s.Services[:manyAddresses/100]
-	before := processorTime(t)
-	naiveRanking(some)
-	t.Logf("the rule of others, cold: 100 times %s", processorTime(t)-before)
 }
 
 // processorTime returns what this process has used of the processors.

@@ -120,7 +120,7 @@ func oneRelease(s Snapshot) Snapshot {
 
 func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := told(oneRelease(randomSnapshot(t, seed)))
+		s := withoutSiblings(told(oneRelease(randomSnapshot(t, seed))))
 		before := owners(Decide(s))
 		for _, lost := range s.Members {
 			after := s
@@ -136,7 +136,7 @@ func TestLosingANodeMovesOnlyItsAddresses(t *testing.T) {
 
 func TestAJoiningNodeTakesAddressesOnlyForItself(t *testing.T) {
 	for seed := range uint64(seeds) {
-		s := told(oneRelease(randomSnapshot(t, seed)))
+		s := withoutSiblings(told(oneRelease(randomSnapshot(t, seed))))
 		after := owners(Decide(s))
 		for _, joins := range s.Members {
 			before := s

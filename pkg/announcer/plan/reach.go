@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net/netip"
 	"slices"
@@ -169,4 +170,33 @@ func (s subnets) appendKey(key []byte, address netip.Addr) []byte {
 		}
 	}
 	return appendNumbers(key, in)
+}
+
+// Subnets returns those in which some members would announce addresses without
+// being told the links, sorted.
+func Subnets(members []Member) []netip.Prefix {
+	var all []netip.Prefix
+	for i := range members {
+		for _, link := range members[i].Links {
+			if !isVirtual(link.Name) {
+				all = append(all, link.Prefixes...)
+			}
+		}
+	}
+	for i := range all {
+		all[i] = all[i].Masked()
+	}
+	slices.SortFunc(all, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
+	return slices.Compact(all)
+}
+
+// lostSubnet returns the subnet of a departed member that holds an address, or
+// the zero Prefix.
+func (v *view) lostSubnet(address netip.Addr) netip.Prefix {
+	for _, p := range v.departed {
+		if p.Contains(address) {
+			return p
+		}
+	}
+	return netip.Prefix{}
 }

@@ -175,7 +175,8 @@ type (
 	serviceDoc struct {
 		Addresses   []netip.Addr
 		Labels      map[string]string
-		Age         int // minutes
+		Homes       []string // of the addresses, in their order
+		Age         int      // minutes
 		Local       bool
 		Ready       []string
 		Terminating []string
@@ -281,8 +282,12 @@ func (n nodeDoc) links() []Link {
 
 func (d serviceDoc) service(key string) Service {
 	namespace, name, _ := strings.Cut(key, "/")
+	var homes config.Homes
+	for i, node := range d.Homes {
+		homes = append(homes, config.Home{Address: d.Addresses[i], Node: node})
+	}
 	return Service{
-		Namespace: namespace, Name: name, Labels: d.Labels, Addresses: d.Addresses,
+		Namespace: namespace, Name: name, Labels: d.Labels, Addresses: d.Addresses, Homes: homes,
 		Created:   time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).Add(-time.Duration(d.Age) * time.Minute),
 		Allocated: !d.Unallocated, Deleting: d.Deleting, Local: d.Local,
 		Endpoints: Endpoints{Ready: d.Ready, Terminating: d.Terminating, Nodeless: d.Nodeless},

@@ -14,6 +14,8 @@ type selection struct {
 	eligibility *eligibility
 	local       [][]int          // for each demand with policy Local, the nodes whose endpoints count
 	candidates  tieredCandidates // the candidates
+	classes     []class          // the same by tier and weight, the best first
+	weights     map[string]int   // of the preferred ones; nil if no advertisement prefers any
 	behind      map[string]Reason
 	excluded    []Exclusion // the first of them
 	leftOut     map[Reason]int
@@ -52,6 +54,7 @@ func (v *view) selectCandidates(address netip.Addr, demands []demand) *selection
 	}
 	o := v.newSelection(demands)
 	v.fillOwn(o, address, demands)
+	v.fillClasses(o)
 	v.selections[string(key)] = o
 	return o
 }

@@ -22,6 +22,15 @@ func (v Verdict) write(b *strings.Builder) {
 	if names := linkNames(v.Links); len(names) > 0 {
 		writeLine(b, "links here", names)
 	}
+	if v.DecidedBy != "" {
+		writeLine(b, "decided by", []string{string(v.DecidedBy)})
+	}
+	if v.Home != "" && v.Home != v.Owner {
+		writeLine(b, "home", []string{strings.TrimSpace(v.Home + " " + string(v.HomeUnsuitable))})
+	}
+	if v.LostSubnet.IsValid() {
+		writeLine(b, "outside of", []string{v.LostSubnet.String()})
+	}
 	if len(v.Candidates) > 0 {
 		var names []string
 		for _, name := range v.Candidates {

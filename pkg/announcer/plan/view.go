@@ -25,6 +25,7 @@ type view struct {
 	advertisements []advertisement
 	bgpNodes       []bgpNodes // by place of the advertisement in the document
 	subnets        subnets
+	departed       []netip.Prefix      // the subnets of departed members, sorted
 	taken          map[netip.Addr]bool // the Nodes' addresses and the reserved ones
 
 	*addressIndex
@@ -63,7 +64,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 		v.names[i] = v.nodes[i].name
 	}
 	v.self = v.index(s.Node)
-	v.subnets = newSubnets(v.nodes)
+	v.subnets, v.departed = newSubnets(v.nodes), Subnets(s.Departed)
 	v.advertisements = newAdvertisements(s.Config, v.nodes)
 	v.bgpNodes = v.newBGPNodes()
 	return v
@@ -110,27 +111,36 @@ type holder struct {
 type addressIndex struct {
 	addresses []netip.Addr // all that Services hold, sorted
 	held      map[netip.Addr]addressHolders
+	siblings  []siblings // of the oldest Service first
 }
 
 // addressHolders are the Services that hold one address.
 type addressHolders struct {
 	by       []holder // oldest first
 	services []string // their keys, sorted
+	home     string
+	spreadBy string // the oldest of them in which it has siblings
+	siblings int    // how many it has there
 }
 
 func (v *view) newAddressIndex(services []Service) *addressIndex {
 	t := &addressIndex{held: make(map[netip.Addr]addressHolders, len(services))}
+	var several []holder
 	for i := range services {
 		h := v.newHolder(&services[i])
+		if len(h.Addresses) > 1 && h.active() {
+			several = append(several, h)
+		}
 		for _, address := range distinct(h.Addresses) {
 			t.held[address] = addressHolders{by: append(t.held[address].by, h)}
 		}
 	}
 	for address, h := range t.held {
 		slices.SortFunc(h.by, byAge)
-		t.held[address] = addressHolders{h.by, keys(h.by)}
+		t.held[address] = addressHolders{by: h.by, services: keys(h.by), home: homeOf(address, h.by)}
 	}
 	t.addresses = slices.SortedFunc(maps.Keys(t.held), netip.Addr.Compare)
+	t.addSiblings(several)
 	return t
 }
 

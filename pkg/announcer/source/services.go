@@ -55,6 +55,8 @@ func convertService(o *corev1.Service) (service, bool) {
 			s.announced = Announced{string(c.Status), c.Reason, c.Message}
 		case config.ConditionAllocated:
 			s.judged = true
+		case config.ConditionPlaced:
+			s.Homes = config.ParseHomes(c.Message)
 		}
 	}
 	s.Addresses, s.Allocated = confirmed(o.Status.Conditions, s.Addresses)

@@ -261,9 +261,15 @@ func unanswered(v *plan.Verdict) addressState {
 }
 
 func announced(v *plan.Verdict) addressState {
+	if v.LostSubnet.IsValid() {
+		return silent(plan.NotInSubnet, fmt.Sprintf("no node is left to announce in %s: %s is outside of that subnet", v.LostSubnet, place(v)))
+	}
 	text := "announcing " + place(v)
+	if v.HomeUnsuitable != "" {
+		text += config.UnsuitableHome(v.Home, string(v.HomeUnsuitable))
+	}
 	if v.NoSubnet {
-		text += " (in no candidate's subnet: clients need a route to it)"
+		text += config.InNoSubnet
 	}
 	if v.StandIn != "" {
 		text += " (" + v.StandIn + standsIn

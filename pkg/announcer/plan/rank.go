@@ -1,0 +1,150 @@
+package plan
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+)
+
+// Rule names what chose the owner among the candidates of the best tier. It is
+// empty for the hash. Changing one is an API change.
+type Rule string
+
+// The rules.
+const (
+	ByPreference Rule = "preferred" // it has a greater weight than others
+	ByHome       Rule = "home"      // it is the home of the address
+	BySpread     Rule = "spread"    // the first choice has another address of the Service
+)
+
+// class is the candidates of one tier and weight. They are equally good.
+type class struct {
+	tier   tier
+	weight int
+	names  []string // sorted, never empty
+}
+
+func (c class) has(node string) bool {
+	_, found := slices.BinarySearch(c.names, node)
+	return found
+}
+
+// fillClasses sorts the candidates into classes, the best first.
+func (v *view) fillClasses(o *selection) {
+	prefers := v.rules >= 3 && slices.ContainsFunc(o.advertisements, func(i int) bool { return v.advertisements[i].weights != nil })
+	if prefers {
+		o.weights = map[string]int{}
+	}
+	for t, names := range o.candidates.tiers {
+		switch {
+		case prefers:
+			v.addWeightedClasses(o, tier(t), names)
+		case len(names) > 0:
+			o.classes = append(o.classes, class{tier: tier(t), names: names})
+		}
+	}
+}
+
+// addWeightedClasses splits the candidates of a tier by weight.
+func (v *view) addWeightedClasses(o *selection, t tier, names []string) {
+	byWeight := map[int][]string{}
+	for _, name := range names {
+		weight := v.weight(v.index(name), o.advertisements)
+		byWeight[weight] = append(byWeight[weight], name)
+		if weight > 0 {
+			o.weights[name] = weight
+		}
+	}
+	for _, weight := range slices.Backward(slices.Sorted(maps.Keys(byWeight))) {
+		o.classes = append(o.classes, class{t, weight, byWeight[weight]})
+	}
+}
+
+// weight returns how much some advertisements prefer a node.
+func (v *view) weight(node int, advertisements []int) int {
+	sum := 0
+	for _, i := range advertisements {
+		if ad := &v.advertisements[i]; ad.weights != nil && ad.nodes[node] {
+			sum += ad.weights[node]
+		}
+	}
+	return sum
+}
+
+// rank fills in the candidates, class by class. In each the home comes first,
+// and the hash orders the rest. It ranks a spare candidate for each sibling.
+func (v *view) rank(d *Verdict, known *election.Favourites) {
+	if d.Reason != "" {
+		return
+	}
+	wanted := min(v.shown, d.Eligible) + v.held[d.Address].siblings
+	for _, c := range d.selection.classes {
+		if len(d.Candidates) == wanted {
+			break
+		}
+		best := v.best(d, known, c, wanted-len(d.Candidates))
+		if d.Home != "" && c.has(d.Home) {
+			promote(best, d.Home)
+		}
+		if d.Candidates == nil {
+			d.Candidates = best
+		} else {
+			d.Candidates = append(d.Candidates, best...)
+		}
+	}
+}
+
+// promote puts a node first. If it was not in the list, the last one drops out.
+func promote(nodes []string, node string) {
+	i := slices.Index(nodes, node)
+	if i < 0 {
+		i = len(nodes) - 1
+	}
+	copy(nodes[1:], nodes[:i])
+	nodes[0] = node
+}
+
+// fewNodes is up to how many nodes it costs less to rank than to look for them
+// among favourites.
+const fewNodes = 8
+
+// best returns the first most candidates of a class by the hash.
+func (v *view) best(d *Verdict, known *election.Favourites, c class, most int) []string {
+	if o := d.selection; known != nil && len(c.names) > fewNodes {
+		passes := func(node int) bool {
+			return o.eligibility.tiers[node] == c.tier && o.fault(node) == "" &&
+				(o.weights == nil || v.weight(node, o.advertisements) == c.weight)
+		}
+		if best, ok := known.Best(v.names, passes, len(c.names), most); ok {
+			return best
+		}
+	}
+	return election.Best(c.names, d.Address, most)
+}
+
+// rule returns what chose the owner, unless it was BySpread.
+func (v *Verdict) rule() Rule {
+	classes := v.selection.classes
+	preferred := len(classes) > 1 && classes[1].tier == classes[0].tier
+	switch {
+	case preferred && (len(classes[0].names) == 1 || v.Owner != v.Home):
+		return ByPreference
+	case v.Owner == v.Home:
+		return ByHome
+	}
+	return ""
+}
+
+// unsuitable says why the home is the wrong node for an address. It is empty if
+// the home is only away or unwell, because that may pass.
+func (v *Verdict) unsuitable() Reason {
+	if v.Home == "" || v.Home == v.Owner {
+		return ""
+	}
+	switch why := v.whyNot(v.Home); why {
+	case NotSelected, NoInterface, NotInSubnet, NoLocalEndpoint, NotOwner:
+		return why
+	}
+	return ""
+}

@@ -1,0 +1,143 @@
+package plan
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// siblings are the two or more addresses of one family that a Service holds.
+// Clients take them for alternatives, so they should not fail together.
+type siblings struct {
+	service string
+	places  []int // in addressIndex.addresses, ascending
+}
+
+// spreads tells whether homes and siblings count.
+func (v *view) spreads() bool { return v.rules >= 3 && v.config.Placement == config.PlaceSpread }
+
+// active tells whether a Service has a say in where its addresses live.
+// Endpoints do not count: they come and go.
+func (h holder) active() bool { return h.Allocated && !h.Deleting }
+
+// homeOf returns the home that the oldest of its holders gives an address.
+func homeOf(address netip.Addr, holders []holder) string {
+	for _, h := range holders {
+		if home := h.Homes.Of(address); home != "" && h.active() {
+			return home
+		}
+	}
+	return ""
+}
+
+// addSiblings finds those of some Services.
+func (t *addressIndex) addSiblings(holders []holder) {
+	slices.SortFunc(holders, byAge)
+	for _, h := range holders {
+		all := distinct(h.Addresses)
+		firstV6, _ := slices.BinarySearchFunc(all, netip.IPv6Unspecified(), netip.Addr.Compare)
+		for _, family := range [][]netip.Addr{all[:firstV6], all[firstV6:]} {
+			if len(family) > 1 {
+				t.addFamily(h.key, family)
+			}
+		}
+	}
+}
+
+func (t *addressIndex) addFamily(service string, family []netip.Addr) {
+	group := siblings{service: service}
+	for _, address := range family {
+		held := t.held[address]
+		if held.siblings == 0 {
+			held.siblings, held.spreadBy = len(family)-1, service
+			t.held[address] = held
+		}
+		place, _ := slices.BinarySearchFunc(t.addresses, address, netip.Addr.Compare)
+		group.places = append(group.places, place)
+	}
+	t.siblings = append(t.siblings, group)
+}
+
+// spread moves addresses that share a node with a sibling to equally good nodes
+// without one. Those that are not at home give way first. An address that an
+// older Service has spread stays.
+func (v *view) spread(group siblings, verdicts []Verdict) {
+	used := map[string]int{}
+	var away, atHome []*Verdict
+	for _, place := range slices.Backward(group.places) {
+		d := &verdicts[place]
+		if len(d.Candidates) == 0 {
+			continue
+		}
+		used[d.Candidates[0]]++
+		switch {
+		case v.held[d.Address].spreadBy != group.service:
+		case d.Candidates[0] == d.Home:
+			atHome = append(atHome, d)
+		default:
+			away = append(away, d)
+		}
+	}
+	movable := slices.Concat(away, atHome)
+	for _, d := range movable {
+		d.giveWay(used)
+	}
+	for _, d := range movable {
+		d.orderSuccessors(used)
+	}
+}
+
+// giveWay puts a free node first if the first candidate has a sibling too. It
+// keeps used, the number of siblings by node, up to date.
+func (v *Verdict) giveWay(used map[string]int) {
+	if used[v.Candidates[0]] == 1 {
+		return
+	}
+	equal := v.Candidates[:min(len(v.Candidates), len(v.selection.classes[0].names))]
+	if i := slices.IndexFunc(equal, func(node string) bool { return used[node] == 0 }); i >= 0 {
+		used[equal[0]]--
+		used[equal[i]]++
+		promote(equal, equal[i])
+		v.DecidedBy = BySpread
+	}
+}
+
+// orderSuccessors puts the nodes with a sibling last in their class, so that the
+// second candidate is the one that would take over.
+func (v *Verdict) orderSuccessors(used map[string]int) {
+	start, end := 1, 0
+	for _, c := range v.selection.classes {
+		end = min(end+len(c.names), len(v.Candidates))
+		var busy []string
+		for _, node := range v.Candidates[start:end] {
+			if used[node] > 0 {
+				busy = append(busy, node)
+				continue
+			}
+			v.Candidates[start] = node
+			start++
+		}
+		start += copy(v.Candidates[start:], busy)
+	}
+}
+
+// related returns the Services that the owner of an address can depend on: its
+// holders, those of their other addresses, and so on.
+func related(services []Service, address netip.Addr) []Service {
+	var out []Service
+	wanted, found := map[netip.Addr]bool{address: true}, make([]bool, len(services))
+	for known := 0; known < len(wanted); {
+		known = len(wanted)
+		for i, svc := range services {
+			if found[i] || !slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool { return wanted[a] }) {
+				continue
+			}
+			found[i], out = true, append(out, svc)
+			for _, a := range svc.Addresses {
+				wanted[a] = true
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,173 @@
+package plan
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+func naiveSpreads(s Snapshot) bool {
+	return naiveRules(s) >= 3 && s.Config.Placement == config.PlaceSpread
+}
+
+// naiveOrder sorts candidates that the hash has ranked by weight and home.
+func naiveOrder(s Snapshot, v *Verdict, deciding []Service) {
+	for _, svc := range naiveHolders(s, v.Address) {
+		if naiveSpreads(s) && svc.Allocated && !svc.Deleting {
+			v.Home = cmp.Or(v.Home, svc.Homes.Of(v.Address))
+		}
+	}
+	advertisements := map[string]config.Advertisement{}
+	for _, svc := range deciding {
+		for _, ad := range naiveMatching(s, v.Address, svc) {
+			if len(ad.Layer2.Prefer) > 0 && naiveRules(s) >= 3 {
+				advertisements[ad.Name], v.Weights = ad, map[string]int{}
+			}
+		}
+	}
+	for _, ad := range advertisements {
+		for _, n := range s.Nodes {
+			if w := ad.Layer2.Weight(n.Labels); w > 0 && ad.NodeSelector.Matches(n.Labels) && slices.Contains(v.Candidates, n.Name) {
+				v.Weights[n.Name] += w
+			}
+		}
+	}
+	slices.SortStableFunc(v.Candidates, func(a, b string) int { return cmp.Or(naiveCompare(v, a, b), trueFirst(a == v.Home, b == v.Home)) })
+}
+
+// naiveCompare is 0 for candidates that are equally good.
+func naiveCompare(v *Verdict, a, b string) int {
+	return cmp.Or(slices.Index(reasons[:], v.Behind[a])-slices.Index(reasons[:], v.Behind[b]), v.Weights[b]-v.Weights[a])
+}
+
+// naiveSpread takes the addresses of each Service apart, the oldest Service first.
+func naiveSpread(s Snapshot, verdicts []Verdict) {
+	done := map[netip.Addr]bool{}
+	byAge := func(a, b Service) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Name, b.Name)) }
+	for _, svc := range slices.SortedFunc(slices.Values(s.Services), byAge) {
+		for _, v4 := range []bool{true, false} {
+			var group []*Verdict
+			for i, v := range slices.Backward(verdicts) {
+				if v.Address.Is4() == v4 && slices.Contains(svc.Addresses, v.Address) {
+					group = append(group, &verdicts[i])
+				}
+			}
+			if naiveSpreads(s) && svc.Allocated && !svc.Deleting && len(group) > 1 {
+				naiveSeparate(group, done)
+			}
+		}
+	}
+}
+
+func naiveSeparate(group []*Verdict, done map[netip.Addr]bool) {
+	group = slices.DeleteFunc(group, func(v *Verdict) bool { return len(v.Candidates) == 0 })
+	free := func(v *Verdict, node string) bool {
+		return !slices.ContainsFunc(group, func(other *Verdict) bool { return other != v && other.Candidates[0] == node })
+	}
+	movable := slices.DeleteFunc(slices.Clone(group), func(v *Verdict) bool { return done[v.Address] })
+	slices.SortStableFunc(movable, func(a, b *Verdict) int { return trueFirst(a.Candidates[0] != a.Home, b.Candidates[0] != b.Home) })
+	for _, v := range movable {
+		c := v.Candidates
+		if i := slices.IndexFunc(c, func(node string) bool { return free(v, node) && naiveCompare(v, node, c[0]) == 0 }); i > 0 {
+			v.Candidates = slices.Concat(c[i:i+1], c[:i], c[i+1:])
+		}
+	}
+	for _, v := range movable {
+		done[v.Address] = true
+		slices.SortStableFunc(v.Candidates[1:], func(a, b string) int { return cmp.Or(naiveCompare(v, a, b), trueFirst(free(v, a), free(v, b))) })
+	}
+}
+
+// withoutSiblings gives each address a Service of its own. Siblings that are both
+// away from home can displace each other; package homes tests them with the
+// controller, which prevents that.
+func withoutSiblings(s Snapshot) Snapshot {
+	all := s.Services
+	s.Services = nil
+	for _, svc := range all {
+		for _, a := range distinct(svc.Addresses) {
+			one := svc
+			one.Name, one.Addresses = svc.Name+" "+a.String(), []netip.Addr{a}
+			s.Services = append(s.Services, one)
+		}
+	}
+	return s
+}
+
+// withHomes makes Services with size addresses out of those of a large cluster,
+// gives each address a home, and prefers nine nodes in ten.
+func withHomes(s Snapshot, size int) Snapshot {
+	s = oneRelease(s)
+	configs, _ := loadDocuments() // largeCluster has checked them
+	s.Config, s.Nodes = configs[len(configs)-1], slices.Clone(s.Nodes)
+	for i := range s.Nodes {
+		if s.Nodes[i].Ready = true; i%10 > 0 {
+			s.Nodes[i].Labels = map[string]string{"rack": "a"}
+		}
+	}
+	all := s.Services
+	s.Services = nil
+	for i, one := range all {
+		if i%size == 0 {
+			s.Services = append(s.Services, one)
+			s.Services[i/size].Addresses = nil
+		}
+		svc := &s.Services[i/size]
+		svc.Addresses = append(svc.Addresses, one.Addresses[0])
+		svc.Homes = append(svc.Homes, config.Home{Address: one.Addresses[0], Node: nodeName(i % len(s.Nodes))})
+	}
+	return s
+}
+
+func TestMoreSiblingsThanAVerdictNamesCandidates(t *testing.T) {
+	s := withHomes(largeCluster(t, 35, 40, false), 35) // 35 nodes are preferred and fit
+	s.Services[0].Homes = nil
+	used := map[string]bool{}
+	for _, v := range Decide(s) {
+		used[v.Owner] = true
+		if long, _ := Explain(s, v.Address); !slices.Equal(v.Candidates, long.Candidates[:Ranked]) {
+			t.Errorf("%s: candidates %v, explained %v", v.Address, v.Candidates, long.Candidates)
+		}
+	}
+	if len(used) != 35 {
+		t.Errorf("35 addresses are on %d nodes", len(used))
+	}
+}
+
+func TestExplainSeesSiblingsAndTheirHolders(t *testing.T) {
+	for seed := range uint64(seeds) {
+		s := oneRelease(randomSnapshot(t, seed))
+		for _, v := range Decide(s) {
+			if got, _ := Explain(s, v.Address); !slices.Equal(got.Candidates, v.Candidates) {
+				t.Fatalf("seed %d, %s: explained %v, decided %v", seed, v.Address, got.Candidates, v.Candidates)
+			}
+		}
+	}
+}
+
+func TestRebalanceRefusesWhatWouldNotWork(t *testing.T) {
+	for name, spoil := range map[string]func(*Snapshot){
+		"":              func(*Snapshot) {},
+		"plain hash":    func(s *Snapshot) { s.Config.Placement = config.PlaceByHash },
+		"older release": func(s *Snapshot) { s.Members[1].Rules = 2 },
+		"minority":      func(s *Snapshot) { *s = Lose(Lose(*s, nodeName(1)), nodeName(2)) },
+	} {
+		s := withHomes(largeCluster(t, 4, 4, false), 1)
+		spoil(&s)
+		if _, err := Rebalance(s); (err != nil) != (name != "") {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}
+
+func BenchmarkRebalance10000AddressesOn1000Nodes(b *testing.B) {
+	s := withHomes(largeCluster(b, 10000, 1000, false), 4)
+	for b.Loop() {
+		if steps, err := Rebalance(s); err != nil || len(steps) == 0 {
+			b.Fatal(len(steps), err)
+		}
+	}
+}
