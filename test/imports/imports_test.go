@@ -21,6 +21,7 @@ const module = "github.com/ccm-baremetal/ccm-baremetal"
 var pure = []string{
 	"pkg/config",
 	"pkg/cloudprovider/ipam",
+	"pkg/cloudprovider/homes",
 	"pkg/cloudprovider/instances/decide",
 	"pkg/cloudprovider/eventtext",
 	"pkg/announcer/election",
@@ -62,7 +63,8 @@ var ours = map[string][]string{
 	"pkg/migrate":                {"pkg/config", "pkg/wish"},
 	"pkg/cloudprovider/ipam":     {"pkg/config", "pkg/printable"},
 	"pkg/cloudprovider/document": {"pkg/config", "pkg/cloudprovider/eventtext", "pkg/cloudprovider/relay", "pkg/rehearse"},
-	"pkg/cloudprovider/service":  {"pkg/config", "pkg/wish", "pkg/cloudprovider/ipam", "pkg/cloudprovider/eventtext", "pkg/cloudprovider/relay", "pkg/printable", "pkg/rehearse"},
+	"pkg/cloudprovider/service":  {"pkg/config", "pkg/wish", "pkg/announcer/plan", "pkg/cloudprovider/homes", "pkg/cloudprovider/ipam", "pkg/cloudprovider/eventtext", "pkg/cloudprovider/relay", "pkg/printable", "pkg/rehearse"},
+	"pkg/cloudprovider/homes":    {"pkg/config", "pkg/announcer/election"},
 	"pkg/cloudprovider/relay":    {},
 	"pkg/cloudprovider":          {"pkg/config", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/cloudprovider/document", "pkg/cloudprovider/service", "pkg/cloudprovider/watchdog", "pkg/cloudprovider/instances", "pkg/cloudprovider/fence", "pkg/rehearse"},
 	"pkg/cloudprovider/watchdog": {"pkg/config"},

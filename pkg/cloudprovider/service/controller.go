@@ -25,6 +25,7 @@ import (
 	"k8s.io/cloud-provider/names"
 	"k8s.io/component-base/metrics"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/homes"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/relay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -58,6 +59,7 @@ type Options struct {
 // A Controller keeps the status of every Service as its Balancer decides.
 type Controller struct {
 	balancer *Balancer
+	homes    *homes.Table // only for the goroutine that decides
 	client   kubernetes.Interface
 	events   record.EventRecorder
 	log      *slog.Logger
@@ -114,6 +116,7 @@ func New(o Options) *Controller {
 	apiserver := relay.New(o.Client.DiscoveryV1().EndpointSlices(metav1.NamespaceDefault), &discovery.EndpointSlice{},
 		relay.Options{Client: o.Client, Narrow: named(apiServerSlice), Log: o.Log})
 	c := &Controller{
+		homes:           homes.New(),
 		client:          o.Client,
 		events:          o.Events,
 		log:             o.Log,
@@ -289,6 +292,9 @@ func (c *Controller) restore() {
 	c.configure()
 	before := c.list()
 	holders := c.balancer.Restore(before)
+	for _, svc := range before {
+		c.homes.Restore(homesService(svc))
+	}
 	c.counts.restored.Store(int64(holders))
 	c.log.Info("registered what the services hold", "services", len(before), "with addresses", holders)
 	close(c.restored)
@@ -298,12 +304,13 @@ func (c *Controller) restore() {
 	}
 }
 
-// configure hands configuration and cluster to the balancer.
+// configure hands configuration and cluster to the balancer and the homes.
 func (c *Controller) configure() {
 	c.mu.Lock()
 	cfg := *c.config
 	c.mu.Unlock()
 	c.balancer.Configure(cfg, c.cluster())
+	c.homes.Configure(cfg, c.homesNodes())
 }
 
 // cluster returns what must never be given out.
@@ -346,7 +353,7 @@ func byAge(a, b *v1.Service) int {
 // concerns tells whether there can be anything to do about a Service.
 func (c *Controller) concerns(svc *v1.Service) bool {
 	return svc.Spec.Type == v1.ServiceTypeLoadBalancer || allocated(svc) != nil || announced(svc) != nil ||
-		c.balancer.Assigned(keyOf(svc)) != nil
+		placed(svc) != nil || c.balancer.Assigned(keyOf(svc)) != nil
 }
 
 func (c *Controller) namespaceLabels(name string) map[string]string {

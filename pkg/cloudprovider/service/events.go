@@ -98,5 +98,9 @@ func (s status) String() string {
 	if s.condition == nil {
 		return fmt.Sprintf("[%s] not ours", strings.Join(addresses, ","))
 	}
-	return fmt.Sprintf("[%s] %s: %s", strings.Join(addresses, ","), s.condition.Reason, s.condition.Message)
+	text := fmt.Sprintf("[%s] %s: %s", strings.Join(addresses, ","), s.condition.Reason, s.condition.Message)
+	if s.placed != nil {
+		text += "; " + s.placed.Message
+	}
+	return text
 }

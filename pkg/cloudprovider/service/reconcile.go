@@ -69,6 +69,7 @@ func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
 	svc := c.latest.get(key)
 	if svc == nil {
 		c.balancer.Release(key, now)
+		c.homes.Release(string(key))
 		c.repairBackoff.forget(key)
 		c.reassignLimiter.forget(key)
 		c.waitingSince.take(key)
@@ -151,6 +152,9 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 		panic(fmt.Sprintf("decide about %s before restore: %v", key, err))
 	}
 	leaving := svc.DeletionTimestamp != nil
+	if leaving || !ours {
+		c.homes.Release(string(key))
+	}
 	switch {
 	case leaving && ours:
 		return write{svc: svc, want: departing(svc)}, c.balancer.Assigned(key) != nil
@@ -167,6 +171,7 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 	}
 	c.counts.decided(answer.Reason)
 	want := granted(svc, answer.Decision, now)
+	want.placed = c.place(svc, answer.Decision, now)
 	return write{svc: svc, want: want, events: eventsFor(svc, want, answer), warning: answer.warning(), reassigned: answer.Reassigned}, true
 }
 

@@ -25,12 +25,13 @@ const ConditionAllocated = config.ConditionAllocated
 // 32,768, and the announcers' condition and people's patience need room too.
 const longestMessage = 8 << 10
 
-// A status is what we want of a Service: its ingress, our condition (nil:
+// A status is what we want of a Service: its ingress, our conditions (nil:
 // none), and that the announcers' condition or a left-over finalizer of the
 // upstream service controller go.
 type status struct {
 	ingress       []v1.LoadBalancerIngress
 	condition     *metav1.Condition
+	placed        *metav1.Condition
 	dropAnnounced bool
 	dropFinalizer bool
 }
@@ -46,7 +47,7 @@ func granted(svc *v1.Service, d ipam.Decision, now time.Time) status {
 
 // untouched is the status that a Service has.
 func untouched(svc *v1.Service) status {
-	return status{ingress: svc.Status.LoadBalancer.Ingress, condition: allocated(svc)}
+	return status{ingress: svc.Status.LoadBalancer.Ingress, condition: allocated(svc), placed: placed(svc)}
 }
 
 // departing is the status of a Service of ours that is being deleted: as it
@@ -195,13 +196,17 @@ func patch(svc *v1.Service, want status) ([]byte, error) {
 // conditions of svc to make them those of want.
 func conditionChanges(svc *v1.Service, want status) []any {
 	var changes []any
-	switch old := allocated(svc); {
-	case sameCondition(old, want.condition):
-	case want.condition == nil:
-		changes = append(changes, removal(ConditionAllocated))
-	default:
-		changes = append(changes, want.condition)
+	change := func(old, wanted *metav1.Condition) {
+		switch {
+		case sameCondition(old, wanted):
+		case wanted == nil:
+			changes = append(changes, removal(old.Type))
+		default:
+			changes = append(changes, wanted)
+		}
 	}
+	change(allocated(svc), want.condition)
+	change(placed(svc), want.placed)
 	if want.dropAnnounced {
 		changes = append(changes, removal(config.ConditionAnnounced))
 	}

@@ -89,7 +89,8 @@ func (c *Controller) onNode() cache.ResourceEventHandler {
 	return cache.ResourceEventHandlerFuncs{
 		AddFunc: func(any) { c.enqueueResync() },
 		UpdateFunc: func(was, is any) {
-			if !slices.Equal(nodeAddresses(was.(*v1.Node)), nodeAddresses(is.(*v1.Node))) {
+			before, after := was.(*v1.Node), is.(*v1.Node)
+			if !slices.Equal(nodeAddresses(before), nodeAddresses(after)) || !sameForHomes(before, after) {
 				c.enqueueResync()
 			}
 		},

@@ -1,0 +1,136 @@
+package homes
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// Node is a Node as Kubernetes sees it. Whether its announcer runs does not count.
+type Node struct {
+	Name   string
+	Labels map[string]string
+	Lost   bool // not Ready, drained, out of service or being deleted
+}
+
+// choose returns the home of a Service's address, empty if it is to have none.
+func (t *Table) choose(s Service, address netip.Addr, all claims) string {
+	if t.config.Placement != config.PlaceSpread {
+		return ""
+	}
+	home, in := all.home(), t.scopeOf(s, address)
+	switch {
+	case in == nil:
+		return ""
+	case home != "":
+	case len(all) > 1 || slices.Contains(s.Held, address):
+		// It is announced by the hash. The winner of all selected nodes is its
+		// owner, or no rival to the owner.
+		home, _ = election.Owner(in.selected, address)
+	default:
+		return t.emptiest(in.best, s, address)
+	}
+	if r := all.report(); in.usable[r.Owner] && (!in.usable[home] || r.Unsuitable == home) {
+		return r.Owner
+	}
+	return home
+}
+
+// emptiest returns the node with the fewest of a Service's addresses of one
+// family, and then with the fewest homes. The hash breaks ties.
+func (t *Table) emptiest(nodes []string, s Service, address netip.Addr) string {
+	siblings := map[string]int{}
+	for _, a := range s.Addresses {
+		if a.Is4() != address.Is4() {
+			continue
+		}
+		home := t.claims[a].home()
+		siblings[home]++
+		if owner := s.Reports[a].Owner; owner != home {
+			siblings[owner]++
+		}
+	}
+	nodes = least(nodes, func(node string) int { return siblings[node] })
+	nodes = least(nodes, func(node string) int { return t.load[node] })
+	home, _ := election.Owner(nodes, address)
+	return home
+}
+
+// least returns the nodes with the smallest cost.
+func least(nodes []string, cost func(node string) int) []string {
+	out, smallest := make([]string, 0, len(nodes)), 0
+	for i, node := range nodes {
+		c := cost(node)
+		if i == 0 || c < smallest {
+			out, smallest = out[:0], c
+		}
+		if c == smallest {
+			out = append(out, node)
+		}
+	}
+	return out
+}
+
+// scope is the nodes of some layer 2 advertisements.
+type scope struct {
+	selected []string
+	usable   map[string]bool // selected and not lost
+	best     []string        // for new addresses: the most preferred, of the usable if there are any
+}
+
+// scopeOf returns the scope of a Service's address, nil if it is not announced by
+// layer 2. All advertisements are for an address in no pool.
+func (t *Table) scopeOf(s Service, address netip.Addr) *scope {
+	pool, inPool := t.config.PoolOf(address)
+	var matching []int
+	for i, ad := range t.config.Advertisements {
+		forPool := !inPool || len(ad.Pools) == 0 || slices.Contains(ad.Pools, pool.Name)
+		if ad.Layer2 != nil && forPool && ad.ServiceSelector.Matches(s.Labels) {
+			matching = append(matching, i)
+		}
+	}
+	if len(matching) == 0 {
+		return nil
+	}
+	key := fmt.Sprint(matching)
+	if t.scopes[key] == nil {
+		t.scopes[key] = t.newScope(matching)
+	}
+	return t.scopes[key]
+}
+
+func (t *Table) newScope(advertisements []int) *scope {
+	in, weights := &scope{usable: map[string]bool{}}, map[string]int{}
+	for _, n := range t.nodes {
+		weight, selected := t.weight(n, advertisements)
+		if !selected {
+			continue
+		}
+		in.selected, weights[n.Name] = append(in.selected, n.Name), weight
+		if !n.Lost {
+			in.best, in.usable[n.Name] = append(in.best, n.Name), true
+		}
+	}
+	if len(in.best) == 0 { // as in a new cluster without a pod network
+		in.best = in.selected
+	}
+	in.best = least(in.best, func(node string) int { return -weights[node] })
+	return in
+}
+
+// weight returns how much some advertisements prefer a node, and whether any
+// selects it.
+func (t *Table) weight(n Node, advertisements []int) (sum int, selected bool) {
+	if n.Labels["kubernetes.io/os"] == "windows" || t.config.ExcludeLabel.Excludes(n.Labels) {
+		return 0, false
+	}
+	for _, i := range advertisements {
+		if ad := &t.config.Advertisements[i]; ad.NodeSelector.Matches(n.Labels) {
+			sum, selected = sum+ad.Layer2.Weight(n.Labels), true
+		}
+	}
+	return sum, selected
+}

@@ -1,0 +1,91 @@
+package service
+
+import (
+	"testing"
+	"time"
+
+	v1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
+)
+
+func readyNode(name string) *v1.Node {
+	return &v1.Node{
+		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Status:     v1.NodeStatus{Conditions: []v1.NodeCondition{{Type: v1.NodeReady, Status: v1.ConditionTrue}}},
+	}
+}
+
+// home returns that of 192.0.2.10 as a Service stores it.
+func (s *apiserver) home(t *testing.T, key string) string {
+	t.Helper()
+	svc, err := s.get(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return homesService(svc).Stored.Of(addrs("192.0.2.10")[0])
+}
+
+func TestHomeComesWithTheAddressAndFollowsIt(t *testing.T) {
+	api := newAPIServer(readyNode("n1"), readyNode("n2"))
+	l := lead(t, api, pool(1))
+	for i, name := range []string{"a", "b"} {
+		api.create(lb(name, func(svc *v1.Service) {
+			svc.Annotations, svc.Spec.Ports[0].Port = map[string]string{wish.AnnotationSharingKey: "k"}, int32(80+i)
+		}))
+		api.awaitAddress(t, "web/"+name)
+	}
+	first := api.home(t, "web/a")
+	other := map[string]string{"n1": "n2", "n2": "n1"}[first]
+	bothAt := func(node string) func() bool {
+		return func() bool { return api.home(t, "web/a") == node && api.home(t, "web/b") == node }
+	}
+	api.edit(t, "web/b", func(svc *v1.Service) {
+		meta.SetStatusCondition(&svc.Status.Conditions, metav1.Condition{Type: config.ConditionAnnounced, Message: "announcing 192.0.2.10 from " + other})
+	})
+	if l.settle(t); first == "" || !bothAt(first)() || api.writes() != 2 {
+		t.Fatalf("while the home is Ready: %d writes\n%s", api.writes(), api.picture())
+	}
+
+	lost := readyNode(first)
+	lost.Status.Conditions[0].Status = v1.ConditionUnknown
+	if _, err := api.CoreV1().Nodes().Update(t.Context(), lost, metav1.UpdateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the home follows the address", bothAt(other))
+
+	l.stop()
+	if _, err := api.CoreV1().Nodes().Update(t.Context(), readyNode(first), metav1.UpdateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if lead(t, api, pool(1)).settle(t); !bothAt(other)() || api.writes() != 4 {
+		t.Fatalf("under a new leader: %d writes\n%s", api.writes(), api.picture())
+	}
+	api.edit(t, "web/a", func(svc *v1.Service) { placed(svc).Message = "192.0.2.10 has its home on " + first })
+	eventually(t, "the younger holder follows the older", bothAt(first))
+
+	api.edit(t, "web/a", func(svc *v1.Service) { svc.Spec.Type = v1.ServiceTypeClusterIP })
+	eventually(t, "a released Service has no home", func() bool { return api.home(t, "web/a") == "" })
+}
+
+func TestWhichNodesAreLost(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*v1.Node)
+		lost   bool
+	}{
+		"cordoned":  {func(n *v1.Node) { n.Spec.Taints = []v1.Taint{{Key: v1.TaintNodeUnschedulable}} }, false},
+		"undrained": {func(n *v1.Node) { n.Annotations = map[string]string{"ccm-baremetal.io/drain": "false"} }, false},
+		"drained":   {func(n *v1.Node) { n.Annotations = map[string]string{"ccm-baremetal.io/drain": "true"} }, true},
+		"not Ready": {func(n *v1.Node) { n.Status.Conditions[0].Status = v1.ConditionFalse }, true},
+		"deleted":   {func(n *v1.Node) { n.DeletionTimestamp = &metav1.Time{Time: time.Now()} }, true},
+		"tainted":   {func(n *v1.Node) { n.Spec.Taints = []v1.Taint{{Key: v1.TaintNodeOutOfService}} }, true},
+	} {
+		n := readyNode("n1")
+		if c.change(n); isLost(n) != c.lost {
+			t.Errorf("%s: lost is %t", name, !c.lost)
+		}
+	}
+}
