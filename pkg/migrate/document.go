@@ -62,7 +62,13 @@ type advertisement struct {
 }
 
 type layer2 struct {
-	Interfaces []string `yaml:"interfaces,omitempty,flow"`
+	Interfaces []string     `yaml:"interfaces,omitempty,flow"`
+	Prefer     []preference `yaml:"prefer,omitempty"`
+}
+
+type preference struct {
+	Weight       uint64 `yaml:"weight"`
+	NodeSelector string `yaml:"nodeSelector"`
 }
 
 type bgpRule struct {

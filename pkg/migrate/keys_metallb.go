@@ -20,7 +20,7 @@ var metallbTables = []table{
 	})},
 	{"L2Advertisement", "L2Advertisement", slices.Concat(advertisementKeys, []key{
 		{"spec.interfaces", kept, "advertisements[].layer2.interfaces; the default is the link in the address's subnet, not all links", "[eth1]", "interfaces: [eth1]"},
-		{"spec.preferredNodeSelectors", lost, "nodes are not preferred here: nodeSelector says which may announce", "[{weight: 5, preference: {matchLabels: {rack: a}}}]", ""},
+		{"spec.preferredNodeSelectors", kept, "advertisements[].layer2.prefer", "[{weight: 5, preference: {matchLabels: {rack: a}}}]", "nodeSelector: rack=a"},
 		{"spec.enableL2Lease", needless, "the announcers agree on one owner", "true", ""},
 	})},
 	{"BGPAdvertisement", "BGPAdvertisement", slices.Concat(advertisementKeys, []key{

@@ -66,6 +66,20 @@ func (o *object) selectors(key string) []string {
 	return out
 }
 
+// preferences reads a list of label selectors with weights.
+func (o *object) preferences(key string) []preference {
+	var out []preference
+	for _, item := range o.items(key) {
+		weight, ok := whole(item.scalar("weight"), true)
+		if !ok || weight < 1 || weight > config.MaxWeight {
+			item.fault("weight", "expected a whole number from 1 to %d", config.MaxWeight)
+		}
+		out = append(out, preference{weight, item.object("preference").selector()})
+		item.done()
+	}
+	return out
+}
+
 // selector reads a label selector into the text of kubectl; "" selects
 // everything.
 func (o *object) selector() string {
