@@ -32,6 +32,7 @@ func view(h pageResult) diagnose.View {
 	}
 	v.Aside, v.ObserveOnly = linksWithoutDefaultRoute(h.plan), h.plan.ObserveOnly
 	v.ReversePath, v.MTU = settings(h.plan)
+	v.OutsideSubnets = outsideSubnets(h.plan)
 	v.Sessions = sessions(h.plan)
 	v.Announces = announces(h.plan)
 	v.Conflicts = map[netip.Addr]string{}

@@ -127,6 +127,9 @@ type View struct {
 	Announces   bool // it answers for an address, or has told a router of one
 	Sessions    []Session
 	Conflicts   map[netip.Addr]string // who else claims its addresses
+
+	// OutsideSubnets has a sentence for each pool with addresses in no member's subnet.
+	OutsideSubnets Known[[]string]
 }
 
 // Session is what an announcer says of its session with a router.
@@ -143,7 +146,7 @@ func Run(f Facts) []Check {
 	}
 	return []Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), sameConfig(f),
-		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), routers(f), conflicts(f),
+		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), conflicts(f),
 	}
 }
 

@@ -69,6 +69,9 @@ whether the controller would refuse the configuration because it changes too muc
 services.allowMassChange); and which addresses would be announced by no Node,
 newly or still. Nothing is ever written.
 
+With --cluster it also warns of addresses in no node's subnet: of whole pools if
+kubectl baremetal can ask an announcer, otherwise only of addresses in use.
+
 Exit code: 0 if all configurations are right, 1 if one has faults, 2 if a file or
 the cluster cannot be read or the command line makes no sense, 3 if the controller
 would refuse one. Of several the gravest: 2, then 1, then 3.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
@@ -35,6 +36,7 @@ type effect struct {
 type judge struct {
 	survey  service.Survey
 	inForce *config.Config // nil: none
+	subnets []netip.Prefix // of the nodes; empty: not known
 }
 
 func newJudge(ctx context.Context, reach Cluster, file string) (judge, error) {
@@ -47,7 +49,11 @@ func newJudge(ctx context.Context, reach Cluster, file string) (judge, error) {
 		return judge{}, err
 	}
 	survey, err := service.NewSurvey(ctx, client)
-	return judge{survey, c}, err
+	j := judge{survey: survey, inForce: c}
+	if source, ok := reach.(SubnetSource); ok && err == nil {
+		j.subnets = source.Subnets(ctx)
+	}
+	return j, err
 }
 
 // judge fills in the impact of a document without faults, and what the cluster
@@ -56,6 +62,7 @@ func (j judge) judge(f *checkedFile) {
 	now := time.Now()
 	found := j.survey.Impact(j.inForce, f.config, now)
 	f.Warnings = append(f.Warnings, clusterWarnings(j.survey, f.config, found, now)...)
+	f.Warnings = append(f.Warnings, j.subnetWarnings(f.config)...)
 	affected := found.Addresses()
 	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent)}
 	if j.inForce != nil {

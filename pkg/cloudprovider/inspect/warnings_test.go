@@ -36,7 +36,7 @@ pools: contain no longer all addresses in use: Services keep these until they ar
 			if f.config, err = config.Load([]byte(fakeapi.Head + "pools:\n" + c.pools)); err != nil {
 				t.Fatal(err)
 			}
-			judge{survey, &before}.judge(&f)
+			judge{survey: survey, inForce: &before}.judge(&f)
 			var got []string
 			for _, w := range f.Warnings {
 				got = append(got, w.Error())
