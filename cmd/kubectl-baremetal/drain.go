@@ -193,7 +193,7 @@ func newUndrainCommand(c *cluster) *cobra.Command {
 			if err := annotate(cmd.Context(), client, args[0], ""); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %s: annotation %s is gone, it takes its addresses back\n", args[0], drainAnnotation)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %s: annotation %s is gone. To give it addresses again: kubectl baremetal rebalance\n", args[0], drainAnnotation)
 			return err
 		},
 	}

@@ -4,8 +4,9 @@ const help = `See what ccm-baremetal and its announcers do, and take nodes out o
 
 It is a plugin of kubectl: put it as kubectl-baremetal into a directory of your
 PATH. It finds the cluster by the flags that kubectl has, and uses your rights.
-Only drain, undrain and cleanup --yes change anything. For completion, link it
-into your PATH as kubectl_complete-baremetal too. NO_COLOR=1 turns colour off.
+Only drain, undrain, rebalance and cleanup --yes change anything. For completion,
+link it into your PATH as kubectl_complete-baremetal too.
+NO_COLOR=1 turns colour off.
 
 Where to begin:
   Something does not work         kubectl baremetal status, then doctor
@@ -92,8 +93,8 @@ const drainExamples = `  # which addresses would move where?
   kubectl baremetal undrain n1`
 
 const undrainHelp = `Let a drained node announce again: it takes the annotation ccm-baremetal.io/drain
-from the Node. The addresses that are the node's by the election move back, again
-without loss.
+from the Node. Addresses that have found another home stay there until you run
+kubectl baremetal rebalance. With placement: hash they move back by themselves.
 
 Exit code: 0, or 1 if the Node cannot be changed.`
 
@@ -118,6 +119,7 @@ then it is said how to find out, and nothing is guessed.
   other-products      MetalLB, kube-vip, PureLB, OpenELB, Cilium, k3s servicelb
   clocks              of Nodes, by their heartbeats
   rp_filter, mtu      of the links, as announcers see them
+  subnets             layer 2 pools with addresses in no node's subnet
   bgp                 sessions with routers that are down, and why
   conflicts           addresses that another machine claims too
 

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// planWithHomes has the first moved addresses at home on n2, and the others on n3.
+func planWithHomes(t *testing.T, moved int) status.Plan {
+	p := newPlan(t)
+	for i := range p.World.Members {
+		p.World.Members[i].Rules = election.Rules
+	}
+	for i := range p.World.Services {
+		svc := &p.World.Services[i]
+		if svc.Homes = (config.Homes{{Address: svc.Addresses[0], Node: "n3"}}); i < moved {
+			svc.Homes[0].Node = "n2"
+		}
+	}
+	s, err := p.Snapshot()
+	if err != nil {
+		t.Error(err)
+	}
+	p.Verdicts = plan.Decide(s)
+	p.Answering = plan.Announcements(p.Verdicts, s)
+	return p
+}
+
+func TestRebalance(t *testing.T) {
+	for name, c := range map[string]struct {
+		flag            string
+		follows, writes int // how many moves the announcer makes, and how many it is asked for
+		says            string
+	}{
+		"dry run": {"--dry-run", 2, 0, "2/2 192.0.2.101 (shop/s1) would move from n3 to n2\n"},
+		"moves":   {"--timeout=1m", 2, 2, "2/2 192.0.2.101 (shop/s1) moved from n3 to n2\n"},
+		"stuck":   {"--timeout=3s", 0, 1, "move 192.0.2.100 to n2: its new home was not seen to answer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newAPI(t)
+			for _, name := range []string{"s0", "s1"} {
+				path, svc := "/api/v1/namespaces/shop/services/"+name, v1.Service{ObjectMeta: meta("shop", name)}
+				a.objects[path], a.objects[path+"/status"] = svc, svc
+			}
+			url := announcer(t, func(int) status.Plan { return planWithHomes(t, min(c.follows, len(a.writes()))) })
+			out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", url, "rebalance", c.flag)
+			if err != nil {
+				out = err.Error()
+			}
+			writes := a.writes()
+			if !strings.Contains(out, c.says) || len(writes) != c.writes {
+				t.Fatalf("it says %q and writes %q", out, writes)
+			}
+			if c.writes > 0 && !strings.Contains(writes[0], "192.0.2.100 has its home on n2") {
+				t.Errorf("the first write is %s", writes[0])
+			}
+		})
+	}
+}
