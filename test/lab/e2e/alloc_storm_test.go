@@ -19,7 +19,7 @@ import (
 
 // stormPool has room for every storm. Nothing serves its Services, so that
 // nothing is announced and the machine has its time for the API.
-const stormPool = document + "- name: storm\n  autoAssign: false\n  addresses: [10.99.0.0/20]\n"
+var stormPool = document + "- name: storm\n  autoAssign: false\n  addresses: [10.99.0.0/20]\n"
 
 // Bounds, twice what is promised.
 const (

@@ -24,7 +24,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-const frrBackendDocument = document + `advertisements:
+var frrBackendDocument = document + `advertisements:
 - {name: lan, pools: [lan], layer2: {}}
 - {name: tor, pools: [wide], bgp: {communities: ["64500:7"]}}
 bgp:

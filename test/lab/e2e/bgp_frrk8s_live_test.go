@@ -16,7 +16,7 @@ import (
 
 const frrK8sLivePause = 3 * time.Second
 
-const frrK8sLiveDocument = document + `advertisements:
+var frrK8sLiveDocument = document + `advertisements:
 - {name: lan, pools: [lan], layer2: {}}
 - {name: tor, pools: [wide], bgp: {communities: ["64500:7", "64500:1:2"]}}
 bgp:

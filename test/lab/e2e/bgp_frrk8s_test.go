@@ -27,7 +27,7 @@ const frrK8s = "frr-k8s-system"
 // byFRRK8s are the nodes with sessions in frrK8sDocument.
 var byFRRK8s = []string{"n1", "n2"}
 
-const frrK8sDocument = document + `advertisements:
+var frrK8sDocument = document + `advertisements:
 - {name: lan, pools: [lan], layer2: {}}
 - {name: tor, pools: [wide], bgp: {communities: ["64500:7", "64500:1:2"], localPref: 250}}
 bgp:

@@ -81,6 +81,7 @@ var groups = map[string][]string{
 		"TestServiceByARunningFRRK8s",
 		"TestServiceByFRRK8s",
 		"TestSimulatedDrainIsWhatThenHappens",
+		"TestTwoSubnetsWithARouterBetween",
 	},
 	"ownership": {
 		"TestOwnerCutFromTheSwitchIsReplaced",

@@ -29,10 +29,10 @@ const nodes = 4
 // lie in no subnet of the lab: they are announced on the default route's link.
 // Nodes come and go here all the time, so they do not settle: the tests about
 // that configure it.
-const document = `apiVersion: ccm-baremetal.io/v1alpha1
+var document = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 membership: {settle: 0s}
-pools:
+` + sharedPlacement() + `pools:
 - name: lan
   addresses: [198.51.100.100-198.51.100.159]
 - name: wide

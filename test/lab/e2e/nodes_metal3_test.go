@@ -19,7 +19,7 @@ import (
 const shutdownTaint = "node.cloudprovider.kubernetes.io/shutdown"
 
 // metal3 is the configuration of the shared installation with hosts.
-const metal3 = document + `nodes:
+var metal3 = document + `nodes:
   source: metal3
   deleteGone: %t
   goneAfter: 10s

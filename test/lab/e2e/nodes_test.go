@@ -15,7 +15,7 @@ import (
 const cloudTaint = "node.cloudprovider.kubernetes.io/uninitialized"
 
 // machines is the configuration of the shared installation with an inventory.
-const machines = document + `nodes:
+var machines = document + `nodes:
   inventory:
   - {name: joined, providerID: "baremetal://rack1-u7", addresses: [192.0.2.77], zone: %s, region: dc1, instanceType: r650, labels: {%s: x}}
 `

@@ -131,7 +131,7 @@ func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	release, err := lab.FormerRelease(t.Context())
 	must(t, err)
 	former := filepath.Join(release, "bin", product.Announcer)
-	enforce(t, withMembership(fmt.Sprintf("settle: %s", settle)))
+	enforce(t, withHomes(withMembership(fmt.Sprintf("settle: %s", settle))))
 	kill(t)(names()...)
 	forgetThePast(t)
 	for _, n := range names() {

@@ -262,6 +262,8 @@ func (p *plugin) testUI(address, holder string) {
 }
 
 func (p *plugin) testDrain(holder, address string, now func() string) {
+	enforce(p.t, withPlainHash(document))
+	defer enforce(p.t, document)
 	draining := func() bool {
 		n, err := cluster.Client().CoreV1().Nodes().Get(bounded(p.t), holder, metav1.GetOptions{})
 		must(p.t, err)

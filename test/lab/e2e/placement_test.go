@@ -1,0 +1,179 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+)
+
+const plainHash = "placement: hash\n"
+
+// sharedPlacement is the line of the shared configuration that chooses it. The
+// tests of ownership and takeovers wait for addresses to return to their nodes.
+// Labs without them run with the default.
+func sharedPlacement() string {
+	if group == "" || group == "ownership" || group == takeovers {
+		return plainHash
+	}
+	return ""
+}
+
+// withHomes returns a configuration with the default placement. The former
+// release can read no other.
+func withHomes(text string) string { return strings.Replace(text, plainHash, "", 1) }
+
+// withPlainHash returns a configuration under which addresses return by themselves.
+func withPlainHash(text string) string { return withHomes(text) + plainHash }
+
+// placed returns the message of the condition that stores a Service's homes.
+func placed(t *testing.T, s *corev1.Service) string {
+	t.Helper()
+	if c := meta.FindStatusCondition(get(t, s).Status.Conditions, "ccm-baremetal.io/Placed"); c != nil {
+		return c.Message
+	}
+	return ""
+}
+
+// threeAddresses is a Service with as many, and its only pod on n1.
+type threeAddresses struct {
+	service   *corev1.Service
+	addresses []netip.Addr
+	seen      map[netip.Addr]*observe.Observation
+}
+
+// A Service's three addresses live on three nodes, and the loss of one node does
+// not touch the other two. Slow, because a move is reported after ten seconds.
+func TestThreeAddressesFailSeparately(t *testing.T) {
+	atRest(t)
+	p := newPlugin(t)
+	temporarily(t, withHomes(document))
+	web := newThreeAddresses(t)
+	before := web.owners(t)
+	moving := web.addresses[slices.IndexFunc(web.addresses, func(a netip.Addr) bool { return before[a] != "n1" })]
+	victim := before[moving]
+	p.says([]string{"explain", moving.String()}, "decided by      home")
+
+	repair := func() {
+		must(t, cluster.Heal(context.Background(), victim))
+		must(t, cluster.SetNodeReady(context.Background(), victim, true))
+	}
+	t.Cleanup(repair)
+	web.unplugUnderLoad(t, victim, moving)
+	after := web.owners(t)
+	if before[moving] = after[moving]; !maps.Equal(before, after) || !strings.Contains(placed(t, web.service), victim) {
+		t.Errorf("with %s unplugged and Ready the owners are %v, want %v; homes: %s", victim, after, before, placed(t, web.service))
+	}
+
+	must(t, cluster.SetNodeReady(bounded(t), victim, false))
+	eventually(t, victim+" to be no home any more", func(context.Context) error {
+		if homes := placed(t, web.service); strings.Contains(homes, victim) {
+			return fmt.Errorf("homes: %s", homes)
+		}
+		return nil
+	})
+	fourth := watch(t, address(t, create(t, lab.LoadBalancer("spread", "fourth", "web"))))
+	repair()
+	whole(t)
+	p.says([]string{"rebalance", "--dry-run"}, "1/1", "to "+victim)
+	if now := web.owners(t); !maps.Equal(now, after) {
+		t.Errorf("after the return of %s the owners are %v, want %v", victim, now, after)
+	}
+	web.rebalance(t, p, fourth)
+}
+
+// newThreeAddresses wants one write to give them, and only their homes to answer.
+func newThreeAddresses(t *testing.T) threeAddresses {
+	t.Helper()
+	serve(t, "spread", "web", "n1")
+	s := lab.LoadBalancer("spread", "web", "web")
+	s.Annotations = map[string]string{"ccm-baremetal.io/address-count": "3"}
+	began := time.Now()
+	web := threeAddresses{service: create(t, s), seen: map[netip.Addr]*observe.Observation{}}
+	var err error
+	web.addresses, err = cluster.WaitIngress(bounded(t), web.service)
+	must(t, err)
+	for _, a := range web.addresses {
+		web.seen[a] = watch(t, a)
+		reachable(t, a)
+	}
+	for a, node := range web.owners(t) {
+		if homes := placed(t, s); !strings.Contains(homes, fmt.Sprintf("%s has its home on %s", a, node)) || len(web.seen[a].Runs()) != 1 {
+			t.Errorf("homes: %s\n%s", homes, web.seen[a])
+		}
+	}
+	if n := serviceWrites(t, began); n != 1 {
+		t.Errorf("the controller wrote %d times", n)
+	}
+	return web
+}
+
+// owners returns who answers, and wants that to be three nodes.
+func (web threeAddresses) owners(t *testing.T) map[netip.Addr]string {
+	t.Helper()
+	out, now := map[netip.Addr]string{}, time.Now()
+	for a, o := range web.seen {
+		out[a] = single(t, o, now, healBound)
+	}
+	if len(slices.Compact(slices.Sorted(maps.Values(out)))) != 3 {
+		t.Fatalf("the owners are %v, want three", out)
+	}
+	return out
+}
+
+// unplugUnderLoad pulls a plug while a client takes the addresses in turn.
+func (web threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving netip.Addr) {
+	t.Helper()
+	var turn atomic.Int64
+	began := time.Now()
+	client := observe.Repeat(askEvery, 5*time.Second, func(ctx context.Context) error {
+		a := web.addresses[turn.Add(1)%3]
+		if _, err := cluster.Get(ctx, lab.Client, "http://"+a.String()+"/"); a != moving {
+			return err
+		}
+		return nil
+	})
+	time.Sleep(time.Second)
+	must(t, cluster.Cut(bounded(t), victim))
+	_, err := web.seen[moving].WaitOther(bounded(t), time.Now(), macOf(victim))
+	time.Sleep(3 * time.Second)
+	attempts := client.Stop()
+	must(t, err)
+	reachable(t, moving)
+	t.Logf("%d requests to the three addresses in turn", len(attempts))
+	if failed := attempts.Failed(); len(failed) > 0 {
+		t.Errorf("requests to the other two addresses failed: %s", failed)
+	}
+	for a, o := range web.seen {
+		if a != moving && (len(unanswered(o, began)) > 0 || len(o.Runs()) != 1) {
+			t.Errorf("%s was disturbed:\n%s", a, o)
+		}
+	}
+}
+
+// rebalance wants four addresses to end on four nodes, without a lost ARP request.
+func (web threeAddresses) rebalance(t *testing.T, p *plugin, fourth *observe.Observation) {
+	t.Helper()
+	began := time.Now()
+	p.says([]string{"rebalance"}, "1/1", "moved")
+	if owners := append(slices.Collect(maps.Values(web.owners(t))), owner(t, fourth)); !sameNames(owners, names()) {
+		t.Errorf("the owners are %v", owners)
+	}
+	for _, o := range append(slices.Collect(maps.Values(web.seen)), fourth) {
+		if lost := unanswered(o, began); len(lost) > 0 {
+			t.Errorf("%d requests were not answered:\n%s", len(lost), o)
+		}
+	}
+	p.says([]string{"rebalance"}, "nothing to move")
+}
