@@ -110,3 +110,14 @@ func TestUnknownKindsAreLeftOut(t *testing.T) {
 		t.Errorf("kept %v", h)
 	}
 }
+
+func TestOneNodeThatComesAndGoesIsNoCrowd(t *testing.T) {
+	for _, c := range []struct {
+		settling, members int
+		want              bool
+	}{{1, 1, false}, {1, 2, false}, {2, 2, true}, {2, 3, true}, {2, 4, true}, {2, 5, false}, {3, 8, false}, {4, 8, true}} {
+		if got := Crowded(c.settling, c.members); got != c.want {
+			t.Errorf("%d of %d: crowd is %v", c.settling, c.members, got)
+		}
+	}
+}

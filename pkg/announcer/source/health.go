@@ -66,15 +66,19 @@ func (v *nodeHealth) noteAPI(lost time.Time) {
 
 // noteMembers takes in what the members, this one included, say of their API server.
 func (v *nodeHealth) noteMembers(members []plan.Member, now time.Time) {
-	have := 0
+	have, live := 0, 0
 	for _, m := range members {
+		if m.Away {
+			continue // it has not said since
+		}
+		live++
 		if !m.NoAPI {
 			have++
 		}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.served = begin(v.served, 2*have > len(members), now)
+	v.served = begin(v.served, 2*have > live, now)
 }
 
 // noteDataPath takes in a look at the data path.

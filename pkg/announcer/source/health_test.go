@@ -255,3 +255,15 @@ func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 		t.Error("it was looked at though that is switched off")
 	}
 }
+
+// With gossip and API server behind one dead switch, a node that took itself for
+// stale would answer with the MACs of those that answer with its own.
+func TestMembersThatAreAwayMakeNobodyStale(t *testing.T) {
+	var h nodeHealth
+	now := time.Now()
+	h.noteAPI(now)
+	h.noteMembers([]plan.Member{{Standing: plan.Standing{NoAPI: true}}, {Away: true}, {Away: true}}, now)
+	if h.standing(now.Add(time.Hour)).Stale {
+		t.Error("it is stale")
+	}
+}
