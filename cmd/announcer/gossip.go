@@ -19,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 )
@@ -302,10 +303,21 @@ func (g *gossip) Settling() bool {
 	if coverage.Resumed {
 		g.o.record.Resume(c.Membership.Settle, m.Founder())
 	}
-	if coverage.Granted {
+	if coverage.Granted || crowded(m.Members()) {
 		g.o.record.Shorten()
 	}
 	return g.o.record.Settling(c.Membership.Settle, m.Founder())
+}
+
+// crowded tells whether those that settle are too many.
+func crowded(members []plan.Member) bool {
+	settles := 0
+	for i := range members {
+		if members[i].Settling {
+			settles++
+		}
+	}
+	return settling.Crowded(settles, len(members))
 }
 
 // Stays tells whether this machine is to keep its addresses when this announcer ends.

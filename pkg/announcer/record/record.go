@@ -150,7 +150,7 @@ func (r *Record) Settling(settle time.Duration, founder bool) bool {
 	return on
 }
 
-// Shorten ends a long wait early, for a node whose machine is watched.
+// Shorten ends a long wait early: see settling.Shortened.
 func (r *Record) Shorten() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -160,7 +160,7 @@ func (r *Record) Shorten() {
 		return
 	}
 	r.until = until
-	r.o.Log.Info("settling for less long, other nodes watch this machine", "for", wait)
+	r.o.Log.Info("settling for less long", "for", wait)
 	time.AfterFunc(wait, r.o.Kick)
 }
 

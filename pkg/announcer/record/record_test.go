@@ -319,7 +319,7 @@ func FuzzParse(f *testing.F) {
 }
 
 // After faults that have met many nodes the few others would have all addresses.
-func TestAWatchedMachineSettlesForLessLong(t *testing.T) {
+func TestShortenEndsALongWait(t *testing.T) {
 	inBubble(t, func(t *testing.T, path string) {
 		r := open(t, path)
 		defer r.end()

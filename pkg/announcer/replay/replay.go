@@ -228,6 +228,7 @@ func (c *cluster) comeBack(n *node, kind Kind) {
 		wait = min(wait, settling.Shortened(c.rule.Settle))
 	}
 	c.settle(n, n.silent+wait)
+	c.shortenSettling(n.silent)
 }
 
 // settle lets a node settle until a time, unless it departs before.
@@ -239,6 +240,28 @@ func (c *cluster) settle(n *node, until time.Duration) {
 			n.until = 0
 		}
 	})
+}
+
+// shortenSettling shortens the settling of all if they are a crowd.
+func (c *cluster) shortenSettling(now time.Duration) {
+	settles, present := 0, 0
+	for _, n := range c.ordered {
+		if !n.gone {
+			present++
+		}
+		if !n.gone && n.until > 0 {
+			settles++
+		}
+	}
+	if !settling.Crowded(settles, present) {
+		return
+	}
+	soon := now + settling.Shortened(c.rule.Settle)
+	for _, n := range c.ordered {
+		if !n.gone && n.until > soon {
+			c.settle(n, soon)
+		}
+	}
 }
 
 // owners returns who announces each address as things are now.

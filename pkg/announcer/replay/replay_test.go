@@ -145,6 +145,12 @@ func TestEqualTracesMoveEqually(t *testing.T) {
 // Whatever meets three of four nodes a few times is no fault of one of them. The
 // fourth must not have all addresses for the hour that the others would settle.
 func TestAddressesAreSpreadAgainAfterFaultsOfMany(t *testing.T) {
+	for _, rule := range []Rule{defaults, settled} {
+		t.Run(rule.Name, func(t *testing.T) { testSpreadAgain(t, rule) })
+	}
+}
+
+func testSpreadAgain(t *testing.T, rule Rule) {
 	trace := Incident{Nodes: 4, Addresses: 40}.Trace()
 	last := time.Duration(0)
 	for fault := range 4 {
@@ -159,7 +165,7 @@ func TestAddressesAreSpreadAgainAfterFaultsOfMany(t *testing.T) {
 	}
 	want := fmt.Sprint(owners)
 	spread := time.Duration(0)
-	for _, m := range Moves(trace, defaults) {
+	for _, m := range Moves(trace, rule) {
 		owners[m.Address], spread = m.To, m.At
 	}
 	if got := fmt.Sprint(owners); got != want {

@@ -46,9 +46,13 @@ type Event struct {
 // is that of a newcomer.
 type History []Event
 
-// Shortened returns for how long a node settles at most whose machine is watched.
-// Its crashes move nothing, so the long waits that damp a crash loop would only
-// keep addresses on few nodes after faults of the network.
+// Crowded tells whether so many members settle that the rest would have to bear
+// too much for too long. What has met half of them is no fault of a single node,
+// and one that comes and goes alone is damped in a cluster of any size.
+func Crowded(settling, members int) bool { return settling > 1 && 2*settling >= members }
+
+// Shortened returns for how long a node settles at most in a crowd, or if others
+// would stand in for it: then its crashes move nothing and need no damping.
 func Shortened(settle time.Duration) time.Duration { return 3 * settle }
 
 // With returns the history with one more event, without the oldest if there
