@@ -3,8 +3,6 @@ package plan
 import (
 	"net/netip"
 	"slices"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
 // away tells whether the node is a member without its announcer.
@@ -16,42 +14,53 @@ func (v *view) fillStandIn(d *Verdict, owner linkChoice) {
 	if !v.nodes[v.index(d.Owner)].away() {
 		return
 	}
-	if d.StandIn = v.standIn(d); d.StandIn == "" {
+	if d.StandIn = v.standIn(d, owner.links); d.StandIn == "" {
 		d.Owner, d.OwnerLinks, d.Reason = "", nil, NoEligibleNode
 		return
 	}
 	if d.StandIn != v.node {
 		return
 	}
-	d.ownerMACs = map[string]string{}
 	own := d.selection.own.up()
-	for _, theirs := range owner.links {
-		if ours, ok := counterpart(theirs, own, len(owner.links) == 1); ok {
-			d.ownerMACs[ours.Name] = theirs.MAC
-		}
-	}
+	d.ownerMACs = pairLinks(own, owner.links)
 	d.Links = slices.DeleteFunc(slices.Clone(own), func(l Link) bool { return d.ownerMACs[l.Name] == "" })
 }
 
-// standIn returns the next candidate that can answer. A stand-in forwards
-// nothing, so without one a node will do that lacks an endpoint, leaves or is unfit.
-func (v *view) standIn(d *Verdict) string {
-	able := func(node int) bool {
-		return !v.nodes[node].away() && len(v.ownerLinkChoice(v.names[node], d.Address, d.selection).up()) > 0
-	}
-	for _, name := range d.Candidates[1:min(len(d.Candidates), Ranked)] {
-		if able(v.index(name)) {
-			return name
+// standIn returns the next candidate that is in all of the owner's LANs, or else
+// the node that is in most of them. A stand-in forwards nothing, so a node will do
+// that lacks an endpoint, leaves or is unfit.
+func (v *view) standIn(d *Verdict, owner []Link) string {
+	best, most := "", 0
+	suffices := func(name string) bool {
+		if v.nodes[v.index(name)].away() {
+			return false
 		}
+		if n := len(pairLinks(v.ownerLinkChoice(name, d.Address, d.selection).up(), owner)); n > most {
+			best, most = name, n
+		}
+		return most == len(owner)
 	}
-	var others []string
+	if slices.ContainsFunc(d.Candidates[1:min(len(d.Candidates), Ranked)], suffices) {
+		return best
+	}
 	for _, node := range slices.Concat(d.selection.eligibility.passing, d.selection.eligibility.fallback) {
-		if len(others) < Ranked && able(node) {
-			others = append(others, v.names[node])
+		if suffices(v.names[node]) {
+			break
 		}
 	}
-	name, _ := election.Owner(others, d.Address)
-	return name
+	return best
+}
+
+// pairLinks returns the owner's MAC for each of a node's own links, by name, that is
+// in a LAN with one of the owner's.
+func pairLinks(own, owner []Link) map[string]string {
+	macs := map[string]string{}
+	for _, theirs := range owner {
+		if ours, ok := counterpart(theirs, own, len(owner) == 1); ok {
+			macs[ours.Name] = theirs.MAC
+		}
+	}
+	return macs
 }
 
 // counterpart returns the link among own that is in the LAN of another node's
