@@ -57,17 +57,24 @@ func (l *Lab) StopEtcd() error { return l.killOwn(ControlPlane, "etcd") }
 // needs etcd. After an outage it restarts the controller-manager, as the loss of its
 // Lease does in a real cluster. The old one's informers would recover one by one over
 // a minute, and an EndpointSlice that changes meanwhile can stay stale for much longer.
+// The kube-proxies are restarted too, or the next test would wait out their back-off.
 func (l *Lab) StartAPI(ctx context.Context) error {
 	err := l.runAPI(ctx, apiServer{name: "kube-apiserver", port: APIPort, prefix: "/registry", audit: l.auditLog(), client: l.client})
-	controllers, started := l.Process(ControlPlane, "kube-controller-manager")
-	if err != nil || !started {
+	if err != nil {
 		return err
 	}
-	if err := controllers.Kill(); err != nil {
-		return err
+	for _, p := range l.Processes() {
+		if p.Name != "kube-controller-manager" && (p.Name != "kube-proxy" || !p.Running()) {
+			continue
+		}
+		if err := p.Kill(); err != nil {
+			return err
+		}
+		if _, err := l.Restart(p); err != nil {
+			return err
+		}
 	}
-	_, err = l.Restart(controllers)
-	return err
+	return nil
 }
 
 // An apiServer is one of those on the control plane host.

@@ -270,8 +270,7 @@ func TestB070APIServerDownChangesNothing(t *testing.T) {
 }
 
 // A short partition of the announcing node from its peers and the API server,
-// with its link up: on return one node owns, and says so again. Slow after an outage
-// of the API server, because kube-proxy backs off for up to a minute.
+// with its link up: on return one node owns, and says so again.
 func TestB065OwnerAnnouncesAgainAfterAPartition(t *testing.T) {
 	atRest(t)
 	_, a, o := serving(t, "b065")
