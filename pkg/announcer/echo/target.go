@@ -1,10 +1,10 @@
 package echo
 
-// How many requests in a row must stay unanswered. With 5 % loss each way, three
-// do so once in a thousand times, and eleven once in a hundred billion.
+// How many requests in a row must stay unanswered. With 5 % loss each way, four
+// do so once in ten thousand times, and ten once in ten billion.
 const (
-	suspectAfter = 3
-	silentAfter  = 11
+	suspectAfter = 4
+	silentAfter  = 10
 )
 
 // Target counts the echo requests that one machine has left unanswered. It

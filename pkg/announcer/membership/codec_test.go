@@ -39,6 +39,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 		{},
 		{passive: true, rules: 1, life: 0xfeedfacefeedface, counter: 3, seq: 12, linksSeq: 4},
 		{draining: true, leaving: true, rules: maxRules, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1},
+		{second: true, watches: true, restarting: true, echoAddress: netip.MustParseAddr("2001:db8::7")},
 		{settling: true, second: true, config: "0123456789ab", keys: "abcd"},
 		{
 			stale: true, noAPI: true, established: true, second: true, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1,
@@ -70,6 +71,10 @@ func TestMetadataIsReadOneVersionBack(t *testing.T) {
 	want.second, want.padding, want.config = true, 2, "0123456789ab"
 	if got := want.encode(); !bytes.HasPrefix(got, first) {
 		t.Errorf("wrote %v, which does not begin like %v", got, first)
+	}
+	withoutEcho := append(first, "\x0c0123456789ab\x00\x00"...)
+	if got, err := decodeMetadata(withoutEcho); err != nil || got.watches || got.config != want.config || !bytes.HasPrefix(want.encode(), withoutEcho) {
+		t.Errorf("of a release that watches no machines: read %+v, %v", got, err)
 	}
 }
 
@@ -106,7 +111,7 @@ func TestTableRoundTrip(t *testing.T) {
 	if got.name != "node-a" || got.life != 9 || got.seq != 4 {
 		t.Errorf("read back %s, life %d, seq %d", got.name, got.life, got.seq)
 	}
-	if d := cmp.Diff(links, got.links, cmpopts.EquateComparable(netip.Prefix{})); d != "" {
+	if d := cmp.Diff(links, got.links, cmpopts.EquateComparable(netip.Prefix{}, netip.Addr{})); d != "" {
 		t.Error(d)
 	}
 	if n := len(got.encoded); n > 120 {
@@ -201,7 +206,7 @@ func FuzzMessage(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%+v cannot be read again: %v", m, err)
 		}
-		if d := cmp.Diff(m, again, allowUnexported, cmpopts.EquateComparable(netip.Prefix{})); d != "" {
+		if d := cmp.Diff(m, again, allowUnexported, cmpopts.EquateComparable(netip.Prefix{}, netip.Addr{})); d != "" {
 			t.Error(d)
 		}
 		if m.kind == kindTable && (len(m.table.links) > maxLinks || len(m.table.encoded) > maxTable) {

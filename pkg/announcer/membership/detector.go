@@ -23,6 +23,10 @@ const (
 	// gossipConfirms is within how many grace times gossip must confirm a death
 	// or an exit. If it does not, it knows better.
 	gossipConfirms = 10
+
+	// rateLimitMemory: a firewall that swallows requests twice within this time
+	// limits their rate. What it lets through is ignored for as long.
+	rateLimitMemory = time.Minute
 )
 
 // Why a hold ends, for people.
@@ -86,7 +90,7 @@ func (v *view) round(replies []netip.Addr, heard func(netip.Addr) time.Time, now
 func (v *view) count(replies []netip.Addr, now time.Time, f *findings) {
 	watched, missing := 1, 0
 	for _, m := range v.machines {
-		if slices.Contains(replies, m.address) {
+		if slices.Contains(replies, m.address) && !now.Before(m.ignoreUntil) {
 			f.changed = f.changed || !m.replies && (m.away() || m.echo.Silent())
 			m.echo.Replied()
 			m.replies, m.suspectSince, m.silentSince = true, time.Time{}, time.Time{}
@@ -123,13 +127,17 @@ func (v *view) judge(m *machine, heard func(netip.Addr) time.Time, now time.Time
 	case !m.echo.Silent():
 	case heard(addressOf(&m.node)).After(m.suspectSince):
 		m.replies, f.changed = false, true // a firewall
+		if connected && now.Sub(m.filtered) < rateLimitMemory {
+			m.ignoreUntil = now.Add(rateLimitMemory)
+		}
+		m.filtered = now
 	case v.allWatch && connected && now.Sub(m.reported) < v.fresh:
 		m.died = now
 		v.release(m, machineSilent, f)
 		if !m.away() {
 			v.queueDeathNotice(&m.node, departure{life: m.life, counter: m.counter}, now)
 		}
-	case !m.away() || now.Sub(m.silentSince) < v.fresh: // without a witness, as slow as gossip
+	case !m.away() || now.Sub(m.suspectSince) < v.fresh: // without a witness, as slow as gossip
 	case connected:
 		v.release(m, machineSilent, f)
 	default:

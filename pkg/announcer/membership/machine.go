@@ -34,6 +34,8 @@ type machine struct {
 	suspectSince time.Time // zero: it is not suspect
 	silentSince  time.Time // zero: it is not silent
 	reported     time.Time // when another member last found it suspect
+	filtered     time.Time // when it was last silent while its announcer was not
+	ignoreUntil  time.Time // its replies do not count before
 
 	barred    bool      // its Node, or the configuration, allows no hold
 	awaySince time.Time // zero: gossip has its announcer as active
@@ -69,7 +71,7 @@ func (v *view) trackMachines(now time.Time) {
 			delete(v.machines, name)
 		case live && p.active():
 		case !m.away():
-			m.awaySince, m.check = now, true
+			m.awaySince, m.check, m.restarting = now, true, p.restarting
 			saidGoodBye := live && p.leaving && !p.restarting
 			m.released = m.released || m.draining || saidGoodBye
 		}
@@ -157,6 +159,7 @@ func (v *view) member(name string) (plan.Member, bool) {
 	if t, ok := v.linkTables.get(name, p.life); ok {
 		member.Links = t.links
 	}
+	member.Draining = p.draining || p.restarting
 	member.NoEcho = m != nil && !m.replies && m.echo.Silent()
 	return member, true
 }
@@ -166,7 +169,6 @@ func (v *view) member(name string) (plan.Member, bool) {
 func (v *view) noteMachine(msg message, now time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.trackMachines(now)
 	m := v.machines[msg.name]
 	if m == nil || m.life != msg.life || m.released {
 		return false
@@ -177,6 +179,7 @@ func (v *view) noteMachine(msg message, now time.Time) bool {
 	case kindExited:
 		m.exited = now
 	case kindReleased:
+		v.trackMachines(now)
 		m.released = m.away()
 	}
 	return true

@@ -217,3 +217,31 @@ func TestCrashIsKnownAtOnceAndHeldWhileHealthy(t *testing.T) {
 	unwell.Store(true)
 	until("release", func() bool { return len(a.Members()) == 1 })
 }
+
+func TestRateLimitCountsAsAFirewall(t *testing.T) {
+	inLAN(t, 4, func(l *simLAN) {
+		a := l.hosts[0]
+		for range 4 {
+			a.firewall = !a.firewall
+			l.run(3 * time.Second)
+		}
+		l.want(rateLimitMemory/2, "A? B C D", a)
+		l.want(rateLimitMemory, "A B C D")
+	})
+}
+
+// One of two stops cleanly and never comes back: the other is in no minority.
+func TestCleanStopIsRememberedWhileHeld(t *testing.T) {
+	inLAN(t, 2, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		a.publish(State{Restarting: true})
+		b.mergeState("A", a.self)
+		l.lose(a)
+		l.want(time.Second, "(A) B")
+		members := b.members()
+		after := plan.Snapshot{Node: "B", Members: members[1:], Departed: members[:1], Nodes: []plan.Node{{Name: "A", Ready: true}}}
+		if members[0].Draining || after.Minority() {
+			t.Errorf("held as %+v; minority afterwards: %v", members[0], after.Minority())
+		}
+	})
+}

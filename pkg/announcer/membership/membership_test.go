@@ -355,7 +355,7 @@ func TestLinksReachEverybody(t *testing.T) {
 					if m.Name != of {
 						continue
 					}
-					if d := cmp.Diff(want, m.Links, cmpopts.EquateComparable(netip.Prefix{})); d != "" {
+					if d := cmp.Diff(want, m.Links, cmpopts.EquateComparable(netip.Prefix{}, netip.Addr{})); d != "" {
 						return name + " sees of " + of + ":\n" + d
 					}
 				}

@@ -32,6 +32,9 @@ const (
 	flagRestarting
 )
 
+// flagWatches is in a second byte of flags, which follows the keys.
+const flagWatches byte = 1
+
 // metadata is what a member says of itself in its gossip. Encoded it has about
 // 40 bytes, less than 160 in any case, and the padding.
 //
@@ -60,7 +63,7 @@ type metadata struct {
 	unfit  string // a plan.Reason
 	keys   string // the identities of the gossip keys that it holds, one after the other
 
-	watches     bool       // it watches machines, and all that follows is told
+	watches     bool       // it watches machines
 	restarting  bool       // it ends, and wants its machine to be held
 	echoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
 }
@@ -81,9 +84,7 @@ func (d metadata) encode() []byte {
 	b = appendChunk(b, d.config)
 	b = appendChunk(b, d.unfit)
 	b = appendChunk(b, d.keys)
-	if !d.watches {
-		return b
-	}
+	b = append(b, flag(d.watches, flagWatches))
 	return appendChunk(b, d.echoAddress.AsSlice())
 }
 
@@ -133,7 +134,7 @@ func decodeMetadata(b []byte) (metadata, error) {
 		d.keys = string(r.chunk(maxKeys * keyIDBytes))
 	}
 	if len(r.buf) > 0 {
-		d.watches = true
+		d.watches = r.byte()&flagWatches != 0
 		d.echoAddress, _ = netip.AddrFromSlice(r.chunk(net.IPv6len))
 	}
 	if err := r.err(); err != nil {
@@ -162,7 +163,7 @@ func (d metadata) standing() plan.Standing {
 // member returns what Members shows of a member.
 func (d metadata) member(name string, links []plan.Link) plan.Member {
 	return plan.Member{
-		Name: name, Rules: d.rules, Passive: d.passive, Draining: d.draining || d.restarting,
+		Name: name, Rules: d.rules, Passive: d.passive, Draining: d.draining, Stopped: d.restarting,
 		Standing: d.standing(), Config: d.config, Links: links,
 	}
 }

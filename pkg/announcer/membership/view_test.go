@@ -226,7 +226,7 @@ func TestLinksBelongToAProcess(t *testing.T) {
 	if !v.put(newTable("b", 1, 2, links), now) || v.put(newTable("b", 1, 1, nil), now) {
 		t.Error("the older table won")
 	}
-	if d := cmp.Diff(links, member(t, v, "b").Links, cmpopts.EquateComparable(netip.Prefix{})); d != "" {
+	if d := cmp.Diff(links, member(t, v, "b").Links, cmpopts.EquateComparable(netip.Prefix{}, netip.Addr{})); d != "" {
 		t.Error(d)
 	}
 	if w := v.outdatedTables(5); len(w) != 0 {

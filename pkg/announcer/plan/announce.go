@@ -14,7 +14,7 @@ import (
 // who knows what was before.
 func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
-	peers, ask := peerMACs(s), s.Minority() || s.Isolated
+	peers, ask := peerMACs(s), s.unsure() || s.Isolated
 	var members []string
 	if ask {
 		for i := range s.Members {

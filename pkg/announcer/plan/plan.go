@@ -95,6 +95,8 @@ type Member struct {
 	// requests, so gossip alone judges it. These two are this node's findings.
 	Away, NoEcho bool
 
+	Stopped bool // its announcer has said that it ends, and that its machine stays
+
 	// Config is the hash of the configuration that it acts on, empty if it has
 	// not told one. It decides nothing: people look for who differs.
 	Config string

@@ -1,7 +1,7 @@
 package plan
 
 // Minority tells whether this node sees half of the announcers or fewer. Those
-// that it sees are the live members; those that it misses have departed
+// that it sees are the members, away or not; those that it misses have departed
 // without having said so, while their Node is Ready: it may be the gossip alone
 // that does not reach them. An announcer that has never met another misses one on every Ready Node that
 // could have one. Half is too few, because the other half thinks the same.
@@ -11,11 +11,23 @@ func (s Snapshot) Minority() bool {
 	return missing > 0 && seen <= missing
 }
 
+// unsure tells whether most announcers may decide otherwise than this one: it is
+// in a minority, or half of the members are away without having said so.
+func (s Snapshot) unsure() bool {
+	unheard := 0
+	for i := range s.Members {
+		if s.Members[i].Away && !s.Members[i].Stopped {
+			unheard++
+		}
+	}
+	return unheard > 0 && 2*unheard >= len(s.Members) || s.Minority()
+}
+
 // missing counts the announcers that may well live unseen.
 func (s Snapshot) missing() int {
 	away := map[string]bool{}
 	for i := range s.Departed {
-		if !s.Departed[i].Draining {
+		if !s.Departed[i].Draining && !s.Departed[i].Stopped {
 			away[s.Departed[i].Name] = true
 		}
 	}

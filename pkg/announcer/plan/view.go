@@ -49,7 +49,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 		node:          s.Node,
 		rules:         rulesOf(s.Members),
 		shown:         shown,
-		minority:      s.Minority() || s.Isolated && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Away }),
+		minority:      s.unsure(),
 		nodes:         newNodes(s),
 		config:        s.Config,
 		taken:         taken(s),
