@@ -110,6 +110,29 @@ func execute(args ...string) (string, error) {
 	return out.String(), err
 }
 
+func TestExplainNamesTheRuleThatDecided(t *testing.T) {
+	p := page(t)
+	p.Document = strings.Replace(document, "[dmz], layer2: {}", "[dmz], layer2: {prefer: edge}", 1)
+	for i := range p.World.Members {
+		p.World.Members[i].Rules, p.World.Members[i].Links[0].Up = 3, true
+	}
+	shop, other := &p.World.Services[0], &p.World.Services[1]
+	other.Addresses[0], other.Endpoints = shop.Addresses[1], shop.Endpoints
+	shop.Addresses[1] = netip.MustParseAddr("192.0.2.103")
+	shop.Homes = config.ParseHomes("192.0.2.101 has its home on n1; 192.0.2.103 has its home on n1")
+	for _, c := range []struct{ address, want string }{
+		{"192.0.2.101", "decided by      home"},
+		{"192.0.2.103", "decided by      spread"},
+		{"192.0.2.103", "away from home  n1"},
+		{"198.51.100.7", "decided by      preferred"},
+		{"198.51.100.7", "n2, preferred with weight 1"},
+	} {
+		if out, err := ask(t, p, "explain", c.address); err != nil || !strings.Contains(out, c.want) {
+			t.Errorf("want %q: %v\n%s", c.want, err, out)
+		}
+	}
+}
+
 func TestExplain(t *testing.T) {
 	p := page(t)
 	tests := map[string][]string{

@@ -60,6 +60,15 @@ func TestConditionTexts(t *testing.T) {
 			s.Members, s.Links = slices.Clone(s.Members[:1]), slices.Clone(s.Links)
 			s.Members[0].Rules, s.Links[0].Prefixes = 3, nil
 		}, nil, "True Layer2: announcing 192.0.2.101 from n1, eth0 (in no candidate's subnet: clients need a route to it)"},
+		{"the last node of its subnet is gone", func(s *plan.Snapshot) {
+			s.Members, s.Departed, s.Links = slices.Clone(s.Members[:1]), s.Members[1:], slices.Clone(s.Links)
+			s.Members[0].Rules, s.Links[0].Prefixes = 3, nil
+		}, nil, "False NotInSubnet: no node is left to announce in 192.0.2.0/24: 192.0.2.101 from n1, eth0 is outside of that subnet"},
+		{"unsuitable home", func(s *plan.Snapshot) {
+			s.Members = slices.Clone(s.Members[:2])
+			s.Members[0].Rules, s.Members[1].Rules, s.Members[1].Links = 3, 3, []plan.Link{}
+			s.Services[0].Homes = config.Homes{{Address: four, Node: "n2"}}
+		}, nil, "True Layer2: announcing 192.0.2.101 from n1, eth0 (not from its home n2: NoInterface)"},
 		{"no address any more", func(s *plan.Snapshot) {
 			s.Members, s.Services[0].Addresses = s.Members[:1], nil
 		}, nil, "False NotAllocated: it has no address"},
