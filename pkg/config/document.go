@@ -216,13 +216,13 @@ var membershipShape = object(
 	field("advertise", gossipNetwork(), func(m *Membership) *string { return &m.Advertise },
 		"Picks a Node's gossip address. Default: its first InternalIP."),
 	field("detection", oneOf(Rapid, Fast, LAN, WAN), func(m *Membership) *Detection { return &m.Detection },
-		"How soon a silent announcer is taken for dead. Machines that are live-migrated use `lan`."),
+		"How soon a silent node [counts as dead](../membership.md#failure-detection)."),
 	field("settle", duration(0, 10*time.Minute, "30s"), func(m *Membership) *time.Duration { return &m.Settle },
-		"How long a node that comes back leaves addresses to others; each further unplanned departure within six hours makes it four times as long, an hour at most. `0s`: not at all."),
+		"How long a returning node [leaves addresses to others](../membership.md#settling). `0s` turns it off."),
 	field("standIn", duration(0, 24*time.Hour, "10m"), func(m *Membership) *time.Duration { return &m.StandIn },
 		"How long a live machine keeps its addresses without its announcer, while another node answers for it. `0s`: they move with the announcer."),
 	field("quorum", oneOf(QuorumOff, QuorumMajority), func(m *Membership) *Quorum { return &m.Quorum },
-		"What announcers do that see no more than half of the announcers: with `off` they ask the network before they take an address over, with `majority` they announce nothing."),
+		"With half of the members or fewer, `off` probes before it takes an address. `majority` announces nothing."),
 )
 
 var nameSyntax = map[string]any{"pattern": `^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$`, "maxLength": validation.DNS1123SubdomainMaxLength}
