@@ -105,7 +105,7 @@ func (g gatherer) services(ctx context.Context, namespace string, known inspect.
 			s.Announced = s.Announced.outdated()
 		}
 		if pools, ok := ours[s.Service]; ok || s.Allocated.Status != "" {
-			s.pools = slices.Compact(pools)
+			s.pools = slices.Compact(slices.Sorted(slices.Values(pools)))
 			out = append(out, s)
 		}
 	}
@@ -216,5 +216,9 @@ func (s service) why() string {
 	case s.Announced.Status == "":
 		return "no announcer has said anything yet"
 	}
-	return s.Announced.Message
+	// What else Allocated says is what the Service still lacks.
+	remarks := slices.DeleteFunc(config.VerdictParts(s.Allocated.Message), func(part string) bool {
+		return part == "" || len(config.Confirmed(part)) > 0
+	})
+	return strings.Join(append([]string{s.Announced.Message}, remarks...), "; ")
 }
