@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os/exec"
@@ -20,17 +21,45 @@ func packageClient() string {
 	return ""
 }
 
+// ErrNoPackageClient says that this machine cannot install from conda-forge.
+var ErrNoPackageClient = errors.New("packages of conda-forge need micromamba, mamba or conda on PATH")
+
+// PackagedProgram returns the path of the program in conda-forge's package of the
+// same name, which it installs into the cache unless that was done before.
+func PackagedProgram(ctx context.Context, name, version string) (string, error) {
+	dir, err := kept(name+"-"+version, func(work string) error {
+		client := packageClient()
+		if client == "" {
+			return ErrNoPackageClient
+		}
+		return createEnvironment(ctx, client, work, name+"="+version)
+	})
+	if err != nil {
+		return "", fmt.Errorf("install %s %s: %w", name, version, err)
+	}
+	return filepath.Join(dir, "bin", name), nil
+}
+
+// createEnvironment installs packages of conda-forge into a new directory.
+func createEnvironment(ctx context.Context, client, dir string, packages ...string) error {
+	args := append([]string{"create", "-y", "-p", dir, "--override-channels", "-c", "conda-forge"}, packages...)
+	cmd := exec.CommandContext(ctx, client, args...)
+	cmd.WaitDelay = time.Second
+	if said, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w:\n%s", err, tail(string(said), 10))
+	}
+	return nil
+}
+
 // installPackages returns the directory of the programs of a release, which it
 // installs into the cache unless that was done before.
 func installPackages(ctx context.Context, o offer, out io.Writer) (string, error) {
 	dir, err := kept("kubernetes-"+o.version, func(work string) error {
 		fmt.Fprintf(out, "Kubernetes %s: %s installs it from conda-forge (once, up to a minute)\n", o.version, filepath.Base(o.client))
 		begin := time.Now()
-		cmd := exec.CommandContext(ctx, o.client, "create", "-y", "-p", work, "--override-channels", "-c", "conda-forge",
-			"kubernetes-server="+o.version, "kubernetes-node="+o.version, "kubernetes-client="+o.version, "etcd")
-		cmd.WaitDelay = time.Second
-		if said, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%w:\n%s", err, tail(string(said), 10))
+		if err := createEnvironment(ctx, o.client, work,
+			"kubernetes-server="+o.version, "kubernetes-node="+o.version, "kubernetes-client="+o.version, "etcd"); err != nil {
+			return err
 		}
 		if _, err := releaseOf(ask(ctx, filepath.Join(work, "bin"))); err != nil {
 			return err

@@ -32,7 +32,7 @@ func TestRecipesGetTheAddressesShownAndAnswer(t *testing.T) {
 	if want := len(files) - 1; len(recipes) != want { // one file is the configuration
 		t.Fatalf("the page has %d recipes with output, want %d", len(recipes), want)
 	}
-	installForRecipes(t, filepath.Join(dir, "config.yaml"))
+	installForRecipes(t, "recipes", filepath.Join(dir, "config.yaml"))
 	var services []*corev1.Service
 	for _, r := range recipes {
 		applyRecipe(t, filepath.Join(dir, r[1]))
@@ -42,26 +42,38 @@ func TestRecipesGetTheAddressesShownAndAnswer(t *testing.T) {
 		}
 	}
 	for _, s := range services {
-		pods, err := cluster.RunPods(expect.Bounded(t), s.Namespace, s.Spec.Selector[lab.AppLabel], "n2")
-		expect.Must(t, err)
-		t.Cleanup(func() { expect.Must(t, cluster.DeletePods(context.Background(), pods...)) })
+		runPod(t, s.Namespace, s.Spec.Selector[lab.AppLabel])
 	}
 	for _, s := range services {
-		addresses, err := cluster.WaitIngress(expect.Bounded(t), s)
-		expect.Must(t, err)
-		for _, a := range addresses {
-			expect.Eventually(t, fmt.Sprintf("an answer of %s at %s", s.Name, a), func(ctx context.Context) error {
-				return useFirstPort(ctx, s, a)
-			})
-		}
+		answersEverywhere(t, s)
+	}
+}
+
+// runPod runs a pod of an app until the test ends.
+func runPod(t *testing.T, namespace, app string) lab.Pod {
+	t.Helper()
+	pods, err := cluster.RunPods(expect.Bounded(t), namespace, app, "n2")
+	expect.Must(t, err)
+	t.Cleanup(func() { expect.Must(t, cluster.DeletePods(context.Background(), pods...)) })
+	return pods[0]
+}
+
+// answersEverywhere waits until a Service answers at each of its addresses.
+func answersEverywhere(t *testing.T, s *corev1.Service) {
+	t.Helper()
+	addresses, err := cluster.WaitIngress(expect.Bounded(t), s)
+	expect.Must(t, err)
+	for _, a := range addresses {
+		expect.Eventually(t, fmt.Sprintf("an answer of %s at %s", s.Name, a), func(ctx context.Context) error {
+			return useFirstPort(ctx, s, a)
+		})
 	}
 }
 
 // installForRecipes runs the product in its own namespace, so that other tests
 // meet neither its Lease nor its configuration.
-func installForRecipes(t *testing.T, configFile string) {
+func installForRecipes(t *testing.T, namespace, configFile string) {
 	t.Helper()
-	const namespace = "recipes"
 	config, err := os.ReadFile(configFile)
 	expect.Must(t, err)
 	makeNamespace(t, namespace)
@@ -115,8 +127,12 @@ func useFirstPort(ctx context.Context, s *corev1.Service, address netip.Addr) er
 	}
 	seen, err := cluster.Get(ctx, lab.Client, "http://"+target.String()+"/client")
 	local := s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
-	if err == nil && local && !strings.HasPrefix(seen, client.IPv4.String()+":") {
-		return fmt.Errorf("the pod sees %q, want %s", seen, client.IPv4)
+	want := client.IPv4.String()
+	if address.Is6() {
+		want = "[" + client.IPv6.String() + "]"
+	}
+	if err == nil && local && !strings.HasPrefix(seen, want+":") {
+		return fmt.Errorf("the pod sees %q, want %s", seen, want)
 	}
 	return err
 }
