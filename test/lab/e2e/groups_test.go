@@ -44,6 +44,7 @@ var groups = map[string][]string{
 		"TestFightOverAStatusIsPacedAndTold",
 		"TestExpiredWarningComesBackAfterARestart",
 		"TestFrozenLeaderCannotGiveAnAddressTwice",
+		"TestNodeThatTakesOneOfThreeAddressesSilencesOnlyThat",
 		"TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders",
 	},
 	"storms": { // which need much of a processor
