@@ -31,6 +31,8 @@ var pure = []string{
 	"pkg/announcer/bgp/roster",
 	"pkg/announcer/settling",
 	"pkg/announcer/replay",
+	"pkg/controlplane/owner",
+	"pkg/controlplane/report",
 	"pkg/migrate",
 	"pkg/wish",
 	"pkg/diagnose",
@@ -68,7 +70,7 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/relay":    {},
 	"pkg/cloudprovider":          {"pkg/config", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/cloudprovider/document", "pkg/cloudprovider/service", "pkg/cloudprovider/watchdog", "pkg/cloudprovider/instances", "pkg/cloudprovider/fence", "pkg/rehearse"},
 	"pkg/cloudprovider/watchdog": {"pkg/config"},
-	"pkg/cloudprovider/inspect":  {"pkg/config", "pkg/input", "pkg/printable", "pkg/migrate", "pkg/cloudprovider/document", "pkg/cloudprovider/service"},
+	"pkg/cloudprovider/inspect":  {"pkg/controlplane/report", "pkg/config", "pkg/input", "pkg/printable", "pkg/migrate", "pkg/cloudprovider/document", "pkg/cloudprovider/service"},
 	"pkg/announcer/election":     {"pkg/config"},
 	"pkg/announcer/plan":         {"pkg/config", "pkg/announcer/election"},
 	"pkg/announcer":              {"pkg/config", "pkg/announcer/plan"},
@@ -93,6 +95,13 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/fence":            {"pkg/rehearse"},
 	"pkg/cloudprovider/instances":        {"pkg/config", "pkg/cloudprovider/eventtext", "pkg/cloudprovider/instances/decide"},
 	"pkg/cloudprovider/instances/decide": {"pkg/config"},
+
+	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/source", "pkg/controlplane/apiserver", "pkg/controlplane/nat", "pkg/controlplane/owner", "pkg/controlplane/report"},
+	"pkg/controlplane/apiserver": {},
+	"pkg/controlplane/manifest":  {},
+	"pkg/controlplane/nat":       {},
+	"pkg/controlplane/owner":     {"pkg/announcer/election"},
+	"pkg/controlplane/report":    {"pkg/controlplane/owner"},
 }
 
 // foreign is what a package outside the pure ones must not import directly.

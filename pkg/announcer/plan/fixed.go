@@ -1,0 +1,23 @@
+package plan
+
+import (
+	"net/netip"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// FixedLinks returns the links for an address that belongs to no Service, by the
+// same rule as for one that does. They are down only if none that fits is up.
+func FixedLinks(links []Link, address netip.Addr, how config.Layer2) []Link {
+	return chooseLinks(links, address, []config.Layer2{how})
+}
+
+// FixedPeerings returns the peerings of a node without labels that serves
+// addresses which belong to no Service.
+func FixedPeerings(c config.Config, addresses []netip.Addr) []Peering {
+	const self = "self"
+	return Peerings(Snapshot{
+		Node: self, Config: c, Nodes: []Node{{Name: self}}, Members: []Member{{Name: self}},
+		Services: []Service{{Addresses: addresses, Allocated: true, Endpoints: Endpoints{Ready: []string{self}}}},
+	})
+}
