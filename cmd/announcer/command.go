@@ -120,6 +120,7 @@ func newCommand() *cobra.Command {
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})
 	cmd.CompletionOptions.DisableDefaultCmd = true
+	cmd.AddCommand(newControlPlaneCommand())
 	cmd.AddCommand(ask.Commands(ask.Options{
 		Program: "announcer",
 		Asked:   "the announcer on this node, or the one at --server, or a saved page (--file)",

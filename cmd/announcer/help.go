@@ -57,6 +57,9 @@ const examples = `  # as the container of a DaemonSet with hostNetwork, NODE_NAM
   # which addresses would move if node n1 drained
   announcer simulate --drain n1
 
+  # an address for the API servers, before there is a cluster
+  announcer control-plane --help
+
   # which announcers this one sees
   announcer members
 

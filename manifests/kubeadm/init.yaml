@@ -1,3 +1,5 @@
+# announcer control-plane manifest --address 192.0.2.5 --image REGISTRY/announcer:v0.1.0 |
+#   tee /etc/kubernetes/manifests/control-plane-address.yaml
 # kubeadm init --config init.yaml --upload-certs
 #
 # The kubelet gets cloud-provider=external, and a node-ip: with both it sets the

@@ -25,6 +25,10 @@ func String() string {
 	return describe(release, commit, info)
 }
 
+// Tag returns the tag of the images that belong to the running program. Without a
+// release it is the one in manifests/base.
+func Tag() string { return cmp.Or(release, "v0.1.0") }
+
 // describe says what String does. What the linker was not told is as Go itself
 // has noted it, which it does in a clone of the repository, but in no worktree.
 func describe(release, commit string, info *debug.BuildInfo) string {

@@ -41,7 +41,7 @@ var values = map[string]string{
 	"CLUSTER_NAME": "prod", "NAMESPACE": "hosts", "KUBERNETES_VERSION": "v1.37.2",
 	"CONTROL_PLANE_MACHINE_COUNT": "3", "WORKER_MACHINE_COUNT": "2",
 	"POD_CIDR": "10.244.0.0/16", "SERVICE_CIDR": "10.96.0.0/16",
-	"CONTROL_PLANE_ENDPOINT": "192.0.2.5", "CONTROL_PLANE_INTERFACE": "eth0", "KUBE_VIP_IMAGE": "kube-vip:v1.0.0",
+	"CONTROL_PLANE_ENDPOINT": "192.0.2.5",
 	"IMAGE_URL": "http://192.0.2.2/node.raw", "IMAGE_CHECKSUM": "http://192.0.2.2/node.raw.sha256sum",
 	"NODE_INTERFACE": "eth0", "NODE_IP_START": "192.0.2.11", "NODE_IP_END": "192.0.2.40", "NODE_NETWORK_PREFIX": "24", "NODE_GATEWAY": "192.0.2.1",
 	"NODE_IP": "192.0.2.11", "NODE_NAME": "n1", "INFRASTRUCTURE_GROUP": "infrastructure.cluster.x-k8s.io", "MACHINE_TEMPLATE_KIND": "SomeMachineTemplate",
@@ -351,7 +351,7 @@ func TestTemplatesOfBothVersionsHaveTheSameObjects(t *testing.T) {
 }
 
 func TestStaticPodInTheTemplatesIsTheOneBesideThem(t *testing.T) {
-	pod := strings.TrimSpace(strings.Join(objects(t, "capi/static-pods/kube-vip.yaml"), "\n---\n"))
+	pod := strings.TrimSpace(strings.Join(objects(t, "capi/static-pods/control-plane-address.yaml"), "\n---\n"))
 	k := one[*controlplanev1.KubeadmControlPlane](t, decode(t, "capi/metal3/cluster-template.yaml"))
 	old := one[*controlplanev1beta1.KubeadmControlPlane](t, decode(t, "capi/metal3/cluster-template-v1beta1.yaml"))
 	for _, got := range []string{k.Spec.KubeadmConfigSpec.Files[0].Content, old.Spec.KubeadmConfigSpec.Files[0].Content} {
@@ -359,8 +359,9 @@ func TestStaticPodInTheTemplatesIsTheOneBesideThem(t *testing.T) {
 			t.Errorf("got\n%s\nwant\n%s", got, pod)
 		}
 	}
-	if !strings.Contains(pod, `name: svc_enable, value: "false"`) {
-		t.Error("kube-vip would serve Services too")
+	image := one[*corev1.Pod](t, decode(t, "capi/static-pods/control-plane-address.yaml")).Spec.Containers[0].Image
+	if !strings.Contains(strings.Join(objects(t, "capi/addons/install.yaml"), ""), "image: "+image+"\n") {
+		t.Errorf("the DaemonSet does not run %s", image)
 	}
 }
 

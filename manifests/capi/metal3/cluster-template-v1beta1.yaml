@@ -53,52 +53,48 @@ spec:
           node-ip: '{{ ds.meta_data.nodeIP }}'
           node-labels: 'metal3.io/uuid={{ ds.meta_data.uuid }}'
     files:
-    - path: /etc/kubernetes/manifests/kube-vip.yaml
+    - path: /etc/kubernetes/manifests/control-plane-address.yaml
       owner: root:root
       permissions: "0600"
       content: |
-        # Holds the address of the control plane: it must answer while kubeadm init
-        # runs, before there is any Service, CNI or CCM, so that neither ccm-baremetal
-        # nor the announcer could. Services are off: those are ours.
+        # Made by announcer control-plane manifest. Replace it on one machine at a time.
         apiVersion: v1
         kind: Pod
         metadata:
-          name: kube-vip
+          name: control-plane-address
           namespace: kube-system
+          labels: {app.kubernetes.io/name: control-plane-address}
         spec:
           hostNetwork: true
-          # The API server's certificate is not valid for the address of the node itself,
-          # and the kubeconfig names the very address that is not there yet.
-          hostAliases: [{ip: 127.0.0.1, hostnames: [kubernetes]}]
+          priorityClassName: system-node-critical
+          priority: 2000001000 # the kubelet cannot look the class up
           containers:
-          - name: kube-vip
-            image: ${KUBE_VIP_IMAGE}
-            args: [manager]
+          - name: announcer
+            image: "${IMAGE_REGISTRY}/announcer:v0.1.0"
+            imagePullPolicy: IfNotPresent
+            args:
+            - "control-plane"
+            - "run"
+            - "--address=${CONTROL_PLANE_ENDPOINT}"
             env:
-            - {name: address, value: "${CONTROL_PLANE_ENDPOINT}"}
-            - {name: port, value: "6443"}
-            - {name: vip_interface, value: "${CONTROL_PLANE_INTERFACE}"}
-            - {name: vip_arp, value: "true"}
-            - {name: vip_leaderelection, value: "true"}
-            - {name: cp_enable, value: "true"}
-            - {name: cp_namespace, value: kube-system}
-            - {name: svc_enable, value: "false"}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            resources:
+              requests: {cpu: 100m, memory: 32Mi}
+            livenessProbe:
+              httpGet: {host: 127.0.0.1, port: 7961, path: /status}
+              initialDelaySeconds: 10
+              timeoutSeconds: 10
             securityContext:
+              allowPrivilegeEscalation: false
               capabilities: {drop: [ALL], add: [NET_ADMIN, NET_RAW]}
+              readOnlyRootFilesystem: true
+              seccompProfile: {type: RuntimeDefault}
             volumeMounts:
-            - {name: kubeconfig, mountPath: /etc/kubernetes/admin.conf}
+            - {name: file-0, mountPath: "/etc/kubernetes/scheduler.conf", readOnly: true}
+            - {name: file-1, mountPath: "/etc/kubernetes/pki/sa.key", readOnly: true}
           volumes:
-          - name: kubeconfig
-            hostPath: {path: /etc/kubernetes/admin.conf, type: FileOrCreate}
-    # Since Kubernetes 1.29 admin.conf has no rights until kubeadm init is nearly
-    # done; the first node needs super-admin.conf until then, and joining nodes have
-    # no such file.
-    preKubeadmCommands:
-    - >-
-      if [ -f /run/kubeadm/kubeadm.yaml ]; then sed -i 's#path: /etc/kubernetes/admin.conf#path: /etc/kubernetes/super-admin.conf#' /etc/kubernetes/manifests/kube-vip.yaml; fi
-    postKubeadmCommands:
-    - >-
-      if [ -f /run/kubeadm/kubeadm.yaml ]; then sed -i 's#path: /etc/kubernetes/super-admin.conf#path: /etc/kubernetes/admin.conf#' /etc/kubernetes/manifests/kube-vip.yaml; fi
+          - {name: file-0, hostPath: {path: "/etc/kubernetes/scheduler.conf", type: File}}
+          - {name: file-1, hostPath: {path: "/etc/kubernetes/pki/sa.key", type: File}}
 ---
 apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
 kind: Metal3MachineTemplate

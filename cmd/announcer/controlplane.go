@@ -1,0 +1,144 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/manifest"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
+)
+
+const controlPlaneHelp = `Gives the API servers of a cluster one address, before there is a cluster.
+
+Choose a free address in the machines' subnet. Put the static pod on every
+control-plane machine before kubeadm init or kubeadm join. One machine whose API
+server answers /readyz announces the address, and nftables turns connections to
+that API server. If either fails, another machine takes over.
+
+It needs Linux 5.13, the capabilities NET_ADMIN and NET_RAW, and TCP and UDP port
+7960 between the machines. It lists Nodes and writes nothing. Each machine shows
+the owner and its own problems at http://127.0.0.1:7961/status.
+
+Keep the address out of your pools, or list it in nodes.excludeAddresses.`
+
+const controlPlaneExamples = `  # on every control-plane machine
+  announcer control-plane manifest --address 192.0.2.10 | tee /etc/kubernetes/manifests/control-plane-address.yaml
+
+  # then on the first one
+  kubeadm init --control-plane-endpoint 192.0.2.10:6443 --upload-certs
+
+  # both families, as a systemd unit
+  announcer control-plane unit --address 192.0.2.10,2001:db8::10
+
+  # by BGP
+  announcer control-plane manifest --address 198.51.100.10 --bgp '{localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501}]}'`
+
+// controlPlaneOptions are the flags that all subcommands share. Changing the name
+// of one is an API change.
+type controlPlaneOptions struct {
+	controlplane.Flags
+	node string
+	set  *pflag.FlagSet
+}
+
+func (o *controlPlaneOptions) add() {
+	fs := o.set
+	fs.StringSliceVar(&o.Addresses, "address", nil, "the shared `address`, or one of each family (required)")
+	fs.Uint16Var(&o.Port, "port", 6443, "the `port` of the shared address")
+	fs.Uint16Var(&o.ExtraPort, "extra-port", 0, "another TCP `port` to pass on to the owner, such as RKE2's 9345")
+	fs.StringSliceVar(&o.Interfaces, "interface", nil, "`name` or glob of the link for ARP and NDP; default: the one in the address's subnet")
+	fs.StringVar(&o.BGP, "bgp", "", "`YAML` of the configuration's key bgp; turns ARP and NDP off unless --interface is set")
+	fs.StringVar(&o.BGPAdvertisement, "bgp-advertisement", "", "`YAML` of an advertisement's key bgp, such as '{communities: [no-export]}'")
+	fs.StringVar(&o.PasswordDir, "bgp-password-dir", "/etc/kubernetes/bgp", "`directory` with a file for each passwordSecret of --bgp")
+	fs.StringVar(&o.Kubeconfig, "kubeconfig", "/etc/kubernetes/scheduler.conf", "`file` with credentials that may list Nodes")
+	fs.StringVar(&o.APIServer, "api-server", "", "`address:port` of this machine's own API server; default: as in --kubeconfig")
+	fs.StringVar(&o.KeyFile, "key-file", "/etc/kubernetes/pki/sa.key", "secret `file` that is equal on all machines; the gossip key is derived from it")
+	fs.Uint16Var(&o.GossipPort, "gossip-port", 7960, "TCP and UDP `port` between the machines")
+	fs.StringVar(&o.Detection, "detection", string(config.Rapid), "`preset` for noticing a dead machine: rapid (0.5 s), fast (1 s), lan or wan")
+	fs.StringVar(&o.node, "node-name", os.Getenv("NODE_NAME"), "`name` of this machine's Node; default: NODE_NAME, or the host name")
+}
+
+// args returns the arguments that run with the flags that were given.
+func (o *controlPlaneOptions) args() []string {
+	args := []string{"control-plane", "run"}
+	o.set.VisitAll(func(f *pflag.Flag) {
+		value := f.Value.String()
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			value = strings.Join(list.GetSlice(), ",")
+		}
+		if f.Changed {
+			args = append(args, "--"+f.Name+"="+value)
+		}
+	})
+	return args
+}
+
+func newControlPlaneCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "control-plane", Short: "Give the API servers one address that survives a machine",
+		Long: controlPlaneHelp, Example: controlPlaneExamples,
+		Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	o := &controlPlaneOptions{set: cmd.PersistentFlags()}
+	o.add()
+
+	var image, program string
+	pod := o.printer("manifest", "Print the static pod", func(w io.Writer, files []string) error {
+		return manifest.Pod(w, image, o.args(), files)
+	})
+	pod.Flags().StringVar(&image, "image", "announcer:"+version.Tag(), "the announcer's `image`")
+	unit := o.printer("unit", "Print a systemd unit that does the same", func(w io.Writer, _ []string) error {
+		return manifest.Unit(w, program, o.args())
+	})
+	unit.Flags().StringVar(&program, "program", "/usr/local/bin/announcer", "`path` of the announcer on the machine")
+	cmd.AddCommand(pod, unit, o.subcommand("run", "Keep the address, as the pod and the unit do", o.run))
+	return cmd
+}
+
+func (o *controlPlaneOptions) subcommand(name, short string, run func(*cobra.Command, controlplane.Settings) error) *cobra.Command {
+	return &cobra.Command{
+		Use: name, Short: short, Long: short + ".\n\n" + controlPlaneHelp, Example: controlPlaneExamples, Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := o.Check()
+			if err != nil {
+				return err
+			}
+			return run(cmd, s)
+		},
+	}
+}
+
+// printer returns a subcommand whose output runs later, in another directory.
+func (o *controlPlaneOptions) printer(name, short string, write func(w io.Writer, files []string) error) *cobra.Command {
+	return o.subcommand(name, short, func(cmd *cobra.Command, s controlplane.Settings) error {
+		for _, path := range s.Files() {
+			if !filepath.IsAbs(path) {
+				return fmt.Errorf("%q: give an absolute path", path)
+			}
+		}
+		return write(cmd.OutOrStdout(), s.Files())
+	})
+}
+
+func (o *controlPlaneOptions) run(cmd *cobra.Command, s controlplane.Settings) error {
+	if o.node == "" {
+		host, err := os.Hostname()
+		if err != nil {
+			return fmt.Errorf("read the host name: %w; set --node-name", err)
+		}
+		o.node = strings.ToLower(host) // as the kubelet does
+	}
+	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+	bridge(log)
+	log.Info("starting", "node", o.node, "addresses", o.Addresses, "version", version.String())
+	return controlplane.Run(cmd.Context(), o.node, s, log)
+}

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
+)
+
+func controlPlane(t *testing.T, args ...string) (string, error) {
+	var out strings.Builder
+	err := run(t.Context(), append([]string{"control-plane"}, args...), &out, io.Discard)
+	return out.String(), err
+}
+
+func bgpFlag(more string) string {
+	return "--bgp={localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, " + more + "}]}"
+}
+
+func TestStaticPodHasTheFlagsAndTheirFiles(t *testing.T) {
+	bgp := bgpFlag(`passwordSecret: "tor"`)
+	text, err := controlPlane(t, "manifest", "--address", "192.0.2.10", "--address", "2001:db8::10", "--image", "x:1", bgp)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var pod corev1.Pod
+	if err := yaml.UnmarshalStrict([]byte(text), &pod); err != nil {
+		t.Fatal(err)
+	}
+	c := pod.Spec.Containers[0]
+	if want := []string{"control-plane", "run", "--address=192.0.2.10,2001:db8::10", bgp}; !slices.Equal(c.Args, want) || c.Image != "x:1" {
+		t.Errorf("%s runs with %q, want %q", c.Image, c.Args, want)
+	}
+	if found := report.Addresses(c.Args); len(found) != 2 {
+		t.Errorf("tools find the addresses %v", found)
+	}
+	var files []string
+	for _, v := range pod.Spec.Volumes {
+		files = append(files, strings.TrimPrefix(v.HostPath.Path, "/etc/kubernetes/"))
+	}
+	if want := []string{"scheduler.conf", "pki/sa.key", "bgp/tor"}; !slices.Equal(files, want) {
+		t.Errorf("the pod mounts %q, want %q", files, want)
+	}
+}
+
+func TestTemplatesHaveTheStaticPod(t *testing.T) {
+	text, err := controlPlane(t, "manifest", "--address=192.0.2.10", "--image=${IMAGE_REGISTRY}/announcer:"+version.Tag())
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden.Check(t, "../../manifests/capi/static-pods/control-plane-address.yaml", strings.ReplaceAll(text, "192.0.2.10", "${CONTROL_PLANE_ENDPOINT}"))
+}
+
+func TestUnitEscapesWhatSystemdExpands(t *testing.T) {
+	text, err := controlPlane(t, "unit", "--address=192.0.2.10", "--key-file=/a b/%i$x")
+	want := `ExecStart="/usr/local/bin/announcer" "control-plane" "run" "--address=192.0.2.10" "--key-file=/a b/%%i$$x"` + "\n"
+	if !strings.Contains(text, want) {
+		t.Errorf("%v; want %s in:\n%s", err, want, text)
+	}
+}
+
+func TestWrongFlagsPrintNoManifest(t *testing.T) {
+	for flag, want := range map[string]string{
+		"--address=192.0.2.11":                     "one of each family",
+		"--address=2001:db8::10/64":                "without a prefix length",
+		"--address=::1":                            "loopback",
+		"--port=7960":                              "must differ",
+		"--api-server=127.0.0.1:6443":              "this machine's address",
+		"--detection=quick":                        "--detection: ",
+		"--interface=[":                            "--interface",
+		"--key-file=sa.key":                        "absolute path",
+		"--bgp={":                                  "--bgp: ",
+		"--bgp={localASN: 64500}":                  "--bgp: ",
+		"--bgp-advertisement={communities: [x y]}": "--bgp-advertisement: communities",
+		bgpFlag("holdtime: 3s"):                    "--bgp: peers[0]",
+		bgpFlag("nodeSelector: rack=a"):            "its own peers",
+		bgpFlag("gracefulRestart: 30s"):            "remove gracefulRestart",
+	} {
+		text, err := controlPlane(t, "manifest", "--address=192.0.2.10", flag)
+		if text != "" || err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %d bytes and the error %v, want %q", flag, len(text), err, want)
+		}
+	}
+}
