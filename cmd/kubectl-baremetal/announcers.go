@@ -66,7 +66,7 @@ func (c *cluster) announcers(ctx context.Context) (*announcers, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.way = &forward{config: config, client: client, namespace: c.installed}
+	a.way = &forward{config: config, client: client, namespace: c.installed, port: debugPort}
 	a.targets, err = byPods(ctx, client, c.installed)
 	return a, err
 }

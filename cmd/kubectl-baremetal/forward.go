@@ -20,6 +20,7 @@ type forward struct {
 	config    *rest.Config
 	client    kubernetes.Interface
 	namespace string
+	port      int
 }
 
 func (f *forward) reach(ctx context.Context, t target) (string, func(), error) {
@@ -30,7 +31,7 @@ func (f *forward) reach(ctx context.Context, t target) (string, func(), error) {
 	ctx, cancel := context.WithCancel(ctx)
 	ready := make(chan struct{})
 	var complaint strings.Builder // read after the end only
-	ports, err := portforward.NewOnAddressesForStreamingWithContext(ctx, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", debugPort)}, ready, io.Discard, &complaint)
+	ports, err := portforward.NewOnAddressesForStreamingWithContext(ctx, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", f.port)}, ready, io.Discard, &complaint)
 	if err != nil {
 		cancel()
 		return "", nil, fmt.Errorf("forward a port to %s: %w", t.pod, err)

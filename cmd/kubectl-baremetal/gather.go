@@ -333,7 +333,9 @@ func examine(ctx context.Context, c *cluster, see func(pageResult)) (diagnosis, 
 	}
 	slices.SortFunc(views, func(a, b diagnose.View) int { return cmp.Compare(a.Node, b.Node) })
 	g := gatherer{client: client, namespace: c.installed}
-	checks := diagnose.Run(g.facts(ctx, clock.seen(), views))
+	facts := g.facts(ctx, clock.seen(), views)
+	facts.ControlPlane = g.controlPlane(ctx, c)
+	checks := diagnose.Run(facts)
 	return diagnosis{diagnose.Worst(checks), checks}, interrupted(ctx)
 }
 

@@ -32,7 +32,8 @@ Address conflicts get a line each. It always covers all namespaces.
 
 It takes the rights to list Services, Nodes, Namespaces, and to get ConfigMaps,
 the Lease and the DaemonSet in the namespace of the installation. Announcers are
-not asked.
+not asked. To show the address of the control plane and its owner, it needs to
+list and port-forward to Pods in kube-system.
 
 Exit code: 0, also if Services are in trouble; 1 if the cluster cannot be read.`
 
@@ -122,6 +123,7 @@ then it is said how to find out, and nothing is guessed.
   subnets             layer 2 pools with addresses in no node's subnet
   bgp                 sessions with routers that are down, and why
   conflicts           addresses that another machine claims too
+  control-plane       where static pods keep its address: who owns it, can a Service get it
 
 It takes the rights to list Nodes, Pods, Services and Leases, to get ConfigMaps and
 the DaemonSet, to create SubjectAccessReviews, and port-forward to the announcers.

@@ -39,6 +39,8 @@ type uiPage struct {
 	Sessions []ask.Session
 	Moves    []uiMove // newest first
 
+	ControlPlane string // its address and owner; empty: it has none of ours
+
 	Observers string // the announcer that was asked, if it only observes; empty: it announces
 }
 
@@ -106,7 +108,7 @@ func readPage(ctx context.Context, c *cluster) (uiPage, error) {
 	if err != nil {
 		return uiPage{}, err
 	}
-	s, services, err := gatherer{client, c.installed}.summary(ctx)
+	s, services, err := gatherer{client, c.installed}.summary(ctx, c)
 	if err != nil {
 		return uiPage{}, err
 	}
@@ -123,6 +125,7 @@ func newPage(now time.Time, state summary, services []service, p status.Plan, er
 	out := uiPage{Time: now, Hash: state.hash}
 	out.Headline, out.Well = headline(state)
 	out.Problems = slices.DeleteFunc(state.causesFirst(), func(c diagnose.Check) bool { return c.Verdict == diagnose.OK })
+	out.ControlPlane = state.controlPlane()
 	for _, pool := range state.Pools {
 		out.Pools = append(out.Pools, uiPool{pool, percent(pool)})
 	}

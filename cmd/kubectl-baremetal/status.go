@@ -18,7 +18,7 @@ import (
 // summary is the output of status. The names in it are those of the JSON
 // output; changing one is an API change. Lists are never null.
 type summary struct {
-	Checks   []diagnose.Check `json:"checks"` // controller, announcers, configuration; conflicts if there are any
+	Checks   []diagnose.Check `json:"checks"` // controller, announcers, configuration; conflicts and control-plane if there are any
 	Pools    []inspect.Pool   `json:"pools"`
 	Services int              `json:"services"`
 	Trouble  []service        `json:"trouble"` // Services that are not served
@@ -34,7 +34,7 @@ func newStatusCommand(c *cluster) *cobra.Command {
 		Example: statusExamples,
 		Args:    cobra.NoArgs,
 	}, func(ctx context.Context, g gatherer) (ask.Printer, error) {
-		s, _, err := g.summary(ctx)
+		s, _, err := g.summary(ctx, c)
 		return s, err
 	})
 	cmd.Flags().BoolP("all-namespaces", "A", false, "no effect: status always covers all namespaces")
@@ -42,7 +42,7 @@ func newStatusCommand(c *cluster) *cobra.Command {
 }
 
 // summary returns the state of the installation, and all Services of ours.
-func (g gatherer) summary(ctx context.Context) (summary, []service, error) {
+func (g gatherer) summary(ctx context.Context, c *cluster) (summary, []service, error) {
 	if err := ping(ctx, g.client); err != nil {
 		return summary{}, nil, err
 	}
@@ -57,7 +57,7 @@ func (g gatherer) summary(ctx context.Context) (summary, []service, error) {
 	checks := diagnose.Installed(diagnose.Facts{
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Controller: g.controller(ctx), Announcers: g.announcers(ctx), Config: g.configuration(ctx),
-		Conflicts: known(conflictsOf(services), nil),
+		Conflicts: known(conflictsOf(services), nil), ControlPlane: g.controlPlane(ctx, c),
 	})
 	return summary{
 		Checks: checks, Pools: append([]inspect.Pool{}, a.Pools...), hash: a.Hash,

@@ -53,6 +53,8 @@ type Facts struct {
 
 	// Conflicts are those that the conditions of Services report, by address.
 	Conflicts Known[map[netip.Addr]string]
+
+	ControlPlane ControlPlane
 }
 
 // Node is a Node and what tells of its clock.
@@ -142,12 +144,12 @@ type Session struct {
 // Run makes all checks, in the order in which they are worth reading.
 func Run(f Facts) []Check {
 	if f.Absent {
-		return []Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}
+		return append([]Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}, controlPlane(f)...)
 	}
-	return []Check{
+	return append([]Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), conflicts(f),
-	}
+	}, controlPlane(f)...)
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.
@@ -163,16 +165,17 @@ func Worst(checks []Check) Verdict {
 }
 
 // Installed makes the checks of what is installed: the controller, the
-// announcers, and the configuration. It adds address conflicts if there are any.
+// announcers, and the configuration. It adds address conflicts and the address of the
+// control plane if there are any.
 func Installed(f Facts) []Check {
 	if f.Absent {
-		return []Check{absent(f)}
+		return append([]Check{absent(f)}, controlPlane(f)...)
 	}
 	checks := []Check{controller(f), announcers(f), configuration(f)}
 	if c := conflicts(f); c.Verdict == Fail {
 		checks = append(checks, c)
 	}
-	return checks
+	return append(checks, controlPlane(f)...)
 }
 
 // absent says that there is nothing to look at yet.

@@ -37,6 +37,8 @@ type judge struct {
 	survey  service.Survey
 	inForce *config.Config // nil: none
 	subnets []netip.Prefix // of the nodes; empty: not known
+
+	controlPlane ControlPlane
 }
 
 func newJudge(ctx context.Context, reach Cluster, file string) (judge, error) {
@@ -49,7 +51,7 @@ func newJudge(ctx context.Context, reach Cluster, file string) (judge, error) {
 		return judge{}, err
 	}
 	survey, err := service.NewSurvey(ctx, client)
-	j := judge{survey: survey, inForce: c}
+	j := judge{survey: survey, inForce: c, controlPlane: FindControlPlane(ctx, client)}
 	if source, ok := reach.(SubnetSource); ok && err == nil {
 		j.subnets = source.Subnets(ctx)
 	}
@@ -63,6 +65,7 @@ func (j judge) judge(f *checkedFile) {
 	found := j.survey.Impact(j.inForce, f.config, now)
 	f.Warnings = append(f.Warnings, clusterWarnings(j.survey, f.config, found, now)...)
 	f.Warnings = append(f.Warnings, j.subnetWarnings(f.config)...)
+	f.Warnings = append(f.Warnings, j.controlPlane.warnings(f.config)...)
 	affected := found.Addresses()
 	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent)}
 	if j.inForce != nil {
