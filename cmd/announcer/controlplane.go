@@ -63,7 +63,7 @@ func (o *controlPlaneOptions) add() {
 	fs.StringVar(&o.APIServer, "api-server", "", "`address:port` of this machine's own API server; default: as in --kubeconfig")
 	fs.StringVar(&o.KeyFile, "key-file", "/etc/kubernetes/pki/sa.key", "secret `file` that is equal on all machines; the gossip key is derived from it")
 	fs.Uint16Var(&o.GossipPort, "gossip-port", 7960, "TCP and UDP `port` between the machines")
-	fs.StringVar(&o.Detection, "detection", string(config.Rapid), "`preset` for noticing a dead machine: rapid (0.5 s), fast (1 s), lan or wan")
+	fs.StringVar(&o.Detection, "detection", string(config.Fast), "`preset` for noticing a dead machine: rapid, fast, lan or wan, as in membership.detection")
 	fs.StringVar(&o.node, "node-name", os.Getenv("NODE_NAME"), "`name` of this machine's Node; default: NODE_NAME, or the host name")
 }
 

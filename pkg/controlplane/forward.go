@@ -63,9 +63,11 @@ func (l *loop) forgetBypassed(forwarded []netip.Addr) {
 		if slices.Contains(l.forwarded, a) {
 			continue
 		}
-		if err := nat.Forget(a); err != nil {
-			l.log.Warn("connections that are being opened may time out", "err", err)
-		}
+		l.forgetting.Go(func() { // it takes long on a busy machine
+			if err := nat.Forget(a); err != nil {
+				l.log.Warn("connections that are being opened may time out", "err", err)
+			}
+		})
 	}
 	l.forwarded = forwarded
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
@@ -48,6 +49,8 @@ type loop struct {
 	status  status
 	log     *slog.Logger
 	kicks   chan struct{}
+
+	forgetting sync.WaitGroup
 
 	started   time.Time
 	self      owner.Machine

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/echo"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
@@ -44,7 +45,12 @@ func Run(ctx context.Context, name string, s Settings, log *slog.Logger) (err er
 		return err
 	}
 	defer l.table.Close()
-	if l.gossip, err = l.openGossip(); err != nil {
+	pings, err := echo.Open()
+	if err != nil {
+		return fmt.Errorf("%w; this needs NET_RAW", err)
+	}
+	defer pings.Close()
+	if l.gossip, err = l.openGossip(pings); err != nil {
 		return err
 	}
 	l.links = source.NewLinks(l.kick, log)
@@ -67,10 +73,11 @@ func (l *loop) runWith(ctx context.Context, tasks ...func(context.Context) error
 	l.runWhile(ctx, func() bool { return true })
 	l.leave(lasting)
 	stop()
+	l.forgetting.Wait()
 	return g.Wait()
 }
 
-func (l *loop) openGossip() (*gossip, error) {
+func (l *loop) openGossip(pings membership.Echo) (*gossip, error) {
 	key, err := readSecret(l.flags.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("--key-file: %w", err)
@@ -79,6 +86,11 @@ func (l *loop) openGossip() (*gossip, error) {
 	g.Members, err = membership.New(membership.Options{
 		Name: g.name, Address: l.api.Address().Addr(), Port: int(l.flags.GossipPort), Label: gossipLabel,
 		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Peers: g.peers, Kick: l.kick, Log: l.log,
+		Machines: &membership.Machines{ // nobody stands in: without its process a machine has no rules
+			Echo:    pings,
+			StandIn: func() map[string]time.Duration { return nil },
+			Unwell:  func(context.Context, string) bool { return false },
+		},
 	})
 	return g, err
 }

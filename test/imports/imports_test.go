@@ -96,7 +96,7 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/instances":        {"pkg/config", "pkg/cloudprovider/eventtext", "pkg/cloudprovider/instances/decide"},
 	"pkg/cloudprovider/instances/decide": {"pkg/config"},
 
-	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/source", "pkg/controlplane/apiserver", "pkg/controlplane/nat", "pkg/controlplane/owner", "pkg/controlplane/report"},
+	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/echo", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/source", "pkg/controlplane/apiserver", "pkg/controlplane/nat", "pkg/controlplane/owner", "pkg/controlplane/report"},
 	"pkg/controlplane/apiserver": {},
 	"pkg/controlplane/manifest":  {},
 	"pkg/controlplane/nat":       {},

@@ -53,7 +53,7 @@ type Watcher struct {
 
 // New reads the kubeconfig. It does not connect.
 func New(o Options) (*Watcher, error) {
-	w := &Watcher{o: o, unready: errors.New("not asked yet")}
+	w := &Watcher{o: o, unready: errors.New("no answer yet")}
 	server, err := w.load()
 	if err != nil {
 		return nil, err
