@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 
 	corev1 "k8s.io/api/core/v1"
@@ -95,6 +94,7 @@ type machine struct {
 	Dir     string   `json:"dir"`
 	Group   string   `json:"group"`
 	Daemons []daemon `json:"daemons"`
+	Private []string `json:"private,omitempty"`
 }
 
 func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
@@ -117,8 +117,12 @@ func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
 	if l.state.Uninitialized {
 		kubelet = append(kubelet, "--cloud-provider=external")
 	}
+	var private []string
+	if l.state.Kubeadm {
+		kubelet, private = []string{"/bin/sh", "-c", kubeletUnit, l.state.Binaries["kubelet"]}, []string{"/etc", "/usr/libexec"}
+	}
 	socket := filepath.Join(dir, socketFile)
-	description, err := json.Marshal(machine{Name: h.Name, Dir: dir, Group: l.group(h.Name), Daemons: []daemon{
+	description, err := json.Marshal(machine{Name: h.Name, Dir: dir, Group: l.group(h.Name), Private: private, Daemons: []daemon{
 		{Argv: []string{containerd, "-c", filepath.Join(dir, containerdFile)}, Socket: socket, Log: filepath.Join(l.LogDir(), h.Name+".containerd.log")},
 		{Argv: kubelet},
 	}})
@@ -195,18 +199,10 @@ func (l *Lab) assignPods(ctx context.Context, h Host) error {
 // RestartKubelet ends the kubelet of a node and waits until it is gone. Its machine
 // starts another one, and the containers run on meanwhile.
 func (l *Lab) RestartKubelet(ctx context.Context, node string) error {
-	inside, err := processesIn(l.namespace(node))
+	kubelet, err := l.find(node, l.state.Binaries["kubelet"])
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(inside, func(p processID) bool {
-		argv, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID))
-		return err == nil && strings.HasPrefix(string(argv), l.state.Binaries["kubelet"]+"\x00")
-	})
-	if i < 0 {
-		return fmt.Errorf("no kubelet runs on %s", node)
-	}
-	kubelet := Process{Host: node, Name: "kubelet", processID: inside[i]}
 	return kubelet.Stop(ctx)
 }
 

@@ -37,6 +37,11 @@ type Options struct {
 	// Otherwise the lab itself writes Nodes and Pods, which is quicker.
 	Kubelets bool
 
+	// Kubeadm makes only the network and a machine for each node, with containerd
+	// and the images of a control plane. The caller runs kubeadm by Exec, and then
+	// calls Adopt. It needs a Kubernetes that is ready-made.
+	Kubeadm bool
+
 	// NodeLifecycle has every node renew its Lease once a second, and the
 	// controller-manager declare a node NotReady that has not done so for
 	// NodeGracePeriod. Otherwise Nodes stay Ready until somebody edits them.
@@ -80,7 +85,7 @@ func Up(ctx context.Context, o Options) (*Lab, error) {
 		return nil, err
 	}
 	var image string
-	if o.Kubelets {
+	if o.Kubelets || o.Kubeadm {
 		if err := installPrograms(ctx, kubeletPrograms(), o.Out); err != nil {
 			return nil, err
 		}
@@ -93,7 +98,11 @@ func Up(ctx context.Context, o Options) (*Lab, error) {
 		return nil, err
 	}
 	l.state.PodImage = image
-	if err := l.up(ctx); err != nil {
+	steps := l.clusterSteps()
+	if o.Kubeadm {
+		steps = []step{{"machines for kubeadm", l.startBareMachines}}
+	}
+	if err := l.up(ctx, steps); err != nil {
 		return nil, errors.Join(fmt.Errorf("lab %s: %w", o.Name, err), l.Down())
 	}
 	return l, nil
@@ -212,7 +221,7 @@ func create(o Options, programs Programs) (*Lab, error) {
 	}
 	l := newLab(state{
 		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs,
-		Kubelets: o.Kubelets, NodeLifecycle: o.NodeLifecycle, Uninitialized: o.Uninitialized,
+		Kubeadm: o.Kubeadm, Kubelets: o.Kubelets || o.Kubeadm, NodeLifecycle: o.NodeLifecycle, Uninitialized: o.Uninitialized,
 	}, o.Out)
 	if err := l.checkNamespaces(); err != nil {
 		return nil, err
@@ -244,26 +253,33 @@ func Attach(name string) (*Lab, error) {
 	if err := l.readProcesses(); err != nil {
 		return nil, fmt.Errorf("attach to lab %s: %w", name, err)
 	}
-	if !s.Up {
+	if !s.Up || s.Kubeadm { // kubeadm may not have run yet
 		return l, nil
 	}
 	return l, l.connect()
 }
 
-// up brings a new lab up, step by step.
-func (l *Lab) up(ctx context.Context) error {
-	begin := time.Now()
-	for _, step := range []struct {
-		name string
-		do   func(context.Context) error
-	}{
-		{fmt.Sprintf("network: a switch, %d nodes, client, router", l.state.Nodes), l.buildNetwork},
+// A step is one part of bringing a lab up.
+type step struct {
+	name string
+	do   func(context.Context) error
+}
+
+func (l *Lab) clusterSteps() []step {
+	return []step{
 		{"certificates and accounts", l.issueAccounts},
 		{"etcd and kube-apiserver", l.startAPI},
 		{"kube-controller-manager", l.startControllers},
 		{"nodes", l.createNodes},
 		{"kube-proxy on every node", l.startProxies},
-	} {
+	}
+}
+
+// up brings a new lab up: the network, and then step by step.
+func (l *Lab) up(ctx context.Context, steps []step) error {
+	begin := time.Now()
+	network := step{fmt.Sprintf("network: a switch, %d nodes, client, router", l.state.Nodes), l.buildNetwork}
+	for _, step := range append([]step{network}, steps...) {
 		t := time.Now()
 		if err := step.do(ctx); err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)

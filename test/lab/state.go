@@ -29,6 +29,7 @@ type state struct {
 	Up       bool      `json:"up"`    // Up has come to its end
 	Programs
 
+	Kubeadm  bool   `json:"kubeadm,omitempty"`
 	Kubelets bool   `json:"kubelets,omitempty"`
 	PodImage string `json:"podImage,omitempty"` // the archive with the image of pods
 

@@ -22,6 +22,7 @@ type machine struct {
 	Dir     string    `json:"dir"`   // the machine's disk: its /var is there
 	Group   string    `json:"group"` // its control group, in the root of every hierarchy
 	Daemons []*daemon `json:"daemons"`
+	Private []string  `json:"private"` // directories whose changes stay on the machine's disk
 }
 
 // A daemon starts when the one before it answers. One that exits with code 0 is
@@ -162,6 +163,7 @@ func (m machine) mount() error {
 		func() error { return mount("proc", "/proc", "proc", 0, "") },
 		enterInit,
 		func() error { return mount("tmpfs", "/run", "tmpfs", 0, "mode=755") },
+		m.mountPrivate,
 		m.mountVar,
 		m.mountFiles,
 		func() error { return mount("", "/", "", syscall.MS_REC|syscall.MS_SHARED, "") }, // as systemd has it; pods may ask for propagation
@@ -182,6 +184,19 @@ func enterInit() error {
 		return err
 	}
 	return groups.enter("init")
+}
+
+func (m machine) mountPrivate() error {
+	for _, dir := range m.Private {
+		upper, work := filepath.Join(m.Dir, "upper", dir), filepath.Join(m.Dir, "work", dir)
+		if err := errors.Join(os.MkdirAll(upper, 0o755), os.MkdirAll(work, 0o755)); err != nil {
+			return err
+		}
+		if err := mount("overlay", dir, "overlay", 0, "lowerdir="+dir+",upperdir="+upper+",workdir="+work); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // mountVar puts the machine's own /var in the place of the real one: kubelet,

@@ -1,0 +1,237 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"k8s.io/client-go/rest"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+// soak returns the first value on a shared machine, and the second in a soak.
+func soak[T any](usual, soaking T) T {
+	if os.Getenv("CCM_SOAK") != "" {
+		return soaking
+	}
+	return usual
+}
+
+func TestKubeadmThroughTheAddress(t *testing.T) {
+	c := newCluster(t)
+	if !t.Run("init", c.init) || !t.Run("join", c.join) {
+		return
+	}
+	t.Run("static pod replaced", c.replacePod)
+	t.Run("API server killed", c.killAPIServer)
+	t.Run("plug pulled", c.pullPlug)
+	t.Run("power cut", c.cutPower)
+	t.Run("beside the DaemonSet", c.install)
+	t.Run("owner removed", c.remove)
+}
+
+func (c *cluster) init(t *testing.T) {
+	c.kubeadm(t, "n1", "init --upload-certs", fmt.Sprintf(initConfiguration, c.Kubernetes(), c.KubeletConfiguration("n1")))
+	expect.Must(t, c.Adopt(t.Context(), "n1"))
+	expect.Eventually(t, "an answer by IPv6", c.readyz(t, "["+address6+"]:6443"))
+}
+
+func (c *cluster) join(t *testing.T) {
+	c.kubeadm(t, "n2", "join", joinConfiguration)
+	c.kubeadm(t, "n3", "join", joinConfiguration)
+	t.Log("the owner is", c.owner(t, machines...))
+}
+
+func (c *cluster) replacePod(t *testing.T) {
+	owner := c.owner(t, machines...)
+	requests := c.load(t)
+	c.writeManifest(t, owner, "--interface eth0")
+	expect.Eventually(t, "the new pod", func(ctx context.Context) error {
+		_, err := c.Exec(ctx, owner, "grep -qs 'interface=eth[0]' /proc/[0-9]*/cmdline")
+		return err
+	})
+	next := c.owner(t, machines...)
+	attempts := requests.Stop()
+	t.Logf("from %s to %s: %s", owner, next, attempts)
+	lost := slices.DeleteFunc(attempts.Failed(), func(a observe.Attempt) bool {
+		// On a busy machine a request can outlast the owner's pause. kubectl repeats it.
+		return soak(a.Took > 500*time.Millisecond && errors.Is(a.Err, syscall.ECONNRESET), false)
+	})
+	if len(lost) > 0 || next == owner {
+		t.Error("want another owner and no lost request")
+	}
+}
+
+func (c *cluster) killAPIServer(t *testing.T) {
+	for range soak(1, 4) {
+		owner := c.owner(t, machines...)
+		c.outage(t, soak(4*time.Second, time.Second), func() error { return c.KillProgram(owner, "kube-apiserver") })
+		if c.owner(t, machines...) == owner {
+			t.Errorf("the address is still on %s", owner)
+		}
+	}
+}
+
+// No API server is ready while etcd elects a leader, so that case has its own bound.
+func (c *cluster) pullPlug(t *testing.T) {
+	pull := func(t *testing.T, limit time.Duration, leader func(owner string) string) {
+		owner := c.owner(t, machines...)
+		c.leadEtcd(t, leader(owner))
+		defer func() { expect.Must(t, c.Heal(t.Context(), owner)) }()
+		c.outage(t, limit, func() error { return c.Cut(t.Context(), owner) })
+		c.owner(t, without(owner)...)
+	}
+	t.Run("of a follower in etcd", func(t *testing.T) {
+		for range soak(1, 20) {
+			pull(t, soak(4*time.Second, time.Second), func(owner string) string { return without(owner)[0] })
+		}
+	})
+	t.Run("of the leader of etcd", func(t *testing.T) {
+		for range soak(1, 4) {
+			pull(t, 15*time.Second, func(owner string) string { return owner })
+		}
+	})
+}
+
+func (c *cluster) cutPower(t *testing.T) {
+	for _, node := range machines {
+		expect.Must(t, c.KillNode(t.Context(), node))
+	}
+	var direct []*observe.Series
+	for _, h := range c.Nodes() {
+		expect.Must(t, c.ReviveNode(t.Context(), h.Name))
+		direct = append(direct, repeat(t, 200*time.Millisecond, c.readyz(t, h.IPv4.String()+":6443")))
+	}
+	shared := repeat(t, 100*time.Millisecond, c.readyz(t, endpoint))
+	c.owner(t, machines...)
+	time.Sleep(time.Second)
+	first := successes(t, slices.Concat(direct[0].Stop(), direct[1].Stop(), direct[2].Stop()))[0]
+	delay := successes(t, shared.Stop())[0].Sub(first)
+	t.Logf("the address answered %v after the first API server", delay.Round(time.Millisecond))
+	if limit := soak(10*time.Second, 2*time.Second); delay > limit {
+		t.Errorf("want %v at most", limit)
+	}
+}
+
+// exposed has the address of the control plane first in its pool.
+const exposed = `apiVersion: ccm-baremetal.io/v1alpha1
+kind: CloudConfig
+pools: [{addresses: [198.51.100.100-198.51.100.110]}]
+excludeLabel: ignore
+membership: {settle: 0s}
+`
+
+func (c *cluster) install(t *testing.T) {
+	c.says(t, address4+", the address of the control plane", "check-config", "--cluster", writeFile(t, exposed))
+	d, err := product.Deploy(t.Context(), c.Lab, product.Options{Programs: c.programs, Config: exposed})
+	expect.Must(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), recovery)
+	defer cancel()
+	expect.Must(t, d.RolledOut(ctx))
+	c.says(t, "add "+address4+" to nodes.excludeAddresses", "doctor")
+
+	expect.Must(t, product.Configure(ctx, c.Lab, product.Namespace, exposed+"nodes: {excludeAddresses: ["+address4+"]}\n"))
+	line := address4 + ", " + address6 + ": owned by n"
+	c.says(t, "control-plane  ok       "+line, "status")
+	c.says(t, "<p>"+line, "ui", "--once")
+	_, err = c.Kubectl(ctx, "create", "service", "loadbalancer", "web", "--tcp=80")
+	expect.Must(t, err)
+	c.says(t, "198.51.100.101", "services")
+}
+
+func (c *cluster) remove(t *testing.T) {
+	owner := c.owner(t, machines...)
+	c.exec(t, owner, "kubeadm reset --force --cri-socket unix://"+c.RuntimeSocket(owner))
+	c.owner(t, without(owner)...)
+	expect.Eventually(t, "an answer", c.readyz(t, endpoint))
+	if tables := c.exec(t, owner, "nft list tables"); strings.Contains(tables, "control-plane") {
+		t.Errorf("kubeadm reset has left:\n%s", tables)
+	}
+}
+
+func without(node string) []string {
+	return slices.DeleteFunc(slices.Clone(machines), func(n string) bool { return n == node })
+}
+
+// readyz returns the request of kubectl get --raw /readyz, each over a new
+// connection. Unlike kubectl, it does not try again after a reset.
+func (c *cluster) readyz(t *testing.T, server string) func(context.Context) error {
+	config := c.RESTConfig()
+	tls, err := rest.TLSConfigFor(config)
+	expect.Must(t, err)
+	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: config.Dial, TLSClientConfig: tls, DisableKeepAlives: true}}
+	return func(ctx context.Context) error {
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+server+"/readyz", nil)
+		if err != nil {
+			return err
+		}
+		response, err := client.Do(request)
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		if body, err := io.ReadAll(response.Body); string(body) != "ok" {
+			return fmt.Errorf("%s: %s: %v", response.Status, body, err)
+		}
+		return nil
+	}
+}
+
+func repeat(t *testing.T, interval time.Duration, try func(context.Context) error) *observe.Series {
+	s := observe.Repeat(interval, expect.Patience, try)
+	t.Cleanup(func() { s.Stop() })
+	return s
+}
+
+// load returns a stream of requests through the address, once they are under way.
+func (c *cluster) load(t *testing.T) *observe.Series {
+	expect.Eventually(t, "an answer", c.readyz(t, endpoint))
+	defer time.Sleep(2 * time.Second)
+	return repeat(t, time.Second/soak[time.Duration](10, 50), c.readyz(t, endpoint))
+}
+
+// outage judges the longest time between two successes around a fault.
+func (c *cluster) outage(t *testing.T, limit time.Duration, fault func() error) {
+	t.Helper()
+	requests := c.load(t)
+	expect.Must(t, fault())
+	time.Sleep(time.Second)
+	expect.Eventually(t, "an answer", c.readyz(t, endpoint))
+	time.Sleep(time.Second)
+	end := time.Now()
+	times := append(successes(t, requests.Stop()), end)
+	var longest time.Duration
+	for i := 1; i < len(times) && times[i-1].Before(end); i++ {
+		longest = max(longest, times[i].Sub(times[i-1]))
+	}
+	t.Logf("no success for %v", longest.Round(time.Millisecond))
+	if longest > limit {
+		t.Errorf("want %v at most", limit)
+	}
+}
+
+// successes returns when attempts succeeded, in order. There is at least one.
+func successes(t *testing.T, attempts observe.Attempts) (times []time.Time) {
+	t.Helper()
+	for _, a := range attempts {
+		if a.Err == nil {
+			times = append(times, a.Begin.Add(a.Took))
+		}
+	}
+	if len(times) == 0 {
+		t.Fatal(attempts)
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return times
+}
