@@ -33,7 +33,8 @@ func (l *Lab) controlPlaneArchive(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	files := fstest.MapFS{}
+	// Without these names nft lists numbers, and kube-proxy deletes its own entries as foreign.
+	files := fstest.MapFS{"etc/protocols": {Data: []byte("tcp 6\nudp 17\nsctp 132\n"), Mode: 0o644}}
 	for path, source := range sources {
 		data, err := os.ReadFile(source)
 		if err != nil {

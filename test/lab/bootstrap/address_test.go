@@ -83,7 +83,7 @@ func (c *cluster) killAPIServer(t *testing.T) {
 	}
 }
 
-// No API server is ready while etcd elects a leader, so that case has its own bound.
+// API servers may be unready while etcd elects a leader, so that case has its own bound.
 func (c *cluster) pullPlug(t *testing.T) {
 	pull := func(t *testing.T, limit time.Duration, leader func(owner string) string) {
 		owner := c.owner(t, machines...)
@@ -208,7 +208,7 @@ func (c *cluster) outage(t *testing.T, limit time.Duration, fault func() error) 
 	expect.Must(t, fault())
 	time.Sleep(time.Second)
 	expect.Eventually(t, "an answer", c.readyz(t, endpoint))
-	time.Sleep(time.Second)
+	time.Sleep(3 * time.Second) // /readyz caches the state of etcd, and may fail later
 	end := time.Now()
 	times := append(successes(t, requests.Stop()), end)
 	var longest time.Duration
