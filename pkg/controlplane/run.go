@@ -49,7 +49,7 @@ func Run(ctx context.Context, name string, s Settings, log *slog.Logger) (err er
 	if err != nil {
 		return fmt.Errorf("%w; this needs NET_RAW", err)
 	}
-	defer pings.Close()
+	defer func() { _ = pings.Close() }()
 	if l.gossip, err = l.openGossip(pings); err != nil {
 		return err
 	}

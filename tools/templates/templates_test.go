@@ -42,7 +42,7 @@ var values = map[string]string{
 	"CONTROL_PLANE_MACHINE_COUNT": "3", "WORKER_MACHINE_COUNT": "2",
 	"POD_CIDR": "10.244.0.0/16", "SERVICE_CIDR": "10.96.0.0/16",
 	"CONTROL_PLANE_ENDPOINT": "192.0.2.5",
-	"IMAGE_URL": "http://192.0.2.2/node.raw", "IMAGE_CHECKSUM": "http://192.0.2.2/node.raw.sha256sum",
+	"IMAGE_URL":              "http://192.0.2.2/node.raw", "IMAGE_CHECKSUM": "http://192.0.2.2/node.raw.sha256sum",
 	"NODE_INTERFACE": "eth0", "NODE_IP_START": "192.0.2.11", "NODE_IP_END": "192.0.2.40", "NODE_NETWORK_PREFIX": "24", "NODE_GATEWAY": "192.0.2.1",
 	"NODE_IP": "192.0.2.11", "NODE_NAME": "n1", "INFRASTRUCTURE_GROUP": "infrastructure.cluster.x-k8s.io", "MACHINE_TEMPLATE_KIND": "SomeMachineTemplate",
 	"CHART_REPOSITORY": "https://charts.invalid", "IMAGE_REGISTRY": "registry.test/infra", "SERVICE_ADDRESSES": "192.0.2.100-192.0.2.150",
