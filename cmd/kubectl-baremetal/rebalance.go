@@ -66,7 +66,7 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster, w io.Writer
 	if err != nil {
 		return err
 	}
-	steps, err := rebalanceSteps(ctx, a)
+	steps, err := rebalanceSteps(ctx, a, w)
 	if err != nil {
 		return err
 	}
@@ -86,17 +86,22 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster, w io.Writer
 	return nil
 }
 
-// rebalanceSteps plans with what an announcer knows.
-func rebalanceSteps(ctx context.Context, a *announcers) ([]plan.Step, error) {
+// rebalanceSteps plans with what an announcer knows, and names nodes that settle.
+func rebalanceSteps(ctx context.Context, a *announcers, w io.Writer) ([]plan.Step, error) {
 	p, err := a.plan(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case p.ObserveOnly:
+	if p.ObserveOnly {
 		return nil, fmt.Errorf("the announcer on %s only observes: there is nothing to move", p.World.Node)
-	case p.World.Self.NoAPI:
-		return nil, fmt.Errorf("the announcer on %s has no API server and may be out of date; see kubectl baremetal doctor", p.World.Node)
+	}
+	for _, m := range p.World.Members {
+		switch {
+		case m.NoAPI:
+			return nil, fmt.Errorf("the announcer on %s has no API server and would miss the moves; see kubectl baremetal doctor", m.Name)
+		case m.Settling:
+			fmt.Fprintf(w, "node %s still settles and gets no addresses: rebalance again later\n", printable.Line(m.Name))
+		}
 	}
 	s, err := p.Snapshot()
 	if err != nil {

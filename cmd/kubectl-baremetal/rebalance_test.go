@@ -64,3 +64,17 @@ func TestRebalance(t *testing.T) {
 		})
 	}
 }
+
+func TestRebalanceNamesMembersInTheWay(t *testing.T) {
+	for want, standing := range map[string]plan.Standing{"n2 has no API server": {NoAPI: true}, "n2 still settles": {Settling: true}} {
+		a, p := newAPI(t), planWithHomes(t, 0)
+		p.World.Members[1].Standing = standing
+		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }), "rebalance")
+		if err != nil {
+			out = err.Error()
+		}
+		if !strings.Contains(out, want) || (err != nil) != standing.NoAPI {
+			t.Errorf("want %q: %s", want, out)
+		}
+	}
+}
