@@ -2,11 +2,14 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
@@ -54,11 +58,13 @@ type threeAddresses struct {
 }
 
 // A Service's three addresses live on three nodes, and the loss of one node does
-// not touch the other two. Slow, because a move is reported after ten seconds.
+// not touch the other two. Slow, because a move is reported after ten seconds, and
+// the node settles for thirty. In that time it learns that it is no home any more.
 func TestThreeAddressesFailSeparately(t *testing.T) {
 	atRest(t)
 	p := newPlugin(t)
-	temporarily(t, withHomes(document))
+	t.Cleanup(func() { restarted(t, document) })
+	restarted(t, withHomes(withMembership(settling)))
 	web := newThreeAddresses(t)
 	before := web.owners(t)
 	moving := web.addresses[slices.IndexFunc(web.addresses, func(a netip.Addr) bool { return before[a] != "n1" })]
@@ -84,11 +90,13 @@ func TestThreeAddressesFailSeparately(t *testing.T) {
 		return nil
 	})
 	fourth := watch(t, address(t, create(t, lab.LoadBalancer("spread", "fourth", "web"))))
+	returned := time.Now()
 	repair()
 	whole(t)
+	eventually(t, victim+" to have settled", p.active)
 	p.says([]string{"rebalance", "--dry-run"}, "1/1", "to "+victim)
-	if now := web.owners(t); !maps.Equal(now, after) {
-		t.Errorf("after the return of %s the owners are %v, want %v", victim, now, after)
+	if now := web.owners(t); !maps.Equal(now, after) || len(web.seen[moving].MACs(returned.Add(healBound), time.Time{})) != 1 {
+		t.Errorf("after the return of %s the owners are %v, want %v\n%s", victim, now, after, web.seen[moving])
 	}
 	web.rebalance(t, p, fourth)
 }
@@ -136,10 +144,14 @@ func (web threeAddresses) owners(t *testing.T) map[netip.Addr]string {
 func (web threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving netip.Addr) {
 	t.Helper()
 	var turn atomic.Int64
+	echoes := map[netip.Addr]func() error{}
+	for _, a := range web.addresses {
+		echoes[a] = dialEcho(t, a)
+	}
 	began := time.Now()
-	client := observe.Repeat(askEvery, 5*time.Second, func(ctx context.Context) error {
+	client := observe.Repeat(askEvery, 5*time.Second, func(context.Context) error {
 		a := web.addresses[turn.Add(1)%3]
-		if _, err := cluster.Get(ctx, lab.Client, "http://"+a.String()+"/"); a != moving {
+		if err := echoes[a](); a != moving {
 			return err
 		}
 		return nil
@@ -159,6 +171,32 @@ func (web threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving ne
 		if a != moving && (len(unanswered(o, began)) > 0 || len(o.Runs()) != 1) {
 			t.Errorf("%s was disturbed:\n%s", a, o)
 		}
+	}
+}
+
+// dialEcho connects the client to a pod. The function makes one round trip, and
+// keeps failing once it has failed.
+func dialEcho(t *testing.T, a netip.Addr) func() error {
+	t.Helper()
+	client, err := cluster.Host(lab.Client)
+	must(t, err)
+	var conn net.Conn
+	eventually(t, "a connection through "+a.String(), func(ctx context.Context) error {
+		conn, err = netns.Dialer(client.Namespace)(ctx, "tcp", netip.AddrPortFrom(a, lab.PodTCPPort).String())
+		return err
+	})
+	t.Cleanup(func() { must(t, conn.Close()) })
+	var mu sync.Mutex
+	return func() error {
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			deadline := conn.SetDeadline(time.Now().Add(2 * time.Second))
+			_, write := conn.Write([]byte{'\n'})
+			_, read := conn.Read(make([]byte, 1))
+			err = errors.Join(deadline, write, read)
+		}
+		return err
 	}
 }
 
