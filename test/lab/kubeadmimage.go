@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +17,8 @@ import (
 	"testing/fstest"
 )
 
+var errNoKubeadm = errors.New("this Kubernetes has no kubeadm: put it beside the other programs, or install micromamba")
+
 // etcdTarget is an etcd that knows kubeadm's flags. The packaged ones are too old.
 func etcdTarget() target {
 	return target{name: "etcd", pkg: "go.etcd.io/etcd/server/v3", inputs: []string{"go.mod"}, flags: []string{"-ldflags=-s -w"}}
@@ -25,9 +28,12 @@ func etcdTarget() target {
 // control plane, under every name that kubeadm asks for.
 func (l *Lab) controlPlaneArchive(ctx context.Context) (string, error) {
 	kubeadm := filepath.Join(l.state.Binaries.dir(), "kubeadm")
+	if _, err := os.Stat(kubeadm); err != nil {
+		return "", errNoKubeadm
+	}
 	names, err := exec.CommandContext(ctx, kubeadm, "config", "images", "list", "--kubernetes-version", l.Kubernetes()).Output()
 	if err != nil {
-		return "", fmt.Errorf("ask kubeadm, which comes with a ready-made Kubernetes: %w", err)
+		return "", fmt.Errorf("ask kubeadm for its images: %w", err)
 	}
 	sources, err := l.controlPlaneFiles(ctx)
 	if err != nil {

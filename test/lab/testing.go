@@ -59,6 +59,9 @@ func New(t testing.TB, o Options) *Lab {
 		o.Out = t.Output()
 	}
 	l, err := Up(t.Context(), o)
+	if errors.Is(err, errNoKubeadm) {
+		t.Skip(err)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
