@@ -7,11 +7,11 @@ import (
 )
 
 // Announcements returns what the speakers of s.Node are to do, sorted by
-// address: the addresses it owns or stands in for, and as Yield those that another
-// node owns while this one could serve them, so that a speaker which answers for one
-// goes on until the owner has announced it. For all others a speaker is to
-// fall silent at once: they have no entry. First and Known are for the caller,
-// who knows what was before.
+// address. That is to answer for the addresses it owns or stands in for, and to
+// Yield those that another node owns while this one could serve them: a speaker
+// which answers for one goes on until the owner has announced it. For all others
+// a speaker is to fall silent at once: they have no entry. First and Known are for
+// the caller to fill in, who knows what was before.
 func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
 	peers, ask := peerMACs(s), s.unsure() || s.Isolated

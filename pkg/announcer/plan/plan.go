@@ -19,7 +19,7 @@ type Snapshot struct {
 	Config   config.Config
 	Services []Service
 	Nodes    []Node
-	Members  []Member // the live announcers by gossip, this one included
+	Members  []Member // the live announcers, this one included, and those that are Away
 
 	// Departed are members of before whose Node still exists. They decide
 	// nothing; whoever hears one of their MACs knows whose it is.

@@ -1,10 +1,10 @@
 package plan
 
-// Minority tells whether this node sees half of the announcers or fewer. Those
-// that it sees are the members, away or not; those that it misses have departed
-// without having said so, while their Node is Ready: it may be the gossip alone
-// that does not reach them. An announcer that has never met another misses one on every Ready Node that
-// could have one. Half is too few, because the other half thinks the same.
+// Minority tells whether this node sees half of the announcers or fewer. It sees
+// the members, away or not. It misses those that have departed without having
+// said so, while their Node is Ready. An announcer that has never met another
+// misses one on every Ready Node that could have one. Half is too few, because the
+// other half thinks the same.
 func (s Snapshot) Minority() bool {
 	seen := len(s.Members)
 	missing := s.missing()
