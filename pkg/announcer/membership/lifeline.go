@@ -62,8 +62,9 @@ func awaitExit(ctx context.Context, address string) bool {
 	if err != nil {
 		return false
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	hangUp := func() { _ = conn.Close() }
+	defer hangUp()
+	defer context.AfterFunc(ctx, hangUp)()
 	b := []byte{lifelineMark}
 	if _, err := conn.Write(b); err != nil {
 		return false
@@ -78,7 +79,8 @@ func awaitExit(ctx context.Context, address string) bool {
 // sortStream keeps a connection that is a lifeline, and gives any other to
 // memberlist.
 func (g *authTransport) sortStream(conn net.Conn) {
-	defer context.AfterFunc(g.open, func() { conn.Close() })()
+	hangUp := func() { _ = conn.Close() }
+	defer context.AfterFunc(g.open, hangUp)()
 	peeked := peekedConn{conn, bufio.NewReaderSize(conn, 16)}
 	_ = conn.SetReadDeadline(time.Now().Add(openWithin)) // if this fails, so does reading
 	first, err := peeked.reader.Peek(1)
@@ -90,7 +92,7 @@ func (g *authTransport) sortStream(conn net.Conn) {
 		case <-g.open.Done():
 		}
 	}
-	defer conn.Close()
+	defer hangUp()
 	defer g.lifelines.Add(-1)
 	if g.lifelines.Add(1) <= maxLifelines && err == nil {
 		_, _ = io.CopyN(conn, peeked.reader, 2) // echoes the mark; a second byte never comes
