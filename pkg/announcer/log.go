@@ -66,12 +66,7 @@ func (a *Announcer) logChange(p Pass, c plan.Change) {
 
 // logStandIns logs when this node begins and ends to stand in for another.
 func (a *Announcer) logStandIns(p Pass) {
-	now := map[string]int{}
-	for i := range p.Verdicts {
-		if v := &p.Verdicts[i]; v.StandIn == p.Snapshot.Node {
-			now[v.Owner]++
-		}
-	}
+	now := plan.StandsInFor(p.Verdicts, p.Snapshot.Node)
 	for owner, n := range now {
 		if a.standingIn[owner] == 0 {
 			a.o.Log.Info("standing in: the announcer is away, the machine lives", "for", owner, "addresses", n)

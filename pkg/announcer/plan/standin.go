@@ -78,6 +78,17 @@ func counterpart(theirs Link, own []Link, only bool) (Link, bool) {
 	return Link{}, false
 }
 
+// StandsInFor returns for how many addresses a node stands in, by owner.
+func StandsInFor(verdicts []Verdict, node string) map[string]int {
+	counts := map[string]int{}
+	for i := range verdicts {
+		if v := &verdicts[i]; v.StandIn == node {
+			counts[v.Owner]++
+		}
+	}
+	return counts
+}
+
 // EchoAddress returns where this node wants its echo requests: its own address on
 // the link that could carry the most addresses. It is invalid if there is none.
 func EchoAddress(verdicts []Verdict) netip.Addr {

@@ -162,12 +162,7 @@ func (s state) collectAnswering(ch chan<- prometheus.Metric) {
 }
 
 func (s state) collectStandIns(ch chan<- prometheus.Metric, p *Pass) {
-	counts := map[string]int{}
-	for i := range p.Verdicts {
-		if v := &p.Verdicts[i]; v.StandIn == s.o.Node {
-			counts[v.Owner]++
-		}
-	}
+	counts := plan.StandsInFor(p.Verdicts, s.o.Node)
 	var samples []sample
 	for _, owner := range slices.Sorted(maps.Keys(counts)) {
 		samples = append(samples, value(counts[owner], owner))
