@@ -203,5 +203,5 @@ func (b builder) layer(files []file) (v1.Layer, error) {
 		return static.NewLayer(buffer.Bytes(), types.OCIUncompressedLayer), nil
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(buffer.Bytes())), nil }
-	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
+	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 }
