@@ -1,5 +1,5 @@
 // Package scale measures the announcer in a cluster that is bigger than any
-// lab: the real program, and a stand-in for the API server.
+// lab: the real program, and a stub of the API server.
 package scale
 
 import (
@@ -24,6 +24,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/apistub"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
@@ -79,7 +80,7 @@ func build(m *testing.M) (code int, err error) {
 func TestAnnouncerOfABigCluster(t *testing.T) {
 	api, namespace := bigCluster(), network(t)
 	heard := listen(t, namespace)
-	a := start(t, namespace, api)
+	a := start(t, namespace, api, 0)
 	t.Run("IsSmall", func(t *testing.T) { a.fits(t, share, memoryBound) })
 	t.Run("IsIdle", func(t *testing.T) { a.idles(t, api) })
 	t.Run("B164AnnouncesAllSoonButPaced", func(t *testing.T) {
@@ -100,12 +101,17 @@ func listen(t *testing.T, namespace string) *observe.Watcher {
 	for i := range services {
 		c.Addresses = append(c.Addresses, netip.MustParseAddr(addressOf(i)))
 	}
-	var w *observe.Watcher
+	w := watch(t, namespace, c)
+	t.Cleanup(func() { must(t, w.Close()) })
+	return w
+}
+
+func watch(t *testing.T, namespace string, c observe.Config) (w *observe.Watcher) {
+	t.Helper()
 	must(t, netns.Do(namespace, func() (err error) {
 		w, err = observe.Watch(c)
 		return err
 	}))
-	t.Cleanup(func() { must(t, w.Close()) })
 	return w
 }
 
@@ -151,13 +157,13 @@ func judgePace(t *testing.T, heard *observe.Watcher, began time.Time) {
 func TestListsOfOlderServersFitToo(t *testing.T) {
 	api := bigCluster()
 	api.NoStreaming = true
-	start(t, network(t), api).fits(t, share, plainBound)
+	start(t, network(t), api, 0).fits(t, share, plainBound)
 }
 
 // fits waits until so many addresses are announced, and looks at the memory.
 func (a announcer) fits(t *testing.T, addresses, bound int) {
 	t.Helper()
-	a.announces(t, addresses)
+	a.reports(t, fmt.Sprint(`announcer_addresses{reason="Owner"} `, addresses))
 	time.Sleep(8 * time.Second) // the first rounds of announcements
 	m := a.memory(t)
 	t.Logf("announcing %d addresses: %s", addresses, m)
@@ -173,7 +179,7 @@ type announcer struct {
 	http      *http.Client
 }
 
-func start(t *testing.T, namespace string, api *apistub.Server) announcer {
+func start(t *testing.T, namespace string, api *apistub.Server, node int) announcer {
 	t.Helper()
 	listener, err := netns.Listen(namespace, "tcp", "127.0.0.1:0")
 	must(t, err)
@@ -190,7 +196,7 @@ func start(t *testing.T, namespace string, api *apistub.Server) announcer {
 
 	log, err := os.Create(filepath.Join(dir, "log"))
 	must(t, err)
-	cmd := exec.Command("ip", "netns", "exec", namespace, filepath.Join(programs, product.Announcer), "--kubeconfig", kubeconfig, "--node-name", nodeName(0))
+	cmd := exec.Command("ip", "netns", "exec", namespace, filepath.Join(programs, product.Announcer), "--kubeconfig", kubeconfig, "--node-name", nodeName(node))
 	cmd.Stdout, cmd.Stderr = log, log
 	must(t, cmd.Start())
 	t.Cleanup(func() {
@@ -206,51 +212,59 @@ func start(t *testing.T, namespace string, api *apistub.Server) announcer {
 // network makes a network namespace with one link that leads nowhere.
 func network(t *testing.T) string {
 	t.Helper()
-	lab.Require(t)
-	name := fmt.Sprintf("scale-test-%d", os.Getpid())
-	for i, command := range []string{
-		"netns add " + name,
-		"-n " + name + " link set lo up",
-		"-n " + name + " link add eth0 type veth peer name wire",
-		"-n " + name + " link set eth0 up",
-		"-n " + name + " link set wire up",
-		"-n " + name + " address add 192.0.2.1/24 dev eth0",
-		"-n " + name + " route add default via 192.0.2.254",
-	} {
-		must(t, run("ip", strings.Fields(command)...))
-		if i == 0 {
-			t.Cleanup(func() { must(t, run("ip", "netns", "delete", name)) })
-		}
-	}
+	name := namespace(t, nodeName(0))
+	ip(t, name, "link add eth0 type veth peer name wire", "link set wire up")
+	ip(t, name, configured(0)...)
 	return name
 }
 
-func run(name string, args ...string) error {
-	out, err := exec.Command(name, args...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%s %v: %w: %s", name, args, err, out)
+// configured returns the commands of ip that set up the links of a node.
+func configured(node int) []string {
+	return []string{
+		"link set lo up", "link set eth0 up",
+		fmt.Sprintf("address add 192.0.2.%d/24 dev eth0", 1+node), "route add default via 192.0.2.254",
 	}
-	return nil
 }
 
-// announces waits until the announcer says that it owns so many addresses.
-func (a announcer) announces(t *testing.T, want int) {
+// namespace makes a network namespace for the time of the test.
+func namespace(t *testing.T, host string) string {
 	t.Helper()
-	line := fmt.Sprintf("announcer_addresses{reason=\"Owner\"} %d\n", want)
-	var page string
-	for limit := time.Now().Add(2 * time.Minute); time.Now().Before(limit); time.Sleep(time.Second) {
+	lab.Require(t)
+	name := fmt.Sprintf("scale-test-%d-%s", os.Getpid(), host)
+	run(t, exec.Command("ip", "netns", "add", name))
+	t.Cleanup(func() { run(t, exec.Command("ip", "netns", "delete", name)) })
+	return name
+}
+
+func ip(t *testing.T, namespace string, commands ...string) {
+	t.Helper()
+	cmd := exec.Command("ip", "-n", namespace, "-batch", "-")
+	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
+	run(t, cmd)
+}
+
+func run(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", cmd, err, out)
+	}
+}
+
+// reports waits until the announcer's metrics have a line.
+func (a announcer) reports(t *testing.T, line string) {
+	t.Helper()
+	expect.Eventually(t, "the metric "+line, func(context.Context) error {
 		response, err := a.http.Get("http://127.0.0.1:7957/metrics")
 		if err != nil {
-			continue // not yet
+			return err
 		}
-		b, err := io.ReadAll(response.Body)
-		must(t, err)
-		must(t, response.Body.Close())
-		if page = string(b); strings.Contains(page, line) {
-			return
+		defer response.Body.Close()
+		page, err := io.ReadAll(response.Body)
+		if err == nil && !strings.Contains(string(page), line+"\n") {
+			return fmt.Errorf("%s has:\n%s", a.namespace, page)
 		}
-	}
-	t.Fatalf("its metrics do not say %q:\n%s", line, page)
+		return err
+	})
 }
 
 // idles measures how busy the announcer is while the Nodes of the cluster do

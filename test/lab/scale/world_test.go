@@ -42,13 +42,15 @@ pools:
 `
 )
 
-// bigCluster fills a stand-in for the API server.
-func bigCluster() *apistub.Server {
+func bigCluster() *apistub.Server { return cluster(fewHere, services, nodes) }
+
+// cluster fills a stub of the API server.
+func cluster(configuration string, services, nodes int) *apistub.Server {
 	s := apistub.New()
 	s.Add("namespaces", &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "kube-system", UID: "big-cluster"}})
 	s.Add("configmaps", &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Namespace: product.Namespace, Name: product.Accepted},
-		Data:       map[string]string{product.ConfigKey: fewHere},
+		Data:       map[string]string{product.ConfigKey: configuration},
 	})
 	s.Add("secrets", &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: product.Namespace, Name: product.Secret},
@@ -128,7 +130,6 @@ func slice(i int) *discoveryv1.EndpointSlice {
 	return o
 }
 
-// nodeName: the first is the one that the announcer runs on.
 func nodeName(i int) string { return fmt.Sprintf("node-%03d", i) }
 
 func node(i int) *corev1.Node {

@@ -1,0 +1,110 @@
+package scale
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+)
+
+// members is the most for which the time of a failover is promised.
+const members = 50
+
+// Fifty announcers on one switch stay idle, and replace a machine whose plug is pulled
+// as soon as four do. A soak pulls fifty plugs. All share this machine's cores, and
+// each of them reacts to each pull: so the times are longer than on fifty machines.
+func TestFiftyMembers(t *testing.T) {
+	lan, machines := switched(t)
+	api := cluster(allHere+"membership: {settle: 0s}\n", members, members)
+	var all []announcer
+	for i, namespace := range machines {
+		all = append(all, start(t, namespace, api, i))
+		all[i].reports(t, fmt.Sprint("announcer_members ", i+1)) // or starting them all would starve the first
+	}
+	whole := func() {
+		for _, a := range all {
+			a.reports(t, fmt.Sprint("announcer_members ", members))
+		}
+	}
+	whole()
+	t.Run("AreIdle", func(t *testing.T) { allIdle(t, all) })
+
+	pulls := 5
+	if os.Getenv("CCM_SOAK") != "" {
+		pulls = 50
+	}
+	var gaps []time.Duration
+	for i := range pulls {
+		gaps = append(gaps, pullOwner(t, lan, netip.MustParseAddr(addressOf(i))).Round(time.Millisecond))
+		whole()
+		time.Sleep(6 * time.Second) // a link counts after five
+	}
+	slices.Sort(gaps)
+	t.Logf("from the pull to another machine's answer: median %s of %v", gaps[pulls/2], gaps)
+	if gaps[pulls/2] > 2*300*time.Millisecond {
+		t.Error("want a median of 0.3 s")
+	}
+}
+
+func allIdle(t *testing.T, all []announcer) {
+	used := func() (sum time.Duration) {
+		for _, a := range all {
+			sum += a.cpu(t)
+		}
+		return sum
+	}
+	time.Sleep(5 * time.Second) // the first rounds of announcements
+	begin, before := time.Now(), used()
+	time.Sleep(10 * time.Second)
+	share := float64(used()-before) / float64(time.Since(begin)) / members
+	t.Logf("idle: %.2f %% of a core each; the first has %s", 100*share, all[0].memory(t))
+	if share > cpuBound {
+		t.Errorf("want at most %.0f %%", 100*cpuBound)
+	}
+}
+
+// pullOwner unplugs the owner of an address until another machine answers for it, and
+// returns how long that took.
+func pullOwner(t *testing.T, lan string, address netip.Addr) time.Duration {
+	c := observe.Config{Link: "lan", Addresses: []netip.Addr{address}, Interval: 20 * time.Millisecond}
+	for i := range byte(50) {
+		c.SendersV4 = append(c.SendersV4, netip.AddrFrom4([4]byte{192, 0, 2, 200 + i}))
+	}
+	w := watch(t, lan, c)
+	defer func() { must(t, w.Close()) }()
+	owner, _, err := w.Of(address).WaitAlone(expect.Bounded(t), time.Now(), time.Second)
+	must(t, err)
+	ip(t, lan, "link set "+portOf(owner)+" down")
+	pulled := time.Now()
+	defer ip(t, lan, "link set "+portOf(owner)+" up")
+	reply, err := w.Of(address).WaitOther(expect.Bounded(t), pulled, owner)
+	must(t, err)
+	return reply.Time.Sub(pulled)
+}
+
+func macOf(i int) string       { return fmt.Sprintf("02:00:00:00:00:%02d", i) }
+func portOf(mac string) string { return "to-" + mac[len(mac)-2:] }
+
+// switched returns the namespaces of a switch and of the machines on it. They know each
+// other's MACs for good: the kernel learns only 1,024 for all namespaces together.
+func switched(t *testing.T) (lan string, machines []string) {
+	lan = namespace(t, "lan")
+	ip(t, lan, "link add lan type bridge", "link set lan up")
+	for i := range members {
+		machine, port := namespace(t, nodeName(i)), portOf(macOf(i))
+		ip(t, lan, fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %s", port, macOf(i), machine),
+			"link set "+port+" master lan up")
+		commands := configured(i)
+		for other := range members {
+			commands = append(commands, fmt.Sprintf("neighbour add 192.0.2.%d lladdr %s dev eth0 nud permanent", 1+other, macOf(other)))
+		}
+		ip(t, machine, commands...)
+		machines = append(machines, machine)
+	}
+	return lan, machines
+}
