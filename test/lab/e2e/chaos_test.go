@@ -112,7 +112,8 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, apiOutage bool) {
 	for _, a := range f.addresses {
 		o := f.watcher.Of(a)
 		for _, gap := range o.Gaps(longest) {
-			if gap.To.After(mark) {
+			asking := time.Duration(len(o.Questions(gap.From, gap.To))) * fleetEvery // less if the client got no CPU
+			if gap.To.After(mark) && asking >= longest {
 				t.Errorf("%s was not answered for %s from %s on", a, gap.Length(), gap.From.Format("15:04:05.000"))
 			}
 		}
