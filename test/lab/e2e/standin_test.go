@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
@@ -188,21 +190,31 @@ func othersSee(t *testing.T, node, what string, is func(debugMember) bool) {
 	})
 }
 
-// A stand-in ends when the Node is cordoned, drained or not Ready, when the time is
-// up, and when the machine dies. Only the last loses a request.
+// A stand-in ends when the Node is cordoned, drained or not Ready, when its kube-proxy
+// is ill, when the time is up, and when the machine dies. Only the last loses a request.
 func (f *fleet) testStandInEnds(t *testing.T) {
-	node := busiest(f.settled(t, time.Now(), healBound), 1)[0]
-	page, err := debug(bounded(t), node)
+	page, err := debug(bounded(t), names()[0])
 	must(t, err)
+	returning := withPlainHash(page.Document) // a home would follow its address off a drained Node
+	enforce(t, returning)
+	node := busiest(f.settled(t, time.Now(), healBound), 1)[0]
 	for name, set := range map[string]func(t *testing.T, on bool){
 		"Cordon": func(t *testing.T, on bool) {
 			must(t, cluster.EditNode(bounded(t), node, func(n *corev1.Node) { n.Spec.Unschedulable = on }))
 		},
-		"Drain":    func(t *testing.T, on bool) { drain(t, node, fmt.Sprint(on)) },
-		"NotReady": func(t *testing.T, on bool) { must(t, cluster.SetNodeReady(bounded(t), node, !on)) },
+		"Drain": func(t *testing.T, on bool) { drain(t, node, fmt.Sprint(on)) },
+		"NotReady": func(t *testing.T, on bool) {
+			if on {
+				must(t, cluster.CutAPI(bounded(t), node)) // or its kubelet would object
+			} else {
+				plug(t)(node)
+			}
+			must(t, cluster.SetNodeReady(bounded(t), node, !on))
+		},
+		"DataPath": illProxy(node),
 		"Time": func(t *testing.T, on bool) {
 			limit := map[bool]string{true: "standIn: 3s, "}[on]
-			must(t, installed.Configure(bounded(t), strings.Replace(page.Document, "settle:", limit+"settle:", 1)))
+			must(t, installed.Configure(bounded(t), strings.Replace(returning, "settle:", limit+"settle:", 1)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -224,6 +236,29 @@ func (f *fleet) testStandInEnds(t *testing.T) {
 		f.mend(t, l, func(hosts ...string) { plug(t)(hosts...); revive(t)(hosts...) })
 		f.owns(t, node, owned(l.owners, node))
 	})
+}
+
+// illProxy returns a switch that puts a server, which answers 503 as a kube-proxy with
+// outdated rules does, in the place of a node's kube-proxy. The rules stay in the kernel.
+func illProxy(node string) func(t *testing.T, on bool) {
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})}
+	return func(t *testing.T, on bool) {
+		proxy, _ := cluster.Process(node, "kube-proxy")
+		if !on {
+			must(t, server.Close())
+			_, err := cluster.Restart(proxy)
+			must(t, err)
+			return
+		}
+		must(t, proxy.Kill())
+		host, err := cluster.Host(node)
+		must(t, err)
+		listener, err := netns.Listen(host.Namespace, "tcp", ":10256")
+		must(t, err)
+		go server.Serve(listener)
+	}
 }
 
 // A machine that stops answering echo requests keeps its addresses, and gossip alone
