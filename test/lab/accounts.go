@@ -29,7 +29,7 @@ const tokenLife = 24 * 60 * 60
 // users that the bootstrap roles are bound to.
 type account struct {
 	user, group string
-	file        string // in the pki directory; .kubeconfig and .token are added
+	file        string // in the pki directory; .kubeconfig is added
 }
 
 const adminUser = "lab-admin"
@@ -58,9 +58,6 @@ func (l *Lab) issueAccounts(context.Context) error {
 	for _, a := range l.accounts() {
 		token := newToken()
 		fmt.Fprintf(&tokens, "%s,%s,%s,%s\n", token, a.user, a.user, a.group)
-		if err := writeFile(l.pki(a.file+".token"), []byte(token)); err != nil {
-			return err
-		}
 		if err := l.writeKubeconfig(l.pki(a.file+".kubeconfig"), l.server(), a.user, token); err != nil {
 			return err
 		}

@@ -57,13 +57,19 @@ func (l *Lab) StopEtcd() error { return l.killOwn(ControlPlane, "etcd") }
 // needs etcd. After an outage it restarts the controller-manager, as the loss of its
 // Lease does in a real cluster. The old one's informers would recover one by one over
 // a minute, and an EndpointSlice that changes meanwhile can stay stale for much longer.
-// The kube-proxies are restarted too, or the next test would wait out their back-off.
+// Kubelets and kube-proxies are restarted too, or the next test would wait out their
+// back-off.
 func (l *Lab) StartAPI(ctx context.Context) error {
 	err := l.runAPI(ctx, apiServer{name: "kube-apiserver", port: APIPort, prefix: "/registry", audit: l.auditLog(), client: l.client})
 	if err != nil {
 		return err
 	}
 	for _, p := range l.Processes() {
+		if p.Name == "kubelet" && p.Running() {
+			if err := l.RestartKubelet(ctx, p.Host); err != nil {
+				return err
+			}
+		}
 		if p.Name != "kube-controller-manager" && (p.Name != "kube-proxy" || !p.Running()) {
 			continue
 		}
@@ -88,6 +94,10 @@ type apiServer struct {
 
 // runAPI starts an API server and returns when it is ready.
 func (l *Lab) runAPI(ctx context.Context, a apiServer) error {
+	disabled := "TaintNodesByCondition" // nobody would take its taint off a new Node
+	if l.state.NodeLifecycle {
+		disabled = ""
+	}
 	p, err := l.startOwn(ControlPlane, a.name, l.state.Binaries["kube-apiserver"],
 		"--etcd-servers", etcdURL,
 		"--etcd-prefix", a.prefix,
@@ -104,6 +114,7 @@ func (l *Lab) runAPI(ctx context.Context, a apiServer) error {
 		"--service-cluster-ip-range", servicesV4+","+servicesV6,
 		"--allow-privileged",
 		"--enable-admission-plugins", "NodeRestriction",
+		"--disable-admission-plugins", disabled,
 		"--kubelet-preferred-address-types", string(corev1.NodeInternalIP),
 		"--audit-policy-file", filepath.Join(l.dir, "audit-policy.yaml"),
 		"--audit-log-path", a.audit,
@@ -122,11 +133,9 @@ func (l *Lab) runAPI(ctx context.Context, a apiServer) error {
 func (l *Lab) StopAPI() error { return l.killOwn(ControlPlane, "kube-apiserver") }
 
 func (l *Lab) startControllers(ctx context.Context) error {
-	if l.state.Kubelets {
-		if _, err := l.startOwn(ControlPlane, "kube-scheduler", l.state.Binaries["kube-scheduler"],
-			"--kubeconfig", l.pki("controller-manager.kubeconfig"), "--leader-elect=false", "--cert-dir", l.pki("")); err != nil {
-			return err
-		}
+	if _, err := l.startOwn(ControlPlane, "kube-scheduler", l.state.Binaries["kube-scheduler"],
+		"--kubeconfig", l.pki("controller-manager.kubeconfig"), "--leader-elect=false", "--secure-port=0"); err != nil {
+		return err
 	}
 	controllers := "*,-node-lifecycle-controller,-node-ipam-controller"
 	if l.state.NodeLifecycle {
@@ -142,7 +151,7 @@ func (l *Lab) startControllers(ctx context.Context) error {
 		"--node-monitor-period", "1s",
 		"--node-monitor-grace-period", NodeGracePeriod.String(),
 		"--flex-volume-plugin-dir", filepath.Join(l.dir, "volume-plugins"), // else it makes a directory in /usr/libexec
-		"--cert-dir", l.pki(""))
+		"--secure-port=0")
 	if err != nil {
 		return err
 	}

@@ -104,10 +104,12 @@ func testUninitialized(t *testing.T, l *Lab) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := n1.Annotations[providedNodeIP], "198.51.100.11,2001:db8:51::11"; got != want {
+	if got, want := n1.Annotations["alpha.kubernetes.io/provided-node-ip"], "198.51.100.11,2001:db8:51::11"; got != want {
 		t.Errorf("provided node IP %q, want %q", got, want)
 	}
-	if !slices.ContainsFunc(n1.Spec.Taints, func(taint corev1.Taint) bool { return taint.Key == taintUninitialized }) {
+	if !slices.ContainsFunc(n1.Spec.Taints, func(taint corev1.Taint) bool {
+		return taint.Key == "node.cloudprovider.kubernetes.io/uninitialized"
+	}) {
 		t.Errorf("taints %v", n1.Spec.Taints)
 	}
 }

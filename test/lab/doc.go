@@ -1,21 +1,17 @@
-// Package lab runs a real Kubernetes cluster on one machine: etcd, kube-apiserver,
-// kube-controller-manager and a kube-proxy per node, as processes in network
-// namespaces.
+// Package lab runs a real Kubernetes cluster on one machine, in network namespaces.
 //
-// With Options.Kubelets every node is a machine of its own besides: a kubelet and a
-// containerd have their own processes, mounts, /var and control groups, a scheduler
-// places pods, and these run from images. Of a containerd or Docker that is there
-// already only the program is used. Without Kubelets a lab is up sooner and needs
-// less: Nodes and Pods are objects that the lab writes, and behind each Pod a process
-// listens on its address.
+// Every node is a machine of its own: its kubelet and containerd have their own
+// processes, mounts, /var and control groups. Of a containerd or Docker that is there
+// already only the program is used. The control plane and the kube-proxies are plain
+// processes.
 //
 //	                 sw: the switch, a bridge
 //	┌─────────┬─────────┬───┴─────┬─────────┬─────────┐
 //	cp        r1        c1        n1        n2   ...  nN     one namespace each,
 //	.5        .1        .200      .11       .12              its link is eth0
-//	etcd      (router)  (client)  kube-proxy
+//	etcd      (router)  (client)  kubelet, containerd, kube-proxy
 //	apiserver                     pods 10.244.1.0/24, fd00:244:0:1::/64
-//	controller-manager
+//	controller-manager, scheduler
 //
 // All hosts are in one LAN, 198.51.100.0/24 and 2001:db8:51::/64; the last
 // part of an address is the same in both families. r1 is everybody's default
@@ -23,7 +19,6 @@
 // senders of the questions that Watch asks.
 //
 // Outside of its namespaces a lab has only one directory below StateDir, and a
-// control group for each node with a kubelet. Down removes them all and ends what was started, also when the program that called Up
-// is dead; Up begins by doing that for what it finds of an earlier lab of the
-// same name.
+// control group for each node. Down removes them all and ends what was started, also
+// when the program that called Up is dead. Up begins by doing that for dead labs.
 package lab

@@ -221,7 +221,7 @@ func (l *Lab) KillProgram(node, name string) error {
 }
 
 // ReviveNode turns the power on again: the node is healed, and what the lab
-// itself ran on it (kube-proxy, kubelet, heartbeat, pods) runs again. What the caller
+// itself ran on it (kube-proxy, kubelet, pods) runs again. What the caller
 // had started is the caller's to start.
 func (l *Lab) ReviveNode(ctx context.Context, node string) error {
 	if err := l.Heal(ctx, node); err != nil {

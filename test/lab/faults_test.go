@@ -235,8 +235,16 @@ func testKillNode(t *testing.T, l *Lab) {
 			t.Errorf("%s runs on the revived node: %v", name, p.Running())
 		}
 	}
+	wait(t, "the kubelet to notice the reboot", func() bool {
+		list, err := l.Client().CoreV1().Events("").List(t.Context(), metav1.ListOptions{FieldSelector: "reason=Rebooted,involvedObject.name=n3"})
+		return err == nil && len(list.Items) > 0
+	})
 	wait(t, "pods of the revived node", func() bool {
-		_, err := l.Get(t.Context(), "n1", "http://10.244.3.1:8080/")
+		list, err := l.Client().CoreV1().Pods("shop").List(t.Context(), metav1.ListOptions{FieldSelector: "spec.nodeName=n3"})
+		if err != nil || list.Items[0].Status.PodIP == "" {
+			return false
+		}
+		_, err = l.Get(t.Context(), "n1", "http://"+list.Items[0].Status.PodIP+":8080/")
 		return err == nil
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"sync"
 )
 
-// PodImage is what the pods of RunPods run on nodes with kubelets. Called as `pod` it
+// PodImage is what the pods of RunPods run. Called as `pod` it
 // serves on PodHTTPPort and the others, and says the NODE_NAME of its environment.
 const PodImage = nodeProgram + ":1"
 
@@ -62,7 +62,7 @@ func Root(ctx context.Context) (string, error) {
 // module is that of the lab, two directories below the root.
 const module = "github.com/ccm-baremetal/ccm-baremetal/test/lab"
 
-// LoadImages gives the images in archives to every node that has a kubelet.
+// LoadImages gives the images in archives to every node.
 func (l *Lab) LoadImages(ctx context.Context, archives ...string) error {
 	nodes := l.Nodes()
 	errs := make([]error, len(nodes))

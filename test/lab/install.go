@@ -18,7 +18,7 @@ var neededPrograms = []program{
 	{"nft", "nftables"}, // also called by kube-proxy
 }
 
-// kubeletPrograms are what nodes with kubelets need besides.
+// kubeletPrograms are what nodes need besides.
 func kubeletPrograms() []program {
 	needed := []program{{"containerd", "containerd"}, {"ctr", "containerd"}, {"runc", "runc"}}
 	if _, err := networkPlugins(); err != nil {

@@ -26,13 +26,13 @@ const (
 	socketFile     = "containerd.sock"
 )
 
-// machineDir is the disk of a node with a kubelet.
+// machineDir is the disk of a node.
 func (l *Lab) machineDir(node string) string { return filepath.Join(l.dir, "nodes", node) }
 
 // groupPrefix begins the names of control groups.
 const groupPrefix = "ccm-lab."
 
-// group names the control group of a node with a kubelet. No name of a lab has a dot,
+// group names the control group of a node. No name of a lab has a dot,
 // so that each finds its own.
 func (l *Lab) group(node string) string { return groupPrefix + l.state.Name + "." + node }
 
@@ -111,6 +111,7 @@ func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
 		l.state.Binaries["kubelet"], "--v=2",
 		"--config", filepath.Join(dir, kubeletFile),
 		"--kubeconfig", l.pki(h.Name + ".kubeconfig"),
+		"--housekeeping-interval=1m", // nobody reads the statistics of containers
 		"--hostname-override", h.Name,
 		"--node-ip", h.IPv4.String() + "," + h.IPv6.String(),
 	}
@@ -129,9 +130,17 @@ func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
 	return map[string][]byte{
 		machineFile:    description,
 		containerdFile: fmt.Appendf(nil, containerdConfig, socket, PodImage, plugins, filepath.Join(dir, "cni")),
-		kubeletFile:    fmt.Appendf(nil, kubeletConfig, socket),
+		kubeletFile:    fmt.Appendf(nil, kubeletConfig, socket, l.leaseSeconds()),
 		networkFile:    fmt.Appendf(nil, networkConfig, h.PodsV4, h.PodsV6),
 	}, err
+}
+
+// leaseSeconds is the duration of a node's Lease, in which its kubelet renews it four times.
+func (l *Lab) leaseSeconds() int {
+	if l.state.NodeLifecycle {
+		return 4
+	}
+	return 40
 }
 
 // networkPlugins returns the directory of the standard CNI plugins: Debian's, or
@@ -161,8 +170,8 @@ disabled_plugins = ["io.containerd.internal.v1.opt"]
 `
 
 // kubeletConfig lets everybody in the lab's network ask the kubelet: the API server
-// has no certificate as a client. The node's Lease is renewed every second, and the
-// disk, which is that of the real machine, is never a reason to evict or delete.
+// has no certificate as a client. The disk, which is that of the real machine, is
+// never a reason to evict or delete.
 const kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 containerRuntimeEndpoint: unix://%s
@@ -174,7 +183,7 @@ failSwapOn: false
 oomScoreAdj: 0
 maxOpenFiles: 20000
 resolvConf: ""
-nodeLeaseDurationSeconds: 4
+nodeLeaseDurationSeconds: %d
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: "0%%", nodefs.available: "0%%", nodefs.inodesFree: "0%%", imagefs.available: "0%%"}
 volumePluginDir: /var/lib/kubelet/volume-plugins

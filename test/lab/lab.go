@@ -32,11 +32,6 @@ type Options struct {
 	// processes are killed with the caller, however that ends.
 	Detach bool
 
-	// Kubelets makes every node a machine of its own with containerd and a
-	// kubelet, on which a scheduler places pods. It includes NodeLifecycle.
-	// Otherwise the lab itself writes Nodes and Pods, which is quicker.
-	Kubelets bool
-
 	// Kubeadm makes only the network and a machine for each node, with containerd
 	// and the images of a control plane. The caller runs kubeadm by Exec, and then
 	// calls Adopt. It needs a Kubernetes that is ready-made.
@@ -44,11 +39,10 @@ type Options struct {
 
 	// NodeLifecycle has every node renew its Lease once a second, and the
 	// controller-manager declare a node NotReady that has not done so for
-	// NodeGracePeriod. Otherwise Nodes stay Ready until somebody edits them.
+	// NodeGracePeriod. Otherwise a node that is cut off stays Ready.
 	NodeLifecycle bool
 
-	// Uninitialized creates Nodes as a kubelet with --cloud-provider=external
-	// does: tainted, and with the provided-node-ip annotation.
+	// Uninitialized starts the kubelets with --cloud-provider=external.
 	Uninitialized bool
 }
 
@@ -67,12 +61,11 @@ type Lab struct {
 	mu        sync.Mutex
 	processes map[string]*Process
 	closers   []io.Closer // what holds sockets in the namespaces
-	choosing  sync.Mutex  // held while the addresses of a pod are chosen
 	audited   lengths     // of the audit log
 }
 
 // Up makes a lab and returns when its API server, controller-manager and
-// kube-proxies work and its Nodes exist. It first gets what is missing, as Build
+// kube-proxies work and its Nodes are Ready. It first gets what is missing, as Build
 // does. What dead labs have left is removed; when a lab
 // of the same name is alive, Up fails. When Up fails it leaves nothing.
 func Up(ctx context.Context, o Options) (*Lab, error) {
@@ -84,14 +77,12 @@ func Up(ctx context.Context, o Options) (*Lab, error) {
 	if err != nil {
 		return nil, err
 	}
-	var image string
-	if o.Kubelets || o.Kubeadm {
-		if err := installPrograms(ctx, kubeletPrograms(), o.Out); err != nil {
-			return nil, err
-		}
-		if image, err = podArchive(ctx, programs.Binaries); err != nil {
-			return nil, err
-		}
+	if err := installPrograms(ctx, kubeletPrograms(), o.Out); err != nil {
+		return nil, err
+	}
+	image, err := podArchive(ctx, programs.Binaries)
+	if err != nil {
+		return nil, err
 	}
 	l, err := replace(o, programs)
 	if err != nil {
@@ -118,7 +109,6 @@ func (o Options) withDefaults() Options {
 	if o.Out == nil {
 		o.Out = io.Discard
 	}
-	o.NodeLifecycle = o.NodeLifecycle || o.Kubelets // who else takes the taint off a new Node?
 	return o
 }
 
@@ -221,7 +211,7 @@ func create(o Options, programs Programs) (*Lab, error) {
 	}
 	l := newLab(state{
 		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs,
-		Kubeadm: o.Kubeadm, Kubelets: o.Kubelets || o.Kubeadm, NodeLifecycle: o.NodeLifecycle, Uninitialized: o.Uninitialized,
+		Kubeadm: o.Kubeadm, NodeLifecycle: o.NodeLifecycle, Uninitialized: o.Uninitialized,
 	}, o.Out)
 	if err := l.checkNamespaces(); err != nil {
 		return nil, err
@@ -269,8 +259,8 @@ func (l *Lab) clusterSteps() []step {
 	return []step{
 		{"certificates and accounts", l.issueAccounts},
 		{"etcd and kube-apiserver", l.startAPI},
-		{"kube-controller-manager", l.startControllers},
-		{"nodes", l.createNodes},
+		{"kube-controller-manager and kube-scheduler", l.startControllers},
+		{"nodes", l.startKubelets},
 		{"kube-proxy on every node", l.startProxies},
 	}
 }

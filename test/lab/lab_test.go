@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +31,7 @@ func TestLab(t *testing.T) {
 	}
 	t.Run("the machine is untouched", testMachine)
 	t.Run("nodes", func(t *testing.T) { testNodes(t, l) })
+	t.Run("a pod is scheduled and entered", func(t *testing.T) { testScheduler(t, l) })
 	t.Run("ClusterIP reaches all pods", func(t *testing.T) { testClusterIP(t, l, pods) })
 	t.Run("LoadBalancer reaches all pods from the client", func(t *testing.T) { testLoadBalancer(t, l, pods) })
 	t.Run("readiness and deletion", func(t *testing.T) { testReadiness(t, l) })
@@ -60,11 +62,21 @@ func assertGone(t *testing.T, l *Lab) {
 	if names, err := Names(); err != nil || slices.Contains(names, l.Name()) {
 		t.Errorf("files are left: %v, %v", names, err)
 	}
+	if left := controlGroups(l); len(left) > 0 {
+		t.Errorf("control groups are left: %q", left)
+	}
 	for _, p := range l.Processes() {
 		if p.Running() {
 			t.Errorf("%s on %s still runs as process %d", p.Name, p.Host, p.PID)
 		}
 	}
+}
+
+// controlGroups returns those of a lab's nodes, of version 1 or 2.
+func controlGroups(l *Lab) []string {
+	v1, _ := filepath.Glob("/sys/fs/cgroup/*/" + l.group("*"))
+	v2, _ := filepath.Glob("/sys/fs/cgroup/" + l.group("*"))
+	return append(v1, v2...)
 }
 
 // testMachine looks at the machine itself while the lab is up.
@@ -90,10 +102,11 @@ func testNodes(t *testing.T, l *Lab) {
 		for _, a := range n.Status.Addresses {
 			line += " " + a.Address
 		}
-		for _, c := range n.Status.Conditions {
-			line += fmt.Sprintf(" %s=%s", c.Type, c.Status)
+		ready, err := l.nodeReady(t.Context(), n.Name)
+		if err != nil {
+			t.Fatal(err)
 		}
-		got = append(got, fmt.Sprintf("%s taints=%d", line, len(n.Spec.Taints)))
+		got = append(got, fmt.Sprintf("%s Ready=%s taints=%d", line, conditionStatus(ready), len(n.Spec.Taints)))
 	}
 	want := []string{
 		"n1 198.51.100.11 2001:db8:51::11 n1 Ready=True taints=0",
@@ -102,6 +115,23 @@ func testNodes(t *testing.T, l *Lab) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("nodes\ngot  %q\nwant %q", got, want)
+	}
+	if len(controlGroups(l)) == 0 {
+		t.Error("the nodes have no control groups: assertGone looks in the wrong place")
+	}
+}
+
+func testScheduler(t *testing.T, l *Lab) {
+	for _, args := range [][]string{
+		{"run", "free", "--image", PodImage, "--", "pod"},
+		{"wait", "pod/free", "--for=condition=Ready", "--timeout", patience.String()},
+	} {
+		if _, err := l.Kubectl(t.Context(), args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if said, err := l.Kubectl(t.Context(), "exec", "free", "--", "/"+nodeProgram, "hello"); !strings.Contains(said, "call it as") {
+		t.Errorf("exec: %q, %v", said, err)
 	}
 }
 

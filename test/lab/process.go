@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 )
 
 // A Process is a program that the lab runs on one of its hosts. It may have
@@ -20,7 +22,7 @@ type Process struct {
 	Argv []string `json:"argv"`
 	Env  []string `json:"env,omitempty"` // beside the environment of the starter
 
-	// Own marks what the lab itself runs: control plane, kube-proxy, pods.
+	// Own marks what the lab itself runs: control plane, kube-proxy, machines.
 	Own bool `json:"own,omitempty"`
 
 	// LogPath is the file that gets what the process prints. A process that is
@@ -138,9 +140,7 @@ func tail(text string, lines int) string {
 
 // poll asks done until it says so, fails, or ctx ends; what is for the error.
 func poll(ctx context.Context, what string, done func() (bool, error)) error {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	for begin := time.Now(); ; {
 		ok, err := done()
 		if err != nil {
 			return fmt.Errorf("wait for %s: %w", what, err)
@@ -151,7 +151,7 @@ func poll(ctx context.Context, what string, done func() (bool, error)) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("wait for %s: %w", what, ctx.Err())
-		case <-tick.C:
+		case <-time.After(expect.Pause(begin)):
 		}
 	}
 }

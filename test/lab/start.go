@@ -24,9 +24,10 @@ func (l *Lab) Start(host, name string, argv, env []string) (*Process, error) {
 	return l.start(&Process{Host: host, Name: name, Argv: argv, Env: env})
 }
 
-// startOwn is Start for what belongs to the lab itself.
+// startOwn is Start for what belongs to the lab itself. Several labs share a few
+// cores, so Kubernetes collects garbage less often and keeps no threads spinning.
 func (l *Lab) startOwn(host, name string, argv ...string) (*Process, error) {
-	return l.start(&Process{Host: host, Name: name, Argv: argv, Own: true})
+	return l.start(&Process{Host: host, Name: name, Argv: argv, Env: []string{"GOGC=300", "GOMAXPROCS=1"}, Own: true})
 }
 
 // Restart starts a process that has ended again, as it was started before.
@@ -87,21 +88,6 @@ func (l *Lab) killOwn(host, name string) error {
 		return fmt.Errorf("%s was never started on %s", name, host)
 	}
 	return p.Kill()
-}
-
-// endOwn ends a process of the lab itself for good.
-func (l *Lab) endOwn(host, name string) error {
-	p, ok := l.Process(host, name)
-	if !ok {
-		return nil
-	}
-	if err := p.Kill(); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.processes, p.file())
-	return os.Remove(l.recordOf(p))
 }
 
 // recordOf is the file from which other programs know of a process.

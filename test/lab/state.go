@@ -30,7 +30,6 @@ type state struct {
 	Programs
 
 	Kubeadm  bool   `json:"kubeadm,omitempty"`
-	Kubelets bool   `json:"kubelets,omitempty"`
 	PodImage string `json:"podImage,omitempty"` // the archive with the image of pods
 
 	NodeLifecycle bool `json:"nodeLifecycle,omitempty"`

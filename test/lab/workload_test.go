@@ -85,24 +85,10 @@ func testReadiness(t *testing.T, l *Lab) {
 		t.Fatal(err)
 	}
 	waitEndpoints(t, l, "brief", pods[0].IPv4.String()+" false", pods[1].IPv4.String()+" true")
-	if err := l.TerminatePod(t.Context(), pods[1], time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	waitEndpoints(t, l, "brief", pods[0].IPv4.String()+" false", pods[1].IPv4.String()+" false")
 	if err := l.DeletePods(t.Context(), pods...); err != nil {
 		t.Fatal(err)
 	}
 	waitEndpoints(t, l, "brief")
-	again, err := l.RunPods(t.Context(), "shop", "brief", "n1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if again[0].IPv4 != pods[0].IPv4 {
-		t.Errorf("the address of a deleted pod is not used again: %v, was %v", again[0].IPv4, pods[0].IPv4)
-	}
-	if err := l.DeletePods(t.Context(), again...); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // waitEndpoints waits until the IPv4 endpoints of a Service are, with their

@@ -20,7 +20,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
 // frrK8sRelease is an frr-k8s as its Go module has it: programs, scripts and
@@ -96,7 +95,7 @@ func (r *frrK8sRelease) pod(t *testing.T, node string) *corev1.Pod {
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(pods.Items, func(p corev1.Pod) bool { return product.NodeOf(&p) == node })
+		i := slices.IndexFunc(pods.Items, func(p corev1.Pod) bool { return p.Spec.NodeName == node })
 		if i < 0 {
 			return fmt.Errorf("there are %d of others", len(pods.Items))
 		}

@@ -84,8 +84,7 @@ func overlay(t *testing.T, name string) {
 	t.Helper()
 	root, err := lab.Root(bounded(t))
 	must(t, err)
-	_, err = cluster.Kubectl(bounded(t), "apply", "-k", filepath.Join(root, "manifests", name))
-	must(t, err)
+	must(t, installed.Apply(bounded(t), "-k", filepath.Join(root, "manifests", name)))
 }
 
 func hostsOf(t *testing.T, config *rest.Config) dynamic.Interface {

@@ -93,7 +93,7 @@ func (r resting) wait(ctx context.Context) (first, last error) {
 		select {
 		case <-ctx.Done():
 			return first, last
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

@@ -12,8 +12,11 @@ import (
 // are shared and slow.
 const Patience = 2 * time.Minute
 
-// pause lies between two looks.
-const pause = 50 * time.Millisecond
+// Pause returns how long to wait before the next look: a tenth of the time since the
+// first, within bounds. Many looks cost a request or a process, and labs share the CPU.
+func Pause(begin time.Time) time.Duration {
+	return min(max(time.Since(begin)/10, 20*time.Millisecond), 500*time.Millisecond)
+}
 
 // Must ends the test on an error.
 func Must(t testing.TB, err error) {
@@ -44,7 +47,7 @@ func Within(t testing.TB, limit time.Duration, what string, ok func(ctx context.
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), limit)
 	defer cancel()
-	for {
+	for begin := time.Now(); ; {
 		err := ok(ctx)
 		if err == nil {
 			return
@@ -52,7 +55,7 @@ func Within(t testing.TB, limit time.Duration, what string, ok func(ctx context.
 		select {
 		case <-ctx.Done():
 			t.Fatalf("%s: not within %s: %v", what, limit, err)
-		case <-time.After(pause):
+		case <-time.After(Pause(begin)):
 		}
 	}
 }

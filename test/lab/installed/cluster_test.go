@@ -1,7 +1,6 @@
 // Package installed tests ccm-baremetal as its users install it: its images run in
-// pods, on nodes with kubelets and containerd, and kubectl applies the manifests. It
-// has the tests that need such nodes: rollouts, evictions, probes, dead machines.
-// Package e2e, which is quicker, has the others.
+// pods, and kubectl applies the manifests. It has the tests that need that: rollouts,
+// evictions, probes, dead machines. Package e2e starts the programs itself.
 //
 // Each test has a cluster of its own. To run one:
 //
@@ -37,7 +36,7 @@ const quickConfiguration = configuration + "membership: {settle: 0s}\n"
 // recovery bounds a rollout, and every wait for Kubernetes to repair what a test broke.
 const recovery = 8 * time.Minute
 
-// A cluster is a lab with kubelets, and what was installed on it last.
+// A cluster is a lab, and what was installed on it last.
 type cluster struct {
 	*lab.Lab
 	installed *product.Deployment
@@ -47,7 +46,7 @@ type cluster struct {
 func newCluster(t *testing.T, o lab.Options) *cluster {
 	t.Helper()
 	t.Parallel()
-	o.Kubelets, o.Kubernetes = true, os.Getenv("CCM_KUBERNETES")
+	o.NodeLifecycle, o.Kubernetes = true, os.Getenv("CCM_KUBERNETES")
 	c := &cluster{Lab: lab.New(t, o)}
 	t.Cleanup(func() {
 		if t.Failed() && c.installed != nil {

@@ -61,7 +61,7 @@ func traefikFollowsItsService(t *testing.T, proxy lab.Pod) {
 	installGatewayAPI(t)
 	backend := runPod(t, "default", "backend")
 	applyRecipe(t, filepath.Join(root, "test", "lab", "manifests", "testdata", "traefik.yaml"))
-	process, err := cluster.Start(proxy.Node, "traefik", []string{
+	process, err := cluster.StartInPod(proxy, "traefik", []string{
 		program, "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false",
 		"--entryPoints.web.address=" + proxy.IPv4.String() + ":8000",
 		"--providers.kubernetesGateway.statusAddress.service.namespace=default",

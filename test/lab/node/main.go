@@ -1,8 +1,7 @@
 // Command node is what the nodes of the lab run beside Kubernetes. Called as
 // `node pod` it is the program in a pod, and as `node pause` the one that holds a
-// pod's namespaces. As `node machine` it is a machine for a kubelet; without one,
-// `node heartbeat` is the part of a kubelet that says that the node is alive. It has
-// only the standard library, so that many can run at once.
+// pod's namespaces. As `node machine` it is a machine for a kubelet. It has only the
+// standard library, so that many can run at once.
 package main
 
 import (
@@ -24,7 +23,7 @@ func main() {
 
 func run(args []string) error {
 	commands := map[string]func([]string) error{
-		"pod": untilStopped(pod), "pause": untilStopped(pause), "heartbeat": untilStopped(heartbeat),
+		"pod": untilStopped(pod), "pause": untilStopped(pause),
 		"machine": runMachine, "boot": boot,
 	}
 	if len(args) == 0 { // a container runtime gives none

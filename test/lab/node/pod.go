@@ -3,14 +3,11 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -22,34 +19,19 @@ const (
 	udpPort  = 8082
 )
 
-// pod serves on the addresses of one pod: HTTP that says who answers, and TCP and UDP
-// that send back what they get. In a container it needs no flag.
-func pod(ctx context.Context, args []string) error {
-	flags := flag.NewFlagSet("pod", flag.ContinueOnError)
-	host, err := os.Hostname()
+// pod serves on all addresses of its container: HTTP that says who answers, and TCP
+// and UDP that send back what they get.
+func pod(ctx context.Context, _ []string) error {
+	name, err := os.Hostname()
 	if err != nil {
 		return err
 	}
-	name := flags.String("name", host, "name of the pod")
-	node := flags.String("node", os.Getenv("NODE_NAME"), "name of its node")
-	ips := flags.String("ips", "::", "its addresses, separated by commas; :: is all of them")
-	if err := flags.Parse(args); err != nil {
-		return err
-	}
 	failed := make(chan error)
-	for ip := range strings.SplitSeq(*ips, ",") {
-		addr, err := netip.ParseAddr(ip)
-		if err != nil {
-			return fmt.Errorf("-ips: %w", err)
-		}
-		for _, serve := range []func(netip.Addr) error{
-			func(a netip.Addr) error { return serveHTTP(a, handler(*name, *node)) },
-			echoTCP,
-			echoUDP,
-		} {
-			go func() { failed <- serve(addr) }()
-		}
-	}
+	go func() {
+		failed <- http.ListenAndServe(fmt.Sprint(":", httpPort), handler(name, os.Getenv("NODE_NAME")))
+	}()
+	go func() { failed <- echoTCP() }()
+	go func() { failed <- echoUDP() }()
 	select {
 	case err := <-failed:
 		return err
@@ -80,12 +62,8 @@ func handler(name, node string) http.Handler {
 	return mux
 }
 
-func serveHTTP(ip netip.Addr, h http.Handler) error {
-	return http.ListenAndServe(netip.AddrPortFrom(ip, httpPort).String(), h)
-}
-
-func echoTCP(ip netip.Addr) error {
-	listener, err := net.Listen("tcp", netip.AddrPortFrom(ip, tcpPort).String())
+func echoTCP() error {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{Port: tcpPort})
 	if err != nil {
 		return err
 	}
@@ -120,8 +98,8 @@ func widen(conn *net.UDPConn) error {
 	return errors.Join(err, set)
 }
 
-func echoUDP(ip netip.Addr) error {
-	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, udpPort)))
+func echoUDP() error {
+	conn, err := net.ListenUDP("udp", &net.UDPAddr{Port: udpPort})
 	if err != nil {
 		return err
 	}

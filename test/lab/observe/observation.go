@@ -249,7 +249,7 @@ func (o *Observation) WaitAlone(ctx context.Context, from time.Time, quiet time.
 }
 
 func (o *Observation) wait(ctx context.Context, complaint string, find func() (Reply, bool)) (Reply, error) {
-	tick := time.NewTicker(5 * time.Millisecond)
+	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		if r, ok := find(); ok {

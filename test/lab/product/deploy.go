@@ -19,7 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
 
-// A Deployment is the product in pods, on a lab with kubelets.
+// A Deployment is the product in pods.
 type Deployment struct {
 	Lab *lab.Lab
 
@@ -196,7 +196,7 @@ func (d *Deployment) Ask(ctx context.Context, pod *corev1.Pod, args ...string) (
 	return d.kubectl(ctx, append([]string{"exec", pod.Name, "--", pod.Spec.Containers[0].Name}, args...)...)
 }
 
-// Up makes a lab with kubelets, compiles the product meanwhile, and deploys it
+// Up makes a lab, compiles the product meanwhile, and deploys it
 // there. Who calls it takes the lab down. When Up fails it leaves nothing.
 func Up(ctx context.Context, cluster lab.Options, o Options) (d *Deployment, err error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -213,7 +213,7 @@ func Up(ctx context.Context, cluster lab.Options, o Options) (d *Deployment, err
 	built := make(chan error, 1)
 	go func() { built <- Build(ctx, root, programs, o.Out) }()
 
-	cluster.Kubelets, cluster.Uninitialized, cluster.Out = true, true, o.Out
+	cluster.NodeLifecycle, cluster.Uninitialized, cluster.Out = true, true, o.Out
 	l, err := lab.Up(ctx, cluster)
 	if err != nil {
 		cancel()

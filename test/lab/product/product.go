@@ -9,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
@@ -58,12 +60,11 @@ type Product struct {
 	out         io.Writer
 	kubeconfigs map[string]string   // by program
 	arguments   map[string][]string // by program: those of the manifests
-	pods        string              // selects those of the announcers' DaemonSet
 }
 
 // Install builds the product, applies its manifests and starts what Options
-// say. It does not wait for anything to be ready. Until ctx ends, the pods of the
-// announcers' DaemonSet are as ready as the announcers are.
+// say as processes on the hosts, so that a test decides when each one ends, stalls and
+// returns. It does not wait for anything to be ready. Deploy runs the product in pods.
 func Install(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
 	if o.Out == nil {
 		o.Out = io.Discard
@@ -95,7 +96,6 @@ func Install(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
 			return nil, err
 		}
 	}
-	go p.probe(ctx)
 	return p, nil
 }
 
@@ -117,13 +117,34 @@ func prepare(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
 		objects = []string{"-f", o.Rendered}
 	}
 	fmt.Fprintln(p.out, "applying", objects[1])
-	if _, err := l.Kubectl(ctx, append([]string{"apply"}, objects...)...); err != nil {
+	if err := p.Apply(ctx, objects...); err != nil {
 		return nil, err
 	}
 	if err := p.readManifests(ctx); err != nil {
 		return nil, err
 	}
 	return p, p.issueKubeconfigs(ctx)
+}
+
+// Apply runs kubectl apply, and takes the programs out of their pods. Those of the
+// controller stay pending. Those of the announcers sleep in their host's network, where
+// the kubelet's readiness probe finds the process: so the DaemonSet counts who is ready.
+func (p *Product) Apply(ctx context.Context, args ...string) error {
+	if _, err := p.Lab.Kubectl(ctx, append([]string{"apply"}, args...)...); err != nil {
+		return err
+	}
+	const (
+		pending  = `{"spec": {"strategy": {"type": "Recreate", "rollingUpdate": null}, "template": {"spec": {"schedulerName": "none"}}}}`
+		sleeping = `{"spec": {"template": {"spec": {"containers": [{
+			"name": "announcer", "image": "` + lab.PodImage + `", "command": ["lab-node", "pause"],
+			"livenessProbe": null, "readinessProbe": {"periodSeconds": 1, "failureThreshold": 1}}]}}}}`
+	)
+	apps := p.Lab.Client().AppsV1()
+	if _, err := apps.Deployments(p.namespace).Patch(ctx, CCM, types.StrategicMergePatchType, []byte(pending), metav1.PatchOptions{}); err != nil {
+		return err
+	}
+	_, err := apps.DaemonSets(p.namespace).Patch(ctx, Announcer, types.StrategicMergePatchType, []byte(sleeping), metav1.PatchOptions{})
+	return err
 }
 
 // readManifests takes the arguments of the programs from the objects that the
@@ -141,7 +162,6 @@ func (p *Product) readManifests(ctx context.Context) error {
 		CCM:       deployment.Spec.Template.Spec.Containers[0].Args,
 		Announcer: daemonSet.Spec.Template.Spec.Containers[0].Args,
 	}
-	p.pods = metav1.FormatLabelSelector(daemonSet.Spec.Selector)
 	return nil
 }
 
@@ -165,12 +185,24 @@ func (p *Product) StartCCM(i int, flags ...string) (*lab.Process, error) {
 
 // StartCCMBy starts a CCM that reaches the API server by another kubeconfig.
 func (p *Product) StartCCMBy(kubeconfig string, i int, flags ...string) (*lab.Process, error) {
+	p.freeLease()
 	argv := append(confined("-all"), filepath.Join(p.dir, CCM),
 		"--kubeconfig", kubeconfig,
 		"--authentication-kubeconfig", kubeconfig,
 		"--authorization-kubeconfig", kubeconfig)
 	port := []string{"--secure-port", fmt.Sprint(CCMPort + i)} // they share a host
 	return p.Lab.Start(lab.ControlPlane, ccmName(i), slices.Concat(argv, p.arguments[CCM], port, flags), nil)
+}
+
+// freeLease spares the first controller that starts the 15 s until the Lease of those
+// before it expires. If the API server is away, it has to wait.
+func (p *Product) freeLease() {
+	if slices.ContainsFunc(p.Lab.Processes(), func(c *lab.Process) bool { return strings.HasPrefix(c.Name, CCM) && c.Running() }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_, _ = p.Lab.Client().CoordinationV1().Leases(p.namespace).Patch(ctx, Lease, types.MergePatchType, []byte(`{"spec": {"holderIdentity": ""}}`), metav1.PatchOptions{})
 }
 
 // StartAnnouncer starts the announcer of a node, with NET_RAW as its only
@@ -273,7 +305,7 @@ func (p *Product) Ready(ctx context.Context) error {
 
 func (p *Product) waitReady(ctx context.Context, node string) error {
 	for {
-		_, err := p.Lab.Get(ctx, node, readyURL())
+		_, err := p.Lab.Get(ctx, node, fmt.Sprintf("http://127.0.0.1:%d/readyz", HTTPPort))
 		if err == nil {
 			return nil
 		}

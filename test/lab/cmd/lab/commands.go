@@ -15,7 +15,7 @@ import (
 
 const about = `Lab runs a real Kubernetes cluster on this machine: etcd, kube-apiserver,
 kube-controller-manager and one kube-proxy per node are processes in network
-namespaces, which a bridge joins to a LAN. With --kubelets the nodes run pods.
+namespaces, which a bridge joins to a LAN. Each node has a kubelet and runs pods.
 
   cp           control plane    198.51.100.5
   r1           router           198.51.100.1    everybody's default route
@@ -74,9 +74,8 @@ crashed has left behind is removed first. Each step is told on standard error.`,
 	flags := cmd.Flags()
 	flags.IntVar(&o.Nodes, "nodes", 3, fmt.Sprintf("how many nodes, 1 to %d", lab.MaxNodes))
 	kubernetesFlag(cmd, &o.Kubernetes)
-	flags.BoolVar(&o.Kubelets, "kubelets", false, "let every node run containerd and a kubelet, and a scheduler place pods")
-	flags.BoolVar(&o.NodeLifecycle, "node-lifecycle", false, "let nodes send heartbeats, and become NotReady without them")
-	flags.BoolVar(&o.Uninitialized, "uninitialized", false, "create Nodes as kubelets with an external cloud provider do: tainted until a cloud-controller-manager has initialised them")
+	flags.BoolVar(&o.NodeLifecycle, "node-lifecycle", false, "let a node that is cut off become NotReady")
+	flags.BoolVar(&o.Uninitialized, "uninitialized", false, "give the kubelets an external cloud provider: Nodes are tainted until a cloud-controller-manager has initialised them")
 	return cmd
 }
 
