@@ -148,11 +148,11 @@ func storeHomes(ctx context.Context, client kubernetes.Interface, step plan.Step
 	return err
 }
 
-// arrived tells whether the new home answers. If --announcer-url reaches only
-// another announcer, its verdict has to do.
+// arrived tells whether the new home answers as the owner. If --announcer-url
+// reaches only another announcer, its verdict has to do.
 func arrived(p status.Plan, step plan.Step) bool {
 	if p.World.Node != step.To {
 		return slices.ContainsFunc(p.Verdicts, func(v plan.Verdict) bool { return v.Address == step.Address && v.Owner == step.To })
 	}
-	return slices.ContainsFunc(p.Answering, func(a plan.Announcement) bool { return a.Address == step.Address && !a.Yield })
+	return slices.ContainsFunc(p.Answering, func(a plan.Announcement) bool { return a.Address == step.Address && a.Owns() })
 }

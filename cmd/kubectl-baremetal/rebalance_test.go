@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -75,6 +76,20 @@ func TestRebalanceNamesMembersInTheWay(t *testing.T) {
 		}
 		if !strings.Contains(out, want) || (err != nil) != standing.NoAPI {
 			t.Errorf("want %q: %s", want, out)
+		}
+	}
+}
+
+func TestOnlyAnOwnerHasArrived(t *testing.T) {
+	step := plan.Step{Address: netip.MustParseAddr("192.0.2.10"), From: "n1", To: "n2"}
+	for role, a := range map[string]plan.Announcement{
+		"owner":    {Address: step.Address},
+		"yielding": {Address: step.Address, Yield: true},
+		"stand-in": {Address: step.Address, OwnerMACs: map[string]string{"eth0": "02:00:00:00:00:01"}},
+	} {
+		p := status.Plan{World: status.World{Node: step.To}, Answering: []plan.Announcement{a}}
+		if got := arrived(p, step); got != (role == "owner") {
+			t.Errorf("%s: arrived is %v", role, got)
 		}
 	}
 }
