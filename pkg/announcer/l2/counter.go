@@ -12,7 +12,8 @@ import (
 
 // packetCounter counts frames without being woken by any: nobody reads its
 // socket, nor waits for it, so the few frames that its buffer holds stay there
-// and the kernel counts all that come after as thrown away.
+// and the kernel counts all that come after as thrown away. Linux does not count
+// what a filter drops. IPv6 has no counter: it would tax every data packet.
 type packetCounter struct{ fd int }
 
 // counter implements sockets.

@@ -5,4 +5,8 @@
 //
 // Everything goes through files that are replaced as a whole, so an FRR that
 // is slow, broken or away holds nothing up: it is in the state of its sessions.
+//
+// The script applies the difference, adding policy before the routes that use it.
+// FRR's own reload tool takes seconds, flaps changed routes and removes the
+// host's other settings.
 package frrhost
