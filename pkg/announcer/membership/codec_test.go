@@ -27,11 +27,7 @@ func exampleLinks() []plan.Link {
 
 // later returns a metadata as a release that adds a field may write it.
 func later(d metadata) []byte {
-	b := d.padded().encode()
-	if d.second {
-		b = append(b, "a later field"...)
-	}
-	return b
+	return append(d.padded().encode(), "a later field"...)
 }
 
 func TestMetadataRoundTrip(t *testing.T) {
@@ -39,10 +35,10 @@ func TestMetadataRoundTrip(t *testing.T) {
 		{},
 		{passive: true, rules: 1, life: 0xfeedfacefeedface, counter: 3, seq: 12, linksSeq: 4},
 		{draining: true, leaving: true, rules: maxRules, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1},
-		{second: true, watches: true, restarting: true, echoAddress: netip.MustParseAddr("2001:db8::7")},
-		{settling: true, second: true, config: "0123456789ab", keys: "abcd"},
+		{watches: true, restarting: true, echoAddress: netip.MustParseAddr("2001:db8::7")},
+		{settling: true, config: "0123456789ab", keys: "abcd"},
 		{
-			stale: true, noAPI: true, established: true, second: true, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1,
+			stale: true, noAPI: true, established: true, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1,
 			config: strings.Repeat("f", maxConfig), unfit: strings.Repeat("x", maxUnfit), keys: strings.Repeat("k", maxKeys*keyIDBytes),
 		},
 	} {
@@ -60,7 +56,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 	}
 }
 
-// TestMetadataIsReadOneVersionBack: the bytes are what the first release wrote,
+// TestMetadataIsReadOneVersionBack: older forms end earlier,
 // and ours begin like that.
 func TestMetadataIsReadOneVersionBack(t *testing.T) {
 	first := []byte{1, flagPassive, 1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 12, 4, 2, 0, 0}
@@ -68,7 +64,7 @@ func TestMetadataIsReadOneVersionBack(t *testing.T) {
 	if got, err := decodeMetadata(first); err != nil || got != want {
 		t.Errorf("read %+v, %v, want %+v", got, err, want)
 	}
-	want.second, want.padding, want.config = true, 2, "0123456789ab"
+	want.padding, want.config = 2, "0123456789ab"
 	if got := want.encode(); !bytes.HasPrefix(got, first) {
 		t.Errorf("wrote %v, which does not begin like %v", got, first)
 	}
@@ -80,6 +76,7 @@ func TestMetadataIsReadOneVersionBack(t *testing.T) {
 
 func TestGarbledMetadataIsRefused(t *testing.T) {
 	good := metadata{rules: 1, life: 7, seq: 300}.encode()
+	good = good[:len(good)-5] // without the optional fields
 	for name, b := range map[string][]byte{
 		"nothing":        nil,
 		"other version":  append([]byte{formatVersion + 1}, good[1:]...),
@@ -87,8 +84,8 @@ func TestGarbledMetadataIsRefused(t *testing.T) {
 		"endless number": append([]byte{formatVersion, 0}, bytes.Repeat([]byte{0xff}, 30)...),
 		"too long":       append(good, make([]byte, 512)...),
 		"foreign":        []byte("{\"role\":\"speaker\"}"),
-		"strange unfit":  metadata{second: true, unfit: "no\nroom"}.encode(),
-		"strange config": metadata{second: true, config: "<b>"}.encode(),
+		"strange unfit":  metadata{unfit: "no\nroom"}.encode(),
+		"strange config": metadata{config: "<b>"}.encode(),
 		"too many keys":  append(good, 0, 0, maxKeys*keyIDBytes+4),
 	} {
 		if d, err := decodeMetadata(b); err == nil {
@@ -176,7 +173,7 @@ func exampleMessages() []message {
 		{kind: kindTable, table: newTable("node-a", 5, 1, exampleLinks())},
 		{kind: kindAsk, name: "node-b"},
 		{kind: kindReturned, life: 99},
-		{kind: kindReturned, life: 99, counted: true, counter: 3},
+		{kind: kindReturned, life: 99, counter: 3},
 	}
 }
 
@@ -239,4 +236,14 @@ func FuzzOwnLinks(f *testing.F) {
 			t.Errorf("%+v changes when it is told again", got.links)
 		}
 	})
+}
+
+func TestDeathNoticeKeepsItsFormat(t *testing.T) {
+	b := []byte{1, 4, 0, 0, 0, 0, 0, 0, 0, 99, 3}
+	if m, err := decodeMessage(b); err != nil || m.life != 99 || m.counter != 3 || !bytes.Equal(m.encode(), b) {
+		t.Errorf("read %+v, %v", m, err)
+	}
+	if m, err := decodeMessage(b[:len(b)-1]); err != nil || m.life != 99 {
+		t.Errorf("without a counter: read %+v, %v", m, err)
+	}
 }

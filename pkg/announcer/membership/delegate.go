@@ -63,7 +63,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 	case kindExited, kindReleased:
 		d.m.kickIf(d.m.view.noteMachine(m, time.Now()))
 	case kindReturned:
-		if d.m.view.wasGone(m, time.Now()) {
+		if d.m.view.wasGone(m) {
 			d.m.o.Log.Warn("was taken for dead by other members, and am back")
 			signal(d.m.changed) // another life has begun
 			d.m.o.Died()
@@ -95,9 +95,6 @@ func (d delegate) NotifyJoin(n *memberlist.Node) {
 	}
 	returned := d.m.view.join(n)
 	d.m.o.Log.Info("member joined", "member", n.Name, "address", addressOf(n), "returned", returned)
-	if returned {
-		signal(d.m.outboxReady)
-	}
 	d.m.kick()
 }
 

@@ -52,16 +52,15 @@ type departure struct {
 	ours bool
 }
 
-// ends tells whether a life had come to its end with a departure. Members of
-// the first release cannot begin another life, so theirs go on.
+// ends tells whether a life had come to its end with a departure.
 func (d departure) ends(m metadata) bool {
-	return !d.left && !d.ours && m.second && m.life == d.life && m.counter <= d.counter
+	return !d.left && !d.ours && m.life == d.life && m.counter <= d.counter
 }
 
 // queueDeathNotice schedules death notices for a process.
 func (v *view) queueDeathNotice(n *memberlist.Node, d departure, now time.Time) {
 	a := v.deathNotices[n.Name]
-	a.to, a.message = *n, message{kind: kindReturned, life: d.life, counted: true, counter: d.counter}
+	a.to, a.message = *n, message{kind: kindReturned, life: d.life, counter: d.counter}
 	a.heard = now
 	v.deathNotices[n.Name] = a
 }
@@ -108,20 +107,13 @@ func (v *view) detectOwnPartition(now time.Time) {
 func (d departure) lostWithin(now time.Time) bool { return !d.left && now.Sub(d.at) <= massLossWindow }
 
 // wasGone takes in that another member has taken this announcer for dead. It
-// reports whether that is news: then another life has begun. Members of the
-// first release tell no counter, and each of them tells it.
-func (v *view) wasGone(m message, now time.Time) bool {
+// reports whether that is news: then another life has begun.
+func (v *view) wasGone(m message) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	switch {
-	case m.life != v.self.life:
-		return false
-	case m.counted && m.counter < v.self.counter:
-		return false
-	case !m.counted && now.Sub(v.lastBack) < ownReturnEvery:
+	if m.life != v.self.life || m.counter < v.self.counter {
 		return false
 	}
-	v.lastBack = now
 	v.returns++
 	v.self.counter = max(v.self.counter, m.counter) + 1
 	v.self.seq++

@@ -14,15 +14,15 @@ func TestALifeThatHasEndedIsRefusedUntilAnotherBegins(t *testing.T) {
 	now := time.Now()
 	v := newView("a")
 	for _, name := range []string{"b", "c", "d"} {
-		v.join(node(name, metadata{life: 1, second: true}))
+		v.join(node(name, metadata{life: 1}))
 	}
 	v.leftOrLost("b", now, false)
-	if err := v.refuse(node("b", metadata{life: 1, second: true}), now); !errors.Is(err, errDied) {
+	if err := v.refuse(node("b", metadata{life: 1}), now); !errors.Is(err, errDied) {
 		t.Fatalf("the life that has ended: %v", err)
 	}
 	got := v.takeMessages(now)
 	if len(got) != 1 || got[0].to.Name != "b" || got[0].message.kind != kindReturned || got[0].message.life != 1 ||
-		!got[0].message.counted || got[0].message.counter != 0 {
+		got[0].message.counter != 0 {
 		t.Fatalf("letters are %+v", got)
 	}
 	if again := v.takeMessages(now.Add(deathNoticeEvery - 1)); len(again) != 0 {
@@ -31,20 +31,20 @@ func TestALifeThatHasEndedIsRefusedUntilAnotherBegins(t *testing.T) {
 	if again := v.takeMessages(now.Add(deathNoticeEvery)); len(again) != 1 {
 		t.Errorf("not told again: %+v", again)
 	}
-	if err := v.refuse(node("b", metadata{life: 1, counter: 1, second: true}), now); err != nil {
+	if err := v.refuse(node("b", metadata{life: 1, counter: 1}), now); err != nil {
 		t.Errorf("the next life: %v", err)
 	}
-	if !v.join(node("b", metadata{life: 1, counter: 1, second: true})) {
+	if !v.join(node("b", metadata{life: 1, counter: 1})) {
 		t.Error("it is not known as one that returned")
 	}
 	if got := v.takeMessages(now.Add(time.Second)); len(got) != 0 {
 		t.Errorf("told although it has begun another life: %+v", got)
 	}
 	v.leftOrLost("b", now, false)
-	if err := v.refuse(node("b", metadata{life: 1, counter: 1, second: true}), now); !errors.Is(err, errDied) {
+	if err := v.refuse(node("b", metadata{life: 1, counter: 1}), now); !errors.Is(err, errDied) {
 		t.Errorf("the second life after its end: %v", err)
 	}
-	if err := v.refuse(node("b", metadata{life: 2, second: true}), now); err != nil {
+	if err := v.refuse(node("b", metadata{life: 2}), now); err != nil {
 		t.Errorf("another process: %v", err)
 	}
 }
@@ -53,27 +53,14 @@ func TestAccusationsEndWithTime(t *testing.T) {
 	now := time.Now()
 	v := newView("a")
 	for _, name := range []string{"b", "c"} {
-		v.join(node(name, metadata{life: 1, second: true}))
+		v.join(node(name, metadata{life: 1}))
 	}
 	v.leftOrLost("b", now, false)
-	if err := v.refuse(node("b", metadata{life: 1, second: true}), now); err == nil {
+	if err := v.refuse(node("b", metadata{life: 1}), now); err == nil {
 		t.Fatal("it is let in")
 	}
 	if got := v.takeMessages(now.Add(deathNoticeFor + 1)); len(got) != 0 || len(v.deathNotices) != 0 {
 		t.Errorf("told %v, %d accused", got, len(v.deathNotices))
-	}
-}
-
-// TestMembersOfTheFirstReleaseAreNotShutOut: they cannot begin another life.
-func TestMembersOfTheFirstReleaseAreNotShutOut(t *testing.T) {
-	now := time.Now()
-	v := newView("a")
-	for _, name := range []string{"b", "c", "d"} {
-		v.join(node(name, metadata{life: 1}))
-	}
-	v.leftOrLost("b", now, false)
-	if err := v.refuse(node("b", metadata{life: 1}), now); err != nil {
-		t.Errorf("refused: %v", err)
 	}
 }
 
@@ -94,7 +81,7 @@ func TestWhoWasCutOffDoesNotBlameTheOthers(t *testing.T) {
 	} {
 		v := newView("a")
 		for _, name := range []string{"b", "c", "d", "e"} {
-			v.join(node(name, metadata{life: 1, second: true}))
+			v.join(node(name, metadata{life: 1}))
 		}
 		for _, name := range []string{"b", "c", "d", "e"} { // in the order of time
 			if after, ok := c.lost[name]; ok {
@@ -103,7 +90,7 @@ func TestWhoWasCutOffDoesNotBlameTheOthers(t *testing.T) {
 		}
 		got := ""
 		for _, name := range []string{"b", "c", "d", "e"} {
-			if v.refuse(node(name, metadata{life: 1, second: true}), now) != nil {
+			if v.refuse(node(name, metadata{life: 1}), now) != nil {
 				got += " " + name
 			}
 		}
@@ -116,11 +103,10 @@ func TestWhoWasCutOffDoesNotBlameTheOthers(t *testing.T) {
 // TestOnlyTheEndOfThisLifeBeginsAnother: several members tell of the same end,
 // and an end that is over is none.
 func TestOnlyTheEndOfThisLifeBeginsAnother(t *testing.T) {
-	now := time.Now()
 	v := newView("a")
 	life := v.self.life
 	tell := func(life, counter uint64) message {
-		return message{kind: kindReturned, life: life, counted: true, counter: counter}
+		return message{kind: kindReturned, life: life, counter: counter}
 	}
 	for i, step := range []struct {
 		m       message
@@ -130,11 +116,10 @@ func TestOnlyTheEndOfThisLifeBeginsAnother(t *testing.T) {
 		{tell(life+1, 0), false, 0},
 		{tell(life, 0), true, 1},
 		{tell(life, 0), false, 1},
-		{message{kind: kindReturned, life: life}, false, 1}, // the same, by a member of the first release
 		{tell(life, 1), true, 2},
 		{tell(life, 7), true, 8},
 	} {
-		if got := v.wasGone(step.m, now); got != step.news {
+		if got := v.wasGone(step.m); got != step.news {
 			t.Errorf("step %d: news is %v", i, got)
 		}
 		if v.self.counter != step.counter {
@@ -144,17 +129,17 @@ func TestOnlyTheEndOfThisLifeBeginsAnother(t *testing.T) {
 }
 
 func TestFounders(t *testing.T) {
-	established := metadata{life: 1, second: true, established: true}
+	established := metadata{life: 1, established: true}
 	for _, c := range []struct {
 		what   string
 		events func(v *view)
 		want   bool
 	}{
 		{"alone", func(*view) {}, true},
-		{"with another that is new too", func(v *view) { v.join(node("b", metadata{life: 1, second: true})) }, true},
+		{"with another that is new too", func(v *view) { v.join(node("b", metadata{life: 1})) }, true},
 		{"with one that establishes itself later", func(v *view) {
-			v.join(node("b", metadata{life: 1, second: true}))
-			v.mergeState("b", metadata{life: 1, seq: 2, second: true, established: true})
+			v.join(node("b", metadata{life: 1}))
+			v.mergeState("b", metadata{life: 1, seq: 2, established: true})
 		}, true},
 		{"with one that was established before", func(v *view) { v.join(node("b", established)) }, false},
 		{"with one that was, and has gone", func(v *view) {
@@ -162,9 +147,9 @@ func TestFounders(t *testing.T) {
 			v.leftOrLost("b", time.Now(), false)
 		}, false},
 		{"with one that was lost for a moment and establishes itself meanwhile", func(v *view) {
-			v.join(node("b", metadata{life: 1, second: true}))
+			v.join(node("b", metadata{life: 1}))
 			v.leftOrLost("b", time.Now(), false)
-			v.join(node("b", metadata{life: 1, counter: 1, second: true, established: true}))
+			v.join(node("b", metadata{life: 1, counter: 1, established: true}))
 		}, true},
 	} {
 		v := newView("a")

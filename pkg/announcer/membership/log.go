@@ -4,6 +4,7 @@ import (
 	"log"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,26 +18,24 @@ const (
 // rejections begin, or contain, what memberlist logs about what it refuses and
 // authTransport has let pass: connections of another cluster or with another key,
 // and what is unreadable. It tells nobody otherwise.
-func rejections() []string {
-	return []string{
-		"no installed keys could decrypt",
-		"encryption is configured but remote state is not encrypted",
-		"remote state is encrypted and encryption is not configured",
-		"unsupported encryption version",
-		"too small to decrypt",
-		"unacceptable label",
-		"cannot decode label",
-		"label header",
-		"Failed to decode",
-		"Failed to decompress",
-		"msg type (",
-		"invalid msgType",
-		"missing message type",
-		"invalid checksum",
-		"truncated messages",
-		"exceeds limit",
-		"larger than limit",
-	}
+var rejections = []string{
+	"no installed keys could decrypt",
+	"encryption is configured but remote state is not encrypted",
+	"remote state is encrypted and encryption is not configured",
+	"unsupported encryption version",
+	"too small to decrypt",
+	"unacceptable label",
+	"cannot decode label",
+	"label header",
+	"Failed to decode",
+	"Failed to decompress",
+	"msg type (",
+	"invalid msgType",
+	"missing message type",
+	"invalid checksum",
+	"truncated messages",
+	"exceeds limit",
+	"larger than limit",
 }
 
 // logAdapter takes memberlist's log lines. What it is informed of, we log in our
@@ -44,8 +43,7 @@ func rejections() []string {
 // every packet: of each kind the first is a warning, and what follows within a
 // minute is counted.
 type logAdapter struct {
-	log     *slog.Logger
-	refusal []string
+	log *slog.Logger
 
 	mu       sync.Mutex
 	rejected int
@@ -59,7 +57,7 @@ type repeatedWarning struct {
 }
 
 func newLogAdapter(l *slog.Logger) *logAdapter {
-	return &logAdapter{log: l, refusal: rejections(), warnings: map[string]repeatedWarning{}}
+	return &logAdapter{log: l, warnings: map[string]repeatedWarning{}}
 }
 
 // logger returns the adapter as memberlist wants it.
@@ -83,7 +81,7 @@ func (b *logAdapter) Write(line []byte) (int, error) {
 // countWarning counts a warning. It reports whether to log it as a warning, and
 // how often its kind was not since the last time.
 func (b *logAdapter) countWarning(text string, now time.Time) (repeated int, say bool) {
-	if b.refuses(text) {
+	if refuses(text) {
 		b.mu.Lock()
 		b.rejected++
 		b.mu.Unlock()
@@ -112,16 +110,11 @@ func (b *logAdapter) again(kind string, now time.Time) (repeated int, say bool) 
 
 // refuses reports whether memberlist says that it has refused something. A
 // connection that was closed without a word has no label either.
-func (b *logAdapter) refuses(text string) bool {
+func refuses(text string) bool {
 	if strings.Contains(text, `stream with unacceptable label ""`) {
 		return false
 	}
-	for _, r := range b.refusal {
-		if strings.Contains(text, r) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(rejections, func(r string) bool { return strings.Contains(text, r) })
 }
 
 // refused logs a packet that was not let in: of each source and cause the

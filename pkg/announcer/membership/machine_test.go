@@ -57,7 +57,7 @@ func TestWhoIsCutOffAccusesNobody(t *testing.T) {
 		// Gossip has noticed nothing. A counts again once it knows that it was replaced.
 		l.cut = func(_, _ *simHost) bool { return false }
 		notices := l.hosts[1].takeMessages(time.Now())
-		if len(notices) != 1 || !a.wasGone(notices[0].message, time.Now()) {
+		if len(notices) != 1 || !a.wasGone(notices[0].message) {
 			t.Fatalf("B tells %+v", notices)
 		}
 		for _, h := range l.hosts {
@@ -165,7 +165,7 @@ func TestEchoGoesToTheLinkOfTheAddresses(t *testing.T) {
 		v := newView("a")
 		v.self.watches = true
 		v.publish(State{Links: []plan.Link{{Prefixes: []netip.Prefix{netip.MustParsePrefix(subnet)}}}})
-		v.join(node("b", metadata{life: 1, second: true, watches: true, echoAddress: netip.MustParseAddr("203.0.113.7")}))
+		v.join(node("b", metadata{life: 1, watches: true, echoAddress: netip.MustParseAddr("203.0.113.7")}))
 		v.review(nil, time.Now())
 		if got := v.round(nil, nil, time.Now()).requests; fmt.Sprint(got) != "["+want+"]" {
 			t.Errorf("from %s requests go to %v, want %s", subnet, got, want)

@@ -93,7 +93,6 @@ type State struct {
 
 // Stats are counts since the start, and gauges where it says so.
 type Stats struct {
-	Members      int // gauge: live announcers, this one included
 	Joins        int // attempts to join a member that had answered a ping
 	JoinFailures int
 	Rejected     int // packets and streams refused: wrong key, wrong label or unreadable
@@ -292,7 +291,6 @@ func (m *Members) refused(from netip.Addr, cause string) {
 // Stats returns the current counts.
 func (m *Members) Stats() Stats {
 	return Stats{
-		Members:      m.view.staying() + 1,
 		Joins:        int(m.counts.joins.Load()),
 		JoinFailures: int(m.counts.joinFailures.Load()),
 		Rejected:     m.log.rejections() + int(m.counts.refused.Load()),

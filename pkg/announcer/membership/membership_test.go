@@ -85,7 +85,7 @@ func TestFiveMembersFindEachOther(t *testing.T) {
 	c.know("off1", "off2")
 	c.startAll("a", "b", "c", "d", "e")
 	for name, r := range c.live {
-		if s := r.Stats(); s.Members != 5 || s.Garbled != 0 || s.Rejected != 0 {
+		if s := r.Stats(); len(r.Members.Members()) != 5 || s.Garbled != 0 || s.Rejected != 0 {
 			t.Errorf("stats of %s are %+v", name, s)
 		}
 	}

@@ -24,14 +24,11 @@ const (
 // message is what one member sends to another directly. Only the fields of
 // its kind are set.
 type message struct {
-	kind  kind
-	name  string
-	state metadata
-	table table
-	life  uint64
-
-	// The first release told no counter with a life.
-	counted bool
+	kind    kind
+	name    string
+	state   metadata
+	table   table
+	life    uint64
 	counter uint64
 }
 
@@ -49,9 +46,7 @@ func (m message) encode() []byte {
 		b = binary.BigEndian.AppendUint64(appendChunk(b, m.name), m.life)
 	case kindReturned:
 		b = binary.BigEndian.AppendUint64(b, m.life)
-		if m.counted {
-			b = binary.AppendUvarint(b, m.counter)
-		}
+		b = binary.AppendUvarint(b, m.counter)
 	}
 	return b
 }
@@ -76,7 +71,7 @@ func decodeMessage(b []byte) (message, error) {
 	case kindReturned:
 		m.life = r.uint64()
 		if len(r.buf) > 0 {
-			m.counted, m.counter = true, r.uvarint()
+			m.counter = r.uvarint()
 		}
 	}
 	if r.bad || err != nil {

@@ -38,10 +38,8 @@ const flagWatches byte = 1
 // metadata is what a member says of itself in its gossip. Encoded it has about
 // 40 bytes, less than 160 in any case, and the padding.
 //
-// The first release ended with the padding. What follows it is new in the
-// second; a reader of the first ignores it, and a reader of the second takes
-// it as not told where it is missing. Whoever adds more adds it at the end, in
-// the same way.
+// New fields go at the end. A reader ignores what follows the fields that it
+// knows, and takes missing ones as not told.
 type metadata struct {
 	passive  bool
 	draining bool
@@ -58,7 +56,6 @@ type metadata struct {
 	settling, stale, noAPI bool
 	established            bool // settled, and has taken part for the time of settling
 
-	second bool   // all that follows is told
 	config string // hash of the configuration
 	unfit  string // a plan.Reason
 	keys   string // the identities of the gossip keys that it holds, one after the other
@@ -78,9 +75,6 @@ func (d metadata) encode() []byte {
 	b = binary.AppendUvarint(b, d.seq)
 	b = binary.AppendUvarint(b, d.linksSeq)
 	b = appendChunk(b, make([]byte, d.padding))
-	if !d.second {
-		return b
-	}
 	b = appendChunk(b, d.config)
 	b = appendChunk(b, d.unfit)
 	b = appendChunk(b, d.keys)
@@ -128,7 +122,6 @@ func decodeMetadata(b []byte) (metadata, error) {
 	}
 	r.chunk(maxPadding) // is not kept: two metadata that say the same are equal
 	if len(r.buf) > 0 {
-		d.second = true
 		d.config = r.word(maxConfig)
 		d.unfit = r.word(maxUnfit)
 		d.keys = string(r.chunk(maxKeys * keyIDBytes))

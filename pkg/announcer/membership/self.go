@@ -91,7 +91,7 @@ func (v *view) nameAt(address netip.Addr) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for name, p := range v.live {
-		if a, ok := netip.AddrFromSlice(p.node.Addr); ok && a.Unmap() == address {
+		if addressOf(&p.node) == address {
 			return name
 		}
 	}

@@ -29,7 +29,7 @@ func TestWhoWasJustHeardIsDoubted(t *testing.T) {
 		for silence, want := range map[time.Duration]bool{0: true, quickest / 2: true, quickest - c.ProbeTimeout: false, quickest: false} {
 			v := newView("a")
 			v.fresh = freshness(c)
-			v.join(node("b", metadata{life: 1, second: true}))
+			v.join(node("b", metadata{life: 1}))
 			if got := v.suspect("b", silence, time.Now()); got != want {
 				t.Errorf("%s: said to be dead %s after its last packet: doubted is %v", detection, silence, got)
 			}
@@ -54,7 +54,7 @@ func TestDoubtsEnd(t *testing.T) {
 		v := newView("a")
 		v.fresh = time.Second
 		for _, name := range []string{"b", "c", "d"} {
-			v.join(node(name, metadata{life: 1, second: true}))
+			v.join(node(name, metadata{life: 1}))
 		}
 		v.answered("b", c.answered)
 		if !v.suspect("b", time.Second/4, now) || len(v.expireSuspects(now, false)) > 0 || !v.has("b") {
@@ -69,7 +69,7 @@ func TestDoubtsEnd(t *testing.T) {
 		if v.has("b") != c.shown {
 			t.Errorf("%s: a member is %v", c.what, v.has("b"))
 		}
-		if err := v.refuse(node("b", metadata{life: 1, second: true}), now); !errors.Is(err, c.want) {
+		if err := v.refuse(node("b", metadata{life: 1}), now); !errors.Is(err, c.want) {
 			t.Errorf("%s: when it is back: %v, want %v", c.what, err, c.want)
 		}
 	}

@@ -26,10 +26,6 @@ const (
 
 	// stableAfter is for how long nobody must have come before all are known.
 	stableAfter = 3 * time.Second
-
-	// ownReturnEvery: everybody who took this announcer for dead says so when
-	// it is back. Within this time they speak of the same return.
-	ownReturnEvery = time.Second
 )
 
 // view is what this announcer says of itself and knows of the others. Its
@@ -44,10 +40,9 @@ type view struct {
 	live         map[string]peer
 	gone         map[string]departure
 	linkTables   linkTables
-	pending      map[string]pending
+	askers       map[string]bool // members that have asked for our links
 	deathNotices map[string]deathNotice
 	returns      int
-	lastBack     time.Time // when this announcer was last told that it had returned
 
 	lastJoin time.Time // when a member last came; at first, when this one did
 
@@ -72,12 +67,6 @@ type peer struct {
 	suspected *suspectedDeath // nil: nobody says that it is dead
 }
 
-// pending is what still has to be sent to one member.
-type pending struct {
-	table    bool // it has asked for our links
-	returned bool // it was taken for dead here
-}
-
 // directMessage is a message for one member.
 type directMessage struct {
 	to       memberlist.Node
@@ -91,11 +80,11 @@ func newView(name string) *view {
 	rand.Read(life[:]) // never fails
 	return &view{
 		name:         name,
-		self:         metadata{passive: true, rules: election.Rules, life: binary.BigEndian.Uint64(life[:]), seq: 1, second: true},
+		self:         metadata{passive: true, rules: election.Rules, life: binary.BigEndian.Uint64(life[:]), seq: 1},
 		live:         map[string]peer{},
 		gone:         map[string]departure{},
 		linkTables:   linkTables{tables: map[string]table{}},
-		pending:      map[string]pending{},
+		askers:       map[string]bool{},
 		deathNotices: map[string]deathNotice{},
 		machines:     map[string]*machine{},
 
@@ -151,9 +140,6 @@ func (v *view) join(n *memberlist.Node) (returned bool) {
 	v.preceded = v.preceded || d.established && !known
 	if returned {
 		v.returns++
-	}
-	if returned && !d.second {
-		v.enqueue(n.Name, pending{returned: true}) // it knows of no counter to raise
 	}
 	return returned
 }
@@ -219,7 +205,7 @@ func (v *view) lose(name string, p peer, now time.Time, cutOff bool) {
 	v.trackMachines(now) // while its last words are known
 	delete(v.live, name)
 	delete(v.deathNotices, name)
-	delete(v.pending, name)
+	delete(v.askers, name)
 	v.linkTables.drop(name)
 	ours := cutOff || p.suspected != nil && p.suspected.answered
 	v.gone[name] = departure{life: p.life, counter: p.counter, left: p.leaving, at: now, ours: ours}
@@ -259,31 +245,20 @@ func (v *view) tableRequested(name string) bool {
 	if _, ok := v.live[name]; !ok || v.own.seq == 0 {
 		return false
 	}
-	v.enqueue(name, pending{table: true})
+	v.askers[name] = true
 	return true
 }
 
-func (v *view) enqueue(name string, d pending) {
-	old := v.pending[name]
-	v.pending[name] = pending{table: old.table || d.table, returned: old.returned || d.returned}
-}
-
-// takeMessages returns the pending messages and the death notices that are due.
+// takeMessages returns the requested tables and the death notices that are due.
 // Only death notices stay queued.
 func (v *view) takeMessages(now time.Time) []directMessage {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	out := v.dueDeathNotices(now)
-	for name, d := range v.pending {
-		p := v.live[name]
-		if d.returned {
-			out = append(out, directMessage{to: p.node, message: message{kind: kindReturned, life: p.life}, reliable: true})
-		}
-		if d.table {
-			out = append(out, directMessage{to: p.node, message: message{kind: kindTable, table: v.own}})
-		}
+	for name := range v.askers {
+		out = append(out, directMessage{to: v.live[name].node, message: message{kind: kindTable, table: v.own}})
 	}
-	clear(v.pending)
+	clear(v.askers)
 	return out
 }
 

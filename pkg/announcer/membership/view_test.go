@@ -126,35 +126,21 @@ func TestReturns(t *testing.T) {
 				v.join(node(n, metadata{life: 1}))
 			}
 		}, 3},
-		{"this announcer, told by two within a second", func(v *view) {
-			v.wasGone(message{life: v.self.life}, now)
-			v.wasGone(message{life: v.self.life}, now.Add(ownReturnEvery/2))
+		{"this announcer, told by two", func(v *view) {
+			v.wasGone(message{life: v.self.life})
+			v.wasGone(message{life: v.self.life})
 		}, 1},
 		{"this announcer, twice", func(v *view) {
-			v.wasGone(message{life: v.self.life}, now)
-			v.wasGone(message{life: v.self.life}, now.Add(ownReturnEvery))
+			v.wasGone(message{life: v.self.life})
+			v.wasGone(message{life: v.self.life, counter: 1})
 		}, 2},
-		{"a former process of this announcer", func(v *view) { v.wasGone(message{life: v.self.life + 1}, now) }, 0},
+		{"a former process of this announcer", func(v *view) { v.wasGone(message{life: v.self.life + 1}) }, 0},
 	} {
 		v := newView("a")
 		c.events(v)
 		if got := v.returned(); got != c.want {
 			t.Errorf("%s: %d returns, want %d", c.what, got, c.want)
 		}
-	}
-}
-
-func TestWhoReturnedWithoutAnotherLifeIsToldSo(t *testing.T) {
-	v := newView("a")
-	v.join(node("b", metadata{life: 8}))
-	v.leftOrLost("b", time.Now(), false)
-	v.join(node("b", metadata{life: 8}))
-	got := v.takeMessages(time.Now())
-	if len(got) != 1 || got[0].to.Name != "b" || got[0].message.kind != kindReturned || got[0].message.life != 8 {
-		t.Errorf("letters are %+v", got)
-	}
-	if again := v.takeMessages(time.Now()); len(again) != 0 {
-		t.Errorf("told again: %+v", again)
 	}
 }
 
