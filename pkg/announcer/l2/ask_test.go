@@ -277,8 +277,8 @@ func TestWithheldAddressesAreWithdrawnLikeOthers(t *testing.T) {
 		b.set(doubted(own(vip, eth(1))), doubted(own(vip2, eth(1))))
 		b.net.deliver(1, answerTo(own(vip), winnerMAC))
 		synctest.Wait()
-		if got := b.s.Stats().Links[0]; got.Withheld != 2 || got.Answers != 0 {
-			t.Errorf("stats %+v, want two addresses withheld", got)
+		if withheld, answered := b.s.Withheld(), b.s.Answering(); len(withheld) != 2 || len(answered) != 0 {
+			t.Errorf("withholds %+v, answers for %+v", withheld, answered)
 		}
 		b.set(yielded(own(vip2, eth(1))))
 		b.after(time.Minute)

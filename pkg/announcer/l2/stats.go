@@ -25,8 +25,6 @@ type LinkStats struct {
 	Open     bool   // every socket that it needs is open
 	Errors   uint64 // sockets that failed to open or read, frames that could not be sent
 	Overflow uint64 // frames that the kernel threw away because they were not read in time
-	Answers  int    // addresses that are answered for
-	Withheld int    // addresses that are asked for on the wire, or left to who has answered
 
 	// Broadcasts are the ARP frames to all that came from others since the link
 	// is answered on by ARP, Filtered those of them that woke no reader: the

@@ -45,14 +45,6 @@ func (s *Speaker) linkStats(now time.Time) []LinkStats {
 			st.Errors += r.errors
 			st.Overflow += r.overflow
 			st.Open = st.Open && !r.incomplete()
-			for _, c := range r.claims {
-				if c.withheld() {
-					st.Withheld++
-				}
-			}
-		}
-		for range l.answered() {
-			st.Answers++
 		}
 		out = append(out, st)
 	}

@@ -204,13 +204,6 @@ func (r *Record) Warming() time.Duration {
 	return max(0, time.Until(r.first))
 }
 
-// Remaining returns for how long the node still settles.
-func (r *Record) Remaining() time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return max(0, time.Until(r.until))
-}
-
 // settlingStart is what there is to tell of a settling.
 type settlingStart struct {
 	wait       time.Duration // zero: nothing has begun

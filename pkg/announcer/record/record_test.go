@@ -49,7 +49,7 @@ func (r *rig) wantSettling(t *testing.T, when string, want bool) {
 	t.Helper()
 	synctest.Wait()
 	if got := r.Settling(settle, false); got != want {
-		t.Errorf("%s: settling is %v, want %v, %s remain", when, got, want, r.Remaining())
+		t.Errorf("%s: settling is %v, want %v, %s remain", when, got, want, r.remaining())
 	}
 }
 
@@ -130,7 +130,7 @@ func TestFounderThatCrashesAgainAndAgainSettles(t *testing.T) {
 			}
 			r.Join(settle, true)
 			synctest.Wait()
-			if got := r.Remaining(); got != wait {
+			if got := r.remaining(); got != wait {
 				t.Errorf("start %d settles for %s, want %s", i, got, wait)
 			}
 			r.end()
@@ -144,7 +144,7 @@ func TestCleanStopsOfAFounderAreForgiven(t *testing.T) {
 		for i := range 3 {
 			r := open(t, path)
 			r.Join(settle, true)
-			if got := r.Remaining(); got != 0 {
+			if got := r.remaining(); got != 0 {
 				t.Errorf("start %d settles for %s", i, got)
 			}
 			r.Stopped()
@@ -161,7 +161,7 @@ func TestCrashesAreRememberedOverRestarts(t *testing.T) {
 			r := open(t, path)
 			r.Join(settle, false)
 			synctest.Wait()
-			if got := r.Remaining(); got != wait {
+			if got := r.remaining(); got != wait {
 				t.Errorf("start %d settles for %s, want %s", i, got, wait)
 			}
 			if got := r.Warming(); got != settle {
@@ -174,7 +174,7 @@ func TestCrashesAreRememberedOverRestarts(t *testing.T) {
 		r := open(t, path)
 		defer r.end()
 		r.Join(settle, false)
-		if got := r.Remaining(); got != settle {
+		if got := r.remaining(); got != settle {
 			t.Errorf("six hours later it settles for %s, want %s", got, settle)
 		}
 	})
@@ -185,7 +185,7 @@ func TestCleanRestartsAreNoCrashes(t *testing.T) {
 		for i := range 3 {
 			r := open(t, path)
 			r.Join(settle, false)
-			if got := r.Remaining(); got != settle {
+			if got := r.remaining(); got != settle {
 				t.Errorf("start %d settles for %s, want %s", i, got, settle)
 			}
 			time.Sleep(10 * time.Minute)
@@ -205,7 +205,7 @@ func TestDeathMakesItSettleAgain(t *testing.T) {
 		r.wantSettling(t, "settled", false)
 		for i, wait := range []time.Duration{settle, 2 * time.Minute, 8 * time.Minute} {
 			r.Died()
-			if got := r.Remaining(); got != wait {
+			if got := r.remaining(); got != wait {
 				t.Errorf("death %d: settles for %s, want %s", i, got, wait)
 			}
 			if r.Warming() != 0 {
@@ -218,7 +218,7 @@ func TestDeathMakesItSettleAgain(t *testing.T) {
 		again := open(t, path)
 		defer again.end()
 		again.Join(settle, false)
-		if got := again.Remaining(); got != 32*time.Minute {
+		if got := again.remaining(); got != 32*time.Minute {
 			t.Errorf("a crash after three deaths settles for %s", got)
 		}
 	})
@@ -259,7 +259,7 @@ func TestUselessFilesAreNoObstacle(t *testing.T) {
 					t.Errorf("says nothing: %s", r.log)
 				}
 				r.Join(settle, false)
-				if got := r.Remaining(); got != settle {
+				if got := r.remaining(); got != settle {
 					t.Errorf("settles for %s", got)
 				}
 				r.end()
@@ -286,8 +286,8 @@ func TestDirectoryThatIsNotThereIsSaidOnce(t *testing.T) {
 		if n := strings.Count(r.log.String(), "cannot be kept"); n != 1 {
 			t.Errorf("said %d times:\n%s", n, r.log)
 		}
-		if r.Remaining() != settle {
-			t.Errorf("settles for %s", r.Remaining())
+		if r.remaining() != settle {
+			t.Errorf("settles for %s", r.remaining())
 		}
 	})
 }
@@ -330,7 +330,7 @@ func TestShortenEndsALongWait(t *testing.T) {
 		for range 5 {
 			r.Died()
 		}
-		if got := r.Remaining(); got != time.Hour {
+		if got := r.remaining(); got != time.Hour {
 			t.Fatalf("settles for %s after five deaths", got)
 		}
 		r.Shorten()
@@ -343,7 +343,7 @@ func TestShortenEndsALongWait(t *testing.T) {
 			t.Error("nobody is told that it has settled")
 		}
 		r.Died()
-		if got := r.Remaining(); got != time.Hour {
+		if got := r.remaining(); got != time.Hour {
 			t.Errorf("settles for %s after a sixth death", got)
 		}
 	})
@@ -362,13 +362,20 @@ func TestResumingIsNoDeparture(t *testing.T) {
 			r = open(t, path)
 			r.Resume(settle, false)
 			if r.Settling(settle, false) || r.Warming() != settle {
-				t.Fatalf("restart %d: settles for %s, ready in %s", i, r.Remaining(), r.Warming())
+				t.Fatalf("restart %d: settles for %s, ready in %s", i, r.remaining(), r.Warming())
 			}
 		}
 		defer r.end()
 		r.Died()
-		if got := r.Remaining(); got != settle {
+		if got := r.remaining(); got != settle {
 			t.Errorf("settles for %s after its first death, want %s", got, settle)
 		}
 	})
+}
+
+// remaining returns for how long the node still settles.
+func (r *Record) remaining() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(0, time.Until(r.until))
 }

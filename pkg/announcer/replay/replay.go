@@ -68,7 +68,6 @@ func Silence(d config.Detection) (announcer, machine time.Duration) {
 // Rule says for how long a node keeps its addresses without its announcer, and
 // for how long it settles when it has lost them.
 type Rule struct {
-	Name    string
 	Settle  time.Duration // of the configuration; zero: whoever ranks first has it at once
 	StandIn time.Duration // of the configuration; zero also stands for machines that answer no echo
 }

@@ -12,9 +12,9 @@ import (
 const seeds = 40
 
 var (
-	plain    = Rule{Name: "plain hash"}
-	settled  = Rule{Name: "settling", Settle: 30 * time.Second}
-	defaults = Rule{Name: "stand-ins", Settle: 30 * time.Second, StandIn: 10 * time.Minute}
+	plain    = Rule{}
+	settled  = Rule{Settle: 30 * time.Second}
+	defaults = Rule{Settle: 30 * time.Second, StandIn: 10 * time.Minute}
 	addressA = netip.MustParseAddr("192.0.2.10")
 )
 
@@ -145,8 +145,8 @@ func TestEqualTracesMoveEqually(t *testing.T) {
 // Whatever meets three of four nodes a few times is no fault of one of them. The
 // fourth must not have all addresses for the hour that the others would settle.
 func TestAddressesAreSpreadAgainAfterFaultsOfMany(t *testing.T) {
-	for _, rule := range []Rule{defaults, settled} {
-		t.Run(rule.Name, func(t *testing.T) { testSpreadAgain(t, rule) })
+	for name, rule := range map[string]Rule{"stand-ins": defaults, "settling": settled} {
+		t.Run(name, func(t *testing.T) { testSpreadAgain(t, rule) })
 	}
 }
 

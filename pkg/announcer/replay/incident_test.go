@@ -37,16 +37,16 @@ const (
 func (i Incident) Trace() Trace {
 	t := Trace{Sync: Sync}
 	t.Detection, t.Echo = Silence(config.Fast)
-	for n := range orDefault(i.Nodes, 8) {
+	for n := range cmp.Or(i.Nodes, 8) {
 		t.Nodes = append(t.Nodes, fmt.Sprintf("n%d", n+1))
 	}
 	address := netip.AddrFrom4([4]byte{192, 0, 2, 10})
-	for range orDefault(i.Addresses, 10) {
+	for range cmp.Or(i.Addresses, 10) {
 		t.Addresses = append(t.Addresses, address)
 		address = address.Next()
 	}
 	for _, bad := range i.Bad {
-		for e := range orDefault(i.Events, 360) {
+		for e := range cmp.Or(i.Events, 360) {
 			t.Events = append(t.Events, Event{At: i.when(e), Node: t.Nodes[bad], Kind: i.Kind, For: i.long()})
 		}
 	}
@@ -59,7 +59,7 @@ func (i Incident) when(event int) time.Duration {
 	if i.Bursts == 0 {
 		return i.Random(day)
 	}
-	each := orDefault(i.Events, 360) / i.Bursts
+	each := cmp.Or(i.Events, 360) / i.Bursts
 	apart := day / time.Duration(i.Bursts)
 	return time.Duration(min(event/each, i.Bursts-1))*apart + i.Random(pace*time.Duration(each))
 }
@@ -71,11 +71,4 @@ func (i Incident) long() time.Duration {
 		return time.Second
 	}
 	return time.Second + i.Random(4*time.Second)
-}
-
-func orDefault(n, otherwise int) int {
-	if n == 0 {
-		return otherwise
-	}
-	return n
 }
