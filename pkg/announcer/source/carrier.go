@@ -2,6 +2,7 @@ package source
 
 import (
 	"encoding/binary"
+	"maps"
 	"sync"
 	"syscall"
 	"time"
@@ -40,11 +41,7 @@ func (c carriers) settle(t *linkTable, dropped map[int]bool, now time.Time) time
 			wake = due
 		}
 	}
-	for index := range c {
-		if !present[index] {
-			delete(c, index)
-		}
-	}
+	maps.DeleteFunc(c, func(index int, _ carrier) bool { return !present[index] })
 	return wake
 }
 

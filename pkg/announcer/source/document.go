@@ -1,12 +1,10 @@
 package source
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
@@ -28,8 +26,7 @@ const (
 var errNoKey = errors.New("no key " + config.ConfigMapKey)
 
 // document is the configuration in force. Once there is one, only a better one
-// replaces it: neither a fault nor a deletion takes it away. It is also the
-// store of the reflector that follows the accepted ConfigMap.
+// replaces it: neither a fault nor a deletion takes it away.
 type document struct {
 	log     *slog.Logger
 	changed func() // called after another document has come into force
@@ -98,53 +95,12 @@ func (d *document) refuse(err error, sum [sha256.Size]byte) {
 	}
 }
 
-// followFile offers the file's content, and again when it changes, until ctx ends.
-func (d *document) followFile(ctx context.Context, name string) {
-	tick := time.NewTicker(filePoll)
-	defer tick.Stop()
-	for {
-		d.offer(os.ReadFile(name))
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
-}
-
-// Add offers what the accepted ConfigMap holds.
-func (d *document) Add(in any) error {
-	o, ok := in.(*corev1.ConfigMap)
-	if !ok {
-		return fmt.Errorf("unexpected %T", in)
-	}
-	if o.Name != acceptedConfigMap { // from a client that knows no field selectors
-		return nil
-	}
+// take offers what the accepted ConfigMap holds.
+func (d *document) take(o *corev1.ConfigMap) {
 	text, ok := o.Data[config.ConfigMapKey]
 	if !ok {
 		d.offer(nil, fmt.Errorf("ConfigMap %s/%s: %w", o.Namespace, o.Name, errNoKey))
-		return nil
+		return
 	}
 	d.offer([]byte(text), nil)
-	return nil
 }
-
-// Update offers what the accepted ConfigMap holds now.
-func (d *document) Update(in any) error { return d.Add(in) }
-
-// Delete does nothing: deleting the document keeps the configuration.
-func (d *document) Delete(any) error { return nil }
-
-// Replace offers what the accepted ConfigMap holds, if there is one.
-func (d *document) Replace(list []any, _ string) error {
-	for _, in := range list {
-		if err := d.Add(in); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Resync does nothing: what was refused stays refused.
-func (d *document) Resync() error { return nil }

@@ -68,7 +68,7 @@ func TestWithoutValidConfigurationNothingIsKnown(t *testing.T) {
 	api.put(accepted("{}"))
 	r := run(t, api, nil)
 	eventually(t, "only the configuration is missing", func() string {
-		err := r.Known()
+		_, err := r.World.snapshot()
 		if err == nil {
 			t.Fatal("known without a valid configuration")
 		}
@@ -85,7 +85,7 @@ func TestConfigurationFile(t *testing.T) {
 	api.put(accepted(documentFor("203.0.113.0/24"))) // must not matter
 	r := run(t, api, func(o *Options) { o.File = file })
 	eventually(t, "the missing file is named", func() string {
-		if err := r.Known(); !strings.Contains(fmt.Sprint(err), file) || !strings.Contains(fmt.Sprint(err), "no such file") {
+		if _, err := r.World.snapshot(); !strings.Contains(fmt.Sprint(err), file) || !strings.Contains(fmt.Sprint(err), "no such file") {
 			return fmt.Sprint(err)
 		}
 		return ""

@@ -37,7 +37,7 @@ func convertSlice(o *discoveryv1.EndpointSlice) (slice, bool) {
 	for _, endpoint := range o.Endpoints {
 		s.add(endpoint)
 		if s.service == apiService {
-			s.reserved = append(s.reserved, endpointAddresses(endpoint)...)
+			s.reserved = append(s.reserved, parseAddrs(endpoint.Addresses)...)
 		}
 	}
 	s.ready, s.terminating = sorted(s.ready), sorted(s.terminating)
@@ -68,16 +68,6 @@ func usable(c discoveryv1.EndpointConditions) (ready, servesWhileTerminating boo
 		serving = *c.Serving
 	}
 	return ready, !ready && serving && c.Terminating != nil && *c.Terminating
-}
-
-func endpointAddresses(endpoint discoveryv1.Endpoint) []netip.Addr {
-	var addresses []netip.Addr
-	for _, text := range endpoint.Addresses {
-		if address, ok := parseAddr(text); ok {
-			addresses = append(addresses, address)
-		}
-	}
-	return addresses
 }
 
 // merge puts the slices of one Service together. The same endpoint may be in

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -74,6 +76,41 @@ func (o followOptions) note(ctx context.Context, err error) {
 	o.report(err)
 }
 
+// namedStore is the store of a reflector that follows one object. It ignores a
+// deletion: what the object held stays in force.
+type namedStore[O metav1.Object] struct {
+	name   string
+	take   func(O)
+	listed func() // called for each list, even an empty one; may be nil
+}
+
+func (s namedStore[O]) Add(in any) error {
+	o, ok := in.(O)
+	if !ok {
+		return fmt.Errorf("unexpected %T", in)
+	}
+	if o.GetName() == s.name { // a client may know no field selectors
+		s.take(o)
+	}
+	return nil
+}
+
+func (s namedStore[O]) Replace(list []any, _ string) error {
+	if s.listed != nil {
+		s.listed()
+	}
+	for _, in := range list {
+		if err := s.Add(in); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s namedStore[O]) Update(in any) error { return s.Add(in) }
+func (namedStore[O]) Delete(any) error      { return nil }
+func (namedStore[O]) Resync() error         { return nil }
+
 // readErrors logs when something cannot be read any more and when it can again,
 // once each, however often that is tried meanwhile.
 type readErrors struct {
@@ -88,7 +125,10 @@ func (r *readErrors) note(what string, err error) {
 	r.mu.Lock()
 	was := r.down[what]
 	r.down[what] = err
-	r.date(time.Now())
+	if err == nil {
+		delete(r.down, what)
+	}
+	r.since = begin(r.since, len(r.down) > 0, time.Now())
 	r.mu.Unlock()
 	switch {
 	case err != nil && was == nil:
@@ -96,20 +136,6 @@ func (r *readErrors) note(what string, err error) {
 	case err == nil && was != nil:
 		r.log.Info("can read again", "what", what)
 	}
-}
-
-// date notes since when something is down.
-func (r *readErrors) date(now time.Time) {
-	for _, err := range r.down {
-		if err == nil {
-			continue
-		}
-		if r.since.IsZero() {
-			r.since = now
-		}
-		return
-	}
-	r.since = time.Time{}
 }
 
 // downSince returns since when something cannot be read, zero if all can.
@@ -123,13 +149,7 @@ func (r *readErrors) downSince() time.Time {
 func (r *readErrors) unreachable() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var down []string
-	for what, err := range r.down {
-		if err != nil {
-			down = append(down, what)
-		}
-	}
-	return sorted(down)
+	return slices.Sorted(maps.Keys(r.down))
 }
 
 // missing names something that is not known. If that is for want of a right,

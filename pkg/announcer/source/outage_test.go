@@ -77,7 +77,7 @@ func TestB168MissingRightIsNamed(t *testing.T) {
 	api.forbid("endpointslices", true)
 	r := run(t, api, nil)
 	eventually(t, "the missing right is named", func() string {
-		err := r.Known()
+		_, err := r.World.snapshot()
 		if err == nil {
 			t.Fatal("known without EndpointSlices")
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -17,9 +18,9 @@ type Secret struct {
 	world   *World
 	name    string
 	changed func()
+	seen    atomic.Bool // the API server has answered
 
 	mu   sync.Mutex
-	seen bool              // the API server has answered
 	data map[string][]byte // nil: there was none yet
 }
 
@@ -33,7 +34,8 @@ func (w *World) NewSecret(name string, changed func()) *Secret {
 func (s *Secret) Run(ctx context.Context) error {
 	o := s.world.follow(s.String())
 	o.fields = "metadata.name=" + s.name // the right to read it is by name
-	follow(ctx, s.world.o.API.secrets(s.world.o.Namespace), &corev1.Secret{}, s, o)
+	store := namedStore[*corev1.Secret]{name: s.name, take: s.take, listed: func() { s.seen.Store(true) }}
+	follow(ctx, s.world.o.API.secrets(s.world.o.Namespace), &corev1.Secret{}, store, o)
 	return nil
 }
 
@@ -48,55 +50,20 @@ func (s *Secret) Data() (map[string][]byte, error) {
 	switch {
 	case s.data != nil:
 		return s.data, nil
-	case s.seen:
+	case s.seen.Load():
 		return nil, fmt.Errorf("there is no %s yet", s.String())
 	}
 	return nil, errors.New(s.world.readErrors.missing(s.String()))
 }
 
-// Add takes what the Secret holds.
-func (s *Secret) Add(in any) error {
-	o, ok := in.(*corev1.Secret)
-	if !ok {
-		return fmt.Errorf("unexpected %T", in)
-	}
-	if o.Name != s.name { // from a client that knows no field selectors
-		return nil
-	}
+// take keeps what the Secret holds.
+func (s *Secret) take(o *corev1.Secret) {
 	s.mu.Lock()
 	changed := s.data == nil || !maps.EqualFunc(s.data, o.Data, bytes.Equal)
-	s.seen = true
-	if changed {
-		s.data = maps.Clone(o.Data)
-		if s.data == nil {
-			s.data = map[string][]byte{}
-		}
-	}
+	s.data = map[string][]byte{}
+	maps.Copy(s.data, o.Data)
 	s.mu.Unlock()
 	if changed {
 		s.changed()
 	}
-	return nil
 }
-
-// Update takes what the Secret holds now.
-func (s *Secret) Update(in any) error { return s.Add(in) }
-
-// Delete does nothing: what was held stays known.
-func (s *Secret) Delete(any) error { return nil }
-
-// Replace takes what the Secret holds, if there is one.
-func (s *Secret) Replace(list []any, _ string) error {
-	s.mu.Lock()
-	s.seen = true
-	s.mu.Unlock()
-	for _, in := range list {
-		if err := s.Add(in); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Resync does nothing.
-func (s *Secret) Resync() error { return nil }

@@ -130,11 +130,10 @@ func isTrue(annotation string) bool {
 	return err == nil && yes
 }
 
-// clusterIPs is what the Service default/kubernetes contributes to the
-// reserved addresses.
-func clusterIPs(o *corev1.Service) []netip.Addr {
+// parseAddrs reads those texts that are addresses.
+func parseAddrs(texts []string) []netip.Addr {
 	var addresses []netip.Addr
-	for _, text := range o.Spec.ClusterIPs {
+	for _, text := range texts {
 		if address, ok := parseAddr(text); ok {
 			addresses = append(addresses, address)
 		}

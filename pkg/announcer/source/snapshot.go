@@ -61,12 +61,6 @@ func (s *Source) Snapshot() (plan.Snapshot, error) {
 	return snapshot, nil
 }
 
-// Known returns nil once everything but the members is known, else what is missing.
-func (w *World) Known() error {
-	_, err := w.snapshot()
-	return err
-}
-
 func (w *World) snapshot() (plan.Snapshot, error) {
 	c, configErr := w.Config()
 	links, linksErr := w.o.Links.current()
@@ -339,5 +333,5 @@ func (w *World) apiChanged(string, *[]netip.Addr, *[]netip.Addr) bool {
 // convertAPI drops all Services but the API server's, which a client that
 // ignores field selectors could bring.
 func convertAPI(o *corev1.Service) ([]netip.Addr, bool) {
-	return clusterIPs(o), o.Namespace+"/"+o.Name == apiService
+	return parseAddrs(o.Spec.ClusterIPs), o.Namespace+"/"+o.Name == apiService
 }

@@ -133,9 +133,4 @@ func (t *table[O, T]) set(o *object[T]) bool {
 	}
 }
 
-func key(o metav1.Object) string {
-	if o.GetNamespace() == "" {
-		return o.GetName()
-	}
-	return o.GetNamespace() + "/" + o.GetName()
-}
+func key(o metav1.Object) string { return cache.MetaObjectToName(o).String() }

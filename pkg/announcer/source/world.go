@@ -10,13 +10,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"os"
 	"strings"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -82,56 +83,42 @@ func newTable[O metav1.Object, T any](w *World, convert func(O) (T, bool), chang
 // Run follows the world until ctx ends. It never gives up: what cannot be read
 // is tried again and logged once.
 func (w *World) Run(ctx context.Context) error {
-	var g errgroup.Group
-	g.Go(func() error {
+	var g sync.WaitGroup
+	g.Go(func() {
 		// A field selector keeps Services of other types off the wire, and
 		// one that changes its type looks like one that is deleted. Kubernetes
 		// 1.30 does not know the field.
 		o := w.follow("Services")
 		o.fields, o.fieldsOptional = "spec.type="+string(corev1.ServiceTypeLoadBalancer), true
 		follow(ctx, w.o.API.services(""), &corev1.Service{}, &w.services, o)
-		return nil
 	})
-	g.Go(func() error {
+	g.Go(func() {
 		o := w.follow("EndpointSlices")
 		o.labels = discoveryv1.LabelServiceName + ",!" + corev1.IsHeadlessService
 		follow(ctx, w.o.API.endpointSlices(), &discoveryv1.EndpointSlice{}, &w.slices, o)
-		return nil
 	})
-	g.Go(func() error {
-		follow(ctx, w.o.API.nodes(), &corev1.Node{}, &w.nodes, w.follow("Nodes"))
-		return nil
-	})
-	g.Go(func() error {
+	g.Go(func() { follow(ctx, w.o.API.nodes(), &corev1.Node{}, &w.nodes, w.follow("Nodes")) })
+	g.Go(func() {
 		namespace, name, _ := strings.Cut(apiService, "/")
 		o := w.follow("Service " + apiService)
 		o.fields = "metadata.name=" + name
 		follow(ctx, w.o.API.services(namespace), &corev1.Service{}, &w.api, o)
-		return nil
 	})
-	g.Go(func() error {
-		w.followDocument(ctx)
-		return nil
-	})
-	g.Go(func() error {
-		w.followHealth(ctx)
-		return nil
-	})
-	g.Go(func() error {
-		w.followDataPath(ctx)
-		return nil
-	})
-	return g.Wait()
+	g.Go(func() { w.followDocument(ctx) })
+	g.Go(func() { w.followHealth(ctx) })
+	g.Go(func() { w.followDataPath(ctx) })
+	g.Wait()
+	return nil
 }
 
 func (w *World) followDocument(ctx context.Context) {
 	if w.o.File != "" {
-		w.document.followFile(ctx, w.o.File)
+		wait.Until(func() { w.document.offer(os.ReadFile(w.o.File)) }, filePoll, ctx.Done())
 		return
 	}
 	o := w.follow(w.where())
 	o.fields = "metadata.name=" + acceptedConfigMap // the right to read it is by name
-	follow(ctx, w.o.API.configMaps(w.o.Namespace), &corev1.ConfigMap{}, w.document, o)
+	follow(ctx, w.o.API.configMaps(w.o.Namespace), &corev1.ConfigMap{}, namedStore[*corev1.ConfigMap]{name: acceptedConfigMap, take: w.document.take}, o)
 }
 
 func (w *World) follow(what string) followOptions {

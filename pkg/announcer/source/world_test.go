@@ -98,7 +98,7 @@ func run(t *testing.T, api *fakeAPI, change func(*Options)) *running {
 func (r *running) known(t *testing.T) *running {
 	t.Helper()
 	eventually(t, "the world becomes known", func() string {
-		if err := r.Known(); err != nil {
+		if _, err := r.World.snapshot(); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -200,7 +200,7 @@ func TestSnapshotNamesWhatIsMissing(t *testing.T) {
 	api.stop()
 	r := run(t, api, func(o *Options) { o.Links = &Links{} })
 	const want = "waiting for EndpointSlices, Nodes, Service default/kubernetes, Services, a configuration in ConfigMap kube-system/ccm-baremetal-accepted, links"
-	if err := r.Known(); err == nil || err.Error() != want {
+	if _, err := r.World.snapshot(); err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
 	}
 	if _, err := r.Peers(); err == nil {
