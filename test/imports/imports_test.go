@@ -83,11 +83,11 @@ var ours = map[string][]string{
 	"pkg/announcer/l2":           {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election"},
 	"pkg/announcer/bgp":          {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bgp/roster"},
 	"pkg/announcer/bgp/roster":   {"pkg/config", "pkg/announcer/plan"},
-	"pkg/announcer/bgp/keeper":   {"pkg/announcer/plan", "pkg/announcer/bgp"},
+	"pkg/announcer/bgp/keeper":   {"pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/roster"},
 	"pkg/announcer/bgp/frrk8s":   {"pkg/config", "pkg/announcer/plan"},
 	"pkg/announcer/bgp/frr":      {"pkg/config", "pkg/announcer/plan"},
 	"pkg/announcer/bgp/frrhost":  {"pkg/config", "pkg/input", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frr", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},
-	"pkg/announcer/status":       {"pkg/config", "pkg/announcer/plan"},
+	"pkg/announcer/status":       {"pkg/config", "pkg/announcer", "pkg/announcer/plan"},
 	"pkg/announcer/ask":          {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/announcer/replay", "pkg/announcer/status"},
 
 	"pkg/announcer/bgp/frrcluster":       {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frrk8s", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},

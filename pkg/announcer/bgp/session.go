@@ -2,6 +2,7 @@ package bgp
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -252,7 +253,7 @@ func (s *session) sendRoutes(routes []plan.Route) error {
 		return err
 	}
 	for _, b := range slices.Concat(withdrawals, announcements) {
-		if err := s.update(b.bytes); err != nil {
+		if err := s.update(b); err != nil {
 			return err
 		}
 	}
@@ -310,10 +311,7 @@ func (s *session) setWriteDeadline() error {
 // that asks for no signs of life says nothing of it: then it is what we would
 // have agreed to.
 func (s *session) holdTimeout() time.Duration {
-	if s.t.hold == 0 {
-		return s.p.config.HoldTime
-	}
-	return s.t.hold
+	return cmp.Or(s.t.hold, s.p.config.HoldTime)
 }
 
 // difference returns the prefixes that are in before only, and the routes of

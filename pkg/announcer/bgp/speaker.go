@@ -3,6 +3,7 @@ package bgp
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -157,12 +158,9 @@ func (s *Speaker) retire(p *peer, how ending) {
 func (s *Speaker) Leave(ctx context.Context) {
 	s.mu.Lock()
 	s.left = true
-	var all []*peer
+	all := slices.Collect(maps.Keys(s.gone))
 	for _, p := range s.peers {
 		p.end(stopping)
-		all = append(all, p)
-	}
-	for p := range s.gone {
 		all = append(all, p)
 	}
 	s.mu.Unlock()
@@ -179,13 +177,7 @@ func (s *Speaker) Leave(ctx context.Context) {
 func (s *Speaker) Close() {
 	s.mu.Lock()
 	s.left = true
-	all := make([]*peer, 0, len(s.peers)+len(s.gone))
-	for _, p := range s.peers {
-		all = append(all, p)
-	}
-	for p := range s.gone {
-		all = append(all, p)
-	}
+	all := slices.AppendSeq(slices.Collect(maps.Keys(s.gone)), maps.Values(s.peers))
 	s.mu.Unlock()
 	for _, p := range all { // all of them before any is waited for: some wait for others
 		p.cancel()

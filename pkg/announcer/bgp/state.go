@@ -62,15 +62,6 @@ type Session struct {
 	Uncounted                           bool
 }
 
-// NewSession returns the session of a backend that leaves sessions to another
-// program and has heard nothing of this one yet.
-func NewSession(p plan.Peering) Session {
-	return Session{
-		Peer: p.Peer.Name, Address: p.Peer.Address, Interface: p.Peer.Interface, Port: p.Peer.Port,
-		LocalASN: p.Peer.LocalASN, Internal: p.Peer.Internal(), State: Idle, Wanted: len(p.Routes),
-	}
-}
-
 // WaitsForOthers is why a session has not begun that FRR cannot have beside one
 // that takes leave.
 const WaitsForOthers = "begins when those have left that have another AS number or router ID of ours"

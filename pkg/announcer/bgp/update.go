@@ -63,17 +63,11 @@ func (t Transport) ipv6() []netip.Addr {
 // sends tells whether routes of a family go out.
 func (s sender) sends(f config.Family) bool { return len(s.hops[f]) > 0 }
 
-// batch is one UPDATE and the prefixes in it.
-type batch struct {
-	bytes    []byte
-	prefixes []netip.Prefix
-}
-
 // withdrawals returns messages that withdraw prefixes.
-func (s sender) withdrawals(prefixes []netip.Prefix) ([]batch, error) {
-	var out []batch
+func (s sender) withdrawals(prefixes []netip.Prefix) ([][]byte, error) {
+	var out [][]byte
 	for _, f := range []config.Family{config.IPv4, config.IPv6} {
-		of := ofFamily(prefixes, f)
+		of := slices.DeleteFunc(slices.Clone(prefixes), func(p netip.Prefix) bool { return config.FamilyOf(p.Addr()) != f })
 		for len(of) > 0 {
 			var some []netip.Prefix
 			some, of = fitting(of, headerSize+16)
@@ -87,31 +81,31 @@ func (s sender) withdrawals(prefixes []netip.Prefix) ([]batch, error) {
 	return out, nil
 }
 
-func (s sender) withdrawal(f config.Family, prefixes []netip.Prefix) (batch, error) {
+func (s sender) withdrawal(f config.Family, prefixes []netip.Prefix) ([]byte, error) {
 	nlri, err := reachability(prefixes)
 	if err != nil {
-		return batch{}, err
+		return nil, err
 	}
 	if f == config.IPv4 && !s.extendedNextHop {
 		return pack(bgp.NewBGPUpdateMessage(nlri, nil, nil), prefixes)
 	}
 	gone, err := bgp.NewPathAttributeMpUnreachNLRI(families[f], nlri)
 	if err != nil {
-		return batch{}, fmt.Errorf("make a withdrawal: %w", err)
+		return nil, fmt.Errorf("make a withdrawal: %w", err)
 	}
 	return pack(bgp.NewBGPUpdateMessage(nil, []bgp.PathAttributeInterface{gone}, nil), prefixes)
 }
 
 // announcements returns messages that announce routes. Those with equal
 // attributes share one, as far as they fit.
-func (s sender) announcements(routes []plan.Route) ([]batch, error) {
+func (s sender) announcements(routes []plan.Route) ([][]byte, error) {
 	routes = slices.Clone(routes)
 	slices.SortStableFunc(routes, func(a, b plan.Route) int {
 		return cmp.Or(
 			cmp.Compare(config.FamilyOf(a.Prefix.Addr()), config.FamilyOf(b.Prefix.Addr())),
 			cmp.Compare(a.LocalPref, b.LocalPref), slices.CompareFunc(a.Communities, b.Communities, config.Community.Compare))
 	})
-	var out []batch
+	var out [][]byte
 	for len(routes) > 0 {
 		n := 1
 		for n < len(routes) && alike(routes[0], routes[n]) {
@@ -133,7 +127,7 @@ func alike(a, b plan.Route) bool {
 }
 
 // announcement returns the messages for prefixes that are told as like is.
-func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([]batch, error) {
+func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([][]byte, error) {
 	f := config.FamilyOf(like.Prefix.Addr())
 	attributes := s.attributes(like)
 	size := headerSize + 4 + 64 // the lengths, and a next hop with all that is round it
@@ -144,7 +138,7 @@ func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([]batch,
 		}
 		size += len(b)
 	}
-	var out []batch
+	var out [][]byte
 	for len(prefixes) > 0 {
 		var some []netip.Prefix
 		some, prefixes = fitting(prefixes, size)
@@ -158,21 +152,21 @@ func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([]batch,
 }
 
 // reach makes one message that announces prefixes.
-func (s sender) reach(f config.Family, attributes []bgp.PathAttributeInterface, prefixes []netip.Prefix) (batch, error) {
+func (s sender) reach(f config.Family, attributes []bgp.PathAttributeInterface, prefixes []netip.Prefix) ([]byte, error) {
 	nlri, err := reachability(prefixes)
 	if err != nil {
-		return batch{}, err
+		return nil, err
 	}
 	if f == config.IPv4 && !s.extendedNextHop {
 		hop, err := bgp.NewPathAttributeNextHop(s.hops[f][0])
 		if err != nil {
-			return batch{}, fmt.Errorf("make a next hop: %w", err)
+			return nil, fmt.Errorf("make a next hop: %w", err)
 		}
 		return pack(bgp.NewBGPUpdateMessage(nil, ordered(attributes, hop), nlri), prefixes)
 	}
 	reach, err := bgp.NewPathAttributeMpReachNLRI(families[f], nlri, s.hops[f]...)
 	if err != nil {
-		return batch{}, fmt.Errorf("make an announcement: %w", err)
+		return nil, fmt.Errorf("make an announcement: %w", err)
 	}
 	return pack(bgp.NewBGPUpdateMessage(nil, ordered(attributes, reach), nil), prefixes)
 }
@@ -236,18 +230,7 @@ func (s sender) path() []bgp.PathAttributeInterface {
 
 // endOfRIB says that all has been said (RFC 4724, section 2).
 func (s sender) endOfRIB(f config.Family) ([]byte, error) {
-	b, err := pack(bgp.NewEndOfRib(families[f]), nil)
-	return b.bytes, err
-}
-
-func ofFamily(prefixes []netip.Prefix, f config.Family) []netip.Prefix {
-	var out []netip.Prefix
-	for _, p := range prefixes {
-		if config.FamilyOf(p.Addr()) == f {
-			out = append(out, p)
-		}
-	}
-	return out
+	return pack(bgp.NewEndOfRib(families[f]), nil)
 }
 
 func prefixesOf(routes []plan.Route) []netip.Prefix {
@@ -285,13 +268,13 @@ func reachability(prefixes []netip.Prefix) ([]bgp.PathNLRI, error) {
 }
 
 // pack encodes an UPDATE.
-func pack(m *bgp.BGPMessage, prefixes []netip.Prefix) (batch, error) {
+func pack(m *bgp.BGPMessage, prefixes []netip.Prefix) ([]byte, error) {
 	b, err := m.Serialize()
 	if err != nil {
-		return batch{}, fmt.Errorf("encode an UPDATE: %w", err)
+		return nil, fmt.Errorf("encode an UPDATE: %w", err)
 	}
 	if len(b) > maxMessageSize || int(binary.BigEndian.Uint16(b[16:])) != len(b) {
-		return batch{}, fmt.Errorf("an UPDATE of %d prefixes has %d bytes", len(prefixes), len(b))
+		return nil, fmt.Errorf("an UPDATE of %d prefixes has %d bytes", len(prefixes), len(b))
 	}
-	return batch{b, prefixes}, nil
+	return b, nil
 }

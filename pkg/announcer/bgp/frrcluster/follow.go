@@ -1,7 +1,6 @@
 package frrcluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,19 +27,16 @@ type follower struct {
 	what Selection
 	kick func()
 
-	mu     sync.Mutex
-	synced bool
-	items  map[string][]byte // by name
-	heard  uint64            // how often something was told of them
-	err    error             // why it cannot be read
+	mu sync.Mutex
+	followerState
 }
 
 // followerState is what a follower knows at a moment. The texts must not be changed.
 type followerState struct {
-	items  map[string][]byte
+	items  map[string][]byte // by name
 	synced bool
-	heard  uint64
-	err    error
+	heard  uint64 // how often something was told of them
+	err    error  // why they cannot be read
 }
 
 func (f *follower) state() followerState {
@@ -55,9 +51,6 @@ func (f *follower) forget() {
 	defer f.mu.Unlock()
 	f.items, f.synced, f.err = nil, false, nil
 }
-
-// run follows until ctx ends.
-func (f *follower) run(ctx context.Context, api API) { api.Follow(ctx, f.what, f, f.note) }
 
 // note takes how an attempt to read went.
 func (f *follower) note(err error) {

@@ -47,17 +47,12 @@ type written struct {
 	heard uint64
 }
 
-// recognize knows the Node, anew if the object is gone: it goes with its Node,
+// recognize reads the Node once, and anew if the object is gone: it goes with its Node,
 // and one that is owned by a Node of before would go again and again.
 func (s *Speaker) recognize(ctx context.Context, gone bool) error {
 	if s.self.UID != "" && !gone {
 		return nil
 	}
-	return s.identify(ctx)
-}
-
-// identify reads what the FRRConfiguration needs of the Node.
-func (s *Speaker) identify(ctx context.Context) error {
 	text, err := s.o.API.Get(ctx, "/api/v1/nodes", url.Values{"fieldSelector": {"metadata.name=" + s.o.Node}})
 	if err != nil {
 		return fmt.Errorf("read the Node: %w", err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/frrk8s"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/keeper"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/roster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -113,12 +114,6 @@ func (s *Speaker) check(ctx context.Context, name string, now time.Time) secretC
 	return c
 }
 
-// states are ours by FRR's.
-var states = map[string]bgp.State{
-	"Idle": bgp.Idle, "Connect": bgp.Connecting, "Active": bgp.Connecting,
-	"OpenSent": bgp.Opening, "OpenConfirm": bgp.Opening, "Established": bgp.Established,
-}
-
 // reportedState is what frr-k8s says of this node.
 type reportedState struct {
 	sessions map[string]frrk8s.Session // by key of sessionKey
@@ -186,20 +181,15 @@ func up(s bgp.State) bool { return s == bgp.Established || s == bgp.Leaving }
 // session is one session as frr-k8s has last told it.
 func (s *Speaker) session(m roster.Member, heard reportedState) bgp.Session {
 	p := m.Peer
-	x := bgp.NewSession(m.Peering)
+	x, inLineup := keeper.NewSession(m)
 	x.RouterID, x.Uncounted = p.RouterID, true
-	switch m.Step {
-	case roster.Left:
-		x.State, x.Why = bgp.Left, string(m.Leaving)
-		return x
-	case roster.Waits:
-		x.Why = bgp.WaitsForOthers
+	if !inLineup {
 		return x
 	}
 	told, ok := heard.sessions[sessionKey(p.VRF, frrk8s.PeerName(p))]
 	switch {
 	case ok:
-		x.State, x.BFD = cmp.Or(states[told.BGP], bgp.Idle), told.BFD
+		x.State, x.BFD = cmp.Or(keeper.States[told.BGP], bgp.Idle), told.BFD
 	case heard.fault == "":
 		x.Why = "frr-k8s has told nothing of this session yet"
 	}

@@ -308,7 +308,7 @@ func (s *Speaker) begin(ctx, life context.Context) error {
 	s.looked = true
 	life, s.stop = context.WithCancel(life)
 	for _, f := range s.followers() {
-		s.following.Go(func() { f.run(life, s.o.API) })
+		s.following.Go(func() { s.o.API.Follow(life, f.what, f, f.note) })
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/frr"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/keeper"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -29,5 +30,5 @@ func (s *Speaker) dropIPv6(peerings []frr.Peering, now time.Time) (err error) {
 
 func (s *Speaker) sendsIPv6(p config.Peer, now time.Time) bool {
 	n, _ := s.neighbour(p, now)
-	return states[n.State] == bgp.Established && n.Families[familyNames[config.IPv6]].Sent != nil
+	return keeper.States[n.State] == bgp.Established && n.Families[familyNames[config.IPv6]].Sent != nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/keeper"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/roster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -41,12 +42,6 @@ type neighbour struct {
 // agreed is what FRR says of a capability that both sides have.
 const agreed = "advertisedAndReceived"
 
-// states are ours by FRR's.
-var states = map[string]bgp.State{
-	"Idle": bgp.Idle, "Connect": bgp.Connecting, "Active": bgp.Connecting,
-	"OpenSent": bgp.Opening, "OpenConfirm": bgp.Opening, "Established": bgp.Established,
-}
-
 // familyNames are families by FRR's names.
 var familyNames = map[config.Family]string{config.IPv4: "ipv4Unicast", config.IPv6: "ipv6Unicast"}
 
@@ -70,14 +65,9 @@ func (s *Speaker) show(now time.Time, passwordErrs map[string]error, trouble err
 // session is one session as FRR has last told it.
 func (s *Speaker) session(m roster.Member, now time.Time) bgp.Session {
 	p := m.Peer
-	x := bgp.NewSession(m.Peering)
+	x, inLineup := keeper.NewSession(m)
 	x.RouterID = bgp.RouterID(s.o.Node, p)
-	switch m.Step {
-	case roster.Left:
-		x.State, x.Why = bgp.Left, string(m.Leaving)
-		return x
-	case roster.Waits:
-		x.Why = bgp.WaitsForOthers
+	if !inLineup {
 		return x
 	}
 	n, why := s.neighbour(p, now)
@@ -85,7 +75,7 @@ func (s *Speaker) session(m roster.Member, now time.Time) bgp.Session {
 		x.Why = why
 		return x
 	}
-	x.ASN, x.State = n.RemoteAS, states[n.State]
+	x.ASN, x.State = n.RemoteAS, keeper.States[n.State]
 	x.Times, x.UpdatesSent, x.UpdatesReceived = n.Connections, n.Messages.Sent, n.Messages.Received
 	if local, err := netip.ParseAddr(n.Local); err == nil {
 		x.Local = local

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 )
 
 // Live is an FRRConfiguration as the API server has it.
@@ -66,15 +67,7 @@ func same(want, have any) bool {
 		return true
 	case []any:
 		have, ok := have.([]any)
-		if !ok || len(have) != len(want) {
-			return false
-		}
-		for i := range want {
-			if !same(want[i], have[i]) {
-				return false
-			}
-		}
-		return true
+		return ok && slices.EqualFunc(want, have, same)
 	}
 	return want == have || empty(want) && have == nil
 }

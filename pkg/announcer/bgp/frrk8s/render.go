@@ -147,18 +147,15 @@ func advertise(p plan.Peering) Advertise {
 	preferences := map[uint32][]string{}
 	communities := map[config.Community][]string{}
 	for _, r := range p.Routes {
-		prefix, preference, tags := r.Prefix.String(), r.LocalPref, r.Communities
 		if p.Leaving != "" {
-			preference = 0
-			if !slices.Contains(tags, config.GracefulShutdown) {
-				tags = append(slices.Clone(tags), config.GracefulShutdown)
-			}
+			r = r.Avoided()
 		}
+		prefix, preference := r.Prefix.String(), r.LocalPref
 		out.Allowed.Prefixes = append(out.Allowed.Prefixes, prefix)
 		if p.Peer.Internal() && preference != usualPreference {
 			preferences[preference] = append(preferences[preference], prefix)
 		}
-		for _, c := range tags {
+		for _, c := range r.Communities {
 			communities[c] = append(communities[c], prefix)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/roster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -161,4 +162,28 @@ func (k *Keeper) Show(now time.Time, all []bgp.Session) {
 	}
 	slices.SortStableFunc(all, func(a, b bgp.Session) int { return strings.Compare(a.Peer, b.Peer) })
 	k.sessions = slices.CompactFunc(all, func(a, b bgp.Session) bool { return a.Peer == b.Peer })
+}
+
+// States are ours by FRR's names.
+var States = map[string]bgp.State{
+	"Idle": bgp.Idle, "Connect": bgp.Connecting, "Active": bgp.Connecting,
+	"OpenSent": bgp.Opening, "OpenConfirm": bgp.Opening, "Established": bgp.Established,
+}
+
+// NewSession returns what the roster knows of a member's session, and whether the
+// program is to have it and so knows more.
+func NewSession(m roster.Member) (s bgp.Session, inLineup bool) {
+	s = bgp.Session{
+		Peer: m.Peer.Name, Address: m.Peer.Address, Interface: m.Peer.Interface, Port: m.Peer.Port,
+		LocalASN: m.Peer.LocalASN, Internal: m.Peer.Internal(), State: bgp.Idle, Wanted: len(m.Routes),
+	}
+	switch m.Step {
+	case roster.Left:
+		s.State, s.Why = bgp.Left, string(m.Leaving)
+	case roster.Waits:
+		s.Why = bgp.WaitsForOthers
+	default:
+		inLineup = true
+	}
+	return s, inLineup
 }
