@@ -272,17 +272,10 @@ func (e *Explanation) addAnswering(all []plan.Announcement) {
 // advertisements names those that are for the address and for a Service on it,
 // in the order of the document. An address in no pool belongs to all.
 func advertisements(s plan.Snapshot, v plan.Verdict) []string {
-	pool := ""
-	for _, p := range s.Config.Pools {
-		for _, r := range p.Ranges {
-			if r.Contains(v.Address) {
-				pool = p.Name
-			}
-		}
-	}
+	pool, _ := s.Config.PoolOf(v.Address)
 	matching := []string{}
 	for _, ad := range s.Config.Advertisements {
-		if pool != "" && len(ad.Pools) > 0 && !slices.Contains(ad.Pools, pool) {
+		if pool.Name != "" && len(ad.Pools) > 0 && !slices.Contains(ad.Pools, pool.Name) {
 			continue
 		}
 		if slices.ContainsFunc(s.Services, func(svc plan.Service) bool {

@@ -302,7 +302,7 @@ func (f facts) nobody(v *plan.Verdict) (addressState, bool) {
 		return addressState{}, false
 	}
 	reason := v.Reason
-	if len(v.LeftOut) > 0 && v.LeftOut[plan.NoInterface] == total(v.LeftOut) {
+	if len(v.LeftOut) == 1 && v.LeftOut[plan.NoInterface] > 0 {
 		reason = plan.NoInterface
 	}
 	text := fmt.Sprintf("not announcing %s: %s", v.Address, reason.Meaning())
@@ -327,14 +327,6 @@ func tally(leftOut map[plan.Reason]int) string {
 		counts = append(counts, count)
 	}
 	return strings.Join(counts, ", ")
-}
-
-func total(counts map[plan.Reason]int) int {
-	sum := 0
-	for _, n := range counts {
-		sum += n
-	}
-	return sum
 }
 
 // ConditionPatch returns the strategic merge patch of a Service's status that

@@ -168,7 +168,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		_, waits := c.pending[key]
 		return !waits
 	})
-	c.notify()
+	signal(c.wake)
 }
 
 // firstWarned returns the time to count from for trouble that remind has not seen yet.
@@ -190,13 +190,6 @@ func (c *Conditions) remind(key string, observed Condition, last, now time.Time)
 		last = now
 	}
 	c.warned[key] = last
-}
-
-func (c *Conditions) notify() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
 }
 
 // Run writes conditions until ctx ends.
@@ -240,13 +233,11 @@ func (c *Conditions) sleep(ctx context.Context, wait time.Duration, deaf bool) b
 	if deaf {
 		wake = nil
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return false
 	case <-wake:
-	case <-timer.C:
+	case <-time.After(wait):
 	}
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
@@ -72,7 +73,7 @@ func (e *Events) Note(n Note) {
 		return
 	}
 	e.pending[n.Address] = n
-	e.notify()
+	signal(e.wake)
 }
 
 // Warn says what is wrong with a Service, by namespace/name. It does not block.
@@ -80,12 +81,13 @@ func (e *Events) Warn(service, reason, message string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.warnings[service] = warning{reason, message}
-	e.notify()
+	signal(e.wake)
 }
 
-func (e *Events) notify() {
+// signal wakes the reader of a channel of capacity 1.
+func signal(c chan<- struct{}) {
 	select {
-	case e.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -184,8 +186,7 @@ type reportingSink struct {
 	record.EventSink
 	log *slog.Logger
 
-	mu   sync.Mutex
-	down bool
+	down atomic.Bool
 }
 
 // Create writes a new event.
@@ -204,11 +205,7 @@ func (s *reportingSink) Patch(old *corev1.Event, data []byte) (*corev1.Event, er
 }
 
 func (s *reportingSink) note(event *corev1.Event, err error) (*corev1.Event, error) {
-	s.mu.Lock()
-	was := s.down
-	s.down = err != nil
-	s.mu.Unlock()
-	switch {
+	switch was := s.down.Swap(err != nil); {
 	case err != nil && !was:
 		s.log.Warn("cannot write events", "err", err)
 	case err == nil && was:

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -81,7 +80,6 @@ func (s state) Collect(ch chan<- prometheus.Metric) {
 	s.collectConfig(ch, p)
 	s.collectPlan(ch, p)
 	s.collectAnswering(ch)
-	s.collectStandIns(ch, p)
 	s.collectGossip(ch, p)
 	s.collectLayer2(ch)
 	s.collectBGP(ch)
@@ -128,17 +126,20 @@ func (s state) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
 		}
 	}
 	emit(ch, prometheus.GaugeValue, "addresses", "Addresses, by why this node announces them or not.",
-		[]string{"reason"}, byReason(reasons)...)
+		[]string{"reason"}, byLabel(reasons)...)
 	emit(ch, prometheus.GaugeValue, "excluded_candidates", "Excluded nodes, summed over addresses, by first reason.",
-		[]string{"reason"}, byReason(excluded)...)
+		[]string{"reason"}, byLabel(excluded)...)
+	emit(ch, prometheus.GaugeValue, "standing_in", "Addresses answered for an owner whose announcer is away.",
+		[]string{"owner"}, byLabel(plan.StandsInFor(p.Verdicts, s.o.Node))...)
 	emit(ch, prometheus.GaugeValue, "services", "Services of ours.", nil, value(len(p.Snapshot.Services)))
 	emit(ch, prometheus.GaugeValue, "nodes", "Node objects.", nil, value(len(p.Snapshot.Nodes)))
 }
 
-func byReason(counts map[plan.Reason]int) []sample {
+// byLabel returns a sample for each count. The registry sorts them.
+func byLabel[L ~string](counts map[L]int) []sample {
 	var samples []sample
-	for _, reason := range slices.Sorted(maps.Keys(counts)) {
-		samples = append(samples, value(counts[reason], string(reason)))
+	for label, n := range counts {
+		samples = append(samples, value(n, string(label)))
 	}
 	return samples
 }
@@ -159,15 +160,6 @@ func (s state) collectAnswering(ch chan<- prometheus.Metric) {
 	}
 	emit(ch, prometheus.GaugeValue, "announced", "An address that this node announces, and the link.", []string{"address", "link"}, announced...)
 	emit(ch, prometheus.GaugeValue, "handing_over", "Addresses answered until their new owner is heard.", nil, value(yielding))
-}
-
-func (s state) collectStandIns(ch chan<- prometheus.Metric, p *Pass) {
-	counts := plan.StandsInFor(p.Verdicts, s.o.Node)
-	var samples []sample
-	for _, owner := range slices.Sorted(maps.Keys(counts)) {
-		samples = append(samples, value(counts[owner], owner))
-	}
-	emit(ch, prometheus.GaugeValue, "standing_in", "Addresses answered for an owner whose announcer is away.", []string{"owner"}, samples...)
 }
 
 func (s state) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
@@ -206,9 +198,5 @@ func states(members []plan.Member) []sample {
 			}
 		}
 	}
-	var samples []sample
-	for _, state := range slices.Sorted(maps.Keys(counts)) {
-		samples = append(samples, value(counts[state], state))
-	}
-	return samples
+	return byLabel(counts)
 }

@@ -13,21 +13,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 // Pass is the outcome of one pass of the loop.
-type Pass struct {
-	// Snapshot and Verdicts are in force. If the pass failed because nothing is
-	// known, they are those of the last one that did not, and zero before it.
-	Snapshot plan.Snapshot
-	Verdicts []plan.Verdict
-
-	Changes []plan.Change // against the pass before
-	Err     error
-	Started time.Time
-	Took    time.Duration
-}
+type Pass announcer.Pass
 
 // known tells whether there has been a snapshot.
 func (p Pass) known() bool { return p.Snapshot.Node != "" }
