@@ -227,19 +227,12 @@ func (g *gossip) ask(ctx context.Context, o *membership.Options) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
-	if o.Label, err = g.cluster(ctx); err != nil {
-		return fmt.Errorf("the identity of the cluster: %w", err)
-	}
-	return nil
-}
-
-// cluster returns what keeps the gossip of two clusters in one network apart.
-func (g *gossip) cluster(ctx context.Context) (string, error) {
 	namespace, err := g.o.api.Namespace(ctx, metav1.NamespaceSystem)
 	if err != nil {
-		return "", fmt.Errorf("get namespace %s: %w", metav1.NamespaceSystem, err)
+		return fmt.Errorf("the identity of the cluster: get namespace %s: %w", metav1.NamespaceSystem, err)
 	}
-	return string(namespace.UID) + g.o.label, nil
+	o.Label = string(namespace.UID) + g.o.label // keeps two clusters in one network apart
+	return nil
 }
 
 // keys returns the gossip keys: the one that is to sign, and after it all
@@ -364,9 +357,5 @@ func (g *gossip) stats() status.Gossip {
 	if m == nil {
 		return status.Gossip{}
 	}
-	s := m.Stats()
-	return status.Gossip{
-		Joins: s.Joins, JoinFailures: s.JoinFailures, Rejected: s.Rejected, Garbled: s.Garbled,
-		Updates: s.Updates, HealthScore: s.HealthScore,
-	}
+	return status.Gossip(m.Stats())
 }

@@ -43,8 +43,6 @@ type silentSpeaker struct {
 	want map[string]string // links by address
 }
 
-var _ layer2Speaker = (*silentSpeaker)(nil)
-
 // Set notes what it would announce. What it would only hand over it does not
 // have. It never fails.
 func (s *silentSpeaker) Set(_ context.Context, want []plan.Announcement) error {
@@ -101,8 +99,6 @@ type silentRouter struct {
 	told  map[string]string // routes by peer
 	since time.Time
 }
-
-var _ backend = (*silentRouter)(nil)
 
 // Set notes what it would tell the routers.
 func (r *silentRouter) Set(want []plan.Peering) {

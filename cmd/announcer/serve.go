@@ -30,18 +30,6 @@ func (b notifier) notify() {
 	}
 }
 
-// forward calls kick after each notification until ctx ends.
-func (b notifier) forward(ctx context.Context, kick func()) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-b:
-			kick()
-		}
-	}
-}
-
 // serve announces until ctx ends, and leaves without loss.
 func serve(ctx context.Context, o options, log *slog.Logger) error {
 	tuneRuntime()
@@ -74,27 +62,21 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 	defer speaker.Close()
 	defer router.Close()
 	events, conditions := newReporters(o.node, api, world, log)
-	page := newStatus(parts{o.node, o.observeOnly, world, gossip, past, speaker, router, events, log})
+	page, observe := newStatus(parts{o.node, o.observeOnly, world, gossip, past, speaker, router, events, conditions, log})
 	loop := announcer.New(announcer.Options{
 		Source:   world.With(gossip),
 		Speakers: []announcer.Speaker{speaker},
 		Router:   router,
+		Kicks:    kick,
 		Publish:  gossip.Publish,
 		Stays:    gossip.Stays,
-		Observe: func(p announcer.Pass) {
-			page.Observe(status.Pass(p))
-			if o.observeOnly {
-				return // what Services say is up to those who announce
-			}
-			conditions.Observe(status.Pass(p), speaker.Answering(), conflicts(speaker))
-		},
-		Log: log,
+		Observe:  observe,
+		Log:      log,
 	})
 	bridge(log)
 	log.Info("starting", "node", o.node, "version", version.String(), "observe only", o.observeOnly)
 	return together(ctx, loop, gossip,
 		links.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run,
-		func(ctx context.Context) error { return kick.forward(ctx, loop.Kick) },
 		func(ctx context.Context) error { return page.Serve(ctx, public, debug) },
 	)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"log/slog"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
@@ -20,11 +21,13 @@ type parts struct {
 	speaker     layer2Speaker
 	router      routers
 	events      *status.Events
+	conditions  *status.Conditions
 	log         *slog.Logger
 }
 
-func newStatus(p parts) *status.Status {
-	return status.New(status.Options{
+// newStatus returns the status, and what reports each pass to it and on the Services.
+func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
+	page := status.New(status.Options{
 		Node:        p.node,
 		Document:    p.world.Document,
 		ConfigFault: p.world.ConfigFault,
@@ -41,6 +44,12 @@ func newStatus(p parts) *status.Status {
 		Moved:       p.events.Note,
 		Log:         p.log,
 	})
+	return page, func(pass announcer.Pass) {
+		page.Observe(status.Pass(pass))
+		if !p.observeOnly { // what Services say is up to those who announce
+			p.conditions.Observe(status.Pass(pass), p.speaker.Answering(), conflicts(p.speaker))
+		}
+	}
 }
 
 func host(world *source.World) []status.HostLink {

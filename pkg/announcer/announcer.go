@@ -76,6 +76,10 @@ type Options struct {
 	Speakers []Speaker
 	Router   Router
 
+	// Kicks asks for a pass soon. With a capacity of 1 and senders that never
+	// wait, any number of kicks before that pass are one.
+	Kicks <-chan struct{}
+
 	// Publish tells the other announcers the state of this one. It is called
 	// in every pass, first when everything is known, and must not block.
 	Publish func(State)
@@ -109,10 +113,9 @@ const (
 
 var errAlone = errors.New("waiting for contact with another announcer")
 
-// Announcer is the loop. Only Kick may be called while Run runs.
+// Announcer is the loop.
 type Announcer struct {
-	o    Options
-	kick chan struct{}
+	o Options
 
 	knownSince  time.Time // when the source first knew everything
 	ready       bool      // there has been a decision
@@ -133,16 +136,7 @@ func New(o Options) *Announcer {
 	if o.Observe == nil {
 		o.Observe = func(Pass) {}
 	}
-	return &Announcer{o: o, kick: make(chan struct{}, 1), gained: map[netip.Addr]plan.Change{}, moved: map[netip.Addr]time.Time{}}
-}
-
-// Kick asks for a pass soon. It never blocks, may be called from any
-// goroutine, and any number of calls before that pass are one.
-func (a *Announcer) Kick() {
-	select {
-	case a.kick <- struct{}{}:
-	default:
-	}
+	return &Announcer{o: o, gained: map[netip.Addr]plan.Change{}, moved: map[netip.Addr]time.Time{}}
 }
 
 // Run passes whenever it is kicked, after failures and from time to time,
@@ -160,7 +154,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-a.kick:
+		case <-a.o.Kicks:
 		case <-time.After(wait):
 		}
 	}

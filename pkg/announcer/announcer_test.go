@@ -151,7 +151,7 @@ func TestKicksDuringAPassAreOneMorePass(t *testing.T) {
 		r.start(t, &slow{})
 		defer r.finish()
 		for range 1000 {
-			r.Kick()
+			r.kick()
 		}
 		time.Sleep(25 * time.Second)
 		if got := r.world.passes(); got != 2 {

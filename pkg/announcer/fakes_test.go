@@ -156,6 +156,7 @@ type rig struct {
 	other Router // instead of route, if any
 	end   context.CancelFunc
 	done  chan error
+	kicks chan struct{}
 
 	mu      sync.Mutex
 	log     bytes.Buffer
@@ -230,13 +231,13 @@ func (r *routers) told() string {
 // start runs the announcer; more speakers come before the rig's own.
 func (r *rig) start(t *testing.T, more ...Speaker) {
 	ctx, cancel := context.WithCancel(t.Context())
-	r.end = cancel
+	r.end, r.kicks = cancel, make(chan struct{}, 1)
 	router := r.other
 	if router == nil {
 		router = r.route
 	}
 	r.Announcer = New(Options{
-		Source: r.world, Speakers: append(more, r.wire), Router: router, Publish: r.publish, Observe: r.observe,
+		Source: r.world, Speakers: append(more, r.wire), Router: router, Kicks: r.kicks, Publish: r.publish, Observe: r.observe,
 		Log: slog.New(slog.NewTextHandler(lockedWriter{r}, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 	})
 	go func() { r.done <- r.Run(ctx) }()
@@ -252,7 +253,7 @@ func (r *rig) publish(s State) {
 		if w.Members[0].Passive != s.Passive {
 			w.Members = slices.Clone(w.Members)
 			w.Members[0].Passive = s.Passive
-			r.Kick()
+			r.kick()
 		}
 	})
 }
@@ -272,9 +273,16 @@ func (r *rig) lastSaid() State {
 	return r.said[len(r.said)-1]
 }
 
+func (r *rig) kick() {
+	select {
+	case r.kicks <- struct{}{}:
+	default:
+	}
+}
+
 // kickAndWait lets the announcer see the world, and settle.
 func (r *rig) kickAndWait() {
-	r.Kick()
+	r.kick()
 	synctest.Wait()
 }
 

@@ -77,7 +77,7 @@ func (a *Announcer) handOver(ctx context.Context, deadline <-chan time.Time) {
 		select {
 		case <-deadline:
 			return
-		case <-a.kick:
+		case <-a.o.Kicks:
 			a.pass(ctx)
 		case <-time.After(lookEvery):
 		}
