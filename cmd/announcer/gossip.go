@@ -296,7 +296,7 @@ func (g *gossip) Settling() bool {
 	if coverage.Resumed {
 		g.o.record.Resume(c.Membership.Settle, m.Founder())
 	}
-	if coverage.Granted || crowded(m.Members()) {
+	if coverage.Granted && !g.o.record.Chronic() || crowded(m.Members()) {
 		g.o.record.Shorten()
 	}
 	return g.o.record.Settling(c.Membership.Settle, m.Founder())

@@ -150,6 +150,13 @@ func (r *Record) Settling(settle time.Duration, founder bool) bool {
 	return on
 }
 
+// Chronic tells whether the node has been failing for long: see settling.History.Chronic.
+func (r *Record) Chronic() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.history.Chronic(time.Now())
+}
+
 // Shorten ends a long wait early: see settling.Shortened.
 func (r *Record) Shorten() {
 	r.mu.Lock()

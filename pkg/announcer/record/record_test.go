@@ -379,3 +379,19 @@ func (r *Record) remaining() time.Duration {
 	defer r.mu.Unlock()
 	return max(0, time.Until(r.until))
 }
+
+func TestTroubleBecomesChronicAndIsForgotten(t *testing.T) {
+	inBubble(t, func(t *testing.T, path string) {
+		r := open(t, path)
+		defer r.end()
+		r.Join(settle, true)
+		time.Sleep(2 * time.Hour)
+		r.Died()
+		for hours, want := range []bool{false, false, true, true, true, true, false} {
+			if got := r.Chronic(); got != want {
+				t.Errorf("%d hours after a death: %v", hours, got)
+			}
+			time.Sleep(time.Hour)
+		}
+	})
+}

@@ -223,7 +223,7 @@ func (c *cluster) comeBack(n *node, kind Kind) {
 	n.history = n.history.With(event)
 	n.gone = false
 	wait := n.history.Wait(now, c.rule.Settle)
-	if c.rule.StandIn > 0 {
+	if c.rule.StandIn > 0 && !n.history.Chronic(now) {
 		wait = min(wait, settling.Shortened(c.rule.Settle))
 	}
 	c.settle(n, n.silent+wait)

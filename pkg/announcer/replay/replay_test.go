@@ -70,6 +70,23 @@ func TestIncident(t *testing.T) {
 	}
 }
 
+// Nobody stands in for a machine whose link flaps. It gets its addresses back soon for
+// the first 90 minutes, and then no more.
+func TestMachineThatFlapsAllDayIsDamped(t *testing.T) {
+	worst := 0
+	for seed := range seeds {
+		moves := Moves(Incident{Kind: Outage, Bad: []int{seed % 8}, Random: random(seed)}.Trace(), defaults)
+		worst = max(worst, len(moves))
+		if i := slices.IndexFunc(moves, func(m Move) bool { return m.At > 3*time.Hour && m.At < day }); i >= 0 {
+			t.Errorf("seed %d: %+v is one of %d moves", seed, moves[i], len(moves))
+		}
+	}
+	t.Logf("360 outages: at most %d moves", worst)
+	if worst == 0 {
+		t.Error("the trace is too tame")
+	}
+}
+
 // three is a cluster of three with one address.
 func three(events ...Event) Trace {
 	return Trace{

@@ -21,6 +21,10 @@ const (
 	freeStops   = 3
 	stopsWithin = time.Hour
 
+	// chronicAfter is when repeated departures are a node's habit, and no longer one
+	// incident. A History reaches back that far at one departure per shortened wait.
+	chronicAfter = 90 * time.Minute
+
 	// maxEvents bounds a History. Far fewer departures make the longest time.
 	maxEvents = 64
 )
@@ -52,7 +56,8 @@ type History []Event
 func Crowded(settling, members int) bool { return settling > 1 && 2*settling >= members }
 
 // Shortened returns for how long a node settles at most in a crowd, or if others
-// would stand in for it: then its crashes move nothing and need no damping.
+// would stand in for it and its trouble is not Chronic: the addresses are to be
+// spread evenly soon after an incident.
 func Shortened(settle time.Duration) time.Duration { return 3 * settle }
 
 // With returns the history with one more event, without the oldest if there
@@ -93,6 +98,16 @@ func (h History) Departures(now time.Time) int {
 		}
 	}
 	return n
+}
+
+// Chronic tells whether a departure that still counts is older than 90 minutes.
+func (h History) Chronic(now time.Time) bool {
+	for i, e := range h {
+		if age := now.Sub(e.At); age > chronicAfter && age < memory && h.unplanned(i) {
+			return true
+		}
+	}
+	return false
 }
 
 func (h History) unplanned(i int) bool {
