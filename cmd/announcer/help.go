@@ -36,9 +36,10 @@ and announces and writes nothing. What a status shows and a pool has then counts
 as confirmed where no ccm-baremetal has looked at the Service yet.
 
 While something is missing at the start it waits, answers /healthz, and says on
-/readyz what it waits for. SIGTERM hands all addresses over to other nodes,
-which takes at most two seconds, and takes leave of routers, which takes
-bgp.leavePause; a second signal ends it at once.
+/readyz what it waits for. After SIGTERM other nodes stand in, and the machine
+keeps its addresses. If they cannot, as on a cordoned Node, it hands them over
+within two seconds. It also takes leave of routers, which takes bgp.leavePause.
+A second signal ends it at once.
 
 On port 7957: /healthz (is the loop alive), /readyz (does it take part, else why
 not), /metrics (announcer_*). On 127.0.0.1:7958: /debug/plan (all decisions and
