@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -111,9 +110,12 @@ var build = sync.OnceValues(func() (built programs, err error) {
 		return built, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	_, here, _, _ := runtime.Caller(0)
-	cmd := exec.Command("go", "build", "-o", dir+"/", "github.com/osrg/gobgp/v4/cmd/gobgpd", "github.com/osrg/gobgp/v4/cmd/gobgp")
-	cmd.Dir = filepath.Join(filepath.Dir(here), "..", "..", "tools", "gobgpd")
+	module, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		return built, fmt.Errorf("look for the repository: %w", err)
+	}
+	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/", "github.com/osrg/gobgp/v4/cmd/gobgpd", "github.com/osrg/gobgp/v4/cmd/gobgp")
+	cmd.Dir = filepath.Join(filepath.Dir(string(module)), "tools", "gobgpd")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return built, fmt.Errorf("build gobgpd: %w: %s", err, out)
