@@ -12,7 +12,7 @@ import (
 // tells them apart. The first to give way is in doubt, which means that it sees
 // few of the others, and ranks behind; then comes who is in doubt and ranks
 // ahead, then who is in no doubt and ranks behind. The last one never does.
-// A stand-in gives way before any of them.
+// A stand-in gives way before any of them, and so does an isolated owner.
 
 const (
 	// gossipDelay is how long an announcement may rest on old news: of an owner
@@ -35,6 +35,8 @@ func (c *claim) contend(now time.Time, ahead bool) (givesWay bool) {
 	case !c.announces() || now.Sub(c.taken) < gossipDelay:
 		return false
 	case c.standsIn(), c.want.Ask && !ahead:
+		return true
+	case c.want.Ask && c.want.Isolated && now.Sub(c.taken) > 2*gossipDelay: // if both gave way and came back, the rank decides
 		return true
 	case c.want.Ask:
 		return c.spoke.After(c.disputed) && now.Sub(c.spoke) >= gossipDelay

@@ -139,6 +139,25 @@ func TestOfTwoLivingOwnersOneGivesWay(t *testing.T) {
 	}
 }
 
+// An owner that hears no gossip misses that another node has settled and is elected.
+func TestIsolatedOwnerGivesWayAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDispute(2)
+		defer d.close()
+		owner, successor := d.ranked()
+		owner.claims(t, false)
+		d.pass(time.Minute)
+		owner.want.Isolated = true
+		owner.claims(t, true)
+		successor.claims(t, false)
+		for _, wait := range []time.Duration{50 * time.Millisecond, time.Minute} {
+			if d.pass(wait); d.owners() != successor.name+" " {
+				t.Errorf("answered by %safter %s, want %s", d.owners(), wait, successor.name)
+			}
+		}
+	})
+}
+
 // Whatever the nodes of a whole LAN believe, in the end one of them answers.
 func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
 	worst := time.Duration(0)
@@ -153,6 +172,7 @@ func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
 				doubt = doubt || doubts
 				x.claims(t, false)
 				d.pass(time.Duration(r.IntN(1500)) * time.Millisecond)
+				x.want.Isolated = doubts && seed%2 == 0
 				x.claims(t, doubts)
 			}
 			began := time.Now()

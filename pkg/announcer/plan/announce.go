@@ -15,6 +15,7 @@ import (
 func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
 	peers, ask := peerMACs(s), s.unsure() || s.Isolated
+	isolated := s.Isolated && len(s.Members)+len(s.Departed) > 2
 	var members []string
 	if ask {
 		for i := range s.Members {
@@ -35,6 +36,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 			OwnerMACs: v.ownerMACs,
 			Returns:   s.Returns,
 			Ask:       ask && answers,
+			Isolated:  isolated && answers,
 			Members:   members,
 			Peers:     peers,
 			Layer2:    v.Layer2,

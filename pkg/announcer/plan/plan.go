@@ -328,6 +328,10 @@ type Announcement struct {
 	// again from time to time as long as Ask is set.
 	Ask bool
 
+	// Isolated comes with Ask: this node hears none of several other announcers. So
+	// one that announces the address knows better, whatever its rank.
+	Isolated bool `json:",omitempty"`
+
 	// Peers are the MACs of the members' links, departed ones included, each
 	// with its Node. An answer from one of them around a change of owner is no conflict.
 	Peers map[string]string
