@@ -128,6 +128,7 @@ func TestReplyLatencyComparedWithTheKernel(t *testing.T) {
 			fits := false
 			for round := 0; round < 6 && !fits; round++ {
 				t.Run(fmt.Sprint("round ", round), func(t *testing.T) {
+					defer func() { fits = fits || t.Skipped() }() // without root
 					c := compare(newPair(t, f), f, 300, time.Millisecond)
 					kernel, ours, bare := c.kernel.percentile(99), c.ours.percentile(99), c.bare.percentile(99)
 					t.Logf("kernel: %s; l2: %s; bare loop: %s; ratio to the kernel %.1f",
