@@ -102,7 +102,7 @@ func TestB071OldOwnerStops(t *testing.T) {
 // network returns the addresses and routes of a node.
 func network(t *testing.T, node string) string {
 	t.Helper()
-	out, err := cluster.Run(bounded(t), node, "sh", "-ec", "ip -brief address show dev eth0; ip route; ip -6 route")
+	out, err := cluster.Run(bounded(t), node, "sh", "-ec", "ip -brief address show dev eth0; ip route; ip -6 route | sort")
 	must(t, err)
 	return out
 }
