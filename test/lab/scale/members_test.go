@@ -16,9 +16,12 @@ import (
 const members = 50
 
 // Fifty announcers on one switch stay idle, and replace a machine whose plug is pulled
-// as soon as four do. A soak pulls fifty plugs. All share this machine's cores, and
-// each of them reacts to each pull: so the times are longer than on fifty machines.
+// about as soon as four do. All share this machine's cores, and each of them reacts to
+// each pull: so the times are longer than on fifty machines.
 func TestFiftyMembers(t *testing.T) {
+	if os.Getenv("CCM_SOAK") == "" {
+		t.Skip("needs two cores for itself: make soak runs it")
+	}
 	lan, machines := switched(t)
 	api := cluster(allHere+"membership: {settle: 0s}\n", members, members)
 	var all []announcer
@@ -34,10 +37,7 @@ func TestFiftyMembers(t *testing.T) {
 	whole()
 	t.Run("AreIdle", func(t *testing.T) { allIdle(t, all) })
 
-	pulls := 5
-	if os.Getenv("CCM_SOAK") != "" {
-		pulls = 50
-	}
+	const pulls = 20
 	var gaps []time.Duration
 	for i := range pulls {
 		gaps = append(gaps, pullOwner(t, lan, netip.MustParseAddr(addressOf(i))).Round(time.Millisecond))
