@@ -255,7 +255,7 @@ func illProxy(node string) func(t *testing.T, on bool) {
 		must(t, proxy.Kill())
 		host, err := cluster.Host(node)
 		must(t, err)
-		listener, err := netns.Listen(host.Namespace, "tcp", ":10256")
+		listener, err := netns.Listen(host.Namespace, "tcp", "0.0.0.0:10256")
 		must(t, err)
 		go server.Serve(listener)
 	}
