@@ -34,8 +34,8 @@ type plugin struct {
 	url  string // leads to the debug pages, with {node} in it
 }
 
-// newPlugin builds the plugin. The lab has no kubelet that could forward a
-// port, so the debug pages are behind a server on the loopback of its host.
+// newPlugin builds the plugin. It reads the debug pages by --announcer-url, from a
+// server on the loopback of its host.
 func newPlugin(t *testing.T) *plugin {
 	t.Helper()
 	p := &plugin{t: t, path: filepath.Join(t.TempDir(), "kubectl-baremetal")}
