@@ -53,7 +53,7 @@ func New(t testing.TB, o Options) *Lab {
 	t.Helper()
 	Require(t)
 	if o.Name == "" {
-		o.Name = testName(t)
+		o.Name = testName(t, o.Kubernetes)
 	}
 	if o.Out == nil {
 		o.Out = t.Output()
@@ -76,14 +76,14 @@ func New(t testing.TB, o Options) *Lab {
 	return l
 }
 
-// testName is the same whenever the same test runs in the same directory, so
-// that a lab which a crash has left is found again, and differs elsewhere.
-func testName(t testing.TB) string {
+// testName is the same whenever the same test runs in the same directory on the
+// same Kubernetes, so that a lab which a crash has left is found again.
+func testName(t testing.TB, kubernetes string) string {
 	dir, err := os.Getwd()
 	if err != nil {
 		t.Fatal(err)
 	}
-	sum := sha256.Sum256([]byte(dir + " " + t.Name()))
+	sum := sha256.Sum256([]byte(dir + " " + t.Name() + " " + kubernetes))
 	return "test-" + hex.EncodeToString(sum[:5])
 }
 
