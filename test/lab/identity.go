@@ -46,7 +46,7 @@ func (id processID) alive() bool {
 // identity is looked at, so that the number cannot change hands in between.
 func (id processID) signal(sig syscall.Signal) error {
 	fd, err := unix.PidfdOpen(id.PID, 0)
-	if errors.Is(err, unix.ESRCH) {
+	if err != nil && !id.alive() { // its number is free, or that of a thread by now
 		return os.ErrProcessDone
 	}
 	if err != nil {
