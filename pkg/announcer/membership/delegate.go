@@ -133,7 +133,7 @@ func (d delegate) AckPayload() []byte { return nil }
 
 // NotifyPingComplete takes in that a member has answered a ping.
 func (d delegate) NotifyPingComplete(n *memberlist.Node, roundTrip time.Duration, _ []byte) {
-	d.m.view.answered(n.Name, time.Now().Add(-roundTrip))
+	d.m.kickIf(d.m.view.answered(n.Name, time.Now().Add(-roundTrip)))
 }
 
 // addressOf returns the address of a member for the log.

@@ -223,6 +223,8 @@ func usable(a netip.Addr) bool {
 }
 
 // Publish tells the others this announcer's state, if it changed. It does not block.
+// The end of Settling or Stale counts only once a member has answered a ping: the caller
+// publishes again after each Kick, and from time to time.
 func (m *Members) Publish(s State) {
 	if m.view.publish(s) {
 		signal(m.changed)

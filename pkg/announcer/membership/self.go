@@ -8,6 +8,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
+// unheardAtMost is how long a promotion waits for the answer to a ping. None ever comes
+// where only TCP passes.
+const unheardAtMost = 15 * time.Second
+
 // publish takes over this announcer's own state. It reports whether it changed.
 func (v *view) publish(s State) bool {
 	v.mu.Lock()
@@ -17,6 +21,9 @@ func (v *view) publish(s State) bool {
 	next.restarting, next.echoAddress = s.Restarting, s.EchoAddress
 	next.settling, next.stale, next.noAPI = s.Settling, s.Stale, s.NoAPI
 	next.established, next.config, next.unfit = s.Established, s.Config, string(s.Unfit)
+	if v.defersPromotion(next, time.Now()) {
+		next.settling, next.stale = next.settling || v.self.settling, next.stale || v.self.stale
+	}
 	if t, ok := v.newLinks(s.Links); ok {
 		v.own = t
 		next.linksSeq = t.seq
@@ -27,6 +34,21 @@ func (v *view) publish(s State) bool {
 	next.seq++
 	v.self = next
 	return true
+}
+
+// defersPromotion tells whether this announcer stays settling or stale until one of its
+// pings is answered. If nobody heard of the change, it would take addresses that their
+// owners keep.
+func (v *view) defersPromotion(next metadata, now time.Time) bool {
+	promoted := v.self.settling && !next.settling || v.self.stale && !next.stale
+	if promoted && !v.self.passive && len(v.live)+len(v.gone) > 0 {
+		mark(&v.promotionDue, now)
+		if v.lastAnswered.Before(v.promotionDue) && now.Sub(v.promotionDue) < unheardAtMost {
+			return true
+		}
+	}
+	v.promotionDue = time.Time{}
+	return false
 }
 
 // newLinks returns the table of the links if it differs from what was told.

@@ -25,14 +25,17 @@ func freshness(c *memberlist.Config) time.Duration {
 	return c.ProbeInterval * time.Duration(1+c.SuspicionMult) * 3 / 4
 }
 
-// answered notes that a member has answered a ping.
-func (v *view) answered(name string, at time.Time) {
+// answered notes that a member has answered a ping. It reports whether a promotion
+// waits for that.
+func (v *view) answered(name string, at time.Time) (awaited bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if p, ok := v.live[name]; ok {
 		p.answered = at
 		v.live[name] = p
 	}
+	v.lastAnswered = at
+	return !v.promotionDue.IsZero()
 }
 
 // suspect tells whether a member that is said to be dead remains one for a

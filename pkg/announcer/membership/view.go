@@ -44,7 +44,9 @@ type view struct {
 	deathNotices map[string]deathNotice
 	returns      int
 
-	lastJoin time.Time // when a member last came; at first, when this one did
+	lastJoin     time.Time // when a member last came; at first, when this one did
+	lastAnswered time.Time // when the last ping was sent that a member answered
+	promotionDue time.Time // since when a promotion is deferred; zero: none is
 
 	// preceded: a member was established when this process first saw it.
 	preceded bool

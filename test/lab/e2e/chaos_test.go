@@ -26,22 +26,25 @@ type fault struct {
 	silences bool
 }
 
-func faults(t *testing.T) []fault {
-	gossip := func(direction string) func(...string) {
-		return func(hosts ...string) {
-			h, err := cluster.Host(hosts[0])
-			must(t, err)
-			match := fmt.Sprintf("ip %s %s meta l4proto { tcp, udp } th dport %d", direction, h.IPv4, product.GossipPort)
-			must(t, cluster.Drop(t.Context(), match, hosts...))
-		}
+// dropGossip drops what goes to a host's gossip port (daddr), or from the host to that
+// of others (saddr).
+func dropGossip(t *testing.T, direction string) func(...string) {
+	return func(hosts ...string) {
+		h, err := cluster.Host(hosts[0])
+		must(t, err)
+		match := fmt.Sprintf("ip %s %s meta l4proto { tcp, udp } th dport %d", direction, h.IPv4, product.GossipPort)
+		must(t, cluster.Drop(t.Context(), match, hosts...))
 	}
+}
+
+func faults(t *testing.T) []fault {
 	return []fault{
 		{"plug", cut(t), plug(t), true},
 		{"kill", kill(t), revive(t), false},
 		{"rollout", func(h ...string) { terminate(t, h[0]) }, revive(t), false},
 		{"stall", func(h ...string) { must(t, installed.Announcer(h[0]).Pause()) }, func(h ...string) { must(t, installed.Announcer(h[0]).Resume()) }, true},
-		{"no gossip to", gossip("daddr"), plug(t), false},
-		{"no gossip from", gossip("saddr"), plug(t), false},
+		{"no gossip to", dropGossip(t, "daddr"), plug(t), false},
+		{"no gossip from", dropGossip(t, "saddr"), plug(t), false},
 		{"no API server for", func(h ...string) { must(t, cluster.CutAPI(t.Context(), h...)) }, plug(t), false},
 	}
 }
@@ -117,10 +120,17 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, apiOutage bool) {
 				t.Errorf("%s was not answered for %s from %s on", a, gap.Length(), gap.From.Format("15:04:05.000"))
 			}
 		}
-		if from, long := twoMACs(o.Replies(mark, time.Time{})); long > 2*time.Second {
+	}
+	f.oneMAC(t, mark)
+}
+
+// oneMAC fails the test if two MACs have answered for an address for over a second.
+func (f *fleet) oneMAC(t *testing.T, since time.Time) {
+	t.Helper()
+	for _, a := range f.addresses {
+		o := f.watcher.Of(a)
+		if from, long := twoMACs(o.Replies(since, time.Time{})); long > time.Second {
 			t.Errorf("%v answered for %s for %s from %s on, want a second at most", o.MACs(from, from.Add(long)), a, long, from.Format("15:04:05.000"))
-		} else if long > time.Second {
-			t.Logf("two MACs answered for %s for %s", a, long)
 		}
 	}
 }

@@ -45,6 +45,7 @@ func TestAddressesStayWithTheirMachines(t *testing.T) {
 	})
 	t.Run("Ends", f.testStandInEnds)
 	t.Run("Firewall", f.testFirewall)
+	t.Run("SettlingEndsUnheard", f.testSettlingEndsUnheard)
 }
 
 // someIPv6 gives every fifth Service an address of IPv6 instead.
@@ -272,4 +273,24 @@ func (f *fleet) testFirewall(t *testing.T) {
 	l := f.lose(t, 1, kill(t))
 	judgeBy(t, "from the kill behind a firewall to the next owner", l.gaps, byGossip)
 	f.mend(t, l, revive(t))
+}
+
+// A node's gossip stops reaching the others just before it has settled. They keep its
+// addresses, so it must not take them.
+func (f *fleet) testSettlingEndsUnheard(t *testing.T) {
+	const settle = 3 * time.Second
+	page, err := debug(bounded(t), names()[0])
+	must(t, err)
+	restarted(t, strings.Replace(page.Document, "settle: 2s", "settle: "+settle.String(), 1))
+	l := f.lose(t, 1, func(hosts ...string) { must(t, cluster.CutSilently(t.Context(), hosts...)) })
+	node := l.victims[0]
+	plug(t)(node)
+	othersSee(t, node, "settling", func(m debugMember) bool { return m.Settling })
+	time.Sleep(settle - 500*time.Millisecond)
+	mark := time.Now()
+	dropGossip(t, "saddr")(node)
+	time.Sleep(4 * time.Second)
+	heal(t, node)
+	f.owns(t, node, owned(l.owners, node))
+	f.oneMAC(t, mark)
 }
