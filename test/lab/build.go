@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nodeProgram stands in for a kubelet and is the program in every pod.
+// nodeProgram is the init of every machine and the program in every pod.
 const nodeProgram = "lab-node"
 
 // sources is what the programs are built from. They are embedded, so that a
@@ -33,6 +33,7 @@ var sources embed.FS
 type Programs struct {
 	Kubernetes string   `json:"kubernetes"` // its release, such as "1.34.3"
 	Binaries   Binaries `json:"binaries"`
+	PodImage   string   `json:"podImage"` // the archive with the image of pods
 }
 
 // Binaries are the paths of programs by their names.
@@ -95,7 +96,7 @@ func Build(ctx context.Context, wanted string, out io.Writer) (Programs, error) 
 	if out == nil {
 		out = io.Discard
 	}
-	if err := installPrograms(ctx, neededPrograms, out); err != nil {
+	if err := installPrograms(ctx, neededPrograms(), out); err != nil {
 		return Programs{}, err
 	}
 	dir, release, err := getKubernetes(ctx, wanted, out)
@@ -108,7 +109,8 @@ func Build(ctx context.Context, wanted string, out io.Writer) (Programs, error) 
 		return Programs{}, err
 	}
 	binaries.add(dir, nodeProgram)
-	return Programs{Kubernetes: release, Binaries: binaries}, nil
+	image, err := podArchive(ctx, binaries)
+	return Programs{Kubernetes: release, Binaries: binaries, PodImage: image}, err
 }
 
 func (b Binaries) add(dir string, names ...string) {

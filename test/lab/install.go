@@ -13,14 +13,12 @@ import (
 // A program that the lab calls, and the Debian package that brings it.
 type program struct{ name, pkg string }
 
-var neededPrograms = []program{
-	{"ip", "iproute2"},
-	{"nft", "nftables"}, // also called by kube-proxy
-}
-
-// kubeletPrograms are what nodes need besides.
-func kubeletPrograms() []program {
-	needed := []program{{"containerd", "containerd"}, {"ctr", "containerd"}, {"runc", "runc"}}
+// neededPrograms are what the lab and its nodes call.
+func neededPrograms() []program {
+	needed := []program{
+		{"ip", "iproute2"}, {"nft", "nftables"},
+		{"containerd", "containerd"}, {"ctr", "containerd"}, {"runc", "runc"},
+	}
 	if _, err := networkPlugins(); err != nil {
 		needed = append(needed, program{"ptp", "containernetworking-plugins"}) // it is never on PATH
 	}

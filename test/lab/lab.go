@@ -77,18 +77,10 @@ func Up(ctx context.Context, o Options) (*Lab, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := installPrograms(ctx, kubeletPrograms(), o.Out); err != nil {
-		return nil, err
-	}
-	image, err := podArchive(ctx, programs.Binaries)
-	if err != nil {
-		return nil, err
-	}
 	l, err := replace(o, programs)
 	if err != nil {
 		return nil, err
 	}
-	l.state.PodImage = image
 	steps := l.clusterSteps()
 	if o.Kubeadm {
 		steps = []step{{"machines for kubeadm", l.startBareMachines}}

@@ -29,9 +29,7 @@ type state struct {
 	Up       bool      `json:"up"`    // Up has come to its end
 	Programs
 
-	Kubeadm  bool   `json:"kubeadm,omitempty"`
-	PodImage string `json:"podImage,omitempty"` // the archive with the image of pods
-
+	Kubeadm       bool `json:"kubeadm,omitempty"`
 	NodeLifecycle bool `json:"nodeLifecycle,omitempty"`
 	Uninitialized bool `json:"uninitialized,omitempty"`
 }
