@@ -163,11 +163,11 @@ func (s *storm) lags() []time.Duration {
 	return all
 }
 
-// Slow: the API server needs its time for so many writes, and then for a minute
-// nothing may be written.
-func TestThousandServicesAtOnce(t *testing.T) {
+// A soak creates a thousand Services and judges how soon they are served. Slow: the API
+// server needs its time for so many writes, and then for a while nothing may be written.
+func TestStormOfServices(t *testing.T) {
 	atRest(t)
-	const n = 1000
+	n := times(150, 1000)
 	temporarily(t, stormPool)
 	s := newStorm(t, "storm")
 
@@ -178,7 +178,7 @@ func TestThousandServicesAtOnce(t *testing.T) {
 	lags := s.lags()
 	t.Logf("%d Services created in %.1f s; the last had its address %.1f s after the first was asked for; lag: median %.0f ms, p99 %.0f ms, worst %.0f ms", n,
 		created.Seconds(), last.Sub(mark).Seconds(), lags[n/2].Seconds()*1000, lags[n*99/100].Seconds()*1000, lags[n-1].Seconds()*1000)
-	if lags[n/2] > lagBound {
+	if soak() && lags[n/2] > lagBound {
 		t.Errorf("the median of the lag is %s", lags[n/2])
 	}
 	log, err := cluster.Audit(mark)
@@ -188,16 +188,7 @@ func TestThousandServicesAtOnce(t *testing.T) {
 	}
 	t.Run("LeaderKilledInTheMiddle", leaderKilledInTheMiddle)
 	t.Run("EverythingIsListed", func(t *testing.T) { everythingIsListed(t, n) })
-	t.Run("NothingIsWrittenAtRest", restOfThousands)
-}
-
-// restOfThousands waits until all that a storm has caused is written (the
-// announcers write two conditions in a second each), and then looks for writes
-// for a minute, in a soak for five.
-func restOfThousands(t *testing.T) {
-	mark := calm(t, slowly)
-	time.Sleep(time.Duration(times(60, 300)) * time.Second)
-	must(t, written(mark))
+	t.Run("NothingIsWrittenAtRest", nothingIsWrittenAtRest)
 }
 
 // slowly is longer than whoever could not write something waits before the next
@@ -207,7 +198,7 @@ const slowly = 12 * time.Second
 // leaderKilledInTheMiddle kills the leader while Services are created, and
 // leaves it to the other to serve them.
 func leaderKilledInTheMiddle(t *testing.T) {
-	const n = 400
+	n := times(150, 400)
 	t.Cleanup(func() { keepCCMs(t) })
 	s := newStorm(t, "crash")
 	leader := leading(t)

@@ -152,8 +152,9 @@ func twoMACs(replies []observe.Reply) (from time.Time, long time.Duration) {
 	return from, long
 }
 
-// Twenty programs that want both CPUs, 5 % loss between the nodes and announcers that
-// stall for up to 10 s are no reason for any move. A soak takes an hour.
+// A busy machine, 5 % loss between the nodes and announcers that stall for up to 10 s are
+// no reason for any move. A soak takes an hour, with twenty busy loops in the place of
+// the other labs.
 func TestBusyMachineMovesNoAddress(t *testing.T) {
 	atRest(t)
 	f := launch(t, "busy")
@@ -162,7 +163,7 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 	for _, n := range cluster.Nodes() {
 		must(t, cluster.Drop(t.Context(), "ether saddr "+n.MAC+" numgen random mod 100 < 5", n.Name))
 	}
-	for i := range 20 {
+	for i := range times(2, 20) {
 		p, err := cluster.Start(lab.Client, fmt.Sprintf("busy-%d", i), []string{"sh", "-c", "while :; do :; done"}, nil)
 		must(t, err)
 		defer func() { must(t, p.Kill()) }()

@@ -49,8 +49,8 @@ var groups = map[string][]string{
 	},
 	"storms": { // which need much of a processor
 		"TestTwoHundredServicesAtOnce",
-		"TestThousandServicesAtOnce",
-		"TestThousandNodesAreInitialized",
+		"TestStormOfServices",
+		"TestStormOfNodes",
 		"TestBusyMachineMovesNoAddress",
 	},
 	"nodes": { // and whoever does without an API server

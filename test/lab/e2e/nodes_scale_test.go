@@ -12,12 +12,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// A thousand Nodes that join at once are initialized with the flags of our
-// manifests in less than a minute, and then nothing is written. Slow, because the
-// API server creates and deletes them one by one.
-func TestThousandNodesAreInitialized(t *testing.T) {
+// Nodes that join at once, a thousand in a soak, are initialized with the flags of our
+// manifests in less than a minute, and then nothing is written.
+func TestStormOfNodes(t *testing.T) {
 	atRest(t)
-	const n, bound = 1000, 3 * time.Minute // three times the minute, on a shared machine
+	n := times(200, 1000)
+	const bound = 3 * time.Minute // three times the minute, on a shared machine
 	const label = "e2e.ccm-baremetal.io/many"
 	client := cluster.Client().CoreV1().Nodes()
 	many := metav1.ListOptions{LabelSelector: label}
