@@ -14,8 +14,8 @@ import (
 func (l *Lab) auditLog() string { return filepath.Join(l.LogDir(), "audit.log") }
 
 // Audit returns the requests that the API server got at or after since and has
-// answered by now. The zero time means all. It records every request of
-// everybody, the components of Kubernetes and the lab itself included.
+// answered by now. The zero time means all. It records everybody but the components
+// of Kubernetes.
 func (l *Lab) Audit(since time.Time) (audit.Log, error) {
 	file, err := os.Open(l.auditLog())
 	if err != nil {

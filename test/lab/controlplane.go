@@ -19,11 +19,15 @@ const startTimeout = 3 * time.Minute
 const etcdURL = "http://127.0.0.1:2379"
 
 // auditPolicy records every request once, when it is answered; of watches also
-// their beginning.
+// their beginning. Kubernetes' own components are left out.
 const auditPolicy = `apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
 rules:
+- level: None
+  users: [system:apiserver, system:kube-controller-manager, system:kube-proxy]
+- level: None
+  userGroups: [system:nodes]
 - level: Metadata
 `
 
@@ -43,6 +47,7 @@ func (l *Lab) StartEtcd(context.Context) error {
 	_, err := l.startOwn(ControlPlane, "etcd", l.state.Binaries["etcd"],
 		"--data-dir", filepath.Join(l.dir, "etcd"),
 		"--unsafe-no-fsync",
+		"--backend-batch-interval", "2s",
 		"--listen-client-urls", etcdURL,
 		"--advertise-client-urls", etcdURL,
 		"--listen-peer-urls", "http://127.0.0.1:2380",

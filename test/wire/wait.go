@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// Eventually tries until check succeeds, with a pause between two attempts, and
-// ends the test with the last error when that has taken longer than within.
+// Eventually tries until check succeeds, and ends the test with the last error when
+// that has taken longer than within. Many checks start a program, so the pause between
+// two attempts grows to a tenth of the time waited, and to half a second at most.
 func Eventually(t testing.TB, within, pause time.Duration, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(within)
+	begin := time.Now()
 	for {
 		err := check()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(begin) > within {
 			t.Fatalf("after %s: %v", within, err)
 		}
-		time.Sleep(pause)
+		time.Sleep(max(pause, min(time.Since(begin)/10, 500*time.Millisecond)))
 	}
 }

@@ -1,10 +1,13 @@
 package e2e
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -138,9 +141,29 @@ func (f *frr) daemon(name string, args ...string) *lab.Process {
 	return p
 }
 
-// show runs a command of vtysh.
+// show gives bgpd a command as vtysh does, which takes too much CPU to be polled. A NUL
+// ends the command; three and a status end the answer.
 func (f *frr) show(ctx context.Context, command string) (string, error) {
-	return cluster.Run(ctx, lab.Router, "vtysh", "--vty_socket", f.dir, "-c", command)
+	conn, err := net.Dial("unix", filepath.Join(f.dir, "bgpd.vty"))
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if _, err := io.WriteString(conn, command+"\x00"); err != nil {
+		return "", err
+	}
+	answer := bufio.NewReader(conn)
+	text, err := answer.ReadString(0)
+	if err != nil {
+		return "", err
+	}
+	text = strings.TrimSuffix(text, "\x00")
+	var end [3]byte
+	if _, err = io.ReadFull(answer, end[:]); err == nil && end[2] != 0 {
+		err = fmt.Errorf("%s: status %d: %s", command, end[2], text)
+	}
+	return text, err
 }
 
 // neighbour is a session as FRR has it. It forgets those that have ended, so

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
@@ -93,7 +94,7 @@ func (r resting) wait(ctx context.Context) (first, last error) {
 		select {
 		case <-ctx.Done():
 			return first, last
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(expect.Pause(r.began)):
 		}
 	}
 }

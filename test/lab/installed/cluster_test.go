@@ -121,7 +121,6 @@ func (c *cluster) waitControllers(t *testing.T, but ...string) {
 	t.Helper()
 	begin := time.Now()
 	expect.Within(t, 2*time.Minute, fmt.Sprintf("two controllers without %v", but), func(ctx context.Context) error {
-		time.Sleep(time.Second) // the wait is long, and listing pods is not free
 		pods, err := c.installed.Pods(ctx, product.CCM)
 		if err != nil {
 			return err

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 )
 
 // Namespace is where the manifests put everything, and the chart if it is not
@@ -130,7 +131,8 @@ func prepare(ctx context.Context, l *lab.Lab, o Options) (*Product, error) {
 // controller stay pending. Those of the announcers sleep in their host's network, where
 // the kubelet's readiness probe finds the process: so the DaemonSet counts who is ready.
 func (p *Product) Apply(ctx context.Context, args ...string) error {
-	if _, err := p.Lab.Kubectl(ctx, append([]string{"apply"}, args...)...); err != nil {
+	// Loading the schemas costs seconds, and package manifests has the objects validated.
+	if _, err := p.Lab.Kubectl(ctx, append([]string{"apply", "--validate=false", "--openapi-patch=false"}, args...)...); err != nil {
 		return err
 	}
 	const (
@@ -304,7 +306,7 @@ func (p *Product) Ready(ctx context.Context) error {
 }
 
 func (p *Product) waitReady(ctx context.Context, node string) error {
-	for {
+	for begin := time.Now(); ; {
 		_, err := p.Lab.Get(ctx, node, fmt.Sprintf("http://127.0.0.1:%d/readyz", HTTPPort))
 		if err == nil {
 			return nil
@@ -315,7 +317,7 @@ func (p *Product) waitReady(ctx context.Context, node string) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the announcer on %s to be ready: %w; it says: %w", node, ctx.Err(), err)
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(expect.Pause(begin)):
 		}
 	}
 }
