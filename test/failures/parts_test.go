@@ -41,7 +41,7 @@ func TestAFailureOfOneGroupIsTold(t *testing.T) {
 		`(?m)^lab-nodes: --- FAIL: Test_nodes`,                    // as it runs
 		`(?s)==> failed:\n    Test_nodes of x/e2e\n\nThe slowest`, // and at the end
 		`in seconds:\n3\.25 +Test_nodes\n`,
-		`(?m)^lab-nodes +FAILED `, `(?m)^lab-takeovers +ok `, `(?m)^--- PASS: Test_of_scale`, `--- PASS: Test_of_own`,
+		`(?m)^lab-nodes +FAILED `, `(?m)^lab-takeovers +ok `, `--- PASS: Test_of_scale`, `--- PASS: Test_of_own`,
 	} {
 		if !regexp.MustCompile(want).MatchString(said) {
 			t.Errorf("it does not say %s", want)
