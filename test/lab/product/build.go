@@ -5,6 +5,7 @@ package product
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -28,31 +29,36 @@ func BuildPlugin(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	reuse(path)
+	if reuse(path) {
+		return nil
+	}
 	if err := goBuild(ctx, root, "-o", path, "./cmd/kubectl-baremetal"); err != nil {
 		return fmt.Errorf("build the plugin: %w", err)
 	}
 	return nil
 }
 
-// reuse puts a program from the directory CCM_PROGRAMS where it is about to be built.
-// So labs that start at the same time do not each link it; the go command sees
-// whether it is out of date.
-func reuse(path string) {
-	if dir := os.Getenv("CCM_PROGRAMS"); dir != "" {
-		_ = os.Link(filepath.Join(dir, filepath.Base(path)), path) // else it is linked again
+// reuse links a program from the directory CCM_PROGRAMS to path, and reports whether it
+// is there. scripts/test builds into that directory once for all labs.
+func reuse(path string) bool {
+	dir := os.Getenv("CCM_PROGRAMS")
+	if dir == "" {
+		return false
 	}
+	err := os.Link(filepath.Join(dir, filepath.Base(path)), path)
+	return err == nil || errors.Is(err, os.ErrExist)
 }
 
 // Build builds both programs into dir.
 func Build(ctx context.Context, root, dir string, out io.Writer) error {
-	fmt.Fprintln(out, "building ccm-baremetal and announcer")
-	begin := time.Now()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	reuse(filepath.Join(dir, CCM))
-	reuse(filepath.Join(dir, Announcer))
+	if reuse(filepath.Join(dir, CCM)) && reuse(filepath.Join(dir, Announcer)) {
+		return nil
+	}
+	fmt.Fprintln(out, "building ccm-baremetal and announcer")
+	begin := time.Now()
 	if err := goBuild(ctx, root, "-o", dir+"/", "./cmd/"+CCM, "./cmd/"+Announcer); err != nil {
 		return fmt.Errorf("build the programs: %w", err)
 	}

@@ -89,8 +89,12 @@ func (o Options) objects(ctx context.Context, l *lab.Lab, root string) (string, 
 // ourImage finds the product's images in objects, each with its version.
 var ourImage = regexp.MustCompile(`\bimage: "?(` + CCM + `|` + Announcer + `):([^\s"]+)"?`)
 
-// load gives every node images of the programs.
+// load gives every node images of the programs, unless they have that version.
 func (d *Deployment) load(ctx context.Context, version string) error {
+	loaded := filepath.Join(d.Lab.Dir(), "loaded-"+version)
+	if _, err := os.Stat(loaded); err == nil {
+		return nil
+	}
 	begin := time.Now()
 	dir, err := os.MkdirTemp(d.Lab.Dir(), "images-")
 	if err != nil {
@@ -104,7 +108,7 @@ func (d *Deployment) load(ctx context.Context, version string) error {
 		return err
 	}
 	fmt.Fprintf(d.out, "images %s are on all nodes after %.1f s\n", version, time.Since(begin).Seconds())
-	return nil
+	return os.WriteFile(loaded, nil, 0o600)
 }
 
 // RolledOut waits until every pod of the product is ready, and of the version that
