@@ -164,6 +164,7 @@ disabled_plugins = ["io.containerd.internal.v1.opt"]
   sandbox_image = %q
   restrict_oom_score_adj = true
   disable_apparmor = true
+  stats_collect_period = 3600
 [plugins."io.containerd.grpc.v1.cri".cni]
   bin_dir = %q
   conf_dir = %q
@@ -171,7 +172,7 @@ disabled_plugins = ["io.containerd.internal.v1.opt"]
 
 // kubeletConfig lets everybody in the lab's network ask the kubelet: the API server
 // has no certificate as a client. The disk, which is that of the real machine, is
-// never a reason to evict or delete.
+// never measured, nor a reason to evict or delete.
 const kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 containerRuntimeEndpoint: unix://%s
@@ -184,6 +185,8 @@ oomScoreAdj: 0
 maxOpenFiles: 20000
 resolvConf: ""
 nodeLeaseDurationSeconds: %d
+makeIPTablesUtilChains: false
+localStorageCapacityIsolation: false
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: "0%%", nodefs.available: "0%%", nodefs.inodesFree: "0%%", imagefs.available: "0%%"}
 volumePluginDir: /var/lib/kubelet/volume-plugins
