@@ -47,8 +47,8 @@ func TestAFailureOfOneGroupIsTold(t *testing.T) {
 			t.Errorf("it does not say %s", want)
 		}
 	}
-	if n := strings.Count(said, "--- PASS: Test_"); n != 12 {
-		t.Errorf("%d tests have passed, want those of seven groups, of three packages, and of one on two releases", n)
+	if n := strings.Count(said, "--- PASS: Test_"); n != 13 {
+		t.Errorf("%d tests have passed, want those of seven groups, of three packages, and of one in three parts", n)
 	}
 	if t.Failed() {
 		t.Logf("%s", said)
