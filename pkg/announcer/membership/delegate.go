@@ -56,7 +56,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 		if d.m.view.tableRequested(m.name) {
 			signal(d.m.outboxReady)
 		}
-	case kindSuspect:
+	case kindSuspect, kindDead:
 		if d.m.view.noteMachine(m, time.Now()) {
 			signal(d.m.alerted)
 		}

@@ -111,7 +111,9 @@ func (v *view) count(replies []netip.Addr, now time.Time, f *findings) {
 }
 
 // judge decides about a machine that used to reply. It is dead if it is silent
-// here, another member has missed it too, and its announcer answers no ping.
+// here, another member has missed it too, and its announcer answers no ping. A node
+// that does not watch it began to count later: once a watcher has found it dead, it is
+// enough that it is suspect here.
 func (v *view) judge(m *machine, heard func(netip.Addr) time.Time, now time.Time, f *findings) {
 	if !m.echo.Suspect() {
 		return
@@ -124,7 +126,7 @@ func (v *view) judge(m *machine, heard func(netip.Addr) time.Time, now time.Time
 		}
 	}
 	switch {
-	case !m.echo.Silent():
+	case !m.echo.Silent() && (m.watched || now.Sub(m.reportedDead) >= v.fresh):
 	case heard(addressOf(&m.node)).After(m.suspectSince):
 		m.replies, f.changed = false, true // a firewall
 		if connected && now.Sub(m.filtered) < rateLimitMemory {
@@ -136,6 +138,9 @@ func (v *view) judge(m *machine, heard func(netip.Addr) time.Time, now time.Time
 		v.release(m, machineSilent, f)
 		if !m.away() {
 			v.queueDeathNotice(&m.node, departure{life: m.life, counter: m.counter}, now)
+		}
+		if m.watched {
+			f.tell = append(f.tell, m.message(kindDead))
 		}
 	case !m.away() || now.Sub(m.suspectSince) < v.fresh: // without a witness, as slow as gossip
 	case connected:

@@ -34,6 +34,7 @@ type machine struct {
 	suspectSince time.Time // zero: it is not suspect
 	silentSince  time.Time // zero: it is not silent
 	reported     time.Time // when another member last found it suspect
+	reportedDead time.Time // when a watcher last found it dead
 	filtered     time.Time // when it was last silent while its announcer was not
 	ignoreUntil  time.Time // its replies do not count before
 
@@ -176,6 +177,8 @@ func (v *view) noteMachine(msg message, now time.Time) bool {
 	switch msg.kind {
 	case kindSuspect:
 		m.reported, m.check = now, true
+	case kindDead:
+		m.reported, m.reportedDead, m.check = now, now, true
 	case kindExited:
 		m.exited = now
 	case kindReleased:

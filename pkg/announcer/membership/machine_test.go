@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestDeadMachineIsDroppedEverywhereIn300ms(t *testing.T) {
+func TestDeadMachineIsDroppedEverywhereIn240ms(t *testing.T) {
 	for _, n := range []int{3, 4, 12, 50} {
 		inLAN(t, n, func(l *simLAN) {
 			l.requests = 0
@@ -23,9 +23,17 @@ func TestDeadMachineIsDroppedEverywhereIn300ms(t *testing.T) {
 				t.Errorf("%d nodes: each sends %d requests a second at rest, want %d", n, got, want)
 			}
 			l.hosts[0].off = true
-			l.want(300*time.Millisecond, l.hosts[1].sees()[len("A "):])
+			l.want(240*time.Millisecond, l.hosts[1].sees()[len("A "):])
 		})
 	}
+}
+
+func TestReportOfADeathIsCheckedFirst(t *testing.T) {
+	inLAN(t, 8, func(l *simLAN) {
+		dead := message{kind: kindDead, name: "A", life: l.hosts[0].self.life}
+		l.act(l.hosts[1], findings{tell: []message{dead}})
+		l.want(time.Second, "A B C D E F G H")
+	})
 }
 
 func TestLossAndStallsDropNobody(t *testing.T) {

@@ -19,6 +19,7 @@ const (
 	kindSuspect  kind = 5 // it misses echo requests: check for yourself
 	kindExited   kind = 6 // its announcer's lifeline has broken
 	kindReleased kind = 7 // it is held no more
+	kindDead     kind = 8 // a watcher has found it dead
 )
 
 // message is what one member sends to another directly. Only the fields of
@@ -42,7 +43,7 @@ func (m message) encode() []byte {
 		b = append(b, m.table.encoded...)
 	case kindAsk:
 		b = appendChunk(b, m.name)
-	case kindSuspect, kindExited, kindReleased:
+	case kindSuspect, kindExited, kindReleased, kindDead:
 		b = binary.BigEndian.AppendUint64(appendChunk(b, m.name), m.life)
 	case kindReturned:
 		b = binary.BigEndian.AppendUint64(b, m.life)
@@ -66,7 +67,7 @@ func decodeMessage(b []byte) (message, error) {
 		m.table, err = decodeTable(r.buf)
 	case kindAsk:
 		m.name = r.text(maxName)
-	case kindSuspect, kindExited, kindReleased:
+	case kindSuspect, kindExited, kindReleased, kindDead:
 		m.name, m.life = r.text(maxName), r.uint64()
 	case kindReturned:
 		m.life = r.uint64()
