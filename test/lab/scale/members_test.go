@@ -22,6 +22,10 @@ func TestFiftyMembers(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("needs two cores for itself: make soak runs it")
 	}
+	// Each gets 4 % of a core at most. Once they need more, probes time out, and the
+	// gossip about that keeps the cores full.
+	t.Setenv("GOMAXPROCS", "1")
+	t.Setenv("GOGC", "400")
 	lan, machines := switched(t)
 	api := cluster(allHere+"membership: {settle: 0s}\n", members, members)
 	var all []announcer
@@ -41,11 +45,12 @@ func TestFiftyMembers(t *testing.T) {
 	var gaps []time.Duration
 	for i := range pulls {
 		gaps = append(gaps, pullOwner(t, lan, netip.MustParseAddr(addressOf(i))).Round(time.Millisecond))
+		t.Logf("pull %d: %s", i+1, gaps[i])
 		whole()
 		time.Sleep(6 * time.Second) // a link counts after five
 	}
 	slices.Sort(gaps)
-	t.Logf("from the pull to another machine's answer: median %s of %v", gaps[pulls/2], gaps)
+	t.Logf("from the pull to another machine's answer: median %s, worst %s", gaps[pulls/2], gaps[pulls-1])
 	if gaps[pulls/2] > 2*300*time.Millisecond {
 		t.Error("want a median of 0.3 s")
 	}
