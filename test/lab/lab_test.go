@@ -19,7 +19,8 @@ import (
 // patience is for what takes seconds on a machine that does nothing else.
 const patience = 90 * time.Second
 
-// TestLab runs one lab through its life. Each part leaves it as it was.
+// TestLab runs one lab through its life. Each part leaves it as it was. Slow, because
+// it restarts the control plane and a node, and starts a second lab.
 func TestLab(t *testing.T) {
 	Require(t)
 	var l *Lab

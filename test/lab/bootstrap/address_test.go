@@ -28,6 +28,7 @@ func soak[T any](usual, soaking T) T {
 	return usual
 }
 
+// Slow, because kubeadm makes three control planes, which all restart after the power cut.
 func TestKubeadmThroughTheAddress(t *testing.T) {
 	c := newCluster(t)
 	if !t.Run("init", c.init) || !t.Run("join", c.join) {

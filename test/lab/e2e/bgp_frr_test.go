@@ -36,7 +36,8 @@ bgp:
 `
 
 // A Service whose sessions an FRR beside each announcer has, run as
-// manifests/bgp-frr does. The tables of the router's own FRR judge.
+// manifests/bgp-frr does. The tables of the router's own FRR judge. Slow, because each
+// change has three FRRs reload their configuration.
 func TestServiceByFRR(t *testing.T) {
 	atRest(t)
 	router := newFRR(t)
