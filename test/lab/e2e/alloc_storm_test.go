@@ -164,7 +164,7 @@ func (s *storm) lags() []time.Duration {
 }
 
 // A soak creates a thousand Services and judges how soon they are served. Slow: the API
-// server needs its time for so many writes, and then for a while nothing may be written.
+// server needs its time for so many writes, and then for a minute nothing may be written.
 func TestStormOfServices(t *testing.T) {
 	atRest(t)
 	n := times(150, 1000)

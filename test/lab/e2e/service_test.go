@@ -62,6 +62,7 @@ func noAddressOnAnyLink(t *testing.T, a netip.Addr) {
 	}
 }
 
+// Slow, because in the end nothing may be written for a minute.
 func TestTwoHundredServicesAtOnce(t *testing.T) {
 	atRest(t)
 	const n = 200
@@ -169,7 +170,7 @@ func sameHoldings(t *testing.T, before, after map[string]string) {
 // program may write anything but the leader's Lease.
 func nothingIsWrittenAtRest(t *testing.T) {
 	mark := calm(t, slowly)
-	time.Sleep(time.Duration(times(20, 300)) * time.Second)
+	time.Sleep(time.Duration(times(60, 300)) * time.Second)
 	must(t, written(mark))
 }
 
