@@ -47,7 +47,6 @@ func (l *Lab) StartEtcd(context.Context) error {
 	_, err := l.startOwn(ControlPlane, "etcd", l.state.Binaries["etcd"],
 		"--data-dir", filepath.Join(l.dir, "etcd"),
 		"--unsafe-no-fsync",
-		"--backend-batch-interval", "2s",
 		"--listen-client-urls", etcdURL,
 		"--advertise-client-urls", etcdURL,
 		"--listen-peer-urls", "http://127.0.0.1:2380",
