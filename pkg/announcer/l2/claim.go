@@ -295,12 +295,13 @@ func (c *claim) wasAsked(now time.Time) {
 }
 
 // yield starts the hand-over to another node, and ends it if that one was
-// faster than the news of it.
+// faster than the news of it. What was heard before our own last announcement
+// does not count: it may be the former owner's, and clients point to us again.
 func (c *claim) yield(now, by time.Time) {
 	c.link.schedule.remove(&c.queueEntry)
 	clear(c.claimants)
 	c.yieldBy = by
-	if c.heard.After(c.taken) && now.Sub(c.heard) < handOverTime {
+	if c.heard.After(later(c.taken, c.spoke)) && now.Sub(c.heard) < handOverTime {
 		c.state.Store(released)
 		return
 	}

@@ -96,6 +96,27 @@ func TestWinnerThatWasHeardBeforeEndsTheHandOverAtOnce(t *testing.T) {
 	})
 }
 
+// A former owner goes on announcing until the news reaches it. That says nothing
+// about the next one.
+func TestFormerOwnerIsNotTakenForTheWinner(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		a := own(vip, eth(1))
+		a.Peers = map[string]string{winnerMAC.String(): "n2"}
+		b.set(a)
+		b.after(20 * time.Millisecond)
+		b.net.deliver(1, announcementOf(vip, winnerMAC, request))
+		b.after(time.Second)
+		b.set(yielded(a))
+		if !b.answers(1, vip) {
+			t.Error("silent before the winner was heard")
+		}
+		b.net.deliver(1, announcementOf(vip, winnerMAC, request))
+		if b.answers(1, vip) {
+			t.Error("the loser answers after the winner's announcement")
+		}
+	})
+}
+
 func TestHandOverOfManyLastsAsLongAsTheWinnersPace(t *testing.T) {
 	const addresses = 3000
 	inBubble(t, func(b *bench) {
