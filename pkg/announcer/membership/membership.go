@@ -186,13 +186,11 @@ func (m *Members) open(c *memberlist.Config) error {
 	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
 	m.view.fresh = freshness(c)
 	c.Logger = m.log.logger()
-	transport, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
-		BindAddrs: []string{c.BindAddr}, BindPort: c.BindPort, Logger: c.Logger,
-	})
+	port, err := listen(netip.AddrPortFrom(m.o.Address.Unmap(), uint16(m.o.Port)))
 	if err != nil {
 		return err
 	}
-	m.transport = newAuthTransport(transport, m.keys, c.Label, m.refused)
+	m.transport = newAuthTransport(port, c, m.keys, m.refused)
 	m.quietAfter = max(quietAtLeast, c.ProbeInterval*5/2)
 	c.Transport = m.transport
 	if m.list, err = memberlist.Create(c); err != nil {

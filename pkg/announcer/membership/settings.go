@@ -44,8 +44,7 @@ func settings(o Options) (*memberlist.Config, error) {
 	}
 	c := memberlist.DefaultLANConfig()
 	c.Name = o.Name
-	c.BindAddr, c.BindPort = o.Address.Unmap().String(), o.Port
-	c.AdvertiseAddr, c.AdvertisePort = c.BindAddr, c.BindPort
+	c.BindPort = o.Port
 	c.Label = o.Label
 
 	c.ProbeInterval, c.ProbeTimeout = t.probeInterval, t.probeTimeout

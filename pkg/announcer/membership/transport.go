@@ -1,7 +1,11 @@
 package membership
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"log"
+	"math"
 	"net"
 	"net/netip"
 	"sync"
@@ -11,11 +15,15 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// authTransport wraps memberlist's transport and drops packets that are not from
+// socketPause is how long a socket rests after an error, such as too many open files.
+const socketPause = 50 * time.Millisecond
+
+// authTransport is a memberlist.Transport that drops packets that are not from
 // a member of this cluster. It counts them by cause, where memberlist would only
 // log them. They are no sign of life.
 type authTransport struct {
-	*memberlist.NetTransport
+	gossipPort
+	log   *log.Logger // memberlist's
 	keys  *keys
 	label string
 	note  func(from netip.Addr, cause string) // of what was refused
@@ -29,9 +37,9 @@ type authTransport struct {
 	mu      sync.Mutex
 	senders map[netip.Addr]time.Time // when the last one came from whom
 
-	open  context.Context // ends with Shutdown
-	close context.CancelFunc
-	ended chan struct{}
+	open    context.Context // ends with Shutdown
+	cancel  context.CancelFunc
+	readers sync.WaitGroup
 }
 
 // Causes of a refusal, for people.
@@ -40,15 +48,16 @@ const (
 	wrongKey     = "wrong key or clear text"
 )
 
-// newAuthTransport wraps a transport, which it owns from then on.
-func newAuthTransport(t *memberlist.NetTransport, keys *keys, label string, note func(netip.Addr, string)) *authTransport {
+// newAuthTransport reads from a port, which it owns from then on.
+func newAuthTransport(p gossipPort, c *memberlist.Config, keys *keys, note func(netip.Addr, string)) *authTransport {
 	g := &authTransport{
-		NetTransport: t, keys: keys, label: label, note: note, started: time.Now(),
+		gossipPort: p, log: c.Logger, keys: keys, label: c.Label, note: note, started: time.Now(),
 		senders: map[netip.Addr]time.Time{},
-		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), ended: make(chan struct{}),
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
 	}
-	g.open, g.close = context.WithCancel(context.Background())
-	go g.run()
+	g.open, g.cancel = context.WithCancel(context.Background())
+	g.readers.Go(g.readPackets)
+	g.readers.Go(g.acceptStreams)
 	return g
 }
 
@@ -60,33 +69,50 @@ func (g *authTransport) StreamCh() <-chan net.Conn { return g.streams }
 
 // Shutdown closes the transport.
 func (g *authTransport) Shutdown() error {
-	err := g.NetTransport.Shutdown()
-	g.close()
-	<-g.ended
+	err := g.close()
+	g.cancel()
+	g.readers.Wait()
 	return err
 }
 
-func (g *authTransport) run() {
-	defer close(g.ended)
-	for {
+func (g *authTransport) readPackets() {
+	buf := make([]byte, math.MaxUint16)
+	for g.open.Err() == nil {
+		n, from, err := g.udp.ReadFromUDPAddrPort(buf)
+		if err != nil {
+			g.backOff(err)
+			continue
+		}
+		if cause := g.refuses(buf[:n]); cause != "" {
+			g.note(from.Addr(), cause)
+			continue
+		}
+		p := &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: net.UDPAddrFromAddrPort(from), Timestamp: time.Now()}
+		g.recordPacket(from.Addr(), p.Timestamp)
 		select {
+		case g.packets <- p:
 		case <-g.open.Done():
-			return
-		case conn := <-g.NetTransport.StreamCh():
-			go g.sortStream(conn)
-		case p := <-g.NetTransport.PacketCh():
-			if cause := g.refuses(p.Buf); cause != "" {
-				g.note(addressFrom(p.From), cause)
-				continue
-			}
-			g.recordPacket(addressFrom(p.From), time.Now())
-			select {
-			case g.packets <- p:
-			case <-g.open.Done():
-				return
-			}
 		}
 	}
+}
+
+func (g *authTransport) acceptStreams() {
+	for g.open.Err() == nil {
+		conn, err := g.tcp.Accept()
+		if err != nil {
+			g.backOff(err)
+			continue
+		}
+		go g.sortStream(conn)
+	}
+}
+
+// backOff logs the error of a socket and waits.
+func (g *authTransport) backOff(err error) {
+	if !errors.Is(err, net.ErrClosed) {
+		g.log.Printf("[ERR] memberlist: %v", err)
+	}
+	sleep(g.open, socketPause, nil)
 }
 
 // refuses returns why a packet is not from a member, nothing if it is.
@@ -122,11 +148,4 @@ func (g *authTransport) lastFrom(a netip.Addr) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.senders[a]
-}
-
-func addressFrom(a net.Addr) netip.Addr {
-	if udp, ok := a.(*net.UDPAddr); ok {
-		return udp.AddrPort().Addr().Unmap()
-	}
-	return netip.Addr{}
 }

@@ -22,10 +22,6 @@ func TestFiftyMembers(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("needs two cores for itself: make soak runs it")
 	}
-	// Each gets 4 % of a core at most. Once they need more, probes time out, and the
-	// gossip about that keeps the cores full.
-	t.Setenv("GOMAXPROCS", "1")
-	t.Setenv("GOGC", "400")
 	lan, machines := switched(t)
 	api := cluster(allHere+"membership: {settle: 0s}\n", members, members)
 	var all []announcer
