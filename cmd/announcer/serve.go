@@ -32,7 +32,7 @@ func (b notifier) notify() {
 
 // serve announces until ctx ends, and leaves without loss.
 func serve(ctx context.Context, o options, log *slog.Logger) error {
-	tuneRuntime()
+	tuneRuntime(ctx)
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	api, err := newClient(o.kubeconfig, o.observeOnly, log)
