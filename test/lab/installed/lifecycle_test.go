@@ -20,7 +20,7 @@ func TestThreeNodes(t *testing.T) {
 	c.runApplication(t)
 	web := c.expose(t, "web")
 
-	step(t, "Upgrade", func(t *testing.T) { web.inUse(t, c.upgrade) })
+	step(t, "Upgrade", func(t *testing.T) { web.unnoticed(t, c.upgrade) })
 	step(t, "DrainOfEachNode", func(t *testing.T) { web.inUse(t, c.drainEach) })
 	step(t, "LeaderDiesAndThenTheOwner", func(t *testing.T) {
 		c.expose(t, "before") // a replica leads again after the drains

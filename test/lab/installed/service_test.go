@@ -96,6 +96,24 @@ func (s service) inUse(t *testing.T, do func(*testing.T)) {
 	s.waitServed(t)
 }
 
+// unnoticed is inUse for what must move no address: one MAC answers throughout, and a
+// download goes on.
+func (s service) unnoticed(t *testing.T, do func(*testing.T)) {
+	t.Helper()
+	s.inUse(t, func(t *testing.T) {
+		seen, owner := s.watch(t)
+		download, err := s.cluster.Download(t.Context(), lab.Client, s.address)
+		expect.Must(t, err)
+		begin := time.Now()
+		do(t)
+		if macs := seen.MACs(begin, time.Now()); !slices.Equal(macs, []string{owner.MAC}) {
+			t.Errorf("%v answered, want only %s\n%s", macs, owner.Name, seen)
+		}
+		_, err = download.Stop()
+		expect.Must(t, err)
+	})
+}
+
 // killOwner turns off the node that answers, waits until another one does, and
 // returns the dead one. Package e2e judges the time, on a quiet machine.
 func (s service) killOwner(t *testing.T) string {
