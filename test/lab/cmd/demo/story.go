@@ -125,12 +125,15 @@ func (s *story) use(ctx context.Context) error {
 	if _, err := s.seen.WaitReply(ctx, time.Time{}); err != nil {
 		return err
 	}
-	for answers := map[string]bool{}; len(answers) < replicas; time.Sleep(200 * time.Millisecond) {
+	for shown := map[string]bool{}; len(shown) < replicas; time.Sleep(100 * time.Millisecond) {
 		out, err := s.curl(ctx)
 		if err != nil {
-			return fmt.Errorf("%d of %d pods have answered: %w", len(answers), replicas, err)
+			return fmt.Errorf("%d of %d pods have answered: %w", len(shown), replicas, err)
 		}
-		answers[out] = true
+		if !shown[out] {
+			shown[out] = true
+			s.showCurl(out)
+		}
 	}
 	return s.explain(ctx)
 }
@@ -140,12 +143,10 @@ func (s *story) url() string { return "http://" + s.address.String() + "/" }
 // curl uses the address as a client would. It tries again for a while, because
 // kube-proxy takes a second to learn of a new address, and more of a dead pod.
 func (s *story) curl(ctx context.Context) (string, error) {
-	out, err := s.lab.Run(ctx, lab.Client, "curl", "--silent", "--max-time", "2", "--retry", "30", "--retry-all-errors", "--retry-delay", "1", s.url())
-	if err == nil {
-		fmt.Printf("$ curl %s\n%s", s.url(), out)
-	}
-	return out, err
+	return s.lab.Run(ctx, lab.Client, "curl", "--silent", "--max-time", "2", "--retry", "30", "--retry-all-errors", "--retry-delay", "1", s.url())
 }
+
+func (s *story) showCurl(out string) { fmt.Printf("$ curl %s\n%s", s.url(), out) }
 
 // explain shows what the announcer says that answers.
 func (s *story) explain(ctx context.Context) error {
@@ -220,9 +221,11 @@ func (s *story) kill(ctx context.Context) error {
 	if gap > takeoverBound {
 		return errors.New("that took too long")
 	}
-	if _, err := s.curl(ctx); err != nil {
+	out, err := s.curl(ctx)
+	if err != nil {
 		return err
 	}
+	s.showCurl(out)
 	if err := s.lab.WaitNode(ctx, owner, false); err != nil {
 		return err
 	}
