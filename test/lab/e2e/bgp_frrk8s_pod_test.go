@@ -108,7 +108,8 @@ func (r *frrK8sRelease) pod(t *testing.T, node string) *corev1.Pod {
 // frrK8sPod runs what the pod of a node would: all of its containers see the
 // node's network and one another's processes, and the files that they share are
 // where they expect them, whatever the other nodes of the lab have there.
-// frr-k8s's own images are not had, but the same programs.
+// frr-k8s's own images are not had, but the same programs. The reloader needs SIGHUP,
+// which a soak under nohup would pass on as ignored.
 const frrK8sPod = `set -e
 mount --make-rprivate /
 cp -a /etc/. "$OWN/etc"
@@ -121,7 +122,7 @@ install -D "$RELOADER" /etc/frr_reloader/frr-reloader.sh
 install -D "$STATUS" /etc/frr_status/frr-status
 install -D "$CONTROLLER" /etc/frr_k8s/frr-k8s
 (. /usr/lib/frr/frrcommon.sh; exec /usr/lib/frr/watchfrr $(daemon_list)) >"$OWN/frr.log" 2>&1 &
-unshare --mount sh -c 'mount --bind "$OWN/tmp" /tmp; exec /etc/frr_reloader/frr-reloader.sh' >"$OWN/reloader.log" 2>&1 &
+unshare --mount sh -c 'mount --bind "$OWN/tmp" /tmp; exec env --default-signal=HUP /etc/frr_reloader/frr-reloader.sh' >"$OWN/reloader.log" 2>&1 &
 while ! vtysh -c 'show bgp summary' >/dev/null 2>&1 || [ ! -s /etc/frr_reloader/reloader.pid ]; do sleep 0.1; done
 while true; do
 	"$@" || true
