@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -75,4 +76,23 @@ func TestMinorityDoesNotAskWhenAMemberHandsOver(t *testing.T) {
 		r.kickAndWait()
 		wantAsked(t, r, mine, true)
 	})
+}
+
+// A node that hears no gossip may have missed a move. It would then answer for the
+// former owner, beside the new one.
+func TestOnlyAnIsolatedStandInAsksTheWire(t *testing.T) {
+	for _, isolated := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, mine, theirs)
+			r.world.change(func(s *plan.Snapshot) {
+				s.Members[1].Links = []plan.Link{{Name: "eth0", MAC: "02:00:00:00:00:02", Up: true, NodeIP: true, Default: true}}
+			})
+			r.start(t)
+			defer r.finish()
+			time.Sleep(2 * knownAfter)
+			r.world.change(func(s *plan.Snapshot) { s.Members[1].Away, s.Members[2].Away, s.Isolated = true, true, isolated })
+			r.kickAndWait()
+			wantAsked(t, r, theirs, isolated)
+		})
+	}
 }

@@ -239,6 +239,9 @@ func (c *claim) turn(now time.Time) (taken bool) {
 	case c.asking && c.step != probeStep && c.missed.Load():
 		c.ask(now) // somebody has answered, and it is not known who
 	case c.asking && c.step != probeStep:
+		if c.want.Known && !c.gaveWay && c.left == (holder{}) {
+			c.step = c.steps.check() // nobody has turned the clients away
+		}
 		c.take(now) // nobody has answered
 		return true
 	case !c.asking && c.left != holder{} && c.defersToAnyone():

@@ -91,3 +91,33 @@ func TestStandInGivesWayToAnotherOwner(t *testing.T) {
 		b.wantAnswer(a.Address, awayMAC)
 	})
 }
+
+func TestStandInThatAsksFirstAnnouncesNothing(t *testing.T) {
+	asStandIn(t, func(b *bench, a plan.Announcement) {
+		a.Ask, a.Isolated = true, true
+		b.set(a)
+		b.wantAnswer(a.Address, mac{})
+		b.net.deliver(1, answerTo(a, awayMAC)) // only the gossip is cut
+		b.after(30 * time.Second)
+		b.wantAnswer(a.Address, awayMAC)
+		if stats := b.s.Stats(); stats.ARP.Gratuitous+stats.NDP.Gratuitous > 0 {
+			t.Errorf("%s was announced", a.Address)
+		}
+	})
+}
+
+func TestStandInThatAsksFirstLeavesAnAddressThatHasMoved(t *testing.T) {
+	asStandIn(t, func(b *bench, a plan.Announcement) {
+		a.Ask, a.Isolated = true, true
+		b.set(a)
+		b.after(0)
+		b.net.deliver(1, answerTo(a, winnerMAC))
+		b.after(time.Second)
+		b.wantAnswer(a.Address, mac{})
+		b.after(askAgain) // nobody answers any more
+		b.wantAnswer(a.Address, awayMAC)
+		if stats := b.s.Stats(); stats.ARP.Gratuitous+stats.NDP.Gratuitous == 0 {
+			t.Errorf("clients were not told that %s is back", a.Address)
+		}
+	})
+}
