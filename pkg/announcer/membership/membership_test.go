@@ -470,7 +470,7 @@ func TestForeignSpeakersOfTheProtocolAreNoMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.LogOutput = &wire.Log{}
+	s.BindAddr, s.LogOutput = o.Address.String(), &wire.Log{}
 	keys, err := newKeys(o.Keys)
 	if err != nil {
 		t.Fatal(err)
