@@ -287,10 +287,12 @@ func (a *Announcer) want(p Pass) []plan.Announcement {
 		was, gained := from[want[i].Address]
 		want[i].First = gained && was == "" && !want[i].Yield
 		want[i].Known = want[i].OwnerMACs != nil && a.moved[want[i].Address].IsZero()
-		// A member hands over, and answers until then. A stand-in need not ask either,
-		// unless it is isolated: it may have missed a move.
-		certain := isMember(p.Snapshot, was) || want[i].Known && !want[i].Isolated
-		want[i].Ask = want[i].Ask && !certain
+		if want[i].Ask {
+			// A member hands over, and answers until then. A stand-in need not ask either,
+			// unless it is isolated: it may have missed a move.
+			certain := isMember(p.Snapshot, was) || want[i].Known && !want[i].Isolated
+			want[i].Ask = !certain
+		}
 	}
 	return want
 }
