@@ -333,7 +333,7 @@ func (g *gossip) Publish(s announcer.State) {
 	m.Publish(membership.State{
 		Passive: s.Passive, Draining: s.Draining, Standing: s.Standing,
 		Established: g.o.record.Established(), Config: s.Config, Links: s.Links,
-		Restarting: s.Restarting, EchoAddress: s.EchoAddress,
+		Restarting: s.Restarting, EchoAddress: s.EchoAddress, BackupFor: s.BackupFor,
 	})
 }
 

@@ -53,8 +53,9 @@ type State struct {
 	Config string // hash of the configuration in force
 	Links  []plan.Link
 
-	Restarting  bool       // it ends, and others are to stand in
-	EchoAddress netip.Addr // see plan.EchoAddress
+	Restarting  bool            // it ends, and others are to stand in
+	EchoAddress netip.Addr      // see plan.EchoAddress
+	BackupFor   map[string]bool // see plan.BackupFor
 }
 
 // Pass is the outcome of one pass.
@@ -252,7 +253,7 @@ func (a *Announcer) publish(p Pass) {
 	s := p.Snapshot
 	a.o.Publish(State{
 		Passive: !a.ready, Draining: a.drains(), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
-		Restarting: a.restarting, EchoAddress: plan.EchoAddress(p.Verdicts),
+		Restarting: a.restarting, EchoAddress: plan.EchoAddress(p.Verdicts), BackupFor: plan.BackupFor(p.Verdicts, s.Node),
 	})
 }
 

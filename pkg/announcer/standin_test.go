@@ -39,3 +39,14 @@ func TestResumingIsNoMove(t *testing.T) {
 		}
 	})
 }
+
+func TestMembershipLearnsWhomThisNodeBacksUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, mine, theirs)
+		r.start(t)
+		defer r.finish()
+		if got := r.lastSaid().BackupFor; len(got) != 1 || !got["n2"] {
+			t.Errorf("backs up %v, want n2", got)
+		}
+	})
+}

@@ -71,6 +71,9 @@ func (v *view) round(replies []netip.Addr, heard func(netip.Addr) time.Time, now
 		if m.replies {
 			v.judge(m, heard, now, &f)
 		}
+		if !m.checkAt.IsZero() && now.After(m.checkAt) {
+			m.check, m.checkAt = true, time.Time{}
+		}
 		due := m.watched || m.echo.Undecided()
 		if !due && m.check && checks < checksAtMost {
 			due, checks = true, checks+1

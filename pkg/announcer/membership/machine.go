@@ -27,9 +27,10 @@ type machine struct {
 
 	address netip.Addr // for echo requests
 	echo    echo.Target
-	replies bool // to echo requests, so its silence means something
-	watched bool // it gets a request in every round
-	check   bool // it gets one in the next round
+	replies bool      // to echo requests, so its silence means something
+	watched bool      // it gets a request in every round
+	check   bool      // it gets one in the next round
+	checkAt time.Time // it gets one in the first round after that; zero: none is due
 
 	suspectSince time.Time // zero: it is not suspect
 	silentSince  time.Time // zero: it is not silent
@@ -166,7 +167,7 @@ func (v *view) member(name string) (plan.Member, bool) {
 }
 
 // noteMachine takes in what a member says of a machine. It reports whether that
-// is news.
+// is news to act on now.
 func (v *view) noteMachine(msg message, now time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -176,7 +177,12 @@ func (v *view) noteMachine(msg message, now time.Time) bool {
 	}
 	switch msg.kind {
 	case kindSuspect:
-		m.reported, m.check = now, true
+		m.reported = now
+		if !m.watched && !v.backupFor[msg.name] {
+			mark(&m.checkAt, now.Add(v.fresh/2)) // unless a watcher finds it dead before
+			return false
+		}
+		m.check = true
 	case kindDead:
 		m.reported, m.reportedDead, m.check = now, now, true
 	case kindExited:

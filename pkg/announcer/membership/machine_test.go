@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestDeadMachineIsDroppedEverywhereIn240ms(t *testing.T) {
+func TestDeadMachineIsDroppedByItsBackupIn240msAndEverywhereIn300(t *testing.T) {
 	for _, n := range []int{3, 4, 12, 50} {
 		inLAN(t, n, func(l *simLAN) {
 			l.requests = 0
@@ -22,10 +22,37 @@ func TestDeadMachineIsDroppedEverywhereIn240ms(t *testing.T) {
 			if got, want := l.requests/n, 20*min(watchers, n-1); got != want {
 				t.Errorf("%d nodes: each sends %d requests a second at rest, want %d", n, got, want)
 			}
+			backup := l.hosts[1]
+			backup.publish(State{BackupFor: map[string]bool{"A": true}})
+			rest := backup.sees()[len("A "):]
 			l.hosts[0].off = true
-			l.want(240*time.Millisecond, l.hosts[1].sees()[len("A "):])
+			if l.run(240 * time.Millisecond); backup.sees() != rest {
+				t.Errorf("%d nodes: the backup sees %s", n, backup.sees())
+			}
+			l.want(60*time.Millisecond, rest)
 		})
 	}
+}
+
+// Those who would take nothing over leave the first moments to those who would.
+func TestSuspicionIsCheckedLaterByOthers(t *testing.T) {
+	inLAN(t, 12, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		a.firewall = true
+		if l.run(300 * time.Millisecond); b.machines["A"].watched || b.machines["A"].echo.Undecided() {
+			t.Errorf("B knows of A: %+v", b.machines["A"])
+		}
+		l.want(500*time.Millisecond, "A? B C D E F G H I J K L", a)
+	})
+}
+
+// With two of its watchers stalled, nobody reports a machine dead: the third has no witness.
+func TestOneWatcherIsWitnessEnough(t *testing.T) {
+	inLAN(t, 12, func(l *simLAN) {
+		watching := slices.DeleteFunc(slices.Clone(l.hosts[1:]), func(h *simHost) bool { return !h.machines["A"].watched })
+		watching[0].stopped, watching[1].stopped, l.hosts[0].off = true, true, true
+		l.want(700*time.Millisecond, "B C D E F G H I J K L", watching[2])
+	})
 }
 
 func TestReportOfADeathIsCheckedFirst(t *testing.T) {

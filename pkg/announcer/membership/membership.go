@@ -78,6 +78,10 @@ type State struct {
 
 	EchoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
 
+	// BackupFor names the machines that it checks as soon as they are suspect. That is
+	// not told to the others.
+	BackupFor map[string]bool
+
 	// Established: it is settled, and has taken part for the time of settling.
 	// Whoever joins from now on is no founder.
 	Established bool

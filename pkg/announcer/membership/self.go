@@ -16,6 +16,7 @@ const unheardAtMost = 15 * time.Second
 func (v *view) publish(s State) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.backupFor = s.BackupFor
 	next := v.self
 	next.passive, next.draining = s.Passive, s.Draining
 	next.restarting, next.echoAddress = s.Restarting, s.EchoAddress

@@ -54,11 +54,12 @@ type view struct {
 	fresh time.Duration // freshness of the settings
 
 	machines    map[string]*machine
-	missed      []message // releases that a member has missed, to be told again
-	allWatch    bool      // every live member watches machines; else none acts on that
-	cutOffAt    time.Time // when most watched machines were last missing
-	covered     bool      // others would hold this machine
-	predecessor *metadata // the process before this one, if others held its machine
+	backupFor   map[string]bool // see State
+	missed      []message       // releases that a member has missed, to be told again
+	allWatch    bool            // every live member watches machines; else none acts on that
+	cutOffAt    time.Time       // when most watched machines were last missing
+	covered     bool            // others would hold this machine
+	predecessor *metadata       // the process before this one, if others held its machine
 }
 
 // peer is a live member.

@@ -89,6 +89,20 @@ func StandsInFor(verdicts []Verdict, node string) map[string]int {
 	return counts
 }
 
+// BackupFor returns the owners whose death a node has to act on: it stands in for
+// them, or is one of the next two candidates for an address of theirs. The first of
+// those may be away, or die too.
+func BackupFor(verdicts []Verdict, node string) map[string]bool {
+	owners := map[string]bool{}
+	for i := range verdicts {
+		v := &verdicts[i]
+		if v.Owner != "" && (v.StandIn == node || slices.Contains(v.Candidates[1:min(len(v.Candidates), 3)], node)) {
+			owners[v.Owner] = true
+		}
+	}
+	return owners
+}
+
 // EchoAddress returns where this node wants its echo requests: its own address on
 // the link that could carry the most addresses. It is invalid if there is none.
 func EchoAddress(verdicts []Verdict) netip.Addr {

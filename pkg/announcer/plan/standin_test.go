@@ -1,0 +1,23 @@
+package plan
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestBackupForNamesOwnersWhoseDeathMattersHere(t *testing.T) {
+	verdicts := []Verdict{
+		{Owner: "a", Candidates: []string{"a", "b", "c", "d"}},
+		{Owner: "b", Candidates: []string{"b", "c"}, StandIn: "e"},
+		{Owner: "c", Candidates: []string{"c"}},
+		{Candidates: []string{"c", "d"}, Reason: NoQuorum},
+		{Reason: NoEndpoints},
+	}
+	for node, want := range map[string]string{"a": "", "b": "a", "c": "a b", "d": "", "e": "b"} {
+		if got := strings.Join(slices.Sorted(maps.Keys(BackupFor(verdicts, node))), " "); got != want {
+			t.Errorf("%s backs up %q, want %q", node, got, want)
+		}
+	}
+}
