@@ -170,7 +170,7 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 	node.must("ip", "-n", node.ns, "link", "add", "eth1", "type", "veth", "peer", "name", "eth1", "netns", router.ns)
 	for h, more := range map[*host][]string{
 		node:      {"192.0.2.12/24 dev eth0", "192.0.2.13/24 dev eth0", "fe80::11/64 dev eth2 nodad"},
-		router:    {"192.0.2.3/24 dev eth0", "192.0.2.4/24 dev eth0", "198.51.100.1/32 dev lo"},
+		router:    {"192.0.2.3/24 dev eth0", "192.0.2.4/24 dev eth0", "198.51.100.1/32 dev lo", "2001:db8:100::1/128 dev lo"},
 		neighbour: {"fe80::1/64 dev eth2 nodad"},
 	} {
 		for _, a := range more {

@@ -146,6 +146,19 @@ func (h *host) waitSessions(s *frrhost.Speaker, told int) {
 	})
 }
 
+// bfdDowns returns how often a router's one BFD session has gone down. FRR 10 counts
+// also while BGP is still connecting.
+func (h *host) bfdDowns() int {
+	h.t.Helper()
+	peers := ask[[]struct {
+		Downs *int `json:"session-down"`
+	}](h, "show bfd peers counters json")
+	if len(peers) != 1 || peers[0].Downs == nil {
+		h.t.Fatalf("no counter of one session in %+v", peers)
+	}
+	return *peers[0].Downs
+}
+
 // One life of a node's FRR, judged by the routers' own tables: a router of
 // another AS with a password and BFD, and one of our own.
 func TestRoutersOfARealFRR(t *testing.T) {
@@ -176,7 +189,7 @@ func TestRoutersOfARealFRR(t *testing.T) {
 	})
 
 	t.Run("B142B146ServicesComeAndGoWithoutAReset", func(t *testing.T) {
-		writes, times := s.Writes(), session(s, "tor").Times
+		writes, times, downs := s.Writes(), session(s, "tor").Times, tor.bfdDowns()
 		reloads := func(what string, least, most uint64) {
 			t.Helper()
 			if got := s.Writes() - writes; got < least || got > most {
@@ -211,9 +224,8 @@ func TestRoutersOfARealFRR(t *testing.T) {
 		if got := session(s, "tor").Times; got != times {
 			t.Errorf("the session has come up %d times, was %d", got, times)
 		}
-		counters := tor.vtysh("show bfd peers counters")
-		if !strings.Contains(counters, "Session down events: 0") {
-			t.Errorf("BFD has been down:\n%s", counters)
+		if got := tor.bfdDowns(); got != downs {
+			t.Errorf("BFD has gone down %d times, was %d", got, downs)
 		}
 	})
 

@@ -88,6 +88,7 @@ func replaceSidecar(t *testing.T, library string) {
 		return nil
 	})
 
+	tor.vtysh("configure", "router bgp 64501", "no neighbor 192.0.2.11 bfd") // FRR 10 would wait for it
 	external.BFD, external.GracefulRestart = nil, 60*time.Second
 	s.Set([]plan.Peering{{Peer: external, Routes: some, Pause: time.Second}})
 	node.eventually(func() error {
