@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
 

@@ -18,10 +18,10 @@ import (
 	cliflag "k8s.io/component-base/cli/flag"
 	controllerapp "k8s.io/controller-manager/app"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cleanup"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cleanup"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )

@@ -15,8 +15,8 @@ import (
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // kubeconfigs with auth-provider
 	"k8s.io/client-go/rest"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 )
 
 // cluster is how the commands reach a cluster: by the flags of kubectl.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 )
 
 // wantsColour tells whether w is a terminal whose user has not refused colour.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
 )
 
 //go:embed ui.html

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/ask"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 )
 
 // summary is the output of status. The names in it are those of the JSON

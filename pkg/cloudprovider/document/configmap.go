@@ -15,9 +15,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/eventtext"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/relay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
 
@@ -228,7 +228,7 @@ func (f *follower) consider(ctx context.Context, user *v1.ConfigMap) error {
 	case errors.As(err, &refusal):
 		f.refused, f.excess = &document, refusal.Hash
 		f.keeper.refused(refusal)
-		f.Events.Event(user, v1.EventTypeWarning, reasonRefused, eventtext.Line(refusal.Error()))
+		f.Events.Event(user, v1.EventTypeWarning, reasonRefused, printable.EventLine(refusal.Error()))
 		return nil
 	}
 	return err

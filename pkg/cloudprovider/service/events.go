@@ -8,9 +8,9 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/eventtext"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Reasons of events on Services, besides those of the Allocated condition.
@@ -45,14 +45,14 @@ func eventsFor(svc *v1.Service, want status, answer Answer) []event {
 		out = append(out, answer.event())
 	}
 	if unknown := unknownAnnotations(svc); len(unknown) > 0 && !says(old, notUnderstood(unknown)) {
-		out = append(out, event{v1.EventTypeWarning, reasonUnknown, eventtext.Limit(notUnderstood(unknown))})
+		out = append(out, event{v1.EventTypeWarning, reasonUnknown, printable.Event(notUnderstood(unknown))})
 	}
 	return out
 }
 
 // event returns the event that reports the answer.
 func (a Answer) event() event {
-	out := event{v1.EventTypeWarning, string(a.Reason), eventtext.Limit(a.Message)}
+	out := event{v1.EventTypeWarning, string(a.Reason), printable.Event(a.Message)}
 	switch {
 	case a.Reason == ipam.Allocated && a.Unmet == "":
 		out.kind = v1.EventTypeNormal

@@ -12,9 +12,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/eventtext"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
 
@@ -110,7 +110,7 @@ func (c *Controller) reportWriteError(svc *v1.Service, o outcome, err error) {
 	}
 	c.log.Warn("status of a service not written", "service", key, "outcome", string(o), "err", err)
 	if o == refused {
-		c.events.Event(svc, v1.EventTypeWarning, reasonNotWritten, eventtext.Limit("the API server refuses the status of this Service: "+what))
+		c.events.Event(svc, v1.EventTypeWarning, reasonNotWritten, printable.Event("the API server refuses the status of this Service: "+what))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 )
 
 const cleanupHelp = `Remove what ccm-baremetal has left in a cluster, after it was uninstalled.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/replay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/replay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
