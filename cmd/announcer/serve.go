@@ -12,6 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/echo"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
@@ -44,9 +45,9 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 		return err
 	}
 	kick := make(notifier, 1)
-	links := source.NewLinks(kick.notify, log)
+	watcher := links.NewWatcher(kick.notify, log)
 	world := source.New(source.Options{
-		Node: o.node, API: api, Namespace: o.namespace, File: o.configFile, Links: links, Kick: kick.notify, Log: log,
+		Node: o.node, API: api, Namespace: o.namespace, File: o.configFile, Links: watcher, Kick: kick.notify, Log: log,
 		Rehearse: o.observeOnly,
 	})
 	past := record.Open(record.Options{Path: o.recordFile(), Kick: kick.notify, Log: log})
@@ -76,7 +77,7 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 	bridge(log)
 	log.Info("starting", "node", o.node, "version", version.String(), "observe only", o.observeOnly)
 	return together(ctx, loop, gossip,
-		links.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run,
+		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, public, debug) },
 	)
 }

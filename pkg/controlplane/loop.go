@@ -13,8 +13,8 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/apiserver"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/nat"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
@@ -42,7 +42,7 @@ type loop struct {
 	Settings
 	api     *apiserver.Watcher
 	gossip  *gossip
-	links   *source.Links
+	links   *links.Watcher
 	table   *nat.Table
 	speaker *l2.Speaker
 	router  *bgp.Speaker

@@ -19,8 +19,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/echo"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/apiserver"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/nat"
@@ -53,7 +53,7 @@ func Run(ctx context.Context, name string, s Settings, log *slog.Logger) (err er
 	if l.gossip, err = l.openGossip(pings); err != nil {
 		return err
 	}
-	l.links = source.NewLinks(l.kick, log)
+	l.links = links.NewWatcher(l.kick, log)
 	l.speaker = l2.New(l2.Options{Node: name, Log: log, Kick: l.kick})
 	defer l.speaker.Close()
 	l.router = bgp.New(bgp.Options{Node: name, Password: s.password, Dial: bgp.Dial, Log: log})

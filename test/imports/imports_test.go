@@ -78,7 +78,8 @@ var ours = map[string][]string{
 	"pkg/announcer/settling":     {},
 	"pkg/announcer/record":       {"pkg/announcer/settling"},
 	"pkg/cli/replay":             {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election", "pkg/announcer/settling"},
-	"pkg/announcer/source":       {"pkg/config", "pkg/announcer/plan"},
+	"pkg/announcer/source":       {"pkg/config", "pkg/announcer/links", "pkg/announcer/plan"},
+	"pkg/announcer/links":        {"pkg/announcer/plan"},
 	"pkg/announcer/l2":           {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election"},
 	"pkg/announcer/bgp":          {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bgp/roster"},
 	"pkg/announcer/bgp/roster":   {"pkg/config", "pkg/announcer/plan"},
@@ -94,7 +95,7 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/instances":        {"pkg/config", "pkg/printable", "pkg/cloudprovider/instances/decide"},
 	"pkg/cloudprovider/instances/decide": {"pkg/config"},
 
-	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/echo", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/source", "pkg/controlplane/apiserver", "pkg/controlplane/nat", "pkg/controlplane/owner", "pkg/controlplane/report"},
+	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/echo", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/links", "pkg/controlplane/apiserver", "pkg/controlplane/nat", "pkg/controlplane/owner", "pkg/controlplane/report"},
 	"pkg/controlplane/apiserver": {},
 	"pkg/controlplane/manifest":  {},
 	"pkg/controlplane/nat":       {},
@@ -107,6 +108,7 @@ var foreign = map[string][]string{
 	"pkg/announcer/l2":         {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/"},
 	"pkg/announcer/bgp":        {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/"},
 	"pkg/announcer/membership": {"k8s.io/", "github.com/mdlayher/"},
+	"pkg/announcer/links":      {"k8s.io/"},
 
 	"pkg/announcer/bgp/keeper":     {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/"},
 	"pkg/announcer/bgp/frrhost":    {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/"},

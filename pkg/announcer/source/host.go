@@ -21,15 +21,15 @@ const sysctls = "/proc/sys/net/ipv4/conf"
 
 // Host returns the links by name; none while they are not known.
 func (w *World) Host() []HostLink {
-	from, err := w.o.Links.current()
+	from, err := w.o.Links.Table()
 	if err != nil {
 		return nil
 	}
 	c, configErr := w.Config()
 	var out []HostLink
-	for _, l := range from.links {
+	for _, l := range from.Links {
 		if configErr == nil && plan.MayUse(c, l.Name) {
-			out = append(out, HostLink{l.Name, l.mtu, reversePath(sysctls, l.Name)})
+			out = append(out, HostLink{l.Name, l.MTU, reversePath(sysctls, l.Name)})
 		}
 	}
 	return out

@@ -10,6 +10,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -47,7 +48,7 @@ func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	api := newFakeAPI(t) // never asked: the stores are filled directly
 	w := New(Options{
 		Node: "node-0", API: api.client(), Namespace: "kube-system", Kick: func() {},
-		Links: &Links{table: &linkTable{}}, Log: (&journal{}).logger(),
+		Links: fixedLinks{&links.Table{}}, Log: (&journal{}).logger(),
 	})
 	before := heap()
 	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {
@@ -96,7 +97,7 @@ func must(t *testing.T, err error) {
 // BenchmarkOneChange is a pass's share of the source when one Service of many
 // has changed.
 func BenchmarkOneChange(b *testing.B) {
-	w := New(Options{Node: "node-0", Namespace: "kube-system", Kick: func() {}, Links: &Links{table: &linkTable{}}, Log: (&journal{}).logger()})
+	w := New(Options{Node: "node-0", Namespace: "kube-system", Kick: func() {}, Links: fixedLinks{&links.Table{}}, Log: (&journal{}).logger()})
 	for _, store := range []interface{ Replace([]any, string) error }{&w.services, &w.slices, &w.nodes, &w.api} {
 		if err := store.Replace(nil, ""); err != nil {
 			b.Fatal(err)

@@ -40,7 +40,7 @@ func TestRehearsalTakesForConfirmedWhatACCMWouldAdopt(t *testing.T) {
 }
 
 func TestHostSaysWhatTheKernelDoes(t *testing.T) {
-	r := run(t, populated(t), func(o *Options) { o.Links.table.links[0].mtu = 1450 }).known(t)
+	r := run(t, populated(t), nil).known(t)
 	got := r.Host()
 	if len(got) != 1 || got[0].Name != "eth0" || got[0].MTU != 1450 {
 		t.Errorf("got %+v", got)

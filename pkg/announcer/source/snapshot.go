@@ -13,6 +13,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -32,6 +33,13 @@ type Members interface {
 	// Settling tells whether this node has come back so lately, or so often,
 	// that others are to be preferred.
 	Settling() bool
+}
+
+// Links provides this node's links. A *links.Watcher does while it runs.
+type Links interface {
+	// Table returns the newest reading, or an error before the first one. It
+	// returns the same pointer until something changes.
+	Table() (*links.Table, error)
 }
 
 // Source is a World and the members: all that a decision depends on.
@@ -63,7 +71,7 @@ func (s *Source) Snapshot() (plan.Snapshot, error) {
 
 func (w *World) snapshot() (plan.Snapshot, error) {
 	c, configErr := w.Config()
-	links, linksErr := w.o.Links.current()
+	table, linksErr := w.o.Links.Table()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var missing []string
@@ -89,7 +97,7 @@ func (w *World) snapshot() (plan.Snapshot, error) {
 		Config:   c,
 		Services: w.servicesView(c),
 		Nodes:    w.nodesView(),
-		Links:    w.linksView(links, c),
+		Links:    w.linksView(table, c),
 		Reserved: w.reservedView(),
 	}, nil
 }
@@ -109,7 +117,7 @@ type views struct {
 	nodes     []plan.Node
 	reserved  []netip.Addr
 	links     []plan.Link
-	linksFrom *linkTable // what links was built from
+	linksFrom *links.Table // what links was built from
 	linksHash string
 }
 
@@ -203,38 +211,38 @@ func (w *World) reservedView() []netip.Addr {
 	return w.views.reserved
 }
 
-func (w *World) linksView(from *linkTable, c config.Config) []plan.Link {
+func (w *World) linksView(from *links.Table, c config.Config) []plan.Link {
 	v := &w.views
 	if v.links != nil && v.linksFrom == from && v.linksHash == c.Hash {
 		return v.links
 	}
-	links := make([]plan.Link, 0, len(from.links))
+	usable := make([]plan.Link, 0, len(from.Links))
 	internal := w.nodes.rows[w.o.Node].internal
-	for _, l := range from.links {
+	for _, l := range from.Links {
 		if plan.MayUse(c, l.Name) {
-			l.NodeIP = len(internal) > 0 && slices.Contains(l.addresses, internal[0])
+			l.NodeIP = len(internal) > 0 && slices.Contains(l.Addresses, internal[0])
 			if l.NodeIP {
 				l.Address = internal[0]
 			}
-			links = append(links, l.Link)
+			usable = append(usable, l.Link)
 		}
 	}
-	v.links, v.linksFrom, v.linksHash = links, from, c.Hash
-	return links
+	v.links, v.linksFrom, v.linksHash = usable, from, c.Hash
+	return usable
 }
 
 // LeftOut returns the links of this node that carry no announcement whatever
 // the decision, by name, each with the cause.
-func (w *World) LeftOut() map[string]Cause {
-	from, err := w.o.Links.current()
+func (w *World) LeftOut() map[string]links.Cause {
+	from, err := w.o.Links.Table()
 	if err != nil {
 		return nil
 	}
-	out := maps.Clone(from.leftOut)
+	out := maps.Clone(from.LeftOut)
 	if c, err := w.Config(); err == nil {
-		for _, l := range from.links {
+		for _, l := range from.Links {
 			if !plan.MayUse(c, l.Name) {
-				out[l.Name] = Virtual
+				out[l.Name] = links.Virtual
 			}
 		}
 	}

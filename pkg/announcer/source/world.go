@@ -29,7 +29,7 @@ type Options struct {
 	API       *API
 	Namespace string // of the accepted ConfigMap
 	File      string // read the configuration from here instead
-	Links     *Links // run by the caller
+	Links     Links
 
 	// Rehearse takes the addresses of the configuration's pools that a status
 	// shows for confirmed, where no CCM has judged the Service yet: a CCM would

@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -41,6 +42,11 @@ func (j *journal) count(part string) int {
 func (j *journal) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(j, &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
+
+// fixedLinks is a node whose links never change.
+type fixedLinks struct{ table *links.Table }
+
+func (f fixedLinks) Table() (*links.Table, error) { return f.table, nil }
 
 // members is a membership of this node alone.
 type members struct{}
@@ -69,7 +75,7 @@ func run(t *testing.T, api *fakeAPI, change func(*Options)) *running {
 	r := &running{api: api, log: &journal{}}
 	o := Options{
 		Node: "n1", API: api.client(), Namespace: "kube-system",
-		Links: &Links{table: &linkTable{links: []link{{Link: plan.Link{Name: "eth0", Index: 2, Up: true}, addresses: addrs("192.0.2.11")}}}},
+		Links: fixedLinks{&links.Table{Links: []links.Link{{Link: plan.Link{Name: "eth0", Index: 2, Up: true}, MTU: 1450, Addresses: addrs("192.0.2.11")}}}},
 		Kick:  func() { r.kicks.Add(1) },
 		Log:   r.log.logger(),
 	}
@@ -198,7 +204,7 @@ func TestSnapshot(t *testing.T) {
 func TestSnapshotNamesWhatIsMissing(t *testing.T) {
 	api := newFakeAPI(t)
 	api.stop()
-	r := run(t, api, func(o *Options) { o.Links = &Links{} })
+	r := run(t, api, func(o *Options) { o.Links = links.NewWatcher(o.Kick, o.Log) })
 	const want = "waiting for EndpointSlices, Nodes, Service default/kubernetes, Services, a configuration in ConfigMap kube-system/ccm-baremetal-accepted, links"
 	if _, err := r.World.snapshot(); err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
@@ -315,9 +321,9 @@ func TestB165OnlyWhatMattersKicks(t *testing.T) {
 func TestVirtualLinksAreLeftOutUnlessTheyAreMeant(t *testing.T) {
 	api := populated(t)
 	r := run(t, api, func(o *Options) {
-		o.Links = &Links{table: &linkTable{
-			links:   []link{{Link: plan.Link{Name: "cali1", Index: 3}}, {Link: plan.Link{Name: "eth0", Index: 2}}},
-			leftOut: map[string]Cause{"lo": Loopback},
+		o.Links = fixedLinks{&links.Table{
+			Links:   []links.Link{{Link: plan.Link{Name: "cali1", Index: 3}}, {Link: plan.Link{Name: "eth0", Index: 2}}},
+			LeftOut: map[string]links.Cause{"lo": links.Loopback},
 		}}
 	}).known(t)
 	shown := func(s plan.Snapshot) string {
@@ -328,12 +334,12 @@ func TestVirtualLinksAreLeftOutUnlessTheyAreMeant(t *testing.T) {
 		return strings.Join(names, " ")
 	}
 	r.has(t, "eth0", shown)
-	if diff := cmp.Diff(map[string]Cause{"lo": Loopback, "cali1": Virtual}, r.LeftOut()); diff != "" {
+	if diff := cmp.Diff(map[string]links.Cause{"lo": links.Loopback, "cali1": links.Virtual}, r.LeftOut()); diff != "" {
 		t.Error(diff)
 	}
 	api.put(accepted(documentFor("192.0.2.0/24") + "advertisements: [{name: lan, layer2: {interfaces: [cali1]}}]\n"))
 	r.has(t, "cali1 eth0", shown)
-	if diff := cmp.Diff(map[string]Cause{"lo": Loopback}, r.LeftOut()); diff != "" {
+	if diff := cmp.Diff(map[string]links.Cause{"lo": links.Loopback}, r.LeftOut()); diff != "" {
 		t.Error(diff)
 	}
 }

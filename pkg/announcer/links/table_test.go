@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"net"
@@ -36,7 +36,7 @@ func flag(set uint32) func(*netlink.LinkAttrs) {
 // It stands in for the kinds of link that not every kernel has: it feeds what
 // the netlink library makes of them.
 func TestB092LinksThatAreLeftOut(t *testing.T) {
-	table := newLinkTable([]netlink.Link{
+	table := newTable([]netlink.Link{
 		&netlink.Device{LinkAttrs: attrs(1, "lo", flag(unix.IFF_LOOPBACK), func(a *netlink.LinkAttrs) { a.EncapType = "loopback" })},
 		&netlink.Device{LinkAttrs: attrs(2, "eth0", enslavedTo(4))},
 		&netlink.Device{LinkAttrs: attrs(3, "eth1", enslavedTo(4))},
@@ -58,11 +58,11 @@ func TestB092LinksThatAreLeftOut(t *testing.T) {
 		"wg0": NotEthernet, "red": NoARP, "ib0": NotEthernet, "usb0": NotEthernet,
 		"eth9": Enslaved, // to something in another namespace
 	}
-	if diff := cmp.Diff(wantOut, table.leftOut); diff != "" {
+	if diff := cmp.Diff(wantOut, table.LeftOut); diff != "" {
 		t.Error(diff)
 	}
 	var in []string
-	for _, l := range table.links {
+	for _, l := range table.Links {
 		in = append(in, l.Name+" "+l.MAC)
 	}
 	want := []string{
@@ -118,7 +118,7 @@ func TestLinkAddressesAndRoutes(t *testing.T) {
 	}
 	blackhole := route(2, 0, "198.18.0.0/15")
 	blackhole.Type = unix.RTN_BLACKHOLE
-	table := newLinkTable(
+	table := newTable(
 		[]netlink.Link{
 			&netlink.Device{LinkAttrs: attrs(2, "eth0")},
 			&netlink.Device{LinkAttrs: attrs(3, "eth1")},
@@ -138,15 +138,15 @@ func TestLinkAddressesAndRoutes(t *testing.T) {
 			route(3, 0, "fe80::/64"), route(3, 200, "198.51.100.0/25"), route(3, 1024, "::/0"),
 			{Priority: 300, Type: unix.RTN_UNICAST, MultiPath: []*netlink.NexthopInfo{{LinkIndex: 3}, {LinkIndex: 4}}},
 		})
-	want := []link{
+	want := []Link{
 		{Link: plan.Link{Name: "eth0", Index: 2, MAC: "02:00:00:00:00:02", Up: true, Default: true, Metric: 90, Address: addrs("192.0.2.12")[0],
-			Prefixes: prefixes("192.0.2.0/24", "2001:db8::/64")}, addresses: addrs("192.0.2.11", "192.0.2.12", "2001:db8::11")},
+			Prefixes: prefixes("192.0.2.0/24", "2001:db8::/64")}, Addresses: addrs("192.0.2.11", "192.0.2.12", "2001:db8::11")},
 		{Link: plan.Link{Name: "eth1", Index: 3, MAC: "02:00:00:00:00:03", Up: true, Default: true, Metric: 200, Address: addrs("198.51.100.11")[0],
-			Prefixes: prefixes("198.51.100.0/25")}, addresses: addrs("198.51.100.11")},
+			Prefixes: prefixes("198.51.100.0/25")}, Addresses: addrs("198.51.100.11")},
 		{Link: plan.Link{Name: "eth2", Index: 4, MAC: "02:00:00:00:00:04", Up: true, Default: true, Metric: 300}},
 		{Link: plan.Link{Name: "eth3", Index: 5, MAC: "02:00:00:00:00:05", Up: true}},
 	}
-	if diff := cmp.Diff(want, table.links, compareNet, cmp.AllowUnexported(link{})); diff != "" {
+	if diff := cmp.Diff(want, table.Links, compareNet, cmp.AllowUnexported(Link{})); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"context"
@@ -59,7 +59,7 @@ func (k *fakeKernel) subscribe() (receiver, error) {
 	return k.socket, nil
 }
 
-func (k *fakeKernel) read() (*linkTable, error) {
+func (k *fakeKernel) read() (*Table, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.readings++
@@ -70,7 +70,7 @@ func (k *fakeKernel) read() (*linkTable, error) {
 		k.unsteady--
 		return nil, fmt.Errorf("list links: %w", netlink.ErrDumpInterrupted)
 	}
-	return &linkTable{links: []link{{Link: plan.Link{Name: k.name, Index: 1, Up: !k.down}}}}, nil
+	return &Table{Links: []Link{{Link: plan.Link{Name: k.name, Index: 1, Up: !k.down}}}}, nil
 }
 
 func (k *fakeKernel) count(what *int) int {
@@ -104,10 +104,10 @@ func (k *fakeKernel) fails(err error) {
 }
 
 // withLinks runs a test with links that follow a fake kernel.
-func withLinks(t *testing.T, test func(t *testing.T, k *fakeKernel, l *Links, log *journal, kicks *atomic.Int64)) {
+func withLinks(t *testing.T, test func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, kicks *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		k, log, kicks := &fakeKernel{name: "a"}, &journal{}, new(atomic.Int64)
-		l := NewLinks(func() { kicks.Add(1) }, log.logger())
+		l := NewWatcher(func() { kicks.Add(1) }, log.logger())
 		l.subscribe, l.read = k.subscribe, k.read
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -121,17 +121,17 @@ func withLinks(t *testing.T, test func(t *testing.T, k *fakeKernel, l *Links, lo
 	})
 }
 
-func (l *Links) name(t *testing.T) string {
+func (l *Watcher) name(t *testing.T) string {
 	t.Helper()
-	table, err := l.current()
+	table, err := l.Table()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return table.links[0].Name
+	return table.Links[0].Name
 }
 
 func TestLinksAreReadAgainAfterEachBatchOfMessages(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Links, _ *journal, kicks *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, kicks *atomic.Int64) {
 		if l.name(t) != "a" || kicks.Load() != 1 {
 			t.Fatalf("at first %s, %d kicks", l.name(t), kicks.Load())
 		}
@@ -153,7 +153,7 @@ func TestLinksAreReadAgainAfterEachBatchOfMessages(t *testing.T) {
 }
 
 func TestInterruptedReadingIsRepeatedAtOnceByTheSameSubscription(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Links, log *journal, _ *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, _ *atomic.Int64) {
 		for name, interrupted := range map[string]int{"b": 1, "c": linkReadings - 1, "d": 3 * linkReadings} {
 			time.Sleep(time.Second)
 			k.mu.Lock()
@@ -170,7 +170,7 @@ func TestInterruptedReadingIsRepeatedAtOnceByTheSameSubscription(t *testing.T) {
 }
 
 func TestLinksSubscribeAgainAfterAnOverflow(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Links, log *journal, _ *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, _ *atomic.Int64) {
 		for i, name := range []string{"b", "c", "d"} {
 			k.becomes(name, unix.ENOBUFS)
 			time.Sleep(linkRetryLast)
@@ -186,7 +186,7 @@ func TestLinksSubscribeAgainAfterAnOverflow(t *testing.T) {
 }
 
 func TestLinksKeepWhatTheyKnowAndComplainOnce(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Links, log *journal, kicks *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, kicks *atomic.Int64) {
 		k.fails(errors.New("out of memory"))
 		k.becomes("b", nil)
 		time.Sleep(time.Minute)
@@ -207,12 +207,12 @@ func TestLinksKeepWhatTheyKnowAndComplainOnce(t *testing.T) {
 }
 
 func TestLinksAreUnknownUntilTheFirstReading(t *testing.T) {
-	l := NewLinks(func() {}, (&journal{}).logger())
-	if _, err := l.current(); err == nil || err.Error() != "links" {
+	l := NewWatcher(func() {}, (&journal{}).logger())
+	if _, err := l.Table(); err == nil || err.Error() != "links" {
 		t.Errorf("before any reading: %v", err)
 	}
 	l.failed(errors.New("read links: permission denied"))
-	if _, err := l.current(); err == nil || !strings.Contains(err.Error(), "permission denied") {
+	if _, err := l.Table(); err == nil || !strings.Contains(err.Error(), "permission denied") {
 		t.Errorf("after a failed reading: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"encoding/binary"
@@ -34,10 +34,10 @@ func TestCarrierCountsAfterAWhile(t *testing.T) {
 			c, now := carriers{}, time.Unix(0, 0)
 			var got []string
 			for word := range strings.FieldsSeq(story[0]) {
-				table := &linkTable{}
+				table := &Table{}
 				state, told := strings.CutSuffix(word, "!")
 				if state != "gone" {
-					table.links = []link{{Link: plan.Link{Index: 7, Up: state == "up"}}}
+					table.Links = []Link{{Link: plan.Link{Index: 7, Up: state == "up"}}}
 				}
 				wake := c.settle(table, map[int]bool{7: told}, now)
 				got = append(got, said(table))
@@ -56,11 +56,11 @@ func TestCarrierCountsAfterAWhile(t *testing.T) {
 	}
 }
 
-func said(table *linkTable) string {
+func said(table *Table) string {
 	switch {
-	case len(table.links) == 0:
+	case len(table.Links) == 0:
 		return "gone"
-	case table.links[0].Up:
+	case table.Links[0].Up:
 		return "up"
 	}
 	return "down"
@@ -117,10 +117,10 @@ func FuzzLinkMessage(f *testing.F) {
 
 // Nobody tells when the five seconds are over.
 func TestReturningLinkCountsWithoutANews(t *testing.T) {
-	withLinks(t, func(t *testing.T, k *fakeKernel, l *Links, _ *journal, kicks *atomic.Int64) {
+	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, kicks *atomic.Int64) {
 		up := func() bool {
-			table, err := l.current()
-			return err == nil && table.links[0].Up
+			table, err := l.Table()
+			return err == nil && table.Links[0].Up
 		}
 		steps := []struct {
 			down bool

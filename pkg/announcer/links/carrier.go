@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"encoding/binary"
@@ -28,11 +28,11 @@ type carrier struct {
 // before, if only for a moment. It sets down in it what has not been up again
 // for long enough, and returns when the next of these will have been, zero for
 // never. A link that is up when it is first seen counts at once.
-func (c carriers) settle(t *linkTable, dropped map[int]bool, now time.Time) time.Time {
+func (c carriers) settle(t *Table, dropped map[int]bool, now time.Time) time.Time {
 	var wake time.Time
 	present := map[int]bool{}
-	for i := range t.links {
-		l := &t.links[i]
+	for i := range t.Links {
+		l := &t.Links[i]
 		present[l.Index] = true
 		state := c[l.Index].next(l.Up, dropped[l.Index], now)
 		c[l.Index] = state

@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"encoding/binary"

@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"context"
@@ -49,15 +49,15 @@ func inNamespace(t *testing.T) bool {
 	return false
 }
 
-// kernel changes real links and watches Links follow.
+// kernel changes real links and watches the Watcher follow.
 type kernel struct {
 	t       *testing.T
-	links   *Links
+	links   *Watcher
 	slowest time.Duration
 }
 
 func newKernel(t *testing.T) *kernel {
-	k := &kernel{t: t, links: NewLinks(func() {}, (&journal{}).logger())}
+	k := &kernel{t: t, links: NewWatcher(func() {}, (&journal{}).logger())}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- k.links.Run(ctx) }()
@@ -115,18 +115,18 @@ func (k *kernel) shows(name, want string) {
 }
 
 func (k *kernel) describe(name string) string {
-	table, err := k.links.current()
+	table, err := k.links.Table()
 	if err != nil {
 		return err.Error()
 	}
-	if cause, ok := table.leftOut[name]; ok {
+	if cause, ok := table.LeftOut[name]; ok {
 		return "left out: " + string(cause)
 	}
-	i := slices.IndexFunc(table.links, func(l link) bool { return l.Name == name })
+	i := slices.IndexFunc(table.Links, func(l Link) bool { return l.Name == name })
 	if i < 0 {
 		return "absent"
 	}
-	l := table.links[i]
+	l := table.Links[i]
 	words := []string{"down"}
 	if l.Up {
 		words[0] = "up"
@@ -176,13 +176,13 @@ func TestB108LinksFollowTheKernel(t *testing.T) {
 	// Another MAC, as after a fail-over inside a bond.
 	k.must(netlink.LinkSetHardwareAddr(k.link("lan0"), net.HardwareAddr{2, 0, 0, 0, 0, 9}))
 	eventually(t, "the MAC", func() string {
-		table, _ := k.links.current()
-		for _, l := range table.links {
+		table, _ := k.links.Table()
+		for _, l := range table.Links {
 			if l.Name == "lan0" && l.MAC == "02:00:00:00:00:09" {
 				return ""
 			}
 		}
-		return fmt.Sprint(table.links)
+		return fmt.Sprint(table.Links)
 	})
 
 	// Deleted, and made again under the same name with another index.
@@ -191,8 +191,8 @@ func TestB108LinksFollowTheKernel(t *testing.T) {
 	k.shows("lan0", "absent")
 	k.veth("lan0", "far0")
 	k.shows("lan0", "up")
-	table, _ := k.links.current()
-	for _, l := range table.links {
+	table, _ := k.links.Table()
+	for _, l := range table.Links {
 		if l.Name == "lan0" && l.Index == before {
 			t.Error("the index is the old one")
 		}

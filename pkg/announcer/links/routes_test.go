@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"encoding/binary"
@@ -36,8 +36,8 @@ func TestForeignRoutesCostNothing(t *testing.T) {
 	}
 	var readings atomic.Int64
 	read := k.links.read
-	silent := NewLinks(func() {}, (&journal{}).logger())
-	silent.read = func() (*linkTable, error) {
+	silent := NewWatcher(func() {}, (&journal{}).logger())
+	silent.read = func() (*Table, error) {
 		readings.Add(1)
 		return read()
 	}

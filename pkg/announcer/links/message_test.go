@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"errors"
@@ -91,15 +91,15 @@ func TestB080MessagesOfBondsVLANsAndDummies(t *testing.T) {
 	} {
 		links = append(links, m.parse(t))
 	}
-	table := newLinkTable(links, nil, nil)
+	table := newTable(links, nil, nil)
 	wantOut := map[string]Cause{
 		"eth0": Enslaved, "eth1": Enslaved, "eth4": Enslaved, "dummy0": NoARP, "kube-ipvs0": NoARP, "ib0": NotEthernet,
 	}
-	if diff := cmp.Diff(wantOut, table.leftOut); diff != "" {
+	if diff := cmp.Diff(wantOut, table.LeftOut); diff != "" {
 		t.Errorf("left out (-want +got):\n%s", diff)
 	}
 	got := map[string]string{}
-	for _, l := range table.links {
+	for _, l := range table.Links {
 		got[l.Name] = l.MAC + map[bool]string{true: " up", false: " down"}[l.Up]
 	}
 	want := map[string]string{

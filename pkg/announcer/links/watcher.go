@@ -1,4 +1,6 @@
-package source
+// Package links follows the network links of this node, with their addresses
+// and routes, through netlink.
+package links
 
 import (
 	"context"
@@ -14,6 +16,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 const (
@@ -35,21 +39,21 @@ const (
 	linkBuffer = 1 << 20
 )
 
-// Links follows this node's links, their addresses and routes. It does not
+// Watcher follows this node's links, their addresses and routes. It does not
 // poll: the kernel tells when something has changed, and then everything is
 // read anew, so that no message can be missed or misread. A link that has lost
 // its carrier is down at once, and up again when it has had it for 5 s.
-type Links struct {
+type Watcher struct {
 	kick      func()
 	log       *slog.Logger
 	subscribe func() (receiver, error)
-	read      func() (*linkTable, error)
+	read      func() (*Table, error)
 	carriers  carriers // Run's own
 	downs     linkDowns
 
 	mu    sync.Mutex
-	table *linkTable // replaced, never changed
-	err   error      // why it is not known, or not up to date
+	table *Table // replaced, never changed
+	err   error  // why it is not known, or not up to date
 }
 
 // receiver is what we use of a netlink socket.
@@ -58,21 +62,21 @@ type receiver interface {
 	Close()
 }
 
-// NewLinks returns the links of the network namespace that Run runs in. kick
+// NewWatcher returns a Watcher of the network namespace that Run runs in. kick
 // is called after each change and must not block.
-func NewLinks(kick func(), log *slog.Logger) *Links {
-	return &Links{kick: kick, log: log, subscribe: subscribeLinks, read: readLinks, carriers: carriers{}}
+func NewWatcher(kick func(), log *slog.Logger) *Watcher {
+	return &Watcher{kick: kick, log: log, subscribe: subscribeLinks, read: readLinks, carriers: carriers{}}
 }
 
-// current returns the newest reading, or an error before the first one.
-func (l *Links) current() (*linkTable, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// Table returns the newest reading, or an error before the first one.
+func (w *Watcher) Table() (*Table, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	switch {
-	case l.table != nil:
-		return l.table, nil
-	case l.err != nil:
-		return nil, fmt.Errorf("links: %w", l.err)
+	case w.table != nil:
+		return w.table, nil
+	case w.err != nil:
+		return nil, fmt.Errorf("links: %w", w.err)
 	default:
 		return nil, errors.New("links")
 	}
@@ -80,18 +84,18 @@ func (l *Links) current() (*linkTable, error) {
 
 // Run follows the links until ctx ends. It never gives up: after an error it
 // subscribes again and reads everything.
-func (l *Links) Run(ctx context.Context) error {
+func (w *Watcher) Run(ctx context.Context) error {
 	retry := linkRetryFirst
 	for {
 		began := time.Now()
-		err := l.follow(ctx)
+		err := w.follow(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if time.Since(began) > linkRetryLast {
 			retry = linkRetryFirst
 		}
-		l.failed(err)
+		w.failed(err)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -104,8 +108,8 @@ func (l *Links) Run(ctx context.Context) error {
 // follow reads the links after each batch of messages, until ctx ends or
 // something fails. It subscribes before it reads, so that nothing falls
 // between the two.
-func (l *Links) follow(ctx context.Context) error {
-	socket, err := l.subscribe()
+func (w *Watcher) follow(ctx context.Context) error {
+	socket, err := w.subscribe()
 	if err != nil {
 		return fmt.Errorf("subscribe to link events: %w", err)
 	}
@@ -116,9 +120,9 @@ func (l *Links) follow(ctx context.Context) error {
 		}
 	}()
 	news, broken := make(chan struct{}, 1), make(chan error, 1)
-	go l.receive(socket, news, broken)
+	go w.receive(socket, news, broken)
 	for {
-		due, err := l.refresh()
+		due, err := w.refresh()
 		if errors.Is(err, netlink.ErrDumpInterrupted) {
 			due, err = time.After(linkInterval), nil
 		}
@@ -148,16 +152,16 @@ func (l *Links) follow(ctx context.Context) error {
 
 // refresh reads the links, and returns a channel that tells when to look again
 // although nothing happens, nil for never.
-func (l *Links) refresh() (<-chan time.Time, error) {
-	table, err := l.read()
+func (w *Watcher) refresh() (<-chan time.Time, error) {
+	table, err := w.read()
 	for tries := 1; tries < linkReadings && errors.Is(err, netlink.ErrDumpInterrupted); tries++ {
-		table, err = l.read()
+		table, err = w.read()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read links: %w", err)
 	}
-	due := l.carriers.settle(table, l.downs.take(), time.Now())
-	l.set(table)
+	due := w.carriers.settle(table, w.downs.take(), time.Now())
+	w.set(table)
 	if due.IsZero() {
 		return nil, nil
 	}
@@ -166,14 +170,14 @@ func (l *Links) refresh() (<-chan time.Time, error) {
 
 // receive tells of messages until the socket fails or is closed. What they say
 // does not matter, but that a link was down; those about foreign routes are none.
-func (l *Links) receive(socket receiver, news chan<- struct{}, broken chan<- error) {
+func (w *Watcher) receive(socket receiver, news chan<- struct{}, broken chan<- error) {
 	for {
 		messages, _, err := socket.Receive()
 		if err != nil {
 			broken <- err
 			return
 		}
-		l.downs.note(messages)
+		w.downs.note(messages)
 		if len(messages) > 0 && !slices.ContainsFunc(messages, matters) {
 			continue
 		}
@@ -184,30 +188,30 @@ func (l *Links) receive(socket receiver, news chan<- struct{}, broken chan<- err
 	}
 }
 
-func (l *Links) set(table *linkTable) {
-	l.mu.Lock()
-	recovered := l.err != nil
-	changed := l.table == nil || !reflect.DeepEqual(l.table, table)
-	l.err = nil
+func (w *Watcher) set(table *Table) {
+	w.mu.Lock()
+	recovered := w.err != nil
+	changed := w.table == nil || !reflect.DeepEqual(w.table, table)
+	w.err = nil
 	if changed {
-		l.table = table
+		w.table = table
 	}
-	l.mu.Unlock()
+	w.mu.Unlock()
 	if recovered {
-		l.log.Info("links can be followed again")
+		w.log.Info("links can be followed again")
 	}
 	if changed {
-		l.kick()
+		w.kick()
 	}
 }
 
-func (l *Links) failed(err error) {
-	l.mu.Lock()
-	again := l.err != nil
-	l.err = err
-	l.mu.Unlock()
+func (w *Watcher) failed(err error) {
+	w.mu.Lock()
+	again := w.err != nil
+	w.err = err
+	w.mu.Unlock()
 	if !again {
-		l.log.Warn("cannot follow links, keeping what is known and trying again", "err", err)
+		w.log.Warn("cannot follow links, keeping what is known and trying again", "err", err)
 	}
 }
 
@@ -223,4 +227,18 @@ func subscribeLinks() (receiver, error) {
 		return nil, err
 	}
 	return socket, nil
+}
+
+// List returns the links that may carry an announcement, virtual ones included,
+// sorted by name. It is an error before they were first read.
+func (w *Watcher) List() ([]plan.Link, error) {
+	table, err := w.Table()
+	if err != nil {
+		return nil, err
+	}
+	out := make([]plan.Link, len(table.Links))
+	for i, link := range table.Links {
+		out[i] = link.Link
+	}
+	return out, nil
 }

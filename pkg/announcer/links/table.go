@@ -1,4 +1,4 @@
-package source
+package links
 
 import (
 	"bytes"
@@ -26,28 +26,28 @@ const (
 	Virtual     Cause = "Virtual"     // of a container network or the like, and no advertisement names it
 )
 
-// linkTable is one reading of all links. It is immutable.
-type linkTable struct {
-	links   []link // by name
-	leftOut map[string]Cause
+// Table is one reading of all links. It is immutable.
+type Table struct {
+	Links   []Link // by name
+	LeftOut map[string]Cause
 }
 
-// link is a link that may carry announcements, with its own addresses.
-type link struct {
+// Link is a link that may carry announcements, with its own addresses.
+type Link struct {
 	plan.Link
-	mtu       int
-	addresses []netip.Addr
+	MTU       int
+	Addresses []netip.Addr
 }
 
 // readLinks asks the kernel for all links, with their addresses and routes.
-func readLinks() (*linkTable, error) {
+func readLinks() (*Table, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return nil, fmt.Errorf("list links: %w", err)
 	}
 	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
-		return nil, fmt.Errorf("list addresses: %w", err)
+		return nil, fmt.Errorf("list Addresses: %w", err)
 	}
 	var routes []netlink.Route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
@@ -57,11 +57,11 @@ func readLinks() (*linkTable, error) {
 		}
 		routes = append(routes, some...)
 	}
-	return newLinkTable(links, addresses, routes), nil
+	return newTable(links, addresses, routes), nil
 }
 
-func newLinkTable(links []netlink.Link, addresses []netlink.Addr, routes []netlink.Route) *linkTable {
-	t := &linkTable{leftOut: map[string]Cause{}}
+func newTable(links []netlink.Link, addresses []netlink.Addr, routes []netlink.Route) *Table {
+	t := &Table{LeftOut: map[string]Cause{}}
 	kinds := map[int]string{}
 	for _, l := range links {
 		kinds[l.Attrs().Index] = l.Type()
@@ -69,21 +69,21 @@ func newLinkTable(links []netlink.Link, addresses []netlink.Addr, routes []netli
 	for _, l := range links {
 		attrs := l.Attrs()
 		if cause := leaveOut(attrs, kinds[attrs.MasterIndex]); cause != "" {
-			t.leftOut[attrs.Name] = cause
+			t.LeftOut[attrs.Name] = cause
 			continue
 		}
-		t.links = append(t.links, link{mtu: attrs.MTU, Link: plan.Link{
+		t.Links = append(t.Links, Link{MTU: attrs.MTU, Link: plan.Link{
 			Name:  attrs.Name,
 			Index: attrs.Index,
 			MAC:   attrs.HardwareAddr.String(),
 			Up:    up(attrs),
 		}})
 	}
-	for i := range t.links {
-		t.links[i].addAddresses(addresses)
-		t.links[i].addRoutes(routes)
+	for i := range t.Links {
+		t.Links[i].addAddresses(addresses)
+		t.Links[i].addRoutes(routes)
 	}
-	slices.SortFunc(t.links, func(a, b link) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(t.Links, func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
 	return t
 }
 
@@ -123,26 +123,26 @@ func up(attrs *netlink.LinkAttrs) bool {
 
 // addAddresses adds the link's own addresses and the subnets that they span.
 // Link-local ones say nothing about what is reachable.
-func (l *link) addAddresses(all []netlink.Addr) {
+func (l *Link) addAddresses(all []netlink.Addr) {
 	for _, a := range all {
 		prefix, ok := toPrefix(a.IPNet)
 		if a.LinkIndex != l.Index || !ok || prefix.Addr().IsLinkLocalUnicast() || a.Flags&unix.IFA_F_DADFAILED != 0 {
 			continue
 		}
-		l.addresses = append(l.addresses, prefix.Addr())
+		l.Addresses = append(l.Addresses, prefix.Addr())
 		l.Prefixes = append(l.Prefixes, prefix.Masked())
 		if !l.Address.IsValid() && !prefix.IsSingleIP() && a.Flags&unix.IFA_F_SECONDARY == 0 {
 			l.Address = prefix.Addr() // others may be temporary, or float between machines
 		}
 	}
-	slices.SortFunc(l.addresses, netip.Addr.Compare)
+	slices.SortFunc(l.Addresses, netip.Addr.Compare)
 	slices.SortFunc(l.Prefixes, netip.Prefix.Compare)
 	l.Prefixes = slices.Compact(l.Prefixes)
 }
 
 // addRoutes finds the default route and the lowest metric, which is how an
 // administrator says which of several links is meant to be used.
-func (l *link) addRoutes(all []netlink.Route) {
+func (l *Link) addRoutes(all []netlink.Route) {
 	first := true
 	for _, r := range all {
 		prefix, ok := toPrefix(r.Dst)
