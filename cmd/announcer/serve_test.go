@@ -267,7 +267,7 @@ func (r *running) says(t *testing.T, path, part string) {
 	t.Fatalf("%s says %s, want %s", path, last, part)
 }
 
-func TestB110MissingSecretIsWaitedFor(t *testing.T) {
+func TestMissingSecretIsWaitedFor(t *testing.T) {
 	api := newFakeAPI(t)
 	r := start(t, api.URL)
 	r.says(t, "/readyz", "503 Service Unavailable NotSynced: waiting for the gossip key: there is no Secret kube-system/ccm-baremetal-gossip yet")
@@ -329,7 +329,7 @@ func TestTermEndsWithoutError(t *testing.T) {
 	}
 }
 
-func TestB169NodeNameIsRequired(t *testing.T) {
+func TestNodeNameIsRequired(t *testing.T) {
 	for _, args := range [][]string{{}, {"--node-name", ""}} {
 		err := run(context.Background(), args, io.Discard, io.Discard)
 		if err == nil || !strings.Contains(err.Error(), "set NODE_NAME from spec.nodeName, or --node-name") {

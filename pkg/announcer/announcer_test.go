@@ -246,7 +246,7 @@ func TestNobodyAnnouncesIsSaidByOneNode(t *testing.T) {
 	})
 }
 
-func TestB041ReleasedAddressIsSilentAtOnce(t *testing.T) {
+func TestReleasedAddressIsSilentAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t)

@@ -29,7 +29,7 @@ func key(t *testing.T, client *fake.Clientset) []byte {
 	return s.Data[GossipSecretKey]
 }
 
-func TestB110GossipKeyIsMadeOnceWhenTheAPIServerComesBack(t *testing.T) {
+func TestGossipKeyIsMadeOnceWhenTheAPIServerComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := fake.NewClientset()
 		began := time.Now()

@@ -192,7 +192,7 @@ func TestUpstreamNodeControllerInitializesANode(t *testing.T) {
 		c.configure(inventory) // kicks: nothing else would, as the Node does not change
 		n := c.get("n1")
 		if len(n.Spec.Taints) != 1 || n.Spec.Taints[0].Key != "node.cluster.x-k8s.io/uninitialized" {
-			t.Errorf("B-157: taints are %v", n.Spec.Taints)
+			t.Errorf("taints are %v", n.Spec.Taints)
 		}
 		if n.Spec.ProviderID != "baremetal://rack1-u7" {
 			t.Errorf("providerID is %q", n.Spec.ProviderID)
@@ -207,7 +207,7 @@ func TestUpstreamNodeControllerInitializesANode(t *testing.T) {
 		}
 		want := []v1.NodeAddress{{Type: v1.NodeInternalIP, Address: "198.51.100.11"}, {Type: v1.NodeExternalIP, Address: "203.0.113.7"}, {Type: v1.NodeHostName, Address: "n1"}}
 		if !slices.Equal(n.Status.Addresses, want) {
-			t.Errorf("B-158: addresses are %v", n.Status.Addresses)
+			t.Errorf("addresses are %v", n.Status.Addresses)
 		}
 	}, n1)
 }
@@ -346,7 +346,7 @@ func TestLabelsFollowTheConfiguration(t *testing.T) {
 	}, registered("n1", "198.51.100.11"))
 }
 
-func TestB155NothingUnknownIsDeleted(t *testing.T) {
+func TestNothingUnknownIsDeleted(t *testing.T) {
 	fresh := registered("n9", "198.51.100.19") // not Ready from the start, and without a providerID
 	fresh.Status.Conditions = nil
 	inBubble(t, func(t *testing.T, c *nodeCluster) {

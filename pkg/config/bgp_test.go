@@ -24,7 +24,7 @@ func refused(t *testing.T, document string, words ...string) {
 	}
 }
 
-func TestB123OneAddressTwiceIsForNodesThatCannotBeTheSame(t *testing.T) {
+func TestOneAddressTwiceIsForNodesThatCannotBeTheSame(t *testing.T) {
 	peer := func(name, selector string) string {
 		return "{name: " + name + ", address: 198.51.100.1, asn: 64501, nodeSelector: " + selector + "}"
 	}
@@ -63,7 +63,7 @@ func TestEachPeerNamesOneOtherWithItsRouter(t *testing.T) {
 }
 
 // In another VRF an address is another router's.
-func TestB123OneAddressTwiceMayBeInTwoVRFs(t *testing.T) {
+func TestOneAddressTwiceMayBeInTwoVRFs(t *testing.T) {
 	inVRFs := func(second string) string {
 		return strings.Replace(withPeers("{name: one, address: 198.51.100.1, asn: 64501}, {name: two, address: 198.51.100.1, asn: 64501"+second+"}"),
 			"bgp: {localASN", "bgp: {backend: frr, localASN", 1)
@@ -75,7 +75,7 @@ func TestB123OneAddressTwiceMayBeInTwoVRFs(t *testing.T) {
 	refused(t, inVRFs(""), "bgp.peers[1] (two).address: 198.51.100.1 port 179 is the router of bgp.peers[0] (one)")
 }
 
-func TestB129LinkLocalPeerNeedsItsInterface(t *testing.T) {
+func TestLinkLocalPeerNeedsItsInterface(t *testing.T) {
 	c := load(t, withPeers(`{address: "fe80::1%eth0", asn: 64501}`))
 	if got := c.BGP.Peers[0].Address.String(); got != "fe80::1%eth0" {
 		t.Errorf("got %s", got)
@@ -83,7 +83,7 @@ func TestB129LinkLocalPeerNeedsItsInterface(t *testing.T) {
 	refused(t, withPeers(`{address: "fe80::1", asn: 64501}`), "needs its interface: write fe80::1%eth0")
 }
 
-func TestB144CommunitiesThatOverflowOrAreNoneAreRefused(t *testing.T) {
+func TestCommunitiesThatOverflowOrAreNoneAreRefused(t *testing.T) {
 	for text, want := range map[string]config.Community{
 		"64500:100":       {Global: 64500, Local1: 100},
 		"65535:65281":     {Global: 65535, Local1: 65281},
@@ -105,7 +105,7 @@ func TestB144CommunitiesThatOverflowOrAreNoneAreRefused(t *testing.T) {
 	}
 }
 
-func TestB144AliasesAreNamesOfNumbersOnly(t *testing.T) {
+func TestAliasesAreNamesOfNumbersOnly(t *testing.T) {
 	document := func(aliases, community string) string {
 		return head + "pools: [{addresses: [192.0.2.0/24]}]\n" +
 			"advertisements: [{bgp: {communities: [" + community + "]}}]\n" +

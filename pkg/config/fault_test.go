@@ -25,7 +25,7 @@ func refusedFor(t *testing.T, pools string, words ...string) {
 	}
 }
 
-func TestB006FormsOfAddressesAreReadOrRefusedWithTheirPlace(t *testing.T) {
+func TestFormsOfAddressesAreReadOrRefusedWithTheirPlace(t *testing.T) {
 	for form, size := range map[string]uint64{"198.51.100.254": 1, "198.51.100.20 - 198.51.100.25": 6} {
 		if c, wrong := verdictOn("- addresses: [" + form + "]\n"); wrong != "" || c.Pools[0].Size(IPv4) != size {
 			t.Errorf("%s: %s", form, wrong)
@@ -35,7 +35,7 @@ func TestB006FormsOfAddressesAreReadOrRefusedWithTheirPlace(t *testing.T) {
 	refusedFor(t, "- {name: gold, cidr: [198.51.100.0/28]}\n", "pools[0] (gold).cidr", "addresses")
 }
 
-func TestB007ReversedAndMixedRangesAreRefused(t *testing.T) {
+func TestReversedAndMixedRangesAreRefused(t *testing.T) {
 	refusedFor(t, "- {name: a, addresses: [198.51.100.63-198.51.100.32]}\n", "pools[0] (a).addresses[0]", "198.51.100.63-198.51.100.32")
 	refusedFor(t, "- {name: a, addresses: [\"2001:db8:51::f-2001:db8:51::1\"]}\n", "pools[0] (a).addresses[0]")
 	refusedFor(t, "- {name: a, addresses: [\"198.51.100.1-2001:db8:51::1\"]}\n", "pools[0] (a).addresses[0]")
@@ -44,12 +44,12 @@ func TestB007ReversedAndMixedRangesAreRefused(t *testing.T) {
 	}
 }
 
-func TestB151HostBitsAreNeverMaskedInSilence(t *testing.T) {
+func TestHostBitsAreNeverMaskedInSilence(t *testing.T) {
 	refusedFor(t, "- addresses: [198.51.100.200/28]\n", "198.51.100.192-198.51.100.207")
 	refusedFor(t, "- addresses: [\"2001:db8:51:100::5/120\"]\n", "2001:db8:51:100::-2001:db8:51:100::ff")
 }
 
-func TestB154OverlapIsToldInTheUsersOwnTerms(t *testing.T) {
+func TestOverlapIsToldInTheUsersOwnTerms(t *testing.T) {
 	refusedFor(t, "- {name: a, addresses: [198.51.100.32-198.51.100.60]}\n- {name: b, addresses: [198.51.100.50-198.51.100.70]}\n",
 		"(a)", "(b)", "198.51.100.50-198.51.100.60")
 	if _, wrong := verdictOn("- {name: a, addresses: [198.51.100.32-198.51.100.60]}\n- {name: b, addresses: [198.51.100.50-198.51.100.70]}\n"); strings.Contains(wrong, "/") {

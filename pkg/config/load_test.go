@@ -179,7 +179,7 @@ func load(t testing.TB, document string) config.Config {
 	return c
 }
 
-func TestB002DoubledPoolNameNamesBothPositions(t *testing.T) {
+func TestDoubledPoolNameNamesBothPositions(t *testing.T) {
 	document := head + `pools:
 - name: default
   addresses: [198.51.100.32-198.51.100.47]

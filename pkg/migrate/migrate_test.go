@@ -169,8 +169,8 @@ func TestOrderAndFormDoNotMatter(t *testing.T) {
 	}
 }
 
-func TestB152AvoidedEdgesLeaveAggregatesValid(t *testing.T) {
-	a := goldens(t)["testdata/b152-edges-and-aggregates.txtar"]
+func TestAvoidedEdgesLeaveAggregatesValid(t *testing.T) {
+	a := goldens(t)["testdata/edges-and-aggregates.txtar"]
 	r, err := Import(sources(a))
 	if err != nil {
 		t.Fatal(err)

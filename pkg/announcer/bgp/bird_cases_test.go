@@ -46,7 +46,7 @@ func (b *bird) established() bool {
 	return strings.Contains(out, "Established")
 }
 
-func TestB124PasswordAndTTLSecurityAreAgreedOnWithBIRD(t *testing.T) {
+func TestPasswordAndTTLSecurityAreAgreedOnWithBIRD(t *testing.T) {
 	l := newLAN(t, 1)
 	b := newBIRD(l.router, external("192.0.2.1", "192.0.2.11", ` password "hush"; ttl security on;`))
 	s := l.nodes[0].speaker(map[string]string{"right": "hush", "wrong": "loud"})
@@ -85,7 +85,7 @@ func TestIPv4RoutesOverAnIPv6NextHopInBIRD(t *testing.T) {
 }
 
 // While no announcer runs BIRD keeps the routes, and the next one confirms them.
-func TestB128RestartLosesNoRouteInBIRD(t *testing.T) {
+func TestRestartLosesNoRouteInBIRD(t *testing.T) {
 	l := newLAN(t, 1)
 	b := newBIRD(l.router, external("192.0.2.1", "192.0.2.11", ""))
 	keeping := peering("r1", "192.0.2.1", func(p *config.Peer) {

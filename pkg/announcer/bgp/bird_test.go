@@ -62,7 +62,7 @@ func (b *bird) waitRoute(prefix string, want ...string) {
 	})
 }
 
-func TestB129SessionsWithLinkLocalAddresses(t *testing.T) {
+func TestSessionsWithLinkLocalAddresses(t *testing.T) {
 	l := newLAN(t, 1)
 	n := l.nodes[0]
 	l.router.run("ip", "-6", "address", "flush", "dev", "br0", "scope", "link")

@@ -80,7 +80,7 @@ func TestMuteRouterDelaysNoChangeOfAnother(t *testing.T) {
 	t.Error("a mute router delays others, see the figures above")
 }
 
-func TestB131ChangingOnePeerLeavesOthersAlone(t *testing.T) {
+func TestChangingOnePeerLeavesOthersAlone(t *testing.T) {
 	one, two := newRouter(t, nil), newRouter(t, nil)
 	s := newSpeaker(t, onLoopback)
 	set := func(edit func(*config.Peer)) {

@@ -45,7 +45,7 @@ func (h *host) dialled(address string, edit func(*config.Peer)) *net.TCPConn {
 }
 
 // RFC 4271, appendix E: under a flood the packets of the session come first.
-// Without multihop they go no further than one hop (B-124), and TTL security
+// Without multihop they go no further than one hop, and TTL security
 // wants them to begin with 255 (RFC 5082, section 3).
 func TestPacketsOfASessionAreThoseOfTheNetworkItself(t *testing.T) {
 	l := newLAN(t, 1)

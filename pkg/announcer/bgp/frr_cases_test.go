@@ -29,7 +29,7 @@ func waitSession(t testing.TB, s *bgp.Speaker, peer string, times uint64) {
 
 // A password is changed where it stands: the Secret has another content, the
 // name that peers know it by stays.
-func TestB117PasswordIsReplacedInPlace(t *testing.T) {
+func TestPasswordIsReplacedInPlace(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t, 1)
 	router := newFRR(l.router, strings.NewReplacer(
@@ -113,7 +113,7 @@ func (f *frr) waitIdentifiers(want int) map[string]netip.Addr {
 
 // AS numbers of four bytes and router IDs of nodes without IPv4, as a real
 // router sees them: with the number itself, internal and external.
-func TestB121RouterSeesNumbersAndRouterIDsOfNodesWithoutIPv4(t *testing.T) {
+func TestRouterSeesNumbersAndRouterIDsOfNodesWithoutIPv4(t *testing.T) {
 	t.Parallel()
 	const ours, its = 4200000000, 4200000001
 	l := newLAN(t, 3)
@@ -183,7 +183,7 @@ func TestB121RouterSeesNumbersAndRouterIDsOfNodesWithoutIPv4(t *testing.T) {
 
 // The plug of a node is pulled, and put in again when the router has forgotten
 // what the node had told it.
-func TestB120NodeThatWasCutOffTellsEverythingAgain(t *testing.T) {
+func TestNodeThatWasCutOffTellsEverythingAgain(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t, 1)
 	router := newFRR(l.router, openRouter)
@@ -194,7 +194,7 @@ func TestB120NodeThatWasCutOffTellsEverythingAgain(t *testing.T) {
 	s := l.nodes[0].speaker(nil)
 	s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, all...)})
 	router.waitPrefixes(all...)
-	if out := l.nodes[0].run("ss", "-Hltn"); out != "" { // B-124: an open port 179 is in the way of other speakers
+	if out := l.nodes[0].run("ss", "-Hltn"); out != "" { // an open port 179 is in the way of other speakers
 		t.Errorf("the node of the announcer has open ports:\n%s", out)
 	}
 	l.router.run("ip", "link", "set", "n1", "down")

@@ -63,7 +63,7 @@ func TestRoutesReachGoBGP(t *testing.T) {
 	waitState(t, speakers[1], bgp.Left, "")
 }
 
-func TestB117PasswordsThatDifferOpenNoSessionWithGoBGP(t *testing.T) {
+func TestPasswordsThatDifferOpenNoSessionWithGoBGP(t *testing.T) {
 	l := newLAN(t, 1)
 	g := newGoBGPD(l.router, 64501, "[neighbors.ttl-security.config]\nenabled = true\nttl-min = 255\n", "192.0.2.11")
 	s := l.nodes[0].speaker(tor)
@@ -80,7 +80,7 @@ func TestB117PasswordsThatDifferOpenNoSessionWithGoBGP(t *testing.T) {
 	}
 }
 
-func TestB128RestartLosesNoRouteInGoBGP(t *testing.T) {
+func TestRestartLosesNoRouteInGoBGP(t *testing.T) {
 	l := newLAN(t, 1)
 	g := newGoBGPD(l.router, 64501, "", "192.0.2.11")
 	here := func() {

@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestB128RestartOfAnAnnouncerSaysNothingToRoutersThatKeepRoutes(t *testing.T) {
+func TestRestartOfAnAnnouncerSaysNothingToRoutersThatKeepRoutes(t *testing.T) {
 	r := newRouter(t, func(r *router) { r.keeps = true })
 	graceful := func(p *config.Peer) { p.GracefulRestart = 120 * time.Second }
 	s := newSpeaker(t, onLoopback)

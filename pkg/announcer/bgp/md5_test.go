@@ -43,7 +43,7 @@ func withoutMD5() error {
 	return unix.Prctl(unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program)), 0, 0)
 }
 
-func TestB116KernelWithoutMD5OpensNoSessionWithoutIt(t *testing.T) {
+func TestKernelWithoutMD5OpensNoSessionWithoutIt(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -55,7 +55,7 @@ func (r *router) to(edit func(*config.Peer), prefixes ...string) plan.Peering {
 
 func internal(p *config.Peer) { p.ASN = 64500 }
 
-func TestB132LocalPreferenceIsForInternalPeersOnly(t *testing.T) {
+func TestLocalPreferenceIsForInternalPeersOnly(t *testing.T) {
 	outside := newRouter(t, nil)
 	inside := newRouter(t, func(r *router) { r.asn = 64500 })
 	s := newSpeaker(t, onLoopback)
@@ -80,7 +80,7 @@ func TestB132LocalPreferenceIsForInternalPeersOnly(t *testing.T) {
 	}
 }
 
-func TestB119RoutersWithShortNumbersGetPathsTheyCanRead(t *testing.T) {
+func TestRoutersWithShortNumbersGetPathsTheyCanRead(t *testing.T) {
 	for _, test := range []struct {
 		ours uint32
 		open uint16
@@ -207,7 +207,7 @@ func TestOpensOfTheWrongRouterAreRefused(t *testing.T) {
 	}
 }
 
-func TestB121RouterIDsComeFromTheNodesName(t *testing.T) {
+func TestRouterIDsComeFromTheNodesName(t *testing.T) {
 	seen := map[netip.Addr]string{}
 	for i := range 200 {
 		node := fmt.Sprintf("n%d", i)
@@ -338,7 +338,7 @@ func TestPasswordThatCannotBeReadOpensNothing(t *testing.T) {
 
 // The kernel drops what has come over more hops than allowed: on the loopback
 // packets have a TTL of 64.
-func TestB124PacketsFromTooFarAwayAreDropped(t *testing.T) {
+func TestPacketsFromTooFarAwayAreDropped(t *testing.T) {
 	r := newRouter(t, nil)
 	var p config.Peer
 	r.peer(&p)

@@ -118,7 +118,7 @@ func waitNextHops(h *host, prefix string, want int) {
 }
 
 // Paths that differ in an attribute would leave the router with one.
-func TestB140RouterSharesTrafficAmongThreeNodes(t *testing.T) {
+func TestRouterSharesTrafficAmongThreeNodes(t *testing.T) {
 	l := newLAN(t, 3)
 	router := newFRR(l.router, openRouter)
 	var speakers []*bgp.Speaker
@@ -142,7 +142,7 @@ func TestB140RouterSharesTrafficAmongThreeNodes(t *testing.T) {
 	waitNextHops(l.router, "198.51.100.1", 1)
 }
 
-func TestB117PasswordsThatDifferNeverOpenASession(t *testing.T) {
+func TestPasswordsThatDifferNeverOpenASession(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t, 1)
 	router := newFRR(l.router, openRouter)
@@ -184,7 +184,7 @@ func TestIPv4RoutesOverAnIPv6NextHop(t *testing.T) {
 
 // By default a session has the routes of its own family; a family without a
 // next hop is left out, and that is said.
-func TestB136FamilyWithoutNextHopIsLeftOutAndSaidSo(t *testing.T) {
+func TestFamilyWithoutNextHopIsLeftOutAndSaidSo(t *testing.T) {
 	l := newLAN(t, 1)
 	n := l.nodes[0]
 	n.run("ip", "address", "flush", "dev", "eth0", "scope", "global")
@@ -202,7 +202,7 @@ func TestB136FamilyWithoutNextHopIsLeftOutAndSaidSo(t *testing.T) {
 	})
 }
 
-func TestB124DistantRoutersNeedMultihopAndTTLSecurityWorks(t *testing.T) {
+func TestDistantRoutersNeedMultihopAndTTLSecurityWorks(t *testing.T) {
 	l := newLAN(t, 1)
 	n := l.nodes[0]
 	l.router.Address("lo", "203.0.113.1/32")
@@ -221,7 +221,7 @@ func TestB124DistantRoutersNeedMultihopAndTTLSecurityWorks(t *testing.T) {
 	router.waitPrefixes()
 }
 
-func TestB124TTLSecurityIsAgreedOnWithFRR(t *testing.T) {
+func TestTTLSecurityIsAgreedOnWithFRR(t *testing.T) {
 	l := newLAN(t, 1)
 	router := newFRR(l.router, strings.ReplaceAll(openRouter, "\n bgp listen range 192.0.2.0/24 peer-group nodes",
 		"\n neighbor 192.0.2.11 peer-group nodes\n neighbor 192.0.2.11 passive\n neighbor 192.0.2.11 ttl-security hops 1"))
@@ -258,7 +258,7 @@ func TestTenThousandPrefixesReachFRR(t *testing.T) {
 	router.waitPrefixes()
 }
 
-func TestB128RestartLosesNoRouteInFRR(t *testing.T) {
+func TestRestartLosesNoRouteInFRR(t *testing.T) {
 	l := newLAN(t, 1)
 	router := newFRR(l.router, openRouter)
 	graceful := peering("r1", "192.0.2.1", func(p *config.Peer) { both(p); p.GracefulRestart = 60 * time.Second }, "198.51.100.1/32", "2001:db8:1::1/128")
@@ -291,7 +291,7 @@ func TestB128RestartLosesNoRouteInFRR(t *testing.T) {
 	router.waitPrefixes()
 }
 
-func TestB120RestartedRouterGetsEverythingAgain(t *testing.T) {
+func TestRestartedRouterGetsEverythingAgain(t *testing.T) {
 	l := newLAN(t, 1)
 	s := l.nodes[0].speaker(nil)
 	s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32", "198.51.100.2/32")})

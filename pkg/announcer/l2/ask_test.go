@@ -349,7 +349,7 @@ func TestForeignAnnouncementEndsNoHandOver(t *testing.T) {
 
 // Kube-proxy in IPVS mode without strictARP has the kernels answer, which never
 // announce anything.
-func TestB088CauseOfAConflict(t *testing.T) {
+func TestCauseOfAConflict(t *testing.T) {
 	for name, c := range map[string]struct {
 		by    mac
 		frame func(plan.Announcement, mac) []byte

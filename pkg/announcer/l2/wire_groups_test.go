@@ -12,7 +12,7 @@ import (
 )
 
 // A switch that snoops MLD forwards what it has seen a report for, and only there.
-func TestB097SnoopingSwitchLearnsTheGroup(t *testing.T) {
+func TestSnoopingSwitchLearnsTheGroup(t *testing.T) {
 	t.Parallel()
 	sw := newLAN(t)
 	n1, n2, client := newHost(t, "n1"), newHost(t, "n2"), newHost(t, "client")

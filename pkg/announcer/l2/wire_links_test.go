@@ -15,7 +15,7 @@ import (
 )
 
 // The address lies in no subnet of the node, and its link has no address at all.
-func TestB095AndB103OffSubnetAddressOnALinkWithoutAddress(t *testing.T) {
+func TestOffSubnetAddressOnALinkWithoutAddress(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		node, client := newHost(t, "node"), newHost(t, "client")
 		node.Sysctl("net/ipv6/conf/default/addr_gen_mode", "1")
@@ -39,7 +39,7 @@ func TestB095AndB103OffSubnetAddressOnALinkWithoutAddress(t *testing.T) {
 }
 
 // Two networks: only the link that was asked for answers, each with its MAC.
-func TestB082OnlyTheWantedLinkAnswers(t *testing.T) {
+func TestOnlyTheWantedLinkAnswers(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		node, c0, c1 := newHost(t, "node"), newHost(t, "c0"), newHost(t, "c1")
 		cable(node, "eth0", c0, "eth0")
@@ -60,7 +60,7 @@ func TestB082OnlyTheWantedLinkAnswers(t *testing.T) {
 
 // Two links in one network: one MAC for the address, and the other link of the
 // same node is no foreign station.
-func TestB082TwoLinksInOneNetwork(t *testing.T) {
+func TestTwoLinksInOneNetwork(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		sw := newLAN(t)
 		node, client := newHost(t, "node"), newHost(t, "client")
@@ -89,7 +89,7 @@ func TestB082TwoLinksInOneNetwork(t *testing.T) {
 
 // A link that is added later, renamed, replaced, and flaps, is answered on and
 // announced on every time, and no file descriptor is left behind.
-func TestB108LinkLife(t *testing.T) {
+func TestLinkLife(t *testing.T) {
 	for _, f := range families {
 		t.Run(f.name, func(t *testing.T) { linkLife(t, f) })
 	}
@@ -166,7 +166,7 @@ func TestMACChangeOnTheWire(t *testing.T) {
 }
 
 // One of two links cannot be opened: the other works, the failure is reported once.
-func TestB081FailingLinkOnTheWire(t *testing.T) {
+func TestFailingLinkOnTheWire(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
 		missing := plan.Link{Name: "docker0", Index: 4711, MAC: ourMAC.String(), Up: true}
@@ -233,9 +233,9 @@ func (p pair) answersOn(f family, name string, below ...string) {
 
 // A bond answers with its own MAC, its members are silent, and a VLAN on it
 // answers on that VLAN only. Where the kernel has no such links their stand-ins
-// are links.TestB080MessagesOfBondsVLANsAndDummies, for what is used of them,
-// and the frames with tags of TestB094UnusualRequests.
-func TestB080BondAndVLAN(t *testing.T) {
+// are links.TestMessagesOfBondsVLANsAndDummies, for what is used of them,
+// and the frames with tags of TestUnusualRequests.
+func TestBondAndVLAN(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
 		bond := netlink.NewLinkBond(netlink.LinkAttrs{Name: "bond0"})

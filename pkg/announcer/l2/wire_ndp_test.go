@@ -13,7 +13,7 @@ import (
 
 // A router's unicast check is answered, whatever source it has, each field as
 // it should be.
-func TestB096UnicastSolicitationsAreAnswered(t *testing.T) {
+func TestUnicastSolicitationsAreAnswered(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[1])
 	node := p.node.mac("eth0")
@@ -44,7 +44,7 @@ func TestB096UnicastSolicitationsAreAnswered(t *testing.T) {
 }
 
 // A link without any address, not even a link-local one, answers both families.
-func TestB101LinkWithoutAnyAddress(t *testing.T) {
+func TestLinkWithoutAnyAddress(t *testing.T) {
 	t.Parallel()
 	node, client := newHost(t, "node"), newHost(t, "client")
 	node.Sysctl("net/ipv6/conf/default/addr_gen_mode", "1")

@@ -76,7 +76,7 @@ func (s segment) checkOrder(a netip.Addr, frames []heardFrame, loser, winner mac
 
 // The kernel of a member answers for the address: kube-proxy in IPVS mode
 // without strictARP. An address on lo with arp_ignore 0 stands in for kube-ipvs0.
-func TestB088KernelOfAMemberThatAnswersIsNamed(t *testing.T) {
+func TestKernelOfAMemberThatAnswersIsNamed(t *testing.T) {
 	t.Parallel()
 	s := newSegment(t, families[0])
 	s.n2.Address("eth0", "192.0.2.2/24")

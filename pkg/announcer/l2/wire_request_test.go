@@ -15,7 +15,7 @@ func vlan(id uint16, frame []byte) []byte {
 // Each kind of request, unusual but legal or plain garbage, ten times. Frames
 // with a tag stand in for a VLAN sub-interface, which not every kernel has: a
 // priority tag is answered, a foreign VLAN is not.
-func TestB094UnusualRequests(t *testing.T) {
+func TestUnusualRequests(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, families[0])
 	node := p.node.mac("eth0")

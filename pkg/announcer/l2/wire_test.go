@@ -13,7 +13,7 @@ import (
 
 // A client that forgets the entry again and again is answered every time, long
 // after the announcements of the take-over.
-func TestB084EveryRequestIsAnswered(t *testing.T) {
+func TestEveryRequestIsAnswered(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
 		set(t, p.speaker, p.own(f.vip))
@@ -40,7 +40,7 @@ func TestB084EveryRequestIsAnswered(t *testing.T) {
 
 // The owner dies without a word: a client that has just heard it follows the
 // announcements of the next one alone.
-func TestB086AndB099EntryFollowsAFailOver(t *testing.T) {
+func TestEntryFollowsAFailOver(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		s := newSegment(t, f)
 		s.client.Sysctl("net/ipv4/conf/eth0/arp_accept", "0")
@@ -62,7 +62,7 @@ func TestB086AndB099EntryFollowsAFailOver(t *testing.T) {
 
 // Every field of the announcements, of both forms of ARP, so that a receiver
 // that understands only one of them follows as well.
-func TestB086AndB099FieldsOfAnnouncements(t *testing.T) {
+func TestFieldsOfAnnouncements(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
 		set(t, p.speaker, p.own(f.vip))
@@ -112,7 +112,7 @@ func TestEachFormMovesAFreshKernelEntry(t *testing.T) {
 
 // A neighbour that checks by unicast whether the address is still there keeps
 // its entry, which goes from PROBE to REACHABLE and never through FAILED.
-func TestB096EntryInProbeBecomesReachable(t *testing.T) {
+func TestEntryInProbeBecomesReachable(t *testing.T) {
 	eachFamily(t, func(t *testing.T, f family) {
 		p := newPair(t, f)
 		node := p.node.mac("eth0")

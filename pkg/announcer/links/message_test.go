@@ -69,7 +69,7 @@ func macOf(last byte) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, 
 // The messages of bonds (802.3ad), their members, VLANs on them, dummies and
 // InfiniBand. Members of a bond have the bond's own MAC, so that a responder on
 // one of them could not even be told from the right one.
-func TestB080MessagesOfBondsVLANsAndDummies(t *testing.T) {
+func TestMessagesOfBondsVLANsAndDummies(t *testing.T) {
 	const slave = unix.IFF_SLAVE
 	bonded := macOf(0xb0)
 	var links []netlink.Link
@@ -113,7 +113,7 @@ func TestB080MessagesOfBondsVLANsAndDummies(t *testing.T) {
 }
 
 // The same with real links, where the kernel can make them.
-func TestB080RealBondsVLANsAndDummies(t *testing.T) {
+func TestRealBondsVLANsAndDummies(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}
@@ -147,7 +147,7 @@ func TestB080RealBondsVLANsAndDummies(t *testing.T) {
 	} {
 		err := netlink.LinkAdd(c.link)
 		if errors.Is(err, unix.EOPNOTSUPP) {
-			t.Logf("NOT TESTED HERE: this kernel has no links of kind %s; TestB080MessagesOfBondsVLANsAndDummies stands in", c.link.Type())
+			t.Logf("NOT TESTED HERE: this kernel has no links of kind %s; TestMessagesOfBondsVLANsAndDummies stands in", c.link.Type())
 			continue
 		}
 		k.must(err)

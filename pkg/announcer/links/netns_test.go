@@ -140,7 +140,7 @@ func (k *kernel) describe(name string) string {
 	return strings.Join(words, " ")
 }
 
-func TestB108LinksFollowTheKernel(t *testing.T) {
+func TestLinksFollowTheKernel(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}
@@ -200,7 +200,7 @@ func TestB108LinksFollowTheKernel(t *testing.T) {
 	t.Logf("the slowest change was seen after %s", k.slowest)
 }
 
-func TestB080LinksThatCarryNothingAreLeftOut(t *testing.T) {
+func TestLinksThatCarryNothingAreLeftOut(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}
@@ -234,13 +234,13 @@ func TestB080LinksThatCarryNothingAreLeftOut(t *testing.T) {
 	tun := netlink.NewLinkAttrs()
 	tun.Name = "tunnel"
 	if err := netlink.LinkAdd(&netlink.Tuntap{LinkAttrs: tun, Mode: netlink.TUNTAP_MODE_TUN}); err != nil {
-		t.Logf("no tun device here, its stand-in is in TestB092LinksThatAreLeftOut: %v", err)
+		t.Logf("no tun device here, its stand-in is in TestLinksThatAreLeftOut: %v", err)
 		return
 	}
 	k.shows("tunnel", "left out: NotEthernet")
 }
 
-func TestB108FlappingLinkLeavesNothingBehind(t *testing.T) {
+func TestFlappingLinkLeavesNothingBehind(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}

@@ -252,8 +252,8 @@ func TestIsolationIsNoticed(t *testing.T) {
 	})
 }
 
-// TestB109WhoCannotBeUnderstoodIsNamed: who cannot be understood is said by name.
-func TestB109WhoCannotBeUnderstoodIsNamed(t *testing.T) {
+// TestWhoCannotBeUnderstoodIsNamed: who cannot be understood is said by name.
+func TestWhoCannotBeUnderstoodIsNamed(t *testing.T) {
 	v := newView("a")
 	v.join(node("b", metadata{life: 1}))
 	if got := v.nameAt(netip.MustParseAddr("192.0.2.1")); got != "b" {

@@ -166,9 +166,9 @@ func TestW25KeyOfAShortSecretIsNoneOfItsBytes(t *testing.T) {
 	}
 }
 
-// TestB109RotationNeverSeparatesMembers: the Secret changes and reaches one
+// TestRotationNeverSeparatesMembers: the Secret changes and reaches one
 // member after the other, with a restart in between; nobody is lost.
-func TestB109RotationNeverSeparatesMembers(t *testing.T) {
+func TestRotationNeverSeparatesMembers(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.LAN
 	var log wire.Log

@@ -528,8 +528,8 @@ func TestWhoWasCutOffBeginsAnotherLife(t *testing.T) {
 	}
 }
 
-// TestB113IPv6OnlyMembersFindEachOther: an address with colons is no host name.
-func TestB113IPv6OnlyMembersFindEachOther(t *testing.T) {
+// TestIPv6OnlyMembersFindEachOther: an address with colons is no host name.
+func TestIPv6OnlyMembersFindEachOther(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	all := []string{"a", "b", "c"}

@@ -28,7 +28,7 @@ func wantDeeds(t *testing.T, s Snapshot, want ...string) {
 	}
 }
 
-func TestB015AddressesPutIntoAStatusByHandAreNeverAnnounced(t *testing.T) {
+func TestAddressesPutIntoAStatusByHandAreNeverAnnounced(t *testing.T) {
 	// The router's address is nobody's that we know of: it is the CCM that does
 	// not confirm it. The others are refused even if it did.
 	s := cluster(t, ``, `
@@ -40,7 +40,7 @@ services:
 	wantDeeds(t, s, "")
 }
 
-func TestB029SharedAddressIsOnlyWhereAllServicesHaveEndpoints(t *testing.T) {
+func TestSharedAddressIsOnlyWhereAllServicesHaveEndpoints(t *testing.T) {
 	s := cluster(t, ``, `
 nodes: {n1: {}, n2: {}, n3: {}}
 services:
@@ -53,7 +53,7 @@ services:
 		"n1 would hand over 192.0.2.40 on eth0", "n2 would hand over 192.0.2.40 on eth0", "n3 announces 192.0.2.40 on eth0")
 }
 
-func TestB033PartnerOnASharedAddressDoesNotKeepANodeWithoutEndpoints(t *testing.T) {
+func TestPartnerOnASharedAddressDoesNotKeepANodeWithoutEndpoints(t *testing.T) {
 	text := `
 nodes: {n1: {}, n2: {}}
 services:
@@ -66,7 +66,7 @@ services:
 	wantDeeds(t, after, "n1 announces 192.0.2.10 on eth0")
 }
 
-func TestB045NothingDependsOnNodePorts(t *testing.T) {
+func TestNothingDependsOnNodePorts(t *testing.T) {
 	service := reflect.TypeFor[Service]()
 	for i := range service.NumField() {
 		if name := strings.ToLower(service.Field(i).Name); strings.Contains(name, "port") || strings.Contains(name, "health") {
@@ -83,7 +83,7 @@ services:
 	}
 }
 
-func TestB050ServiceThatIsNoLongerOursIsSilentAtOnce(t *testing.T) {
+func TestServiceThatIsNoLongerOursIsSilentAtOnce(t *testing.T) {
 	s := cluster(t, ``, `
 nodes: {n1: {}, n2: {}}
 services:
@@ -98,7 +98,7 @@ services:
 	}
 }
 
-func TestB055SwitchingTheTrafficPolicyMovesTheAddress(t *testing.T) {
+func TestSwitchingTheTrafficPolicyMovesTheAddress(t *testing.T) {
 	text := `
 nodes: {n1: {}, n2: {}, n3: {}}
 services:
@@ -111,7 +111,7 @@ services:
 	}
 }
 
-func TestB056EndpointsWithoutNodeCountForClusterOnly(t *testing.T) {
+func TestEndpointsWithoutNodeCountForClusterOnly(t *testing.T) {
 	text := `
 nodes: {n1: {}}
 services:
@@ -124,7 +124,7 @@ services:
 	}
 }
 
-func TestB067ExcludeLabelLeavesANodeOutAndSaysSo(t *testing.T) {
+func TestExcludeLabelLeavesANodeOutAndSaysSo(t *testing.T) {
 	for value, owner := range map[string]string{"": "", "true": "", "anything": "", "false": "n1", "F": "n1"} {
 		v := Decide(cluster(t, ``, `
 nodes: {n1: {labels: {node.kubernetes.io/exclude-from-external-load-balancers: "`+value+`"}}}
@@ -138,7 +138,7 @@ services:
 	}
 }
 
-func TestB068ClusterServiceIsAnnouncedFromANodeWithoutEndpoints(t *testing.T) {
+func TestClusterServiceIsAnnouncedFromANodeWithoutEndpoints(t *testing.T) {
 	s := cluster(t, ``, `
 nodes: {n1: {}, n2: {announcer: none}, n3: {announcer: none}}
 services:
@@ -147,7 +147,7 @@ services:
 	wantDeeds(t, s, "n1 announces 192.0.2.40 on eth0")
 }
 
-func TestB071LoserOfAnEndpointIsSilentAtOnceHoweverOftenItFlips(t *testing.T) {
+func TestLoserOfAnEndpointIsSilentAtOnceHoweverOftenItFlips(t *testing.T) {
 	text := `
 nodes: {n1: {}, n2: {}}
 services:
@@ -160,7 +160,7 @@ services:
 	}
 }
 
-func TestB071LoserOfALinkIsSilentAtOnce(t *testing.T) {
+func TestLoserOfALinkIsSilentAtOnce(t *testing.T) {
 	s := cluster(t, ``, `
 nodes: {n1: {}, n2: {links: {eth0: {prefixes: [192.0.2.0/24], down: true}}}}
 services:
@@ -169,7 +169,7 @@ services:
 	wantDeeds(t, s, "n1 announces 192.0.2.40 on eth0")
 }
 
-func TestB072FollowerThatGoesAndComesMovesNothing(t *testing.T) {
+func TestFollowerThatGoesAndComesMovesNothing(t *testing.T) {
 	text := `
 nodes: {n1: {}, n2: {}, n3: {announcer: STATE}}
 services:
@@ -184,7 +184,7 @@ services:
 	}
 }
 
-func TestB075NodeSelectorKeepsOwnersInTheRightLAN(t *testing.T) {
+func TestNodeSelectorKeepsOwnersInTheRightLAN(t *testing.T) {
 	text := `
 nodes:
   n1: {announcer: STATE, labels: {lan: a}}
@@ -206,7 +206,7 @@ advertisements:
 	}
 }
 
-func TestB079ANodesOwnAddressIsNeverAnnounced(t *testing.T) {
+func TestANodesOwnAddressIsNeverAnnounced(t *testing.T) {
 	s := cluster(t, ``, `
 nodes: {n1: {addresses: [192.0.2.41, 198.51.100.41]}, n2: {}}
 services:
@@ -216,7 +216,7 @@ services:
 	wantDeeds(t, s, "")
 }
 
-func TestB090SharedLocalAddressHasOneOwner(t *testing.T) {
+func TestSharedLocalAddressHasOneOwner(t *testing.T) {
 	s := cluster(t, ``, `
 nodes: {n1: {}, n2: {}, n3: {}}
 services:
@@ -227,7 +227,7 @@ services:
 		"n1 announces 192.0.2.11 on eth0", "n2 would hand over 192.0.2.11 on eth0", "n3 would hand over 192.0.2.11 on eth0")
 }
 
-func TestB104NodeWithoutAMatchingLinkNeverWins(t *testing.T) {
+func TestNodeWithoutAMatchingLinkNeverWins(t *testing.T) {
 	text := `
 nodes:
   n1: {links: {eth0: {prefixes: [192.0.2.0/24]}}}
@@ -248,7 +248,7 @@ advertisements:
 		"n1 would hand over 192.0.2.10 on eth0", "n2 announces 192.0.2.10 on eno1", "n3 would hand over 192.0.2.10 on enp1s0")
 }
 
-func TestB107AddressGoesToTheLinkOfItsSubnetNotOfTheDefaultRoute(t *testing.T) {
+func TestAddressGoesToTheLinkOfItsSubnetNotOfTheDefaultRoute(t *testing.T) {
 	s := cluster(t, ``, `
 nodes: {n1: {links: {eth0: {prefixes: [198.51.100.11/24]}, eth1: {prefixes: [192.0.2.11/24], default: true}}}}
 services:
@@ -261,7 +261,7 @@ services:
 // The rule is documented: who comes back has settled before it takes its
 // addresses back, so that one failure breaks long sessions once and not twice
 // in a row.
-func TestB077ReturnedNodeTakesNothingBackWhileItSettles(t *testing.T) {
+func TestReturnedNodeTakesNothingBackWhileItSettles(t *testing.T) {
 	text := `
 nodes: {n1: {}, n2: {STATE}, n3: {}}
 services:

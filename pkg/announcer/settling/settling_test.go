@@ -66,9 +66,9 @@ func TestNoSettlingWhereItIsSwitchedOff(t *testing.T) {
 	}
 }
 
-// TestB171ClockThatJumps: what a wrong clock has written is neither an obstacle
+// TestClockThatJumps: what a wrong clock has written is neither an obstacle
 // for ever nor a way to escape.
-func TestB171ClockThatJumps(t *testing.T) {
+func TestClockThatJumps(t *testing.T) {
 	var h History
 	far := noon.AddDate(10, 0, 0)
 	for range 5 {

@@ -14,7 +14,7 @@ import (
 
 // The API server's own Service as a load balancer: its endpoints name no node,
 // and its own addresses stay reserved.
-func TestB057TheAPIServersServiceIsAnnouncedLikeAnyOther(t *testing.T) {
+func TestTheAPIServersServiceIsAnnouncedLikeAnyOther(t *testing.T) {
 	api := populated(t)
 	kubernetes := balancer("default", "kubernetes", "192.0.2.101")
 	kubernetes.Spec.ClusterIPs = []string{"10.96.0.1"}
@@ -34,7 +34,7 @@ func TestB057TheAPIServersServiceIsAnnouncedLikeAnyOther(t *testing.T) {
 
 // Slices with everything missing that may be missing, and with what does not
 // belong into them.
-func TestB060SlicesWithMissingFieldsAreRead(t *testing.T) {
+func TestSlicesWithMissingFieldsAreRead(t *testing.T) {
 	empty := ""
 	bare := discoveryv1.Endpoint{}
 	thousand := make([]discoveryv1.Endpoint, 1000)
@@ -69,7 +69,7 @@ func TestB060SlicesWithMissingFieldsAreRead(t *testing.T) {
 	}
 }
 
-func TestB062HintsChangeNothing(t *testing.T) {
+func TestHintsChangeNothing(t *testing.T) {
 	plain := endpointSlice("web", "shop", "x", endpoint("n1", isReady), endpoint("n2", servesTerminating))
 	hinted := plain.DeepCopy()
 	for i := range hinted.Endpoints {

@@ -75,7 +75,7 @@ func TestHeartbeatOfANodeIsNoChange(t *testing.T) {
 	}
 }
 
-func TestB115GossipAddress(t *testing.T) {
+func TestGossipAddress(t *testing.T) {
 	n, _ := convertNode(machine("n1", "192.0.2.11", "10.9.0.11", "2001:db8::11"))
 	none, _ := convertNode(machine("n2"))
 	tests := []struct {

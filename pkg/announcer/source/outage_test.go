@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-func TestB171BrokenWatchesMissNothing(t *testing.T) {
+func TestBrokenWatchesMissNothing(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	for i := range 6 {
 		name := fmt.Sprint("s", i)
@@ -72,7 +72,7 @@ func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 	})
 }
 
-func TestB168MissingRightIsNamed(t *testing.T) {
+func TestMissingRightIsNamed(t *testing.T) {
 	api := populated(t)
 	api.forbid("endpointslices", true)
 	r := run(t, api, nil)

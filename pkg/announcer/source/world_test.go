@@ -285,7 +285,7 @@ func TestEndpointsOfSeveralSlicesFollow(t *testing.T) {
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
 }
 
-func TestB165OnlyWhatMattersKicks(t *testing.T) {
+func TestOnlyWhatMattersKicks(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	marker := func(name string) { // everything before it has been seen when it is there
 		r.api.put(machine(name))

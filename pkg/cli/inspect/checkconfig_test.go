@@ -46,7 +46,7 @@ func checkConfigRun(t *testing.T, stdin string, args ...string) result {
 // sizes finds the sizes of the pool lan in a table.
 var sizes = regexp.MustCompile(`(?m)^  lan +active +true +0 +(\S+) +(\S+)$`)
 
-func TestB006PoolItemsThatPeopleWrite(t *testing.T) {
+func TestPoolItemsThatPeopleWrite(t *testing.T) {
 	for name, test := range map[string]struct {
 		pool string
 		code int
@@ -65,7 +65,7 @@ func TestB006PoolItemsThatPeopleWrite(t *testing.T) {
 	}
 }
 
-func TestB007ReversedRangesAreRefusedAndSingleOnesHaveOneAddress(t *testing.T) {
+func TestReversedRangesAreRefusedAndSingleOnesHaveOneAddress(t *testing.T) {
 	for item, test := range map[string]struct {
 		code      int
 		want, six string

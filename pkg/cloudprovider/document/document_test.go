@@ -203,7 +203,7 @@ func storedWrites(c *fake.Clientset) int {
 	return n
 }
 
-func TestB002RefusedDocumentLeavesTheLastGoodOneInForce(t *testing.T) {
+func TestRefusedDocumentLeavesTheLastGoodOneInForce(t *testing.T) {
 	c := newClient(configMap(UserConfigMap, doc("default", "gold")))
 	r := start(t, c, &target{})
 	eventually(t, "the first configuration is in force", func() bool { return r.target.last() == "default+gold" && stored(c) != "" })
@@ -515,7 +515,7 @@ func TestWhoOnlyObservesGoesOnAsIfItHadStored(t *testing.T) {
 	}
 }
 
-func TestB148StaleEndsWithTheGoodDocumentByteForByte(t *testing.T) {
+func TestStaleEndsWithTheGoodDocumentByteForByte(t *testing.T) {
 	c := newClient(configMap(UserConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" && stored(c) != "" })

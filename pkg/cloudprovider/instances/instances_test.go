@@ -165,7 +165,7 @@ func TestOutageOfTheManagementClusterNeverDeletes(t *testing.T) {
 }
 
 func TestMetadataNeverComesWithoutAProviderIDOrAnError(t *testing.T) {
-	for _, name := range []string{"row-unavailable", "match-none", "b155-foreign", "b159-malformed", "steady", "static-no-address", "match-no-machine-yet"} {
+	for _, name := range []string{"row-unavailable", "match-none", "foreign", "provider-id-malformed", "steady", "static-no-address", "match-no-machine-yet"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := scene(t, name)
 			for _, node := range w.nodes {

@@ -13,7 +13,7 @@ import (
 
 // These tests are named after faults that users of comparable systems met.
 
-func TestB010GrownOrSplitPoolMovesNobody(t *testing.T) {
+func TestGrownOrSplitPoolMovesNobody(t *testing.T) {
 	for _, order := range []string{"lowest", "highest", "hash"} {
 		for _, mismatch := range []string{"keep", "reassign"} {
 			t.Run(order+" "+mismatch, func(t *testing.T) {
@@ -52,7 +52,7 @@ func withHole(held map[Key][]netip.Addr) string {
 	}
 }
 
-func TestB013GlobalPoolGivesEachServiceItsOwnAddress(t *testing.T) {
+func TestGlobalPoolGivesEachServiceItsOwnAddress(t *testing.T) {
 	w := newWorld(t)
 	w.configure(document(t, "- addresses: [198.51.100.32-198.51.100.71]\n"))
 	// The allocator is called by one at a time; in which order is up to chance.
@@ -78,7 +78,7 @@ func TestB013GlobalPoolGivesEachServiceItsOwnAddress(t *testing.T) {
 	}
 }
 
-func TestB015RequestOutsideThePoolsIsRefused(t *testing.T) {
+func TestRequestOutsideThePoolsIsRefused(t *testing.T) {
 	w := newWorld(t)
 	w.configure(document(t, "- addresses: [198.51.100.32-198.51.100.63, \"2001:db8::/120\"]\n"))
 	w.cluster.NodeAddresses[netip.MustParseAddr("198.51.100.11")] = "n1"
@@ -113,7 +113,7 @@ func TestB015RequestOutsideThePoolsIsRefused(t *testing.T) {
 	}
 }
 
-func TestB023RestartMovesNobodyAndServesNobodyOutOfTurn(t *testing.T) {
+func TestRestartMovesNobodyAndServesNobodyOutOfTurn(t *testing.T) {
 	for _, variant := range []struct {
 		name           string
 		pool           string
@@ -157,7 +157,7 @@ func served(statuses map[Key][]netip.Addr) int {
 	return n
 }
 
-func TestB016EqualPortOnOneAddressIsRefused(t *testing.T) {
+func TestEqualPortOnOneAddressIsRefused(t *testing.T) {
 	w := newWorld(t)
 	w.configure(document(t, "- addresses: [198.51.100.40-198.51.100.41]\n"))
 	w.create(wish(t, "shop/s1", "addresses=198.51.100.40", "key=k"))
@@ -176,7 +176,7 @@ func TestB016EqualPortOnOneAddressIsRefused(t *testing.T) {
 	}
 }
 
-func TestB020ManualPoolKeepsItsServices(t *testing.T) {
+func TestManualPoolKeepsItsServices(t *testing.T) {
 	w := newWorld(t)
 	for _, pools := range []string{
 		"- {name: build, addresses: [198.51.100.32/28]}\n",
@@ -201,7 +201,7 @@ func TestB020ManualPoolKeepsItsServices(t *testing.T) {
 	}
 }
 
-func TestB162LargePoolsCostNoMoreThanSmallOnes(t *testing.T) {
+func TestLargePoolsCostNoMoreThanSmallOnes(t *testing.T) {
 	w := newWorld(t)
 	w.configure(document(t, `- {name: large, addresses: ["2001:db8:100::/64", "203.0.113.0/24"], avoidBuggyIPs: true}
 - {name: larger, addresses: ["2001:db8:8000::/48"], autoAssign: false}

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
 
-func TestB005EachEditOfThePoolCostsAtMostTwoWrites(t *testing.T) {
+func TestEachEditOfThePoolCostsAtMostTwoWrites(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, "pools:\n- {name: z1, addresses: [198.51.100.32/28]}\n- {name: z2, addresses: [198.51.100.64/28]}\n")
 	api.create(lb("s"))
@@ -29,7 +29,7 @@ func TestB005EachEditOfThePoolCostsAtMostTwoWrites(t *testing.T) {
 	eventually(t, "the pool that is not there is told", func() bool { return len(l.events.With("Warning NoPool web/s")) == 1 })
 }
 
-func TestB042NamespaceGoesWhoeverRemovesItsFinalizers(t *testing.T) {
+func TestNamespaceGoesWhoeverRemovesItsFinalizers(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(5))
 	finalizer := func(svc *v1.Service) { svc.Finalizers = []string{helpers.LoadBalancerCleanupFinalizer} }
@@ -60,7 +60,7 @@ func TestB042NamespaceGoesWhoeverRemovesItsFinalizers(t *testing.T) {
 	}
 }
 
-func TestB048WhoseClassIsWhose(t *testing.T) {
+func TestWhoseClassIsWhose(t *testing.T) {
 	class := func(name string) func(*v1.Service) {
 		return func(svc *v1.Service) { svc.Spec.LoadBalancerClass = &name }
 	}
@@ -100,7 +100,7 @@ func TestB048WhoseClassIsWhose(t *testing.T) {
 	}
 }
 
-func TestB053AddressOfAnotherControllerIsLeftAlone(t *testing.T) {
+func TestAddressOfAnotherControllerIsLeftAlone(t *testing.T) {
 	for document, reason := range map[string]string{
 		pool(5): "ForeignAddress",
 		"services: {handleUnclassed: false}\n" + pool(5): "",
@@ -120,7 +120,7 @@ func TestB053AddressOfAnotherControllerIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestB057KubernetesItselfMayBeALoadBalancer(t *testing.T) {
+func TestKubernetesItselfMayBeALoadBalancer(t *testing.T) {
 	api := newAPIServer()
 	lead(t, api, pool(5))
 	api.create(lb("kubernetes", func(svc *v1.Service) { svc.Namespace, svc.Spec.Selector = "default", nil }))
@@ -129,7 +129,7 @@ func TestB057KubernetesItselfMayBeALoadBalancer(t *testing.T) {
 	eventually(t, "it follows its request", func() bool { return api.address(t, "default/kubernetes") == "192.0.2.14" })
 }
 
-func TestB164ManyServicesComeAndGo(t *testing.T) {
+func TestManyServicesComeAndGo(t *testing.T) {
 	api := newAPIServer()
 	document := "pools:\n- addresses: [10.1.0.0/22]\n"
 	l := lead(t, api, document)
@@ -158,7 +158,7 @@ func TestB164ManyServicesComeAndGo(t *testing.T) {
 	}
 }
 
-func TestB165ChangesThatMeanNothingCostNothing(t *testing.T) {
+func TestChangesThatMeanNothingCostNothing(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(20))
 	for i := range 20 {

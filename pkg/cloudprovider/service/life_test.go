@@ -32,7 +32,7 @@ func picture(services map[string]*v1.Service) string {
 	return out.String()
 }
 
-func TestB010GrowingOrCuttingAPoolMovesAndWritesNothing(t *testing.T) {
+func TestGrowingOrCuttingAPoolMovesAndWritesNothing(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, "pools:\n- name: public\n  addresses: [192.0.2.120-192.0.2.127]\n")
 	for i := range 5 {
@@ -58,7 +58,7 @@ func TestB010GrowingOrCuttingAPoolMovesAndWritesNothing(t *testing.T) {
 	}
 }
 
-func TestB041TypeChangedAwayAndBack(t *testing.T) {
+func TestTypeChangedAwayAndBack(t *testing.T) {
 	for _, kind := range []v1.ServiceType{v1.ServiceTypeClusterIP, v1.ServiceTypeNodePort, v1.ServiceTypeExternalName} {
 		t.Run(string(kind), func(t *testing.T) {
 			api := newAPIServer()
@@ -87,7 +87,7 @@ func TestB041TypeChangedAwayAndBack(t *testing.T) {
 	}
 }
 
-func TestB050OtherKindsOfServicesAreLeftAlone(t *testing.T) {
+func TestOtherKindsOfServicesAreLeftAlone(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(5))
 	other := func(name string, change func(*v1.Service)) {
@@ -113,7 +113,7 @@ func TestB050OtherKindsOfServicesAreLeftAlone(t *testing.T) {
 	}
 }
 
-func TestB045NodePortsDoNotMatter(t *testing.T) {
+func TestNodePortsDoNotMatter(t *testing.T) {
 	for _, policy := range []v1.ServiceExternalTrafficPolicy{v1.ServiceExternalTrafficPolicyCluster, v1.ServiceExternalTrafficPolicyLocal} {
 		t.Run(string(policy), func(t *testing.T) {
 			api := newAPIServer()
@@ -138,7 +138,7 @@ func TestB045NodePortsDoNotMatter(t *testing.T) {
 	}
 }
 
-func TestB079NothingIsDecidedWithoutConfigurationAndNodeAddressesAreRefused(t *testing.T) {
+func TestNothingIsDecidedWithoutConfigurationAndNodeAddressesAreRefused(t *testing.T) {
 	node := &v1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: "n1"},
 		Status: v1.NodeStatus{Addresses: []v1.NodeAddress{

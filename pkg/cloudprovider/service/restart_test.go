@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestB025NothingIsDecidedBeforeAllServicesAreRead(t *testing.T) {
+func TestNothingIsDecidedBeforeAllServicesAreRead(t *testing.T) {
 	api := newAPIServer()
 	api.create(lb("old", given(time.Hour, "192.0.2.10")))
 	listed := make(chan struct{})
@@ -58,7 +58,7 @@ func TestResumedConfigurationDecidesNothing(t *testing.T) {
 	}
 }
 
-func TestB023RestartMovesNothingWhateverTheOrder(t *testing.T) {
+func TestRestartMovesNothingWhateverTheOrder(t *testing.T) {
 	for _, size := range []struct{ pool, services, restarts int }{{2, 3, 20}, {40, 50, 5}} {
 		t.Run(fmt.Sprintf("%d services, %d addresses", size.services, size.pool), func(t *testing.T) {
 			api := newAPIServer()

@@ -15,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
 
-func TestB043ServiceChangedRightAfterCreationGetsItsAddress(t *testing.T) {
+func TestServiceChangedRightAfterCreationGetsItsAddress(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(230))
 	var users sync.WaitGroup

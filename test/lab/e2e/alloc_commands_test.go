@@ -191,9 +191,9 @@ func TestAllocationsAndCheckConfigWorkWithoutACCM(t *testing.T) {
 	}
 }
 
-// B-042, the third part: nothing of ours blocks anything after an uninstall,
+// Nothing of ours blocks anything after an uninstall,
 // and the way back gives everybody the same address.
-func TestB042CleanupAfterAnUninstall(t *testing.T) {
+func TestCleanupAfterAnUninstall(t *testing.T) {
 	atRest(t)
 	text, services := guarded(t, "cleanup", 5)
 	class := "example.org/other"

@@ -19,14 +19,14 @@ import (
 // The API server is slow for the leader until it gives its Lease up, and then
 // away from it, while Services are created: the other leads, nobody gets what
 // somebody else has, and whoever answers does not notice.
-func TestB027LeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
+func TestLeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
 	atRest(t)
-	_, a, o := serving(t, "b027")
+	_, a, o := serving(t, "lost-lease")
 	proxy, kubeconfig := behindProxy(t, product.CCM)
 	withoutCCMs(t)
 	slow, err := installed.StartCCMBy(kubeconfig, 0)
 	must(t, err)
-	first := create(t, lab.LoadBalancer("b027", "first", "web"))
+	first := create(t, lab.LoadBalancer("lost-lease", "first", "web"))
 	address(t, first) // so the one behind the proxy leads
 	_, err = installed.StartCCM(1)
 	must(t, err)
@@ -35,7 +35,7 @@ func TestB027LeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
 	proxy.Set(apiproxy.Delay(apiproxy.Match{}, 12*time.Second))
 	var made []*corev1.Service
 	for i := range 20 {
-		made = append(made, create(t, lab.LoadBalancer("b027", fmt.Sprintf("new%d", i), "web")))
+		made = append(made, create(t, lab.LoadBalancer("lost-lease", fmt.Sprintf("new%d", i), "web")))
 	}
 	eventually(t, "the slow leader to give up", func(context.Context) error {
 		if slow.Running() {
@@ -51,7 +51,7 @@ func TestB027LeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
 	}
 	proxy.Set()
 	t.Logf("20 Services served %s after the API server became slow for the leader", time.Since(begin).Round(time.Second))
-	distinct(t, held(t, "b027"), 22)
+	distinct(t, held(t, "lost-lease"), 22)
 	if n := gaps(o, begin, 2*time.Second); n > 0 {
 		t.Errorf("%s was not answered for two seconds, %d times\n%s", a, n, o)
 	}
@@ -59,9 +59,9 @@ func TestB027LeaderThatLosesItsLeaseGivesNothingTwice(t *testing.T) {
 
 // A cluster of which one node is left is switched off and on, the API server
 // last: what had an address answers again without anybody's help.
-func TestB028AddressAnswersAfterEverythingWasOff(t *testing.T) {
+func TestAddressAnswersAfterEverythingWasOff(t *testing.T) {
 	atRest(t)
-	s, a, o := serving(t, "b028")
+	s, a, o := serving(t, "power-cut")
 	before := get(t, s).Status.LoadBalancer.Ingress
 	must(t, installed.Stop(t.Context()))
 	must(t, cluster.StopAPI())
@@ -108,10 +108,10 @@ func TestB028AddressAnswersAfterEverythingWasOff(t *testing.T) {
 // Two Services share an address, and their pods are replaced again and again:
 // somebody announces it throughout, one node says so in its metrics, and with
 // the Services that is over.
-func TestB036SharedAddressIsAnnouncedWhilePodsComeAndGo(t *testing.T) {
+func TestSharedAddressIsAnnouncedWhilePodsComeAndGo(t *testing.T) {
 	atRest(t)
 	web, api := sharedService("web", 80), sharedService("api", 443)
-	pods, err := cluster.RunPods(bounded(t), "b036", "web", names()[:2]...)
+	pods, err := cluster.RunPods(bounded(t), "shared-rollout", "web", names()[:2]...)
 	must(t, err)
 	t.Cleanup(func() {
 		if err := cluster.DeletePods(context.Background(), pods...); err != nil {
@@ -126,7 +126,7 @@ func TestB036SharedAddressIsAnnouncedWhilePodsComeAndGo(t *testing.T) {
 	o := watch(t, a)
 	begin := time.Now()
 	for i := range times(4, 50) {
-		next, err := cluster.RunPods(bounded(t), "b036", "web", names()[i%nodes])
+		next, err := cluster.RunPods(bounded(t), "shared-rollout", "web", names()[i%nodes])
 		must(t, err)
 		must(t, cluster.DeletePods(bounded(t), pods...))
 		pods = next
@@ -157,7 +157,7 @@ func gaps(o *observe.Observation, since time.Time, length time.Duration) int {
 }
 
 func sharedService(name string, port int32) *corev1.Service {
-	s := lab.LoadBalancer("b036", name, "web")
+	s := lab.LoadBalancer("shared-rollout", name, "web")
 	s.Annotations = map[string]string{"ccm-baremetal.io/sharing-key": "one"}
 	s.Spec.Ports = []corev1.ServicePort{{Name: "http", Port: port, TargetPort: s.Spec.Ports[0].TargetPort}}
 	return s

@@ -17,9 +17,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-func TestB148StaleIsToldAndEnds(t *testing.T) {
+func TestStaleIsToldAndEnds(t *testing.T) {
 	atRest(t)
-	_, a, o := serving(t, "b148")
+	_, a, o := serving(t, "stale-config")
 	mark := time.Now()
 	temporarily(t, document) // again, when all is over
 	must(t, installed.Configure(bounded(t), document+"bogus: 1\n"))
@@ -31,7 +31,7 @@ func TestB148StaleIsToldAndEnds(t *testing.T) {
 	must(t, maps.Delete(bounded(t), product.ConfigMap, metav1.DeleteOptions{}))
 	time.Sleep(2 * time.Second)
 	inForce(t, document)
-	address(t, create(t, lab.LoadBalancer("b148", "meanwhile", "web"))) // by the last configuration
+	address(t, create(t, lab.LoadBalancer("stale-config", "meanwhile", "web"))) // by the last configuration
 	must(t, installed.Configure(bounded(t), document))
 	stale(t, "0")
 	answered(t, o, mark)
@@ -62,17 +62,17 @@ func stale(t *testing.T, value string) {
 }
 
 // Noise that changes nothing: no event, no write.
-func TestB165NoiseCausesNeitherEventsNorWrites(t *testing.T) {
+func TestNoiseCausesNeitherEventsNorWrites(t *testing.T) {
 	atRest(t)
-	s, a, _ := serving(t, "b165")
+	s, a, _ := serving(t, "noise")
 	saysAnnounced(t, s, metav1.ConditionTrue, "Layer2", a.String())
 	calm(t, 3*time.Second)
-	slices, err := cluster.Client().DiscoveryV1().EndpointSlices("b165").List(bounded(t), metav1.ListOptions{})
+	slices, err := cluster.Client().DiscoveryV1().EndpointSlices("noise").List(bounded(t), metav1.ListOptions{})
 	must(t, err)
 	mark := time.Now()
 	for i := range times(10, 300) {
 		for _, slice := range slices.Items {
-			_, err := cluster.Client().DiscoveryV1().EndpointSlices("b165").Patch(bounded(t), slice.Name, types.MergePatchType,
+			_, err := cluster.Client().DiscoveryV1().EndpointSlices("noise").Patch(bounded(t), slice.Name, types.MergePatchType,
 				[]byte(fmt.Sprintf(`{"metadata":{"annotations":{"example.org/noise":"%d"}}}`, i)), metav1.PatchOptions{})
 			must(t, err)
 		}

@@ -68,12 +68,12 @@ func answered(t *testing.T, o *observe.Observation, since time.Time) {
 	}
 }
 
-func TestB004RequestedAddressIsTakenAndKept(t *testing.T) {
+func TestRequestedAddressIsTakenAndKept(t *testing.T) {
 	atRest(t)
-	serve(t, "b004", "web")
+	serve(t, "requested", "web")
 	var services []*corev1.Service
 	for i := range 3 {
-		s := create(t, lab.LoadBalancer("b004", fmt.Sprintf("s%d", i+1), "web"))
+		s := create(t, lab.LoadBalancer("requested", fmt.Sprintf("s%d", i+1), "web"))
 		address(t, s)
 		services = append(services, s)
 	}
@@ -103,17 +103,17 @@ func TestB004RequestedAddressIsTakenAndKept(t *testing.T) {
 	}
 }
 
-func TestB005PoolAnnotationOfARunningServiceIsHonoured(t *testing.T) {
+func TestPoolAnnotationOfARunningServiceIsHonoured(t *testing.T) {
 	atRest(t)
 	temporarily(t, document+"- {name: z1, autoAssign: false, addresses: [198.51.100.170]}\n- {name: z2, autoAssign: false, addresses: [198.51.100.180]}\n")
-	s := create(t, asking("b005", "s", "pool", "z1"))
+	s := create(t, asking("pool-change", "s", "pool", "z1"))
 	has(t, s, "198.51.100.170")
 	for _, step := range []struct{ pool, address string }{{"z2", "198.51.100.180"}, {"nowhere", "198.51.100.180"}} {
 		mark := time.Now()
 		annotate(t, s, "pool", step.pool)
 		has(t, s, step.address)
 		if step.pool == "nowhere" {
-			waitEvent(t, "b005", "s", "Warning", "nowhere")
+			waitEvent(t, "pool-change", "s", "Warning", "nowhere")
 		}
 		time.Sleep(time.Second)
 		if n := serviceWrites(t, mark); n > 2 {
@@ -124,19 +124,19 @@ func TestB005PoolAnnotationOfARunningServiceIsHonoured(t *testing.T) {
 }
 
 // The first two parts; the third is the command cleanup.
-func TestB042NamespaceIsDeletedWhetherACCMRunsOrNot(t *testing.T) {
+func TestNamespaceIsDeletedWhetherACCMRunsOrNot(t *testing.T) {
 	atRest(t)
 	temporarily(t, document+"- {name: five, autoAssign: false, addresses: [198.51.100.170-198.51.100.174]}\n")
 	fill := func() {
 		for i := range 5 {
-			s, err := cluster.CreateService(bounded(t), asking("b042", fmt.Sprintf("s%d", i), "pool", "five"))
+			s, err := cluster.CreateService(bounded(t), asking("deleted", fmt.Sprintf("s%d", i), "pool", "five"))
 			must(t, err)
 			address(t, s)
 		}
 	}
 	finalize := func() {
 		for i := range 5 {
-			s := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "b042", Name: fmt.Sprintf("s%d", i)}}
+			s := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "deleted", Name: fmt.Sprintf("s%d", i)}}
 			patch(t, s, `{"metadata":{"finalizers":["`+upstreamFinalizer+`"]}}`)
 		}
 	}
@@ -144,7 +144,7 @@ func TestB042NamespaceIsDeletedWhetherACCMRunsOrNot(t *testing.T) {
 	gone := func() {
 		t.Helper()
 		eventually(t, "the namespace to be gone", func(ctx context.Context) error {
-			_, err := namespaces.Get(ctx, "b042", metav1.GetOptions{})
+			_, err := namespaces.Get(ctx, "deleted", metav1.GetOptions{})
 			if apierrors.IsNotFound(err) {
 				return nil
 			}
@@ -152,7 +152,7 @@ func TestB042NamespaceIsDeletedWhetherACCMRunsOrNot(t *testing.T) {
 		})
 	}
 	fill()
-	must(t, namespaces.Delete(bounded(t), "b042", metav1.DeleteOptions{}))
+	must(t, namespaces.Delete(bounded(t), "deleted", metav1.DeleteOptions{}))
 	gone()
 
 	fill() // the pool is free again
@@ -161,25 +161,25 @@ func TestB042NamespaceIsDeletedWhetherACCMRunsOrNot(t *testing.T) {
 	}
 	t.Cleanup(func() { keepCCMs(t) })
 	finalize() // as a release before this one would have left it
-	must(t, namespaces.Delete(bounded(t), "b042", metav1.DeleteOptions{}))
+	must(t, namespaces.Delete(bounded(t), "deleted", metav1.DeleteOptions{}))
 	time.Sleep(3 * time.Second)
-	if _, err := namespaces.Get(bounded(t), "b042", metav1.GetOptions{}); err != nil {
+	if _, err := namespaces.Get(bounded(t), "deleted", metav1.GetOptions{}); err != nil {
 		t.Errorf("the finalizers do not hold the namespace, so that there is nothing to show: %v", err)
 	}
 	keepCCMs(t)
 	gone()
 	fill()
-	must(t, namespaces.Delete(bounded(t), "b042", metav1.DeleteOptions{}))
+	must(t, namespaces.Delete(bounded(t), "deleted", metav1.DeleteOptions{}))
 	gone()
 }
 
-func TestB047ProtocolsCountForSharing(t *testing.T) {
+func TestProtocolsCountForSharing(t *testing.T) {
 	atRest(t)
 	port := func(name string, protocol corev1.Protocol, number int32) corev1.ServicePort {
 		return corev1.ServicePort{Name: name, Protocol: protocol, Port: number}
 	}
 	with := func(name string, ports ...corev1.ServicePort) *corev1.Service {
-		s := asking("b047", name, "sharing-key", "dns")
+		s := asking("protocols", name, "sharing-key", "dns")
 		s.Spec.Ports = ports
 		return create(t, s)
 	}
@@ -188,27 +188,27 @@ func TestB047ProtocolsCountForSharing(t *testing.T) {
 	for _, s := range []*corev1.Service{with("s2", port("s", corev1.ProtocolSCTP, 38412)), with("s3", port("s", corev1.ProtocolSCTP, 53))} {
 		has(t, s, a.String())
 	}
-	// A port that is taken: B-031.
-	clash := asking("b047", "s4", "addresses", a.String())
+	// A port that is taken.
+	clash := asking("protocols", "s4", "addresses", a.String())
 	clash.Annotations["ccm-baremetal.io/sharing-key"] = "dns"
 	clash.Spec.Ports = []corev1.ServicePort{port("u", corev1.ProtocolUDP, 53)}
 	waiting := waitReason(t, create(t, clash), "SharingRefused")
-	if message := condition(waiting).Message; !strings.Contains(message, "UDP 53") || !strings.Contains(message, "b047/s1") {
+	if message := condition(waiting).Message; !strings.Contains(message, "UDP 53") || !strings.Contains(message, "protocols/s1") {
 		t.Errorf("it says %q", message)
 	}
 	patch(t, clash, `{"spec":{"ports":[{"name":"u","protocol":"UDP","port":54}]}}`)
 	has(t, clash, a.String())
 }
 
-func TestB048ClassDecidesWhoseAServiceIs(t *testing.T) {
+func TestClassDecidesWhoseAServiceIs(t *testing.T) {
 	atRest(t)
 	own, foreign := "ccm-baremetal.io/announcer", "example.org/other"
 	classed := func(name string, class *string) *corev1.Service {
-		s := lab.LoadBalancer("b048", name, "web")
+		s := lab.LoadBalancer("classes", name, "web")
 		s.Spec.LoadBalancerClass = class
 		return create(t, s)
 	}
-	serve(t, "b048", "web")
+	serve(t, "classes", "web")
 	t.Run("Default", func(t *testing.T) {
 		ours := classed("own", &own)
 		address(t, classed("none", nil))
@@ -242,12 +242,12 @@ func untouched(t *testing.T, s *corev1.Service) {
 	}
 }
 
-func TestB053AddressOfAnotherControllerIsLeftAlone(t *testing.T) {
+func TestAddressOfAnotherControllerIsLeftAlone(t *testing.T) {
 	atRest(t)
-	serve(t, "b053", "web")
+	serve(t, "other-controller", "web")
 	stranger := netip.MustParseAddr("198.51.100.198") // in no pool
 	class := "example.org/other"
-	s := lab.LoadBalancer("b053", "ext-api", "web")
+	s := lab.LoadBalancer("other-controller", "ext-api", "web")
 	s.Spec.LoadBalancerClass = &class
 	made := create(t, s)
 	o := look(t, stranger)
@@ -262,7 +262,7 @@ func TestB053AddressOfAnotherControllerIsLeftAlone(t *testing.T) {
 
 	// Without a class it is looked at, and still left alone.
 	temporarily(t, strings.Replace(document, "pools:\n", "services: {handleUnclassed: false}\npools:\n", 1))
-	unclassed := create(t, lab.LoadBalancer("b053", "unclassed", "web"))
+	unclassed := create(t, lab.LoadBalancer("other-controller", "unclassed", "web"))
 	must(t, cluster.SetIngress(bounded(t), unclassed, stranger))
 	untilQuiet := time.Now()
 	time.Sleep(time.Second)
@@ -276,7 +276,7 @@ func TestB053AddressOfAnotherControllerIsLeftAlone(t *testing.T) {
 	silent(t, o, mark)
 }
 
-func TestB057APIServersServiceAsALoadBalancer(t *testing.T) {
+func TestAPIServersServiceAsALoadBalancer(t *testing.T) {
 	atRest(t)
 	s, err := cluster.Client().CoreV1().Services("default").Get(bounded(t), "kubernetes", metav1.GetOptions{})
 	must(t, err)
@@ -293,7 +293,7 @@ func TestB057APIServersServiceAsALoadBalancer(t *testing.T) {
 	annotate(t, s, "addresses", wish)
 	has(t, s, wish)
 	versionBy(t, wish)
-	address(t, create(t, lab.LoadBalancer("b057", "after", "web"))) // the CCM's own way to the API server is as it was
+	address(t, create(t, lab.LoadBalancer("api-service", "after", "web"))) // the CCM's own way to the API server is as it was
 }
 
 // versionBy waits until a client outside the cluster reaches the API server
@@ -309,14 +309,14 @@ func versionBy(t *testing.T, address string) {
 	})
 }
 
-func TestB037AndB038FamiliesFollowTheSpec(t *testing.T) {
+func TestFamiliesFollowTheSpec(t *testing.T) {
 	atRest(t)
 	const four, six = "198.51.100.170", "2001:db8:51::1:70"
 	v4 := document + "- {name: four, autoAssign: false, addresses: [198.51.100.170-198.51.100.173]}\n"
 	both := v4 + `- {name: six, autoAssign: false, addresses: ["2001:db8:51::1:70-2001:db8:51::1:73"]}` + "\n"
 	temporarily(t, v4)
 	dual := func(name string, policy corev1.IPFamilyPolicy) *corev1.Service {
-		s := asking("b037", name, "pool", "four,six")
+		s := asking("ip-families", name, "pool", "four,six")
 		s.Spec.IPFamilyPolicy = &policy
 		s.Spec.IPFamilies = []corev1.IPFamily{corev1.IPv4Protocol, corev1.IPv6Protocol}
 		return create(t, s)

@@ -51,16 +51,16 @@ func withoutCCMs(t *testing.T) {
 
 // At start the list of Services takes long, while their watch works: nobody
 // gets an address before all that is held is known.
-func TestB025SlowListAtStartGivesNoAddressInUse(t *testing.T) {
+func TestSlowListAtStartGivesNoAddressInUse(t *testing.T) {
 	atRest(t)
 	var old []*corev1.Service
 	for i := range 5 {
-		old = append(old, create(t, lab.LoadBalancer("b025", fmt.Sprintf("old%d", i), "web")))
+		old = append(old, create(t, lab.LoadBalancer("slow-list", fmt.Sprintf("old%d", i), "web")))
 	}
 	for _, s := range old {
 		address(t, s)
 	}
-	before := held(t, "b025")
+	before := held(t, "slow-list")
 	proxy, kubeconfig := behindProxy(t, product.CCM)
 	withoutCCMs(t)
 	const slow = 10 * time.Second
@@ -70,12 +70,12 @@ func TestB025SlowListAtStartGivesNoAddressInUse(t *testing.T) {
 	begin := time.Now()
 	_, err := installed.StartCCMBy(kubeconfig, 0)
 	must(t, err)
-	fresh := create(t, lab.LoadBalancer("b025", "fresh", "web"))
+	fresh := create(t, lab.LoadBalancer("slow-list", "fresh", "web"))
 	address(t, fresh)
 	if took := time.Since(begin); took < slow {
 		t.Errorf("it was decided after %s, before the list could be complete", took)
 	}
-	after := held(t, "b025")
+	after := held(t, "slow-list")
 	distinct(t, after, 6)
 	delete(after, "fresh")
 	sameHoldings(t, before, after)
@@ -83,7 +83,7 @@ func TestB025SlowListAtStartGivesNoAddressInUse(t *testing.T) {
 
 // A fresh installation without a gossip key, and without an API server for the
 // first time of its life: it converges by itself, and the key is made once.
-func TestB110GossipKeyIsMadeOnceWhenTheAPIServerComes(t *testing.T) {
+func TestGossipKeyIsMadeOnceWhenTheAPIServerComes(t *testing.T) {
 	atRest(t)
 	must(t, installed.Stop(t.Context()))
 	must(t, cluster.Client().CoreV1().Secrets(product.Namespace).Delete(bounded(t), product.Secret, metav1.DeleteOptions{}))
@@ -129,9 +129,9 @@ func keepCCMs(t *testing.T) {
 
 // Watches break every few seconds, and once the history they ask for is gone:
 // no deletion is missed.
-func TestB171BrokenWatchesMissNoDeletion(t *testing.T) {
+func TestBrokenWatchesMissNoDeletion(t *testing.T) {
 	atRest(t)
-	serve(t, "b171", "web")
+	serve(t, "broken-watch", "web")
 	ccm, ccmKubeconfig := behindProxy(t, product.CCM)
 	announcers, announcerKubeconfig := behindProxy(t, product.Announcer)
 	withoutCCMs(t)
@@ -150,7 +150,7 @@ func TestB171BrokenWatchesMissNoDeletion(t *testing.T) {
 	}
 	var alive, dead []*corev1.Service
 	for i := range 20 {
-		s := create(t, lab.LoadBalancer("b171", fmt.Sprintf("s%02d", i), "web"))
+		s := create(t, lab.LoadBalancer("broken-watch", fmt.Sprintf("s%02d", i), "web"))
 		if i%2 == 0 {
 			alive = append(alive, s)
 		} else {

@@ -54,8 +54,8 @@ func TestServiceByFRR(t *testing.T) {
 	reachable(t, vip)
 
 	t.Run("NothingHappensAtRest", func(t *testing.T) { nothingHappensAtRest(t, router) })
-	t.Run("B142ServicesComeAndGoWithoutAReset", func(t *testing.T) { servicesComeAndGoByFRR(t, router, vip) })
-	t.Run("B137RoutesFollowARollout", func(t *testing.T) { routesFollowARollout(t, router) })
+	t.Run("ServicesComeAndGoWithoutAReset", func(t *testing.T) { servicesComeAndGoByFRR(t, router, vip) })
+	t.Run("RoutesFollowARollout", func(t *testing.T) { routesFollowARollout(t, router) })
 	t.Run("DrainLosesNothing", func(t *testing.T) { routedDrainLosesNothing(t, router, vip) })
 	t.Run("EndLosesNothing", func(t *testing.T) { routedEndLosesNothing(t, router, vip) })
 }
@@ -196,7 +196,7 @@ func nothingHappensAtRest(t *testing.T, router *frr) {
 
 // Twenty Services come, Nodes are written about two hundred times with nothing
 // new, and the Services go. The router is told of their addresses, of which
-// nothing but their status speaks (B141), and of no others.
+// nothing but their status speaks, and of no others.
 func servicesComeAndGoByFRR(t *testing.T, router *frr, vip netip.Addr) {
 	const services, heartbeats = 20, 200
 	sessions, before := router.waitNeighbours(routed...), reloads(t)

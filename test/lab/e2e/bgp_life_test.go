@@ -83,7 +83,7 @@ func dualStack(t *testing.T) (*corev1.Service, []netip.Addr) {
 }
 
 // A node gets a session with the router by a label, and everything is advertised
-// there; without the label it takes leave; with it everything comes again (B-120).
+// there; without the label it takes leave; with it everything comes again.
 // Both families are told on that one session, and clients reach both.
 func routesFollowALabel(t *testing.T, router *frr, vip netip.Addr) {
 	const node = "n4"

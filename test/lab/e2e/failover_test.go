@@ -153,9 +153,9 @@ func rounded(all []time.Duration) []time.Duration {
 }
 
 // The owner dies by a pulled plug, or everything on it by a kill.
-func TestB063HardFailureOfTheOwner(t *testing.T) {
+func TestHardFailureOfTheOwner(t *testing.T) {
 	atRest(t)
-	_, _, o := serving(t, "b063")
+	_, _, o := serving(t, "hard-failure")
 	t.Cleanup(func() { startMissing(t) })
 	t.Run("Killed", func(t *testing.T) {
 		withoutStandIns(t)
@@ -221,9 +221,9 @@ func TestSIGTERMOfTheOwnerLosesNoRequest(t *testing.T) {
 
 // For a minute there is no API server, in a soak for five, and the owner dies
 // meanwhile. Slow, because that minute is what is promised.
-func TestB070APIServerDownChangesNothing(t *testing.T) {
+func TestAPIServerDownChangesNothing(t *testing.T) {
 	atRest(t)
-	_, _, o := serving(t, "b070")
+	_, _, o := serving(t, "api-down")
 	who := owner(t, o)
 	mark := time.Now()
 	must(t, cluster.StopAPI())
@@ -271,9 +271,9 @@ func TestB070APIServerDownChangesNothing(t *testing.T) {
 
 // A short partition of the announcing node from its peers and the API server,
 // with its link up: on return one node owns, and says so again.
-func TestB065OwnerAnnouncesAgainAfterAPartition(t *testing.T) {
+func TestOwnerAnnouncesAgainAfterAPartition(t *testing.T) {
 	atRest(t)
-	_, a, o := serving(t, "b065")
+	_, a, o := serving(t, "partitioned")
 	who := owner(t, o)
 	must(t, cluster.CutPeers(t.Context(), who))
 	must(t, cluster.CutAPI(t.Context(), who))
@@ -316,7 +316,7 @@ func macOf(host string) string {
 }
 
 // A policy Cluster Service is announced also from nodes without endpoints.
-func TestB068ClusterPolicyNeedsNoEndpointOnTheNode(t *testing.T) {
+func TestClusterPolicyNeedsNoEndpointOnTheNode(t *testing.T) {
 	atRest(t)
 	restrict := document + "advertisements:\n- name: edge\n  nodeSelector: kubernetes.io/hostname=n1\n  layer2: {}\n"
 	t.Cleanup(func() {
@@ -324,8 +324,8 @@ func TestB068ClusterPolicyNeedsNoEndpointOnTheNode(t *testing.T) {
 	})
 	must(t, installed.Configure(bounded(t), restrict))
 	inForce(t, restrict)
-	serve(t, "b068", "web", "n2", "n3")
-	a := address(t, create(t, lab.LoadBalancer("b068", "web", "web")))
+	serve(t, "cluster-policy", "web", "n2", "n3")
+	a := address(t, create(t, lab.LoadBalancer("cluster-policy", "web", "web")))
 	o := watch(t, a)
 	time.Sleep(time.Second)
 	if who := owner(t, o); who != "n1" {
@@ -335,10 +335,10 @@ func TestB068ClusterPolicyNeedsNoEndpointOnTheNode(t *testing.T) {
 }
 
 // Without any configuration a node's own address is never answered for.
-func TestB079NodeAddressIsNeverAnnounced(t *testing.T) {
+func TestNodeAddressIsNeverAnnounced(t *testing.T) {
 	atRest(t)
-	serve(t, "b079", "web")
-	s := create(t, lab.LoadBalancer("b079", "web", "web"))
+	serve(t, "node-address", "web")
+	s := create(t, lab.LoadBalancer("node-address", "web", "web"))
 	address(t, s)
 	victim := cluster.Nodes()[1]
 	o := look(t, victim.IPv4)
@@ -358,9 +358,9 @@ func TestB079NodeAddressIsNeverAnnounced(t *testing.T) {
 }
 
 // Requests are answered as well after minutes as during the first announcements.
-func TestB084RequestsAreAnsweredForEver(t *testing.T) {
+func TestRequestsAreAnsweredForEver(t *testing.T) {
 	atRest(t)
-	_, a, o := serving(t, "b084")
+	_, a, o := serving(t, "repeated")
 	mark := time.Now()
 	until := mark.Add(time.Duration(times(20, 900)) * time.Second)
 	for time.Now().Before(until) {

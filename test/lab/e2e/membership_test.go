@@ -133,9 +133,9 @@ func aloneEach(ctx context.Context) error {
 
 // The gossip key is replaced by editing the Secret: no announcer restarts, none
 // is lost, and no address moves.
-func TestB109KeyIsReplacedWithoutRestart(t *testing.T) {
+func TestKeyIsReplacedWithoutRestart(t *testing.T) {
 	atRest(t)
-	_, _, o := serving(t, "b109")
+	_, _, o := serving(t, "key-rotation")
 	who, mark, logs := owner(t, o), time.Now(), markLogs()
 	secrets := cluster.Client().CoreV1().Secrets(product.Namespace)
 	before, err := secrets.Get(bounded(t), product.Secret, metav1.GetOptions{})

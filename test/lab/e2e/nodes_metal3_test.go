@@ -94,7 +94,7 @@ func frozen(name, annotation string) host {
 // the Nodes, which are tainted, and which are deleted, once that is allowed. The
 // management cluster dies at each stage; Services notice nothing of all that. Slow,
 // because each stage waits for deletions that must not come.
-func TestB155MachinesOfMetal3(t *testing.T) {
+func TestMachinesOfMetal3(t *testing.T) {
 	atRest(t)
 	s, a, o := serving(t, "metal3")
 	restore(t)

@@ -150,7 +150,7 @@ func TestNodeWithoutTheTaintIsBroughtUnderManagement(t *testing.T) {
 
 // A kubelet that gets a second --node-ip later has a Node with both addresses:
 // at the latest five minutes later, and at once when a CCM starts.
-func TestB158SecondStackIsAddedLater(t *testing.T) {
+func TestSecondStackIsAddedLater(t *testing.T) {
 	atRest(t)
 	join(t, "joined", "198.51.100.77")
 	initialized(t, "joined")
@@ -177,7 +177,7 @@ func TestB158SecondStackIsAddedLater(t *testing.T) {
 
 // A cluster that manages itself has the hosts beside the CCM, and needs no
 // kubeconfig.
-func TestB159HostsInTheSameCluster(t *testing.T) {
+func TestHostsInTheSameCluster(t *testing.T) {
 	atRest(t)
 	serveHosts(t, cluster.Kubectl)
 	overlay(t, "metal3")

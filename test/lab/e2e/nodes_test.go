@@ -22,7 +22,7 @@ var machines = document + `nodes:
 
 // A Node that joins is initialized within seconds, and follows the
 // configuration afterwards. test/lab/e2e/nodes has the rest about Nodes.
-func TestB157NodeIsInitialized(t *testing.T) {
+func TestNodeIsInitialized(t *testing.T) {
 	atRest(t)
 	temporarily(t, fmt.Sprintf(machines, "rack1", "one"))
 	began := join(t, "joined", "198.51.100.77", "2001:db8:51::77")

@@ -11,10 +11,10 @@ import (
 
 // Whoever has lost an address without noticing, or loses and gets it again all
 // the time, stops as soon as it sees that.
-func TestB071OldOwnerStops(t *testing.T) {
+func TestOldOwnerStops(t *testing.T) {
 	atRest(t)
-	pods := serve(t, "b071", "web")
-	s := create(t, lab.LoadBalancer("b071", "web", "web"))
+	pods := serve(t, "old-owner", "web")
+	s := create(t, lab.LoadBalancer("old-owner", "web", "web"))
 	a := address(t, s)
 	o := watch(t, a)
 	reachable(t, a)
@@ -45,7 +45,7 @@ func TestB071OldOwnerStops(t *testing.T) {
 		if now := single(t, o, time.Now(), healBound); now != pods[1].Node {
 			eventually(t, "the node with the endpoint to announce", func(context.Context) error {
 				if now := single(t, o, time.Now(), healBound); now != pods[1].Node {
-					endpoints, err := cluster.Kubectl(bounded(t), "-n", "b071", "get", "endpointslices", "-o", "jsonpath={..endpoints}")
+					endpoints, err := cluster.Kubectl(bounded(t), "-n", "old-owner", "get", "endpointslices", "-o", "jsonpath={..endpoints}")
 					must(t, err)
 					return fmt.Errorf("%s announces, and the endpoints are %s", now, endpoints)
 				}

@@ -25,7 +25,7 @@ func TestOwnership(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { startMissing(t) })
 	f := launch(t, "ownership")
-	t.Run("B072Failures", func(t *testing.T) {
+	t.Run("Failures", func(t *testing.T) {
 		withoutStandIns(t)
 		f.testFailures(t, 4, byGossip, f.unmoved)
 	})
@@ -41,7 +41,7 @@ func TestOwnership(t *testing.T) {
 	t.Run("RollingUpdate", f.testRollingUpdate)
 	t.Run("ReleasesSideBySide", f.testReleasesSideBySide)
 	t.Run("Drains", f.testDrains)
-	t.Run("B077TwoLeaveAtOnce", f.testB077TwoLeaveAtOnce)
+	t.Run("TwoLeaveAtOnce", f.testTwoLeaveAtOnce)
 	t.Run("Stalls", f.testStalls)
 	t.Run("Crashes", f.testCrashes)
 	t.Run("StaleNode", f.testStaleNode)
@@ -183,7 +183,7 @@ func (f *fleet) owns(t *testing.T, node string, addresses []netip.Addr) {
 // The label by which the DaemonSet selects its nodes is removed from two of
 // them: their pods are deleted at once. An address may go from the one that
 // hears of it first to the other, and from there to one that stays.
-func (f *fleet) testB077TwoLeaveAtOnce(t *testing.T) {
+func (f *fleet) testTwoLeaveAtOnce(t *testing.T) {
 	withoutStandIns(t)
 	leaving := busiest(f.settled(t, time.Now(), healBound), 2)
 	f.plannedBy(t, 1+len(leaving), leaving[0], func() {

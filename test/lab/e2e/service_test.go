@@ -176,13 +176,13 @@ func nothingIsWrittenAtRest(t *testing.T) {
 
 // A document that refuses: the doubled pool is named, the last good one stays
 // in force, and new Services are still served.
-func TestB002DoubledPoolNameKeepsTheLastGoodDocument(t *testing.T) {
+func TestDoubledPoolNameKeepsTheLastGoodDocument(t *testing.T) {
 	atRest(t)
 	restore := document
 	t.Cleanup(func() { must(t, installed.Configure(context.Background(), restore)) })
 	must(t, installed.Configure(bounded(t), document+"- name: lan\n  addresses: [198.51.100.160-198.51.100.165]\n"))
 	waitEvent(t, product.Namespace, product.ConfigMap, "Warning", "lan", "pools[0]", "pools[2]")
-	s := create(t, lab.LoadBalancer("b002", "new", "web"))
+	s := create(t, lab.LoadBalancer("doubled-pool", "new", "web"))
 	address(t, s)
 	accepted, err := cluster.Client().CoreV1().ConfigMaps(product.Namespace).Get(bounded(t), product.Accepted, metav1.GetOptions{})
 	must(t, err)
@@ -193,7 +193,7 @@ func TestB002DoubledPoolNameKeepsTheLastGoodDocument(t *testing.T) {
 
 // Its addresses are no other test's: one that was just freed is given out last, and
 // then the Services would have others than the first.
-func TestB010PoolGrownAtTheLowEndMovesNobody(t *testing.T) {
+func TestPoolGrownAtTheLowEndMovesNobody(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { must(t, installed.Configure(context.Background(), document)) })
 	withPool := func(addresses string) string {
@@ -201,17 +201,17 @@ func TestB010PoolGrownAtTheLowEndMovesNobody(t *testing.T) {
 	}
 	enforce(t, withPool("[198.51.100.190-198.51.100.197]"))
 	for i := range 5 {
-		s := lab.LoadBalancer("b010", fmt.Sprintf("s%d", i), "web")
+		s := lab.LoadBalancer("grown-pool", fmt.Sprintf("s%d", i), "web")
 		s.Annotations = map[string]string{"ccm-baremetal.io/pool": "narrow"}
 		address(t, create(t, s))
 	}
-	before := held(t, "b010")
+	before := held(t, "grown-pool")
 	mark := time.Now()
 	for _, addresses := range []string{"[198.51.100.187-198.51.100.197]", "[198.51.100.187-198.51.100.195, 198.51.100.197]"} {
 		enforce(t, withPool(addresses))
 	}
 	time.Sleep(3 * time.Second)
-	sameHoldings(t, before, held(t, "b010"))
+	sameHoldings(t, before, held(t, "grown-pool"))
 	if n := serviceWrites(t, mark); n != 0 {
 		t.Errorf("%d writes to Services", n)
 	}
@@ -254,10 +254,10 @@ func goesBy(ctx context.Context, node, want string) error {
 	return nil
 }
 
-func TestB013TwoNamespacesNeverGetTheSameAddress(t *testing.T) {
+func TestTwoNamespacesNeverGetTheSameAddress(t *testing.T) {
 	atRest(t)
 	var creators sync.WaitGroup
-	for _, namespace := range []string{"b013-a", "b013-b"} {
+	for _, namespace := range []string{"tenant-a", "tenant-b"} {
 		creators.Go(func() {
 			for i := range 20 {
 				s, err := cluster.CreateService(t.Context(), lab.LoadBalancer(namespace, fmt.Sprintf("%s-s%d", namespace, i), "web"))
@@ -273,23 +273,23 @@ func TestB013TwoNamespacesNeverGetTheSameAddress(t *testing.T) {
 		})
 	}
 	creators.Wait()
-	all := held(t, "b013-a")
-	for name, a := range held(t, "b013-b") {
+	all := held(t, "tenant-a")
+	for name, a := range held(t, "tenant-b") {
 		all[name] = a
 	}
 	distinct(t, all, 40)
 }
 
-func TestB015AddressesOutsideThePoolsAreNeverGivenNorAnnounced(t *testing.T) {
+func TestAddressesOutsideThePoolsAreNeverGivenNorAnnounced(t *testing.T) {
 	atRest(t)
 	node := cluster.Nodes()[0].IPv4.String()
-	serve(t, "b015", "web")
+	serve(t, "outside-pools", "web")
 	wrong := map[string]string{
 		"outside": "198.51.100.199", "router": "198.51.100.1", "node": node, "zero": "0.0.0.0", "loopback": "127.0.0.1",
 		"multicast": "224.0.0.1", "link-local-v6": "fe80::1", "loopback-v6": "::1",
 	}
 	for name, a := range wrong {
-		s := lab.LoadBalancer("b015", name, "web")
+		s := lab.LoadBalancer("outside-pools", name, "web")
 		s.Annotations = map[string]string{"ccm-baremetal.io/addresses": a}
 		made := create(t, s)
 		eventually(t, "a refusal of "+a, func(context.Context) error {
@@ -304,7 +304,7 @@ func TestB015AddressesOutsideThePoolsAreNeverGivenNorAnnounced(t *testing.T) {
 		})
 	}
 	t.Run("NotEvenFromAStatusWrittenByHand", func(t *testing.T) {
-		byHand := create(t, lab.LoadBalancer("b015", "by-hand", "web"))
+		byHand := create(t, lab.LoadBalancer("outside-pools", "by-hand", "web"))
 		address(t, byHand)
 		theft := netip.MustParseAddr("198.51.100.199")
 		o := look(t, theft)
@@ -316,27 +316,27 @@ func TestB015AddressesOutsideThePoolsAreNeverGivenNorAnnounced(t *testing.T) {
 }
 
 // The CCM is killed again and again with one Service waiting and the pool full.
-func TestB023RestartGivesTheWaitingServiceNobodysAddress(t *testing.T) {
+func TestRestartGivesTheWaitingServiceNobodysAddress(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { must(t, installed.Configure(context.Background(), document)) })
 	enforce(t, document+"- name: two\n  autoAssign: false\n  addresses: [198.51.100.180, 198.51.100.181]\n")
 	pinned := func(name string) *corev1.Service {
-		s := lab.LoadBalancer("b023", name, "web")
+		s := lab.LoadBalancer("restarted", name, "web")
 		s.Annotations = map[string]string{"ccm-baremetal.io/pool": "two"}
 		return s
 	}
 	address(t, create(t, pinned("b")))
 	address(t, create(t, pinned("c")))
 	waitReason(t, create(t, pinned("a")), "PoolExhausted")
-	before := held(t, "b023")
+	before := held(t, "restarted")
 	must(t, installed.CCM(1).Kill())
 	for range times(3, 20) {
 		mark := time.Now()
 		restartCCM(t)
-		probe := create(t, lab.LoadBalancer("b023-probe", "probe", "web"))
+		probe := create(t, lab.LoadBalancer("restarted-probe", "probe", "web"))
 		address(t, probe)
 		remove(t, probe)
-		sameHoldings(t, before, held(t, "b023"))
+		sameHoldings(t, before, held(t, "restarted"))
 		if n := serviceWrites(t, mark); n != 1 {
 			t.Errorf("%d writes to Services, want one: that for the probe", n)
 		}
@@ -353,9 +353,9 @@ func bare(s *corev1.Service) error {
 	return nil
 }
 
-func TestB041TypeChangedAwayAndBack(t *testing.T) {
+func TestTypeChangedAwayAndBack(t *testing.T) {
 	atRest(t)
-	s, a, o := serving(t, "b041")
+	s, a, o := serving(t, "type-change")
 	saysAnnounced(t, s, metav1.ConditionTrue, "Layer2", a.String())
 	patch(t, s, `{"spec":{"type":"ClusterIP"}}`)
 	eventually(t, "status to be empty", func(context.Context) error { return bare(get(t, s)) })
@@ -365,7 +365,7 @@ func TestB041TypeChangedAwayAndBack(t *testing.T) {
 	must(t, bare(get(t, s))) // nobody has written it again
 
 	// The address goes to another Service by name, so that it is taken for sure.
-	other := lab.LoadBalancer("b041", "other", "web")
+	other := lab.LoadBalancer("type-change", "other", "web")
 	other.Annotations = map[string]string{"ccm-baremetal.io/addresses": a.String()}
 	if got := address(t, create(t, other)); got != a {
 		t.Fatalf("the other Service got %s, want %s", got, a)
@@ -377,12 +377,12 @@ func TestB041TypeChangedAwayAndBack(t *testing.T) {
 }
 
 // 200 Services of which each is edited right after it was created.
-func TestB043EditsRightAfterCreationLoseNoAddress(t *testing.T) {
+func TestEditsRightAfterCreationLoseNoAddress(t *testing.T) {
 	atRest(t)
 	const n = 200
 	var all []*corev1.Service
 	for i := range n {
-		s := lab.LoadBalancer("b043", fmt.Sprintf("s%03d", i), "web")
+		s := lab.LoadBalancer("early-edits", fmt.Sprintf("s%03d", i), "web")
 		s.Annotations = map[string]string{"ccm-baremetal.io/pool": "wide"}
 		made := create(t, s)
 		patch(t, made, `{"metadata":{"labels":{"touched":"yes"}}}`)
@@ -391,16 +391,16 @@ func TestB043EditsRightAfterCreationLoseNoAddress(t *testing.T) {
 	for _, s := range all {
 		address(t, s)
 	}
-	distinct(t, held(t, "b043"), n)
+	distinct(t, held(t, "early-edits"), n)
 }
 
-func TestB045NodePortsAreNotNeeded(t *testing.T) {
+func TestNodePortsAreNotNeeded(t *testing.T) {
 	atRest(t)
-	serve(t, "b045", "web")
+	serve(t, "no-node-ports", "web")
 	for _, policy := range []corev1.ServiceExternalTrafficPolicy{"Cluster", "Local"} {
 		t.Run(string(policy), func(t *testing.T) {
 			no := false
-			s := lab.LoadBalancer("b045", "web-"+strings.ToLower(string(policy)), "web")
+			s := lab.LoadBalancer("no-node-ports", "web-"+strings.ToLower(string(policy)), "web")
 			s.Spec.AllocateLoadBalancerNodePorts = &no
 			s.Spec.ExternalTrafficPolicy = policy
 			made := create(t, s)
@@ -418,22 +418,22 @@ func TestB045NodePortsAreNotNeeded(t *testing.T) {
 	}
 }
 
-func TestB050OtherKindsOfServicesAreLeftAlone(t *testing.T) {
+func TestOtherKindsOfServicesAreLeftAlone(t *testing.T) {
 	atRest(t)
-	clusterIP := lab.LoadBalancer("b050", "cluster-ip", "web")
+	clusterIP := lab.LoadBalancer("other-kinds", "cluster-ip", "web")
 	clusterIP.Spec.Type = corev1.ServiceTypeClusterIP
-	headless := lab.LoadBalancer("b050", "headless", "web")
+	headless := lab.LoadBalancer("other-kinds", "headless", "web")
 	headless.Spec.Type, headless.Spec.ClusterIP = corev1.ServiceTypeClusterIP, corev1.ClusterIPNone
 	external := &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "b050", Name: "external"},
+		ObjectMeta: metav1.ObjectMeta{Namespace: "other-kinds", Name: "external"},
 		Spec:       corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "example.org"},
 	}
 	class := "example.org/other"
-	foreign := lab.LoadBalancer("b050", "foreign", "web")
+	foreign := lab.LoadBalancer("other-kinds", "foreign", "web")
 	foreign.Spec.LoadBalancerClass = &class
 	others := []*corev1.Service{create(t, clusterIP), create(t, headless), create(t, external), create(t, foreign)}
 
-	changing := create(t, lab.LoadBalancer("b050", "changing", "web"))
+	changing := create(t, lab.LoadBalancer("other-kinds", "changing", "web"))
 	a := address(t, changing)
 	patch(t, changing, `{"spec":{"type":"ExternalName","externalName":"example.org","clusterIP":null,"clusterIPs":null}}`)
 	eventually(t, "the address to be free", func(context.Context) error {
@@ -442,7 +442,7 @@ func TestB050OtherKindsOfServicesAreLeftAlone(t *testing.T) {
 		}
 		return nil
 	})
-	taker := lab.LoadBalancer("b050", "taker", "web")
+	taker := lab.LoadBalancer("other-kinds", "taker", "web")
 	taker.Annotations = map[string]string{"ccm-baremetal.io/addresses": a.String()}
 	if got := address(t, create(t, taker)); got != a {
 		t.Errorf("got %s, want the freed %s", got, a)

@@ -23,7 +23,7 @@ import (
 // Both programs start without any right of their manifests, and are given each as
 // soon as their log names it: so none is missed silently, none takes a restart, and
 // none is named that is not missing.
-func TestB168RightsThatAreMissingAtTheStartAreNamedAndUsedOnceTheyAreGiven(t *testing.T) {
+func TestRightsThatAreMissingAtTheStartAreNamedAndUsedOnceTheyAreGiven(t *testing.T) {
 	s := newStage(t)
 	s.ccm.take(t, all)
 	s.announcer.take(t, all)
@@ -35,10 +35,10 @@ func TestB168RightsThatAreMissingAtTheStartAreNamedAndUsedOnceTheyAreGiven(t *te
 // announced stays announced; each right is named, and used once it is back. The one
 // that the controller cannot be without is that to renew its Lease: it ends, as with
 // every lost leadership, and says why.
-func TestB168RightsThatAreTakenAwayAreNamedAndUsedOnceTheyAreBack(t *testing.T) {
+func TestRightsThatAreTakenAwayAreNamedAndUsedOnceTheyAreBack(t *testing.T) {
 	s := newStage(t)
 	s.start(t)
-	url := served(t, newWorkload(t, "b168-served").service)
+	url := served(t, newWorkload(t, "rights-served").service)
 	attempts := cluster.Connects(lab.Client, url, 200*time.Millisecond, 10*time.Second)
 	s.ccm.take(t, whileRunning)
 	s.announcer.take(t, whileRunning)
@@ -113,7 +113,7 @@ func (s *stage) start(t *testing.T) {
 			return s.installed.StartAnnouncerBy(s.announcer.kubeconfig, n.Name)
 		})
 	}
-	s.swings = newWorkload(t, "b168-swings")
+	s.swings = newWorkload(t, "rights-swings")
 }
 
 // recovers has both programs do all that they have rights for until each right that
@@ -165,7 +165,7 @@ func (s *stage) stir(t *testing.T) {
 		faults = append(faults, apiproxy.Refuse(apiproxy.Match{Verb: "patch", Resource: "services/status"}, http.StatusConflict))
 	}
 	s.ccm.proxy.Set(faults...)
-	newService(t, "b168-passing", fmt.Sprint("web-", n))
+	newService(t, "rights-passing", fmt.Sprint("web-", n))
 	s.swing(t)
 }
 

@@ -83,7 +83,7 @@ func TestAnnouncerOfABigCluster(t *testing.T) {
 	a := start(t, namespace, api, 0)
 	t.Run("IsSmall", func(t *testing.T) { a.fits(t, share, memoryBound) })
 	t.Run("IsIdle", func(t *testing.T) { a.idles(t, api) })
-	t.Run("B164AnnouncesAllSoonButPaced", func(t *testing.T) {
+	t.Run("AnnouncesAllSoonButPaced", func(t *testing.T) {
 		began := time.Now()
 		api.Change("configmaps", 0, func(o apistub.Object) { o.(*corev1.ConfigMap).Data[product.ConfigKey] = allHere })
 		a.fits(t, services, allBound)

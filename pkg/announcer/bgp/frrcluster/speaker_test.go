@@ -255,7 +255,7 @@ func TestEndOfAnAnnouncer(t *testing.T) {
 	}{
 		"asks and withdraws":                       {func(*plan.Peering) {}, false, 13 * time.Second},
 		"is in time with the longest pause":        {func(p *plan.Peering) { p.Pause = 15 * time.Second }, false, 14 * time.Second},
-		"leaves what FRR can keep (B128)":          {func(p *plan.Peering) { p.Peer.GracefulRestart = 120 * time.Second }, true, 0},
+		"leaves what FRR can keep":                 {func(p *plan.Peering) { p.Peer.GracefulRestart = 120 * time.Second }, true, 0},
 		"of a drained node withdraws all the same": {func(p *plan.Peering) { p.Peer.GracefulRestart, p.Leaving = 120*time.Second, plan.Draining }, false, 13 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 // leftovers, and then has exactly that: asking for the difference finds none.
 // Some are given twice, and the second time change nothing, and some to an FRR
 // that has nothing.
-func TestB146FRRHasWhatEveryGoldenFileSays(t *testing.T) { withEachFRR(t, hasEveryGoldenFile) }
+func TestFRRHasWhatEveryGoldenFileSays(t *testing.T) { withEachFRR(t, hasEveryGoldenFile) }
 
 func hasEveryGoldenFile(t *testing.T, library string) {
 	h := newHost(t, "g")

@@ -188,7 +188,7 @@ func TestRoutersOfARealFRR(t *testing.T) {
 		return nil
 	})
 
-	t.Run("B142B146ServicesComeAndGoWithoutAReset", func(t *testing.T) {
+	t.Run("ServicesComeAndGoWithoutAReset", func(t *testing.T) {
 		writes, times, downs := s.Writes(), session(s, "tor").Times, tor.bfdDowns()
 		reloads := func(what string, least, most uint64) {
 			t.Helper()
@@ -244,7 +244,7 @@ func TestRoutersOfARealFRR(t *testing.T) {
 		}
 	})
 
-	t.Run("B135ZeroEndpointsWithdraw", func(t *testing.T) {
+	t.Run("ZeroEndpointsWithdraw", func(t *testing.T) {
 		s.Set(peerings(nil))
 		tor.waitTable(nil)
 		s.Set(peerings(some))

@@ -64,7 +64,7 @@ func (h *host) volumes(names ...string) (out []string) {
 // With the rights of the overlay FRR has a session with a password and BFD.
 // When the pod is replaced, a router that has agreed to graceful restart keeps
 // the routes throughout.
-func TestB128TheSidecarOfTheOverlayIsReplacedWithoutALostRoute(t *testing.T) {
+func TestTheSidecarOfTheOverlayIsReplacedWithoutALostRoute(t *testing.T) {
 	withEachFRR(t, replaceSidecar)
 }
 

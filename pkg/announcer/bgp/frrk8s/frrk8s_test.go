@@ -51,7 +51,7 @@ func TestWhoLeavesGivesWay(t *testing.T) {
 	}
 }
 
-func TestB132LocalPreferenceIsForInternalPeersOnly(t *testing.T) {
+func TestLocalPreferenceIsForInternalPeersOnly(t *testing.T) {
 	for asn, want := range map[uint32]int{64500: 3, 64501: 0} {
 		p := peering("four", both, "rich")
 		p.Peer.ASN = asn

@@ -26,7 +26,7 @@ func addrs(texts ...string) []netip.Addr {
 // Whatever is known, the addresses that the kubelet was given come first and
 // in their order, each address comes once, and no address of a pool comes that
 // the kubelet was not given, unless the Node has it and no Service does.
-func TestB158AddressesKeepWhatTheKubeletWasGiven(t *testing.T) {
+func TestAddressesKeepWhatTheKubeletWasGiven(t *testing.T) {
 	c, err := config.Load([]byte(config.Smallest + "nodes: {excludeAddresses: [198.51.100.5], internalCIDRs: [198.51.100.0/24], externalCIDRs: [203.0.113.0/24]}\n"))
 	if err != nil {
 		t.Fatal(err)

@@ -40,7 +40,7 @@ func TestParseProviderID(t *testing.T) {
 	}
 }
 
-func TestB159WrittenProviderIDIsExactlyThatOfCAPM3(t *testing.T) {
+func TestWrittenProviderIDIsExactlyThatOfCAPM3(t *testing.T) {
 	h := Host{Namespace: "hosts", Name: "host-1", Consumer: Consumer{Kind: KindMachine, Namespace: "prod", Name: "m-1"}}
 	if id, ok := MachineProviderID(h); !ok || id != "metal3://prod/host-1/m-1" {
 		t.Errorf("got %q, %v", id, ok)
