@@ -48,7 +48,7 @@ func (w *watcher) keepLifelines(ctx context.Context, watched []machine) {
 		w.lifelines[m.life] = l
 		w.tasks.run(func() {
 			defer l.cut()
-			if awaitExit(l.ctx, m.node.Address()) {
+			if w.transport.awaitExit(l.ctx, m.node.Address()) {
 				w.spread(m.message(kindExited))
 			}
 		})
@@ -57,8 +57,8 @@ func (w *watcher) keepLifelines(ctx context.Context, watched []machine) {
 
 // awaitExit holds a lifeline until it ends. It reports whether the other side
 // confirmed it and closed it later.
-func awaitExit(ctx context.Context, address string) bool {
-	conn, err := (&net.Dialer{Timeout: openWithin}).DialContext(ctx, "tcp", address)
+func (p gossipPort) awaitExit(ctx context.Context, address string) bool {
+	conn, err := p.dial(ctx, address, openWithin)
 	if err != nil {
 		return false
 	}

@@ -10,6 +10,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,7 @@ const (
 	gatherFor = 2 * time.Second
 )
 
-// Options is what a membership needs. All fields but Keys, Machines, Died, Kick and Log are required.
+// Options is what a membership needs. Name, Address, Port, Label, Detection and Peers are required.
 type Options struct {
 	Name      string     // the Node's name
 	Address   netip.Addr // the Node's gossip address, bound and advertised
@@ -57,6 +58,12 @@ type Options struct {
 
 	// Machines has machines watched too. Nil: gossip alone decides.
 	Machines *Machines
+
+	// Network carries the gossip. Nil: the host's.
+	Network Network
+
+	// Rules is the newest election rules that this member offers. Zero: election.Rules.
+	Rules int
 
 	// Died is called when others turn out to have taken this announcer for dead.
 	// It must not block.
@@ -158,6 +165,9 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	if o.Died == nil {
 		o.Died = func() {}
 	}
+	if o.Network == nil {
+		o.Network = &hostNetwork{}
+	}
 	keys, err := newKeys(o.Keys)
 	if err != nil {
 		return nil, fmt.Errorf("membership options: %w", err)
@@ -168,6 +178,7 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 		changed: make(chan struct{}, 1), outboxReady: make(chan struct{}, 1), alerted: make(chan struct{}, 1),
 		published: make(chan struct{}), departing: make(chan struct{}, 1), started: time.Now(),
 	}
+	m.view.self.rules = cmp.Or(o.Rules, m.view.self.rules)
 	m.view.self.watches = o.Machines != nil
 	if err := m.open(c); err != nil {
 		stop()
@@ -190,7 +201,7 @@ func (m *Members) open(c *memberlist.Config) error {
 	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
 	m.view.fresh = freshness(c)
 	c.Logger = m.log.logger()
-	port, err := listen(netip.AddrPortFrom(m.o.Address.Unmap(), uint16(m.o.Port)))
+	port, err := listen(m.o.Network, netip.AddrPortFrom(m.o.Address.Unmap(), uint16(m.o.Port)))
 	if err != nil {
 		return err
 	}

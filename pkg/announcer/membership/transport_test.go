@@ -20,7 +20,7 @@ func loopbackPort(t *testing.T) netip.AddrPort {
 // roundTripper returns a function that sends a packet to a transport, and returns
 // what that hands to memberlist.
 func roundTripper(t *testing.T) func([]byte) []byte {
-	port, err := listen(loopbackPort(t))
+	port, err := listen(&hostNetwork{}, loopbackPort(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,11 +69,11 @@ func TestPortCanBeBoundOnceItsUDPSideIsFree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := listen(address); !errors.Is(err, syscall.EADDRINUSE) {
+	if _, err := listen(&hostNetwork{}, address); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("got %v, want that the address is in use", err)
 	}
 	other.Close()
-	port, err := listen(address)
+	port, err := listen(&hostNetwork{}, address)
 	if err != nil {
 		t.Fatal(err)
 	}
