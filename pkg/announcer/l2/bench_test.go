@@ -31,8 +31,8 @@ func TestReplyAllocatesNothing(t *testing.T) {
 			node, client := newHost(t, "node"), newHost(t, "client")
 			cable(node, "eth0", client, "eth0")
 			ours, theirs := openFor(t, node, c.protocol, c.address), openFor(t, client, c.protocol, c.address)
-			read, send := ours.reader(), ours.sender()
-			hear, ask := theirs.reader(), theirs.sender()
+			read, send := ours.Reader(), ours.Sender()
+			hear, ask := theirs.Reader(), theirs.Sender()
 
 			r := &reader{protocol: c.protocol, stats: &familyStats{}, passed: &atomic.Uint64{}, table: &atomic.Pointer[table]{}}
 			claimed := &claim{address: c.address}
@@ -61,15 +61,15 @@ func TestReplyAllocatesNothing(t *testing.T) {
 }
 
 // openFor opens a socket that hears of one address.
-func openFor(t testing.TB, h *host, p protocol, a netip.Addr) conn {
+func openFor(t testing.TB, h *host, p protocol, a netip.Addr) Conn {
 	t.Helper()
 	f, err := program(p, h.mac("eth0"), []netip.Prefix{netip.PrefixFrom(a, a.BitLen())})
 	must(t, err)
-	c, err := h.packet(h.link("eth0"), p.etherType(), f)
+	c, err := h.Packet(h.link("eth0"), p.etherType(), f)
 	must(t, err)
-	t.Cleanup(func() { c.close() })
+	t.Cleanup(func() { c.Close() })
 	if group, ok := p.group(a); ok {
-		must(t, c.join(groupMAC(group)))
+		must(t, c.Join(groupMAC(group)))
 	}
 	return c
 }
@@ -130,7 +130,7 @@ func BenchmarkUnrelatedOnTheWire(b *testing.B) {
 			tab := tableOf(addressesFrom(addr("198.18.0.0"), n))
 			f, err := program(arpProtocol{}, node.mac("eth0"), cover(slices.Collect(maps.Keys(tab.claims)), maxPrefixes))
 			must(b, err)
-			c, err := node.packet(node.link("eth0"), etherTypeARP, f)
+			c, err := node.Packet(node.link("eth0"), etherTypeARP, f)
 			must(b, err)
 			var stats familyStats
 			r := &reader{
@@ -158,7 +158,7 @@ func BenchmarkSet(b *testing.B) {
 	for _, a := range addressesFrom(addr("198.18.0.0"), 10000) {
 		want = append(want, own(a, eth(1)))
 	}
-	s := New(Options{sockets: n})
+	s := New(Options{Sockets: n})
 	defer s.Close()
 	b.Run("all new", func(b *testing.B) {
 		for b.Loop() {

@@ -21,7 +21,7 @@ const (
 // hypervisor that filters, or a Wi-Fi that answers in the name of its stations
 // may keep requests from a node that does everything right. The loop owns it.
 type broadcastCheck struct {
-	counter counter       // nil: it is closed
+	counter Counter       // nil: it is closed
 	heard   uint64        // broadcasts since the link is used
 	passed  atomic.Uint64 // those of them that a reader has seen
 	last    time.Time
@@ -62,7 +62,7 @@ func (s *Speaker) checkBroadcasts(now time.Time, l *link) time.Time {
 func (s *Speaker) openBroadcastCheck(now time.Time, l *link) {
 	f, err := bpf.Assemble(broadcastFilter(l.mac))
 	if err == nil {
-		l.broadcastCheck.counter, err = s.sockets.counter(l.Link, etherTypeARP, f)
+		l.broadcastCheck.counter, err = s.sockets.Counter(l.Link, etherTypeARP, f)
 	}
 	if err != nil {
 		l.errors++
@@ -77,7 +77,7 @@ func (e *broadcastCheck) count(now time.Time) {
 		e.last = now // it is not known that there was nothing
 		return
 	}
-	if n := e.counter.count(); n > 0 {
+	if n := e.counter.Count(); n > 0 {
 		e.heard += n
 		e.last = now
 	}
@@ -92,7 +92,7 @@ func (e *broadcastCheck) filtered() uint64 {
 // close ends listening. What a link hears later says nothing about before.
 func (e *broadcastCheck) close() {
 	if e.counter != nil {
-		e.counter.close()
+		e.counter.Close()
 		e.counter = nil
 	}
 	e.checkAt, e.deaf = time.Time{}, false

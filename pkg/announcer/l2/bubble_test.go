@@ -36,7 +36,7 @@ func inBubble(t *testing.T, f func(b *bench)) {
 			Log:     slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 			Kick:    func() { b.kicks <- struct{}{} },
 			NodeOf:  func(mac string) string { return b.nodes[mac] },
-			sockets: b.net,
+			Sockets: b.net,
 		})
 		defer b.s.Close()
 		f(b)

@@ -14,60 +14,60 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// conn is a packet socket on one link. Its methods may be called at the same time.
-type conn interface {
-	// reader returns a function that waits for a frame and reads it into b.
-	// It is for one goroutine, allocates nothing, and fails after close.
-	reader() func(b []byte) (int, error)
+// Conn is a packet socket on one link. Its methods may be called at the same time.
+type Conn interface {
+	// Reader returns a function that waits for a frame and reads it into b.
+	// It is for one goroutine, allocates nothing, and fails after Close.
+	Reader() func(b []byte) (int, error)
 
-	// sender returns a function that sends a frame or fails; it never waits.
+	// Sender returns a function that sends a frame or fails; it never waits.
 	// It is for one goroutine and allocates nothing.
-	sender() func(frame []byte) error
+	Sender() func(frame []byte) error
 
-	// setFilter replaces the filter. No frame is lost that both let through.
-	setFilter(f []bpf.RawInstruction) error
+	// SetFilter replaces the filter. No frame is lost that both let through.
+	SetFilter(f []bpf.RawInstruction) error
 
-	// join makes the link receive what is sent to an Ethernet group, leave
-	// ends that. Memberships end with the conn.
-	join(group mac) error
-	leave(group mac) error
+	// Join makes the link receive what is sent to an Ethernet group, Leave
+	// ends that. Memberships end with the Conn.
+	Join(group [6]byte) error
+	Leave(group [6]byte) error
 
-	// overflow returns how many frames the kernel threw away since the last
+	// Overflow returns how many frames the kernel threw away since the last
 	// call because nobody read them in time.
-	overflow() uint64
+	Overflow() uint64
 
-	close() error
+	Close() error
 }
 
-// sockets opens what a link needs.
-type sockets interface {
-	// packet opens a conn that reads the frames of etherType that f lets
+// Sockets opens what a link needs.
+type Sockets interface {
+	// Packet opens a Conn that reads the frames of etherType that f lets
 	// through. It fails with ENETDOWN on a link that is not up.
-	packet(l plan.Link, etherType int, f []bpf.RawInstruction) (conn, error)
+	Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (Conn, error)
 
-	// counter opens a counter of frames of etherType that f lets through.
-	counter(l plan.Link, etherType int, f []bpf.RawInstruction) (counter, error)
+	// Counter opens a Counter of frames of etherType that f lets through.
+	Counter(l plan.Link, etherType int, f []bpf.RawInstruction) (Counter, error)
 
-	// reporter opens a reporter.
-	reporter(l plan.Link) (reporter, error)
+	// Reporter opens a Reporter.
+	Reporter(l plan.Link) (Reporter, error)
 }
 
-// counter counts frames that nobody reads.
-type counter interface {
-	// count returns how many came since the last call.
-	count() uint64
+// Counter counts frames that nobody reads.
+type Counter interface {
+	// Count returns how many came since the last call.
+	Count() uint64
 
-	close()
+	Close()
 }
 
-// reporter has the kernel report group memberships to the routers and switches
+// Reporter has the kernel report group memberships to the routers and switches
 // of a link (MLD, RFC 3810). They end with it.
-type reporter interface {
-	// join fails with ENOBUFS or ENOMEM when the reporter has as many groups
+type Reporter interface {
+	// Join fails with ENOBUFS or ENOMEM when the reporter has as many groups
 	// as the kernel allows.
-	join(group netip.Addr) error
-	leave(group netip.Addr) error
-	close() error
+	Join(group netip.Addr) error
+	Leave(group netip.Addr) error
+	Close() error
 }
 
 // systemSockets are real.
@@ -77,8 +77,8 @@ type systemSockets struct{}
 // forgets no request. The kernel grants as much of it as net.core.rmem_max says.
 const receiveBuffer = 1 << 20
 
-// packet implements sockets.
-func (systemSockets) packet(l plan.Link, etherType int, f []bpf.RawInstruction) (conn, error) {
+// Packet implements Sockets.
+func (systemSockets) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (Conn, error) {
 	c, err := packet.Listen(&net.Interface{Index: l.Index}, packet.Raw, etherType, &packet.Config{Filter: f})
 	if err != nil {
 		return nil, err
@@ -120,8 +120,8 @@ type packetConn struct {
 	raw syscall.RawConn
 }
 
-// reader implements conn. The closure is made once, so that a read makes none.
-func (c *packetConn) reader() func([]byte) (int, error) {
+// Reader implements Conn. The closure is made once, so that a read makes none.
+func (c *packetConn) Reader() func([]byte) (int, error) {
 	var (
 		buf []byte
 		n   int
@@ -143,8 +143,8 @@ func (c *packetConn) reader() func([]byte) (int, error) {
 	}
 }
 
-// sender implements conn. A socket whose send buffer is full fails with EAGAIN.
-func (c *packetConn) sender() func([]byte) error {
+// Sender implements Conn. A socket whose send buffer is full fails with EAGAIN.
+func (c *packetConn) Sender() func([]byte) error {
 	var (
 		frame []byte
 		err   error
@@ -165,13 +165,13 @@ func (c *packetConn) sender() func([]byte) error {
 	}
 }
 
-func (c *packetConn) setFilter(f []bpf.RawInstruction) error { return c.SetBPF(f) }
+func (c *packetConn) SetFilter(f []bpf.RawInstruction) error { return c.SetBPF(f) }
 
-func (c *packetConn) join(group mac) error { return c.JoinGroup(group[:]) }
+func (c *packetConn) Join(group [6]byte) error { return c.JoinGroup(group[:]) }
 
-func (c *packetConn) leave(group mac) error { return c.LeaveGroup(group[:]) }
+func (c *packetConn) Leave(group [6]byte) error { return c.LeaveGroup(group[:]) }
 
-func (c *packetConn) overflow() uint64 {
+func (c *packetConn) Overflow() uint64 {
 	stats, err := c.Stats()
 	if err != nil {
 		return 0
@@ -179,11 +179,9 @@ func (c *packetConn) overflow() uint64 {
 	return uint64(stats.Drops)
 }
 
-func (c *packetConn) close() error { return c.Close() }
-
-// reporter implements sockets. The socket is there for its memberships only and
+// Reporter implements Sockets. The socket is there for its memberships only and
 // receives nothing.
-func (systemSockets) reporter(l plan.Link) (reporter, error) {
+func (systemSockets) Reporter(l plan.Link) (Reporter, error) {
 	c, err := net.ListenPacket("ip6:ipv6-icmp", "::")
 	if err != nil {
 		return nil, err
@@ -203,12 +201,12 @@ type icmpReporter struct {
 	link *net.Interface
 }
 
-func (r *icmpReporter) join(group netip.Addr) error {
+func (r *icmpReporter) Join(group netip.Addr) error {
 	return r.conn.JoinGroup(r.link, &net.IPAddr{IP: group.AsSlice()})
 }
 
-func (r *icmpReporter) leave(group netip.Addr) error {
+func (r *icmpReporter) Leave(group netip.Addr) error {
 	return r.conn.LeaveGroup(r.link, &net.IPAddr{IP: group.AsSlice()})
 }
 
-func (r *icmpReporter) close() error { return r.conn.Close() }
+func (r *icmpReporter) Close() error { return r.conn.Close() }

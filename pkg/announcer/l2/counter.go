@@ -16,8 +16,8 @@ import (
 // what a filter drops. IPv6 has no counter: it would tax every data packet.
 type packetCounter struct{ fd int }
 
-// counter implements sockets.
-func (systemSockets) counter(l plan.Link, etherType int, f []bpf.RawInstruction) (counter, error) {
+// Counter implements Sockets.
+func (systemSockets) Counter(l plan.Link, etherType int, f []bpf.RawInstruction) (Counter, error) {
 	// Not of the protocol until it is bound, so that it counts nothing before
 	// it has its filter.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
@@ -26,7 +26,7 @@ func (systemSockets) counter(l plan.Link, etherType int, f []bpf.RawInstruction)
 	}
 	c := packetCounter{fd}
 	if err := c.prepare(l.Index, etherType, f); err != nil {
-		c.close()
+		c.Close()
 		return nil, fmt.Errorf("open counter on %s: %w", l.Name, err)
 	}
 	return c, nil
@@ -48,8 +48,8 @@ func (c packetCounter) prepare(index, etherType int, f []bpf.RawInstruction) err
 	return os.NewSyscallError("bind", unix.Bind(c.fd, &to))
 }
 
-// count implements counter.
-func (c packetCounter) count() uint64 {
+// Count implements Counter.
+func (c packetCounter) Count() uint64 {
 	stats, err := unix.GetsockoptTpacketStats(c.fd, unix.SOL_PACKET, unix.PACKET_STATISTICS)
 	if err != nil {
 		return 0
@@ -57,5 +57,5 @@ func (c packetCounter) count() uint64 {
 	return uint64(stats.Packets) // those thrown away included
 }
 
-// close implements counter.
-func (c packetCounter) close() { _ = unix.Close(c.fd) } // nothing is lost with it
+// Close implements Counter.
+func (c packetCounter) Close() { _ = unix.Close(c.fd) } // nothing is lost with it

@@ -29,7 +29,7 @@ func newDispute(n int) dispute {
 	for i := range d {
 		x := &disputant{name: fmt.Sprint("n", i+1), net: newNetwork(), link: eth(i + 1)}
 		peers[x.link.MAC] = x.name
-		x.s = New(Options{Node: x.name, sockets: x.net})
+		x.s = New(Options{Node: x.name, Sockets: x.net})
 		x.want = own(vip, x.link)
 		x.want.Peers = peers
 		d[i] = x

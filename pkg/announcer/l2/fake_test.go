@@ -103,7 +103,7 @@ func (n *network) change(index int, f func(*fakeLink)) {
 	f(n.link(index))
 }
 
-func (n *network) packet(l plan.Link, etherType int, f []bpf.RawInstruction) (conn, error) {
+func (n *network) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.opens++
@@ -141,13 +141,13 @@ type fakeCounter struct {
 	had  uint64
 }
 
-func (n *network) counter(l plan.Link, _ int, _ []bpf.RawInstruction) (counter, error) {
+func (n *network) Counter(l plan.Link, _ int, _ []bpf.RawInstruction) (Counter, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return &fakeCounter{n, n.link(l.Index), n.link(l.Index).broadcasts}, nil
 }
 
-func (c *fakeCounter) count() uint64 {
+func (c *fakeCounter) Count() uint64 {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	n := c.link.broadcasts - c.had
@@ -155,7 +155,7 @@ func (c *fakeCounter) count() uint64 {
 	return n
 }
 
-func (c *fakeCounter) close() {}
+func (c *fakeCounter) Close() {}
 
 // take returns what was sent on a link since the last call.
 func (n *network) take(index int) []sentFrame {
@@ -213,7 +213,7 @@ type fakeReporter struct {
 	groups map[string]int
 }
 
-func (n *network) reporter(l plan.Link) (reporter, error) {
+func (n *network) Reporter(l plan.Link) (Reporter, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := &fakeReporter{net: n, link: n.link(l.Index), groups: map[string]int{}}
@@ -221,7 +221,7 @@ func (n *network) reporter(l plan.Link) (reporter, error) {
 	return r, nil
 }
 
-func (r *fakeReporter) join(group netip.Addr) error {
+func (r *fakeReporter) Join(group netip.Addr) error {
 	r.net.mu.Lock()
 	defer r.net.mu.Unlock()
 	if len(r.groups) == reporterRoom {
@@ -230,13 +230,13 @@ func (r *fakeReporter) join(group netip.Addr) error {
 	return r.link.member(r.groups, group.String(), 1)
 }
 
-func (r *fakeReporter) leave(group netip.Addr) error {
+func (r *fakeReporter) Leave(group netip.Addr) error {
 	r.net.mu.Lock()
 	defer r.net.mu.Unlock()
 	return r.link.member(r.groups, group.String(), -1)
 }
 
-func (r *fakeReporter) close() error {
+func (r *fakeReporter) Close() error {
 	r.net.mu.Lock()
 	defer r.net.mu.Unlock()
 	r.link.reporters = slices.DeleteFunc(r.link.reporters, func(x *fakeReporter) bool { return x == r })
@@ -268,7 +268,7 @@ type fakeConn struct {
 	closed    chan struct{}
 }
 
-func (c *fakeConn) reader() func([]byte) (int, error) {
+func (c *fakeConn) Reader() func([]byte) (int, error) {
 	return func(b []byte) (int, error) {
 		select {
 		case <-c.closed:
@@ -281,7 +281,7 @@ func (c *fakeConn) reader() func([]byte) (int, error) {
 	}
 }
 
-func (c *fakeConn) sender() func([]byte) error {
+func (c *fakeConn) Sender() func([]byte) error {
 	return func(frame []byte) error {
 		c.net.mu.Lock()
 		defer c.net.mu.Unlock()
@@ -293,28 +293,28 @@ func (c *fakeConn) sender() func([]byte) error {
 	}
 }
 
-func (c *fakeConn) setFilter(f []bpf.RawInstruction) error {
+func (c *fakeConn) SetFilter(f []bpf.RawInstruction) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	c.vm = machine(f)
 	return nil
 }
 
-func (c *fakeConn) join(group mac) error {
+func (c *fakeConn) Join(group [6]byte) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	return c.link.member(c.received, group.String(), 1)
+	return c.link.member(c.received, mac(group).String(), 1)
 }
 
-func (c *fakeConn) leave(group mac) error {
+func (c *fakeConn) Leave(group [6]byte) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	return c.link.member(c.received, group.String(), -1)
+	return c.link.member(c.received, mac(group).String(), -1)
 }
 
-func (c *fakeConn) overflow() uint64 { return 0 }
+func (c *fakeConn) Overflow() uint64 { return 0 }
 
-func (c *fakeConn) close() error {
+func (c *fakeConn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	close(c.closed)

@@ -17,20 +17,20 @@ type groups struct {
 	received membership
 	reported membership
 
-	open      func() (reporter, error)
-	reporters []reporter
-	home      map[netip.Addr]reporter // who reports a group
+	open      func() (Reporter, error)
+	reporters []Reporter
+	home      map[netip.Addr]Reporter // who reports a group
 }
 
-func newGroups(s sockets, l plan.Link, c conn) *groups {
+func newGroups(s Sockets, l plan.Link, c Conn) *groups {
 	g := &groups{
-		open: func() (reporter, error) { return s.reporter(l) },
-		home: map[netip.Addr]reporter{},
+		open: func() (Reporter, error) { return s.Reporter(l) },
+		home: map[netip.Addr]Reporter{},
 	}
 	g.received = membership{
 		joined: map[netip.Addr]bool{},
-		join:   func(group netip.Addr) error { return c.join(groupMAC(group)) },
-		leave:  func(group netip.Addr) error { return c.leave(groupMAC(group)) },
+		join:   func(group netip.Addr) error { return c.Join(groupMAC(group)) },
+		leave:  func(group netip.Addr) error { return c.Leave(groupMAC(group)) },
 	}
 	g.reported = membership{joined: map[netip.Addr]bool{}, join: g.report, leave: g.unreport}
 	return g
@@ -49,7 +49,7 @@ func (g *groups) set(want []netip.Addr) error {
 func (g *groups) report(group netip.Addr) error {
 	if n := len(g.reporters); n > 0 {
 		r := g.reporters[n-1]
-		err := r.join(group)
+		err := r.Join(group)
 		if err == nil {
 			g.home[group] = r
 		}
@@ -61,8 +61,8 @@ func (g *groups) report(group netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	if err := r.join(group); err != nil {
-		r.close()
+	if err := r.Join(group); err != nil {
+		r.Close()
 		return err
 	}
 	g.reporters = append(g.reporters, r)
@@ -71,7 +71,7 @@ func (g *groups) report(group netip.Addr) error {
 }
 
 func (g *groups) unreport(group netip.Addr) error {
-	if err := g.home[group].leave(group); err != nil {
+	if err := g.home[group].Leave(group); err != nil {
 		return err
 	}
 	delete(g.home, group)
@@ -81,7 +81,7 @@ func (g *groups) unreport(group netip.Addr) error {
 // close ends the memberships that do not end with the packet socket.
 func (g *groups) close() {
 	for _, r := range g.reporters {
-		r.close()
+		r.Close()
 	}
 }
 

@@ -214,7 +214,7 @@ func TestNoRequestIsLostWhenAnAddressMoves(t *testing.T) {
 	const addresses = 200
 	inBubble(t, func(loser *bench) {
 		winner := &bench{t: t, net: newNetwork()}
-		winner.s = New(Options{sockets: winner.net})
+		winner.s = New(Options{Sockets: winner.net})
 		defer winner.s.Close()
 
 		// The loser is on eth1, the winner on eth2, of networks joined here.

@@ -28,9 +28,9 @@ func newPinger(p pair, f family) *pinger {
 	}
 	filter, err := program(f.protocol, p.client.mac("eth0"), prefixes)
 	must(t, err)
-	c, err := p.client.packet(p.client.link("eth0"), f.protocol.etherType(), filter)
+	c, err := p.client.Packet(p.client.link("eth0"), f.protocol.etherType(), filter)
 	must(t, err)
-	t.Cleanup(func() { c.close() })
+	t.Cleanup(func() { c.Close() })
 	return &pinger{station: p.station, conn: c.(*packetConn), frame: make([]byte, frameRoom)}
 }
 
@@ -104,7 +104,7 @@ func answerBarely(p pair, f family) {
 	claimed := &claim{address: f.vip2}
 	claimed.state.Store(answering)
 	v := f.protocol.judge(&table{mac: own, claims: map[netip.Addr]*claim{f.vip2: claimed}}, p.station.question(f.vip2), nil)
-	read, send := c.reader(), c.sender()
+	read, send := c.Reader(), c.Sender()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -115,7 +115,7 @@ func answerBarely(p pair, f family) {
 			_ = send(v.reply)
 		}
 	}()
-	t.Cleanup(func() { c.close(); <-done })
+	t.Cleanup(func() { c.Close(); <-done })
 }
 
 // The kernel answers from within the sender's own system call; we have to be

@@ -104,27 +104,27 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// packet opens a real socket in the namespace.
-func (h *host) packet(l plan.Link, etherType int, f []bpf.RawInstruction) (c conn, err error) {
-	h.Do(func() { c, err = systemSockets{}.packet(l, etherType, f) })
+// Packet opens a real socket in the namespace.
+func (h *host) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (c Conn, err error) {
+	h.Do(func() { c, err = systemSockets{}.Packet(l, etherType, f) })
 	return c, err
 }
 
-// counter opens a real one in the namespace.
-func (h *host) counter(l plan.Link, etherType int, f []bpf.RawInstruction) (c counter, err error) {
-	h.Do(func() { c, err = systemSockets{}.counter(l, etherType, f) })
+// Counter opens a real one in the namespace.
+func (h *host) Counter(l plan.Link, etherType int, f []bpf.RawInstruction) (c Counter, err error) {
+	h.Do(func() { c, err = systemSockets{}.Counter(l, etherType, f) })
 	return c, err
 }
 
-// reporter opens a real one in the namespace.
-func (h *host) reporter(l plan.Link) (r reporter, err error) {
-	h.Do(func() { r, err = systemSockets{}.reporter(l) })
+// Reporter opens a real one in the namespace.
+func (h *host) Reporter(l plan.Link) (r Reporter, err error) {
+	h.Do(func() { r, err = systemSockets{}.Reporter(l) })
 	return r, err
 }
 
 // speaker starts a speaker on the host.
 func (h *host) speaker() *Speaker {
-	s := New(Options{Log: slog.New(slog.NewTextHandler(testLog{h}, nil)), sockets: h})
+	s := New(Options{Log: slog.New(slog.NewTextHandler(testLog{h}, nil)), Sockets: h})
 	h.T.Cleanup(s.Close)
 	return s
 }

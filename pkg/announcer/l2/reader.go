@@ -28,7 +28,7 @@ type foreignClaim struct {
 // waits for the loop.
 type reader struct {
 	protocol protocol
-	conn     conn
+	conn     Conn
 	table    *atomic.Pointer[table]
 	stats    *familyStats
 	passed   *atomic.Uint64 // broadcasts that were read
@@ -42,7 +42,7 @@ type reader struct {
 
 func (r *reader) run() {
 	defer close(r.done)
-	read, send := r.conn.reader(), r.conn.sender()
+	read, send := r.conn.Reader(), r.conn.Sender()
 	frame, buf := make([]byte, frameRoom), make([]byte, 0, replyRoom)
 	pause := firstPause
 	for {
@@ -123,6 +123,6 @@ func (r *reader) wakeLoop() {
 // stop ends the reader and closes its socket.
 func (r *reader) stop() {
 	close(r.quit)
-	r.conn.close()
+	r.conn.Close()
 	<-r.done
 }

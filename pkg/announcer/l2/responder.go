@@ -111,7 +111,7 @@ func (r *responder) start(l *link, s *Speaker) error {
 	if err != nil {
 		return err
 	}
-	c, err := s.sockets.packet(l.Link, r.protocol.etherType(), f)
+	c, err := s.sockets.Packet(l.Link, r.protocol.etherType(), f)
 	if err != nil {
 		return fmt.Errorf("open %s socket on %s: %w", r.protocol.name(), l.Name, err)
 	}
@@ -129,7 +129,7 @@ func (r *responder) start(l *link, s *Speaker) error {
 		quit: make(chan struct{}), done: make(chan struct{}),
 		foreignClaims: s.foreignClaims, broken: &r.broken, wake: s.wake,
 	}
-	r.send = c.sender()
+	r.send = c.Sender()
 	go r.reader.run()
 	return nil
 }
@@ -156,7 +156,7 @@ func (r *responder) sync(now time.Time, l *link, owns []mac) error {
 	if !slices.Equal(prefixes, r.prefixes) {
 		f, err := program(r.protocol, l.mac, prefixes)
 		if err == nil {
-			err = r.reader.conn.setFilter(f)
+			err = r.reader.conn.SetFilter(f)
 		}
 		if err != nil {
 			r.suspect(now)
@@ -227,7 +227,7 @@ func (r *responder) sorted() []*claim {
 // count fetches what the kernel counts for the socket.
 func (r *responder) count() {
 	if r.open() {
-		r.overflow += r.reader.conn.overflow()
+		r.overflow += r.reader.conn.Overflow()
 	}
 }
 

@@ -27,7 +27,7 @@ type Options struct {
 	// one goroutine, which waits for it. It may be nil.
 	NodeOf func(mac string) string
 
-	sockets sockets // nil: real ones
+	Sockets Sockets // nil: the host's
 }
 
 // Speaker announces addresses by ARP and NDP. Its methods may be called at the
@@ -37,7 +37,7 @@ type Speaker struct {
 	log     *slog.Logger
 	kick    func()
 	nodeOf  func(mac string) string
-	sockets sockets
+	sockets Sockets
 
 	calls         chan func()       // to be run by the loop
 	foreignClaims chan foreignClaim // from the readers
@@ -66,7 +66,7 @@ const foreignClaimQueue = 256
 // New starts a Speaker that announces nothing. The caller ends it with Close.
 func New(o Options) *Speaker {
 	s := &Speaker{
-		self: o.Node, log: o.Log, kick: o.Kick, nodeOf: o.NodeOf, sockets: o.sockets,
+		self: o.Node, log: o.Log, kick: o.Kick, nodeOf: o.NodeOf, sockets: o.Sockets,
 		calls:         make(chan func()),
 		foreignClaims: make(chan foreignClaim, foreignClaimQueue),
 		wake:          make(chan struct{}, 1),

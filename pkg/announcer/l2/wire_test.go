@@ -252,27 +252,27 @@ func TestCounterOnTheWire(t *testing.T) {
 		p.station.send(unicast.appendTo(nil))
 		own.send(own.request(addr("198.51.100.9")).appendTo(nil))
 	}
-	if got := c.count(); got != 300 {
+	if got := c.Count(); got != 300 {
 		t.Errorf("counted %d, want 300", got)
 	}
-	if got := c.count(); got != 0 {
+	if got := c.Count(); got != 0 {
 		t.Errorf("counted %d more", got)
 	}
 	p.node.Down("eth0")
 	p.node.Up("eth0")
 	p.node.eventually("carrier", func() bool { return p.node.link("eth0").Up })
 	p.station.send(p.station.request(addr("198.51.100.9")).appendTo(nil))
-	if got := c.count(); got != 1 {
+	if got := c.Count(); got != 1 {
 		t.Errorf("counted %d after the link was down, want 1", got)
 	}
 }
 
-func openCounter(t *testing.T, h *host) counter {
+func openCounter(t *testing.T, h *host) Counter {
 	t.Helper()
 	f, err := bpf.Assemble(broadcastFilter(h.mac("eth0")))
 	must(t, err)
-	c, err := h.counter(h.link("eth0"), etherTypeARP, f)
+	c, err := h.Counter(h.link("eth0"), etherTypeARP, f)
 	must(t, err)
-	t.Cleanup(c.close)
+	t.Cleanup(c.Close)
 	return c
 }
