@@ -37,7 +37,7 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 	// As long as the host has the old address the gossip goes on.
 	h.Address("lo", "192.0.2.2/32")
 	api.move("192.0.2.2")
-	time.Sleep(3 * lookAtAddress)
+	time.Sleep(3 * time.Second) // it looks once a second
 	if log := r.log.String(); strings.Contains(log, "msg=leaving") {
 		t.Fatal("it leaves although others can reach it")
 	}

@@ -12,39 +12,33 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
 
 // options are the flags. Changing the name of one is an API change.
 type options struct {
-	node               string
-	kubeconfig         string
-	configFile         string
-	namespace          string
-	frrK8sNamespace    string
-	insecureMembership bool
-	record             string
-	observeOnly        bool
-	frrDir             string
-	bindAddress        string
-	metricsPort        uint16
-	debugAddress       string
-	logLevel           slog.Level
-	logFormat          string
+	daemon.Options
+	kubeconfig   string
+	bindAddress  string
+	metricsPort  uint16
+	debugAddress string
+	logLevel     slog.Level
+	logFormat    string
 }
 
 func (o *options) add(fs *pflag.FlagSet) {
 	fs.SortFlags = false
-	fs.StringVar(&o.node, "node-name", os.Getenv("NODE_NAME"), "name of the Node that this announcer runs on; default: the environment variable NODE_NAME")
+	fs.StringVar(&o.Node, "node-name", os.Getenv("NODE_NAME"), "name of the Node that this announcer runs on; default: the environment variable NODE_NAME")
 	fs.StringVar(&o.kubeconfig, "kubeconfig", "", "file that says how to reach the API server; default: as a pod")
-	fs.StringVar(&o.configFile, "cloud-config", "", "read the configuration from this `file`, and again when it changes; default: from the ConfigMap ccm-baremetal-accepted")
-	fs.StringVar(&o.namespace, "namespace", "kube-system", "namespace of that ConfigMap and of the Secret ccm-baremetal-gossip")
-	fs.StringVar(&o.frrK8sNamespace, "frr-k8s-namespace", "frr-k8s-system", "namespace of frr-k8s, for the configuration's bgp.backend: frr-k8s")
-	fs.BoolVar(&o.insecureMembership, "insecure-membership", false, "gossip in clear text, so that whoever reaches the gossip port can take addresses away")
-	fs.StringVar(&o.record, "record", "", "`file` on the host in which the node remembers its starts, stops and deaths, so that one that comes and goes does not take addresses with it each time; default: it remembers nothing over a restart")
-	fs.BoolVar(&o.observeOnly, "observe-only", false, "decide among the announcers that observe as well, and say in the log, on /debug/plan and by explain what would be announced, but announce nothing, write nothing and remember nothing")
-	fs.StringVar(&o.frrDir, "frr-dir", "/run/ccm-baremetal/frr", "`directory` that is shared with FRR, for bgp.backend: frr; it need not be there with other backends")
+	fs.StringVar(&o.ConfigFile, "cloud-config", "", "read the configuration from this `file`, and again when it changes; default: from the ConfigMap ccm-baremetal-accepted")
+	fs.StringVar(&o.Namespace, "namespace", "kube-system", "namespace of that ConfigMap and of the Secret ccm-baremetal-gossip")
+	fs.StringVar(&o.FRRK8sNamespace, "frr-k8s-namespace", "frr-k8s-system", "namespace of frr-k8s, for the configuration's bgp.backend: frr-k8s")
+	fs.BoolVar(&o.InsecureMembership, "insecure-membership", false, "gossip in clear text, so that whoever reaches the gossip port can take addresses away")
+	fs.StringVar(&o.Record, "record", "", "`file` on the host in which the node remembers its starts, stops and deaths, so that one that comes and goes does not take addresses with it each time; default: it remembers nothing over a restart")
+	fs.BoolVar(&o.ObserveOnly, "observe-only", false, "decide among the announcers that observe as well, and say in the log, on /debug/plan and by explain what would be announced, but announce nothing, write nothing and remember nothing")
+	fs.StringVar(&o.FRRDir, "frr-dir", "/run/ccm-baremetal/frr", "`directory` that is shared with FRR, for bgp.backend: frr; it need not be there with other backends")
 	fs.StringVar(&o.bindAddress, "bind-address", "", "`address` for health and metrics; default: all")
 	fs.Uint16Var(&o.metricsPort, "metrics-port", 7957, "port for /healthz, /readyz and /metrics")
 	fs.StringVar(&o.debugAddress, "debug-address", "127.0.0.1:7958", "`address` and port for /debug/plan and /debug/pprof, which tell much about the cluster")
@@ -55,7 +49,7 @@ func (o *options) add(fs *pflag.FlagSet) {
 // check reports all that is wrong with the flags.
 func (o *options) check() error {
 	var errs []error
-	if o.node == "" {
+	if o.Node == "" {
 		errs = append(errs, errors.New("the name of the Node is missing: set NODE_NAME from spec.nodeName, or --node-name"))
 	}
 	if _, _, err := net.SplitHostPort(o.debugAddress); err != nil {
@@ -67,25 +61,10 @@ func (o *options) check() error {
 	return errors.Join(errs...)
 }
 
-func (o *options) publicAddress() string {
-	return net.JoinHostPort(o.bindAddress, strconv.Itoa(int(o.metricsPort)))
-}
-
-// recordFile is where the node remembers its past. An observer has none of its
-// own, and leaves the node's alone.
-func (o *options) recordFile() string {
-	if o.observeOnly {
-		return ""
+func (o *options) endpoints() daemon.Endpoints {
+	return daemon.Endpoints{
+		Kubeconfig: o.kubeconfig, Public: net.JoinHostPort(o.bindAddress, strconv.Itoa(int(o.metricsPort))), Debug: o.debugAddress,
 	}
-	return o.record
-}
-
-// gossipLabel keeps observers apart from those that announce.
-func (o *options) gossipLabel() string {
-	if o.observeOnly {
-		return observersLabel
-	}
-	return ""
 }
 
 func (o *options) logger(w io.Writer) *slog.Logger {
@@ -112,7 +91,8 @@ func newCommand() *cobra.Command {
 			if err := o.check(); err != nil {
 				return err
 			}
-			return serve(cmd.Context(), *o, o.logger(cmd.ErrOrStderr()))
+			o.Log = o.logger(cmd.ErrOrStderr())
+			return daemon.Serve(cmd.Context(), o.Options, o.endpoints())
 		},
 	}
 	o.add(cmd.Flags())

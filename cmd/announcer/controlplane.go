@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/manifest"
@@ -138,7 +139,7 @@ func (o *controlPlaneOptions) run(cmd *cobra.Command, s controlplane.Settings) e
 		o.node = strings.ToLower(host) // as the kubelet does
 	}
 	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-	bridge(log)
+	daemon.BridgeKlog(log)
 	log.Info("starting", "node", o.node, "addresses", o.Addresses, "version", version.String())
 	return controlplane.Run(cmd.Context(), o.node, s, log)
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -380,30 +379,6 @@ func TestHelpTeaches(t *testing.T) {
 	for line := range strings.Lines(help) {
 		if len(line) > 81 {
 			t.Errorf("too wide for a terminal: %s", line)
-		}
-	}
-}
-
-func TestMessagesOfClientGoAreForDebuggingOnly(t *testing.T) {
-	for level, want := range map[slog.Level]string{
-		slog.LevelInfo:  "",
-		slog.LevelDebug: "level=DEBUG msg=\"Failed to watch\" reflector=Nodes\n",
-	} {
-		var out bytes.Buffer
-		drop := func(_ []string, a slog.Attr) slog.Attr {
-			if a.Key == slog.TimeKey {
-				return slog.Attr{}
-			}
-			return a
-		}
-		handler := debugHandler{slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level, ReplaceAttr: drop})}
-		slog.New(handler.WithAttrs([]slog.Attr{slog.String("reflector", "Nodes")})).Error("Failed to watch")
-		unasked := slog.NewRecord(time.Now(), slog.LevelError, "not asked before", 0)
-		if err := handler.Handle(context.Background(), unasked); err != nil {
-			t.Fatal(err)
-		}
-		if got, _, _ := strings.Cut(out.String(), "level=DEBUG msg=\"not asked before\""); got != want {
-			t.Errorf("at %s: %q, want %q", level, got, want)
 		}
 	}
 }

@@ -90,6 +90,12 @@ var ours = map[string][]string{
 	"pkg/announcer/status":       {"pkg/config", "pkg/announcer", "pkg/announcer/plan"},
 	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/cli/replay", "pkg/announcer/status"},
 
+	"pkg/announcer/daemon": {
+		"pkg/config", "pkg/rehearse", "pkg/version", "pkg/announcer", "pkg/announcer/plan", "pkg/announcer/source", "pkg/announcer/status",
+		"pkg/announcer/membership", "pkg/announcer/echo", "pkg/announcer/record", "pkg/announcer/settling", "pkg/announcer/l2", "pkg/announcer/links",
+		"pkg/announcer/bgp", "pkg/announcer/bgp/frrcluster", "pkg/announcer/bgp/frrhost", "pkg/announcer/bgp/frrk8s",
+	},
+
 	"pkg/announcer/bgp/frrcluster":       {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frrk8s", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},
 	"pkg/cloudprovider/fence":            {"pkg/rehearse"},
 	"pkg/cloudprovider/instances":        {"pkg/config", "pkg/printable", "pkg/cloudprovider/instances/decide"},

@@ -47,7 +47,7 @@ func (w *World) askProxy(ctx context.Context) probeResult {
 
 // askProxyOf asks a Node's kube-proxy at some hosts, and then at its InternalIPs.
 func (w *World) askProxyOf(ctx context.Context, node string, hosts ...netip.Addr) probeResult {
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: dataPathWithin}
+	client := &http.Client{Transport: &http.Transport{DialContext: w.o.Dial, DisableKeepAlives: true}, Timeout: dataPathWithin}
 	w.mu.Lock()
 	hosts = append(hosts, w.nodes.rows[node].internal...)
 	w.mu.Unlock()

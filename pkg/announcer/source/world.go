@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"os"
 	"strings"
@@ -23,7 +24,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Options is what a World needs. All fields but File are required.
+// Options is what a World needs. All fields but File, Rehearse and Dial are required.
 type Options struct {
 	Node      string // the Node that this announcer runs on
 	API       *API
@@ -35,6 +36,9 @@ type Options struct {
 	// shows for confirmed, where no CCM has judged the Service yet: a CCM would
 	// adopt them. It is for who decides and announces nothing.
 	Rehearse bool
+
+	// Dial connects to the health port of a kube-proxy. Nil: as net.Dialer does.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	// Kick is called after each change that a decision could depend on. It
 	// must not block.

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -57,6 +56,8 @@ type gossipOptions struct {
 	secret   *source.Secret // with the keys; nil: clear text
 	record   *record.Record
 	machines *membership.Machines
+	host     Host
+	rules    int
 	label    string        // what the cluster's label ends with
 	rekey    chan struct{} // capacity 1: the Secret has changed
 	kick     func()
@@ -136,25 +137,13 @@ func (g *gossip) watchAddress(ctx context.Context, used netip.Addr) {
 		case <-tick.C:
 		}
 		address, err := g.o.world.GossipAddress()
-		if err != nil || address == used || !replaced(used, address) {
+		if err != nil || address == used || !g.o.host.replaced(used, address) {
 			continue
 		}
 		g.o.log.Warn("the address of this node has changed, ending to start again with the new one", "was", used, "is", address)
 		g.o.end()
 		return
 	}
-}
-
-// replaced tells whether this host has one address and has lost the other.
-func replaced(old, now netip.Addr) bool {
-	addresses, err := net.InterfaceAddrs()
-	has := func(a netip.Addr) bool {
-		return slices.ContainsFunc(addresses, func(own net.Addr) bool {
-			prefix, ok := own.(*net.IPNet)
-			return ok && prefix.IP.Equal(a.AsSlice())
-		})
-	}
-	return err == nil && has(now) && !has(old)
 }
 
 // changeKeys takes over the keys of the Secret. Those in force stay if they
@@ -212,6 +201,8 @@ func (g *gossip) knownOptions() (membership.Options, error) {
 		Detection: c.Membership.Detection,
 		Peers:     g.o.world.Peers,
 		Machines:  g.o.machines,
+		Network:   g.o.host.Gossip,
+		Rules:     g.o.rules,
 		Died:      g.o.record.Died,
 		Kick:      g.o.kick,
 		Log:       g.o.log,

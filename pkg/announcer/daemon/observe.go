@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -152,9 +152,9 @@ func (r *silentRouter) Close() {}
 
 // speak makes what announces on this node or, of an announcer that only
 // observes, what would.
-func speak(o options, api *source.API, layer2 l2.Options) (layer2Speaker, routers) {
+func speak(o Options, api *source.API, layer2 l2.Options) (layer2Speaker, routers) {
 	log := layer2.Log
-	if o.observeOnly {
+	if o.ObserveOnly {
 		silent := routers{}
 		for _, name := range []config.Backend{config.Embedded, config.FRR, config.FRRK8s} {
 			silent[name] = &silentRouter{log: log}
@@ -163,11 +163,11 @@ func speak(o options, api *source.API, layer2 l2.Options) (layer2Speaker, router
 	}
 	return l2.New(layer2), routers{
 		config.Embedded: bgp.New(bgp.Options{
-			Node: o.node, Password: secrets{api, o.namespace}.password, Dial: bgp.Dial, Log: log,
+			Node: o.Node, Password: secrets{api, o.Namespace}.password, Dial: bgp.Dial, Log: log,
 		}),
-		config.FRR: frrhost.New(frrhost.Options{Node: o.node, Dir: o.frrDir, Password: secrets{api, o.namespace}.password, Log: log}),
+		config.FRR: frrhost.New(frrhost.Options{Node: o.Node, Dir: o.FRRDir, Password: secrets{api, o.Namespace}.password, Log: log}),
 		config.FRRK8s: frrcluster.New(frrcluster.Options{
-			Node: o.node, Namespace: o.frrK8sNamespace, API: clusterAPI{api.Raw()}, Log: log,
+			Node: o.Node, Namespace: o.FRRK8sNamespace, API: clusterAPI{api.Raw()}, Log: log,
 		}),
 	}
 }

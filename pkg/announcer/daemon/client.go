@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -129,9 +129,9 @@ func (s conditionSink) write(ctx context.Context, service string, was, want stat
 	return nil
 }
 
-// bridge makes client-go log to our logger. It reports each of its attempts,
+// BridgeKlog makes client-go log to our logger. It reports each of its attempts,
 // we report what changes: so everything of it is a debug message.
-func bridge(log *slog.Logger) {
+func BridgeKlog(log *slog.Logger) {
 	klog.SetSlogLogger(slog.New(debugHandler{log.Handler()}))
 }
 

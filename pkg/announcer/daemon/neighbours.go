@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"net/netip"
@@ -13,7 +13,8 @@ const readAgain = time.Second
 // neighbours knows the MACs of Nodes in the same network by their addresses. It
 // is for one goroutine.
 type neighbours struct {
-	nodes func() (map[string]netip.Addr, error) // by name
+	nodes func() (map[string]netip.Addr, error)   // by name
+	list  func() (map[netip.Addr][]string, error) // see Host.Neighbours
 
 	read time.Time
 	macs map[string]string // each with its Node
@@ -33,20 +34,27 @@ func (n *neighbours) table() map[string]string {
 	if err != nil {
 		return nil
 	}
-	names := make(map[netip.Addr]string, len(nodes))
-	for name, address := range nodes {
-		names[address] = name
-	}
-	list, err := netlink.NeighList(0, netlink.FAMILY_ALL)
+	known, err := n.list()
 	if err != nil {
 		return nil
 	}
 	macs := map[string]string{}
-	for _, entry := range list {
-		address, _ := netip.AddrFromSlice(entry.IP)
-		if name := names[address.Unmap()]; name != "" && len(entry.HardwareAddr) > 0 {
-			macs[entry.HardwareAddr.String()] = name
+	for name, address := range nodes {
+		for _, mac := range known[address] {
+			macs[mac] = name
 		}
 	}
 	return macs
+}
+
+// kernelNeighbours returns the kernel's neighbour table: MACs by address.
+func kernelNeighbours() (map[netip.Addr][]string, error) {
+	list, err := netlink.NeighList(0, netlink.FAMILY_ALL)
+	macs := map[netip.Addr][]string{}
+	for _, entry := range list {
+		if address, ok := netip.AddrFromSlice(entry.IP); ok && len(entry.HardwareAddr) > 0 {
+			macs[address.Unmap()] = append(macs[address.Unmap()], entry.HardwareAddr.String())
+		}
+	}
+	return macs, err
 }

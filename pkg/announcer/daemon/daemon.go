@@ -1,24 +1,54 @@
-package main
+// Package daemon builds an announcer from its parts and runs it. Serve runs it as
+// the process of a real machine. Run runs it on any Host, such as a simulated one.
+package daemon
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"net"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/echo"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
+
+// Options is what the user has chosen. Node, Namespace and Log are required.
+type Options struct {
+	Node               string
+	Namespace          string // of the accepted ConfigMap and of the Secrets
+	ConfigFile         string // empty: read the accepted ConfigMap
+	Record             string // the file with this node's starts and deaths; empty: none
+	InsecureMembership bool   // gossip in clear text
+	ObserveOnly        bool   // decide, but announce and write nothing
+	FRRDir             string // shared with FRR
+	FRRK8sNamespace    string
+
+	// Rules is the newest election rules that this announcer offers. Zero: those of this release.
+	Rules int
+
+	Log *slog.Logger
+}
+
+// recordFile returns the path of the record. An observer leaves the node's record alone.
+func (o Options) recordFile() string {
+	if o.ObserveOnly {
+		return ""
+	}
+	return o.Record
+}
+
+// gossipLabel keeps observers apart from those that announce.
+func (o Options) gossipLabel() string {
+	if o.ObserveOnly {
+		return observersLabel
+	}
+	return ""
+}
 
 // notifier carries kicks from the parts, which are built first, to the loop. Kicks
 // that come while the loop is busy count as one.
@@ -31,39 +61,32 @@ func (b notifier) notify() {
 	}
 }
 
-// serve announces until ctx ends, and leaves without loss.
-func serve(ctx context.Context, o options, log *slog.Logger) error {
-	tuneRuntime(ctx)
+// Run announces on a host until ctx ends, and then hands its addresses over.
+func Run(ctx context.Context, o Options, h Host) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	api, err := newClient(o.kubeconfig, o.observeOnly, log)
-	if err != nil {
-		return err
-	}
-	public, debug, err := listen(o)
-	if err != nil {
-		return err
-	}
+	api, log := h.API, o.Log
 	kick := make(notifier, 1)
-	watcher := links.NewWatcher(kick.notify, log)
+	watcher := h.WatchLinks(kick.notify)
 	world := source.New(source.Options{
-		Node: o.node, API: api, Namespace: o.namespace, File: o.configFile, Links: watcher, Kick: kick.notify, Log: log,
-		Rehearse: o.observeOnly,
+		Node: o.Node, API: api, Namespace: o.Namespace, File: o.ConfigFile, Links: watcher, Kick: kick.notify, Log: log,
+		Rehearse: o.ObserveOnly, Dial: h.Dial,
 	})
 	past := record.Open(record.Options{Path: o.recordFile(), Kick: kick.notify, Log: log})
 	rekey := make(notifier, 1)
 	secret, follow := keys(o, world, rekey)
 	gossip := newGossip(gossipOptions{
-		node: o.node, api: api, world: world, secret: secret, record: past, rekey: rekey, kick: kick.notify, end: end, log: log,
-		label: o.gossipLabel(), machines: machines(o, world, log),
+		node: o.Node, api: api, world: world, secret: secret, record: past, rekey: rekey, kick: kick.notify, end: end, log: log,
+		label: o.gossipLabel(), machines: machines(h.Echo, world), rules: o.Rules, host: h,
 	})
 	speaker, router := speak(o, api, l2.Options{
-		Node: o.node, Log: log, Kick: kick.notify, NodeOf: (&neighbours{nodes: world.Peers}).node,
+		Node: o.Node, Log: log, Kick: kick.notify, Sockets: h.Sockets,
+		NodeOf: (&neighbours{nodes: world.Peers, list: h.Neighbours}).node,
 	})
 	defer speaker.Close()
 	defer router.Close()
-	events, conditions := newReporters(o.node, api, world, log)
-	page, observe := newStatus(parts{o.node, o.observeOnly, world, gossip, past, speaker, router, events, conditions, log})
+	events, conditions := newReporters(o.Node, api, world, log)
+	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, past, speaker, router, events, conditions, log})
 	loop := announcer.New(announcer.Options{
 		Source:   world.With(gossip),
 		Speakers: []announcer.Speaker{speaker},
@@ -74,36 +97,29 @@ func serve(ctx context.Context, o options, log *slog.Logger) error {
 		Observe:  observe,
 		Log:      log,
 	})
-	bridge(log)
-	log.Info("starting", "node", o.node, "version", version.String(), "observe only", o.observeOnly)
+	log.Info("starting", "node", o.Node, "version", version.String(), "observe only", o.ObserveOnly)
 	return together(ctx, loop, gossip,
 		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run,
-		func(ctx context.Context) error { return page.Serve(ctx, public, debug) },
+		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)
 }
 
 // keys returns the Secret of the gossip keys and what follows it, which is
 // nothing where gossip is in clear text.
-func keys(o options, world *source.World, rekey notifier) (*source.Secret, func(context.Context) error) {
-	if o.insecureMembership {
+func keys(o Options, world *source.World, rekey notifier) (*source.Secret, func(context.Context) error) {
+	if o.InsecureMembership {
 		return nil, func(context.Context) error { return nil }
 	}
 	secret := world.NewSecret(gossipSecret, rekey.notify)
 	return secret, secret.Run
 }
 
-// machines returns what watches the other machines, nil if this announcer is not
-// to or cannot. Its sockets last as long as the process.
-func machines(o options, world *source.World, log *slog.Logger) *membership.Machines {
-	if o.observeOnly {
+// machines returns what watches the other machines, nil without echo requests.
+func machines(echo membership.Echo, world *source.World) *membership.Machines {
+	if echo == nil {
 		return nil
 	}
-	conn, err := echo.Open()
-	if err != nil {
-		log.Warn("cannot send echo requests, so no node stands in and failover is slower; add the capability NET_RAW", "err", err)
-		return nil
-	}
-	return &membership.Machines{Echo: conn, StandIn: world.StandIn, Unwell: world.Unwell}
+	return &membership.Machines{Echo: echo, StandIn: world.StandIn, Unwell: world.Unwell}
 }
 
 // newReporters makes what tells of this node's announcements on the Services.
@@ -115,19 +131,6 @@ func newReporters(node string, api *source.API, world *source.World, log *slog.L
 	return events, status.NewConditions(status.ConditionOptions{
 		Observed: sink.observed, Write: sink.write, Warn: events.Warn, Log: log,
 	})
-}
-
-// listen opens both ports first of all: if that fails, nothing has begun.
-func listen(o options) (public, debug net.Listener, err error) {
-	public, err = net.Listen("tcp", o.publicAddress())
-	if err != nil {
-		return nil, nil, fmt.Errorf("health and metrics: %w", err)
-	}
-	debug, err = net.Listen("tcp", o.debugAddress)
-	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("debug pages: %w", err), public.Close())
-	}
-	return public, debug, nil
 }
 
 // together runs the loop and all else until ctx ends or something fails. What

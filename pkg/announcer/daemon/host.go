@@ -1,0 +1,102 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/echo"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
+)
+
+// Host is all that an announcer touches outside its process, except files and routers.
+type Host struct {
+	API           *source.API
+	Public, Debug net.Listener // for health and metrics, and for the debug pages; Run closes them
+
+	Gossip  membership.Network // nil: the kernel's
+	Sockets l2.Sockets         // nil: the kernel's
+	Echo    membership.Echo    // nil: machines are not watched
+
+	// Dial connects to the health port of a kube-proxy. Nil: the kernel's.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+	WatchLinks func(changed func()) LinkWatcher
+	Addresses  func() ([]net.Addr, error)              // of all links
+	Neighbours func() (map[netip.Addr][]string, error) // the MACs in the neighbour table, by address
+}
+
+// LinkWatcher follows the host's links while Run runs.
+type LinkWatcher interface {
+	source.Links
+	Run(context.Context) error
+}
+
+// Endpoints says how the process of a real machine reaches the API server, and where it listens.
+type Endpoints struct {
+	Kubeconfig    string // empty: as a pod
+	Public, Debug string // host:port
+}
+
+// Serve runs the announcer of this machine until ctx ends. It also sets up the
+// process: the garbage collector, and client-go's log and timeouts.
+func Serve(ctx context.Context, o Options, e Endpoints) error {
+	tuneRuntime(ctx)
+	h := Host{Addresses: net.InterfaceAddrs, Neighbours: kernelNeighbours}
+	h.WatchLinks = func(changed func()) LinkWatcher { return links.NewWatcher(changed, o.Log) }
+	var err error
+	if h.API, err = newClient(e.Kubeconfig, o.ObserveOnly, o.Log); err != nil {
+		return err
+	}
+	if h.Public, h.Debug, err = listen(e); err != nil {
+		return err
+	}
+	h.Echo = openEcho(o)
+	BridgeKlog(o.Log)
+	return Run(ctx, o, h)
+}
+
+// listen opens both ports, or neither.
+func listen(e Endpoints) (public, debug net.Listener, err error) {
+	public, err = net.Listen("tcp", e.Public)
+	if err != nil {
+		return nil, nil, fmt.Errorf("health and metrics: %w", err)
+	}
+	debug, err = net.Listen("tcp", e.Debug)
+	if err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("debug pages: %w", err), public.Close())
+	}
+	return public, debug, nil
+}
+
+// openEcho returns nil for an observer, and without the capability. The sockets
+// last as long as the process.
+func openEcho(o Options) membership.Echo {
+	if o.ObserveOnly {
+		return nil
+	}
+	conn, err := echo.Open()
+	if err != nil {
+		o.Log.Warn("cannot send echo requests, so no node stands in and failover is slower; add the capability NET_RAW", "err", err)
+		return nil
+	}
+	return conn
+}
+
+// replaced tells whether the host has the address now, and has lost the address old.
+func (h Host) replaced(old, now netip.Addr) bool {
+	addresses, err := h.Addresses()
+	has := func(a netip.Addr) bool {
+		return slices.ContainsFunc(addresses, func(own net.Addr) bool {
+			prefix, ok := own.(*net.IPNet)
+			return ok && prefix.IP.Equal(a.AsSlice())
+		})
+	}
+	return err == nil && has(now) && !has(old)
+}
