@@ -82,7 +82,7 @@ func (arpProtocol) name() string { return "ARP" }
 
 func (arpProtocol) etherType() int { return etherTypeARP }
 
-func (arpProtocol) steps() steps { return arpSteps }
+func (arpProtocol) sequence() sequence { return arpSequence }
 
 func (arpProtocol) group(netip.Addr) (netip.Addr, bool) { return netip.Addr{}, false }
 

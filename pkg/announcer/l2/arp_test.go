@@ -60,10 +60,10 @@ func TestProgrammeGolden(t *testing.T) {
 	var out bytes.Buffer
 	for _, p := range []protocol{arpProtocol{}, ndpProtocol{}} {
 		fmt.Fprintf(&out, "-- %s --\n", p.name())
-		for i, s := range p.steps() {
+		for i, s := range p.sequence() {
 			fmt.Fprintf(&out, "%2d %-7s after %-5s rank %d\n", i, [...]string{"request", "reply", "probe"}[s.kind], s.gap, s.rank)
 		}
-		fmt.Fprintf(&out, "refresh from step %d, once more from step %d\n", p.steps().refresh(), p.steps().lastRound())
+		fmt.Fprintf(&out, "refresh from step %d, once more from step %d\n", p.sequence().refresh(), p.sequence().lastRound())
 	}
 	golden.Check(t, filepath.Join("testdata", "programme.txt"), out.String())
 }

@@ -16,7 +16,7 @@ func tableOf(addresses []netip.Addr) *table {
 	t := &table{mac: ourMAC, owns: []mac{ourMAC}, claims: map[netip.Addr]*claim{}}
 	for _, a := range addresses {
 		t.claims[a] = &claim{address: a}
-		t.claims[a].state.Store(answering)
+		t.claims[a].state.Store(uint32(announcing))
 	}
 	return t
 }
@@ -36,7 +36,7 @@ func TestReplyAllocatesNothing(t *testing.T) {
 
 			r := &reader{protocol: c.protocol, stats: &familyStats{}, passed: &atomic.Uint64{}, table: &atomic.Pointer[table]{}}
 			claimed := &claim{address: c.address}
-			claimed.state.Store(answering)
+			claimed.state.Store(uint32(announcing))
 			own := node.mac("eth0")
 			r.table.Store(&table{mac: own, owns: []mac{own}, claims: map[netip.Addr]*claim{c.address: claimed}})
 

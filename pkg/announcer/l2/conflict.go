@@ -50,14 +50,14 @@ type Withheld struct {
 // handleForeignClaim judges a foreign claim to an address of ours.
 func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	c := g.claim
-	if c.gone || g.by == c.target(c.link.mac) { // the owner that this node stands in for
+	if c.in(dropped) || g.by == c.target(c.link.mac) { // the owner that this node stands in for
 		return
 	}
 	by := holder{mac: g.by, node: s.node(c, g.by)}
 	if g.announced && by.node != "" {
-		c.state.CompareAndSwap(yielding, released) // the reader may not have known it
+		c.step(now, winnerHeard) // the reader may not have known the MAC
 		if c.contend(now, s.ahead(c, by.node)) {
-			c.giveWay(now)
+			c.step(now, disputeLost)
 			return
 		}
 		c.repeat(now)
@@ -65,10 +65,10 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	if c.want.Yield {
 		return
 	}
-	if c.asking && c.defersTo(by) {
-		s.leave(now, c, by)
+	if c.in(checking...) && c.defersTo(by) {
+		s.deferTo(now, c, by)
 	}
-	if c.detects() && (by.node == "" || c.announces()) {
+	if c.detects() && (by.node == "" || c.in(announcing)) {
 		s.recordConflict(now, c, by, g.announced)
 	}
 }
@@ -87,9 +87,9 @@ func (s *Speaker) node(c *claim, by mac) string {
 	return s.nodeOf(name)
 }
 
-// leave leaves an address to a station. If that is a conflict, it is told as such.
-func (s *Speaker) leave(now time.Time, c *claim, to holder) {
-	isNew := c.leave(now, to)
+// deferTo leaves an address to a host. recordConflict logs it if it is a conflict.
+func (s *Speaker) deferTo(now time.Time, c *claim, to holder) {
+	isNew := c.deferTo(now, to)
 	if isNew && (to.node != "" || !c.detects()) {
 		s.log.Info("address is left to the station that answers for it",
 			"address", c.address, "link", c.link.Name, "mac", to.mac, "node", to.node)
@@ -111,7 +111,7 @@ func (s *Speaker) recordConflict(now time.Time, c *claim, by holder, announced b
 	}
 	if isNew {
 		s.log.Warn("address conflict", "address", c.address, "link", c.link.Name,
-			"mac", by.mac, "node", by.node, "cause", c.claimants[by.mac].cause, "refused", c.left == by)
+			"mac", by.mac, "node", by.node, "cause", c.claimants[by.mac].cause, "refused", c.doubt.holder == by)
 		s.kick()
 	}
 	s.defend(now, c)
@@ -120,10 +120,10 @@ func (s *Speaker) recordConflict(now time.Time, c *claim, by holder, announced b
 // defend announces an address that is disputed, once in a while.
 func (s *Speaker) defend(now time.Time, c *claim) {
 	l := c.link
-	if !c.announces() || now.Sub(c.defended) < defendInterval || !l.limiter.AllowN(now, 1) {
+	if !c.in(announcing) || now.Sub(c.dispute.defended) < defendInterval || !l.limiter.AllowN(now, 1) {
 		return
 	}
-	c.defended = now
+	c.dispute.defended = now
 	if err := l.send(c, request); err != nil {
 		l.errors++
 	}
@@ -137,7 +137,7 @@ func (s *Speaker) forget(now time.Time) time.Time {
 	}
 	s.expireAt = time.Time{}
 	for c := range s.contested {
-		if !c.gone && c.detects() {
+		if !c.in(dropped) && c.detects() {
 			s.expireClaimants(now, c)
 		} else {
 			clear(c.claimants)
@@ -158,8 +158,8 @@ func (s *Speaker) expireClaimants(now time.Time, c *claim) {
 		s.log.Info("address conflict is over", "address", c.address, "link", c.link.Name, "mac", by)
 		s.kick()
 	}
-	if len(c.claimants) == 0 && c.left != (holder{}) && !c.defersToAnyone() {
-		c.ask(now)
+	if len(c.claimants) == 0 && !c.defersToAnyone() {
+		c.step(now, holderGone)
 	}
 }
 
@@ -171,14 +171,14 @@ func (c *claim) quiet() time.Duration { return 2*c.refreshAfter() + time.Second 
 func (s *Speaker) conflicts() []Conflict {
 	var out []Conflict
 	for c := range s.contested {
-		if c.gone || !c.detects() {
+		if c.in(dropped) || !c.detects() {
 			continue
 		}
 		for by, v := range c.claimants {
 			if !v.since.IsZero() {
 				out = append(out, Conflict{
 					Address: c.address, Link: c.link.Name, MAC: by.String(), Node: v.node,
-					Cause: v.cause, Since: v.since, Refused: c.left.mac == by,
+					Cause: v.cause, Since: v.since, Refused: c.doubt.holder.mac == by,
 				})
 			}
 		}
@@ -208,9 +208,9 @@ func (s *Speaker) withheld() []Withheld {
 }
 
 func (c *claim) whyWithheld() Withheld {
-	w := Withheld{Address: c.address, Link: c.link.Name, Since: c.since}
-	if c.left != (holder{}) {
-		w.MAC, w.Node = c.left.mac.String(), c.left.node
+	w := Withheld{Address: c.address, Link: c.link.Name, Since: c.doubt.since}
+	if c.in(deferred, reprobing) {
+		w.MAC, w.Node = c.doubt.holder.mac.String(), c.doubt.holder.node
 	}
 	return w
 }

@@ -6,55 +6,89 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
-// Two nodes announce an address if the gossip between them is cut and the LAN
-// is not: each takes the other for dead. They hear each other on the wire, and
-// one of them gives way. Who does cannot see what the other knows, so patience
-// tells them apart. The first to give way is in doubt, which means that it sees
-// few of the others, and ranks behind; then comes who is in doubt and ranks
-// ahead, then who is in no doubt and ranks behind. The last one never does.
-// A stand-in gives way before any of them, and so does an isolated owner.
+// Two nodes announce one address if the gossip between them is cut and the LAN is
+// not. They hear each other on the wire, and one gives way. Neither knows the
+// other's view, so each waits a different time. They give way in this order:
+//
+//  1. a stand-in, or a node that sees too few members and ranks second;
+//  2. an isolated node;
+//  3. a node that sees too few members and ranks first;
+//  4. a node that sees enough members and ranks second.
+//
+// A node that sees enough members and ranks first never gives way.
 
 const (
-	// gossipDelay is how long an announcement may rest on old news: of an owner
-	// that is about to hand over, or that has not heard us yet.
+	// gossipDelay is how long another node may announce on outdated gossip: it
+	// is about to hand over, or has not heard of this node yet.
 	gossipDelay = 500 * time.Millisecond
 
-	// disputeEnds is after what silence a dispute is over. Both sides speak up
-	// more often than that while it lasts.
+	// disputeEnds is the silence after which a dispute is over. Both sides
+	// announce more often than that while it lasts.
 	disputeEnds = 2 * defendInterval
 )
 
-// contend notes that another node of ours has announced the address, and tells
-// whether the address is to be left to it. ahead: this node ranks before it.
+// dispute records when others announced an address, and when this node replied.
+type dispute struct {
+	since    time.Time // when another member began to announce
+	heard    time.Time // when it last did
+	repeated time.Time // when the reply to it was sent, or is due
+	defended time.Time // when this node last announced because of a conflict
+}
+
+// contend records that another member has announced the address, and reports
+// whether this node must give way. ahead means that this node ranks first.
 func (c *claim) contend(now time.Time, ahead bool) (givesWay bool) {
-	if now.Sub(c.heard) > disputeEnds {
-		c.disputed = now
+	d := &c.dispute
+	if now.Sub(d.heard) > disputeEnds {
+		d.since = now
 	}
-	c.heard = now
+	d.heard = now
 	switch {
-	case !c.announces() || now.Sub(c.taken) < gossipDelay:
+	case !c.in(announcing) || now.Sub(c.taken) < gossipDelay:
 		return false
 	case c.standsIn(), c.want.Ask && !ahead:
 		return true
 	case c.want.Ask && c.want.Isolated && now.Sub(c.taken) > 2*gossipDelay: // if both gave way and came back, the rank decides
 		return true
 	case c.want.Ask:
-		return c.spoke.After(c.disputed) && now.Sub(c.spoke) >= gossipDelay
+		return c.spoke.After(d.since) && now.Sub(c.spoke) >= gossipDelay
 	}
-	return !ahead && now.Sub(c.disputed) >= defendInterval
+	return !ahead && now.Sub(d.since) >= defendInterval
 }
 
-// giveWay leaves the address to whoever answers for it, and takes it back when
-// nobody does.
+// giveWay leaves the address to any host that answers for it, and takes it back
+// when none does.
 func (c *claim) giveWay(now time.Time) {
-	c.gaveWay = true
-	c.ask(now)
+	c.doubt.gaveWay = true
+	c.startProbes(now)
 }
 
-// defersToAnyone tells whether the address is left to any station that answers for it.
-func (c *claim) defersToAnyone() bool { return c.want.Ask || c.gaveWay }
+// repeat announces the address in one more round, because another member's
+// announcement may have redirected clients. It waits until a former owner has
+// stopped, and limits how often two owners answer each other.
+func (c *claim) repeat(now time.Time) {
+	if !c.in(announcing) || c.next <= c.sequence.lastRound() {
+		return // a round is still to come
+	}
+	wait := handOverTime
+	if c.want.Ask {
+		wait /= 2 // the gossip may never reach the other node
+	}
+	c.dispute.repeated = later(now.Add(wait), c.dispute.repeated.Add(defendInterval))
+	c.next = c.sequence.lastRound()
+	c.schedule(c.dispute.repeated)
+}
 
-// ahead tells whether this node ranks before another one for an address.
+// recheck probes once more when the grace of a member that has just answered is
+// over. The next refresh would confirm the conflict only a minute later.
+func (c *claim) recheck(now time.Time) {
+	if c.refreshing() && c.refreshAfter() > handOverGrace {
+		c.next = c.sequence.check()
+		c.schedule(now.Add(handOverGrace))
+	}
+}
+
+// ahead reports whether this node ranks before another one for an address.
 func (s *Speaker) ahead(c *claim, node string) bool {
 	first, _ := election.Owner([]string{s.self, node}, c.address)
 	return first == s.self

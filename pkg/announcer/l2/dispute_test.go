@@ -20,11 +20,11 @@ type disputant struct {
 	want plan.Announcement
 }
 
-// dispute is a wire on which several nodes take themselves for the owner.
-type dispute []*disputant
+// rivals are nodes on one wire that all act as the owner.
+type rivals []*disputant
 
-func newDispute(n int) dispute {
-	d := make(dispute, n)
+func newRivals(n int) rivals {
+	d := make(rivals, n)
 	peers := map[string]string{}
 	for i := range d {
 		x := &disputant{name: fmt.Sprint("n", i+1), net: newNetwork(), link: eth(i + 1)}
@@ -37,7 +37,7 @@ func newDispute(n int) dispute {
 	return d
 }
 
-func (d dispute) close() {
+func (d rivals) close() {
 	for _, x := range d {
 		x.s.Close()
 	}
@@ -52,7 +52,7 @@ func (x *disputant) claims(t *testing.T, doubt bool) {
 }
 
 // pass carries frames over the wire for a while, and returns how many.
-func (d dispute) pass(long time.Duration) (frames int) {
+func (d rivals) pass(long time.Duration) (frames int) {
 	for end := time.Now().Add(long); time.Now().Before(end); {
 		for _, from := range d {
 			for _, f := range from.net.take(from.link.Index) {
@@ -71,7 +71,7 @@ func (d dispute) pass(long time.Duration) (frames int) {
 }
 
 // owners returns who answers.
-func (d dispute) owners() string {
+func (d rivals) owners() string {
 	out := ""
 	for _, x := range d {
 		if len(x.s.Answering()) > 0 {
@@ -82,7 +82,7 @@ func (d dispute) owners() string {
 }
 
 // ranked returns two nodes, the one that ranks first for the address first.
-func (d dispute) ranked() (first, second *disputant) {
+func (d rivals) ranked() (first, second *disputant) {
 	if name, _ := election.Owner([]string{d[0].name, d[1].name}, vip); name == d[0].name {
 		return d[0], d[1]
 	}
@@ -108,7 +108,7 @@ func TestOfTwoLivingOwnersOneGivesWay(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := newDispute(2)
+				d := newRivals(2)
 				defer d.close()
 				first, second := d.ranked()
 				old, late := first, second
@@ -142,7 +142,7 @@ func TestOfTwoLivingOwnersOneGivesWay(t *testing.T) {
 // An owner that hears no gossip misses that another node has settled and is elected.
 func TestIsolatedOwnerGivesWayAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDispute(2)
+		d := newRivals(2)
 		defer d.close()
 		owner, successor := d.ranked()
 		owner.claims(t, false)
@@ -164,7 +164,7 @@ func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
 	for seed := range uint64(30) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 5))
-			d := newDispute(2 + r.IntN(3))
+			d := newRivals(2 + r.IntN(3))
 			defer d.close()
 			doubt := false
 			for _, x := range d {
@@ -200,7 +200,7 @@ func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
 func TestWhoGaveWayComesBack(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			d := newDispute(2)
+			d := newRivals(2)
 			defer d.close()
 			first, second := d.ranked()
 			second.claims(t, false)
@@ -229,7 +229,7 @@ func TestWhoGaveWayComesBack(t *testing.T) {
 // not wait that out once its successor is a member again, and must wait until then.
 func TestOwnerInDoubtTakesOverFromASuccessorThatReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDispute(2)
+		d := newRivals(2)
 		defer d.close()
 		owner, successor := d.ranked()
 		owner.claims(t, false)

@@ -17,12 +17,12 @@ import (
 func testTable() *table  { return oneOfEach("192.0.2.1%d") }
 func testTable6() *table { return oneOfEach("2001:db8::1%d") }
 
-// oneOfEach holds one claim in each state; format makes an address of a digit.
+// oneOfEach holds claims in four phases; format makes an address of a digit.
 func oneOfEach(format string) *table {
 	t := &table{mac: ourMAC, owns: []mac{ourMAC, ourMAC2}, claims: map[netip.Addr]*claim{}}
-	for i, state := range []uint32{answering, yielding, silent, released} {
+	for i, p := range []phase{announcing, yielding, probing, released} {
 		c := &claim{address: addr(fmt.Sprintf(format, i))}
-		c.state.Store(state)
+		c.state.Store(uint32(p))
 		t.claims[c.address] = c
 	}
 	return t

@@ -102,7 +102,7 @@ func answerBarely(p pair, f family) {
 	t, own := p.node.T, p.node.mac("eth0")
 	c := openFor(t, p.node, f.protocol, f.vip2)
 	claimed := &claim{address: f.vip2}
-	claimed.state.Store(answering)
+	claimed.state.Store(uint32(announcing))
 	v := f.protocol.judge(&table{mac: own, claims: map[netip.Addr]*claim{f.vip2: claimed}}, p.station.question(f.vip2), nil)
 	read, send := c.Reader(), c.Sender()
 	done := make(chan struct{})

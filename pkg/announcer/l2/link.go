@@ -118,10 +118,10 @@ func (l *link) again(now time.Time) {
 	}
 }
 
-// advance takes the next step of a claim. A frame that cannot be sent is sent later.
+// advance sends the next frame of a claim. A frame that cannot be sent is sent later.
 func (l *link) advance(now time.Time, c *claim) {
-	l.taken = c.turn(now) || l.taken
-	if err := l.send(c, c.steps[c.step].kind); err != nil {
+	l.taken = c.timerFired(now) || l.taken
+	if err := l.send(c, c.sequence[c.next].kind); err != nil {
 		l.errors++
 		l.pause = min(max(2*l.pause, firstSendPause), lastSendPause)
 		l.sendAt = now.Add(l.pause)
@@ -162,7 +162,7 @@ func (l *link) yield(now time.Time, claims []*claim) {
 // returns those claims and the time when the next is overdue.
 func (l *link) handedOver(now time.Time) (ended []*claim, wake time.Time) {
 	for c := range l.yielding {
-		if c.state.Load() == yielding && now.Before(c.yieldBy) {
+		if c.in(yielding) && now.Before(c.yieldBy) {
 			wake = earliest(wake, c.yieldBy)
 			continue
 		}
@@ -173,19 +173,19 @@ func (l *link) handedOver(now time.Time) (ended []*claim, wake time.Time) {
 }
 
 // remove ends a claim.
-func (l *link) remove(c *claim) {
+func (l *link) remove(now time.Time, c *claim) {
 	delete(l.yielding, c)
 	r := l.responder(c.address)
-	c.drop()
+	c.step(now, removed)
 	delete(r.claims, c.address)
 	r.changed = true
 }
 
 // close ends everything on the link.
-func (l *link) close() {
+func (l *link) close(now time.Time) {
 	for _, r := range l.responders() {
 		for _, c := range r.claims {
-			l.remove(c)
+			l.remove(now, c)
 		}
 		r.stop()
 	}

@@ -18,7 +18,7 @@ func (s *Speaker) run() {
 		select {
 		case <-s.quit:
 			for _, l := range s.links {
-				l.close()
+				l.close(time.Now())
 			}
 			return
 		case call := <-s.calls:
@@ -88,8 +88,8 @@ func (s *Speaker) notifyTaken(now time.Time) time.Time {
 func (s *Speaker) handOver(now time.Time, l *link) time.Time {
 	ended, wake := l.handedOver(now)
 	for _, c := range ended {
-		s.log.Debug("handed over", "address", c.address, "link", l.Name, "heard", c.state.Load() == released)
-		l.remove(c)
+		s.log.Debug("handed over", "address", c.address, "link", l.Name, "heard", c.in(released))
+		l.remove(now, c)
 	}
 	if len(ended) > 0 {
 		s.kick()

@@ -208,7 +208,7 @@ func (ndpProtocol) name() string { return "NDP" }
 
 func (ndpProtocol) etherType() int { return etherTypeIPv6 }
 
-func (ndpProtocol) steps() steps { return ndpSteps }
+func (ndpProtocol) sequence() sequence { return ndpSequence }
 
 func (ndpProtocol) group(a netip.Addr) (netip.Addr, bool) { return solicitedNode(a), true }
 

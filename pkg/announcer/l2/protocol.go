@@ -11,7 +11,7 @@ import (
 type protocol interface {
 	name() string
 	etherType() int
-	steps() steps
+	sequence() sequence
 
 	// group returns the multicast group in which an address is asked for, if
 	// it is not asked for by broadcast.

@@ -38,7 +38,7 @@ type responder struct {
 	stats    *familyStats
 	claims   map[netip.Addr]*claim
 	changed  bool // the filter and the table have to follow
-	fresh    bool // some claims have not begun
+	fresh    bool // some claims are pending
 
 	reader   *reader // nil: not open
 	groups   *groups // of the socket
@@ -199,22 +199,23 @@ func (r *responder) publish(own mac, owns []mac) {
 	r.changed = false
 }
 
-// launch begins the claims that have waited for the socket, in order.
+// launch starts the claims that have waited for the socket, in order.
 func (r *responder) launch(now time.Time) {
 	if !r.open() || !r.fresh {
 		return
 	}
 	r.fresh = false
 	for _, c := range r.sorted() {
-		if !c.begun {
-			c.begin(now)
+		if c.in(pending) {
+			c.start(now, c.owner.Load())
 		}
 	}
 }
 
-// burst announces every claim like a new one.
+// burst repeats the probes or the rounds of every claim.
 func (r *responder) burst(now time.Time) {
 	for _, c := range r.sorted() {
+		c.step(now, probeSpoiled)
 		c.burst(now)
 	}
 }

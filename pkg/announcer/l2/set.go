@@ -76,26 +76,26 @@ func (s *Speaker) withdraw(now time.Time, targets map[int]*wanted) {
 	for index, l := range s.links {
 		w := targets[index]
 		if w == nil {
-			l.close()
+			l.close(now)
 			delete(s.links, index)
 			continue
 		}
-		var lost []*claim
+		var moved []*claim
 		for _, r := range l.responders() {
 			for address, c := range r.claims {
 				a, ok := w.claims[address]
 				switch {
-				case !ok || a.Yield && !c.answers() && c.state.Load() != released:
-					l.remove(c)
-				case a.Yield && c.announces():
+				case !ok || a.Yield && !c.answers() && !c.in(released):
+					l.remove(now, c)
+				case a.Yield && c.in(announcing):
 					c.follow(*a)
-					lost = append(lost, c)
-				case a.Yield && c.answers():
+					moved = append(moved, c)
+				case a.Yield && c.in(yielding):
 					c.follow(*a) // it may know more members
 				}
 			}
 		}
-		l.yield(now, lost)
+		l.yield(now, moved)
 	}
 }
 

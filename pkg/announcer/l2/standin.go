@@ -1,9 +1,7 @@
 package l2
 
-import "time"
-
 // A stand-in claims an address as an owner does, but gives the owner's MAC in
-// ARP and NDP. The Ethernet source stays its own: switches would else learn the
+// ARP and NDP. The Ethernet source stays its own, or switches would learn the
 // owner on the wrong port.
 
 // sentFrom sets the Ethernet source of a frame.
@@ -12,10 +10,10 @@ func sentFrom(own mac, frame []byte) []byte {
 	return frame
 }
 
-// standsIn tells whether the claim is made for another machine.
+// standsIn reports whether the claim is made for another machine.
 func (c *claim) standsIn() bool { return c.owner.Load() != nil }
 
-// target returns the MAC that clients are to send to, on a link whose own it is told.
+// target returns the MAC that clients must send to. own is that of the link.
 func (c *claim) target(own mac) mac {
 	if owner := c.owner.Load(); owner != nil {
 		return *owner
@@ -23,27 +21,22 @@ func (c *claim) target(own mac) mac {
 	return own
 }
 
-// answersProbes tells whether somebody who wants to take the address hears of this
-// claim. A stand-in that yields may speak for a machine that has died.
-func (c *claim) answersProbes() bool { return !c.standsIn() || c.announces() }
+// answersProbes reports whether a host that probes for the address gets an answer.
+// A stand-in that yields gives none: its owner may have died.
+func (c *claim) answersProbes() bool { return !c.standsIn() || c.in(announcing) }
 
-// retarget follows the owner's MAC of the announcement. If that changes, so
-// does where clients send, and the claim is made anew.
-func (c *claim) retarget(now time.Time) (changed bool) {
-	var owner *mac
-	if m, err := parseMAC(c.want.OwnerMACs[c.link.Name]); err == nil {
-		owner = &m
+// wantedOwner returns the MAC of the owner that the announcement asks this node to
+// stand in for, or nil.
+func (c *claim) wantedOwner() *mac {
+	text, ok := c.want.OwnerMACs[c.link.Name]
+	if !ok {
+		return nil
 	}
-	was := c.owner.Load()
-	if was == owner || was != nil && owner != nil && *was == *owner {
-		return false
+	owner, err := parseMAC(text)
+	if err != nil {
+		return nil
 	}
-	if c.mustAsk() {
-		c.state.Store(silent)
-	}
-	c.owner.Store(owner)
-	if c.begun {
-		c.begin(now)
-	}
-	return true
+	return &owner
 }
+
+func sameMAC(a, b *mac) bool { return a == b || a != nil && b != nil && *a == *b }

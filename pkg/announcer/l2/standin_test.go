@@ -87,7 +87,7 @@ func TestStandInGivesWayToAnotherOwner(t *testing.T) {
 		b.net.deliver(1, answerTo(a, winnerMAC))
 		b.after(time.Second)
 		b.wantAnswer(a.Address, mac{})
-		b.after(2 * askAgain) // nobody answers any more
+		b.after(2 * reprobeAfter) // nobody answers any more
 		b.wantAnswer(a.Address, awayMAC)
 	})
 }
@@ -114,7 +114,7 @@ func TestStandInThatAsksFirstLeavesAnAddressThatHasMoved(t *testing.T) {
 		b.net.deliver(1, answerTo(a, winnerMAC))
 		b.after(time.Second)
 		b.wantAnswer(a.Address, mac{})
-		b.after(askAgain) // nobody answers any more
+		b.after(reprobeAfter) // nobody answers any more
 		b.wantAnswer(a.Address, awayMAC)
 		if stats := b.s.Stats(); stats.ARP.Gratuitous+stats.NDP.Gratuitous == 0 {
 			t.Errorf("clients were not told that %s is back", a.Address)

@@ -1,0 +1,118 @@
+package l2
+
+import (
+	"slices"
+	"time"
+)
+
+// phase is the state of a claim. It decides whether the node answers for the
+// address and what it sends unasked.
+type phase uint32
+
+const (
+	pending    phase = iota // the socket is not open yet
+	probing                 // silent, and checks whether another host has the address
+	deferred                // silent, because another host has answered
+	reprobing               // silent, and checks whether that host still answers
+	announcing              // answers and announces
+	yielding                // answers until the new owner announces
+	released                // silent, because the new owner has announced
+	dropped                 // removed from its link
+)
+
+// event is something that happens to a claim.
+type event uint8
+
+const (
+	started      event = iota // the socket is open, or the MAC to answer with has changed
+	answered                  // a host that takes precedence has answered a probe
+	unanswered                // the probes have timed out
+	probeSpoiled              // the link came up, or an answer was lost
+	reprobeDue                // it is time to check on the holder
+	holderGone                // the holder's conflict has expired
+	doubtEnded                // the reason to probe or to defer is gone
+	disputeLost               // another member announces too, and this node gives way
+	lost                      // the plan names another owner
+	winnerHeard               // a member has announced the address
+	regained                  // the plan names this node again
+	removed                   // the address is not wanted, or its hand-over is finished
+)
+
+// transition is one row of the state table.
+type transition struct {
+	from    []phase
+	on      event
+	inDoubt bool // the row applies only if the claim must probe
+	to      phase
+	then    func(*claim, time.Time) // runs in the new phase; may be nil
+}
+
+var (
+	live     = []phase{pending, probing, deferred, reprobing, announcing, yielding, released}
+	checking = []phase{probing, reprobing}
+)
+
+// transitions is the state table of a claim, which docs/design.md shows. The first
+// row that fits applies. An event without a row changes nothing.
+var transitions = []transition{
+	{from: live, on: started, inDoubt: true, to: probing, then: (*claim).startProbes},
+	{from: live, on: started, to: announcing, then: (*claim).startAnnouncing},
+	{from: checking, on: unanswered, to: announcing, then: (*claim).takeUnanswered},
+	{from: checking, on: answered, to: deferred, then: (*claim).awaitReprobe},
+	{from: checking, on: probeSpoiled, to: probing, then: (*claim).startProbes},
+	{from: []phase{deferred}, on: reprobeDue, to: reprobing, then: (*claim).startReprobes},
+	{from: []phase{deferred, reprobing}, on: holderGone, to: probing, then: (*claim).startProbes},
+	{from: []phase{probing, deferred, reprobing}, on: doubtEnded, to: announcing, then: (*claim).takeBack},
+	{from: []phase{announcing}, on: disputeLost, to: probing, then: (*claim).giveWay},
+	{from: []phase{announcing}, on: lost, to: yielding, then: (*claim).stopSending},
+	{from: []phase{yielding}, on: winnerHeard, to: released},
+	{from: []phase{released}, on: regained, inDoubt: true, to: probing, then: (*claim).startProbes},
+	{from: []phase{yielding, released}, on: regained, to: announcing, then: (*claim).takeBack},
+	{from: live, on: removed, to: dropped, then: (*claim).stopSending},
+}
+
+// step applies an event, and reports whether the table has a row for it. Only the
+// loop calls it. The one other change of phase is a reader's, in release.
+func (c *claim) step(now time.Time, e event) bool {
+	from := c.phase()
+	for i := range transitions {
+		t := &transitions[i]
+		if t.on != e || !slices.Contains(t.from, from) || t.inDoubt && !c.mustProbe() {
+			continue
+		}
+		c.state.Store(uint32(t.to))
+		if t.then != nil {
+			t.then(c, now)
+		}
+		return true
+	}
+	return false
+}
+
+// release is winnerHeard for a reader, so that answers stop with the very frame
+// that ends a hand-over. by must be a member's MAC: if any host could end a
+// hand-over, no node might be left to answer.
+func (c *claim) release(by mac) bool {
+	if c.phase() != yielding {
+		return false
+	}
+	peers := c.peers.Load()
+	return peers != nil && (*peers)[by.String()] != "" && c.state.CompareAndSwap(uint32(yielding), uint32(released))
+}
+
+func (c *claim) phase() phase { return phase(c.state.Load()) }
+
+func (c *claim) in(phases ...phase) bool { return slices.Contains(phases, c.phase()) }
+
+// answers tells a reader whether to reply. A nil claim does not.
+func (c *claim) answers() bool {
+	if c == nil {
+		return false
+	}
+	p := c.phase()
+	return p == announcing || p == yielding
+}
+
+// withheld reports whether the claim is silent because another host has, or may
+// have, the address.
+func (c *claim) withheld() bool { return c.in(probing, deferred, reprobing) }

@@ -1,0 +1,71 @@
+package l2
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/statetable"
+)
+
+var (
+	phaseNames = map[phase]string{
+		pending: "pending", probing: "probing", deferred: "deferred", reprobing: "reprobing",
+		announcing: "announcing", yielding: "yielding", released: "released", dropped: "dropped",
+	}
+	eventNames = map[event]string{
+		started:      "Socket opens, or owner's MAC changes",
+		answered:     "A holder answers",
+		unanswered:   "No answer for 200 ms",
+		probeSpoiled: "Link comes up, or an answer is lost",
+		reprobeDue:   "5 s pass",
+		holderGone:   "Holder's conflict expires",
+		doubtEnded:   "Doubt ends",
+		disputeLost:  "Another member wins a dispute",
+		lost:         "Plan names another owner",
+		winnerHeard:  "A member announces",
+		regained:     "Plan names this node again",
+		removed:      "Unwanted, or hand-over ends",
+	}
+)
+
+func TestDesignShowsTheTransitions(t *testing.T) {
+	rows := [][]string{{"Phase", "Event", "Next phase"}}
+	for _, row := range transitions {
+		var from []string
+		for _, p := range row.from {
+			from = append(from, phaseNames[p])
+		}
+		if slices.Equal(row.from, live) {
+			from = []string{"any"}
+		}
+		on := eventNames[row.on]
+		if row.inDoubt {
+			on += ", in doubt"
+		}
+		rows = append(rows, []string{strings.Join(from, ", "), on, phaseNames[row.to]})
+	}
+	statetable.Check(t, "### Claims", rows)
+}
+
+func TestTransitionsHaveNoDeadRow(t *testing.T) {
+	type cell struct {
+		from phase
+		on   event
+	}
+	taken, reached := map[cell]bool{}, map[phase]bool{pending: true}
+	for _, row := range transitions {
+		for _, from := range row.from {
+			if taken[cell{from, row.on}] {
+				t.Errorf("%s, %q: an earlier row always applies", phaseNames[from], eventNames[row.on])
+			}
+			taken[cell{from, row.on}] = !row.inDoubt
+		}
+		reached[row.to] = true
+	}
+	for p, name := range phaseNames {
+		if !reached[p] {
+			t.Errorf("no row leads to %s", name)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package l2
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+const (
+	// probeWait is how long another host may take to answer the first probe.
+	probeWait = 200 * time.Millisecond
+
+	// An address whose owner may be alive gets three probes within 100 ms. If
+	// a host answers, they are repeated every reprobeAfter.
+	probeTimes   = 3
+	probeGap     = 50 * time.Millisecond
+	reprobeAfter = 5 * time.Second
+)
+
+// doubt is why a claim is withheld, and what its probes have found.
+type doubt struct {
+	first   bool // no node has announced the address before
+	gaveWay bool // the claim lost a dispute, and no member has returned since
+
+	probes int       // sent in this attempt
+	holder holder    // that has answered, in the phases deferred and reprobing
+	since  time.Time // when the probes began, or this holder first answered
+}
+
+// holder is another host on a link.
+type holder struct {
+	mac  mac
+	node string // empty if it is no node of this cluster
+}
+
+func (c *claim) detection() config.ConflictDetection { return c.want.Layer2.ConflictDetection }
+
+func (c *claim) detects() bool { return c.detection() != config.ConflictOff && c.detection() != "" }
+
+// mustProbe reports whether the address may be announced only if no host answers for it.
+func (c *claim) mustProbe() bool { return c.defersToAnyone() || c.refuses() }
+
+// defersToAnyone reports whether the address stays with any host that answers for it.
+func (c *claim) defersToAnyone() bool { return c.want.Ask || c.doubt.gaveWay }
+
+// refuses reports whether the address stays with a foreign host that answers for it.
+func (c *claim) refuses() bool { return c.doubt.first && c.detection() == config.ConflictRefuse }
+
+// defersTo reports whether the address stays with a host that answers for it. When
+// the membership is certain, a member that answers is about to hand over, or its
+// kernel answers by mistake.
+func (c *claim) defersTo(by holder) bool { return c.defersToAnyone() || c.refuses() && by.node == "" }
+
+// doubtIsOver reports whether a withheld claim may announce now that c.want has
+// replaced before.
+func (c *claim) doubtIsOver(before plan.Announcement) bool {
+	if c.in(probing) {
+		return !c.mustProbe()
+	}
+	return c.in(deferred, reprobing) && (!c.defersTo(c.doubt.holder) || c.holderReturned(before))
+}
+
+// holderReturned reports whether the holder has become a member since the
+// announcement before. It then waits to hear this node announce.
+func (c *claim) holderReturned(before plan.Announcement) bool {
+	node := c.doubt.holder.node
+	return node != "" && before.Ask && slices.Contains(c.want.Members, node) && !slices.Contains(before.Members, node)
+}
+
+// startProbes forgets what earlier probes have found, and sends the first one.
+func (c *claim) startProbes(now time.Time) {
+	c.missed.Store(false)
+	c.doubt.probes, c.doubt.holder, c.doubt.since = 0, holder{}, now
+	c.next = firstProbe
+	c.schedule(now)
+}
+
+// startReprobes counts the probe that is due as the first of a new attempt.
+func (c *claim) startReprobes(time.Time) { c.doubt.probes = 0 }
+
+// probeSent schedules the next probe, or the end of the wait for an answer.
+func (c *claim) probeSent(now time.Time) {
+	c.doubt.probes++
+	switch {
+	case c.in(deferred):
+		c.schedule(now.Add(c.refreshAfter()))
+	case c.defersToAnyone() && c.doubt.probes < probeTimes:
+		c.schedule(now.Add(probeGap))
+	default:
+		c.next = firstRound
+		c.schedule(now.Add(probeWait - time.Duration(c.doubt.probes-1)*probeGap))
+	}
+}
+
+// timerFired raises the event, if any, that comes before the frame that is due. It
+// reports whether the claim has begun to announce.
+func (c *claim) timerFired(now time.Time) (taken bool) {
+	switch waited := c.in(checking...) && c.next != firstProbe; {
+	case waited && c.missed.Load():
+		c.step(now, probeSpoiled)
+	case waited:
+		return c.step(now, unanswered)
+	case c.in(deferred) && c.defersToAnyone():
+		c.step(now, reprobeDue)
+	}
+	return false
+}
+
+// takeUnanswered announces after the probes. It skips the rounds if clients know
+// the MAC and no other host has answered them.
+func (c *claim) takeUnanswered(now time.Time) {
+	if c.want.Known && !c.doubt.gaveWay && c.doubt.holder == (holder{}) {
+		c.next = c.sequence.check()
+	}
+	c.take(now)
+}
+
+// deferTo leaves the address to a host that has answered a probe, and reports
+// whether that is a new holder.
+func (c *claim) deferTo(now time.Time, to holder) (isNew bool) {
+	isNew = c.doubt.holder != to
+	if isNew {
+		c.doubt.holder, c.doubt.since = to, now
+	}
+	c.step(now, answered)
+	return isNew
+}
+
+// awaitReprobe schedules the next probe of a deferred claim. A refused address is
+// probed as often as an announced one.
+func (c *claim) awaitReprobe(now time.Time) {
+	wait := c.refreshAfter()
+	if c.defersToAnyone() {
+		wait = reprobeAfter
+	}
+	c.next = firstProbe
+	c.schedule(now.Add(wait))
+}
