@@ -53,7 +53,7 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	if c.in(dropped) || g.by == c.target(c.link.mac) { // the owner that this node stands in for
 		return
 	}
-	by := holder{mac: g.by, node: s.node(c, g.by)}
+	by := holder{mac: g.by, node: s.node(now, c, g.by)}
 	if g.announced && by.node != "" {
 		c.step(now, winnerHeard) // the reader may not have known the MAC
 		if c.contend(now, s.ahead(c, by.node)) {
@@ -73,15 +73,15 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	}
 }
 
-// node returns the Node of a station, empty if it is none of this cluster. What
-// the links of a member are is not known yet when it has just joined or come
-// back, nor when it has never been met.
-func (s *Speaker) node(c *claim, by mac) string {
+// node returns the Node of a host, empty if it is none of this cluster. The
+// announcement does not name the links of a member that has just joined, that
+// departed a while ago, or that was never met.
+func (s *Speaker) node(now time.Time, c *claim, by mac) string {
 	name := by.String()
 	if node := c.want.Peers[name]; node != "" {
 		return node
 	}
-	if node := s.peers[name]; node != "" {
+	if node := s.members.heard(now, name); node != "" {
 		return node
 	}
 	return s.nodeOf(name)

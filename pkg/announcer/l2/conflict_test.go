@@ -343,3 +343,31 @@ func TestNodesOfTheClusterAreNeverForeign(t *testing.T) {
 		})
 	}
 }
+
+// A machine that has left the cluster may come back as a foreign host. One that
+// still claims the address may be a member whose gossip is cut.
+func TestMACOfAFormerMemberIsForgottenWhenItIsSilent(t *testing.T) {
+	for _, c := range []struct {
+		silence time.Duration
+		want    ConflictCause
+	}{{memberMemory - time.Minute, MemberAnnounces}, {memberMemory, ForeignStation}} {
+		inBubble(t, func(b *bench) {
+			member := own(vip, eth(1))
+			member.Peers = map[string]string{winnerMAC.String(): "n2"}
+			b.set(member)
+			b.set(own(vip, eth(1)))
+			for range 2 {
+				b.after(c.silence)
+				b.set(own(vip, eth(1)))
+				b.net.deliver(1, announcementOf(vip, winnerMAC, request))
+				b.after(0)
+			}
+			b.after(handOverGrace)
+			b.net.deliver(1, announcementOf(vip, winnerMAC, request))
+			b.after(0)
+			if got := b.s.Conflicts(); len(got) != 1 || got[0].Cause != c.want {
+				t.Errorf("after %s of silence: conflicts %+v, want one by %s", c.silence, got, c.want)
+			}
+		})
+	}
+}

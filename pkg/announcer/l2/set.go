@@ -53,7 +53,7 @@ func (s *Speaker) set(now time.Time, want []plan.Announcement) error {
 	targets, err := arrange(want)
 	errs := []error{err}
 	if len(want) > 0 {
-		maps.Copy(s.peers, want[0].Peers) // all announcements name the same
+		s.members.learn(now, want[0].Peers) // all announcements name the same
 	}
 	s.withdraw(now, targets)
 	s.adopt(now, targets)

@@ -49,9 +49,9 @@ type Speaker struct {
 	arp, ndp familyStats
 
 	// The loop owns these.
-	links     map[int]*link     // by index
-	owns      []mac             // of all links, sorted
-	peers     map[string]string // MACs that were ever a member's, with its Node
+	links     map[int]*link // by index
+	owns      []mac         // of all links, sorted
+	members   memberMACs
 	contested map[*claim]struct{}
 	expireAt  time.Time // when a claimant may be forgotten, zero: there is none
 	notifyAt  time.Time // when to tell of addresses that were taken, zero: none was
@@ -73,7 +73,7 @@ func New(o Options) *Speaker {
 		quit:          make(chan struct{}),
 		done:          make(chan struct{}),
 		links:         map[int]*link{},
-		peers:         map[string]string{},
+		members:       memberMACs{},
 		contested:     map[*claim]struct{}{},
 	}
 	if s.log == nil {
