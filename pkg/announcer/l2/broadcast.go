@@ -48,7 +48,7 @@ func (s *Speaker) checkBroadcasts(now time.Time, l *link) time.Time {
 	switch deaf := now.Sub(e.last) >= deafAfter; {
 	case deaf && !e.deaf:
 		e.deaf = true
-		s.log.Warn("link receives no broadcast, so requests may not arrive: port security, or a filter of the hypervisor or the Wi-Fi?",
+		s.log.Warn("link receives no broadcasts, so requests may not arrive; check port security and hypervisor or Wi-Fi filters",
 			"link", l.Name, "since", e.last)
 	case !deaf && e.deaf:
 		e.deaf = false

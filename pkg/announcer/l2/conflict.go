@@ -91,7 +91,7 @@ func (s *Speaker) node(now time.Time, c *claim, by mac) string {
 func (s *Speaker) deferTo(now time.Time, c *claim, to holder) {
 	isNew := c.deferTo(now, to)
 	if isNew && (to.node != "" || !c.detects()) {
-		s.log.Info("address is left to the station that answers for it",
+		s.log.Info("not announcing: another host answers for the address",
 			"address", c.address, "link", c.link.Name, "mac", to.mac, "node", to.node)
 		s.kick()
 	}
@@ -155,7 +155,7 @@ func (s *Speaker) forget(now time.Time) time.Time {
 // asked for again when nobody is left.
 func (s *Speaker) expireClaimants(now time.Time, c *claim) {
 	for _, by := range c.claimants.forget(now, c.quiet()) {
-		s.log.Info("address conflict is over", "address", c.address, "link", c.link.Name, "mac", by)
+		s.log.Info("address conflict resolved", "address", c.address, "link", c.link.Name, "mac", by)
 		s.kick()
 	}
 	if len(c.claimants) == 0 && !c.defersToAnyone() {

@@ -58,7 +58,7 @@ func TestConflictIsReportedDefendedAndForgotten(t *testing.T) {
 		if n := b.kicked(); n != 1 {
 			t.Errorf("kicked %d times at the end, want once", n)
 		}
-		if !strings.Contains(b.log.String(), "address conflict is over") {
+		if !strings.Contains(b.log.String(), "address conflict resolved") {
 			t.Errorf("log: %s", b.log)
 		}
 	})

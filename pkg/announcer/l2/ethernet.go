@@ -28,7 +28,7 @@ func parseMAC(s string) (mac, error) {
 		return mac{}, err
 	}
 	if len(a) != len(mac{}) || !mac(a).unicast() {
-		return mac{}, fmt.Errorf("%s is no Ethernet unicast address", s)
+		return mac{}, fmt.Errorf("%s is not an Ethernet unicast address", s)
 	}
 	return mac(a), nil
 }

@@ -56,7 +56,7 @@ func (s *Speaker) turn(now time.Time) time.Time {
 		wake = earliest(wake, s.handOver(now, l))
 		for _, r := range l.responders() {
 			if err := s.reconcileSocket(now, l, r); err != nil {
-				s.log.Warn("link is not used as it should be, will retry", "link", l.Name, "err", err)
+				s.log.Warn("link setup failed, will retry", "link", l.Name, "err", err)
 			}
 			wake = earliest(wake, r.wake(l.Up))
 		}
@@ -131,7 +131,7 @@ func (s *Speaker) restart(now time.Time, l *link, r *responder) error {
 		return err
 	}
 	if r.reported {
-		s.log.Info("link can be used again", "link", l.Name, "protocol", r.protocol.name())
+		s.log.Info("link setup recovered", "link", l.Name, "protocol", r.protocol.name())
 	}
 	r.reported = false
 	r.opened = now
@@ -157,7 +157,7 @@ func (s *Speaker) join(now time.Time, l *link, r *responder) error {
 		return err
 	}
 	if r.joinReported {
-		s.log.Info("groups are joined again", "link", l.Name)
+		s.log.Info("multicast groups joined again", "link", l.Name)
 	}
 	r.joinReported = false
 	r.joinRetry = backoff{}

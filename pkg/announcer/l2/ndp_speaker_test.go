@@ -161,7 +161,7 @@ func TestGroupThatCannotBeJoinedIsReportedOnceAndTriedAgain(t *testing.T) {
 		if _, reported := b.net.groups(1); len(reported) != 1 {
 			t.Errorf("groups %v, want one", reported)
 		}
-		if got := b.log.String(); got != "level=INFO msg=\"groups are joined again\" link=eth1\n" {
+		if got := b.log.String(); got != "level=INFO msg=\"multicast groups joined again\" link=eth1\n" {
 			t.Errorf("log: %s", got)
 		}
 	})

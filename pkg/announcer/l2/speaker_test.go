@@ -291,7 +291,7 @@ func TestFailingLinkIsReportedOnceAndStopsNoOther(t *testing.T) {
 		if got := b.announced(1); len(got) < 2 {
 			t.Errorf("announced %q", got)
 		}
-		if got := b.log.String(); got != "level=INFO msg=\"link can be used again\" link=eth1 protocol=ARP\n" {
+		if got := b.log.String(); got != "level=INFO msg=\"link setup recovered\" link=eth1 protocol=ARP\n" {
 			t.Errorf("log: %s", got)
 		}
 	})
@@ -348,7 +348,7 @@ func TestBadAnnouncementsAreReportedAndStopNoOther(t *testing.T) {
 		odd.MAC = "what"
 		infiniband.MAC = "00:00:00:00:fe:80:00:00:00:00:00:00:02:00:5e:10:00:00:00:01"
 		err := b.s.Set(context.Background(), []plan.Announcement{own(vip2, odd, infiniband, eth(1)), own(vip, eth(1))})
-		for _, want := range []string{"announce on eth3: address what: invalid MAC address", "announce on eth4: " + infiniband.MAC + " is no Ethernet unicast address"} {
+		for _, want := range []string{"announce on eth3: address what: invalid MAC address", "announce on eth4: " + infiniband.MAC + " is not an Ethernet unicast address"} {
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("Set: %v, want %q in it", err, want)
 			}

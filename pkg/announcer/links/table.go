@@ -47,7 +47,7 @@ func readLinks() (*Table, error) {
 	}
 	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
-		return nil, fmt.Errorf("list Addresses: %w", err)
+		return nil, fmt.Errorf("list addresses: %w", err)
 	}
 	var routes []netlink.Route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {

@@ -198,7 +198,7 @@ func (w *Watcher) set(table *Table) {
 	}
 	w.mu.Unlock()
 	if recovered {
-		w.log.Info("links can be followed again")
+		w.log.Info("link watch recovered")
 	}
 	if changed {
 		w.kick()
@@ -211,7 +211,7 @@ func (w *Watcher) failed(err error) {
 	w.err = err
 	w.mu.Unlock()
 	if !again {
-		w.log.Warn("cannot follow links, keeping what is known and trying again", "err", err)
+		w.log.Warn("cannot watch links, keeping the last known state, will retry", "err", err)
 	}
 }
 
