@@ -161,7 +161,7 @@ func testCutPeers(t *testing.T, l *Lab) {
 		t.Fatal(err)
 	}
 	assertReach(t, l, "n1", "n2", false)
-	link, err := l.Run(t.Context(), "n1", "ip", "-o", "link", "show", "eth0")
+	link, err := l.Output(t.Context(), "n1", "ip", "-o", "link", "show", "eth0")
 	if err != nil || strings.Contains(link, "NO-CARRIER") {
 		t.Errorf("link of a silently cut host: %v %s", err, link)
 	}

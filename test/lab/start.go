@@ -154,6 +154,19 @@ func (l *Lab) Run(ctx context.Context, host string, argv ...string) (string, err
 	return string(out), nil
 }
 
+// Output is Run for a caller that parses or compares the result: it returns standard
+// output alone. ip, for one, warns on standard error when another lab comes or goes.
+func (l *Lab) Output(ctx context.Context, host string, argv ...string) (string, error) {
+	var stderr strings.Builder
+	cmd := l.command(ctx, host, argv)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("%s on %s: %w: %s", strings.Join(argv, " "), host, err, strings.TrimSpace(stderr.String()))
+	}
+	return string(out), err
+}
+
 // environment is the caller's own, without the proxy it may use on its way to
 // the Internet, which nobody in a lab reaches.
 func environment() []string {

@@ -52,14 +52,17 @@ func TestSnoopingSwitchLearnsTheGroup(t *testing.T) {
 	eventually(t, "the group nowhere", func() bool { return !member("n2-eth0") })
 }
 
-// run runs a program in the namespace and returns its output.
+// run runs a program in the namespace and returns its standard output.
 func (h *host) run(name string, args ...string) string {
 	h.T.Helper()
 	var out []byte
 	var err error
-	h.Do(func() { out, err = exec.Command(name, args...).CombinedOutput() })
+	var stderr strings.Builder
+	cmd := exec.Command(name, args...)
+	cmd.Stderr = &stderr
+	h.Do(func() { out, err = cmd.Output() })
 	if err != nil {
-		h.T.Fatalf("%s: %s %v: %v: %s", h.Name, name, args, err, out)
+		h.T.Fatalf("%s: %s %v: %v: %s", h.Name, name, args, err, &stderr)
 	}
 	return string(out)
 }

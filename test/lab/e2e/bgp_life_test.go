@@ -36,7 +36,7 @@ func (f *frr) hops(ctx context.Context, a netip.Addr) ([]string, error) {
 	if a.Is6() {
 		family = "-6"
 	}
-	out, err := cluster.Run(ctx, lab.Router, "ip", family, "route", "show", a.String())
+	out, err := cluster.Output(ctx, lab.Router, "ip", family, "route", "show", a.String())
 	if err != nil {
 		return nil, err
 	}

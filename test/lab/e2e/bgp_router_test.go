@@ -279,7 +279,7 @@ var gateway = regexp.MustCompile(`via (\S+)`)
 // forwards returns the nodes that the kernel of the router sends packets for an
 // address to, sorted.
 func (f *frr) forwards(ctx context.Context, a netip.Addr) ([]string, error) {
-	out, err := cluster.Run(ctx, lab.Router, "ip", "-4", "route", "show", a.String())
+	out, err := cluster.Output(ctx, lab.Router, "ip", "-4", "route", "show", a.String())
 	if err != nil {
 		return nil, err
 	}

@@ -299,7 +299,7 @@ func TestOwnerAnnouncesAgainAfterAPartition(t *testing.T) {
 		if _, err := cluster.Get(ctx, lab.Client, "http://"+a.String()+"/"); err != nil {
 			return err
 		}
-		out, err := cluster.Run(ctx, lab.Client, "ip", "neighbour", "show", "to", a.String())
+		out, err := cluster.Output(ctx, lab.Client, "ip", "neighbour", "show", "to", a.String())
 		if err == nil && !strings.Contains(out, macOf(now)) {
 			err = fmt.Errorf("its neighbour table says %s", out)
 		}

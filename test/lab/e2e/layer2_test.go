@@ -128,7 +128,7 @@ func state(t *testing.T, node string) string {
 	t.Helper()
 	out := ""
 	for _, what := range [][]string{{"ip", "-d", "-o", "link", "show", "eth0"}, {"ip", "-o", "address", "show", "eth0"}} {
-		text, err := cluster.Run(bounded(t), node, what...)
+		text, err := cluster.Output(bounded(t), node, what...)
 		must(t, err)
 		out += text
 	}

@@ -54,7 +54,7 @@ func TestServiceGetsAnAddressAndIsReachedThroughIt(t *testing.T) {
 func noAddressOnAnyLink(t *testing.T, a netip.Addr) {
 	t.Helper()
 	for _, h := range cluster.Hosts() {
-		out, err := cluster.Run(bounded(t), h.Name, "ip", "address", "show")
+		out, err := cluster.Output(bounded(t), h.Name, "ip", "address", "show")
 		must(t, err)
 		if strings.Contains(out, a.String()+"/") {
 			t.Errorf("%s is configured on %s:\n%s", a, h.Name, out)

@@ -24,7 +24,7 @@ func (h *host) mute() {
 
 // reaches tells whether the kernel of a host has a route to a prefix.
 func (h *host) reaches(prefix string) bool {
-	out, err := exec.Command("ip", "-n", h.ns, "route", "show", prefix).CombinedOutput()
+	out, err := exec.Command("ip", "-n", h.ns, "route", "show", prefix).Output()
 	return err != nil || len(out) > 0
 }
 
