@@ -251,6 +251,9 @@ func departed(before, now plan.Snapshot) []plan.Member {
 // it knows everything.
 func (a *Announcer) publish(p Pass) {
 	s := p.Snapshot
+	if s.Self.Unfit == "" && s.LacksQuorum() {
+		s.Self.Unfit = plan.NoQuorum // members that count differently must not wait for this node
+	}
 	a.o.Publish(State{
 		Passive: !a.ready, Draining: a.drains(), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
 		Restarting: a.restarting, EchoAddress: plan.EchoAddress(p.Verdicts), BackupFor: plan.BackupFor(p.Verdicts, s.Node),

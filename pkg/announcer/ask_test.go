@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // missing loses members whose Nodes are Ready, so that they may well be alive.
@@ -95,4 +96,24 @@ func TestOnlyAnIsolatedStandInAsksTheWire(t *testing.T) {
 			wantAsked(t, r, theirs, isolated)
 		})
 	}
+}
+
+// Members can count differently, for example when only some have heard a good-bye.
+func TestAnnouncerWithoutQuorumTellsTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, mine, theirs)
+		r.world.change(func(s *plan.Snapshot) { s.Config.Membership.Quorum = config.QuorumMajority })
+		r.start(t)
+		defer r.finish()
+		r.world.change(missing("n2", "n3"))
+		r.kickAndWait()
+		if got := r.lastSaid().Unfit; got != plan.NoQuorum || r.wire.String() != "" {
+			t.Errorf("in a minority it says %q and answers for %q", got, r.wire)
+		}
+		r.world.change(func(s *plan.Snapshot) { s.Left = []string{"n2", "n3"} })
+		r.kickAndWait()
+		if got := r.lastSaid().Unfit; got != "" || len(r.wire.Answering()) != 2 {
+			t.Errorf("after the good-byes it says %q and answers for %q", got, r.wire)
+		}
+	})
 }

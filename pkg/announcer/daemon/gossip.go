@@ -262,6 +262,14 @@ func (g *gossip) Members() ([]plan.Member, error) {
 	return m.Members(), nil
 }
 
+// Left names the announcers that have said good-bye.
+func (g *gossip) Left() []string {
+	if m, _ := g.started(); m != nil {
+		return m.Left()
+	}
+	return nil
+}
+
 // Returns counts how often a member came back that had been alive meanwhile.
 func (g *gossip) Returns() int {
 	if m, _ := g.started(); m != nil {

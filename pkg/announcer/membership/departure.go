@@ -2,6 +2,7 @@ package membership
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -118,6 +119,25 @@ func (v *view) wasGone(m message) bool {
 	v.self.counter = max(v.self.counter, m.counter) + 1
 	v.self.seq++
 	return true
+}
+
+// left returns what Left shows.
+func (v *view) left() []string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	var names []string
+	for name, p := range v.live {
+		if p.leaving {
+			names = append(names, name)
+		}
+	}
+	for name, d := range v.gone {
+		if d.left {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // founder tells whether no member that this process has met had been

@@ -250,6 +250,9 @@ func (m *Members) Publish(s State) {
 // was held. The caller must not change what the Links of a member hold.
 func (m *Members) Members() []plan.Member { return m.view.members() }
 
+// Left names the announcers that have said good-bye and have not come back, sorted.
+func (m *Members) Left() []string { return m.view.left() }
+
 // Returns counts how often a member came back that had been alive meanwhile:
 // it was taken for dead here and is the same process as before. This announcer
 // counts as such a member too, when others took it for dead.

@@ -171,9 +171,10 @@ func (v *view) update(n *memberlist.Node) bool {
 func (v *view) mergeState(name string, d metadata) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if gone, ok := v.gone[name]; ok && d.leaving && gone.life == d.life {
+	if gone, ok := v.gone[name]; ok && d.leaving && gone.life == d.life && !gone.left {
 		gone.left = true // its good-bye was overtaken
 		v.gone[name] = gone
+		return true
 	}
 	return v.mergeStateLocked(name, d)
 }

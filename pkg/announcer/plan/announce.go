@@ -14,8 +14,8 @@ import (
 // the caller to fill in, who knows what was before.
 func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
-	peers, ask := peerMACs(s), s.unsure() || s.Isolated
-	isolated := s.Isolated && len(s.Members)+len(s.Departed) > 2
+	peers, confidence := peerMACs(s), s.Confidence()
+	ask := confidence != Sure
 	var members []string
 	if ask {
 		for i := range s.Members {
@@ -36,7 +36,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 			OwnerMACs: v.ownerMACs,
 			Returns:   s.Returns,
 			Ask:       ask && answers,
-			Isolated:  isolated && answers,
+			Isolated:  confidence.HearsNobody() && answers,
 			Members:   members,
 			Peers:     peers,
 			Layer2:    v.Layer2,

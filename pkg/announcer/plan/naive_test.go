@@ -92,17 +92,17 @@ func naiveOwner(s Snapshot, v Verdict) Verdict {
 }
 
 func naiveMinority(s Snapshot) bool {
-	missed := 0
+	var votes, tieBreak int
+	missed := false
 	for _, n := range s.Nodes {
-		gone := slices.ContainsFunc(s.Departed, func(m Member) bool { return m.Name == n.Name && !m.Draining })
-		if len(s.Departed) == 0 && len(s.Members) < 2 {
-			gone = n.Name != s.Node && n.Labels["kubernetes.io/os"] != "windows"
-		}
-		if gone && n.Ready {
-			missed++
-		}
+		member := slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == n.Name })
+		unseen := !member && n.Ready && n.mayRunAnnouncer() && !slices.Contains(s.Left, n.Name)
+		selected := slices.ContainsFunc(s.Config.Advertisements, func(a config.Advertisement) bool { return a.NodeSelector.Matches(n.Labels) })
+		votes += one(selected && member) - one(selected && unseen)
+		tieBreak -= one(unseen)
+		missed = missed || selected && unseen
 	}
-	return missed > 0 && 2*len(s.Members) <= len(s.Members)+missed
+	return missed && cmp.Or(votes, len(s.Members)+tieBreak) <= 0
 }
 
 // naiveRules is the lowest number of rules that a member knows.

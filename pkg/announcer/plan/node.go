@@ -58,11 +58,11 @@ func (n *node) bgpTier() (t tier, ok bool) {
 	case n.excluded != "" || n.object.Drain || n.away():
 		return 0, false
 	case n.removal() != "":
-		return max(draining, unfitness(n.member.Unfit)), true
+		return max(draining, bgpUnfitness(n.member.Unfit)), true
 	case n.member.Draining:
 		return 0, false
 	}
-	return unfitness(n.member.Unfit), true
+	return bgpUnfitness(n.member.Unfit), true
 }
 
 // removal returns how the Node object says that the node is going to be removed,

@@ -25,12 +25,16 @@ type Snapshot struct {
 	// nothing; whoever hears one of their MACs knows whose it is.
 	Departed []Member
 
+	// Left names the Nodes whose announcer has said good-bye and has not come back.
+	Left []string
+
 	// Links are this node's own links that may carry an announcement.
 	Links []Link
 
 	// Isolated: nothing authentic has come from any other member for half a
 	// second (longer where probes are rarer), though there are others. Members
-	// may be about to be taken for dead that only cannot be heard.
+	// may be about to be taken for dead that only cannot be heard. This is
+	// evidence: decisions ask Confidence.
 	Isolated bool
 
 	// Reserved are addresses that are never announced whatever a status says,
@@ -117,7 +121,8 @@ type Standing struct {
 	// but a node is stale only while most of the others have one.
 	NoAPI bool
 
-	// Unfit is why it cannot serve: NodeNotReady or DataPathDown; empty if it can.
+	// Unfit is why it cannot serve: NodeNotReady, DataPathDown or, by layer 2
+	// only, NoQuorum. It is empty if it can.
 	Unfit Reason
 }
 

@@ -30,7 +30,7 @@ func Rebalance(s Snapshot) ([]Step, error) {
 		return nil, errors.New("the configuration says placement: hash; remove that key to give addresses homes")
 	case !v.spreads():
 		return nil, errors.New("an announcer of an older release ignores homes; finish the upgrade first")
-	case v.minority:
+	case v.confidence != Sure:
 		return nil, errors.New("the announcer on " + s.Node + " sees half of the announcers or fewer; restore the gossip first")
 	}
 	b := newBalance(v)

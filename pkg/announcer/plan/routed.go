@@ -52,7 +52,7 @@ func (v *view) sessionFamilies(n *node, a config.Advertisement) []config.Family 
 // bgpTiers are the tiers of nodes that tell routers, in the order in which they
 // are asked. No unfit node does where there may be fit ones that are not seen.
 func (v *view) bgpTiers() []tier {
-	if v.minority {
+	if v.confidence != Sure {
 		return []tier{normal, draining}
 	}
 	return []tier{normal, draining, notReady, pathDown}

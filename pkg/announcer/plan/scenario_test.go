@@ -228,6 +228,7 @@ func (doc scenarioDoc) snapshot() Snapshot {
 		switch n.Announcer {
 		case "none":
 		case "departed":
+			m.Draining = n.Drain
 			s.Departed = append(s.Departed, m)
 		default:
 			s.Members = append(s.Members, m)

@@ -42,6 +42,14 @@ func unfitness(unfit Reason) tier {
 	return pathDown
 }
 
+// bgpUnfitness is unfitness among the nodes that advertise routes. They need no quorum.
+func bgpUnfitness(unfit Reason) tier {
+	if unfit == NoQuorum {
+		return normal
+	}
+	return unfitness(unfit)
+}
+
 // tier returns where a member stands whatever the address.
 func (m *Member) tier() tier {
 	switch {

@@ -19,9 +19,9 @@ type view struct {
 	node           string
 	rules          int
 	forbidden      bool // to announce anything
-	minority       bool // there may be fit nodes that this one does not see
-	shown          int  // how many candidates and excluded nodes a Verdict names at most
-	self           int  // the place of this announcer's Node among them, -1 if it is not there
+	confidence     Confidence
+	shown          int // how many candidates and excluded nodes a Verdict names at most
+	self           int // the place of this announcer's Node among them, -1 if it is not there
 	advertisements []advertisement
 	bgpNodes       []bgpNodes // by place of the advertisement in the document
 	subnets        subnets
@@ -49,7 +49,8 @@ func newEmptyView(s Snapshot, shown int) *view {
 		node:          s.Node,
 		rules:         rulesOf(s.Members),
 		shown:         shown,
-		minority:      s.unsure(),
+		confidence:    s.Confidence(),
+		forbidden:     s.LacksQuorum(),
 		nodes:         newNodes(s),
 		config:        s.Config,
 		taken:         taken(s),
@@ -58,7 +59,6 @@ func newEmptyView(s Snapshot, shown int) *view {
 		selections:    map[string]*selection{},
 		linkChoices:   map[string]linkChoice{},
 	}
-	v.forbidden = s.Config.Membership.Quorum == config.QuorumMajority && s.Minority()
 	v.names = make([]string, len(v.nodes))
 	for i := range v.nodes {
 		v.names[i] = v.nodes[i].name

@@ -24,6 +24,9 @@ type Members interface {
 	// says what the membership waits for.
 	Members() ([]plan.Member, error)
 
+	// Left names the announcers that have said good-bye and have not come back.
+	Left() []string
+
 	// Returns counts how often a member came back that had been alive meanwhile.
 	Returns() int
 
@@ -63,7 +66,7 @@ func (s *Source) Snapshot() (plan.Snapshot, error) {
 	if err != nil {
 		return plan.Snapshot{}, fmt.Errorf("waiting for %w", err)
 	}
-	snapshot.Returns, snapshot.Isolated = s.members.Returns(), s.members.Isolated()
+	snapshot.Left, snapshot.Returns, snapshot.Isolated = s.members.Left(), s.members.Returns(), s.members.Isolated()
 	snapshot.Self = s.world.standing(snapshot.Members)
 	snapshot.Self.Settling = s.members.Settling()
 	return snapshot, nil

@@ -53,6 +53,7 @@ type members struct{}
 
 func (members) Members() ([]plan.Member, error) { return []plan.Member{{Name: "n1"}}, nil }
 func (members) Returns() int                    { return 7 }
+func (members) Left() []string                  { return nil }
 func (members) Isolated() bool                  { return false }
 func (members) Settling() bool                  { return true }
 

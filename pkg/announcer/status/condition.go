@@ -41,13 +41,14 @@ type Condition struct {
 // facts are what conditions are made of besides the plan: what the speakers of
 // this node really do.
 type facts struct {
-	plan      Pass
-	answering []plan.Announcement // sorted by address
-	conflicts map[netip.Addr]Conflict
+	plan       Pass
+	confidence plan.Confidence
+	answering  []plan.Announcement // sorted by address
+	conflicts  map[netip.Addr]Conflict
 }
 
 func newFacts(p Pass, answering []plan.Announcement, conflicts []Conflict) facts {
-	f := facts{plan: p, answering: answering, conflicts: map[netip.Addr]Conflict{}}
+	f := facts{plan: p, confidence: p.Snapshot.Confidence(), answering: answering, conflicts: map[netip.Addr]Conflict{}}
 	for _, c := range conflicts {
 		if address, err := netip.ParseAddr(c.Address); err == nil {
 			f.conflicts[address] = c
@@ -103,8 +104,8 @@ type proposal struct {
 // and whether this node is the one to say it and knows. There is one writer per
 // Service: the owner of its first address, or without one the node that
 // plan.Reporter names. The owner of another address writes only when a conflict
-// about it begins or ends. In a minority only what is answered is known: the
-// others may announce the rest.
+// about it begins or ends. A minority knows only what it answers for and what
+// nobody can announce: the others may announce the rest.
 func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool) {
 	if svc.Deleting {
 		return proposal{}, false
@@ -128,13 +129,23 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		states = append(states, state)
 	}
 	c := summary(states)
-	if s := f.plan.Snapshot; s.Isolated && len(s.Members) > 2 && sameButStandIns(c.Message, observed.Message) {
+	if f.confidence.HearsNobody() && sameButStandIns(c.Message, observed.Message) {
 		return proposal{}, false // it is more likely this announcer that is away
 	}
 	if len(ConflictsIn(c.Message)) < len(reported) {
 		c.holdFor = max(c.holdFor, conflictOverAfter)
 	}
-	return c, c.Status == metav1.ConditionTrue || !f.plan.Snapshot.Minority()
+	return c, c.Status == metav1.ConditionTrue || !f.confidence.InMinority() || needsNoMembers(c.Reason)
+}
+
+// needsNoMembers tells whether a reason follows from the API's objects alone, so that
+// every announcer gives it, whomever it sees.
+func needsNoMembers(reason string) bool {
+	switch plan.Reason(reason) {
+	case plan.NotAllocated, plan.NodeAddress, plan.SpecialPurpose, plan.NoEndpoints, plan.NoAdvertisement:
+		return true
+	}
+	return false
 }
 
 // reports tells whether this node speaks for the Services of an address.

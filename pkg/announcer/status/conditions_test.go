@@ -540,3 +540,20 @@ func TestMinoritySaysNothingItCannotKnow(t *testing.T) {
 		})
 	})
 }
+
+// The DaemonSet runs on fewer Nodes than the advertisement selects.
+func TestMinoritySaysThatAServiceHasNoEndpoints(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withConditions(t, newBoard(), func(w *writer) {
+			s := silentWorld(t)
+			s.Services[0].Endpoints = plan.Endpoints{}
+			s.Nodes, s.Members = slices.Clone(s.Nodes), s.Members[:1]
+			for i := range s.Nodes {
+				s.Nodes[i].Ready = true
+			}
+			w.passes(s)
+			time.Sleep(time.Minute)
+			w.wantWritten(t, "web/s101 False NoEndpoints: not announcing 192.0.2.101: "+plan.NoEndpoints.Meaning())
+		})
+	})
+}

@@ -63,6 +63,7 @@ type World struct {
 	Nodes    []plan.Node
 	Members  []plan.Member
 	Departed []plan.Member
+	Left     []string
 	Links    []plan.Link
 	Reserved []netip.Addr
 	Returns  int
@@ -79,7 +80,7 @@ func (p Plan) Snapshot() (plan.Snapshot, error) {
 	w := p.World
 	return plan.Snapshot{
 		Node: w.Node, Self: w.Self, Config: c, Services: w.Services, Nodes: w.Nodes, Members: w.Members,
-		Departed: w.Departed, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
+		Departed: w.Departed, Left: w.Left, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
 	}, nil
 }
 
@@ -92,7 +93,7 @@ func (s *Status) Plan() Plan {
 		Document: s.o.Document(),
 		World: World{
 			Node: s.o.Node, Self: from.Self, Services: from.Services, Nodes: from.Nodes, Members: from.Members,
-			Departed: from.Departed, Links: from.Links, Reserved: from.Reserved, Returns: from.Returns, Isolated: from.Isolated,
+			Departed: from.Departed, Left: from.Left, Links: from.Links, Reserved: from.Reserved, Returns: from.Returns, Isolated: from.Isolated,
 		},
 		Verdicts: last.Verdicts,
 		LeftOut:  s.o.LeftOut(),

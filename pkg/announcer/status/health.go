@@ -15,15 +15,10 @@ import (
 // passes every 30 s at rest.
 const passAtLeast = 2 * time.Minute
 
-const (
-	osLabel     = "kubernetes.io/os"
-	unreachable = "node.kubernetes.io/unreachable" // taint of a Node whose kubelet is silent
-)
-
 // Reasons for not being ready. Changing one is an API change.
 const (
 	NotSynced            = "NotSynced"            // something has not been learnt yet
-	MembershipIncomplete = "MembershipIncomplete" // no other announcer was met, though there are other Nodes
+	MembershipIncomplete = "MembershipIncomplete" // it has met none of the expected announcers, or too few for the quorum
 	Settling             = "Settling"             // it takes part, but has started a short while ago
 )
 
@@ -42,14 +37,14 @@ func (s *Status) Healthy(now time.Time) error {
 }
 
 // Ready returns nil once the announcer takes part: its configuration is in
-// force, everything is synced, it has met another announcer at any time if the
-// Nodes say that there are any, and it is worth as much as the others, for which it
+// force, everything is synced, it has at some time met the announcers that the
+// Nodes make it expect, and it is worth as much as the others, for which it
 // waits once. It stays ready without the API server.
 func (s *Status) Ready() error {
 	p := s.last.Load()
 	switch {
 	case p.known():
-		if err := missed(p.Snapshot); err != nil && !s.met.Load() {
+		if err := incomplete(p.Snapshot); err != nil && !s.met.Load() {
 			return err
 		}
 		return s.warm()
@@ -69,44 +64,23 @@ func (s *Status) warm() error {
 	return nil
 }
 
+// incomplete returns why an announcer has not found its cluster: it has met none of the
+// expected announcers, or too few for the quorum. It returns nil if it has.
+func incomplete(s plan.Snapshot) error {
+	missing := s.Missing()
+	switch {
+	case len(missing) > 0 && !hasPeers(s):
+		return fmt.Errorf("%s: has met no other announcer, though there should be one on %s", MembershipIncomplete, few(missing))
+	case s.LacksQuorum():
+		return fmt.Errorf("%s: has no quorum without the announcers on %s; if none runs there, leave those Nodes out of "+
+			"the advertisements' nodeSelector", MembershipIncomplete, few(missing))
+	}
+	return nil
+}
+
 // hasPeers tells whether there is another announcer.
 func hasPeers(s plan.Snapshot) bool {
 	return slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node && !m.Away })
-}
-
-// missed names the announcers that one which has met nobody should have met, nil
-// if there need not be any.
-func missed(s plan.Snapshot) error {
-	others := announcers(s)
-	if len(others) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%s: has met no other announcer, though there should be one on %s", MembershipIncomplete, few(others))
-}
-
-// announcers returns the other Nodes on which an announcer is of use, and may live.
-func announcers(s plan.Snapshot) []string {
-	var names []string
-	for _, n := range s.Nodes {
-		if n.Name != s.Node && !n.Deleting && !lost(n) && n.Labels[osLabel] != "windows" && selected(s, n) {
-			names = append(names, n.Name)
-		}
-	}
-	return names
-}
-
-// lost tells whether Kubernetes takes a Node for dead or switched off.
-func lost(n plan.Node) bool {
-	return slices.ContainsFunc(n.Taints, func(taint string) bool { return taint == unreachable || plan.IsAway(taint) })
-}
-
-func selected(s plan.Snapshot, n plan.Node) bool {
-	for _, ad := range s.Config.Advertisements {
-		if ad.NodeSelector.Matches(n.Labels) {
-			return true
-		}
-	}
-	return false
 }
 
 // few names at most three of a list.

@@ -60,7 +60,7 @@ type Status struct {
 	o         Options
 	startedAt time.Time
 	last      atomic.Pointer[Pass]
-	met       atomic.Bool // there has been another announcer
+	met       atomic.Bool // there has been another announcer, and a quorum if one is needed
 	registry  *prometheus.Registry
 	counters  counters
 	moves     moves
@@ -88,7 +88,7 @@ func (s *Status) Observe(p Pass) {
 	s.counters.count(p)
 	s.moves.note(s.last.Load(), p)
 	s.publishMoves(p)
-	if hasPeers(p.Snapshot) {
+	if !s.met.Load() && hasPeers(p.Snapshot) && !p.Snapshot.LacksQuorum() {
 		s.met.Store(true)
 	}
 	s.last.Store(&p)

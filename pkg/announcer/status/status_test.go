@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -231,6 +232,12 @@ func TestReady(t *testing.T) {
 	for _, name := range []string{"n4", "n5"} {
 		many.Nodes = append(many.Nodes, plan.Node{Name: name})
 	}
+	outvoted := many
+	outvoted.Members, outvoted.Nodes = world(t).Members[:2], slices.Clone(many.Nodes)
+	outvoted.Config.Membership.Quorum = config.QuorumMajority
+	for i := range outvoted.Nodes {
+		outvoted.Nodes[i].Ready = true
+	}
 	failing := pass(world(t), nil)
 	failing.Err = errors.New("announce on eth0: permission denied")
 	tests := []struct {
@@ -244,6 +251,8 @@ func TestReady(t *testing.T) {
 		{"a speaker fails, which no restart would mend", &failing, ""},
 		{"has met nobody", ptr(pass(alone, nil)), "MembershipIncomplete: has met no other announcer, though there should be one on n2, n3"},
 		{"has met nobody of many", ptr(pass(many, nil)), "MembershipIncomplete: has met no other announcer, though there should be one on n2, n3, n4 and 1 more"},
+		{"has met too few for the quorum", ptr(pass(outvoted, nil)), "MembershipIncomplete: has no quorum without the announcers on n3, n4, n5; " +
+			"if none runs there, leave those Nodes out of the advertisements' nodeSelector"},
 		{"there is nobody to meet", ptr(pass(single, nil)), ""},
 		{"there is nobody to meet who could announce", ptr(pass(elsewhere, nil)), ""},
 	}

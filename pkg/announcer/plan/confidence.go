@@ -1,0 +1,173 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// unreachableTaint marks a Node whose kubelet is silent.
+const unreachableTaint = "node.kubernetes.io/unreachable"
+
+// Confidence says how far an announcer can trust that the others see what it sees.
+// It is the one answer to "am I cut off?" for the election, the speakers, the
+// conditions and rebalancing.
+type Confidence uint8
+
+// The confidences. With any but Sure, an announcer probes before it takes an address.
+const (
+	// Sure: it sees and hears a majority.
+	Sure Confidence = iota
+
+	// Unsure: the only other announcer is silent, or half of the members are held
+	// without having said that they restart. Either side may be the one cut off.
+	Unsure
+
+	// Isolated: it hears none of several others, but still counts a majority.
+	Isolated
+
+	// Minority: it sees half of the expected announcers or fewer. Half is too few,
+	// because the other half thinks the same.
+	Minority
+
+	// CutOff: it is Isolated and in a Minority.
+	CutOff
+)
+
+// String returns the confidence in one word.
+func (c Confidence) String() string {
+	return [...]string{"Sure", "Unsure", "Isolated", "Minority", "CutOff"}[c]
+}
+
+// InMinority tells whether a majority may be deciding without this announcer.
+func (c Confidence) InMinority() bool { return c == Minority || c == CutOff }
+
+// HearsNobody tells whether several other announcers are silent at once, so that
+// the fault is most likely here.
+func (c Confidence) HearsNobody() bool { return c == Isolated || c == CutOff }
+
+// Confidence judges this announcer's view. The count rests on the Nodes and not on
+// whom this process has met, so a restart does not change it.
+func (s Snapshot) Confidence() Confidence {
+	c := s.census()
+	others := len(s.Members) - 1 + len(c.missing)
+	isolated := s.Isolated && others > 1
+	switch minority := c.minority(len(s.Members)); {
+	case minority && isolated:
+		return CutOff
+	case minority:
+		return Minority
+	case isolated:
+		return Isolated
+	case s.Isolated && others > 0, c.unheard > 0 && 2*c.unheard >= len(s.Members):
+		return Unsure
+	}
+	return Sure
+}
+
+// Minority tells whether this node sees half of the expected announcers or fewer.
+func (s Snapshot) Minority() bool { return s.Confidence().InMinority() }
+
+// LacksQuorum tells whether the configuration forbids this node to announce by layer 2.
+func (s Snapshot) LacksQuorum() bool {
+	return s.Config.Membership.Quorum == config.QuorumMajority && s.Minority()
+}
+
+// Expected returns the Nodes that should have an announcer, in the order of Nodes:
+// an advertisement selects them, they do not run Windows, and Kubernetes neither takes
+// them for dead nor removes them. A drain or the exclude label changes a node's rank,
+// not whether it is expected.
+func (s Snapshot) Expected() []string {
+	var names []string
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.mayRunAnnouncer() && s.selects(n) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// Missing returns the Expected Nodes whose announcer is no member and has not said
+// good-bye. Such an announcer may be alive behind a partition.
+func (s Snapshot) Missing() []string { return s.census().missing }
+
+func (n *Node) mayRunAnnouncer() bool {
+	gone := func(taint string) bool { return taint == unreachableTaint || IsAway(taint) }
+	return !n.Deleting && n.Labels[osLabel] != "windows" && !slices.ContainsFunc(n.Taints, gone)
+}
+
+func (s Snapshot) selects(n *Node) bool {
+	for i := range s.Config.Advertisements {
+		if s.Config.Advertisements[i].NodeSelector.Matches(n.Labels) {
+			return true
+		}
+	}
+	return false
+}
+
+// census compares the members with the Nodes.
+type census struct {
+	seen    int      // members on selected Nodes
+	unheard int      // members that are held and have not said that they restart
+	missing []string // see Missing
+
+	// unseen counts the missing announcers whose Node is Ready, and unselected those
+	// that would count too if an advertisement selected their Node.
+	unseen, unselected int
+}
+
+func (s Snapshot) census() census {
+	var c census
+	member := make(map[string]bool, len(s.Members))
+	for i := range s.Members {
+		m := &s.Members[i]
+		member[m.Name] = true
+		if m.Away && !m.Stopped {
+			c.unheard++
+		}
+	}
+	left := s.saidGoodBye()
+	for i := range s.Nodes {
+		switch n := &s.Nodes[i]; {
+		case member[n.Name]:
+			c.seen += one(s.selects(n))
+		case left[n.Name] || !n.mayRunAnnouncer():
+		case s.selects(n):
+			c.missing = append(c.missing, n.Name)
+			c.unseen += one(n.Ready)
+		default:
+			c.unselected += one(n.Ready)
+		}
+	}
+	return c
+}
+
+// minority tells whether the unseen announcers may outvote those that are seen. The
+// other Nodes only break a tie: two edge nodes among ten need not both be up.
+func (c census) minority(members int) bool {
+	if c.unseen > 0 && c.seen == c.unseen {
+		return members <= c.unseen+c.unselected
+	}
+	return c.seen < c.unseen
+}
+
+func (s Snapshot) saidGoodBye() map[string]bool {
+	left := map[string]bool{}
+	for _, name := range s.Left {
+		left[name] = true
+	}
+	for i := range s.Departed {
+		if s.Departed[i].Stopped {
+			left[s.Departed[i].Name] = true
+		}
+	}
+	return left
+}
+
+// one counts a condition that holds.
+func one(holds bool) int {
+	if holds {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,111 @@
+package plan
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// censusOf makes a snapshot with one Ready Node for each word. The first is this node.
+// Each letter says something about its Node or announcer:
+//
+//	m member    h held      r held, restarts     d member, drains
+//	- unseen    x departed while it drained      l left
+//	n NotReady  u unreachable   w Windows        o other than the advertisement selects
+func censusOf(t *testing.T, words string) Snapshot {
+	t.Helper()
+	c, err := config.Load([]byte(documentHead + defaultPools + "advertisements: [{name: lan, nodeSelector: '!other', layer2: {}}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := Snapshot{Node: "n1", Config: c}
+	for i, word := range strings.Fields(words) {
+		has := func(letters string) bool { return strings.ContainsAny(word, letters) }
+		n := Node{Name: fmt.Sprint("n", i+1), Ready: !has("nu"), Labels: map[string]string{}}
+		switch {
+		case has("u"):
+			n.Taints = []string{unreachableTaint}
+		case has("w"):
+			n.Labels[osLabel] = "windows"
+		case has("o"):
+			n.Labels["other"] = "1"
+		}
+		s.Nodes = append(s.Nodes, n)
+		switch m := (Member{Name: n.Name, Away: has("hr"), Stopped: has("r"), Draining: has("dx")}); {
+		case has("mhrd"):
+			s.Members = append(s.Members, m)
+		case has("x"):
+			s.Departed = append(s.Departed, m)
+		case has("l"):
+			s.Left = append(s.Left, n.Name)
+		}
+	}
+	return s
+}
+
+func TestConfidence(t *testing.T) {
+	for _, c := range []struct {
+		what, nodes    string
+		hears, silence Confidence
+	}{
+		{"alone", "m", Sure, Sure},
+		{"all are there", "m m m", Sure, Isolated},
+		{"two are there", "m m", Sure, Unsure},
+		{"one of three is missing", "m m -", Sure, Isolated},
+		{"one of two is missing", "m -", Minority, Minority},
+		{"two of three are missing", "m - -", Minority, CutOff},
+		{"two of five, also after a restart", "m m - - -", Minority, CutOff},
+		{"kubeadm's smaller side: draining is no good-bye", "m d x x -", Minority, CutOff},
+		{"kubeadm's larger side", "m d d x -", Sure, Isolated},
+		{"the other said good-bye", "m l", Sure, Sure},
+		{"the other is unreachable", "m u", Sure, Sure},
+		{"the other is NotReady, and may live", "m n", Sure, Unsure},
+		{"the others run Windows", "m w w", Sure, Sure},
+		{"the only edge node of three", "m o o", Sure, Sure},
+		{"one of two edge nodes, with the others", "m - mo mo", Sure, Isolated},
+		{"one of two edge nodes, without the others", "m - o o", Minority, Minority},
+		{"half are held", "m m h h", Unsure, Isolated},
+		{"half restart", "m m r r", Sure, Isolated},
+	} {
+		s := censusOf(t, c.nodes)
+		if got := s.Confidence(); got != c.hears {
+			t.Errorf("%s: %s, want %s", c.what, got, c.hears)
+		}
+		s.Isolated = true
+		if got := s.Confidence(); got != c.silence {
+			t.Errorf("%s, and nothing is heard: %s, want %s", c.what, got, c.silence)
+		}
+		an := Announcements([]Verdict{{Owner: "n1", Links: []Link{{}}}}, s)[0]
+		if an.Ask != (c.silence != Sure) || an.Isolated != (c.silence == Isolated || c.silence == CutOff) {
+			t.Errorf("%s, and nothing is heard: Ask is %t, Isolated is %t", c.what, an.Ask, an.Isolated)
+		}
+	}
+}
+
+func TestExpectedAndMissing(t *testing.T) {
+	s := censusOf(t, "m d - l n u w o mo")
+	if got, want := s.Expected(), []string{"n1", "n2", "n3", "n4", "n5"}; !slices.Equal(got, want) {
+		t.Errorf("expected are %v, want %v", got, want)
+	}
+	if got, want := s.Missing(), []string{"n3", "n5"}; !slices.Equal(got, want) {
+		t.Errorf("missing are %v, want %v", got, want)
+	}
+}
+
+func TestConfidenceNeverMakesTwoMajorities(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	for range 500 {
+		left, right := "m -", "- m"
+		for range r.IntN(6) {
+			other, sides := []string{"", "o"}[r.IntN(2)], [][2]string{{"m", "-"}, {"x", "d"}, {"d", "x"}, {"-", "m"}}[r.IntN(4)]
+			left, right = left+" "+sides[0]+other, right+" "+sides[1]+other
+		}
+		if !censusOf(t, left).Minority() && !censusOf(t, right).Minority() {
+			t.Fatalf("both %q and %q are majorities", left, right)
+		}
+	}
+}
