@@ -9,13 +9,13 @@ import (
 func (n *node) away() bool { return n.member != nil && n.member.Away }
 
 // fillStandIn says who answers for an owner that is away, and how this node does.
-// If nobody can, the address has no owner.
+// If nobody can, the best node that has its announcer owns the address.
 func (v *view) fillStandIn(d *Verdict, owner linkChoice) {
 	if !v.nodes[v.index(d.Owner)].away() {
 		return
 	}
 	if d.StandIn = v.standIn(d, owner.links); d.StandIn == "" {
-		d.Owner, d.OwnerLinks, d.Reason = "", nil, NoEligibleNode
+		v.passOverAway(d)
 		return
 	}
 	if d.StandIn != v.node {
@@ -24,6 +24,36 @@ func (v *view) fillStandIn(d *Verdict, owner linkChoice) {
 	own := d.selection.own.up()
 	d.ownerMACs = pairLinks(own, owner.links)
 	d.Links = slices.DeleteFunc(slices.Clone(own), func(l Link) bool { return d.ownerMACs[l.Name] == "" })
+}
+
+// passOverAway decides about an address again, as if no machine were held.
+func (v *view) passOverAway(d *Verdict) {
+	present := v.withoutAway()
+	var next Verdict
+	present.decide(&next, d.Address)
+	present.rank(&next, nil)
+	if present.elect(&next); next.Owner == "" {
+		d.Owner, d.OwnerLinks, d.Reason = "", nil, NoEligibleNode
+		return
+	}
+	present.describeOwner(&next)
+	*d = next
+}
+
+// withoutAway returns the view in which members that are away are no candidates.
+func (v *view) withoutAway() *view {
+	if v.present == nil {
+		present := *v
+		present.nodes = slices.Clone(v.nodes)
+		for i := range present.nodes {
+			if present.nodes[i].away() {
+				present.nodes[i].fault = NoAnnouncer
+			}
+		}
+		present.eligibilities, present.selections = map[string]*eligibility{}, map[string]*selection{}
+		v.present = &present
+	}
+	return v.present
 }
 
 // standIn returns the next candidate that is in all of the owner's LANs, or else

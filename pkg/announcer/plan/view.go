@@ -34,6 +34,7 @@ type view struct {
 	eligibilities map[string]*eligibility
 	selections    map[string]*selection
 	linkChoices   map[string]linkChoice
+	present       *view    // see withoutAway; nil until it is needed
 	demandBuffer  []demand // memory for those of one address
 }
 
