@@ -195,6 +195,7 @@ func (a *Announcer) decide(p *Pass) error {
 	}
 	s.Returns += a.merges
 	s.Departed = departed(p.Snapshot, s)
+	s.Self.Settling = s.Self.Settling || mayBeLate(s)
 	a.ready = true
 	a.away = plan.Leaving(s)
 	resumes := slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == s.Node && m.Away })
@@ -216,6 +217,12 @@ func (a *Announcer) membersKnown(s plan.Snapshot) bool {
 	return time.Since(a.knownSince) >= meetWithin ||
 		slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node }) ||
 		!slices.ContainsFunc(s.Nodes, func(n plan.Node) bool { return n.Name != s.Node })
+}
+
+// mayBeLate tells whether this announcer has met none of those that it expects. They may
+// be established, and it has to be settling already when they first hear of it.
+func mayBeLate(s plan.Snapshot) bool {
+	return len(s.Members) == 1 && len(s.Departed) == 0 && s.Config.Membership.Settle > 0 && len(s.Missing()) > 0
 }
 
 // partitionMerged tells whether a member has come that was not passive when first

@@ -117,3 +117,23 @@ func TestAnnouncerWithoutQuorumTellsTheOthers(t *testing.T) {
 		}
 	})
 }
+
+// A node whose network comes up late must not take its addresses back for a moment.
+func TestAnnouncerIsSettlingUntilItMeetsAnExpectedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, mine, theirs)
+		all := r.world.members()
+		r.world.change(missing("n2", "n3"))
+		r.start(t)
+		defer r.finish()
+		time.Sleep(2 * meetWithin)
+		if said := r.lastSaid(); said.Passive || !said.Settling {
+			t.Errorf("alone it says %+v", said)
+		}
+		r.world.change(func(s *plan.Snapshot) { s.Members = append(s.Members, all[1]) })
+		r.kickAndWait()
+		if said := r.lastSaid(); said.Settling {
+			t.Errorf("with another founder it says %+v", said)
+		}
+	})
+}

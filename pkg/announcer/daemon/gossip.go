@@ -327,7 +327,7 @@ func (g *gossip) Publish(s announcer.State) {
 		return
 	}
 	if !s.Passive {
-		g.o.record.Join(c.Membership.Settle, !s.Settling)
+		g.o.record.Join(c.Membership.Settle, m.Founder())
 	}
 	m.Publish(membership.State{
 		Passive: s.Passive, Draining: s.Draining, Standing: s.Standing,

@@ -108,7 +108,8 @@ func (v *view) detectOwnPartition(now time.Time) {
 func (d departure) lostWithin(now time.Time) bool { return !d.left && now.Sub(d.at) <= massLossWindow }
 
 // wasGone takes in that another member has taken this announcer for dead. It
-// reports whether that is news: then another life has begun.
+// reports whether that is news: then another life has begun. That life begins as
+// settling, or the addresses would come back for a moment before the caller says so.
 func (v *view) wasGone(m message) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -117,6 +118,7 @@ func (v *view) wasGone(m message) bool {
 	}
 	v.returns++
 	v.self.counter = max(v.self.counter, m.counter) + 1
+	v.self.settling = true
 	v.self.seq++
 	return true
 }

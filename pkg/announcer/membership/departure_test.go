@@ -128,6 +128,17 @@ func TestOnlyTheEndOfThisLifeBeginsAnother(t *testing.T) {
 	}
 }
 
+func TestNewLifeIsSettlingFromItsFirstWord(t *testing.T) {
+	v := newView("a")
+	v.join(node("b", metadata{life: 1}))
+	v.publish(State{})
+	v.wasGone(message{life: v.self.life})
+	v.publish(State{}) // a pass that began before the news
+	if d := v.metadata(); d.counter != 1 || !d.settling {
+		t.Errorf("it says %+v", d)
+	}
+}
+
 func TestFounders(t *testing.T) {
 	established := metadata{life: 1, established: true}
 	for _, c := range []struct {
