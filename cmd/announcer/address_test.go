@@ -47,6 +47,6 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 	if err := r.ends(t); err != nil {
 		t.Errorf("ended with %v", err)
 	}
-	says("ending to start again with the new one\" was=192.0.2.1 is=192.0.2.2")
+	says("exiting to restart with the new one\" was=192.0.2.1 is=192.0.2.2")
 	says("msg=left")
 }

@@ -33,6 +33,10 @@ func view(h pageResult) diagnose.View {
 	v.Aside, v.ObserveOnly = linksWithoutDefaultRoute(h.plan), h.plan.ObserveOnly
 	v.ReversePath, v.MTU = settings(h.plan)
 	v.OutsideSubnets = outsideSubnets(h.plan)
+	v.NeedsRestart = h.plan.NeedsRestart
+	if s, err := h.plan.Snapshot(); err == nil && s.Minority() {
+		v.Missing = s.Missing()
+	}
 	v.Sessions = sessions(h.plan)
 	v.Announces = announces(h.plan)
 	v.Conflicts = map[netip.Addr]string{}

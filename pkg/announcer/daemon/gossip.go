@@ -34,9 +34,6 @@ const (
 	askWithin      = 10 * time.Second // of the API server
 	leaveWithin    = 3 * time.Second
 
-	// lookAtAddress is how often a node is asked for its address.
-	lookAtAddress = time.Second
-
 	// gather is how long the members are not believed after the start. The
 	// others become known one after the other, and whoever decides in between
 	// claims what one of the rest announces.
@@ -75,6 +72,7 @@ type gossip struct {
 	mu      sync.Mutex
 	members *membership.Members // nil until it has started
 	waiting error               // for what the loop has to wait; nil: for nothing
+	ignored []string            // see NeedsRestart
 }
 
 func newGossip(o gossipOptions) *gossip {
@@ -89,7 +87,7 @@ func (g *gossip) Run(ctx context.Context) error {
 		if err == nil {
 			var members *membership.Members
 			if members, err = g.start(ctx, o); err == nil {
-				return g.work(ctx, members, o.Address)
+				return g.work(ctx, members, o)
 			}
 			retry = min(2*retry, joinRetryLast)
 		}
@@ -104,11 +102,11 @@ func (g *gossip) Run(ctx context.Context) error {
 }
 
 // work keeps the members together, and their keys up to date, until ctx ends.
-func (g *gossip) work(ctx context.Context, members *membership.Members, address netip.Addr) error {
+func (g *gossip) work(ctx context.Context, members *membership.Members, used membership.Options) error {
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return members.Run(ctx) })
 	tasks.Go(func() error {
-		g.watchAddress(ctx, address)
+		g.watchSettings(ctx, used)
 		return nil
 	})
 	tasks.Go(func() error {
@@ -122,28 +120,6 @@ func (g *gossip) work(ctx context.Context, members *membership.Members, address 
 		}
 	})
 	return tasks.Wait()
-}
-
-// watchAddress ends the announcer when the host has lost the address that the
-// gossip uses, and has the one that its Node has now. Nobody can reach it any
-// more, and others announce what it has.
-func (g *gossip) watchAddress(ctx context.Context, used netip.Addr) {
-	tick := time.NewTicker(lookAtAddress)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		address, err := g.o.world.GossipAddress()
-		if err != nil || address == used || !g.o.host.replaced(used, address) {
-			continue
-		}
-		g.o.log.Warn("the address of this node has changed, ending to start again with the new one", "was", used, "is", address)
-		g.o.end()
-		return
-	}
 }
 
 // changeKeys takes over the keys of the Secret. Those in force stay if they
@@ -199,7 +175,7 @@ func (g *gossip) knownOptions() (membership.Options, error) {
 		Address:   address,
 		Port:      c.Membership.Port,
 		Detection: c.Membership.Detection,
-		Peers:     g.o.world.Peers,
+		Peers:     func() (map[string]netip.Addr, error) { return g.o.world.PeersOf(address) },
 		Machines:  g.o.machines,
 		Network:   g.o.host.Gossip,
 		Rules:     g.o.rules,

@@ -28,21 +28,22 @@ type parts struct {
 // newStatus returns the status, and what reports each pass to it and on the Services.
 func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 	page := status.New(status.Options{
-		Node:        p.node,
-		Document:    p.world.Document,
-		ConfigFault: p.world.ConfigFault,
-		Unreachable: p.world.Unreachable,
-		LeftOut:     func() map[string]string { return leftOut(p.world) },
-		Answering:   p.speaker.Answering,
-		Gossip:      p.gossip.stats,
-		Warming:     p.past.Warming,
-		Layer2:      func() status.Layer2 { return layer2(p.speaker) },
-		BGP:         func() []status.BGPSession { return sessions(p.router.Sessions()) },
-		Host:        func() []status.HostLink { return host(p.world) },
-		ObserveOnly: p.observeOnly,
-		Reloads:     p.router.Reloads,
-		Moved:       p.events.Note,
-		Log:         p.log,
+		Node:         p.node,
+		Document:     p.world.Document,
+		ConfigFault:  p.world.ConfigFault,
+		Unreachable:  p.world.Unreachable,
+		LeftOut:      func() map[string]string { return leftOut(p.world) },
+		Answering:    p.speaker.Answering,
+		Gossip:       p.gossip.stats,
+		NeedsRestart: p.gossip.NeedsRestart,
+		Warming:      p.past.Warming,
+		Layer2:       func() status.Layer2 { return layer2(p.speaker) },
+		BGP:          func() []status.BGPSession { return sessions(p.router.Sessions()) },
+		Host:         func() []status.HostLink { return host(p.world) },
+		ObserveOnly:  p.observeOnly,
+		Reloads:      p.router.Reloads,
+		Moved:        p.events.Note,
+		Log:          p.log,
 	})
 	return page, func(pass announcer.Pass) {
 		page.Observe(status.Pass(pass))

@@ -170,7 +170,11 @@ func (w *World) Unreachable() []string { return w.readErrors.unreachable() }
 
 // Peers returns the gossip addresses of all Nodes on which an announcer can
 // run, by name. A Node that has no address yet is left out.
-func (w *World) Peers() (map[string]netip.Addr, error) {
+func (w *World) Peers() (map[string]netip.Addr, error) { return w.PeersOf(netip.Addr{}) }
+
+// PeersOf is Peers for gossip that is bound to an address. It keeps to the family
+// of that address, also when the Nodes now call for the other one.
+func (w *World) PeersOf(bound netip.Addr) (map[string]netip.Addr, error) {
 	advertise, err := w.advertise()
 	if err != nil {
 		return nil, err
@@ -181,6 +185,9 @@ func (w *World) Peers() (map[string]netip.Addr, error) {
 		return nil, errors.New("waiting for Nodes")
 	}
 	peers, family := map[string]netip.Addr{}, gossipFamily(w.nodes.rows)
+	if bound.IsValid() {
+		family = config.FamilyOf(bound)
+	}
 	for name, n := range w.nodes.rows {
 		if address, err := n.prefer(family).gossip(advertise); err == nil && n.announces() {
 			peers[name] = address

@@ -363,6 +363,16 @@ func TestPeersAreAllNodesOnWhichAnAnnouncerCanRun(t *testing.T) {
 	}
 }
 
+func TestPeersKeepToTheFamilyThatIsBound(t *testing.T) {
+	api := populated(t)
+	api.put(machine("n1", "192.0.2.11", "2001:db8::11"))
+	api.put(machine("n2", "192.0.2.12", "2001:db8::12"))
+	got, err := run(t, api, nil).known(t).PeersOf(netip.MustParseAddr("2001:db8::11"))
+	if want := netip.MustParseAddr("2001:db8::12"); err != nil || got["n2"] != want {
+		t.Errorf("peers are %v, %v; want n2 at %s", got, err, want)
+	}
+}
+
 // The announcers' own condition is read, and leaves the Services as they are:
 // a write of our own must not make the next pass look at everything.
 func TestOwnConditionChangesNoSnapshot(t *testing.T) {

@@ -34,6 +34,8 @@ type Plan struct {
 	ObserveOnly bool       // nothing is announced: all this is what would be
 	Moves       []Move     // the last that this announcer has seen, newest first
 	Host        []HostLink // what is set on this node, by the name of the link
+
+	NeedsRestart []string // the changes that take effect only after a restart
 }
 
 // Move is a change of the node that announces an address, or of whether any does.
@@ -103,6 +105,8 @@ func (s *Status) Plan() Plan {
 		ObserveOnly: s.o.ObserveOnly,
 		Moves:       s.moves.newest(),
 		Host:        s.o.Host(),
+
+		NeedsRestart: s.o.NeedsRestart(),
 	}
 	for _, a := range s.o.Answering() {
 		a.Peers = nil // the same for all of them, and to be seen at the members

@@ -111,6 +111,7 @@ func (s state) collectConfig(ch chan<- prometheus.Metric, p *Pass) {
 	emit(ch, prometheus.GaugeValue, "ready", "Whether the announcer takes part, as /readyz says.", nil, truth(s.Ready() == nil))
 	emit(ch, prometheus.GaugeValue, "observe_only", "Whether the announcer only observes.", nil, truth(s.o.ObserveOnly))
 	emit(ch, prometheus.GaugeValue, "config_refused", "Whether the newest configuration was refused.", nil, truth(s.o.ConfigFault() != nil))
+	emit(ch, prometheus.GaugeValue, "restart_required", "Whether a change of the gossip's port, address or detection waits for a restart.", nil, truth(len(s.o.NeedsRestart()) > 0))
 	if p.known() {
 		emit(ch, prometheus.GaugeValue, "config_info", "The hash of the configuration in force.", []string{"hash"}, value(1, p.Snapshot.Config.Hash))
 	}

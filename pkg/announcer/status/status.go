@@ -28,18 +28,19 @@ func (p Pass) known() bool { return p.Snapshot.Node != "" }
 type Options struct {
 	Node string
 
-	Document    func() string            // the text of the configuration in force
-	ConfigFault func() error             // why the newest document was refused, nil if it was not
-	Unreachable func() []string          // what cannot be read from the API server, sorted
-	LeftOut     func() map[string]string // links that never carry an announcement, with the cause
-	Answering   func() []plan.Announcement
-	Gossip      func() Gossip
-	Warming     func() time.Duration // for how long a new announcer is still not to count as ready
-	Layer2      func() Layer2
-	BGP         func() []BGPSession
-	Host        func() []HostLink
-	ObserveOnly bool          // nothing of what is decided is done
-	Reloads     func() uint64 // how often FRR has been given another configuration
+	Document     func() string            // the text of the configuration in force
+	ConfigFault  func() error             // why the newest document was refused, nil if it was not
+	NeedsRestart func() []string          // the changes that take effect only after a restart
+	Unreachable  func() []string          // what cannot be read from the API server, sorted
+	LeftOut      func() map[string]string // links that never carry an announcement, with the cause
+	Answering    func() []plan.Announcement
+	Gossip       func() Gossip
+	Warming      func() time.Duration // for how long a new announcer is still not to count as ready
+	Layer2       func() Layer2
+	BGP          func() []BGPSession
+	Host         func() []HostLink
+	ObserveOnly  bool          // nothing of what is decided is done
+	Reloads      func() uint64 // how often FRR has been given another configuration
 
 	// Moved is called for each change that concerns this node: when it has
 	// lost an address, and when a speaker has begun to answer for one that it

@@ -79,20 +79,21 @@ type rig struct {
 func newRig() *rig {
 	r := &rig{}
 	r.Status = New(Options{
-		Node:        "n1",
-		Document:    func() string { return document },
-		ConfigFault: func() error { return r.refused },
-		Unreachable: func() []string { return r.down },
-		LeftOut:     func() map[string]string { return map[string]string{"lo": "Loopback"} },
-		Answering:   func() []plan.Announcement { return r.answering },
-		Gossip:      func() Gossip { return r.gossip },
-		Warming:     func() time.Duration { return r.warming },
-		Layer2:      func() Layer2 { return r.layer2 },
-		BGP:         func() []BGPSession { return r.bgp },
-		Host:        func() []HostLink { return []HostLink{{Name: "eth0", MTU: 1500, ReversePath: 2}} },
-		Reloads:     func() uint64 { return 5 },
-		Moved:       func(n Note) { r.moved = append(r.moved, describe(n)) },
-		Log:         slog.New(slog.DiscardHandler),
+		Node:         "n1",
+		Document:     func() string { return document },
+		NeedsRestart: func() []string { return nil },
+		ConfigFault:  func() error { return r.refused },
+		Unreachable:  func() []string { return r.down },
+		LeftOut:      func() map[string]string { return map[string]string{"lo": "Loopback"} },
+		Answering:    func() []plan.Announcement { return r.answering },
+		Gossip:       func() Gossip { return r.gossip },
+		Warming:      func() time.Duration { return r.warming },
+		Layer2:       func() Layer2 { return r.layer2 },
+		BGP:          func() []BGPSession { return r.bgp },
+		Host:         func() []HostLink { return []HostLink{{Name: "eth0", MTU: 1500, ReversePath: 2}} },
+		Reloads:      func() uint64 { return 5 },
+		Moved:        func(n Note) { r.moved = append(r.moved, describe(n)) },
+		Log:          slog.New(slog.DiscardHandler),
 	})
 	return r
 }

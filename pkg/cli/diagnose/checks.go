@@ -176,6 +176,10 @@ func gossip(f Facts) Check {
 	case len(mute) > 0:
 		return unknown(name, fmt.Sprintf("%d announcers see each other; not asked: %s", len(asked), strings.Join(mute, ", ")), "")
 	}
+	if i := slices.IndexFunc(f.Views, func(v View) bool { return len(v.Missing) > 0 }); i >= 0 {
+		v := f.Views[i]
+		return Check{name, Warn, v.Node + " is in a minority without announcers on " + strings.Join(v.Missing, ", "), "run the DaemonSet there, or leave those Nodes out of the advertisements' nodeSelector"}
+	}
 	return Check{name, OK, fmt.Sprintf("%d announcers see each other", len(asked)), ""}
 }
 
@@ -206,6 +210,10 @@ func sameConfig(f Facts) Check {
 	slices.Sort(differ)
 	if len(differ) > 0 {
 		return Check{name, Warn, "other configurations are used by " + strings.Join(differ, ", "), "a moment after an edit that is right; else look whether these announcers reach the API server"}
+	}
+	if i := slices.IndexFunc(f.Views, func(v View) bool { return len(v.NeedsRestart) > 0 }); i >= 0 {
+		v := f.Views[i]
+		return Check{name, Warn, "the announcer on " + v.Node + " has not applied " + strings.Join(v.NeedsRestart, ", "), "kubectl -n " + f.Namespace + " rollout restart daemonset announcer"}
 	}
 	return Check{name, OK, "all announcers act on " + wanted, ""}
 }

@@ -118,6 +118,9 @@ type View struct {
 	Config  map[string]string // hash by member; empty: not told
 	Aside   []string          // links that it announces on without a default route
 
+	NeedsRestart []string // the changes that it applies only after a restart
+	Missing      []string // the Nodes that make it a minority; empty if it is none
+
 	StandsInFor []string // the owners that it answers for
 	NoEcho      []string // the members that answer none of its echo requests
 

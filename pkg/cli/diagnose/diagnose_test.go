@@ -105,6 +105,8 @@ func TestChecks(t *testing.T) {
 		{"gossip", "one way", func(f *Facts) { f.Views[1].Members = []string{"n2"} }, Fail, "n2 does not see n1"},
 		{"gossip", "one not asked", func(f *Facts) { f.Views[1].Why = unseen }, Unknown, "not asked: n2 (no right)"},
 		{"gossip", "none asked", func(f *Facts) { f.Views = nil }, Unknown, "no announcer could be asked"},
+		{"gossip", "on too few Nodes", func(f *Facts) { f.Views[1].Missing = []string{"n3", "n4"} }, Warn, "n2 is in a minority without announcers on n3, n4"},
+		{"same-configuration", "not applied", func(f *Facts) { f.Views[1].NeedsRestart = []string{"membership.port 1"} }, Warn, "n2 has not applied membership.port 1"},
 		{"same-configuration", "another", func(f *Facts) { f.Views[0].Config["n2"] = "bb" }, Warn, "n2 (bb)"},
 		{"same-configuration", "rehearsal", func(f *Facts) { rehearse(f) }, Warn, "n1 (aa), n2 (aa)"},
 		{"same-configuration", "rehearsal of the same", func(f *Facts) { rehearse(f); f.Config.Value.User = "aa" }, OK, "act on aa"},

@@ -1,0 +1,75 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
+)
+
+// compareEvery is how often the running gossip is compared with its settings.
+const compareEvery = time.Second
+
+// watchSettings reports the changes that running gossip cannot apply. It ends the
+// announcer only if the host has lost the gossip's address, because nobody can reach it
+// then. For any other change, all announcers would end at once and nobody would stand in.
+func (g *gossip) watchSettings(ctx context.Context, used membership.Options) {
+	tick := time.NewTicker(compareEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		wanted, err := g.knownOptions()
+		if err != nil {
+			continue
+		}
+		if g.addressReplaced(used.Address, wanted.Address) {
+			g.o.log.Warn("node address changed, exiting to restart with the new one", "was", used.Address, "is", wanted.Address)
+			g.o.end()
+			return
+		}
+		g.setIgnored(differences(used, wanted))
+	}
+}
+
+func (g *gossip) addressReplaced(used, wanted netip.Addr) bool {
+	return used != wanted && g.o.host.replaced(used, wanted)
+}
+
+// differences names what is wanted otherwise than the gossip was started.
+func differences(used, wanted membership.Options) []string {
+	var changes []string
+	differs := func(what string, was, is any) {
+		if was != is {
+			changes = append(changes, fmt.Sprintf("%s %v (runs with %v)", what, is, was))
+		}
+	}
+	differs("membership.port", used.Port, wanted.Port)
+	differs("membership.detection", used.Detection, wanted.Detection)
+	differs("gossip address", used.Address, wanted.Address)
+	return changes
+}
+
+func (g *gossip) setIgnored(changes []string) {
+	g.mu.Lock()
+	known := slices.Equal(g.ignored, changes)
+	g.ignored = changes
+	g.mu.Unlock()
+	if !known && len(changes) > 0 {
+		g.o.log.Warn("restart the announcers to apply a change", "change", strings.Join(changes, ", "))
+	}
+}
+
+// NeedsRestart returns the changes that take effect only after a restart.
+func (g *gossip) NeedsRestart() []string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.ignored
+}
