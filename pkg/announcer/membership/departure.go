@@ -2,6 +2,7 @@ package membership
 
 import (
 	"errors"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -121,6 +122,22 @@ func (v *view) wasGone(m message) bool {
 	v.self.settling = true
 	v.self.seq++
 	return true
+}
+
+// forgetDeleted forgets the departures of those that are no peers any more. A list
+// without this node is not believed.
+func (v *view) forgetDeleted(peers map[string]netip.Addr) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if _, complete := peers[v.name]; !complete {
+		return
+	}
+	for name := range v.gone {
+		if _, ok := peers[name]; !ok {
+			delete(v.gone, name)
+			delete(v.deathNotices, name)
+		}
+	}
 }
 
 // left returns what Left shows.

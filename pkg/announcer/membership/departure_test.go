@@ -139,6 +139,20 @@ func TestNewLifeIsSettlingFromItsFirstWord(t *testing.T) {
 	}
 }
 
+func TestSurvivorMissesNobodyAfterTheDeadNodeIsDeleted(t *testing.T) {
+	v := newView("a")
+	v.join(node("b", metadata{life: 1}))
+	v.leftOrLost("b", time.Now(), false)
+	for _, step := range []struct {
+		peers map[string]netip.Addr
+		want  bool
+	}{{nil, true}, {map[string]netip.Addr{"a": {}, "b": {}}, true}, {map[string]netip.Addr{"a": {}}, false}} {
+		if v.forgetDeleted(step.peers); v.hadPeers() != step.want {
+			t.Errorf("with the peers %v it misses somebody: %t", step.peers, !step.want)
+		}
+	}
+}
+
 func TestFounders(t *testing.T) {
 	established := metadata{life: 1, established: true}
 	for _, c := range []struct {

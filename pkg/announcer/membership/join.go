@@ -79,6 +79,7 @@ func (m *Members) joinMissing(ctx context.Context, known *loggedFailures) {
 	if err != nil {
 		return
 	}
+	m.view.forgetDeleted(peers)
 	ping, join := pings, joins
 	if m.view.staying() == 0 {
 		ping, join = alonePings, aloneJoins
