@@ -13,6 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/replay"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
@@ -68,6 +69,7 @@ func replayTrace(p status.Plan, file string) (replayed, error) {
 	for _, v := range plan.Decide(s) {
 		if v.Owner != "" {
 			trace.Addresses = append(trace.Addresses, v.Address)
+			trace.Homes = append(trace.Homes, config.Home{Address: v.Address, Node: v.Home})
 		}
 	}
 	if trace.Events, err = parseTrace(string(text), trace.Nodes); err != nil {
@@ -75,7 +77,9 @@ func replayTrace(p status.Plan, file string) (replayed, error) {
 	}
 	settle := s.Config.Membership.Settle
 	out := replayed{Addresses: len(trace.Addresses), Events: len(trace.Events), Settle: settle.String(), Moves: []timedMove{}, ByAddress: []moveCounts{}}
-	moves, plain := replay.Moves(trace, replay.Rule{Settle: settle, StandIn: s.Config.Membership.StandIn}), replay.Moves(trace, replay.Rule{})
+	moves := replay.Moves(trace, replay.Rule{Settle: settle, StandIn: s.Config.Membership.StandIn})
+	trace.Homes = nil
+	plain := replay.Moves(trace, replay.Rule{})
 	for _, m := range moves {
 		out.Moves = append(out.Moves, timedMove{m.At.String(), m.Address, m.From, m.To})
 	}

@@ -39,7 +39,8 @@ type Event struct {
 type Trace struct {
 	Nodes     []string
 	Addresses []netip.Addr
-	Events    []Event // in any order
+	Homes     config.Homes // of the addresses that have one
+	Events    []Event      // in any order
 
 	// Detection is after what silence a node is taken for dead, and Sync how
 	// long a new announcer takes to know the world.
@@ -50,6 +51,9 @@ type Trace struct {
 
 // Sync is how long a new announcer takes to know the world, as measured.
 const Sync = 500 * time.Millisecond
+
+// nodeGrace is how long Kubernetes takes to mark the Node of a dead machine not Ready.
+const nodeGrace = 50 * time.Second
 
 // Silence returns after what silence an announcer is taken for dead, and a
 // machine, in clusters of a few nodes.
@@ -168,7 +172,9 @@ func newCluster(t Trace, r Rule) *cluster {
 // world is a cluster in which every node may announce everything.
 func world(t Trace) plan.Snapshot {
 	link := []plan.Link{{Name: "eth0", Index: 2, Up: true, NodeIP: true, Default: true}}
-	s := plan.Snapshot{Config: config.Config{Advertisements: []config.Advertisement{{Name: "all", Layer2: &config.Layer2{}}}}}
+	s := plan.Snapshot{Config: config.Config{
+		Placement: config.PlaceSpread, Advertisements: []config.Advertisement{{Name: "all", Layer2: &config.Layer2{}}},
+	}}
 	for _, name := range t.Nodes {
 		s.Nodes = append(s.Nodes, plan.Node{Name: name, Ready: true})
 		s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Links: link})
@@ -176,7 +182,7 @@ func world(t Trace) plan.Snapshot {
 	for _, address := range t.Addresses {
 		s.Services = append(s.Services, plan.Service{
 			Namespace: "replay", Name: address.String(), Allocated: true, Addresses: []netip.Addr{address},
-			Endpoints: plan.Endpoints{Nodeless: true},
+			Endpoints: plan.Endpoints{Nodeless: true}, Homes: config.Homes{{Address: address, Node: t.Homes.Of(address)}},
 		})
 	}
 	return s
@@ -211,6 +217,19 @@ func (c *cluster) depart(e Event) {
 	n.life++
 	c.at(noticed, func() { n.gone = true })
 	c.at(n.silent, func() { c.comeBack(n, e.Kind) })
+	if e.Kind == Outage && e.For > nodeGrace {
+		c.at(e.At+nodeGrace, func() { c.rehome(e.Node) })
+	}
+}
+
+// rehome does what the controller does for a lost node: each owner becomes the home.
+func (c *cluster) rehome(lost string) {
+	for i, owner := range c.owners() {
+		if home := &c.snapshot.Services[i].Homes[0]; home.Node == lost && owner != "" {
+			home.Node = owner
+			clear(c.known)
+		}
+	}
 }
 
 // comeBack is the end of a departure that was noticed.

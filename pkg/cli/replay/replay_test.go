@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 const seeds = 40
@@ -190,5 +192,22 @@ func testSpreadAgain(t *testing.T, rule Rule) {
 	}
 	if took := spread - last; took < 0 || took > 2*time.Minute {
 		t.Errorf("spread again %s after the last fault, want two minutes", took)
+	}
+}
+
+// An address leaves its home, whichever node that is. It returns after a short outage,
+// and stays where it is after one in which the Node was lost.
+func TestMovesFollowHomes(t *testing.T) {
+	nodes := []string{"n1", "n2", "n3"}
+	for _, home := range nodes {
+		for outage, want := range map[time.Duration]int{10 * time.Second: 2, 5 * time.Minute: 1} {
+			moves := Moves(Trace{
+				Nodes: nodes, Addresses: []netip.Addr{addressA}, Homes: config.Homes{{Address: addressA, Node: home}},
+				Events: []Event{{At: time.Hour, Node: home, Kind: Outage, For: outage}}, Echo: time.Second,
+			}, defaults)
+			if len(moves) != want || moves[0].From != home {
+				t.Errorf("%s is off for %s: moves are %v, want %d", home, outage, moves, want)
+			}
+		}
 	}
 }
