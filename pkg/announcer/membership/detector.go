@@ -169,6 +169,9 @@ func (v *view) release(m *machine, cause string, f *findings) {
 	if m.watched && m.away() {
 		f.tell = append(f.tell, m.message(kindReleased))
 	}
+	if cause == machineSilent {
+		m.silenced, f.changed = m.suspectSince, true
+	}
 	if v.holds(m) || !m.away() {
 		f.drop(m, cause)
 	}

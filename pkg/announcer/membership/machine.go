@@ -43,6 +43,7 @@ type machine struct {
 	awaySince time.Time // zero: gossip has its announcer as active
 	exited    time.Time // when its lifeline broke, before gossip knows; zero: it has not
 	died      time.Time // when it was found dead, before gossip knows; zero: it was not
+	silenced  time.Time // when its silence ended its membership or its hold
 	released  bool      // it is held no more, until its announcer is back
 }
 
@@ -192,6 +193,20 @@ func (v *view) noteMachine(msg message, now time.Time) bool {
 		m.released = m.away()
 	}
 	return true
+}
+
+// dead returns what Dead shows.
+func (v *view) dead() map[string]time.Time {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.trackMachines(time.Now())
+	dead := map[string]time.Time{}
+	for name, m := range v.machines {
+		if p, live := v.live[name]; !m.silenced.IsZero() && !(live && m.precedes(p.metadata)) {
+			dead[name] = m.silenced
+		}
+	}
+	return dead
 }
 
 // Coverage is what the other members do for this machine.

@@ -136,6 +136,19 @@ func TestHowAHoldEnds(t *testing.T) {
 	}
 }
 
+func TestOnlyASilentMachineIsDead(t *testing.T) {
+	inLAN(t, 6, func(l *simLAN) {
+		l.limits["B"] = 0
+		l.lose(l.hosts[1])
+		l.run(2 * time.Second)
+		l.hosts[0].off = true
+		l.run(300 * time.Millisecond)
+		if dead := l.hosts[2].dead(); len(dead) != 1 || time.Since(dead["A"]) > 300*time.Millisecond {
+			t.Errorf("dead are %v", dead)
+		}
+	})
+}
+
 func TestMissedReleaseIsToldAgain(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a, b, c := l.hosts[0], l.hosts[1], l.hosts[2]

@@ -253,6 +253,16 @@ func (m *Members) Members() []plan.Member { return m.view.members() }
 // Left names the announcers that have said good-bye and have not come back, sorted.
 func (m *Members) Left() []string { return m.view.left() }
 
+// Dead returns the machines that this announcer has found dead, each with the time
+// since when it is silent. An entry stays until that node's announcer is back or its Node
+// is deleted. A missing announcer alone makes none, and there are none while this node is Isolated.
+func (m *Members) Dead() map[string]time.Time {
+	if m.Isolated() {
+		return nil
+	}
+	return m.view.dead()
+}
+
 // Returns counts how often a member came back that had been alive meanwhile:
 // it was taken for dead here and is the same process as before. This announcer
 // counts as such a member too, when others took it for dead.
