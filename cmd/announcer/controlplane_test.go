@@ -24,7 +24,7 @@ func bgpFlag(more string) string {
 	return "--bgp={localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, " + more + "}]}"
 }
 
-func TestStaticPodHasTheFlagsAndTheirFiles(t *testing.T) {
+func TestStaticPodHasTheFlagsAndTheDirectoriesOfTheirFiles(t *testing.T) {
 	bgp := bgpFlag(`passwordSecret: "tor"`)
 	text, err := controlPlane(t, "manifest", "--address", "192.0.2.10", "--address", "2001:db8::10", "--image", "x:1", bgp)
 	if err != nil {
@@ -41,12 +41,15 @@ func TestStaticPodHasTheFlagsAndTheirFiles(t *testing.T) {
 	if found := report.Addresses(c.Args); len(found) != 2 {
 		t.Errorf("tools find the addresses %v", found)
 	}
-	var files []string
-	for _, v := range pod.Spec.Volumes {
-		files = append(files, strings.TrimPrefix(v.HostPath.Path, "/etc/kubernetes/"))
+	var mounted []string
+	for i, v := range pod.Spec.Volumes {
+		mounted = append(mounted, v.HostPath.Path)
+		if m := c.VolumeMounts[i]; !m.ReadOnly || m.MountPath != v.HostPath.Path {
+			t.Errorf("%s is mounted as %+v", v.HostPath.Path, m)
+		}
 	}
-	if want := []string{"scheduler.conf", "pki/sa.key", "bgp/tor"}; !slices.Equal(files, want) {
-		t.Errorf("the pod mounts %q, want %q", files, want)
+	if want := []string{"/etc/kubernetes", "/etc/kubernetes/bgp", "/etc/kubernetes/pki"}; !slices.Equal(mounted, want) {
+		t.Errorf("the pod mounts %q, want %q", mounted, want)
 	}
 }
 
@@ -76,6 +79,7 @@ func TestWrongFlagsPrintNoManifest(t *testing.T) {
 		"--detection=quick":                        "--detection: ",
 		"--interface=[":                            "--interface",
 		"--key-file=sa.key":                        "absolute path",
+		"--key-file=/sa.key":                       "a directory that the pod can mount",
 		"--bgp={":                                  "--bgp: ",
 		"--bgp={localASN: 64500}":                  "--bgp: ",
 		"--bgp-advertisement={communities: [x y]}": "--bgp-advertisement: communities",

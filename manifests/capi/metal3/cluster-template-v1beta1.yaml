@@ -90,11 +90,11 @@ spec:
               readOnlyRootFilesystem: true
               seccompProfile: {type: RuntimeDefault}
             volumeMounts:
-            - {name: file-0, mountPath: "/etc/kubernetes/scheduler.conf", readOnly: true}
-            - {name: file-1, mountPath: "/etc/kubernetes/pki/sa.key", readOnly: true}
+            - {name: dir-0, mountPath: "/etc/kubernetes", readOnly: true}
+            - {name: dir-1, mountPath: "/etc/kubernetes/pki", readOnly: true}
           volumes:
-          - {name: file-0, hostPath: {path: "/etc/kubernetes/scheduler.conf", type: File}}
-          - {name: file-1, hostPath: {path: "/etc/kubernetes/pki/sa.key", type: File}}
+          - {name: dir-0, hostPath: {path: "/etc/kubernetes", type: Directory}}
+          - {name: dir-1, hostPath: {path: "/etc/kubernetes/pki", type: Directory}}
 ---
 apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
 kind: Metal3MachineTemplate

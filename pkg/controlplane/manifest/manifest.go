@@ -9,6 +9,8 @@ import (
 	_ "embed"
 	"fmt"
 	"io"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -22,14 +24,24 @@ var (
 )
 
 // Pod writes a static pod that runs an image and can read some files of the host.
+// It mounts their directories, because a mounted file stays the same when the
+// host replaces it by a rename.
 func Pod(w io.Writer, image string, args, files []string) error {
+	var directories []string
+	for _, file := range files {
+		if filepath.Dir(file) == "/" {
+			return fmt.Errorf("%q: move it to a directory that the pod can mount, such as /etc/kubernetes", file)
+		}
+		directories = append(directories, filepath.Dir(file))
+	}
+	slices.Sort(directories)
 	var list, mounts, volumes string
 	for _, arg := range args {
 		list += fmt.Sprintf("\n    - %q", strings.ReplaceAll(arg, "$", "$$")) // the kubelet expands variables
 	}
-	for i, path := range files {
-		mounts += fmt.Sprintf("\n    - {name: file-%d, mountPath: %q, readOnly: true}", i, path)
-		volumes += fmt.Sprintf("\n  - {name: file-%d, hostPath: {path: %q, type: File}}", i, path)
+	for i, path := range slices.Compact(directories) {
+		mounts += fmt.Sprintf("\n    - {name: dir-%d, mountPath: %q, readOnly: true}", i, path)
+		volumes += fmt.Sprintf("\n  - {name: dir-%d, hostPath: {path: %q, type: Directory}}", i, path)
 	}
 	fill := strings.NewReplacer("{{image}}", strconv.Quote(image), "{{args}}", list, "{{mounts}}", mounts, "{{volumes}}", volumes)
 	_, err := fill.WriteString(w, pod)
