@@ -26,10 +26,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
 
-// leaseName is not the framework's default: another cloud controller manager
-// in the cluster must not take us for one of its own replicas.
-const leaseName = "ccm-baremetal"
-
 // flags are our own, besides the framework's.
 type flags struct {
 	namespace   string
@@ -89,7 +85,7 @@ func newOptions() (*options.CloudControllerManagerOptions, error) {
 		return nil, err
 	}
 	o.KubeCloudShared.CloudProvider.Name = cloudprovider.Name
-	o.Generic.LeaderElection.ResourceName = leaseName
+	o.Generic.LeaderElection.ResourceName = config.LeaseName
 	// A burst of Services is written within two seconds.
 	o.Generic.ClientConnection.QPS = 100
 	o.Generic.ClientConnection.Burst = 200

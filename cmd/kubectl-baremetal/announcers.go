@@ -22,12 +22,13 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 )
 
 const (
 	// announcerPods selects the pods of the DaemonSet.
-	announcerPods = "app.kubernetes.io/name=announcer"
+	announcerPods = config.LabelName + "=" + config.AnnouncerName
 
 	debugPort   = 7958
 	askWithin   = 15 * time.Second

@@ -19,11 +19,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
-
-// drainAnnotation asks the announcer on a Node to give its addresses away.
-const drainAnnotation = "ccm-baremetal.io/drain" // "true": other nodes are to announce what this one does
 
 const drainPoll = 500 * time.Millisecond
 
@@ -105,7 +103,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster, client kubernetes.I
 	if err := annotate(ctx, client, node, "true"); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "node %s: annotation %s is true. The way back: kubectl baremetal undrain %s\n", node, drainAnnotation, node)
+	fmt.Fprintf(w, "node %s: annotation %s is true. The way back: kubectl baremetal undrain %s\n", node, config.AnnotationDrain, node)
 	if !o.wait {
 		return nil
 	}
@@ -193,7 +191,7 @@ func newUndrainCommand(c *cluster) *cobra.Command {
 			if err := annotate(cmd.Context(), client, args[0], ""); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %s: annotation %s is gone. To give it addresses again: kubectl baremetal rebalance\n", args[0], drainAnnotation)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %s: annotation %s is gone. To give it addresses again: kubectl baremetal rebalance\n", args[0], config.AnnotationDrain)
 			return err
 		},
 	}
@@ -205,7 +203,7 @@ func annotate(ctx context.Context, client kubernetes.Interface, node, value stri
 	if value != "" {
 		wanted = value
 	}
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]any{drainAnnotation: wanted}}})
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]any{config.AnnotationDrain: wanted}}})
 	if err != nil {
 		return fmt.Errorf("annotate node %s: %w", node, err)
 	}

@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/metadata"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
@@ -151,15 +152,15 @@ func (d *dump) objects(ctx context.Context, client kubernetes.Interface, namespa
 	d.add("nodes.json", nodes, err)
 	endpoints, err := client.DiscoveryV1().EndpointSlices("").List(ctx, o)
 	d.add("endpointslices.json", endpoints, err)
-	for _, name := range []string{"ccm-baremetal", "ccm-baremetal-accepted"} {
+	for _, name := range []string{config.UserConfigMap, config.AcceptedConfigMap} {
 		m, err := core.ConfigMaps(namespace).Get(ctx, name, metav1.GetOptions{})
 		d.add("configmap-"+name+".json", m, err)
 	}
-	lease, err := client.CoordinationV1().Leases(namespace).Get(ctx, "ccm-baremetal", metav1.GetOptions{})
+	lease, err := client.CoordinationV1().Leases(namespace).Get(ctx, config.LeaseName, metav1.GetOptions{})
 	d.add("lease.json", lease, err)
-	set, err := client.AppsV1().DaemonSets(namespace).Get(ctx, "announcer", metav1.GetOptions{})
+	set, err := client.AppsV1().DaemonSets(namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	d.add("daemonset.json", set, err)
-	deployment, err := client.AppsV1().Deployments(namespace).Get(ctx, "ccm-baremetal", metav1.GetOptions{})
+	deployment, err := client.AppsV1().Deployments(namespace).Get(ctx, config.ControllerName, metav1.GetOptions{})
 	d.add("deployment.json", deployment, err)
 	events, err := core.Events("").List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.kind=Service"})
 	d.add("events.json", events, err)

@@ -19,7 +19,6 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -50,13 +49,13 @@ func (g gatherer) facts(ctx context.Context, now apiClock, views []diagnose.View
 
 // absent tells whether the API server knows that we are not installed.
 func (g gatherer) absent(ctx context.Context) bool {
-	_, controller := g.client.AppsV1().Deployments(g.namespace).Get(ctx, "ccm-baremetal", metav1.GetOptions{})
-	_, announcer := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, "announcer", metav1.GetOptions{})
+	_, controller := g.client.AppsV1().Deployments(g.namespace).Get(ctx, config.ControllerName, metav1.GetOptions{})
+	_, announcer := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	return apierrors.IsNotFound(controller) && apierrors.IsNotFound(announcer)
 }
 
 func (g gatherer) controller(ctx context.Context) diagnose.Known[diagnose.Lease] {
-	l, err := g.client.CoordinationV1().Leases(g.namespace).Get(ctx, "ccm-baremetal", metav1.GetOptions{})
+	l, err := g.client.CoordinationV1().Leases(g.namespace).Get(ctx, config.LeaseName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return diagnose.Known[diagnose.Lease]{}
 	}
@@ -71,7 +70,7 @@ func (g gatherer) controller(ctx context.Context) diagnose.Known[diagnose.Lease]
 }
 
 func (g gatherer) announcers(ctx context.Context) diagnose.Known[diagnose.DaemonSet] {
-	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, "announcer", metav1.GetOptions{})
+	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	if err != nil {
 		return known(diagnose.DaemonSet{}, fmt.Errorf("get daemonset %s/announcer: %w", g.namespace, err))
 	}
@@ -92,7 +91,7 @@ func (g gatherer) text(ctx context.Context, name string) (string, error) {
 
 func (g gatherer) configuration(ctx context.Context) diagnose.Known[diagnose.Configuration] {
 	var out diagnose.Configuration
-	user, err := g.text(ctx, document.UserConfigMap)
+	user, err := g.text(ctx, config.UserConfigMap)
 	if err != nil {
 		return known(out, err)
 	}
@@ -115,7 +114,7 @@ func (g gatherer) configuration(ctx context.Context) diagnose.Known[diagnose.Con
 
 // accepted returns the document in force, nil if there is none.
 func (g gatherer) accepted(ctx context.Context) (*config.Config, error) {
-	text, err := g.text(ctx, document.AcceptedConfigMap)
+	text, err := g.text(ctx, config.AcceptedConfigMap)
 	if err != nil || text == "" {
 		return nil, err
 	}
@@ -166,10 +165,10 @@ func (g gatherer) pods(ctx context.Context) diagnose.Known[[]diagnose.Pod] {
 
 // pod returns what of a Pod may be in our way: its ports on the host.
 func (g gatherer) pod(p v1.Pod) diagnose.Pod {
-	name := p.Labels["app.kubernetes.io/name"]
+	name := p.Labels[config.LabelName]
 	out := diagnose.Pod{
 		Name: p.Namespace + "/" + p.Name, Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork,
-		Ours: p.Namespace == g.namespace && (name == "announcer" || name == "ccm-baremetal"),
+		Ours: p.Namespace == g.namespace && (name == config.AnnouncerName || name == config.ControllerName),
 	}
 	for _, c := range p.Spec.Containers {
 		out.Images = append(out.Images, c.Image)

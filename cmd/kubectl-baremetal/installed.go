@@ -11,11 +11,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // deployment returns how the controllers are to run.
 func (g gatherer) deployment(ctx context.Context) diagnose.Known[diagnose.Deployment] {
-	d, err := g.client.AppsV1().Deployments(g.namespace).Get(ctx, "ccm-baremetal", metav1.GetOptions{})
+	d, err := g.client.AppsV1().Deployments(g.namespace).Get(ctx, config.ControllerName, metav1.GetOptions{})
 	if err != nil {
 		return known(diagnose.Deployment{}, fmt.Errorf("get deployment %s/ccm-baremetal: %w", g.namespace, err))
 	}

@@ -55,7 +55,7 @@ func (g gatherer) installation(ctx context.Context) (diagnose.Installation, erro
 
 // frrK8s returns the namespace in which the announcers look for frr-k8s.
 func (g gatherer) frrK8s(ctx context.Context) (string, error) {
-	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, "announcer", metav1.GetOptions{})
+	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	if err != nil {
 		return "", fmt.Errorf("get daemonset %s/announcer: %w", g.namespace, err)
 	}

@@ -116,7 +116,7 @@ func (g gatherer) services(ctx context.Context, namespace string, known inspect.
 // announcersDown tells whether it is known that no announcer is ready. Nobody is
 // left then to take the condition Announced back.
 func (g gatherer) announcersDown(ctx context.Context) bool {
-	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, "announcer", metav1.GetOptions{})
+	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	return apierrors.IsNotFound(err) || err == nil && d.Status.NumberReady == 0
 }
 

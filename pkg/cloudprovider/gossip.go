@@ -12,15 +12,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
 
-// The Secret with which the announcers encrypt what they say to each other.
-// Changing a name is an API change.
+// The Secret with the keys of the gossip, as package config names it.
 const (
-	GossipSecret    = "ccm-baremetal-gossip"
-	GossipSecretKey = "key"
+	GossipSecret    = config.GossipSecret
+	GossipSecretKey = config.GossipSecretKey
 )
 
 const (
@@ -70,10 +69,10 @@ func (g *gossipKey) create(ctx context.Context) error {
 		ObjectMeta: metav1.ObjectMeta{
 			Name:      GossipSecret,
 			Namespace: g.namespace,
-			Labels:    map[string]string{document.ManagedByLabel: document.ManagedBy},
+			Labels:    map[string]string{config.LabelManagedBy: config.ControllerManager},
 		},
 		Type: v1.SecretTypeOpaque,
 		Data: map[string][]byte{GossipSecretKey: key},
-	}, metav1.CreateOptions{FieldManager: component})
+	}, metav1.CreateOptions{FieldManager: config.ControllerManager})
 	return err
 }

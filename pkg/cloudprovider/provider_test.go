@@ -89,12 +89,12 @@ func TestNodesAloneGetADocument(t *testing.T) {
 	go keeper.Run(ctx)
 
 	stored := client.CoreV1().ConfigMaps("kube-system")
-	wanted := &v1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: document.UserConfigMap}, Data: map[string]string{config.ConfigMapKey: fakeapi.LAN}}
+	wanted := &v1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: config.UserConfigMap}, Data: map[string]string{config.ConfigMapKey: fakeapi.LAN}}
 	if _, err := stored.Create(ctx, wanted, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	accepted := func() string {
-		m, err := stored.Get(ctx, document.AcceptedConfigMap, metav1.GetOptions{})
+		m, err := stored.Get(ctx, config.AcceptedConfigMap, metav1.GetOptions{})
 		if err != nil {
 			return ""
 		}

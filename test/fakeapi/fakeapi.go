@@ -17,7 +17,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -29,12 +28,12 @@ const LAN = Head + "pools:\n- name: lan\n  addresses: [192.0.2.0/29]\n"
 
 // Ours is the metadata of an object that we have made.
 func Ours(name string) metav1.ObjectMeta {
-	return metav1.ObjectMeta{Namespace: "kube-system", Name: name, UID: "u", Labels: map[string]string{document.ManagedByLabel: document.ManagedBy}}
+	return metav1.ObjectMeta{Namespace: "kube-system", Name: name, UID: "u", Labels: map[string]string{config.LabelManagedBy: config.ControllerManager}}
 }
 
 // Accepted is the ConfigMap of the accepted document.
 func Accepted(text string) *v1.ConfigMap {
-	return &v1.ConfigMap{ObjectMeta: Ours(document.AcceptedConfigMap), Data: map[string]string{config.ConfigMapKey: text}}
+	return &v1.ConfigMap{ObjectMeta: Ours(config.AcceptedConfigMap), Data: map[string]string{config.ConfigMapKey: text}}
 }
 
 // Held is a Service in the namespace shop that has an address from us.

@@ -53,8 +53,8 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "T
 
 // ours says which of our own packages a package may import.
 var ours = map[string][]string{
-	"pkg/cli/cleanup":            {"pkg/config", "pkg/printable", "pkg/cloudprovider/document", "pkg/cli/inspect", "pkg/cloudprovider/service"},
-	"pkg/cli/diagnose":           {},
+	"pkg/cli/cleanup":            {"pkg/config", "pkg/printable", "pkg/cli/inspect", "pkg/cloudprovider/service"},
+	"pkg/cli/diagnose":           {"pkg/config"},
 	"pkg/rehearse":               {},
 	"pkg/version":                {},
 	"pkg/printable":              {},

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
 
@@ -96,10 +97,6 @@ func (s eventSink) Patch(e *corev1.Event, patch []byte) (*corev1.Event, error) {
 	return s.api.PatchEvent(context.Background(), e, patch)
 }
 
-// fieldManager owns the condition Announced of Services. Changing it is an API
-// change: the old owner would stay.
-const fieldManager = "ccm-baremetal-announcer"
-
 // conditionSink reads and writes the condition Announced of Services.
 type conditionSink struct {
 	api   *source.API
@@ -123,7 +120,7 @@ func (s conditionSink) write(ctx context.Context, service string, was, want stat
 		return fmt.Errorf("condition of service %s: %w", service, err)
 	}
 	namespace, name, _ := strings.Cut(service, "/")
-	if err := s.api.PatchServiceStatus(ctx, namespace, name, fieldManager, patch); err != nil {
+	if err := s.api.PatchServiceStatus(ctx, namespace, name, config.AnnouncerManager, patch); err != nil {
 		return fmt.Errorf("patch the condition Announced of service %s: %w", service, err)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
 
@@ -110,7 +111,7 @@ func keys(o Options, world *source.World, rekey notifier) (*source.Secret, func(
 	if o.InsecureMembership {
 		return nil, func(context.Context) error { return nil }
 	}
-	secret := world.NewSecret(gossipSecret, rekey.notify)
+	secret := world.NewSecret(config.GossipSecret, rekey.notify)
 	return secret, secret.Run
 }
 

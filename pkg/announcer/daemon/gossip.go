@@ -21,14 +21,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 const (
-	// gossipSecret holds the key of the gossip that is to sign under gossipKey;
-	// what else is in it is accepted too. Changing either name is an API change.
-	gossipSecret = "ccm-baremetal-gossip"
-	gossipKey    = "key"
-
 	joinRetryFirst = 200 * time.Millisecond
 	joinRetryLast  = 5 * time.Second
 	askWithin      = 10 * time.Second // of the API server
@@ -209,12 +205,12 @@ func (g *gossip) keys() ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(data[gossipKey]) == 0 {
-		return nil, fmt.Errorf("the %s has no %s", g.o.secret, gossipKey)
+	if len(data[config.GossipSecretKey]) == 0 {
+		return nil, fmt.Errorf("the %s has no %s", g.o.secret, config.GossipSecretKey)
 	}
-	keys := [][]byte{data[gossipKey]}
+	keys := [][]byte{data[config.GossipSecretKey]}
 	for _, name := range slices.Sorted(maps.Keys(data)) {
-		if name != gossipKey {
+		if name != config.GossipSecretKey {
 			keys = append(keys, data[name])
 		}
 	}

@@ -14,10 +14,6 @@ import (
 )
 
 const (
-	// acceptedConfigMap holds the document that the CCM has accepted, under
-	// config.ConfigMapKey. Changing it is an API change.
-	acceptedConfigMap = "ccm-baremetal-accepted"
-
 	// filePoll is how often a configuration file is read again. Its content
 	// decides: a mounted ConfigMap changes behind a symbolic link.
 	filePoll = 2 * time.Second

@@ -21,7 +21,7 @@ func documentFor(pool string) string {
 
 func accepted(text string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: acceptedConfigMap},
+		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: config.AcceptedConfigMap},
 		Data:       map[string]string{config.ConfigMapKey: text},
 	}
 }

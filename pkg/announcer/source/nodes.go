@@ -11,10 +11,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// drainAnnotation asks a Node's announcer to give its addresses away. Changing
-// it is an API change.
-const drainAnnotation = "ccm-baremetal.io/drain" // "true": other nodes are to announce what this one does
-
 // node is a Node together with what gossip and links need of it.
 type node struct {
 	plan.Node
@@ -30,7 +26,7 @@ func convertNode(o *corev1.Node) (node, bool) {
 		Labels:   o.Labels,
 		Taints:   taints(o.Spec.Taints),
 		Deleting: o.DeletionTimestamp != nil,
-		Drain:    isTrue(o.Annotations[drainAnnotation]),
+		Drain:    isTrue(o.Annotations[config.AnnotationDrain]),
 	}}
 	for _, entry := range o.Status.Addresses {
 		address, ok := parseAddr(entry.Address)

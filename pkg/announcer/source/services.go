@@ -13,9 +13,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ignoreAnnotation takes a Service out of our hands. Changing it is an API change.
-const ignoreAnnotation = "ccm-baremetal.io/ignore" // "true": leave this Service alone
-
 // Announced is the condition of that name, as it was last read.
 type Announced struct {
 	Status, Reason, Message string
@@ -47,7 +44,7 @@ func convertService(o *corev1.Service) (service, bool) {
 			Local:     o.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal,
 		},
 		uid:     string(o.UID),
-		ignored: isTrue(o.Annotations[ignoreAnnotation]),
+		ignored: isTrue(o.Annotations[config.AnnotationIgnore]),
 	}
 	for _, c := range o.Status.Conditions {
 		switch c.Type {

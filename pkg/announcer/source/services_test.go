@@ -100,9 +100,9 @@ func TestConvertService(t *testing.T) {
 		{"policy Local", func(o *corev1.Service) { o.Spec.ExternalTrafficPolicy = "Local" }, func(s *service) { s.Local = true }},
 		{"policy Cluster", func(o *corev1.Service) { o.Spec.ExternalTrafficPolicy = "Cluster" }, func(*service) {}},
 		{"a class", func(o *corev1.Service) { o.Spec.LoadBalancerClass = &class }, func(s *service) { s.class = class }},
-		{"ignored", func(o *corev1.Service) { o.Annotations = map[string]string{ignoreAnnotation: " true"} },
+		{"ignored", func(o *corev1.Service) { o.Annotations = map[string]string{config.AnnotationIgnore: " true"} },
 			func(s *service) { s.ignored = true }},
-		{"not ignored", func(o *corev1.Service) { o.Annotations = map[string]string{ignoreAnnotation: "false"} }, func(*service) {}},
+		{"not ignored", func(o *corev1.Service) { o.Annotations = map[string]string{config.AnnotationIgnore: "false"} }, func(*service) {}},
 		{"labels are kept for selectors", func(o *corev1.Service) { o.Labels = map[string]string{"team": "edge"} },
 			func(s *service) { s.Labels = map[string]string{"team": "edge"} }},
 	}

@@ -121,8 +121,8 @@ func (w *World) followDocument(ctx context.Context) {
 		return
 	}
 	o := w.follow(w.where())
-	o.fields = "metadata.name=" + acceptedConfigMap // the right to read it is by name
-	follow(ctx, w.o.API.configMaps(w.o.Namespace), &corev1.ConfigMap{}, namedStore[*corev1.ConfigMap]{name: acceptedConfigMap, take: w.document.take}, o)
+	o.fields = "metadata.name=" + config.AcceptedConfigMap // the right to read it is by name
+	follow(ctx, w.o.API.configMaps(w.o.Namespace), &corev1.ConfigMap{}, namedStore[*corev1.ConfigMap]{name: config.AcceptedConfigMap, take: w.document.take}, o)
 }
 
 func (w *World) follow(what string) followOptions {
@@ -134,7 +134,7 @@ func (w *World) where() string {
 	if w.o.File != "" {
 		return w.o.File
 	}
-	return "ConfigMap " + w.o.Namespace + "/" + acceptedConfigMap
+	return "ConfigMap " + w.o.Namespace + "/" + config.AcceptedConfigMap
 }
 
 // Config returns the configuration in force, or an error that says why there is none.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // journal is a log that tests read.
@@ -249,7 +250,7 @@ func TestServicesThatAreNotOursAreLeftOut(t *testing.T) {
 	other := balancer("web", "other", "192.0.2.101")
 	other.Spec.LoadBalancerClass = &class
 	ignore := balancer("web", "ignore", "192.0.2.102")
-	ignore.Annotations = map[string]string{ignoreAnnotation: "true"}
+	ignore.Annotations = map[string]string{config.AnnotationIgnore: "true"}
 	api.put(other)
 	api.put(ignore)
 	r := run(t, api, nil).known(t)

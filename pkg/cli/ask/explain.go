@@ -241,7 +241,7 @@ func note(s plan.Snapshot, name string, reason plan.Reason) string {
 	n := s.Nodes[i]
 	var facts []string
 	if n.Drain {
-		facts = append(facts, "annotation ccm-baremetal.io/drain is true")
+		facts = append(facts, "annotation "+config.AnnotationDrain+" is true")
 	}
 	if value, present := n.Labels[config.LabelExclude]; present && s.Config.ExcludeLabel.Excludes(n.Labels) {
 		text := "label " + config.LabelExclude + " is present and empty"

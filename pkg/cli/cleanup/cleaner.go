@@ -15,19 +15,12 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // workloads selects the Pods of both programs.
-const workloads = "app.kubernetes.io/name in (ccm-baremetal, announcer)"
-
-// Names of objects that the controller makes. Changing one is an API change.
-const (
-	leaseName    = "ccm-baremetal"
-	gossipSecret = "ccm-baremetal-gossip"
-)
+const workloads = config.LabelName + " in (" + config.ControllerName + ", " + config.AnnouncerName + ")"
 
 // A cleaner removes what is left of us in a cluster.
 type cleaner struct {
@@ -72,8 +65,8 @@ func leaseLeft(l *coordination.Lease, now time.Time) time.Duration {
 
 // lease returns the controllers' Lease, nil if there is none.
 func (c *cleaner) lease(ctx context.Context) (*coordination.Lease, error) {
-	l, err := c.client.CoordinationV1().Leases(c.namespace).Get(ctx, leaseName, metav1.GetOptions{})
-	return found(l, err, "lease "+c.namespace+"/"+leaseName)
+	l, err := c.client.CoordinationV1().Leases(c.namespace).Get(ctx, config.LeaseName, metav1.GetOptions{})
+	return found(l, err, "lease "+c.namespace+"/"+config.LeaseName)
 }
 
 // found makes no object and no error out of the error that there is none.
@@ -125,16 +118,16 @@ type object struct {
 func (c *cleaner) objects(ctx context.Context) ([]object, error) {
 	var out []object
 	maps, secrets := c.client.CoreV1().ConfigMaps(c.namespace), c.client.CoreV1().Secrets(c.namespace)
-	m, err := maps.Get(ctx, document.AcceptedConfigMap, metav1.GetOptions{})
-	if m, err = found(m, err, "configmap "+document.AcceptedConfigMap); err != nil {
+	m, err := maps.Get(ctx, config.AcceptedConfigMap, metav1.GetOptions{})
+	if m, err = found(m, err, "configmap "+config.AcceptedConfigMap); err != nil {
 		return nil, err
-	} else if m != nil && m.Labels[document.ManagedByLabel] == document.ManagedBy {
+	} else if m != nil && m.Labels[config.LabelManagedBy] == config.ControllerManager {
 		out = append(out, object{"ConfigMap", m.Name, m.UID, maps.Delete})
 	}
-	s, err := secrets.Get(ctx, gossipSecret, metav1.GetOptions{})
-	if s, err = found(s, err, "secret "+gossipSecret); err != nil {
+	s, err := secrets.Get(ctx, config.GossipSecret, metav1.GetOptions{})
+	if s, err = found(s, err, "secret "+config.GossipSecret); err != nil {
 		return nil, err
-	} else if s != nil && s.Labels[document.ManagedByLabel] == document.ManagedBy {
+	} else if s != nil && s.Labels[config.LabelManagedBy] == config.ControllerManager {
 		out = append(out, object{"Secret", s.Name, s.UID, secrets.Delete})
 	}
 	l, err := c.lease(ctx)
@@ -188,7 +181,7 @@ func (c *cleaner) clean(ctx context.Context, t service.Traces, tick <-chan time.
 		if err := wait(ctx, tick); err != nil {
 			return err
 		}
-		_, err = client.Patch(ctx, t.Service().Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{FieldManager: service.FieldManager}, "status")
+		_, err = client.Patch(ctx, t.Service().Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{FieldManager: config.ControllerManager}, "status")
 		switch {
 		case err == nil || apierrors.IsNotFound(err):
 			return nil

@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-)
 
-const labelExclude = "node.kubernetes.io/exclude-from-external-load-balancers"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
 
 func unknown(name, why, do string) Check { return Check{name, Unknown, why, do} }
 
@@ -126,11 +126,11 @@ func exclude(f Facts) Check {
 			silent++
 		}
 	}
-	seen := fmt.Sprintf("label %s on %s", labelExclude, strings.Join(carriers, ", "))
-	const do = "if such a node is to announce: kubectl label node NODE " + labelExclude + "-"
+	seen := fmt.Sprintf("label %s on %s", config.LabelExclude, strings.Join(carriers, ", "))
+	const do = "if such a node is to announce: kubectl label node NODE " + config.LabelExclude + "-"
 	switch {
 	case len(carriers) == 0:
-		return Check{name, OK, "no Node carries " + labelExclude, ""}
+		return Check{name, OK, "no Node carries " + config.LabelExclude, ""}
 	case f.Config.Why == "" && f.Config.Value.IgnoreExclude:
 		return Check{name, OK, seen + "; the configuration ignores it", ""}
 	case silent == able:

@@ -1,5 +1,7 @@
 package diagnose
 
+import "github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+
 // Installation is what is installed where, as far as rights depend on it.
 type Installation struct {
 	Namespace string   // of ours
@@ -21,7 +23,7 @@ type Right struct {
 // Those that are for Nodes are not among them: an installation for load
 // balancers alone does without.
 func Rights(i Installation) []Right {
-	const ccm, announcer = "ccm-baremetal", "announcer"
+	const ccm, announcer = config.ControllerName, config.AnnouncerName
 	var out []Right
 	adder := func(manifests, namespace string) func(account, group, resource, name string, verbs ...string) {
 		return func(account, group, resource, name string, verbs ...string) {
@@ -37,21 +39,21 @@ func Rights(i Installation) []Right {
 	everywhere(ccm, "", "namespaces", "", "list", "watch")
 	everywhere(ccm, "discovery.k8s.io", "endpointslices", "kubernetes", "list", "watch")
 	everywhere(ccm, "", "events", "", "create", "patch")
-	ours(ccm, "", "configmaps", "ccm-baremetal", "get", "list", "watch")
-	ours(ccm, "", "configmaps", "ccm-baremetal-accepted", "get", "list", "watch", "update")
+	ours(ccm, "", "configmaps", config.UserConfigMap, "get", "list", "watch")
+	ours(ccm, "", "configmaps", config.AcceptedConfigMap, "get", "list", "watch", "update")
 	ours(ccm, "", "configmaps", "", "create")
 	ours(ccm, "", "secrets", "", "create")
-	ours(ccm, "apps", "daemonsets", "announcer", "list", "watch")
+	ours(ccm, "apps", "daemonsets", config.AnnouncerName, "list", "watch")
 	ours(ccm, "coordination.k8s.io", "leases", "", "create")
-	ours(ccm, "coordination.k8s.io", "leases", "ccm-baremetal", "get", "update")
+	ours(ccm, "coordination.k8s.io", "leases", config.LeaseName, "get", "update")
 	everywhere(announcer, "", "services", "", "list", "watch")
 	everywhere(announcer, "", "nodes", "", "list", "watch")
 	everywhere(announcer, "discovery.k8s.io", "endpointslices", "", "list", "watch")
 	everywhere(announcer, "", "namespaces", "kube-system", "get")
 	everywhere(announcer, "", "services/status", "", "patch")
 	everywhere(announcer, "", "events", "", "create", "patch")
-	ours(announcer, "", "configmaps", "ccm-baremetal-accepted", "list", "watch")
-	ours(announcer, "", "secrets", "ccm-baremetal-gossip", "list", "watch")
+	ours(announcer, "", "configmaps", config.AcceptedConfigMap, "list", "watch")
+	ours(announcer, "", "secrets", config.GossipSecret, "list", "watch")
 	routers := adder("manifests/bgp", i.Namespace)
 	if i.Sidecar {
 		routers = adder("manifests/bgp-frr over manifests/bgp", i.Namespace)

@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -162,7 +161,7 @@ func ReadAllocations(ctx context.Context, client kubernetes.Interface, namespace
 	}
 	if c == nil {
 		return Allocations{}, fmt.Errorf("%w: there is no configmap %s/%s. Either no controller has run yet, "+
-			"or it has another --namespace, or it reads a file: then name that by --cloud-config", ErrNotInForce, namespace, document.AcceptedConfigMap)
+			"or it has another --namespace, or it reads a file: then name that by --cloud-config", ErrNotInForce, namespace, config.AcceptedConfigMap)
 	}
 	return readAllocations(ctx, client, *c)
 }
@@ -170,13 +169,13 @@ func ReadAllocations(ctx context.Context, client kubernetes.Interface, namespace
 // ReadOffered is ReadAllocations by the document that is offered to a
 // controller, whether one has accepted it or not.
 func ReadOffered(ctx context.Context, client kubernetes.Interface, namespace string) (Allocations, error) {
-	m, err := client.CoreV1().ConfigMaps(namespace).Get(ctx, document.UserConfigMap, metav1.GetOptions{})
+	m, err := client.CoreV1().ConfigMaps(namespace).Get(ctx, config.UserConfigMap, metav1.GetOptions{})
 	if err != nil {
-		return Allocations{}, fmt.Errorf("get configmap %s/%s: %w", namespace, document.UserConfigMap, err)
+		return Allocations{}, fmt.Errorf("get configmap %s/%s: %w", namespace, config.UserConfigMap, err)
 	}
 	c, err := config.Load([]byte(m.Data[config.ConfigMapKey]))
 	if err != nil {
-		return Allocations{}, fmt.Errorf("read the configuration in configmap %s/%s: %w", namespace, document.UserConfigMap, err)
+		return Allocations{}, fmt.Errorf("read the configuration in configmap %s/%s: %w", namespace, config.UserConfigMap, err)
 	}
 	return readAllocations(ctx, client, c)
 }

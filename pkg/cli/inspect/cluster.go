@@ -12,7 +12,6 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -93,7 +92,7 @@ func InForce(ctx context.Context, client kubernetes.Interface, namespace, file s
 		}
 		return loaded(text, file)
 	}
-	name := document.AcceptedConfigMap
+	name := config.AcceptedConfigMap
 	m, err := client.CoreV1().ConfigMaps(namespace).Get(ctx, name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):

@@ -21,20 +21,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
 
-// The ConfigMaps; config.ConfigMapKey is the key in both. Changing a name is
-// an API change.
-const (
-	UserConfigMap     = "ccm-baremetal"          // the user edits it
-	AcceptedConfigMap = "ccm-baremetal-accepted" // we store in it what was accepted
-)
-
-// The label that marks the objects which we make ourselves. Changing it is an API
-// change.
-const (
-	ManagedByLabel = "app.kubernetes.io/managed-by"
-	ManagedBy      = "ccm-baremetal"
-)
-
 // annotationRefused is, on the accepted ConfigMap, the hash of the user's
 // document if that was refused because it would change too much. Changing it is
 // an API change.
@@ -68,14 +54,14 @@ var _ Source = (*ConfigMap)(nil)
 
 // Missing names the ConfigMap to create.
 func (m *ConfigMap) Missing() string {
-	return fmt.Sprintf("no configuration: there is no valid one in ConfigMap %s/%s, key %s", m.Namespace, UserConfigMap, config.ConfigMapKey)
+	return fmt.Sprintf("no configuration: there is no valid one in ConfigMap %s/%s, key %s", m.Namespace, config.UserConfigMap, config.ConfigMapKey)
 }
 
 // Run follows both ConfigMaps: the user's for what is wanted, the accepted one
 // so that it is put back if somebody changes it.
 func (m *ConfigMap) Run(ctx context.Context, k *Keeper) {
 	kick := make(chan struct{}, 1)
-	user, accepted := m.follow(ctx, UserConfigMap, kick, k.log), m.follow(ctx, AcceptedConfigMap, kick, k.log)
+	user, accepted := m.follow(ctx, config.UserConfigMap, kick, k.log), m.follow(ctx, config.AcceptedConfigMap, kick, k.log)
 	if !cache.WaitForCacheSync(ctx.Done(), user.HasSynced, accepted.HasSynced) {
 		return
 	}
@@ -145,7 +131,7 @@ func (f *follower) pass(ctx context.Context) error {
 	if !f.resumed {
 		f.resume()
 	}
-	if obj, ok, _ := f.user.GetByKey(f.Namespace + "/" + UserConfigMap); ok { // reads from memory
+	if obj, ok, _ := f.user.GetByKey(f.Namespace + "/" + config.UserConfigMap); ok { // reads from memory
 		judging, cancel := context.WithTimeout(ctx, judgeWithin)
 		err = f.consider(judging, obj.(*v1.ConfigMap))
 		cancel()
@@ -168,12 +154,12 @@ func (f *follower) pass(ctx context.Context) error {
 
 // recorded returns the accepted ConfigMap, nil if there is none.
 func (f *follower) recorded(ctx context.Context) (*v1.ConfigMap, error) {
-	m, err := f.Client.CoreV1().ConfigMaps(f.Namespace).Get(ctx, AcceptedConfigMap, metav1.GetOptions{})
+	m, err := f.Client.CoreV1().ConfigMaps(f.Namespace).Get(ctx, config.AcceptedConfigMap, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("get configmap %s: %w", AcceptedConfigMap, err)
+		return nil, fmt.Errorf("get configmap %s: %w", config.AcceptedConfigMap, err)
 	}
 	return m, nil
 }
@@ -188,7 +174,7 @@ func (f *follower) resume() {
 	document := []byte(f.accepted.Data[config.ConfigMapKey])
 	c, err := config.Load(document)
 	if err != nil {
-		f.keeper.log.Warn("the accepted configuration cannot be read, only a new one can help", "configmap", AcceptedConfigMap, "err", err)
+		f.keeper.log.Warn("the accepted configuration cannot be read, only a new one can help", "configmap", config.AcceptedConfigMap, "err", err)
 		return
 	}
 	f.keeper.resume(c, document)
@@ -259,17 +245,17 @@ func (f *follower) store(ctx context.Context, document []byte) error {
 	switch {
 	case f.accepted == nil:
 		f.accepted, err = client.Create(ctx, f.record(&v1.ConfigMap{
-			ObjectMeta: metav1.ObjectMeta{Name: AcceptedConfigMap, Namespace: f.Namespace, Labels: map[string]string{ManagedByLabel: ManagedBy}},
-		}, document), metav1.CreateOptions{FieldManager: ManagedBy})
+			ObjectMeta: metav1.ObjectMeta{Name: config.AcceptedConfigMap, Namespace: f.Namespace, Labels: map[string]string{config.LabelManagedBy: config.ControllerManager}},
+		}, document), metav1.CreateOptions{FieldManager: config.ControllerManager})
 	case f.accepted.Data[config.ConfigMapKey] != string(document) || f.accepted.Annotations[annotationRefused] != f.excess:
-		f.accepted, err = client.Update(ctx, f.record(f.accepted.DeepCopy(), document), metav1.UpdateOptions{FieldManager: ManagedBy})
+		f.accepted, err = client.Update(ctx, f.record(f.accepted.DeepCopy(), document), metav1.UpdateOptions{FieldManager: config.ControllerManager})
 	}
 	if errors.Is(err, rehearse.ErrWithheld) {
 		f.accepted = before
 		return nil // who only observes stores nothing, and goes on as if it had
 	}
 	if err != nil {
-		return fmt.Errorf("store the accepted configuration in configmap %s: %w", AcceptedConfigMap, err)
+		return fmt.Errorf("store the accepted configuration in configmap %s: %w", config.AcceptedConfigMap, err)
 	}
 	return nil
 }

@@ -184,7 +184,7 @@ func write(t *testing.T, c *fake.Clientset, m *v1.ConfigMap) {
 
 // stored returns the accepted document.
 func stored(c *fake.Clientset) string {
-	m, err := c.CoreV1().ConfigMaps("kube-system").Get(context.Background(), AcceptedConfigMap, metav1.GetOptions{})
+	m, err := c.CoreV1().ConfigMaps("kube-system").Get(context.Background(), config.AcceptedConfigMap, metav1.GetOptions{})
 	if err != nil {
 		return ""
 	}
@@ -196,7 +196,7 @@ func storedWrites(c *fake.Clientset) int {
 	n := 0
 	for _, a := range c.Actions() {
 		object, ok := a.(clienttesting.CreateAction) // an update has the same methods
-		if ok && a.GetResource().Resource == "configmaps" && object.GetObject().(*v1.ConfigMap).Name == AcceptedConfigMap {
+		if ok && a.GetResource().Resource == "configmaps" && object.GetObject().(*v1.ConfigMap).Name == config.AcceptedConfigMap {
 			n++
 		}
 	}
@@ -204,12 +204,14 @@ func storedWrites(c *fake.Clientset) int {
 }
 
 func TestRefusedDocumentLeavesTheLastGoodOneInForce(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("default", "gold")))
+	c := newClient(configMap(config.UserConfigMap, doc("default", "gold")))
 	r := start(t, c, &target{})
 	eventually(t, "the first configuration is in force", func() bool { return r.target.last() == "default+gold" && stored(c) != "" })
 
-	write(t, c, configMap(UserConfigMap, doc("default", "gold", "default")))
-	eventually(t, "the refusal is told", func() bool { return len(r.events.With("Warning ConfigurationRefused kube-system/"+UserConfigMap)) == 1 })
+	write(t, c, configMap(config.UserConfigMap, doc("default", "gold", "default")))
+	eventually(t, "the refusal is told", func() bool {
+		return len(r.events.With("Warning ConfigurationRefused kube-system/"+config.UserConfigMap)) == 1
+	})
 	event := r.events.With("Warning")[0]
 	for _, part := range []string{"default", "pools[0]", "pools[2]"} {
 		if !strings.Contains(event, part) {
@@ -221,10 +223,10 @@ func TestRefusedDocumentLeavesTheLastGoodOneInForce(t *testing.T) {
 	}
 
 	// The same document by another write is not told again, and a good one ends it.
-	again := configMap(UserConfigMap, doc("default", "gold", "default"))
+	again := configMap(config.UserConfigMap, doc("default", "gold", "default"))
 	again.Labels = map[string]string{"touched": "yes"}
 	write(t, c, again)
-	write(t, c, configMap(UserConfigMap, doc("default", "silver")))
+	write(t, c, configMap(config.UserConfigMap, doc("default", "silver")))
 	eventually(t, "the good one is in force", func() bool { return r.target.last() == "default+silver" && !r.isStale() })
 	if got := len(r.events.With("Warning")); got != 1 {
 		t.Errorf("told %d times", got)
@@ -233,7 +235,7 @@ func TestRefusedDocumentLeavesTheLastGoodOneInForce(t *testing.T) {
 }
 
 func TestEventOfARefusalIsOneLine(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, "apiVersion: "+config.APIVersion+"\nkind: Nonsense\nbogus: 1\n"))
+	c := newClient(configMap(config.UserConfigMap, "apiVersion: "+config.APIVersion+"\nkind: Nonsense\nbogus: 1\n"))
 	r := start(t, c, &target{})
 	eventually(t, "it is told", func() bool { return len(r.events.With("Warning")) == 1 })
 	event := r.events.With("Warning")[0]
@@ -243,7 +245,7 @@ func TestEventOfARefusalIsOneLine(t *testing.T) {
 }
 
 func TestRestartBeginsWithTheAcceptedDocument(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("bad", "bad")), configMap(AcceptedConfigMap, doc("good")))
+	c := newClient(configMap(config.UserConfigMap, doc("bad", "bad")), configMap(config.AcceptedConfigMap, doc("good")))
 	r := start(t, c, &target{})
 	eventually(t, "the bad one is told", func() bool { return len(r.events.With("Warning")) == 1 })
 	if r.target.last() != "good" || !r.isStale() || storedWrites(c) != 0 {
@@ -252,7 +254,7 @@ func TestRestartBeginsWithTheAcceptedDocument(t *testing.T) {
 }
 
 func TestDocumentEditedWhileNobodyLedIsTheOnlyOneThatDecides(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("new")), configMap(AcceptedConfigMap, doc("old")))
+	c := newClient(configMap(config.UserConfigMap, doc("new")), configMap(config.AcceptedConfigMap, doc("old")))
 	r := start(t, c, &target{})
 	eventually(t, "the edited one is in force", func() bool { return r.target.last() == "new" && stored(c) == doc("new") })
 	eventually(t, "that is told", func() bool { return len(r.events.With("Normal ConfigurationAccepted")) == 1 })
@@ -263,7 +265,7 @@ func TestDocumentEditedWhileNobodyLedIsTheOnlyOneThatDecides(t *testing.T) {
 }
 
 func TestEditedDocumentThatCannotBeStoredLeavesTheAcceptedOneInForce(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("new")), configMap(AcceptedConfigMap, doc("old")))
+	c := newClient(configMap(config.UserConfigMap, doc("new")), configMap(config.AcceptedConfigMap, doc("old")))
 	c.PrependReactor("update", "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, errors.New("no") })
 	r := start(t, c, &target{})
 	eventually(t, "the accepted one is in force", func() bool { return r.target.last() == "old" })
@@ -275,7 +277,7 @@ func TestEditedDocumentThatCannotBeStoredLeavesTheAcceptedOneInForce(t *testing.
 
 func TestEditedDocumentThatCannotBeJudgedLeavesTheAcceptedOneInForce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClient(configMap(UserConfigMap, doc("new")), configMap(AcceptedConfigMap, doc("old")))
+		c := newClient(configMap(config.UserConfigMap, doc("new")), configMap(config.AcceptedConfigMap, doc("old")))
 		r := start(t, c, &target{waits: true})
 		time.Sleep(time.Minute)
 		if got := r.target.last(); got != "" {
@@ -290,10 +292,10 @@ func TestEditedDocumentThatCannotBeJudgedLeavesTheAcceptedOneInForce(t *testing.
 }
 
 func TestRestartOfAnUnchangedWorldWritesNothing(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a")), configMap(AcceptedConfigMap, doc("a")))
+	c := newClient(configMap(config.UserConfigMap, doc("a")), configMap(config.AcceptedConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" })
-	write(t, c, configMap(UserConfigMap, doc("a", "b")))
+	write(t, c, configMap(config.UserConfigMap, doc("a", "b")))
 	eventually(t, "a change is in force", func() bool { return r.target.last() == "a+b" && stored(c) == doc("a", "b") })
 	if got := storedWrites(c); got != 1 {
 		t.Errorf("%d writes, want one for the change", got)
@@ -304,15 +306,15 @@ func TestRestartOfAnUnchangedWorldWritesNothing(t *testing.T) {
 }
 
 func TestMassChangeIsRefusedUnlessAllowed(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a", "b")))
+	c := newClient(configMap(config.UserConfigMap, doc("a", "b")))
 	r := start(t, c, &target{inUse: map[string]int{"a": 20, "b": 6}})
 	eventually(t, "the first is in force", func() bool { return r.target.last() == "a+b" })
-	write(t, c, configMap(UserConfigMap, doc("a")))
+	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "it is refused", func() bool { return len(r.events.With("Warning ConfigurationRefused")) == 1 })
 	if event := r.events.With("Warning")[0]; !strings.Contains(event, "6 of 26") || !strings.Contains(event, "services.allowMassChange: true") {
 		t.Errorf("told as %q", event)
 	}
-	write(t, c, configMap(UserConfigMap, doc("a")+"services: {allowMassChange: true}\n"))
+	write(t, c, configMap(config.UserConfigMap, doc("a")+"services: {allowMassChange: true}\n"))
 	eventually(t, "it is in force when allowed", func() bool { return r.target.last() == "a" })
 }
 
@@ -333,10 +335,10 @@ func TestMassChange(t *testing.T) {
 }
 
 func TestMassChangeStaysRefusedWhoeverLeads(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a", "b")))
+	c := newClient(configMap(config.UserConfigMap, doc("a", "b")))
 	r := start(t, c, &target{inUse: map[string]int{"a": 20, "b": 6}})
 	eventually(t, "the first is in force", func() bool { return r.target.last() == "a+b" })
-	write(t, c, configMap(UserConfigMap, doc("a")))
+	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "it is refused", func() bool { return len(r.events.With("Warning ConfigurationRefused")) == 1 })
 	eventually(t, "that is written down", func() bool { return refusedHash(c) != "" })
 	r.stop()
@@ -348,7 +350,7 @@ func TestMassChangeStaysRefusedWhoeverLeads(t *testing.T) {
 	if told := r.events.With("Warning"); len(told) != 0 || storedWrites(c) != writes {
 		t.Errorf("told again: %q, written: %d", told, storedWrites(c)-writes)
 	}
-	write(t, c, configMap(UserConfigMap, doc("a")+"# once more\n"))
+	write(t, c, configMap(config.UserConfigMap, doc("a")+"# once more\n"))
 	eventually(t, "it is judged anew when edited", func() bool { return r.target.last() == "a" && !r.isStale() })
 	if got := refusedHash(c); got != "" || stored(c) != doc("a")+"# once more\n" {
 		t.Errorf("refused %q, stored:\n%s", got, stored(c))
@@ -356,25 +358,25 @@ func TestMassChangeStaysRefusedWhoeverLeads(t *testing.T) {
 }
 
 func TestGoingBackForgetsTheRefusal(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a", "b")))
+	c := newClient(configMap(config.UserConfigMap, doc("a", "b")))
 	g := &target{inUse: map[string]int{"b": 6}}
 	r := start(t, c, g)
 	eventually(t, "the first is in force", func() bool { return r.target.last() == "a+b" })
-	write(t, c, configMap(UserConfigMap, doc("a")))
+	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "it is refused", func() bool { return refusedHash(c) != "" })
-	write(t, c, configMap(UserConfigMap, doc("a", "b")))
+	write(t, c, configMap(config.UserConfigMap, doc("a", "b")))
 	eventually(t, "the refusal is forgotten", func() bool { return refusedHash(c) == "" && !r.isStale() })
 	g.mu.Lock()
 	g.inUse = nil
 	g.mu.Unlock()
-	write(t, c, configMap(UserConfigMap, doc("a")))
+	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" })
 }
 
 // A document with faults is judged anew by the next leader: that may be of a
 // release which understands it.
 func TestDocumentWithFaultsIsNotWrittenDown(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("bad", "bad")), configMap(AcceptedConfigMap, doc("good")))
+	c := newClient(configMap(config.UserConfigMap, doc("bad", "bad")), configMap(config.AcceptedConfigMap, doc("good")))
 	r := start(t, c, &target{})
 	eventually(t, "it is told", func() bool { return len(r.events.With("Warning")) == 1 })
 	r.stop()
@@ -384,7 +386,7 @@ func TestDocumentWithFaultsIsNotWrittenDown(t *testing.T) {
 }
 
 func TestFirstDocumentIsJudgedByWhatTheServicesHold(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a")))
+	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	r := start(t, c, &target{inUse: map[string]int{"b": 6}})
 	eventually(t, "it is refused", func() bool { return len(r.events.With("Warning ConfigurationRefused")) == 1 })
 	if r.target.last() != "" || storedWrites(c) != 0 || r.HealthChecker().Check(nil) == nil {
@@ -394,7 +396,7 @@ func TestFirstDocumentIsJudgedByWhatTheServicesHold(t *testing.T) {
 
 // refusedHash returns what is written down of a refusal.
 func refusedHash(c *fake.Clientset) string {
-	m, err := c.CoreV1().ConfigMaps("kube-system").Get(context.Background(), AcceptedConfigMap, metav1.GetOptions{})
+	m, err := c.CoreV1().ConfigMaps("kube-system").Get(context.Background(), config.AcceptedConfigMap, metav1.GetOptions{})
 	if err != nil {
 		return ""
 	}
@@ -402,10 +404,10 @@ func refusedHash(c *fake.Clientset) string {
 }
 
 func TestDeletedConfigMapKeepsTheLastDocument(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a")))
+	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" && stored(c) != "" })
-	if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), UserConfigMap, metav1.DeleteOptions{}); err != nil {
+	if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), config.UserConfigMap, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	r.stop()
@@ -417,37 +419,37 @@ func TestDeletedConfigMapKeepsTheLastDocument(t *testing.T) {
 }
 
 func TestDeletedConfigMapTakesItsRefusalAlong(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a", "b")))
+	c := newClient(configMap(config.UserConfigMap, doc("a", "b")))
 	r := start(t, c, &target{inUse: map[string]int{"b": 6}})
 	eventually(t, "the first is in force", func() bool { return r.target.last() == "a+b" })
-	write(t, c, configMap(UserConfigMap, doc("a")))
+	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "it is refused", func() bool { return refusedHash(c) != "" && r.isStale() })
-	if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), UserConfigMap, metav1.DeleteOptions{}); err != nil {
+	if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), config.UserConfigMap, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the refusal is forgotten", func() bool { return refusedHash(c) == "" && !r.isStale() })
 	if r.target.last() != "a+b" {
 		t.Errorf("%s is in force", r.target.last())
 	}
-	write(t, c, configMap(UserConfigMap, doc("a")))
+	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "the same is told again", func() bool { return len(r.events.With("Warning ConfigurationRefused")) == 2 && r.isStale() })
 }
 
 func TestAcceptedDocumentIsPutBack(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a")))
+	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is stored", func() bool { return stored(c) == doc("a") })
-	write(t, c, configMap(AcceptedConfigMap, "tampered"))
+	write(t, c, configMap(config.AcceptedConfigMap, "tampered"))
 	eventually(t, "it is put back", func() bool { return stored(c) == doc("a") })
-	if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), AcceptedConfigMap, metav1.DeleteOptions{}); err != nil {
+	if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), config.AcceptedConfigMap, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "it is made again", func() bool { return stored(c) == doc("a") })
 	if len(r.target.applied) != 1 {
 		t.Errorf("applied: %q", r.target.applied)
 	}
-	m, _ := c.CoreV1().ConfigMaps("kube-system").Get(context.Background(), AcceptedConfigMap, metav1.GetOptions{})
-	if m.Labels[ManagedByLabel] != ManagedBy {
+	m, _ := c.CoreV1().ConfigMaps("kube-system").Get(context.Background(), config.AcceptedConfigMap, metav1.GetOptions{})
+	if m.Labels[config.LabelManagedBy] != config.ControllerManager {
 		t.Errorf("labels: %v", m.Labels)
 	}
 }
@@ -463,19 +465,19 @@ func TestWithoutAnyDocumentItWaitsAndIsNotReady(t *testing.T) {
 	if r.target.last() != "" || storedWrites(c) != 0 {
 		t.Errorf("in force %q, %d writes", r.target.last(), storedWrites(c))
 	}
-	m := configMap(UserConfigMap, "")
+	m := configMap(config.UserConfigMap, "")
 	m.Data = map[string]string{"wrong-key": doc("a")}
 	write(t, c, m)
 	eventually(t, "the missing key is told", func() bool {
 		told := r.events.With("Warning")
 		return len(told) == 1 && strings.Contains(told[0], "there is no key config.yaml")
 	})
-	write(t, c, configMap(UserConfigMap, doc("a")))
+	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "a configuration ends the wait", func() bool { return r.HealthChecker().Check(nil) == nil })
 }
 
 func TestDocumentThatCannotBeStoredIsNotInForceYet(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a")))
+	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	var mu sync.Mutex
 	down := true
 	c.PrependReactor("create", "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) {
@@ -498,7 +500,7 @@ func TestDocumentThatCannotBeStoredIsNotInForceYet(t *testing.T) {
 }
 
 func TestWhoOnlyObservesGoesOnAsIfItHadStored(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a")))
+	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	for _, verb := range []string{"create", "update"} {
 		c.PrependReactor(verb, "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, fmt.Errorf("%s configmap: %w", verb, rehearse.ErrWithheld)
@@ -506,7 +508,7 @@ func TestWhoOnlyObservesGoesOnAsIfItHadStored(t *testing.T) {
 	}
 	r := start(t, c, &target{})
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" })
-	if err := c.Tracker().Update(v1.SchemeGroupVersion.WithResource("configmaps"), configMap(UserConfigMap, doc("a", "b")), "kube-system"); err != nil {
+	if err := c.Tracker().Update(v1.SchemeGroupVersion.WithResource("configmaps"), configMap(config.UserConfigMap, doc("a", "b")), "kube-system"); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "an edit is in force", func() bool { return r.target.last() == "a+b" })
@@ -516,17 +518,17 @@ func TestWhoOnlyObservesGoesOnAsIfItHadStored(t *testing.T) {
 }
 
 func TestStaleEndsWithTheGoodDocumentByteForByte(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a")))
+	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	r := start(t, c, &target{})
 	eventually(t, "it is in force", func() bool { return r.target.last() == "a" && stored(c) != "" })
-	write(t, c, configMap(UserConfigMap, "broken"))
+	write(t, c, configMap(config.UserConfigMap, "broken"))
 	eventually(t, "the broken one is told", func() bool { return len(r.events.With("Warning ConfigurationRefused")) == 1 && r.isStale() })
-	write(t, c, configMap(UserConfigMap, doc("a")))
+	write(t, c, configMap(config.UserConfigMap, doc("a")))
 	eventually(t, "it is stale no more", func() bool { return !r.isStale() })
-	if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), UserConfigMap, metav1.DeleteOptions{}); err != nil {
+	if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), config.UserConfigMap, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	write(t, c, configMap(UserConfigMap, doc("a", "b")))
+	write(t, c, configMap(config.UserConfigMap, doc("a", "b")))
 	eventually(t, "what is made again counts", func() bool { return r.target.last() == "a+b" && !r.isStale() })
 	if !slices.Equal(r.target.applied, []string{"a", "a+b"}) {
 		t.Errorf("applied: %q", r.target.applied)
@@ -538,15 +540,15 @@ func TestFreshInstallationAsksForTheUsersConfigMap(t *testing.T) {
 	source := &ConfigMap{Client: newClient(), Namespace: "kube-system", Events: &events.Recorder{}}
 	follow(t, NewKeeper(source, &target{}, slog.New(slog.NewTextHandler(&log, nil))))
 	eventually(t, "it says what it waits for", func() bool { return log.String() != "" })
-	if got := log.String(); !strings.Contains(got, "no valid one in ConfigMap kube-system/ccm-baremetal,") || strings.Contains(got, AcceptedConfigMap) {
+	if got := log.String(); !strings.Contains(got, "no valid one in ConfigMap kube-system/ccm-baremetal,") || strings.Contains(got, config.AcceptedConfigMap) {
 		t.Error(got)
 	}
 }
 
 func TestAcceptedDocumentIsPutBackWhileTheUsersIsMissing(t *testing.T) {
-	c := newClient(configMap(UserConfigMap, doc("a")))
+	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	start(t, c, &target{})
-	for _, name := range []string{UserConfigMap, AcceptedConfigMap} {
+	for _, name := range []string{config.UserConfigMap, config.AcceptedConfigMap} {
 		eventually(t, "it is stored", func() bool { return stored(c) == doc("a") })
 		if err := c.CoreV1().ConfigMaps("kube-system").Delete(context.Background(), name, metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)

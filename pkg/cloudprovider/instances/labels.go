@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // LabelController is the name of a Labeller among the framework's controllers.
@@ -27,9 +28,6 @@ const LabelController = "node-label-controller"
 // inventory or a host says so, so that they can be removed again. Changing it
 // is an API change.
 const AnnotationLabels = "ccm-baremetal.io/node-labels" // the labels set from the inventory or a host
-
-// fieldManager is whom the API server takes for the writer of labels.
-const fieldManager = "ccm-baremetal"
 
 // After a failed write, it is tried again after a pause that doubles between
 // these.
@@ -171,7 +169,7 @@ func (l *Labeller) write(ctx context.Context, node *v1.Node, c decide.LabelChang
 	if err != nil {
 		return err
 	}
-	_, err = l.instances.client.CoreV1().Nodes().Patch(ctx, node.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: fieldManager})
+	_, err = l.instances.client.CoreV1().Nodes().Patch(ctx, node.Name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: config.ControllerManager})
 	if err != nil {
 		return fmt.Errorf("patch the labels of node %s: %w", node.Name, err)
 	}

@@ -6,6 +6,8 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // left returns what a status says of us and of announcers.
@@ -27,7 +29,7 @@ func TestAnnouncedConditionGoesWithOurs(t *testing.T) {
 	for name, leave := range map[string]func(*v1.Service){
 		"type":    func(svc *v1.Service) { svc.Spec.Type = v1.ServiceTypeClusterIP },
 		"class":   func(svc *v1.Service) { svc.Spec.LoadBalancerClass = &other },
-		"ignored": func(svc *v1.Service) { svc.Annotations = map[string]string{AnnotationIgnore: "true"} },
+		"ignored": func(svc *v1.Service) { svc.Annotations = map[string]string{config.AnnotationIgnore: "true"} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			api := newAPIServer()

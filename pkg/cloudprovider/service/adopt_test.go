@@ -6,6 +6,8 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 func TestNamesakeOfADeletedServiceStartsAnew(t *testing.T) {
@@ -71,7 +73,7 @@ func TestServiceThatIsHandedOverIsCleanedUp(t *testing.T) {
 	api.awaitReason(t, "web/waiting", "PoolExhausted")
 	l.stop()
 	api.edit(t, "web/s", func(svc *v1.Service) {
-		svc.Annotations = map[string]string{AnnotationIgnore: "true"}
+		svc.Annotations = map[string]string{config.AnnotationIgnore: "true"}
 		svc.Status.Conditions = append(svc.Status.Conditions, metav1.Condition{Type: "example.com/Other", Status: metav1.ConditionTrue, Reason: "X"})
 	})
 	l = lead(t, api, pool(1))

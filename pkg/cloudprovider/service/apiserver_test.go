@@ -19,6 +19,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes/fake"
 	coreclient "k8s.io/client-go/kubernetes/typed/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 var servicesResource = v1.Resource("services")
@@ -90,7 +92,7 @@ func (c serviceClient) Get(_ context.Context, name string, _ metav1.GetOptions) 
 }
 
 func (c serviceClient) Patch(_ context.Context, name string, kind types.PatchType, patch []byte, o metav1.PatchOptions, subresources ...string) (*v1.Service, error) {
-	if !slices.Equal(subresources, []string{"status"}) || kind != types.StrategicMergePatchType || o.FieldManager != FieldManager {
+	if !slices.Equal(subresources, []string{"status"}) || kind != types.StrategicMergePatchType || o.FieldManager != config.ControllerManager {
 		return nil, apierrors.NewBadRequest("only strategic merge patches of the status are expected here")
 	}
 	return c.s.patch(c.namespace+"/"+name, patch)

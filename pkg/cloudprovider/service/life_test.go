@@ -15,6 +15,7 @@ import (
 	"k8s.io/cloud-provider/service/helpers"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
 
@@ -105,7 +106,7 @@ func TestOtherKindsOfServicesAreLeftAlone(t *testing.T) {
 		svc.Spec.LoadBalancerClass = &class
 		showing("192.0.2.12")(svc)
 	})
-	other("ignored", func(svc *v1.Service) { svc.Annotations = map[string]string{AnnotationIgnore: "true"} })
+	other("ignored", func(svc *v1.Service) { svc.Annotations = map[string]string{config.AnnotationIgnore: "true"} })
 	before := api.picture()
 	l.settle(t)
 	if after := api.picture(); after != before || api.writes() != 0 {

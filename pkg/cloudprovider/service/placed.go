@@ -91,7 +91,7 @@ func isLost(n *v1.Node) bool {
 	is := func(kind v1.NodeConditionType) bool {
 		return slices.ContainsFunc(n.Status.Conditions, func(c v1.NodeCondition) bool { return c.Type == kind && c.Status == v1.ConditionTrue })
 	}
-	drained, _ := strconv.ParseBool(strings.TrimSpace(n.Annotations[prefix+"drain"])) // as for announcers, nonsense means no
+	drained, _ := strconv.ParseBool(strings.TrimSpace(n.Annotations[config.AnnotationDrain])) // as for announcers, nonsense means no
 	return drained || n.DeletionTimestamp != nil || !is(v1.NodeReady) || is(v1.NodeNetworkUnavailable) ||
 		slices.ContainsFunc(n.Spec.Taints, func(t v1.Taint) bool { return plan.IsAway(t.Key) })
 }

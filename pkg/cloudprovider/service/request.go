@@ -19,10 +19,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
 
-// AnnotationIgnore is the one annotation of ours on a Service that is no wish
-// for something. Changing its name is an API change.
-const AnnotationIgnore = prefix + "ignore" // "true": leave this Service alone
-
 const prefix = "ccm-baremetal.io/"
 
 // keyOf returns the name of a Service as the allocator knows it.
@@ -46,13 +42,13 @@ func isManaged(svc *v1.Service, rules config.Services) bool {
 }
 
 func ignored(svc *v1.Service) (bool, error) {
-	value := strings.TrimSpace(svc.Annotations[AnnotationIgnore])
+	value := strings.TrimSpace(svc.Annotations[config.AnnotationIgnore])
 	if value == "" {
 		return false, nil
 	}
 	ignore, err := strconv.ParseBool(value)
 	if err != nil {
-		return false, fmt.Errorf("%s: %s is neither true nor false", AnnotationIgnore, printable.Quote(value))
+		return false, fmt.Errorf("%s: %s is neither true nor false", config.AnnotationIgnore, printable.Quote(value))
 	}
 	return ignore, nil
 }
@@ -154,7 +150,7 @@ func announced(svc *v1.Service) *metav1.Condition {
 // unknownAnnotations returns the annotations under our prefix that mean
 // nothing, sorted: most likely somebody mistyped one.
 func unknownAnnotations(svc *v1.Service) []string {
-	known := append(wish.Words(nil), AnnotationIgnore)
+	known := append(wish.Words(nil), config.AnnotationIgnore)
 	var out []string
 	for name := range svc.Annotations {
 		if strings.HasPrefix(name, prefix) && !slices.Contains(known, name) {

@@ -88,8 +88,8 @@ func TestWishes(t *testing.T) {
 		"several addresses in spec":      {spec: "192.0.2.1,2001:db8::1", invalid: `spec.loadBalancerIP: "192.0.2.1,2001:db8::1" is no address`},
 		"the first fault of each kind":   {annotations: map[string]string{wish.AnnotationAddresses: "x,y", "metallb.io/loadBalancerIPs": "z"}, invalid: `ccm-baremetal.io/addresses: "x" is no address`},
 		"the same twice":                 {annotations: map[string]string{wish.AnnotationAddresses: "192.0.2.1,192.0.2.1"}, invalid: "192.0.2.1 is named twice"},
-		"neither true nor false":         {annotations: map[string]string{AnnotationIgnore: "maybe"}, invalid: `ccm-baremetal.io/ignore: "maybe" is neither true nor false`},
-		"all faults at once":             {annotations: map[string]string{wish.AnnotationAddresses: "x", AnnotationIgnore: "y"}, invalid: `"x" is no address; ccm-baremetal.io/ignore`},
+		"neither true nor false":         {annotations: map[string]string{config.AnnotationIgnore: "maybe"}, invalid: `ccm-baremetal.io/ignore: "maybe" is neither true nor false`},
+		"all faults at once":             {annotations: map[string]string{wish.AnnotationAddresses: "x", config.AnnotationIgnore: "y"}, invalid: `"x" is no address; ccm-baremetal.io/ignore`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.dialects == nil {
@@ -116,7 +116,7 @@ func TestWhoseServicesAreOurs(t *testing.T) {
 		return func(svc *v1.Service) { svc.Spec.LoadBalancerClass = &name }
 	}
 	ignore := func(value string) func(*v1.Service) {
-		return func(svc *v1.Service) { svc.Annotations = map[string]string{AnnotationIgnore: value} }
+		return func(svc *v1.Service) { svc.Annotations = map[string]string{config.AnnotationIgnore: value} }
 	}
 	nodePort := func(svc *v1.Service) { svc.Spec.Type = v1.ServiceTypeNodePort }
 	for name, c := range map[string]struct {
@@ -146,7 +146,7 @@ func TestWhoseServicesAreOurs(t *testing.T) {
 func TestUnknownAnnotationsAreThoseUnderOurPrefixOnly(t *testing.T) {
 	svc := lb("s", func(svc *v1.Service) {
 		svc.Annotations = map[string]string{
-			wish.AnnotationPool: "a", AnnotationIgnore: "false", wish.AnnotationAddresses: "", wish.AnnotationSharingKey: "k",
+			wish.AnnotationPool: "a", config.AnnotationIgnore: "false", wish.AnnotationAddresses: "", wish.AnnotationSharingKey: "k",
 			"ccm-baremetal.io/pools": "", "ccm-baremetal.io/address": "", "example.com/pools": "", "xccm-baremetal.io/y": "",
 		}
 	})

@@ -235,7 +235,7 @@ func TestMessageFitsIntoTheStatusWhateverAnnotationsSay(t *testing.T) {
 		"control characters": strings.Repeat("\x01", 40_000),
 		"a list":             strings.Repeat("nowhere,", 5_000),
 	} {
-		for _, annotation := range []string{wish.AnnotationAddresses, wish.AnnotationPool, AnnotationIgnore} {
+		for _, annotation := range []string{wish.AnnotationAddresses, wish.AnnotationPool, config.AnnotationIgnore} {
 			c := messageFor(t, annotation, value)
 			if len(c) > longestMessage {
 				t.Errorf("%s in %s: %d bytes", name, annotation, len(c))

@@ -18,9 +18,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
 
-// FieldManager owns, in a Service's managedFields, what this controller wrote.
-const FieldManager = "ccm-baremetal"
-
 const writeTimeout = 10 * time.Second
 
 // An outcome is what became of a write.
@@ -70,7 +67,7 @@ func (c *Controller) write(ctx context.Context, w write) {
 	defer cancel()
 	key := keyOf(w.svc)
 	fresh, err := c.client.CoreV1().Services(w.svc.Namespace).Patch(ctx, w.svc.Name, types.StrategicMergePatchType,
-		w.patch, metav1.PatchOptions{FieldManager: FieldManager}, "status")
+		w.patch, metav1.PatchOptions{FieldManager: config.ControllerManager}, "status")
 	o := outcomeOf(err)
 	if o == gone && c.refresh(ctx, w.svc) {
 		o = refused // by a webhook or a proxy that answers so

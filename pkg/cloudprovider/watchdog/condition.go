@@ -32,7 +32,7 @@ func (w *Watchdog) markNext(ctx context.Context) (time.Duration, error) {
 	}
 	if !w.spoke {
 		w.spoke = true
-		w.o.Log.Warn("no announcer has been ready for a minute, services will say so", "daemonset", DaemonSet, "services", len(w.pending))
+		w.o.Log.Warn("no announcer has been ready for a minute, services will say so", "daemonset", config.AnnouncerName, "services", len(w.pending))
 	}
 	svc := w.pending[0]
 	w.pending = w.pending[1:]
@@ -62,7 +62,7 @@ func (w *Watchdog) condition() metav1.Condition {
 		Status: metav1.ConditionUnknown,
 		Reason: config.NoAnnouncer,
 		Message: fmt.Sprintf("no announcer has been ready for a minute, so most likely nobody answers; why: kubectl --namespace %s describe daemonset %s, and its pods",
-			w.o.Namespace, DaemonSet),
+			w.o.Namespace, config.AnnouncerName),
 	}
 }
 

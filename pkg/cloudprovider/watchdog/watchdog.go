@@ -22,11 +22,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
-)
 
-// DaemonSet is the name of the announcers' DaemonSet. Changing it is an API
-// change.
-const DaemonSet = "announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
 
 const (
 	answerWithin = 10 * time.Second // a single request
@@ -127,10 +125,10 @@ func (w *Watchdog) list(ctx context.Context) (*appsv1.DaemonSetList, error) {
 
 // only selects the one DaemonSet, which is all that there is a right to see.
 func (w *Watchdog) only() metav1.ListOptions {
-	return metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, DaemonSet).String()}
+	return metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, config.AnnouncerName).String()}
 }
 
-func (w *Watchdog) name() string { return "daemonset " + w.o.Namespace + "/" + DaemonSet }
+func (w *Watchdog) name() string { return "daemonset " + w.o.Namespace + "/" + config.AnnouncerName }
 
 // follow lets events in, and marks Services when it is time to, until the watch ends.
 func (w *Watchdog) follow(ctx context.Context, events <-chan watch.Event) error {
@@ -183,7 +181,7 @@ func (w *Watchdog) onDaemonSet(set *appsv1.DaemonSet, now time.Time) {
 		return
 	}
 	if w.spoke {
-		w.o.Log.Info("an announcer is ready again", "daemonset", DaemonSet, "ready", set.Status.NumberReady)
+		w.o.Log.Info("an announcer is ready again", "daemonset", config.AnnouncerName, "ready", set.Status.NumberReady)
 	}
 	w.spoke, w.pending = false, nil
 	clear(w.marked)
@@ -192,7 +190,7 @@ func (w *Watchdog) onDaemonSet(set *appsv1.DaemonSet, now time.Time) {
 // onMissing takes in that there is no DaemonSet: announcers may run in another way.
 func (w *Watchdog) onMissing() {
 	if !w.absent {
-		w.o.Log.Info("there is no such daemonset, so whether announcers run is not known", "namespace", w.o.Namespace, "daemonset", DaemonSet)
+		w.o.Log.Info("there is no such daemonset, so whether announcers run is not known", "namespace", w.o.Namespace, "daemonset", config.AnnouncerName)
 	}
 	w.absent = true
 	w.unknown()

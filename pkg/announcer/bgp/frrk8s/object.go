@@ -4,6 +4,8 @@
 // needed here.
 package frrk8s
 
+import "github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+
 // Names of frr-k8s's API.
 const (
 	Group      = "frrk8s.metallb.io"
@@ -15,11 +17,11 @@ const (
 
 // Manager is who owns the fields of an FRRConfiguration, and the value of its
 // label ManagedBy. Changing it is an API change: the old owner would stay.
-const Manager = "ccm-baremetal-announcer"
+const Manager = config.AnnouncerManager
 
 // Labels of an FRRConfiguration.
 const (
-	ManagedBy = "app.kubernetes.io/managed-by"
+	ManagedBy = config.LabelManagedBy
 	partOf    = "app.kubernetes.io/part-of"
 	hostname  = "kubernetes.io/hostname"
 )

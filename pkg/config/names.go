@@ -1,0 +1,42 @@
+package config
+
+// Names of our objects in the namespace of the installation. Changing one is an
+// API change.
+const (
+	UserConfigMap     = "ccm-baremetal"          // the user edits it
+	AcceptedConfigMap = "ccm-baremetal-accepted" // the controller stores the last good configuration in it
+
+	// GossipSecret holds the keys of the gossip. Announcers encrypt with the one
+	// under GossipSecretKey, and accept all.
+	GossipSecret    = "ccm-baremetal-gossip"
+	GossipSecretKey = "key"
+
+	// LeaseName is not the framework's default, so that another cloud controller
+	// manager does not take our replicas for its own.
+	LeaseName = "ccm-baremetal"
+
+	// ControllerName and AnnouncerName name the Deployment and the DaemonSet and
+	// their service accounts. Their pods carry them in LabelName.
+	ControllerName = "ccm-baremetal"
+	AnnouncerName  = "announcer"
+)
+
+// Labels on our objects. Changing one is an API change.
+const (
+	LabelName      = "app.kubernetes.io/name"
+	LabelManagedBy = "app.kubernetes.io/managed-by" // ControllerManager or AnnouncerManager on what they create
+)
+
+// The field managers of both programs. Changing one is an API change: the old one
+// would keep its fields.
+const (
+	ControllerManager = "ccm-baremetal"
+	AnnouncerManager  = "ccm-baremetal-announcer"
+)
+
+// Annotations that both programs, or the plugin and a program, use. Changing one
+// is an API change.
+const (
+	AnnotationDrain  = "ccm-baremetal.io/drain"  // "true": move this node's addresses to other nodes
+	AnnotationIgnore = "ccm-baremetal.io/ignore" // "true": leave this Service alone
+)
