@@ -1,9 +1,7 @@
 package config
 
 import (
-	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
 )
 
@@ -57,33 +55,4 @@ func (homes Homes) Of(address netip.Addr) string {
 		}
 	}
 	return ""
-}
-
-// An OwnerReport is what the condition Announced says about one address.
-type OwnerReport struct {
-	Owner      string // the node that announces it
-	Unsuitable string // a home that the announcers pass over although it is well; empty: none
-	NoSubnet   bool   // see InNoSubnet
-}
-
-// UnsuitableHome returns the words by which the condition Announced asks for
-// another home. Changing their form is an API change.
-func UnsuitableHome(home, why string) string {
-	return fmt.Sprintf(" (not from its home %s: %s)", home, why)
-}
-
-var ownerReport = regexp.MustCompile(`^announcing (\S+) from ([^\s,]+)(?:.* \(not from its home ([^\s:]+): )?`)
-
-// ParseOwnerReports reads the message of the condition Announced. Addresses that
-// nobody announces by layer 2 have no entry.
-func ParseOwnerReports(message string) map[netip.Addr]OwnerReport {
-	reports := map[netip.Addr]OwnerReport{}
-	for part := range strings.SplitSeq(message, partSeparator) {
-		if match := ownerReport.FindStringSubmatch(part); match != nil {
-			if address, err := netip.ParseAddr(match[1]); err == nil {
-				reports[address] = OwnerReport{Owner: match[2], Unsuitable: match[3], NoSubnet: strings.Contains(part, InNoSubnet)}
-			}
-		}
-	}
-	return reports
 }

@@ -8,10 +8,6 @@ import (
 	"go4.org/netipx"
 )
 
-// InNoSubnet is how the condition Announced says that an address is announced on
-// the link of a default route. Changing it is an API change.
-const InNoSubnet = " (in no candidate's subnet: clients need a route to it)"
-
 // ChoosesLinkBySubnet tells whether a pool has layer 2 advertisements, and none of
 // them names links.
 func (c Config) ChoosesLinkBySubnet(pool string) bool {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -129,7 +128,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		states = append(states, state)
 	}
 	c := summary(states)
-	if f.confidence.HearsNobody() && sameButStandIns(c.Message, observed.Message) {
+	if f.confidence.HearsNobody() && config.SameButStandIns(c.Message, observed.Message) {
 		return proposal{}, false // it is more likely this announcer that is away
 	}
 	if len(ConflictsIn(c.Message)) < len(reported) {
@@ -273,37 +272,20 @@ func unanswered(v *plan.Verdict) addressState {
 
 func announced(v *plan.Verdict) addressState {
 	if v.LostSubnet.IsValid() {
-		return silent(plan.NotInSubnet, fmt.Sprintf("no node is left to announce in %s: %s is outside of that subnet", v.LostSubnet, place(v)))
+		return silent(plan.NotInSubnet, fmt.Sprintf("no node is left to announce in %s: %s is outside of that subnet", v.LostSubnet, ownership(v).Place()))
 	}
-	text := "announcing " + place(v)
-	if v.HomeUnsuitable != "" {
-		text += config.UnsuitableHome(v.Home, string(v.HomeUnsuitable))
-	}
-	if v.NoSubnet {
-		text += config.InNoSubnet
-	}
-	if v.StandIn != "" {
-		text += " (" + v.StandIn + standsIn
-	}
-	return addressState{announced: true, layer2: true, text: text}
+	return addressState{announced: true, layer2: true, text: ownership(v).String()}
 }
 
-const standsIn = " stands in for its announcer)"
-
-var standInNote = regexp.MustCompile(` \(\S+` + regexp.QuoteMeta(standsIn))
-
-// sameButStandIns tells whether two messages differ at most in who stands in.
-func sameButStandIns(a, b string) bool {
-	return standInNote.ReplaceAllString(a, "") == standInNote.ReplaceAllString(b, "")
+func ownership(v *plan.Verdict) config.Ownership {
+	return config.Ownership{
+		Address: v.Address, Owner: v.Owner, Links: v.OwnerLinks, Home: v.Home,
+		HomeUnsuitable: string(v.HomeUnsuitable), NoSubnet: v.NoSubnet, StandIn: v.StandIn,
+	}
 }
 
 func linkDown(v *plan.Verdict) addressState {
-	return silent(plan.NoInterface, fmt.Sprintf("not announcing %s: no candidate's link is up", place(v)))
-}
-
-// place says which address is announced from where.
-func place(v *plan.Verdict) string {
-	return fmt.Sprintf("%s from %s", v.Address, strings.Join(slices.Concat([]string{v.Owner}, v.OwnerLinks), ", "))
+	return silent(plan.NoInterface, fmt.Sprintf("not announcing %s: no candidate's link is up", ownership(v).Place()))
 }
 
 // nobody is addressState for an address without an owner. Who is in a minority does

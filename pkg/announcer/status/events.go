@@ -15,6 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/record"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // Announcing is the reason of the event that says which node announces an
@@ -63,7 +65,7 @@ func NewEvents(o EventOptions) *Events {
 // that is lost again is forgotten: its new owner tells.
 func (e *Events) Note(n Note) {
 	told := func(service string) bool {
-		return slices.Contains(strings.Split(e.o.Observed(service).Message, "; "), n.place())
+		return slices.Contains(config.VerdictParts(e.o.Observed(service).Message), n.place())
 	}
 	n.Services = slices.DeleteFunc(slices.Clone(n.Services), told)
 	e.mu.Lock()
@@ -163,9 +165,9 @@ func (e *Events) reference(service string) *corev1.ObjectReference {
 	}
 }
 
-// place says the same as the condition does.
+// place returns the part of the condition Announced that names the new owner.
 func (n Note) place() string {
-	return fmt.Sprintf("announcing %s from %s", n.Address, strings.Join(slices.Concat([]string{n.To}, n.Links), ", "))
+	return config.Ownership{Address: n.Address, Owner: n.To, Links: n.Links}.String()
 }
 
 // text says the same as the log does.

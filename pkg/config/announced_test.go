@@ -1,0 +1,33 @@
+package config
+
+import (
+	"net/netip"
+	"testing"
+)
+
+func TestOwnershipRoundTrip(t *testing.T) {
+	for _, address := range []string{"192.0.2.1", "2001:db8::1"} {
+		for notes := range 1 << 4 {
+			o := Ownership{Address: netip.MustParseAddr(address), Owner: "n1.example.net", Home: "n2", NoSubnet: notes&1 != 0}
+			want := OwnerReport{Owner: o.Owner, NoSubnet: o.NoSubnet}
+			if notes&2 != 0 {
+				o.Links = []string{"bond0.7", "eth0"}
+			}
+			if notes&4 != 0 {
+				o.HomeUnsuitable, want.Unsuitable = "NoInterface", o.Home
+			}
+			plain := o.String()
+			if notes&8 != 0 {
+				o.StandIn = "n3"
+			}
+			if got := ParseOwnerReports(o.String()); len(got) != 1 || got[o.Address] != want {
+				t.Errorf("%q is read as %+v, want %+v", o, got, want)
+			}
+			moved := o
+			moved.Owner = "n4"
+			if !SameButStandIns(o.String(), plain) || SameButStandIns(moved.String(), plain) {
+				t.Errorf("%q must equal %q but for its stand-in, and %q must not", o, plain, moved)
+			}
+		}
+	}
+}
