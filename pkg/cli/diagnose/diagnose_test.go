@@ -242,7 +242,7 @@ func TestRightsAreThoseOfTheRoles(t *testing.T) {
 		{"announcer", "manifests/bgp", "secrets.yaml"},
 		{"announcer", "manifests/bgp-frr-k8s", "rbac.yaml"},
 	} {
-		text, err := os.ReadFile(filepath.Join("..", "..", file.manifests, file.name))
+		text, err := os.ReadFile(filepath.Join("..", "..", "..", file.manifests, file.name))
 		if err != nil {
 			t.Fatal(err)
 		}
