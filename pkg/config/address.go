@@ -26,7 +26,7 @@ type itemList struct {
 	broken bool
 }
 
-const acceptedForms = "accepted are addresses, CIDRs and ranges of IPv4 or IPv6, " +
+const acceptedForms = "expected an IPv4 or IPv6 address, CIDR or range, " +
 	"such as 192.0.2.10, 192.0.2.0/28 or 192.0.2.10-192.0.2.20"
 
 // addresses is a list of addresses, CIDRs and ranges. An entry with commas is
@@ -110,17 +110,17 @@ func parseItem(text string) (netipx.IPRange, error) {
 func checkSpelling(text string) error {
 	switch {
 	case text == "":
-		return errors.New("there is nothing there")
+		return errors.New("the entry is empty")
 	case strings.ContainsAny(text, "${}<>"):
-		return errors.New("this is the mark of a template that was not filled in")
+		return errors.New("this is an unfilled template placeholder")
 	case strings.ContainsAny(text, "‐‑‒–—―−"):
-		return errors.New("the dash is not the plain one")
+		return errors.New("the dash is not an ASCII hyphen")
 	case strings.Count(text, ".") == 7 && !strings.Contains(text, "-"):
 		parts := strings.Split(text, ".")
 		first, last := strings.Join(parts[:4], "."), strings.Join(parts[4:], ".")
 		return fmt.Errorf("two addresses without a dash between them: %s-%s", shorten(first), shorten(last))
 	case len(strings.Fields(text)) > 1 && !strings.ContainsAny(text, "-/"):
-		return errors.New("a blank inside: each address is an entry of its own")
+		return errors.New("contains a space: write each address as its own entry")
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func parseRange(text string) (netipx.IPRange, error) {
 	last, err := parseAddr(right)
 	switch {
 	case err != nil && !strings.ContainsAny(right, ".:-") && right != "":
-		return netipx.IPRange{}, errors.New("the last address is not whole" + wholeLast(left, right))
+		return netipx.IPRange{}, errors.New("the last address is incomplete" + wholeLast(left, right))
 	case err != nil:
 		return netipx.IPRange{}, err
 	case first.BitLen() != last.BitLen():
@@ -168,7 +168,7 @@ func parseCIDR(text string) (netipx.IPRange, error) {
 	}
 	bits, err := strconv.Atoi(right)
 	if err != nil || bits < 0 || bits > addr.BitLen() || !decimal.MatchString(right) {
-		return netipx.IPRange{}, fmt.Errorf("%s is no prefix length from 0 to %d", quote(right), addr.BitLen())
+		return netipx.IPRange{}, fmt.Errorf("%s is not a prefix length from 0 to %d", quote(right), addr.BitLen())
 	}
 	prefix := netip.PrefixFrom(addr, bits)
 	whole := netipx.RangeOfPrefix(prefix.Masked())
@@ -187,9 +187,9 @@ func parseAddr(text string) (netip.Addr, error) {
 	addr, err := netip.ParseAddr(text)
 	switch {
 	case err != nil:
-		return netip.Addr{}, fmt.Errorf("%s is no address%s", quote(text), reasonOf(err))
+		return netip.Addr{}, fmt.Errorf("%s is not an address%s", quote(text), reasonOf(err))
 	case addr.Zone() != "":
-		return netip.Addr{}, fmt.Errorf("%s has a zone: an address to be given out is valid on every node", addr)
+		return netip.Addr{}, fmt.Errorf("%s has a zone: a pool address must be valid on every node", addr)
 	case addr.Is4In6():
 		return netip.Addr{}, fmt.Errorf("%s is an IPv4-mapped address: write %s", text, addr.Unmap())
 	}
@@ -213,7 +213,7 @@ func show(r netipx.IPRange) string {
 	return r.String()
 }
 
-// CheckAddress says why a text is no address, CIDR or range that a pool may
+// CheckAddress says why a text is not an address, CIDR or range that a pool may
 // have; nil if it is one. The error does not quote the text.
 func CheckAddress(text string) error {
 	_, err := parseItem(text)

@@ -58,35 +58,35 @@ func TestAddressesRefused(t *testing.T) {
 		"198.51.100.63-198.51.100.32":   "reversed, the first address is above the last: write 198.51.100.32-198.51.100.63",
 		"2001:db8:51::f-2001:db8:51::1": "reversed, the first address is above the last: write 2001:db8:51::1-2001:db8:51::f",
 		"198.51.100.40-2001:db8::1":     "one end is IPv4, the other IPv6",
-		"198.51.100.180-185":            "the last address is not whole: write 198.51.100.180-198.51.100.185",
-		"2001:db8::10-1f":               "the last address is not whole: write 2001:db8::10-2001:db8::1f",
-		"198.51.100.180-1000":           "the last address is not whole",
+		"198.51.100.180-185":            "the last address is incomplete: write 198.51.100.180-198.51.100.185",
+		"2001:db8::10-1f":               "the last address is incomplete: write 2001:db8::10-2001:db8::1f",
+		"198.51.100.180-1000":           "the last address is incomplete",
 		"198.51.100.20.198.51.100.25":   "two addresses without a dash between them: 198.51.100.20-198.51.100.25",
-		"198.51.100.300/24":             `"198.51.100.300" is no address: IPv4 field has value >255`,
-		"198.51.100.0/33":               `"33" is no prefix length from 0 to 32`,
-		"2001:db8::/129":                `"129" is no prefix length from 0 to 128`,
-		"198.51.100.0/-1":               `"-1" is no prefix length from 0 to 32`,
-		"198.51.100.0/24/24":            `"24/24" is no prefix length from 0 to 32`,
-		"198.51.100.0/024":              `"024" is no prefix length from 0 to 32`,
-		"198.51.100.0/":                 `"" is no prefix length from 0 to 32`,
-		"198.51.100.0/255.255.255.0":    `"255.255.255.0" is no prefix length from 0 to 32`,
-		"/24":                           `"" is no address`,
+		"198.51.100.300/24":             `"198.51.100.300" is not an address: IPv4 field has value >255`,
+		"198.51.100.0/33":               `"33" is not a prefix length from 0 to 32`,
+		"2001:db8::/129":                `"129" is not a prefix length from 0 to 128`,
+		"198.51.100.0/-1":               `"-1" is not a prefix length from 0 to 32`,
+		"198.51.100.0/24/24":            `"24/24" is not a prefix length from 0 to 32`,
+		"198.51.100.0/024":              `"024" is not a prefix length from 0 to 32`,
+		"198.51.100.0/":                 `"" is not a prefix length from 0 to 32`,
+		"198.51.100.0/255.255.255.0":    `"255.255.255.0" is not a prefix length from 0 to 32`,
+		"/24":                           `"" is not an address`,
 		"198.51.100.0/28-198.51.100.40": "a range goes from address to address, without prefix lengths",
 		"198.51.100.1-198.51.100.0/28":  "a range goes from address to address, without prefix lengths",
 		"198.51.100.010":                `leading zero in "010", which some programs read as octal`,
 		"198.51.100.1-198.51.100.02":    `leading zero in "02", which some programs read as octal`,
-		"198.51.100":                    `"198.51.100" is no address: IPv4 address too short`,
-		"198.51.100.1-":                 `"" is no address`,
-		"-198.51.100.1":                 `"" is no address`,
-		"198.51.100.1-198.51.100.2-3":   `"198.51.100.2-3" is no address: unexpected character`,
-		"198.51.100.1 198.51.100.2":     "a blank inside: each address is an entry of its own",
-		"198.51.100.1–198.51.100.2":     "the dash is not the plain one",
-		"":                              "there is nothing there",
-		"${VIP_RANGE}":                  "this is the mark of a template that was not filled in",
-		"{{ .Values.range }}":           "this is the mark of a template that was not filled in",
-		"<your range>":                  "this is the mark of a template that was not filled in",
-		"lb.example.com":                `"lb.example.com" is no address`,
-		"2001:db8::1%eth0":              "2001:db8::1%eth0 has a zone: an address to be given out is valid on every node",
+		"198.51.100":                    `"198.51.100" is not an address: IPv4 address too short`,
+		"198.51.100.1-":                 `"" is not an address`,
+		"-198.51.100.1":                 `"" is not an address`,
+		"198.51.100.1-198.51.100.2-3":   `"198.51.100.2-3" is not an address: unexpected character`,
+		"198.51.100.1 198.51.100.2":     "contains a space: write each address as its own entry",
+		"198.51.100.1–198.51.100.2":     "the dash is not an ASCII hyphen",
+		"":                              "the entry is empty",
+		"${VIP_RANGE}":                  "this is an unfilled template placeholder",
+		"{{ .Values.range }}":           "this is an unfilled template placeholder",
+		"<your range>":                  "this is an unfilled template placeholder",
+		"lb.example.com":                `"lb.example.com" is not an address`,
+		"2001:db8::1%eth0":              "2001:db8::1%eth0 has a zone: a pool address must be valid on every node",
 		"::ffff:198.51.100.1":           "::ffff:198.51.100.1 is an IPv4-mapped address: write 198.51.100.1",
 		"::ffff:198.51.100.1/128":       "::ffff:198.51.100.1 is an IPv4-mapped address: write 198.51.100.1",
 		"0.0.0.0/0":                     "contains addresses of 0.0.0.0/8: this network",
@@ -117,7 +117,7 @@ func TestAddressesRefused(t *testing.T) {
 			if !strings.HasPrefix(got.Message, quoted+reason) {
 				t.Errorf("got  %s\nwant %s%s", got.Message, quoted, reason)
 			}
-			if !strings.HasSuffix(got.Message, "; accepted are addresses, CIDRs and ranges of IPv4 or IPv6, such as 192.0.2.10, 192.0.2.0/28 or 192.0.2.10-192.0.2.20") {
+			if !strings.HasSuffix(got.Message, "; expected an IPv4 or IPv6 address, CIDR or range, such as 192.0.2.10, 192.0.2.0/28 or 192.0.2.10-192.0.2.20") {
 				t.Errorf("the accepted forms are missing: %s", got.Message)
 			}
 		})
@@ -133,8 +133,8 @@ func TestOneBadPartOfACommaListRefusesTheDocument(t *testing.T) {
 		got = append(got, fault.Path+" "+text)
 	}
 	want := []string{
-		`pools[0] (lan).addresses[0] "": there is nothing there`,
-		`pools[0] (lan).addresses[0] "198.51.100.300": "198.51.100.300" is no address: IPv4 field has value >255`,
+		`pools[0] (lan).addresses[0] "": the entry is empty`,
+		`pools[0] (lan).addresses[0] "198.51.100.300": "198.51.100.300" is not an address: IPv4 field has value >255`,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -112,13 +112,13 @@ func (d *decoder) names(what string, entities []entity) []string {
 		switch {
 		case name != "":
 		case unnamed.path != "":
-			d.fail(e.at, "has no name, and neither has %s: only one %s can go without", unnamed, what)
+			d.fail(e.at, "has no name, and neither has %s: only one %s may be unnamed", unnamed, what)
 			continue
 		default:
 			name, at, unnamed = defaultName, e.at, e.at
 		}
 		if before, taken := first[name]; taken {
-			d.fail(at, "the %s name %s is taken already: by %s", what, quote(name), before.at)
+			d.fail(at, "the %s name %s is already used by %s", what, quote(name), before.at)
 			continue
 		}
 		first[name] = e
@@ -153,7 +153,7 @@ func (d *decoder) reservations(docs []placed[reservationDoc], pool *Pool) []item
 		switch {
 		case service == "":
 		case twice:
-			d.fail(r.place, "%s has a reservation in this pool already: %s", service, before)
+			d.fail(r.place, "%s already has a reservation in this pool: %s", service, before)
 		default:
 			first[service] = r.place
 		}
@@ -192,7 +192,7 @@ func (d *decoder) advertisement(from placed[advertisementDoc], s *scope) Adverti
 	advertisement := doc.Advertisement
 	advertisement.Layer2 = doc.layer2.value
 	if doc.layer2.value == nil && doc.bgp.value == nil {
-		d.fail(from.place, "says neither layer2 nor bgp: nobody would announce anything; for example layer2: {}")
+		d.fail(from.place, "has neither layer2 nor bgp, so it announces nothing; for example layer2: {}")
 	}
 	for _, name := range doc.pools {
 		d.refer("pool", name, s.pools)

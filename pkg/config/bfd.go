@@ -46,7 +46,7 @@ var profileShape = object(
 // wholeMilliseconds is an interval of BFD.
 func wholeMilliseconds(example string) shape[time.Duration] {
 	return inWhole(duration(10*time.Millisecond, time.Minute, example), time.Millisecond,
-		"%s has a part of a millisecond: the speakers of BFD count whole ones")
+		"%s is not a whole number of milliseconds")
 }
 
 var interfaceSyntax = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
@@ -57,9 +57,9 @@ var interfaceSyntax = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 func interfaceFault(name string) string {
 	switch {
 	case !interfaceSyntax.MatchString(name) || strings.Trim(name, ".") == "":
-		return "is no interface name: letters, digits, ., - and _ are allowed"
+		return "is not an interface name: letters, digits, ., - and _ are allowed"
 	case len(name) > longestInterface:
-		return fmt.Sprintf("is too long for an interface name: Linux has %d characters at most", longestInterface)
+		return fmt.Sprintf("is too long for an interface name: Linux allows %d characters", longestInterface)
 	}
 	return ""
 }

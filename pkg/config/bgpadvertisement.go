@@ -43,7 +43,7 @@ func (d *decoder) community(text placed[string], aliases map[string]Community) (
 		d.fail(text.place, "%s %v", quote(text.value), err)
 	default:
 		names := slices.Concat(slices.Sorted(maps.Keys(aliases)), slices.Sorted(maps.Keys(wellKnown)))
-		d.fail(text.place, "there is no community %s: neither bgp.communityAliases nor the standards have that name; known are %s",
+		d.fail(text.place, "there is not a community %s: it is neither in bgp.communityAliases nor well-known; known names: %s",
 			quote(text.value), strings.Join(names, ", "))
 	}
 	return Community{}, false
@@ -64,7 +64,7 @@ func (d *decoder) communities(docs []placed[advertisementDoc], advertisements []
 			all[c] = true
 		}
 		if len(all) > mostCommunities {
-			d.fail(docs[i].place, "this makes more than %d different communities in all advertisements together: a route could have them all", mostCommunities)
+			d.fail(docs[i].place, "this makes more than %d different communities in all advertisements, and one route could carry them all", mostCommunities)
 			return
 		}
 	}
@@ -95,7 +95,7 @@ func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *scope) 
 		}
 		for _, t := range s.partialAggregates(aggregation{f.family, f.length.value}) {
 			if len(pools) == 0 || slices.Contains(pools, t.pool) {
-				d.fail(f.length.place, "%s would reach beyond pool %s: a prefix must be in the pool as a whole", t.prefix, quote(t.pool))
+				d.fail(f.length.place, "%s would reach beyond pool %s: the whole prefix must be in the pool", t.prefix, quote(t.pool))
 			}
 		}
 	}

@@ -51,7 +51,7 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles map[string]*BFDProfi
 	d.location(doc, p)
 	d.times(v, &p)
 	if p.LocalASN == 0 && !d.lost[join(doc.path, "localASN")] && !d.lost["bgp.localASN"] {
-		d.fail(doc.place, "our AS number is missing: set bgp.localASN, or localASN here")
+		d.fail(doc.place, "the local AS number is missing: set bgp.localASN, or localASN here")
 	}
 	d.hops(v, p)
 	d.bfd(v, &p, profiles)
@@ -68,11 +68,11 @@ func (d *decoder) location(doc placed[peerDoc], p Peer) {
 		at.path = join(at.path, "address")
 		d.fail(at, "is missing; for example address: 192.0.2.1")
 	case v.address.path != "" && v.link.path != "":
-		d.fail(v.link.place, "does not go together with address: with an interface the router's address does not matter, remove one")
+		d.fail(v.link.place, "cannot be combined with address: an unnumbered session needs none, so remove one")
 	case v.link.path != "" && v.source.path != "":
-		d.fail(v.source.place, "does not go together with interface: such a session is between link-local addresses")
+		d.fail(v.source.place, "cannot be combined with interface: an unnumbered session uses link-local addresses")
 	case p.SourceAddress.IsValid() && p.Address.IsValid() && FamilyOf(p.SourceAddress) != FamilyOf(p.Address):
-		d.fail(v.source.place, "%s is of another family than the peer's address %s", p.SourceAddress, p.Address)
+		d.fail(v.source.place, "%s is not in the same family as the peer's address %s", p.SourceAddress, p.Address)
 	}
 }
 
@@ -91,16 +91,16 @@ func (d *decoder) times(v peerDoc, p *Peer) {
 func (d *decoder) hops(v peerDoc, p Peer) {
 	onLink := p.Address.IsLinkLocalUnicast() || p.Interface != ""
 	if onLink && p.TTLSecurity > 1 {
-		d.fail(v.security.place, "%d makes no sense for a router on the link: it is one hop away", p.TTLSecurity)
+		d.fail(v.security.place, "%d is not valid for a router on the link, which is one hop away", p.TTLSecurity)
 	}
 	switch far := v.multihop; {
 	case far.path == "":
 	case v.security.path != "":
-		d.fail(far.place, "does not go together with ttlSecurity, which says how many hops there are: remove one")
+		d.fail(far.place, "cannot be combined with ttlSecurity, which also sets the hop count: remove one")
 	case p.LocalASN != 0 && p.Internal():
-		d.fail(far.place, "is for routers of another AS: one of our own may be any number of hops away")
+		d.fail(far.place, "applies only to external peers: an internal peer may be any number of hops away")
 	case onLink:
-		d.fail(far.place, "makes no sense for a link-local address, which no packet reaches from another link")
+		d.fail(far.place, "is not valid for a link-local address, which is one hop away")
 	}
 }
 
@@ -211,7 +211,7 @@ func bgpWarnings(c Config) []Error {
 		if a.BGP != nil && a.BGP.LocalPref != nil && !slices.ContainsFunc(c.BGP.Peers, func(p Peer) bool {
 			return p.Internal() && (len(a.BGP.Peers) == 0 || slices.Contains(a.BGP.Peers, p.Name))
 		}) {
-			out = append(out, Error{Path: fmt.Sprintf("advertisements[%d] (%s).bgp.localPref", i, a.Name), Message: "none of the peers is in our AS: nobody is told"})
+			out = append(out, Error{Path: fmt.Sprintf("advertisements[%d] (%s).bgp.localPref", i, a.Name), Message: "has no effect: no peer is in the local AS"})
 		}
 	}
 	return out

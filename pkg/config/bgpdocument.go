@@ -72,9 +72,9 @@ var bgpShape = object(
 	field("leavePause", duration(0, longestLeavePause, "3s"), func(b *bgpDoc) *time.Duration { return &b.LeavePause },
 		"How long a leaving node asks routers to avoid its routes before it withdraws them."),
 	field("peers", list("a list of peers", "[{name: tor-a, address: 192.0.2.1, asn: 65001}]", withPlace(peerShape),
-		listRules{empty: "remove the key if there is no router to speak to", most: 2000}),
+		listRules{empty: "remove the key if there are no peers", most: 2000}),
 		func(b *bgpDoc) *[]placed[peerDoc] { return &b.peers },
-		"The routers, each with the session that nodes have with it."),
+		"The routers, and the settings of their sessions."),
 	field("bfdProfiles", list("a list of BFD profiles", "[{name: fast, receiveInterval: 100ms, transmitInterval: 100ms}]", withPlace(profileShape),
 		listRules{empty: "remove the key if no session has BFD"}),
 		func(b *bgpDoc) *[]placed[profileDoc] { return &b.profiles },
@@ -175,7 +175,7 @@ func asNumber(example string) shape[uint32] {
 	s.read = func(d *decoder, n node) (uint32, bool) {
 		value, ok := read(d, n)
 		if value == asTrans {
-			d.fail(n.place(), "%d is nobody's: it stands for numbers that old routers cannot read", value)
+			d.fail(n.place(), "%d is reserved (AS_TRANS, RFC 6793)", value)
 		}
 		return value, ok
 	}
@@ -218,7 +218,7 @@ func address(example string) shape[netip.Addr] {
 func ipv4(example string) shape[netip.Addr] {
 	return addr("an IPv4 address", example, func(a netip.Addr) string {
 		if !a.Is4() {
-			return "is no IPv4 address: a router ID has 32 bits, whatever the session's family"
+			return "is not an IPv4 address: a router ID has 32 bits, whatever the session's family"
 		}
 		return ""
 	})
@@ -232,7 +232,7 @@ func peerAddress() shape[netip.Addr] {
 		case a.Zone() != "" && !a.IsLinkLocalUnicast():
 			return "is not link-local: leave the interface out"
 		case a.Zone() != "" && interfaceFault(a.Zone()) != "":
-			return "has an interface that cannot be: " + quote(a.Zone()) + " " + interfaceFault(a.Zone())
+			return "has an invalid interface: " + quote(a.Zone()) + " " + interfaceFault(a.Zone())
 		}
 		return ""
 	})
@@ -244,11 +244,11 @@ func addr(what, example string, check func(netip.Addr) string) shape[netip.Addr]
 		a, err := netip.ParseAddr(text)
 		switch {
 		case err != nil:
-			return "is no address"
+			return "is not an address"
 		case a.Is4In6():
-			return "is an IPv4 address in an IPv6 one: write " + a.Unmap().String()
+			return "is an IPv4-mapped address: write " + a.Unmap().String()
 		case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-			return "is no address of a host"
+			return "is not a host address"
 		}
 		return check(a)
 	}, nil)
@@ -263,7 +263,7 @@ func addr(what, example string, check func(netip.Addr) string) shape[netip.Addr]
 
 // wholeSeconds is a duration that has no part of a second.
 func wholeSeconds(least, most time.Duration, example string) shape[time.Duration] {
-	return inWhole(duration(least, most, example), time.Second, "%s has a part of a second: the protocol counts whole ones")
+	return inWhole(duration(least, most, example), time.Second, "%s is not a whole number of seconds")
 }
 
 // inWhole is a duration in whole units. The fault has a place for the quoted
@@ -285,7 +285,7 @@ func secretName() shape[string] {
 		if len(validation.IsDNS1123Subdomain(s)) == 0 {
 			return ""
 		}
-		return "is no name of a Secret: lower-case letters, digits, - and . are allowed, a letter or digit first and last"
+		return "is not a valid Secret name: lower-case letters, digits, - and . are allowed, a letter or digit first and last"
 	}, nameSyntax)
 }
 
@@ -338,11 +338,11 @@ func dictionaryKey(key *yaml.Node, sample string) string {
 	_, taken := wellKnown[key.Value]
 	switch {
 	case key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str":
-		return "the name is no text: write " + quote(key.Value)
+		return "the name is not a string: write " + quote(key.Value)
 	case taken:
-		return quote(key.Value) + " has a meaning already"
+		return quote(key.Value) + " is a reserved name"
 	case len(validation.IsDNS1123Subdomain(key.Value)) > 0 || strings.Contains(key.Value, ":"):
-		return fmt.Sprintf("%s is no valid name: lower-case letters, digits, - and . are allowed; for example blue: %q", quote(key.Value), sample)
+		return fmt.Sprintf("%s is not a valid name: lower-case letters, digits, - and . are allowed; for example blue: %q", quote(key.Value), sample)
 	}
 	return ""
 }

@@ -76,7 +76,7 @@ func (p Peer) foreignIn(internal Peer) bool {
 
 const (
 	oneID     = "has one router ID per node and VRF, and another peer of the same nodes has a different one"
-	onePeer   = "knows routers by their address, and another peer of the same nodes has the same"
+	onePeer   = "identifies peers by address, and another peer of the same nodes has this address"
 	portShort = "takes no port above 16384"
 	noLink    = "has no key for the link of a link-local address: use interface"
 	oneAS     = "has one AS number per node and VRF, and another peer of the same nodes has a different one"
@@ -106,7 +106,7 @@ var capabilities = []capability{
 	{
 		keys: "peers[].address", what: "one link-local address on several links of a node",
 		lacks: map[Backend]string{
-			FRR:    "knows routers by their address, and another peer of the same nodes has the same on another link: use interface",
+			FRR:    "identifies peers by address, and another peer of the same nodes has this address on another link: use interface",
 			FRRK8s: noLink,
 		},
 		asked: func(q peerInContext) (place, bool) {
@@ -116,7 +116,7 @@ var capabilities = []capability{
 		},
 	},
 	{
-		keys: "peers[].interface", what: "an unnumbered session: whoever is at the other end of a link",
+		keys: "peers[].interface", what: "an unnumbered session with the router on a link",
 		lacks: map[Backend]string{Embedded: "connects to an address"},
 		asked: given(func(p peerDoc) placed[string] { return p.link }),
 	},
@@ -154,7 +154,7 @@ var capabilities = []capability{
 	{
 		keys: "localASN, peers[].localASN", what: "an external router in the AS that internal routers of the same node are in",
 		lacks: map[Backend]string{
-			FRR:    "takes every router in its own AS for an internal one, and of two peers of the same nodes in that AS only one is to be",
+			FRR:    "treats every peer in its own AS as internal, but the same nodes have an internal and an external peer in that AS",
 			FRRK8s: oneAS,
 		},
 		asked: func(q peerInContext) (place, bool) {
@@ -213,8 +213,8 @@ var capabilities = []capability{
 		},
 	},
 	{
-		keys: "peers[].gracefulRestart", what: "another restart time than 120 s",
-		lacks: map[Backend]string{FRRK8s: "knows no other restart time than 120s"},
+		keys: "peers[].gracefulRestart", what: "a restart time other than 120 s",
+		lacks: map[Backend]string{FRRK8s: "supports only a restart time of 120s"},
 		asked: func(q peerInContext) (place, bool) {
 			s := q.peer().GracefulRestart.Seconds()
 			return q.doc().restart.place, s > 0 && s != timeFRRK8s
@@ -225,7 +225,7 @@ var capabilities = []capability{
 	{keys: "aggregationLength, aggregationLengthV6", what: "aggregation of both families"},
 	{keys: "leavePause", what: "leaving with `graceful-shutdown`, a pause and a withdrawal"},
 	{keys: "", what: "routes that routers offer are dropped", note: map[Backend]string{
-		FRRK8s: "unless somebody else's FRRConfiguration lets them in",
+		FRRK8s: "unless another FRRConfiguration accepts them",
 	}},
 }
 

@@ -12,7 +12,7 @@ import (
 // for it and for nothing else that a backend could lack.
 var asking = map[string]string{
 	"a link-local address (`fe80::1%eth0`)":                                      `{address: "fe80::1%eth0", asn: 1}`,
-	"an unnumbered session: whoever is at the other end of a link":               `{interface: eth0, asn: external}`,
+	"an unnumbered session with the router on a link":               `{interface: eth0, asn: external}`,
 	"a session in a VRF of the node":                                             `{address: 203.0.113.1, asn: 1, vrf: red}`,
 	"a session that the router opens":                                            `{address: 203.0.113.1, asn: 1, passive: true}`,
 	"several AS numbers of ours on one node":                                     `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.2, asn: 1, localASN: 2}`,
@@ -24,7 +24,7 @@ var asking = map[string]string{
 	"a port above 16384":                                                         `{address: 203.0.113.1, asn: 1, port: 16385}`,
 	"TTL security (RFC 5082)":                                                    `{address: 203.0.113.1, asn: 1, ttlSecurity: 1}`,
 	"BFD":                                                                        `{address: 203.0.113.1, asn: 1, bfdProfile: fast}`,
-	"another restart time than 120 s":                                            `{address: 203.0.113.1, asn: 1, gracefulRestart: 60s}`,
+	"a restart time other than 120 s":                                            `{address: 203.0.113.1, asn: 1, gracefulRestart: 60s}`,
 	"several restart times on one node":                                          `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
 }
 
@@ -103,7 +103,7 @@ func TestCapabilityFaultsHaveTheirPlaceAndAreSaidOnce(t *testing.T) {
 			FRR: {"line 5: bgp.peers[1] (two): the backend frr has one router ID per node and VRF, and another peer of the same nodes has a different one"},
 		},
 		`{address: "fe80::1%eth0", asn: 1}, {name: two, address: "fe80::1%eth1", asn: 1}, {name: three, address: "fe80::2%eth1", asn: 1}`: {
-			FRR: {"line 5: bgp.peers[1] (two).address: the backend frr knows routers by their address, and another peer of the same nodes has the same on another link: use interface"},
+			FRR: {"line 5: bgp.peers[1] (two).address: the backend frr identifies peers by address, and another peer of the same nodes has this address on another link: use interface"},
 		},
 	} {
 		for b, want := range want {
@@ -117,7 +117,7 @@ func TestCapabilityFaultsHaveTheirPlaceAndAreSaidOnce(t *testing.T) {
 // exempt tells whether a fault is that of another capability: several restart
 // times cannot be asked for without asking for one that is not 120 s.
 func (c capability) exempt(fault string, b Backend) bool {
-	return b == FRRK8s && c.what == "several restart times on one node" && strings.HasSuffix(fault, "no other restart time than 120s")
+	return b == FRRK8s && c.what == "several restart times on one node" && strings.HasSuffix(fault, "only a restart time of 120s")
 }
 
 // TestBackendReferenceIsUpToDate compares docs/reference/bgp-backends.md with

@@ -64,7 +64,7 @@ func ParseCommunity(text string) (Community, error) {
 	parts := strings.Split(strings.TrimPrefix(text, "large:"), ":")
 	large := len(parts) == 3
 	if len(parts) < 2 || len(parts) > 3 || !large && strings.HasPrefix(text, "large:") {
-		return Community{}, fmt.Errorf("is no community: write 65000:100, 65000:1:2 for a large one, or one of %s",
+		return Community{}, fmt.Errorf("is not a community: write 65000:100, 65000:1:2 for a large one, or one of %s",
 			strings.Join(slices.Sorted(maps.Keys(wellKnown)), ", "))
 	}
 	size := 16
@@ -86,7 +86,7 @@ func communityPart(text string, size int) (uint32, error) {
 	n, err := strconv.ParseUint(text, 10, 32)
 	switch {
 	case err != nil || text != strconv.FormatUint(n, 10):
-		return 0, fmt.Errorf("is no community: %s is no number from 0 to %d", quote(text), uint64(1)<<size-1)
+		return 0, fmt.Errorf("is not a community: %s is not a number from 0 to %d", quote(text), uint64(1)<<size-1)
 	case n >= 1<<size:
 		return 0, fmt.Errorf("does not fit: %d is more than the 16 bits of a part of a standard community; a large one has three parts of 32 bits", n)
 	}

@@ -126,7 +126,7 @@ var poolShape = object(
 	},
 	field("name", withPlace(name("public")), func(p *poolDoc) *placed[string] { return &p.name },
 		"Unique. Default: `default`."),
-	required(field("addresses", addresses("[192.0.2.10-192.0.2.60, 198.51.100.0/28]", listRules{empty: "a pool without addresses is of no use"}),
+	required(field("addresses", addresses("[192.0.2.10-192.0.2.60, 198.51.100.0/28]", listRules{empty: "a pool needs addresses"}),
 		func(p *poolDoc) *itemList { return &p.addresses },
 		"The addresses, of one or both families.")),
 	field("exclude", addresses("[192.0.2.20]", listRules{}), func(p *poolDoc) *itemList { return &p.exclude },
@@ -164,7 +164,7 @@ var reservationShape = object(
 	func() reservationDoc { return reservationDoc{} },
 	required(field("service", service(), func(r *reservationDoc) *string { return &r.service },
 		"The Service, as namespace/name. It need not exist.")),
-	required(field("addresses", addresses("[192.0.2.11]", listRules{empty: "a reservation without addresses is of no use"}),
+	required(field("addresses", addresses("[192.0.2.11]", listRules{empty: "a reservation needs addresses"}),
 		func(r *reservationDoc) *itemList { return &r.addresses },
 		"The addresses.")),
 )
@@ -234,7 +234,7 @@ func name(example string) shape[string] {
 		if len(validation.IsDNS1123Subdomain(s)) == 0 {
 			return ""
 		}
-		return "is no valid name: lower-case letters, digits, - and . are allowed, a letter or digit first and last, 253 characters at most"
+		return "is not a valid name: lower-case letters, digits, - and . are allowed, a letter or digit first and last, 253 characters at most"
 	}, nameSyntax)
 }
 
@@ -249,7 +249,7 @@ func namespace() shape[string] {
 		if len(validation.IsDNS1123Label(s)) == 0 {
 			return ""
 		}
-		return "is no name of a namespace: lower-case letters, digits and - are allowed, a letter or digit first and last, 63 characters at most"
+		return "is not a valid namespace name: lower-case letters, digits and - are allowed, a letter or digit first and last, 63 characters at most"
 	}, map[string]any{"pattern": `^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`, "maxLength": validation.DNS1123LabelMaxLength})
 }
 
@@ -258,14 +258,14 @@ func clusterName() shape[string] {
 		if s != "" && len(validation.IsValidLabelValue(s)) == 0 {
 			return ""
 		}
-		return "is no valid name: letters, digits, -, _ and . are allowed, a letter or digit first and last, 63 characters at most"
+		return "is not a valid name: letters, digits, -, _ and . are allowed, a letter or digit first and last, 63 characters at most"
 	}, map[string]any{"pattern": `^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$`, "maxLength": validation.LabelValueMaxLength})
 }
 
 func loadBalancerClass() shape[string] {
 	return text("a class", "ccm-baremetal.io/announcer", func(s string) string {
 		if faults := validation.IsQualifiedName(s); len(faults) > 0 {
-			return "is no class: it is like a label's key, for example example.com/internal"
+			return "is not a valid class: write it like a label key, for example example.com/internal"
 		}
 		return ""
 	}, map[string]any{"pattern": `^([a-z0-9.-]+/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$`})
@@ -277,7 +277,7 @@ func service() shape[string] {
 		if len(validation.IsDNS1123Label(namespace)) == 0 && len(validation.IsDNS1123Label(name)) == 0 {
 			return ""
 		}
-		return "names no Service: it is written namespace/name, for example web/gw"
+		return "is not a Service: write namespace/name, for example web/gw"
 	}, map[string]any{"pattern": `^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?$`})
 }
 
@@ -291,13 +291,13 @@ func interfacePattern() shape[string] {
 		_, err := path.Match(s, "")
 		switch {
 		case s == "" || s == "." || s == ".." || strings.ContainsAny(s, "/: \t\r\n"):
-			return "is no interface name: blanks, / and : cannot be in one"
+			return "is not an interface name: spaces, / and : are not allowed"
 		case regularExpression.MatchString(s):
 			return "looks like a regular expression: these are globs, such as eth* or eth[0-9]"
 		case err != nil:
-			return "is no valid glob: " + err.Error()
+			return "is not a valid glob: " + err.Error()
 		case !strings.ContainsAny(s, `*?[\`) && len(s) > longestInterface:
-			return fmt.Sprintf("is too long for an interface name: Linux has %d characters at most", longestInterface)
+			return fmt.Sprintf("is too long for an interface name: Linux allows %d characters", longestInterface)
 		}
 		return ""
 	}, map[string]any{"pattern": `^[^/: \t\r\n]+$`})

@@ -111,7 +111,7 @@ func (f *faults) sorted() Errors {
 		}
 	}
 	if rest := len(errs) - mostFaults + f.more; rest > 0 && len(errs) > mostFaults {
-		errs = append(errs[:mostFaults], Error{Line: errs[mostFaults].Line, Message: fmt.Sprintf("%d more faults from here on", rest)})
+		errs = append(errs[:mostFaults], Error{Line: errs[mostFaults].Line, Message: fmt.Sprintf("%d more errors not shown", rest)})
 	}
 	return errs
 }

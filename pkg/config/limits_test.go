@@ -17,7 +17,7 @@ func TestOfManyFaultsTheFirstHundredAreTold(t *testing.T) {
 	if !errors.As(err, &faults) || len(faults) != mostFaults+1 || len(err.Error()) > 100_000 {
 		t.Fatalf("%d faults in %d bytes", len(faults), len(err.Error()))
 	}
-	if last := faults[mostFaults].Error(); last != "line 4: 399900 more faults from here on" {
+	if last := faults[mostFaults].Error(); last != "line 4: 399900 more errors not shown" {
 		t.Error(last)
 	}
 }

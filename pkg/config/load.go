@@ -47,7 +47,7 @@ func (d *decoder) foreign(root node) bool {
 		case child.name == "address-pools":
 			d.fail(key, "is a key of MetalLB's old ConfigMap%s", toImport)
 		case child.name == "apiVersion" && text:
-			d.fail(key, "%s is no configuration of ours: this release reads %s%s", quote(child.Value), APIVersion, remedy(root, child.Value))
+			d.fail(key, "%s is not a ccm-baremetal configuration: this release reads %s%s", quote(child.Value), APIVersion, remedy(root, child.Value))
 		default:
 			continue
 		}

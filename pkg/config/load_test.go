@@ -191,7 +191,7 @@ func TestDoubledPoolNameNamesBothPositions(t *testing.T) {
 	want := config.Errors{{
 		Path:    "pools[2] (default).name",
 		Line:    8,
-		Message: `the pool name "default" is taken already: by pools[0] (default), line 4`,
+		Message: `the pool name "default" is already used by pools[0] (default), line 4`,
 	}}
 	if diff := cmp.Diff(want, faultsOf(t, document)); diff != "" {
 		t.Error(diff)
@@ -238,14 +238,14 @@ func TestSyntaxFaultsHaveTheirLine(t *testing.T) {
 		line     int
 		message  string
 	}{
-		"tab":            {"pools:\n- name: a\n\taddresses: []\n", 3, "a tab in the indentation: YAML takes blanks only"},
-		"tab and blanks": {"a: 1\nb:\n  c: 1\n  \td: 2\n", 4, "a tab in the indentation: YAML takes blanks only"},
+		"tab":            {"pools:\n- name: a\n\taddresses: []\n", 3, "a tab in the indentation: YAML allows only spaces"},
+		"tab and blanks": {"a: 1\nb:\n  c: 1\n  \td: 2\n", 4, "a tab in the indentation: YAML allows only spaces"},
 		"bad indent":     {"pools:\n- name: a\n   addresses: []\n", 3, "mapping values are not allowed in this context"},
 		"open list":      {"a: 1\npools: [1, 2\nb: 3\n", 3, "did not find expected ',' or ']'"},
 		"no colon":       {"a: 1\nb\nc: 2\n", 2, "could not find expected ':'"},
-		"not UTF-8":      {"a: 1\nb: \xff\n", 2, `the byte 0xFF after "b:" is no UTF-8`},
-		"Windows-1252":   {head + "# f\xfcr Tests\npools: []\n", 3, `the byte 0xFC after "# f" is no UTF-8: save the file as UTF-8`},
-		"no-break space": {head + "clusterName:\u00a0 prod-a\npools:\n- addresses: [192.0.2.1]\n", 3, `after "clusterName:" there is a no-break space, U+00A0, which looks like a blank`},
+		"not UTF-8":      {"a: 1\nb: \xff\n", 2, `the byte 0xFF after "b:" is not UTF-8`},
+		"Windows-1252":   {head + "# f\xfcr Tests\npools: []\n", 3, `the byte 0xFC after "# f" is not UTF-8: save the file as UTF-8`},
+		"no-break space": {head + "clusterName:\u00a0 prod-a\npools:\n- addresses: [192.0.2.1]\n", 3, `after "clusterName:" there is a no-break space, U+00A0, which is invisible or looks like a space`},
 		"control":        {"a: 1\nb: 2\nc: \x01\n", 3, "control characters are not allowed"},
 		"first line":     {"a: b: c\n", 1, "mapping values are not allowed in this context"},
 		"no such anchor": {"a: 1\nb: *c\n", 2, "unknown anchor 'c' referenced"},

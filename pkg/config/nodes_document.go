@@ -139,7 +139,7 @@ func providerID() shape[string] {
 		if schemeOf.MatchString(s) {
 			return ""
 		}
-		return "is no provider ID: it is written scheme://id, for example baremetal://rack1-u7"
+		return "is not a provider ID: write scheme://id, for example baremetal://rack1-u7"
 	}, map[string]any{"pattern": `^[a-z][a-z0-9+.-]*://[^\s]+$`})
 }
 
@@ -148,11 +148,11 @@ func machineAddress() shape[string] {
 		addr, err := parseAddr(s)
 		switch {
 		case strings.ContainsAny(s, "/-,"):
-			return "is more than one address: each is an entry of its own"
+			return "is more than one address: write each as its own entry"
 		case err != nil:
 			return "cannot be read: " + err.Error()
 		case SpecialPurpose(addr) != "":
-			return "is no address of a machine: " + SpecialPurpose(addr)
+			return "is not a machine's address: " + SpecialPurpose(addr)
 		}
 		return ""
 	}, map[string]any{"pattern": `^[0-9A-Fa-f.:]+$`})
@@ -166,7 +166,7 @@ func cidrFault(s string) string {
 	prefix, err := netip.ParsePrefix(s)
 	switch {
 	case err != nil:
-		return "is no CIDR, for example 10.0.0.0/8"
+		return "is not a CIDR, for example 10.0.0.0/8"
 	case prefix.Masked() != prefix:
 		return fmt.Sprintf("has host bits set: write %s", prefix.Masked())
 	}
@@ -178,7 +178,7 @@ var labelValueSyntax = map[string]any{"pattern": `^[A-Za-z0-9]([-A-Za-z0-9_.]*[A
 func labelValue(example string) shape[string] {
 	return text("the value of a label", example, func(s string) string {
 		if s == "" {
-			return "is empty: remove the key to say nothing"
+			return "is empty: give it a value or remove the key"
 		}
 		return labelValueFault(s)
 	}, labelValueSyntax)
@@ -188,7 +188,7 @@ func labelValueFault(s string) string {
 	if len(validation.IsValidLabelValue(s)) == 0 {
 		return ""
 	}
-	return "is no value of a label: letters, digits, -, _ and . are allowed, a letter or digit first and last, 63 characters at most"
+	return "is not a valid label value: letters, digits, -, _ and . are allowed, a letter or digit first and last, 63 characters at most"
 }
 
 func labelKey(example string) shape[string] {
@@ -199,7 +199,7 @@ func labelKeyFault(s string) string {
 	if len(validation.IsQualifiedName(s)) == 0 {
 		return ""
 	}
-	return "is no key of a label, for example example.com/rack"
+	return "is not a valid label key, for example example.com/rack"
 }
 
 var kubernetesDomain = regexp.MustCompile(`(^|\.)(kubernetes|k8s)\.io/`)
@@ -214,7 +214,7 @@ func labelPattern() shape[string] {
 		case s == "":
 			return "is empty"
 		case err != nil:
-			return "is no valid glob: " + err.Error()
+			return "is not a valid glob: " + err.Error()
 		case ReservedLabel(s):
 			return "belongs to Kubernetes: only zone, region and instance type are set, by their own keys"
 		}
@@ -293,7 +293,7 @@ type claims map[string]place
 func (c claims) take(d *decoder, what string, value placed[string]) {
 	key := what + " " + value.value
 	if before, taken := c[key]; taken {
-		d.fail(value.place, "the %s %s is taken already: by %s", what, quote(value.value), before)
+		d.fail(value.place, "the %s %s is already used by %s", what, quote(value.value), before)
 		return
 	}
 	c[key] = value.place
@@ -309,11 +309,11 @@ func (d *decoder) machine(m placed[machineDoc], pools poolIndex, seen claims) Ma
 	case doc.selector != nil && len(doc.selector.value) == 0:
 		d.fail(doc.selector.place, "is empty and would select every Node; if that is meant, write \"kubernetes.io/hostname\"")
 	case doc.selector != nil && (machine.ProviderID != "" || len(doc.addresses) > 0):
-		d.fail(m.place, "providerID and addresses are those of one machine: give its name, not a selector")
+		d.fail(m.place, "providerID and addresses describe one machine: give its name, not a selector")
 	case doc.selector != nil:
 		machine.Selector = doc.selector.value
 	case machine.Name == "":
-		d.fail(m.place, "has neither a name nor a selector: nobody knows which Node it is for")
+		d.fail(m.place, "has neither a name nor a selector, so it matches no Node")
 	default:
 		seen.take(d, "Node", doc.name)
 	}
@@ -327,7 +327,7 @@ func (d *decoder) machine(m placed[machineDoc], pools poolIndex, seen claims) Ma
 		}
 		seen.take(d, "address", placed[string]{a.place, addr.String()})
 		if pool, found := pools.find(addr); found {
-			d.fail(a.place, "%s is in the pool %s: the address of a machine is never given out, exclude it there", addr, pool)
+			d.fail(a.place, "%s is in the pool %s: a machine's address is never allocated, so exclude it there", addr, pool)
 		}
 		machine.Addresses = append(machine.Addresses, addr)
 	}

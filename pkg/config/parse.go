@@ -40,7 +40,7 @@ func (d *decoder) parse(document []byte) (node, bool) {
 			return node{}, false
 		case (node{Node: root.Content[0]}).isNull():
 		case found.Node != nil:
-			d.fail(place{line: root.Line}, "a second YAML document begins here: the configuration is a single one")
+			d.fail(place{line: root.Line}, "a second YAML document begins here: the configuration must be one document")
 			return node{}, false
 		default:
 			found = node{Node: root.Content[0]}
@@ -115,7 +115,7 @@ func (d *decoder) reject(err error, lines *lineReader) {
 			return
 		}
 	}
-	d.fail(at, "no valid YAML: %s", parts[2])
+	d.fail(at, "invalid YAML: %s", parts[2])
 }
 
 // Invisible says what is wrong with a line of YAML that people cannot see; empty:
@@ -123,18 +123,18 @@ func (d *decoder) reject(err error, lines *lineReader) {
 func Invisible(line []byte) string {
 	indent := line[:len(line)-len(bytes.TrimLeft(line, " \t"))]
 	if bytes.ContainsRune(indent, '\t') {
-		return "a tab in the indentation: YAML takes blanks only"
+		return "a tab in the indentation: YAML allows only spaces"
 	}
 	for i, r := range string(line) {
 		switch {
 		case r == utf8.RuneError && !bytes.HasPrefix(line[i:], []byte("\ufffd")):
-			return fmt.Sprintf("the byte 0x%02X after %s is no UTF-8: save the file as UTF-8 (it looks like Windows-1252 or Latin-1)", line[i], quote(excerpt(line[:i])))
+			return fmt.Sprintf("the byte 0x%02X after %s is not UTF-8: save the file as UTF-8 (it looks like Windows-1252 or Latin-1)", line[i], quote(excerpt(line[:i])))
 		case r > unicode.MaxASCII && unicode.IsSpace(r) || unicode.Is(unicode.Cf, r):
 			name := fmt.Sprintf("%U", r)
 			if r == '\u00a0' || r == '\u202f' {
 				name = "a no-break space, " + name
 			}
-			return fmt.Sprintf("after %s there is %s, which looks like a blank or like nothing: type a plain blank instead (text from web pages and chats has such characters)", quote(excerpt(line[:i])), name)
+			return fmt.Sprintf("after %s there is %s, which is invisible or looks like a space: type a plain space instead (web pages and chats insert such characters)", quote(excerpt(line[:i])), name)
 		}
 	}
 	return ""

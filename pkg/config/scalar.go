@@ -35,7 +35,7 @@ func boolean() shape[bool] {
 				d.mismatch(n, s)
 				return false, false
 			}
-			d.fail(n.place(), "%s is not read as a truth value: write %s", n.describe(), meant.sample(n))
+			d.fail(n.place(), "%s is not a boolean: write %s", n.describe(), meant.sample(n))
 			return false, false
 		},
 	}
@@ -213,7 +213,7 @@ func singleSelector() shape[labels.Selector] {
 		}
 		parsed, err := labels.Parse(n.Value)
 		if err != nil {
-			d.fail(n.place(), "%s is no label selector: %v; for example %s", quote(n.Value), err, s.example)
+			d.fail(n.place(), "%s is not a label selector: %v; for example %s", quote(n.Value), err, s.example)
 			return nil, false
 		}
 		return parsed, true

@@ -22,12 +22,12 @@ func Warnings(c Config) []Error {
 			out = append(out, Error{Path: path, Message: message})
 		}
 		if aside := c.setAside(p); len(aside) > 0 {
-			out = append(out, Error{Path: path, Message: "contains addresses that nodes.excludeAddresses sets aside, which no Service gets: " + strings.Join(aside, ", ")})
+			out = append(out, Error{Path: path, Message: "contains addresses of nodes.excludeAddresses, which no Service gets: " + strings.Join(aside, ", ")})
 		}
 		if !c.announced(p) {
 			out = append(out, Error{
 				Path:    path,
-				Message: "no advertisement selects this pool: its addresses are given out and nobody announces them",
+				Message: "no advertisement selects this pool: its addresses are allocated but not announced",
 			})
 		}
 	}
@@ -48,7 +48,7 @@ func (a Advertisement) warnings() []string {
 	}
 	for _, name := range []string{"lo", "kube-ipvs0"} {
 		if slices.Contains(a.Layer2.Interfaces, name) {
-			out = append(out, fmt.Sprintf("names the interface %s, on which nothing is ever announced: nobody can be reached by it", name))
+			out = append(out, fmt.Sprintf("names the interface %s, which never carries announcements", name))
 		}
 	}
 	return out
@@ -61,7 +61,7 @@ func (n Nodes) warnings() []Error {
 		if m.Decommissioned && !n.DeleteGone {
 			out = append(out, Error{
 				Path:    fmt.Sprintf("nodes.inventory[%d].decommissioned", i),
-				Message: "no Node is deleted without nodes.deleteGone: there will be an event and no more",
+				Message: "no Node is deleted without nodes.deleteGone: it only gets an event",
 			})
 		}
 	}
@@ -94,13 +94,13 @@ func (c Config) announced(p Pool) bool {
 func (p Pool) warnings() []string {
 	var out []string
 	if len(p.Ranges) == 0 {
-		out = append(out, "all addresses are excluded: nothing can be given out")
+		out = append(out, "all addresses are excluded: none can be allocated")
 	}
 	switch p.State {
 	case Draining:
-		out = append(out, "is draining: nothing new is given out")
+		out = append(out, "is draining: it allocates no new addresses")
 	case Disabled:
-		out = append(out, "is disabled: nothing is given out, not even on request")
+		out = append(out, "is disabled: it allocates nothing, even on request")
 	}
 	restricted := len(p.Namespaces) > 0 || len(p.NamespaceSelector) > 0
 	if p.EnforceNamespaces && !restricted {

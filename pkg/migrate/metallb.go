@@ -377,7 +377,7 @@ func (im *importer) known(o *object, key string) []string {
 		case strings.Contains(text, ":"):
 			o.fault(key, "%q %v", text, err)
 		default:
-			o.lose(key, "%q is no community, and nothing in what was read gives that name a number: the routes go without it. Give the file that does (Community) too; names with a number are %s",
+			o.lose(key, "%q is not a community, and nothing in what was read gives that name a number: the routes go without it. Give the file that does (Community) too; names with a number are %s",
 				text, cmp.Or(quoted(slices.Sorted(maps.Keys(im.communities))), "none"))
 		}
 	}

@@ -134,7 +134,7 @@ func invalid(text string, err error) (int, string) {
 	if strings.Contains(parts[2], "did not find expected") {
 		hint = ", there or further down: is the indentation uneven, or is the key of a list missing?"
 	}
-	return max(line, 1), "no valid YAML: " + parts[2] + hint
+	return max(line, 1), "invalid YAML: " + parts[2] + hint
 }
 
 // mostAliased is how many values the aliases of one document may stand for. A

@@ -54,7 +54,7 @@ func TestPoolItemsThatPeopleWrite(t *testing.T) {
 	}{
 		"bare address":     {"addresses: [198.51.100.254]", 0, "1"},
 		"blanks in range":  {"addresses: ['198.51.100.20 - 198.51.100.25']", 0, "6"},
-		"dot for the dash": {"addresses: [198.51.100.20.198.51.100.25]", 1, `5: pools[0] (lan).addresses[0]: "198.51.100.20.198.51.100.25": two addresses without a dash between them: 198.51.100.20-198.51.100.25; accepted are addresses, CIDRs and ranges of IPv4 or IPv6, such as 192.0.2.10, 192.0.2.0/28 or 192.0.2.10-192.0.2.20`},
+		"dot for the dash": {"addresses: [198.51.100.20.198.51.100.25]", 1, `5: pools[0] (lan).addresses[0]: "198.51.100.20.198.51.100.25": two addresses without a dash between them: 198.51.100.20-198.51.100.25; expected an IPv4 or IPv6 address, CIDR or range, such as 192.0.2.10, 192.0.2.0/28 or 192.0.2.10-192.0.2.20`},
 		"cidr as the key":  {"cidr: [198.51.100.0/24]", 1, `5: pools[0] (lan).cidr: unknown key "cidr"; did you mean "addresses"?`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -84,7 +84,7 @@ func TestReversedRangesAreRefusedAndSingleOnesHaveOneAddress(t *testing.T) {
 			want := test.want
 			if test.code == 1 {
 				want = `5: pools[0] (lan).addresses[1]: "` + item + `": ` + want +
-					"; accepted are addresses, CIDRs and ranges of IPv4 or IPv6, such as 192.0.2.10, 192.0.2.0/28 or 192.0.2.10-192.0.2.20"
+					"; expected an IPv4 or IPv6 address, CIDR or range, such as 192.0.2.10, 192.0.2.0/28 or 192.0.2.10-192.0.2.20"
 			}
 			checkPool(t, checkConfigRun(t, "", path), path, test.code, want, test.six)
 		})
@@ -143,8 +143,8 @@ bgp: {localASN: 64500, peers: [{name: a, address: 192.0.2.254, asn: 64501}, {nam
   PEER  ADDRESS       PORT  AS
   a     192.0.2.254   179   64501
   b     fe80::1%eth0  179   external
--: warning: pools[2] (gone): is disabled: nothing is given out, not even on request
--: warning: pools[2] (gone): no advertisement selects this pool: its addresses are given out and nobody announces them
+-: warning: pools[2] (gone): is disabled: it allocates nothing, even on request
+-: warning: pools[2] (gone): no advertisement selects this pool: its addresses are allocated but not announced
 `
 	r := checkConfigRun(t, document, "-")
 	got := regexp.MustCompile(`hash [0-9a-f]{12}\n`).ReplaceAllString(r.stdout, "hash HASH\n")
@@ -214,7 +214,7 @@ func TestCheckConfigJSONHasAStableShape(t *testing.T) {
 	}
 	want := []map[string]any{{
 		"file": good, "ok": true, "hash": c.Hash, "faults": []any{},
-		"warnings": []any{map[string]any{"path": "pools[1] (dmz)", "line": 0., "message": "is draining: nothing new is given out"}},
+		"warnings": []any{map[string]any{"path": "pools[1] (dmz)", "line": 0., "message": "is draining: it allocates no new addresses"}},
 		"pools": []any{
 			map[string]any{
 				"name": "default", "state": "active", "autoAssign": true, "priority": 0., "ipv4": 51., "ipv6": 0.,
