@@ -74,7 +74,7 @@ func (v *view) trackMachines(now time.Time) {
 			delete(v.machines, name)
 		case live && p.active():
 		case !m.away():
-			m.awaySince, m.check, m.restarting = now, true, p.restarting
+			m.awaySince, m.check, m.restarting, m.exited = now, true, p.restarting, time.Time{}
 			saidGoodBye := live && p.leaving && !p.restarting
 			m.released = m.released || m.draining || saidGoodBye
 		}
@@ -187,7 +187,9 @@ func (v *view) noteMachine(msg message, now time.Time) bool {
 	case kindDead:
 		m.reported, m.reportedDead, m.check = now, now, true
 	case kindExited:
-		m.exited = now
+		if !m.away() {
+			m.exited = now
+		}
 	case kindReleased:
 		v.trackMachines(now)
 		m.released = m.away()

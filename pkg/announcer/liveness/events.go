@@ -1,0 +1,165 @@
+package liveness
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Event is what Step takes: one of the types below.
+type Event interface{ event() }
+
+// Events of the gossip. memberlist holds its locks during most of them, so they have no
+// effect that would call it.
+type (
+	// Heard is an authentic packet from an address.
+	Heard struct{ From netip.Addr }
+
+	// Answered is the answer of a member to a ping.
+	Answered struct {
+		Name string
+		Sent time.Time
+	}
+
+	// Offered asks whether an announcer may become or stay a member. Effects.Err refuses it.
+	Offered Gossip
+
+	// Joined is an announcer that gossip did not have, or had for dead.
+	Joined Gossip
+
+	// Updated is new metadata of a member.
+	Updated Gossip
+
+	// ReportedDead is a member that gossip has dropped, with or without a good-bye.
+	ReportedDead struct{ Name string }
+
+	// Received is a direct message. Step does not keep the buffer.
+	Received struct{ Message []byte }
+
+	// Exchanged is what Table.Exchange returned on another member. Step does not keep the buffer.
+	Exchanged struct{ State []byte }
+)
+
+// Events of this announcer.
+type (
+	// Listed has the gossip addresses of all Nodes, by name.
+	Listed struct{ Peers map[string]netip.Addr }
+
+	// Published is what this announcer wants to say of itself.
+	Published struct{ State State }
+
+	// Rekeyed names the gossip keys that this announcer holds, in up to MaxKeyIDs bytes.
+	Rekeyed struct{ KeyIDs string }
+
+	// Leaving says good-bye to all members. It may be repeated.
+	Leaving struct{}
+
+	// Flush sends the direct messages that are due.
+	Flush struct{}
+
+	// Tick flushes, and acts on the time that has passed. It comes ten times a second.
+	Tick struct{}
+
+	// Sweep asks for links that have not arrived, and forgets what is of no use.
+	Sweep struct{}
+)
+
+// Events of the watcher of machines.
+type (
+	// Round has the replies to the last round of echo requests, and plans the next one.
+	Round struct{ Replies []netip.Addr }
+
+	// Review ends holds and chooses the machines to watch. Limits says, for every Node by
+	// name, how long it may be held.
+	Review struct{ Limits map[string]time.Duration }
+
+	// LifelineBroke is the end of the connection to a watched announcer.
+	LifelineBroke Watched
+
+	// Unhealthy is a held machine whose data path says that it does not work.
+	Unhealthy Watched
+)
+
+func (Heard) event()         {}
+func (Answered) event()      {}
+func (Offered) event()       {}
+func (Joined) event()        {}
+func (Updated) event()       {}
+func (ReportedDead) event()  {}
+func (Received) event()      {}
+func (Exchanged) event()     {}
+func (Listed) event()        {}
+func (Published) event()     {}
+func (Rekeyed) event()       {}
+func (Leaving) event()       {}
+func (Flush) event()         {}
+func (Tick) event()          {}
+func (Sweep) event()         {}
+func (Round) event()         {}
+func (Review) event()        {}
+func (LifelineBroke) event() {}
+func (Unhealthy) event()     {}
+
+// Peer is the announcer of another node.
+type Peer struct {
+	Name    string
+	Address netip.AddrPort // of its gossip
+}
+
+// Gossip is what memberlist knows of a member.
+type Gossip struct {
+	Peer
+	Metadata []byte
+}
+
+// Watched is a machine that gets an echo request in every round.
+type Watched struct {
+	Peer
+	Life uint64 // of its announcer
+	Away bool   // that announcer is gone
+}
+
+// Effects are what follows from an event.
+type Effects struct {
+	// Err is ErrGarbled for input that cannot be read, or else why an offer is refused.
+	Err error
+
+	Changed bool // View or Dead may return something else
+	Gossip  bool // this announcer's metadata has changed: gossip it, and Flush
+	Flush   bool // a direct message waits for Flush
+	Hurry   bool // a verdict on a machine is open: the next Round comes soon
+
+	Send    []Message    // to send now
+	Ping    []Peer       // whose answers come as Heard
+	Echo    []netip.Addr // to send echo requests to
+	Watched []Watched    // all of them, after a Review
+
+	News []News
+}
+
+// Message is a direct message for one member.
+type Message struct {
+	To       Peer
+	Bytes    []byte // shared among messages
+	Reliable bool   // it goes by a connection as well as by a packet
+}
+
+// News is a change that people should know of.
+type News struct {
+	Kind  NewsKind
+	Peer  Peer
+	Cause string // for Dropped
+}
+
+// NewsKind says what has happened.
+type NewsKind uint8
+
+// The kinds of news.
+const (
+	MemberJoined    NewsKind = iota
+	MemberReturned           // the same process joined again after it was lost
+	MemberSuspected          // it is reported dead, but was heard a moment ago
+	MemberLeft
+	MemberLost
+	Dropped  // a machine loses its addresses: it is dead, or its hold has ended
+	Rejoined // peers had declared this node dead, and it has begun a new life
+)

@@ -1,0 +1,91 @@
+package liveness
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// This file has all evidence that the fault may be this node's own. Each piece keeps it
+// from accusing others. Only Isolated leaves the package: plan.Confidence weighs it.
+
+const (
+	// gatherFor is how long after a cut not all members may be back.
+	gatherFor = 2 * time.Second
+
+	// massLossWindow is the time within which losses are one event.
+	massLossWindow = time.Second
+)
+
+// hearing is when this node last heard whom.
+type hearing struct {
+	last time.Time                // any authentic packet; at first, the start of this process
+	from map[netip.Addr]time.Time // the same by sender
+
+	silence  time.Time // when a Tick last found that no member is heard
+	echoLoss time.Time // when half of the watched machines last missed their requests
+	reported bool      // Isolated, as of the last Tick
+}
+
+func (h *hearing) note(from netip.Addr, now time.Time) {
+	if _, known := h.from[from]; !known && len(h.from) >= maxMembers {
+		clear(h.from) // they are soon heard again
+	}
+	h.last, h.from[from] = now, now
+}
+
+// Isolated tells whether no member has been heard for Settings.Quiet, though there are
+// others, or were until they were lost. It lasts two seconds longer than the silence,
+// because members come back one after the other.
+func (t *Table) Isolated(now time.Time) bool {
+	return t.hearsNobody(now) || now.Sub(t.hearing.silence) < gatherFor
+}
+
+func (t *Table) hearsNobody(now time.Time) bool {
+	return now.Sub(t.hearing.last) >= t.settings.Quiet &&
+		slices.ContainsFunc(t.members, func(m *member) bool { return m.process != Unknown && m.process != Left })
+}
+
+// watchIsolation reports when Isolated changes, which no event tells of.
+func (s *step) watchIsolation() {
+	if s.hearsNobody(s.now) {
+		s.hearing.silence = s.now
+	}
+	if isolated := s.Isolated(s.now); isolated != s.hearing.reported {
+		s.hearing.reported, s.Changed = isolated, true
+	}
+}
+
+// excuseMassLoss blames this node if it has just lost more than half of all members.
+func (s *step) excuseMassLoss() {
+	recent := func(m *member) bool {
+		return (m.process == Lost || m.process == Missed) && s.now.Sub(m.since) <= massLossWindow
+	}
+	if s.count(recent) <= s.count((*member).live)+1 {
+		return
+	}
+	for _, m := range s.members {
+		if recent(m) {
+			m.move(maybeOurFault)
+		}
+	}
+}
+
+// watchEchoLoss notes when half of the watched machines, this one counted, miss their requests.
+func (s *step) watchEchoLoss() {
+	watched, missing := 1, 0
+	for c := range s.machines() {
+		if c.watched && !c.over() {
+			watched++
+			if c.misses.suspect() {
+				missing++
+			}
+		}
+	}
+	if 2*missing >= watched {
+		s.hearing.echoLoss = s.now
+	}
+}
+
+// mayAccuse tells whether enough machines reply for the silence of one to be its own fault.
+func (s *step) mayAccuse() bool { return s.now.Sub(s.hearing.echoLoss) >= gatherFor }

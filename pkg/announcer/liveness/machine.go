@@ -1,0 +1,190 @@
+package liveness
+
+import (
+	"iter"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// machine is the part of a member's record that outlives its announcer.
+type machine struct {
+	peer  Peer
+	said  metadata  // the last that the active announcer said
+	links linkTable // likewise; seq 0: none
+
+	state     Machine
+	suspected time.Time // when it last became Suspect
+	died      time.Time // when it became Dead
+
+	hold      Hold
+	holdSince time.Time // when it became Exited or Away
+	allowed   bool      // the last Review had a limit for it
+	ended     cause     // why it is Dead or Released
+
+	// Echo requests.
+	address     netip.Addr
+	misses      misses
+	watched     bool      // it gets one in every round
+	check       bool      // it gets one in the next round
+	checkAt     time.Time // it gets one in the first round after that; zero: none is planned
+	filtered    time.Time // when it last became Filtered
+	ignoreUntil time.Time // its replies do not count before
+
+	// When another member last reported it suspect, and a watcher dead.
+	reported, reportedDead time.Time
+}
+
+func (c *machine) move(on cause) bool     { return follow(machineTable, &c.state, on) }
+func (c *machine) moveHold(on cause) bool { return follow(holdTable, &c.hold, on) }
+
+// verified tells whether the machine has replied, so that its silence means something.
+func (c *machine) verified() bool {
+	return c.state == Replying || c.state == Suspect || c.state == Silent
+}
+
+// away tells whether gossip has no active announcer for the machine.
+func (c *machine) away() bool { return c.hold == Away || c.hold == Released }
+
+// over tells whether nothing is left to find out until its announcer is back.
+func (c *machine) over() bool { return c.hold == Released || c.state == Dead }
+
+// release ends a hold, and reports whether there was one.
+func (c *machine) release(why cause) bool {
+	if !c.moveHold(why) {
+		return false
+	}
+	c.ended = why
+	return true
+}
+
+func (c *machine) message(k kind) message {
+	return message{kind: k, name: c.peer.Name, life: c.said.life}
+}
+
+// machines yields the machines of all members that have one.
+func (t *Table) machines() iter.Seq[*machine] {
+	return func(yield func(*machine) bool) {
+		for _, m := range t.members {
+			if m.machine != nil && !yield(m.machine) {
+				return
+			}
+		}
+	}
+}
+
+// followGossip makes the machines agree with what is known of their announcers. Every
+// step that changes a process, metadata or links ends with it.
+func (s *step) followGossip() {
+	if !s.settings.Watches {
+		return
+	}
+	s.allWatch = true
+	for _, m := range s.members {
+		switch {
+		case m.live() && !m.said.watches:
+			m.machine, s.allWatch = nil, s.allWatch && m.said.leaving
+		case m.live() && m.said.active():
+			s.attend(m)
+		case m.machine != nil:
+			s.abandon(m)
+		}
+	}
+}
+
+// attend follows an active announcer.
+func (s *step) attend(m *member) {
+	c := m.machine
+	if c == nil || c.state == Dead && c.said.precedes(m.said) || c.state != Dead && c.hold == Released {
+		c = &machine{} // it has to reply again, and to pass a Review
+		m.machine, m.notice = c, nil
+	}
+	if c.away() || c.said.life != m.said.life {
+		c.moveHold(announcerBack)
+	}
+	c.peer, c.said = m.peer(), m.said
+	if links, ok := m.toldLinks(); ok {
+		c.links = links
+	}
+	s.aim(c)
+}
+
+// abandon follows an announcer that is not active.
+func (s *step) abandon(m *member) {
+	c := m.machine
+	if !c.moveHold(announcerGone) {
+		return
+	}
+	c.holdSince, c.check = s.now, true
+	c.said.restarting = m.live() && m.said.restarting
+	switch {
+	case c.state == Dead:
+		c.release(machineSilent)
+	case c.said.draining, m.live() && m.said.leaving && !m.said.restarting:
+		c.release(handedOver)
+	}
+}
+
+// aim chooses where a machine gets its echo requests: on the link of its addresses if this
+// node is there too, else where it gossips.
+func (t *Table) aim(c *machine) {
+	address := c.peer.Address.Addr()
+	if slices.ContainsFunc(t.self.links.links, func(l plan.Link) bool {
+		return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(c.said.echoAddress) })
+	}) {
+		address = c.said.echoAddress
+	}
+	if address != c.address {
+		c.address, c.misses, c.check = address, misses{}, true
+		c.move(addressChanged)
+	}
+}
+
+// noteMachine takes in a finding about a machine. released is the cause if the finding is a
+// release. It returns the machine, or nil if the finding is about none that is still of interest.
+func (s *step) noteMachine(msg message, released cause) *machine {
+	m := s.find(msg.name)
+	if m == nil || m.machine == nil || m.machine.said.life != msg.life || m.machine.over() {
+		return nil
+	}
+	c := m.machine
+	switch msg.kind {
+	case kindSuspect:
+		c.reported = s.now
+		if c.watched || s.self.backupFor[msg.name] {
+			c.check, s.Hurry = true, true
+		} else if c.checkAt.IsZero() {
+			c.checkAt = s.now.Add(s.settings.Grace / 2) // unless a watcher finds it dead before
+		}
+	case kindDead:
+		c.reported, c.reportedDead, c.check, s.Hurry = s.now, s.now, true, true
+	case kindExited:
+		if c.moveHold(lifelineBroke) {
+			c.holdSince, s.Changed = s.now, true
+		}
+	case kindReleased:
+		s.Changed = c.release(released)
+	}
+	return c
+}
+
+// spread takes in a finding of this announcer's watcher, and tells all members.
+func (s *step) spread(k kind, w Watched) {
+	msg := message{kind: k, name: w.Name, life: w.Life}
+	c := s.noteMachine(msg, pathUnhealthy)
+	if c == nil {
+		return
+	}
+	s.sendAll(msg, false)
+	if c.hold == Released {
+		s.drop(c, c.ended)
+	}
+}
+
+// drop reports that a machine loses its addresses.
+func (s *step) drop(c *machine, why cause) {
+	s.News = append(s.News, News{Kind: Dropped, Peer: c.peer, Cause: string(why)})
+	s.Changed = true
+}

@@ -1,0 +1,128 @@
+package liveness
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// A death notice is repeated, because a packet may be lost. Less often it goes by a
+	// connection too: all packets may be lost to a process that connections keep a member.
+	deathNoticeEvery    = 100 * time.Millisecond
+	reliableNoticeEvery = time.Second
+
+	// deathNoticeFor is how long that goes on after the process was last refused.
+	deathNoticeFor = 10 * time.Second
+
+	// fewMembers is up to how many members are told every change directly too.
+	// Gossip is enough for more, and takes longer.
+	fewMembers = 100
+
+	// askAtMost is how many members are asked for their links in one sweep.
+	askAtMost = 32
+)
+
+// deathNotice tells a process that it was declared dead.
+type deathNotice struct {
+	to                         Peer
+	message                    message
+	queued, sent, sentReliably time.Time
+}
+
+func (s *step) queueDeathNotice(m *member, to Peer, ended metadata) {
+	if m.notice == nil {
+		m.notice = &deathNotice{}
+	}
+	m.notice.to, m.notice.queued = to, s.now
+	m.notice.message = message{kind: kindReturned, life: ended.life, counter: ended.counter}
+	s.Flush = true
+}
+
+func (s *step) send(to Peer, msg message, reliable bool) {
+	s.Send = append(s.Send, Message{to, msg.encode(), reliable})
+}
+
+// sendAll sends a message to every live member.
+func (s *step) sendAll(msg message, reliable bool) {
+	b := msg.encode()
+	for _, m := range s.members {
+		if m.live() {
+			s.Send = append(s.Send, Message{m.peer(), b, reliable})
+		}
+	}
+}
+
+func (s *step) sendState(reliable bool) {
+	s.sendAll(message{kind: kindState, name: s.settings.Name, state: s.self.metadata}, reliable)
+}
+
+func (s *step) tick() {
+	s.flush()
+	s.expireSuspicions()
+	s.watchIsolation()
+}
+
+// flush sends this announcer's changes, the links that were asked for, and death notices.
+func (s *step) flush() {
+	s.sendChanges()
+	for _, m := range s.members {
+		if m.wantsLinks {
+			m.wantsLinks = false
+			s.send(m.peer(), message{kind: kindTable, table: s.self.links}, false)
+		}
+		if m.notice != nil {
+			s.sendDeathNotice(m)
+		}
+	}
+}
+
+// sendChanges sends directly what cannot wait for the gossip. A planned departure must
+// arrive, so it goes by a connection too.
+func (s *step) sendChanges() {
+	now, told := s.self.metadata, s.self.told
+	if now == told {
+		return
+	}
+	s.self.told = now
+	if now.linksSeq != told.linksSeq {
+		s.sendAll(message{kind: kindTable, table: s.self.links}, false)
+	}
+	departs := now.draining != told.draining || now.restarting != told.restarting
+	if departs || s.Staying() <= fewMembers {
+		s.sendState(departs)
+	}
+}
+
+func (s *step) sendDeathNotice(m *member) {
+	switch n := m.notice; {
+	case s.now.Sub(n.queued) > deathNoticeFor:
+		m.notice = nil
+	case s.now.Sub(n.sent) >= deathNoticeEvery:
+		reliable := s.now.Sub(n.sentReliably) >= reliableNoticeEvery
+		if n.sent = s.now; reliable {
+			n.sentReliably = s.now
+		}
+		s.send(n.to, n.message, reliable)
+	}
+}
+
+// sweep asks the members whose newest links have not arrived. It forgets the links of nodes
+// that have not come, and records with nothing in them.
+func (s *step) sweep() {
+	var outdated []*member
+	for _, m := range s.members {
+		if !m.live() && s.now.Sub(m.links.heard) > forgetLinksAfter {
+			s.dropLinks(m)
+		}
+		if links, ok := m.toldLinks(); m.staying() && m.said.linksSeq > 0 && (!ok || links.seq < m.said.linksSeq) {
+			outdated = append(outdated, m)
+		}
+	}
+	s.sweeps++
+	for _, m := range inTurn(outdated, askAtMost, s.sweeps) {
+		s.send(m.peer(), message{kind: kindAsk, name: s.settings.Name}, false)
+	}
+	s.members = slices.DeleteFunc(s.members, func(m *member) bool {
+		return m.process == Unknown && m.machine == nil && m.links.encoded == nil
+	})
+}

@@ -1,0 +1,205 @@
+package liveness
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+)
+
+// A life ends when a member is Lost. Whoever saw the end refuses that life, and sends the
+// process death notices until it begins another by raising its counter. So a process that
+// was only stalled or cut off learns that its addresses have moved, and settles like one
+// that has crashed.
+
+var (
+	errLeft = errors.New("it has left")
+	errDied = errors.New("it was declared dead and has not begun a new life")
+)
+
+func (m *member) live() bool { return m.process == Alive || m.process == Suspected }
+
+// staying tells whether a member is live and has not said good-bye.
+func (m *member) staying() bool { return m.live() && !m.said.leaving }
+
+func (m *member) peer() Peer { return Peer{m.name, m.address} }
+
+// move changes the state of the process, and reports whether the table allows that.
+func (m *member) move(on cause) bool { return follow(processTable, &m.process, on) }
+
+func (s *step) tell(kind NewsKind, m *member) {
+	s.News = append(s.News, News{Kind: kind, Peer: m.peer()})
+}
+
+// admit returns why an announcer is not to become, or stay, a member.
+func (s *step) admit(e Offered) error {
+	if e.Name == s.settings.Name {
+		return nil // memberlist must see this, to refute it
+	}
+	if e.Name == "" || len(e.Name) > MaxName {
+		return fmt.Errorf("name of %d bytes: %w", len(e.Name), ErrGarbled)
+	}
+	said, err := decodeMetadata(e.Metadata)
+	if err != nil {
+		return fmt.Errorf("metadata: %w", err)
+	}
+	switch m := s.find(e.Name); {
+	case m == nil && len(s.members) >= maxMembers && s.count((*member).live) >= maxMembers:
+		return fmt.Errorf("more than %d members: %w", maxMembers, ErrGarbled)
+	case m == nil:
+	case m.process == Left && m.said.life == said.life:
+		return errLeft // old gossip that another member still has
+	case m.process == Lost && !m.said.precedes(said) && !s.holds(m.machine):
+		s.queueDeathNotice(m, e.Peer, m.said)
+		return errDied
+	}
+	return nil
+}
+
+// join takes in an announcer that gossip reports alive.
+func (s *step) join(e Joined) {
+	said, err := decodeMetadata(e.Metadata)
+	if s.Err = err; err != nil || e.Name == s.settings.Name {
+		return
+	}
+	if s.find(e.Name) == nil {
+		s.makeRoom()
+	}
+	m := s.record(e.Name)
+	switch {
+	case m == nil:
+		return
+	case m.live(): // the report of its death was old news
+		m.move(gossipHasIt)
+		s.update(Updated(e))
+		return
+	}
+	known := m.process != Unknown && m.said.life == said.life
+	news := MemberJoined
+	if known && m.process != Left {
+		news = MemberReturned
+		s.returns++
+	}
+	s.self.preceded = s.self.preceded || said.established && !known
+	s.begin(m, e.Peer, said)
+	m.notice, s.lastJoin = nil, s.now
+	s.tell(news, m)
+	s.followGossip()
+}
+
+// begin takes in the first word of a process, or its first after it was gone.
+func (s *step) begin(m *member, p Peer, said metadata) {
+	m.move(gossipHasIt)
+	m.since, m.address, m.said, m.answered = s.now, p.Address, said, time.Time{}
+	s.Changed = true
+}
+
+// update takes in what a live member says of itself by gossip.
+func (s *step) update(e Updated) {
+	said, err := decodeMetadata(e.Metadata)
+	m := s.find(e.Name)
+	if s.Err = err; err != nil || m == nil || !m.live() {
+		return
+	}
+	m.address = e.Address
+	if said.life != m.said.life {
+		s.begin(m, e.Peer, said) // it restarted too quickly to be missed
+	}
+	s.takeNewer(m, said)
+}
+
+// takeNewer lets the newest metadata of a process win, because gossip and direct messages
+// overtake each other.
+func (s *step) takeNewer(m *member, said metadata) {
+	switch {
+	case m == nil || said.life != m.said.life:
+		return
+	case !m.live():
+		s.Changed = said.leaving && m.move(saidGoodBye) // the report of its death came first
+	case said.seq > m.said.seq:
+		m.said, s.Changed = said, true
+	}
+	s.followGossip()
+}
+
+// reportedDead takes in that gossip has dropped a member. memberlist believes a death at
+// once, also old news from a member that was cut off itself. The living refute that in a
+// moment, so a member that was just heard stays for that moment.
+func (s *step) reportedDead(name string) {
+	m := s.find(name)
+	if m == nil || !m.live() {
+		return
+	}
+	graceEnd := s.hearing.from[m.address.Addr()].Add(s.settings.Grace)
+	if m.said.leaving || !s.now.Before(graceEnd) {
+		s.depart(m)
+		return
+	}
+	m.move(justHeard)
+	m.since, m.graceEnd = s.now, graceEnd
+	s.tell(MemberSuspected, m)
+}
+
+// expireSuspicions ends the grace of the members that have not refuted their death.
+func (s *step) expireSuspicions() {
+	for _, m := range s.members {
+		if m.process == Suspected && !s.now.Before(m.graceEnd) {
+			s.depart(m)
+		}
+	}
+}
+
+// depart makes a live member Left, Lost or Missed.
+func (s *step) depart(m *member) {
+	excused := s.Isolated(s.now) || m.process == Suspected && m.since.Sub(m.answered) < s.settings.Grace
+	if m.said.leaving {
+		m.move(saidGoodBye)
+		s.tell(MemberLeft, m)
+	} else {
+		m.move(gossipLostIt)
+		s.tell(MemberLost, m)
+	}
+	if excused {
+		m.move(maybeOurFault)
+	}
+	m.since, m.notice, m.wantsLinks, s.Changed = s.now, nil, false, true
+	s.dropLinks(m)
+	s.excuseMassLoss()
+	s.followGossip()
+}
+
+// forgetDeleted forgets the departures of those that are no peers any more. It does not
+// believe a list that lacks this node.
+func (s *step) forgetDeleted(peers map[string]netip.Addr) {
+	if _, complete := peers[s.settings.Name]; !complete {
+		return
+	}
+	for _, m := range s.members {
+		if _, listed := peers[m.name]; !listed && m.move(nodeDeleted) {
+			m.notice, s.Changed = nil, true
+		}
+	}
+}
+
+// receive takes in a direct message. It ignores the kinds that it does not know.
+func (s *step) receive(b []byte) {
+	msg, err := decodeMessage(b)
+	if s.Err = err; err != nil {
+		return
+	}
+	switch msg.kind {
+	case kindState:
+		s.takeNewer(s.find(msg.name), msg.state)
+	case kindTable:
+		s.putLinks(msg.table)
+		s.followGossip()
+	case kindAsk:
+		if m := s.find(msg.name); m != nil && m.live() && s.self.links.seq > 0 {
+			m.wantsLinks, s.Flush = true, true
+		}
+	case kindReturned:
+		s.declaredDead(msg)
+	case kindSuspect, kindDead, kindExited, kindReleased:
+		s.noteMachine(msg, peerReleased)
+	}
+}

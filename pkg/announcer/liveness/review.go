@@ -1,0 +1,119 @@
+package liveness
+
+import (
+	"cmp"
+	"hash/crc32"
+	"slices"
+	"time"
+)
+
+const (
+	// watchers is how many active announcers watch each machine. An announcer also
+	// watches for those that are away, up to watchAtMost machines.
+	watchers    = 3
+	watchAtMost = 8
+
+	// retriesAtMost is how many machines that do not reply get another request in one review.
+	retriesAtMost = 8
+
+	// gossipConfirms is how many times Settings.Grace gossip has to confirm a death or an
+	// exit. If it does not, it knows better.
+	gossipConfirms = 10
+)
+
+// review does what needs no haste. It ends holds, forgets findings that gossip has not
+// confirmed, tries silent machines again and chooses the machines to watch.
+func (s *step) review(limits map[string]time.Duration) {
+	for _, msg := range s.self.repeat {
+		s.sendAll(msg, false)
+	}
+	s.self.repeat = nil
+	var silent []*member
+	for _, m := range s.members {
+		c := m.machine
+		if c == nil {
+			continue
+		}
+		limit, exists := limits[m.name]
+		s.reviewHold(c, limit)
+		switch refuted := c.state == Dead && !c.away() && s.overdue(c.died); {
+		case refuted, c.away() && (!exists || c.mute()):
+			m.machine, s.Changed = nil, true
+		case c.misses.silent() && !c.over():
+			silent = append(silent, m)
+		}
+	}
+	s.reviews++
+	for _, m := range inTurn(silent, retriesAtMost, s.reviews) {
+		m.machine.check = true
+	}
+	s.chooseWatched()
+	s.followGossip()
+}
+
+// reviewHold applies the limit that the machine's Node and the configuration set. A limit
+// of zero, as for a cordoned Node, ends a hold and allows no new one.
+func (s *step) reviewHold(c *machine, limit time.Duration) {
+	switch {
+	case c.hold == Exited && s.overdue(c.holdSince):
+		c.moveHold(exitUnconfirmed)
+		s.Changed = true
+	case c.hold != Away:
+	case limit == 0 || !s.allWatch:
+		s.endHold(c, nodeForbids)
+	case s.now.Sub(c.holdSince) >= limit:
+		s.endHold(c, timeIsUp)
+	default:
+		c.check = true
+	}
+	s.Changed = s.Changed || c.hold != Attended && c.allowed != (limit > 0)
+	c.allowed = limit > 0
+}
+
+// overdue tells whether gossip should have confirmed a finding by now.
+func (s *step) overdue(found time.Time) bool {
+	return s.now.Sub(found) > gossipConfirms*s.settings.Grace
+}
+
+// endHold releases a machine that is Away. Its watchers tell all members, so that they
+// agree: one wrong release costs a move, but two views cost two owners.
+func (s *step) endHold(c *machine, why cause) {
+	if c.watched {
+		s.sendAll(c.message(kindReleased), false)
+	}
+	if s.holds(c) {
+		s.drop(c, why)
+	}
+	c.release(why)
+	s.Changed = true
+}
+
+// chooseWatched watches the machines that follow this one on a ring of hashed names. So the
+// packets per node do not grow with the cluster, and a rack with consecutive names does not
+// watch only itself.
+func (s *step) chooseWatched() {
+	type place struct {
+		*machine
+		distance uint32
+	}
+	var ring []place
+	own := crc32.ChecksumIEEE([]byte(s.settings.Name))
+	for c := range s.machines() {
+		c.watched = false
+		if !c.over() && !c.mute() {
+			ring = append(ring, place{c, crc32.ChecksumIEEE([]byte(c.peer.Name)) - own})
+		}
+	}
+	slices.SortStableFunc(ring, func(a, b place) int { return cmp.Compare(a.distance, b.distance) })
+	active := 0
+	for _, c := range ring[:min(len(ring), watchAtMost)] {
+		if active == watchers {
+			break
+		}
+		if !c.away() {
+			active++
+		}
+		c.watched = true
+		s.Watched = append(s.Watched, Watched{c.peer, c.said.life, c.away()})
+	}
+}

@@ -1,0 +1,145 @@
+package liveness
+
+import (
+	"bytes"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// promoteWithin is how long a promotion waits for the answer to a ping. None ever comes
+// where only TCP passes.
+const promoteWithin = 15 * time.Second
+
+// State is what this announcer says of itself to the others.
+type State struct {
+	Passive  bool
+	Draining bool
+	plan.Standing
+
+	// Restarting: it is about to end, and its machine stays. Members that do not
+	// hold the machine take that for Draining.
+	Restarting bool
+
+	EchoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
+
+	// BackupFor names the machines that it checks as soon as they are suspect. That is
+	// not told to the others.
+	BackupFor map[string]bool
+
+	// Established: it is settled, and has taken part for the time of settling.
+	// Whoever joins from now on is no founder.
+	Established bool
+
+	Config string // hash of the configuration in force, up to 16 letters and digits
+
+	// Links are this announcer's links; nil leaves what was told before. Of
+	// more than 64, those are told that hold the Node's address, then those
+	// with a default route, then those with the lowest index; of more than 32
+	// prefixes of a link, the widest. View shows what was told.
+	Links []plan.Link
+}
+
+// self is this announcer's own record.
+type self struct {
+	metadata
+	links     linkTable       // seq 0: none told yet
+	backupFor map[string]bool // see State
+
+	told   metadata  // what the members were last sent directly
+	repeat []message // releases that a member has missed, to be sent again
+
+	promotion    time.Time // since when a promotion waits; zero: none does
+	lastAnswered time.Time // when the last ping was sent that a member answered
+
+	preceded    bool      // a member was established when this process first met it
+	covered     bool      // the others would hold this machine
+	predecessor *metadata // the process before this one, if the others held its machine
+}
+
+// say replaces this announcer's metadata, if it differs.
+func (s *step) say(next metadata) {
+	if next != s.self.metadata {
+		next.seq++
+		s.self.metadata, s.Changed, s.Gossip = next, true, true
+	}
+}
+
+func (s *step) publish(state State) {
+	s.self.backupFor = state.BackupFor
+	next := s.self.metadata
+	next.passive, next.draining = state.Passive, state.Draining
+	next.restarting, next.echoAddress = state.Restarting, state.EchoAddress
+	next.settling, next.stale, next.noAPI = state.Settling, state.Stale, state.NoAPI
+	next.established, next.config, next.unfit = state.Established, state.Config, string(state.Unfit)
+	if s.deferPromotion(next) {
+		next.settling, next.stale = next.settling || s.self.settling, next.stale || s.self.stale
+	}
+	if s.linksDiffer(state.Links) {
+		next.linksSeq++
+		s.self.links = newLinkTable(s.settings.Name, next.life, next.linksSeq, state.Links)
+		s.followGossip()
+	}
+	s.say(next)
+}
+
+func (t *Table) linksDiffer(links []plan.Link) bool {
+	told := t.self.links
+	return links != nil && (told.seq == 0 || !bytes.Equal(told.encoded, newLinkTable(told.name, told.life, told.seq, links).encoded))
+}
+
+// deferPromotion keeps this announcer settling or stale until one of its pings is answered,
+// and reports whether it does. If nobody heard of the promotion, this node would take
+// addresses that their owners keep.
+func (s *step) deferPromotion(next metadata) bool {
+	self := &s.self
+	promoted := self.settling && !next.settling || self.stale && !next.stale
+	if promoted && !self.passive && slices.ContainsFunc(s.members, func(m *member) bool { return m.process != Unknown }) {
+		if self.promotion.IsZero() {
+			self.promotion = s.now
+		}
+		if self.lastAnswered.Before(self.promotion) && s.now.Sub(self.promotion) < promoteWithin {
+			return true
+		}
+	}
+	self.promotion = time.Time{}
+	return false
+}
+
+// answered notes the answer to a ping. If a promotion waits for it, the caller is to publish again.
+func (s *step) answered(e Answered) {
+	if m := s.find(e.Name); m != nil && m.process == Alive {
+		m.answered = e.Sent
+	}
+	s.self.lastAnswered, s.Changed = e.Sent, !s.self.promotion.IsZero()
+}
+
+// declaredDead takes in a death notice. If it is about this life, a new one begins. That
+// life begins as settling, or the addresses would come back for a moment.
+func (s *step) declaredDead(notice message) {
+	next := s.self.metadata
+	if notice.life != next.life || notice.counter < next.counter {
+		return
+	}
+	next.counter, next.settling = notice.counter+1, true
+	s.say(next)
+	s.returns++
+	s.News = append(s.News, News{Kind: Rejoined})
+}
+
+func (s *step) rekey(ids string) {
+	next := s.self.metadata
+	next.keys = ids
+	s.say(next)
+}
+
+// leave says good-bye. That is only ever sent directly, never gossiped.
+func (s *step) leave() {
+	if !s.self.leaving {
+		s.self.leaving = true
+		s.self.seq++
+	}
+	s.sendState(false)
+}
