@@ -74,7 +74,7 @@ var ours = map[string][]string{
 	"pkg/announcer/election":     {"pkg/config"},
 	"pkg/announcer/plan":         {"pkg/config", "pkg/announcer/election"},
 	"pkg/announcer":              {"pkg/config", "pkg/announcer/plan"},
-	"pkg/announcer/membership":   {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election", "pkg/announcer/echo"},
+	"pkg/announcer/membership":   {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election", "pkg/announcer/liveness"},
 	"pkg/announcer/liveness":     {"pkg/announcer/plan"},
 	"pkg/announcer/echo":         {},
 	"pkg/announcer/settling":     {},

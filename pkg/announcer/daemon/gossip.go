@@ -237,7 +237,7 @@ func (g *gossip) Members() ([]plan.Member, error) {
 // Left names the announcers that have said good-bye.
 func (g *gossip) Left() []string {
 	if m, _ := g.started(); m != nil {
-		return m.Left()
+		return m.View().Left
 	}
 	return nil
 }
@@ -263,14 +263,14 @@ func (g *gossip) Settling() bool {
 	if m == nil || err != nil {
 		return false
 	}
-	coverage := m.Coverage()
+	coverage := m.View().Coverage
 	if coverage.Resumed {
-		g.o.record.Resume(c.Membership.Settle, m.Founder())
+		g.o.record.Resume(c.Membership.Settle, m.View().Founder)
 	}
 	if coverage.Granted && !g.o.record.Chronic() || crowded(m.Members()) {
 		g.o.record.Shorten()
 	}
-	return g.o.record.Settling(c.Membership.Settle, m.Founder())
+	return g.o.record.Settling(c.Membership.Settle, m.View().Founder)
 }
 
 // crowded tells whether those that settle are too many.
@@ -287,7 +287,7 @@ func crowded(members []plan.Member) bool {
 // Stays tells whether this machine is to keep its addresses when this announcer ends.
 func (g *gossip) Stays() bool {
 	m, _ := g.started()
-	return m != nil && m.Coverage().Possible && g.o.world.StandIn()[g.o.node] > 0
+	return m != nil && m.View().Coverage.Possible && g.o.world.StandIn()[g.o.node] > 0
 }
 
 // Publish tells the others this announcer's state. Without gossip there are no
@@ -299,7 +299,7 @@ func (g *gossip) Publish(s announcer.State) {
 		return
 	}
 	if !s.Passive {
-		g.o.record.Join(c.Membership.Settle, m.Founder())
+		g.o.record.Join(c.Membership.Settle, m.View().Founder)
 	}
 	m.Publish(membership.State{
 		Passive: s.Passive, Draining: s.Draining, Standing: s.Standing,

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"net"
-	"net/netip"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 )
 
 const (
@@ -20,15 +20,9 @@ const (
 	refuteWithin = 50 * time.Millisecond
 )
 
-// missingPeer is a peer that is no live member.
-type missingPeer struct {
-	name    string
-	address netip.Addr
-}
-
 // attempt is the outcome of joining a peer.
 type attempt struct {
-	missingPeer
+	liveness.Peer
 	err error
 }
 
@@ -79,46 +73,46 @@ func (m *Members) joinMissing(ctx context.Context, known *loggedFailures) {
 	if err != nil {
 		return
 	}
-	m.view.forgetDeleted(peers)
+	m.step(liveness.Listed{Peers: peers})
 	ping, join := pings, joins
-	if m.view.staying() == 0 {
+	if m.staying() == 0 {
 		ping, join = alonePings, aloneJoins
 	}
-	absent := pick(m.view.absent(peers, time.Now()), ping)
+	absent := pick(read(m, func(t *liveness.Table, now time.Time) []liveness.Peer {
+		return t.ToJoin(now, peers, uint16(m.o.Port))
+	}), ping)
 	answering := m.answering(absent, join)
 	if len(absent) > 0 && len(answering) == 0 {
 		m.joinInBackground(absent[0])
 	}
 	for _, a := range m.joinAll(ctx, answering) {
-		if a.err != nil && !known.joins[a.name] {
-			m.o.Log.Warn("peer answers but cannot be joined, will retry", "peer", a.name, "err", a.err)
+		if a.err != nil && !known.joins[a.Name] {
+			m.o.Log.Warn("peer answers but cannot be joined, will retry", "peer", a.Name, "err", a.err)
 		}
-		known.joins[a.name] = a.err != nil
+		known.joins[a.Name] = a.err != nil
 	}
 }
 
 // pick returns up to n of the missing peers, at random.
-func pick(absent []missingPeer, n int) []missingPeer {
+func pick(absent []liveness.Peer, n int) []liveness.Peer {
 	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] })
 	return absent[:min(n, len(absent))]
 }
 
 // answering pings all at once and returns the first that answer, up to most.
-func (m *Members) answering(absent []missingPeer, most int) []missingPeer {
-	answers := make(chan missingPeer, len(absent))
+func (m *Members) answering(absent []liveness.Peer, most int) []liveness.Peer {
+	answers := make(chan liveness.Peer, len(absent))
 	for _, a := range absent {
 		go func() {
-			// The name is part of the ping: another host with the address of
-			// an absent one does not answer. The time-out is that of a probe.
-			if _, err := m.list.Ping(a.name, m.udp(a)); err != nil {
-				a = missingPeer{}
+			if !m.ping(a) {
+				a = liveness.Peer{}
 			}
 			answers <- a
 		}()
 	}
-	var out []missingPeer
+	var out []liveness.Peer
 	for range absent {
-		if a := <-answers; a.name != "" {
+		if a := <-answers; a.Name != "" {
 			out = append(out, a)
 		}
 		if len(out) == most {
@@ -130,16 +124,16 @@ func (m *Members) answering(absent []missingPeer, most int) []missingPeer {
 
 // joinInBackground tries to join a peer that answers no ping, and does not wait for it:
 // packets may be lost where connections are not.
-func (m *Members) joinInBackground(a missingPeer) {
+func (m *Members) joinInBackground(a liveness.Peer) {
 	m.tasks.run(func() {
-		if _, err := m.list.Join([]string{m.udp(a).String()}); err == nil {
+		if _, err := m.list.Join([]string{a.Address.String()}); err == nil {
 			signal(m.changed)
 		}
 	})
 }
 
 // joinAll joins all at once.
-func (m *Members) joinAll(ctx context.Context, absent []missingPeer) []attempt {
+func (m *Members) joinAll(ctx context.Context, absent []liveness.Peer) []attempt {
 	attempts := make(chan attempt, len(absent))
 	for _, a := range absent {
 		go func() { attempts <- attempt{a, m.join(ctx, a)} }()
@@ -154,10 +148,10 @@ func (m *Members) joinAll(ctx context.Context, absent []missingPeer) []attempt {
 // join exchanges all state with a peer. If each side holds the other for dead,
 // that only lets them hear so and refute it, and it takes a second exchange
 // to tell.
-func (m *Members) join(ctx context.Context, a missingPeer) error {
+func (m *Members) join(ctx context.Context, a liveness.Peer) error {
 	for range 2 {
 		m.counts.joins.Add(1)
-		if _, err := m.list.Join([]string{m.udp(a).String()}); err != nil {
+		if _, err := m.list.Join([]string{a.Address.String()}); err != nil {
 			m.counts.joinFailures.Add(1)
 			if first := errors.Unwrap(err); first != nil {
 				err = first // memberlist makes a list of several lines
@@ -166,7 +160,7 @@ func (m *Members) join(ctx context.Context, a missingPeer) error {
 		}
 		// Whoever started with us may have replaced our news in the gossip.
 		signal(m.changed)
-		if m.view.has(a.name) {
+		if m.live(a.Name) {
 			return nil
 		}
 		select {
@@ -176,8 +170,4 @@ func (m *Members) join(ctx context.Context, a missingPeer) error {
 		}
 	}
 	return nil
-}
-
-func (m *Members) udp(a missingPeer) *net.UDPAddr {
-	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(a.address, uint16(m.o.Port)))
 }

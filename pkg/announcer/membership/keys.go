@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 )
 
 const (
@@ -26,7 +28,7 @@ const (
 	keyIDBytes = 4
 
 	// maxKeys is how many keys may be held at a time.
-	maxKeys = 8
+	maxKeys = liveness.MaxKeyIDs / keyIDBytes
 
 	// keyGrace is for how long a key that was taken away is accepted, and at
 	// most goes on signing. A member that has not heard of the change by then

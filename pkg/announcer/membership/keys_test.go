@@ -3,6 +3,7 @@ package membership
 import (
 	"bytes"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -273,7 +274,7 @@ func TestPacketsAreCountedByTheDoor(t *testing.T) {
 	}
 	before := a.Stats().Rejected
 	for range 10 {
-		a.refused(addressOf(node("b", metadata{})), wrongKey)
+		a.notePacket(netip.MustParseAddr("192.0.2.1"), wrongKey)
 	}
 	if got := a.Stats().Rejected - before; got != 10 {
 		t.Errorf("%d refusals are counted, want 10", got)

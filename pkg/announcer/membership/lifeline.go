@@ -8,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 )
 
 // A lifeline is an idle TCP connection to the gossip port of a watched announcer.
@@ -31,25 +33,25 @@ type lifeline struct {
 }
 
 // keepLifelines holds one to each watched announcer that is active, and no other.
-func (w *watcher) keepLifelines(ctx context.Context, watched []machine) {
-	watched = slices.DeleteFunc(slices.Clone(watched), func(m machine) bool { return m.away() })
+func (w *watcher) keepLifelines(ctx context.Context, watched []liveness.Watched) {
+	watched = slices.DeleteFunc(slices.Clone(watched), func(m liveness.Watched) bool { return m.Away })
 	for life, l := range w.lifelines {
-		if l.ctx.Err() != nil || !slices.ContainsFunc(watched, func(m machine) bool { return m.life == life }) {
+		if l.ctx.Err() != nil || !slices.ContainsFunc(watched, func(m liveness.Watched) bool { return m.Life == life }) {
 			l.cut()
 			delete(w.lifelines, life)
 		}
 	}
 	for _, m := range watched {
-		if w.lifelines[m.life] != nil {
+		if w.lifelines[m.Life] != nil {
 			continue
 		}
 		l := &lifeline{}
 		l.ctx, l.cut = context.WithCancel(ctx)
-		w.lifelines[m.life] = l
+		w.lifelines[m.Life] = l
 		w.tasks.run(func() {
 			defer l.cut()
-			if w.transport.awaitExit(l.ctx, m.node.Address()) {
-				w.spread(m.message(kindExited))
+			if w.transport.awaitExit(l.ctx, m.Address.String()) {
+				w.step(liveness.LifelineBroke(m))
 			}
 		})
 	}

@@ -67,13 +67,13 @@ func (b *logAdapter) logger() *log.Logger { return log.New(b, "", 0) }
 func (b *logAdapter) Write(line []byte) (int, error) {
 	level, text := parseLine(string(line))
 	if level < slog.LevelWarn || strings.HasPrefix(text, "ignoring alive message") { // because we have refused it
-		b.log.Debug("memberlist reports", "text", text)
+		b.log.Debug("memberlist message", "text", text)
 		return len(line), nil
 	}
 	if repeated, say := b.countWarning(text, time.Now()); say {
-		b.log.Warn("memberlist complains", "text", text, "repeated", repeated)
+		b.log.Warn("memberlist warning", "text", text, "repeated", repeated)
 	} else {
-		b.log.Debug("memberlist complains again", "text", text)
+		b.log.Debug("memberlist warning repeated", "text", text)
 	}
 	return len(line), nil
 }

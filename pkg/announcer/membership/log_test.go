@@ -31,9 +31,9 @@ func TestComplaintsAreLoggedAsEdges(t *testing.T) {
 		l.Printf("[WARN] memberlist: Refuting a suspect message (from: n1)")
 		time.Sleep(20 * time.Second)
 		l.Printf("[ERR] memberlist: Decrypt packet failed: no installed keys from=192.0.2.9:7956")
-		want := `level=WARN msg="memberlist complains" text="Decrypt packet failed: no installed keys from=192.0.2.1:7956" repeated=0
-level=WARN msg="memberlist complains" text="Refuting a suspect message (from: n1)" repeated=0
-level=WARN msg="memberlist complains" text="Decrypt packet failed: no installed keys from=192.0.2.9:7956" repeated=49
+		want := `level=WARN msg="memberlist warning" text="Decrypt packet failed: no installed keys from=192.0.2.1:7956" repeated=0
+level=WARN msg="memberlist warning" text="Refuting a suspect message (from: n1)" repeated=0
+level=WARN msg="memberlist warning" text="Decrypt packet failed: no installed keys from=192.0.2.9:7956" repeated=49
 `
 		if out.String() != want {
 			t.Errorf("logged:\n%s\nwant:\n%s", out.String(), want)
@@ -48,10 +48,10 @@ func TestDebuggingShowsEveryLine(t *testing.T) {
 	l.Printf("[WARN] memberlist: Refuting a dead message")
 	l.Printf("[WARN] memberlist: Refuting a dead message")
 	l.Printf("no level")
-	want := `level=DEBUG msg="memberlist reports" text="Marking n1 as failed"
-level=WARN msg="memberlist complains" text="Refuting a dead message" repeated=0
-level=DEBUG msg="memberlist complains again" text="Refuting a dead message"
-level=DEBUG msg="memberlist reports" text="no level"
+	want := `level=DEBUG msg="memberlist message" text="Marking n1 as failed"
+level=WARN msg="memberlist warning" text="Refuting a dead message" repeated=0
+level=DEBUG msg="memberlist warning repeated" text="Refuting a dead message"
+level=DEBUG msg="memberlist message" text="no level"
 `
 	if out.String() != want {
 		t.Errorf("logged:\n%s\nwant:\n%s", out.String(), want)

@@ -1,5 +1,5 @@
-// Package membership knows which announcers are alive, by memberlist, and
-// which machines are, by echo requests.
+// Package membership runs the gossip, by memberlist, and the echo requests. It has the
+// sockets, keys and timers, and leaves every decision to package liveness.
 //
 // What a member says of itself travels in three ways. Its metadata (a few
 // bytes: rules, passive, draining, how fit it is) is gossiped by memberlist. Its table of
@@ -10,7 +10,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -30,13 +30,6 @@ const (
 	leaveAtMost     = 3 * time.Second // if the context allows more
 	lookEvery       = 20 * time.Millisecond
 	leaveNoticeLead = 20 * time.Millisecond
-
-	// quietAtLeast is how long nothing authentic may come before that is a
-	// sign of isolation. Where probes are rarer it is two and a half of them.
-	quietAtLeast = 500 * time.Millisecond
-
-	// gatherFor is how long after an isolation not all members may be back.
-	gatherFor = 2 * time.Second
 )
 
 // Options is what a membership needs. Name, Address, Port, Label, Detection and Peers are required.
@@ -69,38 +62,12 @@ type Options struct {
 	// It must not block.
 	Died func()
 
-	Kick func() // called after every change that Members or Isolated show; must not block
+	Kick func() // called after every change that View or Dead show; must not block
 	Log  *slog.Logger
 }
 
 // State is what this announcer says of itself to the others.
-type State struct {
-	Passive  bool
-	Draining bool
-	plan.Standing
-
-	// Restarting: it is about to end, and its machine stays. Members that do not
-	// hold the machine take that for Draining.
-	Restarting bool
-
-	EchoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
-
-	// BackupFor names the machines that it checks as soon as they are suspect. That is
-	// not told to the others.
-	BackupFor map[string]bool
-
-	// Established: it is settled, and has taken part for the time of settling.
-	// Whoever joins from now on is no founder.
-	Established bool
-
-	Config string // hash of the configuration in force, up to 16 letters and digits
-
-	// Links are this announcer's links; nil leaves what was told before. Of
-	// more than 64, those are told that hold the Node's address, then those
-	// with a default route, then those with the lowest index; of more than 32
-	// prefixes of a link, the widest. Members shows what was told.
-	Links []plan.Link
-}
+type State = liveness.State
 
 // Stats are counts since the start, and gauges where it says so.
 type Stats struct {
@@ -117,10 +84,13 @@ type Stats struct {
 type Members struct {
 	o         Options
 	list      *memberlist.Memberlist
-	view      *view
 	keys      *keys
 	transport *authTransport
 	log       *logAdapter
+
+	// mu is the innermost lock: memberlist holds its own while it calls the delegate.
+	mu    sync.Mutex
+	table *liveness.Table
 
 	changed     chan struct{} // capacity 1: there is something to publish
 	outboxReady chan struct{} // capacity 1: there is something to tell one member
@@ -132,11 +102,6 @@ type Members struct {
 	published chan struct{}      // closed when the publisher has ended
 	departing chan struct{}      // capacity 1: memberlist's Leave has begun
 	tasks     tasks              // what may outlive the call that started it
-
-	quietAfter time.Duration // without an authentic packet: isolated
-	isolated   atomic.Bool   // as it was last looked at
-	started    time.Time
-	gathering  atomic.Int64 // until when, since born, members come back after an isolation
 
 	leaving sync.Once
 	left    error
@@ -174,12 +139,10 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	m := &Members{
-		o: o, view: newView(o.Name), keys: keys, log: newLogAdapter(o.Log), stop: stop,
+		o: o, table: liveness.New(time.Now(), tableSettings(o, c)), keys: keys, log: newLogAdapter(o.Log), stop: stop,
 		changed: make(chan struct{}, 1), outboxReady: make(chan struct{}, 1), alerted: make(chan struct{}, 1),
-		published: make(chan struct{}), departing: make(chan struct{}, 1), started: time.Now(),
+		published: make(chan struct{}), departing: make(chan struct{}, 1),
 	}
-	m.view.self.rules = cmp.Or(o.Rules, m.view.self.rules)
-	m.view.self.watches = o.Machines != nil
 	if err := m.open(c); err != nil {
 		stop()
 		return nil, fmt.Errorf("open gossip on %s: %w", netip.AddrPortFrom(o.Address, uint16(o.Port)), err)
@@ -194,19 +157,17 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 // open opens the port and starts memberlist on an authTransport.
 func (m *Members) open(c *memberlist.Config) error {
 	if m.keys.ring != nil {
-		m.view.setKeyIDs(m.keys.holds())
+		m.table.Step(time.Now(), liveness.Rekeyed{KeyIDs: m.keys.holds()}) // there is nobody to tell yet
 		c.Keyring = m.keys.ring
 	}
 	d := delegate{m}
 	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
-	m.view.fresh = freshness(c)
 	c.Logger = m.log.logger()
 	port, err := listen(m.o.Network, netip.AddrPortFrom(m.o.Address.Unmap(), uint16(m.o.Port)))
 	if err != nil {
 		return err
 	}
-	m.transport = newAuthTransport(port, c, m.keys, m.refused)
-	m.quietAfter = max(quietAtLeast, c.ProbeInterval*5/2)
+	m.transport = newAuthTransport(port, c, m.keys, m.notePacket)
 	c.Transport = m.transport
 	if m.list, err = memberlist.Create(c); err != nil {
 		return errors.Join(err, m.transport.Shutdown())
@@ -222,73 +183,33 @@ func (o Options) check() error {
 			errs = append(errs, errors.New(text))
 		}
 	}
-	fault(o.Name == "" || len(o.Name) > maxName, "name must have 1 to 253 bytes")
-	fault(!usable(o.Address), "address must be a specified unicast address without a zone")
+	fault(o.Name == "" || len(o.Name) > liveness.MaxName, "name must have 1 to 253 bytes")
+	fault(!liveness.Usable(o.Address), "address must be a specified unicast address without a zone")
 	fault(o.Port < 1 || o.Port > 65535, "port must be 1 to 65535")
 	fault(o.Label == "" || len(o.Label) > memberlist.LabelMaxSize, "label must have 1 to 255 bytes")
 	fault(o.Peers == nil, "peers are missing")
 	return errors.Join(errs...)
 }
 
-// usable reports whether gossip can be sent to an address.
-func usable(a netip.Addr) bool {
-	return a.IsValid() && a.Zone() == "" && !a.IsUnspecified() && !a.IsMulticast()
-}
-
 // Publish tells the others this announcer's state, if it changed. It does not block.
 // The end of Settling or Stale counts only once a member has answered a ping: the caller
 // publishes again after each Kick, and from time to time.
-func (m *Members) Publish(s State) {
-	if m.view.publish(s) {
-		signal(m.changed)
-		m.o.Kick()
-	}
-}
+func (m *Members) Publish(s State) { m.step(liveness.Published{State: s}) }
 
-// Members returns the live announcers, this one included, and those that are
-// Away, sorted by name. This one is Away until it ends being passive, if its machine
-// was held. The caller must not change what the Links of a member hold.
-func (m *Members) Members() []plan.Member { return m.view.members() }
+// View returns the members, and all that the election wants to know with them.
+func (m *Members) View() liveness.View { return read(m, (*liveness.Table).View) }
 
-// Left names the announcers that have said good-bye and have not come back, sorted.
-func (m *Members) Left() []string { return m.view.left() }
+// Members returns View().Members.
+func (m *Members) Members() []plan.Member { return m.View().Members }
 
-// Dead returns the machines that this announcer has found dead, each with the time
-// since when it is silent. An entry stays until that node's announcer is back or its Node
-// is deleted. A missing announcer alone makes none, and there are none while this node is Isolated.
-func (m *Members) Dead() map[string]time.Time {
-	if m.Isolated() {
-		return nil
-	}
-	return m.view.dead()
-}
+// Returns returns View().Returns.
+func (m *Members) Returns() int { return m.View().Returns }
 
-// Returns counts how often a member came back that had been alive meanwhile:
-// it was taken for dead here and is the same process as before. This announcer
-// counts as such a member too, when others took it for dead.
-func (m *Members) Returns() int { return m.view.returned() }
+// Isolated returns View().Isolated.
+func (m *Members) Isolated() bool { return read(m, (*liveness.Table).Isolated) }
 
-// Coverage returns what the other members do for this machine.
-func (m *Members) Coverage() Coverage { return m.view.coverage() }
-
-// Founder tells whether no member that this process has met was established
-// when it met it: there was no cluster before it.
-func (m *Members) Founder() bool { return m.view.founder() }
-
-// Isolated tells whether nothing authentic has come from any member for half
-// a second (two and a half probes where those are rarer), though there are
-// others, or there were until they were lost. It lasts for two seconds longer
-// than that: members come back one after the other, and until then nobody
-// knows who is missing. Members that are lost meanwhile are not to blame.
-func (m *Members) Isolated() bool {
-	now := time.Now()
-	return m.silent(now) || now.Sub(m.started) < time.Duration(m.gathering.Load())
-}
-
-// silent tells whether nobody is heard.
-func (m *Members) silent(now time.Time) bool {
-	return m.view.hadPeers() && m.transport.silence(now) >= m.quietAfter
-}
+// Dead returns the machines that this announcer has found dead: see liveness.Table.Dead.
+func (m *Members) Dead() map[string]time.Time { return read(m, (*liveness.Table).Dead) }
 
 // SetKeys replaces the gossip keys, as Options.Keys gives them. Keys that are
 // not among them any more are accepted for another ten minutes.
@@ -303,17 +224,20 @@ func (m *Members) SetKeys(secrets [][]byte) error {
 	if err := m.keys.set(next, time.Now()); err != nil {
 		return err
 	}
-	if m.view.setKeyIDs(m.keys.holds()) {
+	if m.step(liveness.Rekeyed{KeyIDs: m.keys.holds()}).Gossip {
 		m.o.Log.Info("gossip keys changed", "keys", len(next))
-		signal(m.changed)
 	}
 	return nil
 }
 
-// refused counts a packet that was not let in.
-func (m *Members) refused(from netip.Addr, cause string) {
+// notePacket takes in a packet as a sign of life, or counts it if there is a cause to refuse it.
+func (m *Members) notePacket(from netip.Addr, cause string) {
+	if cause == "" {
+		m.step(liveness.Heard{From: from})
+		return
+	}
 	m.counts.refused.Add(1)
-	m.log.refused(from, m.view.nameAt(from), cause)
+	m.log.refused(from, read(m, func(t *liveness.Table, _ time.Time) string { return t.NameAt(from) }), cause)
 }
 
 // Stats returns the current counts.
@@ -347,14 +271,13 @@ func (m *Members) leave(ctx context.Context) error {
 
 	// memberlist handles what has queued up last in, first out: the good-bye
 	// gets a lead over its own message, which looks like that of a death.
-	m.view.leave()
-	m.sendState()
+	m.step(liveness.Leaving{})
 	time.Sleep(leaveNoticeLead)
 	var errs []error
 	if err := m.broadcastDeparture(ctx); err != nil {
 		errs = append(errs, fmt.Errorf("broadcast departure: %w", err))
 	}
-	m.sendState() // again: the first may have been lost
+	m.step(liveness.Leaving{}) // again: the first may have been lost
 	if err := m.list.Shutdown(); err != nil {
 		errs = append(errs, fmt.Errorf("close gossip: %w", err))
 	}
@@ -387,7 +310,7 @@ func (m *Members) broadcastDeparture(ctx context.Context) error {
 		case <-tick.C:
 			// When all leave at once, nobody is left to receive a broadcast,
 			// and memberlist waits in vain.
-			if m.view.staying() == 0 {
+			if m.staying() == 0 {
 				return nil
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/hashicorp/memberlist"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
@@ -402,10 +403,13 @@ func TestLostLinksAreAskedFor(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a", "b")
 	a, b := c.live["a"], c.live["b"]
-	a.view.publish(State{Links: exampleLinks()}) // nobody is told
+	a.mu.Lock()
+	a.table.Step(time.Now(), liveness.Published{State: State{Links: exampleLinks()}})
+	a.table.Step(time.Now(), liveness.Flush{}) // its messages are lost
+	a.mu.Unlock()
 	a.update()
 	c.eventually(func() string {
-		if m := b.view.members()[0]; len(m.Links) != 2 {
+		if m := b.View().Members[0]; len(m.Links) != 2 {
 			return fmt.Sprintf("b sees %+v", m)
 		}
 		return ""
@@ -440,7 +444,7 @@ func TestStrangersAreRefused(t *testing.T) {
 				}
 				return ""
 			})
-			if a.view.has("stranger") || cluster.live["b"].view.has("stranger") {
+			if a.live("stranger") || cluster.live["b"].live("stranger") {
 				t.Error("the stranger is a member")
 			}
 			if got := names(stranger.Members.Members()); got != "stranger" {
@@ -513,10 +517,8 @@ func TestAnAddressMayChange(t *testing.T) {
 	c.start(c.options("c"))
 	took := c.eventually(func() string {
 		for _, name := range []string{"a", "b"} {
-			for _, n := range c.live[name].view.nodes() {
-				if n.Name == "c" && n.Addr.String() == "127.0.77.200" {
-					return ""
-				}
+			if read(c.live[name].Members, func(t *liveness.Table, _ time.Time) string { return t.NameAt(c.peers["c"]) }) == "c" {
+				return ""
 			}
 		}
 		return "c is not at its new address"

@@ -1,13 +1,21 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
+
+// quietAtLeast is how long no member may be heard before that is a sign of isolation.
+// Where probes are rarer it is two and a half of them.
+const quietAtLeast = 500 * time.Millisecond
 
 // timing is a detection preset.
 type timing struct {
@@ -79,4 +87,16 @@ func settings(o Options) (*memberlist.Config, error) {
 	// Several hundred members that restart together fill the default of 1,024.
 	c.HandoffQueueDepth = 4096
 	return c, nil
+}
+
+// tableSettings are those of package liveness that go with memberlist's.
+func tableSettings(o Options, c *memberlist.Config) liveness.Settings {
+	return liveness.Settings{
+		Name: o.Name, Life: rand.Uint64(), Rules: cmp.Or(o.Rules, election.Rules), Watches: o.Machines != nil,
+
+		// A little less than the silence that gossip takes for a death, because a busy
+		// machine notes its packets late.
+		Grace: c.ProbeInterval * time.Duration(1+c.SuspicionMult) * 3 / 4,
+		Quiet: max(quietAtLeast, c.ProbeInterval*5/2),
+	}
 }

@@ -26,16 +26,11 @@ type authTransport struct {
 	log   *log.Logger // memberlist's
 	keys  *keys
 	label string
-	note  func(from netip.Addr, cause string) // of what was refused
+	note  func(from netip.Addr, cause string) // of every packet; the cause is empty unless it is refused
 
 	packets   chan *memberlist.Packet
 	streams   chan net.Conn
 	lifelines atomic.Int32 // accepted and open
-	heard     atomic.Int64 // when the last authentic packet came, since born
-	started   time.Time
-
-	mu      sync.Mutex
-	senders map[netip.Addr]time.Time // when the last one came from whom
 
 	open    context.Context // ends with Shutdown
 	cancel  context.CancelFunc
@@ -44,15 +39,14 @@ type authTransport struct {
 
 // Causes of a refusal, for people.
 const (
-	foreignLabel = "of another cluster"
-	wrongKey     = "wrong key or clear text"
+	foreignLabel = "it is from another cluster"
+	wrongKey     = "it has a wrong key or none"
 )
 
 // newAuthTransport reads from a port, which it owns from then on.
 func newAuthTransport(p gossipPort, c *memberlist.Config, keys *keys, note func(netip.Addr, string)) *authTransport {
 	g := &authTransport{
-		gossipPort: p, log: c.Logger, keys: keys, label: c.Label, note: note, started: time.Now(),
-		senders: map[netip.Addr]time.Time{},
+		gossipPort: p, log: c.Logger, keys: keys, label: c.Label, note: note,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
 	}
 	g.open, g.cancel = context.WithCancel(context.Background())
@@ -83,12 +77,11 @@ func (g *authTransport) readPackets() {
 			g.backOff(err)
 			continue
 		}
-		if cause := g.refuses(buf[:n]); cause != "" {
-			g.note(from.Addr(), cause)
+		cause := g.refuses(buf[:n])
+		if g.note(from.Addr(), cause); cause != "" {
 			continue
 		}
 		p := &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: net.UDPAddrFromAddrPort(from), Timestamp: time.Now()}
-		g.recordPacket(from.Addr(), p.Timestamp)
 		select {
 		case g.packets <- p:
 		case <-g.open.Done():
@@ -125,27 +118,4 @@ func (g *authTransport) refuses(packet []byte) string {
 		return wrongKey
 	}
 	return ""
-}
-
-// silence returns how long nothing authentic has come.
-func (g *authTransport) silence(now time.Time) time.Duration {
-	return now.Sub(g.started.Add(time.Duration(g.heard.Load())))
-}
-
-// recordPacket notes an authentic packet.
-func (g *authTransport) recordPacket(from netip.Addr, now time.Time) {
-	g.heard.Store(int64(now.Sub(g.started)))
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if _, known := g.senders[from]; !known && len(g.senders) >= maxMembers {
-		clear(g.senders) // they are soon heard again
-	}
-	g.senders[from] = now
-}
-
-// lastFrom returns when the last authentic packet came from an address.
-func (g *authTransport) lastFrom(a netip.Addr) time.Time {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.senders[a]
 }

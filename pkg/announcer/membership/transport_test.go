@@ -24,7 +24,11 @@ func roundTripper(t *testing.T) func([]byte) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := newAuthTransport(port, &memberlist.Config{}, &keys{}, func(_ netip.Addr, cause string) { t.Error(cause) })
+	g := newAuthTransport(port, &memberlist.Config{}, &keys{}, func(_ netip.Addr, cause string) {
+		if cause != "" {
+			t.Error(cause)
+		}
+	})
 	t.Cleanup(func() { g.Shutdown() })
 	return func(packet []byte) []byte {
 		if _, err := g.WriteTo(packet, port.address.String()); err != nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/netip"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 )
 
 const (
@@ -35,7 +37,7 @@ type Echo interface {
 	Replies() []netip.Addr
 }
 
-// watcher sends the rounds of echo requests and acts on the findings.
+// watcher paces the rounds of echo requests and the reviews.
 type watcher struct {
 	*Members
 	lifelines     map[uint64]*lifeline // by the life of the announcer at the other end
@@ -51,12 +53,12 @@ func (m *Members) watch(ctx context.Context, t timing) {
 		if since >= reviewEvery || since >= reviewAtMost && m.unreviewed.Swap(false) {
 			w.review(ctx)
 		}
-		f := m.view.round(m.o.Machines.Echo.Replies(), m.transport.lastFrom, time.Now())
-		w.act(f)
+		round := m.step(liveness.Round{Replies: m.o.Machines.Echo.Replies()})
+		w.probe(round)
 		sent := time.Now()
 		switch {
-		case f.hurry:
-		case len(f.requests) > 0 || m.unreviewed.Load():
+		case round.Hurry:
+		case len(round.Echo) > 0 || m.unreviewed.Load():
 			sleep(ctx, t.echo, m.alerted)
 		default:
 			sleep(ctx, reviewEvery, m.alerted)
@@ -76,53 +78,31 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	}
 }
 
+// probe sends the echo requests and pings of a round.
+func (w *watcher) probe(round liveness.Effects) {
+	for _, to := range round.Echo {
+		w.o.Machines.Echo.Request(to)
+	}
+	for _, p := range round.Ping {
+		w.tasks.run(func() { w.ping(p) }) // the transport reports the answer
+	}
+}
+
 func (w *watcher) review(ctx context.Context) {
 	w.reviewed = time.Now()
-	watched, f := w.view.review(w.o.Machines.StandIn(), w.reviewed)
-	w.act(f)
+	watched := w.step(liveness.Review{Limits: w.o.Machines.StandIn()}).Watched
 	w.keepLifelines(ctx, watched)
 	if time.Since(w.healthChecked) < healthEvery {
 		return
 	}
 	w.healthChecked = w.reviewed
 	for _, m := range watched {
-		if m.away() {
+		if m.Away {
 			w.tasks.run(func() {
-				if w.o.Machines.Unwell(ctx, m.node.Name) && w.spread(m.message(kindReleased)) {
-					w.logDropped(m.node.Name, pathUnwell)
+				if w.o.Machines.Unwell(ctx, m.Name) {
+					w.step(liveness.Unhealthy(m))
 				}
 			})
 		}
 	}
-}
-
-func (w *watcher) act(f findings) {
-	w.kickIf(f.changed)
-	for _, to := range f.requests {
-		w.o.Machines.Echo.Request(to)
-	}
-	for _, msg := range f.tell {
-		w.sendAll(msg)
-	}
-	for _, p := range f.pings {
-		w.tasks.run(func() { _, _ = w.list.Ping(p.name, w.udp(p)) }) // the transport notes the answer
-	}
-	for name, cause := range f.dropped {
-		w.logDropped(name, cause)
-	}
-}
-
-func (m *Members) logDropped(name, cause string) {
-	m.o.Log.Warn("machine loses its addresses", "member", name, "because", cause)
-}
-
-// spread takes in a finding about a machine, and tells all members if it is news.
-// It reports whether it is.
-func (m *Members) spread(msg message) bool {
-	news := m.view.noteMachine(msg, time.Now())
-	if news {
-		m.kick()
-		m.sendAll(msg)
-	}
-	return news
 }

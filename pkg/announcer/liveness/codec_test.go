@@ -1,11 +1,13 @@
-package membership
+package liveness
 
 import (
 	"bytes"
+	"encoding/hex"
 	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -13,7 +15,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-var allowUnexported = cmp.AllowUnexported(metadata{}, message{}, table{})
+var allowUnexported = cmp.AllowUnexported(metadata{}, message{}, linkTable{})
 
 func exampleLinks() []plan.Link {
 	return []plan.Link{
@@ -25,9 +27,14 @@ func exampleLinks() []plan.Link {
 	}
 }
 
+func padded(d metadata) []byte {
+	d.padding = MaxPadding
+	return d.encode()
+}
+
 // later returns a metadata as a release that adds a field may write it.
 func later(d metadata) []byte {
-	return append(d.padded().encode(), "a later field"...)
+	return append(padded(d), "a later field"...)
 }
 
 func TestMetadataRoundTrip(t *testing.T) {
@@ -39,14 +46,14 @@ func TestMetadataRoundTrip(t *testing.T) {
 		{settling: true, config: "0123456789ab", keys: "abcd"},
 		{
 			stale: true, noAPI: true, established: true, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1,
-			config: strings.Repeat("f", maxConfig), unfit: strings.Repeat("x", maxUnfit), keys: strings.Repeat("k", maxKeys*keyIDBytes),
+			config: strings.Repeat("f", maxConfig), unfit: strings.Repeat("x", maxUnfit), keys: strings.Repeat("k", MaxKeyIDs),
 		},
 	} {
 		b := d.encode()
 		if len(b) > 140 {
 			t.Errorf("%+v takes %d bytes, want at most 140", d, len(b))
 		}
-		if n := len(d.padded().encode()); n > 140+maxPadding {
+		if n := len(padded(d)); n > 140+MaxPadding {
 			t.Errorf("padded it takes %d bytes", n)
 		}
 		got, err := decodeMetadata(later(d))
@@ -86,7 +93,7 @@ func TestGarbledMetadataIsRefused(t *testing.T) {
 		"foreign":        []byte("{\"role\":\"speaker\"}"),
 		"strange unfit":  metadata{unfit: "no\nroom"}.encode(),
 		"strange config": metadata{config: "<b>"}.encode(),
-		"too many keys":  append(good, 0, 0, maxKeys*keyIDBytes+4),
+		"too many keys":  append(good, 0, 0, MaxKeyIDs+4),
 	} {
 		if d, err := decodeMetadata(b); err == nil {
 			t.Errorf("%s: read %+v, want an error", name, d)
@@ -101,7 +108,7 @@ func TestGarbledMetadataIsRefused(t *testing.T) {
 
 func TestTableRoundTrip(t *testing.T) {
 	links := exampleLinks()
-	got, err := decodeTable(newTable("node-a", 9, 4, links).encoded)
+	got, err := decodeLinkTable(newLinkTable("node-a", 9, 4, links).encoded)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +124,7 @@ func TestTableRoundTrip(t *testing.T) {
 }
 
 func TestNoLinksIsNotUnknownLinks(t *testing.T) {
-	if got := newTable("node-a", 9, 1, []plan.Link{}); got.links == nil {
+	if got := newLinkTable("node-a", 9, 1, []plan.Link{}); got.links == nil {
 		t.Error("links are nil, want an empty list")
 	}
 }
@@ -133,7 +140,7 @@ func TestTooManyLinksAreCutByTheRule(t *testing.T) {
 	}
 	links[3].Default = true // index 97
 	links[5].NodeIP = true  // index 95
-	got := newTable(strings.Repeat("n", maxName), 1, 1, links)
+	got := newLinkTable(strings.Repeat("n", MaxName), 1, 1, links)
 
 	if len(got.encoded) > maxTable {
 		t.Errorf("the table takes %d bytes, want at most %d", len(got.encoded), maxTable)
@@ -150,9 +157,9 @@ func TestTooManyLinksAreCutByTheRule(t *testing.T) {
 }
 
 func TestStateSkipsWhatItCannotRead(t *testing.T) {
-	a, b := newTable("a", 1, 1, exampleLinks()), newTable("b", 2, 1, nil)
-	bad := table{encoded: []byte{1, 'x', 0}}
-	got, _, err := decodeState(encodeState([]table{a, bad, b}))
+	a, b := newLinkTable("a", 1, 1, exampleLinks()), newLinkTable("b", 2, 1, nil)
+	bad := linkTable{encoded: []byte{1, 'x', 0}}
+	got, _, err := decodeState(encodeState([]linkTable{a, bad, b}))
 	if err == nil {
 		t.Error("no error for a table that cannot be read")
 	}
@@ -170,7 +177,7 @@ func TestUnknownMessagesAreNoFault(t *testing.T) {
 func exampleMessages() []message {
 	return []message{
 		{kind: kindState, name: "node-a", state: metadata{draining: true, rules: 1, life: 5, seq: 6}},
-		{kind: kindTable, table: newTable("node-a", 5, 1, exampleLinks())},
+		{kind: kindTable, table: newLinkTable("node-a", 5, 1, exampleLinks())},
 		{kind: kindAsk, name: "node-b"},
 		{kind: kindReturned, life: 99},
 		{kind: kindReturned, life: 99, counter: 3},
@@ -213,7 +220,7 @@ func FuzzMessage(f *testing.F) {
 }
 
 func FuzzState(f *testing.F) {
-	f.Add(encodeState([]table{newTable("a", 1, 1, exampleLinks()), newTable("b", 2, 1, nil)}))
+	f.Add(encodeState([]linkTable{newLinkTable("a", 1, 1, exampleLinks()), newLinkTable("b", 2, 1, nil)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		tables, holds, _ := decodeState(b)
 		again, _, err := decodeState(encodeState(tables, holds...))
@@ -230,8 +237,8 @@ func FuzzOwnLinks(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name string, index int, mac string, metric int, address []byte, bits int) {
 		a, _ := netip.AddrFromSlice(address)
 		l := plan.Link{Name: name, Index: index, MAC: mac, Metric: metric, Prefixes: []netip.Prefix{netip.PrefixFrom(a, bits)}}
-		got := newTable("node-a", 1, 1, []plan.Link{l})
-		again := newTable("node-a", 1, 1, got.links)
+		got := newLinkTable("node-a", 1, 1, []plan.Link{l})
+		again := newLinkTable("node-a", 1, 1, got.links)
 		if !bytes.Equal(got.encoded, again.encoded) {
 			t.Errorf("%+v changes when it is told again", got.links)
 		}
@@ -245,5 +252,29 @@ func TestDeathNoticeKeepsItsFormat(t *testing.T) {
 	}
 	if m, err := decodeMessage(b[:len(b)-1]); err != nil || m.life != 99 {
 		t.Errorf("without a counter: read %+v, %v", m, err)
+	}
+}
+
+// These bytes are what v0.1.0 sends. Members of that release run beside ours.
+func TestWireKeepsItsBytes(t *testing.T) {
+	said := metadata{
+		draining: true, rules: 3, life: 5, counter: 1, seq: 300, linksSeq: 2, settling: true, established: true,
+		config: "ab12", unfit: "DataPathDown", keys: "abcd", watches: true, echoAddress: netip.MustParseAddr("192.0.2.7"),
+	}
+	links := newLinkTable("n1", 5, 2, exampleLinks())
+	held := heldMachine{"n1", netip.MustParseAddr("192.0.2.1"), said, 90 * time.Second}
+	for _, c := range []struct {
+		what string
+		got  []byte
+		want string
+	}{
+		{"state", message{kind: kindState, name: "n1", state: said}.encode(), "0101026e312d014a03000000000000000501ac02020004616231320c4461746150617468446f776e04616263640104c0000207"},
+		{"links", message{kind: kindTable, table: links}.encode(), "0102026e310000000000000005020228070465746830020602000000000164021804c0000207401020010db8000000000000000000000007140008626f6e64302e313207060200000000020000"},
+		{"death", message{kind: kindDead, name: "n1", life: 5}.encode(), "0108026e310000000000000005"},
+		{"exchange", encodeState([]linkTable{newLinkTable("n1", 5, 2, nil)}, held), "01010d026e31000000000000000502000137026e3104c00002012d014a03000000000000000501ac02020004616231320c4461746150617468446f776e04616263640104c00002075a"},
+	} {
+		if got := hex.EncodeToString(c.got); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", c.what, got, c.want)
+		}
 	}
 }

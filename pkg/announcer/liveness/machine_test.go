@@ -1,17 +1,14 @@
-package membership
+package liveness
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 func TestDeadMachineIsDroppedByItsBackupIn240msAndEverywhereIn300(t *testing.T) {
@@ -39,8 +36,8 @@ func TestSuspicionIsCheckedLaterByOthers(t *testing.T) {
 	inLAN(t, 12, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
 		a.firewall = true
-		if l.run(300 * time.Millisecond); b.machines["A"].watched || b.machines["A"].echo.Undecided() {
-			t.Errorf("B knows of A: %+v", b.machines["A"])
+		if l.run(300 * time.Millisecond); b.find("A").machine.watched || b.find("A").machine.misses.undecided() {
+			t.Errorf("B knows of A: %+v", b.find("A").machine)
 		}
 		l.want(500*time.Millisecond, "A? B C D E F G H I J K L", a)
 	})
@@ -49,7 +46,7 @@ func TestSuspicionIsCheckedLaterByOthers(t *testing.T) {
 // With two of its watchers stalled, nobody reports a machine dead: the third has no witness.
 func TestOneWatcherIsWitnessEnough(t *testing.T) {
 	inLAN(t, 12, func(l *simLAN) {
-		watching := slices.DeleteFunc(slices.Clone(l.hosts[1:]), func(h *simHost) bool { return !h.machines["A"].watched })
+		watching := slices.DeleteFunc(slices.Clone(l.hosts[1:]), func(h *simHost) bool { return !h.find("A").machine.watched })
 		watching[0].stopped, watching[1].stopped, l.hosts[0].off = true, true, true
 		l.want(700*time.Millisecond, "B C D E F G H I J K L", watching[2])
 	})
@@ -57,8 +54,9 @@ func TestOneWatcherIsWitnessEnough(t *testing.T) {
 
 func TestReportOfADeathIsCheckedFirst(t *testing.T) {
 	inLAN(t, 8, func(l *simLAN) {
-		dead := message{kind: kindDead, name: "A", life: l.hosts[0].self.life}
-		l.act(l.hosts[1], findings{tell: []message{dead}})
+		for _, h := range l.hosts[1:] {
+			l.deliver(h, message{kind: kindDead, name: "A", life: l.hosts[0].self.life}.encode())
+		}
 		l.want(time.Second, "A B C D E F G H")
 	})
 }
@@ -78,7 +76,7 @@ func TestLossAndStallsDropNobody(t *testing.T) {
 	})
 }
 
-func TestWhoIsCutOffAccusesNobody(t *testing.T) {
+func TestNodeThatIsCutOffAccusesNobody(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a := l.hosts[0]
 		l.cut = func(from, _ *simHost) bool { return from == a }
@@ -91,13 +89,8 @@ func TestWhoIsCutOffAccusesNobody(t *testing.T) {
 
 		// Gossip has noticed nothing. A counts again once it knows that it was replaced.
 		l.cut = func(_, _ *simHost) bool { return false }
-		notices := l.hosts[1].takeMessages(time.Now())
-		if len(notices) != 1 || !a.wasGone(notices[0].message) {
-			t.Fatalf("B tells %+v", notices)
-		}
-		for _, h := range l.hosts {
-			h.mergeState("A", a.self)
-		}
+		l.act(l.hosts[1], l.hosts[1].do(Flush{}))
+		l.act(a, a.do(Flush{}))
 		l.want(0, "A B C D")
 	})
 }
@@ -109,12 +102,12 @@ func TestOneBrokenPathDropsNobody(t *testing.T) {
 	})
 }
 
-func TestHowAHoldEnds(t *testing.T) {
+func TestHoldEnds(t *testing.T) {
 	for name, end := range map[string]func(*simLAN){
-		"the time is up":      func(l *simLAN) { l.limits["A"] = time.Minute },
-		"the Node leaves":     func(l *simLAN) { l.limits["A"] = 0 },
-		"the Node is deleted": func(l *simLAN) { delete(l.limits, "A") },
-		"the machine reboots": func(l *simLAN) { l.hosts[0].off = true; l.run(time.Second); l.hosts[0].off = false },
+		"the time is up":       func(l *simLAN) { l.limits["A"] = time.Minute },
+		"the Node is cordoned": func(l *simLAN) { l.limits["A"] = 0 },
+		"the Node is deleted":  func(l *simLAN) { delete(l.limits, "A") },
+		"the machine reboots":  func(l *simLAN) { l.hosts[0].off = true; l.run(time.Second); l.hosts[0].off = false },
 	} {
 		for rest, n := range map[string]int{"B": 2, "B C D E F": 6} {
 			t.Run(fmt.Sprint(name, n), func(t *testing.T) {
@@ -122,12 +115,12 @@ func TestHowAHoldEnds(t *testing.T) {
 					a, b := l.hosts[0], l.hosts[1]
 					l.lose(a)
 					l.want(time.Minute, "(A) "+rest)
-					if err := b.refuse(a.node(), time.Now()); err != nil {
+					if err := b.do(Offered(a.gossip())).Err; err != nil {
 						t.Errorf("after a mere stall it is refused: %v", err)
 					}
 					end(l)
 					l.want(2*time.Second, rest)
-					if err := b.refuse(a.node(), time.Now()); !errors.Is(err, errDied) {
+					if err := b.do(Offered(a.gossip())).Err; !errors.Is(err, errDied) {
 						t.Errorf("it would come back without settling: %v", err)
 					}
 				})
@@ -143,7 +136,7 @@ func TestOnlyASilentMachineIsDead(t *testing.T) {
 		l.run(2 * time.Second)
 		l.hosts[0].off = true
 		l.run(300 * time.Millisecond)
-		if dead := l.hosts[2].dead(); len(dead) != 1 || time.Since(dead["A"]) > 300*time.Millisecond {
+		if dead := l.hosts[2].Dead(l.now); len(dead) != 1 || l.now.Sub(dead["A"]) > 300*time.Millisecond {
 			t.Errorf("dead are %v", dead)
 		}
 	})
@@ -154,8 +147,8 @@ func TestMissedReleaseIsToldAgain(t *testing.T) {
 		a, b, c := l.hosts[0], l.hosts[1], l.hosts[2]
 		l.lose(a)
 		l.run(2 * time.Second)
-		b.noteMachine(message{kind: kindReleased, name: "A", life: a.self.life}, time.Now())
-		l.exchange(c, b)
+		b.receive(message{kind: kindReleased, name: "A", life: a.self.life})
+		b.do(Exchanged{c.Exchange(l.now)})
 		l.want(2*time.Second, "B C D")
 	})
 }
@@ -176,11 +169,13 @@ func TestMachineWithoutEchoIsJudgedByGossip(t *testing.T) {
 	})
 }
 
-func TestBesideTheFormerReleaseGossipAloneDecides(t *testing.T) {
+func TestGossipAloneDecidesBesideAReleaseWithoutEcho(t *testing.T) {
 	inLAN(t, 5, func(l *simLAN) {
-		l.hosts[4].self.watches = false
-		clear(l.hosts[4].machines)
-		l.activate(l.hosts[4])
+		former := l.hosts[4]
+		former.Table = New(l.now, Settings{Name: "E", Life: 99})
+		for _, h := range l.hosts {
+			l.activate(h)
+		}
 		l.lose(l.hosts[0])
 		l.hosts[1].off = true
 		l.want(time.Second, "B C D E")
@@ -196,9 +191,9 @@ func TestNewProcessLearnsWhoIsHeld(t *testing.T) {
 		l.start(b, "B")
 		b.meet(c)
 		c.meet(b)
-		l.exchange(c, b)
+		b.do(Exchanged{c.Exchange(l.now)})
 		l.want(0, "(A) (B) C")
-		if got := b.coverage(); got != (Coverage{true, true, true}) {
+		if got := b.view().Coverage; got != (Coverage{true, true, true}) {
 			t.Errorf("B has %+v", got)
 		}
 		l.activate(b)
@@ -210,60 +205,14 @@ func TestNewProcessLearnsWhoIsHeld(t *testing.T) {
 
 func TestEchoGoesToTheLinkOfTheAddresses(t *testing.T) {
 	for subnet, want := range map[string]string{"203.0.113.0/24": "203.0.113.7", "198.51.100.0/24": "192.0.2.1"} {
-		v := newView("a")
-		v.self.watches = true
+		v := newRig("a")
 		v.publish(State{Links: []plan.Link{{Prefixes: []netip.Prefix{netip.MustParsePrefix(subnet)}}}})
-		v.join(node("b", metadata{life: 1, watches: true, echoAddress: netip.MustParseAddr("203.0.113.7")}))
-		v.review(nil, time.Now())
-		if got := v.round(nil, nil, time.Now()).requests; fmt.Sprint(got) != "["+want+"]" {
+		v.join("b", metadata{life: 1, watches: true, echoAddress: netip.MustParseAddr("203.0.113.7")})
+		v.do(Review{})
+		if got := v.do(Round{}).Echo; fmt.Sprint(got) != "["+want+"]" {
 			t.Errorf("from %s requests go to %v, want %s", subnet, got, want)
 		}
 	}
-}
-
-// mirror is a network in which every machine replies.
-type mirror struct{ asked []netip.Addr }
-
-func (m *mirror) Request(to netip.Addr) { m.asked = append(m.asked, to) }
-
-func (m *mirror) Replies() []netip.Addr {
-	replies := m.asked
-	m.asked = nil
-	return replies
-}
-
-// With real sockets: the lifeline tells of a crash long before gossip does, and an
-// unhealthy kube-proxy ends the hold.
-func TestCrashIsKnownAtOnceAndHeldWhileHealthy(t *testing.T) {
-	c := newCluster(t)
-	c.detection = config.LAN
-	c.know("a", "b")
-	var unwell atomic.Bool
-	for _, name := range []string{"a", "b"} {
-		o := c.options(name)
-		o.Machines = &Machines{
-			Echo:    &mirror{},
-			StandIn: func() map[string]time.Duration { return map[string]time.Duration{"a": time.Hour, "b": time.Hour} },
-			Unwell:  func(context.Context, string) bool { return unwell.Load() },
-		}
-		c.start(o).Publish(State{Links: []plan.Link{{Name: "eth0"}}})
-	}
-	a, b := c.live["a"].Members, c.live["b"].Members
-	until := func(what string, ok func() bool) {
-		t.Helper()
-		c.eventually(func() string { return map[bool]string{false: "no " + what}[ok()] })
-	}
-	away := func() bool { return slices.ContainsFunc(a.Members(), func(m plan.Member) bool { return m.Away }) }
-	until("coverage and lifeline", func() bool { return b.Coverage().Granted && b.transport.lifelines.Load() == 1 })
-	c.kill("b")
-	if until("hold", away); !a.view.has("b") {
-		t.Error("it took as long as gossip")
-	}
-	if until("loss", func() bool { return !a.view.has("b") }); !away() {
-		t.Error("not held any more")
-	}
-	unwell.Store(true)
-	until("release", func() bool { return len(a.Members()) == 1 })
 }
 
 func TestRateLimitCountsAsAFirewall(t *testing.T) {
@@ -278,18 +227,38 @@ func TestRateLimitCountsAsAFirewall(t *testing.T) {
 	})
 }
 
-// One of two stops cleanly and never comes back: the other is in no minority.
 func TestCleanStopIsRememberedWhileHeld(t *testing.T) {
 	inLAN(t, 2, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
 		a.publish(State{Restarting: true})
-		b.mergeState("A", a.self)
+		l.act(a, a.do(Flush{}))
 		l.lose(a)
 		l.want(time.Second, "(A) B")
-		members := b.members()
-		after := plan.Snapshot{Node: "B", Members: members[1:], Departed: members[:1], Nodes: []plan.Node{{Name: "A", Ready: true}}}
-		if members[0].Draining || after.Minority() {
-			t.Errorf("held as %+v; minority afterwards: %v", members[0], after.Minority())
+		if held := b.view().Members[0]; held.Draining || !held.Stopped {
+			t.Errorf("held as %+v", held)
 		}
+	})
+}
+
+func TestBrokenLifelineStartsAHoldThatGossipMustConfirm(t *testing.T) {
+	inLAN(t, 4, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		l.act(b, b.do(LifelineBroke{Peer: a.gossip().Peer, Life: a.self.life}))
+		l.want(0, "(A) B C D", a)
+		l.want(gossipConfirms*grace, "(A) B C D", a)
+		l.want(1100*time.Millisecond, "A B C D")
+	})
+}
+
+func TestUnhealthyDataPathEndsAHoldEverywhere(t *testing.T) {
+	inLAN(t, 4, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		l.lose(a)
+		effects := b.do(Unhealthy{Peer: a.gossip().Peer, Life: a.self.life})
+		if len(effects.News) != 1 || effects.News[0].Cause != string(pathUnhealthy) {
+			t.Errorf("news are %+v", effects.News)
+		}
+		l.act(b, effects)
+		l.want(0, "B C D")
 	})
 }

@@ -1,0 +1,197 @@
+package liveness
+
+import (
+	"errors"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestEndedLifeIsRefusedUntilAnotherBegins(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b", "c", "d")
+	r.lose("b")
+	if err := r.offer("b", metadata{life: 1}); !errors.Is(err, errDied) {
+		t.Fatalf("the life that has ended: %v", err)
+	}
+	notices := func(after time.Duration, want string) {
+		t.Helper()
+		r.sleep(after)
+		if to, sent := r.sent(Flush{}, kindReturned); strings.Join(to, " ") != want || len(sent) > 0 && sent[0].life != 1 {
+			t.Errorf("after %s it tells %v %+v, want %q", after, to, sent, want)
+		}
+	}
+	notices(0, "b")
+	notices(deathNoticeEvery-1, "")
+	notices(1, "b")
+	if err := r.offer("b", metadata{life: 1, counter: 1}); err != nil {
+		t.Errorf("the next life: %v", err)
+	}
+	if news := r.join("b", metadata{life: 1, counter: 1}).News; news[0].Kind != MemberReturned {
+		t.Errorf("news are %+v", news)
+	}
+	notices(time.Second, "")
+	r.lose("b")
+	if err := r.offer("b", metadata{life: 1, counter: 1}); !errors.Is(err, errDied) {
+		t.Errorf("the second life after its end: %v", err)
+	}
+	if err := r.offer("b", metadata{life: 2}); err != nil {
+		t.Errorf("another process: %v", err)
+	}
+	notices(deathNoticeFor+1, "")
+}
+
+func TestNodeThatWasCutOffEndsNoLife(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		what  string
+		gaps  []time.Duration // before each loss, of b, c, d and e
+		deaf  bool
+		ended string
+	}{
+		{"one of five", []time.Duration{0}, false, "b"},
+		{"two of five", []time.Duration{0, 100 * ms}, false, "bc"},
+		{"three of five", []time.Duration{0, 300 * ms, 300 * ms}, false, ""},
+		{"three of five, one after the other", []time.Duration{0, 2000 * ms, 2000 * ms}, false, "bcd"},
+		{"all within a moment", []time.Duration{0, 300 * ms, 300 * ms, 300 * ms}, false, ""},
+		{"one of five, while nothing is heard", []time.Duration{quiet}, true, ""},
+	} {
+		r, others := newRig("a"), []string{"b", "c", "d", "e"}
+		r.joinAll(others...)
+		r.deaf = c.deaf
+		for i, gap := range c.gaps {
+			r.sleep(gap)
+			r.lose(others[i])
+		}
+		ended := ""
+		for _, name := range others {
+			if r.offer(name, metadata{life: 1}) != nil {
+				ended += name
+			}
+		}
+		if ended != c.ended {
+			t.Errorf("%s: the lives of %q have ended, want %q", c.what, ended, c.ended)
+		}
+	}
+}
+
+// A member that was just heard stays until that is a grace ago. Its life ends then, unless
+// it had answered a ping too.
+func TestSuspicionEnds(t *testing.T) {
+	for _, c := range []struct {
+		what             string
+		answers, refutes bool
+		want             Process
+	}{
+		{"it refutes", true, true, Alive},
+		{"it had answered", true, false, Missed},
+		{"it was only heard", false, false, Lost},
+	} {
+		r := newRig("a")
+		r.joinAll("b", "c", "d")
+		if r.do(Heard{peerAddress.Addr()}); c.answers {
+			r.do(Answered{"b", *r.now})
+		}
+		r.sleep(grace / 4)
+		r.lose("b")
+		r.sleep(grace*3/4 - 1)
+		if r.do(Tick{}); r.find("b").process != Suspected || r.sees() != "a b c d" {
+			t.Errorf("%s: within the grace it is %s, and the members are %s", c.what, r.find("b").process, r.sees())
+		}
+		if c.refutes {
+			r.joinAll("b")
+		}
+		r.sleep(1)
+		if e := r.do(Tick{}); r.find("b").process != c.want || e.Changed == c.refutes || r.view().Returns != 0 {
+			t.Errorf("%s: it is %s, want %s; effects %+v", c.what, r.find("b").process, c.want, e)
+		}
+	}
+}
+
+func TestGoodByeCountsInEitherOrder(t *testing.T) {
+	goodBye := metadata{life: 1, seq: 9, leaving: true}
+	for _, overtaken := range []bool{false, true} {
+		r := newRig("a")
+		r.joinAll("b", "c")
+		if overtaken {
+			r.lose("b")
+		}
+		if e, v := r.state("b", goodBye), r.view(); !e.Changed || r.sees() != "a c" || strings.Join(v.Left, " ") != "b" {
+			t.Errorf("overtaken %t: changed %t, %+v", overtaken, e.Changed, v)
+		}
+		r.lose("b")
+		if err := r.offer("b", metadata{life: 1}); !errors.Is(err, errLeft) {
+			t.Errorf("old gossip about the process that left: %v", err)
+		}
+		peers := map[string]netip.Addr{"b": peerAddress.Addr()}
+		if early, late := r.ToJoin(r.now.Add(leftFor-1), peers, 1), r.ToJoin(r.now.Add(leftFor), peers, 1); len(early) != 0 || len(late) != 1 {
+			t.Errorf("it would join %v at once, and %v later", early, late)
+		}
+		if err := r.offer("b", metadata{life: 2}); err != nil {
+			t.Errorf("the next process is refused: %v", err)
+		}
+		if r.join("b", metadata{life: 2}); r.view().Left != nil {
+			t.Errorf("%v have left", r.view().Left)
+		}
+	}
+}
+
+func TestNewestMetadataOfAProcessWins(t *testing.T) {
+	r := newRig("a")
+	r.join("b", metadata{life: 1, seq: 4, passive: true})
+	if !r.state("b", metadata{life: 1, seq: 6, draining: true}).Changed {
+		t.Error("a direct message changes nothing")
+	}
+	if r.update("b", metadata{life: 1, seq: 5}).Changed || r.state("b", metadata{life: 2, seq: 9}).Changed {
+		t.Error("gossip that was overtaken, or a message of another process, changes something")
+	}
+	if m := r.member(t, "b"); !m.Draining || m.Passive {
+		t.Errorf("b is %+v, want draining", m)
+	}
+	if !r.update("b", metadata{life: 2, seq: 1, passive: true}).Changed {
+		t.Error("a new process changes nothing")
+	}
+	if m := r.member(t, "b"); m.Draining || !m.Passive {
+		t.Errorf("b is %+v, want passive", m)
+	}
+}
+
+func TestIsolationBeginsAndEnds(t *testing.T) {
+	r := newRig("a")
+	tick := func(after time.Duration, isolated, changed bool) {
+		t.Helper()
+		r.sleep(after)
+		if e := r.do(Tick{}); r.Isolated(*r.now) != isolated || e.Changed != changed {
+			t.Errorf("at %s: isolated %t, changed %t", r.now.Sub(epoch), r.Isolated(*r.now), e.Changed)
+		}
+	}
+	r.deaf = true
+	tick(time.Minute, false, false) // alone from the beginning
+	r.do(Heard{bystander})
+	r.joinAll("b")
+	tick(quiet-1, false, false)
+	tick(1, true, true)
+	r.deaf = false
+	tick(gatherFor-1, true, false)
+	tick(1, false, true)
+}
+
+func TestIsolationEndsWhenTheDeadNodeIsDeleted(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b")
+	r.lose("b")
+	r.deaf = true
+	r.sleep(time.Minute)
+	for _, step := range []struct {
+		peers map[string]netip.Addr
+		want  bool
+	}{{nil, true}, {map[string]netip.Addr{"a": {}, "b": {}}, true}, {map[string]netip.Addr{"a": {}}, false}} {
+		if r.do(Listed{step.peers}); r.Isolated(*r.now) != step.want {
+			t.Errorf("with the peers %v isolated is %t", step.peers, !step.want)
+		}
+	}
+	if r.do(Sweep{}); len(r.members) != 0 {
+		t.Errorf("%d records are left", len(r.members))
+	}
+}

@@ -1,0 +1,112 @@
+package liveness
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+func TestPublishCountsOnlyChanges(t *testing.T) {
+	r := newRig("a")
+	for _, s := range []struct {
+		what  string
+		state State
+		want  bool
+		links uint64 // their seq afterwards
+	}{
+		{"still passive", State{Passive: true}, false, 0},
+		{"passive with links", State{Passive: true, Links: exampleLinks()}, true, 1},
+		{"the same again", State{Passive: true, Links: exampleLinks()}, false, 1},
+		{"active, links not told", State{}, true, 1},
+		{"no links any more", State{Links: []plan.Link{}}, true, 2},
+		{"draining", State{Draining: true, Links: []plan.Link{}}, true, 2},
+	} {
+		before := r.self.seq
+		e := r.publish(s.state)
+		if raised := r.self.seq > before; e.Gossip != s.want || e.Changed != s.want || raised != s.want {
+			t.Errorf("%s: %+v, seq raised: %t; want %t", s.what, e, raised, s.want)
+		}
+		if r.self.linksSeq != s.links {
+			t.Errorf("%s: links have seq %d, want %d", s.what, r.self.linksSeq, s.links)
+		}
+	}
+}
+
+func TestFlushSendsOnlyADepartureReliably(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b")
+	for _, c := range []struct {
+		state    State
+		messages int
+		reliable bool
+	}{{State{}, 1, false}, {State{}, 0, false}, {State{Draining: true}, 1, true}, {State{Restarting: true}, 1, true}} {
+		r.publish(c.state)
+		if sent := r.do(Flush{}).Send; len(sent) != c.messages || len(sent) > 0 && sent[0].Reliable != c.reliable {
+			t.Errorf("after %+v it sends %+v", c.state, sent)
+		}
+	}
+}
+
+func TestPromotionWaitsUntilTheNodeIsHeard(t *testing.T) {
+	for _, behind := range []plan.Standing{{Settling: true}, {Stale: true}} {
+		r := newRig("a")
+		promote := func(when string, want plan.Standing) {
+			t.Helper()
+			r.publish(State{})
+			if got := r.member(t, "a").Standing; got != want {
+				t.Errorf("%s: %+v, want %+v", when, got, want)
+			}
+			r.sleep(time.Second)
+		}
+		r.publish(State{Standing: behind})
+		promote("alone", plan.Standing{})
+
+		r.joinAll("b")
+		r.publish(State{Standing: behind})
+		promote("without an answer", behind)
+		r.do(Answered{"b", r.now.Add(-2 * time.Second)})
+		promote("after the answer to an earlier ping", behind)
+		if !r.do(Answered{"b", *r.now}).Changed {
+			t.Error("the awaited answer causes no kick")
+		}
+		promote("after an answer", plan.Standing{})
+		if r.do(Answered{"b", r.now.Add(-time.Millisecond)}).Changed {
+			t.Error("an answer causes a kick at rest")
+		}
+
+		r.publish(State{Standing: behind})
+		promote("the next time", behind)
+		r.sleep(promoteWithin)
+		promote("if no answer ever comes", plan.Standing{})
+	}
+}
+
+// Several members tell of the same end, and an end that is over is none.
+func TestDeathNoticeBeginsANewLifeOnce(t *testing.T) {
+	r := newRig("a")
+	for i, step := range []struct {
+		life, counter uint64
+		news          bool
+		want          uint64
+	}{{2, 0, false, 0}, {1, 0, true, 1}, {1, 0, false, 1}, {1, 1, true, 2}, {1, 7, true, 8}} {
+		e := r.receive(message{kind: kindReturned, life: step.life, counter: step.counter})
+		if news := len(e.News) == 1 && e.News[0].Kind == Rejoined; news != step.news || r.self.counter != step.want {
+			t.Errorf("step %d: news is %t and the counter %d, want %+v", i, news, r.self.counter, step)
+		}
+	}
+	if got := r.view().Returns; got != 3 {
+		t.Errorf("%d returns, want 3", got)
+	}
+}
+
+func TestNewLifeIsSettlingFromItsFirstWord(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b")
+	r.publish(State{})
+	r.receive(message{kind: kindReturned, life: 1})
+	r.publish(State{}) // a pass that began before the news
+	if _, sent := r.sent(Flush{}, kindState); len(sent) != 1 || sent[0].state.counter != 1 || !sent[0].state.settling {
+		t.Errorf("it says %+v", sent)
+	}
+}

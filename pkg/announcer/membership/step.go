@@ -1,0 +1,133 @@
+package membership
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
+)
+
+const (
+	// maxPacket is what surely fits into one packet together with memberlist's headers.
+	// More goes by a connection.
+	maxPacket = 1200
+
+	connections = 16 // at a time, to send the messages of one step
+)
+
+// step gives the table an event, and carries out the effects. Those that only the watcher
+// can carry out are in the result.
+func (m *Members) step(e liveness.Event) liveness.Effects {
+	m.mu.Lock()
+	effects := m.table.Step(time.Now(), e)
+	m.mu.Unlock()
+	if errors.Is(effects.Err, liveness.ErrGarbled) {
+		m.counts.garbled.Add(1)
+	}
+	for _, news := range effects.News {
+		m.report(news)
+	}
+	if effects.Gossip {
+		signal(m.changed)
+	}
+	if effects.Flush {
+		signal(m.outboxReady)
+	}
+	if effects.Changed {
+		m.unreviewed.Store(true)
+		signal(m.alerted)
+		m.o.Kick()
+	}
+	m.send(effects.Send)
+	return effects
+}
+
+// read asks the table something.
+func read[T any](m *Members, ask func(*liveness.Table, time.Time) T) T {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return ask(m.table, time.Now())
+}
+
+func (m *Members) staying() int {
+	return read(m, func(t *liveness.Table, _ time.Time) int { return t.Staying() })
+}
+
+func (m *Members) live(name string) bool {
+	return read(m, func(t *liveness.Table, _ time.Time) bool { return t.Live(name) })
+}
+
+// report logs news, and tells the caller if this node was declared dead.
+func (m *Members) report(n liveness.News) {
+	log, name, address := m.o.Log, n.Peer.Name, n.Peer.Address.Addr()
+	switch n.Kind {
+	case liveness.MemberJoined, liveness.MemberReturned:
+		log.Info("member joined", "member", name, "address", address, "returned", n.Kind == liveness.MemberReturned)
+	case liveness.MemberSuspected:
+		log.Debug("member reported dead, but heard a moment ago", "member", name)
+	case liveness.MemberLeft:
+		log.Info("member left", "member", name)
+	case liveness.MemberLost:
+		log.Warn("member lost", "member", name, "address", address)
+	case liveness.Dropped:
+		log.Warn("machine loses its addresses", "member", name, "because", n.Cause)
+	case liveness.Rejoined:
+		log.Warn("rejoined after peers declared this node dead")
+		m.o.Died()
+	}
+}
+
+// send sends direct messages, and waits for nothing. The gossip, another question or the
+// next full exchange makes up for one that is lost.
+func (m *Members) send(messages []liveness.Message) {
+	var streams []liveness.Message
+	for _, msg := range messages {
+		if len(msg.Bytes) <= maxPacket {
+			_ = m.list.SendBestEffort(nodeOf(msg.To), msg.Bytes)
+		}
+		if msg.Reliable || len(msg.Bytes) > maxPacket {
+			streams = append(streams, msg)
+		}
+	}
+	if len(streams) > 0 {
+		m.tasks.run(func() { m.sendStreams(streams) })
+	}
+}
+
+// sendStreams sends messages over connections, some at a time.
+func (m *Members) sendStreams(messages []liveness.Message) {
+	free := make(chan struct{}, connections)
+	for _, msg := range messages {
+		select {
+		case <-m.published:
+			return
+		case free <- struct{}{}:
+		}
+		m.tasks.run(func() {
+			_ = m.list.SendReliable(nodeOf(msg.To), msg.Bytes)
+			<-free
+		})
+	}
+}
+
+// nodeOf returns a peer as memberlist wants it. The protocol version adds a checksum.
+func nodeOf(p liveness.Peer) *memberlist.Node {
+	return &memberlist.Node{Name: p.Name, Addr: p.Address.Addr().AsSlice(), Port: p.Address.Port(), PMax: memberlist.ProtocolVersionMax}
+}
+
+// gossipOf returns what memberlist knows of a member.
+func gossipOf(n *memberlist.Node) liveness.Gossip {
+	address, _ := netip.AddrFromSlice(n.Addr)
+	return liveness.Gossip{Peer: liveness.Peer{Name: n.Name, Address: netip.AddrPortFrom(address.Unmap(), n.Port)}, Metadata: n.Meta}
+}
+
+// ping reports whether a peer answers within the time-out of a probe. The name is part of
+// the ping, so another host with that address does not answer.
+func (m *Members) ping(p liveness.Peer) bool {
+	_, err := m.list.Ping(p.Name, net.UDPAddrFromAddrPort(p.Address))
+	return err == nil
+}
