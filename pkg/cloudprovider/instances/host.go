@@ -19,11 +19,12 @@ var (
 	hardwareResource = schema.GroupVersionResource{Group: "metal3.io", Version: "v1alpha1", Resource: "hardwaredata"}
 )
 
-// Annotations of a BareMetalHost that mean that it is left alone.
+// freezing are the annotations under which Metal3 stops updating a host's status.
+// clusterctl's block-move is not among them: CAPM3 keeps it on every claimed host,
+// and pauses the hosts for a move.
 var freezing = []struct{ annotation, state string }{
 	{"baremetalhost.metal3.io/paused", "paused"},
 	{"baremetalhost.metal3.io/detached", "detached"},
-	{"clusterctl.cluster.x-k8s.io/block-move", "being moved"},
 }
 
 // bareMetalHost is what we read of a metal3.io/v1alpha1 BareMetalHost.

@@ -47,7 +47,10 @@ func (r row) id() string {
 	return orElse(r.providerID, "metal3://"+hostNamespace+"/"+r.name+"/"+r.name)
 }
 
-const paused = "baremetalhost.metal3.io/paused"
+const (
+	paused    = "baremetalhost.metal3.io/paused"
+	blockMove = "clusterctl.cluster.x-k8s.io/block-move" // CAPM3 keeps it on every claimed host
+)
 
 // table holds every row. Where a host has no consumer, nobody uses it.
 var table = []row{
@@ -71,11 +74,10 @@ var table = []row{
 	{host: used("row-new-state", "levitating"), unknown: "HostUnsettled"},
 	{host: frozen("row-paused", paused), unknown: "HostFrozen"},
 	{host: frozen("row-detached", "baremetalhost.metal3.io/detached"), unknown: "HostFrozen"},
-	{host: frozen("row-moved", "clusterctl.cluster.x-k8s.io/block-move"), unknown: "HostFrozen"},
 	{host: host{name: "row-detaching", state: "deprovisioning", operational: "detached"}, unknown: "HostFrozen"},
 	{host: host{name: "row-pivoted"}, absent: true, providerID: "metal3://3a0b1c7e-5a4d-4f0e-9a6d-0d6c7f1f2e11", unknown: "HostMismatch"},
 	{host: used("row-other-uid", ""), providerID: "baremetalhost:///hosts/row-other-uid/3a0b1c7e-5a4d-4f0e-9a6d-0d6c7f1f2e11", unknown: "HostMismatch"},
-	{host: host{name: "row-off", off: true, consumer: [2]string{"Metal3Machine", "row-off"}}, shut: true},
+	{host: host{name: "row-off", off: true, annotation: blockMove, consumer: [2]string{"Metal3Machine", "row-off"}}, shut: true},
 	{host: host{name: "row-off-error", off: true, operational: "error", consumer: [2]string{"Metal3Machine", "row-off-error"}}},
 	{host: host{name: "row-off-paused", off: true, annotation: paused, consumer: [2]string{"Metal3Machine", "row-off-paused"}}, unknown: "HostFrozen"},
 }

@@ -29,7 +29,7 @@ const (
 	ReasonDecommissioned Reason = "Decommissioned"      // the document says so
 	ReasonDeprovisioned  Reason = "HostDeprovisioned"   // the host is being wiped, or waits to be used again
 	ReasonTaken          Reason = "HostTaken"           // the host is in use by another machine
-	ReasonFrozen         Reason = "HostFrozen"          // the host is paused, detached or being moved
+	ReasonFrozen         Reason = "HostFrozen"          // the host is paused or detached
 	ReasonMismatch       Reason = "HostMismatch"        // the host is not the one that the providerID means
 	ReasonMalformed      Reason = "ProviderIDMalformed" // the providerID cannot be read
 	ReasonUnavailable    Reason = "SourceUnavailable"   // the management cluster cannot be asked
