@@ -19,6 +19,7 @@ spec:
       - {key: CriticalAddonsOnly, operator: Exists}
       - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
       - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
+      - {key: node.cilium.io/agent-not-ready, operator: Exists} # Cilium waits for the Node's address
       - {key: node.kubernetes.io/network-unavailable, operator: Exists, effect: NoSchedule}
       - {key: node.kubernetes.io/not-ready, operator: Exists}
       - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}

@@ -186,6 +186,8 @@ func TestCCMLeavesDeadAndDrainedNodes(t *testing.T) {
 		{"node-role.kubernetes.io/control-plane", corev1.TaintEffectNoSchedule, true},
 		{"node.cloudprovider.kubernetes.io/uninitialized", corev1.TaintEffectNoSchedule, true},
 		{"node.cluster.x-k8s.io/uninitialized", corev1.TaintEffectNoSchedule, true},
+		{"node.cilium.io/agent-not-ready", corev1.TaintEffectNoSchedule, true},
+		{"node.cilium.io/agent-not-ready", corev1.TaintEffectNoExecute, true},
 		{"node.kubernetes.io/network-unavailable", corev1.TaintEffectNoSchedule, true},
 		{"node.kubernetes.io/not-ready", corev1.TaintEffectNoSchedule, true},
 		{"node.kubernetes.io/not-ready", corev1.TaintEffectNoExecute, true},
