@@ -123,6 +123,7 @@ then it is said how to find out, and nothing is guessed.
   subnets             layer 2 pools with addresses in no node's subnet
   bgp                 sessions with routers that are down, and why
   conflicts           addresses that another machine claims too
+  metal3              where it is the source of Nodes: can the controller read the hosts
   control-plane       where static pods keep its address: who owns it, can a Service get it
 
 It takes the rights to list Nodes, Pods, Services and Leases, to get ConfigMaps and

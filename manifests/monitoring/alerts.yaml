@@ -34,6 +34,12 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: "no ccm-baremetal leads: new Services get no address"
+  - alert: CCMBaremetalMetal3Unavailable
+    expr: max(ccm_baremetal_metal3_up * ccm_baremetal_metal3_hosts) == 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "the controller reads no BareMetalHosts: it misses machines that are off or gone"
 - name: announcer
   rules:
   - alert: AnnouncerNobodyAnnounces

@@ -23,9 +23,8 @@ import (
 // then not for minutes: without a configuration it would see nothing.
 const configuredWithin = 10 * time.Second
 
-// nodeController starts the framework's controller that initializes Nodes. It
-// hears of Nodes only; so that a Node need not wait until its kubelet writes
-// again, it is kicked when something else has become known.
+// nodeController starts the framework's controller that initializes Nodes. That
+// watches only Nodes, so we wake it when the configuration or a host changes.
 func nodeController(_ app.ControllerInitContext, c *appconfig.CompletedConfig, cloud cloudprovider.Interface) app.InitFunc {
 	return func(ctx context.Context, cc controllerapp.ControllerContext) (controller.Interface, bool, error) {
 		p := cloud.(*Provider)

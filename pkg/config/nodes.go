@@ -20,6 +20,10 @@ type Nodes struct {
 	GoneSightings int              // and how often it must have been seen in that time
 	OffAfter      time.Duration    // for how long a machine must have been seen to be off
 	Metal3        Metal3           // of no meaning unless Source is SourceMetal3
+
+	// InitializeForeign treats Nodes with another provider's ID, such as proxmox://,
+	// as ours. They keep that ID.
+	InitializeForeign bool
 }
 
 // NodeSource says where machines are known from, besides the inventory.

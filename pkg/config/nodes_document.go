@@ -54,6 +54,8 @@ var nodesShape = object(
 		"Networks of ExternalIPs."),
 	field("excludeAddresses", addresses("[192.0.2.5]", listRules{}), func(n *nodesDoc) *itemList { return &n.exclude },
 		"Never given to a Node or a Service, such as the control plane's. Services' addresses need no entry."),
+	field("initializeForeign", boolean(), func(n *nodesDoc) *bool { return &n.InitializeForeign },
+		"Also initialize Nodes with another provider's ID, such as `proxmox://`. Leave it off if that provider runs its own cloud controller."),
 	field("deleteGone", boolean(), func(n *nodesDoc) *bool { return &n.DeleteGone },
 		"Delete Nodes whose machines are gone. Needs `manifests/delete-nodes`. Otherwise they get the event `PossibleNodeDeletion`."),
 	field("goneAfter", duration(10*time.Second, 24*time.Hour, "5m"), func(n *nodesDoc) *time.Duration { return &n.GoneAfter },

@@ -100,7 +100,7 @@ var ours = map[string][]string{
 
 	"pkg/announcer/bgp/frrcluster":       {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frrk8s", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},
 	"pkg/cloudprovider/fence":            {"pkg/rehearse"},
-	"pkg/cloudprovider/instances":        {"pkg/config", "pkg/printable", "pkg/cloudprovider/instances/decide"},
+	"pkg/cloudprovider/instances":        {"pkg/config", "pkg/printable", "pkg/rehearse", "pkg/cloudprovider/instances/decide"},
 	"pkg/cloudprovider/instances/decide": {"pkg/config"},
 
 	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/echo", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/links", "pkg/controlplane/apiserver", "pkg/controlplane/nat", "pkg/controlplane/owner", "pkg/controlplane/report"},

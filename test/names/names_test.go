@@ -38,6 +38,7 @@ var annotations = map[string]about{
 	domain + "ignore":        {"Service", "you"},
 	domain + "drain":         {"Node", "you, or `kubectl baremetal drain`"},
 	domain + "node-labels":   {"Node", "`ccm-baremetal`"},
+	domain + "metal3":        {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
 	domain + "refused":       {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
 }
 
@@ -63,6 +64,8 @@ var events = map[string]about{
 	"StatusNotWritten":      {"Service", "Warning"},
 	"StatusOverwritten":     {"Service", "Warning"},
 	"ExternalIPConflict":    {"Service", "Warning"},
+	"Metal3Unavailable":     {"ConfigMap `ccm-baremetal-accepted`", "Warning"},
+	"Metal3Available":       {"ConfigMap `ccm-baremetal-accepted`", "Normal"},
 	"NodeNotInitialized":    {"Node", "Warning"},
 	"PossibleNodeDeletion":  {"Node", "Warning"},
 	"NodeDeletionHeld":      {"Node", "Warning"},

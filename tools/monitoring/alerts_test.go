@@ -56,6 +56,15 @@ var scenes = []scene{
 	{"one of two leads", "CCMBaremetalWithoutLeader", `
 		leader_election_master_status{name="ccm-baremetal",instance="a"} 0x90
 		leader_election_master_status{name="ccm-baremetal",instance="b"} 1x90`, nil},
+	{"the token has expired", "CCMBaremetalMetal3Unavailable", `
+		ccm_baremetal_metal3_up{instance="a"} 1x30 0x59
+		ccm_baremetal_metal3_hosts{instance="a"} 5x90`, []string{"the controller reads no BareMetalHosts: it misses machines that are off or gone"}},
+	{"the hosts have moved away", "CCMBaremetalMetal3Unavailable", `
+		ccm_baremetal_metal3_up{instance="a"} 1x90
+		ccm_baremetal_metal3_hosts{instance="a"} 5x30 0x59`, []string{"the controller reads no BareMetalHosts: it misses machines that are off or gone"}},
+	{"the management cluster restarts", "CCMBaremetalMetal3Unavailable", `
+		ccm_baremetal_metal3_up{instance="a"} 1x84 0x5
+		ccm_baremetal_metal3_hosts{instance="a"} 5x90`, nil},
 	{"no node fits", "AnnouncerNobodyAnnounces", `
 		announcer_addresses{reason="NoEligibleNode",instance="a"} 3x90
 		announcer_addresses{reason="NoEligibleNode",instance="b"} 3x90`, []string{"3 addresses are announced by nobody: NoEligibleNode"}},

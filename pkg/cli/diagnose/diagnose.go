@@ -55,6 +55,7 @@ type Facts struct {
 	Conflicts Known[map[netip.Addr]string]
 
 	ControlPlane ControlPlane
+	Metal3       Metal3
 }
 
 // Node is a Node and what tells of its clock.
@@ -152,7 +153,7 @@ func Run(f Facts) []Check {
 	return append([]Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), conflicts(f),
-	}, controlPlane(f)...)
+	}, append(metal3(f), controlPlane(f)...)...)
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.
@@ -178,6 +179,7 @@ func Installed(f Facts) []Check {
 	if c := conflicts(f); c.Verdict == Fail {
 		checks = append(checks, c)
 	}
+	checks = append(checks, metal3(f)...)
 	return append(checks, controlPlane(f)...)
 }
 

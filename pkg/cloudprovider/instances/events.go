@@ -12,7 +12,7 @@ const (
 	reasonPossibleDeletion = "PossibleNodeDeletion"  // the machine seems to be gone
 	reasonDeletionHeld     = "NodeDeletionHeld"      // the machine is gone, but a safety limit keeps the Node
 	reasonLabelsRefused    = "NodeLabelsNotWritten"  // the API server refused them
-	reasonReplaced         = "NodeAddressesReplaced" // the kubelet sets addresses of its own instead of ours
+	reasonReplaced         = "NodeAddressesReplaced" // the kubelet overwrites the addresses that we set
 )
 
 // emit raises an event on a Node, unless the last one of that reason said the
@@ -29,5 +29,5 @@ func (i *Instances) emit(node *v1.Node, kind, reason, message string) {
 	}
 	ref := &v1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: node.Name, UID: node.UID}
 	i.events.Event(ref, kind, reason, message)
-	i.log.Warn("about a node", "node", node.Name, "reason", reason, "message", message)
+	i.log.Warn("node event", "node", node.Name, "reason", reason, "message", message)
 }

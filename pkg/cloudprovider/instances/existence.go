@@ -11,10 +11,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// InstanceExists is false if the Node of a machine that is gone is to be
-// deleted: the framework asks about Nodes that are not Ready, and does so at
-// once. That takes the configuration's leave, evidence that has lasted, and a
-// last look at the hosts themselves, for which it waits.
+// InstanceExists returns false to have the framework delete a NotReady Node at
+// once. That needs nodes.deleteGone, lasting evidence, and a fresh read of the
+// hosts, for which it blocks.
 func (i *Instances) InstanceExists(ctx context.Context, node *v1.Node) (bool, error) {
 	c, err := i.inForce()
 	if err != nil {
@@ -28,17 +27,17 @@ func (i *Instances) InstanceExists(ctx context.Context, node *v1.Node) (bool, er
 	return i.clear(node, answer)
 }
 
-// clear answers for a Node that nothing stands against, for now.
+// clear answers for a Node whose machine does not seem to be gone.
 func (i *Instances) clear(node *v1.Node, answer decide.Answer) (exists bool, err error) {
 	i.clearSuspicion(node)
 	if answer.Verdict == decide.Exists {
 		return true, nil
 	}
-	return false, fmt.Errorf("node %s: whether its machine exists is not known: %s: %s", node.Name, answer.Reason, answer.Message)
+	return false, fmt.Errorf("node %s: cannot tell whether its machine exists: %s: %s", node.Name, answer.Reason, answer.Message)
 }
 
-// existence tells what is known about the existence of a Node's machine. A
-// Node that has no providerID has nothing by which its machine could be gone.
+// existence tells whether a Node's machine exists. Without a providerID, only the
+// inventory can report it as gone.
 func (i *Instances) existence(c config.Config, node *v1.Node) decide.Answer {
 	m, err := i.machineOf(c, node)
 	switch {
@@ -47,17 +46,16 @@ func (i *Instances) existence(c config.Config, node *v1.Node) decide.Answer {
 	case err != nil:
 		return decide.Answer{Verdict: decide.Unknown, Reason: decide.ReasonMalformed, Message: err.Error()}
 	case m.foreign:
-		return decide.Answer{Verdict: decide.Exists, Reason: decide.ReasonForeign, Message: m.text + " is another provider's"}
+		return decide.Answer{Verdict: decide.Exists, Reason: decide.ReasonForeign, Message: m.text + " belongs to another provider"}
 	case !m.hosted(c, node):
-		return decide.Answer{Verdict: decide.Exists, Reason: decide.ReasonStatic, Message: "nothing says that the machine is gone"}
+		return decide.Answer{Verdict: decide.Exists, Reason: decide.ReasonStatic, Message: "no source reports the machine as gone"}
 	case m.hostErr != nil:
 		return decide.Answer{Verdict: decide.Unknown, Reason: decide.ReasonUnavailable, Message: m.hostErr.Error()}
 	}
 	return decide.Existence(m.id, m.host, c.Nodes.Metal3.OnMissingHost)
 }
 
-// hosted tells whether it is for a host to say something about the machine of
-// a Node: its own providerID must name it.
+// hosted tells whether the Node's own providerID names a BareMetalHost.
 func (m machine) hosted(c config.Config, node *v1.Node) bool {
 	if c.Nodes.Source != config.SourceMetal3 || node.Spec.ProviderID == "" {
 		return false
@@ -75,8 +73,8 @@ func (i *Instances) clearSuspicion(node *v1.Node) {
 	delete(m.lastEvents, reasonDeletionHeld)
 }
 
-// suspect deals with a Node whose machine seems to be gone. It answers that it
-// exists until all that a deletion takes is there.
+// suspect handles a Node whose machine seems to be gone. It reports the machine as
+// existing until all conditions for a deletion hold.
 func (i *Instances) suspect(ctx context.Context, c config.Nodes, node *v1.Node, answer decide.Answer) (exists bool, err error) {
 	now := time.Now()
 	facts, all := factsOf(node), i.all()
@@ -96,19 +94,18 @@ func (i *Instances) suspect(ctx context.Context, c config.Nodes, node *v1.Node, 
 	case !confirmed || !c.DeleteGone:
 		return true, nil
 	case !allowed:
-		i.emit(node, v1.EventTypeWarning, reasonDeletionHeld, "this Node is not deleted although its machine is gone: "+why)
+		i.emit(node, v1.EventTypeWarning, reasonDeletionHeld, "the machine is gone, but the Node is kept: "+why)
 		return false, fmt.Errorf("node %s: its machine is gone, but the Node is kept: %s", node.Name, why)
 	}
 	if answer = i.confirmGone(ctx, c.Metal3, node, answer); answer.Verdict != decide.Gone {
 		return i.clear(node, answer)
 	}
-	i.log.Warn("node to be deleted: its machine is gone", "node", node.Name, "reason", string(answer.Reason), "evidence", answer.Message)
+	i.log.Warn("deleting node: its machine is gone", "node", node.Name, "reason", string(answer.Reason), "evidence", answer.Message)
 	return false, nil
 }
 
-// confirmGone asks the management cluster itself before a Node is deleted: what
-// is kept of it may be from before an outage that nobody has noticed yet. The
-// word of the inventory needs no second look.
+// confirmGone lists the hosts again before a Node is deleted, because an unnoticed
+// outage may have left the cache stale. The inventory needs no confirmation.
 func (i *Instances) confirmGone(ctx context.Context, c config.Metal3, node *v1.Node, seen decide.Answer) decide.Answer {
 	if seen.Reason == decide.ReasonDecommissioned {
 		return seen
@@ -129,11 +126,10 @@ func deletionMessage(c config.Nodes, answer decide.Answer) string {
 	if !c.DeleteGone {
 		return message + "the Node is kept, because nodes.deleteGone is false"
 	}
-	return message + fmt.Sprintf("if that lasts for %s and the Node is not Ready, it will be deleted", c.GoneAfter)
+	return message + fmt.Sprintf("the Node will be deleted if this lasts for %s and it stays NotReady", c.GoneAfter)
 }
 
-// InstanceShutdown tells whether the machine of a Node is off. Only a host can
-// say so, and for long enough.
+// InstanceShutdown tells whether the Node's host has been off for nodes.offAfter.
 func (i *Instances) InstanceShutdown(_ context.Context, node *v1.Node) (bool, error) {
 	c, err := i.inForce()
 	if err != nil {
@@ -146,7 +142,7 @@ func (i *Instances) InstanceShutdown(_ context.Context, node *v1.Node) (bool, er
 	case m.foreign || !m.hosted(c, node):
 		return false, nil
 	case m.hostErr != nil:
-		return false, fmt.Errorf("node %s: whether its machine is off is not known: %w", node.Name, m.hostErr)
+		return false, fmt.Errorf("node %s: cannot tell whether its machine is off: %w", node.Name, m.hostErr)
 	}
 	off := false
 	if m.host != nil && decide.Existence(m.id, m.host, c.Nodes.Metal3.OnMissingHost).Verdict == decide.Exists {

@@ -7,10 +7,9 @@ import (
 	cloudprovider "k8s.io/cloud-provider"
 )
 
-// ForFramework returns what the framework's controllers ask. They log each
-// error, every five seconds for a Node that is not Ready, and try again; but
-// they hear of everything that may change an answer. So here what is not known
-// is no error: it is logged once, and the Node stays as it is.
+// ForFramework returns the InstancesV2 for the framework's controllers. They would
+// log an error every five seconds for each NotReady Node. So this one returns no
+// errors: it logs each once, and leaves the Node as it is.
 func (i *Instances) ForFramework() cloudprovider.InstancesV2 { return frameworkAdapter{i} }
 
 type frameworkAdapter struct{ *Instances }
@@ -43,7 +42,7 @@ func (q frameworkAdapter) InstanceMetadata(ctx context.Context, node *v1.Node) (
 }
 
 // logUnknown logs why a question about a Node has no answer, unless it did so before.
-// Without a configuration there is none for any Node, which is said elsewhere.
+// A missing configuration affects all Nodes, and is logged elsewhere.
 func (i *Instances) logUnknown(node *v1.Node, question string, err error) {
 	i.mu.Lock()
 	m, message := i.stateOf(node), ""
@@ -54,6 +53,6 @@ func (i *Instances) logUnknown(node *v1.Node, question string, err error) {
 	m.unknown[question] = message
 	i.mu.Unlock()
 	if news {
-		i.log.Warn("not known about a node", "node", node.Name, "question", question, "err", err)
+		i.log.Warn("cannot check node", "node", node.Name, "question", question, "err", err)
 	}
 }

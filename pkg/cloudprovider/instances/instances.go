@@ -30,7 +30,7 @@ import (
 // configuration.
 var ErrNotReady = errors.New("not ready: no configuration yet")
 
-// Holders know what Services hold.
+// Holders knows which addresses Services hold.
 type Holders interface {
 	// Holds tells whether a Service holds an address. It does not wait: the
 	// error says that this is not known, or not yet.
@@ -41,7 +41,7 @@ type Holders interface {
 type Options struct {
 	Client    kubernetes.Interface
 	Config    *rest.Config // of the cluster, for hosts that are in this very one
-	Namespace string       // of the Secret with the kubeconfig of a management cluster
+	Namespace string       // of the accepted ConfigMap, and of the Secret with a kubeconfig
 	Shared    informers.SharedInformerFactory
 	Services  Holders
 	Events    record.EventRecorder
@@ -59,7 +59,9 @@ type Instances struct {
 	events   record.EventRecorder
 	log      *slog.Logger
 	hosts    *metal3
-	counts   counts
+
+	namespace string // of the accepted ConfigMap
+	counts    counts
 
 	configured chan struct{} // closed when a configuration is in force
 
@@ -95,6 +97,7 @@ func New(o Options) *Instances {
 		log:      o.Log,
 		states:   map[types.UID]*nodeState{},
 
+		namespace:  o.Namespace,
 		configured: make(chan struct{}),
 	}
 	way := &connector{client: o.Client, own: o.Config, namespace: o.Namespace}
@@ -122,9 +125,14 @@ func (i *Instances) Watch() error {
 	return nil
 }
 
-// Run follows the BareMetalHosts, as long as the configuration in force says
-// where they are, until ctx ends.
-func (i *Instances) Run(ctx context.Context) { i.hosts.Run(ctx) }
+// Run follows the BareMetalHosts that the configuration names, and publishes
+// whether it can, until ctx ends.
+func (i *Instances) Run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	tasks.Go(func() { i.publishHealth(ctx) })
+	i.hosts.Run(ctx)
+	tasks.Wait()
+}
 
 // Apply puts a configuration in force. It returns at once.
 func (i *Instances) Apply(c config.Config) {

@@ -116,7 +116,7 @@ func (l *Labeller) reconcile(ctx context.Context, name string) {
 		if apierrors.IsInvalid(err) || apierrors.IsForbidden(err) {
 			l.instances.emit(node, v1.EventTypeWarning, reasonLabelsRefused, err.Error())
 		}
-		l.instances.log.Debug("labels of a node not written, will retry", "node", name, "err", err)
+		l.instances.log.Debug("cannot write node labels, will retry", "node", name, "err", err)
 		l.queue.AddRateLimited(name)
 	}
 }
@@ -174,7 +174,7 @@ func (l *Labeller) write(ctx context.Context, node *v1.Node, c decide.LabelChang
 		return fmt.Errorf("patch the labels of node %s: %w", node.Name, err)
 	}
 	l.instances.counts.labelled()
-	l.instances.log.Info("labels of a node written", "node", node.Name, "set", c.Set, "removed", c.Remove)
+	l.instances.log.Info("node labels updated", "node", node.Name, "set", c.Set, "removed", c.Remove)
 	return nil
 }
 

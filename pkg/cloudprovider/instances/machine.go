@@ -17,7 +17,7 @@ type machine struct {
 	text    string       // what the Node's providerID is or, if it has none, will be; empty: not known yet
 	host    *decide.Host // nil: none, or not known
 	hostErr error        // why the host is not known, or must not be believed
-	foreign bool         // the Node is another provider's
+	foreign bool         // another provider manages the Node
 }
 
 // machineOf finds out what is known about the machine of a Node. The error is
@@ -31,7 +31,7 @@ func (i *Instances) machineOf(c config.Config, node *v1.Node) (machine, error) {
 	if m.id, err = decide.ParseProviderID(m.text); err != nil {
 		return m, err
 	}
-	m.foreign = m.id.Form == decide.FormForeign && m.entry == nil
+	m.foreign = m.id.Form == decide.FormForeign && m.entry == nil && !c.Nodes.InitializeForeign
 	switch {
 	case c.Nodes.Source == config.SourceMetal3:
 		i.findHost(c.Nodes.Metal3, node, &m)
@@ -60,7 +60,7 @@ func (i *Instances) findHost(c config.Metal3, node *v1.Node, m *machine) {
 	m.host = &host
 	id, ok := decide.MachineProviderID(host)
 	if !ok {
-		m.hostErr = joinErrors(m.hostErr, fmt.Errorf("BareMetalHost %s/%s is %s and in use by %s: nobody runs a machine on it yet", host.Namespace, host.Name, cmp.Or(host.State, "new"), host.Consumer))
+		m.hostErr = joinErrors(m.hostErr, fmt.Errorf("BareMetalHost %s/%s runs no machine yet: it is %s and in use by %s", host.Namespace, host.Name, cmp.Or(host.State, "new"), host.Consumer))
 	}
 	m.text = id
 }

@@ -18,10 +18,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// InstanceMetadata tells what a Node is to be initialized with and, of a Node
-// that is, which addresses it should have. The metadata is never nil without
-// an error: the framework would not survive it. It has no addresses if the
-// Node has the right ones, which the framework takes for nothing to do.
+// InstanceMetadata returns the values for a new Node, or the addresses for an
+// initialized one. It never returns nil without an error, which would crash the
+// framework. It returns no addresses if the Node already has the right ones.
 func (i *Instances) InstanceMetadata(_ context.Context, node *v1.Node) (*cloudprovider.InstanceMetadata, error) {
 	c, err := i.inForce()
 	if err != nil {
@@ -31,7 +30,7 @@ func (i *Instances) InstanceMetadata(_ context.Context, node *v1.Node) (*cloudpr
 	if err == nil {
 		return metadata, nil
 	}
-	if Uninitialized(node) {
+	if Uninitialized(node) && !errors.Is(err, errFirstRead) {
 		i.emit(node, v1.EventTypeWarning, reasonNotInitialized, err.Error())
 	}
 	return nil, fmt.Errorf("node %s: %w", node.Name, err)
@@ -44,12 +43,14 @@ func (i *Instances) metadata(c config.Config, node *v1.Node) (*cloudprovider.Ins
 	case err != nil:
 		return nil, err
 	case m.foreign && fresh:
-		return nil, fmt.Errorf("its providerID %s is another provider's, which has to initialize it; "+
-			"an entry in nodes.inventory of the configuration makes the Node ours", m.text)
+		return nil, fmt.Errorf("providerID %s belongs to another provider; "+
+			"if no other cloud controller runs here, set nodes.initializeForeign: true", m.text)
 	case m.foreign:
 		return &cloudprovider.InstanceMetadata{ProviderID: m.text}, nil
+	case fresh && errors.Is(m.hostErr, errUnavailable) && i.hosts.awaitsFirstRead():
+		return nil, errFirstRead
 	case m.text == "":
-		return nil, fmt.Errorf("its providerID is not known yet: %w", m.hostErr)
+		return nil, fmt.Errorf("the providerID is not known yet: %w", m.hostErr)
 	case fresh && m.hostErr != nil && !c.Nodes.Metal3.InitializeWithoutHost:
 		return nil, m.hostErr
 	}
@@ -69,7 +70,7 @@ func (i *Instances) metadata(c config.Config, node *v1.Node) (*cloudprovider.Ins
 }
 
 // errNoAddress says what to do about a Node without any address.
-var errNoAddress = errors.New("no address is known: give its kubelet --node-ip (k3s and RKE2 with two families: --kubelet-arg=node-ip=IPV4,IPV6), or the Node an entry with addresses in nodes.inventory of the configuration")
+var errNoAddress = errors.New("the Node has no address: start its kubelet with --node-ip (dual-stack k3s and RKE2: --kubelet-arg=node-ip=IPV4,IPV6), or list its addresses in nodes.inventory")
 
 // addressesOf returns the addresses that a Node should have; none if it is
 // initialized and has them.
@@ -123,7 +124,7 @@ func providedIPs(node *v1.Node) ([]netip.Addr, error) {
 	for part := range strings.SplitSeq(text, ",") {
 		a, err := netip.ParseAddr(strings.TrimSpace(part))
 		if err != nil {
-			return nil, fmt.Errorf("its annotation %s: %w", cloudapi.AnnotationAlphaProvidedIPAddr, err)
+			return nil, fmt.Errorf("annotation %s: %w", cloudapi.AnnotationAlphaProvidedIPAddr, err)
 		}
 		out = append(out, a.Unmap())
 	}
@@ -199,7 +200,7 @@ func (i *Instances) compareAddresses(was, is *v1.Node) {
 	m.replaced = m.replaced || replaced
 	i.mu.Unlock()
 	if replaced {
-		i.emit(is, v1.EventTypeWarning, reasonReplaced, "its kubelet replaces the addresses that the configuration has for it, so it runs without --cloud-provider=external: "+
-			"they are left to it; give it that flag, and then have the Node initialized: kubectl taint node "+is.Name+" "+cloudapi.TaintExternalCloudProvider+"=true:NoSchedule")
+		i.emit(is, v1.EventTypeWarning, reasonReplaced, "the kubelet overwrites the configured addresses, so they are no longer set; "+
+			"restart it with --cloud-provider=external, then run: kubectl taint node "+is.Name+" "+cloudapi.TaintExternalCloudProvider+"=true:NoSchedule")
 	}
 }

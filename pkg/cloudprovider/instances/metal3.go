@@ -13,17 +13,25 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/dynamic/dynamicinformer"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // errUnavailable says that the hosts are not known. It says no more, because
 // it ends up in events, which must not differ with the number of a port.
-var errUnavailable = errors.New("the BareMetalHosts of the management cluster cannot be read; the log says why")
+var errUnavailable = errors.New("cannot read the BareMetalHosts; kubectl baremetal doctor says why")
+
+var (
+	errFirstRead  = errors.New("waiting for the first read of the BareMetalHosts")
+	errKubeconfig = errors.New("load the management cluster's kubeconfig")
+)
+
+// firstReadWithin is how long new Nodes wait for the first read of the hosts, so that
+// they have their zone before pods are scheduled. It covers a few failed attempts:
+// in a new cluster the kubeconfig may arrive after the configuration.
+const firstReadWithin = 15 * time.Second
 
 // Times of a session with a management cluster.
 const (
@@ -34,54 +42,9 @@ const (
 	retryLast    = 30 * time.Second
 )
 
-// connect returns a client of the management cluster.
-type connect func(context.Context, config.Metal3) (dynamic.Interface, error)
-
-// A connector opens the way to a management cluster.
-type connector struct {
-	client    kubernetes.Interface
-	own       *rest.Config
-	namespace string
-}
-
-// kubeconfigKeys are where a kubeconfig may be in its Secret: Cluster API uses
-// the first.
-var kubeconfigKeys = []string{"value", "kubeconfig"}
-
-// connect returns a client of the management cluster. The Secret is read each
-// time, because tokens in it are replaced.
-func (c *connector) connect(ctx context.Context, m config.Metal3) (dynamic.Interface, error) {
-	if m.KubeconfigSecret == "" {
-		return dynamic.NewForConfig(dynamic.ConfigFor(c.own))
-	}
-	secret, err := c.client.CoreV1().Secrets(c.namespace).Get(ctx, m.KubeconfigSecret, metav1.GetOptions{})
-	if err != nil {
-		return nil, fmt.Errorf("get the kubeconfig of the management cluster: %w", err)
-	}
-	for _, key := range kubeconfigKeys {
-		if text, ok := secret.Data[key]; ok {
-			return fromKubeconfig(text)
-		}
-	}
-	return nil, fmt.Errorf("secret %s/%s has no key %s", c.namespace, m.KubeconfigSecret, kubeconfigKeys[0])
-}
-
-// fromKubeconfig refuses what would run programs or read files of ours on
-// behalf of whoever wrote the Secret.
-func fromKubeconfig(text []byte) (dynamic.Interface, error) {
-	c, err := clientcmd.RESTConfigFromKubeConfig(text)
-	if err != nil {
-		return nil, fmt.Errorf("read the kubeconfig of the management cluster: %w", err)
-	}
-	if c.ExecProvider != nil || c.AuthProvider != nil || c.BearerTokenFile != "" || c.CAFile != "" || c.CertFile != "" || c.KeyFile != "" {
-		return nil, errors.New("the kubeconfig of the management cluster names a program or a file: write certificates and the token into it")
-	}
-	return dynamic.NewForConfig(dynamic.ConfigFor(c))
-}
-
 // metal3 follows the BareMetalHosts of one namespace of a management cluster.
-// What it knows is believed as long as a session lasts that has read all of
-// them; after that it is kept, and not believed.
+// It trusts its cache during a session, which begins with a full list. Between
+// sessions it keeps the cache, but returns an error with it.
 type metal3 struct {
 	connect connect
 	changed func() // must not block
@@ -94,6 +57,9 @@ type metal3 struct {
 	hosts    hosts
 	trusted  bool
 	sessions int
+
+	firstReadBy time.Time          // the end of firstReadWithin; zero after a read
+	failure     decide.SourceState // of the last attempt; empty: it succeeded
 
 	// read reads all hosts from the management cluster of the session.
 	read func(context.Context) (hosts, error)
@@ -113,14 +79,36 @@ func (m *metal3) configure(n config.Nodes) {
 	defer m.mu.Unlock()
 	same := want == nil && m.want == nil || want != nil && m.want != nil && place(*want) == place(*m.want)
 	m.want = want
-	if !same {
-		m.trusted = false
-		close(m.restart)
-		m.restart = make(chan struct{})
+	if same {
+		return
+	}
+	m.trusted, m.failure = false, ""
+	close(m.restart)
+	m.restart = make(chan struct{})
+	if want != nil {
+		m.firstReadBy = time.Now().Add(firstReadWithin)
+		time.AfterFunc(firstReadWithin, m.endFirstRead)
 	}
 }
 
-// place is what of a configuration decides whose hosts are read.
+// endFirstRead wakes the Nodes that have waited in vain.
+func (m *metal3) endFirstRead() {
+	m.mu.Lock()
+	waited := !m.firstReadBy.IsZero()
+	m.mu.Unlock()
+	if waited {
+		m.changed()
+	}
+}
+
+// awaitsFirstRead tells whether new Nodes should still wait for the hosts.
+func (m *metal3) awaitsFirstRead() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Now().Before(m.firstReadBy)
+}
+
+// place returns the keys that decide which hosts are read.
 func place(m config.Metal3) [2]string { return [2]string{m.KubeconfigSecret, m.Namespace} }
 
 // known returns the hosts as they are known. The error says that they must not
@@ -148,13 +136,13 @@ func (m *metal3) relist(ctx context.Context, c config.Metal3) (hosts, error) {
 	m.mu.Unlock()
 	found, err := read(ctx)
 	if err != nil {
-		m.log.Warn("hosts cannot be read, no node is deleted", "namespace", c.Namespace, "err", err)
+		m.log.Warn("cannot read BareMetalHosts, deleting no node", "namespace", c.Namespace, "err", err)
 		return hosts{}, errUnavailable
 	}
 	return found, nil
 }
 
-// epoch counts the sessions: across two of them, nobody has looked all the time.
+// epoch counts the sessions. Observations from different sessions have a gap between them.
 func (m *metal3) epoch() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -183,7 +171,7 @@ func (m *metal3) Run(ctx context.Context) {
 				pause, said = retryFirst, ""
 			}
 			if err != nil && err.Error() != said && ctx.Err() == nil {
-				m.log.Warn("hosts cannot be read, will retry", "namespace", want.Namespace, "err", err)
+				m.log.Warn("cannot read BareMetalHosts, will retry", "namespace", want.Namespace, "err", err)
 				said = err.Error()
 			}
 			retry = time.After(pause)
@@ -205,7 +193,7 @@ func (m *metal3) session(ctx context.Context, want config.Metal3, restart <-chan
 	defer cancel(nil)
 	client, err := m.connect(ctx, want)
 	if err != nil {
-		return err
+		return m.failed(fmt.Errorf("%w: %w", errKubeconfig, err))
 	}
 	// A management cluster without HardwareData, or one that does not show it,
 	// has the same in the status of the hosts.
@@ -219,7 +207,7 @@ func (m *metal3) session(ctx context.Context, want config.Metal3, restart <-chan
 	informer := m.follow(ctx, client, want.Namespace, watchedResource{hostResource, trimHost, hostIndexers, cancel})
 	read.hosts = informer.GetIndexer()
 	if err := m.sync(ctx, informer); err != nil {
-		return err
+		return m.failed(err)
 	}
 	m.begin(want, read, func(ctx context.Context) (hosts, error) { return list(ctx, client, want.Namespace) })
 	defer m.end()
@@ -254,7 +242,7 @@ func (m *metal3) follow(ctx context.Context, client dynamic.Interface, namespace
 	_ = informer.SetTransform(f.keep)
 	_ = informer.SetWatchErrorHandler(func(_ *cache.Reflector, err error) {
 		if !apierrors.IsResourceExpired(err) && !apierrors.IsGone(err) {
-			f.onError(fmt.Errorf("follow %s: %w", f.resource.Resource, err))
+			f.onError(fmt.Errorf("watch %s: %w", f.resource.Resource, err))
 		}
 	})
 	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerDetailedFuncs{
@@ -290,10 +278,19 @@ func (m *metal3) sync(ctx context.Context, informer cache.SharedIndexInformer) e
 func (m *metal3) begin(from config.Metal3, found hosts, read func(context.Context) (hosts, error)) {
 	m.mu.Lock()
 	m.from, m.hosts, m.trusted, m.read = from, found, true, read
+	m.firstReadBy, m.failure = time.Time{}, ""
 	m.sessions++
 	m.mu.Unlock()
-	m.log.Info("hosts read", "namespace", from.Namespace, "hosts", found.len())
+	m.log.Info("watching BareMetalHosts", "namespace", from.Namespace, "hosts", found.len())
 	m.changed()
+}
+
+// failed records why a session could not begin, and returns err.
+func (m *metal3) failed(err error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.failure = stateAfter(err)
+	return err
 }
 
 func (m *metal3) end() {
@@ -327,7 +324,7 @@ func probe(ctx context.Context, client dynamic.Interface, namespace string) erro
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if _, err := client.Resource(hostResource).Namespace(namespace).List(ctx, metav1.ListOptions{Limit: 1}); err != nil {
-		return fmt.Errorf("ask for a BareMetalHost: %w", err)
+		return fmt.Errorf("probe the management cluster: %w", err)
 	}
 	return nil
 }

@@ -213,7 +213,7 @@ func TestKubeconfigSecret(t *testing.T) {
 		"Cluster API's key": {map[string][]byte{"value": with("token: t")}, ""},
 		"the plain key":     {map[string][]byte{"kubeconfig": with("token: t")}, ""},
 		"no key":            {map[string][]byte{"admin.conf": with("token: t")}, "has no key value"},
-		"nonsense":          {map[string][]byte{"value": []byte("{")}, "read the kubeconfig"},
+		"nonsense":          {map[string][]byte{"value": []byte("{")}, "parse it"},
 		"a program":         {map[string][]byte{"value": with(`exec: {apiVersion: client.authentication.k8s.io/v1, command: /bin/sh, interactiveMode: Never}`)}, "names a program or a file"},
 		"a file":            {map[string][]byte{"value": with("tokenFile: /etc/shadow")}, "names a program or a file"},
 	} {

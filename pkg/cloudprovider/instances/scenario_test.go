@@ -136,6 +136,7 @@ func newWorld(t *testing.T, archive *txtar.Archive) *world {
 	}
 	c := configOf(t, string(files["config.yaml"]))
 	w.Apply(c)
+	w.hosts.firstReadBy = time.Time{} // scenarios begin after the wait for the first read
 	if text, ok := files["hosts.yaml"]; ok && c.Nodes.Source == config.SourceMetal3 {
 		w.begin(hostsFrom(t, text))
 	}

@@ -109,7 +109,7 @@ func TestMachinesOfMetal3(t *testing.T) {
 	inspected(t, client, host{name: "row-provisioned", address: "192.0.2.81"})
 	began := time.Now()
 
-	// Down before anything was read: who has a providerID does not wait.
+	// Down before anything was read: Nodes with a providerID wait only for the first attempts.
 	must(t, management.Stop())
 	enforce(t, fmt.Sprintf(metal3, false, managementSecret))
 	var all []string
@@ -127,6 +127,13 @@ func TestMachinesOfMetal3(t *testing.T) {
 	must(t, management.Start(bounded(t)))
 	put(t, client, host{name: "host-new", consumer: [2]string{"Metal3Machine", "row-new"}})
 	initialized(t, "row-new")
+	eventually(t, "the state of the source", func(ctx context.Context) error {
+		m, err := cluster.Client().CoreV1().ConfigMaps(product.Namespace).Get(ctx, "ccm-baremetal-accepted", metav1.GetOptions{})
+		if err == nil && m.Annotations["ccm-baremetal.io/metal3"] != "Available" {
+			return fmt.Errorf("the annotations are %v", m.Annotations)
+		}
+		return err
+	})
 	if n := node(t, "row-new"); n.Spec.ProviderID != "metal3://hosts/host-new/row-new" {
 		t.Errorf("a Node that had none has the providerID %q", n.Spec.ProviderID)
 	}
@@ -200,7 +207,7 @@ func unjudged(t *testing.T, r row) error {
 	switch {
 	case r.gone != "" && !strings.Contains(suspected(t, r.name), r.gone):
 		return fmt.Errorf("%s: no event with %s", r.name, r.gone)
-	case r.unknown != "" && !logged(fmt.Sprintf("node %s: whether its machine exists is not known: %s", r.name, r.unknown)):
+	case r.unknown != "" && !logged(fmt.Sprintf("node %s: cannot tell whether its machine exists: %s", r.name, r.unknown)):
 		return fmt.Errorf("%s: nothing is said of %s", r.name, r.unknown)
 	case r.shut && !tainted(node(t, r.name), shutdownTaint):
 		return fmt.Errorf("%s: no taint", r.name)

@@ -52,7 +52,7 @@ func Existence(id ProviderID, host *Host, missing config.OnMissingHost) Answer {
 	case host == nil && missing == config.MissingDelete:
 		return Answer{Gone, ReasonMissing, fmt.Sprintf("there is no BareMetalHost %s/%s", id.Namespace, id.Host)}
 	case host == nil:
-		return Answer{Exists, ReasonMissing, fmt.Sprintf("there is no BareMetalHost %s/%s, which says nothing about the machine", id.Namespace, id.Host)}
+		return Answer{Exists, ReasonMissing, fmt.Sprintf("there is no BareMetalHost %s/%s, but the machine may still run", id.Namespace, id.Host)}
 	}
 	name := "BareMetalHost " + host.Namespace + "/" + host.Name
 	switch {
@@ -98,7 +98,7 @@ func byState(name string, host *Host) Answer {
 		}
 		return Answer{Exists, ReasonUnsettled, message}
 	}
-	return Answer{Unknown, ReasonUnsettled, message + ", which is not known here"}
+	return Answer{Unknown, ReasonUnsettled, message + ", which is an unknown state"}
 }
 
 // Off tells whether a host's machine is off, as far as that can be believed;

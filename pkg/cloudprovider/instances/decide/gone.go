@@ -52,7 +52,7 @@ func (s Suspicion) Confirmed(n NodeFacts, now time.Time, after time.Duration, si
 	case now.Sub(s.Since) < after:
 		return false, fmt.Sprintf("the machine has not been gone for %s", after)
 	case s.Times < sightings:
-		return false, fmt.Sprintf("the machine was seen to be gone %d times, not yet %d", s.Times, sightings)
+		return false, fmt.Sprintf("only %d of %d checks found the machine gone", s.Times, sightings)
 	}
 	return true, ""
 }
@@ -87,7 +87,7 @@ func (b *Breaker) Allow(n NodeFacts, all []NodeFacts, now time.Time) (ok bool, w
 		}
 	}
 	if limit := max(1, total/fraction); len(b.allowed) >= limit {
-		return false, fmt.Sprintf("%d of %d Nodes in %s is the limit", limit, total, window)
+		return false, fmt.Sprintf("at most %d of %d Nodes are deleted in %s", limit, total, window)
 	}
 	if why := quorum(n, all); why != "" {
 		return false, why
@@ -127,5 +127,5 @@ func quorum(n NodeFacts, all []NodeFacts) string {
 	if 2*ready > members {
 		return ""
 	}
-	return fmt.Sprintf("of %d Nodes of the control plane only %d others are Ready", members, ready)
+	return fmt.Sprintf("only %d other control-plane Nodes of %d are Ready", ready, members)
 }

@@ -52,8 +52,8 @@ type Hosts interface {
 }
 
 // ErrNoHost says that no host is a Node's.
-var ErrNoHost = errors.New("no BareMetalHost is known for the Node: none has the UID in its label " + LabelHostUID +
-	", and none is in use by a Metal3Machine or a HostClaim of its name; nodes.metal3.matchHostNames goes by the names of hosts as well")
+var ErrNoHost = errors.New("no BareMetalHost matches the Node's label " + LabelHostUID +
+	", and no Metal3Machine or HostClaim with the Node's name uses one; set nodes.metal3.matchHostNames to match host names too")
 
 // LabelHostUID is the label of Nodes by which CAPM3 finds the one of a host.
 const LabelHostUID = "metal3.io/uuid"

@@ -89,7 +89,7 @@ func openShift(text string) (ProviderID, error) {
 func parts(text, scheme string, least, most int) ([]string, error) {
 	parts := strings.Split(strings.TrimPrefix(text, scheme), "/")
 	if len(parts) < least || len(parts) > most || slices.Contains(parts, "") {
-		return nil, fmt.Errorf("providerID %q: after %s come %d to %d parts, none of them empty", text, scheme, least, most)
+		return nil, fmt.Errorf("providerID %q: want %d to %d non-empty parts after %s", text, least, most, scheme)
 	}
 	return parts, nil
 }

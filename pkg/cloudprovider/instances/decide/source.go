@@ -1,0 +1,38 @@
+package decide
+
+// AnnotationSource holds the SourceState on the accepted ConfigMap. Changing it is
+// an API change.
+const AnnotationSource = "ccm-baremetal.io/metal3" // whether the controller can read the BareMetalHosts
+
+// SourceState says whether the controller can read the BareMetalHosts. The empty
+// state means that it does not know yet.
+type SourceState string
+
+// The states. Changing a value is an API change.
+const (
+	SourceAvailable    SourceState = "Available"
+	SourceEmpty        SourceState = "NoHosts"
+	SourceNoKubeconfig SourceState = "NoKubeconfig"
+	SourceUnauthorized SourceState = "Unauthorized"
+	SourceForbidden    SourceState = "Forbidden"
+	SourceUnreachable  SourceState = "Unreachable"
+)
+
+// Explain returns the state as a sentence, and what to do about it. The advice is
+// empty for SourceAvailable alone.
+func (s SourceState) Explain() (seen, advice string) {
+	const afterMove = "after clusterctl move, point the kubeconfig at the new management cluster"
+	switch s {
+	case SourceAvailable:
+		return "the controller reads the BareMetalHosts", ""
+	case SourceEmpty:
+		return "the management cluster has no BareMetalHosts in the namespace", "check nodes.metal3.namespace; " + afterMove
+	case SourceNoKubeconfig:
+		return "the controller cannot load the management cluster's kubeconfig", "check the Secret named by nodes.metal3.kubeconfigSecret, and apply manifests/metal3"
+	case SourceUnauthorized:
+		return "the management cluster rejects the token", "create a new token and put it into the kubeconfig"
+	case SourceForbidden:
+		return "the controller may not read the BareMetalHosts", "apply manifests/capi/management/rbac.yaml to the management cluster"
+	}
+	return "the controller cannot get BareMetalHosts from the management cluster", "read the controller's log; " + afterMove
+}
