@@ -54,11 +54,18 @@ func TestStaticPodHasTheFlagsAndTheDirectoriesOfTheirFiles(t *testing.T) {
 }
 
 func TestTemplatesHaveTheStaticPod(t *testing.T) {
-	text, err := controlPlane(t, "manifest", "--address=192.0.2.10", "--image=${IMAGE_REGISTRY}/announcer:"+version.Tag())
-	if err != nil {
-		t.Fatal(err)
+	variables := strings.NewReplacer("192.0.2.10", "${CONTROL_PLANE_ENDPOINT}",
+		"64500", "${BGP_LOCAL_ASN}", "203.0.113.1", "${BGP_PEER_ADDRESS}", "64501", "${BGP_PEER_ASN}")
+	for file, flags := range map[string][]string{
+		"control-plane-address.yaml":     nil,
+		"control-plane-address-bgp.yaml": {"--bgp={localASN: 64500, peers: [{name: router, address: '203.0.113.1', asn: 64501, holdTime: 9s}]}"},
+	} {
+		text, err := controlPlane(t, append([]string{"manifest", "--address=192.0.2.10", "--image=${IMAGE_REGISTRY}/announcer:" + version.Tag()}, flags...)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden.Check(t, "../../manifests/capi/static-pods/"+file, variables.Replace(text))
 	}
-	golden.Check(t, "../../manifests/capi/static-pods/control-plane-address.yaml", strings.ReplaceAll(text, "192.0.2.10", "${CONTROL_PLANE_ENDPOINT}"))
 }
 
 func TestUnitEscapesWhatSystemdExpands(t *testing.T) {

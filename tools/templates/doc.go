@@ -1,4 +1,6 @@
-// Package templates holds what manifests has for Cluster API, Metal3 and
-// kustomize to the types and programs that will read it. It is a module of its
+// Package templates generates manifests/capi from the files in source, and checks
+// the result against the types and programs that will read it. It is a module of its
 // own, because nobody else needs those.
+//
+//	go test . -update
 package templates

@@ -1,19 +1,17 @@
 package templates
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"text/template"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	addonsv1 "sigs.k8s.io/cluster-api/api/addons/v1beta2"
 	clusterv1 "sigs.k8s.io/cluster-api/api/core/v1beta2"
 	"sigs.k8s.io/yaml"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 const proxyFile = "capi/addons/helmchartproxy.yaml"
@@ -77,57 +75,26 @@ func TestHelmChartProxyInstallsTheChart(t *testing.T) {
 	}
 }
 
-func TestValuesOfTheHelmChartProxyAreValid(t *testing.T) {
-	values := renderedValues(t)
-	unknownKeys(t, "", values, chartFile(t, "values.yaml"))
-	document, _ := values["config"].(string)
-	c, err := config.Load([]byte(document))
-	if err != nil {
-		t.Fatalf("%v in\n%s", err, document)
-	}
-	if w := config.Warnings(c); len(w) > 0 {
-		t.Errorf("warnings: %v", w)
-	}
-	secret := one[*corev1.Secret](t, decode(t, proxyFile))
-	var delivered corev1.Secret
-	if err := yaml.UnmarshalStrict([]byte(secret.StringData["management.yaml"]), &delivered); err != nil {
-		t.Fatal(err)
-	}
-	metal3 := values["nodes"].(map[string]any)["metal3"].(map[string]any)
-	if metal3["kubeconfigSecret"] != delivered.Name || c.Nodes.Metal3.KubeconfigSecret != delivered.Name {
-		t.Errorf("the kubeconfig is in %s; the chart lets %v be read, the configuration names %s", delivered.Name, metal3["kubeconfigSecret"], c.Nodes.Metal3.KubeconfigSecret)
-	}
-}
-
-// renderedValues are those for the Cluster of the template.
-func renderedValues(t *testing.T) map[string]any {
-	t.Helper()
-	var cluster map[string]any
-	for _, text := range objects(t, "capi/metal3/cluster-template.yaml") {
-		var read map[string]any
-		if err := yaml.Unmarshal([]byte(text), &read); err != nil {
+func TestHelmChartProxiesConfigureLikeTheResourceSets(t *testing.T) {
+	eachFlavour(t, "helmchartproxy", func(t *testing.T, f flavour, path string) {
+		var cluster map[string]any
+		if err := yaml.Unmarshal([]byte(objects(t, "capi/"+f.Name+"/cluster-template.yaml")[0]), &cluster); err != nil {
 			t.Fatal(err)
 		}
-		if read["kind"] == "Cluster" {
-			cluster = read
+		text := execute(t, one[*helmChartProxy](t, decode(t, path)).Spec.ValuesTemplate, map[string]any{"Cluster": cluster})
+		var values map[string]any
+		if err := yaml.UnmarshalStrict([]byte(text), &values); err != nil {
+			t.Fatalf("%v in\n%s", err, text)
 		}
-	}
-	// Cluster API copies it from the infrastructure's object.
-	host := one[*metal3Cluster](t, decode(t, "capi/metal3/cluster-template.yaml")).Spec.ControlPlaneEndpoint.Host
-	cluster["spec"].(map[string]any)["controlPlaneEndpoint"] = map[string]any{"host": host}
-	parsed, err := template.New("values").Option("missingkey=error").Parse(one[*helmChartProxy](t, decode(t, proxyFile)).Spec.ValuesTemplate)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var text strings.Builder
-	if err := parsed.Execute(&text, map[string]any{"Cluster": cluster}); err != nil {
-		t.Fatal(err)
-	}
-	var values map[string]any
-	if err := yaml.UnmarshalStrict([]byte(text.String()), &values); err != nil {
-		t.Fatalf("%v in\n%s", err, text.String())
-	}
-	return values
+		unknownKeys(t, "", values, chartFile(t, "values.yaml"))
+		want, _ := delivered(t, strings.Replace(path, "helmchartproxy", "crs", 1))
+		if got := fmt.Sprint(values["config"]); strings.TrimSpace(got) != strings.TrimSpace(want) {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+		if strings.Contains(text, "{enabled: true, kubeconfigSecret: ccm-baremetal-management}") != (f.Name == "metal3") {
+			t.Errorf("only with Metal3 may the controller read the kubeconfig:\n%s", text)
+		}
+	})
 }
 
 // unknownKeys fails the test for keys that the chart does not have.

@@ -1,21 +1,18 @@
-# Installs ccm-baremetal into the cluster with the label ccm: ${CLUSTER_NAME}, as
-# soon as it has an API server. Each cluster has objects of its own, because each
-# has its own addresses. install.yaml beside this file is manifests/base and
-# manifests/metal3, and must be applied too.
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# Installs ccm-baremetal into one cluster on Metal3, with Services by layer 2.
+# Apply install.yaml too.
 apiVersion: addons.cluster.x-k8s.io/v1beta2
 kind: ClusterResourceSet
 metadata:
   name: ${CLUSTER_NAME}-ccm-baremetal
   namespace: ${NAMESPACE}
 spec:
-  strategy: Reconcile # changes here reach the clusters, and undo changes made there
+  strategy: Reconcile # applies a resource again when it changes here, and only then
   clusterSelector: {matchLabels: {ccm: "${CLUSTER_NAME}"}}
   resources:
   - {kind: ConfigMap, name: "${CLUSTER_NAME}-ccm-baremetal-install"}
   - {kind: Secret, name: "${CLUSTER_NAME}-ccm-baremetal-configuration"}
 ---
-# The configuration, and the way back to this cluster. Its token is made by
-# kubectl create token ccm-baremetal --namespace ${NAMESPACE} --duration 8760h
 apiVersion: v1
 kind: Secret
 metadata:
@@ -50,3 +47,36 @@ stringData:
         users: [{name: ccm-baremetal, user: {token: "${MANAGEMENT_TOKEN}"}}]
         contexts: [{name: management, context: {cluster: management, user: ccm-baremetal}}]
         current-context: management
+  rbac.yaml: |
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: Role
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-metal3
+      namespace: kube-system
+    rules:
+    - apiGroups:
+      - ""
+      resourceNames:
+      - ccm-baremetal-management
+      resources:
+      - secrets
+      verbs:
+      - get
+    ---
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: RoleBinding
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-metal3
+      namespace: kube-system
+    roleRef:
+      apiGroup: rbac.authorization.k8s.io
+      kind: Role
+      name: ccm-baremetal-metal3
+    subjects:
+    - kind: ServiceAccount
+      name: ccm-baremetal
+      namespace: kube-system

@@ -1,7 +1,6 @@
-# Instead of crs.yaml and install.yaml, for management clusters with the add-on
-# provider for Helm: installs manifests/chart into the cluster with the label
-# ccm: ${CLUSTER_NAME}. Each cluster has objects of its own, because each has its
-# own addresses.
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# Installs manifests/chart into one cluster on Metal3, with Services by layer 2.
+# It needs the add-on provider for Helm, and replaces the ClusterResourceSet and install.yaml.
 apiVersion: addons.cluster.x-k8s.io/v1alpha1
 kind: HelmChartProxy
 metadata:
@@ -32,20 +31,18 @@ spec:
         metal3: {namespace: "{{ .Cluster.metadata.namespace }}", kubeconfigSecret: ccm-baremetal-management}
         excludeAddresses: ["{{ .Cluster.spec.controlPlaneEndpoint.host }}"]
 ---
-# The way back to this cluster is no value of a chart: it has a token inside.
+# The kubeconfig has a token, so it travels in a Secret and not in the chart's values.
 apiVersion: addons.cluster.x-k8s.io/v1beta2
 kind: ClusterResourceSet
 metadata:
   name: ${CLUSTER_NAME}-ccm-baremetal-management
   namespace: ${NAMESPACE}
 spec:
-  strategy: Reconcile
+  strategy: Reconcile # applies a resource again when it changes here, and only then
   clusterSelector: {matchLabels: {ccm: "${CLUSTER_NAME}"}}
   resources:
   - {kind: Secret, name: "${CLUSTER_NAME}-ccm-baremetal-management"}
 ---
-# Its token is made by
-# kubectl create token ccm-baremetal --namespace ${NAMESPACE} --duration 8760h
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,4 +1,5 @@
-# Generated from manifests/base and manifests/metal3 by: (cd tools/templates && go test . -update)
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# manifests/base, for the ClusterResourceSets in this directory.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -293,6 +294,8 @@ data:
             operator: Exists
           - key: node.cluster.x-k8s.io/uninitialized
             operator: Exists
+          - key: node.cilium.io/agent-not-ready
+            operator: Exists
           - effect: NoSchedule
             key: node.kubernetes.io/network-unavailable
             operator: Exists
@@ -586,36 +589,3 @@ data:
         rollingUpdate:
           maxUnavailable: 10%
         type: RollingUpdate
-    ---
-    apiVersion: rbac.authorization.k8s.io/v1
-    kind: Role
-    metadata:
-      labels:
-        app.kubernetes.io/part-of: ccm-baremetal
-      name: ccm-baremetal-metal3
-      namespace: kube-system
-    rules:
-    - apiGroups:
-      - ""
-      resourceNames:
-      - ccm-baremetal-management
-      resources:
-      - secrets
-      verbs:
-      - get
-    ---
-    apiVersion: rbac.authorization.k8s.io/v1
-    kind: RoleBinding
-    metadata:
-      labels:
-        app.kubernetes.io/part-of: ccm-baremetal
-      name: ccm-baremetal-metal3
-      namespace: kube-system
-    roleRef:
-      apiGroup: rbac.authorization.k8s.io
-      kind: Role
-      name: ccm-baremetal-metal3
-    subjects:
-    - kind: ServiceAccount
-      name: ccm-baremetal
-      namespace: kube-system

@@ -1,16 +1,16 @@
-# What ccm-baremetal needs of the machines of any other infrastructure provider,
-# to be merged into its templates: cloud-provider=external on every kubelet, and
-# node-ip. provider-id is the provider's own affair: set it here if it says so.
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# Fragments to merge into another provider's templates, if ccm-baremetal is to
+# initialize the Nodes. Add the kubelets' provider-id as the provider says.
 apiVersion: controlplane.cluster.x-k8s.io/v1beta1
 kind: KubeadmControlPlane
 metadata:
   name: ${CLUSTER_NAME}
   namespace: ${NAMESPACE}
 spec:
-  replicas: ${CONTROL_PLANE_MACHINE_COUNT}
+  replicas: ${CONTROL_PLANE_MACHINE_COUNT:=3}
   version: ${KUBERNETES_VERSION}
   machineTemplate:
-    infrastructureRef: {apiVersion: "${INFRASTRUCTURE_GROUP}/v1beta1", kind: "${MACHINE_TEMPLATE_KIND}", name: "${CLUSTER_NAME}-control-plane"}
+    infrastructureRef: {apiVersion: "${INFRASTRUCTURE_GROUP:=infrastructure.cluster.x-k8s.io}/v1beta1", kind: "${MACHINE_TEMPLATE_KIND}", name: "${CLUSTER_NAME}-control-plane"}
   kubeadmConfigSpec:
     initConfiguration:
       nodeRegistration:

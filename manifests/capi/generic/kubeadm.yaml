@@ -1,17 +1,17 @@
-# What ccm-baremetal needs of the machines of any other infrastructure provider,
-# to be merged into its templates: cloud-provider=external on every kubelet, and
-# node-ip. provider-id is the provider's own affair: set it here if it says so.
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# Fragments to merge into another provider's templates, if ccm-baremetal is to
+# initialize the Nodes. Add the kubelets' provider-id as the provider says.
 apiVersion: controlplane.cluster.x-k8s.io/v1beta2
 kind: KubeadmControlPlane
 metadata:
   name: ${CLUSTER_NAME}
   namespace: ${NAMESPACE}
 spec:
-  replicas: ${CONTROL_PLANE_MACHINE_COUNT}
+  replicas: ${CONTROL_PLANE_MACHINE_COUNT:=3}
   version: ${KUBERNETES_VERSION}
   machineTemplate:
     spec:
-      infrastructureRef: {apiGroup: "${INFRASTRUCTURE_GROUP}", kind: "${MACHINE_TEMPLATE_KIND}", name: "${CLUSTER_NAME}-control-plane"}
+      infrastructureRef: {apiGroup: "${INFRASTRUCTURE_GROUP:=infrastructure.cluster.x-k8s.io}", kind: "${MACHINE_TEMPLATE_KIND}", name: "${CLUSTER_NAME}-control-plane"}
   kubeadmConfigSpec:
     initConfiguration:
       nodeRegistration:

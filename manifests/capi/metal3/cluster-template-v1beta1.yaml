@@ -1,6 +1,5 @@
-# A cluster on Metal3 with ccm-baremetal, for Cluster API v1beta1 (served until 1.16).
-# clusterctl generate yaml --from manifests/capi/metal3/cluster-template-v1beta1.yaml
-# README.md in the directory above has the variables and what happens when.
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# A cluster on Metal3 for Cluster API v1beta1, with its address by layer 2.
 apiVersion: cluster.x-k8s.io/v1beta1
 kind: Cluster
 metadata:
@@ -9,21 +8,11 @@ metadata:
   labels: {ccm: "${CLUSTER_NAME}"} # selected by the files in addons/
 spec:
   clusterNetwork:
-    pods: {cidrBlocks: ["${POD_CIDR}"]}
-    services: {cidrBlocks: ["${SERVICE_CIDR}"]}
-  controlPlaneRef: {apiVersion: controlplane.cluster.x-k8s.io/v1beta1, kind: KubeadmControlPlane, name: "${CLUSTER_NAME}"}
-  infrastructureRef: {apiVersion: infrastructure.cluster.x-k8s.io/v1beta1, kind: Metal3Cluster, name: "${CLUSTER_NAME}"}
----
-apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
-kind: Metal3Cluster
-metadata:
-  name: ${CLUSTER_NAME}
-  namespace: ${NAMESPACE}
-spec:
+    pods: {cidrBlocks: ["${POD_CIDR:=10.244.0.0/16}"]}
+    services: {cidrBlocks: ["${SERVICE_CIDR:=10.96.0.0/12}"]}
   controlPlaneEndpoint: {host: "${CONTROL_PLANE_ENDPOINT}", port: 6443}
-  # The kubelets set the providerID themselves, so that Cluster API never waits
-  # for ccm-baremetal, which is installed only when there is a control plane.
-  cloudProviderEnabled: false
+  controlPlaneRef: {apiVersion: "controlplane.cluster.x-k8s.io/v1beta1", kind: "KubeadmControlPlane", name: "${CLUSTER_NAME}"}
+  infrastructureRef: {apiVersion: "infrastructure.cluster.x-k8s.io/v1beta1", kind: "Metal3Cluster", name: "${CLUSTER_NAME}"}
 ---
 apiVersion: controlplane.cluster.x-k8s.io/v1beta1
 kind: KubeadmControlPlane
@@ -31,10 +20,10 @@ metadata:
   name: ${CLUSTER_NAME}
   namespace: ${NAMESPACE}
 spec:
-  replicas: ${CONTROL_PLANE_MACHINE_COUNT}
+  replicas: ${CONTROL_PLANE_MACHINE_COUNT:=3}
   version: ${KUBERNETES_VERSION}
   machineTemplate:
-    infrastructureRef: {apiVersion: infrastructure.cluster.x-k8s.io/v1beta1, kind: Metal3MachineTemplate, name: "${CLUSTER_NAME}-control-plane"}
+    infrastructureRef: {apiVersion: "infrastructure.cluster.x-k8s.io/v1beta1", kind: "Metal3MachineTemplate", name: "${CLUSTER_NAME}-control-plane"}
   kubeadmConfigSpec:
     initConfiguration:
       nodeRegistration:
@@ -52,6 +41,14 @@ spec:
           provider-id: 'metal3://{{ ds.meta_data.providerid }}'
           node-ip: '{{ ds.meta_data.nodeIP }}'
           node-labels: 'metal3.io/uuid={{ ds.meta_data.uuid }}'
+    users:
+    - name: ${SSH_USER:=capi}
+      sudo: ALL=(ALL) NOPASSWD:ALL
+      sshAuthorizedKeys: ${SSH_KEYS:=null}
+    # A machine without the image could join through an older one, replace it, and
+    # leave the cluster without its address.
+    preKubeadmCommands:
+    - sh /etc/kubernetes/pull-image.sh "${IMAGE_REGISTRY}/announcer:v0.1.0" || exit 1
     files:
     - path: /etc/kubernetes/manifests/control-plane-address.yaml
       owner: root:root
@@ -95,96 +92,24 @@ spec:
           volumes:
           - {name: dir-0, hostPath: {path: "/etc/kubernetes", type: Directory}}
           - {name: dir-1, hostPath: {path: "/etc/kubernetes/pki", type: Directory}}
----
-apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
-kind: Metal3MachineTemplate
-metadata:
-  name: ${CLUSTER_NAME}-control-plane
-  namespace: ${NAMESPACE}
-spec:
-  template:
-    spec:
-      dataTemplate: {name: "${CLUSTER_NAME}-control-plane"}
-      image: {url: "${IMAGE_URL}", checksum: "${IMAGE_CHECKSUM}", checksumType: sha256, format: raw}
----
-apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
-kind: Metal3DataTemplate
-metadata:
-  name: ${CLUSTER_NAME}-control-plane
-  namespace: ${NAMESPACE}
-spec:
-  clusterName: ${CLUSTER_NAME}
-  metaData:
-    # The key providerid is always there. A Node is named after its machine, not
-    # its host: a Node that is left over would keep the providerID of a former life.
-    objectNames:
-    - {key: name, object: machine}
-    - {key: local-hostname, object: machine}
-    - {key: local_hostname, object: machine}
-    ipAddressesFromIPPool:
-    - {key: nodeIP, name: "${CLUSTER_NAME}-nodes", apiGroup: ipam.metal3.io, kind: IPPool}
-  networkData:
-    links:
-      ethernets:
-      - {type: phy, id: "${NODE_INTERFACE}", macAddress: {fromHostInterface: "${NODE_INTERFACE}"}}
-    networks:
-      ipv4:
-      - id: nodes
-        link: ${NODE_INTERFACE}
-        ipAddressFromIPPool: ${CLUSTER_NAME}-nodes
-        routes:
-        - {network: 0.0.0.0, prefix: 0, gateway: {fromIPPool: "${CLUSTER_NAME}-nodes"}}
----
-apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
-kind: Metal3MachineTemplate
-metadata:
-  name: ${CLUSTER_NAME}-worker
-  namespace: ${NAMESPACE}
-spec:
-  template:
-    spec:
-      dataTemplate: {name: "${CLUSTER_NAME}-worker"}
-      image: {url: "${IMAGE_URL}", checksum: "${IMAGE_CHECKSUM}", checksumType: sha256, format: raw}
----
-apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
-kind: Metal3DataTemplate
-metadata:
-  name: ${CLUSTER_NAME}-worker
-  namespace: ${NAMESPACE}
-spec:
-  clusterName: ${CLUSTER_NAME}
-  metaData:
-    # The key providerid is always there. A Node is named after its machine, not
-    # its host: a Node that is left over would keep the providerID of a former life.
-    objectNames:
-    - {key: name, object: machine}
-    - {key: local-hostname, object: machine}
-    - {key: local_hostname, object: machine}
-    ipAddressesFromIPPool:
-    - {key: nodeIP, name: "${CLUSTER_NAME}-nodes", apiGroup: ipam.metal3.io, kind: IPPool}
-  networkData:
-    links:
-      ethernets:
-      - {type: phy, id: "${NODE_INTERFACE}", macAddress: {fromHostInterface: "${NODE_INTERFACE}"}}
-    networks:
-      ipv4:
-      - id: nodes
-        link: ${NODE_INTERFACE}
-        ipAddressFromIPPool: ${CLUSTER_NAME}-nodes
-        routes:
-        - {network: 0.0.0.0, prefix: 0, gateway: {fromIPPool: "${CLUSTER_NAME}-nodes"}}
----
-apiVersion: ipam.metal3.io/v1alpha1
-kind: IPPool
-metadata:
-  name: ${CLUSTER_NAME}-nodes
-  namespace: ${NAMESPACE}
-spec:
-  clusterName: ${CLUSTER_NAME}
-  namePrefix: ${CLUSTER_NAME}-nodes
-  prefix: ${NODE_NETWORK_PREFIX}
-  gateway: ${NODE_GATEWAY}
-  pools: [{start: "${NODE_IP_START}", end: "${NODE_IP_END}"}] # neither the endpoint nor an address of a pool of ccm-baremetal
+    - path: /etc/kubernetes/pull-image.sh
+      owner: root:root
+      permissions: "0600"
+      content: |
+        # Fails unless the container runtime has the image $1, or can pull it.
+        if command -v crictl >/dev/null; then
+          present() { crictl inspecti "$1" >/dev/null 2>&1; }
+          pull() { crictl pull "$1"; }
+        else
+          present() { ctr -n k8s.io images list -q | grep -qxF "$1"; }
+          pull() { ctr -n k8s.io images pull --hosts-dir /etc/containerd/certs.d "$1" >/dev/null; }
+        fi
+        for pause in 0 2 5 15 30; do
+          sleep "$pause"
+          if present "$1" || pull "$1"; then exit 0; fi
+        done
+        echo "cannot pull $1, so kubeadm does not run on this machine" >&2
+        exit 1
 ---
 apiVersion: bootstrap.cluster.x-k8s.io/v1beta1
 kind: KubeadmConfigTemplate
@@ -202,6 +127,10 @@ spec:
             provider-id: 'metal3://{{ ds.meta_data.providerid }}'
             node-ip: '{{ ds.meta_data.nodeIP }}'
             node-labels: 'metal3.io/uuid={{ ds.meta_data.uuid }}'
+      users:
+      - name: ${SSH_USER:=capi}
+        sudo: ALL=(ALL) NOPASSWD:ALL
+        sshAuthorizedKeys: ${SSH_KEYS:=null}
 ---
 apiVersion: cluster.x-k8s.io/v1beta1
 kind: MachineDeployment
@@ -210,7 +139,7 @@ metadata:
   namespace: ${NAMESPACE}
 spec:
   clusterName: ${CLUSTER_NAME}
-  replicas: ${WORKER_MACHINE_COUNT}
+  replicas: ${WORKER_MACHINE_COUNT:=2}
   selector: {matchLabels: {nodepool: worker}}
   template:
     metadata: {labels: {nodepool: worker}}
@@ -218,8 +147,8 @@ spec:
       clusterName: ${CLUSTER_NAME}
       version: ${KUBERNETES_VERSION}
       bootstrap:
-        configRef: {apiVersion: bootstrap.cluster.x-k8s.io/v1beta1, kind: KubeadmConfigTemplate, name: "${CLUSTER_NAME}-worker"}
-      infrastructureRef: {apiVersion: infrastructure.cluster.x-k8s.io/v1beta1, kind: Metal3MachineTemplate, name: "${CLUSTER_NAME}-worker"}
+        configRef: {apiVersion: "bootstrap.cluster.x-k8s.io/v1beta1", kind: "KubeadmConfigTemplate", name: "${CLUSTER_NAME}-worker"}
+      infrastructureRef: {apiVersion: "infrastructure.cluster.x-k8s.io/v1beta1", kind: "Metal3MachineTemplate", name: "${CLUSTER_NAME}-worker"}
 ---
 apiVersion: cluster.x-k8s.io/v1beta1
 kind: MachineHealthCheck
@@ -248,3 +177,108 @@ spec:
   - {type: Ready, status: Unknown, timeout: 10m}
   - {type: Ready, status: "False", timeout: 10m}
   maxUnhealthy: 1
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
+kind: Metal3Cluster
+metadata:
+  name: ${CLUSTER_NAME}
+  namespace: ${NAMESPACE}
+spec:
+  controlPlaneEndpoint: {host: "${CONTROL_PLANE_ENDPOINT}", port: 6443}
+  # The kubelets set the providerID themselves, so that Cluster API never waits
+  # for ccm-baremetal, which is installed only when there is a control plane.
+  cloudProviderEnabled: false
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
+kind: Metal3MachineTemplate
+metadata:
+  name: ${CLUSTER_NAME}-control-plane
+  namespace: ${NAMESPACE}
+spec:
+  template:
+    spec:
+      dataTemplate: {name: "${CLUSTER_NAME}-control-plane"}
+      image: {url: "${IMAGE_URL}", checksum: "${IMAGE_CHECKSUM:=${IMAGE_URL}.sha256sum}", checksumType: sha256, format: "${IMAGE_FORMAT:=raw}"}
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
+kind: Metal3MachineTemplate
+metadata:
+  name: ${CLUSTER_NAME}-worker
+  namespace: ${NAMESPACE}
+spec:
+  template:
+    spec:
+      dataTemplate: {name: "${CLUSTER_NAME}-worker"}
+      image: {url: "${IMAGE_URL}", checksum: "${IMAGE_CHECKSUM:=${IMAGE_URL}.sha256sum}", checksumType: sha256, format: "${IMAGE_FORMAT:=raw}"}
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
+kind: Metal3DataTemplate
+metadata:
+  name: ${CLUSTER_NAME}-control-plane
+  namespace: ${NAMESPACE}
+spec:
+  clusterName: ${CLUSTER_NAME} # required before CAPM3 1.14
+  metaData:
+    # The key providerid is always there. A Node is named after its Machine, not
+    # its host, because a leftover Node would keep its old providerID.
+    objectNames:
+    - {key: name, object: machine}
+    - {key: local-hostname, object: machine}
+    - {key: local_hostname, object: machine}
+    ipAddressesFromIPPool:
+    - {key: nodeIP, name: "${CLUSTER_NAME}-nodes", apiGroup: ipam.metal3.io, kind: IPPool}
+  networkData:
+    links:
+      ethernets:
+      - {type: phy, id: "${NODE_INTERFACE}", macAddress: {fromHostInterface: "${NODE_INTERFACE}"}}
+    networks:
+      ipv4:
+      - id: nodes
+        link: ${NODE_INTERFACE}
+        ipAddressFromIPPool: ${CLUSTER_NAME}-nodes
+        routes:
+        - {network: 0.0.0.0, prefix: 0, gateway: {fromIPPool: "${CLUSTER_NAME}-nodes"}}
+    services:
+      dns: ${DNS_SERVERS:=[${NODE_GATEWAY}]}
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
+kind: Metal3DataTemplate
+metadata:
+  name: ${CLUSTER_NAME}-worker
+  namespace: ${NAMESPACE}
+spec:
+  clusterName: ${CLUSTER_NAME} # required before CAPM3 1.14
+  metaData:
+    # The key providerid is always there. A Node is named after its Machine, not
+    # its host, because a leftover Node would keep its old providerID.
+    objectNames:
+    - {key: name, object: machine}
+    - {key: local-hostname, object: machine}
+    - {key: local_hostname, object: machine}
+    ipAddressesFromIPPool:
+    - {key: nodeIP, name: "${CLUSTER_NAME}-nodes", apiGroup: ipam.metal3.io, kind: IPPool}
+  networkData:
+    links:
+      ethernets:
+      - {type: phy, id: "${NODE_INTERFACE}", macAddress: {fromHostInterface: "${NODE_INTERFACE}"}}
+    networks:
+      ipv4:
+      - id: nodes
+        link: ${NODE_INTERFACE}
+        ipAddressFromIPPool: ${CLUSTER_NAME}-nodes
+        routes:
+        - {network: 0.0.0.0, prefix: 0, gateway: {fromIPPool: "${CLUSTER_NAME}-nodes"}}
+    services:
+      dns: ${DNS_SERVERS:=[${NODE_GATEWAY}]}
+---
+apiVersion: ipam.metal3.io/v1alpha1
+kind: IPPool
+metadata:
+  name: ${CLUSTER_NAME}-nodes
+  namespace: ${NAMESPACE}
+spec:
+  clusterName: ${CLUSTER_NAME}
+  namePrefix: ${CLUSTER_NAME}-nodes
+  prefix: ${NODE_NETWORK_PREFIX:=24}
+  gateway: ${NODE_GATEWAY}
+  pools: [{start: "${NODE_IP_START}", end: "${NODE_IP_END}"}]

@@ -1,0 +1,36 @@
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# Installs ccm-baremetal into one cluster on any provider, with Services by layer 2.
+# Apply install.yaml too.
+apiVersion: addons.cluster.x-k8s.io/v1beta2
+kind: ClusterResourceSet
+metadata:
+  name: ${CLUSTER_NAME}-ccm-baremetal
+  namespace: ${NAMESPACE}
+spec:
+  strategy: Reconcile # applies a resource again when it changes here, and only then
+  clusterSelector: {matchLabels: {ccm: "${CLUSTER_NAME}"}}
+  resources:
+  - {kind: ConfigMap, name: "${CLUSTER_NAME}-ccm-baremetal-install"}
+  - {kind: Secret, name: "${CLUSTER_NAME}-ccm-baremetal-configuration"}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: ${CLUSTER_NAME}-ccm-baremetal-configuration
+  namespace: ${NAMESPACE}
+type: addons.cluster.x-k8s.io/resource-set
+stringData:
+  configuration.yaml: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata: {name: ccm-baremetal, namespace: kube-system}
+    data:
+      config.yaml: |
+        apiVersion: ccm-baremetal.io/v1alpha1
+        kind: CloudConfig
+        clusterName: ${CLUSTER_NAME}
+        pools:
+        - addresses: ["${SERVICE_ADDRESSES}"]
+        nodes:
+          initializeForeign: true # set it to false if the provider's own cloud controller runs
+          excludeAddresses: ["${CONTROL_PLANE_ENDPOINT}"]

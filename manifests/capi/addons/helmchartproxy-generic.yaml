@@ -1,0 +1,29 @@
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# Installs manifests/chart into one cluster on any provider, with Services by layer 2.
+# It needs the add-on provider for Helm, and replaces the ClusterResourceSet and install.yaml.
+apiVersion: addons.cluster.x-k8s.io/v1alpha1
+kind: HelmChartProxy
+metadata:
+  name: ${CLUSTER_NAME}-ccm-baremetal
+  namespace: ${NAMESPACE}
+spec:
+  clusterSelector: {matchLabels: {ccm: "${CLUSTER_NAME}"}}
+  repoURL: ${CHART_REPOSITORY}
+  chartName: ccm-baremetal
+  version: 0.1.0
+  releaseName: ccm-baremetal
+  namespace: kube-system
+  reconcileStrategy: Continuous
+  # Nothing waits for its pods: they start before there is a CNI.
+  options: {wait: false, install: {createNamespace: false}}
+  valuesTemplate: |
+    image: {registry: "${IMAGE_REGISTRY}"}
+    config: |
+      apiVersion: ccm-baremetal.io/v1alpha1
+      kind: CloudConfig
+      clusterName: {{ .Cluster.metadata.name }}
+      pools:
+      - addresses: ["${SERVICE_ADDRESSES}"]
+      nodes:
+        initializeForeign: true # set it to false if the provider's own cloud controller runs
+        excludeAddresses: ["{{ .Cluster.spec.controlPlaneEndpoint.host }}"]

@@ -1,0 +1,199 @@
+# Generated from tools/templates/source by make update. manifests/capi/README.md has the steps.
+# A cluster on Tinkerbell for Cluster API v1beta2, with its address by BGP.
+apiVersion: cluster.x-k8s.io/v1beta2
+kind: Cluster
+metadata:
+  name: ${CLUSTER_NAME}
+  namespace: ${NAMESPACE}
+  labels: {ccm: "${CLUSTER_NAME}"} # selected by the files in addons/
+spec:
+  clusterNetwork:
+    pods: {cidrBlocks: ["${POD_CIDR:=10.244.0.0/16}"]}
+    services: {cidrBlocks: ["${SERVICE_CIDR:=10.96.0.0/12}"]}
+  controlPlaneEndpoint: {host: "${CONTROL_PLANE_ENDPOINT}", port: 6443}
+  controlPlaneRef: {apiGroup: "controlplane.cluster.x-k8s.io", kind: "KubeadmControlPlane", name: "${CLUSTER_NAME}"}
+  infrastructureRef: {apiGroup: "infrastructure.cluster.x-k8s.io", kind: "TinkerbellCluster", name: "${CLUSTER_NAME}"}
+---
+apiVersion: controlplane.cluster.x-k8s.io/v1beta2
+kind: KubeadmControlPlane
+metadata:
+  name: ${CLUSTER_NAME}
+  namespace: ${NAMESPACE}
+spec:
+  replicas: ${CONTROL_PLANE_MACHINE_COUNT:=3}
+  version: ${KUBERNETES_VERSION}
+  machineTemplate:
+    spec:
+      infrastructureRef: {apiGroup: "infrastructure.cluster.x-k8s.io", kind: "TinkerbellMachineTemplate", name: "${CLUSTER_NAME}-control-plane"}
+  kubeadmConfigSpec:
+    initConfiguration:
+      nodeRegistration:
+        kubeletExtraArgs:
+        - {name: provider-id, value: PROVIDER_ID}
+    joinConfiguration:
+      nodeRegistration:
+        kubeletExtraArgs:
+        - {name: provider-id, value: PROVIDER_ID}
+    users:
+    - name: ${SSH_USER:=capi}
+      sudo: ALL=(ALL) NOPASSWD:ALL
+      sshAuthorizedKeys: ${SSH_KEYS:=null}
+    # A machine without the image could join through an older one, replace it, and
+    # leave the cluster without its address.
+    preKubeadmCommands:
+    - sh /etc/kubernetes/pull-image.sh "${IMAGE_REGISTRY}/announcer:v0.1.0" || exit 1
+    files:
+    - path: /etc/kubernetes/manifests/control-plane-address.yaml
+      owner: root:root
+      permissions: "0600"
+      content: |
+        # Made by announcer control-plane manifest. Replace it on one machine at a time.
+        apiVersion: v1
+        kind: Pod
+        metadata:
+          name: control-plane-address
+          namespace: kube-system
+          labels: {app.kubernetes.io/name: control-plane-address}
+        spec:
+          hostNetwork: true
+          priorityClassName: system-node-critical
+          priority: 2000001000 # the kubelet cannot look the class up
+          containers:
+          - name: announcer
+            image: "${IMAGE_REGISTRY}/announcer:v0.1.0"
+            imagePullPolicy: IfNotPresent
+            args:
+            - "control-plane"
+            - "run"
+            - "--address=${CONTROL_PLANE_ENDPOINT}"
+            - "--bgp={localASN: ${BGP_LOCAL_ASN}, peers: [{name: router, address: '${BGP_PEER_ADDRESS}', asn: ${BGP_PEER_ASN}, holdTime: 9s}]}"
+            env:
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            resources:
+              requests: {cpu: 100m, memory: 32Mi}
+            livenessProbe:
+              httpGet: {host: 127.0.0.1, port: 7961, path: /status}
+              initialDelaySeconds: 10
+              timeoutSeconds: 10
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities: {drop: [ALL], add: [NET_ADMIN, NET_RAW]}
+              readOnlyRootFilesystem: true
+              seccompProfile: {type: RuntimeDefault}
+            volumeMounts:
+            - {name: dir-0, mountPath: "/etc/kubernetes", readOnly: true}
+            - {name: dir-1, mountPath: "/etc/kubernetes/pki", readOnly: true}
+          volumes:
+          - {name: dir-0, hostPath: {path: "/etc/kubernetes", type: Directory}}
+          - {name: dir-1, hostPath: {path: "/etc/kubernetes/pki", type: Directory}}
+    - path: /etc/kubernetes/pull-image.sh
+      owner: root:root
+      permissions: "0600"
+      content: |
+        # Fails unless the container runtime has the image $1, or can pull it.
+        if command -v crictl >/dev/null; then
+          present() { crictl inspecti "$1" >/dev/null 2>&1; }
+          pull() { crictl pull "$1"; }
+        else
+          present() { ctr -n k8s.io images list -q | grep -qxF "$1"; }
+          pull() { ctr -n k8s.io images pull --hosts-dir /etc/containerd/certs.d "$1" >/dev/null; }
+        fi
+        for pause in 0 2 5 15 30; do
+          sleep "$pause"
+          if present "$1" || pull "$1"; then exit 0; fi
+        done
+        echo "cannot pull $1, so kubeadm does not run on this machine" >&2
+        exit 1
+---
+apiVersion: bootstrap.cluster.x-k8s.io/v1beta2
+kind: KubeadmConfigTemplate
+metadata:
+  name: ${CLUSTER_NAME}-worker
+  namespace: ${NAMESPACE}
+spec:
+  template:
+    spec:
+      joinConfiguration:
+        nodeRegistration:
+          kubeletExtraArgs:
+          - {name: provider-id, value: PROVIDER_ID}
+      users:
+      - name: ${SSH_USER:=capi}
+        sudo: ALL=(ALL) NOPASSWD:ALL
+        sshAuthorizedKeys: ${SSH_KEYS:=null}
+---
+apiVersion: cluster.x-k8s.io/v1beta2
+kind: MachineDeployment
+metadata:
+  name: ${CLUSTER_NAME}-worker
+  namespace: ${NAMESPACE}
+spec:
+  clusterName: ${CLUSTER_NAME}
+  replicas: ${WORKER_MACHINE_COUNT:=2}
+  selector: {matchLabels: {nodepool: worker}}
+  template:
+    metadata: {labels: {nodepool: worker}}
+    spec:
+      clusterName: ${CLUSTER_NAME}
+      version: ${KUBERNETES_VERSION}
+      bootstrap:
+        configRef: {apiGroup: "bootstrap.cluster.x-k8s.io", kind: "KubeadmConfigTemplate", name: "${CLUSTER_NAME}-worker"}
+      infrastructureRef: {apiGroup: "infrastructure.cluster.x-k8s.io", kind: "TinkerbellMachineTemplate", name: "${CLUSTER_NAME}-worker"}
+---
+apiVersion: cluster.x-k8s.io/v1beta2
+kind: MachineHealthCheck
+metadata:
+  name: ${CLUSTER_NAME}-control-plane
+  namespace: ${NAMESPACE}
+spec:
+  clusterName: ${CLUSTER_NAME}
+  selector: {matchLabels: {cluster.x-k8s.io/control-plane: ""}}
+  checks:
+    nodeStartupTimeoutSeconds: 3600 # a physical machine is written, checked and started
+    unhealthyNodeConditions:
+    - {type: Ready, status: Unknown, timeoutSeconds: 600}
+    - {type: Ready, status: "False", timeoutSeconds: 600}
+  remediation:
+    triggerIf: {unhealthyLessThanOrEqualTo: 1}
+---
+apiVersion: cluster.x-k8s.io/v1beta2
+kind: MachineHealthCheck
+metadata:
+  name: ${CLUSTER_NAME}-worker
+  namespace: ${NAMESPACE}
+spec:
+  clusterName: ${CLUSTER_NAME}
+  selector: {matchLabels: {nodepool: worker}}
+  checks:
+    nodeStartupTimeoutSeconds: 3600 # a physical machine is written, checked and started
+    unhealthyNodeConditions:
+    - {type: Ready, status: Unknown, timeoutSeconds: 600}
+    - {type: Ready, status: "False", timeoutSeconds: 600}
+  remediation:
+    triggerIf: {unhealthyLessThanOrEqualTo: 1}
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
+kind: TinkerbellCluster
+metadata:
+  name: ${CLUSTER_NAME}
+  namespace: ${NAMESPACE}
+spec:
+  controlPlaneEndpoint: {host: "${CONTROL_PLANE_ENDPOINT}", port: 6443}
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
+kind: TinkerbellMachineTemplate
+metadata:
+  name: ${CLUSTER_NAME}-control-plane
+  namespace: ${NAMESPACE}
+spec:
+  template:
+    spec: {} # takes any free Hardware; add your hardwareAffinity and image here
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta1
+kind: TinkerbellMachineTemplate
+metadata:
+  name: ${CLUSTER_NAME}-worker
+  namespace: ${NAMESPACE}
+spec:
+  template:
+    spec: {} # takes any free Hardware; add your hardwareAffinity and image here

@@ -1,0 +1,132 @@
+package templates
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	bootstrapv1 "sigs.k8s.io/cluster-api/api/bootstrap/kubeadm/v1beta2"
+	controlplanev1 "sigs.k8s.io/cluster-api/api/controlplane/kubeadm/v1beta2"
+	clusterv1 "sigs.k8s.io/cluster-api/api/core/v1beta2"
+	"sigs.k8s.io/yaml"
+)
+
+func TestControlPlanesHaveTheStaticPodAndPullItsImage(t *testing.T) {
+	install := strings.Join(objects(t, "capi/addons/install.yaml"), "")
+	eachFlavour(t, "cluster", func(t *testing.T, f flavour, path string) {
+		var read struct {
+			Spec struct {
+				KubeadmConfigSpec struct {
+					Files              []struct{ Path, Content string }
+					PreKubeadmCommands []string
+				}
+			}
+		}
+		if err := yaml.Unmarshal([]byte(objects(t, path)[1]), &read); err != nil {
+			t.Fatal(err)
+		}
+		spec := read.Spec.KubeadmConfigSpec
+		var pod corev1.Pod
+		if err := yaml.UnmarshalStrict([]byte(spec.Files[0].Content), &pod); err != nil {
+			t.Fatal(err)
+		}
+		container := pod.Spec.Containers[0]
+		args := strings.Join(container.Args, " ")
+		if !strings.Contains(args, "--address=192.0.2.5") || strings.Contains(args, "--bgp={localASN: 4200000000,") != f.BGP {
+			t.Errorf("the pod's arguments are %s", args)
+		}
+		want := []string{fmt.Sprintf("sh %s %q || exit 1", spec.Files[1].Path, container.Image)}
+		if !slices.Equal(spec.PreKubeadmCommands, want) {
+			t.Errorf("before kubeadm runs %q, want %q", spec.PreKubeadmCommands, want)
+		}
+		if !strings.Contains(install, "image: "+container.Image+"\n") {
+			t.Errorf("the DaemonSet does not run %s", container.Image)
+		}
+	})
+}
+
+// The script runs as clusterctl leaves it, beside programs that only keep a log.
+func TestPullScript(t *testing.T) {
+	spec := one[*controlplanev1.KubeadmControlPlane](t, decode(t, "capi/generic/cluster-template.yaml")).Spec.KubeadmConfigSpec
+	const runtime = `case "$*" in
+*pull*) echo pull >>"$LOG"; [ "$(grep -c pull "$LOG")" -gt "$FAILURES" ] ;;
+*) echo "$PRESENT"; [ "$PRESENT" = r.test/announcer:v1 ] ;;
+esac`
+	for _, program := range []string{"crictl", "ctr"} {
+		for name, c := range map[string]struct {
+			present         string
+			failures, pulls int
+			fails           bool
+		}{
+			"the machine has the image":    {present: "r.test/announcer:v1", failures: 99},
+			"it has another version":       {present: "r.test/announcer:v10", pulls: 1},
+			"the registry fails twice":     {failures: 2, pulls: 3},
+			"the registry has no such one": {failures: 99, pulls: 5, fails: true},
+		} {
+			dir := programs(t, map[string]string{program: runtime, "sleep": ""})
+			cmd := exec.Command("/bin/sh", "-c", spec.Files[1].Content, "pull-image.sh", "r.test/announcer:v1")
+			cmd.Env = []string{"PATH=" + dir, "LOG=" + dir + "/log", "PRESENT=" + c.present, fmt.Sprint("FAILURES=", c.failures)}
+			said, err := cmd.CombinedOutput()
+			log, _ := os.ReadFile(dir + "/log") // it is missing if nothing was pulled
+			if pulls := strings.Count(string(log), "pull"); (err != nil) != c.fails || pulls != c.pulls {
+				t.Errorf("%s, %s: %d pulls, want %d; %v: %s", program, name, pulls, c.pulls, err, said)
+			}
+		}
+	}
+}
+
+// programs returns a directory with grep and some shell scripts.
+func programs(t *testing.T, scripts map[string]string) string {
+	dir := t.TempDir()
+	grep, err := exec.LookPath("grep")
+	err = errors.Join(err, os.Symlink(grep, filepath.Join(dir, "grep")))
+	for name, script := range scripts {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// A cluster of a ClusterClass gets the same control plane as one without.
+func TestClusterClassesEqualThePlainTemplates(t *testing.T) {
+	eachFlavour(t, "topology", func(t *testing.T, f flavour, path string) {
+		all := decode(t, "capi/"+f.Name+"/clusterclass.yaml")
+		class, topology := one[*clusterv1.ClusterClass](t, all), one[*clusterv1.Cluster](t, decode(t, path)).Spec.Topology
+		if topology.ClassRef.Name != class.Name {
+			t.Errorf("the cluster names the class %s, not %s", topology.ClassRef.Name, class.Name)
+		}
+		data := map[string]any{}
+		for _, v := range topology.Variables {
+			var value any
+			if err := json.Unmarshal(v.Value.Raw, &value); err != nil {
+				t.Fatal(err)
+			}
+			data[v.Name] = value
+		}
+		got := one[*controlplanev1.KubeadmControlPlaneTemplate](t, all).Spec.Template.Spec.KubeadmConfigSpec
+		for _, patch := range class.Spec.Patches {
+			if patch.EnabledIf == "" || execute(t, patch.EnabledIf, data) != "true" {
+				continue
+			}
+			var file bootstrapv1.File
+			if err := yaml.UnmarshalStrict([]byte(execute(t, patch.Definitions[0].JSONPatches[0].ValueFrom.Template, data)), &file); err != nil {
+				t.Fatal(err)
+			}
+			got.Files = slices.Insert(got.Files, 0, file)
+		}
+		want := one[*controlplanev1.KubeadmControlPlane](t, decode(t, strings.Replace(path, "-topology", "", 1))).Spec.KubeadmConfigSpec
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("got  %+v\nwant %+v", got, want)
+		}
+	})
+}
