@@ -41,8 +41,19 @@ func ofALink(message []byte) bool {
 	}
 	length, table, protocol, scope, kind := message[1], message[4], message[5], message[6], message[7]
 	flags := binary.NativeEndian.Uint32(message[8:])
-	own := scope == unix.RT_SCOPE_LINK || protocol == unix.RTPROT_KERNEL || protocol == unix.RTPROT_RA
+	own := scope == unix.RT_SCOPE_LINK || protocol == unix.RTPROT_KERNEL || protocol == unix.RTPROT_RA || staticOnLink(message)
 	return table == unix.RT_TABLE_MAIN && kind == unix.RTN_UNICAST && flags&unix.RTM_F_CLONED == 0 && (length == 0 || own)
+}
+
+// staticOnLink tells whether an administrator has routed an IPv6 prefix to a link.
+// IPv6 routes have no scope that says so.
+func staticOnLink(message []byte) bool {
+	family, protocol := message[0], message[5]
+	if family != unix.AF_INET6 || protocol != unix.RTPROT_BOOT && protocol != unix.RTPROT_STATIC {
+		return false
+	}
+	r, err := parseRoute(message)
+	return err == nil && r.Gw == nil && len(r.MultiPath) == 0
 }
 
 // parseRoute reads where a route goes, by which links, and its metric.
@@ -56,6 +67,8 @@ func parseRoute(message []byte) (netlink.Route, error) {
 		switch a.Attr.Type &^ unix.NLA_F_NESTED {
 		case unix.RTA_DST:
 			r.Dst = &net.IPNet{IP: a.Value, Mask: net.CIDRMask(int(message[1]), 8*len(a.Value))}
+		case unix.RTA_GATEWAY:
+			r.Gw = a.Value
 		case unix.RTA_OIF:
 			r.LinkIndex = int(binary.NativeEndian.Uint32(a.Value))
 		case unix.RTA_PRIORITY:
@@ -83,5 +96,12 @@ func parseHops(b []byte) []*netlink.NexthopInfo {
 
 // matters tells whether a message of the kernel can be about a change of links.
 func matters(m syscall.NetlinkMessage) bool {
-	return m.Header.Type != unix.RTM_NEWROUTE && m.Header.Type != unix.RTM_DELROUTE || ofALink(m.Data)
+	switch m.Header.Type {
+	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
+		return ofALink(m.Data)
+	case unix.RTM_NEWADDR: // the control plane's address on lo is renewed twice a second
+		const loopbackIndex = 1
+		return len(m.Data) < unix.SizeofIfAddrmsg || binary.NativeEndian.Uint32(m.Data[4:]) != loopbackIndex
+	}
+	return true
 }

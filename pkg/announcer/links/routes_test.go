@@ -3,6 +3,7 @@ package links
 import (
 	"encoding/binary"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -80,4 +81,19 @@ func TestRouteByTwoLinksIsOfBoth(t *testing.T) {
 	}))
 	k.shows("eth0", "up 192.0.2.0/24 default metric 0")
 	k.shows("eth1", "up 198.51.100.0/24 default metric 0")
+}
+
+func TestRoutesWithoutAGatewayAreOnLink(t *testing.T) {
+	route := func(to, via string) netlink.Route {
+		_, network, _ := net.ParseCIDR(to)
+		return netlink.Route{Dst: network, Gw: net.ParseIP(via), LinkIndex: 2}
+	}
+	l := Link{}
+	l.Index, l.Prefixes = 2, []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
+	l.addRoutes([]netlink.Route{
+		route("0.0.0.0/0", ""), route("192.0.2.0/24", ""), route("198.51.100.0/24", ""), route("2001:db8:1::/64", "fe80::1"),
+	})
+	if len(l.OnLink) != 1 || l.OnLink[0].String() != "198.51.100.0/24" {
+		t.Errorf("on link: %v, want 198.51.100.0/24", l.OnLink)
+	}
 }

@@ -37,6 +37,7 @@ type Link struct {
 	plan.Link
 	MTU       int
 	Addresses []netip.Addr
+	OnLink    []netip.Prefix // reached by a route without a gateway, and not among Prefixes
 }
 
 // readLinks asks the kernel for all links, with their addresses and routes.
@@ -151,6 +152,9 @@ func (l *Link) addRoutes(all []netlink.Route) {
 			continue
 		}
 		l.Default = l.Default || isDefault
+		if !isDefault && r.Gw == nil && len(r.MultiPath) == 0 && !slices.Contains(l.Prefixes, prefix) {
+			l.OnLink = append(l.OnLink, prefix)
+		}
 		if first || r.Priority < l.Metric {
 			l.Metric, first = r.Priority, false
 		}
