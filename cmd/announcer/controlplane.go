@@ -22,11 +22,11 @@ const controlPlaneHelp = `Gives the API servers of a cluster one address, before
 
 Choose a free address in the machines' subnet. Put the static pod on every
 control-plane machine before kubeadm init or kubeadm join. One machine whose API
-server answers /readyz announces the address, and nftables turns connections to
-that API server. If either fails, another machine takes over.
+server answers /readyz announces the address and has it on lo, behind its own
+firewall. If either fails, or the Node is cordoned, another machine takes over.
 
 It needs Linux 5.13, the capabilities NET_ADMIN and NET_RAW, and TCP and UDP port
-7960 between the machines. It lists Nodes and writes nothing. Each machine shows
+7960 between the machines. It reads Nodes and writes nothing. Each machine shows
 the owner and its own problems at http://127.0.0.1:7961/status.
 
 Keep the address out of your pools, or list it in nodes.excludeAddresses.`
@@ -55,16 +55,17 @@ func (o *controlPlaneOptions) add() {
 	fs := o.set
 	fs.StringSliceVar(&o.Addresses, "address", nil, "the shared `address`, or one of each family (required)")
 	fs.Uint16Var(&o.Port, "port", 6443, "the `port` of the shared address")
-	fs.Uint16Var(&o.ExtraPort, "extra-port", 0, "another TCP `port` to pass on to the owner, such as RKE2's 9345")
+	fs.Uint16Var(&o.ExtraPort, "extra-port", 0, "another TCP `port` to serve at the address, such as RKE2's 9345")
 	fs.StringSliceVar(&o.Interfaces, "interface", nil, "`name` or glob of the link for ARP and NDP; default: the one in the address's subnet")
 	fs.StringVar(&o.BGP, "bgp", "", "`YAML` of the configuration's key bgp; turns ARP and NDP off unless --interface is set")
 	fs.StringVar(&o.BGPAdvertisement, "bgp-advertisement", "", "`YAML` of an advertisement's key bgp, such as '{communities: [no-export]}'")
 	fs.StringVar(&o.PasswordDir, "bgp-password-dir", "/etc/kubernetes/bgp", "`directory` with a file for each passwordSecret of --bgp")
-	fs.StringVar(&o.Kubeconfig, "kubeconfig", "/etc/kubernetes/scheduler.conf", "`file` with credentials that may list Nodes")
+	fs.StringVar(&o.Kubeconfig, "kubeconfig", "/etc/kubernetes/scheduler.conf", "`file` with credentials that may list and watch Nodes")
 	fs.StringVar(&o.APIServer, "api-server", "", "`address:port` of this machine's own API server; default: as in --kubeconfig")
 	fs.StringVar(&o.KeyFile, "key-file", "/etc/kubernetes/pki/sa.key", "secret `file` that is equal on all machines; the gossip key is derived from it")
 	fs.Uint16Var(&o.GossipPort, "gossip-port", 7960, "TCP and UDP `port` between the machines")
 	fs.StringVar(&o.Detection, "detection", string(config.Fast), "`preset` for noticing a dead machine: rapid, fast, lan or wan, as in membership.detection")
+	fs.BoolVar(&o.TakeOverSilent, "take-over-silent", false, "let a machine without a majority take the address from a host that answers only ARP or NDP, as a switch with ARP suppression does")
 	fs.StringVar(&o.node, "node-name", os.Getenv("NODE_NAME"), "`name` of this machine's Node; default: NODE_NAME, or the host name")
 }
 

@@ -1,14 +1,18 @@
 package controlplane
 
 import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
 	"maps"
 	"net/netip"
-	"strconv"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/apiserver"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
 )
@@ -18,77 +22,158 @@ const (
 	// clusters apart. Changing it separates old from new machines.
 	gossipLabel = "control-plane"
 
-	notReady plan.Reason = "APIServerNotReady"
-
 	// holderPeer stands for whoever has the address. No Node can have this name.
 	holderPeer = "(holder)"
 
 	// rememberTerm is how long after its holder went an address is taken without a probe.
 	rememberTerm = 2 * time.Second
+
+	// rememberMember is how long a machine without a Node is looked for.
+	rememberMember = time.Hour
+
+	readKeyEvery = 2 * time.Second
 )
 
-// gossip exchanges owner.Machine values. There is no configuration to compare,
-// so the term travels in the place of its hash. Only peers may be called from
-// another goroutine.
+// gossip is the loop's view of the other machines.
 type gossip struct {
 	*membership.Members
-	name      string
-	addresses []netip.Addr
-	api       *apiserver.Watcher
+	name   string
+	own    netip.Addr // where this machine gossips
+	shared netip.Addr // the address in that family, if there is one
+	key    []byte     // at the start
 
-	holderKnown atomic.Bool
-	term        uint32    // the highest among the others
-	lastTerm    uint32    // what that was before
-	changed     time.Time // when it changed
-	changes     int
+	peers atomic.Pointer[map[string]netip.Addr] // whom to join
+	met   map[string]acquaintance               // by name
+
+	term     uint32    // the highest among the others
+	lastTerm uint32    // what that was before
+	changed  time.Time // when it changed
+	changes  int
 }
 
-// peers returns whom to join. A machine without an API server knows no Nodes, so
-// it also tries the address, whose holder passes the gossip port on.
-func (g *gossip) peers() (map[string]netip.Addr, error) {
-	peers := map[string]netip.Addr{}
-	maps.Copy(peers, g.api.Nodes())
-	for _, a := range g.addresses {
-		if !g.holderKnown.Load() && a.Is4() == g.api.Address().Addr().Is4() {
-			peers[holderPeer] = a
+// acquaintance is a machine that is or was a member.
+type acquaintance struct {
+	member
+	seen time.Time
+}
+
+func (l *loop) openGossip(pings membership.Echo) (*gossip, error) {
+	key, err := readSecret(l.flags.KeyFile)
+	if err != nil {
+		return nil, fmt.Errorf("--key-file: %w", err)
+	}
+	g := &gossip{name: l.self.Name, own: l.api.Address().Addr(), key: key, met: map[string]acquaintance{}}
+	for _, a := range l.addresses {
+		if a.Is4() == g.own.Is4() {
+			g.shared = a
 		}
 	}
-	return peers, nil
+	g.peers.Store(&map[string]netip.Addr{holderPeer: g.shared})
+	g.Members, err = membership.New(membership.Options{
+		Name: g.name, Address: g.own, Port: int(l.flags.GossipPort), Label: gossipLabel,
+		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Kick: l.kick, Log: l.log,
+		Peers: func() (map[string]netip.Addr, error) { return *g.peers.Load(), nil },
+		Machines: &membership.Machines{ // nobody stands in: without its process a machine loses the address
+			Echo:    pings,
+			StandIn: func() map[string]time.Duration { return nil },
+			Unwell:  func(context.Context, string) bool { return false },
+		},
+	})
+	return g, err
 }
 
-func (g *gossip) publish(self owner.Machine, links []plan.Link) {
-	s := membership.State{Passive: self.Passive, Draining: self.Leaving, Links: links}
-	s.Config = strconv.FormatUint(uint64(self.Term), 10)
-	if !self.Ready {
-		s.Unfit = notReady
-	}
-	g.Publish(s)
-	g.holderKnown.Store(self.Term > 0 || g.term > 0)
-}
-
-// view returns the other machines, and their names by MAC.
-func (g *gossip) view() (v owner.View, macs map[string]string) {
-	v, macs = owner.View{Nodes: len(g.api.Nodes()), Isolated: g.Isolated()}, map[string]string{}
-	for _, m := range g.Members.Members() {
-		if m.Name == g.name {
+// followKey adds a key that has replaced the one in the file, until ctx ends. The
+// first key stays valid for machines that still have it.
+func (g *gossip) followKey(ctx context.Context, path string, log *slog.Logger) error {
+	for current := g.key; sleep(ctx, readKeyEvery); {
+		key, err := readSecret(path)
+		if err != nil || bytes.Equal(key, current) { // it is being replaced, or unchanged
 			continue
 		}
-		term, _ := strconv.ParseUint(m.Config, 10, 32) // 0 before it has published
-		v.Others = append(v.Others, owner.Machine{
-			Name: m.Name, Passive: m.Passive, Ready: m.Config != "" && m.Unfit == "", Leaving: m.Draining, Term: uint32(term),
-		})
-		for _, l := range m.Links {
-			macs[l.MAC] = m.Name
+		if err := g.SetKeys(slices.CompactFunc([][]byte{key, g.key}, bytes.Equal)); err != nil {
+			log.Warn("cannot use the new gossip key", "path", path, "err", err)
 		}
+		current = key
 	}
+	return nil
+}
+
+// update reads the members, and returns the other machines.
+func (g *gossip) update(now time.Time, nodes map[string]apiserver.Node) owner.View {
+	v := owner.View{Nodes: len(nodes), Isolated: g.Isolated()}
+	for _, raw := range g.Members.Members() {
+		if raw.Name == g.name {
+			continue
+		}
+		m, before := decodeMember(raw), g.met[raw.Name]
+		v.Others = append(v.Others, m.Machine)
+		if len(m.links) == 0 { // a switch may still answer with one of its MACs
+			m.links = before.links
+		}
+		g.met[m.Name] = acquaintance{m, now}
+	}
+	maps.DeleteFunc(g.met, func(name string, a acquaintance) bool {
+		_, hasNode := nodes[name]
+		return !hasNode && now.Sub(a.seen) > rememberMember
+	})
 	if v.LastTerm = v.Term(); v.LastTerm != g.term {
-		g.term, g.lastTerm, g.changed = v.LastTerm, g.term, time.Now()
+		g.term, g.lastTerm, g.changed = v.LastTerm, g.term, now
 		g.changes++
 	}
-	if time.Since(g.changed) < rememberTerm {
+	if now.Sub(g.changed) < rememberTerm {
 		v.LastTerm = max(g.term, g.lastTerm)
 	}
-	return v, macs
+	return v
+}
+
+// macs returns the names of the machines by their MACs, lost ones included.
+func (g *gossip) macs() map[string]string {
+	out := map[string]string{}
+	for name, a := range g.met {
+		for _, l := range a.links {
+			out[l.MAC] = name
+		}
+	}
+	return out
+}
+
+// absent returns the Nodes that match no live machine by name or address, each
+// with the address at which it is expected to gossip.
+func (g *gossip) absent(v owner.View, nodes map[string]apiserver.Node) map[string]netip.Addr {
+	out := map[string]netip.Addr{}
+	for name, n := range nodes {
+		live := func(m owner.Machine) bool {
+			return m.Name == name || slices.Contains(n.Addresses, g.met[m.Name].address)
+		}
+		if name == g.name || slices.Contains(n.Addresses, g.own) || slices.ContainsFunc(v.Others, live) {
+			continue
+		}
+		if out[name] = g.met[name].address; !out[name].IsValid() && len(n.Addresses) > 0 {
+			out[name] = n.Addresses[0]
+		}
+	}
+	return out
+}
+
+// publish tells the others about this machine, and decides whom to join: absent
+// Nodes, lost members, and the holder. A machine without an API server knows no
+// Nodes, and a Node's address need not be where it gossips.
+func (g *gossip) publish(self member, absent map[string]netip.Addr, nodes map[string]apiserver.Node) {
+	self.address = g.own
+	g.Publish(self.encode())
+	peers := maps.Clone(absent)
+	for name, a := range g.met {
+		if a.address.IsValid() {
+			peers[name] = a.address
+		}
+		if n := nodes[name]; len(n.Addresses) > 0 && n.Addresses[0] != a.address && absent[name].IsValid() {
+			peers[name+" (Node)"] = n.Addresses[0] // it may have come back with another address
+		}
+	}
+	if self.Term == 0 && g.term == 0 {
+		peers[holderPeer] = g.shared
+	}
+	g.peers.Store(&peers)
 }
 
 // disturbances counts the events after which clients may have another machine's MAC.

@@ -142,7 +142,7 @@ func (l *lan) boot() {
 func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	const node = `{"metadata": {"name": "m%[1]d"}, "status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.%[1]d"}]}}`
 	switch r.URL.Path {
-	case "/readyz":
+	case "/readyz", "/livez":
 		if m.unready.Load() {
 			w.WriteHeader(http.StatusInternalServerError)
 		}

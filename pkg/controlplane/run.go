@@ -1,6 +1,6 @@
 // Package controlplane keeps one address on a machine whose API server is ready.
 // It runs on each control-plane machine and needs no cluster: the machines elect
-// by gossip, announce by ARP, NDP or BGP, and forward by nftables.
+// by gossip, announce by ARP, NDP or BGP, and make the address local on the owner.
 package controlplane
 
 import (
@@ -20,20 +20,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/echo"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/apiserver"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/nat"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
 )
 
 // Run takes part as the machine called name until ctx ends, and then hands the
 // address over. It first waits for s.Files, which kubeadm may not have written yet.
-func Run(ctx context.Context, name string, s Settings, log *slog.Logger) (err error) {
-	if !awaitFiles(ctx, s.Files(), log) {
+func Run(ctx context.Context, name string, s Settings, log *slog.Logger) error {
+	l := &loop{
+		Settings: s, log: log, kicks: make(chan struct{}, 1), status: &status{}, absentees: absentees{port: s.flags.GossipPort},
+		self: owner.Machine{Name: name, Details: owner.Details{Known: true}},
+	}
+	stop, err := l.status.serve()
+	if err != nil {
+		return err
+	}
+	defer stop()
+	if !l.awaitFiles(ctx) {
 		return nil
 	}
-	l := &loop{Settings: s, log: log, self: owner.Machine{Name: name}, kicks: make(chan struct{}, 1)}
 	l.api, err = apiserver.New(apiserver.Options{Kubeconfig: s.flags.Kubeconfig, Address: s.apiServer, Kick: l.kick, Log: log})
 	if err != nil {
 		return err
@@ -41,10 +47,21 @@ func Run(ctx context.Context, name string, s Settings, log *slog.Logger) (err er
 	if own := l.api.Address(); slices.Contains(s.addresses, own.Addr()) {
 		return fmt.Errorf("%s is both the shared address and this machine's API server: choose a free --address, or set --api-server", own.Addr())
 	}
-	if l.table, err = nat.Open(s.addresses); err != nil {
-		return err
+	return l.open(ctx)
+}
+
+// open opens the sockets, runs the loop, and closes them.
+func (l *loop) open(ctx context.Context) error {
+	l.links = links.NewWatcher(l.kick, l.log)
+	tasks := []task{l.api.Run, l.links.Run, l.absentees.run}
+	for _, a := range l.addresses {
+		e, err := openEndpoint(a, l.flags, l.api.Address())
+		if err != nil {
+			return err
+		}
+		defer e.close()
+		l.endpoints, tasks = append(l.endpoints, e), append(tasks, e.checker.Run)
 	}
-	defer l.table.Close()
 	pings, err := echo.Open()
 	if err != nil {
 		return fmt.Errorf("%w; this needs NET_RAW", err)
@@ -53,16 +70,19 @@ func Run(ctx context.Context, name string, s Settings, log *slog.Logger) (err er
 	if l.gossip, err = l.openGossip(pings); err != nil {
 		return err
 	}
-	l.links = links.NewWatcher(l.kick, log)
-	l.speaker = l2.New(l2.Options{Node: name, Log: log, Kick: l.kick})
+	l.speaker = l2.New(l2.Options{Node: l.self.Name, Log: l.log, Kick: l.kick})
 	defer l.speaker.Close()
-	l.router = bgp.New(bgp.Options{Node: name, Password: s.password, Dial: bgp.Dial, Log: log})
+	l.router = bgp.New(bgp.Options{Node: l.self.Name, Password: l.password, Dial: bgp.Dial, Log: l.log})
 	defer l.router.Close()
-	return l.runWith(ctx, l.api.Run, l.links.Run, l.gossip.Run, l.status.serve)
+	followKey := func(ctx context.Context) error { return l.gossip.followKey(ctx, l.flags.KeyFile, l.log) }
+	return l.runWith(ctx, append(tasks, l.gossip.Run, followKey))
 }
 
+// task works until its context ends.
+type task func(context.Context) error
+
 // runWith runs the loop until ctx ends or a task fails. The tasks outlast the hand-over.
-func (l *loop) runWith(ctx context.Context, tasks ...func(context.Context) error) error {
+func (l *loop) runWith(ctx context.Context, tasks []task) error {
 	lasting := context.WithoutCancel(ctx)
 	background, stop := context.WithCancel(lasting)
 	g, ctx := errgroup.WithContext(ctx)
@@ -73,26 +93,7 @@ func (l *loop) runWith(ctx context.Context, tasks ...func(context.Context) error
 	l.runWhile(ctx, func() bool { return true })
 	l.leave(lasting)
 	stop()
-	l.forgetting.Wait()
 	return g.Wait()
-}
-
-func (l *loop) openGossip(pings membership.Echo) (*gossip, error) {
-	key, err := readSecret(l.flags.KeyFile)
-	if err != nil {
-		return nil, fmt.Errorf("--key-file: %w", err)
-	}
-	g := &gossip{name: l.self.Name, addresses: l.addresses, api: l.api}
-	g.Members, err = membership.New(membership.Options{
-		Name: g.name, Address: l.api.Address().Addr(), Port: int(l.flags.GossipPort), Label: gossipLabel,
-		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Peers: g.peers, Kick: l.kick, Log: l.log,
-		Machines: &membership.Machines{ // nobody stands in: without its process a machine has no rules
-			Echo:    pings,
-			StandIn: func() map[string]time.Duration { return nil },
-			Unwell:  func(context.Context, string) bool { return false },
-		},
-	})
-	return g, err
 }
 
 func (s Settings) password(_ context.Context, secret string) (string, error) {
@@ -110,20 +111,29 @@ func readSecret(path string) ([]byte, error) {
 }
 
 // awaitFiles tells whether all files came to exist before ctx ended.
-func awaitFiles(ctx context.Context, paths []string, log *slog.Logger) bool {
-	for _, path := range paths {
+func (l *loop) awaitFiles(ctx context.Context) bool {
+	for _, path := range l.Files() {
 		if missing(path) {
-			log.Info("waiting for a file", "path", path)
+			l.log.Info("waiting for a file", "path", path)
 		}
 		for missing(path) {
-			select {
-			case <-ctx.Done():
+			l.status.swap(report.Report{Machine: l.self.Name, Addresses: l.addresses, Problems: []string{"waiting for the file " + path}})
+			if !sleep(ctx, passEvery) {
 				return false
-			case <-time.After(passEvery):
 			}
 		}
 	}
 	return true
+}
+
+// sleep tells whether the time has passed before ctx ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
 }
 
 func missing(path string) bool {

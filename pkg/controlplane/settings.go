@@ -26,6 +26,7 @@ type Flags struct {
 	APIServer        string
 	Kubeconfig       string
 	KeyFile          string
+	TakeOverSilent   bool
 
 	BGP, BGPAdvertisement string // YAML, as in the configuration
 	PasswordDir           string
@@ -148,7 +149,7 @@ func checkBGP(b config.BGP) error {
 		return errors.New("--bgp: nodeSelector needs a cluster; give each machine its own peers instead")
 	}
 	if slices.ContainsFunc(b.Peers, func(p config.Peer) bool { return p.GracefulRestart > 0 }) {
-		return errors.New("--bgp: remove gracefulRestart; a machine forwards nothing while this program restarts")
+		return errors.New("--bgp: remove gracefulRestart; a machine loses the address while this program restarts")
 	}
 	return nil
 }

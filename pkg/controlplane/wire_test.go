@@ -13,29 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
-
-func TestRulesServeTheAddressAndGoWithTheProcess(t *testing.T) {
-	l, a, _, _ := newLAN(t)
-	a.start()
-	l.complains(a, "connection refused")
-	if r, _ := a.report(); r.Owner != "" {
-		t.Errorf("%s owns the address without an API server", r.Owner)
-	}
-	a.startAPI()
-	l.reaches(l.client, a)
-	l.reaches(a.Host, a)
-	if links := output(a.Host, "ip", "address"); strings.Contains(links, shared4) || strings.Contains(links, shared6) {
-		t.Errorf("the address is on a link:\n%s", links)
-	}
-	output(a.Host, "nft", "flush ruleset; add table ip other") // a firewall reloads
-	l.reaches(l.client, a)
-	a.crash()
-	if tables := output(a.Host, "nft", "list", "tables"); tables != "table ip other\n" {
-		t.Errorf("tables after a crash:\n%s", tables)
-	}
-}
 
 // As with k3s and RKE2, the kubeconfig names loopback and the secret comes late.
 func TestServerOfAnotherDistribution(t *testing.T) {
@@ -137,7 +117,7 @@ func TestReplacingTheOwnerLosesNoRequest(t *testing.T) {
 			requests.Go(func() {
 				begin := time.Now()
 				_, err := get(hosts[i%4], "https://"+net.JoinHostPort(a.flags.Addresses[i/4%2], "443"))
-				stalled := errors.Is(err, syscall.ECONNRESET) && time.Since(begin) > pauseFor // the test's machine is busy
+				stalled := errors.Is(err, syscall.ECONNRESET) && time.Since(begin) > owner.PauseFor // the test's machine is busy
 				if err != nil && !stalled {
 					t.Errorf("from %s: %v", hosts[i%4].Name, err)
 				}

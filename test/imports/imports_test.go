@@ -103,10 +103,12 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/instances":        {"pkg/config", "pkg/printable", "pkg/rehearse", "pkg/cloudprovider/instances/decide"},
 	"pkg/cloudprovider/instances/decide": {"pkg/config"},
 
-	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/echo", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/links", "pkg/controlplane/apiserver", "pkg/controlplane/nat", "pkg/controlplane/owner", "pkg/controlplane/report"},
-	"pkg/controlplane/apiserver": {},
+	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/echo", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/links", "pkg/controlplane/apiserver", "pkg/controlplane/check", "pkg/controlplane/filter", "pkg/controlplane/local", "pkg/controlplane/owner", "pkg/controlplane/report"},
+	"pkg/controlplane/apiserver": {"pkg/controlplane/owner"},
 	"pkg/controlplane/manifest":  {},
-	"pkg/controlplane/nat":       {},
+	"pkg/controlplane/check":     {"pkg/announcer/echo", "pkg/controlplane/owner"},
+	"pkg/controlplane/filter":    {},
+	"pkg/controlplane/local":     {},
 	"pkg/controlplane/owner":     {"pkg/announcer/election"},
 	"pkg/controlplane/report":    {"pkg/controlplane/owner"},
 }

@@ -1,10 +1,9 @@
-// Package apiserver watches the API server of this machine: whether it is ready,
+// Package apiserver watches the API server of this machine: how healthy it is,
 // and which control-plane Nodes it knows. It writes nothing.
 package apiserver
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,44 +15,47 @@ import (
 	"syscall"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
 )
 
+// Each probe is a line in the audit log, so they are rare while all is well.
+// Recheck makes up for that when the server ends.
 const (
-	probeEvery = 250 * time.Millisecond
-	listEvery  = 10 * time.Second
+	probeEvery   = 2 * time.Second
+	unreadyEvery = 500 * time.Millisecond
+	downEvery    = 250 * time.Millisecond
 
-	// patience is how long a server that listens may fail. An election in etcd
-	// fails all API servers for a second or two, and a move would help nobody.
-	patience = 3 * time.Second
-
-	nodesPath = "/api/v1/nodes?resourceVersion=0&labelSelector=node-role.kubernetes.io/control-plane"
-	maxAnswer = 16 << 20
+	slowAfter    = time.Second // a probe counts as failed until its answer comes
+	answerWithin = 3 * time.Second
 )
 
 // Options is what a Watcher needs.
 type Options struct {
 	Kubeconfig string
 	Address    netip.AddrPort // zero: the server of the kubeconfig
-	Kick       func()         // called when readiness changes; must not block
+	Kick       func()         // called when the level or a Node changes; must not block
 	Log        *slog.Logger
 }
 
 // Watcher follows one API server. Its methods may be called from any goroutine.
 type Watcher struct {
-	o Options
+	o       Options
+	recheck chan struct{}
 
-	mu      sync.Mutex
-	client  *http.Client
-	unready error
-	nodes   map[string]netip.Addr
+	mu       sync.Mutex
+	client   *http.Client
+	level    owner.Level
+	why      error
+	nodes    map[string]Node
+	endWatch context.CancelFunc
 }
 
 // New reads the kubeconfig. It does not connect.
 func New(o Options) (*Watcher, error) {
-	w := &Watcher{o: o, unready: errors.New("no answer yet")}
+	w := &Watcher{o: o, level: owner.Failing, why: errors.New("no answer yet"), recheck: make(chan struct{}, 1), endWatch: func() {}}
 	server, err := w.load()
 	if err != nil {
 		return nil, err
@@ -79,7 +81,7 @@ func (w *Watcher) load() (server string, err error) {
 	}
 	c.UserAgent = "announcer-control-plane"
 	transport, err := rest.HTTPWrappersForConfig(c, &http.Transport{ // never through a proxy
-		TLSClientConfig: tls, TLSHandshakeTimeout: patience, IdleConnTimeout: patience,
+		TLSClientConfig: tls, TLSHandshakeTimeout: answerWithin, IdleConnTimeout: 2 * probeEvery,
 	})
 	if err != nil {
 		return "", fmt.Errorf("use %s: %w", w.o.Kubeconfig, err)
@@ -93,106 +95,120 @@ func (w *Watcher) load() (server string, err error) {
 // Address returns where the API server listens.
 func (w *Watcher) Address() netip.AddrPort { return w.o.Address }
 
-// Ready returns nil if the API server is ready, else why it is not.
-func (w *Watcher) Ready() error {
+// Level returns the result of the last probe, and why it is not Ready.
+func (w *Watcher) Level() (owner.Level, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.unready
+	return w.level, w.why
 }
 
-// Nodes returns the control-plane Nodes as last seen, each with its InternalIP if
-// it has one. The caller must not change the map.
-func (w *Watcher) Nodes() map[string]netip.Addr {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.nodes
+// Recheck asks for a probe now, over a new connection. It does not block.
+func (w *Watcher) Recheck() {
+	select {
+	case w.recheck <- struct{}{}:
+	default:
+	}
 }
 
 // Run watches until ctx ends.
 func (w *Watcher) Run(ctx context.Context) error {
-	var listing sync.WaitGroup
-	defer listing.Wait()
-	var succeeded, listed time.Time
+	var following sync.WaitGroup
+	defer following.Wait()
+	following.Go(func() { w.followNodes(ctx) })
 	for {
-		_, err := w.get(ctx, "/readyz")
-		if err == nil {
-			succeeded = time.Now()
-		} else {
-			_, unreadable := w.load() // the certificate may have been renewed
-			err = errors.Join(err, unreadable)
+		level, why := w.probe(ctx)
+		pause := probeEvery
+		if level != owner.Ready {
+			_, unreadable := w.load() // the credentials may have been renewed
+			why, pause = errors.Join(why, unreadable), unreadyEvery
 		}
-		if err == nil || errors.Is(err, syscall.ECONNREFUSED) || time.Since(succeeded) >= patience {
-			w.setReady(err)
+		if level == owner.Down {
+			pause = downEvery
 		}
-		if err == nil && time.Since(listed) >= listEvery {
-			listed = time.Now()
-			listing.Go(func() { w.list(ctx) })
-		}
+		w.setLevel(level, why)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(probeEvery):
+		case <-w.recheck:
+			w.currentClient().CloseIdleConnections()
+		case <-time.After(pause):
 		}
 	}
 }
 
-func (w *Watcher) setReady(err error) {
+func (w *Watcher) probe(ctx context.Context) (owner.Level, error) {
+	status, why := w.status(ctx, "/readyz", owner.Ready)
+	switch {
+	case why == nil:
+		return owner.Ready, nil
+	case errors.Is(why, syscall.ECONNREFUSED):
+		return owner.Down, why
+	case status == http.StatusUnauthorized || status == http.StatusForbidden: // it may well serve its clients
+		return owner.Live, fmt.Errorf("%w: renew %s", why, w.o.Kubeconfig)
+	}
+	if _, err := w.status(ctx, "/livez", owner.Live); err != nil {
+		return owner.Failing, why
+	}
+	return owner.Live, why
+}
+
+// status asks for a health page. If that is slow, a server that had the level
+// which the page stands for counts as failing meanwhile.
+func (w *Watcher) status(ctx context.Context, path string, standsFor owner.Level) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	var status int
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		var response *http.Response
+		if response, err = w.get(ctx, path); response != nil {
+			status = response.StatusCode
+			_, _ = io.Copy(io.Discard, response.Body) // so that the connection is used again
+			_ = response.Body.Close()
+		}
+	}()
+	select {
+	case <-done:
+	case <-time.After(slowAfter):
+		if level, _ := w.Level(); level >= standsFor {
+			w.setLevel(owner.Failing, fmt.Errorf("%s takes more than %v", path, slowAfter))
+		}
+		<-done
+	}
+	return status, err
+}
+
+func (w *Watcher) setLevel(level owner.Level, why error) {
 	w.mu.Lock()
-	changed := (err == nil) != (w.unready == nil)
-	w.unready = err
+	changed := level != w.level
+	w.level, w.why = level, why
+	if level == owner.Down {
+		w.endWatch() // a server that shuts down waits for its watches
+	}
 	w.mu.Unlock()
 	if changed {
 		w.o.Kick()
 	}
 }
 
-func (w *Watcher) list(ctx context.Context) {
-	var list corev1.NodeList
-	body, err := w.get(ctx, nodesPath)
-	if err == nil {
-		err = json.Unmarshal(body, &list)
-	}
-	if err != nil {
-		w.o.Log.Warn("cannot list the control-plane Nodes, will retry", "err", err, "after", listEvery)
-		return
-	}
-	nodes := map[string]netip.Addr{}
-	for _, n := range list.Items {
-		nodes[n.Name] = w.internalIP(n.Status.Addresses)
-	}
+func (w *Watcher) currentClient() *http.Client {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.nodes = nodes
+	return w.client
 }
 
-// internalIP returns the first one of the API server's family.
-func (w *Watcher) internalIP(addresses []corev1.NodeAddress) netip.Addr {
-	for _, entry := range addresses {
-		a, err := netip.ParseAddr(entry.Address)
-		if err == nil && entry.Type == corev1.NodeInternalIP && a.Is4() == w.o.Address.Addr().Is4() {
-			return a
-		}
-	}
-	return netip.Addr{}
-}
-
-func (w *Watcher) get(ctx context.Context, path string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
+// get returns an error for any status but 200. The caller closes the body of a
+// response, which may come with an error.
+func (w *Watcher) get(ctx context.Context, path string) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+w.o.Address.String()+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	w.mu.Lock()
-	client := w.client
-	w.mu.Unlock()
-	response, err := client.Do(request)
-	if err != nil {
-		return nil, err
+	response, err := w.currentClient().Do(request)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s answers %s", request.URL, response.Status)
 	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", request.URL, response.Status)
-	}
-	return io.ReadAll(io.LimitReader(response.Body, maxAnswer))
+	return response, err
 }

@@ -4,7 +4,6 @@
 package owner
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 
@@ -16,80 +15,124 @@ type Machine struct {
 	Name    string `json:"name"`
 	Passive bool   `json:"passive"` // it has just started, or cannot announce
 	Ready   bool   `json:"ready"`   // its API server is
-	Leaving bool   `json:"leaving"`
+	Leaving bool   `json:"leaving"` // it stops, or is cordoned and has a successor
 
 	// Term is 0 unless it holds the address. Of two holders the higher one keeps it.
 	Term uint32 `json:"term"`
+
+	Details `json:"-"`
 }
 
-// fitness is higher for the better owner, and 0 for a machine that cannot be one.
-func (m Machine) fitness() int {
-	switch {
-	case m.Passive:
+// Details is the part of a machine's state that earlier builds do not gossip.
+type Details struct {
+	Known    bool // false for a machine that runs such a build
+	Cordoned bool
+	Health   Health
+
+	Reach [Families]Reach
+	Check [Families]Check
+
+	// CheckedTerm is the term of the holder that Check is about.
+	CheckedTerm uint32
+}
+
+// Families is the number of address families.
+const Families = 2
+
+// Family returns the index of an address in the arrays of Details.
+func Family(a netip.Addr) int {
+	if a.Is4() {
 		return 0
-	case m.Ready && !m.Leaving:
-		return 2
-	case m.Term > 0:
-		return 1
 	}
-	return 0
+	return 1
 }
 
-// Elect returns the owner, or nothing. A holder keeps the address until it is
-// unready or leaving and another machine is neither.
+// Reach says how well clients would reach an address on a machine. The values are gossiped.
+type Reach uint8
+
+// The values of Reach, from worst to best.
+const (
+	NoReach  Reach = iota // no link, no route in that family, or cut off from the address's network
+	Indirect              // only a link outside the address's subnet, or no BGP session
+	Direct                // a link in the subnet, or a BGP session
+)
+
+// rank orders machines: the first element that differs decides.
+type rank [6]int
+
+const termInRank = 4
+
+func (r rank) compare(other rank) int { return slices.Compare(r[:], other[:]) }
+
+// level is the health that counts in an election. A holder gets its best of the
+// last seconds and a challenger its worst, so the address stays when all API
+// servers fail or recover at about the same time.
+func (m Machine) level() Level {
+	if m.Term > 0 {
+		return m.Health.Best
+	}
+	return m.Health.Worst
+}
+
+func (m Machine) rank() rank {
+	serves := 0
+	if m.level() > Down && !m.Leaving {
+		serves = 1
+	}
+	bestReach, allReach := max(m.Reach[0], m.Reach[1]), m.Reach[0]+m.Reach[1]
+	return rank{serves, int(bestReach), int(m.level()), int(allReach), int(m.Term), int(m.Health.Now)}
+}
+
+// fitness is the rank without the advantage of a holder.
+func (m Machine) fitness() (r rank) {
+	full := m.rank()
+	copy(r[:], full[:termInRank])
+	return r
+}
+
+// canTake tells whether the machine would accept the address.
+func (m Machine) canTake() bool {
+	return !m.Passive && !m.Leaving && (m.Health.Now >= Partial || m.Health.Worst >= Live)
+}
+
+// withoutDetails returns the machine as an earlier build sees it.
+func (m Machine) withoutDetails() Machine {
+	m.Details = Details{Cordoned: m.Cordoned}
+	if m.Ready && !m.Leaving {
+		m.Health = Health{Now: Ready, Best: Ready, Worst: Ready}
+	}
+	return m
+}
+
+// onEqualTerms drops all details while a machine runs an earlier build, so that
+// all machines elect the same owner.
+func onEqualTerms(machines []Machine) []Machine {
+	if !slices.ContainsFunc(machines, func(m Machine) bool { return !m.Known && !m.Passive }) {
+		return machines
+	}
+	out := make([]Machine, len(machines))
+	for i, m := range machines {
+		out[i] = m.withoutDetails()
+	}
+	return out
+}
+
+// Elect returns the owner, or nothing. A holder keeps the address until another
+// machine can serve it better.
 func Elect(machines []Machine, address netip.Addr) string {
-	var best Machine
+	var best rank
 	var tied []string
-	for _, m := range machines {
-		switch order := cmp.Or(cmp.Compare(m.fitness(), best.fitness()), cmp.Compare(m.Term, best.Term)); {
-		case m.fitness() == 0:
+	for _, m := range onEqualTerms(machines) {
+		if m.Passive || m.Term == 0 && !m.canTake() {
+			continue
+		}
+		switch order := m.rank().compare(best); {
 		case order > 0:
-			best, tied = m, []string{m.Name}
+			best, tied = m.rank(), []string{m.Name}
 		case order == 0:
 			tied = append(tied, m.Name)
 		}
 	}
 	name, _ := election.Owner(tied, address)
 	return name
-}
-
-// View is what one machine knows of the others.
-type View struct {
-	Others   []Machine
-	Nodes    int  // control-plane Nodes; 0: not known
-	Isolated bool // gossip has fallen silent
-
-	// LastTerm is the highest term that another machine has, or had a moment ago.
-	LastTerm uint32
-}
-
-// Term returns the highest term among the others, 0 if none holds the address.
-func (v View) Term() (term uint32) {
-	for _, m := range v.Others {
-		term = max(term, m.Term)
-	}
-	return term
-}
-
-// HasSuccessor tells whether another machine could take the address.
-func (v View) HasSuccessor() bool {
-	return slices.ContainsFunc(v.Others, func(m Machine) bool { return m.Ready && !m.Passive && !m.Leaving })
-}
-
-// inDoubt tells whether a holder may be alive out of sight.
-func (v View) inDoubt() bool {
-	return v.Term() == 0 && (v.Isolated || 2*(len(v.Others)+1) <= v.Nodes)
-}
-
-// MustProbe tells whether an elected machine leaves an address to whoever answers
-// for it on the link. It need not if it holds the address or follows a known holder.
-func (v View) MustProbe(holds bool) bool { return v.inDoubt() || !holds && v.LastTerm == 0 }
-
-// NextTerm returns the term of a machine that takes the address now. One in doubt
-// gets the lowest, so that it displaces nobody when a partition heals.
-func (v View) NextTerm() uint32 {
-	if v.inDoubt() {
-		return 1
-	}
-	return max(v.LastTerm, 1) + 1
 }

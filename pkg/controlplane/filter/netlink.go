@@ -1,4 +1,4 @@
-package nat
+package filter
 
 import (
 	"encoding/binary"
@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The image has no nft, and github.com/google/nftables v0.3.0 cannot give a table
-// an owner. So this file speaks the little of nf_tables.h that the rules need.
+// The image has no nft, so this file speaks the little of nf_tables.h that the rules need.
 
 // request is one change to nftables.
 type request struct {
@@ -53,10 +52,46 @@ func commit(socket int, requests []request) error {
 		batch = r.appendTo(batch)
 	}
 	batch = request{kind: unix.NFNL_MSG_BATCH_END}.appendTo(batch)
-	if err := unix.Sendto(socket, batch, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
-		return fmt.Errorf("send: %w", err)
+	if err := send(socket, batch); err != nil {
+		return err
 	}
 	return firstError(socket)
+}
+
+func send(socket int, message []byte) error {
+	if err := unix.Sendto(socket, message, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+		return fmt.Errorf("send: %w", err)
+	}
+	return nil
+}
+
+// dumpRules returns the rules of our table in the kernel's encoding, and nothing
+// if there is no such table.
+func dumpRules(socket int, family byte) (rules []byte, err error) {
+	r := request{unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE, unix.NLM_F_DUMP, family, text(unix.NFTA_RULE_TABLE, Name)}
+	if err := send(socket, r.appendTo(nil)); err != nil {
+		return nil, err
+	}
+	var buf [8192]byte // the kernel fills one page at most, or what a reader has offered
+	for {
+		n, _, err := unix.Recvfrom(socket, buf[:], unix.MSG_DONTWAIT) // each read produces the next part
+		if err != nil {
+			return nil, fmt.Errorf("receive: %w", err)
+		}
+		messages, err := syscall.ParseNetlinkMessage(buf[:n])
+		if err != nil {
+			return nil, fmt.Errorf("receive: %w", err)
+		}
+		for _, m := range messages {
+			switch m.Header.Type {
+			case unix.NLMSG_DONE:
+				return rules, nil
+			case unix.NLMSG_ERROR:
+				return nil, syscall.Errno(-int32(binary.NativeEndian.Uint32(m.Data)))
+			}
+			rules = append(rules, m.Data[4:]...) // nfgenmsg has the generation, which any table changes
+		}
+	}
 }
 
 // firstError empties the socket. The kernel runs a batch within sendto and

@@ -1,0 +1,128 @@
+package local
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// The netlink library can neither select sockets by state nor destroy those of
+// IPv6, so this file speaks sock_diag(7) itself.
+
+// Sets of TCP states.
+const (
+	listening   = 1 << netlink.TCP_LISTEN
+	established = 1 << netlink.TCP_ESTABLISHED
+	connected   = established | 1<<netlink.TCP_SYN_SENT | 1<<netlink.TCP_FIN_WAIT1 | 1<<netlink.TCP_FIN_WAIT2 | 1<<netlink.TCP_CLOSE_WAIT
+)
+
+const (
+	idOffset, idLength = 4, 48 // of inet_diag_sockid in inet_diag_msg
+	messageLength      = 72
+	lastACKOffset      = 56 // of tcpi_last_ack_recv in tcp_info
+)
+
+type socket struct {
+	family     byte
+	id         []byte
+	local      netip.AddrPort
+	remote     netip.Addr
+	attributes []byte
+}
+
+// diagRequest returns a request with an inet_diag_req_v2.
+func diagRequest(kind, flags int, family byte, states uint32, id []byte) *nl.NetlinkRequest {
+	request := nl.NewNetlinkRequest(kind, flags)
+	header := binary.NativeEndian.AppendUint32([]byte{family, unix.IPPROTO_TCP, 1 << (netlink.INET_DIAG_INFO - 1), 0}, states)
+	request.AddRawData(slices.Concat(header, id))
+	return request
+}
+
+// sockets returns the TCP sockets of both families in some states.
+func sockets(states uint32, wanted func(socket) bool) (out []socket, err error) {
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		request := diagRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, family, states, make([]byte, idLength))
+		err := request.ExecuteIter(unix.NETLINK_INET_DIAG, nl.SOCK_DIAG_BY_FAMILY, func(message []byte) bool {
+			if len(message) >= messageLength && wanted(parseSocket(message)) {
+				out = append(out, parseSocket(slices.Clone(message)))
+			}
+			return true
+		})
+		if err != nil && !errors.Is(err, nl.ErrDumpInterrupted) {
+			return nil, fmt.Errorf("list TCP sockets: %w", err)
+		}
+	}
+	return out, nil
+}
+
+func parseSocket(message []byte) socket {
+	s := socket{family: message[0], id: message[idOffset : idOffset+idLength], attributes: message[messageLength:]}
+	address := func(b []byte) netip.Addr {
+		if s.family == unix.AF_INET {
+			return netip.AddrFrom4([4]byte(b))
+		}
+		return netip.AddrFrom16([16]byte(b)).Unmap()
+	}
+	s.local, s.remote = netip.AddrPortFrom(address(s.id[4:]), binary.BigEndian.Uint16(s.id)), address(s.id[20:])
+	return s
+}
+
+// Listeners is where TCP sockets listen.
+type Listeners []netip.AddrPort
+
+// Listening returns the listeners of this machine.
+func Listening() (Listeners, error) {
+	all, err := sockets(listening, func(socket) bool { return true })
+	out := make(Listeners, len(all))
+	for i, s := range all {
+		out[i] = s.local
+	}
+	return out, err
+}
+
+// Accept tells whether one of the listeners gets connections to a local address
+// and port. It takes an IPv6 wildcard to cover IPv4 too, as those of Go do.
+func (l Listeners) Accept(address netip.Addr, port uint16) bool {
+	return slices.ContainsFunc(l, func(at netip.AddrPort) bool {
+		wildcard := at.Addr().IsUnspecified() && (at.Addr().Is6() || address.Is4())
+		return at.Port() == port && (wildcard || at.Addr() == address)
+	})
+}
+
+// HasClients tells whether a client on another host has recently sent to the address.
+func HasClients(address netip.Addr, within time.Duration) bool {
+	active, _ := sockets(established, func(s socket) bool { // none that are known
+		return s.local.Addr() == address && s.remote != address && s.heardWithin(within)
+	})
+	return len(active) > 0
+}
+
+func (s socket) heardWithin(limit time.Duration) bool {
+	attributes, _ := nl.ParseRouteAttr(s.attributes)
+	for _, a := range attributes {
+		if a.Attr.Type == netlink.INET_DIAG_INFO && len(a.Value) >= lastACKOffset+4 {
+			return time.Duration(binary.NativeEndian.Uint32(a.Value[lastACKOffset:]))*time.Millisecond < limit
+		}
+	}
+	return false
+}
+
+// resetConnections ends the connections whose local end has the address. That
+// includes this machine's own clients, because it is their source too.
+func resetConnections(address netip.Addr) error {
+	all, err := sockets(connected, func(s socket) bool { return s.local.Addr() == address })
+	for _, s := range all {
+		_, err := diagRequest(nl.SOCK_DESTROY, unix.NLM_F_ACK, s.family, connected, s.id).Execute(unix.NETLINK_INET_DIAG, 0)
+		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPERM) { // other errors: it has ended meanwhile
+			return fmt.Errorf("reset connections to %s: %w; without CONFIG_INET_DIAG_DESTROY they time out", address, err)
+		}
+	}
+	return err
+}

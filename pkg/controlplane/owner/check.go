@@ -1,0 +1,71 @@
+package owner
+
+import "time"
+
+// Check is the result of connecting to an address as a client. The values are gossiped.
+type Check uint8
+
+// The results.
+const (
+	Unchecked Check = iota
+	Works
+	Refused // no connection, but a reset or an echo reply
+	Silent  // no answer at all, which may be a firewall's doing
+	Dark    // no answer, though it has worked before or nobody answers ARP or NDP
+)
+
+const (
+	// witnesses is how many machines must find an address dark. With one, nobody
+	// can tell whether the witness or the holder is cut off.
+	witnesses = 2
+
+	// confirmAfter lets witnesses check again after the holder was paused.
+	confirmAfter = 2 * time.Second
+)
+
+// Cutoff decides whether this machine is cut off from the network of one address
+// while its link has a carrier, as when a switch port leaves its VLAN.
+type Cutoff struct {
+	Family int
+
+	cutOff  bool
+	accused time.Time // since when enough witnesses find the address dark on this machine
+}
+
+// Step returns the verdict. It lasts until a check succeeds, also after the address
+// has moved. hasClients tells whether a remote client was just heard at the
+// address, which refutes all witnesses.
+func (c *Cutoff) Step(now time.Time, self Machine, v View, hasClients func() bool) bool {
+	holder, own := self.Term > 0, self.Check[c.Family]
+	answered, dark := c.count(v, max(self.Term, v.Term()))
+	if !holder || answered > 0 || dark < witnesses {
+		c.accused = time.Time{}
+	} else if c.accused.IsZero() {
+		c.accused = now
+	}
+	switch {
+	case holder && answered > 0, !holder && (own == Works || own == Refused):
+		c.cutOff = false
+	case !holder && own == Dark && answered > 0:
+		c.cutOff = true
+	case !c.accused.IsZero() && now.Sub(c.accused) >= confirmAfter:
+		c.cutOff, c.accused = !hasClients(), now
+	}
+	return c.cutOff
+}
+
+// count sums up the checks that other machines have made of the holder with this term.
+func (c *Cutoff) count(v View, term uint32) (answered, dark int) {
+	for _, m := range v.Others {
+		if m.Term > 0 || m.CheckedTerm != term {
+			continue
+		}
+		switch m.Check[c.Family] {
+		case Works, Refused:
+			answered++
+		case Dark:
+			dark++
+		}
+	}
+	return answered, dark
+}

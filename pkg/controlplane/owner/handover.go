@@ -1,0 +1,75 @@
+package owner
+
+import "time"
+
+// Phase is a step of a planned hand-over. A TCP connection cannot move with the
+// address, so new connections wait while running requests finish.
+type Phase uint8
+
+// The phases, in order.
+const (
+	Serving  Phase = iota
+	Pausing        // SYNs are dropped, and come again after a second
+	Yielding       // the successor announces, or routers learn of the withdrawal
+	Closing        // after BGP, SYNs of this machine's own clients are dropped
+	Done
+)
+
+const (
+	// PauseFor is well below the second after which a client repeats its SYN.
+	PauseFor = 500 * time.Millisecond
+
+	yieldWithin = 2 * time.Second
+)
+
+// Situation is the input of a hand-over.
+type Situation struct {
+	Wanted    bool // the process stops, or the machine is cordoned and has a successor
+	Successor bool
+	Holding   bool          // the address is local
+	Answering bool          // by ARP or NDP
+	Linger    time.Duration // how long routers may still use a withdrawn route
+}
+
+// HandOver is the state of a planned hand-over. The zero value is Serving.
+type HandOver struct {
+	Phase Phase
+	since time.Time
+}
+
+// Step goes to the next phase if it is due.
+func (h *HandOver) Step(now time.Time, s Situation) {
+	if next := h.next(now.Sub(h.since), s); next != h.Phase {
+		h.Phase, h.since = next, now
+	}
+}
+
+func (h *HandOver) next(elapsed time.Duration, s Situation) Phase {
+	yielded := elapsed >= s.Linger && (!s.Answering || elapsed >= yieldWithin)
+	switch {
+	case !s.Wanted:
+		return Serving
+	case !s.Holding || !s.Successor:
+		return Done
+	case h.Phase == Serving:
+		return Pausing
+	case h.Phase == Pausing && elapsed >= PauseFor:
+		return Yielding
+	case h.Phase == Yielding && yielded && s.Linger > 0:
+		return Closing
+	case h.Phase == Yielding && yielded, h.Phase == Closing && elapsed >= PauseFor:
+		return Done
+	}
+	return h.Phase
+}
+
+// Leaving tells whether the other machines are asked to take over.
+func (h HandOver) Leaving() bool { return h.Phase >= Yielding }
+
+// Lingers tells whether a routed address stays local without a route.
+func (h HandOver) Lingers() bool { return h.Phase == Yielding || h.Phase == Closing }
+
+// Paused tells whether new connections wait for the successor.
+func (h HandOver) Paused(answering bool) bool {
+	return h.Phase == Pausing || h.Phase == Closing || h.Phase == Yielding && answering
+}

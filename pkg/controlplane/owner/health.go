@@ -1,0 +1,83 @@
+package owner
+
+import "time"
+
+// Level says how well an API server works. The values are gossiped.
+type Level uint8
+
+// The levels, from worst to best.
+const (
+	Down    Level = iota // it refuses connections
+	Failing              // it listens, but passes neither /readyz nor /livez
+	Live                 // it passes only /livez
+	Partial              // it is ready, but nothing listens on the extra port
+	Ready
+)
+
+const (
+	// patience is how long a server that listens may fail. An election in etcd
+	// fails all API servers for a second or two, and a move would help nobody.
+	patience = 3 * time.Second
+
+	// A server counts as down after downAfter, and as up again after upAfter.
+	// Both are longer than the other machines need to notice the same change.
+	downAfter = 300 * time.Millisecond
+	upAfter   = 600 * time.Millisecond
+)
+
+// Health is the level of an API server now, and its range in the last seconds.
+type Health struct{ Now, Best, Worst Level }
+
+// History turns a series of levels into Health. The zero value has seen none.
+type History struct {
+	level Level
+	until [Ready + 1]time.Time // when the server last had each level
+}
+
+// Step records the current level.
+func (h *History) Step(now time.Time, level Level) Health {
+	if !h.until[h.level].IsZero() {
+		h.until[h.level] = now
+	}
+	h.level, h.until[level] = level, now
+
+	out := Health{Now: level, Best: level, Worst: level}
+	wasUp := false
+	for l := Failing; l <= Ready; l++ {
+		age := now.Sub(h.until[l])
+		wasUp = wasUp || age < downAfter
+		if age < patience {
+			out.Best, out.Worst = max(out.Best, l), min(out.Worst, l)
+		}
+	}
+	if now.Sub(h.until[Down]) < upAfter {
+		out.Worst = Down
+	}
+	if !wasUp {
+		clear(h.until[Failing:]) // the next server is another process
+		out.Best = Down
+	}
+	return out
+}
+
+// retreatFor gives machines out of sight time for two probes.
+const retreatFor = 12 * time.Second
+
+// Retreat makes an unready holder in a minority release the address, because a
+// machine that it cannot see may be ready. If its server is still live and nobody
+// takes the address, it takes it back and keeps it.
+type Retreat struct {
+	wasReady bool
+	until    time.Time
+}
+
+// Step tells whether the machine stays passive.
+func (r *Retreat) Step(now time.Time, self Machine, v View) bool {
+	switch {
+	case self.Ready:
+		*r = Retreat{wasReady: true}
+	case self.Term > 0 && v.Minority() && !v.HasSuccessor(self) && (r.wasReady || self.Health.Best < Live):
+		*r = Retreat{until: now.Add(retreatFor)}
+	}
+	return now.Before(r.until)
+}

@@ -1,0 +1,86 @@
+package owner
+
+import "slices"
+
+// View is what one machine knows of the others.
+type View struct {
+	Others   []Machine
+	Nodes    int  // control-plane Nodes; 0: not known
+	Isolated bool // gossip has fallen silent
+
+	// LastTerm is the highest term that another machine has, or had a moment ago.
+	LastTerm uint32
+}
+
+// Term returns the highest term among the others, 0 if none holds the address.
+func (v View) Term() (term uint32) {
+	for _, m := range v.Others {
+		term = max(term, m.Term)
+	}
+	return term
+}
+
+// with returns self and the others on equal terms.
+func (v View) with(self Machine) (Machine, []Machine) {
+	all := onEqualTerms(append([]Machine{self}, v.Others...))
+	return all[0], all[1:]
+}
+
+// HasSuccessor tells whether another machine would accept the address.
+func (v View) HasSuccessor(self Machine) bool {
+	_, others := v.with(self)
+	return slices.ContainsFunc(others, Machine.canTake)
+}
+
+// HasUncordonedPeer tells whether a machine that is not cordoned serves as well as self.
+func (v View) HasUncordonedPeer(self Machine) bool {
+	self.Leaving = false
+	self, others := v.with(self)
+	return slices.ContainsFunc(others, func(m Machine) bool {
+		available := m.canTake() || m.Term > 0 && !m.Passive && !m.Leaving
+		return available && !m.Cordoned && m.fitness().compare(self.fitness()) >= 0
+	})
+}
+
+// Advertises tells whether a machine that is not elected advertises the address by
+// BGP too. It does while it is ready, unless one of its ports is closed and a
+// machine with a session has them all open.
+func (v View) Advertises(self Machine) bool {
+	return self.Ready && !self.Leaving && !slices.ContainsFunc(v.Others, func(m Machine) bool {
+		return m.canTake() && slices.Contains(m.Reach[:], Direct) && m.Health.Worst > self.Health.Best
+	})
+}
+
+// Minority tells whether this machine sees half of the control-plane Nodes or fewer.
+func (v View) Minority() bool { return 2*(len(v.Others)+1) <= v.Nodes }
+
+// InDoubt tells whether a holder may be alive out of sight.
+func (v View) InDoubt() bool { return v.Term() == 0 && (v.Isolated || v.Minority()) }
+
+// MustProbe tells whether an elected machine leaves an address to whoever answers
+// for it on the link. It need not if it holds the address or follows a known holder.
+func (v View) MustProbe(holds bool) bool { return v.InDoubt() || !holds && v.LastTerm == 0 }
+
+// Answer is a reply to a probe for an address.
+type Answer struct {
+	Member bool  // the MAC is or was one of a machine's
+	Check  Check // of the address
+	Forced bool  // the user lets a single machine overrule it
+}
+
+// Overrules tells whether an elected machine takes an address although its probe
+// was answered. A switch with ARP suppression answers for an owner that is dead.
+// A host that shows any other sign of life is never overruled.
+func (v View) Overrules(a Answer) bool {
+	majority := len(v.Others) > 0 && !v.Minority() && !v.Isolated
+	return a.Check >= Silent && (a.Member || a.Forced || majority)
+}
+
+// NextTerm returns the term of a machine that takes the address now. One in doubt
+// gets the lowest, so that it displaces nobody when a partition heals.
+func (v View) NextTerm() uint32 {
+	if v.InDoubt() {
+		return 1
+	}
+	return max(v.LastTerm, 1) + 1
+}
