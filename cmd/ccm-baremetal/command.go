@@ -38,8 +38,8 @@ func (f *flags) set() *pflag.FlagSet {
 		"Namespace of the ConfigMaps ccm-baremetal and ccm-baremetal-accepted, of the Secret ccm-baremetal-gossip and, unless "+
 			"--leader-elect-resource-namespace says otherwise, of the Lease ccm-baremetal.")
 	fs.BoolVar(&f.observeOnly, "observe-only", false,
-		"Decide, and say in the log and in ccm_baremetal_withheld_writes_total what would be written, but write nothing and take part in no election of a leader: "+
-			"to rehearse a take-over beside the controller that is in charge.")
+		"Write nothing and skip leader election. Log each skipped write and count it in ccm_baremetal_withheld_writes_total. "+
+			"Use it to rehearse a take-over beside the current controller.")
 	return fs
 }
 
@@ -146,7 +146,7 @@ func checkControllers(wanted []string) error {
 	if controllerapp.IsControllerEnabled(document.ControllerName, app.ControllersDisabledByDefault, wanted) {
 		return nil
 	}
-	return fmt.Errorf("--controllers=%s: without %s nobody reads the configuration, and all others wait for it: add it", strings.Join(wanted, ","), document.ControllerName)
+	return fmt.Errorf("--controllers=%s: without %s the other controllers wait for a configuration for ever: add it", strings.Join(wanted, ","), document.ControllerName)
 }
 
 // checkFile refuses to start with a document that cannot be used: unlike a

@@ -33,7 +33,7 @@ func TestRefusedCommandLinesSayWhatToDo(t *testing.T) {
 		{[]string{"--cloud-provider=aws"}, []string{"the only provider here is baremetal"}},
 		{[]string{"--cloud-provider="}, []string{"the only provider here is baremetal"}},
 		{[]string{"--controllers=cloud-node,service"}, []string{"--controllers=cloud-node,service", "add it", "configuration-controller"}},
-		{[]string{"--controllers=*,-configuration-controller"}, []string{"nobody reads the configuration"}},
+		{[]string{"--controllers=*,-configuration-controller"}, []string{"the other controllers wait"}},
 		{[]string{"--cloud-config", "/no/such/file"}, []string{"read --cloud-config", "no such file"}},
 		{[]string{"--cloud-config", broken}, []string{broken, "bogus"}},
 		{[]string{"--bogus"}, []string{"unknown flag: --bogus", "ccm-baremetal --help"}},

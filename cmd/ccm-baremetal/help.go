@@ -10,10 +10,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const intro = `ccm-baremetal makes bare metal behave like a cloud provider: it gives every
-Service of type LoadBalancer an address out of a pool, writes it into the
-Service's status, and says in the condition ccm-baremetal.io/Allocated why, or
-why not. The announcer, a DaemonSet, then answers for the addresses.
+const intro = `ccm-baremetal makes bare metal behave like a cloud provider. It gives every
+Service of type LoadBalancer an address from a pool and writes it into the
+Service's status. The condition ccm-baremetal.io/Allocated explains the result.
+The announcer, a DaemonSet, then answers for the addresses.
 
 Nodes whose kubelet runs with --cloud-provider=external get their providerID,
 addresses and labels; the others are left alone. For load balancers only:
@@ -29,11 +29,11 @@ the last good one stays in force. The smallest useful configuration:
 %s
 With --cloud-config FILE the configuration is read from a file instead.
 
-Of several replicas one works; the Lease ccm-baremetal says which. Health,
-metrics and profiles are served by HTTPS on port 10258 (--secure-port; 7959 in
-the manifests), all but health to authorized users only. /healthz fails while there is no
-configuration, which is right for readiness but no reason for a restart, so a
-liveness probe asks for /healthz?exclude=configuration-controller.
+One replica is active; the Lease ccm-baremetal says which. Health, metrics and
+profiles are served by HTTPS on port 10258 (--secure-port; 7959 in the
+manifests). All but health need authorization. /healthz fails while there is no
+configuration, which suits a readiness probe. A liveness probe should use
+/healthz?exclude=configuration-controller.
 
 Examples:
   # in a cluster, configured by the ConfigMap

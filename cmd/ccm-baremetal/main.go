@@ -1,5 +1,5 @@
 // Command ccm-baremetal is a cloud controller manager for clusters on bare
-// metal: it gives Services of type LoadBalancer addresses out of pools.
+// metal. It gives Services of type LoadBalancer addresses from pools.
 package main
 
 import (

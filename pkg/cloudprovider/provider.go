@@ -1,6 +1,6 @@
-// Package cloudprovider is the cloud provider "baremetal": what the
-// cloud-controller-manager framework asks of a cloud, and the controllers that
-// this one brings along: for load balancers and for Nodes.
+// Package cloudprovider is the cloud provider "baremetal". It implements the
+// interface of the cloud-controller-manager framework, and adds its own controllers
+// for load balancers and for Nodes.
 package cloudprovider
 
 import (

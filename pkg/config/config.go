@@ -1,6 +1,7 @@
-// Package config is the one document that configures both binaries: from bytes
-// to a Config, or to all that is wrong with them at once, each fault with its
-// path in the user's own terms.
+// Package config reads the configuration of both programs. It turns bytes into a
+// Config, or reports all errors at once, each with its path in the user's file. It
+// also defines what the programs share through the API: the names of objects and the
+// messages of conditions.
 package config
 
 import (

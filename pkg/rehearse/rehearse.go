@@ -1,11 +1,9 @@
 // Package rehearse lets a program run on a cluster without changing it.
 //
-// A Rehearsal stands where requests leave the process. What only reads passes,
-// and so do questions about who somebody is and what he may do. Everything else
-// is withheld: it does not leave the process, is counted, and is logged once
-// until it would say something else. Whoever made the request gets ErrWithheld,
-// an error of the transport and not an answer of the API server, so that nothing
-// is taken for refused. Only whoever tells an event believes that it was written.
+// A Rehearsal wraps the API transport. It passes reads, and reviews of tokens and
+// rights. It withholds every other request, counts it, and logs it once until its
+// content changes. The caller gets ErrWithheld, a transport error, so it does not
+// treat the write as refused by the API server. Only events appear to succeed.
 package rehearse
 
 import (

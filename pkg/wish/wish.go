@@ -1,6 +1,6 @@
-// Package wish reads what a Service asks for: addresses, pools, and the key
-// under which it shares an address. It is pure: annotations in, wishes and
-// faults out. Who hears a wish says whose words count; our own always do.
+// Package wish reads what a Service requests: addresses, pools and a sharing key.
+// It is pure. The caller chooses which other products' annotations are read; our own
+// always are.
 package wish
 
 import (

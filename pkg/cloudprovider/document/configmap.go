@@ -70,7 +70,7 @@ func (m *ConfigMap) Run(ctx context.Context, k *Keeper) {
 	for {
 		retry := (<-chan time.Time)(nil)
 		if err := f.pass(ctx); err != nil {
-			k.log.Warn("configuration not looked after, will retry", "err", err, "after", pause)
+			k.log.Warn("configuration reconcile failed, will retry", "err", err, "after", pause)
 			retry = time.After(pause)
 			pause = min(2*pause, retryLast)
 		} else {
@@ -174,7 +174,7 @@ func (f *follower) resume() {
 	document := []byte(f.accepted.Data[config.ConfigMapKey])
 	c, err := config.Load(document)
 	if err != nil {
-		f.keeper.log.Warn("the accepted configuration cannot be read, only a new one can help", "configmap", config.AcceptedConfigMap, "err", err)
+		f.keeper.log.Warn("accepted configuration is invalid, waiting for a new one", "configmap", config.AcceptedConfigMap, "err", err)
 		return
 	}
 	f.keeper.resume(c, document)
@@ -195,7 +195,7 @@ func (f *follower) consider(ctx context.Context, user *v1.ConfigMap) error {
 		return nil
 	case f.refused == nil && f.excess != "" && f.excess == hash(document):
 		f.refused = &document
-		f.keeper.refused(errors.New("it would change too much, was refused for that before, and has not been edited since"))
+		f.keeper.refused(errors.New("it was refused as a mass change and has not been edited since"))
 		return nil
 	}
 	before := f.keeper.inForce()

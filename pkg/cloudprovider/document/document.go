@@ -1,16 +1,13 @@
-// Package document decides which configuration document is in force. A
-// document comes from the ConfigMap that the user edits, or from a file. It is
-// validated and judged against what Services hold before it counts; one that
-// is refused is told to whoever wrote it, and the last good one stays in force.
+// Package document decides which configuration is in force. It reads the user's
+// ConfigMap, or a file, validates it and checks it against the addresses that
+// Services hold. It reports a refusal, and the last good configuration stays in force.
 //
-// What was accepted from the user's ConfigMap is stored in a second one. The
-// announcers read only that, and a restarted process begins with it, so that
-// neither ever depends on a document that nobody has checked. It judges the
-// user's document first: what was edited while nobody led would else be decided
-// by the former one for a moment, and an address once given stays. A document that
-// was refused because it would change too much stays refused, over restarts and
-// changes of the leader, until somebody edits it: what it would do may look
-// harmless at another moment.
+// It stores what it accepted in a second ConfigMap. Announcers read only that one,
+// and a restarted controller starts from it, so neither depends on unchecked input.
+// A new leader checks the user's ConfigMap before it allocates, because a Service
+// would keep an address given under outdated rules. A mass change stays refused
+// across restarts and leaders until the user edits the ConfigMap: at another moment
+// it might look harmless.
 package document
 
 import (
@@ -147,7 +144,7 @@ func (k *Keeper) judge(ctx context.Context, document []byte) (config.Config, err
 	}
 	lost, inUse, err := k.target.Impact(ctx, c)
 	if err != nil {
-		return config.Config{}, fmt.Errorf("judge the configuration: %w", err)
+		return config.Config{}, fmt.Errorf("check the configuration: %w", err)
 	}
 	if err := MassChange(lost, inUse, c.Services.AllowMassChange); err != nil {
 		return config.Config{}, &Refusal{Err: err, Hash: c.Hash}
@@ -206,7 +203,7 @@ func (k *Keeper) fresh() {
 	k.stale = false
 	k.mu.Unlock()
 	if was {
-		k.log.Info("the configuration in force is the one that is wanted again")
+		k.log.Info("configuration restored to the one in force")
 	}
 }
 

@@ -57,7 +57,7 @@ func (f *File) pass(ctx context.Context, k *Keeper, last string) string {
 	if refusal := (*Refusal)(nil); errors.As(err, &refusal) {
 		k.refused(refusal)
 	} else if err != nil {
-		k.log.Warn("configuration not judged, will retry", "err", err)
+		k.log.Warn("configuration check failed, will retry", "err", err)
 		return last
 	}
 	return string(document)

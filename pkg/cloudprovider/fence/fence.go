@@ -1,15 +1,14 @@
 // Package fence keeps a former leader from writing.
 //
-// A process that was stopped for longer than its Lease lasts (a frozen
-// container, a paused virtual machine) goes on where it was: for up to the
-// renew deadline its leader election tries to get the Lease back, and all that
-// time its controllers work beside those of the new leader. Preconditions do
-// not help, for it sees what the other wrote and takes it for a stranger's
-// edit.
+// A process that was paused for longer than its Lease lasts (a frozen container, a
+// paused virtual machine) continues where it stopped. Its leader election tries to
+// renew the Lease until the renew deadline, and meanwhile its controllers work beside
+// those of the new leader. Preconditions do not help: it sees the new leader's writes
+// and repairs them as foreign edits.
 //
-// The fence stands where requests leave the process. It sees the renewals of
-// the Lease go by, and lets writes pass only for the renew deadline after the
-// last one that succeeded. It needs no request of its own.
+// The fence wraps the API transport. It observes the renewals of the Lease, and
+// passes writes only within the renew deadline of the last successful one. It sends
+// no request of its own.
 package fence
 
 import (
@@ -25,7 +24,7 @@ import (
 
 // ErrNotLeading is why a write was not made: the Lease was not renewed lately,
 // so that somebody else may lead.
-var ErrNotLeading = errors.New("another may lead")
+var ErrNotLeading = errors.New("leadership may be lost")
 
 // A Fence lets writes pass while the Lease is held. All methods may be called
 // concurrently.

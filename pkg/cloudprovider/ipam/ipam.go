@@ -1,36 +1,38 @@
-// Package ipam decides which addresses a Service gets: pools, what is held
-// and a request in, an assignment or a typed reason out. It is pure: no clock,
-// no API, no log. The Services themselves are the record of what is held; an
-// Allocator is rebuilt from them at every start.
+// Package ipam decides which addresses a Service gets. From the pools, the held
+// addresses and a request it returns an assignment or a typed reason. It is pure.
+// The Services are the record of what is held, and an Allocator is rebuilt from them
+// at every start.
 //
-// # What is given out
+// # What is allocated
 //
-// A Service gets the addresses that it asks for, else those reserved for it,
-// else one that is held under its sharing key and that it may share, else the
-// next free one of the pools that are for it, by priority and then in the order
-// of the document; both families from one pool if that can be. To ask for a
-// pool or an address replaces being selected by namespaces and labels, unless
-// the pool enforces its namespaces; a sharing key only replaces autoAssign. A
-// reservation needs no other right and no quota. A quota counts addresses: a
-// shared one once, one of a reservation as well.
+// A Service gets the first of these that exists: the addresses that it requests,
+// those reserved for it, one under its sharing key that it may share, or the next
+// free one of the pools that select it. Pools are tried by priority, then in the
+// order of the configuration. Both families come from one pool if possible.
 //
-// A Service that wants several addresses of a family gets each by these rules,
-// and as many as there are.
+// A request for a pool or an address overrides selection by namespace and label,
+// unless the pool enforces its namespaces. A sharing key overrides only autoAssign.
+// A reservation needs no other right and no quota. A quota counts addresses,
+// reserved ones included and shared ones once.
+//
+// A Service that wants several addresses of a family gets each by these rules, as
+// many as are available.
 //
 // # What is kept
 //
-// What a Service holds it keeps, whatever changes around it: a rule that it
-// offends since is told in the message, and moves it only if its pool says
-// onMismatch: reassign and there is somewhere to go. Priority, autoAssign,
-// draining and quotas are about what is given out next and offend nobody. An
-// address in no pool any more is moved by the rule of the pool that it lay in
-// last, if there is still a pool of that name. A request that cannot be met moves
-// nobody either, nor does the wish for a second family: a Service that requires
-// both gets both or none, but one that holds an address already keeps it until
-// the other can be had. A Service loses an address without getting another one
-// only by its own change: if it gives up the family, asks for fewer addresses,
-// or does not fit those any more with which it shares; or if its address turns
-// out to be another Service's for longer.
+// A Service keeps its addresses when the rules change. The message names a rule that
+// it now breaks. It moves only if its pool says onMismatch: reassign and another
+// address is available. Priority, autoAssign, draining and quotas apply only to new
+// allocations. An address that is no longer in any pool follows the rule of its last
+// pool, if a pool of that name still exists.
+//
+// A request that cannot be met moves nothing, and neither does a request for a second
+// family. A Service that requires both families gets both or none, but keeps an
+// address that it already holds until the other is available.
+//
+// A Service loses an address without replacement only if it drops the family, asks
+// for fewer addresses, or no longer fits the Services that it shares with; or if
+// another Service turns out to have held the address for longer.
 package ipam
 
 import (

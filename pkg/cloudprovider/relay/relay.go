@@ -1,8 +1,7 @@
-// Package relay makes informers that know within two seconds what has happened
-// during an outage of the API server. Those of client-go wait for up to a minute
-// before they look again, and there is no way to tell them otherwise: so they
-// are fed here by a reflector with short pauses, as from an API server that never
-// fails.
+// Package relay makes informers that catch up within two seconds after an outage of
+// the API server. Those of client-go back off for up to a minute, which cannot be
+// configured. So a reflector with a short backoff feeds them, and they never see an
+// error.
 package relay
 
 import (

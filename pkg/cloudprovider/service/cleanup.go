@@ -95,7 +95,7 @@ func (t Traces) Removal(release bool) ([]byte, error) {
 	}
 	out, err := json.Marshal(body)
 	if err != nil {
-		return nil, fmt.Errorf("write the patch of %s: %w", keyOf(t.svc), err)
+		return nil, fmt.Errorf("build the patch of %s: %w", keyOf(t.svc), err)
 	}
 	return out, nil
 }

@@ -189,7 +189,7 @@ func (c *Controller) Watch() error {
 	}
 	for i, w := range c.watched {
 		if err := w.informer.SetTransform(trim); err != nil {
-			return fmt.Errorf("trim what an informer keeps: %w", err)
+			return fmt.Errorf("set the informer's transform: %w", err)
 		}
 		registration, err := w.informer.AddEventHandler(w.handler)
 		if err != nil {
@@ -296,7 +296,7 @@ func (c *Controller) restore() {
 		c.homes.Restore(homesService(svc))
 	}
 	c.counts.restored.Store(int64(holders))
-	c.log.Info("registered what the services hold", "services", len(before), "with addresses", holders)
+	c.log.Info("restored allocations from services", "services", len(before), "with addresses", holders)
 	close(c.restored)
 	for _, svc := range append(c.list(), before...) {
 		c.waitingSince.start(svc, createdAt(svc, time.Now()))

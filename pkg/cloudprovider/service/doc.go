@@ -1,10 +1,8 @@
-// Package service gives Services of type LoadBalancer their addresses: one
-// pass per Service computes what its status is to hold, and one patch writes
-// that, if it differs from what is there. Nothing else of a Service is ever
-// written, and an unchanged world is never written at all.
+// Package service gives Services of type LoadBalancer their addresses. One pass per
+// Service computes the wanted status, and one patch writes it if it differs. It
+// writes nothing else of a Service, and nothing at rest.
 //
-// Decisions are made one after the other by a single goroutine, so that they
-// have an order and waiting Services are served oldest first; only the writes
-// run concurrently. The Balancer is the one place where decisions come from,
-// for our controller as for upstream's.
+// A single goroutine makes all decisions, so they have an order and the oldest
+// waiting Service is served first. Only the writes run concurrently. The Balancer
+// decides for both our controller and the upstream one.
 package service

@@ -76,7 +76,7 @@ func releasedEvents(svc *v1.Service) []event {
 	if allocated(svc) == nil {
 		return nil
 	}
-	return []event{{v1.EventTypeNormal, reasonReleased, "not a Service of ccm-baremetal any more"}}
+	return []event{{v1.EventTypeNormal, reasonReleased, "ccm-baremetal no longer manages this Service"}}
 }
 
 // says tells whether a condition, nil or not, has all these parts in its

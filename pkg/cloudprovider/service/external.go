@@ -110,7 +110,7 @@ func externalConflicts(svc *v1.Service, given []netip.Addr, index cache.Indexer)
 		if len(users) > 0 {
 			slices.Sort(users)
 			out = append(out, event{v1.EventTypeWarning, reasonExternalIP,
-				printable.Event(fmt.Sprintf("%s is an external IP of %s, which gets what arrives for it on ports of its own", a, strings.Join(users, ", ")))})
+				printable.Event(fmt.Sprintf("%s is an external IP of %s, which receives the traffic to its own ports", a, strings.Join(users, ", ")))})
 		}
 	}
 	return out

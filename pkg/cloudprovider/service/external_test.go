@@ -31,7 +31,7 @@ func TestExternalIPsInConflictAreTold(t *testing.T) {
 	api.edit(t, "web/early", func(svc *v1.Service) { svc.Labels = map[string]string{"a": "b"} })
 
 	api.create(lb("late", func(svc *v1.Service) { svc.Annotations = map[string]string{wish.AnnotationAddresses: "192.0.2.11"} }))
-	told("web/late: 192.0.2.11 is an external IP of web/early, which gets what arrives for it on ports of its own")
+	told("web/late: 192.0.2.11 is an external IP of web/early, which receives the traffic to its own ports")
 	// To name one's own address is no conflict.
 	api.edit(t, "web/balanced", func(svc *v1.Service) { svc.Spec.ExternalIPs = []string{"192.0.2.10"} })
 	l.settle(t)

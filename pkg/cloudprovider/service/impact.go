@@ -108,7 +108,7 @@ func effect(l ipam.Loss) Effect {
 func disowned(key ipam.Key, addresses []netip.Addr) []Effect {
 	var out []Effect
 	for _, a := range addresses {
-		out = append(out, Effect{Service: key, Address: a, Fate: Lost, Message: fmt.Sprintf("%s loses %s: it would not be ours any more", key, a)})
+		out = append(out, Effect{Service: key, Address: a, Fate: Lost, Message: fmt.Sprintf("%s loses %s: ccm-baremetal would no longer manage it", key, a)})
 	}
 	return out
 }

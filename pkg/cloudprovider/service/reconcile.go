@@ -93,7 +93,7 @@ func (c *Controller) reconcile(svc *v1.Service, now time.Time) *write {
 	w, stays := c.decide(svc, now)
 	var err error
 	if w.patch, err = patch(svc, w.want); err != nil {
-		c.log.Error("cannot write down a decision", "service", key, "err", err)
+		c.log.Error("cannot build the status patch", "service", key, "err", err)
 		return nil
 	}
 	if !stays && (w.patch == nil || allocated(svc) == nil || len(held(svc)) == 0) {

@@ -187,7 +187,7 @@ func patch(svc *v1.Service, want status) ([]byte, error) {
 	}
 	out, err := json.Marshal(body)
 	if err != nil {
-		return nil, fmt.Errorf("write the patch of %s: %w", keyOf(svc), err)
+		return nil, fmt.Errorf("build the patch of %s: %w", keyOf(svc), err)
 	}
 	return out, nil
 }

@@ -203,7 +203,7 @@ func waiter(svc *v1.Service, answer Answer) (Waiter, bool) {
 	switch c := allocated(svc); {
 	case c == nil:
 		w.Reason = Pending
-		w.Message = fmt.Sprintf("ccm-baremetal has not looked at it yet, and would say: %s: %s", answer.Reason, answer.Message)
+		w.Message = fmt.Sprintf("ccm-baremetal has not processed it yet; expected result: %s: %s", answer.Reason, answer.Message)
 	case c.Status != metav1.ConditionTrue:
 		w.Reason, w.Message = ipam.Reason(c.Reason), c.Message
 	case answer.Reason == ipam.PartialFamilies:

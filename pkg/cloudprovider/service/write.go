@@ -105,7 +105,7 @@ func (c *Controller) reportWriteError(svc *v1.Service, o outcome, err error) {
 	if !c.writeWarnings.allow(key, what, time.Now()) {
 		return
 	}
-	c.log.Warn("status of a service not written", "service", key, "outcome", string(o), "err", err)
+	c.log.Warn("service status write failed", "service", key, "outcome", string(o), "err", err)
 	if o == refused {
 		c.events.Event(svc, v1.EventTypeWarning, reasonNotWritten, printable.Event("the API server refuses the status of this Service: "+what))
 	}
@@ -135,10 +135,10 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 		c.counts.repairs.Add(1)
 		if n == warnAtRepairs {
 			c.events.Event(w.svc, v1.EventTypeWarning, reasonOverwritten,
-				"something else keeps changing the status of this Service; it is put right again at growing intervals")
+				"another writer keeps changing the status of this Service; it is repaired at growing intervals")
 		}
 	}
-	c.log.Info("status of a service written", "service", key, "status", w.want.String())
+	c.log.Info("service status written", "service", key, "status", w.want.String())
 }
 
 // observeAllocated looks at the addresses that a Service did not have before a write.
@@ -169,9 +169,9 @@ func (c *Controller) refresh(ctx context.Context, svc *v1.Service) bool {
 		c.latest.put(fresh)
 		return fresh.UID == svc.UID
 	case apierrors.IsForbidden(err):
-		c.log.Warn("cannot look at a changed service, waiting to be told of it", "service", keyOf(svc), "err", err)
+		c.log.Warn("cannot get the changed service, waiting for the watch", "service", keyOf(svc), "err", err)
 	default:
-		c.log.Debug("look at a changed service", "service", keyOf(svc), "err", err)
+		c.log.Debug("cannot get the changed service", "service", keyOf(svc), "err", err)
 	}
 	return false
 }

@@ -32,7 +32,7 @@ func (w *Watchdog) markNext(ctx context.Context) (time.Duration, error) {
 	}
 	if !w.spoke {
 		w.spoke = true
-		w.o.Log.Warn("no announcer has been ready for a minute, services will say so", "daemonset", config.AnnouncerName, "services", len(w.pending))
+		w.o.Log.Warn("no announcer has been ready for a minute, marking services NoAnnouncer", "daemonset", config.AnnouncerName, "services", len(w.pending))
 	}
 	svc := w.pending[0]
 	w.pending = w.pending[1:]
@@ -93,7 +93,7 @@ func (w *Watchdog) writeCondition(ctx context.Context, svc *v1.Service) error {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
 	case apierrors.IsForbidden(err), apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
 		w.marked[svc.UID] = true
-		w.o.Log.Warn("a service cannot say that nobody announces it", "service", svc.Namespace+"/"+svc.Name, "err", err)
+		w.o.Log.Warn("cannot mark the service NoAnnouncer", "service", svc.Namespace+"/"+svc.Name, "err", err)
 	default:
 		return fmt.Errorf("write the condition of service %s/%s: %w", svc.Namespace, svc.Name, err)
 	}
@@ -113,7 +113,7 @@ func patch(svc *v1.Service, want metav1.Condition, now time.Time) ([]byte, error
 		"status":   map[string]any{"conditions": []any{want}},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("write the patch of service %s/%s: %w", svc.Namespace, svc.Name, err)
+		return nil, fmt.Errorf("build the patch of service %s/%s: %w", svc.Namespace, svc.Name, err)
 	}
 	return out, nil
 }

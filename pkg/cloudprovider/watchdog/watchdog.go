@@ -1,11 +1,9 @@
-// Package watchdog says of Services that nobody announces them when no
-// announcer has been ready for a minute: then nobody else is there to say so.
+// Package watchdog sets the condition Announced of Services to Unknown when no
+// announcer has been ready for a minute, because no announcer is left to do it.
 //
-// It goes by the status of the announcers' DaemonSet. Whatever is not known is
-// no outage: neither a DaemonSet that does not exist nor an API server that
-// cannot be reached makes it write. It marks each Service once for as long
-// as the outage lasts: whoever says something else afterwards is an announcer
-// that lives, and knows better.
+// It reads the status of the announcers' DaemonSet. A missing DaemonSet or an
+// unreachable API server is not an outage, and causes no write. It marks each Service
+// once per outage: a later write comes from a live announcer, which knows better.
 package watchdog
 
 import (
@@ -190,7 +188,7 @@ func (w *Watchdog) onDaemonSet(set *appsv1.DaemonSet, now time.Time) {
 // onMissing takes in that there is no DaemonSet: announcers may run in another way.
 func (w *Watchdog) onMissing() {
 	if !w.absent {
-		w.o.Log.Info("there is no such daemonset, so whether announcers run is not known", "namespace", w.o.Namespace, "daemonset", config.AnnouncerName)
+		w.o.Log.Info("daemonset not found, announcer readiness is unknown", "namespace", w.o.Namespace, "daemonset", config.AnnouncerName)
 	}
 	w.absent = true
 	w.unknown()
@@ -203,7 +201,7 @@ func (w *Watchdog) onReadError(err error) {
 		return
 	}
 	w.said = err.Error()
-	w.o.Log.Warn("cannot look after the announcers, will retry", "err", err)
+	w.o.Log.Warn("cannot watch the announcers, will retry", "err", err)
 }
 
 // unknown ends the outage, but not what is known of what was said in it: that

@@ -186,7 +186,7 @@ func TestAllocationsAndCheckConfigWorkWithoutACCM(t *testing.T) {
 		t.Errorf("waiting: %v, want %v", reasons, want)
 	}
 	out, code := check(t, strings.Replace(good, "pools:\n", "services: {handleUnclassed: false}\npools:\n", 1))
-	if code != 0 || strings.Count(out, "it would not be ours any more") != 3 {
+	if code != 0 || strings.Count(out, "ccm-baremetal would no longer manage it") != 3 {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
 }
