@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
 )
 
 // A Source knows the state of the world.
@@ -53,6 +53,7 @@ type State struct {
 	Config string // hash of the configuration in force
 	Links  []plan.Link
 
+	Established bool            // see settling.Established
 	Restarting  bool            // it ends, and others are to stand in
 	EchoAddress netip.Addr      // see plan.EchoAddress
 	BackupFor   map[string]bool // see plan.BackupFor
@@ -66,12 +67,18 @@ type Pass struct {
 	Verdicts []plan.Verdict
 
 	Changes []plan.Change // against the pass before; none at rest
-	Err     error         // of the source or of speakers
+	Lost    []plan.Change // those of them by which this node lost an address that it answered for
+	Gained  []Gain        // what this node has won, and began to answer for in this pass
+
+	ReadyAt time.Time // see settling.Result
+
+	Err     error // of the source or of speakers
 	Started time.Time
 	Took    time.Duration
 }
 
-// Options is what an Announcer is made of. All fields but Observe and Stays are required.
+// Options is what an Announcer is made of. Observe, Stays, History and
+// Remember are optional.
 type Options struct {
 	Source   Source
 	Speakers []Speaker
@@ -93,6 +100,10 @@ type Options struct {
 	// keep its addresses, with others standing in. Nil: they are handed over.
 	Stays func() bool
 
+	// History is this node's past, and Remember is called with each new one. It must not block.
+	History  settling.History
+	Remember func(settling.History)
+
 	Log *slog.Logger
 }
 
@@ -106,30 +117,31 @@ const (
 	// before, and turn all clients away from the owners. That it may be the
 	// only announcer is why it does not wait for longer.
 	meetWithin = 2 * time.Second
-
-	// knownAfter is how long after a move its owner has surely announced an
-	// address, or been missed.
-	knownAfter = 10 * time.Second
 )
 
 var errAlone = errors.New("waiting for contact with another announcer")
 
+// phase is how far the loop has come.
+type phase uint8
+
+const (
+	syncing     phase = iota // the source does not know everything yet
+	meeting                  // it waits for its first contact with another announcer
+	running                  // it has decided
+	handingOver              // it ends, and gives its addresses away
+	restarting               // it ends, and its machine keeps its addresses
+)
+
 // Announcer is the loop.
 type Announcer struct {
-	o Options
-
-	knownSince  time.Time // when the source first knew everything
-	ready       bool      // there has been a decision
-	draining    bool      // this announcer is about to end
-	restarting  bool      // the same, but its machine keeps its addresses
-	away        bool      // its Node says that it is to give its addresses away
-	merges      int       // how often strangers came
-	planner     plan.Planner
-	last        Pass
-	lastFailure string                     // what kept the last pass from succeeding; empty: nothing
-	gained      map[netip.Addr]plan.Change // ours by decision, not yet seen answered
-	moved       map[netip.Addr]time.Time   // when the owner changed, within knownAfter
-	standingIn  map[string]int             // for how many addresses, by owner
+	o       Options
+	phase   phase
+	synced  time.Time // when it began meeting
+	planner plan.Planner
+	tracker *tracker
+	settled settling.Result // as of the last pass
+	last    Pass
+	log     passLog
 }
 
 // New returns an Announcer that does nothing before Run.
@@ -137,7 +149,10 @@ func New(o Options) *Announcer {
 	if o.Observe == nil {
 		o.Observe = func(Pass) {}
 	}
-	return &Announcer{o: o, gained: map[netip.Addr]plan.Change{}, moved: map[netip.Addr]time.Time{}}
+	if o.Remember == nil {
+		o.Remember = func(settling.History) {}
+	}
+	return &Announcer{o: o, tracker: newTracker(time.Now(), o.History), log: passLog{Logger: o.Log}}
 }
 
 // Run passes whenever it is kicked, after failures and from time to time,
@@ -153,6 +168,9 @@ func (a *Announcer) Run(ctx context.Context) error {
 		if !a.pass(lasting) {
 			wait = retryAfter
 		}
+		if a.settled.Next.After(a.last.Started) {
+			wait = min(wait, time.Until(a.settled.Next))
+		}
 		select {
 		case <-ctx.Done():
 		case <-a.o.Kicks:
@@ -164,19 +182,18 @@ func (a *Announcer) Run(ctx context.Context) error {
 
 // pass makes the network agree with the world once, and tells whether it does.
 func (a *Announcer) pass(ctx context.Context) bool {
-	p := a.last
-	p.Started, p.Changes = time.Now(), nil
+	p := Pass{Snapshot: a.last.Snapshot, Verdicts: a.last.Verdicts, Started: time.Now()}
 	p.Err = a.decide(&p)
 	if p.Err == nil {
-		p.Err = a.set(ctx, a.want(p))
-		a.publish(p) // only now may a stand-in fall silent
+		p.Lost = a.tracker.noteChanges(p)
+		p.Err = a.set(ctx, a.tracker.want(p))
+		a.publish(p.Snapshot, p.Verdicts) // only now may a stand-in fall silent
 		a.route()
 	}
+	p.Gained, p.ReadyAt = a.tracker.confirm(a.answering), a.settled.ReadyAt
 	p.Took = time.Since(p.Started)
 	a.last = p
-	a.logFailure(p.Err)
-	a.logChanges(p)
-	a.logStandIns(p)
+	a.log.pass(p)
 	a.o.Observe(p)
 	return p.Err == nil
 }
@@ -187,19 +204,18 @@ func (a *Announcer) decide(p *Pass) error {
 	if err != nil {
 		return err
 	}
-	if !a.ready && !a.membersKnown(s) {
-		return errAlone
+	if a.phase == syncing {
+		a.phase, a.synced = meeting, p.Started
 	}
-	if a.ready && partitionMerged(p.Snapshot.Members, s.Members) {
-		a.merges++
+	if a.phase == meeting {
+		if p.Started.Sub(a.synced) < meetWithin && expectsContact(s) {
+			return errAlone
+		}
+		a.phase = running
 	}
-	s.Returns += a.merges
-	s.Departed = departed(p.Snapshot, s)
-	s.Self.Settling = s.Self.Settling || mayBeLate(s)
-	a.ready = true
-	a.away = plan.Leaving(s)
+	a.settle(a.tracker.complete(p.Started, &s))
 	resumes := slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == s.Node && m.Away })
-	s.Members = withSelf(s.Members, s.Node, a.drains())
+	s.Members = withSelf(s.Members, s.Node, a.drains(s))
 	verdicts := a.planner.Decide(s)
 	if resumes {
 		p.Verdicts = verdicts // all is as the process before left it
@@ -209,66 +225,34 @@ func (a *Announcer) decide(p *Pass) error {
 	return nil
 }
 
-// membersKnown tells whether it can be known who else announces.
-func (a *Announcer) membersKnown(s plan.Snapshot) bool {
-	if a.knownSince.IsZero() {
-		a.knownSince = time.Now()
+// expectsContact tells whether there are other Nodes, and no other announcer is known.
+func expectsContact(s plan.Snapshot) bool {
+	return !slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node }) &&
+		slices.ContainsFunc(s.Nodes, func(n plan.Node) bool { return n.Name != s.Node })
+}
+
+// settle carries out a step of the settling.
+func (a *Announcer) settle(r settling.Result) {
+	if a.settled = r; r.History != nil {
+		a.o.Remember(r.History)
 	}
-	return time.Since(a.knownSince) >= meetWithin ||
-		slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node }) ||
-		!slices.ContainsFunc(s.Nodes, func(n plan.Node) bool { return n.Name != s.Node })
+	a.log.settling(r)
 }
 
-// mayBeLate tells whether this announcer has met none of those that it expects. They may
-// be established, and it has to be settling already when they first hear of it.
-func mayBeLate(s plan.Snapshot) bool {
-	return len(s.Members) == 1 && len(s.Departed) == 0 && s.Config.Membership.Settle > 0 && len(s.Missing()) > 0
-}
-
-// partitionMerged tells whether a member has come that was not passive when first
-// seen. A process is born passive, so that one has been alive elsewhere: two
-// parts of the network have met that never were one in its life. It may own
-// what this announcer owns, hence owners repeat their announcements, just as
-// for a member that returns.
-func partitionMerged(before, after []plan.Member) bool {
-	return slices.ContainsFunc(after, func(m plan.Member) bool {
-		return !m.Passive && !slices.ContainsFunc(before, func(known plan.Member) bool { return known.Name == m.Name })
-	})
-}
-
-// departed returns who was a member and is none now, as long as the Node
-// exists.
-func departed(before, now plan.Snapshot) []plan.Member {
-	known := map[string]bool{}
-	for _, m := range now.Members {
-		known[m.Name] = true
-	}
-	var out []plan.Member
-	for _, m := range slices.Concat(before.Departed, before.Members) {
-		exists := func(n plan.Node) bool { return n.Name == m.Name }
-		if !known[m.Name] && slices.ContainsFunc(now.Nodes, exists) {
-			known[m.Name] = true
-			out = append(out, m)
-		}
-	}
-	return out
-}
-
-// publish tells the others about this announcer, which stays passive until
-// it knows everything.
-func (a *Announcer) publish(p Pass) {
-	s := p.Snapshot
+// publish tells the others about this announcer, which is passive until it has decided.
+func (a *Announcer) publish(s plan.Snapshot, verdicts []plan.Verdict) {
 	if s.Self.Unfit == "" && s.LacksQuorum() {
 		s.Self.Unfit = plan.NoQuorum // members that count differently must not wait for this node
 	}
 	a.o.Publish(State{
-		Passive: !a.ready, Draining: a.drains(), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
-		Restarting: a.restarting, EchoAddress: plan.EchoAddress(p.Verdicts), BackupFor: plan.BackupFor(p.Verdicts, s.Node),
+		Passive: s.Node == "", Draining: a.drains(s), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
+		Established: a.settled.Phase == settling.Established, Restarting: a.phase == restarting,
+		EchoAddress: plan.EchoAddress(verdicts), BackupFor: plan.BackupFor(verdicts, s.Node),
 	})
 }
 
 // drains tells whether this announcer wants to get rid of its addresses.
-func (a *Announcer) drains() bool { return a.draining || a.away }
+func (a *Announcer) drains(s plan.Snapshot) bool { return a.phase == handingOver || plan.Leaving(s) }
 
 // withSelf returns members with this node present, and draining or not. What it
 // says of itself takes a moment to come back to it by gossip.
@@ -282,40 +266,10 @@ func withSelf(members []plan.Member, node string, drains bool) []plan.Member {
 	return members
 }
 
-// want returns what the speakers are to do after a pass. The first decision
-// of an announcer, made while it is passive, tells it who owned what before.
-func (a *Announcer) want(p Pass) []plan.Announcement {
-	from := map[netip.Addr]string{}
-	for address, c := range a.gained {
-		from[address] = c.From
-	}
-	maps.DeleteFunc(a.moved, func(_ netip.Addr, at time.Time) bool { return p.Started.Sub(at) > knownAfter })
-	for _, c := range p.Changes {
-		from[c.Address], a.moved[c.Address] = c.From, p.Started
-	}
-	want := plan.Announcements(p.Verdicts, p.Snapshot)
-	for i := range want {
-		was, gained := from[want[i].Address]
-		want[i].First = gained && was == "" && !want[i].Yield
-		want[i].Known = want[i].OwnerMACs != nil && a.moved[want[i].Address].IsZero()
-		if want[i].Ask {
-			// A member hands over, and answers until then. A stand-in need not ask either,
-			// unless it is isolated: it may have missed a move.
-			certain := isMember(p.Snapshot, was) || want[i].Known && !want[i].Isolated
-			want[i].Ask = !certain
-		}
-	}
-	return want
-}
-
-func isMember(s plan.Snapshot, node string) bool {
-	return node != s.Node && slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == node && !m.Away })
-}
-
 // route gives the routers what they are to be told. They have their own way of
 // taking leave of an announcer that ends.
 func (a *Announcer) route() {
-	if !a.draining {
+	if a.phase != handingOver {
 		a.o.Router.Set(a.planner.Peerings())
 	}
 }

@@ -102,13 +102,13 @@ func TestUnknownWorldKeepsWhatIsAnnounced(t *testing.T) {
 		r.kickAndWait()
 		time.Sleep(time.Minute)
 		wantAnswering(t, r, mine)
-		wantLog(t, r, `level=WARN msg="pass failed, keeping what is announced and trying again" err="waiting for EndpointSlices"`)
+		wantLog(t, r, `level=WARN msg="reconcile failed, keeping the announcements and retrying" err="waiting for EndpointSlices"`)
 
 		r.world.fail(nil)
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		wantAnswering(t, r, mine)
-		wantLog(t, r, `level=INFO msg="pass succeeded, the network agrees with the world"`)
+		wantLog(t, r, `level=INFO msg="reconcile recovered"`)
 		if got, want := r.wire.history(), "start "+mine; got != want {
 			t.Errorf("on the wire: %s, want %s", got, want)
 		}
@@ -172,7 +172,7 @@ func TestOneFailingSpeakerStopsNoOther(t *testing.T) {
 			t.Errorf("the broken speaker answers for %s", got)
 		}
 		wantLog(t, r,
-			`level=WARN msg="pass failed, keeping what is announced and trying again" err="announce: open socket on eth0: permission denied"`,
+			`level=WARN msg="reconcile failed, keeping the announcements and retrying" err="announce: open socket on eth0: permission denied"`,
 			"level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner")
 
 		broken.set(nil)
@@ -181,7 +181,7 @@ func TestOneFailingSpeakerStopsNoOther(t *testing.T) {
 		if got := broken.String(); got != mine {
 			t.Errorf("the repaired speaker answers for %q", got)
 		}
-		wantLog(t, r, `level=INFO msg="pass succeeded, the network agrees with the world"`)
+		wantLog(t, r, `level=INFO msg="reconcile recovered"`)
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 const (
@@ -32,10 +34,12 @@ const (
 // Meanwhile the routers are taken leave of, who take their time.
 func (a *Announcer) leave(ctx context.Context) error {
 	began := time.Now()
-	a.restarting = a.ready && !a.away && a.o.Stays != nil && a.o.Stays()
-	a.draining = !a.restarting
+	decided := a.phase == running
+	if a.phase = handingOver; decided && !plan.Leaving(a.last.Snapshot) && a.o.Stays != nil && a.o.Stays() {
+		a.phase = restarting
+	}
 	a.o.Log.Info("leaving", "addresses", len(a.answering()))
-	a.publish(a.last)
+	a.publish(a.last.Snapshot, a.last.Verdicts)
 	routers := make(chan struct{})
 	go func() {
 		defer close(routers)
@@ -44,11 +48,13 @@ func (a *Announcer) leave(ctx context.Context) error {
 		a.o.Router.Leave(ctx)
 	}()
 	defer func() { <-routers }()
-	if a.restarting {
+	switch {
+	case a.phase == restarting:
 		a.awaitStandIns(ctx)
-	} else {
+	case decided:
 		a.handOver(ctx, time.After(leaveWithin))
 	}
+	a.settle(a.tracker.stop(time.Now()))
 	left := len(a.answering())
 	err := a.set(ctx, nil)
 	a.o.Log.Info("left", "withdrawn", left, "took", time.Since(began))
@@ -62,11 +68,11 @@ func (a *Announcer) leave(ctx context.Context) error {
 // reach this machine by echo requests and take its addresses after all.
 func (a *Announcer) awaitStandIns(ctx context.Context) {
 	a.o.Log.Info("this machine keeps its addresses, other nodes stand in")
-	want := a.want(a.last)
+	want := a.tracker.want(a.last)
 	for i := range want {
 		want[i].Yield = true
 	}
-	a.logFailure(a.set(ctx, want))
+	a.log.outcome(a.set(ctx, want), true)
 	time.Sleep(standInWithin)
 }
 

@@ -7,77 +7,91 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
 )
 
-// logFailure logs a failure when it begins, changes and ends, not while it
-// lasts.
-func (a *Announcer) logFailure(err error) {
-	was := a.lastFailure
-	a.lastFailure = ""
-	if err != nil {
-		a.lastFailure = err.Error()
+// passLog logs what passes change. It remembers only what it has logged.
+type passLog struct {
+	*slog.Logger
+	failure    string         // of the last pass; empty: none
+	standingIn map[string]int // for how many addresses, by owner
+}
+
+func (l *passLog) pass(p Pass) {
+	l.outcome(p.Err, p.Snapshot.Node != "")
+	l.changes(p)
+	l.standIns(p)
+}
+
+// outcome logs a failure when it begins, changes and ends.
+func (l *passLog) outcome(err error, decided bool) {
+	was := l.failure
+	if l.failure = ""; err != nil {
+		l.failure = err.Error()
 	}
 	switch {
-	case a.lastFailure == was:
+	case l.failure == was:
 	case err == nil:
-		a.o.Log.Info("pass succeeded, the network agrees with the world")
-	case !a.ready:
-		a.o.Log.Info("not ready to announce yet", "because", err)
+		l.Info("reconcile recovered")
+	case !decided:
+		l.Info("not ready to announce yet", "because", err)
 	default:
-		a.o.Log.Warn("pass failed, keeping what is announced and trying again", "err", err)
+		l.Warn("reconcile failed, keeping the announcements and retrying", "err", err)
 	}
 }
 
-// logChanges logs what has changed for this node, and what nobody announces
-// if this node is the one to say so. A gain is told when a speaker answers.
-func (a *Announcer) logChanges(p Pass) {
+func (l *passLog) settling(r settling.Result) {
+	switch {
+	case r.Wait == 0:
+	case r.Began:
+		l.Info("settling, other nodes are preferred", "for", r.Wait, "departures", r.Departures)
+	default:
+		l.Info("settle time shortened", "to", r.Wait)
+	}
+}
+
+// changes logs what has changed for this node, and what nobody announces if this node is
+// the one to say so.
+func (l *passLog) changes(p Pass) {
 	for _, c := range p.Changes {
-		a.logChange(p, c)
-	}
-	if len(a.gained) == 0 {
-		return
-	}
-	answering := a.answering()
-	for _, v := range p.Verdicts {
-		c, gained := a.gained[v.Address]
-		if gained && answering[v.Address] {
-			a.o.Log.Info("announcing", attributes(c, "node", c.To, "links", strings.Join(c.Links, ", "))...)
-			delete(a.gained, v.Address)
+		switch node := p.Snapshot.Node; {
+		case unreachable(c):
+			l.Warn("address unreachable: the link is down on every candidate", attributes(c)...)
+		case c.To == node || c.From == node && has(p.Lost, c.Address):
+		case c.To == "" && c.Cause != plan.Released && isReporter(p, c):
+			l.Info("nobody announces", attributes(c)...)
+		default:
+			l.Debug("announced elsewhere", attributes(c, "node", c.To)...)
 		}
 	}
-}
-
-func (a *Announcer) logChange(p Pass, c plan.Change) {
-	_, unseen := a.gained[c.Address]
-	delete(a.gained, c.Address)
-	switch {
-	case c.From == c.To && c.Cause == plan.LinkDown:
-		a.o.Log.Warn("not heard, and no other node could announce it better", attributes(c)...)
-	case c.To == p.Snapshot.Node:
-		a.gained[c.Address] = c
-	case c.From == p.Snapshot.Node && !unseen:
-		a.o.Log.Info("no longer announcing", attributes(c, "now", c.To)...)
-	case c.To == "" && c.Cause != plan.Released && isReporter(p, c):
-		a.o.Log.Info("nobody announces", attributes(c)...)
-	default:
-		a.o.Log.Debug("announced elsewhere", attributes(c, "node", c.To)...)
+	for _, c := range p.Lost {
+		l.Info("no longer announcing", attributes(c, "now", c.To)...)
+	}
+	for _, c := range p.Gained {
+		l.Info("announcing", attributes(c.Change, "node", c.To, "links", strings.Join(c.Links, ", "))...)
 	}
 }
 
-// logStandIns logs when this node begins and ends to stand in for another.
-func (a *Announcer) logStandIns(p Pass) {
+// standIns logs when this node starts and stops standing in for another.
+func (l *passLog) standIns(p Pass) {
 	now := plan.StandsInFor(p.Verdicts, p.Snapshot.Node)
 	for owner, n := range now {
-		if a.standingIn[owner] == 0 {
-			a.o.Log.Info("standing in: the announcer is away, the machine lives", "for", owner, "addresses", n)
+		if l.standingIn[owner] == 0 {
+			l.Info("standing in: the announcer is away, the machine lives", "for", owner, "addresses", n)
 		}
 	}
-	for owner := range a.standingIn {
+	for owner := range l.standingIn {
 		if now[owner] == 0 {
-			a.o.Log.Info("no longer standing in", "for", owner)
+			l.Info("no longer standing in", "for", owner)
 		}
 	}
-	a.standingIn = now
+	l.standingIn = now
+}
+
+// has tells whether some changes, sorted by address, have one of an address.
+func has(changes []plan.Change, address netip.Addr) bool {
+	_, found := slices.BinarySearchFunc(changes, address, func(c plan.Change, a netip.Addr) int { return c.Address.Compare(a) })
+	return found
 }
 
 func isReporter(p Pass, c plan.Change) bool {

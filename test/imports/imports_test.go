@@ -73,14 +73,14 @@ var ours = map[string][]string{
 	"pkg/cli/inspect":            {"pkg/controlplane/report", "pkg/config", "pkg/input", "pkg/printable", "pkg/migrate", "pkg/cloudprovider/document", "pkg/cloudprovider/service"},
 	"pkg/announcer/election":     {"pkg/config"},
 	"pkg/announcer/plan":         {"pkg/config", "pkg/announcer/election"},
-	"pkg/announcer":              {"pkg/config", "pkg/announcer/plan"},
+	"pkg/announcer":              {"pkg/config", "pkg/announcer/plan", "pkg/announcer/settling"},
 	"pkg/announcer/membership":   {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election", "pkg/announcer/liveness"},
 	"pkg/announcer/liveness":     {"pkg/announcer/plan"},
 	"pkg/announcer/echo":         {},
 	"pkg/announcer/settling":     {},
 	"pkg/announcer/record":       {"pkg/announcer/settling"},
 	"pkg/cli/replay":             {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election", "pkg/announcer/settling"},
-	"pkg/announcer/source":       {"pkg/config", "pkg/announcer/links", "pkg/announcer/plan"},
+	"pkg/announcer/source":       {"pkg/config", "pkg/announcer/links", "pkg/announcer/liveness", "pkg/announcer/plan"},
 	"pkg/announcer/links":        {"pkg/announcer/plan"},
 	"pkg/announcer/l2":           {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election"},
 	"pkg/announcer/bgp":          {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bgp/roster"},
@@ -94,7 +94,7 @@ var ours = map[string][]string{
 
 	"pkg/announcer/daemon": {
 		"pkg/config", "pkg/rehearse", "pkg/version", "pkg/announcer", "pkg/announcer/plan", "pkg/announcer/source", "pkg/announcer/status",
-		"pkg/announcer/membership", "pkg/announcer/echo", "pkg/announcer/record", "pkg/announcer/settling", "pkg/announcer/l2", "pkg/announcer/links",
+		"pkg/announcer/membership", "pkg/announcer/echo", "pkg/announcer/record", "pkg/announcer/liveness", "pkg/announcer/l2", "pkg/announcer/links",
 		"pkg/announcer/bgp", "pkg/announcer/bgp/frrcluster", "pkg/announcer/bgp/frrhost", "pkg/announcer/bgp/frrk8s",
 	},
 

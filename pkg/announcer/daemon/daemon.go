@@ -73,11 +73,11 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Node: o.Node, API: api, Namespace: o.Namespace, File: o.ConfigFile, Links: watcher, Kick: kick.notify, Log: log,
 		Rehearse: o.ObserveOnly, Dial: h.Dial,
 	})
-	past := record.Open(record.Options{Path: o.recordFile(), Kick: kick.notify, Log: log})
+	past, history := record.Open(o.recordFile(), log)
 	rekey := make(notifier, 1)
 	secret, follow := keys(o, world, rekey)
 	gossip := newGossip(gossipOptions{
-		node: o.Node, api: api, world: world, secret: secret, record: past, rekey: rekey, kick: kick.notify, end: end, log: log,
+		node: o.Node, api: api, world: world, secret: secret, rekey: rekey, kick: kick.notify, end: end, log: log,
 		label: o.gossipLabel(), machines: machines(h.Echo, world), rules: o.Rules, host: h,
 	})
 	speaker, router := speak(o, api, l2.Options{
@@ -87,7 +87,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	defer speaker.Close()
 	defer router.Close()
 	events, conditions := newReporters(o.Node, api, world, log)
-	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, past, speaker, router, events, conditions, log})
+	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log})
 	loop := announcer.New(announcer.Options{
 		Source:   world.With(gossip),
 		Speakers: []announcer.Speaker{speaker},
@@ -95,7 +95,12 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Kicks:    kick,
 		Publish:  gossip.Publish,
 		Stays:    gossip.Stays,
-		Observe:  observe,
+		Observe: func(p announcer.Pass) {
+			world.NoteMembers(p.Snapshot.Members)
+			observe(p)
+		},
+		History:  history,
+		Remember: past.Save,
 		Log:      log,
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observe only", o.ObserveOnly)

@@ -15,10 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -47,7 +45,6 @@ type gossipOptions struct {
 	api      *source.API
 	world    *source.World
 	secret   *source.Secret // with the keys; nil: clear text
-	record   *record.Record
 	machines *membership.Machines
 	host     Host
 	rules    int
@@ -138,7 +135,7 @@ func (g *gossip) start(ctx context.Context, o membership.Options) (*membership.M
 	}
 	members, err := membership.New(o)
 	if err != nil {
-		return nil, fmt.Errorf("the gossip to start: %w", err)
+		return nil, fmt.Errorf("start gossip: %w", err)
 	}
 	g.set(members, errGathering)
 	time.AfterFunc(gather, func() {
@@ -175,7 +172,6 @@ func (g *gossip) knownOptions() (membership.Options, error) {
 		Machines:  g.o.machines,
 		Network:   g.o.host.Gossip,
 		Rules:     g.o.rules,
-		Died:      g.o.record.Died,
 		Kick:      g.o.kick,
 		Log:       g.o.log,
 	}, nil
@@ -225,93 +221,34 @@ func (g *gossip) started() (*membership.Members, error) {
 	return g.members, g.waiting
 }
 
-// Members returns the live announcers, or an error that says what is waited for.
-func (g *gossip) Members() ([]plan.Member, error) {
+// View returns the members, or an error that says what is waited for.
+func (g *gossip) View() (liveness.View, error) {
 	m, err := g.started()
 	if err != nil {
-		return nil, err
+		return liveness.View{}, err
 	}
-	return m.Members(), nil
-}
-
-// Left names the announcers that have said good-bye.
-func (g *gossip) Left() []string {
-	if m, _ := g.started(); m != nil {
-		return m.View().Left
-	}
-	return nil
-}
-
-// Returns counts how often a member came back that had been alive meanwhile.
-func (g *gossip) Returns() int {
-	if m, _ := g.started(); m != nil {
-		return m.Returns()
-	}
-	return 0
-}
-
-// Isolated tells whether nothing comes from any of them.
-func (g *gossip) Isolated() bool {
-	m, _ := g.started()
-	return m != nil && m.Isolated()
-}
-
-// Settling tells whether others are to be preferred to this node.
-func (g *gossip) Settling() bool {
-	m, _ := g.started()
-	c, err := g.o.world.Config()
-	if m == nil || err != nil {
-		return false
-	}
-	coverage := m.View().Coverage
-	if coverage.Resumed {
-		g.o.record.Resume(c.Membership.Settle, m.View().Founder)
-	}
-	if coverage.Granted && !g.o.record.Chronic() || crowded(m.Members()) {
-		g.o.record.Shorten()
-	}
-	return g.o.record.Settling(c.Membership.Settle, m.View().Founder)
-}
-
-// crowded tells whether those that settle are too many.
-func crowded(members []plan.Member) bool {
-	settles := 0
-	for i := range members {
-		if members[i].Settling {
-			settles++
-		}
-	}
-	return settling.Crowded(settles, len(members))
+	return m.View(), nil
 }
 
 // Stays tells whether this machine is to keep its addresses when this announcer ends.
 func (g *gossip) Stays() bool {
 	m, _ := g.started()
-	return m != nil && m.View().Coverage.Possible && g.o.world.StandIn()[g.o.node] > 0
+	return m != nil && m.View().Holdable && g.o.world.StandIn()[g.o.node] > 0
 }
 
-// Publish tells the others this announcer's state. Without gossip there are no
-// others. Whoever is passive no more takes part from then on.
+// Publish tells the others this announcer's state. Without gossip there are no others.
 func (g *gossip) Publish(s announcer.State) {
-	m, _ := g.started()
-	c, err := g.o.world.Config()
-	if m == nil || err != nil {
-		return
+	if m, _ := g.started(); m != nil {
+		m.Publish(membership.State{
+			Passive: s.Passive, Draining: s.Draining, Standing: s.Standing, Established: s.Established,
+			Config: s.Config, Links: s.Links, Restarting: s.Restarting, EchoAddress: s.EchoAddress, BackupFor: s.BackupFor,
+		})
 	}
-	if !s.Passive {
-		g.o.record.Join(c.Membership.Settle, m.View().Founder)
-	}
-	m.Publish(membership.State{
-		Passive: s.Passive, Draining: s.Draining, Standing: s.Standing,
-		Established: g.o.record.Established(), Config: s.Config, Links: s.Links,
-		Restarting: s.Restarting, EchoAddress: s.EchoAddress, BackupFor: s.BackupFor,
-	})
 }
 
 // leave tells the others that this announcer goes. If that does not work they
 // will notice.
 func (g *gossip) leave() {
-	g.o.record.Stopped()
 	m, _ := g.started()
 	if m == nil {
 		return // nobody knows of us
@@ -319,7 +256,7 @@ func (g *gossip) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), leaveWithin)
 	defer cancel()
 	if err := m.Leave(ctx); err != nil {
-		g.o.log.Warn("left the members without a farewell", "err", err)
+		g.o.log.Warn("could not say good-bye to the members", "err", err)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 )
@@ -17,7 +16,6 @@ type parts struct {
 	observeOnly bool
 	world       *source.World
 	gossip      *gossip
-	past        *record.Record
 	speaker     layer2Speaker
 	router      routers
 	events      *status.Events
@@ -36,7 +34,6 @@ func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 		Answering:    p.speaker.Answering,
 		Gossip:       p.gossip.stats,
 		NeedsRestart: p.gossip.NeedsRestart,
-		Warming:      p.past.Warming,
 		Layer2:       func() status.Layer2 { return layer2(p.speaker) },
 		BGP:          func() []status.BGPSession { return sessions(p.router.Sessions()) },
 		Host:         func() []status.HostLink { return host(p.world) },

@@ -193,7 +193,7 @@ func TestNewProcessLearnsWhoIsHeld(t *testing.T) {
 		c.meet(b)
 		b.do(Exchanged{c.Exchange(l.now)})
 		l.want(0, "(A) (B) C")
-		if got := b.view().Coverage; got != (Coverage{true, true, true}) {
+		if got := b.view(); !got.Holdable || got.Arrival != (plan.Arrival{Resumed: true, Covered: true}) {
 			t.Errorf("B has %+v", got)
 		}
 		l.activate(b)

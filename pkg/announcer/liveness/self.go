@@ -54,6 +54,7 @@ type self struct {
 	promotion    time.Time // since when a promotion waits; zero: none does
 	lastAnswered time.Time // when the last ping was sent that a member answered
 
+	deaths      int       // how often peers have declared this process dead
 	preceded    bool      // a member was established when this process first met it
 	covered     bool      // the others would hold this machine
 	predecessor *metadata // the process before this one, if the others held its machine
@@ -126,6 +127,7 @@ func (s *step) declaredDead(notice message) {
 	next.counter, next.settling = notice.counter+1, true
 	s.say(next)
 	s.returns++
+	s.self.deaths++
 	s.News = append(s.News, News{Kind: Rejoined})
 }
 

@@ -95,8 +95,8 @@ func TestDeathNoticeBeginsANewLifeOnce(t *testing.T) {
 			t.Errorf("step %d: news is %t and the counter %d, want %+v", i, news, r.self.counter, step)
 		}
 	}
-	if got := r.view().Returns; got != 3 {
-		t.Errorf("%d returns, want 3", got)
+	if got := r.view(); got.Returns != 3 || got.Arrival.Deaths != 3 {
+		t.Errorf("%+v, want 3 returns and deaths", got)
 	}
 }
 

@@ -32,26 +32,18 @@ type View struct {
 	Returns int
 
 	Isolated bool // see Table.Isolated
-	Founder  bool // no member was established when this process met it
-	Coverage Coverage
-}
-
-// Coverage is what the other members do for this machine.
-type Coverage struct {
-	Possible bool // there are others, and all of them watch machines
-	Granted  bool // they have said that they would hold it
-	Resumed  bool // they held it when this process started, and it had settled
+	Holdable bool // there are other members, and all of them could hold this machine
+	Arrival  plan.Arrival
 }
 
 // View returns the members as they are now.
 func (t *Table) View(now time.Time) View {
 	v := View{
 		Members: make([]plan.Member, 0, len(t.members)+1),
-		Returns: t.returns, Isolated: t.Isolated(now), Founder: !t.self.preceded,
-		Coverage: Coverage{
-			Possible: t.allWatch && slices.ContainsFunc(t.members, (*member).live),
-			Granted:  t.allWatch && t.self.covered,
-			Resumed:  t.self.predecessor != nil && !t.self.predecessor.settling,
+		Returns: t.returns, Isolated: t.Isolated(now), Holdable: t.allWatch && slices.ContainsFunc(t.members, (*member).live),
+		Arrival: plan.Arrival{
+			Preceded: t.self.preceded, Resumed: t.self.predecessor != nil && !t.self.predecessor.settling,
+			Covered: t.allWatch && t.self.covered, Deaths: t.self.deaths,
 		},
 	}
 	for _, m := range t.members {

@@ -15,7 +15,7 @@ import (
 )
 
 func TestNewTableIsAloneAndPassive(t *testing.T) {
-	want := View{Members: []plan.Member{{Name: "b", Rules: 3, Passive: true}}, Founder: true}
+	want := View{Members: []plan.Member{{Name: "b", Rules: 3, Passive: true}}}
 	if d := cmp.Diff(want, newRig("b").view()); d != "" {
 		t.Error(d)
 	}
@@ -64,7 +64,7 @@ func TestFounderHasMetNobodyWhoWasEstablished(t *testing.T) {
 		{"with one that is established while it is lost", func(r *rig) { r.joinAll("b"); r.lose("b"); r.join("b", established) }, true},
 	} {
 		r := newRig("a")
-		if c.events(r); r.view().Founder != c.want {
+		if c.events(r); r.view().Arrival.Preceded == c.want {
 			t.Errorf("%s: founder is %t", c.what, !c.want)
 		}
 	}

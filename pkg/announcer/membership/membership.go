@@ -58,10 +58,6 @@ type Options struct {
 	// Rules is the newest election rules that this member offers. Zero: election.Rules.
 	Rules int
 
-	// Died is called when others turn out to have taken this announcer for dead.
-	// It must not block.
-	Died func()
-
 	Kick func() // called after every change that View or Dead show; must not block
 	Log  *slog.Logger
 }
@@ -126,9 +122,6 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	}
 	if o.Kick == nil {
 		o.Kick = func() {}
-	}
-	if o.Died == nil {
-		o.Died = func() {}
 	}
 	if o.Network == nil {
 		o.Network = &hostNetwork{}

@@ -13,7 +13,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -63,10 +62,9 @@ func beMember(spec string) error {
 		return err
 	}
 	kicked := make(chan struct{}, 1)
-	deaths := &atomic.Int64{}
 	o := Options{
 		Name: s.Name, Address: s.Peers[s.Name], Port: 7956, Label: "test", Keys: [][]byte{[]byte("a secret")},
-		Detection: s.Detection, Kick: func() { signal(kicked) }, Died: func() { deaths.Add(1) },
+		Detection: s.Detection, Kick: func() { signal(kicked) },
 		Peers: func() (map[string]netip.Addr, error) { return s.Peers, nil },
 	}
 	c, err := settings(o)
@@ -83,7 +81,7 @@ func beMember(spec string) error {
 	m.Publish(State{Links: exampleLinks()})
 	ended := make(chan error, 3)
 	go func() { ended <- m.Run(context.Background()) }()
-	go func() { ended <- m.reportTo(os.Stdout, kicked, deaths) }()
+	go func() { ended <- m.reportTo(os.Stdout, kicked) }()
 	go func() {
 		_, err := io.Copy(io.Discard, os.Stdin)
 		ended <- err
@@ -92,10 +90,10 @@ func beMember(spec string) error {
 }
 
 // reportTo prints a report after each kick.
-func (m *Members) reportTo(w io.Writer, kicked chan struct{}, deaths *atomic.Int64) error {
+func (m *Members) reportTo(w io.Writer, kicked chan struct{}) error {
 	out := json.NewEncoder(w)
 	for range kicked {
-		r := report{Returns: m.Returns(), Deaths: int(deaths.Load())}
+		r := report{Returns: m.Returns(), Deaths: m.View().Arrival.Deaths}
 		for _, member := range m.Members() {
 			r.Members = append(r.Members, member.Name)
 		}

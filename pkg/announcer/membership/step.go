@@ -61,7 +61,6 @@ func (m *Members) live(name string) bool {
 	return read(m, func(t *liveness.Table, _ time.Time) bool { return t.Live(name) })
 }
 
-// report logs news, and tells the caller if this node was declared dead.
 func (m *Members) report(n liveness.News) {
 	log, name, address := m.o.Log, n.Peer.Name, n.Peer.Address.Addr()
 	switch n.Kind {
@@ -77,7 +76,6 @@ func (m *Members) report(n liveness.News) {
 		log.Warn("machine loses its addresses", "member", name, "because", n.Cause)
 	case liveness.Rejoined:
 		log.Warn("rejoined after peers declared this node dead")
-		m.o.Died()
 	}
 }
 

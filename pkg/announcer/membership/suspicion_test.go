@@ -38,11 +38,9 @@ func TestOldNewsOfADeathChangeNothing(t *testing.T) {
 	said := &spy{}
 	c.log = slog.New(said)
 	c.know("a", "b", "c")
-	died := make(chan string, 10)
 	for _, name := range []string{"a", "b", "c"} {
 		o := c.options(name)
 		o.Keys = nil // in clear text, so that the test can speak for a
-		o.Died = func() { died <- name }
 		c.start(o)
 	}
 	c.converge()
@@ -59,8 +57,8 @@ func TestOldNewsOfADeathChangeNothing(t *testing.T) {
 	})
 	c.converge()
 	time.Sleep(3 * tickEvery) // in which b would be told
-	if lost := said.times("member lost"); lost > 0 || len(died) > 0 {
-		t.Errorf("%d members were lost, %d take themselves for dead", lost, len(died))
+	if lost, died := said.times("member lost"), said.times("rejoined"); lost > 0 || died > 0 {
+		t.Errorf("%d members were lost, %d take themselves for dead", lost, died)
 	}
 }
 

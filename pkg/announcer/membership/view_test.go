@@ -53,13 +53,13 @@ func TestStandingTravels(t *testing.T) {
 	c.start(c.options("c"))
 	c.converge()
 	c.eventually(func() string {
-		if c.live["c"].View().Founder {
+		if !c.live["c"].View().Arrival.Preceded {
 			return "c takes itself for a founder"
 		}
 		return ""
 	})
 	for _, name := range []string{"a", "b"} {
-		if !c.live[name].View().Founder {
+		if c.live[name].View().Arrival.Preceded {
 			t.Errorf("%s is no founder", name)
 		}
 	}
@@ -148,7 +148,7 @@ func TestCrashIsKnownAtOnceAndHeldWhileHealthy(t *testing.T) {
 		c.eventually(func() string { return map[bool]string{false: "no " + what}[ok()] })
 	}
 	away := func() bool { return slices.ContainsFunc(a.Members(), func(m plan.Member) bool { return m.Away }) }
-	until("coverage and lifeline", func() bool { return b.View().Coverage.Granted && b.transport.lifelines.Load() == 1 })
+	until("coverage and lifeline", func() bool { return b.View().Arrival.Covered && b.transport.lifelines.Load() == 1 })
 	c.kill("b")
 	if until("hold", away); !a.live("b") {
 		t.Error("it took as long as gossip")

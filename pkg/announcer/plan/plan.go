@@ -44,6 +44,17 @@ type Snapshot struct {
 	// Returns counts how often a member came back that had been alive
 	// meanwhile (a healed partition). Owners announce again when it changes.
 	Returns int
+
+	Arrival Arrival
+}
+
+// Arrival is how the other members have received this process. Only its settling
+// depends on that.
+type Arrival struct {
+	Preceded bool // one of them was established when it met it
+	Resumed  bool // they held its machine when it started, and the process before had settled
+	Covered  bool // they have said that they would hold its machine
+	Deaths   int  // how often they have declared it dead
 }
 
 // Service is a Service of ours (by type, class and annotations) as far as

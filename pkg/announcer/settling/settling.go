@@ -1,145 +1,219 @@
-// Package settling decides for how long a node that has come back leaves
-// addresses to others, from what it remembers of its own past. A node that
-// comes and goes all the time would otherwise take its addresses with it each
-// time. It is pure.
+// Package settling decides how long a node that has come back leaves its addresses to
+// others, from what it remembers of its own past. A node that comes and goes all the
+// time would otherwise take its addresses along each time. It is pure, and the
+// announcer and the replay of traces both run it.
 package settling
 
-import "time"
-
-const (
-	// memory is how long a departure counts.
-	memory = 6 * time.Hour
-
-	// longest is the longest that a node settles.
-	longest = time.Hour
-
-	// growth is by what each further departure multiplies the time.
-	growth = 4
-
-	// Clean stops are what upgrades are made of, and count only when there are
-	// more than freeStops within stopsWithin.
-	freeStops   = 3
-	stopsWithin = time.Hour
-
-	// chronicAfter is when repeated departures are a node's habit, and no longer one
-	// incident. A History reaches back that far at one departure per shortened wait.
-	chronicAfter = 90 * time.Minute
-
-	// maxEvents bounds a History. Far fewer departures make the longest time.
-	maxEvents = 64
+import (
+	"slices"
+	"time"
 )
 
-// Kind says what happened to an announcer. It is written to disk: changing a
-// value is a change of the format.
-type Kind string
+// Phase is how far an announcer has come in its life.
+type Phase uint8
 
-// The kinds.
+// The phases. Other nodes are preferred only while it is Settling.
 const (
-	Start Kind = "start" // it began to take part
-	Stop  Kind = "stop"  // it ended in the orderly way
-	Death Kind = "death" // it was taken for dead by others while it lived
+	Starting    Phase = iota // it does not take part yet
+	Founding                 // it has met nobody who was there before it
+	Resuming                 // its machine was held, so it has lost no address
+	Settling                 // it waits
+	Established              // whoever joins from now on is no founder
+	Stopped
 )
 
-// Event is one thing that happened.
-type Event struct {
-	At   time.Time `json:"at"`
-	Kind Kind      `json:"kind"`
+// String returns the name of the phase.
+func (p Phase) String() string {
+	return [...]string{"Starting", "Founding", "Resuming", "Settling", "Established", "Stopped"}[p]
 }
 
-// History is what happened to a node's announcer, oldest first. The zero value
-// is that of a newcomer.
-type History []Event
+// forgiven is how many departures a founder may have behind it. A power cut ends all
+// nodes once, and the first one to start again must not get all addresses. A node that
+// comes back again and again is damped in a new cluster too.
+const forgiven = 1
 
-// Crowded tells whether so many members settle that the rest would have to bear
-// too much for too long. What has met half of them is no fault of a single node,
-// and one that comes and goes alone is damped in a cluster of any size.
-func Crowded(settling, members int) bool { return settling > 1 && 2*settling >= members }
+// Facts are what an announcer knows at one moment.
+type Facts struct {
+	Settle time.Duration // membership.settle
 
-// Shortened returns for how long a node settles at most in a crowd, or if others
-// would stand in for it and its trouble is not Chronic: the addresses are to be
-// spread evenly soon after an incident.
-func Shortened(settle time.Duration) time.Duration { return 3 * settle }
+	Preceded bool // it has met a member that was established before
+	Resumed  bool // the others held its machine when it started
+	Covered  bool // they would hold it again
+	Deaths   int  // how often they have declared this process dead
 
-// With returns the history with one more event, without the oldest if there
-// are more than 64.
-func (h History) With(e Event) History {
-	kept := h[max(0, len(h)+1-maxEvents):]
-	out := make(History, len(kept), len(kept)+1)
-	copy(out, kept)
-	return append(out, e)
+	// Alone: it has met none of the announcers that it expects. They may be established,
+	// so it has to be settling already when they first hear of it.
+	Alone bool
+
+	Members, Settling int // how many there are, and how many of them settle
+
+	Stopping bool // it ends in the orderly way
 }
 
-// Sane returns the history as it can be believed at a time: what lies in the
-// future happened now. The wall clock orders events over restarts, and it may
-// jump: this way a clock that was wrong once costs six hours of memory at most,
-// and never more than that.
-func (h History) Sane(now time.Time) History {
-	out := make(History, 0, len(h))
-	for _, e := range h {
-		if e.Kind != Start && e.Kind != Stop && e.Kind != Death {
-			continue
-		}
-		if e.At.After(now) {
-			e.At = now
-		}
-		out = append(out, e)
+// State is one announcer's settling. Only Step changes it.
+type State struct {
+	phase   Phase
+	history History
+	deaths  int       // of Facts.Deaths, those that are dealt with
+	joined  time.Time // when it began to take part
+	until   time.Time // while it is Settling
+	ready   time.Time // see Result.ReadyAt
+}
+
+// New returns the state of an announcer that starts with a history.
+func New(now time.Time, h History) *State { return &State{history: h.Sane(now)} }
+
+// Result is the outcome of a step.
+type Result struct {
+	Phase    Phase
+	Settling bool // other nodes are to be preferred
+
+	// Next is when time alone changes the phase; zero: never.
+	Next time.Time
+
+	// ReadyAt is when a rollout may go on to the next node. That is at most one Settle
+	// after the start, so a bad night does not hold up the release that mends it.
+	ReadyAt time.Time
+
+	// Wait is how long it settles from now on, if this step has changed that.
+	Wait       time.Duration
+	Began      bool // the wait is new, and not only shortened
+	Departures int  // that count for a new wait
+
+	History History // to be stored; nil if it has not changed
+}
+
+// A transition is one row of the table.
+type transition struct {
+	from []Phase
+	when string // for docs/design.md
+	is   func(*step) bool
+	to   Phase
+	do   func(*step)
+}
+
+var takingPart = []Phase{Founding, Resuming, Settling, Established}
+
+// table has all transitions. Step applies the first that fits, until none does.
+var table = []transition{
+	{takingPart, "it stops cleanly", (*step).stops, Stopped, (*step).noteStop},
+	{[]Phase{Starting}, "it syncs, and its machine was held", (*step).resumes, Resuming, (*step).resume},
+	{[]Phase{Starting}, "it syncs in a new cluster, after one departure at most", (*step).founds, Founding, (*step).join},
+	{[]Phase{Starting}, "it syncs otherwise", (*step).runs, Settling, (*step).joinLate},
+	{takingPart, "peers have declared it dead", (*step).died, Settling, (*step).noteDeath},
+	{[]Phase{Founding, Resuming}, "`settle` has passed", (*step).seasoned, Established, func(*step) {}},
+	{[]Phase{Founding}, "it meets an established member", (*step).preceded, Settling, (*step).wait},
+	{[]Phase{Settling}, "half the members settle, or it has stand-ins and its trouble is recent: the wait shrinks to three times `settle`", (*step).waitsTooLong, Settling, (*step).shorten},
+	{[]Phase{Settling}, "the wait is over", (*step).waited, Established, func(*step) {}},
+}
+
+// Step follows the facts. The first call means that the announcer takes part from now on.
+func (s *State) Step(now time.Time, f Facts) Result {
+	st := &step{State: s, now: now, facts: f}
+	if s.phase == Starting {
+		s.deaths = f.Deaths // it owned nothing then
 	}
-	return out[max(0, len(out)-maxEvents):]
-}
-
-// Departures returns how many unplanned departures count at a time: starts
-// that no clean stop came before, deaths, and clean stops from the fourth
-// within an hour on. The first event of all is no departure.
-func (h History) Departures(now time.Time) int {
-	n := 0
-	for i, e := range h {
-		if now.Sub(e.At) < memory && h.unplanned(i) {
-			n++
-		}
+	for st.advance() {
 	}
-	return n
+	r := st.result
+	r.Phase, r.ReadyAt = s.phase, s.ready
+	r.Settling = s.phase == Settling || f.Alone && f.Settle > 0
+	switch s.phase {
+	case Founding, Resuming:
+		r.Next = s.joined.Add(f.Settle)
+	case Settling:
+		r.Next = s.until
+	}
+	return r
 }
 
-// Chronic tells whether a departure that still counts is older than 90 minutes.
-func (h History) Chronic(now time.Time) bool {
-	for i, e := range h {
-		if age := now.Sub(e.At); age > chronicAfter && age < memory && h.unplanned(i) {
+// step is one call of Step.
+type step struct {
+	*State
+	now    time.Time
+	facts  Facts
+	result Result
+}
+
+// advance applies the first transition that fits, and reports whether there is one.
+func (s *step) advance() bool {
+	for _, t := range table {
+		if slices.Contains(t.from, s.phase) && t.is(s) {
+			s.phase = t.to
+			t.do(s)
 			return true
 		}
 	}
 	return false
 }
 
-func (h History) unplanned(i int) bool {
-	switch h[i].Kind {
-	case Start:
-		return i > 0 && h[i-1].Kind != Stop
-	case Stop:
-		return h.stopsBefore(i) >= freeStops
-	}
-	return true
+func (s *step) stops() bool    { return s.facts.Stopping }
+func (s *step) runs() bool     { return !s.facts.Stopping }
+func (s *step) resumes() bool  { return s.runs() && s.facts.Resumed }
+func (s *step) preceded() bool { return s.facts.Preceded }
+func (s *step) died() bool     { return s.deaths < s.facts.Deaths }
+func (s *step) seasoned() bool { return s.now.Sub(s.joined) >= s.facts.Settle }
+func (s *step) waited() bool   { return !s.now.Before(s.until) }
+
+func (s *step) founds() bool {
+	return s.runs() && !s.preceded() && s.history.With(Event{s.now, Start}).Departures(s.now) <= forgiven
 }
 
-// stopsBefore returns how many clean stops came within an hour before the one at i.
-func (h History) stopsBefore(i int) int {
-	n := 0
-	for _, e := range h[:i] {
-		if e.Kind == Stop && h[i].At.Sub(e.At).Abs() < stopsWithin {
-			n++
-		}
-	}
-	return n
+// shortWait is the longest wait where the addresses are to be spread evenly again soon.
+func (s *step) shortWait() time.Duration { return 3 * s.facts.Settle }
+
+// waitsTooLong tells whether a long wait does more harm than good. What has hit half of the
+// members is no fault of one node, and the rest would carry too much. And stand-ins absorb
+// the restarts of a node whose trouble is one incident and not a habit.
+func (s *step) waitsTooLong() bool {
+	f := s.facts
+	crowded := f.Settling > 1 && 2*f.Settling >= f.Members
+	return s.until.Sub(s.now) > s.shortWait() && (crowded || f.Covered && !s.history.Chronic(s.now))
 }
 
-// Wait returns for how long a node with this history settles, counted from
-// now. settle is what the first departure costs; none costs as much.
-func (h History) Wait(now time.Time, settle time.Duration) time.Duration {
-	wait := settle
-	for range h.Departures(now) - 1 {
-		if wait >= longest {
-			break
-		}
-		wait *= growth
+func (s *step) shorten() { s.until, s.result.Wait = s.now.Add(s.shortWait()), s.shortWait() }
+
+// wait settles for as long as the history says.
+func (s *step) wait() {
+	s.result.Began, s.result.Departures = true, s.history.Departures(s.now)
+	if until := s.now.Add(s.history.Wait(s.now, s.facts.Settle)); until.After(s.until) {
+		s.until = until
 	}
-	return min(wait, longest)
+	s.result.Wait = s.until.Sub(s.now)
+}
+
+func (s *step) join() {
+	s.joined = s.now
+	s.note(Start)
+}
+
+func (s *step) joinLate() {
+	s.join()
+	s.wait()
+	s.ready = s.now.Add(s.facts.Settle)
+}
+
+// resume takes back the stop of the process before, which was no departure. Readiness
+// still waits: it paces a rollout, in which sessions with routers must come back.
+func (s *step) resume() {
+	if s.joined = s.now; s.preceded() {
+		s.ready = s.now.Add(s.facts.Settle)
+	}
+	if last := len(s.history) - 1; last >= 0 && s.history[last].Kind == Stop {
+		s.history = s.history[:last]
+		s.result.History = s.history
+	}
+}
+
+func (s *step) noteDeath() {
+	s.deaths++
+	s.note(Death)
+	s.wait()
+}
+
+func (s *step) noteStop() { s.note(Stop) }
+
+func (s *step) note(kind Kind) {
+	s.history = s.history.With(Event{s.now.Round(0), kind})
+	s.result.History = s.history
 }

@@ -1,123 +1,196 @@
 package settling
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/statetable"
 )
 
-var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
+const settle = 30 * time.Second
 
-// history reads lines such as "11:30 start".
-func history(t *testing.T, text string) History {
+// node is a machine whose announcer starts again and again, with the record on its disk.
+type node struct {
+	*State
+	now    time.Time
+	stored History
+	facts  Facts
+	last   Result
+}
+
+func newNode(f Facts) *node { return (&node{now: noon}).start(f) }
+
+// start starts another process a second later, and lets it take part.
+func (n *node) start(f Facts) *node {
+	n.now, n.facts = n.now.Add(time.Second), f
+	n.facts.Settle, n.State = settle, New(n.now, n.stored)
+	return n.after(0)
+}
+
+func (n *node) after(d time.Duration) *node {
+	n.now = n.now.Add(d)
+	if n.last = n.Step(n.now, n.facts); n.last.History != nil {
+		n.stored = n.last.History
+	}
+	return n
+}
+
+func (n *node) die() *node {
+	n.facts.Deaths++
+	return n.after(0)
+}
+
+func (n *node) stop() {
+	n.facts.Stopping = true
+	n.after(0)
+}
+
+// want compares the phase, the time until the next one, and the time until readiness.
+func (n *node) want(t *testing.T, phase Phase, next, ready time.Duration) {
 	t.Helper()
-	var h History
-	for line := range strings.Lines(text) {
-		clock, kind, ok := strings.Cut(strings.TrimSpace(line), " ")
-		if !ok {
-			continue
-		}
-		at, err := time.Parse("15:04", clock)
-		if err != nil {
-			t.Fatal(err)
-		}
-		h = append(h, Event{noon.Truncate(24 * time.Hour).Add(at.Sub(at.Truncate(24 * time.Hour))), Kind(kind)})
+	r := n.last
+	gotNext, gotReady := max(0, r.Next.Sub(n.now)), max(0, r.ReadyAt.Sub(n.now))
+	if r.Phase != phase || r.Settling != (phase == Settling) || gotNext != next || gotReady != ready {
+		t.Errorf("%s for %s, ready in %s, settling %t; want %s for %s, ready in %s", r.Phase, gotNext, gotReady, r.Settling, phase, next, ready)
 	}
-	return h
 }
 
-func TestWait(t *testing.T) {
+var late = Facts{Preceded: true}
+
+func TestFounderDoesNotSettle(t *testing.T) {
+	n := newNode(Facts{})
+	n.want(t, Founding, settle, 0)
+	n.after(settle).want(t, Established, 0, 0)
+	n.facts.Preceded = true
+	n.after(0).want(t, Established, 0, 0)
+}
+
+func TestJoinerSettles(t *testing.T) {
+	n := newNode(late)
+	n.want(t, Settling, settle, settle)
+	n.after(settle-1).want(t, Settling, 1, 1)
+	n.after(1).want(t, Established, 0, 0)
+}
+
+func TestFounderSettlesWhenItMeetsAnEstablishedMember(t *testing.T) {
+	n := newNode(Facts{Alone: true})
+	if !n.last.Settling {
+		t.Error("alone, it does not tell that it settles")
+	}
+	n.facts.Alone, n.facts.Preceded = false, true
+	n.after(5*time.Second).want(t, Settling, settle, 0)
+	n.after(settle).want(t, Established, 0, 0)
+}
+
+func TestSettleOfZeroTurnsItOff(t *testing.T) {
+	s := New(noon, nil)
+	for deaths := range 3 {
+		if r := s.Step(noon, Facts{Preceded: true, Alone: true, Deaths: deaths}); r.Phase != Established || r.Settling || r.ReadyAt.After(noon) {
+			t.Errorf("after %d deaths: %+v", deaths, r)
+		}
+	}
+}
+
+// The first crash may be a power cut that has hit all nodes.
+func TestFounderThatCrashesAgainAndAgainSettles(t *testing.T) {
+	n := newNode(Facts{})
+	n.start(Facts{}).want(t, Founding, settle, 0)
+	for _, wait := range []time.Duration{2 * time.Minute, 8 * time.Minute, 32 * time.Minute} {
+		n.start(Facts{}).want(t, Settling, wait, settle)
+	}
+}
+
+func TestCrashesQuadrupleTheWaitForSixHours(t *testing.T) {
+	n := newNode(late)
+	for _, wait := range []time.Duration{settle, 2 * time.Minute, 8 * time.Minute, 32 * time.Minute, time.Hour, time.Hour} {
+		n.start(late).want(t, Settling, wait, settle)
+	}
+	n.after(6*time.Hour).start(late).want(t, Settling, settle, settle)
+}
+
+func TestCleanStopsAreNoDepartures(t *testing.T) {
+	founder, joiner := newNode(Facts{}), newNode(late)
+	for range 3 {
+		founder.stop()
+		founder.start(Facts{}).want(t, Founding, settle, 0)
+		joiner.stop()
+		joiner.start(late).want(t, Settling, settle, settle)
+	}
+}
+
+func TestDeathsCountLikeCrashes(t *testing.T) {
+	n := newNode(Facts{Deaths: 1}) // before it took part
+	n.after(time.Hour).want(t, Established, 0, 0)
+	for _, wait := range []time.Duration{settle, 2 * time.Minute, 8 * time.Minute} {
+		n.die().want(t, Settling, wait, 0)
+		n.after(wait).want(t, Established, 0, 0)
+	}
+	n.start(late).want(t, Settling, 32*time.Minute, settle)
+}
+
+func TestAnnouncerThatNeverTookPartLeavesNoTrace(t *testing.T) {
+	if r := New(noon, nil).Step(noon, Facts{Stopping: true, Resumed: true}); r.History != nil || r.Phase != Starting {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestLongWaitIsShortened(t *testing.T) {
 	for _, c := range []struct {
-		what, history string
-		departures    int
-		wait          time.Duration
+		what  string
+		facts Facts
+		age   time.Duration // of its first death
+		want  time.Duration
 	}{
-		{"a newcomer", "", 0, 30 * time.Second},
-		{"the first start", "12:00 start", 0, 30 * time.Second},
-		{"a clean restart", "09:00 start\n11:59 stop\n12:00 start", 0, 30 * time.Second},
-		{"a crash", "09:00 start\n12:00 start", 1, 30 * time.Second},
-		{"two crashes", "09:00 start\n11:00 start\n12:00 start", 2, 2 * time.Minute},
-		{"three", "09:00 start\n10:00 start\n11:00 start\n12:00 start", 3, 8 * time.Minute},
-		{"four", "09:00 start\n09:30 start\n10:00 start\n11:00 start\n12:00 start", 4, 32 * time.Minute},
-		{"five", "09:00 start\n09:20 start\n09:30 start\n10:00 start\n11:00 start\n12:00 start", 5, time.Hour},
-		{"stalls count like crashes", "09:00 start\n10:00 death\n11:00 death\n12:00 death", 3, 8 * time.Minute},
-		{"a stall before a crash", "09:00 start\n10:00 death\n12:00 start", 2, 2 * time.Minute},
-		{"what is six hours old is forgotten", "01:00 start\n06:00 start\n06:01 start\n12:00 start", 2, 2 * time.Minute},
-		{"three clean stops within an hour", "09:00 start\n11:10 stop\n11:11 start\n11:30 stop\n11:31 start\n11:50 stop\n12:00 start", 0, 30 * time.Second},
-		{"the fourth counts", "09:00 start\n11:10 stop\n11:11 start\n11:30 stop\n11:31 start\n11:50 stop\n11:51 start\n11:58 stop\n12:00 start", 1, 30 * time.Second},
-		{"the fifth too", "09:00 start\n11:10 stop\n11:11 start\n11:30 stop\n11:31 start\n11:50 stop\n11:51 start\n11:58 stop\n11:58 start\n11:59 stop\n12:00 start", 2, 2 * time.Minute},
-		{"four in two hours do not", "09:00 start\n10:10 stop\n10:11 start\n10:50 stop\n10:51 start\n11:20 stop\n11:21 start\n11:55 stop\n12:00 start", 0, 30 * time.Second},
+		{"one of two settles", Facts{Members: 2, Settling: 1}, 0, time.Hour},
+		{"the only one settles", Facts{Members: 1, Settling: 1}, 0, time.Hour},
+		{"two of three settle", Facts{Members: 3, Settling: 2}, 0, 3 * settle},
+		{"two of five settle", Facts{Members: 5, Settling: 2}, 0, time.Hour},
+		{"two of four settle", Facts{Members: 4, Settling: 2}, 0, 3 * settle},
+		{"it has stand-ins", Facts{Covered: true}, 90 * time.Minute, 3 * settle},
+		{"it has stand-ins, and its trouble is old", Facts{Covered: true}, 91 * time.Minute, time.Hour},
 	} {
-		h := history(t, c.history)
-		if got := h.Departures(noon); got != c.departures {
-			t.Errorf("%s: %d departures, want %d", c.what, got, c.departures)
+		t.Run(c.what, func(t *testing.T) {
+			n := newNode(c.facts).after(time.Hour).die().after(c.age)
+			n.facts.Deaths += 4
+			n.after(0).want(t, Settling, c.want, 0)
+			if n.last.Wait != c.want || n.after(time.Minute).last.Wait != 0 {
+				t.Errorf("the wait is not told exactly once: %+v", n.last)
+			}
+			n.want(t, Settling, c.want-time.Minute, 0)
+		})
+	}
+}
+
+// Restarts that moved nothing are no departures, however many and however they ended.
+func TestResumingIsNoDeparture(t *testing.T) {
+	n := newNode(Facts{})
+	for i := range 10 {
+		if i%2 == 0 {
+			n.stop()
 		}
-		if got := h.Wait(noon, 30*time.Second); got != c.wait {
-			t.Errorf("%s: settles for %s, want %s", c.what, got, c.wait)
-		}
+		n.start(Facts{Preceded: true, Resumed: true}).want(t, Resuming, settle, settle)
 	}
+	n.die().want(t, Settling, settle, settle)
 }
 
-func TestNoSettlingWhereItIsSwitchedOff(t *testing.T) {
-	h := history(t, "09:00 start\n09:30 start\n10:00 start\n11:00 start\n12:00 start")
-	if got := h.Wait(noon, 0); got != 0 {
-		t.Errorf("settles for %s", got)
-	}
-}
-
-// TestClockThatJumps: what a wrong clock has written is neither an obstacle
-// for ever nor a way to escape.
-func TestClockThatJumps(t *testing.T) {
-	var h History
-	far := noon.AddDate(10, 0, 0)
-	for range 5 {
-		h = h.With(Event{far, Start})
-	}
-	h = h.Sane(noon)
-	if got := h.Departures(noon); got != 4 {
-		t.Errorf("%d departures count right after the clock went back, want 4", got)
-	}
-	if got := h.Departures(noon.Add(memory)); got != 0 {
-		t.Errorf("%d departures count six hours later, want none", got)
-	}
-	if got := h.Departures(noon.AddDate(1, 0, 0)); got != 0 {
-		t.Errorf("%d departures count after the clock went forward, want none", got)
-	}
-}
-
-func TestHistoryIsBounded(t *testing.T) {
-	var h History
-	for i := range 1000 {
-		before := fmt.Sprint(h)
-		next := h.With(Event{noon.Add(time.Duration(i) * time.Second), Start})
-		if fmt.Sprint(h) != before {
-			t.Fatal("the history before has changed")
-		}
-		h = next
-	}
-	if len(h) != maxEvents || !h[len(h)-1].At.Equal(noon.Add(999*time.Second)) {
-		t.Errorf("%d events are kept, the last of %s", len(h), h[len(h)-1].At)
-	}
-	if got := h.Wait(noon.Add(1000*time.Second), 30*time.Second); got != longest {
-		t.Errorf("settles for %s, want the longest time", got)
-	}
-}
-
-func TestUnknownKindsAreLeftOut(t *testing.T) {
-	h := History{{noon, Start}, {noon, "later"}, {noon, Stop}}.Sane(noon)
-	if len(h) != 2 || h[1].Kind != Stop {
-		t.Errorf("kept %v", h)
-	}
-}
-
-func TestOneNodeThatComesAndGoesIsNoCrowd(t *testing.T) {
-	for _, c := range []struct {
-		settling, members int
-		want              bool
-	}{{1, 1, false}, {1, 2, false}, {2, 2, true}, {2, 3, true}, {2, 4, true}, {2, 5, false}, {3, 8, false}, {4, 8, true}} {
-		if got := Crowded(c.settling, c.members); got != c.want {
-			t.Errorf("%d of %d: crowd is %v", c.settling, c.members, got)
+func TestTroubleBecomesChronicAndIsForgotten(t *testing.T) {
+	h := History{{noon, Start}, {noon, Death}}
+	for hours, want := range []bool{false, false, true, true, true, true, false} {
+		if got := h.Chronic(noon.Add(time.Duration(hours) * time.Hour)); got != want {
+			t.Errorf("%d hours after a death: %t", hours, got)
 		}
 	}
+}
+
+func TestStateTableOfTheDesignIsTheCode(t *testing.T) {
+	rows := [][]string{{"From", "When", "To"}}
+	for _, row := range table {
+		var from []string
+		for _, p := range row.from {
+			from = append(from, p.String())
+		}
+		rows = append(rows, []string{strings.Join(from, ", "), row.when, row.to.String()})
+	}
+	statetable.Check(t, "### Settling", rows)
 }

@@ -41,13 +41,11 @@ const (
 // so. All of it is judged by this node alone, and told to the others.
 type nodeHealth struct {
 	mu        sync.Mutex
-	lost      time.Time // the API server is away since then; zero: it is not
 	served    time.Time // more than half of the members have had one since then; zero: they have not
 	notReady  time.Time // the own Node is NotReady since then; zero: it is not, or nobody knows
 	unhealthy time.Time // the data path is down since then; zero: it is not
 	healthy   time.Time // nothing was wrong with it since then; zero: something was
 	down      bool      // it counts as down
-	published plan.Standing
 }
 
 // noteReady takes in whether the own Node is other than NotReady.
@@ -55,13 +53,6 @@ func (v *nodeHealth) noteReady(ready bool, now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.notReady = begin(v.notReady, !ready, now)
-}
-
-// noteAPI takes in since when the API server is away.
-func (v *nodeHealth) noteAPI(lost time.Time) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.lost = lost
 }
 
 // noteMembers takes in what the members, this one included, say of their API server.
@@ -114,13 +105,14 @@ func begin(since time.Time, is bool, now time.Time) time.Time {
 	return since
 }
 
-// standing returns how fit this node is, but for what the membership knows.
-func (v *nodeHealth) standing(now time.Time) plan.Standing {
+// standing returns how fit this node is, settling aside. lost is since when it has no API
+// server, zero if it has one.
+func (v *nodeHealth) standing(lost, now time.Time) plan.Standing {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	s := plan.Standing{
-		NoAPI: longer(v.lost, now, noAPIAfter),
-		Stale: longer(v.lost, now, staleAfter) && longer(v.served, now, staleAfter),
+		NoAPI: longer(lost, now, noAPIAfter),
+		Stale: longer(lost, now, staleAfter) && longer(v.served, now, staleAfter),
 	}
 	switch {
 	case longer(v.notReady, now, notReadyAfter):
@@ -136,17 +128,11 @@ func longer(since, now time.Time, long time.Duration) bool {
 	return !since.IsZero() && now.Sub(since) >= long
 }
 
-// standing returns how fit this node is for a decision among members.
-func (w *World) standing(members []plan.Member) plan.Standing {
-	now := time.Now()
-	w.health.noteAPI(w.apiLost(now))
-	w.health.noteMembers(members, now)
-	s := w.health.standing(now)
-	w.health.mu.Lock()
-	defer w.health.mu.Unlock()
-	w.health.published = s
-	return s
-}
+// NoteMembers takes in the members of a pass: this node is stale only while most of them
+// have an API server.
+func (w *World) NoteMembers(members []plan.Member) { w.health.noteMembers(members, time.Now()) }
+
+func (w *World) standing(now time.Time) plan.Standing { return w.health.standing(w.apiLost(now), now) }
 
 // apiLost returns since when the API server is away, zero if it is not.
 func (w *World) apiLost(now time.Time) time.Time {
@@ -161,19 +147,15 @@ func (w *World) apiLost(now time.Time) time.Time {
 func (w *World) followHealth(ctx context.Context) {
 	tick := time.NewTicker(healthEvery)
 	defer tick.Stop()
+	var last plan.Standing
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		now := time.Now()
-		w.health.noteAPI(w.apiLost(now))
-		s := w.health.standing(now)
-		w.health.mu.Lock()
-		changed := s != w.health.published
-		w.health.mu.Unlock()
-		if changed {
+		if s := w.standing(time.Now()); s != last {
+			last = s
 			w.o.Kick()
 		}
 	}

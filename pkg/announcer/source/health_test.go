@@ -44,12 +44,13 @@ func TestStaleOnlyWhileMostOthersHaveAnAPIServer(t *testing.T) {
 		{"lost by all, and back for the others for long", 4, 1, 10 * time.Minute, time.Minute, 10*time.Minute + 30*time.Second, true, true},
 	} {
 		v := &nodeHealth{}
+		var lost time.Time
 		if c.lost >= 0 {
-			v.noteAPI(begin.Add(c.lost))
+			lost = begin.Add(c.lost)
 		}
 		v.noteMembers(of(0, 3), begin) // nobody has
 		v.noteMembers(of(c.have, c.haveNot), begin.Add(c.since))
-		s := v.standing(begin.Add(c.at))
+		s := v.standing(lost, begin.Add(c.at))
 		if s.NoAPI != c.noAPI || s.Stale != c.stale {
 			t.Errorf("%s: %+v", c.what, s)
 		}
@@ -60,14 +61,14 @@ func TestNotReadyForAMinute(t *testing.T) {
 	v, now := &nodeHealth{}, time.Now()
 	v.noteReady(false, now)
 	v.noteReady(false, now.Add(30*time.Second))
-	if s := v.standing(now.Add(time.Minute - 1)); s.Unfit != "" {
+	if s := v.standing(time.Time{}, now.Add(time.Minute-1)); s.Unfit != "" {
 		t.Errorf("unfit too early: %+v", s)
 	}
-	if s := v.standing(now.Add(time.Minute)); s.Unfit != plan.NodeNotReady {
+	if s := v.standing(time.Time{}, now.Add(time.Minute)); s.Unfit != plan.NodeNotReady {
 		t.Errorf("after a minute: %+v", s)
 	}
 	v.noteReady(true, now.Add(time.Hour))
-	if s := v.standing(now.Add(time.Hour)); s.Unfit != "" {
+	if s := v.standing(time.Time{}, now.Add(time.Hour)); s.Unfit != "" {
 		t.Errorf("after it is over: %+v", s)
 	}
 }
@@ -111,13 +112,13 @@ func TestDataPathCannotFlap(t *testing.T) {
 	}
 	for i, s := range steps {
 		look(s.seen, s.n)
-		if got := v.standing(now).Unfit; got != s.want {
+		if got := v.standing(time.Time{}, now).Unfit; got != s.want {
 			t.Errorf("after step %d: %q, want %q", i, got, s.want)
 		}
 	}
 	look(probeUnhealthy, 4)
 	v.forgetDataPath()
-	if got := v.standing(now).Unfit; got != "" {
+	if got := v.standing(time.Time{}, now).Unfit; got != "" {
 		t.Errorf("it counts though nobody is to look: %q", got)
 	}
 }
@@ -204,7 +205,7 @@ func TestOwnStandingIsPartOfTheSnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := (plan.Standing{Settling: true, Unfit: plan.NodeNotReady}); s.Self != want {
+	if want := (plan.Standing{Unfit: plan.NodeNotReady}); s.Self != want {
 		t.Errorf("it is %+v, want %+v", s.Self, want)
 	}
 }
@@ -261,9 +262,8 @@ func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 func TestMembersThatAreAwayMakeNobodyStale(t *testing.T) {
 	var h nodeHealth
 	now := time.Now()
-	h.noteAPI(now)
 	h.noteMembers([]plan.Member{{Standing: plan.Standing{NoAPI: true}}, {Away: true}, {Away: true}}, now)
-	if h.standing(now.Add(time.Hour)).Stale {
+	if h.standing(now, now.Add(time.Hour)).Stale {
 		t.Error("it is stale")
 	}
 }

@@ -14,28 +14,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // Members is this node's view of the announcers.
 type Members interface {
-	// Members returns the live announcers, sorted by name, or an error that
-	// says what the membership waits for.
-	Members() ([]plan.Member, error)
-
-	// Left names the announcers that have said good-bye and have not come back.
-	Left() []string
-
-	// Returns counts how often a member came back that had been alive meanwhile.
-	Returns() int
-
-	// Isolated tells whether nothing has come from any of them for a while.
-	Isolated() bool
-
-	// Settling tells whether this node has come back so lately, or so often,
-	// that others are to be preferred.
-	Settling() bool
+	// View returns the members, or an error that says what the membership waits for.
+	View() (liveness.View, error)
 }
 
 // Links provides this node's links. A *links.Watcher does while it runs.
@@ -62,13 +49,12 @@ func (s *Source) Snapshot() (plan.Snapshot, error) {
 	if err != nil {
 		return plan.Snapshot{}, err
 	}
-	snapshot.Members, err = s.members.Members()
+	v, err := s.members.View()
 	if err != nil {
 		return plan.Snapshot{}, fmt.Errorf("waiting for %w", err)
 	}
-	snapshot.Left, snapshot.Returns, snapshot.Isolated = s.members.Left(), s.members.Returns(), s.members.Isolated()
-	snapshot.Self = s.world.standing(snapshot.Members)
-	snapshot.Self.Settling = s.members.Settling()
+	snapshot.Members, snapshot.Left, snapshot.Returns = v.Members, v.Left, v.Returns
+	snapshot.Isolated, snapshot.Arrival, snapshot.Self = v.Isolated, v.Arrival, s.world.standing(time.Now())
 	return snapshot, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -52,16 +53,14 @@ func (f fixedLinks) Table() (*links.Table, error) { return f.table, nil }
 // members is a membership of this node alone.
 type members struct{}
 
-func (members) Members() ([]plan.Member, error) { return []plan.Member{{Name: "n1"}}, nil }
-func (members) Returns() int                    { return 7 }
-func (members) Left() []string                  { return nil }
-func (members) Isolated() bool                  { return false }
-func (members) Settling() bool                  { return true }
+func (members) View() (liveness.View, error) {
+	return liveness.View{Members: []plan.Member{{Name: "n1"}}, Returns: 7, Arrival: plan.Arrival{Deaths: 1}}, nil
+}
 
 // unmet is a membership that has not started.
 type unmet struct{ members }
 
-func (unmet) Members() ([]plan.Member, error) { return nil, errors.New("the gossip key") }
+func (unmet) View() (liveness.View, error) { return liveness.View{}, errors.New("the gossip key") }
 
 // running is a World at work, and what it did.
 type running struct {
@@ -161,7 +160,6 @@ func TestSnapshot(t *testing.T) {
 	shop := balancer("web", "shop", "192.0.2.100")
 	want := plan.Snapshot{
 		Node:   "n1",
-		Self:   plan.Standing{Settling: true},
 		Config: got.Config,
 		Services: []plan.Service{{
 			Namespace: "web", Name: "shop", Created: created, Addresses: addrs("192.0.2.100"), Allocated: true,
@@ -175,6 +173,7 @@ func TestSnapshot(t *testing.T) {
 		Links:    []plan.Link{{Name: "eth0", Index: 2, Up: true, NodeIP: true, Address: addrs("192.0.2.11")[0]}},
 		Reserved: addrs("10.96.0.1", "192.0.2.1", "fd00:96::1"),
 		Returns:  7,
+		Arrival:  plan.Arrival{Deaths: 1},
 	}
 	if diff := cmp.Diff(want.Services, got.Services, compareNet); diff != "" {
 		t.Error(diff)

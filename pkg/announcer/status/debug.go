@@ -70,6 +70,7 @@ type World struct {
 	Reserved []netip.Addr
 	Returns  int
 	Isolated bool
+	Arrival  plan.Arrival
 }
 
 // Snapshot puts together what the decisions were made from, so that they can
@@ -83,6 +84,7 @@ func (p Plan) Snapshot() (plan.Snapshot, error) {
 	return plan.Snapshot{
 		Node: w.Node, Self: w.Self, Config: c, Services: w.Services, Nodes: w.Nodes, Members: w.Members,
 		Departed: w.Departed, Left: w.Left, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
+		Arrival: w.Arrival,
 	}, nil
 }
 
@@ -96,6 +98,7 @@ func (s *Status) Plan() Plan {
 		World: World{
 			Node: s.o.Node, Self: from.Self, Services: from.Services, Nodes: from.Nodes, Members: from.Members,
 			Departed: from.Departed, Left: from.Left, Links: from.Links, Reserved: from.Reserved, Returns: from.Returns, Isolated: from.Isolated,
+			Arrival: from.Arrival,
 		},
 		Verdicts: last.Verdicts,
 		LeftOut:  s.o.LeftOut(),

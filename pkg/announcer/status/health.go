@@ -47,7 +47,7 @@ func (s *Status) Ready() error {
 		if err := incomplete(p.Snapshot); err != nil && !s.met.Load() {
 			return err
 		}
-		return s.warm()
+		return warm(p.ReadyAt)
 	case p.Err != nil:
 		return fmt.Errorf("%s: %w", NotSynced, p.Err)
 	default:
@@ -57,8 +57,8 @@ func (s *Status) Ready() error {
 
 // warm tells whether a rollout may go on to the next node: this one has
 // settled, and has run for long enough to have its sessions with routers.
-func (s *Status) warm() error {
-	if left := s.o.Warming(); left > 0 {
+func warm(readyAt time.Time) error {
+	if left := time.Until(readyAt); left > 0 {
 		return fmt.Errorf("%s: has started a short while ago; ready in %s", Settling, left.Round(time.Second))
 	}
 	return nil

@@ -77,11 +77,13 @@ func TestServe(t *testing.T) {
 	if code, body := get(false, "/readyz"); code != 200 || body != "ok\n" {
 		t.Errorf("readyz: %d %s", code, body)
 	}
-	r.warming = 12*time.Second + 400*time.Millisecond
+	warming := pass(world(t), nil)
+	warming.ReadyAt = time.Now().Add(12*time.Second + 400*time.Millisecond)
+	r.Observe(warming)
 	if code, body := get(false, "/readyz"); code != 503 || body != "Settling: has started a short while ago; ready in 12s\n" {
 		t.Errorf("readyz while it settles: %d %s", code, body)
 	}
-	r.warming = 0
+	r.Observe(pass(world(t), nil))
 	if code, body := get(false, "/metrics"); code != 200 || !strings.Contains(body, "announcer_ready 1\n") || !strings.Contains(body, "process_start_time_seconds") {
 		t.Errorf("metrics: %d %s", code, body)
 	}
@@ -102,7 +104,7 @@ func TestDebugPlanCanBeReplayed(t *testing.T) {
 	r := newRig()
 	s := world(t)
 	p := pass(s, nil)
-	r.answers(p)
+	r.answers(&p)
 	r.Observe(p)
 	_, body := serve(t, r.Status)(true, "/debug/plan")
 	var got Plan
@@ -182,8 +184,8 @@ func TestMetrics(t *testing.T) {
 	s.Members = append([]plan.Member{}, s.Members...)
 	s.Members[1].Draining = true
 	second := pass(s, first.Verdicts)
-	r.answers(second)
-	r.answering[1].Yield = true
+	r.answers(&second)
+	r.answering[1].Yield, second.Gained = true, nil
 	second.Verdicts[1].Owner, second.Verdicts[1].StandIn = "n2", "n1"
 	r.Observe(second)
 	r.down = []string{"Nodes"}
@@ -220,7 +222,7 @@ func TestMetrics(t *testing.T) {
 func TestMetricsAreNamedAsTheyShould(t *testing.T) {
 	r := newRig()
 	p := pass(world(t), nil)
-	r.answers(p)
+	r.answers(&p)
 	r.Observe(p)
 	r.layer2 = Layer2{Frames: map[string]Frames{"arp": {Dropped: map[string]uint64{"x": 1}}}, Links: []Layer2Link{{}}, Conflicts: []Conflict{{}}, Withheld: []Withheld{{}}}
 	r.bgp = []BGPSession{{State: "Established", Families: []config.Family{config.IPv4}}}
@@ -254,7 +256,7 @@ func TestSessionsThatShouldNotBeUpAreNotDown(t *testing.T) {
 func TestSeriesVanishWithWhatTheyAreAbout(t *testing.T) {
 	r := newRig()
 	p := pass(world(t), nil)
-	r.answers(p)
+	r.answers(&p)
 	r.Observe(p)
 	count := func() int {
 		n, err := testutil.GatherAndCount(r.registry, "announcer_announced")
@@ -304,7 +306,7 @@ func TestTakeoverIsTimedUntilItIsAnswered(t *testing.T) {
 	r := newRig()
 	s := world(t)
 	first := pass(s, nil)
-	r.answers(first)
+	r.answers(&first)
 	r.Observe(first) // .101 is new, and no takeover
 	s.Members = append([]plan.Member{}, s.Members...)
 	s.Members[1].Draining = true
@@ -312,7 +314,8 @@ func TestTakeoverIsTimedUntilItIsAnswered(t *testing.T) {
 	r.Observe(second) // .103 is ours, and not answered yet
 	third := pass(s, second.Verdicts)
 	third.Started = second.Started.Add(40 * time.Millisecond)
-	r.answers(third)
+	r.answers(&second)
+	third.Gained = second.Gained
 	r.Observe(third)
 	r.Observe(pass(s, third.Verdicts))
 	_, body := serve(t, r.Status)(false, "/metrics")

@@ -35,7 +35,6 @@ type Options struct {
 	LeftOut      func() map[string]string // links that never carry an announcement, with the cause
 	Answering    func() []plan.Announcement
 	Gossip       func() Gossip
-	Warming      func() time.Duration // for how long a new announcer is still not to count as ready
 	Layer2       func() Layer2
 	BGP          func() []BGPSession
 	Host         func() []HostLink
@@ -65,19 +64,11 @@ type Status struct {
 	registry  *prometheus.Registry
 	counters  counters
 	moves     moves
-
-	gained map[netip.Addr]gain // ours, not yet seen answered; Observe's own
-}
-
-// gain is an address that this node owns since a pass.
-type gain struct {
-	Note
-	since time.Time
 }
 
 // New returns a Status that has not seen a pass yet.
 func New(o Options) *Status {
-	s := &Status{o: o, startedAt: time.Now(), gained: map[netip.Addr]gain{}}
+	s := &Status{o: o, startedAt: time.Now()}
 	s.last.Store(&Pass{})
 	s.register()
 	return s
@@ -95,35 +86,19 @@ func (s *Status) Observe(p Pass) {
 	s.last.Store(&p)
 }
 
-// publishMoves passes on what this node has lost and begun to announce. Owning an
-// address is a decision; it is told only when a speaker really answers.
+// publishMoves passes on what this node has lost and begun to announce.
 func (s *Status) publishMoves(p Pass) {
-	for _, c := range p.Changes {
-		delete(s.gained, c.Address)
-		note := Note{Change: c, Services: holders(p.Verdicts, c.Address)}
-		switch {
-		case c.From == c.To:
-		case c.To == s.o.Node:
-			s.gained[c.Address] = gain{note, p.Started}
-		case c.From == s.o.Node:
-			s.o.Moved(note)
+	for _, c := range p.Lost {
+		s.o.Moved(Note{c, holders(p.Verdicts, c.Address)})
+	}
+	for _, gain := range p.Gained {
+		if gain.From == gain.To {
+			continue // only its links have changed
 		}
-	}
-	if len(s.gained) == 0 {
-		return
-	}
-	for _, a := range s.o.Answering() {
-		gained, ok := s.gained[a.Address]
-		if ok && a.Owns() {
-			delete(s.gained, a.Address)
-			s.o.Moved(gained.Note)
-			if gained.From != "" {
-				s.counters.takeover.Observe(p.Started.Add(p.Took).Sub(gained.since).Seconds())
-			}
+		s.o.Moved(Note{gain.Change, holders(p.Verdicts, gain.Address)})
+		if gain.From != "" {
+			s.counters.takeover.Observe(p.Started.Add(p.Took).Sub(gain.Since).Seconds())
 		}
-	}
-	if len(s.gained) == 0 {
-		s.gained = map[netip.Addr]gain{} // a map never shrinks, and there may have been thousands
 	}
 }
 

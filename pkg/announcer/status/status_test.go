@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"k8s.io/klog/v2"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -71,7 +72,6 @@ type rig struct {
 	refused   error
 	down      []string
 	gossip    Gossip
-	warming   time.Duration
 	layer2    Layer2
 	bgp       []BGPSession
 }
@@ -87,7 +87,6 @@ func newRig() *rig {
 		LeftOut:      func() map[string]string { return map[string]string{"lo": "Loopback"} },
 		Answering:    func() []plan.Announcement { return r.answering },
 		Gossip:       func() Gossip { return r.gossip },
-		Warming:      func() time.Duration { return r.warming },
 		Layer2:       func() Layer2 { return r.layer2 },
 		BGP:          func() []BGPSession { return r.bgp },
 		Host:         func() []HostLink { return []HostLink{{Name: "eth0", MTU: 1500, ReversePath: 2}} },
@@ -105,29 +104,30 @@ func describe(n Note) string {
 	return strings.Join(n.Services, " ") + " " + n.text()
 }
 
-// answers makes the speaker answer for what is announced from a pass.
-func (r *rig) answers(p Pass) { r.answering = plan.Announcements(p.Verdicts, p.Snapshot) }
+// answers makes the speaker answer at once for what a pass announces.
+func (r *rig) answers(p *Pass) {
+	r.answering = plan.Announcements(p.Verdicts, p.Snapshot)
+	for _, c := range p.Changes {
+		switch p.Snapshot.Node {
+		case c.To:
+			p.Gained = append(p.Gained, announcer.Gain{Change: c, Since: p.Started})
+		case c.From:
+			p.Lost = append(p.Lost, c)
+		}
+	}
+}
 
-func TestGainIsToldWhenASpeakerAnswers(t *testing.T) {
+func TestOnlyAnAnsweredGainIsTold(t *testing.T) {
 	r := newRig()
-	s := world(t)
-	p := pass(s, nil)
-	r.Observe(p)
-	if len(r.moved) != 0 {
+	p := pass(world(t), nil)
+	if r.Observe(p); len(r.moved) != 0 {
 		t.Fatalf("told before anything is answered: %v", r.moved)
 	}
-	r.answers(p)
-	r.Observe(pass(s, p.Verdicts)) // nothing new, but answered
-	want := []string{"web/s101 announcing 192.0.2.101 from n1, eth0"}
-	if diff := cmp.Diff(want, r.moved); diff != "" {
-		t.Error(diff)
-	}
-
-	// At rest nothing is told, however often the loop passes.
-	for range 10 {
-		r.Observe(pass(s, p.Verdicts))
-	}
-	if diff := cmp.Diff(want, r.moved); diff != "" {
+	r.answers(&p)
+	r.Observe(p)
+	p.Gained[0].From = p.Gained[0].To // only its links have changed
+	r.Observe(p)
+	if diff := cmp.Diff([]string{"web/s101 announcing 192.0.2.101 from n1, eth0"}, r.moved); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -136,26 +136,26 @@ func TestMovesAreToldWithTheirCause(t *testing.T) {
 	r := newRig()
 	s := world(t)
 	first := pass(s, nil)
-	r.answers(first)
+	r.answers(&first)
 	r.Observe(first)
 	r.moved = nil
 
 	s.Members = append([]plan.Member{}, s.Members...)
 	s.Members[1].Draining = true
 	second := pass(s, first.Verdicts)
-	r.answers(second)
+	r.answers(&second)
 	r.Observe(second)
 
 	s.Services = append([]plan.Service{}, s.Services...)
 	s.Services[0].Endpoints = plan.Endpoints{}
 	third := pass(s, second.Verdicts)
-	r.answers(third)
+	r.answers(&third)
 	r.Observe(third)
 
 	s.Services = append([]plan.Service{}, s.Services...)
 	s.Services[0].Endpoints = plan.Endpoints{Ready: []string{"n1"}}
 	fourth := pass(s, third.Verdicts)
-	r.answers(fourth)
+	r.answers(&fourth)
 	r.Observe(fourth)
 
 	want := []string{

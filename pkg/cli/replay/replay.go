@@ -142,11 +142,13 @@ type cluster struct {
 
 // node is one announcer.
 type node struct {
-	silent  time.Duration // until when it says nothing; it may depart again meanwhile
-	life    int
-	gone    bool
-	until   time.Duration // settles until then
-	history settling.History
+	silent time.Duration // until when it says nothing; it may depart again meanwhile
+	gone   bool
+
+	state    *settling.State
+	history  settling.History
+	deaths   int // of the process
+	settling bool
 }
 
 // timer is an action that is due at a simulated time.
@@ -161,7 +163,8 @@ var epoch = time.Unix(0, 0)
 func newCluster(t Trace, r Rule) *cluster {
 	c := &cluster{trace: t, rule: r, nodes: map[string]*node{}, known: map[string][]string{}, snapshot: world(t)}
 	for _, name := range t.Nodes {
-		n := &node{history: settling.History{{At: epoch, Kind: settling.Start}}}
+		n := &node{state: settling.New(epoch, nil)}
+		n.history = n.state.Step(epoch, settling.Facts{}).History
 		c.nodes[name], c.ordered = n, append(c.ordered, n)
 	}
 	c.events = slices.Clone(t.Events)
@@ -214,7 +217,6 @@ func (c *cluster) depart(e Event) {
 	if noticed > n.silent {
 		return // it has kept its addresses
 	}
-	n.life++
 	c.at(noticed, func() { n.gone = true })
 	c.at(n.silent, func() { c.comeBack(n, e.Kind) })
 	if e.Kind == Outage && e.For > nodeGrace {
@@ -234,51 +236,37 @@ func (c *cluster) rehome(lost string) {
 
 // comeBack is the end of a departure that was noticed.
 func (c *cluster) comeBack(n *node, kind Kind) {
-	now := epoch.Add(n.silent)
-	event := settling.Event{At: now, Kind: settling.Start}
-	if kind != Restart {
-		event.Kind = settling.Death
-	}
-	n.history = n.history.With(event)
 	n.gone = false
-	wait := n.history.Wait(now, c.rule.Settle)
-	if c.rule.StandIn > 0 && !n.history.Chronic(now) {
-		wait = min(wait, settling.Shortened(c.rule.Settle))
+	n.deaths++
+	if kind == Restart {
+		n.state, n.deaths = settling.New(epoch.Add(n.silent), n.history), 0
 	}
-	c.settle(n, n.silent+wait)
-	c.shortenSettling(n.silent)
+	c.settle(n, n.silent)
+	for _, other := range c.ordered { // they may be a crowd now
+		c.settle(other, n.silent)
+	}
 }
 
-// settle lets a node settle until a time, unless it departs before.
-func (c *cluster) settle(n *node, until time.Duration) {
-	n.until = until
-	life := n.life
-	c.at(until, func() {
-		if n.life == life {
-			n.until = 0
-		}
-	})
-}
-
-// shortenSettling shortens the settling of all if they are a crowd.
-func (c *cluster) shortenSettling(now time.Duration) {
-	settles, present := 0, 0
-	for _, n := range c.ordered {
-		if !n.gone {
-			present++
-		}
-		if !n.gone && n.until > 0 {
-			settles++
-		}
-	}
-	if !settling.Crowded(settles, present) {
+// settle takes a step in the settling of a node that is there, and plans the next one.
+func (c *cluster) settle(n *node, now time.Duration) {
+	if n.gone {
 		return
 	}
-	soon := now + settling.Shortened(c.rule.Settle)
-	for _, n := range c.ordered {
-		if !n.gone && n.until > soon {
-			c.settle(n, soon)
+	f := settling.Facts{Settle: c.rule.Settle, Preceded: true, Covered: c.rule.StandIn > 0, Deaths: n.deaths}
+	for _, m := range c.ordered {
+		if !m.gone {
+			f.Members++
 		}
+		if !m.gone && m.settling {
+			f.Settling++
+		}
+	}
+	r := n.state.Step(epoch.Add(now), f)
+	if n.settling = r.Settling; r.History != nil {
+		n.history = r.History
+	}
+	if next := r.Next.Sub(epoch); r.Wait > 0 {
+		c.at(next, func() { c.settle(n, next) })
 	}
 }
 
@@ -292,7 +280,7 @@ func (c *cluster) owners() []string {
 	s.Members = nil
 	for _, m := range c.snapshot.Members {
 		if n := c.nodes[m.Name]; !n.gone {
-			m.Settling = n.until > 0
+			m.Settling = n.settling
 			s.Members = append(s.Members, m)
 		}
 	}
@@ -314,7 +302,7 @@ func (c *cluster) appendState(b []byte) []byte {
 		switch {
 		case n.gone:
 			b = append(b, '-')
-		case n.until > 0:
+		case n.settling:
 			b = append(b, 's')
 		default:
 			b = append(b, '+')
