@@ -28,6 +28,7 @@ var pure = []string{
 	"pkg/announcer/bgp/frrk8s",
 	"pkg/announcer/bgp/frr",
 	"pkg/announcer/bgp/roster",
+	"pkg/announcer/bfd/protocol",
 	"pkg/announcer/liveness",
 	"pkg/announcer/settling",
 	"pkg/cli/replay",
@@ -83,7 +84,9 @@ var ours = map[string][]string{
 	"pkg/announcer/source":       {"pkg/config", "pkg/announcer/links", "pkg/announcer/liveness", "pkg/announcer/plan"},
 	"pkg/announcer/links":        {"pkg/announcer/plan"},
 	"pkg/announcer/l2":           {"pkg/config", "pkg/announcer/plan", "pkg/announcer/election"},
-	"pkg/announcer/bgp":          {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bgp/roster"},
+	"pkg/announcer/bgp":          {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bfd", "pkg/announcer/bfd/protocol", "pkg/announcer/bgp/roster"},
+	"pkg/announcer/bfd":          {"pkg/announcer/bfd/protocol"},
+	"pkg/announcer/bfd/protocol": {},
 	"pkg/announcer/bgp/roster":   {"pkg/config", "pkg/announcer/plan"},
 	"pkg/announcer/bgp/keeper":   {"pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/roster"},
 	"pkg/announcer/bgp/frrk8s":   {"pkg/config", "pkg/announcer/plan"},
@@ -117,6 +120,7 @@ var ours = map[string][]string{
 var foreign = map[string][]string{
 	"pkg/announcer/l2":         {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/"},
 	"pkg/announcer/bgp":        {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/"},
+	"pkg/announcer/bfd":        {"k8s.io/", "github.com/vishvananda/", "github.com/hashicorp/", "github.com/mdlayher/"},
 	"pkg/announcer/membership": {"k8s.io/", "github.com/mdlayher/"},
 	"pkg/announcer/links":      {"k8s.io/"},
 

@@ -1,0 +1,218 @@
+package bfd
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The ports and the TTL of single-hop BFD (RFC 5881, sections 4 and 5).
+const (
+	controlPort     = 3784
+	firstSourcePort = 49152
+	singleHopTTL    = 255
+)
+
+// sendWithin bounds the wait for room in the send buffer.
+const sendWithin = 100 * time.Millisecond
+
+// networkControl is DSCP CS6, which BGP's packets have too.
+const networkControl = 6 << 5
+
+// Conn carries the control packets between one local address and one router.
+type Conn interface {
+	// Local returns the local address.
+	Local() netip.Addr
+
+	// Send sends a packet.
+	Send(b []byte) error
+
+	// Receive blocks until it has a packet of the router, and returns its size and
+	// TTL. After Close it returns net.ErrClosed.
+	Receive(b []byte) (n, ttl int, err error)
+
+	Close() error
+}
+
+// sockets is a Conn of two UDP sockets, as the two directions use different ports.
+type sockets struct {
+	in, out *net.UDPConn
+	lock    net.PacketConn
+	remote  netip.Addr
+}
+
+// Dial opens a Conn, and needs no privileges. If local is invalid, it uses the
+// address that the kernel would send from.
+//
+// It binds port 3784 on that address only, and receives only from remote. So
+// sessions with other routers share the port, also those of the control plane's
+// static pod. Other BFD daemons do not: Dial fails rather than take their packets.
+func Dial(local, remote netip.Addr) (Conn, error) {
+	if !local.IsValid() {
+		var err error
+		if local, err = sourceFor(remote); err != nil {
+			return nil, fmt.Errorf("find the source address: %w", err)
+		}
+	}
+	if local.IsLinkLocalUnicast() {
+		local = local.WithZone(remote.Zone())
+	}
+	lock, err := lockPair(local, remote)
+	if err != nil {
+		return nil, err
+	}
+	s, err := open(local, remote)
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	s.lock = lock
+	return s, nil
+}
+
+// lockPair keeps a second session off a pair of addresses, as the two would take each
+// other down. An abstract socket belongs to the network namespace, so it spans pods.
+func lockPair(local, remote netip.Addr) (net.PacketConn, error) {
+	name := fmt.Sprintf("@ccm-baremetal/bfd/%x", sha256.Sum256(fmt.Append(nil, local, " ", remote)))
+	lock, err := net.ListenPacket("unixgram", name)
+	if errors.Is(err, unix.EADDRINUSE) {
+		return nil, fmt.Errorf("another announcer on this host has BFD from %s with this router: set another sourceAddress", local)
+	}
+	return lock, err
+}
+
+func open(local, remote netip.Addr) (*sockets, error) {
+	in, err := listen(local, remote)
+	switch {
+	case errors.Is(err, unix.EADDRINUSE):
+		return nil, fmt.Errorf("UDP port %d on %s is in use: stop the other BFD daemon, or use it as the backend", controlPort, local)
+	case err != nil:
+		return nil, fmt.Errorf("open UDP port %d: %w", controlPort, err)
+	}
+	out, err := openSender(local)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("open a source port: %w", err), in.Close())
+	}
+	return &sockets{in: in, out: out, remote: remote}, nil
+}
+
+func udpAddress(a netip.Addr, port uint16) *net.UDPAddr {
+	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, port))
+}
+
+func localAddress(c *net.UDPConn) netip.Addr {
+	return c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
+}
+
+// sourceFor looks up the route to remote. It sends nothing.
+func sourceFor(remote netip.Addr) (netip.Addr, error) {
+	c, err := net.DialUDP("udp", nil, udpAddress(remote, controlPort))
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	return localAddress(c), c.Close()
+}
+
+// listen opens the receiving socket. Linux matches any source port for a socket
+// that is connected to port 0.
+func listen(local, remote netip.Addr) (*net.UDPConn, error) {
+	ttl := option{unix.IPPROTO_IP, unix.IP_RECVTTL, 1}
+	if local.Is6() {
+		ttl = option{unix.IPPROTO_IPV6, unix.IPV6_RECVHOPLIMIT, 1}
+	}
+	d := net.Dialer{LocalAddr: udpAddress(local, controlPort), Control: func(_, _ string, c syscall.RawConn) error {
+		return setOptions(c, ttl, option{unix.SOL_SOCKET, unix.SO_REUSEPORT, 1})
+	}}
+	c, err := d.Dial("udp", netip.AddrPortFrom(remote, 0).String())
+	if err != nil {
+		return nil, err
+	}
+	return c.(*net.UDPConn), nil
+}
+
+// openSender opens the sending socket. It stays unconnected, or each ICMP error
+// would cost the next packet.
+func openSender(local netip.Addr) (*net.UDPConn, error) {
+	c, err := bindSourcePort(local)
+	if err != nil {
+		return nil, err
+	}
+	options := []option{{unix.IPPROTO_IP, unix.IP_TTL, singleHopTTL}, {unix.IPPROTO_IP, unix.IP_TOS, networkControl}}
+	if local.Is6() {
+		options = []option{{unix.IPPROTO_IPV6, unix.IPV6_UNICAST_HOPS, singleHopTTL}, {unix.IPPROTO_IPV6, unix.IPV6_TCLASS, networkControl}}
+	}
+	raw, err := c.SyscallConn()
+	if err == nil {
+		err = setOptions(raw, options...)
+	}
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+func bindSourcePort(local netip.Addr) (c *net.UDPConn, err error) {
+	for range 100 {
+		c, err = net.ListenUDP("udp", udpAddress(local, uint16(firstSourcePort+rand.IntN(1<<16-firstSourcePort))))
+		if !errors.Is(err, unix.EADDRINUSE) {
+			break
+		}
+	}
+	return c, err
+}
+
+type option struct{ level, name, value int }
+
+func setOptions(c syscall.RawConn, options ...option) error {
+	var errs []error
+	err := c.Control(func(fd uintptr) {
+		for _, o := range options {
+			errs = append(errs, unix.SetsockoptInt(int(fd), o.level, o.name, o.value))
+		}
+	})
+	return errors.Join(append(errs, err)...)
+}
+
+func (s *sockets) Local() netip.Addr { return localAddress(s.in) }
+
+// Send gives up if the buffer stays full, as it can while the router
+// answers no ARP.
+func (s *sockets) Send(b []byte) error {
+	if err := s.out.SetWriteDeadline(time.Now().Add(sendWithin)); err != nil {
+		return err
+	}
+	_, err := s.out.WriteToUDPAddrPort(b, netip.AddrPortFrom(s.remote, controlPort))
+	return err
+}
+
+func (s *sockets) Receive(b []byte) (n, ttl int, err error) {
+	control := make([]byte, unix.CmsgSpace(4))
+	for {
+		n, size, _, from, err := s.in.ReadMsgUDPAddrPort(b, control)
+		if err != nil {
+			return 0, 0, err
+		}
+		if from.Addr().WithZone("") == s.remote.WithZone("") { // others can arrive between bind and connect
+			return n, parseTTL(control[:size]), nil
+		}
+	}
+}
+
+// parseTTL reads the only control message that the socket asks for. It returns 0
+// if there is none.
+func parseTTL(control []byte) int {
+	messages, err := unix.ParseSocketControlMessage(control)
+	if err != nil || len(messages) != 1 || len(messages[0].Data) < 4 {
+		return 0
+	}
+	return int(binary.NativeEndian.Uint32(messages[0].Data))
+}
+
+func (s *sockets) Close() error { return errors.Join(s.in.Close(), s.out.Close(), s.lock.Close()) }
