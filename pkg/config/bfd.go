@@ -102,3 +102,16 @@ func (d *decoder) bfd(v peerDoc, p *Peer, profiles map[string]*BFDProfile) {
 		d.fail(v.profile.place, "BFD profile %s has echoMode, which is for routers on the same link (RFC 5883, section 4.3)", quote(p.BFD.Name))
 	}
 }
+
+// checkSharedBFD refuses BFD on two peers that differ only in their port. BFD knows no
+// ports, so their sessions would take each other's packets.
+func (d *decoder) checkSharedBFD(docs []placed[peerDoc], peers []Peer) {
+	clash := func(a, b Peer) bool {
+		return b.BFD != nil && a.sameRouter(b) && a.Port != b.Port
+	}
+	for i, p := range peers {
+		if p.BFD != nil && (peerInContext{docs, peers, i}).beside(clash) {
+			d.fail(docs[i].value.profile.place, "another peer of the same nodes already has BFD with %s: keep bfdProfile on one of them", p.Router())
+		}
+	}
+}

@@ -25,6 +25,7 @@ func (d *decoder) bgp(doc bgpDoc) BGP {
 		b.Peers = append(b.Peers, p)
 	}
 	d.checkDuplicatePeers(doc.peers, b.Peers)
+	d.checkSharedBFD(doc.peers, b.Peers)
 	d.checkCapabilities(doc, b)
 	return b
 }

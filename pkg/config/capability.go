@@ -195,10 +195,21 @@ var capabilities = []capability{
 	{keys: "peers[].passwordSecret", what: "TCP MD5 with a password from a Secret, rotated without a restart", note: map[Backend]string{
 		FRR: "stored in a file that only FRR and root can read", FRRK8s: "the Secret is beside frr-k8s and of type kubernetes.io/basic-auth",
 	}},
+	{keys: "bfdProfiles, peers[].bfdProfile", what: "BFD"},
 	{
-		keys: "bfdProfiles, peers[].bfdProfile", what: "BFD",
-		lacks: map[Backend]string{Embedded: "does not speak BFD"},
-		asked: given(func(p peerDoc) placed[string] { return p.profile }),
+		keys: "peers[].bfdProfile", what: "BFD over several hops",
+		lacks: map[Backend]string{Embedded: "has BFD only for routers on the link: use the backend frr, or a short holdTime instead"},
+		asked: func(q peerInContext) (place, bool) {
+			p := q.peer()
+			return q.doc().profile.place, p.BFD != nil && max(p.Multihop, p.TTLSecurity) > 1
+		},
+	},
+	{
+		keys: "bfdProfiles[].echoMode", what: "BFD echo",
+		lacks: map[Backend]string{Embedded: "has no BFD echo: remove echoMode from the profile, or use the backend frr"},
+		asked: func(q peerInContext) (place, bool) {
+			return q.doc().profile.place, q.peer().BFD != nil && q.peer().BFD.EchoMode
+		},
 	},
 	{keys: "peers[].gracefulRestart", what: "graceful restart (RFC 4724)", note: map[Backend]string{
 		FRRK8s: "routers that know RFC 8538 keep the routes of a dead node as long",

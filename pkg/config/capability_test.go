@@ -12,7 +12,7 @@ import (
 // for it and for nothing else that a backend could lack.
 var asking = map[string]string{
 	"a link-local address (`fe80::1%eth0`)":                                      `{address: "fe80::1%eth0", asn: 1}`,
-	"an unnumbered session with the router on a link":               `{interface: eth0, asn: external}`,
+	"an unnumbered session with the router on a link":                            `{interface: eth0, asn: external}`,
 	"a session in a VRF of the node":                                             `{address: 203.0.113.1, asn: 1, vrf: red}`,
 	"a session that the router opens":                                            `{address: 203.0.113.1, asn: 1, passive: true}`,
 	"several AS numbers of ours on one node":                                     `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.2, asn: 1, localASN: 2}`,
@@ -23,7 +23,8 @@ var asking = map[string]string{
 	"several routers at one address, told apart by their ports":                  `{address: 203.0.113.1, asn: 1}, {name: two, address: 203.0.113.1, asn: 1, port: 1179}`,
 	"a port above 16384":                                                         `{address: 203.0.113.1, asn: 1, port: 16385}`,
 	"TTL security (RFC 5082)":                                                    `{address: 203.0.113.1, asn: 1, ttlSecurity: 1}`,
-	"BFD":                                                                        `{address: 203.0.113.1, asn: 1, bfdProfile: fast}`,
+	"BFD over several hops":                                                      `{address: 203.0.113.1, asn: 1, bfdProfile: fast, multihop: 2}`,
+	"BFD echo":                                                                   `{address: 203.0.113.1, asn: 1, bfdProfile: echo}`,
 	"a restart time other than 120 s":                                            `{address: 203.0.113.1, asn: 1, gracefulRestart: 60s}`,
 	"several restart times on one node":                                          `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
 }
@@ -42,7 +43,7 @@ var notAsking = []string{
 func faultsFor(t *testing.T, backend Backend, peers string) []string {
 	t.Helper()
 	_, err := Load(fmt.Appendf(nil, "apiVersion: %s\nkind: %s\npools: [{addresses: [192.0.2.0/24]}]\nadvertisements: [{bgp: {}}]\n"+
-		"bgp: {backend: %s, localASN: 64500, bfdProfiles: [{name: fast}], peers: [%s]}\n", APIVersion, Kind, backend, peers))
+		"bgp: {backend: %s, localASN: 64500, bfdProfiles: [{name: fast}, {name: echo, echoMode: true}], peers: [%s]}\n", APIVersion, Kind, backend, peers))
 	var all Errors
 	if err != nil && !errors.As(err, &all) {
 		t.Fatal(err)

@@ -40,9 +40,9 @@ func (p *peer) connect() error {
 		return p.unreachable(err, target)
 	}
 	defer via.hangUp()
-	p.note(func(s *Session) {
-		s.State, s.Local = Opening, via.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
-	})
+	local := via.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	p.note(func(s *Session) { s.State, s.Local = Opening, local })
+	p.bfd.setLocal(local)
 	s := newSession(p, via)
 	stopWatching := context.AfterFunc(ctx, via.hangUp)
 	err = s.open()

@@ -15,7 +15,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-const frrLibrary = "/usr/lib/frr/"
+// frrProgram returns the path of a program of FRR. CCM_FRR names a directory that
+// scripts/frr made, with another release.
+func frrProgram(name string) string {
+	switch dir := os.Getenv("CCM_FRR"); {
+	case dir != "":
+		return filepath.Join(dir, name)
+	case name == "vtysh":
+		return name
+	}
+	return "/usr/lib/frr/" + name
+}
 
 // frr is FRR on a host, and its tables are the judge.
 type frr struct {
@@ -24,22 +34,26 @@ type frr struct {
 	daemons []*exec.Cmd
 }
 
-// newFRR runs zebra and bgpd with a configuration.
-func newFRR(h *host, configuration string) *frr {
+// newFRR runs zebra and bgpd with a configuration, and more daemons without one.
+func newFRR(h *host, configuration string, more ...string) *frr {
 	h.T.Helper()
-	wire.Need(h.T, frrLibrary+"bgpd", frrLibrary+"zebra", "vtysh")
+	wire.Need(h.T, frrProgram("bgpd"), frrProgram("zebra"), frrProgram("vtysh"))
 	dir, err := os.MkdirTemp("", "frr") // not t.TempDir, whose name is too long for a socket
 	h.Must(err)
 	h.T.Cleanup(func() { os.RemoveAll(dir) })
 	f := &frr{host: h, dir: dir}
 	f.own(dir)
-	for name, text := range map[string]string{"zebra.conf": "", "bgpd.conf": configuration} {
+	for name, text := range map[string]string{"zebra.conf": "", "bfdd.conf": "", "bgpd.conf": configuration} {
 		path := filepath.Join(dir, name)
 		h.Must(os.WriteFile(path, []byte(text), 0o644))
 		f.own(path)
 	}
 	f.daemon("zebra")
 	eventually(h.T, func() error { _, err := os.Stat(filepath.Join(dir, "zserv.api")); return err })
+	for _, name := range more {
+		f.daemon(name)
+		eventually(h.T, func() error { _, err := os.Stat(filepath.Join(dir, name+".vty")); return err })
+	}
 	f.daemon("bgpd")
 	eventually(h.T, func() error { _, err := f.output2("show bgp summary"); return err }) // zebra alone would answer less
 	return f
@@ -63,10 +77,15 @@ func (f *frr) daemon(name string) {
 		"-f", filepath.Join(f.dir, name+".conf"), "-i", filepath.Join(f.dir, name+".pid"),
 		"-z", filepath.Join(f.dir, "zserv.api"), "--vty_socket", f.dir, "--log", "stdout",
 	}
-	if name == "bgpd" {
+	switch name {
+	case "bgpd":
 		args = append(args, "-p", "179")
+	case "bfdd":
+		if help, _ := f.output(frrProgram(name), "--help"); strings.Contains(help, "--bfdctl") { // FRR 10 has no such socket
+			args = append(args, "--bfdctl", filepath.Join(f.dir, "bfdd.sock"))
+		}
 	}
-	f.daemons = append(f.daemons, f.start(frrLibrary+name, args...))
+	f.daemons = append(f.daemons, f.start(frrProgram(name), args...))
 }
 
 // stop kills the daemons, and waits for their ports to be free.
@@ -89,7 +108,7 @@ func (f *frr) output2(commands ...string) (string, error) {
 	for _, c := range commands {
 		args = append(args, "-c", c)
 	}
-	return f.output("vtysh", args...)
+	return f.output(frrProgram("vtysh"), args...)
 }
 
 func (f *frr) vtysh(commands ...string) string {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bfd"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
@@ -135,6 +137,12 @@ func (h *host) dial(ctx context.Context, target bgp.Target) (via bgp.Transport, 
 	return r.via, r.err
 }
 
+// dialBFD is bfd.Dial from within the namespace.
+func (h *host) dialBFD(local, remote netip.Addr) (conn bfd.Conn, err error) {
+	h.Do(func() { conn, err = bfd.Dial(local, remote) })
+	return conn, err
+}
+
 // eventually tries until check succeeds.
 func eventually(t testing.TB, check func() error) {
 	t.Helper()
@@ -161,6 +169,7 @@ func (h *host) speakerThatAsks(password func(secret string) (string, error)) *bg
 		Node:     h.Name,
 		Password: func(_ context.Context, secret string) (string, error) { return password(secret) },
 		Dial:     h.dial,
+		DialBFD:  h.dialBFD,
 		Log:      slog.New(slog.NewTextHandler(w, nil)).With("node", h.Name),
 	})
 	h.T.Cleanup(s.Close)

@@ -32,6 +32,7 @@ type peer struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 	kick   chan struct{} // capacity 1
+	bfd    *peerBFD
 
 	mu     sync.Mutex
 	want   plan.Peering
@@ -59,6 +60,7 @@ func newPeer(o Options, w plan.Peering) *peer {
 		done: make(chan struct{}), kick: make(chan struct{}, 1),
 		kept: keptUntil(time.Now(), w.Peer.GracefulRestart, w.Peer.HoldTime), // of an announcer before this one
 	}
+	p.bfd = newPeerBFD(ctx, o, w.Peer)
 	p.state = Session{
 		Peer: w.Peer.Name, Address: w.Peer.Address, Port: w.Peer.Port, LocalASN: w.Peer.LocalASN,
 		RouterID: RouterID(o.Node, w.Peer), State: Idle, Since: time.Now(),
@@ -73,6 +75,7 @@ func (p *peer) set(w plan.Peering) {
 	p.mu.Lock()
 	p.want = w
 	p.mu.Unlock()
+	p.bfd.setProfile(w.Peer.BFD)
 	p.wake()
 }
 
@@ -187,6 +190,7 @@ func (p *peer) session() Session {
 	defer p.mu.Unlock()
 	s := p.state
 	s.Wanted = len(p.want.Routes)
+	p.bfd.show(&s)
 	return s
 }
 
@@ -201,6 +205,7 @@ const (
 // run has one session after the other until the peer is not wanted any more.
 func (p *peer) run() {
 	defer p.cancel()
+	defer p.bfd.stop()
 	pause := firstPause
 	for {
 		w, over, idle := p.desired()
@@ -210,9 +215,11 @@ func (p *peer) run() {
 			return
 		case idle:
 			p.enter(Left, string(w.Leaving))
+			p.bfd.stop()
 			p.wait(nil)
 			continue
 		}
+		p.bfd.start()
 		p.since = time.Time{}
 		err := p.connect()
 		if errors.Is(err, errShutdown) {

@@ -42,6 +42,8 @@ type session struct {
 	readErr      error         // why it has ended; to be read after ended only
 	ended        chan struct{} // closed when the reader takes no more
 	done         chan struct{} // closed after that, when it touches the connection no more
+
+	path context.Context // ends with the peer, or with a *protocolError when BFD fails
 }
 
 func newSession(p *peer, via Transport) *session {
@@ -68,8 +70,14 @@ func (s *session) notify(code, subcode uint8, data []byte) {
 	default:
 	}
 	if s.partialWrite || s.via.SetDeadline(time.Now().Add(closeWithin)) != nil || s.write(bgp.NewBGPNotificationMessage(code, subcode, data)) != nil {
-		return // there is nobody to hear it
+		return // the connection is already broken
 	}
+	s.awaitClose()
+}
+
+// awaitClose closes our half of the connection, and waits briefly for the router to
+// close its own.
+func (s *session) awaitClose() {
 	half, ok := s.via.Conn.(interface{ CloseWrite() error })
 	switch {
 	case !ok || half.CloseWrite() != nil:
@@ -106,6 +114,8 @@ func (s *session) writeBytes(b []byte) error {
 // serve advertises until the session ends.
 func (s *session) serve() error {
 	defer context.AfterFunc(s.p.ctx, s.via.hangUp)() // whatever is being sent
+	s.path = s.p.bfd.watch()
+	defer context.AfterFunc(s.path, s.limitWrite)()
 	s.up()
 	s.reading = true
 	go s.read()
@@ -133,11 +143,14 @@ func (s *session) serve() error {
 			return s.finishShutdown()
 		case <-s.ended:
 			return s.readErr
-		case <-s.p.ctx.Done():
-			return s.p.ctx.Err()
+		case <-s.path.Done():
+			return context.Cause(s.path)
 		}
 	}
 }
+
+// limitWrite ends a write that a dead router would block for the hold time.
+func (s *session) limitWrite() { _ = s.via.SetWriteDeadline(time.Now().Add(closeWithin)) }
 
 // cause returns why sending failed. What is read last says it better: a router
 // that has closed the connection may have said why.
@@ -145,6 +158,8 @@ func (s *session) cause(err error) error {
 	select {
 	case <-s.ended:
 		return s.readErr
+	case <-s.path.Done():
+		return context.Cause(s.path)
 	case <-time.After(closeWithin):
 		return err
 	}
@@ -183,7 +198,10 @@ func (s *session) step(first bool) error {
 		if err := s.sendRoutes(routes); err != nil {
 			return err
 		}
-		return errShutdown // the router keeps the routes, and must hear of no end (RFC 4724, section 4)
+		if w.Peer.BFD != nil {
+			s.awaitClose() // FRR drops the routes if AdminDown overtakes the end of the connection
+		}
+		return errShutdown // a NOTIFICATION would end the graceful restart (RFC 4724, section 4)
 	case leaving && len(routes) == 0 && len(s.sent) == 0:
 		return s.finishShutdown()
 	case leaving:
@@ -303,7 +321,7 @@ func (s *session) setWriteDeadline() error {
 	case <-s.ended:
 		return s.readErr
 	default:
-		return nil
+		return context.Cause(s.path)
 	}
 }
 

@@ -4,15 +4,17 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bfd"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/roster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Options is what a Speaker is made of. All fields are required.
+// Options is what a Speaker is made of. All fields but DialBFD are required.
 type Options struct {
 	Node string // whose name makes the router ID where none is configured
 
@@ -23,6 +25,9 @@ type Options struct {
 
 	// Dial connects to a peer. It may block until ctx ends.
 	Dial func(ctx context.Context, t Target) (Transport, error)
+
+	// DialBFD opens the sockets of a BFD session. Default: bfd.Dial.
+	DialBFD func(local, remote netip.Addr) (bfd.Conn, error)
 
 	Log *slog.Logger
 }
@@ -50,6 +55,9 @@ type Speaker struct {
 
 // New returns a Speaker without sessions.
 func New(o Options) *Speaker {
+	if o.DialBFD == nil {
+		o.DialBFD = bfd.Dial
+	}
 	return &Speaker{o: o, peers: map[string]*peer{}, gone: map[*peer]bool{}}
 }
 

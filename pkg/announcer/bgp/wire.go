@@ -119,5 +119,6 @@ var notifications = map[[2]uint8]string{
 	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_OTHER_CONFIGURATION_CHANGE}:                       "its configuration has changed",
 	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_CONNECTION_COLLISION_RESOLUTION}:                  "it has another connection with us",
 	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_MAXIMUM_NUMBER_OF_PREFIXES_REACHED}:               "it takes no more prefixes",
+	{bgp.BGP_ERROR_CEASE, ceaseBFDDown}:                                                       "its BFD session went down",
 	{bgp.BGP_ERROR_FSM_ERROR, bgp.BGP_ERROR_SUB_RECEIVE_UNEXPECTED_MESSAGE_IN_OPENSENT_STATE}: "it did not expect our message",
 }

@@ -1,0 +1,106 @@
+package bgp
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bfd"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bfd/protocol"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// ceaseBFDDown is the subcode of a Cease after a BFD failure (RFC 9384).
+const ceaseBFDDown = 10
+
+// routerSettles is how long a Down from the router is ignored after BGP came up. FRR
+// replaces its BFD session at that moment. If a router means it, it closes BGP itself.
+const routerSettles = 5 * time.Second
+
+// peerBFD ties a BFD session to a peer (RFC 5882).
+//
+// BFD starts before the first connection attempt and outlasts reconnects, because
+// some routers accept BGP only once it is up. BGP never waits for it: a router
+// without BFD, or a port that is in use, must not cost the routes.
+type peerBFD struct {
+	ctx     context.Context
+	session *bfd.Session
+
+	mu      sync.Mutex
+	profile *config.BFDProfile
+	local   netip.Addr
+	started bool
+	fail    context.CancelCauseFunc // ends the latest BGP session
+	since   time.Time               // when that came up
+}
+
+func newPeerBFD(ctx context.Context, o Options, c config.Peer) *peerBFD {
+	b := &peerBFD{ctx: ctx, profile: c.BFD, local: c.SourceAddress, fail: func(error) {}}
+	b.session = bfd.New(bfd.Options{
+		Remote: c.Address, Dial: o.DialBFD, Failed: b.failed, Log: o.Log.With("peer", c.Name, "address", c.Address),
+	})
+	return b
+}
+
+// update makes a change, and passes the result to the session.
+func (b *peerBFD) update(change func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	change()
+	var c bfd.Config
+	if p := b.profile; p != nil && b.started {
+		c.Local, c.Passive = b.local, p.PassiveMode
+		c.Timers = protocol.Timers{DesiredMinTx: p.TransmitInterval, RequiredMinRx: p.ReceiveInterval, DetectMult: uint8(p.DetectMultiplier)}
+	}
+	b.session.Set(b.ctx, c)
+}
+
+// setProfile adds, changes or removes BFD. None of these resets BGP.
+func (b *peerBFD) setProfile(p *config.BFDProfile) { b.update(func() { b.profile = p }) }
+
+// setLocal moves BFD to the address of the BGP connection, where the router expects it.
+func (b *peerBFD) setLocal(a netip.Addr) { b.update(func() { b.local = a }) }
+
+func (b *peerBFD) start() { b.update(func() { b.started = true }) }
+
+// stop sends AdminDown, and returns when the port is free.
+func (b *peerBFD) stop() {
+	b.update(func() { b.started = false })
+	b.session.Wait()
+}
+
+// watch returns a context for a BGP session that has just come up. It ends at the
+// next BFD failure. Earlier failures do not count.
+func (b *peerBFD) watch() context.Context {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.fail(nil)
+	ctx, fail := context.WithCancelCause(b.ctx)
+	b.fail, b.since = fail, time.Now()
+	return ctx
+}
+
+func (b *peerBFD) failed(err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if errors.Is(err, bfd.ErrSignaledDown) && time.Since(b.since) < routerSettles {
+		return
+	}
+	b.fail(&protocolError{bgp.BGP_ERROR_CEASE, ceaseBFDDown, nil, "BFD failed: " + err.Error()})
+}
+
+// show adds BFD's state to s, and why it is not up if s has no problem of its own.
+func (b *peerBFD) show(s *Session) {
+	status := b.session.Status()
+	if status.State == protocol.AdminDown {
+		return
+	}
+	s.BFD = status.State.String()
+	if s.State == Established && status.State != protocol.Up {
+		s.Why = "BFD is not up: " + status.Why.Error()
+	}
+}

@@ -1,0 +1,43 @@
+package bgp_test
+
+import (
+	"cmp"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Any Down on either side resets BGP, so sessions that came up once had none.
+// CCM_LOAD is the number of busy processes to run beside them.
+func TestBFDHasNoFalseDownInAnHour(t *testing.T) {
+	if !soak() {
+		t.Skip("takes an hour: set CCM_SOAK=1")
+	}
+	var lans []*bfdLAN
+	for _, start := range bfdRouters {
+		lans = append(lans, newBFDLAN(t, start, nil))
+	}
+	busy, err := strconv.Atoi(cmp.Or(os.Getenv("CCM_LOAD"), "0"))
+	if err != nil {
+		t.Fatalf("CCM_LOAD: %v", err)
+	}
+	for range busy {
+		lans[0].router.start("sh", "-c", "while :; do :; done")
+	}
+	for minute := 1; minute <= 60; minute++ {
+		time.Sleep(time.Minute)
+		load, err := os.ReadFile("/proc/loadavg")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("minute %d: load %s", minute, strings.Fields(string(load))[0])
+	}
+	for _, l := range lans {
+		l.wantNoReset()
+		if err := l.daemon.bfdUp(bfdInterval); err != nil {
+			t.Error(err)
+		}
+	}
+}
