@@ -93,7 +93,11 @@ func (im *importer) needs() []string {
 		what  string
 		asked func(peer) bool
 	}{
-		{"BFD", func(p peer) bool { return p.BFDProfile != "" }},
+		{"BFD while frr-k8s holds its port", func(p peer) bool { return p.BFDProfile != "" && im.frrK8s }},
+		{"multihop BFD", func(p peer) bool { return p.BFDProfile != "" && p.Multihop > 1 }},
+		{"BFD echo", func(p peer) bool {
+			return slices.ContainsFunc(im.profiles, func(b bfdProfile) bool { return b.Name == p.BFDProfile && b.EchoMode })
+		}},
 		{"sessions in VRFs", func(p peer) bool { return p.VRF != "" }},
 		{"unnumbered sessions", func(p peer) bool { return p.Interface != "" }},
 	} {
@@ -118,8 +122,14 @@ func (im *importer) chooseBackend() {
 	if message := im.whyBackend(strings.Join(needs, ", ")); message != "" {
 		im.note(Remark{Path: "the new configuration: bgp.backend", Message: message})
 	}
+	if len(needs) == 0 && slices.ContainsFunc(im.peers, func(p peer) bool { return p.BFDProfile != "" }) {
+		im.note(Remark{Path: "the new configuration: bgp.bfdProfiles", Message: embeddedBFD})
+	}
 	im.passwords()
 }
+
+const embeddedBFD = "the announcer runs BFD itself, with routers on the node's link only: set bgp.backend: frr for others. " +
+	"BFD stays down on a node until the old speaker has freed UDP port 3784"
 
 // whyBackend says why a backend was chosen and what it takes; empty: there was
 // nothing to choose.

@@ -35,6 +35,7 @@ spec: {addresses: [192.0.2.0/29]}
 apiVersion: metallb.io/v1beta1
 kind: BFDProfile
 metadata: {name: fast}
+spec: {echoMode: true}
 ---
 apiVersion: metallb.io/v1beta2
 kind: BGPPeer

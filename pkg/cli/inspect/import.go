@@ -39,9 +39,9 @@ to the standard error output, or to the file that --report names:
   fault  it cannot be understood: there is no configuration
 
 An unknown key is a loss, never silence. The configuration always passes
-check-config. BFD, sessions in VRFs and unnumbered ones take more than the
-announcer's own BGP: then the configuration has bgp.backend, and a note says why
-that one and what it takes. Passwords are neither printed nor written: the
+check-config. Multihop BFD, BFD echo, VRFs and unnumbered sessions need an FRR
+backend: the configuration then has bgp.backend, and a note explains the choice
+and its needs. Passwords are neither printed nor written: the
 configuration names a Secret, and a loss says which one to make.
 
 With --cluster it is also said which Services would lose the address that they
