@@ -106,11 +106,21 @@ func (g gatherer) configuration(ctx context.Context) diagnose.Known[diagnose.Con
 			out.Faults = err.Error()
 		}
 		out.IgnoreExclude = c.ExcludeLabel == config.IgnoreLabel // unless another is in force
+		out.Peers = bgpPeers(c)
 	}
 	if accepted != nil {
 		out.Accepted, out.IgnoreExclude = accepted.Hash, accepted.ExcludeLabel == config.IgnoreLabel
+		out.Peers = bgpPeers(*accepted)
 	}
 	return known(out, nil)
+}
+
+func bgpPeers(c config.Config) []diagnose.Peer {
+	var out []diagnose.Peer
+	for _, p := range c.BGP.Peers {
+		out = append(out, diagnose.Peer{Name: p.Name, HoldTime: p.HoldTime, BFD: p.BFD != nil})
+	}
+	return out
 }
 
 // accepted returns the document in force, nil if there is none.

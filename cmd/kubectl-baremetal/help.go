@@ -122,6 +122,7 @@ then it is said how to find out, and nothing is guessed.
   rp_filter, mtu      of the links, as announcers see them
   subnets             layer 2 pools with addresses in no node's subnet
   bgp                 sessions with routers that are down, and why
+  hold-time           BGP peers with a long hold time and no BFD
   conflicts           addresses that another machine claims too
   metal3              where it is the source of Nodes: can the controller read the hosts
   control-plane       where static pods keep its address: who owns it, can a Service get it

@@ -93,6 +93,7 @@ type Configuration struct {
 	User, Accepted string // hashes; empty: there is none
 	Faults         string // of the user's, empty: none
 	IgnoreExclude  bool   // what is in force ignores the exclude label
+	Peers          []Peer // of the one in force
 }
 
 // Proxy is what kube-proxy is configured to do.
@@ -152,7 +153,7 @@ func Run(f Facts) []Check {
 	}
 	return append([]Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), sameConfig(f),
-		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), conflicts(f),
+		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 	}, append(metal3(f), controlPlane(f)...)...)
 }
 

@@ -1,0 +1,42 @@
+package diagnose
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// longHoldTime is the longest hold time that gets no warning without BFD.
+const longHoldTime = 30 * time.Second
+
+// Peer is a BGP peer of the configuration.
+type Peer struct {
+	Name     string
+	HoldTime time.Duration
+	BFD      bool // it has a BFD profile
+}
+
+// holdTimes warns of peers that may keep a dead node's routes for long. The router's
+// own hold time may be shorter, which cannot be seen from here.
+func holdTimes(f Facts) Check {
+	const name = "hold-time"
+	if f.Config.Why != "" {
+		return unknown(name, f.Config.Why, "")
+	}
+	var slow []string
+	for _, p := range f.Config.Value.Peers {
+		if !p.BFD && p.HoldTime > longHoldTime {
+			slow = append(slow, fmt.Sprintf("%s (%.0fs)", p.Name, p.HoldTime.Seconds()))
+		}
+	}
+	switch {
+	case len(slow) > 0:
+		return Check{
+			name, Warn, "without BFD, routers keep sending to a dead node for up to the hold time: " + strings.Join(slow, ", "),
+			"set holdTime: 9s or a bfdProfile on these peers; see docs/bgp.md",
+		}
+	case len(f.Config.Value.Peers) == 0:
+		return Check{name, OK, "there are no BGP peers", ""}
+	}
+	return Check{name, OK, fmt.Sprintf("every peer has BFD or a hold time of at most %s", longHoldTime), ""}
+}
