@@ -56,6 +56,15 @@ func (s *step) watchIsolation() {
 	}
 }
 
+// excuses tells whether the loss of a live member may be this node's fault. A wrong death
+// notice moves the addresses of a sound node, while a missing one only saves it a settling.
+func (s *step) excuses(m *member) bool {
+	if m.process == Suspected && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) {
+		return true
+	}
+	return !s.mayAccuse() && (m.machine == nil || m.machine.state != Dead)
+}
+
 // excuseMassLoss blames this node if it has just lost more than half of all members.
 func (s *step) excuseMassLoss() {
 	recent := func(m *member) bool {

@@ -262,3 +262,16 @@ func TestUnhealthyDataPathEndsAHoldEverywhere(t *testing.T) {
 		l.want(0, "B C D")
 	})
 }
+
+// The partition heals when gossip has dropped only one of the three.
+func TestSmallerSideOfAShortPartitionEndsNoLife(t *testing.T) {
+	inLAN(t, 5, func(l *simLAN) {
+		a, c := l.hosts[0], l.hosts[2]
+		l.cut = func(x, y *simHost) bool { return x.name <= "B" && y.name > "B" }
+		l.run(1500 * time.Millisecond)
+		a.lose("C")
+		if err := a.do(Offered(c.gossip())).Err; err != nil {
+			t.Errorf("C is refused: %v", err)
+		}
+	})
+}

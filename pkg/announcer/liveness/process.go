@@ -151,7 +151,7 @@ func (s *step) expireSuspicions() {
 
 // depart makes a live member Left, Lost or Missed.
 func (s *step) depart(m *member) {
-	excused := s.Isolated(s.now) || m.process == Suspected && m.since.Sub(m.answered) < s.settings.Grace
+	excused := s.excuses(m)
 	if m.said.leaving {
 		m.move(saidGoodBye)
 		s.tell(MemberLeft, m)

@@ -75,7 +75,7 @@ const (
 	gossipHasIt   cause = "gossip reports it alive"
 	justHeard     cause = "it is reported dead, but was just heard"
 	gossipLostIt  cause = "it is reported dead, and was not heard lately"
-	maybeOurFault cause = "it is lost while this node hears nobody, loses most members, or just had its answer"
+	maybeOurFault cause = "it had just answered, or this node misses half of the others"
 	saidGoodBye   cause = "it is gone, and has said good-bye"
 	nodeDeleted   cause = "its Node is deleted"
 )
