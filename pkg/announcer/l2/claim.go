@@ -24,7 +24,7 @@ type claim struct {
 	state   atomic.Uint32                     // a phase
 	owner   atomic.Pointer[mac]               // that this node stands in for; nil: it is the owner
 	peers   atomic.Pointer[map[string]string] // want.Peers, for the readers while the claim yields
-	missed  atomic.Bool                       // a reader could not queue another host's answer
+	missed  atomic.Bool                       // a reader could not queue another station's answer
 
 	link *link
 	want plan.Announcement
@@ -126,7 +126,7 @@ func (c *claim) startAnnouncing(now time.Time) {
 	c.schedule(now)
 }
 
-// takeBack announces an address for which clients may have another host's MAC.
+// takeBack announces an address for which clients may have another station's MAC.
 func (c *claim) takeBack(now time.Time) {
 	c.take(now)
 	c.burst(now)

@@ -73,7 +73,7 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	}
 }
 
-// node returns the Node of a host, empty if it is none of this cluster. The
+// node returns the Node of a station, empty if it is none of this cluster. The
 // announcement does not name the links of a member that has just joined, that
 // departed a while ago, or that was never met.
 func (s *Speaker) node(now time.Time, c *claim, by mac) string {
@@ -87,11 +87,11 @@ func (s *Speaker) node(now time.Time, c *claim, by mac) string {
 	return s.nodeOf(name)
 }
 
-// deferTo leaves an address to a host. recordConflict logs it if it is a conflict.
+// deferTo leaves an address to a station. recordConflict logs it if it is a conflict.
 func (s *Speaker) deferTo(now time.Time, c *claim, to holder) {
 	isNew := c.deferTo(now, to)
 	if isNew && (to.node != "" || !c.detects()) {
-		s.log.Info("not announcing: another host answers for the address",
+		s.log.Info("not announcing: another station answers for the address",
 			"address", c.address, "link", c.link.Name, "mac", to.mac, "node", to.node)
 		s.kick()
 	}

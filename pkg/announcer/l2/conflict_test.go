@@ -344,7 +344,7 @@ func TestNodesOfTheClusterAreNeverForeign(t *testing.T) {
 	}
 }
 
-// A machine that has left the cluster may come back as a foreign host. One that
+// A machine that has left the cluster may come back as a foreign station. One that
 // still claims the address may be a member whose gossip is cut.
 func TestMACOfAFormerMemberIsForgottenWhenItIsSilent(t *testing.T) {
 	for _, c := range []struct {

@@ -56,7 +56,7 @@ func (c *claim) contend(now time.Time, ahead bool) (givesWay bool) {
 	return !ahead && now.Sub(d.since) >= defendInterval
 }
 
-// giveWay leaves the address to any host that answers for it, and takes it back
+// giveWay leaves the address to any station that answers for it, and takes it back
 // when none does.
 func (c *claim) giveWay(now time.Time) {
 	c.doubt.gaveWay = true

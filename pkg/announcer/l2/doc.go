@@ -1,15 +1,14 @@
-// Package l2 is the layer 2 speaker: it makes the neighbours of this node
-// believe that addresses which no interface of the node has are to be found at
-// its links. It answers ARP requests and neighbour solicitations, announces
-// what it takes over, hands over what it loses without a gap, and notices
-// others that claim the same addresses.
+// Package l2 is the layer 2 speaker. It answers ARP requests and neighbour
+// solicitations for addresses that no interface of the node has. It announces the
+// addresses that it takes over, hands over those that it loses without a gap, and
+// detects other stations that claim them.
 //
-// It touches raw sockets and nothing else. What it wants to know of a link
-// comes with each plan.Announcement, so it needs the capability NET_RAW and
-// leaves nothing behind, on whatever way it ends.
+// It uses only raw sockets, and learns of links from each plan.Announcement. So it
+// needs just the capability NET_RAW, and leaves nothing behind however it ends.
 //
-// One goroutine, the loop, owns all state. Each packet socket has a reader that
-// looks addresses up in an immutable table and answers by itself; the loop
-// replaces the tables and sends what is sent unasked. Everything that a frame
-// can mean is decided by pure functions of the frame and the table.
+// One goroutine, the loop, owns all state. Each address on each link is a claim,
+// whose phases are in phase.go. Each packet socket has a reader that looks addresses
+// up in an immutable table and replies by itself. The loop replaces the tables and
+// sends the unsolicited frames. Pure functions of a frame and the table decide what
+// the frame means.
 package l2

@@ -7,7 +7,7 @@ import (
 
 // memberMemory is how long a MAC stays a member's after an announcement last named
 // it or it last claimed an address. It must outlast a cut in the gossip, or two
-// owners would take each other for foreign hosts and neither would give way.
+// owners would take each other for foreign stations and neither would give way.
 const memberMemory = 24 * time.Hour
 
 // memberMACs remembers the MACs of members and former members.

@@ -11,9 +11,9 @@ type phase uint32
 
 const (
 	pending    phase = iota // the socket is not open yet
-	probing                 // silent, and checks whether another host has the address
-	deferred                // silent, because another host has answered
-	reprobing               // silent, and checks whether that host still answers
+	probing                 // silent, and checks whether another station has the address
+	deferred                // silent, because another station has answered
+	reprobing               // silent, and checks whether that station still answers
 	announcing              // answers and announces
 	yielding                // answers until the new owner announces
 	released                // silent, because the new owner has announced
@@ -25,7 +25,7 @@ type event uint8
 
 const (
 	started      event = iota // the socket is open, or the MAC to answer with has changed
-	answered                  // a host that takes precedence has answered a probe
+	answered                  // a station that takes precedence has answered a probe
 	unanswered                // the probes have timed out
 	probeSpoiled              // the link came up, or an answer was lost
 	reprobeDue                // it is time to check on the holder
@@ -90,7 +90,7 @@ func (c *claim) step(now time.Time, e event) bool {
 }
 
 // release is winnerHeard for a reader, so that answers stop with the very frame
-// that ends a hand-over. by must be a member's MAC: if any host could end a
+// that ends a hand-over. by must be a member's MAC: if any station could end a
 // hand-over, no node might be left to answer.
 func (c *claim) release(by mac) bool {
 	if c.phase() != yielding {
@@ -113,6 +113,6 @@ func (c *claim) answers() bool {
 	return p == announcing || p == yielding
 }
 
-// withheld reports whether the claim is silent because another host has, or may
+// withheld reports whether the claim is silent because another station has, or may
 // have, the address.
 func (c *claim) withheld() bool { return c.in(probing, deferred, reprobing) }

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// probeWait is how long another host may take to answer the first probe.
+	// probeWait is how long another station may take to answer the first probe.
 	probeWait = 200 * time.Millisecond
 
 	// An address whose owner may be alive gets three probes within 100 ms. If
-	// a host answers, they are repeated every reprobeAfter.
+	// a station answers, they are repeated every reprobeAfter.
 	probeTimes   = 3
 	probeGap     = 50 * time.Millisecond
 	reprobeAfter = 5 * time.Second
@@ -29,7 +29,7 @@ type doubt struct {
 	since  time.Time // when the probes began, or this holder first answered
 }
 
-// holder is another host on a link.
+// holder is another station on a link.
 type holder struct {
 	mac  mac
 	node string // empty if it is no node of this cluster
@@ -39,16 +39,16 @@ func (c *claim) detection() config.ConflictDetection { return c.want.Layer2.Conf
 
 func (c *claim) detects() bool { return c.detection() != config.ConflictOff && c.detection() != "" }
 
-// mustProbe reports whether the address may be announced only if no host answers for it.
+// mustProbe reports whether the address may be announced only if no station answers for it.
 func (c *claim) mustProbe() bool { return c.defersToAnyone() || c.refuses() }
 
-// defersToAnyone reports whether the address stays with any host that answers for it.
+// defersToAnyone reports whether the address stays with any station that answers for it.
 func (c *claim) defersToAnyone() bool { return c.want.Ask || c.doubt.gaveWay }
 
-// refuses reports whether the address stays with a foreign host that answers for it.
+// refuses reports whether the address stays with a foreign station that answers for it.
 func (c *claim) refuses() bool { return c.doubt.first && c.detection() == config.ConflictRefuse }
 
-// defersTo reports whether the address stays with a host that answers for it. When
+// defersTo reports whether the address stays with a station that answers for it. When
 // the membership is certain, a member that answers is about to hand over, or its
 // kernel answers by mistake.
 func (c *claim) defersTo(by holder) bool { return c.defersToAnyone() || c.refuses() && by.node == "" }
@@ -109,7 +109,7 @@ func (c *claim) timerFired(now time.Time) (taken bool) {
 }
 
 // takeUnanswered announces after the probes. It skips the rounds if clients know
-// the MAC and no other host has answered them.
+// the MAC and no other station has answered them.
 func (c *claim) takeUnanswered(now time.Time) {
 	if c.want.Known && !c.doubt.gaveWay && c.doubt.holder == (holder{}) {
 		c.next = c.sequence.check()
@@ -117,7 +117,7 @@ func (c *claim) takeUnanswered(now time.Time) {
 	c.take(now)
 }
 
-// deferTo leaves the address to a host that has answered a probe, and reports
+// deferTo leaves the address to a station that has answered a probe, and reports
 // whether that is a new holder.
 func (c *claim) deferTo(now time.Time, to holder) (isNew bool) {
 	isNew = c.doubt.holder != to

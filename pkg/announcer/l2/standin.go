@@ -21,7 +21,7 @@ func (c *claim) target(own mac) mac {
 	return own
 }
 
-// answersProbes reports whether a host that probes for the address gets an answer.
+// answersProbes reports whether a station that probes for the address gets an answer.
 // A stand-in that yields gives none: its owner may have died.
 func (c *claim) answersProbes() bool { return !c.standsIn() || c.in(announcing) }
 

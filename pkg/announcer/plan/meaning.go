@@ -9,7 +9,7 @@ func (r Reason) Meaning() string {
 	case NotOwner:
 		return "another candidate ranks before this node"
 	case NotCandidate:
-		return "this node could not announce it"
+		return "this node is not a candidate"
 	case NotAllocated:
 		return "ccm-baremetal has not confirmed the address, see the condition ccm-baremetal.io/Allocated"
 	case Deleting:
@@ -27,11 +27,11 @@ func (r Reason) Meaning() string {
 	case NoEligibleNode:
 		return "every node is left out"
 	case NoQuorum:
-		return "this node sees half of the announcers or fewer, and membership.quorum forbids it to announce"
+		return "this node sees half of the announcers or fewer, and membership.quorum requires a majority"
 	case Honoured:
-		return "every candidate passes for it"
+		return "every candidate can serve this Service"
 	case Overruled:
-		return "no node passes for all Services on the address, so an older one decides"
+		return "no node can serve all Services on the address, so an older Service decides"
 	case Released:
 		return "no Service holds the address any more"
 	case LinksChanged:
@@ -47,19 +47,19 @@ func (r Reason) ofNode() string {
 	case NoAnnouncer:
 		return "no live announcer"
 	case Passive:
-		return "its announcer has not learnt everything yet"
+		return "its announcer has not synced yet"
 	case Draining:
 		return "it is leaving"
 	case Settling:
-		return "it came back a short while ago, others are preferred"
+		return "it returned recently, so other nodes are preferred"
 	case Stale:
-		return "it has no API server while most others have one"
+		return "it cannot reach the API server while most others can"
 	case LinkDown:
 		return "its link for the address is down"
 	case NodeNotReady:
 		return "its Node has been NotReady for a minute"
 	case DataPathDown:
-		return "its kube-proxy says that it forwards nothing"
+		return "its kube-proxy is unhealthy"
 	case NodeMissing:
 		return "there is no such Node"
 	case NodeDeleting:
@@ -77,11 +77,11 @@ func (r Reason) ofNode() string {
 	case NoInterface:
 		return "no usable link for the address"
 	case NotInSubnet:
-		return "the address is in no subnet of its links, but in one of another candidate's"
+		return "it has no link in the address's subnet, and another candidate has one"
 	case NoLocalEndpoint:
 		return "externalTrafficPolicy is Local and it has no ready endpoint"
 	case NoPeer:
-		return "no session of its is with a router that is told of such addresses"
+		return "no BGP peer of this node gets this advertisement"
 	default:
 		return ""
 	}

@@ -125,8 +125,8 @@ type Member struct {
 // node's own view and on its past, so only the node itself can know, and tells
 // the others.
 type Standing struct {
-	Settling bool // it came back a short while ago, others are preferred
-	Stale    bool // it has no API server while most others have one
+	Settling bool // it returned recently, so other nodes are preferred
+	Stale    bool // it cannot reach the API server while most others can
 
 	// NoAPI: it has no API server at the moment. By itself that decides nothing,
 	// but a node is stale only while most of the others have one.
@@ -262,14 +262,14 @@ const (
 	NoAdvertisement Reason = "NoAdvertisement" // no advertisement selects its pool and Services
 	OnlyBGP         Reason = "OnlyBGP"         // advertisements to routers select it, none by layer 2: there is no election
 	NoEligibleNode  Reason = "NoEligibleNode"  // every node is left out: see Excluded
-	NoQuorum        Reason = "NoQuorum"        // this node is in a minority, and the configuration forbids it to announce
+	NoQuorum        Reason = "NoQuorum"        // this node is in a minority, and the configuration requires a majority
 )
 
 // Reasons for a Service on an address, besides NotAllocated, Deleting,
 // NodeAddress, SpecialPurpose, NoEndpoints, NoAdvertisement and OnlyBGP.
 const (
-	Honoured  Reason = "Honoured"  // every candidate passes for it
-	Overruled Reason = "Overruled" // no node passes for all Services on the address, an older one decides
+	Honoured  Reason = "Honoured"  // every candidate can serve this Service
+	Overruled Reason = "Overruled" // no node can serve all Services on the address, so an older Service decides
 )
 
 // Reasons for a change, besides those for an address and for a node.
@@ -291,11 +291,11 @@ const (
 	Windows            Reason = "Windows"            // no announcer runs there
 	NotSelected        Reason = "NotSelected"        // by no advertisement's node selector
 	NoInterface        Reason = "NoInterface"        // no usable link for the address
-	NotInSubnet        Reason = "NotInSubnet"        // the address is in no subnet of its links, but in one of another candidate's
+	NotInSubnet        Reason = "NotInSubnet"        // it has no link in the address's subnet, and another candidate has one
 	NoLocalEndpoint    Reason = "NoLocalEndpoint"    // externalTrafficPolicy: Local and no ready endpoint there
-	NoPeer             Reason = "NoPeer"             // it has no session with a router that is told of such addresses
+	NoPeer             Reason = "NoPeer"             // no BGP peer of this node gets this advertisement
 	NodeNotReady       Reason = "NodeNotReady"       // its Node has been NotReady for a minute
-	DataPathDown       Reason = "DataPathDown"       // its kube-proxy says that it forwards nothing
+	DataPathDown       Reason = "DataPathDown"       // its kube-proxy is unhealthy
 	NodeDeleting       Reason = "NodeDeleting"       // its Node object is being deleted
 	Draining           Reason = "Draining"           // it is leaving, and there is another candidate
 )
@@ -303,8 +303,8 @@ const (
 // Reasons why a candidate stands behind others, besides Draining where nobody
 // else could serve. The best comes first.
 const (
-	Settling Reason = "Settling" // it came back a short while ago
-	Stale    Reason = "Stale"    // it has no API server while most others have one
+	Settling Reason = "Settling" // it returned recently
+	Stale    Reason = "Stale"    // it cannot reach the API server while most others can
 	LinkDown Reason = "LinkDown" // its link for the address is down
 )
 

@@ -32,7 +32,7 @@ func NewAPI(c *rest.Config) (*API, error) {
 	scheme := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{corev1.AddToScheme, discoveryv1.AddToScheme} {
 		if err := add(scheme); err != nil {
-			return nil, fmt.Errorf("register the kinds of the API server: %w", err)
+			return nil, fmt.Errorf("register the API types: %w", err)
 		}
 	}
 	p := &apiActivity{started: time.Now()}

@@ -77,7 +77,7 @@ func (s textStore) Add(o any) error {
 	u := o.(*unstructured.Unstructured)
 	text, err := u.MarshalJSON()
 	if err != nil {
-		return fmt.Errorf("write %s as text: %w", u.GetName(), err)
+		return fmt.Errorf("encode %s: %w", u.GetName(), err)
 	}
 	s.texts.Put(u.GetName(), text)
 	return nil
@@ -96,7 +96,7 @@ func (s textStore) Replace(all []any, _ string) error {
 		u := o.(*unstructured.Unstructured)
 		text, err := u.MarshalJSON()
 		if err != nil {
-			return fmt.Errorf("write %s as text: %w", u.GetName(), err)
+			return fmt.Errorf("encode %s: %w", u.GetName(), err)
 		}
 		texts[u.GetName()] = text
 	}

@@ -1,7 +1,6 @@
 // Package source turns Kubernetes objects, the accepted configuration and this
-// node's links into the snapshots that decisions are made from. It is the only
-// package of the announcer that knows Kubernetes types. What it has learnt once
-// stays in force when the API server goes away: unknown is not empty.
+// node's links into snapshots for package plan. Kubernetes types stop here. It keeps
+// the last known state while the API server is unreachable.
 package source
 
 import (

@@ -348,7 +348,7 @@ func (c *Conditions) backOff(key string, err error) {
 	c.refused[key] = refusal{time.Now().Add(doubled(conditionRetry, refusedLast, times)), times + 1}
 	c.mu.Unlock()
 	if times == 0 {
-		c.o.Log.Warn("the condition Announced is refused, will retry ever more rarely", "service", key, "err", err)
+		c.o.Log.Warn("API server refused the condition Announced, will retry with backoff", "service", key, "err", err)
 	}
 }
 
@@ -366,7 +366,7 @@ func (c *Conditions) note(key string, was Condition, p pendingChange) {
 	c.written[key] = writtenChange{p.want, time.Now(), again}
 	c.mu.Unlock()
 	if again == 1 {
-		c.o.Log.Warn("somebody else changes the condition Announced, will write it ever more rarely", "service", key)
+		c.o.Log.Warn("another writer changes the condition Announced, will rewrite it with backoff", "service", key)
 	}
 }
 

@@ -439,7 +439,7 @@ func TestForeignWriterIsAnsweredEverMoreRarely(t *testing.T) {
 					t.Errorf("written again after %s", between)
 				}
 			}
-			if !strings.Contains(w.log.String(), "somebody else changes the condition Announced") {
+			if !strings.Contains(w.log.String(), "another writer changes the condition Announced") {
 				t.Errorf("not said:\n%s", &w.log)
 			}
 		})

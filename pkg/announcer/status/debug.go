@@ -144,7 +144,7 @@ func (s *Status) servePlan(w http.ResponseWriter, r *http.Request) {
 // writeText renders the plan for people.
 func (p Plan) writeText(w io.Writer) {
 	if p.ObserveOnly {
-		fmt.Fprintln(w, "only observing: this is what would be announced; nothing is")
+		fmt.Fprintln(w, "only observing: nothing is announced, and this is what would be")
 	}
 	if p.Error != "" {
 		fmt.Fprintf(w, "the last pass failed: %s\n", p.Error)

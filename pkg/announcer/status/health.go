@@ -31,7 +31,7 @@ func (s *Status) Healthy(now time.Time) error {
 		since = p.Started.Add(p.Took)
 	}
 	if silent := now.Sub(since); silent > passAtLeast {
-		return fmt.Errorf("no pass of the loop has ended for %s", silent.Round(time.Second))
+		return fmt.Errorf("no pass has finished for %s", silent.Round(time.Second))
 	}
 	return nil
 }
@@ -51,7 +51,7 @@ func (s *Status) Ready() error {
 	case p.Err != nil:
 		return fmt.Errorf("%s: %w", NotSynced, p.Err)
 	default:
-		return errors.New(NotSynced + ": the loop has not passed yet")
+		return errors.New(NotSynced + ": the first pass has not finished")
 	}
 }
 
@@ -59,7 +59,7 @@ func (s *Status) Ready() error {
 // settled, and has run for long enough to have its sessions with routers.
 func warm(readyAt time.Time) error {
 	if left := time.Until(readyAt); left > 0 {
-		return fmt.Errorf("%s: has started a short while ago; ready in %s", Settling, left.Round(time.Second))
+		return fmt.Errorf("%s: started recently; ready in %s", Settling, left.Round(time.Second))
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func incomplete(s plan.Snapshot) error {
 	missing := s.Missing()
 	switch {
 	case len(missing) > 0 && !hasPeers(s):
-		return fmt.Errorf("%s: has met no other announcer, though there should be one on %s", MembershipIncomplete, few(missing))
+		return fmt.Errorf("%s: has met no other announcer, but expects one on %s", MembershipIncomplete, few(missing))
 	case s.LacksQuorum():
 		return fmt.Errorf("%s: has no quorum without the announcers on %s; if none runs there, leave those Nodes out of "+
 			"the advertisements' nodeSelector", MembershipIncomplete, few(missing))

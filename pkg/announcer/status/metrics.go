@@ -108,7 +108,7 @@ func truth(set bool, labels ...string) sample {
 }
 
 func (s state) collectConfig(ch chan<- prometheus.Metric, p *Pass) {
-	emit(ch, prometheus.GaugeValue, "ready", "Whether the announcer takes part, as /readyz says.", nil, truth(s.Ready() == nil))
+	emit(ch, prometheus.GaugeValue, "ready", "Whether the announcer is ready, as /readyz reports.", nil, truth(s.Ready() == nil))
 	emit(ch, prometheus.GaugeValue, "observe_only", "Whether the announcer only observes.", nil, truth(s.o.ObserveOnly))
 	emit(ch, prometheus.GaugeValue, "config_refused", "Whether the newest configuration was refused.", nil, truth(s.o.ConfigFault() != nil))
 	emit(ch, prometheus.GaugeValue, "restart_required", "Whether a change of the gossip's port, address or detection waits for a restart.", nil, truth(len(s.o.NeedsRestart()) > 0))
@@ -132,7 +132,7 @@ func (s state) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
 		[]string{"reason"}, byLabel(excluded)...)
 	emit(ch, prometheus.GaugeValue, "standing_in", "Addresses answered for an owner whose announcer is away.",
 		[]string{"owner"}, byLabel(plan.StandsInFor(p.Verdicts, s.o.Node))...)
-	emit(ch, prometheus.GaugeValue, "services", "Services of ours.", nil, value(len(p.Snapshot.Services)))
+	emit(ch, prometheus.GaugeValue, "services", "Services that we manage.", nil, value(len(p.Snapshot.Services)))
 	emit(ch, prometheus.GaugeValue, "nodes", "Node objects.", nil, value(len(p.Snapshot.Nodes)))
 }
 
@@ -169,8 +169,8 @@ func (s state) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
 	emit(ch, prometheus.GaugeValue, "members", "Live announcers, this one included.", nil, value(len(live)))
 	emit(ch, prometheus.GaugeValue, "member_states", "Members, by each state other than the normal one.",
 		[]string{"state"}, states(p.Snapshot.Members)...)
-	emit(ch, prometheus.GaugeValue, "member_returns", "How often a member came back that had been alive meanwhile.", nil, value(p.Snapshot.Returns))
-	emit(ch, prometheus.GaugeValue, "gossip_health_score", "How badly this process keeps up with the gossip; 0 is healthy.", nil, value(g.HealthScore))
+	emit(ch, prometheus.GaugeValue, "member_returns", "Returns of members that were alive while they counted as gone.", nil, value(p.Snapshot.Returns))
+	emit(ch, prometheus.GaugeValue, "gossip_health_score", "How far this process lags in the gossip; 0 is healthy.", nil, value(g.HealthScore))
 	for _, c := range []struct {
 		name, help string
 		n          int

@@ -50,7 +50,7 @@ func isText(v reflect.Value) bool {
 func writeWhole(w *bufio.Writer, v any) {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic("status: a plan that is no JSON: " + err.Error())
+		panic("status: encode the plan as JSON: " + err.Error())
 	}
 	w.Write(text)
 }

@@ -70,7 +70,7 @@ func TestServe(t *testing.T) {
 	if code, body := get(false, "/healthz"); code != 200 || body != "ok\n" {
 		t.Errorf("healthz while it starts: %d %s", code, body)
 	}
-	if code, body := get(false, "/readyz"); code != 503 || body != "NotSynced: the loop has not passed yet\n" {
+	if code, body := get(false, "/readyz"); code != 503 || body != "NotSynced: the first pass has not finished\n" {
 		t.Errorf("readyz while it starts: %d %s", code, body)
 	}
 	r.Observe(pass(world(t), nil))
@@ -80,7 +80,7 @@ func TestServe(t *testing.T) {
 	warming := pass(world(t), nil)
 	warming.ReadyAt = time.Now().Add(12*time.Second + 400*time.Millisecond)
 	r.Observe(warming)
-	if code, body := get(false, "/readyz"); code != 503 || body != "Settling: has started a short while ago; ready in 12s\n" {
+	if code, body := get(false, "/readyz"); code != 503 || body != "Settling: started recently; ready in 12s\n" {
 		t.Errorf("readyz while it settles: %d %s", code, body)
 	}
 	r.Observe(pass(world(t), nil))

@@ -1,7 +1,6 @@
-// Package status tells people and machines how an announcer is doing: health,
-// metrics, the decisions in force and why they are as they are, and an event on
-// a Service when this node begins to announce one of its addresses. Nothing of
-// it can hold up the announcing.
+// Package status reports on an announcer: health, metrics, the current decisions and
+// their reasons, the condition Announced, and events on Services. None of it can
+// delay an announcement.
 package status
 
 import (

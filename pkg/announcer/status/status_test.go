@@ -214,7 +214,7 @@ func TestHealth(t *testing.T) {
 		t.Errorf("after a pass: %v", err)
 	}
 	err := r.Healthy(p.Started.Add(p.Took + 3*time.Minute))
-	if want := "no pass of the loop has ended for 3m0s"; err == nil || err.Error() != want {
+	if want := "no pass has finished for 3m0s"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
@@ -246,12 +246,12 @@ func TestReady(t *testing.T) {
 		p    *Pass
 		want string
 	}{
-		{"before the first pass", nil, "NotSynced: the loop has not passed yet"},
+		{"before the first pass", nil, "NotSynced: the first pass has not finished"},
 		{"nothing known yet", &Pass{Err: errors.New("waiting for Nodes"), Started: time.Now()}, "NotSynced: waiting for Nodes"},
 		{"all well", ptr(pass(world(t), nil)), ""},
 		{"a speaker fails, which no restart would mend", &failing, ""},
-		{"has met nobody", ptr(pass(alone, nil)), "MembershipIncomplete: has met no other announcer, though there should be one on n2, n3"},
-		{"has met nobody of many", ptr(pass(many, nil)), "MembershipIncomplete: has met no other announcer, though there should be one on n2, n3, n4 and 1 more"},
+		{"has met nobody", ptr(pass(alone, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2, n3"},
+		{"has met nobody of many", ptr(pass(many, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2, n3, n4 and 1 more"},
 		{"has met too few for the quorum", ptr(pass(outvoted, nil)), "MembershipIncomplete: has no quorum without the announcers on n3, n4, n5; " +
 			"if none runs there, leave those Nodes out of the advertisements' nodeSelector"},
 		{"there is nobody to meet", ptr(pass(single, nil)), ""},

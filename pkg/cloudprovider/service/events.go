@@ -20,7 +20,7 @@ const (
 	reasonDuplicate   = "DuplicateAddress"   // another Service holds the address that this one shows
 	reasonUnknown     = "UnknownAnnotation"  // an annotation under our prefix that means nothing
 	reasonNotWritten  = "StatusNotWritten"   // the API server refused the status
-	reasonOverwritten = "StatusOverwritten"  // something else keeps changing the status
+	reasonOverwritten = "StatusOverwritten"  // another writer keeps changing the status
 	reasonExternalIP  = "ExternalIPConflict" // an external IP of one Service is, or may become, the address of another
 )
 
