@@ -71,7 +71,7 @@ func readAllocations(ctx context.Context, client kubernetes.Interface, namespace
 	if otherwise != nil {
 		return a, fmt.Errorf("%w: %w", inspect.ErrNotInForce, otherwise) // err advises flags of the controller
 	}
-	offered.Hash += " (offered, and no controller has accepted it)"
+	offered.Hash += " (not accepted by a controller)"
 	return offered, nil
 }
 
@@ -125,7 +125,7 @@ type pages struct {
 // AddFlags adds --node and --file.
 func (p *pages) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&p.node, "node", "", "ask the announcer on this `node`; default: the first that answers")
-	fs.StringVar(&p.file, "file", "", "look at a saved /debug/plan instead; - is the standard input")
+	fs.StringVar(&p.file, "file", "", "read a saved /debug/plan instead; - is the standard input")
 }
 
 // Open returns the page that the flags name.

@@ -63,7 +63,7 @@ func TestCommandsThatAskAnAnnouncer(t *testing.T) {
 	for want, args := range map[string][]string{
 		"label node.kubernetes.io/exclude-from-external-load-balancers is present and empty": {"explain", "192.0.2.101"},
 		"n2 *":                        {"members"},
-		"n2 speaks with no router":    {"bgp"},
+		"n2 has no BGP session":       {"bgp"},
 		"node/n1\nnode/n2\nnode/n3\n": {"members", "-o", "name"},
 		"- address: 192.0.2.101\n":    {"explain", "shop/s1", "-o", "yaml"},
 	} {
@@ -84,7 +84,7 @@ func TestPageOfARehearsal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"(offered, and no controller has accepted it)", "A rehearsal:", "shop/web"} {
+	for _, want := range []string{"(not accepted by a controller)", "A rehearsal:", "shop/web"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("does not say %q:\n%s", want, out)
 		}
@@ -121,7 +121,7 @@ func TestDoctorSeesAnnouncementsOfAnnouncersThatAreNotReady(t *testing.T) {
 	a.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
 	p := newPlan(t)
 	out, _ := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }))
-	if !strings.Contains(out, "0 of 3 ready; there are announcements all the same, by n2") {
+	if !strings.Contains(out, "0 of 3 ready; addresses are still announced by n2") {
 		t.Error(out)
 	}
 }
@@ -192,10 +192,10 @@ func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 	})
 	kubeconfig := a.serve(t)
 	out, err := command(t, "drain", "n2", "--kubeconfig", kubeconfig, "--announcer-url", url)
-	want := `node n2: annotation ccm-baremetal.io/drain is true. The way back: kubectl baremetal undrain n2
+	want := `node n2: annotation ccm-baremetal.io/drain is true. To undo: kubectl baremetal undrain n2
 node n2: has not noticed yet
 node n2: still answers for 1 addresses
-node n2: drained, it announces nothing any more
+node n2: drained, it announces nothing
 `
 	if diff := cmp.Diff(want, out); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
@@ -222,7 +222,7 @@ func TestDrainThatDoesNotEndSaysSo(t *testing.T) {
 		t.Error(err)
 	}
 	_, err = command(t, "drain", "n3", "--timeout", "2s", "--kubeconfig", kubeconfig, "--announcer-url", url)
-	if err == nil || !strings.Contains(err.Error(), "what answers is the announcer on n2") {
+	if err == nil || !strings.Contains(err.Error(), "the announcer on n2 answered instead") {
 		t.Error(err)
 	}
 	if _, err = command(t, "drain", "n9", "--kubeconfig", kubeconfig); err == nil || !strings.Contains(err.Error(), "get node n9") {
@@ -250,7 +250,7 @@ func TestDoctor(t *testing.T) {
 		"fail     rights              missing: ccm-baremetal may not list endpointslices kubernetes of discovery.k8s.io",
 		"warn     other-products      MetalLB",
 		"ok       clocks ",
-		"ok       mtu                 all links with a Node's address have the same: 1500 on n2",
+		"ok       mtu                 all links with a Node's address have the same MTU: 1500 on n2",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("does not say %q:\n%s", want, out)
@@ -275,8 +275,8 @@ bgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, passw
 	}
 	for _, want := range []string{
 		"; announcer may not get secrets bgp-tor\n",
-		"-> given by manifests/base, manifests/bgp, or the chart; the file there that grants to get Secrets has to name them",
-		"fail     bgp                 no router can be told of addresses: tor: the Secret kube-system/bgp-tor cannot be read (n2)",
+		"-> given by manifests/base, manifests/bgp, or the chart; the Role there that allows getting Secrets must name them",
+		"fail     bgp                 no address can be advertised: tor: the Secret kube-system/bgp-tor cannot be read (n2)",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("does not say %q:\n%s", want, out)

@@ -16,7 +16,7 @@ func newDoctorCommand(c *cluster) *cobra.Command {
 	var output string
 	return withOutput(&cobra.Command{
 		Use:     "doctor",
-		Short:   "Look for what keeps addresses from being announced",
+		Short:   "Check for problems that keep addresses from being announced",
 		Long:    doctorHelp,
 		Example: doctorExamples,
 		Args:    cobra.NoArgs,

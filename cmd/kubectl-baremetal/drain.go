@@ -55,9 +55,9 @@ func newDrainCommand(c *cluster) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.BoolVar(&o.dryRun, "dry-run", false, "only say which addresses would move where")
-	fs.BoolVar(&o.wait, "wait", true, "wait until the node announces nothing any more")
-	fs.DurationVar(&o.timeout, "timeout", time.Minute, "wait for this long at most")
+	fs.BoolVar(&o.dryRun, "dry-run", false, "only show which addresses would move where")
+	fs.BoolVar(&o.wait, "wait", true, "wait until the node announces nothing")
+	fs.DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait")
 	return cmd
 }
 
@@ -103,7 +103,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster, client kubernetes.I
 	if err := annotate(ctx, client, node, "true"); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "node %s: annotation %s is true. The way back: kubectl baremetal undrain %s\n", node, config.AnnotationDrain, node)
+	fmt.Fprintf(w, "node %s: annotation %s is true. To undo: kubectl baremetal undrain %s\n", node, config.AnnotationDrain, node)
 	if !o.wait {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster, client kubernetes.I
 	defer cancel()
 	a, err := c.announcers(ctx)
 	if err != nil {
-		return fmt.Errorf("the node drains, and its progress cannot be seen: %w", err)
+		return fmt.Errorf("the node is draining, but its progress is unknown: %w", err)
 	}
 	return watchDrain(ctx, a, node, w)
 }
@@ -129,7 +129,7 @@ func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) er
 			state += err.Error()
 		}
 		if state != last && ctx.Err() == nil {
-			fmt.Fprintf(w, "node %s: %s\n", node, printable.Line(cmp.Or(state, "drained, it announces nothing any more")))
+			fmt.Fprintf(w, "node %s: %s\n", node, printable.Line(cmp.Or(state, "drained, it announces nothing")))
 			last = state
 		}
 		if state == "" {
@@ -138,7 +138,7 @@ func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) er
 		select {
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return fmt.Errorf("node %s is not drained yet: %s; the annotation stays (undrain takes it back)", node, last)
+				return fmt.Errorf("node %s is not drained yet: %s; the annotation stays (undrain removes it)", node, last)
 			}
 			return ctx.Err()
 		case <-time.After(drainPoll):
@@ -149,7 +149,7 @@ func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) er
 // progress says what a draining node still has to do; empty: nothing.
 func progress(p status.Plan, node string) string {
 	if p.World.Node != node {
-		return fmt.Sprintf("cannot be asked: what answers is the announcer on %s", p.World.Node)
+		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node)
 	}
 	i := slices.IndexFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node })
 	if i < 0 || !p.World.Members[i].Draining {

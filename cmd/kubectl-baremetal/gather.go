@@ -287,7 +287,7 @@ func (w *clockRecorder) seen() apiClock {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.clock.at.IsZero() {
-		return apiClock{skew: diagnose.Known[time.Duration]{Why: "the API server tells no time"}}
+		return apiClock{skew: diagnose.Known[time.Duration]{Why: "the API server did not send its time"}}
 	}
 	return w.clock
 }

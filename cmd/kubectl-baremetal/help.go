@@ -11,13 +11,13 @@ NO_COLOR=1 turns colour off.
 Where to begin:
   Something does not work         kubectl baremetal status, then doctor
   One address or Service          kubectl baremetal explain web -n shop
-  A node is to be rebooted        kubectl baremetal drain NODE --dry-run
+  Before you reboot a node        kubectl baremetal drain NODE --dry-run
 
-What announcers decide is on their debug pages, which listen on the node's own
-loopback only. They are read by port-forward, for which you need the right to
-create pods/portforward in the namespace of the installation. Where that does not
-work, --announcer-url http://{address}:7958 reaches announcers directly, if they
-run with --debug-address 0.0.0.0:7958 (which shows much to the whole network).`
+The plugin reads the announcers' debug pages, which listen only on the node's
+loopback. It uses port-forward, so you need the right to create pods/portforward
+in the namespace of the installation. If that does not work, --announcer-url
+http://{address}:7958 reaches announcers directly. They must then run with
+--debug-address 0.0.0.0:7958, which exposes the pages to the whole network.`
 
 const examples = `  kubectl baremetal status
   kubectl baremetal doctor
@@ -27,10 +27,10 @@ const examples = `  kubectl baremetal status
 
 const statusHelp = `Show on one screen whether everything is served: who leads, how many announcers
 are ready, which configuration is in force, how full the pools are, and each Service
-that is not served, with the reason. Faults of the configuration come first.
+that is not served, with the reason. Configuration errors come first.
 Address conflicts get a line each. It always covers all namespaces.
 
-It takes the rights to list Services, Nodes, Namespaces, and to get ConfigMaps,
+You need the rights to list Services, Nodes, Namespaces, and to get ConfigMaps,
 the Lease and the DaemonSet in the namespace of the installation. Announcers are
 not asked. To show the address of the control plane and its owner, it needs to
 list and port-forward to Pods in kube-system.
@@ -42,12 +42,12 @@ const statusExamples = `  kubectl baremetal status
 
 const poolsHelp = `Show how full the pools are, and which Services wait for an address, and why.
 
-  SIZE     addresses that can be given out, of that family
+  SIZE     addresses of that family that can be allocated
   USED     those that Services have
   WAITING  Services that would get one if the pool had room for them
 
-It is worked out from the Services themselves and the configuration in force, so it
-also works while no controller runs.
+It reads the Services and the configuration in force, so it also works while no
+controller runs.
 
 Exit code: 0, or 1 if the cluster cannot be read.`
 
@@ -71,17 +71,17 @@ const drainHelp = `Move all addresses away from a node, without loss, before it 
 repaired.
 
 It sets the annotation ccm-baremetal.io/drain of the Node to true. The announcer
-there tells the others, and goes on answering for each address until it has heard
-the new owner's announcement; routers are told to prefer other nodes, and then
-that the routes are gone. The command waits until nothing is announced any more.
-An address that no other node could serve stays; --dry-run names those as well.
+there informs the others, and answers for each address until it hears the new
+owner's announcement. It asks routers to prefer other nodes, then withdraws its
+routes. The command waits until the node announces nothing. An address that no
+other node can serve stays; --dry-run lists those too.
 
-Pods are not touched: that is kubectl drain, which in turn moves no address.
-Connections that exist are reset by the move, for connection tracking is per node.
+It does not evict Pods. kubectl drain does that, and moves no address.
+A move resets existing connections, because connection tracking is per node.
 
-The way back: kubectl baremetal undrain NODE
+To undo: kubectl baremetal undrain NODE
 
-It takes the rights to get and patch Nodes, and port-forward to watch.
+You need the rights to get and patch Nodes, and port-forward to watch.
 
 Exit code: 0 if the node is drained (or, with --dry-run or --wait=false, asked);
 1 if it is not within --timeout, and the annotation stays.`
@@ -93,18 +93,18 @@ const drainExamples = `  # which addresses would move where?
   kubectl baremetal drain n1 && ssh n1 reboot
   kubectl baremetal undrain n1`
 
-const undrainHelp = `Let a drained node announce again: it takes the annotation ccm-baremetal.io/drain
+const undrainHelp = `Let a drained node announce again: it removes the annotation ccm-baremetal.io/drain
 from the Node. Addresses that have found another home stay there until you run
 kubectl baremetal rebalance. With placement: hash they move back by themselves.
 
 Exit code: 0, or 1 if the Node cannot be changed.`
 
-const doctorHelp = `Look for what keeps addresses from being announced, or will one day. Nothing is
-changed. Run it before an installation, after it, and when something is wrong.
+const doctorHelp = `Check for problems that keep addresses from being announced, or will. It changes
+nothing. Run it before and after an installation, and when something is wrong.
 
-Each check has a verdict: ok; warn, if it works and may not be meant; fail, if
-something does not work because of it; unknown, if it cannot be seen from here:
-then it is said how to find out, and nothing is guessed.
+Each check has a verdict: ok; warn, if it works but may not be intended; fail, if
+something does not work; unknown, if it cannot be checked from here. An unknown
+check says how to find out.
 
   installation        only where we are not installed: then without what follows from it
   controller          does one lead
@@ -127,7 +127,7 @@ then it is said how to find out, and nothing is guessed.
   metal3              where it is the source of Nodes: can the controller read the hosts
   control-plane       where static pods keep its address: who owns it, can a Service get it
 
-It takes the rights to list Nodes, Pods, Services and Leases, to get ConfigMaps and
+You need the rights to list Nodes, Pods, Services and Leases, to get ConfigMaps and
 the DaemonSet, to create SubjectAccessReviews, and port-forward to the announcers.
 A check for which a right is missing is unknown.
 
@@ -143,10 +143,10 @@ const dumpHelp = `Write one archive for a bug report: the diagnosis of doctor, t
 all announcers, Services of type LoadBalancer, Nodes, EndpointSlices, our objects,
 events, and the last lines of our logs.
 
-Of Secrets only the names are asked for, no value leaves the API server. In
-everything else these are masked: what follows a name like password, token or
-api_key, credentials in URLs, PEM blocks, and kubectl's copy of what was applied.
-What could not be read is listed in errors.txt, with the cause. Names and
+It reads only the names of Secrets, never their values. Everywhere else it masks
+values after names such as password, token or api_key, credentials in URLs, PEM
+blocks, and kubectl's last applied configuration.
+errors.txt lists what could not be read, with the cause. Names and
 addresses are in it: read it before you send it.
 
 Exit code: 0, also if parts could not be read; 1 if there is no archive, as after
@@ -159,7 +159,7 @@ const uiHelp = `Serve a read-only status page on this machine. It begins with wh
 come Services, pools, Nodes, recent moves, announcers and BGP sessions.
 
 The page refreshes every 10 seconds, from the API server and one announcer
-(by port-forward), with your rights. It listens on a loopback address only: whoever
+(by port-forward), with your rights. It listens on a loopback address only: anyone who
 can log in to this machine can see it. It needs no script, and loads nothing from
 anywhere. End it with Ctrl-C.
 

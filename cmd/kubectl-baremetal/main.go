@@ -1,6 +1,5 @@
-// Command kubectl-baremetal is a plugin of kubectl: what people on call need to
-// see what ccm-baremetal and its announcers do, and to take a node out of
-// service. It uses the rights of whoever runs it.
+// Command kubectl-baremetal is a kubectl plugin. It shows what ccm-baremetal and its
+// announcers do, and takes nodes out of service. It uses its caller's rights.
 package main
 
 import (

@@ -24,7 +24,7 @@ type poolList struct {
 func newPoolsCommand(c *cluster) *cobra.Command {
 	return c.watchable(&cobra.Command{
 		Use:     "pools",
-		Short:   "Show how full the pools are, and who waits for an address",
+		Short:   "Show how full the pools are, and which Services wait for an address",
 		Long:    poolsHelp,
 		Example: poolsExamples,
 		Args:    cobra.NoArgs,

@@ -28,7 +28,7 @@ answers for it. No ARP or NDP request is lost, but each move resets the
 connections through the address. Addresses move only to Ready nodes that are as
 good as their owner, and those of one Service stay apart.
 
-It takes the rights to get Services and to patch services/status, and
+You need the rights to get Services and to patch services/status, and
 port-forward to the announcers.
 
 Exit code: 0 if all moves were made, or with --dry-run; 1 otherwise. Moves that
@@ -52,8 +52,8 @@ func newRebalanceCommand(c *cluster) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return o.rebalance(cmd.Context(), c, cmd.OutOrStdout()) },
 	}
-	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only say which addresses would move where")
-	cmd.Flags().DurationVar(&o.timeout, "timeout", time.Minute, "wait for each move this long at most")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show which addresses would move where")
+	cmd.Flags().DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait for each move")
 	return cmd
 }
 
@@ -100,7 +100,7 @@ func rebalanceSteps(ctx context.Context, a *announcers, w io.Writer) ([]plan.Ste
 		case m.NoAPI:
 			return nil, fmt.Errorf("the announcer on %s has no API server and would miss the moves; see kubectl baremetal doctor", m.Name)
 		case m.Settling:
-			fmt.Fprintf(w, "node %s still settles and gets no addresses: rebalance again later\n", printable.Line(m.Name))
+			fmt.Fprintf(w, "node %s is still settling and gets no addresses: rebalance again later\n", printable.Line(m.Name))
 		}
 	}
 	s, err := p.Snapshot()
@@ -127,7 +127,7 @@ func (o rebalanceOptions) move(ctx context.Context, client kubernetes.Interface,
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("its new home was not seen to answer for it: %w", last)
+			return fmt.Errorf("its new home did not start to answer for it: %w", last)
 		case <-time.After(drainPoll):
 		}
 	}

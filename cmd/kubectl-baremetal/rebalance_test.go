@@ -42,7 +42,7 @@ func TestRebalance(t *testing.T) {
 	}{
 		"dry run": {"--dry-run", 2, 0, "2/2 192.0.2.101 (shop/s1) would move from n3 to n2\n"},
 		"moves":   {"--timeout=1m", 2, 2, "2/2 192.0.2.101 (shop/s1) moved from n3 to n2\n"},
-		"stuck":   {"--timeout=3s", 0, 1, "move 192.0.2.100 to n2: its new home was not seen to answer"},
+		"stuck":   {"--timeout=3s", 0, 1, "move 192.0.2.100 to n2: its new home did not start to answer"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := newAPI(t)
@@ -67,7 +67,7 @@ func TestRebalance(t *testing.T) {
 }
 
 func TestRebalanceNamesMembersInTheWay(t *testing.T) {
-	for want, standing := range map[string]plan.Standing{"n2 has no API server": {NoAPI: true}, "n2 still settles": {Settling: true}} {
+	for want, standing := range map[string]plan.Standing{"n2 has no API server": {NoAPI: true}, "n2 is still settling": {Settling: true}} {
 		a, p := newAPI(t), planWithHomes(t, 0)
 		p.World.Members[1].Standing = standing
 		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }), "rebalance")

@@ -210,11 +210,11 @@ func (c condition) word() string {
 func (s service) why() string {
 	switch {
 	case s.Allocated.Status == "":
-		return "no controller has looked at it"
+		return "no controller has processed it"
 	case s.Allocated.Status != string(metav1.ConditionTrue):
 		return s.Allocated.Message
 	case s.Announced.Status == "":
-		return "no announcer has said anything yet"
+		return "no announcer has reported on it yet"
 	}
 	// What else Allocated says is what the Service still lacks.
 	remarks := slices.DeleteFunc(config.VerdictParts(s.Allocated.Message), func(part string) bool {

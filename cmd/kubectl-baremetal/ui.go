@@ -57,7 +57,7 @@ func listenLoopback(address string) (net.Listener, error) {
 		return nil, fmt.Errorf("--listen: %w", err)
 	}
 	if !at.Addr().IsLoopback() {
-		return nil, fmt.Errorf("--listen %s: it is no loopback address; whoever reaches the page sees the cluster with your rights", address)
+		return nil, fmt.Errorf("--listen %s: not a loopback address; anyone who reaches the page sees the cluster with your rights", address)
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {

@@ -122,7 +122,7 @@ func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 	if w := ask("GET", "127.0.0.1:8958", "/"); w.Code != http.StatusBadGateway || !strings.Contains(w.Body.String(), "no cluster") {
 		t.Errorf("%d: %s", w.Code, w.Body)
 	}
-	if _, err := listenLoopback("0.0.0.0:0"); err == nil || !strings.Contains(err.Error(), "no loopback address") {
+	if _, err := listenLoopback("0.0.0.0:0"); err == nil || !strings.Contains(err.Error(), "not a loopback address") {
 		t.Error(err)
 	}
 }

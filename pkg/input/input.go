@@ -1,5 +1,5 @@
-// Package input reads what a command line names: files, and - for the standard
-// input. It reads no more than a limit, and whoever interrupts need not wait.
+// Package input reads the files that a command line names, and - for the standard
+// input. It stops at a size limit, and returns at once when it is interrupted.
 package input
 
 import (

@@ -1,5 +1,5 @@
-// Package printable makes text that others wrote fit to be shown: short, on one
-// line, and without what a terminal would obey.
+// Package printable makes untrusted text safe to show: short, on one line, and
+// without terminal escapes.
 package printable
 
 import (

@@ -57,7 +57,7 @@ type Route struct {
 func newBGPCommand(o Options) *cobra.Command {
 	return o.command(&cobra.Command{
 		Use:     "bgp [PEER]",
-		Short:   "Show the sessions with routers, and what they are told",
+		Short:   "Show the BGP sessions and the routes advertised on them",
 		Long:    bgpHelp,
 		Example: bgpExamples,
 		Args:    cobra.MaximumNArgs(1),
@@ -113,7 +113,7 @@ func newRoute(r plan.Route) Route {
 // Print shows the sessions as they were at the time of the last pass.
 func (l Sessions) Print(w io.Writer) error {
 	if len(l.Sessions) == 0 {
-		_, err := fmt.Fprintf(w, "%s speaks with no router: no peer in the configuration selects it\n", l.Node)
+		_, err := fmt.Fprintf(w, "%s has no BGP session: no peer in the configuration selects it\n", l.Node)
 		return err
 	}
 	var b strings.Builder
@@ -153,10 +153,10 @@ func (s Session) print(w io.Writer, now time.Time) {
 		line(w, "not sent", f+": "+s.Mute[f])
 	}
 	for i, r := range s.Routes {
-		line(w, title(i, fmt.Sprintf("told %d of %d", len(s.Routes), s.Wanted)), r.String())
+		line(w, title(i, fmt.Sprintf("sent %d of %d", len(s.Routes), s.Wanted)), r.String())
 	}
 	if len(s.Routes) == 0 {
-		line(w, fmt.Sprintf("told 0 of %d", s.Wanted), "nothing")
+		line(w, fmt.Sprintf("sent 0 of %d", s.Wanted), "nothing")
 	}
 }
 

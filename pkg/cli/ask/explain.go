@@ -185,7 +185,7 @@ func asked(s plan.Snapshot, what string) ([]netip.Addr, error) {
 		return svc.Addresses, nil
 	}
 	return nil, fmt.Errorf("the Service %s is not ours: it does not exist, is not of type LoadBalancer, "+
-		"names another loadBalancerClass than the configuration, or is ignored by annotation", what)
+		"names a different loadBalancerClass, or is ignored by annotation", what)
 }
 
 func newExplanation(s plan.Snapshot, v plan.Verdict) Explanation {

@@ -123,7 +123,7 @@ func TestExplainNamesTheRuleThatDecided(t *testing.T) {
 	for _, c := range []struct{ address, want string }{
 		{"192.0.2.101", "decided by      home"},
 		{"192.0.2.103", "decided by      spread"},
-		{"192.0.2.103", "away from home  n1"},
+		{"192.0.2.103", "not at home     n1"},
 		{"198.51.100.7", "decided by      preferred"},
 		{"198.51.100.7", "n2, preferred with weight 1"},
 	} {
@@ -220,7 +220,7 @@ func TestAnObserversAnswersSaySo(t *testing.T) {
 		if err != nil || !strings.HasPrefix(out, "The announcer on n1 only observes: ") {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
-		if args[0] == "explain" && !strings.Contains(out, "not answering, for it only observes") {
+		if args[0] == "explain" && !strings.Contains(out, "not answering, because it only observes") {
 			t.Errorf("%v:\n%s", args, out)
 		}
 	}
@@ -261,11 +261,11 @@ func TestExplainErrors(t *testing.T) {
 		{"nonsense", p, []string{"explain", "shop"}, `"shop" is neither an address nor NAMESPACE/SERVICE`},
 		{"nothing asked", p, []string{"explain"}, "accepts 1 arg(s), received 0"},
 		{"unknown output", p, []string{"members", "-o", "xml"}, `--output is text, wide, json or yaml; for lists also name; not "xml"`},
-		{"nothing to suppose", p, []string{"simulate"}, "nothing to suppose: give --drain, --lose, --config or --trace"},
+		{"nothing to suppose", p, []string{"simulate"}, "nothing to simulate: give --drain, --lose, --config or --trace"},
 		{"no such node", p, []string{"simulate", "--drain", "n1,n5"}, "there is no live announcer on n5"},
 		{"no such file", p, []string{"simulate", "--config", "/nowhere"}, "--config: open /nowhere"},
-		{"not synced", unsynced, []string{"members"}, "the announcer on n1 does not know enough yet: waiting for Nodes"},
-		{"something else", status.Plan{}, []string{"members"}, "this is no /debug/plan"},
+		{"not synced", unsynced, []string{"members"}, "the announcer on n1 has not synced yet: waiting for Nodes"},
+		{"something else", status.Plan{}, []string{"members"}, "this is not a /debug/plan page"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

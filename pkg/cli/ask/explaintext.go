@@ -85,7 +85,7 @@ func (e Explanation) printRule(w io.Writer) {
 		line(w, "decided by", "spread (the first choice has another address of the Service)")
 	}
 	if e.Home != "" && e.Home != e.Owner {
-		line(w, "away from home", e.Home)
+		line(w, "not at home", e.Home)
 	}
 }
 
@@ -94,13 +94,13 @@ func (e Explanation) printRouters(w io.Writer) {
 	told, mute := 0, 0
 	for _, h := range e.Routers {
 		if h.Reason == "" {
-			line(w, title(told, "told routers"), h.Node+": "+strings.Join(h.Peers, ", "))
+			line(w, title(told, "advertised by"), h.Node+": "+strings.Join(h.Peers, ", "))
 			told++
 		}
 	}
 	for _, h := range e.Routers {
 		if h.Reason != "" {
-			line(w, title(mute, "tell no router"), h.Node+": "+becauseOf(h.Reason, h.Note))
+			line(w, title(mute, "no route from"), h.Node+": "+becauseOf(h.Reason, h.Note))
 			mute++
 		}
 	}
@@ -115,7 +115,7 @@ func (e Explanation) here() string {
 	case len(e.Answering) > 0:
 		text += "; answering on " + strings.Join(e.Answering, ", ")
 	case e.ObserveOnly && e.Reason == plan.Owner:
-		text += "; not answering, for it only observes"
+		text += "; not answering, because it only observes"
 	case e.Reason == plan.Owner:
 		text += "; NOT answering, see the log and announcer_layer2_link_open"
 	}

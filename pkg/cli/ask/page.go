@@ -1,8 +1,7 @@
-// Package ask puts questions to announcers: who announces an address and why,
-// who lives, what would move if something happened, what routers are told. The
-// answers come from /debug/plan alone, so a saved page answers as a living
-// announcer does. Commands gives them a command line, for every program that
-// can get at a page.
+// Package ask has the commands that query an announcer: who announces an address and
+// why, which members live, what would move after a change, and what is advertised to
+// routers. They read only /debug/plan, so a saved page serves as well as a live
+// announcer. Commands returns them for any program that can fetch a page.
 package ask
 
 import (
@@ -80,7 +79,7 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, status
 			return err
 		}
 		if p.ObserveOnly && IsText(output) {
-			fmt.Fprintf(cmd.OutOrStdout(), "The announcer on %s only observes: what follows is what would be, and nothing of it is announced.\n\n", p.World.Node)
+			fmt.Fprintf(cmd.OutOrStdout(), "The announcer on %s only observes: it announces nothing, and this is what it would do.\n\n", p.World.Node)
 		}
 		return Write(cmd.OutOrStdout(), output, out)
 	}
@@ -111,10 +110,10 @@ func Read(page io.Reader) (status.Plan, error) {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
 	if len(p.World.Members) == 0 && p.Error != "" {
-		return p, fmt.Errorf("the announcer on %s does not know enough yet: %s", p.World.Node, p.Error)
+		return p, fmt.Errorf("the announcer on %s has not synced yet: %s", p.World.Node, p.Error)
 	}
 	if p.World.Node == "" {
-		return p, errors.New("read the plan: this is no /debug/plan")
+		return p, errors.New("read the plan: this is not a /debug/plan page")
 	}
 	return p, nil
 }
@@ -126,7 +125,7 @@ type Server struct{ address, file string }
 // AddFlags adds --server and --file.
 func (s *Server) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&s.address, "server", "http://127.0.0.1:7958", "debug `address` of the announcer to ask")
-	fs.StringVar(&s.file, "file", "", "look at a saved /debug/plan instead; - is the standard input")
+	fs.StringVar(&s.file, "file", "", "read a saved /debug/plan instead; - is the standard input")
 }
 
 // Open returns the page that the flags name.

@@ -62,7 +62,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 	c := &Change{}
 	cmd := o.command(&cobra.Command{
 		Use:     "simulate",
-		Short:   "Say which addresses would move if something happened",
+		Short:   "Show which addresses would move after a drain, a failure or a change",
 		Long:    simulateHelp,
 		Example: simulateExamples,
 		Args:    cobra.NoArgs,
@@ -82,7 +82,7 @@ func (c *Change) outcome(p status.Plan) (Printer, error) {
 	case c.trace == "":
 		return Simulate(p, *c)
 	case c.once():
-		return nil, errors.New("--trace replays what happens over time, and goes with none of --drain, --lose and --config")
+		return nil, errors.New("--trace cannot be combined with --drain, --lose or --config")
 	}
 	return replayTrace(p, c.trace)
 }
@@ -140,7 +140,7 @@ func without(list, other []string) []string {
 // apply returns the snapshot after the change.
 func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 	if !c.once() {
-		return s, errors.New("nothing to suppose: give --drain, --lose, --config or --trace")
+		return s, errors.New("nothing to simulate: give --drain, --lose, --config or --trace")
 	}
 	for _, node := range slices.Concat(c.Drain, c.Lose) {
 		if !slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == node }) {
@@ -174,7 +174,7 @@ func (s Simulation) Print(w io.Writer) error {
 	if len(s.Routes) == 0 {
 		return nil
 	}
-	fmt.Fprintf(w, "\n%d would be told to routers by other nodes\n", len(s.Routes))
+	fmt.Fprintf(w, "\n%d would be advertised to routers by other nodes\n", len(s.Routes))
 	printable.Table(w, "ADDRESS\tNO LONGER BY\tNEWLY BY\tNODES\tSERVICES", s.Routes, func(r Rerouting) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%d\t%s", r.Address, orNone(r.Gone, "-"), orNone(r.Come, "-"), r.Nodes, strings.Join(r.Services, ", "))
 	})

@@ -31,7 +31,7 @@ type replayed struct {
 	Events    int          `json:"events"`
 	Settle    string       `json:"settle"` // membership.settle
 	Moves     []timedMove  `json:"moves"`
-	PlainHash int          `json:"plainHash"` // moves if nobody stood in or settled
+	PlainHash int          `json:"plainHash"` // moves without stand-ins and settling
 	ByAddress []moveCounts `json:"byAddress"` // those that move under either rule
 }
 
@@ -128,7 +128,7 @@ func parseTrace(text string, nodes []string) ([]replay.Event, error) {
 		errs = append(errs, fmt.Errorf("%d events are more than %d", len(events), traceAtMost))
 	}
 	if len(events) == 0 {
-		errs = append(errs, errors.New(`no event in it; one is a line such as "1h5m n1 restart 4s"`))
+		errs = append(errs, errors.New(`no events; each is a line such as "1h5m n1 restart 4s"`))
 	}
 	return events, errors.Join(errs...)
 }
@@ -146,16 +146,16 @@ func parseEvent(fields, nodes []string) (replay.Event, error) {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	fault(atErr != nil || at < 0, "%s is no time since the beginning, such as 1h5m", printable.Quote(fields[0]))
+	fault(atErr != nil || at < 0, "%s is not a time since the start, such as 1h5m", printable.Quote(fields[0]))
 	fault(!slices.Contains(nodes, fields[1]), "there is no live announcer on %s", printable.Short(fields[1]))
 	fault(kind != replay.Restart && kind != replay.Stall && kind != replay.Outage, "%s is not restart, stall or outage", printable.Quote(fields[2]))
-	fault(longErr != nil || long <= 0, "%s is no duration above zero, such as 4s", printable.Quote(fields[3]))
+	fault(longErr != nil || long <= 0, "%s is not a positive duration, such as 4s", printable.Quote(fields[3]))
 	return replay.Event{At: at, Node: fields[1], Kind: kind, For: long}, errors.Join(errs...)
 }
 
 // Print shows how often each address moves.
 func (r replayed) Print(w io.Writer) error {
-	fmt.Fprintf(w, "%d moves of %d addresses in %d events, settling for %s; %d if nobody stood in or settled\n",
+	fmt.Fprintf(w, "%d moves of %d addresses in %d events, settling for %s; %d without stand-ins and settling\n",
 		len(r.Moves), r.Addresses, r.Events, r.Settle, r.PlainHash)
 	if len(r.ByAddress) == 0 {
 		return nil

@@ -61,11 +61,11 @@ func TestSimulateTraceThatMovesNothing(t *testing.T) {
 
 func TestSimulateTraceErrors(t *testing.T) {
 	for text, want := range map[string][]string{
-		"":                       {"no event in it"},
-		"# nothing\n":            {"no event in it"},
+		"":                       {"no events"},
+		"# nothing\n":            {"no events"},
 		"1h n1":                  {`line 1: "1h n1" is not TIME NODE restart|stall|outage DURATION`},
-		"\nx n9 crash 0s\n1h n1": {`line 2: "x" is no time`, "no live announcer on n9", `"crash" is not restart`, `"0s" is no duration above zero`, "line 3: "},
-		"-1h n1 stall 1s":        {`"-1h" is no time since the beginning`},
+		"\nx n9 crash 0s\n1h n1": {`line 2: "x" is not a time`, "no live announcer on n9", `"crash" is not restart`, `"0s" is not a positive duration`, "line 3: "},
+		"-1h n1 stall 1s":        {`"-1h" is not a time since the start`},
 	} {
 		_, err := ask(t, page(t), "simulate", "--trace", trace(t, text))
 		for _, part := range want {
@@ -77,7 +77,7 @@ func TestSimulateTraceErrors(t *testing.T) {
 	if _, err := ask(t, page(t), "simulate", "--trace", "/nowhere"); err == nil || !strings.Contains(err.Error(), "--trace: open /nowhere") {
 		t.Errorf("no such file: %v", err)
 	}
-	if _, err := ask(t, page(t), "simulate", "--trace", "/nowhere", "--lose", "n1"); err == nil || !strings.Contains(err.Error(), "goes with none of") {
+	if _, err := ask(t, page(t), "simulate", "--trace", "/nowhere", "--lose", "n1"); err == nil || !strings.Contains(err.Error(), "cannot be combined") {
 		t.Errorf("two at once: %v", err)
 	}
 }

@@ -48,7 +48,7 @@ func (c *cleaner) running(ctx context.Context, now time.Time) ([]string, error) 
 		return out, err
 	}
 	if left := leaseLeft(lease, now); left > 0 {
-		out = append(out, fmt.Sprintf("a controller that holds lease %s/%s (%s); it counts as gone after %d s without a sign of life",
+		out = append(out, fmt.Sprintf("a controller that holds lease %s/%s (%s); it counts as gone after %d s without a renewal",
 			lease.Namespace, lease.Name, *lease.Spec.HolderIdentity, int(left.Seconds())+1))
 	}
 	return out, nil
@@ -150,7 +150,7 @@ func (c *cleaner) remove(ctx context.Context, result *report, traces []service.T
 		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("not cleaned: %d of %d Services; the objects stay until they are", failed, len(traces))
+		return fmt.Errorf("not cleaned: %d of %d Services; the objects stay until all are clean", failed, len(traces))
 	}
 	for i, o := range objects {
 		err := wait(ctx, tick.C)

@@ -16,7 +16,7 @@ import (
 
 const cleanupHelp = `Remove what ccm-baremetal has left in a cluster, after it was uninstalled.
 
-Without --yes nothing is changed: it is only said what would be.
+Without --yes it changes nothing, and only shows what it would remove.
 
   Services   our conditions (ccm-baremetal.io/...) and, on Services that are ours,
              the finalizer service.kubernetes.io/load-balancer-cleanup, which an
@@ -30,16 +30,16 @@ Without --yes nothing is changed: it is only said what would be.
 A Service is ours if it carries a condition of ours or names our class. No other
 Service is touched.
 
-Controller and announcers must be gone: they would put back what is removed, and
-an announcer falls silent for a Service without the condition. So --yes is
-refused while one runs. Writes are made one after the other, --pace of them in a
-second. What fails is named, and the rest goes on; the command may be repeated.
+Stop the controller and the announcers first: they would restore what is removed,
+and an announcer withdraws the address of a Service without the condition. So
+--yes is refused while one runs. It makes --pace writes per second, one at a time.
+It reports each failure and continues, and you can run it again.
 
-The way back: install again. A Service that still shows its address gets the same
-one; one whose address was released gets any.
+To undo, install again. A Service that still shows its address keeps it. One
+whose address was released gets a new one.
 
 ` + inspect.ConnectionHelp + `
-It takes the rights to list and get Services, to patch services/status, to list
+You need the rights to list and get Services, to patch services/status, to list
 Pods, to get ConfigMaps, Secrets and Leases, and to delete the three by name.
 
 With -o json the result is one object; error is "" for what was done or, without
@@ -52,7 +52,7 @@ With -o json the result is one object; error is "" for what was done or, without
 
 Exit code: 0 if nothing is left or, without --yes, nothing has been tried; 1 if
 something could not be read or removed, or something of ours still runs; 2 if the
-command line makes no sense.`
+command line is invalid.`
 
 const cleanupExamples = `  # 1. end controller and announcers
   kubectl delete -k manifests/base
@@ -83,7 +83,7 @@ func NewCommand(program inspect.Options) *cobra.Command {
 			case !known:
 				return inspect.ExitError{Code: inspect.ExitUnreadable, Err: fmt.Errorf("unknown output %q: text or json", output)}
 			case o.pace < 1:
-				return inspect.ExitError{Code: inspect.ExitUnreadable, Err: fmt.Errorf("--pace %d: at least one write in a second", o.pace)}
+				return inspect.ExitError{Code: inspect.ExitUnreadable, Err: fmt.Errorf("--pace %d: must be at least 1", o.pace)}
 			}
 			client, err := reach.Client()
 			if err != nil {
@@ -96,9 +96,9 @@ func NewCommand(program inspect.Options) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", "text", "text or json")
-	cmd.Flags().BoolVar(&o.yes, "yes", false, "do it")
+	cmd.Flags().BoolVar(&o.yes, "yes", false, "make the changes")
 	cmd.Flags().BoolVar(&o.release, "release-addresses", false, "also remove the addresses that we gave from the status of Services")
-	cmd.Flags().IntVar(&o.pace, "pace", 10, "writes in a second, at most")
+	cmd.Flags().IntVar(&o.pace, "pace", 10, "maximum writes per second")
 	reach.AddFlags(cmd.Flags())
 	return inspect.Quiet(cmd)
 }
@@ -160,7 +160,7 @@ func (c *cleaner) run(ctx context.Context) (report, error) {
 	case !c.yes:
 		return result, nil
 	case len(result.Running) > 0:
-		return result, errors.New("something of ours still runs, and nothing was changed; end it first")
+		return result, errors.New("the controller or an announcer still runs, so nothing was changed; stop it first")
 	}
 	result.Done = true
 	return result, c.remove(ctx, &result, traces, objects)

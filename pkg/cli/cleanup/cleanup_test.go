@@ -197,12 +197,12 @@ func TestCleanupIsPrinted(t *testing.T) {
 		{report{}, "Nothing of ours is left.\n"},
 		{report{Services: []cleanedService{{Service: "shop/web", Conditions: []string{"c"}, Finalizer: true, Kept: []string{"192.0.2.1"}}}},
 			"SERVICE   REMOVED           KEPT\nshop/web  c, the finalizer  192.0.2.1\n" +
-				"Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, and nobody answers for them.\n"},
+				"Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, but are not announced.\n"},
 		{report{Done: true, Services: []cleanedService{{Service: "shop/web", Conditions: []string{"c"}, Released: []string{"192.0.2.1"}, Error: "no right"}},
 			Objects: []cleanedObject{{Kind: "Lease", Name: "kube-system/x"}}},
-			"SERVICE   REMOVED       KEPT  RESULT\nshop/web  c, 192.0.2.1  -     FAILED: no right\nLease kube-system/x: done\nGone through: 1 Services, 1 objects.\n"},
+			"SERVICE   REMOVED       KEPT  RESULT\nshop/web  c, 192.0.2.1  -     FAILED: no right\nLease kube-system/x: done\nProcessed: 1 Services, 1 objects.\n"},
 		{report{Running: []string{"pod x"}, Objects: []cleanedObject{{Kind: "Lease", Name: "kube-system/x"}}},
-			"Lease kube-system/x\nstill runs: pod x\nNothing has been changed. End what still runs (kubectl delete -k manifests/base); it would put back what is removed.\n"},
+			"Lease kube-system/x\nstill runs: pod x\nNothing has been changed. Stop what still runs (kubectl delete -k manifests/base), or it would restore what is removed.\n"},
 	} {
 		var b bytes.Buffer
 		if err := printCleanup(&b, c.result); err != nil {

@@ -42,11 +42,11 @@ func (c report) conclusion() string {
 	case len(c.Services)+len(c.Objects) == 0:
 		return "Nothing of ours is left."
 	case c.Done:
-		return fmt.Sprintf("Gone through: %d Services, %d objects.", len(c.Services), len(c.Objects))
+		return fmt.Sprintf("Processed: %d Services, %d objects.", len(c.Services), len(c.Objects))
 	case len(c.Running) > 0:
-		return "Nothing has been changed. End what still runs (kubectl delete -k manifests/base); it would put back what is removed."
+		return "Nothing has been changed. Stop what still runs (kubectl delete -k manifests/base), or it would restore what is removed."
 	case c.releases:
-		return "Nothing has been changed. With --yes all of this is removed, the addresses as well: whoever uses one finds it gone."
+		return "Nothing has been changed. With --yes all of this is removed, including the addresses, which stop working."
 	}
-	return "Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, and nobody answers for them."
+	return "Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, but are not announced."
 }

@@ -31,11 +31,11 @@ func controller(f Facts) Check {
 	case f.Controller.Why != "":
 		return unknown(name, f.Controller.Why, "")
 	case f.rehearsal() && (l.Holder == "" || l.Age > l.For):
-		return Check{name, Warn, "the controller only observes: it leads nothing and gives no addresses", "a rehearsal ends when --observe-only is taken from the Deployment ccm-baremetal"}
+		return Check{name, Warn, "the controller only observes: it does not lead or allocate addresses", "to end the rehearsal, remove --observe-only from the Deployment ccm-baremetal"}
 	case l.Holder == "":
 		return Check{name, Fail, "no controller leads: Services get no addresses", "does ccm-baremetal run? kubectl -n " + f.Namespace + " get pods -l app.kubernetes.io/name=ccm-baremetal"}
 	case l.Age > l.For:
-		return Check{name, Fail, fmt.Sprintf("%s led, and has been silent for %s", l.Holder, l.Age.Round(1e9)), "look at the log of ccm-baremetal"}
+		return Check{name, Fail, fmt.Sprintf("%s was the leader, and has not renewed the Lease for %s", l.Holder, l.Age.Round(1e9)), "look at the log of ccm-baremetal"}
 	}
 	return Check{name, OK, l.Holder + " leads", ""}
 }
@@ -43,8 +43,8 @@ func controller(f Facts) Check {
 func announcers(f Facts) Check {
 	const name = "announcers"
 	d := f.Announcers.Value
-	const waits = "http://NODE:7957/readyz says what one waits for; a new one settles first"
-	const endsFor = "a rehearsal ends when --observe-only is taken from the DaemonSet announcer"
+	const waits = "http://NODE:7957/readyz says what an announcer waits for; a new one settles first"
+	const endsFor = "to end the rehearsal, remove --observe-only from the DaemonSet announcer"
 	seen := fmt.Sprintf("%d of %d ready", d.Ready, d.Wanted)
 	var observers, active []string
 	for _, v := range f.Views {
@@ -63,9 +63,9 @@ func announcers(f Facts) Check {
 	case d.ObserveOnly:
 		return Check{name, Warn, seen + "; they only observe: nothing is announced", endsFor}
 	case d.Ready == 0 && len(active) > 0:
-		return Check{name, Warn, seen + "; there are announcements all the same, by " + strings.Join(active, ", "), waits}
+		return Check{name, Warn, seen + "; addresses are still announced by " + strings.Join(active, ", "), waits}
 	case d.Ready == 0:
-		return Check{name, Fail, seen, "kubectl -n " + f.Namespace + " describe daemonset announcer; " + waits + "; one that says Settling or MembershipIncomplete announces all the same"}
+		return Check{name, Fail, seen, "kubectl -n " + f.Namespace + " describe daemonset announcer; " + waits + "; one that says Settling or MembershipIncomplete still announces"}
 	case d.Ready < d.Wanted:
 		return Check{name, Warn, seen, waits}
 	}
@@ -80,15 +80,15 @@ func configuration(f Facts) Check {
 	case f.Config.Why != "":
 		return unknown(name, f.Config.Why, "")
 	case c.Faults != "":
-		return Check{name, Fail, "the ConfigMap ccm-baremetal has faults: " + c.Faults, "correct them: kubectl -n " + f.Namespace + " edit configmap ccm-baremetal"}
+		return Check{name, Fail, "the ConfigMap ccm-baremetal has errors: " + c.Faults, "correct them: kubectl -n " + f.Namespace + " edit configmap ccm-baremetal"}
 	case f.rehearsal() && c.User != "" && c.User != c.Accepted:
-		return Check{name, Warn, "hash " + c.User + " is rehearsed, and " + inForce(c.Accepted), "in force is what a controller accepts that does more than observe"}
+		return Check{name, Warn, "hash " + c.User + " is rehearsed, and " + inForce(c.Accepted), "only a controller without --observe-only puts a configuration in force"}
 	case c.Accepted == "":
 		return Check{name, Fail, inForce(""), "write one into the ConfigMap ccm-baremetal, key config.yaml"}
 	case c.User == "":
-		return Check{name, Warn, "hash " + c.Accepted + " is in force, and there is no ConfigMap ccm-baremetal", "right only where the controller reads a file (--cloud-config)"}
+		return Check{name, Warn, "hash " + c.Accepted + " is in force, and there is no ConfigMap ccm-baremetal", "that is correct only if the controller reads a file (--cloud-config)"}
 	case c.User != c.Accepted:
-		return Check{name, Fail, fmt.Sprintf("hash %s is in force, not %s, which was written", c.Accepted, c.User), look}
+		return Check{name, Fail, fmt.Sprintf("hash %s is in force, but the ConfigMap has %s", c.Accepted, c.User), look}
 	}
 	return Check{name, OK, inForce(c.Accepted), ""}
 }
@@ -127,7 +127,7 @@ func exclude(f Facts) Check {
 		}
 	}
 	seen := fmt.Sprintf("label %s on %s", config.LabelExclude, strings.Join(carriers, ", "))
-	const do = "if such a node is to announce: kubectl label node NODE " + config.LabelExclude + "-"
+	const do = "to let such a node announce: kubectl label node NODE " + config.LabelExclude + "-"
 	switch {
 	case len(carriers) == 0:
 		return Check{name, OK, "no Node carries " + config.LabelExclude, ""}
@@ -172,7 +172,7 @@ func gossip(f Facts) Check {
 	case len(gaps) > 0:
 		return Check{name, Fail, strings.Join(gaps, ", "), do}
 	case len(asked) == 0:
-		return unknown(name, "no announcer could be asked: "+orNone(mute), "it takes the right to create pods/portforward, or --announcer-url")
+		return unknown(name, "no announcer could be asked: "+orNone(mute), "you need the right to create pods/portforward, or --announcer-url")
 	case len(mute) > 0:
 		return unknown(name, fmt.Sprintf("%d announcers see each other; not asked: %s", len(asked), strings.Join(mute, ", ")), "")
 	}
@@ -209,7 +209,7 @@ func sameConfig(f Facts) Check {
 	}
 	slices.Sort(differ)
 	if len(differ) > 0 {
-		return Check{name, Warn, "other configurations are used by " + strings.Join(differ, ", "), "a moment after an edit that is right; else look whether these announcers reach the API server"}
+		return Check{name, Warn, "other configurations are used by " + strings.Join(differ, ", "), "that is normal just after an edit; otherwise check that these announcers reach the API server"}
 	}
 	if i := slices.IndexFunc(f.Views, func(v View) bool { return len(v.NeedsRestart) > 0 }); i >= 0 {
 		v := f.Views[i]

@@ -1,7 +1,6 @@
-// Package diagnose judges what is known of a cluster: what in it keeps
-// addresses from being announced, or will one day. It is values in, values out;
-// who calls it has gathered the facts. What is not known is never taken for
-// right: such a check says Unknown, and how to find out.
+// Package diagnose checks a cluster for problems that keep addresses from being
+// announced, or will. It is pure: the caller gathers the facts. A check whose facts
+// are missing says Unknown, and how to find out.
 package diagnose
 
 import (

@@ -76,17 +76,17 @@ func TestChecks(t *testing.T) {
 		{"subnets", "says who is cut off", func(f *Facts) { f.Views[0].Members, f.Views[0].OutsideSubnets.Value = nil, []string{"pool dmz"} }, OK, "each"},
 		{"subnets", "unseen", func(f *Facts) { f.Views[0].Why, f.Views[1].OutsideSubnets.Why = unseen, unseen }, Unknown, "no announcer"},
 		{"controller", "nobody", func(f *Facts) { f.Controller.Value = Lease{} }, Fail, "no controller leads"},
-		{"controller", "silent", func(f *Facts) { f.Controller.Value.Age = time.Minute }, Fail, "silent for 1m0s"},
-		{"controller", "rehearsal", func(f *Facts) { rehearse(f) }, Warn, "the controller only observes: it leads nothing and gives no addresses"},
+		{"controller", "silent", func(f *Facts) { f.Controller.Value.Age = time.Minute }, Fail, "has not renewed the Lease for 1m0s"},
+		{"controller", "rehearsal", func(f *Facts) { rehearse(f) }, Warn, "the controller only observes: it does not lead or allocate addresses"},
 		{"controller", "rehearsal beside one that leads", func(f *Facts) { f.Deployment.Value.ObserveOnly = true }, OK, "ccm-1 leads"},
 		{"controller", "no Deployment is seen", func(f *Facts) { rehearse(f); f.Deployment.Why = unseen }, Fail, "no controller leads"},
 		{"controller", "unseen", func(f *Facts) { f.Controller.Why = unseen }, Unknown, unseen},
 		{"announcers", "none", func(f *Facts) { f.Announcers.Value.Ready = 0 }, Fail, "0 of 2 ready"},
-		{"announcers", "none that is ready", func(f *Facts) { f.Announcers.Value.Ready, f.Views[1].Announces = 0, true }, Warn, "0 of 2 ready; there are announcements all the same, by n2"},
+		{"announcers", "none that is ready", func(f *Facts) { f.Announcers.Value.Ready, f.Views[1].Announces = 0, true }, Warn, "0 of 2 ready; addresses are still announced by n2"},
 		{"announcers", "some", func(f *Facts) { f.Announcers.Value.Ready = 1 }, Warn, "1 of 2 ready"},
 		{"announcers", "unseen", func(f *Facts) { f.Announcers.Why = unseen }, Unknown, unseen},
 		{"configuration", "none", func(f *Facts) { f.Config.Value = Configuration{} }, Fail, "no configuration"},
-		{"configuration", "not accepted", func(f *Facts) { f.Config.Value.User = "bb" }, Fail, "hash aa is in force, not bb"},
+		{"configuration", "not accepted", func(f *Facts) { f.Config.Value.User = "bb" }, Fail, "hash aa is in force, but the ConfigMap has bb"},
 		{"configuration", "faults", func(f *Facts) { f.Config.Value.Faults = "unknown key" }, Fail, "unknown key"},
 		{"configuration", "a file", func(f *Facts) { f.Config.Value.User = "" }, Warn, "no ConfigMap"},
 		{"configuration", "rehearsal", func(f *Facts) { rehearse(f) }, Warn, "hash bb is rehearsed, and no configuration is in force"},
@@ -122,14 +122,14 @@ func TestChecks(t *testing.T) {
 			f.Views[0].Sessions = []Session{{Peer: "tor-a", Down: true, Why: "connection refused"}, {Peer: "tor-b"}}
 			f.Views[1].Sessions = []Session{{Peer: "tor-a", Down: true, Why: "connection refused"}}
 		}, Warn, "tor-a: connection refused (n1, n2)"},
-		{"bgp", "all down", func(f *Facts) { f.Views[0].Sessions = []Session{{Peer: "tor-a", Down: true, Why: "Idle"}} }, Fail, "no router can be told of addresses: tor-a: Idle (n1)"},
+		{"bgp", "all down", func(f *Facts) { f.Views[0].Sessions = []Session{{Peer: "tor-a", Down: true, Why: "Idle"}} }, Fail, "no address can be advertised: tor-a: Idle (n1)"},
 		{"bgp", "a family is left out", func(f *Facts) { f.Views[0].Sessions = []Session{{Peer: "tor-a", Why: "IPv6: no next hop"}} }, Warn, "tor-a: IPv6: no next hop (n1)"},
 		{"bgp", "all up", func(f *Facts) { f.Views[0].Sessions = []Session{{Peer: "tor-a"}} }, OK, "all sessions are up: 1"},
 		{"bgp", "not asked", func(f *Facts) { f.Views[0].Why = unseen }, Unknown, "not asked, or only observing: n1"},
 		{"bgp", "all that are known are down", func(f *Facts) {
 			f.Views[0].Why = unseen
 			f.Views[1].Sessions = []Session{{Peer: "tor-a", Down: true, Why: "Idle"}}
-		}, Warn, "tor-a: Idle (n2); not known of n1"},
+		}, Warn, "tor-a: Idle (n2); unknown on n1"},
 		{"bgp", "a rehearsal", func(f *Facts) {
 			for i := range f.Views {
 				f.Views[i].ObserveOnly, f.Views[i].Sessions = true, []Session{{Peer: "tor-a", Down: true, Why: "only observing"}}
@@ -153,7 +153,7 @@ func TestChecks(t *testing.T) {
 		{"rp_filter", "loose", func(f *Facts) { f.Views[0].Aside, f.Views[0].ReversePath = []string{"eth1"}, map[string]int{"eth1": 2} }, OK, "is not strict: n1 (eth1)"},
 		{"mtu", "differs", func(f *Facts) { f.Views[1].MTU = 9000 }, Warn, "1500 on n1; 9000 on n2"},
 		{"mtu", "the same", func(*Facts) {}, OK, "1500 on n1, n2"},
-		{"mtu", "an old announcer", func(f *Facts) { f.Views[1].MTU = 0 }, Unknown, "not known of: n2"},
+		{"mtu", "an old announcer", func(f *Facts) { f.Views[1].MTU = 0 }, Unknown, "unknown: n2"},
 		{"mtu", "nobody asked", func(f *Facts) { f.Views = nil }, Unknown, "there is none"},
 		{"announcers", "observers that nobody asks", func(f *Facts) { f.Views, f.Announcers.Value.ObserveOnly = nil, true }, Warn, "they only observe"},
 		{"announcers", "observers", func(f *Facts) { f.Views[1].ObserveOnly = true }, Warn, "n2 only observe"},

@@ -18,7 +18,7 @@ func machines(f Facts) Check {
 		}
 	}
 	if len(seen) > 0 {
-		do = append(do, "that is normal in a rollout, else check the missing announcer's pod and the gossip port: its addresses move after membership.standIn")
+		do = append(do, "that is normal in a rollout, otherwise check the missing announcer's pod and the gossip port: its addresses move after membership.standIn")
 	}
 	if slices.Sort(mute); len(mute) > 0 {
 		seen = append(seen, "no echo replies from "+strings.Join(slices.Compact(mute), ", "))

@@ -14,7 +14,7 @@ func subnets(f Facts) Check {
 	}
 	switch {
 	case best == nil:
-		return unknown(name, "no announcer tells the links of all members", "compare the pools with what ip address shows on the nodes")
+		return unknown(name, "no announcer knows the links of all members", "compare the pools with what ip address shows on the nodes")
 	case len(best.OutsideSubnets.Value) > 0:
 		return Check{name, Warn, strings.Join(best.OutsideSubnets.Value, "\n"),
 			"give a node a link in that subnet; if the addresses are routed to a link, name it in layer2.interfaces"}

@@ -45,7 +45,7 @@ func ports(f Facts) Check {
 	}
 	slices.Sort(clashes)
 	if len(clashes) > 0 {
-		return Check{name, Fail, strings.Join(clashes, ", "), "give that Pod another port, or ours: membership.port, --metrics-port, --debug-address, ccm.port of the chart"}
+		return Check{name, Fail, strings.Join(clashes, ", "), "change that Pod's port, or ours: membership.port, --metrics-port, --debug-address, ccm.port of the chart"}
 	}
 	return Check{name, OK, "no Pod on the host's network names 7956, 7957, 7958 or 7959; programs outside of Pods cannot be seen", ""}
 }
@@ -63,13 +63,13 @@ func rights(f Facts) Check {
 			manifests = append(manifests, r.Manifests)
 		}
 		if r.Resource == "secrets" && r.Verb == "get" {
-			secrets = "; the file there that grants to get Secrets has to name them"
+			secrets = "; the Role there that allows getting Secrets must name them"
 		}
 	}
 	if len(missing) > 0 {
 		return Check{name, Fail, "missing: " + strings.Join(missing, "; "), "given by " + strings.Join(manifests, ", ") + ", or the chart" + secrets}
 	}
-	return Check{name, OK, "both accounts have all that they need", ""}
+	return Check{name, OK, "both service accounts have all the rights they need", ""}
 }
 
 // String says a right in words.
@@ -138,7 +138,7 @@ func clocks(f Facts) Check {
 		case age < -skewAtMost:
 			wrong = append(wrong, fmt.Sprintf("%s is %s ahead of the API server", n.Name, (-age).Round(time.Second)))
 		case age > lateAtMost && n.Ready:
-			wrong = append(wrong, fmt.Sprintf("%s is Ready, and its last heartbeat is %s old: behind, or slow", n.Name, age.Round(time.Second)))
+			wrong = append(wrong, fmt.Sprintf("%s is Ready, and its last heartbeat is %s old: its clock is behind, or its kubelet is slow", n.Name, age.Round(time.Second)))
 		}
 	}
 	if ahead := f.Clock.Value; f.Clock.Why == "" && (ahead > skewAtMost || ahead < -skewAtMost) {
@@ -148,9 +148,9 @@ func clocks(f Facts) Check {
 	case len(wrong) > 0:
 		return Check{name, Warn, strings.Join(wrong, ", "), "does NTP run there?"}
 	case len(dark) > 0 || f.Clock.Why != "":
-		return unknown(name, strings.TrimSpace("no heartbeat is known of: "+orNone(dark)+" "+f.Clock.Why), "")
+		return unknown(name, strings.TrimSpace("heartbeats are unknown: "+orNone(dark)+" "+f.Clock.Why), "")
 	}
-	return Check{name, OK, fmt.Sprintf("no Node's clock is more than %s ahead; one that is behind by less than %s cannot be told", skewAtMost, lateAtMost), ""}
+	return Check{name, OK, fmt.Sprintf("no Node's clock is more than %s ahead; one that is behind by less than %s cannot be detected", skewAtMost, lateAtMost), ""}
 }
 
 // reversePath: strict filtering drops what comes in by a link that the answer
@@ -218,15 +218,15 @@ func mtu(f Facts) Check {
 	case len(sizes) > 1:
 		return Check{name, Warn, "the links with the Nodes' addresses differ: " + strings.Join(groups, "; "), "give all of them the MTU of the network; " + do}
 	case len(dark) > 0 || len(sizes) == 0:
-		return unknown(name, strings.Join(append([]string{"the MTU is not known of: " + orNone(dark)}, groups...), "; "), do)
+		return unknown(name, strings.Join(append([]string{"the MTU is unknown: " + orNone(dark)}, groups...), "; "), do)
 	}
-	return Check{name, OK, "all links with a Node's address have the same: " + groups[0] + "; what is between them cannot be seen", ""}
+	return Check{name, OK, "all links with a Node's address have the same MTU: " + groups[0] + "; the path between them is not checked", ""}
 }
 
 // routers puts together what ails the sessions of several nodes alike.
 func routers(f Facts) Check {
 	const name = "bgp"
-	const do = "kubectl baremetal bgp --node NODE has the whole session; docs/bgp.md, Looking, says what its words mean"
+	const do = "kubectl baremetal bgp --node NODE shows the whole session; docs/bgp.md explains the output"
 	var dark []string
 	sessions, down := 0, 0
 	ailing := map[string][]string{} // nodes by what they say
@@ -251,11 +251,11 @@ func routers(f Facts) Check {
 		said = append(said, fmt.Sprintf("%s (%s)", what, strings.Join(ailing[what], ", ")))
 	}
 	if len(dark) > 0 && len(said) > 0 {
-		said = append(said, "not known of "+strings.Join(dark, ", "))
+		said = append(said, "unknown on "+strings.Join(dark, ", "))
 	}
 	switch {
 	case sessions > 0 && down == sessions && len(dark) == 0:
-		return Check{name, Fail, "no router can be told of addresses: " + strings.Join(said, "; "), do}
+		return Check{name, Fail, "no address can be advertised: " + strings.Join(said, "; "), do}
 	case len(said) > 0:
 		return Check{name, Warn, strings.Join(said, "; "), do}
 	case len(dark) > 0 || len(f.Views) == 0:

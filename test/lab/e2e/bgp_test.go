@@ -140,7 +140,7 @@ func toldWithCommunity(t *testing.T, router *frr, vip netip.Addr) {
 	}
 	said, err = installed.Ask(bounded(t), "n4", "bgp")
 	must(t, err)
-	if !strings.Contains(said, "n4 speaks with no router") {
+	if !strings.Contains(said, "n4 has no BGP session") {
 		t.Errorf("n4 says:\n%s", said)
 	}
 }

@@ -143,7 +143,7 @@ func TestPlugin(t *testing.T) {
 		p.says([]string{"pools"}, "lan", "wide")
 		p.says([]string{"services", "-n", "plugin"}, "plugin/web", a.String(), holder)
 		p.says([]string{"members"}, "n1", "n2", "n3", "n4", "active")
-		p.says([]string{"bgp", "--node", "n1"}, "speaks with no router")
+		p.says([]string{"bgp", "--node", "n1"}, "has no BGP session")
 		p.says([]string{"simulate", "--drain", holder}, a.String())
 		for _, node := range names() {
 			var e explained
