@@ -198,7 +198,7 @@ func (c *Conditions) Run(ctx context.Context) error {
 	down := false
 	for {
 		key, due, any := c.next()
-		wait := time.Until(due)
+		wait, failed := time.Until(due), false
 		switch {
 		case !any:
 			wait = time.Hour
@@ -215,19 +215,15 @@ func (c *Conditions) Run(ctx context.Context) error {
 			if down = err != nil; !down {
 				continue
 			}
-			wait = conditionRetry
+			wait, failed = conditionRetry, true
 		}
-		if down {
-			wait = max(wait, conditionRetry)
-		}
-		if !c.sleep(ctx, wait, down) {
+		if !c.sleep(ctx, wait, failed) {
 			return nil
 		}
 	}
 }
 
-// sleep waits, until there is news unless writing does not work, and tells
-// whether to go on.
+// sleep waits for a time, and tells whether to go on. News ends the wait, unless it is deaf.
 func (c *Conditions) sleep(ctx context.Context, wait time.Duration, deaf bool) bool {
 	wake := c.wake
 	if deaf {

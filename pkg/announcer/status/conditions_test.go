@@ -557,3 +557,23 @@ func TestMinoritySaysThatAServiceHasNoEndpoints(t *testing.T) {
 		})
 	})
 }
+
+func TestConditionIsWrittenSoonAfterAFailedWriteBecameNeedless(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBoard()
+		b.fails(errors.New("no route"))
+		withConditions(t, b, func(w *writer) {
+			s := world(t)
+			s.Services = s.Services[:1]
+			w.passes(s)
+			time.Sleep(10 * time.Second)
+			none := s
+			none.Services = nil
+			w.passes(none)
+			time.Sleep(10 * time.Second)
+			b.fails(nil)
+			w.passes(s)
+			w.wantWritten(t, "web/s101 True Layer2: announcing 192.0.2.101 from n1, eth0")
+		})
+	})
+}
