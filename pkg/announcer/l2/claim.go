@@ -74,7 +74,9 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 		c.owner.Store(c.wantedOwner())
 		return
 	}
-	c.doubt.gaveWay = c.doubt.gaveWay && from.Returns == to.Returns
+	if from.Returns != to.Returns {
+		c.endDispute()
+	}
 	switch owner, handingOver := c.wantedOwner(), c.in(yielding, released); {
 	case !sameMAC(owner, c.owner.Load()), handingOver && to.Known:
 		c.start(now, owner)

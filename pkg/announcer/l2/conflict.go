@@ -114,7 +114,10 @@ func (s *Speaker) recordConflict(now time.Time, c *claim, by holder, announced b
 			"mac", by.mac, "node", by.node, "cause", c.claimants[by.mac].cause, "refused", c.doubt.holder == by)
 		s.kick()
 	}
-	s.defend(now, c)
+	// A member's first announcement may be a hand-over whose gossip is still on its way.
+	if by.node == "" || !announced || now.Sub(c.dispute.since) >= gossipDelay {
+		s.defend(now, c)
+	}
 }
 
 // defend announces an address that is disputed, once in a while.

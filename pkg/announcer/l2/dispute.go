@@ -1,6 +1,7 @@
 package l2
 
 import (
+	"maps"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
@@ -61,6 +62,13 @@ func (c *claim) contend(now time.Time, ahead bool) (givesWay bool) {
 func (c *claim) giveWay(now time.Time) {
 	c.doubt.gaveWay = true
 	c.startProbes(now)
+}
+
+// endDispute forgets other announcers' claims when a member has returned: gossip
+// decides again. A dispute that goes on is found anew within seconds.
+func (c *claim) endDispute() {
+	c.doubt.gaveWay, c.dispute.repeated = false, time.Time{}
+	maps.DeleteFunc(c.claimants, func(_ mac, v *claimant) bool { return v.cause == MemberAnnounces })
 }
 
 // repeat announces the address in one more round, because another member's

@@ -256,3 +256,54 @@ func TestOwnerInDoubtTakesOverFromASuccessorThatReturns(t *testing.T) {
 		}
 	})
 }
+
+// disputed returns an announcement of the bench's speaker, and a function that lets a
+// member announce the same address.
+func disputed(b *bench) (a plan.Announcement, hear func()) {
+	a = own(vip, eth(1))
+	a.Peers = map[string]string{winnerMAC.String(): "n2"}
+	b.set(a)
+	b.after(10 * time.Second)
+	return a, func() {
+		b.net.deliver(1, announcementOf(vip, winnerMAC, request))
+		synctest.Wait()
+	}
+}
+
+func TestReturnOfAMemberEndsItsConflict(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		a, hear := disputed(b)
+		hear()
+		b.after(6 * time.Second)
+		hear()
+		if len(b.s.Conflicts()) != 1 {
+			t.Fatal("no conflict")
+		}
+		a.Returns++
+		b.set(a)
+		if got := b.s.Conflicts(); len(got) != 0 {
+			t.Errorf("conflicts after the return: %+v", got)
+		}
+		b.after(10 * time.Millisecond)
+		hear() // the member's last word must not stand
+		b.net.take(1)
+		b.after(handOverTime)
+		if len(b.net.take(1)) == 0 {
+			t.Error("clients are left with the member's MAC")
+		}
+	})
+}
+
+func TestHandOverSoonAfterADisputeIsNotFought(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		_, hear := disputed(b)
+		hear()
+		b.after(30 * time.Second)
+		b.net.take(1)
+		hear() // the next owner, ahead of its gossip
+		b.after(gossipDelay)
+		if got := b.announced(1); len(got) != 0 {
+			t.Errorf("sent %v, which takes clients from the next owner", got)
+		}
+	})
+}
