@@ -111,6 +111,34 @@ func TestAddressesThatAreTakenAfterQuestionsAreTold(t *testing.T) {
 	}
 }
 
+// answerAfter is how long the host of answerProbes takes at most.
+const answerAfter = 20 * time.Millisecond
+
+// answerProbes lets a host answer all that is sent for a time, and returns what was sent.
+func (b *bench) answerProbes(a plan.Announcement, by mac, long time.Duration) (sent []string) {
+	for range long / answerAfter {
+		b.after(answerAfter)
+		if more := b.announced(1); len(more) > 0 {
+			sent = append(sent, more...)
+			b.net.deliver(1, answerTo(a, by))
+			synctest.Wait()
+		}
+	}
+	return sent
+}
+
+func TestAddressIsTakenSoonWhenTheNodeThatAnsweredHandsOver(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		a := doubted(own(vip, eth(1)))
+		b.set(a)
+		b.answerProbes(a, winnerMAC, 100*time.Millisecond)
+		b.after(500 * time.Millisecond)
+		if !b.answers(1, vip) {
+			t.Error("nobody answers half a second after the other node has stopped")
+		}
+	})
+}
+
 func TestDoubtfulTakeOverIsLeftToWhoAnswers(t *testing.T) {
 	for _, by := range []holder{{winnerMAC, "n2"}, {foreignMAC, ""}} {
 		for _, a := range []plan.Announcement{doubted(own(vip, eth(1))), doubted(own(vip6, eth(1)))} {
@@ -118,25 +146,20 @@ func TestDoubtfulTakeOverIsLeftToWhoAnswers(t *testing.T) {
 				b.set(a)
 				since := time.Now()
 				// The other answers each question, for ten minutes.
-				for range 120 {
-					b.after(5 * time.Millisecond)
-					b.net.deliver(1, answerTo(a, by.mac))
-					b.after(5*time.Second - 5*time.Millisecond)
-					if b.answers(1, a.Address) {
-						t.Fatal("answers for what another has")
-					}
+				questions := b.answerProbes(a, by.mac, 10*time.Minute)
+				if b.answers(1, a.Address) {
+					t.Fatal("answers for what another has")
 				}
-				want := []Withheld{{Address: a.Address, Link: "eth1", MAC: by.mac.String(), Node: by.node, Since: since.Add(5 * time.Millisecond)}}
+				want := []Withheld{{Address: a.Address, Link: "eth1", MAC: by.mac.String(), Node: by.node, Since: since.Add(answerAfter)}}
 				if diff := cmp.Diff(want, b.s.Withheld(), equateAddr); diff != "" {
 					t.Errorf("withheld (-want +got):\n%s", diff)
 				}
-				questions := b.announced(1)
 				for _, line := range questions {
 					if !strings.Contains(line, "probe") {
 						t.Errorf("announced: %s", line)
 					}
 				}
-				if n := len(questions); n < 115 || n > 125 {
+				if n := len(questions); n < 115 || n > 130 {
 					t.Errorf("asked %d times in ten minutes, want once in 5 s", n)
 				}
 				if n := b.kicked(); n != 1 {

@@ -17,6 +17,10 @@ const (
 	probeTimes   = 3
 	probeGap     = 50 * time.Millisecond
 	reprobeAfter = 5 * time.Second
+
+	// A node that answers may be about to hand the address over, and then falls
+	// silent. So the wait starts at reprobeNodeAfter, and doubles.
+	reprobeNodeAfter = 250 * time.Millisecond
 )
 
 // doubt is why a claim is withheld, and what its probes have found.
@@ -132,7 +136,10 @@ func (c *claim) deferTo(now time.Time, to holder) (isNew bool) {
 // probed as often as an announced one.
 func (c *claim) awaitReprobe(now time.Time) {
 	wait := c.refreshAfter()
-	if c.defersToAnyone() {
+	switch {
+	case c.defersToAnyone() && c.doubt.holder.node != "":
+		wait = min(max(now.Sub(c.doubt.since), reprobeNodeAfter), reprobeAfter)
+	case c.defersToAnyone():
 		wait = reprobeAfter
 	}
 	c.next = firstProbe

@@ -83,9 +83,7 @@ func TestStandInGivesWayToAnotherOwner(t *testing.T) {
 		b.set(a)
 		b.after(time.Second)
 		b.net.deliver(1, announcementOf(a.Address, winnerMAC, request))
-		b.after(0)
-		b.net.deliver(1, answerTo(a, winnerMAC))
-		b.after(time.Second)
+		b.answerProbes(a, winnerMAC, time.Second)
 		b.wantAnswer(a.Address, mac{})
 		b.after(2 * reprobeAfter) // nobody answers any more
 		b.wantAnswer(a.Address, awayMAC)
@@ -110,9 +108,7 @@ func TestStandInThatAsksFirstLeavesAnAddressThatHasMoved(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
 		a.Ask, a.Isolated = true, true
 		b.set(a)
-		b.after(0)
-		b.net.deliver(1, answerTo(a, winnerMAC))
-		b.after(time.Second)
+		b.answerProbes(a, winnerMAC, time.Second)
 		b.wantAnswer(a.Address, mac{})
 		b.after(reprobeAfter) // nobody answers any more
 		b.wantAnswer(a.Address, awayMAC)
