@@ -25,6 +25,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	apiversion "k8s.io/apimachinery/pkg/version"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -218,7 +219,7 @@ func newPlan(t *testing.T) status.Plan {
 		}
 		link := plan.Link{Name: "eth0", Index: 2, MAC: "02:00:00:00:00:0" + name[1:], Up: true, NodeIP: true, Default: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}
 		s.Nodes = append(s.Nodes, plan.Node{Name: name, Labels: labels, Ready: true})
-		s.Members = append(s.Members, plan.Member{Name: name, Rules: 2, Config: c.Hash, Links: []plan.Link{link}})
+		s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Config: c.Hash, Links: []plan.Link{link}})
 	}
 	s.Links = s.Members[1].Links
 	for i := range 4 {

@@ -24,6 +24,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -122,7 +123,7 @@ func scenePlan(t *testing.T) status.Plan {
 			link.Name = hostile["link"]
 		}
 		s.Nodes = append(s.Nodes, node)
-		s.Members = append(s.Members, plan.Member{Name: name, Rules: 2, Config: c.Hash, Draining: name == "n4", Links: []plan.Link{link}})
+		s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Config: c.Hash, Draining: name == "n4", Links: []plan.Link{link}})
 	}
 	s.Links = s.Members[1].Links
 	for service, address := range map[string]string{"shop/web": "192.0.2.100", "shop/" + hostile["Service"]: "192.0.2.101", "media/stream": "192.0.2.200", "media/radio": "192.0.2.201", "legacy/ftp": "192.0.2.240"} {

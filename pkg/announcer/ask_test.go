@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -60,7 +61,7 @@ func TestMinorityDoesNotAskWhenAMemberHandsOver(t *testing.T) {
 			for i := range 5 {
 				name := fmt.Sprint("n", 4+i)
 				s.Nodes = append(s.Nodes, plan.Node{Name: name})
-				s.Members = append(s.Members, plan.Member{Name: name, Rules: 2, Links: s.Links, Standing: plan.Standing{Stale: true}})
+				s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Links: s.Links, Standing: plan.Standing{Stale: true}})
 			}
 		})
 		r.start(t)

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -177,7 +178,7 @@ func newRig(t *testing.T, addresses ...string) *rig {
 	for i := range 3 {
 		name := fmt.Sprint("n", i+1)
 		s.Nodes = append(s.Nodes, plan.Node{Name: name})
-		s.Members = append(s.Members, plan.Member{Name: name, Rules: 2, Links: s.Links, Passive: i == 0})
+		s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Links: s.Links, Passive: i == 0})
 	}
 	for i, a := range addresses {
 		s.Services = append(s.Services, plan.Service{

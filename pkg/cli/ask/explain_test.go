@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -56,7 +57,7 @@ func page(t *testing.T) status.Plan {
 			Name: "eth0", Index: 2, MAC: "02:00:00:00:00:0" + name[1:], Up: name != "n2", NodeIP: true, Default: true,
 			Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")},
 		}}
-		s.Members = append(s.Members, plan.Member{Name: name, Rules: 2, Draining: name == "n4", Config: c.Hash, Links: links})
+		s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Draining: name == "n4", Config: c.Hash, Links: links})
 	}
 	s.Links = s.Members[0].Links
 	add := func(name string, change func(*plan.Service), addresses ...string) {
