@@ -50,12 +50,13 @@ func faults(t *testing.T) []fault {
 }
 
 // TestRandomFaults has two faults at a time befall 50 addresses, while Services come
-// and go and the API server fails. CCM_SEED chooses another order. Slow: it takes ten
-// minutes, and an hour in a soak.
+// and go and the API server fails. CCM_SEED repeats the faults of a run. Slow: it takes
+// ten minutes, and an hour in a soak.
 func TestRandomFaults(t *testing.T) {
 	const evenWithin = 2 * time.Minute
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CCM_SEED"), "1"), 10, 64)
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CCM_SEED"), fmt.Sprint(rand.Uint32())), 10, 64)
 	must(t, err)
+	t.Logf("CCM_SEED=%d repeats these faults", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	atRest(t)
 	t.Cleanup(func() { restarted(t, document); keepCCMs(t) })
