@@ -21,6 +21,9 @@ if [ "$name" = Test_nodes ]; then
 	printf -- '--- FAIL: %s (3.25s)\nFAIL\nFAIL\tx/e2e\t4s\nFAIL\n' "$name"
 	exit 1
 fi
+if [ "$name" = Test_of_bootstrap ]; then
+	printf '=== RUN   TestJoin\n    b_test.go:2: no kubeadm\n--- SKIP: TestJoin (0.00s)\n'
+fi
 printf -- '--- PASS: %s (1.00s)\nPASS\nok  \tx/e2e\t1s\n' "$name"
 `
 
@@ -42,6 +45,7 @@ func TestAFailureOfOneGroupIsTold(t *testing.T) {
 		`(?s)==> failed:\n    Test_nodes of x/e2e\n\nThe slowest`, // and at the end
 		`in seconds:\n3\.25 +Test_nodes\n`,
 		`(?m)^lab-nodes +FAILED `, `(?m)^lab-takeovers +ok `, `--- PASS: Test_of_scale`, `--- PASS: Test_of_own`,
+		`(?m)^lab +LEFT OUT +TestJoin: no kubeadm$`,
 	} {
 		if !regexp.MustCompile(want).MatchString(said) {
 			t.Errorf("it does not say %s", want)

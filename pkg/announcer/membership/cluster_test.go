@@ -239,26 +239,6 @@ func noLeak(t *testing.T) {
 // to do.
 func soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
-// within tells how long something took, in the median and at worst. With CCM_SOAK it
-// also holds the median to twice the bound. Without, the machine runs other tests
-// and the race detector, and what a clock shows is how long members waited for a
-// processor: twenty of them, with a twentieth of one, take 6 to 17 s for what
-// takes a tenth of one. What never comes fails by patience, then as ever.
-func within(t *testing.T, what string, bound time.Duration, times ...time.Duration) {
-	t.Helper()
-	middle, worst := median(times)
-	t.Logf("%s: median %s, worst %s of %d", what, middle, worst, len(times))
-	if soak() && middle > 2*bound {
-		t.Errorf("%s: median is %s, want %s", what, middle, bound)
-	}
-}
-
-// median returns the middle of the times and the worst.
-func median(times []time.Duration) (middle, worst time.Duration) {
-	slices.Sort(times)
-	return times[len(times)/2], times[len(times)-1]
-}
-
 // numbered returns n names.
 func numbered(n int) []string {
 	var out []string

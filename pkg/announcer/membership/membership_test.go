@@ -137,20 +137,17 @@ func TestFirstMetadataOfAProcessSaysPassive(t *testing.T) {
 	}
 }
 
-// TestDeathIsDetected measures the default detection time over several deaths.
 func TestDeathIsDetected(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.Fast
 	c.startAll("a", "b", "c", "d", "e")
-	var times []time.Duration
 	for i := range 4 {
 		victim := c.names()[i%5]
 		c.kill(victim)
-		times = append(times, c.converge())
+		c.converge()
 		c.start(c.options(victim))
 		c.converge()
 	}
-	within(t, "fast, until the last of four survivors knew", time.Second, times...)
 }
 
 // TestARestartIsNoReturn: only who is the same process as before returns.
@@ -175,8 +172,7 @@ func TestARestartIsNoReturn(t *testing.T) {
 // TestSimultaneousUpdatesArriveEverywhere: memberlist loses updates that are
 // queued at the same time, until the next full exchange. There is none here:
 // published once and all of one length, they are lost in every second round, and
-// what is lost never comes. So that each of 380 updates arrives is what this
-// judges in every run; within what time, see hold.
+// what is lost never comes. So this checks that each of 380 updates arrives.
 func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
@@ -196,7 +192,6 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 		c.run(m)
 	}
 	c.converge()
-	var times []time.Duration
 	rounds := 5
 	if soak() {
 		rounds = 100
@@ -206,7 +201,7 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 		for _, r := range c.live {
 			r.Publish(State{Passive: passive})
 		}
-		times = append(times, eventuallyEvery(t, 50*time.Millisecond, func() string {
+		eventuallyEvery(t, 50*time.Millisecond, func() string {
 			for name, r := range c.live {
 				for _, m := range r.Members.Members() {
 					if m.Passive != passive {
@@ -215,9 +210,8 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 				}
 			}
 			return ""
-		}))
+		})
 	}
-	within(t, "20 updates at once in all 20 views", time.Second, times...)
 }
 
 // TestFiftyMembersFindEachOther: they start at once, as after a power failure,
@@ -225,9 +219,7 @@ func TestSimultaneousUpdatesArriveEverywhere(t *testing.T) {
 func TestFiftyMembersFindEachOther(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.WAN
-	begin := time.Now()
 	c.startAll(numbered(50)...)
-	t.Logf("50 members see each other after %s", time.Since(begin))
 }
 
 func TestDrainingIsKnownAtOnce(t *testing.T) {
@@ -250,16 +242,14 @@ func TestDrainingIsKnownAtOnce(t *testing.T) {
 			return ""
 		}
 	}
-	var times []time.Duration
 	for _, name := range c.names()[:4] {
 		c.eventually(drained(name, false))
 		// The announcer's Run has ended by then.
 		c.live[name].cancel()
 		<-c.live[name].done
 		c.live[name].Publish(State{Draining: true})
-		times = append(times, c.eventually(drained(name, true)))
+		c.eventually(drained(name, true))
 	}
-	within(t, "draining known to all of 6", 200*time.Millisecond, times...)
 	for _, name := range c.names() {
 		c.leave(name)
 	}
@@ -274,7 +264,6 @@ func TestLeaveIsSeenAsLeaveAtOnce(t *testing.T) {
 	o.Log = slog.New(slog.NewTextHandler(&log, nil))
 	c.start(o)
 	c.startAll("b", "c", "d", "e")
-	var times []time.Duration
 	for _, name := range []string{"b", "c", "d", "e"} {
 		done := make(chan struct{})
 		r := c.live[name]
@@ -287,12 +276,11 @@ func TestLeaveIsSeenAsLeaveAtOnce(t *testing.T) {
 				t.Errorf("leave: %v", err)
 			}
 		}()
-		times = append(times, c.converge())
+		c.converge()
 		<-done
 		r.cancel()
 		<-r.done
 	}
-	within(t, "departure known to all", 200*time.Millisecond, times...)
 	c.eventually(func() string {
 		text := log.String()
 		if strings.Contains(text, "member lost") || strings.Count(text, "member left") != 4 {
@@ -366,12 +354,12 @@ func TestLinksReachEverybody(t *testing.T) {
 	}
 	c.eventually(sees("a", nil))
 	c.live["a"].Publish(State{Links: links})
-	told := c.eventually(sees("a", links))
+	c.eventually(sees("a", links))
 
 	links = append([]plan.Link(nil), links...)
 	links[0].Up = false
 	c.live["a"].Publish(State{Links: links})
-	changed := c.eventually(sees("a", links))
+	c.eventually(sees("a", links))
 
 	// More than a packet holds.
 	var many []plan.Link
@@ -379,22 +367,18 @@ func TestLinksReachEverybody(t *testing.T) {
 		many = append(many, plan.Link{Name: fmt.Sprintf("eth%d", i), Index: i + 1, MAC: "02:00:00:00:00:01", Prefixes: links[0].Prefixes})
 	}
 	c.live["b"].Publish(State{Links: many})
-	large := c.eventually(sees("b", many))
+	c.eventually(sees("b", many))
 
 	c.start(c.options("d"))
 	c.converge()
-	newcomer := c.eventually(sees("a", links)) + c.eventually(sees("b", many))
+	c.eventually(sees("a", links))
+	c.eventually(sees("b", many))
 
 	c.kill("a")
 	c.start(c.options("a"))
 	c.eventually(sees("a", nil)) // the new process has told nothing yet
 	c.live["a"].Publish(State{Links: exampleLinks()})
-	restarted := c.eventually(sees("a", exampleLinks()))
-	within(t, "links known to all", time.Second, told)
-	within(t, "changed links", time.Second, changed)
-	within(t, "60 links", time.Second, large)
-	within(t, "to a newcomer", time.Second, newcomer)
-	within(t, "after a restart", time.Second, restarted)
+	c.eventually(sees("a", exampleLinks()))
 }
 
 // TestLostLinksAreAskedFor: neither the message on change nor the full
@@ -515,7 +499,7 @@ func TestAnAddressMayChange(t *testing.T) {
 	c.peers["c"] = netip.MustParseAddr("127.0.77.200")
 	c.mu.Unlock()
 	c.start(c.options("c"))
-	took := c.eventually(func() string {
+	c.eventually(func() string {
 		for _, name := range []string{"a", "b"} {
 			if read(c.live[name].Members, func(t *liveness.Table, _ time.Time) string { return t.NameAt(c.peers["c"]) }) == "c" {
 				return ""
@@ -524,7 +508,6 @@ func TestAnAddressMayChange(t *testing.T) {
 		return "c is not at its new address"
 	})
 	c.converge()
-	t.Logf("back with another address after %s", took)
 }
 
 func TestPeersThatAreNotKnownChangeNothing(t *testing.T) {

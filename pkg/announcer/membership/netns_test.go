@@ -375,7 +375,8 @@ func TestPartitionHeals(t *testing.T) {
 			l.see(all, all)
 
 			l.down("cable-left")
-			cut := max(l.see(left, left), l.see(right, right))
+			l.see(left, left)
+			l.see(right, right)
 			time.Sleep(2 * time.Second) // rejoining goes on in vain
 			before := map[string]int{}
 			for name, p := range l.members {
@@ -383,9 +384,7 @@ func TestPartitionHeals(t *testing.T) {
 			}
 
 			l.up("cable-left")
-			healed := l.see(all, all)
-			within(t, "each half alone", time.Second, cut)
-			within(t, "one view after healing", 3*time.Second, healed)
+			l.see(all, all)
 			for i, name := range all {
 				back := len(right)
 				if i >= len(left) {
@@ -414,7 +413,7 @@ func TestWhoWasOnlyStalledLearnsThatItReturned(t *testing.T) {
 	l.see(all[:2], all[:2])
 	l.must(l.members["c"].cmd.Process.Signal(syscall.SIGCONT))
 	l.see(all, all)
-	took := eventually(t, func() string {
+	eventually(t, func() string {
 		for _, name := range []string{"a", "c"} {
 			if n := l.members[name].report().Returns; n <= before {
 				return fmt.Sprintf("%s counts %d returns", name, n)
@@ -422,7 +421,6 @@ func TestWhoWasOnlyStalledLearnsThatItReturned(t *testing.T) {
 		}
 		return ""
 	})
-	t.Logf("known to itself %s after all were one again", took)
 }
 
 // A firewall drops the packets that come to a member, so that only connections
@@ -434,63 +432,17 @@ func TestWhoHearsNoPacketsIsToldByConnections(t *testing.T) {
 	for _, name := range all {
 		l.host("left", memberSpec{Name: name, Peers: spread("192.0.2.%d", all...), Detection: config.Fast, Deaf: name == "c"})
 	}
-	t.Logf("met after %s", l.see(all, all))
+	l.see(all, all)
 	l.must(l.members["c"].cmd.Process.Signal(syscall.SIGSTOP))
 	l.see(all[:2], all[:2])
 	l.must(l.members["c"].cmd.Process.Signal(syscall.SIGCONT))
-	took := eventually(t, func() string {
+	eventually(t, func() string {
 		if l.members["c"].report().Deaths == 0 {
 			return "c does not know that it was taken for dead"
 		}
 		return ""
 	})
-	t.Logf("known to itself after %s, and all are one after %s more", took, l.see(all, all))
-}
-
-// TestEachPresetDetectsACut measures how long each preset takes until the last
-// of four others knows that a cable is pulled: unlike on loopback, nothing
-// answers that a port is closed.
-func TestEachPresetDetectsACut(t *testing.T) {
-	for _, c := range []struct {
-		preset config.Detection
-		want   time.Duration // of the median, on a machine at rest
-	}{
-		{config.Rapid, 600 * time.Millisecond},
-		{config.Fast, time.Second},
-		{config.LAN, 6 * time.Second},
-		{config.WAN, 45 * time.Second},
-	} {
-		t.Run(string(c.preset), func(t *testing.T) {
-			if c.preset == config.WAN && !soak() {
-				return // it takes minutes
-			}
-			measureCuts(t, c.preset, c.want)
-		})
-	}
-}
-
-func measureCuts(t *testing.T, preset config.Detection, want time.Duration) {
-	l := newLAN(t)
-	all := []string{"a", "b", "c", "d", "e"}
-	for _, name := range all {
-		l.host("left", memberSpec{Name: name, Peers: spread("192.0.2.%d", all...), Detection: preset})
-	}
 	l.see(all, all)
-	victims := all[:2]
-	if soak() {
-		victims = slices.Concat(all, all)
-	}
-	var detected, healed []time.Duration
-	for _, victim := range victims {
-		rest := slices.DeleteFunc(slices.Clone(all), func(n string) bool { return n == victim })
-		l.down(victim)
-		detected = append(detected, l.see(rest, rest))
-		l.see([]string{victim}, []string{victim})
-		l.up(victim)
-		healed = append(healed, l.see(all, all))
-	}
-	within(t, string(preset)+", cut off: known to the last of four", want, detected...)
-	within(t, string(preset)+", back in all views", 3*time.Second+want, healed...)
 }
 
 // TestWhoWasCutOffBeginsAnotherLife: who was cut off begins another life when it is back, and
@@ -534,5 +486,5 @@ func TestIPv6OnlyMembersFindEachOther(t *testing.T) {
 	for _, name := range all {
 		l.host("left", memberSpec{Name: name, Peers: spread("2001:db8:51::%d", all...), Detection: config.LAN})
 	}
-	t.Logf("one view after %s", l.see(all, all))
+	l.see(all, all)
 }

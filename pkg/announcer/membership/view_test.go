@@ -88,13 +88,12 @@ func TestIsolationIsNoticed(t *testing.T) {
 	for len(kicked) > 0 {
 		<-kicked
 	}
-	took := c.eventually(func() string {
+	c.eventually(func() string {
 		if !a.Isolated() {
 			return "not isolated"
 		}
 		return ""
 	})
-	t.Logf("isolated %s after the others were gone", took)
 	if early := time.Since(cut); early < quietAtLeast/2 {
 		t.Errorf("isolated already after %s", early)
 	}

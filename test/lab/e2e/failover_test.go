@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
-// The bounds of a takeover, twice what the product promises: the machine that
-// runs the tests has other things to do.
+// The bounds of a takeover on a machine that runs five labs at once. test/simulator
+// holds the promises themselves.
 const (
 	medianBound = 2 * time.Second
 	worstBound  = 3 * time.Second
@@ -22,9 +22,10 @@ const (
 )
 
 // A dead machine is found by echo requests. Gossip finds a dead announcer, and a
-// machine that too few others can watch.
+// machine that too few others can watch. A soak has the machine to itself, and
+// holds echo requests to twice the promise.
 var (
-	byEcho   = takeover{600 * time.Millisecond, worstBound}
+	byEcho   = takeover{600 * time.Millisecond, time.Duration(times(3, 1)) * time.Second}
 	byGossip = takeover{medianBound, worstBound}
 )
 
@@ -162,7 +163,7 @@ func TestHardFailureOfTheOwner(t *testing.T) {
 		who := owner(t, o)
 		must(t, installed.Announcer(who).Kill())
 		mark := time.Now()
-		judge(t, "from the kill to the next answer", []time.Duration{takenOver(t, o, who, mark)})
+		judgeBy(t, "from the kill to the next answer", []time.Duration{takenOver(t, o, who, mark)}, byGossip)
 		_, err := installed.StartAnnouncer(who)
 		must(t, err)
 		whole(t)

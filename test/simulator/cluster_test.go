@@ -1,0 +1,250 @@
+package simulator
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"k8s.io/client-go/rest"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/homes"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// cluster is a Kubernetes cluster with announcers. It lives in a synctest bubble.
+type cluster struct {
+	*network
+	layout
+	t        *testing.T
+	dir      string
+	config   config.Config
+	timeline *timeline
+	api      *apiServer
+	homes    *homes.Table
+	tasks    sync.WaitGroup
+
+	nodes     []*node // workers first; in the order of the machines
+	services  []*service
+	addresses []netip.Addr // of the Services
+	healed    time.Time    // when a partition last ended
+	lastEvent time.Time    // when a fault began or ended, or a Node's readiness changed
+}
+
+type role int
+
+const (
+	worker role = iota
+	controlPlane
+	bystander
+)
+
+// node is a machine with its Node object and its announcer.
+type node struct {
+	*machine
+	role role
+
+	drained, cordoned, unreachable bool // as the Node object says
+	heartbeat, plugged             time.Time
+
+	wanted    bool       // the kubelet is to run an announcer
+	rules     int        // that the next announcer offers; zero: the newest
+	announcer *announcer // nil: none runs
+	record    []byte     // the file, between two announcers
+	starts    int
+}
+
+// announcer is the process of one daemon.Run.
+type announcer struct {
+	*apiClient
+	record      string
+	rules       int
+	terminating bool
+	terminate   context.CancelFunc
+	mute        context.CancelFunc
+}
+
+// newCluster starts a cluster, which ends with the test.
+func newCluster(t *testing.T, l layout, services int) *cluster {
+	c := &cluster{network: newNetwork(), layout: l, t: t, dir: t.TempDir(), homes: homes.New(), timeline: &timeline{began: time.Now()}}
+	var err error
+	if c.config, err = config.Load([]byte(l.document())); err != nil {
+		t.Fatal(err)
+	}
+	c.api = newAPIServer(c.timeline.notes("api"))
+	c.addNodes("w", worker, l.workers)
+	c.addNodes("cp", controlPlane, l.controlPlanes)
+	c.addNodes("other", bystander, l.bystanders)
+	c.change(func() { c.install(services) })
+	ctx, stop := context.WithCancel(context.Background())
+	c.tasks.Go(func() { c.control(ctx) })
+	t.Cleanup(func() {
+		stop()
+		c.change(func() {
+			for _, n := range c.nodes {
+				n.wanted = false
+				c.kill(n)
+			}
+		})
+		c.tasks.Wait()
+		time.Sleep(10 * time.Minute) // for memberlist's and client-go's last timers
+	})
+	return c
+}
+
+func (c *cluster) addNodes(prefix string, r role, count int) {
+	for i := range count {
+		m := c.add(fmt.Sprint(prefix, i+1))
+		m.links = c.linksOf(m)
+		c.nodes = append(c.nodes, &node{machine: m, role: r, wanted: r != bystander})
+	}
+}
+
+// nodeOf returns the node of a machine.
+func (c *cluster) nodeOf(m *machine) *node { return c.nodes[slices.Index(c.machines, m)] }
+
+// control runs the controllers and the kubelets until ctx ends.
+func (c *cluster) control(ctx context.Context) {
+	for ; ctx.Err() == nil; time.Sleep(time.Second) {
+		c.change(func() {
+			c.monitorNodes()
+			if !c.api.down {
+				c.placeHomes()
+			}
+			for _, n := range c.nodes {
+				c.start(n)
+			}
+		})
+	}
+}
+
+// start starts a node's announcer, if it is wanted and none runs. The caller is inside change.
+func (c *cluster) start(n *node) {
+	if !n.wanted || n.off || n.announcer != nil {
+		return
+	}
+	n.starts++
+	a := &announcer{
+		apiClient: &apiClient{process: c.spawn(n.machine), api: c.api, seen: map[string]int{}},
+		record:    filepath.Join(c.dir, fmt.Sprint(n.name, "-", n.starts)), rules: n.rules,
+	}
+	if n.record != nil {
+		c.must(os.WriteFile(a.record, n.record, 0o600))
+	}
+	var running, logging context.Context
+	running, a.terminate = context.WithCancel(context.Background())
+	logging, a.mute = context.WithCancel(context.Background())
+	n.announcer = a
+	c.tasks.Go(func() {
+		time.Sleep(time.Duration(n.address.As4()[3]) * 7 * time.Millisecond) // so that no two tick together
+		c.must(daemon.Run(running, daemon.Options{
+			Node: n.name, Namespace: "kube-system", Record: a.record, FRRDir: filepath.Join(c.dir, "no-frr"), Rules: a.rules,
+			Log: slog.New(logHandler{ctx: logging, note: c.timeline.notes(n.name)}),
+		}, c.host(a)))
+		c.change(func() {
+			if n.announcer == a {
+				c.kill(n)
+			}
+		})
+	})
+}
+
+// kill ends a node's announcer at once. Its goroutines wind down unheard, and
+// what they write to their record is lost. The caller is inside change.
+func (c *cluster) kill(n *node) {
+	a := n.announcer
+	if a == nil {
+		return
+	}
+	if record, err := os.ReadFile(a.record); err == nil {
+		n.record = record
+	}
+	n.announcer = nil
+	a.exit()
+	a.mute()
+	a.terminate()
+}
+
+func (c *cluster) must(err error) {
+	if err != nil {
+		c.t.Error(err)
+	}
+}
+
+// firstStandInRules are the rules of the first release that sent echo requests.
+const firstStandInRules = 3
+
+// host returns what an announcer can touch.
+func (c *cluster) host(a *announcer) daemon.Host {
+	api, err := source.NewAPI(&rest.Config{Host: "http://api.invalid", Transport: a.apiClient, QPS: 5, Burst: 20})
+	c.must(err)
+	h := daemon.Host{
+		API: api, Public: a.listen(7957), Debug: a.listen(7958),
+		Gossip: a.process, Sockets: a.process, Dial: a.DialContext,
+		WatchLinks: func(changed func()) daemon.LinkWatcher { return &linkWatcher{process: a.process, changed: changed} },
+		Addresses:  func() ([]net.Addr, error) { return []net.Addr{&net.IPNet{IP: a.machine.address.AsSlice()}}, nil },
+		Neighbours: c.neighbours,
+	}
+	if a.rules == 0 || a.rules >= firstStandInRules {
+		h.Echo = a.process
+	}
+	return h
+}
+
+// neighbours returns the MAC of every machine's own address.
+func (c *cluster) neighbours() (map[netip.Addr][]string, error) {
+	macs := map[netip.Addr][]string{}
+	for _, m := range c.machines {
+		macs[m.address] = []string{m.links[len(m.links)-1].MAC}
+	}
+	return macs, nil
+}
+
+// carrierDelay is how long a link needs its carrier before links.Watcher calls it up.
+const carrierDelay = 5 * time.Second
+
+// linkWatcher is a daemon.LinkWatcher.
+type linkWatcher struct {
+	*process
+	changed func()
+	table   *links.Table
+}
+
+func (w *linkWatcher) Table() (*links.Table, error) {
+	w.net.mu.Lock()
+	defer w.net.mu.Unlock()
+	if w.table == nil {
+		w.table = &links.Table{Links: slices.Clone(w.machine.links), LeftOut: map[string]links.Cause{}}
+		for i := range w.table.Links {
+			w.table.Links[i].Up = !w.machine.unplugged
+		}
+	}
+	return w.table, nil
+}
+
+func (w *linkWatcher) Run(ctx context.Context) error {
+	for down := false; ; down = !down {
+		err := w.await(ctx, nil, time.Time{}, func() bool { return w.machine.unplugged != down })
+		w.net.mu.Unlock()
+		if err != nil {
+			return nil
+		}
+		if down {
+			time.Sleep(carrierDelay)
+		}
+		w.lock()
+		w.table = nil
+		w.net.mu.Unlock()
+		w.changed()
+	}
+}

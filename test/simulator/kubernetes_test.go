@@ -1,0 +1,169 @@
+package simulator
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/homes"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// The objects of the cluster, and the controllers that keep them up to date. All
+// functions here run with the network's mutex held.
+
+// nodeMonitorGrace is how long a kubelet may be silent before its Node is not Ready.
+const nodeMonitorGrace = 50 * time.Second
+
+// service is a LoadBalancer Service with one address.
+type service struct {
+	name      string
+	address   netip.Addr
+	local     bool // externalTrafficPolicy
+	endpoints []*node
+}
+
+// accepts tells whether a node would forward the Service's traffic.
+func (s *service) accepts(n *node) bool {
+	return len(s.endpoints) > 0 && (!s.local || slices.Contains(s.endpoints, n))
+}
+
+// install creates all objects. The last Service has the policy Local.
+func (c *cluster) install(services int) {
+	c.api.put("configmaps", &corev1.ConfigMap{
+		TypeMeta: kinds["configmaps"], ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "ccm-baremetal-accepted"},
+		Data: map[string]string{config.ConfigMapKey: c.document()},
+	})
+	c.api.put("secrets", &corev1.Secret{
+		TypeMeta: kinds["secrets"], ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "ccm-baremetal-gossip"},
+		Data: map[string][]byte{"key": []byte("simulated")},
+	})
+	for _, n := range c.nodes {
+		c.putNode(n)
+	}
+	for i := range services {
+		s := &service{name: fmt.Sprint("s", i+1), address: netip.AddrFrom4([4]byte{192, 0, 2, byte(101 + i)}), local: i == services-1}
+		s.endpoints = c.nodes[:min(2, c.workers)]
+		c.services, c.addresses = append(c.services, s), append(c.addresses, s.address)
+		c.putService(s)
+		c.putEndpoints(s)
+	}
+	c.placeHomes()
+}
+
+func (c *cluster) putNode(n *node) {
+	o := &corev1.Node{TypeMeta: kinds["nodes"], ObjectMeta: metav1.ObjectMeta{Name: n.name, Labels: n.labels()}}
+	o.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: n.address.String()}}
+	o.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
+	taint := func(key string) {
+		o.Spec.Taints = append(o.Spec.Taints, corev1.Taint{Key: key, Effect: corev1.TaintEffectNoSchedule})
+	}
+	if n.role == controlPlane {
+		taint("node-role.kubernetes.io/control-plane")
+	}
+	if n.unreachable {
+		o.Status.Conditions[0].Status = corev1.ConditionUnknown
+		taint(corev1.TaintNodeUnreachable)
+	}
+	if o.Spec.Unschedulable = n.cordoned; n.cordoned {
+		taint(corev1.TaintNodeUnschedulable)
+	}
+	if n.drained {
+		o.Annotations = map[string]string{"ccm-baremetal.io/drain": "true"}
+	}
+	c.api.put("nodes", o)
+}
+
+func (n *node) labels() map[string]string {
+	labels := map[string]string{corev1.LabelOSStable: "linux", corev1.LabelHostname: n.name}
+	switch n.role {
+	case worker:
+		labels[edgeLabel] = "true"
+	case controlPlane:
+		labels["node-role.kubernetes.io/control-plane"], labels[corev1.LabelNodeExcludeBalancers] = "", ""
+	}
+	return labels
+}
+
+func (c *cluster) putService(s *service) {
+	o := &corev1.Service{TypeMeta: kinds["services"], ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: s.name, UID: types.UID(s.name)}}
+	o.Spec.Type = corev1.ServiceTypeLoadBalancer
+	if s.local {
+		o.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	}
+	o.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: s.address.String()}}
+	meta.SetStatusCondition(&o.Status.Conditions, metav1.Condition{
+		Type: config.ConditionAllocated, Status: metav1.ConditionTrue, Reason: "Allocated",
+		Message: config.Verdict([]config.Confirmation{{Address: s.address, Pool: "lan"}}),
+	})
+	c.api.services[s.name] = o
+	c.api.put("services", o)
+}
+
+func (c *cluster) putEndpoints(s *service) {
+	o := &discoveryv1.EndpointSlice{TypeMeta: kinds["endpointslices"], AddressType: discoveryv1.AddressTypeIPv4}
+	o.ObjectMeta = metav1.ObjectMeta{Namespace: "shop", Name: s.name, Labels: map[string]string{discoveryv1.LabelServiceName: s.name}}
+	for i, n := range s.endpoints {
+		o.Endpoints = append(o.Endpoints, discoveryv1.Endpoint{
+			Addresses: []string{fmt.Sprint("10.244.0.", i+1)}, NodeName: &n.name, Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
+		})
+	}
+	c.api.put("endpointslices", o)
+}
+
+// condition returns a condition of a Service, the zero one if it has none.
+func (c *cluster) condition(s *service, kind string) metav1.Condition {
+	if found := meta.FindStatusCondition(c.api.services[s.name].Status.Conditions, kind); found != nil {
+		return *found
+	}
+	return metav1.Condition{}
+}
+
+// monitorNodes does what kubelets and the node lifecycle controller do.
+func (c *cluster) monitorNodes() {
+	for _, n := range c.nodes {
+		if c.api.reaches(n.machine) || c.api.down && !n.unreachable {
+			n.heartbeat = time.Now()
+		}
+		if silent := time.Since(n.heartbeat) > nodeMonitorGrace; silent != n.unreachable {
+			n.unreachable = silent
+			c.api.log("Node %s is Ready: %t", n.name, !silent)
+			c.putNode(n)
+			c.lastEvent = time.Now()
+		}
+	}
+}
+
+// placeHomes does what the controller does with package homes.
+func (c *cluster) placeHomes() {
+	var nodes []homes.Node
+	for _, n := range c.nodes {
+		nodes = append(nodes, homes.Node{Name: n.name, Labels: n.labels(), Lost: n.unreachable || n.drained})
+	}
+	c.homes.Configure(c.config, nodes)
+	for _, s := range c.services {
+		placed := c.condition(s, config.ConditionPlaced).Message
+		in := homes.Service{
+			Key: s.name, Addresses: []netip.Addr{s.address}, Stored: config.ParseHomes(placed),
+			Reports: config.ParseOwnerReports(c.condition(s, config.ConditionAnnounced).Message),
+		}
+		if placed != "" {
+			in.Held = in.Addresses
+		}
+		if all, _ := c.homes.Place(in); all.String() != placed {
+			o := c.api.services[s.name]
+			meta.SetStatusCondition(&o.Status.Conditions, metav1.Condition{
+				Type: config.ConditionPlaced, Status: metav1.ConditionTrue, Reason: config.HasHome, Message: all.String(),
+			})
+			c.api.log("%s", all)
+			c.api.put("services", o)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package simulator
+
+import (
+	"bytes"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/net/bpf"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// Links with the same index are in one LAN. A process is an l2.Sockets.
+
+// clientLAN is the index of the links that clients can reach.
+const clientLAN = 2
+
+var broadcast = [6]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+
+// Packet implements l2.Sockets.
+func (p *process) Packet(l plan.Link, _ int, _ []bpf.RawInstruction) (l2.Conn, error) {
+	mac, err := net.ParseMAC(l.MAC)
+	if err != nil {
+		return nil, err
+	}
+	p.lock()
+	defer p.net.mu.Unlock()
+	s := &packetSocket{process: p, lan: l.Index, mac: [6]byte(mac), inbox: newInbox()}
+	p.packets[s] = true
+	return s, nil
+}
+
+// Counter implements l2.Sockets.
+func (p *process) Counter(plan.Link, int, []bpf.RawInstruction) (l2.Counter, error) {
+	return busyLink{}, nil
+}
+
+// Reporter implements l2.Sockets.
+func (p *process) Reporter(plan.Link) (l2.Reporter, error) { panic("the simulator has no IPv6") }
+
+// busyLink always has had a broadcast.
+type busyLink struct{}
+
+func (busyLink) Count() uint64 { return 1 }
+func (busyLink) Close()        {}
+
+type packetSocket struct {
+	*process
+	lan   int
+	mac   [6]byte
+	inbox *inbox
+}
+
+func (s *packetSocket) Reader() func([]byte) (int, error) {
+	return func(b []byte) (int, error) {
+		d, err := s.inbox.take(s.process)
+		return copy(b, d.data), err
+	}
+}
+
+func (s *packetSocket) Sender() func([]byte) error {
+	return func(frame []byte) error {
+		s.lock()
+		defer s.net.mu.Unlock()
+		if m := s.machine; !s.dead && m.on(m.side) {
+			s.net.transmit(m.side, s.lan, bytes.Clone(frame), arrival())
+		}
+		return nil
+	}
+}
+
+func (s *packetSocket) Close() error {
+	s.lock()
+	defer s.net.mu.Unlock()
+	delete(s.packets, s)
+	s.inbox.close()
+	return nil
+}
+
+func (s *packetSocket) SetFilter([]bpf.RawInstruction) error { return nil }
+func (s *packetSocket) Join([6]byte) error                   { return nil }
+func (s *packetSocket) Leave([6]byte) error                  { return nil }
+func (s *packetSocket) Overflow() uint64                     { return 0 }
+
+// transmit delivers a frame as a switch does. The caller holds the mutex.
+func (n *network) transmit(side, lan int, frame []byte, arrives time.Time) {
+	dst, src := [6]byte(frame), [6]byte(frame[6:])
+	isFor := func(mac [6]byte) bool { return mac != src && (dst == mac || dst == broadcast) }
+	for _, m := range n.machines {
+		if !m.on(side) || m.process == nil {
+			continue
+		}
+		for s := range m.process.packets {
+			if s.lan == lan && isFor(s.mac) {
+				s.inbox.put(datagram{data: frame, arrives: arrives})
+			}
+		}
+	}
+	for _, c := range n.clients {
+		if lan == clientLAN && c.side == side && isFor(c.mac) && src[4] == clientLAN { // not from the other client
+			c.receive(frame, n.machines[frame[27]-1])
+		}
+	}
+}
+
+// client is a host on the LAN. Its requests show who answers. They do not feed
+// its neighbour cache, which only gratuitous ARP corrects, as on a router.
+type client struct {
+	mac  [6]byte
+	side int
+
+	answers map[netip.Addr][]*machine // whose MACs the last requests brought
+	cache   map[netip.Addr]neighbour
+	moved   func(address netip.Addr, from, to *machine) // the cache has changed; may be nil
+}
+
+// neighbour is an entry of a client's cache.
+type neighbour struct {
+	owner   *machine
+	process *process // that ran there
+	learnt  time.Time
+}
+
+func newClient(i byte) *client {
+	return &client{mac: [6]byte{2, 0, 0, 0, 0xc0, i}, answers: map[netip.Addr][]*machine{}, cache: map[netip.Addr]neighbour{}}
+}
+
+// ask sends an ARP request for each address. The caller holds the mutex.
+func (c *client) ask(n *network, addresses []netip.Addr) {
+	clear(c.answers)
+	for _, a := range addresses {
+		frame := slices.Concat(broadcast[:], c.mac[:], []byte{8, 6, 0, 1, 8, 0, 6, 4, 0, 1},
+			c.mac[:], []byte{192, 0, 2, 250 + c.mac[5]}, make([]byte, 6), a.AsSlice())
+		n.transmit(c.side, clientLAN, frame, time.Now())
+	}
+}
+
+// receive takes in an ARP frame that names a machine as the sender.
+func (c *client) receive(frame []byte, sender *machine) {
+	address := netip.AddrFrom4([4]byte(frame[28:]))
+	switch was := c.cache[address].owner; {
+	case [6]byte(frame) == c.mac:
+		if !slices.Contains(c.answers[address], sender) {
+			c.answers[address] = append(c.answers[address], sender)
+		}
+	case address == netip.AddrFrom4([4]byte(frame[38:])):
+		c.cache[address] = neighbour{sender, sender.process, time.Now()}
+		if c.moved != nil && was != sender {
+			c.moved(address, was, sender)
+		}
+	}
+}

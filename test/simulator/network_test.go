@@ -1,0 +1,227 @@
+package simulator
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
+)
+
+// network is the machines and the wires between them. Its mutex guards the
+// state of the whole simulation.
+type network struct {
+	mu       sync.Mutex
+	changed  chan struct{} // closed and replaced by each change
+	machines []*machine
+	filters  map[*filter]bool
+	clients  [2]*client // one on each side of a partition
+}
+
+// machine is a host with its kernel.
+type machine struct {
+	name    string
+	address netip.Addr
+	links   []links.Link
+
+	off       bool
+	unplugged bool
+	side      int      // of a partition; 0 without one
+	process   *process // nil: none runs
+}
+
+// protocol is what a filter can tell apart. ARP passes every filter.
+type protocol int
+
+const (
+	gossip protocol = iota
+	icmp
+)
+
+// filter is a firewall rule. It returns true to drop a packet.
+type filter func(from, to *machine, p protocol) bool
+
+// process is one run of a program on a machine. It owns the sockets.
+type process struct {
+	net     *network
+	machine *machine
+
+	dead    bool // its goroutines may still run, but reach nobody
+	stalled bool
+
+	udp       *udpSocket
+	listeners map[uint16]*listener
+	streams   map[*stream]bool
+	packets   map[*packetSocket]bool
+	replies   []datagram // to echo requests
+}
+
+func newNetwork() *network {
+	return &network{changed: make(chan struct{}), filters: map[*filter]bool{}, clients: [2]*client{newClient(0), newClient(1)}}
+}
+
+// add adds a machine without links.
+func (n *network) add(name string) *machine {
+	m := &machine{name: name, address: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(n.machines) + 1)})}
+	n.machines = append(n.machines, m)
+	return m
+}
+
+// change applies an edit under the mutex, and wakes all that wait for one.
+func (n *network) change(edit func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	edit()
+	close(n.changed)
+	n.changed = make(chan struct{})
+}
+
+// block installs a filter, and returns a function that removes it.
+func (n *network) block(f filter) (unblock func()) {
+	n.change(func() { n.filters[&f] = true })
+	return func() { n.change(func() { delete(n.filters, &f) }) }
+}
+
+// at returns the machine with an address, or nil.
+func (n *network) at(address netip.Addr) *machine {
+	if i := int(address.As16()[15]) - 1; i >= 0 && i < len(n.machines) && n.machines[i].address == address {
+		return n.machines[i]
+	}
+	return nil
+}
+
+// on tells whether the machine's links work, on that side of a partition.
+func (m *machine) on(side int) bool { return m != nil && !m.off && !m.unplugged && m.side == side }
+
+// passes tells whether an IP packet gets from one machine to another.
+func (n *network) passes(from, to *machine, p protocol) bool {
+	if !from.on(from.side) || !to.on(from.side) {
+		return from == to && !from.off
+	}
+	for drops := range n.filters {
+		if from != to && (*drops)(from, to, p) {
+			return false
+		}
+	}
+	return true
+}
+
+// connects tells whether packets pass in both directions.
+func (n *network) connects(a, b *machine, p protocol) bool {
+	return n.passes(a, b, p) && n.passes(b, a, p)
+}
+
+// arrival returns when a packet that is sent now arrives.
+func arrival() time.Time {
+	return time.Now().Add(100*time.Microsecond + rand.N(400*time.Microsecond))
+}
+
+// spawn starts a process without sockets. The caller holds the mutex.
+func (n *network) spawn(m *machine) *process {
+	m.process = &process{
+		net: n, machine: m, listeners: map[uint16]*listener{}, streams: map[*stream]bool{}, packets: map[*packetSocket]bool{},
+	}
+	return m.process
+}
+
+// exit ends the process as SIGKILL does. A kernel that runs closes its
+// connections. The caller is inside change.
+func (p *process) exit() {
+	p.dead, p.stalled = true, false
+	if p.machine.process == p {
+		p.machine.process = nil
+	}
+	for s := range p.streams {
+		s.closed, s.peer.eof = true, s.peer.eof || !p.machine.off
+	}
+}
+
+// lock takes the network's mutex as soon as the process is not stalled.
+func (p *process) lock() {
+	_ = p.await(context.Background(), nil, time.Time{}, func() bool { return true })
+}
+
+// await takes the network's mutex, and waits until the process is not stalled and
+// ready is true. It asks again after each change of the network and each signal
+// on wake. It holds the mutex on return, also with an error.
+func (p *process) await(ctx context.Context, wake <-chan struct{}, deadline time.Time, ready func() bool) error {
+	var timeout <-chan time.Time
+	var err error
+	for p.net.mu.Lock(); p.stalled || err == nil && !ready(); p.net.mu.Lock() {
+		changed, done := p.net.changed, ctx.Done()
+		p.net.mu.Unlock()
+		if err != nil {
+			done = nil
+		}
+		if timeout == nil && !deadline.IsZero() {
+			timeout = time.After(time.Until(deadline))
+		}
+		select {
+		case <-changed:
+		case <-wake:
+		case <-timeout:
+			err = os.ErrDeadlineExceeded
+		case <-done:
+			err = ctx.Err()
+		}
+	}
+	return err
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// datagram is a UDP packet, an echo reply or an Ethernet frame on its way.
+type datagram struct {
+	data    []byte
+	from    netip.AddrPort
+	arrives time.Time
+}
+
+// inbox is a socket's receive buffer.
+type inbox struct {
+	queue  chan datagram
+	closed chan struct{}
+	once   sync.Once
+}
+
+func newInbox() *inbox { return &inbox{queue: make(chan datagram, 1024), closed: make(chan struct{})} }
+
+// put drops what does not fit.
+func (in *inbox) put(d datagram) {
+	select {
+	case in.queue <- d:
+	default:
+	}
+}
+
+// take waits for the next datagram, and for a stalled process.
+func (in *inbox) take(p *process) (datagram, error) {
+	select {
+	case <-in.closed:
+		return datagram{}, net.ErrClosed
+	case d := <-in.queue:
+		time.Sleep(time.Until(d.arrives))
+		p.lock()
+		p.net.mu.Unlock()
+		return d, nil
+	}
+}
+
+func (in *inbox) close() { in.once.Do(func() { close(in.closed) }) }
+
+func (m *machine) String() string { return m.name }
+
+// mac returns the MAC of a machine's link by its index.
+func (m *machine) mac(index int) string {
+	return fmt.Sprintf("02:00:00:00:%02x:%02x", index, m.address.As4()[3])
+}

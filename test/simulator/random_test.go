@@ -1,0 +1,83 @@
+package simulator
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-logr/logr"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/klog/v2"
+)
+
+func TestMain(m *testing.M) {
+	klog.SetLogger(logr.Discard())
+	utilruntime.ErrorHandlers = nil // they share one clock among all simulations
+	runtime.GOMAXPROCS(1)           // more threads would only spin
+	os.Exit(m.Run())
+}
+
+const (
+	episodes = 6
+	services = 4
+
+	// shownEntries is how much of the timeline a failure prints, besides the faults.
+	shownEntries = 120
+)
+
+// TestRandomFaults runs the seeds from 1 on for a minute, and in a soak fresh ones for
+// an hour. CCM_SEED runs one seed. CCM_SIMULATE chooses the duration, also from CCM_SEED on.
+func TestRandomFaults(t *testing.T) {
+	first, budget := "1", "1m"
+	switch {
+	case os.Getenv("CCM_SEED") != "":
+		first, budget = os.Getenv("CCM_SEED"), "0s"
+	case os.Getenv("CCM_SOAK") != "":
+		first, budget = fmt.Sprint(rand.Uint32()), "1h"
+	}
+	seed, seedErr := strconv.ParseUint(first, 10, 64)
+	long, longErr := time.ParseDuration(cmp.Or(os.Getenv("CCM_SIMULATE"), budget))
+	if err := errors.Join(seedErr, longErr); err != nil {
+		t.Fatalf("CCM_SEED or CCM_SIMULATE: %v", err)
+	}
+	count := uint64(0)
+	for began := time.Now(); count == 0 || time.Since(began) < long; count++ {
+		simulate(t, seed+count, long == 0 && testing.Verbose())
+	}
+	t.Logf("%d seeds in %s", count, long)
+}
+
+func simulate(t *testing.T, seed uint64, verbose bool) {
+	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 0))
+			k := newChecker(newCluster(t, drawLayout(r), services))
+			var all []episode
+			for range episodes {
+				all = append(all, k.drawEpisode(r))
+			}
+			all[episodes-1].rest = refreshWithin + agreeWithin
+			k.watch(k.config.Membership.Settle + leaveWithin)
+			for _, e := range all {
+				k.play(e)
+			}
+			shown := shownEntries
+			if verbose {
+				shown = 1e9
+			}
+			if k.failed() {
+				t.Errorf("%s\nagain: CCM_SEED=%d go test ./test/simulator -run RandomFaults -count 20", k.failure, seed)
+			}
+			if k.failed() || verbose {
+				t.Logf("%+v\n%s", k.layout, k.timeline.text(shown))
+			}
+		})
+	})
+}

@@ -1,0 +1,225 @@
+package simulator
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
+)
+
+// A process is a membership.Network and a membership.Echo.
+
+// Listen implements membership.Network.
+func (p *process) Listen(address netip.AddrPort) (membership.PacketConn, net.Listener, error) {
+	tcp := p.listen(address.Port())
+	p.lock()
+	defer p.net.mu.Unlock()
+	p.udp = &udpSocket{p, address, newInbox()}
+	return p.udp, tcp, nil
+}
+
+type udpSocket struct {
+	*process
+	address netip.AddrPort
+	inbox   *inbox
+}
+
+func (s *udpSocket) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
+	d, err := s.inbox.take(s.process)
+	return copy(b, d.data), d.from, err
+}
+
+func (s *udpSocket) WriteToUDPAddrPort(b []byte, address netip.AddrPort) (int, error) {
+	s.lock()
+	defer s.net.mu.Unlock()
+	to := s.net.at(address.Addr())
+	if !s.dead && s.net.passes(s.machine, to, gossip) && to.process != nil && to.process.udp != nil {
+		to.process.udp.inbox.put(datagram{bytes.Clone(b), s.address, arrival()})
+	}
+	return len(b), nil
+}
+
+func (s *udpSocket) Close() error {
+	s.inbox.close()
+	return nil
+}
+
+// Request implements membership.Echo. The other kernel replies, with or without a process.
+func (p *process) Request(to netip.Addr) {
+	p.lock()
+	defer p.net.mu.Unlock()
+	if !p.dead && p.net.connects(p.machine, p.net.at(to), icmp) {
+		p.replies = append(p.replies, datagram{from: netip.AddrPortFrom(to, 0), arrives: arrival()})
+	}
+}
+
+// Replies implements membership.Echo.
+func (p *process) Replies() []netip.Addr {
+	p.lock()
+	defer p.net.mu.Unlock()
+	var from []netip.Addr
+	for len(p.replies) > 0 && !p.replies[0].arrives.After(time.Now()) {
+		from, p.replies = append(from, p.replies[0].from.Addr()), p.replies[1:]
+	}
+	return from
+}
+
+// listener is a TCP port. The kernel accepts connections for a stalled process too.
+type listener struct {
+	*process
+	port    uint16
+	backlog []*stream
+	closed  bool
+	wake    chan struct{}
+}
+
+func (p *process) listen(port uint16) *listener {
+	p.lock()
+	defer p.net.mu.Unlock()
+	p.listeners[port] = &listener{process: p, port: port, wake: make(chan struct{}, 1)}
+	return p.listeners[port]
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	_ = l.await(context.Background(), l.wake, time.Time{}, func() bool { return l.closed || len(l.backlog) > 0 })
+	defer l.net.mu.Unlock()
+	if l.closed {
+		return nil, net.ErrClosed
+	}
+	s := l.backlog[0]
+	l.backlog = l.backlog[1:]
+	return s, nil
+}
+
+func (l *listener) Close() error {
+	l.lock()
+	defer l.net.mu.Unlock()
+	l.closed = true
+	delete(l.listeners, l.port)
+	signal(l.wake)
+	return nil
+}
+
+func (l *listener) Addr() net.Addr {
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.machine.address, l.port))
+}
+
+// DialContext implements membership.Network. It also reaches for kube-proxy's
+// health port, where nobody listens.
+func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
+	target, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return nil, err
+	}
+	time.Sleep(time.Until(arrival()))
+	to := p.net.at(target.Addr())
+	if target.Addr().IsLoopback() {
+		to = p.machine
+	}
+	for { // like a SYN, which is repeated after a second
+		if s, err := p.connect(to, target.Port()); s != nil || err != nil {
+			return s, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// connect returns neither a connection nor an error if no answer comes.
+func (p *process) connect(to *machine, port uint16) (net.Conn, error) {
+	p.lock()
+	defer p.net.mu.Unlock()
+	switch {
+	case p.dead:
+		return nil, net.ErrClosed
+	case !p.net.connects(p.machine, to, gossip):
+		return nil, nil
+	case to.process == nil || to.process.listeners[port] == nil:
+		return nil, syscall.ECONNREFUSED
+	}
+	l := to.process.listeners[port]
+	ours, theirs := p.newStream(), to.process.newStream()
+	ours.peer, theirs.peer = theirs, ours
+	l.backlog = append(l.backlog, theirs)
+	signal(l.wake)
+	return ours, nil
+}
+
+// stream is one end of a TCP connection. A write never waits for the reader.
+// What was written arrives as soon as the network lets it.
+type stream struct {
+	*process
+	peer     *stream
+	wake     chan struct{}
+	unread   bytes.Buffer
+	eof      bool // the peer has closed
+	closed   bool
+	deadline time.Time // for reads that begin later
+}
+
+func (p *process) newStream() *stream {
+	s := &stream{process: p, wake: make(chan struct{}, 1)}
+	p.streams[s] = true
+	return s
+}
+
+func (s *stream) Read(b []byte) (int, error) {
+	s.lock()
+	deadline := s.deadline
+	s.net.mu.Unlock()
+	err := s.await(context.Background(), s.wake, deadline, func() bool {
+		return s.closed || (s.unread.Len() > 0 || s.eof) && s.net.passes(s.peer.machine, s.machine, gossip)
+	})
+	defer s.net.mu.Unlock()
+	switch {
+	case err != nil:
+		return 0, err
+	case s.closed:
+		return 0, net.ErrClosed
+	case s.unread.Len() == 0:
+		return 0, io.EOF
+	}
+	return s.unread.Read(b)
+}
+
+func (s *stream) Write(b []byte) (int, error) {
+	s.lock()
+	defer s.net.mu.Unlock()
+	if s.closed {
+		return 0, net.ErrClosed
+	}
+	signal(s.peer.wake)
+	return s.peer.unread.Write(b)
+}
+
+func (s *stream) Close() error {
+	s.lock()
+	defer s.net.mu.Unlock()
+	if !s.closed {
+		s.closed, s.peer.eof = true, true
+	}
+	delete(s.streams, s)
+	signal(s.wake)
+	signal(s.peer.wake)
+	return nil
+}
+
+func (s *stream) SetReadDeadline(t time.Time) error {
+	s.lock()
+	defer s.net.mu.Unlock()
+	s.deadline = t
+	return nil
+}
+
+func (s *stream) SetDeadline(t time.Time) error    { return s.SetReadDeadline(t) }
+func (s *stream) SetWriteDeadline(time.Time) error { return nil }
+func (s *stream) LocalAddr() net.Addr              { return &net.TCPAddr{IP: s.machine.address.AsSlice()} }
+func (s *stream) RemoteAddr() net.Addr             { return s.peer.LocalAddr() }
