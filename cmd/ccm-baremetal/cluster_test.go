@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
-func TestCommandsRefuseWhatMakesNoSense(t *testing.T) {
+func TestCommandsRejectInvalidArguments(t *testing.T) {
 	kubeconfig := fakeapi.Many(t, 1)
 	for _, args := range [][]string{
 		{"allocations", "-o", "yaml"}, {"allocations", "shop"}, {"allocations", "--bogus"},

@@ -52,7 +52,7 @@ func TestRefusedCommandLinesSayWhatToDo(t *testing.T) {
 	}
 }
 
-func TestHelpBeginsWithWhatIsOurs(t *testing.T) {
+func TestHelpListsOurFlagsFirst(t *testing.T) {
 	text, err := execute(t, "--help")
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestHelpBeginsWithWhatIsOurs(t *testing.T) {
 	}
 }
 
-func TestHelpOfCommandsIsTheirOwn(t *testing.T) {
+func TestSubcommandsHaveTheirOwnHelp(t *testing.T) {
 	text, err := execute(t, "help", "check-config")
 	if err != nil || !strings.Contains(text, "check-config FILE...") || strings.Contains(text, "--leader-elect") {
 		t.Errorf("%v:\n%s", err, text)
@@ -111,7 +111,7 @@ func TestDefaultsAreOurs(t *testing.T) {
 	}
 }
 
-func TestWhatFollowsFromTheCommandLine(t *testing.T) {
+func TestFlagsSetDerivedOptions(t *testing.T) {
 	o, err := newOptions()
 	if err != nil {
 		t.Fatal(err)

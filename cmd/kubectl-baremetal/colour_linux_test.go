@@ -37,7 +37,7 @@ func onTerminal(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-func TestTerminalGetsOurColoursAndNobodyElsesEscapes(t *testing.T) {
+func TestColourOutputDropsForeignEscapes(t *testing.T) {
 	a := newAPI(t)
 	a.objects["/api/v1/services"].(v1.ServiceList).Items[1].Status.Conditions[0].Message = "\x1b[2J"
 	t.Setenv("KUBECONFIG", a.serve(t))

@@ -284,7 +284,7 @@ bgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, passw
 	}
 }
 
-func TestDoctorWithoutAnnouncersKnowsWhatItDoesNotKnow(t *testing.T) {
+func TestDoctorWithoutAnnouncersReportsUnknown(t *testing.T) {
 	out, _ := command(t, "doctor", "-o", "json", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", "http://127.0.0.1:1")
 	if !strings.Contains(out, `"name": "gossip",
       "verdict": "unknown"`) {

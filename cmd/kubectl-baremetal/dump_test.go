@@ -42,7 +42,7 @@ func TestPageNamesNoFile(t *testing.T) {
 	}
 }
 
-func TestInterruptedCommandsSayNotThatTheyAreDone(t *testing.T) {
+func TestInterruptedCommandsReportNoSuccess(t *testing.T) {
 	a := newAPI(t)
 	for _, args := range [][]string{{"dump", "-f", filepath.Join(t.TempDir(), "x.tar.gz")}, {"doctor"}} {
 		ctx, interrupt := context.WithCancel(t.Context())

@@ -85,7 +85,7 @@ func TestAnnouncersAreReachedThroughTheAPIServer(t *testing.T) {
 	}
 }
 
-func TestWhatKeepsAPortFromBeingForwardedIsSaid(t *testing.T) {
+func TestPortForwardErrorsAreReported(t *testing.T) {
 	_, err := command(t, "members", "--kubeconfig", newAPI(t).serve(t))
 	if err == nil || !strings.Contains(err.Error(), "the announcer on n2: forward a port to a-n2") {
 		t.Error(err)

@@ -65,7 +65,7 @@ func TestStatusShowsTheFaultsOfAFirstDocument(t *testing.T) {
 	}
 }
 
-func TestStatusOfDeadAnnouncersIsNotWhatTheySaidBefore(t *testing.T) {
+func TestStatusDistrustsConditionsOfDeadAnnouncers(t *testing.T) {
 	a := newAPI(t)
 	a.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
 	out, err := command(t, "status", "--kubeconfig", a.serve(t))
@@ -83,7 +83,7 @@ func TestDoctorBeforeTheInstallationSaysSoInALine(t *testing.T) {
 	}
 }
 
-func TestFrozenAPIServerIsTold(t *testing.T) {
+func TestFrozenAPIServerIsReported(t *testing.T) {
 	end := make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-end }))
 	defer server.Close()

@@ -24,7 +24,7 @@ func refused(t *testing.T, document string, words ...string) {
 	}
 }
 
-func TestOneAddressTwiceIsForNodesThatCannotBeTheSame(t *testing.T) {
+func TestPeersShareAnAddressOnlyWithDisjointSelectors(t *testing.T) {
 	peer := func(name, selector string) string {
 		return "{name: " + name + ", address: 198.51.100.1, asn: 64501, nodeSelector: " + selector + "}"
 	}
@@ -54,7 +54,7 @@ func TestOneAddressTwiceIsForNodesThatCannotBeTheSame(t *testing.T) {
 }
 
 // All pairs of a thousand would be more than anybody reads.
-func TestEachPeerNamesOneOtherWithItsRouter(t *testing.T) {
+func TestDuplicatePeerNamesOneOtherPeer(t *testing.T) {
 	const same = "{name: %s, address: 198.51.100.1, asn: 64501}"
 	_, err := config.Load([]byte(withPeers(fmt.Sprintf(same+", "+same+", "+same, "one", "two", "three"))))
 	if err == nil || strings.Count(err.Error(), "is the router of") != 2 {
@@ -83,7 +83,7 @@ func TestLinkLocalPeerNeedsItsInterface(t *testing.T) {
 	refused(t, withPeers(`{address: "fe80::1", asn: 64501}`), "needs its interface: write fe80::1%eth0")
 }
 
-func TestCommunitiesThatOverflowOrAreNoneAreRefused(t *testing.T) {
+func TestInvalidCommunitiesAreRefused(t *testing.T) {
 	for text, want := range map[string]config.Community{
 		"64500:100":       {Global: 64500, Local1: 100},
 		"65535:65281":     {Global: 65535, Local1: 65281},

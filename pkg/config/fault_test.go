@@ -49,7 +49,7 @@ func TestHostBitsAreNeverMaskedInSilence(t *testing.T) {
 	refusedFor(t, "- addresses: [\"2001:db8:51:100::5/120\"]\n", "2001:db8:51:100::-2001:db8:51:100::ff")
 }
 
-func TestOverlapIsToldInTheUsersOwnTerms(t *testing.T) {
+func TestOverlapErrorQuotesTheUsersRanges(t *testing.T) {
 	refusedFor(t, "- {name: a, addresses: [198.51.100.32-198.51.100.60]}\n- {name: b, addresses: [198.51.100.50-198.51.100.70]}\n",
 		"(a)", "(b)", "198.51.100.50-198.51.100.60")
 	if _, wrong := verdictOn("- {name: a, addresses: [198.51.100.32-198.51.100.60]}\n- {name: b, addresses: [198.51.100.50-198.51.100.70]}\n"); strings.Contains(wrong, "/") {

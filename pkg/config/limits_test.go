@@ -11,7 +11,7 @@ import (
 
 const start = "apiVersion: " + APIVersion + "\nkind: " + Kind + "\n"
 
-func TestOfManyFaultsTheFirstHundredAreTold(t *testing.T) {
+func TestErrorsAreLimitedToAHundred(t *testing.T) {
 	_, err := Load([]byte(start + "pools:\n- addresses: [" + strings.Repeat("x,", 400_000) + "]\n"))
 	var faults Errors
 	if !errors.As(err, &faults) || len(faults) != mostFaults+1 || len(err.Error()) > 100_000 {
@@ -38,7 +38,7 @@ func TestOneFaultQuotesNoWholeDocument(t *testing.T) {
 	}
 }
 
-func TestWhatIsTooLargeIsRefusedAtOnce(t *testing.T) {
+func TestOversizedInputIsRefusedAtOnce(t *testing.T) {
 	for name, c := range map[string]struct{ document, want string }{
 		"one line":       {start + "clusterName: " + strings.Repeat("x", 10<<20), "at most 1048576 are read"},
 		"advertisements": {start + "pools: [{addresses: [192.0.2.1]}]\nadvertisements:\n" + strings.Repeat("- {layer2: {}}\n", 5_001), "has 5001 items, and at most 5000 are read"},

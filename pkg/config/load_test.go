@@ -266,7 +266,7 @@ func TestSyntaxFaultsHaveTheirLine(t *testing.T) {
 	}
 }
 
-func TestWhatSaysNothingBesideTheDocumentDoesNoHarm(t *testing.T) {
+func TestEmptyYAMLAroundTheDocumentIsIgnored(t *testing.T) {
 	want := render(load(t, config.Smallest))
 	for name, document := range map[string]string{
 		"final marker":      config.Smallest + "---\n",

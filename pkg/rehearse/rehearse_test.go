@@ -73,7 +73,7 @@ func (s *stage) lines() int { return strings.Count(s.said.String(), "\n") }
 
 const service = "/api/v1/namespaces/shop/services/web/status"
 
-func TestWhatOnlyReadsPasses(t *testing.T) {
+func TestReadsPass(t *testing.T) {
 	s := open(t)
 	for _, r := range [][2]string{
 		{http.MethodGet, service},
@@ -121,7 +121,7 @@ func TestEveryWriteIsWithheldAndCounted(t *testing.T) {
 	}
 }
 
-func TestAWriteIsSaidOnceUntilItSaysSomethingElse(t *testing.T) {
+func TestWriteIsLoggedOnceUntilItChanges(t *testing.T) {
 	s := open(t)
 	patch := func(address, time string) {
 		_ = s.send(http.MethodPatch, service, `{"ip":"`+address+`","lastTransitionTime":"2026-01-02T03:04:`+time+`Z"}`)
@@ -141,7 +141,7 @@ func TestAWriteIsSaidOnceUntilItSaysSomethingElse(t *testing.T) {
 	}
 }
 
-func TestNothingOfASecretIsSaid(t *testing.T) {
+func TestSecretsAreNotLogged(t *testing.T) {
 	s := open(t)
 	_ = s.send(http.MethodPost, "/api/v1/namespaces/kube-system/secrets", `{"data":{"key":"aHVzaA=="}}`)
 	if s.lines() != 1 || strings.Contains(s.said.String(), "aHVzaA") {
@@ -149,7 +149,7 @@ func TestNothingOfASecretIsSaid(t *testing.T) {
 	}
 }
 
-func TestWhatIsRememberedIsBounded(t *testing.T) {
+func TestMemoryOfWritesIsBounded(t *testing.T) {
 	s := open(t)
 	for i := range rememberAtMost + 10 {
 		_ = s.send(http.MethodPatch, fmt.Sprint(service, i), "{}")
@@ -160,7 +160,7 @@ func TestWhatIsRememberedIsBounded(t *testing.T) {
 }
 
 // The client library tries an event a dozen times unless it is answered.
-func TestEventsCountAsTold(t *testing.T) {
+func TestEventsAppearToSucceed(t *testing.T) {
 	s := open(t)
 	client, err := kubernetes.NewForConfig(&rest.Config{
 		Host: "https://api", ContentConfig: rest.ContentConfig{ContentType: runtime.ContentTypeProtobuf},

@@ -96,7 +96,7 @@ func TestPoolsAndKeysAgreeToTheLetter(t *testing.T) {
 }
 
 // Whoever is not listened to says nothing, and we are always listened to.
-func TestOnlyTheDialectsThatAreNamedAreHeard(t *testing.T) {
+func TestOnlyNamedDialectsAreRead(t *testing.T) {
 	annotations := map[string]string{AnnotationPool: " ", "purelb.io/service-group": "a", "metallb.io/address-pool": "b"}
 	if pools := Pools(annotations, []config.Dialect{config.PureLB}); !slices.Equal(pools.Value, []string{"a"}) || len(pools.Said) != 1 {
 		t.Errorf("%+v", pools)
@@ -106,7 +106,7 @@ func TestOnlyTheDialectsThatAreNamedAreHeard(t *testing.T) {
 	}
 }
 
-func TestEveryDialectHasWordsOfItsOwn(t *testing.T) {
+func TestDialectsShareNoAnnotation(t *testing.T) {
 	all := Words(nil)
 	for _, d := range config.Dialects() {
 		more := Words([]config.Dialect{d})[len(Words(nil)):]

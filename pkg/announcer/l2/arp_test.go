@@ -129,7 +129,7 @@ func TestJudgeARP(t *testing.T) {
 	}
 }
 
-func TestARPFilterLetsThroughWhatCounts(t *testing.T) {
+func TestARPFilterPassesRelevantFrames(t *testing.T) {
 	checkFilter(t, arpProtocol{}, testTable(), arpCases(), OtherOperation)
 }
 

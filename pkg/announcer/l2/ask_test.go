@@ -36,7 +36,7 @@ func answerTo(a plan.Announcement, by mac) []byte {
 	}.appendTo(nil)
 }
 
-func TestDoubtfulTakeOverAsksThreeTimesAndClaimsWhenNobodyAnswers(t *testing.T) {
+func TestClaimInDoubtProbesThreeTimesBeforeItAnnounces(t *testing.T) {
 	for _, detection := range []config.ConflictDetection{"off", "warn", "refuse"} {
 		for _, a := range []plan.Announcement{doubted(own(vip, eth(1))), doubted(own(vip6, eth(1)))} {
 			inBubble(t, func(b *bench) {
@@ -74,7 +74,7 @@ func TestDoubtfulTakeOverAsksThreeTimesAndClaimsWhenNobodyAnswers(t *testing.T) 
 
 // Who waits for an address to be answered for is told when it is, be it one or
 // many; and not so often that looking is all that they do.
-func TestAddressesThatAreTakenAfterQuestionsAreTold(t *testing.T) {
+func TestUnansweredProbesKickTheCaller(t *testing.T) {
 	for _, n := range []int{1, 2000} {
 		inBubble(t, func(b *bench) {
 			var all []plan.Announcement
@@ -139,7 +139,7 @@ func TestAddressIsTakenSoonWhenTheNodeThatAnsweredHandsOver(t *testing.T) {
 	})
 }
 
-func TestDoubtfulTakeOverIsLeftToWhoAnswers(t *testing.T) {
+func TestClaimInDoubtDefersToAStationThatAnswers(t *testing.T) {
 	for _, by := range []holder{{winnerMAC, "n2"}, {foreignMAC, ""}} {
 		for _, a := range []plan.Announcement{doubted(own(vip, eth(1))), doubted(own(vip6, eth(1)))} {
 			inBubble(t, func(b *bench) {
@@ -227,7 +227,7 @@ func TestDoubtThatEndsClaimsAtOnce(t *testing.T) {
 }
 
 // The owner's own doubts change nothing: it goes on.
-func TestDoubtOfAnOwnerAsksNobody(t *testing.T) {
+func TestOwnerInDoubtSendsNoProbes(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
 		b.after(40 * time.Second)
@@ -273,7 +273,7 @@ func TestDoubtAndRefusal(t *testing.T) {
 }
 
 // What nobody could hear is asked again.
-func TestQuestionsBeginAnewWithTheLink(t *testing.T) {
+func TestProbesRestartWhenTheLinkComesUp(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		down := eth(1)
 		down.Up = false

@@ -12,7 +12,7 @@ func (b *bench) deaf() bool {
 	return b.s.Stats().Links[0].Deaf
 }
 
-func TestLinkThatHearsNothingSaysSoOnce(t *testing.T) {
+func TestDeafLinkIsLoggedOnce(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
 		b.after(29 * time.Minute)
@@ -54,7 +54,7 @@ func TestLinkThatHearsNowAndThenIsNotDeaf(t *testing.T) {
 
 // Nothing is expected on a link that is down, nor where only IPv6 is answered:
 // there broadcasts need not exist.
-func TestNotEverySilenceIsDeafness(t *testing.T) {
+func TestLinkIsDeafOnlyWhileItListens(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip6, eth(1)))
 		b.after(2 * time.Hour)

@@ -91,7 +91,7 @@ func (d rivals) ranked() (first, second *disputant) {
 
 // The gossip between two parts of a cluster is cut, and the LAN is not. Each
 // part elects an owner, and which of them is in doubt when is a matter of luck.
-func TestOfTwoLivingOwnersOneGivesWay(t *testing.T) {
+func TestDisputeLeavesOneOwner(t *testing.T) {
 	for _, c := range []struct {
 		what                      string
 		firstDoubts, secondDoubts bool
@@ -197,7 +197,7 @@ func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
 
 // Who gave way takes the address back when the other is gone, and at once when
 // the gossip has brought them together: then the other waits to hear it.
-func TestWhoGaveWayComesBack(t *testing.T) {
+func TestLoserOfADisputeTakesTheAddressBack(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newRivals(2)

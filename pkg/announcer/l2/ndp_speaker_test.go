@@ -95,7 +95,7 @@ func TestBothFamiliesShareThePaceOfALink(t *testing.T) {
 
 // The groups of a link are derived from what is wanted, on whatever link, at
 // whatever time.
-func TestW3GroupsFollowTheWantedSet(t *testing.T) {
+func TestGroupsFollowTheWantedSet(t *testing.T) {
 	twin := addr("2001:db8:7::10") // in the group of vip6
 	const group, all = "33:33:ff:00:00:10", "33:33:00:00:00:01"
 	inBubble(t, func(b *bench) {

@@ -158,7 +158,7 @@ func TestLinkThatComesUpIsAnnouncedOnAgain(t *testing.T) {
 	})
 }
 
-func TestFlapThatNobodySawIsAnnouncedAfter(t *testing.T) {
+func TestUnreportedLinkFlapRepeatsTheAnnouncements(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
 		b.after(time.Minute)
@@ -297,7 +297,7 @@ func TestFailingLinkIsReportedOnceAndStopsNoOther(t *testing.T) {
 	})
 }
 
-func TestReaderErrorsAreEndured(t *testing.T) {
+func TestReaderSurvivesErrors(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
 		b.after(time.Minute)

@@ -90,7 +90,7 @@ func TestStandInGivesWayToAnotherOwner(t *testing.T) {
 	})
 }
 
-func TestStandInThatAsksFirstAnnouncesNothing(t *testing.T) {
+func TestStandInThatProbesFirstAnnouncesNothing(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
 		a.Ask, a.Isolated = true, true
 		b.set(a)
@@ -104,7 +104,7 @@ func TestStandInThatAsksFirstAnnouncesNothing(t *testing.T) {
 	})
 }
 
-func TestStandInThatAsksFirstLeavesAnAddressThatHasMoved(t *testing.T) {
+func TestStandInThatProbesFirstLeavesAnAddressThatHasMoved(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
 		a.Ask, a.Isolated = true, true
 		b.set(a)

@@ -88,7 +88,7 @@ func (h *host) memberships(link string) (reported, received map[string]bool) {
 
 // The kernel has exactly the groups of the wanted set, on whatever link and
 // however it came to be.
-func TestW3GroupsInTheKernel(t *testing.T) {
+func TestGroupsInTheKernel(t *testing.T) {
 	t.Parallel()
 	p := pair{node: newHost(t, "node"), client: newHost(t, "client")}
 	p.node.Sysctl("net/ipv6/conf/default/addr_gen_mode", "1") // no groups of its own that come late

@@ -116,7 +116,7 @@ func FuzzLinkMessage(f *testing.F) {
 }
 
 // Nobody tells when the five seconds are over.
-func TestReturningLinkCountsWithoutANews(t *testing.T) {
+func TestReturningLinkCountsWithoutAnEvent(t *testing.T) {
 	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, kicks *atomic.Int64) {
 		up := func() bool {
 			table, err := l.Table()

@@ -63,7 +63,7 @@ func TestForeignRoutesCostNothing(t *testing.T) {
 	t.Logf("%d routes are read in %s", foreign, time.Since(began)/2)
 }
 
-func TestRouteByTwoLinksIsOfBoth(t *testing.T) {
+func TestMultipathRouteCountsForEachLink(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}

@@ -185,7 +185,7 @@ func TestLinksSubscribeAgainAfterAnOverflow(t *testing.T) {
 	})
 }
 
-func TestLinksKeepWhatTheyKnowAndComplainOnce(t *testing.T) {
+func TestWatcherKeepsItsTableAndLogsAnErrorOnce(t *testing.T) {
 	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, log *journal, kicks *atomic.Int64) {
 		k.fails(errors.New("out of memory"))
 		k.becomes("b", nil)

@@ -153,8 +153,8 @@ func TestSameSecretTwiceIsOneKey(t *testing.T) {
 	}
 }
 
-// TestW25KeyOfAShortSecretIsNoneOfItsBytes: the key is derived by a real hash.
-func TestW25KeyOfAShortSecretIsNoneOfItsBytes(t *testing.T) {
+// TestKeyOfAShortSecretIsNoneOfItsBytes: the key is derived by a real hash.
+func TestKeyOfAShortSecretIsNoneOfItsBytes(t *testing.T) {
 	a, b := mustDerive(t, "a")[0], mustDerive(t, "b")[0]
 	same := 0
 	for i := range a.bytes {

@@ -210,8 +210,8 @@ func TestOwnStandingIsPartOfTheSnapshot(t *testing.T) {
 	}
 }
 
-// TestTimeAloneKicks: nothing happens, but a minute of NotReady is over.
-func TestTimeAloneKicks(t *testing.T) {
+// Nothing happens, but a minute of NotReady is over.
+func TestDeadlinesKickWithoutAnEvent(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	if _, err := r.With(members{}).Snapshot(); err != nil {
 		t.Fatal(err)

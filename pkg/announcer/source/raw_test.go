@@ -46,7 +46,7 @@ func (x *texts) waitFor(t *testing.T, part string, names ...string) {
 	})
 }
 
-func TestKindsWithoutATypeAreFollowed(t *testing.T) {
+func TestUntypedResourcesAreWatched(t *testing.T) {
 	api := newFakeAPI(t)
 	api.put(balancer("web", "a", "192.0.2.1"))
 	api.put(balancer("other", "b", "192.0.2.1"))

@@ -20,7 +20,7 @@ func allocations(s plan.Snapshot) string {
 	return strings.Join(out, " ")
 }
 
-func TestRehearsalTakesForConfirmedWhatACCMWouldAdopt(t *testing.T) {
+func TestRehearsalConfirmsAdoptableAddresses(t *testing.T) {
 	for rehearse, want := range map[bool]string{
 		true:  "judged=false metallb=true outside=false shop=true waiting=false",
 		false: "judged=false metallb=false outside=false shop=true waiting=false",
@@ -39,7 +39,7 @@ func TestRehearsalTakesForConfirmedWhatACCMWouldAdopt(t *testing.T) {
 	}
 }
 
-func TestHostSaysWhatTheKernelDoes(t *testing.T) {
+func TestHostReportsLinksAndTheirMTU(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	got := r.Host()
 	if len(got) != 1 || got[0].Name != "eth0" || got[0].MTU != 1450 {

@@ -226,7 +226,7 @@ func silentWorld(t *testing.T) plan.Snapshot {
 	return s
 }
 
-func TestSilenceIsSaidAfterThreeSecondsWithCountsAndAnEvent(t *testing.T) {
+func TestUnannouncedAddressIsReportedAfterThreeSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, node := range []string{"n1", "n2"} {
 			withConditions(t, newBoard(), func(w *writer) {
@@ -252,7 +252,7 @@ func TestSilenceIsSaidAfterThreeSecondsWithCountsAndAnEvent(t *testing.T) {
 	})
 }
 
-func TestNothingIsSaidOfAServiceThatIsGone(t *testing.T) {
+func TestDeletedServiceGetsNoCondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBoard()
 		b.err = apierrors.NewNotFound(corev1.Resource("services"), "s101")
@@ -268,7 +268,7 @@ func TestNothingIsSaidOfAServiceThatIsGone(t *testing.T) {
 	})
 }
 
-func TestSilenceThatEndsInTimeIsNotSaid(t *testing.T) {
+func TestShortOutageWritesNoCondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newBoard(), func(w *writer) {
 			good := world(t)
@@ -335,7 +335,7 @@ func crowd(t *testing.T, b *board) plan.Snapshot {
 }
 
 // A node with thousands of addresses dies, and then a Service has no endpoints.
-func TestTroubleIsToldBeforeThousandsOfMoves(t *testing.T) {
+func TestFailuresAreWrittenBeforeMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBoard()
 		withConditions(t, b, func(w *writer) {
@@ -417,7 +417,7 @@ func TestWritesArePacedAndKeepOnlyTheLastState(t *testing.T) {
 	})
 }
 
-func TestForeignWriterIsAnsweredEverMoreRarely(t *testing.T) {
+func TestForeignWriterIsCorrectedWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBoard()
 		withConditions(t, b, func(w *writer) {

@@ -86,7 +86,7 @@ func observed(service string) Condition {
 	return Condition{"True", "Layer2", "announcing 192.0.2.10 from n1, eth0; announcing 2001:db8::10 from n2, eth0"}
 }
 
-func TestEventOnlyOfWhatTheConditionDoesNotSay(t *testing.T) {
+func TestEventIsSkippedIfTheConditionNamesTheOwner(t *testing.T) {
 	withEvents(t, nil, func(t *testing.T, e *Events, s *sink, _ *bytes.Buffer) {
 		e.Note(note("n1", 10, "web/told", "web/untold"))
 		e.Note(note("n1", 11, "web/told"))

@@ -147,7 +147,7 @@ func TestDebugPlanShowsAllOfASnapshot(t *testing.T) {
 	}
 }
 
-func TestDebugPlanIsOfBearableLength(t *testing.T) {
+func TestDebugPlanIsBounded(t *testing.T) {
 	r := newRig()
 	s := world(t)
 	for i := range 500 {
@@ -219,7 +219,7 @@ func TestMetrics(t *testing.T) {
 	golden.Check(t, filepath.Join("testdata", "metrics.txt"), ours.String())
 }
 
-func TestMetricsAreNamedAsTheyShould(t *testing.T) {
+func TestMetricNamesFollowTheConventions(t *testing.T) {
 	r := newRig()
 	p := pass(world(t), nil)
 	r.answers(&p)
@@ -253,7 +253,7 @@ func TestSessionsThatShouldNotBeUpAreNotDown(t *testing.T) {
 	}
 }
 
-func TestSeriesVanishWithWhatTheyAreAbout(t *testing.T) {
+func TestStaleSeriesAreRemoved(t *testing.T) {
 	r := newRig()
 	p := pass(world(t), nil)
 	r.answers(&p)

@@ -276,7 +276,7 @@ func TestReady(t *testing.T) {
 }
 
 // Two nodes, one of which dies: the other is all that there is.
-func TestWhoHasMetAnAnnouncerStaysReadyWithoutIt(t *testing.T) {
+func TestReadinessSurvivesTheLossOfAllPeers(t *testing.T) {
 	r, s := newRig(), world(t)
 	r.Observe(pass(s, nil))
 	s.Members = s.Members[:1]
@@ -286,7 +286,7 @@ func TestWhoHasMetAnAnnouncerStaysReadyWithoutIt(t *testing.T) {
 	}
 }
 
-func TestWhoStartsBesideDeadNodesIsReady(t *testing.T) {
+func TestReadinessIgnoresDeadNodes(t *testing.T) {
 	r, s := newRig(), world(t)
 	s.Members = s.Members[:1]
 	s.Nodes[1].Taints, s.Nodes[2].Taints = []string{"node.kubernetes.io/unreachable"}, []string{"node.kubernetes.io/out-of-service"}

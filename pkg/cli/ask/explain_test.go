@@ -213,7 +213,7 @@ func TestSimulateAnotherConfiguration(t *testing.T) {
 	}
 }
 
-func TestAnObserversAnswersSaySo(t *testing.T) {
+func TestOutputOfAnObserverIsMarked(t *testing.T) {
 	p := page(t)
 	p.ObserveOnly, p.Answering = true, nil
 	for _, args := range [][]string{{"explain", "192.0.2.101"}, {"members"}, {"simulate", "--drain", "n1"}, {"bgp"}} {

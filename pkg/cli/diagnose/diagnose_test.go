@@ -49,7 +49,7 @@ func rehearse(f *Facts) {
 
 func value(s string) *string { return &s }
 
-func TestASoundClusterHasNothing(t *testing.T) {
+func TestHealthyClusterPassesEveryCheck(t *testing.T) {
 	for _, c := range Run(sound()) {
 		if c.Verdict != OK {
 			t.Errorf("%+v", c)

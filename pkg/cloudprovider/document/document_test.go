@@ -375,7 +375,7 @@ func TestGoingBackForgetsTheRefusal(t *testing.T) {
 
 // A document with faults is judged anew by the next leader: that may be of a
 // release which understands it.
-func TestDocumentWithFaultsIsNotWrittenDown(t *testing.T) {
+func TestInvalidDocumentIsNotStored(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("bad", "bad")), configMap(config.AcceptedConfigMap, doc("good")))
 	r := start(t, c, &target{})
 	eventually(t, "it is told", func() bool { return len(r.events.With("Warning")) == 1 })
@@ -499,7 +499,7 @@ func TestDocumentThatCannotBeStoredIsNotInForceYet(t *testing.T) {
 	}
 }
 
-func TestWhoOnlyObservesGoesOnAsIfItHadStored(t *testing.T) {
+func TestObserverAcceptsWithoutStoring(t *testing.T) {
 	c := newClient(configMap(config.UserConfigMap, doc("a")))
 	for _, verb := range []string{"create", "update"} {
 		c.PrependReactor(verb, "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) {

@@ -98,7 +98,7 @@ func TestWritesPassWhileTheLeaseIsRenewed(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoWriteAlwaysPasses(t *testing.T) {
+func TestReadsAlwaysPass(t *testing.T) {
 	p := start(t)
 	for _, r := range [][2]string{
 		{http.MethodGet, service},

@@ -131,7 +131,7 @@ func follow(t *testing.T, s *server, log *slog.Logger) *told {
 	return h
 }
 
-func TestNewsOfAnOutageComeWithinTwoSeconds(t *testing.T) {
+func TestInformerCatchesUpWithinTwoSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{objects: map[string]v1.ConfigMap{}}
 		s.put("a")
@@ -171,7 +171,7 @@ func TestNewsOfAnOutageComeWithinTwoSeconds(t *testing.T) {
 	})
 }
 
-func TestMissingRightIsToldOnceAndAskedForSeldom(t *testing.T) {
+func TestMissingRightIsLoggedOnceAndRetriedSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{objects: map[string]v1.ConfigMap{}}
 		s.put("a")

@@ -28,7 +28,7 @@ func TestNamesakeOfADeletedServiceStartsAnew(t *testing.T) {
 	}
 }
 
-func TestDuplicateGoesToWhoHasHeldItLonger(t *testing.T) {
+func TestDuplicateAddressStaysWithTheOlderHolder(t *testing.T) {
 	api := newAPIServer()
 	api.create(lb("late", given(time.Minute, "192.0.2.10")))
 	api.create(lb("early", given(time.Hour, "192.0.2.10")))

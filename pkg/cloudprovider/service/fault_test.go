@@ -60,7 +60,7 @@ func TestNamespaceGoesWhoeverRemovesItsFinalizers(t *testing.T) {
 	}
 }
 
-func TestWhoseClassIsWhose(t *testing.T) {
+func TestClassDecidesWhichServicesAreManaged(t *testing.T) {
 	class := func(name string) func(*v1.Service) {
 		return func(svc *v1.Service) { svc.Spec.LoadBalancerClass = &name }
 	}

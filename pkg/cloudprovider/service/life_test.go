@@ -201,7 +201,7 @@ func TestAddressOfTheAPIServerIsNeverGivenOut(t *testing.T) {
 	}
 }
 
-func TestNamespaceLabelThatNowMatchesServesWhoWaits(t *testing.T) {
+func TestMatchingNamespaceLabelWakesWaitingServices(t *testing.T) {
 	ns := &v1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "web"}}
 	api := newAPIServer(ns)
 	lead(t, api, "pools:\n- addresses: [192.0.2.10]\n  namespaceSelector: tier=front\n")
@@ -214,7 +214,7 @@ func TestNamespaceLabelThatNowMatchesServesWhoWaits(t *testing.T) {
 	api.awaitAddress(t, "web/s")
 }
 
-func TestFreedAddressGoesToWhoWaitsLongest(t *testing.T) {
+func TestFreedAddressGoesToTheOldestWaitingService(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(1))
 	api.create(lb("holder"))

@@ -189,7 +189,7 @@ func TestTransitionTimeTellsSinceWhenAnAddressIsHeld(t *testing.T) {
 	}
 }
 
-func TestNewsAreTellingOnlyOfChanges(t *testing.T) {
+func TestEventsReportOnlyChanges(t *testing.T) {
 	unmet := allocatedFrom("192.0.2.10")
 	unmet.Unmet, unmet.Message = ipam.AddressInUse, "the request cannot be met"
 	partial := ipam.Decision{Addresses: addrs("192.0.2.10"), Reason: ipam.PartialFamilies, Unmet: ipam.PoolExhausted, Message: "half"}

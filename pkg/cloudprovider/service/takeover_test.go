@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestTakeOverTellsWhoKeepsWhatOthersGave(t *testing.T) {
+func TestTakeOverReportsWhichForeignAddressesAreKept(t *testing.T) {
 	c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools: [{addresses: [192.0.2.0/28]}]\n"))
 	if err != nil {
 		t.Fatal(err)

@@ -170,7 +170,7 @@ func TestServiceThatIsGoneGivesItsAddressBack(t *testing.T) {
 
 // An admission webhook may deny with code 404, and a proxy before the API server
 // may say so for reasons of its own.
-func TestOneWhoIsSaidToBeGoneKeepsItsAddress(t *testing.T) {
+func TestNotFoundOnAWriteKeepsTheAddress(t *testing.T) {
 	for name, reads := range map[string]bool{"patches": false, "reads as well": true} {
 		t.Run(name, func(t *testing.T) {
 			api := newAPIServer()
@@ -215,7 +215,7 @@ func TestOneWhoIsSaidToBeGoneKeepsItsAddress(t *testing.T) {
 	}
 }
 
-func TestWhoOnlyObservesKeepsWhatItDecided(t *testing.T) {
+func TestObserverKeepsItsDecisions(t *testing.T) {
 	api := newAPIServer()
 	api.set(func(s *apiserver) {
 		s.onPatch = func(key string) error {

@@ -233,7 +233,7 @@ func TestMomentOfReadinessBeginsTheMinuteAnew(t *testing.T) {
 	})
 }
 
-func TestUnknownIsNoSilence(t *testing.T) {
+func TestUnknownDaemonSetStateIsNoOutage(t *testing.T) {
 	t.Run("no daemonset", func(t *testing.T) {
 		inBubble(t, -1, 1, func(c *cluster) {
 			c.passes(24 * time.Hour)
@@ -279,7 +279,7 @@ func TestOutageOfTheAPIBeginsTheMinuteAnew(t *testing.T) {
 
 // Whoever writes the condition after us is an announcer that lives although
 // its pod does not count as ready.
-func TestAnnouncerThatLivesHasTheLastWord(t *testing.T) {
+func TestWatchdogDoesNotOverwriteALiveAnnouncer(t *testing.T) {
 	inBubble(t, 0, 1, func(c *cluster) {
 		c.passes(65 * time.Second)
 		c.wantWritten("after a minute", "s000")
@@ -289,7 +289,7 @@ func TestAnnouncerThatLivesHasTheLastWord(t *testing.T) {
 	})
 }
 
-func TestConflictIsLookedAtAgain(t *testing.T) {
+func TestConflictingWriteIsRetried(t *testing.T) {
 	inBubble(t, 0, 1, func(c *cluster) {
 		c.set(func() { c.refusal = apierrors.NewConflict(v1.Resource("services"), "s000", errors.New("changed")) })
 		c.passes(61 * time.Second)
@@ -301,7 +301,7 @@ func TestConflictIsLookedAtAgain(t *testing.T) {
 	})
 }
 
-func TestRefusalIsTakenForAnAnswer(t *testing.T) {
+func TestRefusedWriteIsNotRetried(t *testing.T) {
 	inBubble(t, 0, 2, func(c *cluster) {
 		c.set(func() { c.refusal = apierrors.NewForbidden(v1.Resource("services"), "s000", errors.New("no right")) })
 		c.passes(time.Hour)
