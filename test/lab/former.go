@@ -8,22 +8,25 @@ import (
 	"path/filepath"
 )
 
-// formerCommit is the release before this one. Its announcers run beside today's
-// during an upgrade, and what it has stored is read.
-const formerCommit = "d19053ba5df78e9bca32c0bfcec58b775d2aaecf"
+// Earlier builds that users may run. Their announcers run beside today's during an
+// upgrade, and what they have stored is read.
+const (
+	WithoutStandIns = "d19053ba5df78e9bca32c0bfcec58b775d2aaecf"
+	WithStandIns    = "f22124c3fbdeec3763e3e52ac1b96cd5779da37b"
+)
 
-// FormerRelease returns a directory with the source of the release before this one,
-// and in its directory bin the programs, which are built the first time.
-func FormerRelease(ctx context.Context) (string, error) {
+// FormerRelease returns a directory with the source of an earlier commit, and in its
+// directory bin the programs, which are built the first time.
+func FormerRelease(ctx context.Context, commit string) (string, error) {
 	root, err := Root(ctx)
 	if err != nil {
 		return "", err
 	}
-	dir, err := kept("release-"+formerCommit, func(work string) error {
+	dir, err := kept("release-"+commit, func(work string) error {
 		if err := os.MkdirAll(filepath.Join(work, "bin"), 0o755); err != nil {
 			return err
 		}
-		unpack := exec.CommandContext(ctx, "sh", "-c", `git -C "$1" archive "$2" | tar -x -C "$3"`, "sh", root, formerCommit, work)
+		unpack := exec.CommandContext(ctx, "sh", "-c", `git -C "$1" archive "$2" | tar -x -C "$3"`, "sh", root, commit, work)
 		if said, err := unpack.CombinedOutput(); err != nil || len(said) > 0 {
 			return fmt.Errorf("take it from the history, which a shallow clone lacks (git fetch --unshallow): %w: %s", err, said)
 		}
@@ -35,7 +38,7 @@ func FormerRelease(ctx context.Context) (string, error) {
 		return nil
 	})
 	if err != nil {
-		return "", fmt.Errorf("build the release before this one: %w", err)
+		return "", fmt.Errorf("build commit %.7s: %w", commit, err)
 	}
 	return dir, nil
 }

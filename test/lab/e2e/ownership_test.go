@@ -40,6 +40,7 @@ func TestOwnership(t *testing.T) {
 	t.Run("ColdStart", f.testColdStart)
 	t.Run("RollingUpdate", f.testRollingUpdate)
 	t.Run("ReleasesSideBySide", f.testReleasesSideBySide)
+	t.Run("ReleasesStandInForEachOther", f.testReleasesStandInForEachOther)
 	t.Run("Drains", f.testDrains)
 	t.Run("TwoLeaveAtOnce", f.testTwoLeaveAtOnce)
 	t.Run("Stalls", f.testStalls)
@@ -128,7 +129,7 @@ func (f *fleet) testRollingUpdate(t *testing.T) {
 func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	const settle = 8 * time.Second
 	defer restarted(t, document)
-	release, err := lab.FormerRelease(t.Context())
+	release, err := lab.FormerRelease(t.Context(), lab.WithoutStandIns)
 	must(t, err)
 	former := filepath.Join(release, "bin", product.Announcer)
 	enforce(t, withHomes(withMembership(fmt.Sprintf("settle: %s", settle))))
@@ -164,6 +165,44 @@ func (f *fleet) testReleasesSideBySide(t *testing.T) {
 		t.Errorf("before the update the owners were\n%v\nafter it they are\n%v", owners, after)
 	}
 	f.judgeMove(t, mark, 2, f.watcher.Of)
+}
+
+// Two announcers of the release with stand-ins run beside two of today's. Either kind
+// holds the machine of the other, and replaces it when it is cut off.
+func (f *fleet) testReleasesStandInForEachOther(t *testing.T) {
+	defer restarted(t, document)
+	release, err := lab.FormerRelease(t.Context(), lab.WithStandIns)
+	must(t, err)
+	startFormer := func(nodes ...string) {
+		for _, n := range nodes {
+			_, err := installed.StartFormerAnnouncer(filepath.Join(release, "bin", product.Announcer), n)
+			must(t, err)
+		}
+	}
+	kill(t)("n1", "n3")
+	startFormer("n1", "n3")
+	for _, c := range []struct {
+		node  string
+		start func(...string)
+	}{{"n1", startFormer}, {"n2", revive(t)}} {
+		whole(t)
+		l := loss{owners: f.settled(t, time.Now(), healBound), at: time.Now()}
+		time.Sleep(time.Second) // until each has reviewed the other's machine
+		terminate(t, c.node)
+		time.Sleep(2 * time.Second)
+		c.start(c.node)
+		whole(t)
+		f.undisturbed(t, l)
+
+		l.victims, l.at = []string{c.node}, time.Now()
+		cut(t)(c.node)
+		for _, a := range owned(l.owners, c.node) {
+			_, err := f.watcher.Of(a).WaitOther(bounded(t), l.at, macOf(c.node))
+			must(t, err)
+		}
+		f.mend(t, l, plug(t))
+		f.unmoved(t, l)
+	}
 }
 
 // owns waits until a node alone answers for its addresses.

@@ -17,12 +17,8 @@ import (
 // The client hears all of them, so two majorities would show as two MACs.
 func TestQuorumOnKubeadmNodes(t *testing.T) {
 	atRest(t)
-	configure := func(text string) {
-		must(t, installed.Configure(context.Background(), text))
-		inForce(t, text)
-	}
-	configure(strings.Replace(document, "{settle: 0s}", "{settle: 0s, quorum: majority}", 1))
-	defer configure(document)
+	enforce(t, withMembership("settle: 0s, quorum: majority"))
+	defer enforce(t, document)
 	labelAsControlPlanes(t, "n1", "n2")
 	serve(t, "quorum", "web", "n4")
 	a := address(t, create(t, lab.LoadBalancer("quorum", "web", "web")))
@@ -32,10 +28,8 @@ func TestQuorumOnKubeadmNodes(t *testing.T) {
 	t.Log("two against two: neither side is a majority, also after a restart")
 	must(t, cluster.Partition(t.Context(), "n1", "n3"))
 	staysSilent(t, o)
-	for _, n := range []string{"n1", "n3"} {
-		must(t, installed.Announcer(n).Kill())
-	}
-	startMissing(t)
+	kill(t)("n1", "n3")
+	revive(t)("n1", "n3")
 	eventually(t, "n3 to meet n1 again", func(ctx context.Context) error { return nodeSees(ctx, "n3", "n1", "n3") })
 	staysSilent(t, o)
 	heal(t, names()...)

@@ -75,7 +75,7 @@ func (c *cluster) deploy(t *testing.T, o product.Options) {
 // deployFormer applies the manifests and images of the release before this one.
 func (c *cluster) deployFormer(t *testing.T, configuration string) {
 	t.Helper()
-	release, err := lab.FormerRelease(t.Context())
+	release, err := lab.FormerRelease(t.Context(), lab.WithoutStandIns)
 	expect.Must(t, err)
 	objects := c.kubectl(t, "kustomize", filepath.Join(release, "manifests", "base"))
 	c.deploy(t, product.Options{
