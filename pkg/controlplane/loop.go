@@ -90,7 +90,7 @@ func (l *loop) pass(ctx context.Context) {
 	}
 	absent := l.gossip.absent(l.view, f.nodes)
 	l.gossip.publish(member{Machine: l.self, links: linksOf(f.want)}, absent, f.nodes)
-	if !l.starting(f.now) {
+	if !l.starting(f) {
 		l.report(f, absent)
 	}
 }
@@ -105,7 +105,7 @@ func (l *loop) decide(f *facts) {
 		f.problem("this machine has released the address, because one that it cannot see may be ready")
 	}
 	noLink := l.layer2 != nil && len(f.want) == 0
-	l.self.Passive = l.starting(f.now) || noLink || retreats || l.failure != nil
+	l.self.Passive = l.starting(f) || noLink || retreats || l.failure != nil
 
 	s := owner.Situation{
 		Wanted:    l.stopping || l.self.Cordoned && l.view.HasUncordonedPeer(l.self),
@@ -123,8 +123,8 @@ func (l *loop) decide(f *facts) {
 	l.self.Leaving = l.handOver.Leaving()
 }
 
-func (l *loop) starting(now time.Time) bool {
-	return len(l.view.Others) == 0 && now.Sub(l.started) < meetWithin
+func (l *loop) starting(f *facts) bool {
+	return f.unprobed || len(l.view.Others) == 0 && f.now.Sub(l.started) < meetWithin
 }
 
 // machines returns the live machines, this one included, by name.

@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -25,6 +26,7 @@ type facts struct {
 	nodes     map[string]apiserver.Node
 	links     []plan.Link // with on-link routes among their prefixes
 	numbered  []plan.Link // the same links, with the subnets of their addresses only
+	unprobed  bool        // the API server
 	listeners local.Listeners
 	sessions  []bgp.Session
 	answering []plan.Announcement
@@ -94,6 +96,9 @@ func (l *loop) observeLinks(f *facts) {
 
 func (l *loop) observeServer(f *facts) {
 	level, why := l.api.Level()
+	if f.unprobed = errors.Is(why, apiserver.ErrNotProbed); f.unprobed {
+		return
+	}
 	if why != nil {
 		f.problem("the API server is not ready: %v", why)
 	}

@@ -88,8 +88,12 @@ func (l *loop) gossipProblems(f *facts, absent map[string]netip.Addr) {
 
 func (l *loop) speakerProblems(f *facts) {
 	for _, w := range f.withheld {
+		hint := ""
+		if l.self.Check[owner.Family(w.Address)] >= owner.Silent {
+			hint = "; if a switch does that for a dead owner, start a majority or set --take-over-silent"
+		}
 		if w.MAC != "" {
-			f.problem("%s is left to %s, which answers for it on %s", w.Address, cmp.Or(w.Node, w.MAC), w.Link)
+			f.problem("%s is left to %s, which answers for it on %s%s", w.Address, cmp.Or(w.Node, w.MAC), w.Link, hint)
 		}
 	}
 	for _, c := range l.speaker.Conflicts() {

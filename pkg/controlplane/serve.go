@@ -29,7 +29,7 @@ func (l *loop) serve(ctx context.Context, f *facts, elected bool) error {
 		switch {
 		case claimed != nil || routed && l.self.Reach[e.family] > owner.NoReach || lingers && e.custody == held:
 			err = errors.Join(err, l.hold(f, e, claimed))
-		case e.custody == inherited && (probing || l.starting(f.now)):
+		case e.custody == inherited && (probing || l.starting(f)):
 			// After a crash the only machine keeps its connections.
 		default:
 			l.release(e, true)
@@ -86,7 +86,7 @@ func (l *loop) rival(f *facts) error {
 func (l *loop) hold(f *facts, e *endpoint, arpLinks []string) error {
 	h := holding{
 		lease:     local.Lease{Lifetime: l.lifetime(), Unnumbered: f.unnumbered(e.address)},
-		listeners: f.listeners, arpLinks: arpLinks, paused: l.handOver.Paused(len(f.answering) > 0),
+		listeners: f.listeners, arpLinks: arpLinks, paused: l.handOver.Paused(),
 	}
 	if l.handOver.Phase == owner.Pausing || l.handOver.Lingers() {
 		h.lease.Source = l.source(e.address)
@@ -108,16 +108,17 @@ func (l *loop) release(e *endpoint, reset bool) {
 }
 
 // lifetime is how long the address outlasts a crash or a stall of this process.
-// That is about as long as the others need to notice, or a minute if there are none.
+// That is about as long as the other machines or the routers need to notice, or a
+// minute if there is no other machine.
 func (l *loop) lifetime() time.Duration {
 	if len(l.gossip.met) == 0 {
 		return time.Minute
 	}
-	switch config.Detection(l.flags.Detection) {
-	case config.Rapid, config.Fast:
-		return 2 * time.Second
-	case config.WAN:
+	switch detection := config.Detection(l.flags.Detection); {
+	case detection == config.WAN:
 		return time.Minute
+	case l.layer2 != nil && (detection == config.Rapid || detection == config.Fast):
+		return 2 * time.Second
 	}
 	return 8 * time.Second
 }

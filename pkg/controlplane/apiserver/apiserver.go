@@ -32,6 +32,9 @@ const (
 	answerWithin = 3 * time.Second
 )
 
+// ErrNotProbed is the error of Level until the first probe has ended.
+var ErrNotProbed = errors.New("not probed yet")
+
 // Options is what a Watcher needs.
 type Options struct {
 	Kubeconfig string
@@ -55,7 +58,7 @@ type Watcher struct {
 
 // New reads the kubeconfig. It does not connect.
 func New(o Options) (*Watcher, error) {
-	w := &Watcher{o: o, level: owner.Failing, why: errors.New("no answer yet"), recheck: make(chan struct{}, 1), endWatch: func() {}}
+	w := &Watcher{o: o, why: ErrNotProbed, recheck: make(chan struct{}, 1), endWatch: func() {}}
 	server, err := w.load()
 	if err != nil {
 		return nil, err
@@ -182,7 +185,7 @@ func (w *Watcher) status(ctx context.Context, path string, standsFor owner.Level
 
 func (w *Watcher) setLevel(level owner.Level, why error) {
 	w.mu.Lock()
-	changed := level != w.level
+	changed := level != w.level || w.why == ErrNotProbed
 	w.level, w.why = level, why
 	if level == owner.Down {
 		w.endWatch() // a server that shuts down waits for its watches

@@ -19,8 +19,8 @@ const (
 	// can tell whether the witness or the holder is cut off.
 	witnesses = 2
 
-	// confirmAfter lets witnesses check again after the holder was paused.
-	confirmAfter = 2 * time.Second
+	// confirmAfter gives every machine time for another check.
+	confirmAfter = 2500 * time.Millisecond
 )
 
 // Cutoff decides whether this machine is cut off from the network of one address
@@ -28,8 +28,8 @@ const (
 type Cutoff struct {
 	Family int
 
-	cutOff  bool
-	accused time.Time // since when enough witnesses find the address dark on this machine
+	cutOff    bool
+	suspected time.Time // since when the checks point to this machine
 }
 
 // Step returns the verdict. It lasts until a check succeeds, also after the address
@@ -38,18 +38,15 @@ type Cutoff struct {
 func (c *Cutoff) Step(now time.Time, self Machine, v View, hasClients func() bool) bool {
 	holder, own := self.Term > 0, self.Check[c.Family]
 	answered, dark := c.count(v, max(self.Term, v.Term()))
-	if !holder || answered > 0 || dark < witnesses {
-		c.accused = time.Time{}
-	} else if c.accused.IsZero() {
-		c.accused = now
-	}
-	switch {
+	switch suspect := holder && answered == 0 && dark >= witnesses || !holder && answered > 0 && own == Dark; {
 	case holder && answered > 0, !holder && (own == Works || own == Refused):
-		c.cutOff = false
-	case !holder && own == Dark && answered > 0:
-		c.cutOff = true
-	case !c.accused.IsZero() && now.Sub(c.accused) >= confirmAfter:
-		c.cutOff, c.accused = !hasClients(), now
+		c.cutOff, c.suspected = false, time.Time{}
+	case !suspect:
+		c.suspected = time.Time{}
+	case c.suspected.IsZero():
+		c.suspected = now
+	case now.Sub(c.suspected) >= confirmAfter:
+		c.cutOff, c.suspected = !holder || !hasClients(), now
 	}
 	return c.cutOff
 }

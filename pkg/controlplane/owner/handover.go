@@ -8,10 +8,11 @@ type Phase uint8
 
 // The phases, in order.
 const (
-	Serving  Phase = iota
-	Pausing        // SYNs are dropped, and come again after a second
-	Yielding       // the successor announces, or routers learn of the withdrawal
-	Closing        // after BGP, SYNs of this machine's own clients are dropped
+	Serving   Phase = iota
+	Pausing         // SYNs are dropped, and come again after a second
+	Yielding        // the successor announces, or routers learn of the withdrawal
+	Lingering       // slow routers are still served
+	Closing         // SYNs of this machine's own clients are dropped
 	Done
 )
 
@@ -19,7 +20,8 @@ const (
 	// PauseFor is well below the second after which a client repeats its SYN.
 	PauseFor = 500 * time.Millisecond
 
-	yieldWithin = 2 * time.Second
+	withdrawWithin = 300 * time.Millisecond
+	yieldWithin    = 2 * time.Second
 )
 
 // Situation is the input of a hand-over.
@@ -45,7 +47,7 @@ func (h *HandOver) Step(now time.Time, s Situation) {
 }
 
 func (h *HandOver) next(elapsed time.Duration, s Situation) Phase {
-	yielded := elapsed >= s.Linger && (!s.Answering || elapsed >= yieldWithin)
+	yielded := !s.Answering || elapsed >= yieldWithin
 	switch {
 	case !s.Wanted:
 		return Serving
@@ -55,9 +57,11 @@ func (h *HandOver) next(elapsed time.Duration, s Situation) Phase {
 		return Pausing
 	case h.Phase == Pausing && elapsed >= PauseFor:
 		return Yielding
-	case h.Phase == Yielding && yielded && s.Linger > 0:
+	case h.Phase == Yielding && yielded && s.Linger > 0 && elapsed >= withdrawWithin:
+		return Lingering
+	case h.Phase == Lingering && elapsed >= s.Linger:
 		return Closing
-	case h.Phase == Yielding && yielded, h.Phase == Closing && elapsed >= PauseFor:
+	case h.Phase == Yielding && yielded && s.Linger == 0, h.Phase == Closing && elapsed >= PauseFor:
 		return Done
 	}
 	return h.Phase
@@ -67,9 +71,9 @@ func (h *HandOver) next(elapsed time.Duration, s Situation) Phase {
 func (h HandOver) Leaving() bool { return h.Phase >= Yielding }
 
 // Lingers tells whether a routed address stays local without a route.
-func (h HandOver) Lingers() bool { return h.Phase == Yielding || h.Phase == Closing }
+func (h HandOver) Lingers() bool { return h.Leaving() && h.Phase != Done }
 
 // Paused tells whether new connections wait for the successor.
-func (h HandOver) Paused(answering bool) bool {
-	return h.Phase == Pausing || h.Phase == Closing || h.Phase == Yielding && answering
+func (h HandOver) Paused() bool {
+	return h.Phase == Pausing || h.Phase == Yielding || h.Phase == Closing
 }
