@@ -76,6 +76,7 @@ bench: ## Run the benchmarks, each beside what it is compared with
 soak: ## Run the tests of membership, of FRR and of the lab longer and more often, and judge times (several hours)
 	@scripts/need
 	@CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -p 1 -timeout 1h ./pkg/announcer/membership ./pkg/announcer/bgp/frrhost
+	@CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./pkg/controlplane
 	@CCM_FRR=/opt/frr-trixie CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./pkg/announcer/bgp/frrhost
 	@CCM_FRR=/opt/frr-trixie CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -run TestBFD -skip InAnHour ./pkg/announcer/bgp
 	@CCM_LOAD=20 CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 90m -run TestBFD ./pkg/announcer/bgp

@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"testing"
@@ -8,25 +9,67 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
+var address = netip.MustParseAddr("192.0.2.10")
+
+// at returns a machine in the subnets of both addresses, whose server has long had a level.
+func at(l Level, changes ...func(*Machine)) Machine {
+	m := Machine{Ready: l >= Partial, Details: Details{Known: true, Health: Health{l, l, l}, Reach: [Families]Reach{Direct, Direct}}}
+	for _, change := range changes {
+		change(&m)
+	}
+	return m
+}
+
+func holds(m *Machine)    { m.Term = 2 }
+func leaves(m *Machine)   { m.Leaving = true }
+func passive(m *Machine)  { m.Passive = true }
+func cordoned(m *Machine) { m.Cordoned = true }
+func earlier(m *Machine)  { m.Details = Details{} }
+
+func term(n uint32) func(*Machine) { return func(m *Machine) { m.Term = n } }
+func reach(v4, v6 Reach) func(*Machine) {
+	return func(m *Machine) { m.Reach = [Families]Reach{v4, v6} }
+}
+
+// was adds a level that the server had a moment ago.
+func was(l Level) func(*Machine) {
+	return func(m *Machine) {
+		m.Health.Best, m.Health.Worst = max(m.Health.Best, l), min(m.Health.Worst, l)
+		m.Ready = m.Health.Best >= Partial
+	}
+}
+
 func TestElect(t *testing.T) {
-	address := netip.MustParseAddr("192.0.2.10")
 	rank := election.Rank([]string{"a", "b"}, address)
 	first, second := rank[0], rank[1]
 	for name, c := range map[string]struct {
 		first, second Machine
 		want          string
 	}{
-		"nobody is ready":                   {Machine{}, Machine{}, ""},
-		"one is ready":                      {Machine{}, Machine{Ready: true}, second},
-		"the hash decides among equals":     {Machine{Ready: true}, Machine{Ready: true}, first},
-		"the holder is not displaced":       {Machine{Ready: true}, Machine{Ready: true, Term: 2}, second},
-		"an unready holder hands over":      {Machine{Term: 2}, Machine{Ready: true}, second},
-		"a leaving holder hands over":       {Machine{Ready: true, Leaving: true, Term: 2}, Machine{Ready: true}, second},
-		"nobody loses it if none is ready":  {Machine{}, Machine{Term: 2}, second},
-		"a leaving machine takes nothing":   {Machine{Ready: true, Leaving: true}, Machine{Term: 2}, second},
-		"a passive machine keeps nothing":   {Machine{Ready: true, Passive: true, Term: 2}, Machine{}, ""},
-		"the later of two holders keeps it": {Machine{Ready: true, Term: 2}, Machine{Ready: true, Term: 3}, second},
-		"readiness counts more than a term": {Machine{Term: 3}, Machine{Ready: true, Term: 2}, second},
+		"no server works":                          {at(Down), at(Failing), ""},
+		"one is ready":                             {at(Live), at(Ready), second},
+		"one has just become ready":                {at(Down), at(Ready, was(Down)), second},
+		"one is only live":                         {at(Failing), at(Live), second},
+		"one that starts is not live yet":          {at(Down), at(Live, was(Failing)), ""},
+		"the hash decides among equals":            {at(Ready), at(Ready), first},
+		"the holder is not displaced":              {at(Ready), at(Ready, holds), second},
+		"an unready holder hands over":             {at(Live, holds), at(Ready), second},
+		"a holder may fail for a moment":           {at(Ready), at(Failing, was(Ready), holds), second},
+		"a challenger has just failed too":         {at(Live, was(Ready)), at(Live, holds), second},
+		"a challenger has only just recovered":     {at(Ready, was(Live)), at(Live, holds), second},
+		"a holder that is down cannot wait":        {at(Down, holds), at(Ready, was(Failing)), second},
+		"a closed extra port counts":               {at(Partial, holds), at(Ready), second},
+		"a leaving holder hands over":              {at(Ready, leaves, holds), at(Live), second},
+		"the holder stays if none works":           {at(Failing), at(Down, holds), second},
+		"a leaving machine takes nothing":          {at(Ready, leaves), at(Down, holds), second},
+		"a passive machine keeps nothing":          {at(Ready, passive, holds), at(Down), ""},
+		"the later of two holders keeps it":        {at(Ready, holds), at(Ready, term(3)), second},
+		"health counts more than a term":           {at(Live, term(3)), at(Ready, holds), second},
+		"the subnet counts more than a term":       {at(Ready, holds, reach(Indirect, Indirect)), at(Ready), second},
+		"the subnet counts more than readiness":    {at(Ready, reach(Indirect, Indirect)), at(Live, holds), second},
+		"both families count more than a term":     {at(Ready, holds, reach(Direct, NoReach)), at(Ready), second},
+		"readiness counts more than both families": {at(Live, holds), at(Ready, reach(Direct, NoReach)), second},
+		"beside an earlier build, links do not":    {at(Ready, earlier), at(Ready, holds, reach(Indirect, NoReach)), second},
 	} {
 		c.first.Name, c.second.Name = first, second
 		machines := []Machine{c.first, c.second}
@@ -39,21 +82,39 @@ func TestElect(t *testing.T) {
 	}
 }
 
-func TestTakingTheAddress(t *testing.T) {
-	for name, c := range map[string]struct {
-		view  View
-		probe bool
-		term  uint32
-	}{
-		"the first machine":           {View{}, true, 2},
-		"after a power cut":           {View{Others: []Machine{{}, {}}, Nodes: 3}, true, 2},
-		"the holder has died":         {View{Others: []Machine{{}}, Nodes: 3, LastTerm: 4}, false, 5},
-		"one of two is left":          {View{Nodes: 2, LastTerm: 4}, true, 1},
-		"gossip is silent":            {View{Others: []Machine{{}}, Nodes: 3, LastTerm: 4, Isolated: true}, true, 1},
-		"hand-over within a minority": {View{Others: []Machine{{Term: 4}}, Nodes: 5, LastTerm: 4}, false, 5},
-	} {
-		if probe, term := c.view.MustProbe(false), c.view.NextTerm(); probe != c.probe || term != c.term {
-			t.Errorf("%s: probe %v and term %d, want %v and %d", name, probe, term, c.probe, c.term)
+// electAsEarlierBuilds is the rule of the builds without details.
+func electAsEarlierBuilds(machines []Machine) string {
+	var best uint32
+	var tied []string
+	for _, m := range machines {
+		score := m.Term
+		if m.Ready && !m.Leaving {
+			score += 1000
+		}
+		switch {
+		case m.Passive || score == 0:
+		case score > best:
+			best, tied = score, []string{m.Name}
+		case score == best:
+			tied = append(tied, m.Name)
+		}
+	}
+	name, _ := election.Owner(tied, address)
+	return name
+}
+
+func TestElectAgreesWithEarlierBuilds(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 10_000 {
+		var machines []Machine
+		for _, name := range []string{"a", "b", "c", "d"} {
+			m := at(Level(r.IntN(5)), was(Level(r.IntN(5))), reach(Reach(r.IntN(3)), Reach(r.IntN(3))), term(uint32(r.IntN(2)*r.IntN(4))))
+			m.Name, m.Passive, m.Leaving, m.Cordoned = name, r.IntN(5) == 0, r.IntN(5) == 0, r.IntN(2) == 0
+			machines = append(machines, m)
+		}
+		machines[0].Details, machines[0].Passive = Details{}, false
+		if got, want := Elect(machines, address), electAsEarlierBuilds(machines); got != want {
+			t.Fatalf("%+v elect %q, and earlier builds %q", machines, got, want)
 		}
 	}
 }

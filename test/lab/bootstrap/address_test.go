@@ -35,6 +35,7 @@ func TestKubeadmThroughTheAddress(t *testing.T) {
 		return
 	}
 	t.Run("static pod replaced", c.replacePod)
+	t.Run("owner cordoned", c.cordon)
 	t.Run("API server killed", c.killAPIServer)
 	t.Run("plug pulled", c.pullPlug)
 	t.Run("power cut", c.cutPower)
@@ -62,15 +63,36 @@ func (c *cluster) replacePod(t *testing.T) {
 		_, err := c.Exec(ctx, owner, "grep -qs 'interface=eth[0]' /proc/[0-9]*/cmdline")
 		return err
 	})
-	next := c.owner(t, machines...)
-	attempts := requests.Stop()
-	t.Logf("from %s to %s: %s", owner, next, attempts)
+	handedOver(t, owner, c.owner(t, machines...), requests.Stop())
+}
+
+func (c *cluster) cordon(t *testing.T) {
+	owner := c.owner(t, machines...)
+	requests := c.load(t)
+	_, err := c.Kubectl(t.Context(), "cordon", owner)
+	expect.Must(t, err)
+	expect.Eventually(t, owner+" to release the address", func(ctx context.Context) error {
+		_, err := c.Exec(ctx, owner, "! ip address | grep "+address4)
+		return err
+	})
+	handedOver(t, owner, c.owner(t, machines...), requests.Stop())
+	_, err = c.Kubectl(t.Context(), "uncordon", owner)
+	expect.Must(t, err)
+}
+
+// handedOver judges the requests during a planned move.
+func handedOver(t *testing.T, from, to string, attempts observe.Attempts) {
+	t.Helper()
+	t.Logf("from %s to %s: %s", from, to, attempts)
 	lost := slices.DeleteFunc(attempts.Failed(), func(a observe.Attempt) bool {
 		// On a busy machine a request can outlast the owner's pause. kubectl repeats it.
 		return soak(a.Took > 500*time.Millisecond && errors.Is(a.Err, syscall.ECONNRESET), false)
 	})
-	if len(lost) > 0 || next == owner {
+	if len(lost) > 0 || from == to {
 		t.Error("want another owner and no lost request")
+	}
+	if slices.ContainsFunc(attempts, func(a observe.Attempt) bool { return soak(false, a.Took > 1500*time.Millisecond) }) {
+		t.Error("want no request to wait for more than 1.5 s")
 	}
 }
 
@@ -156,8 +178,8 @@ func (c *cluster) remove(t *testing.T) {
 	c.exec(t, owner, "kubeadm reset --force --cri-socket unix://"+c.RuntimeSocket(owner))
 	c.owner(t, without(owner)...)
 	expect.Eventually(t, "an answer", c.readyz(t, endpoint))
-	if tables := c.exec(t, owner, "nft list tables"); strings.Contains(tables, "control-plane") {
-		t.Errorf("kubeadm reset has left:\n%s", tables)
+	if left := c.exec(t, owner, "nft list tables; ip address"); strings.Contains(left, "control-plane") || strings.Contains(left, address4) {
+		t.Errorf("kubeadm reset has left:\n%s", left)
 	}
 }
 

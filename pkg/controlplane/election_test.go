@@ -1,0 +1,234 @@
+package controlplane
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
+)
+
+func TestAddressFollowsHealth(t *testing.T) {
+	l, a, b, c := newLAN(t)
+	l.boot()
+	conns := slices.Concat(l.connect(a.Host, a), l.connect(b.Host, a), l.connect(l.client, a))
+	a.set(unready)
+	c.set(dying)
+	l.agree(b, a, b, c)
+	l.reaches(a.Host, b)
+	l.ended(conns)
+
+	b.stopAPI() // none is ready, and one is live
+	l.agree(a, a, b, c)
+	l.reaches(l.client, a)
+	l.complains(c, "the API server of the owner m11 is not ready")
+}
+
+func TestFaultsOfTheOwnerMoveTheAddress(t *testing.T) {
+	script := func(s string) func(*lan, *machine) { return func(_ *lan, m *machine) { sh(m.Host, s) } }
+	for name, c := range map[string]struct {
+		quick   bool
+		fault   func(*lan, *machine)
+		problem string
+	}{
+		"link deleted":  {true, script("ip link del eth1"), "no link is in the subnet of " + other4},
+		"IPv4 lease":    {false, script("ip -4 address flush eth1"), "no link is in the subnet of " + other4},
+		"IPv6 subnet":   {false, script("ip -6 address flush eth1 scope global"), "no link is in the subnet of " + other6},
+		"all of IPv6":   {true, script("ip -6 address flush scope global permanent"), other6 + " cannot be served here"},
+		"carrier":       {false, func(l *lan, _ *machine) { l.hub.Down("m11-eth1") }, "no link for " + other4 + " is up"},
+		"wrong VLAN":    {true, func(l *lan, m *machine) { l.unplug(m.Host, "eth1") }, "eth1 is cut off"},
+		"/readyz hangs": {false, func(_ *lan, m *machine) { m.set(func(s *server) { s.hangs = true }) }, "not ready"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if !c.quick {
+				slow(t)
+			}
+			l, a, b, d := newLAN(t)
+			l.secondLAN()
+			l.boot()
+			l.content(a, b, d)
+			c.fault(l, a)
+			l.complains(a, c.problem)
+			next := l.reaches(l.client, b, d)
+			l.content(next)
+		})
+	}
+}
+
+func TestNamedLinkIsUsedAgainWhenItReturns(t *testing.T) {
+	slow(t)
+	l, a, b, _ := newLAN(t)
+	l.only(a, b)
+	l.secondLAN()
+	l.each(func(m *machine) { m.flags.Interfaces = []string{"eth1"} })
+	l.boot()
+	sh(a.Host, "ip link del eth1")
+	l.reaches(l.client, b)
+	l.link(a.Host, "eth1", "198.51.100.11/24", "2001:db8:1::11/64")
+	b.stopAPI()
+	l.reaches(l.client, a)
+}
+
+func TestSubnetMayBeOnlyARoute(t *testing.T) {
+	l, a, _, _ := newLAN(t)
+	l.only(a)
+	l.secondLAN()
+	sh(a.Host, "ip address flush eth1 scope global; ip route add 198.51.100.0/24 dev eth1; ip route add 2001:db8:1::/64 dev eth1")
+	l.boot()
+	l.content(a)
+}
+
+// The witnesses are wrong: the owner still has clients.
+func TestMachinesThatAreCutOffMoveNothing(t *testing.T) {
+	slow(t)
+	l, a, b, c := newLAN(t)
+	l.secondLAN()
+	l.boot()
+	conns := l.connect(l.client, a)
+	l.unplug(b.Host, "eth1")
+	l.complains(b, "eth1 is cut off")
+	l.unplug(c.Host, "eth1")
+	for range 20 {
+		l.alive(conns)
+		time.Sleep(500 * time.Millisecond)
+	}
+	l.complains(a, "m13 cannot connect to "+other4)
+	l.neverMoved()
+}
+
+func TestAddressLeavesAMachineWhoseExtraPortIsClosed(t *testing.T) {
+	l, a, b, _ := newLAN(t)
+	l.only(a, b)
+	l.each(func(m *machine) { m.flags.ExtraPort = 9345 })
+	supervisor := a.listen("[::]:9345")
+	b.listen("192.0.2.12:9345")
+	l.boot()
+	kill(supervisor)
+	l.complains(a, "nothing listens on the extra port 9345")
+	l.reaches(l.client, b)
+	if name, err := get(l.client, "https://"+hostPort(shared6, 9345)); name != b.Name {
+		t.Errorf("the extra port leads to %q: %v", name, err)
+	}
+}
+
+func TestOutagesOfAllAPIServersMoveNothing(t *testing.T) {
+	for name, c := range map[string]struct{ fail, recover func(*machine) }{
+		"unready": {func(m *machine) { m.set(unready) }, func(m *machine) { m.set(healthy) }},
+		"dying":   {func(m *machine) { m.set(dying) }, func(m *machine) { m.set(healthy) }},
+		"down":    {(*machine).stopAPI, (*machine).startAPI},
+	} {
+		t.Run(name, func(t *testing.T) {
+			slow(t)
+			l, a, _, _ := newLAN(t)
+			l.boot()
+			for range 5 {
+				l.each(c.fail)
+				time.Sleep(6 * time.Second)
+				l.each(c.recover)
+				time.Sleep(3 * time.Second)
+			}
+			l.reaches(l.client, a)
+			l.neverMoved()
+		})
+	}
+}
+
+func TestLiveServerGetsTheAddressAfterARestart(t *testing.T) {
+	l, a, _, _ := newLAN(t)
+	a.set(unready)
+	a.startAPI()
+	a.start()
+	l.reaches(l.client, a)
+	l.complains(a, "500")
+}
+
+func TestRenewedFilesAreUsed(t *testing.T) {
+	slow(t)
+	l, a, b, _ := newLAN(t)
+	l.only(a, b)
+	l.boot()
+	b.set(func(s *server) { s.token = "second" })
+	l.complains(b, "renew "+b.flags.Kubeconfig)
+	b.Must(os.Rename(l.kubeconfig("192.0.2.12", "second"), b.flags.Kubeconfig))
+	l.content(b)
+
+	l.each(func(m *machine) { m.Must(os.Rename(l.file("key", "another"), m.flags.KeyFile)) })
+	time.Sleep(2 * readKeyEvery)
+	b.stop()
+	b.start() // knows only the new key
+	l.agree(a, a, b)
+}
+
+func TestPausedOwnerRejoins(t *testing.T) {
+	slow(t)
+	l, a, b, c := newLAN(t)
+	l.boot()
+	for _, pause := range []time.Duration{500 * time.Millisecond, time.Second, 3 * time.Second, 10 * time.Second} {
+		m := l.agree(nil, a, b, c)
+		m.signal(syscall.SIGSTOP)
+		l.unplug(m.Host, "eth0")
+		time.Sleep(pause)
+		l.plug(m.Host, "eth0")
+		m.signal(syscall.SIGCONT)
+		time.Sleep(3 * time.Second)
+		next := l.agree(nil, a, b, c)
+		for _, from := range []*wire.Host{l.client, a.Host, b.Host, c.Host} {
+			l.reaches(from, next)
+		}
+	}
+}
+
+func TestMachineThatReturnsDisplacesNobody(t *testing.T) {
+	l, a, b, c := newLAN(t)
+	l.boot()
+	conns := slices.Concat(l.connect(b.Host, a), l.connect(c.Host, a))
+	l.unplug(a.Host, "eth0")
+	next := l.agree(nil, b, c)
+	l.reaches(l.client, next)
+	l.ended(conns)
+	l.plug(a.Host, "eth0")
+	l.agree(next, a, b, c)
+	l.reaches(l.client, next)
+	l.hasNoAddress(a)
+}
+
+func TestReplacingTheOwnerLosesNoRequest(t *testing.T) {
+	l, a, b, c := newLAN(t)
+	l.boot()
+	hosts := []*wire.Host{l.client, a.Host, b.Host, c.Host}
+	l.losesNoRequest(a, hosts, func() {
+		a.stop()
+		next := l.agree(nil, b, c)
+		a.start()
+		l.agree(next, a, b, c)
+
+		l.each(func(m *machine) { m.set(func(s *server) { s.cordoned = m != a }) })
+		l.agree(a, a, b, c)
+	})
+	l.hasNoAddress(b)
+	l.hasNoAddress(c)
+}
+
+func TestCordonsWithoutASuccessorMoveNothing(t *testing.T) {
+	slow(t)
+	l, a, _, c := newLAN(t)
+	c.name = "host13" // its Node is found by its address
+	l.each(func(m *machine) { m.set(func(s *server) { s.cordoned = m != a }) })
+	for _, m := range l.machines {
+		m.startAPI()
+		m.start()
+		l.reaches(l.client, a)
+	}
+	l.eventually(func() error {
+		if r, err := a.report(); len(r.Machines) != 3 {
+			return fmt.Errorf("%+v: %v", r, err)
+		}
+		return nil
+	})
+	a.set(cordoned)
+	time.Sleep(6 * time.Second)
+	l.neverMoved()
+}

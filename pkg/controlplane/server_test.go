@@ -1,0 +1,134 @@
+package controlplane
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// bigAnswer is the size of the page /big: many packets.
+const bigAnswer = 100_000
+
+// server is how a machine's API server behaves, and what its Node says.
+type server struct {
+	bind           string // address and port
+	token          string
+	unready, dying bool // /readyz fails, and /livez
+	hangs          bool // /readyz does
+	withoutNodes   bool // it lists none
+
+	nodeAddress string // empty: it has no Node
+	cordoned    bool
+
+	requests int // of the announcer
+}
+
+// guarded is a server that tests change while it runs.
+type guarded struct {
+	mu sync.Mutex
+	s  server
+}
+
+func (g *guarded) set(change func(*server)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change(&g.s)
+}
+
+func (g *guarded) get() (s server) {
+	g.set(func(now *server) { s = *now })
+	return s
+}
+
+func unready(s *server)  { s.unready = true }
+func dying(s *server)    { s.unready, s.dying = true, true }
+func healthy(s *server)  { s.unready, s.dying = false, false }
+func cordoned(s *server) { s.cordoned = true }
+
+// ServeHTTP answers clients with the machine's name.
+func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/" {
+		time.Sleep(60 * time.Millisecond) // so that requests are under way at any moment
+		fmt.Fprint(w, m.Name)
+		return
+	}
+	m.set(func(s *server) { s.requests++ })
+	switch s, path := m.get(), r.URL.Path; {
+	case path == "/big":
+		fmt.Fprint(w, strings.Repeat("x", bigAnswer))
+	case r.Header.Get("Authorization") != "Bearer "+s.token:
+		w.WriteHeader(http.StatusUnauthorized)
+	case path == "/readyz" && s.hangs:
+		<-r.Context().Done()
+	case path == "/readyz" && s.unready, path == "/livez" && s.dying:
+		w.WriteHeader(http.StatusInternalServerError)
+	case path == "/api/v1/nodes" && r.URL.Query().Has("watch"):
+		m.watchNodes(w, r)
+	case path == "/api/v1/nodes":
+		json.NewEncoder(w).Encode(corev1.NodeList{ListMeta: metav1.ListMeta{ResourceVersion: "1"}, Items: m.nodes()})
+	}
+}
+
+func (m *machine) nodes() (nodes []corev1.Node) {
+	for _, other := range m.lan.machines {
+		if s := other.get(); s.nodeAddress != "" && !m.get().withoutNodes {
+			nodes = append(nodes, corev1.Node{
+				ObjectMeta: metav1.ObjectMeta{Name: other.Name}, Spec: corev1.NodeSpec{Unschedulable: s.cordoned},
+				Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: s.nodeAddress}}},
+			})
+		}
+	}
+	return nodes
+}
+
+func (m *machine) watchNodes(w http.ResponseWriter, r *http.Request) {
+	sent := map[string]bool{}
+	for {
+		for _, n := range m.nodes() {
+			if before, ok := sent[n.Name]; !ok || before != n.Spec.Unschedulable {
+				json.NewEncoder(w).Encode(map[string]any{"type": "MODIFIED", "object": n})
+				sent[n.Name] = n.Spec.Unschedulable
+			}
+		}
+		w.(http.Flusher).Flush()
+		if !sleep(r.Context(), 100*time.Millisecond) {
+			return
+		}
+	}
+}
+
+func (m *machine) startAPI() { m.api = m.listen(m.get().bind) }
+func (m *machine) stopAPI()  { kill(m.api) }
+
+// listen serves the machine's pages at an address until the test ends.
+func (m *machine) listen(address string) *httptest.Server {
+	s := &httptest.Server{Config: &http.Server{Handler: m, ErrorLog: log.New(io.Discard, "", 0)}}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // httptest's RSA takes most of a test's CPU
+	m.Must(err)
+	certificate, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, key.Public(), key)
+	m.Must(err)
+	s.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}}}
+	m.Do(func() { s.Listener, err = net.Listen("tcp", address) })
+	m.Must(err)
+	s.StartTLS()
+	m.T.Cleanup(func() { kill(s) })
+	return s
+}
+
+// kill ends a server without waiting for its watches.
+func kill(s *httptest.Server) { s.Config.Close() }
