@@ -35,13 +35,13 @@ func (o *options) add(fs *pflag.FlagSet) {
 	fs.StringVar(&o.ConfigFile, "cloud-config", "", "read the configuration from this `file`, and again when it changes; default: from the ConfigMap ccm-baremetal-accepted")
 	fs.StringVar(&o.Namespace, "namespace", "kube-system", "namespace of that ConfigMap and of the Secret ccm-baremetal-gossip")
 	fs.StringVar(&o.FRRK8sNamespace, "frr-k8s-namespace", "frr-k8s-system", "namespace of frr-k8s, for the configuration's bgp.backend: frr-k8s")
-	fs.BoolVar(&o.InsecureMembership, "insecure-membership", false, "gossip in clear text, so that whoever reaches the gossip port can take addresses away")
-	fs.StringVar(&o.Record, "record", "", "`file` on the host in which the node remembers its starts, stops and deaths, so that one that comes and goes does not take addresses with it each time; default: it remembers nothing over a restart")
-	fs.BoolVar(&o.ObserveOnly, "observe-only", false, "decide among the announcers that observe as well, and say in the log, on /debug/plan and by explain what would be announced, but announce nothing, write nothing and remember nothing")
-	fs.StringVar(&o.FRRDir, "frr-dir", "/run/ccm-baremetal/frr", "`directory` that is shared with FRR, for bgp.backend: frr; it need not be there with other backends")
+	fs.BoolVar(&o.InsecureMembership, "insecure-membership", false, "gossip in clear text; anyone who reaches the gossip port can then take addresses away")
+	fs.StringVar(&o.Record, "record", "", "`file` on the host that records this node's starts, stops and deaths, so that a flapping node does not take addresses back each time; default: none")
+	fs.BoolVar(&o.ObserveOnly, "observe-only", false, "announce and write nothing; elect among the other observers, and show the result in the log, on /debug/plan and in explain")
+	fs.StringVar(&o.FRRDir, "frr-dir", "/run/ccm-baremetal/frr", "`directory` shared with FRR; only for bgp.backend: frr")
 	fs.StringVar(&o.bindAddress, "bind-address", "", "`address` for health and metrics; default: all")
 	fs.Uint16Var(&o.metricsPort, "metrics-port", 7957, "port for /healthz, /readyz and /metrics")
-	fs.StringVar(&o.debugAddress, "debug-address", "127.0.0.1:7958", "`address` and port for /debug/plan and /debug/pprof, which tell much about the cluster")
+	fs.StringVar(&o.debugAddress, "debug-address", "127.0.0.1:7958", "`address` and port for /debug/plan and /debug/pprof, which reveal details of the cluster")
 	fs.TextVar(&o.logLevel, "log-level", slog.LevelInfo, "debug, info, warn or error")
 	fs.StringVar(&o.logFormat, "log-format", "text", "text or json")
 }
@@ -50,13 +50,13 @@ func (o *options) add(fs *pflag.FlagSet) {
 func (o *options) check() error {
 	var errs []error
 	if o.Node == "" {
-		errs = append(errs, errors.New("the name of the Node is missing: set NODE_NAME from spec.nodeName, or --node-name"))
+		errs = append(errs, errors.New("the node name is missing: set NODE_NAME from spec.nodeName, or --node-name"))
 	}
 	if _, _, err := net.SplitHostPort(o.debugAddress); err != nil {
 		errs = append(errs, fmt.Errorf("--debug-address: %w", err))
 	}
 	if o.logFormat != "text" && o.logFormat != "json" {
-		errs = append(errs, fmt.Errorf("--log-format is text or json, not %q", o.logFormat))
+		errs = append(errs, fmt.Errorf("--log-format must be text or json, not %q", o.logFormat))
 	}
 	return errors.Join(errs...)
 }

@@ -3,10 +3,9 @@ package main
 const help = `announcer runs on every node that may receive the traffic for Services of type
 LoadBalancer. For each address in the status of such a Service, exactly one
 node answers ARP (for IPv6: NDP); when that node goes away, another one takes
-over within half a second. Which one it is follows from the address and the
-nodes that could announce it, so all announcers agree without asking anybody;
-they know by gossip who is alive. To the routers in bgp.peers every node that
-can serve an address advertises it, and no election is needed.
+over within half a second. All announcers compute the same owner from the
+address and the live nodes, which they learn by gossip. With BGP there is no
+election: every node that can serve an address advertises it to bgp.peers.
 
 What it needs:
   - the Linux capability NET_RAW, and the network namespace of the host
@@ -26,19 +25,19 @@ What it never does:
     ccm-baremetal has confirmed in the condition ccm-baremetal.io/Allocated
   - configure an address on an interface, or answer for an address of a Node or
     of the API server
-  - stop announcing because the API server, etcd or ccm-baremetal is away
+  - stop announcing because the API server, etcd or ccm-baremetal is down
   - write anything but Events, the condition ccm-baremetal.io/Announced of
     Services, the file --record on the host, with bgp.backend: frr the files in
     --frr-dir, and with frr-k8s the FRRConfiguration of its node
 
-To rehearse, --observe-only decides among the announcers that observe as well,
-and announces and writes nothing. What a status shows and a pool has then counts
-as confirmed where no ccm-baremetal has looked at the Service yet.
+--observe-only is a dry run: it elects among the other observers, and announces
+and writes nothing. Until ccm-baremetal has seen a Service, it treats the pool
+addresses in the Service's status as confirmed.
 
 While something is missing at the start it waits, answers /healthz, and says on
 /readyz what it waits for. After SIGTERM other nodes stand in, and the machine
 keeps its addresses. If they cannot, as on a cordoned Node, it hands them over
-within two seconds. It also takes leave of routers, which takes bgp.leavePause.
+within two seconds. It also closes its BGP sessions, which takes bgp.leavePause.
 A second signal ends it at once.
 
 On port 7957: /healthz (is the loop alive), /readyz (does it take part, else why

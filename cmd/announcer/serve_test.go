@@ -350,7 +350,7 @@ func TestWrongFlagsAreRefused(t *testing.T) {
 	node := []string{"--node-name", "n1", "--kubeconfig", kubeconfig(t, "http://127.0.0.1:1"), "--bind-address", "127.0.0.1"}
 	tests := map[string][]string{
 		"--debug-address: address nowhere: missing port":    {"--node-name", "n1", "--debug-address", "nowhere"},
-		`--log-format is text or json, not "xml"`:           {"--node-name", "n1", "--log-format", "xml"},
+		`--log-format must be text or json, not "xml"`:      {"--node-name", "n1", "--log-format", "xml"},
 		"unknown flag: --nodename; see announcer --help":    {"--nodename", "n1"},
 		`invalid argument "loud" for "--log-level" flag`:    {"--log-level", "loud"},
 		`unknown command "explode" for "announcer"`:         {"explode"},

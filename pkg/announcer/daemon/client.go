@@ -27,11 +27,10 @@ import (
 // userAgent tells our requests apart in audit logs. Changing it is an API change.
 const userAgent = "announcer"
 
-// attentive are settings of client-go for which it has no other place. A
-// connection to the API server at rest is pinged after five seconds, and given
-// up when that is not answered in another five: a node that is cut from the API
-// server alone has to notice it long before it counts as stale.
-var attentive = map[string]string{
+// http2Timeouts are settings that client-go reads only from the environment. It pings an
+// idle connection after five seconds and closes it after another five. So a node notices
+// that it has lost the API server long before it counts as stale.
+var http2Timeouts = map[string]string{
 	"HTTP2_READ_IDLE_TIMEOUT_SECONDS": "5",
 	"HTTP2_PING_TIMEOUT_SECONDS":      "5",
 }
@@ -39,7 +38,7 @@ var attentive = map[string]string{
 // newClient returns a client of the API server. It does not connect. One that
 // only observes withholds every write.
 func newClient(kubeconfig string, observeOnly bool, log *slog.Logger) (*source.API, error) {
-	for name, value := range attentive {
+	for name, value := range http2Timeouts {
 		if _, given := os.LookupEnv(name); given {
 			continue
 		}
@@ -108,8 +107,8 @@ func (s conditionSink) observed(service string) status.Condition {
 	return status.Condition{Status: metav1.ConditionStatus(c.Status), Reason: c.Reason, Message: c.Message}
 }
 
-// write answers that there is no such Service also of one that has stopped being
-// a LoadBalancer since the last pass: its condition is nobody's here any more.
+// write patches the condition. It also returns NotFound for a Service that has stopped
+// being a LoadBalancer since the last pass.
 func (s conditionSink) write(ctx context.Context, service string, was, want status.Condition) error {
 	uid := s.world.UID(service)
 	if uid == "" {

@@ -16,7 +16,7 @@ import (
 
 // An API server takes a patch with an empty UID for one of whatever Service has
 // the name, so a Service that is not known any more must not be written.
-func TestNoConditionOfAServiceThatIsNotKnown(t *testing.T) {
+func TestConditionOfAnUnknownServiceIsNotWritten(t *testing.T) {
 	sink := conditionSink{world: &source.World{}} // without a client: a request would panic
 	err := sink.write(t.Context(), "shop/web", status.Condition{}, status.Condition{Status: "True", Reason: status.AnnouncedByLayer2})
 	if !apierrors.IsNotFound(err) {

@@ -103,7 +103,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Remember: past.Save,
 		Log:      log,
 	})
-	log.Info("starting", "node", o.Node, "version", version.String(), "observe only", o.ObserveOnly)
+	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
 		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },

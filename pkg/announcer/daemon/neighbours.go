@@ -7,7 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// readAgain is for how long the kernel's neighbours are remembered.
+// readAgain is how long the neighbour table is cached.
 const readAgain = time.Second
 
 // neighbours knows the MACs of Nodes in the same network by their addresses. It
@@ -28,7 +28,7 @@ func (n *neighbours) node(mac string) string {
 	return n.macs[mac]
 }
 
-// table asks the kernel, and returns nothing if it does not say.
+// table returns the Node of each MAC, or nil after an error.
 func (n *neighbours) table() map[string]string {
 	nodes, err := n.nodes()
 	if err != nil {

@@ -20,9 +20,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// observersLabel is what the label of the gossip ends with among announcers
-// that only observe: they never meet those that announce, and so are no
-// candidates for them.
+// observersLabel ends the gossip label of observers. They never meet real announcers,
+// so they cannot become candidates for an address.
 const observersLabel = "/observe-only"
 
 // layer2Speaker answers ARP and NDP, and tells what it does.
@@ -43,8 +42,7 @@ type silentSpeaker struct {
 	want map[string]string // links by address
 }
 
-// Set notes what it would announce. What it would only hand over it does not
-// have. It never fails.
+// Set logs changes of what it would announce, without hand-overs. It never fails.
 func (s *silentSpeaker) Set(_ context.Context, want []plan.Announcement) error {
 	now := map[string]string{}
 	for _, a := range want {
@@ -119,12 +117,12 @@ func (r *silentRouter) Set(want []plan.Peering) {
 	r.mu.Unlock()
 	for _, peer := range slices.Sorted(maps.Keys(before)) {
 		if _, still := now[peer]; !still {
-			r.log.Info("only observing, would end the session with a router", "peer", peer)
+			r.log.Info("only observing, would close the BGP session", "peer", peer)
 		}
 	}
 	for _, peer := range slices.Sorted(maps.Keys(now)) {
 		if routes, had := before[peer]; !had || routes != now[peer] {
-			r.log.Info("only observing, would tell a router", "peer", peer, "routes", now[peer])
+			r.log.Info("only observing, would advertise routes", "peer", peer, "routes", now[peer])
 		}
 	}
 }
@@ -137,7 +135,7 @@ func (r *silentRouter) Sessions() []bgp.Session {
 	for _, p := range r.want {
 		out = append(out, bgp.Session{
 			Peer: p.Peer.Name, Address: p.Peer.Address, Interface: p.Peer.Interface, Port: p.Peer.Port, LocalASN: p.Peer.LocalASN,
-			State: bgp.Idle, Since: r.since, Why: fmt.Sprintf("only observing: would be told %d routes", len(p.Routes)), Wanted: len(p.Routes),
+			State: bgp.Idle, Since: r.since, Why: fmt.Sprintf("only observing: would advertise %d routes", len(p.Routes)), Wanted: len(p.Routes),
 		})
 	}
 	slices.SortFunc(out, func(a, b bgp.Session) int { return strings.Compare(a.Peer, b.Peer) })
@@ -150,8 +148,7 @@ func (r *silentRouter) Leave(context.Context) {}
 // Close does nothing.
 func (r *silentRouter) Close() {}
 
-// speak makes what announces on this node or, of an announcer that only
-// observes, what would.
+// speak builds the layer 2 speaker and the BGP backends. An observer gets silent ones.
 func speak(o Options, api *source.API, layer2 l2.Options) (layer2Speaker, routers) {
 	log := layer2.Log
 	if o.ObserveOnly {

@@ -31,7 +31,7 @@ func announcement(address string, yield bool) plan.Announcement {
 	return plan.Announcement{Address: netip.MustParseAddr(address), Links: []plan.Link{{Name: "eth0"}}, Yield: yield}
 }
 
-func TestSilentSpeakerSaysWhatItWouldAnnounceWhenThatChanges(t *testing.T) {
+func TestSilentSpeakerLogsChanges(t *testing.T) {
 	log, since := said()
 	s := &silentSpeaker{log: log}
 	set := func(want ...plan.Announcement) string {
@@ -55,21 +55,21 @@ func TestSilentSpeakerSaysWhatItWouldAnnounceWhenThatChanges(t *testing.T) {
 	}
 }
 
-func TestSilentRouterSaysWhatItWouldTellWhenThatChanges(t *testing.T) {
+func TestSilentRouterLogsChanges(t *testing.T) {
 	log, since := said()
 	r := &silentRouter{log: log}
 	want := []plan.Peering{{Peer: config.Peer{Name: "tor-a"}, Routes: []plan.Route{{Prefix: netip.MustParsePrefix("192.0.2.1/32")}}}}
 	r.Set(want)
 	r.Set(want)
-	if got, want := since(), "msg=\"only observing, would tell a router\" peer=tor-a routes=192.0.2.1/32\n"; got != want {
+	if got, want := since(), "msg=\"only observing, would advertise routes\" peer=tor-a routes=192.0.2.1/32\n"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	s := r.Sessions()
-	if len(s) != 1 || s[0].Why != "only observing: would be told 1 routes" || s[0].Wanted != 1 || len(s[0].Advertised) != 0 {
+	if len(s) != 1 || s[0].Why != "only observing: would advertise 1 routes" || s[0].Wanted != 1 || len(s[0].Advertised) != 0 {
 		t.Errorf("sessions %+v", s)
 	}
 	r.Set(nil)
-	if got, want := since(), "msg=\"only observing, would end the session with a router\" peer=tor-a\n"; got != want || len(r.Sessions()) != 0 {
+	if got, want := since(), "msg=\"only observing, would close the BGP session\" peer=tor-a\n"; got != want || len(r.Sessions()) != 0 {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -21,10 +21,10 @@ type backend interface {
 	Close()                  // ends everything at once
 }
 
-// reloader is a backend that gives somebody else a configuration.
+// reloader is a backend that configures another program.
 type reloader interface{ Writes() uint64 }
 
-// yielder is a backend that goes on with routers that are another's by now.
+// yielder is a backend that must learn which routers another backend has taken over.
 type yielder interface{ Yield(others []plan.Peering) }
 
 // routers is the backends by name, all of which are there: a document may
@@ -32,7 +32,7 @@ type yielder interface{ Yield(others []plan.Peering) }
 type routers map[config.Backend]backend
 
 // Set gives each backend the peerings that are its own, so that one that is
-// no longer chosen takes leave of its routers.
+// no longer chosen closes its sessions.
 func (r routers) Set(want []plan.Peering) {
 	parts := map[config.Backend][]plan.Peering{}
 	for _, w := range want {
@@ -72,7 +72,7 @@ func (r routers) Sessions() []bgp.Session {
 	return out
 }
 
-// Reloads returns how often a configuration has been given to somebody else.
+// Reloads returns how often a configuration was given to another program.
 func (r routers) Reloads() uint64 {
 	var n uint64
 	for _, b := range r {

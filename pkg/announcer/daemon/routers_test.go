@@ -48,7 +48,7 @@ func (y *yieldingBackend) Yield(others []plan.Peering) {
 }
 
 // A document that chooses another backend makes the one before take leave.
-func TestEachBackendGetsItsOwnPeeringsAndNothingWhenItIsNotChosen(t *testing.T) {
+func TestEachBackendGetsOnlyItsOwnPeerings(t *testing.T) {
 	one, two := &yieldingBackend{}, &fakeBackend{}
 	all := routers{config.Embedded: one, config.FRR: two}
 	peering := func(b config.Backend, name string) plan.Peering {

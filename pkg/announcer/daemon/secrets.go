@@ -21,8 +21,8 @@ type secrets struct {
 	namespace string
 }
 
-// password returns the password in a Secret. No error has it in its text. That
-// there is none is a bgp.NoPasswordError; all others leave that open.
+// password returns the password in a Secret. No error contains it. A
+// bgp.NoPasswordError means that there surely is none.
 func (s secrets) password(ctx context.Context, name string) (string, error) {
 	secret, err := s.api.Secret(ctx, s.namespace, name)
 	value := ""
@@ -33,7 +33,7 @@ func (s secrets) password(ctx context.Context, name string) (string, error) {
 	case apierrors.IsNotFound(err):
 		return "", bgp.NoPasswordError{Why: fmt.Sprintf("there is no Secret %s/%s", s.namespace, name)}
 	case apierrors.IsForbidden(err):
-		return "", fmt.Errorf("the announcer has no right to read Secret %s/%s: name it in the Role announcer-bgp", s.namespace, name)
+		return "", fmt.Errorf("the announcer may not read Secret %s/%s: add it to the Role announcer-bgp", s.namespace, name)
 	case err != nil:
 		return "", fmt.Errorf("get secret %s/%s: %w", s.namespace, name, err)
 	case value == "":

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 )
 
-func TestThatThereIsNoPasswordIsKnownOnlyIfTheAPIServerSaysSo(t *testing.T) {
+func TestPasswordIsMissingOnlyIfTheAPIServerSaysSo(t *testing.T) {
 	for name, test := range map[string]struct {
 		code       int
 		body, want string
