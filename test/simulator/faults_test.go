@@ -127,10 +127,10 @@ func blockIP(c *cluster, n *node, _ *rand.Rand) fault {
 }
 
 func cutOneWay(c *cluster, n *node, r *rand.Rand) fault {
-	switch other := c.nodes[r.IntN(c.workers)]; r.IntN(3) {
-	case 0:
+	switch other, kind := c.nodes[r.IntN(c.workers)], r.IntN(3); {
+	case kind == 0:
 		return c.firewall(n, "receives no IP from other nodes", moves, func(_, to *machine, _ protocol) bool { return to == n.machine })
-	case 1:
+	case kind == 1, other == n:
 		return c.firewall(n, "sends no IP to other nodes", moves, func(from, _ *machine, _ protocol) bool { return from == n.machine })
 	default:
 		f := c.firewall(n, "sends no IP to "+other.name, moves, func(from, to *machine, _ protocol) bool {
@@ -185,7 +185,7 @@ func (c *cluster) partition(far []*node, loseAPI bool) fault {
 		f.name += ", from the API server too"
 	}
 	if 2*len(far) >= c.workers+c.controlPlanes {
-		f.hits = c.nodes // neither half is the cluster
+		f.hits = c.nodes[:c.workers+c.controlPlanes] // neither half is the cluster
 	}
 	return f
 }
@@ -230,6 +230,9 @@ func drawDuration(r *rand.Rand) time.Duration {
 
 // drawEpisode returns faults of different nodes, and at most one of the cluster.
 func (c *cluster) drawEpisode(r *rand.Rand) episode {
+	if r.IntN(8) == 0 {
+		return c.restartDuringPartition(r)
+	}
 	var faults []fault
 	if r.IntN(2) == 0 {
 		faults = append(faults, clusterFaults[r.IntN(len(clusterFaults))](c, r))
@@ -248,4 +251,17 @@ func (c *cluster) drawEpisode(r *rand.Rand) episode {
 	}
 	slices.SortStableFunc(e.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	return e
+}
+
+// restartDuringPartition returns an episode that drawing faults one by one rarely gives:
+// a new process has to judge a partition that began before it.
+func (c *cluster) restartDuringPartition(r *rand.Rand) episode {
+	cut := partition(c, r)
+	stop := []func(*cluster, *node, *rand.Rand) fault{crash, restart, powerOff}[r.IntN(3)](c, cut.hits[r.IntN(len(cut.hits))], r)
+	stops := drawDuration(r) / 4
+	starts := stops + drawDuration(r)/4
+	return episode{
+		steps: []step{{0, &cut, true}, {stops, &stop, true}, {starts, &stop, false}, {starts + restAfter, &cut, false}},
+		rest:  drawDuration(r),
+	}
 }
