@@ -230,7 +230,7 @@ func drawDuration(r *rand.Rand) time.Duration {
 
 // drawEpisode returns faults of different nodes, and at most one of the cluster.
 func (c *cluster) drawEpisode(r *rand.Rand) episode {
-	if r.IntN(8) == 0 {
+	if r.IntN(8) == 0 && c.workers > 1 {
 		return c.restartDuringPartition(r)
 	}
 	var faults []fault

@@ -74,7 +74,7 @@ func (l layout) linksOf(m *machine) []links.Link {
 	first := link("eth0", clientLAN)
 	var bare []links.Link
 	if l.bareLinks {
-		vendor := [...]string{"eno", "ens", "enp1s"}[m.address.As4()[3]%3]
+		vendor := [...]string{"eno", "ens", "enp1s"}[min(m.address.As4()[3]-1, 2)] // only the last kind has twins
 		first, bare = link("eth0", 4), []links.Link{link(vendor+"1", clientLAN), link(vendor+"2", 3)}
 	}
 	first.Default, first.Address, first.Addresses = true, m.address, []netip.Addr{m.address}
