@@ -18,7 +18,7 @@ var (
 		answered:     "A holder answers",
 		unanswered:   "No answer for 200 ms",
 		probeSpoiled: "Link comes up, or an answer is lost",
-		reprobeDue:   "5 s pass",
+		reprobeDue:   "Up to 5 s pass",
 		holderGone:   "Holder's conflict expires",
 		doubtEnded:   "Doubt ends",
 		disputeLost:  "Another member wins a dispute",
