@@ -363,13 +363,13 @@ func TestHelpIsOfOneProgram(t *testing.T) {
 func TestSessionsSayWhatIsWrong(t *testing.T) {
 	got := sessions(status.Plan{BGP: []status.BGPSession{
 		{Peer: "a", State: "Established"},
-		{Peer: "b", State: "Established", Why: "FRR has not taken its configuration", Mute: map[config.Family]string{config.IPv6: "no next hop"}},
+		{Peer: "b", State: "Established", Why: "FRR could not apply its configuration", Mute: map[config.Family]string{config.IPv6: "no next hop"}},
 		{Peer: "c", State: "Idle"},
 		{Peer: "d", State: "Left", Why: "Draining"},
 	}})
 	want := []diagnose.Session{
 		{Peer: "a"},
-		{Peer: "b", Why: "FRR has not taken its configuration, IPv6: no next hop"},
+		{Peer: "b", Why: "FRR could not apply its configuration, IPv6: no next hop"},
 		{Peer: "c", Down: true, Why: "Idle"},
 		{Peer: "d"},
 	}

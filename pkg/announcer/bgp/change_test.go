@@ -40,7 +40,7 @@ func TestMuteRouterDelaysNothing(t *testing.T) {
 	}
 	eventually(t, func() error {
 		for _, session := range s.Sessions() {
-			if session.Peer == "mute" && strings.Contains(session.Why, "accepts the connection and says nothing") {
+			if session.Peer == "mute" && strings.Contains(session.Why, "accepted the connection but does not answer") {
 				return nil
 			}
 		}

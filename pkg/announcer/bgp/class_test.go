@@ -47,7 +47,7 @@ func (h *host) dialled(address string, edit func(*config.Peer)) *net.TCPConn {
 // RFC 4271, appendix E: under a flood the packets of the session come first.
 // Without multihop they go no further than one hop, and TTL security
 // wants them to begin with 255 (RFC 5082, section 3).
-func TestPacketsOfASessionAreThoseOfTheNetworkItself(t *testing.T) {
+func TestPacketsHaveTheNetworkControlClass(t *testing.T) {
 	l := newLAN(t, 1)
 	l.router.Sysctl("net/ipv4/ip_default_ttl", "255") // else TTL security drops what it says
 	l.router.Sysctl("net/ipv6/conf/br0/hop_limit", "255")

@@ -133,9 +133,9 @@ func (p *peer) unreachable(err error, t Target) error {
 	}
 	switch far := late || errors.Is(err, syscall.EHOSTUNREACH); {
 	case far && t.TTL == 1 && !t.Address.IsLinkLocalUnicast(): // the router between says that the packet's time was over, or nothing
-		return fmt.Errorf("%w; a router that is not on our link needs multihop", why)
+		return fmt.Errorf("%w; a router that is not on this link needs multihop", why)
 	case late && t.MinimumTTL > 0:
-		return fmt.Errorf("%w; or it is more hops away than ttlSecurity says", why)
+		return fmt.Errorf("%w; or it is more hops away than ttlSecurity allows", why)
 	}
 	return why
 }
@@ -143,9 +143,9 @@ func (p *peer) unreachable(err error, t Target) error {
 // timeoutHint says why a router may not answer.
 func timeoutHint(t Target) string {
 	if t.Password != "" {
-		return "authentication is failing, or it is away: routers do not answer what is signed with another password than theirs, or what NAT has changed"
+		return "authentication is failing, or the router is down: routers ignore segments that have the wrong password or passed through NAT"
 	}
-	return "it is away, drops our packets, or expects a password"
+	return "the router is down, drops our packets, or expects a password"
 }
 
 // withoutAddresses leaves the addresses out, which everybody knows and one of which is new
@@ -162,12 +162,12 @@ func withoutAddresses(err error) error {
 func (s *session) open() error {
 	p := s.p
 	if err := s.via.SetDeadline(time.Now().Add(openWithin)); err != nil {
-		return fmt.Errorf("set a time limit: %w", err)
+		return fmt.Errorf("set a deadline: %w", err)
 	}
 	defer time.AfterFunc(awaitingOpenAfter, p.showAwaitingOpen).Stop()
 	open, err := p.openMessage(p.fresh)
 	if err != nil {
-		return fmt.Errorf("make an OPEN: %w", err)
+		return fmt.Errorf("build an OPEN: %w", err)
 	}
 	if err := s.write(open); err != nil {
 		return err
@@ -186,7 +186,7 @@ func (s *session) open() error {
 	return err
 }
 
-const awaitingOpen = "the router accepts the connection and says nothing"
+const awaitingOpen = "the router accepted the connection but does not answer"
 
 // showAwaitingOpen shows what a session that is being opened waits for.
 func (p *peer) showAwaitingOpen() {

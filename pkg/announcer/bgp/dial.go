@@ -35,7 +35,7 @@ type Transport struct {
 // hangUp closes the connection. Whoever does so has no use for it any more.
 func (t Transport) hangUp() { _ = t.Close() }
 
-var errNoMD5 = errors.New("MD5 is not supported by this kernel, and the session is not brought up without the password")
+var errNoMD5 = errors.New("MD5 is not supported by this kernel, so the session with a password stays down")
 
 // Dial connects to a router. It fails rather than connect without a password.
 func Dial(ctx context.Context, t Target) (Transport, error) {
@@ -83,7 +83,7 @@ func (t Target) prepare(fd int) error {
 			continue
 		}
 		if err := unix.SetsockoptInt(fd, level, option, value); err != nil {
-			return fmt.Errorf("set the class or the TTL of packets: %w", err)
+			return fmt.Errorf("set DSCP or TTL: %w", err)
 		}
 	}
 	return nil

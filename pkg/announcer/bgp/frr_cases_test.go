@@ -175,15 +175,15 @@ func TestRouterSeesNumbersAndRouterIDsOfNodesWithoutIPv4(t *testing.T) {
 	})
 
 	set(speakers[0], 0, func(p *config.Peer) { p.ASN, p.Kind = 0, config.Internal })
-	waitState(t, speakers[0], bgp.Idle, "the router has AS 4200000001, which is not ours")
+	waitState(t, speakers[0], bgp.Idle, "the router has AS 4200000001, but the peer is internal")
 	set(speakers[2], 2, func(p *config.Peer) { p.Kind = config.External })
-	waitState(t, speakers[2], bgp.Idle, "the router has our own AS 4200000001")
+	waitState(t, speakers[2], bgp.Idle, "the router has our AS 4200000001, but the peer is external")
 	router.waitPrefixes(prefixes[1])
 }
 
 // The plug of a node is pulled, and put in again when the router has forgotten
 // what the node had told it.
-func TestNodeThatWasCutOffTellsEverythingAgain(t *testing.T) {
+func TestReconnectedNodeResendsAllRoutes(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t, 1)
 	router := newFRR(l.router, openRouter)

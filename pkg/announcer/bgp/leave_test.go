@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestRestartOfAnAnnouncerSaysNothingToRoutersThatKeepRoutes(t *testing.T) {
+func TestGracefulRestartSendsNoNotification(t *testing.T) {
 	r := newRouter(t, func(r *router) { r.keeps = true })
 	graceful := func(p *config.Peer) { p.GracefulRestart = 120 * time.Second }
 	s := newSpeaker(t, onLoopback)
@@ -51,7 +51,7 @@ func TestRestartOfAnAnnouncerSaysNothingToRoutersThatKeepRoutes(t *testing.T) {
 
 // A router that may keep routes is connected to once more when its node leaves,
 // also if there is nothing to tell it, and never again.
-func TestLeaveWithNothingToTellIsTakenOnce(t *testing.T) {
+func TestLeaveWithoutRoutesHappensOnce(t *testing.T) {
 	r := newRouter(t, func(r *router) { r.keeps = true })
 	s := newSpeaker(t, onLoopback)
 	w := r.to(func(p *config.Peer) { p.GracefulRestart, p.ConnectTime = 120*time.Second, time.Second })
@@ -80,7 +80,7 @@ func restartFlags(o *wire.BGPOpen) uint8 {
 
 // Removing a peer, draining and the end of an announcer all ask the router to
 // avoid the routes, wait, withdraw, and close with a word.
-func TestLeavingAsksToBeAvoidedThenWithdrawsThenCloses(t *testing.T) {
+func TestLeaveSendsGracefulShutdownThenWithdrawsThenCloses(t *testing.T) {
 	const pause = 700 * time.Millisecond
 	wanted := func(r *router) plan.Peering {
 		w := r.to(internal, "198.51.100.1/32", "198.51.100.2/32")
@@ -124,7 +124,7 @@ func TestLeavingAsksToBeAvoidedThenWithdrawsThenCloses(t *testing.T) {
 	}
 }
 
-func TestDrainThatIsTakenBackBringsTheRoutesBack(t *testing.T) {
+func TestCancelledDrainRestoresTheRoutes(t *testing.T) {
 	r := newRouter(t, nil)
 	s := newSpeaker(t, onLoopback)
 	w := r.to(nil, "198.51.100.1/32")

@@ -112,9 +112,9 @@ func (p *peer) validateOpen(o peerOpen, t negotiated) error {
 	case c.Kind == config.ByNumber && t.asn != c.ASN:
 		return refuse(bgp.BGP_ERROR_SUB_BAD_PEER_AS, "the router has AS %d, not %d", t.asn, c.ASN)
 	case c.Kind == config.Internal && !ours:
-		return refuse(bgp.BGP_ERROR_SUB_BAD_PEER_AS, "the router has AS %d, which is not ours", t.asn)
+		return refuse(bgp.BGP_ERROR_SUB_BAD_PEER_AS, "the router has AS %d, but the peer is internal", t.asn)
 	case c.Kind == config.External && ours:
-		return refuse(bgp.BGP_ERROR_SUB_BAD_PEER_AS, "the router has our own AS %d", t.asn)
+		return refuse(bgp.BGP_ERROR_SUB_BAD_PEER_AS, "the router has our AS %d, but the peer is external", t.asn)
 	case o.hold > 0 && o.hold < 3*time.Second:
 		return refuse(bgp.BGP_ERROR_SUB_UNACCEPTABLE_HOLD_TIME, "the router wants a hold time of %s", o.hold)
 	case o.id.IsUnspecified():
@@ -138,6 +138,6 @@ func (p *peer) unsupportedFamilies() error {
 		}
 		missing = append(missing, b...)
 	}
-	text := fmt.Sprintf("the router speaks none of the families %v", p.config.Families)
+	text := fmt.Sprintf("the router supports none of the families %v", p.config.Families)
 	return &protocolError{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_CAPABILITY, missing, text}
 }

@@ -25,7 +25,7 @@ func refuse(subcode uint8, format string, args ...any) error {
 // unreadable refuses parameters that are known and malformed: that has no
 // subcode.
 func unreadable(format string, args ...any) error {
-	return refuse(0, "the router's OPEN is unreadable: "+format, args...)
+	return refuse(0, "the router's OPEN is malformed: "+format, args...)
 }
 
 // parseOpen reads the body of an OPEN, which has its least length. It looks at
@@ -33,7 +33,7 @@ func unreadable(format string, args ...any) error {
 // coming up. The error is a *protocolError.
 func parseOpen(body []byte) (peerOpen, error) {
 	if body[0] != 4 {
-		return peerOpen{}, &protocolError{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_VERSION_NUMBER, []byte{0, 4}, fmt.Sprintf("the router speaks version %d of BGP", body[0])}
+		return peerOpen{}, &protocolError{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_VERSION_NUMBER, []byte{0, 4}, fmt.Sprintf("the router uses BGP version %d", body[0])}
 	}
 	o := peerOpen{
 		asn:  binary.BigEndian.Uint16(body[1:]),
@@ -51,7 +51,7 @@ func parseOpen(body []byte) (peerOpen, error) {
 			return peerOpen{}, err
 		}
 		if kind != bgp.BGP_OPT_CAPABILITY {
-			return peerOpen{}, refuse(bgp.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER, "the router's OPEN has a parameter of the unknown type %d", kind)
+			return peerOpen{}, refuse(bgp.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER, "the router's OPEN has a parameter of unknown type %d", kind)
 		}
 		if err := o.read(value); err != nil {
 			return peerOpen{}, err

@@ -35,7 +35,7 @@ func extended(parameters ...[]byte) []byte {
 	return framed(wire.BGP_MSG_OPEN, slices.Concat([]byte{4, 64501 >> 8, 64501 & 0xff, 0, 90, 10, 0, 0, 1, 255, 255, byte(len(all) >> 8), byte(len(all))}, all)...)
 }
 
-func TestOpensThatAreUnderstood(t *testing.T) {
+func TestValidOpensAreAccepted(t *testing.T) {
 	speaksFour := []byte{1, 4, 0, wire.AFI_IP, 0, wire.SAFI_UNICAST}
 	large := append([]byte{200, 250}, make([]byte, 250)...)
 	for name, test := range map[string]struct {
@@ -65,7 +65,7 @@ func TestOpensThatAreUnderstood(t *testing.T) {
 }
 
 // RFC 4271, section 6.2, RFC 5492, section 5, and RFC 7607.
-func TestOpensAreRefusedAsTheStandardSays(t *testing.T) {
+func TestInvalidOpensGetTheRightNotification(t *testing.T) {
 	numbered := func(asn byte) []byte {
 		return framed(wire.BGP_MSG_OPEN, 4, 0, asn, 0, 90, 10, 0, 0, 1, 0)
 	}
@@ -103,14 +103,14 @@ func TestOpensAreRefusedAsTheStandardSays(t *testing.T) {
 // What a router refuses an OPEN for is shown in words that lead to the cause.
 func TestRefusalsOfARouterAreShown(t *testing.T) {
 	for why, want := range map[[2]byte]string{
-		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER}:             "Bad BGP Identifier, it knows another session with our router ID, or has it itself",
-		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_BAD_PEER_AS}:                    "it expects another AS number of us",
+		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER}:             "Bad BGP Identifier, it or one of its other peers has our router ID",
+		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_BAD_PEER_AS}:                    "Bad Peer AS, it expects a different localASN",
 		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_UNACCEPTABLE_HOLD_TIME}:         "it does not accept our hold time",
-		{wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_CONNECTION_REJECTED}:                         "it has rejected the connection",
-		{wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_MAXIMUM_NUMBER_OF_PREFIXES_REACHED}:          "it takes no more prefixes",
+		{wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_CONNECTION_REJECTED}:                         "connection rejected",
+		{wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_MAXIMUM_NUMBER_OF_PREFIXES_REACHED}:          "its prefix limit was reached",
 		{wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_OUT_OF_RESOURCES}:                            "out of resources",
 		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_UNSUPPORTED_VERSION_NUMBER}:     "unsupported version number",
-		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER}: "it knows no capabilities (RFC 5492)",
+		{wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER}: "it does not support capabilities (RFC 5492)",
 	} {
 		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
@@ -119,7 +119,7 @@ func TestRefusalsOfARouterAreShown(t *testing.T) {
 			f.write(framed(wire.BGP_MSG_NOTIFICATION, why[:]...))
 			synctest.Wait()
 			got := s.Sessions()[0]
-			if got.State != bgp.Idle || !strings.HasPrefix(got.Why, "the router has closed the session: ") || !strings.Contains(got.Why, want) {
+			if got.State != bgp.Idle || !strings.HasPrefix(got.Why, "the router closed the session: ") || !strings.Contains(got.Why, want) {
 				t.Errorf("%d/%d: %s because of %q, want %q", why[0], why[1], got.State, got.Why, want)
 			}
 		})

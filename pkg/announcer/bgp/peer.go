@@ -270,7 +270,7 @@ func (p *peer) fail(err error) {
 	case was == Established || was == Leaving:
 		p.o.Log.Warn("BGP session lost", "peer", p.config.Name, "address", p.config.Address, "err", err)
 	case err.Error() != p.lastFailure:
-		p.o.Log.Warn("BGP session does not come up", "peer", p.config.Name, "address", p.config.Address, "err", err)
+		p.o.Log.Warn("BGP connection failed, will retry", "peer", p.config.Name, "address", p.config.Address, "err", err)
 	}
 	p.lastFailure = err.Error()
 }

@@ -22,15 +22,9 @@ func (s *session) read() {
 		if s.t.hold > 0 {
 			deadline = time.Now().Add(s.t.hold)
 		}
-		err := s.via.SetReadDeadline(deadline)
-		if err == nil {
-			err = s.readOne(buffer)
-		}
-		switch {
-		case errors.Is(err, os.ErrDeadlineExceeded):
-			err = &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, fmt.Sprintf("the router has been silent for the hold time of %s", s.t.hold)}
-		case err != nil:
-			err = lost(err)
+		err := s.readOne(buffer, deadline)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			err = &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, fmt.Sprintf("hold timer expired: no message from the router for %s", s.t.hold)}
 		}
 		if err != nil {
 			s.readErr = err
@@ -41,10 +35,13 @@ func (s *session) read() {
 	}
 }
 
-func (s *session) readOne(buffer []byte) error {
+func (s *session) readOne(buffer []byte, deadline time.Time) error {
+	if err := s.via.SetReadDeadline(deadline); err != nil {
+		return lost(err)
+	}
 	m, err := readMessage(s.in, buffer)
 	if err != nil {
-		return err
+		return lost(err)
 	}
 	return s.take(m)
 }
@@ -65,7 +62,7 @@ func (s *session) take(m message) error {
 	case bgp.BGP_MSG_NOTIFICATION:
 		return notified(m.body)
 	default:
-		return unexpected(bgp.BGP_ERROR_SUB_RECEIVE_UNEXPECTED_MESSAGE_IN_ESTABLISHED_STATE, m.kind, "when the session is up")
+		return unexpected(bgp.BGP_ERROR_SUB_RECEIVE_UNEXPECTED_MESSAGE_IN_ESTABLISHED_STATE, m.kind, "in an established session")
 	}
 	return nil
 }
@@ -83,5 +80,5 @@ func lost(err error) error {
 	if errors.As(err, &f) {
 		return err
 	}
-	return fmt.Errorf("the router has closed the connection: %w", withoutAddresses(err))
+	return fmt.Errorf("the router closed the connection: %w", withoutAddresses(err))
 }

@@ -22,7 +22,7 @@ import (
 const closeWithin = time.Second
 
 // errShutdown: the session has ended as it was wanted to.
-var errShutdown = errors.New("farewell")
+var errShutdown = errors.New("session shut down")
 
 // session is one connection to a router that has been brought up.
 type session struct {
@@ -104,7 +104,7 @@ func (s *session) writeBytes(b []byte) error {
 	s.partialWrite = err != nil
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return errors.New("the router takes nothing of what is sent to it")
+		return errors.New("the router has stopped reading")
 	case err != nil:
 		return fmt.Errorf("send to the router: %w", withoutAddresses(err))
 	}
@@ -182,7 +182,7 @@ func (s *session) up() {
 	})
 	p.o.Log.Info("BGP session established", "peer", p.config.Name, "address", p.config.Address, "asn", s.t.asn, "holdTime", s.t.hold)
 	for f, why := range s.skippedFamilies {
-		p.o.Log.Warn("BGP session does not carry a family", "peer", p.config.Name, "family", string(f), "because", why)
+		p.o.Log.Warn("BGP session omits an address family", "peer", p.config.Name, "family", string(f), "reason", why)
 	}
 }
 
@@ -251,7 +251,7 @@ func (s *session) finishShutdown() error {
 		subcode = bgp.BGP_ERROR_SUB_OTHER_CONFIGURATION_CHANGE
 	}
 	s.notify(bgp.BGP_ERROR_CEASE, subcode, nil)
-	s.p.o.Log.Info("BGP session closed", "peer", s.p.config.Name, "address", s.p.config.Address, "because", string(w.Leaving))
+	s.p.o.Log.Info("BGP session closed", "peer", s.p.config.Name, "address", s.p.config.Address, "reason", string(w.Leaving))
 	return errShutdown
 }
 

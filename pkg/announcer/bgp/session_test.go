@@ -100,7 +100,7 @@ func TestRouteRefreshHidesNoWithdrawal(t *testing.T) {
 	}
 }
 
-func TestRouteRefreshForAFamilyThatIsNotSpokenMeansNothing(t *testing.T) {
+func TestRouteRefreshForAnotherFamilyIsIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 		f := <-ends
@@ -117,7 +117,7 @@ func TestRouteRefreshForAFamilyThatIsNotSpokenMeansNothing(t *testing.T) {
 
 // A router that does not read must hold up neither the end of a session that
 // it closes with a word, nor what that word says.
-func TestWordOfARouterThatReadsNothingIsHeard(t *testing.T) {
+func TestNotificationIsReadWhileAWriteBlocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.HoldTime, p.KeepaliveTime = time.Hour, time.Minute }, "198.51.100.1/32")})
 		f := <-ends
@@ -126,7 +126,7 @@ func TestWordOfARouterThatReadsNothingIsHeard(t *testing.T) {
 		began := time.Now()
 		f.write(framed(wire.BGP_MSG_NOTIFICATION, wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_ADMINISTRATIVE_RESET))
 		synctest.Wait()
-		if got := s.Sessions()[0]; got.State != bgp.Idle || !strings.Contains(got.Why, "told to reset it") || time.Since(began) != 0 {
+		if got := s.Sessions()[0]; got.State != bgp.Idle || !strings.Contains(got.Why, "administrative reset") || time.Since(began) != 0 {
 			t.Errorf("got %s because of %q after %s", got.State, got.Why, time.Since(began))
 		}
 	})
@@ -209,7 +209,7 @@ func TestMessagesThatComeByteByByte(t *testing.T) {
 			}
 			synctest.Wait()
 			got := s.Sessions()[0]
-			if up && (got.State != bgp.Established || got.UpdatesReceived != 20) || !up && !strings.Contains(got.Why, "silent for the hold time of 9s") {
+			if up && (got.State != bgp.Established || got.UpdatesReceived != 20) || !up && !strings.Contains(got.Why, "no message from the router for 9s") {
 				t.Errorf("a byte each %s: %s because of %q, %d UPDATEs", pause, got.State, got.Why, got.UpdatesReceived)
 			}
 		})
@@ -217,7 +217,7 @@ func TestMessagesThatComeByteByByte(t *testing.T) {
 }
 
 // RFC 4271, section 6.1, and RFC 6608.
-func TestFaultsOfMessagesAreNotifiedAsTheStandardSays(t *testing.T) {
+func TestMalformedMessagesGetTheRightNotification(t *testing.T) {
 	length := func(b []byte, n uint16) []byte {
 		binary.BigEndian.PutUint16(b[16:], n)
 		return b
@@ -249,7 +249,7 @@ func TestFaultsOfMessagesAreNotifiedAsTheStandardSays(t *testing.T) {
 	}
 }
 
-func TestMessagesBeforeTheirTimeAreNotifiedAsTheStandardSays(t *testing.T) {
+func TestUnexpectedMessagesGetTheRightNotification(t *testing.T) {
 	t.Run("instead of OPEN", func(t *testing.T) {
 		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
@@ -273,7 +273,7 @@ func TestMessagesBeforeTheirTimeAreNotifiedAsTheStandardSays(t *testing.T) {
 }
 
 // RFC 4271, section 10: the nodes of a cluster are not to speak all at once.
-func TestSignsOfLifeComeAtUnequalTimes(t *testing.T) {
+func TestKeepalivesAreJittered(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.HoldTime, p.KeepaliveTime = time.Hour, 20*time.Minute })})
 		f := <-ends
@@ -292,7 +292,7 @@ func TestSignsOfLifeComeAtUnequalTimes(t *testing.T) {
 	})
 }
 
-func TestRouterThatReadsNothingIsGivenUpAfterTheHoldTimeThoughItSpeaks(t *testing.T) {
+func TestBlockedWriteEndsTheSessionAfterTheHoldTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})
 		f := <-ends
@@ -305,21 +305,21 @@ func TestRouterThatReadsNothingIsGivenUpAfterTheHoldTimeThoughItSpeaks(t *testin
 			}
 		}
 		synctest.Wait()
-		if why, took := s.Sessions()[0].Why, time.Since(began); !strings.Contains(why, "takes nothing") || took < 9*time.Second || took > 11*time.Second {
+		if why, took := s.Sessions()[0].Why, time.Since(began); !strings.Contains(why, "has stopped reading") || took < 9*time.Second || took > 11*time.Second {
 			t.Errorf("given up after %s because of %q", took, why)
 		}
 	})
 }
 
 // RFC 9003. What a router says goes to logs and terminals.
-func TestWordsOfThePeopleOfARouterAreShown(t *testing.T) {
+func TestShutdownCommunicationIsShown(t *testing.T) {
 	for said, want := range map[string]string{
-		"\x05until":       `told to shut it down, with the words "until"`,
-		"\x06five\n\x1b":  `told to shut it down, with the words "five\n\x1b"`,
-		"\x00":            "told to shut it down",
-		"\x09cut off":     "told to shut it down",
-		"":                "told to shut it down",
-		"\x05until later": `told to shut it down, with the words "until"`,
+		"\x05until":       `administrative shutdown, with the message "until"`,
+		"\x06five\n\x1b":  `administrative shutdown, with the message "five\n\x1b"`,
+		"\x00":            "administrative shutdown",
+		"\x09cut off":     "administrative shutdown",
+		"":                "administrative shutdown",
+		"\x05until later": `administrative shutdown, with the message "until"`,
 	} {
 		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil)})
@@ -346,7 +346,7 @@ func TestRouterThatIsSlowToOpenIsWaitedFor(t *testing.T) {
 			t.Errorf("why: %q", why)
 		}
 		time.Sleep(2 * time.Second)
-		if got := s.Sessions()[0]; got.State != bgp.Opening || !strings.Contains(got.Why, "says nothing") {
+		if got := s.Sessions()[0]; got.State != bgp.Opening || !strings.Contains(got.Why, "does not answer") {
 			t.Errorf("got %s because of %q", got.State, got.Why)
 		}
 		time.Sleep(45 * time.Second)
@@ -362,7 +362,7 @@ func TestRouterThatIsSlowToOpenIsWaitedFor(t *testing.T) {
 
 // Attempts become rarer as long as none brings a session that lasts, however
 // long each takes.
-func TestPausesGrowUntilASessionLasts(t *testing.T) {
+func TestBackoffGrowsUntilASessionLasts(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		s.Set([]plan.Peering{peering("r1", "192.0.2.1", func(p *config.Peer) { p.ConnectTime = 30 * time.Second })})
 		attempt := func(least, most time.Duration) *far {
@@ -400,7 +400,7 @@ func TestPausesGrowUntilASessionLasts(t *testing.T) {
 
 // Whatever comes first, the end of an announcer or the session: both sides come
 // to an end, and nothing goes on (which a bubble would not forgive).
-func TestEndInTheMomentInWhichASessionComesUp(t *testing.T) {
+func TestShutdownWhileASessionComesUp(t *testing.T) {
 	for i := range 60 {
 		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 			s.Set([]plan.Peering{peering("r1", "192.0.2.1", nil, "198.51.100.1/32")})

@@ -222,4 +222,4 @@ func (s *Speaker) Sessions() []Session {
 
 // keepsRoutes is why there are attempts to connect to a router that is not
 // wanted any more.
-const keepsRoutes = "removed, but the router may keep routes of ours: "
+const keepsRoutes = "removed, but the router may still hold our routes: "

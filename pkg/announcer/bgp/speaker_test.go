@@ -80,7 +80,7 @@ func TestLocalPreferenceIsForInternalPeersOnly(t *testing.T) {
 	}
 }
 
-func TestRoutersWithShortNumbersGetPathsTheyCanRead(t *testing.T) {
+func TestTwoByteASRoutersGetReadablePaths(t *testing.T) {
 	for _, test := range []struct {
 		ours uint32
 		open uint16
@@ -170,7 +170,7 @@ func TestSilentRouterIsGivenUpAfterTheHoldTime(t *testing.T) {
 	s.Set([]plan.Peering{r.to(nil, "198.51.100.1/32")})
 	r.waitNotified(wire.BGP_ERROR_HOLD_TIMER_EXPIRED, 0)
 	eventually(t, func() error {
-		if why := s.Sessions()[0].Why; !strings.Contains(why, "silent for the hold time of 3s") && s.Sessions()[0].Times < 2 {
+		if why := s.Sessions()[0].Why; !strings.Contains(why, "no message from the router for 3s") && s.Sessions()[0].Times < 2 {
 			return fmt.Errorf("why: %q", why)
 		}
 		return nil
@@ -185,12 +185,12 @@ func TestOpensOfTheWrongRouterAreRefused(t *testing.T) {
 		why     string
 	}{
 		"other AS":          {func(r *router) { r.asn = 64999 }, nil, wire.BGP_ERROR_SUB_BAD_PEER_AS, "the router has AS 64999, not 64501"},
-		"not internal":      {nil, func(p *config.Peer) { p.ASN, p.Kind = 0, config.Internal }, wire.BGP_ERROR_SUB_BAD_PEER_AS, "which is not ours"},
-		"not external":      {func(r *router) { r.asn = 64500 }, func(p *config.Peer) { p.ASN, p.Kind = 0, config.External }, wire.BGP_ERROR_SUB_BAD_PEER_AS, "our own AS"},
+		"not internal":      {nil, func(p *config.Peer) { p.ASN, p.Kind = 0, config.Internal }, wire.BGP_ERROR_SUB_BAD_PEER_AS, "but the peer is internal"},
+		"not external":      {func(r *router) { r.asn = 64500 }, func(p *config.Peer) { p.ASN, p.Kind = 0, config.External }, wire.BGP_ERROR_SUB_BAD_PEER_AS, "but the peer is external"},
 		"short hold time":   {func(r *router) { r.hold = 2 }, nil, wire.BGP_ERROR_SUB_UNACCEPTABLE_HOLD_TIME, "hold time of 2s"},
 		"no router ID":      {func(r *router) { r.id = netip.MustParseAddr("0.0.0.0") }, nil, wire.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER, "no router ID"},
 		"our own router ID": {func(r *router) { r.asn, r.id = 64500, netip.MustParseAddr("10.9.9.9") }, func(p *config.Peer) { internal(p); p.RouterID = netip.MustParseAddr("10.9.9.9") }, wire.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER, "has our router ID"},
-		"no family":         {func(r *router) { r.families = []wire.Family{wire.RF_IPv6_UC} }, nil, wire.BGP_ERROR_SUB_UNSUPPORTED_CAPABILITY, "speaks none of the families"},
+		"no family":         {func(r *router) { r.families = []wire.Family{wire.RF_IPv6_UC} }, nil, wire.BGP_ERROR_SUB_UNSUPPORTED_CAPABILITY, "supports none of the families"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRouter(t, test.router)
@@ -270,7 +270,7 @@ func TestRouteRefreshBringsEverythingAgain(t *testing.T) {
 	})
 }
 
-func TestGarbageEndsTheSessionWithAWord(t *testing.T) {
+func TestGarbageEndsTheSessionWithANotification(t *testing.T) {
 	r := newRouter(t, nil)
 	s := newSpeaker(t, onLoopback)
 	s.Set([]plan.Peering{r.to(nil)})
@@ -285,7 +285,7 @@ func TestGarbageEndsTheSessionWithAWord(t *testing.T) {
 }
 
 // The end of a random walk is the state that was asked for last.
-func TestWalkEndsWhereItShould(t *testing.T) {
+func TestRandomChangesConverge(t *testing.T) {
 	r := newRouter(t, nil)
 	s := newSpeaker(t, onLoopback)
 	var last []string

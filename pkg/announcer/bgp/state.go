@@ -64,7 +64,7 @@ type Session struct {
 
 // WaitsForOthers is why a session has not begun that FRR cannot have beside one
 // that takes leave.
-const WaitsForOthers = "begins when those have left that have another AS number or router ID of ours"
+const WaitsForOthers = "waiting for sessions with another local AS number or router ID to close"
 
 // NoNextHop says why a session leaves out a family that its link lacks.
-const NoNextHop = "the link of the session has no such address, so there is no next hop"
+const NoNextHop = "the session's link has no address of this family, so there is no next hop"

@@ -16,7 +16,7 @@ import (
 
 // The router between says that the time of the packet was over, for which Linux
 // has no words of its own, or it says nothing.
-func TestRouterBehindAnotherOneIsSaidToNeedMultihop(t *testing.T) {
+func TestDistantRouterGetsTheMultihopHint(t *testing.T) {
 	const hint = "needs multihop"
 	refused, away := syscall.ECONNREFUSED, syscall.EHOSTUNREACH
 	for name, test := range map[string]struct {
@@ -31,7 +31,7 @@ func TestRouterBehindAnotherOneIsSaidToNeedMultihop(t *testing.T) {
 		"HasMultihop": {"192.0.2.1", func(p *config.Peer) { p.Multihop = 2 }, away, "no route to host"},
 		"Internal":    {"192.0.2.1", internal, away, "no route to host"},
 		"OnTheLink":   {"fe80::1%eth0", nil, away, "no route to host"},
-		"TTLSecurity": {"192.0.2.1", func(p *config.Peer) { p.TTLSecurity = 1 }, os.ErrDeadlineExceeded, "more hops away than ttlSecurity says"},
+		"TTLSecurity": {"192.0.2.1", func(p *config.Peer) { p.TTLSecurity = 1 }, os.ErrDeadlineExceeded, "more hops away than ttlSecurity allows"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

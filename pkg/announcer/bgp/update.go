@@ -31,7 +31,7 @@ func newSender(c config.Peer, t negotiated, via Transport) (s sender, mute map[c
 	for _, f := range c.Families {
 		switch {
 		case !slices.Contains(t.families, f):
-			mute[f] = "the router does not speak it"
+			mute[f] = "the router does not support it"
 		case f == config.IPv4 && via.IPv4.IsValid():
 			s.hops[f] = []netip.Addr{via.IPv4}
 		case f == config.IPv4 && t.extendedNextHop && via.ipv6() != nil:
@@ -91,7 +91,7 @@ func (s sender) withdrawal(f config.Family, prefixes []netip.Prefix) ([]byte, er
 	}
 	gone, err := bgp.NewPathAttributeMpUnreachNLRI(families[f], nlri)
 	if err != nil {
-		return nil, fmt.Errorf("make a withdrawal: %w", err)
+		return nil, fmt.Errorf("build a withdrawal: %w", err)
 	}
 	return pack(bgp.NewBGPUpdateMessage(nil, []bgp.PathAttributeInterface{gone}, nil), prefixes)
 }
@@ -160,13 +160,13 @@ func (s sender) reach(f config.Family, attributes []bgp.PathAttributeInterface, 
 	if f == config.IPv4 && !s.extendedNextHop {
 		hop, err := bgp.NewPathAttributeNextHop(s.hops[f][0])
 		if err != nil {
-			return nil, fmt.Errorf("make a next hop: %w", err)
+			return nil, fmt.Errorf("build a next hop: %w", err)
 		}
 		return pack(bgp.NewBGPUpdateMessage(nil, ordered(attributes, hop), nlri), prefixes)
 	}
 	reach, err := bgp.NewPathAttributeMpReachNLRI(families[f], nlri, s.hops[f]...)
 	if err != nil {
-		return nil, fmt.Errorf("make an announcement: %w", err)
+		return nil, fmt.Errorf("build an announcement: %w", err)
 	}
 	return pack(bgp.NewBGPUpdateMessage(nil, ordered(attributes, reach), nil), prefixes)
 }

@@ -34,7 +34,7 @@ func (f *protocolError) Error() string { return f.text }
 // unexpected is a message of a type that has no place in a state of the session
 // (RFC 6608).
 func unexpected(subcode, kind uint8, when string) error {
-	return &protocolError{bgp.BGP_ERROR_FSM_ERROR, subcode, []byte{kind}, fmt.Sprintf("the router sends a message of type %d %s", kind, when)}
+	return &protocolError{bgp.BGP_ERROR_FSM_ERROR, subcode, []byte{kind}, fmt.Sprintf("the router sent a message of type %d %s", kind, when)}
 }
 
 // readMessage reads one message. An error that is a *protocolError is the router's.
@@ -71,13 +71,13 @@ func validateHeader(header []byte) (int, error) {
 	shortest, known := least[kind]
 	switch {
 	case slices.ContainsFunc(header[:16], func(b byte) bool { return b != 0xff }):
-		return refuse(bgp.BGP_ERROR_SUB_CONNECTION_NOT_SYNCHRONIZED, nil, "the router sends what is no BGP")
+		return refuse(bgp.BGP_ERROR_SUB_CONNECTION_NOT_SYNCHRONIZED, nil, "the router sent data that is not BGP")
 	case size < headerSize || size > maxMessageSize:
-		return refuse(bgp.BGP_ERROR_SUB_BAD_MESSAGE_LENGTH, header[16:18], "the router sends a message of %d bytes", size)
+		return refuse(bgp.BGP_ERROR_SUB_BAD_MESSAGE_LENGTH, header[16:18], "the router sent a message of %d bytes", size)
 	case !known:
-		return refuse(bgp.BGP_ERROR_SUB_BAD_MESSAGE_TYPE, header[18:], "the router sends a message of the unknown type %d", kind)
+		return refuse(bgp.BGP_ERROR_SUB_BAD_MESSAGE_TYPE, header[18:], "the router sent a message of unknown type %d", kind)
 	case size < shortest, kind == bgp.BGP_MSG_KEEPALIVE && size > shortest:
-		return refuse(bgp.BGP_ERROR_SUB_BAD_MESSAGE_LENGTH, header[16:18], "the router sends a message of type %d with %d bytes", kind, size)
+		return refuse(bgp.BGP_ERROR_SUB_BAD_MESSAGE_LENGTH, header[16:18], "the router sent a message of type %d with %d bytes", kind, size)
 	}
 	return size, nil
 }
@@ -85,13 +85,13 @@ func validateHeader(header []byte) (int, error) {
 // notified is a NOTIFICATION of the router.
 func notified(body []byte) error {
 	if len(body) < 2 {
-		return errors.New("the router has closed the session")
+		return errors.New("the router closed the session")
 	}
 	text := notifications[[2]uint8{body[0], body[1]}]
 	if text == "" {
 		text = bgp.NewNotificationErrorCode(body[0], body[1]).String()
 	}
-	return fmt.Errorf("the router has closed the session: %s%s", text, shutdownCommunication(body))
+	return fmt.Errorf("the router closed the session: %s%s", text, shutdownCommunication(body))
 }
 
 // shutdownCommunication returns what the people of a router have to say about a shutdown or a
@@ -101,24 +101,24 @@ func shutdownCommunication(body []byte) string {
 	if !told || len(body) < 3 || body[2] == 0 || len(body) < 3+int(body[2]) {
 		return ""
 	}
-	return fmt.Sprintf(", with the words %q", body[3:3+int(body[2])])
+	return fmt.Sprintf(", with the message %q", body[3:3+int(body[2])])
 }
 
 // notifications are the reasons of routers that need no manual, by code and
 // subcode.
 var notifications = map[[2]uint8]string{
-	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_BAD_PEER_AS}:                         "it expects another AS number of us",
-	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER}:                  "Bad BGP Identifier, it knows another session with our router ID, or has it itself",
-	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER}:      "it knows no capabilities (RFC 5492), without which there is no session",
+	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_BAD_PEER_AS}:                         "Bad Peer AS, it expects a different localASN",
+	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER}:                  "Bad BGP Identifier, it or one of its other peers has our router ID",
+	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER}:      "it does not support capabilities (RFC 5492), which are required",
 	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNACCEPTABLE_HOLD_TIME}:              "it does not accept our hold time",
-	{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0}:                                                     "it has not heard of us for the hold time",
-	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN}:                          "it has been told to shut it down",
-	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_RESET}:                             "it has been told to reset it",
-	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_PEER_DECONFIGURED}:                                "it does not know us any more",
-	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_CONNECTION_REJECTED}:                              "it has rejected the connection",
-	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_OTHER_CONFIGURATION_CHANGE}:                       "its configuration has changed",
-	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_CONNECTION_COLLISION_RESOLUTION}:                  "it has another connection with us",
-	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_MAXIMUM_NUMBER_OF_PREFIXES_REACHED}:               "it takes no more prefixes",
+	{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0}:                                                     "its hold timer expired",
+	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN}:                          "administrative shutdown",
+	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_RESET}:                             "administrative reset",
+	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_PEER_DECONFIGURED}:                                "this peer was removed from its configuration",
+	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_CONNECTION_REJECTED}:                              "connection rejected",
+	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_OTHER_CONFIGURATION_CHANGE}:                       "its configuration changed",
+	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_CONNECTION_COLLISION_RESOLUTION}:                  "it already has a connection with this node",
+	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_MAXIMUM_NUMBER_OF_PREFIXES_REACHED}:               "its prefix limit was reached",
 	{bgp.BGP_ERROR_CEASE, ceaseBFDDown}:                                                       "its BFD session went down",
 	{bgp.BGP_ERROR_FSM_ERROR, bgp.BGP_ERROR_SUB_RECEIVE_UNEXPECTED_MESSAGE_IN_OPENSENT_STATE}: "it did not expect our message",
 }

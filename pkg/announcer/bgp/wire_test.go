@@ -153,13 +153,13 @@ func TestPasswordsThatDifferNeverOpenASession(t *testing.T) {
 		s.Set([]plan.Peering{w})
 	}
 	set("bgp") // and the router has none
-	waitState(t, s, bgp.Idle, "authentication is failing, or it is away")
+	waitState(t, s, bgp.Idle, "authentication is failing, or the router is down")
 	router.vtysh("configure terminal", "router bgp 64501", "neighbor nodes password right")
 	router.waitPrefixes("198.51.100.1/32")
 	set("other")
-	waitState(t, s, bgp.Idle, "authentication is failing, or it is away")
+	waitState(t, s, bgp.Idle, "authentication is failing, or the router is down")
 	set("") // and the router has one
-	waitState(t, s, bgp.Idle, "it is away, drops our packets, or expects a password")
+	waitState(t, s, bgp.Idle, "the router is down, drops our packets, or expects a password")
 	if got := s.Sessions()[0].Times; got != 0 {
 		t.Errorf("came up %d times", got)
 	}
@@ -184,7 +184,7 @@ func TestIPv4RoutesOverAnIPv6NextHop(t *testing.T) {
 
 // By default a session has the routes of its own family; a family without a
 // next hop is left out, and that is said.
-func TestFamilyWithoutNextHopIsLeftOutAndSaidSo(t *testing.T) {
+func TestFamilyWithoutNextHopIsOmittedAndReported(t *testing.T) {
 	l := newLAN(t, 1)
 	n := l.nodes[0]
 	n.run("ip", "address", "flush", "dev", "eth0", "scope", "global")
@@ -302,7 +302,7 @@ func TestRestartedRouterGetsEverythingAgain(t *testing.T) {
 	}
 }
 
-func TestRouterThatAsksForEverythingGetsIt(t *testing.T) {
+func TestRouteRefreshOfFRRGetsAllRoutes(t *testing.T) {
 	l := newLAN(t, 1)
 	router := newFRR(l.router, openRouter)
 	s := l.nodes[0].speaker(nil)

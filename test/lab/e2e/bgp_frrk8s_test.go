@@ -441,7 +441,7 @@ func report(t *testing.T, resource, object, status string, flags ...string) {
 
 func sessionsOfFRRK8sAreReadBack(t *testing.T) {
 	const api = `"apiVersion": "frrk8s.metallb.io/v1beta1"`
-	asked(t, "n1", "frr-k8s says nothing of this node")
+	asked(t, "n1", "frr-k8s reports no state for this node")
 	report(t, "frrnodestates.frrk8s.metallb.io", `{`+api+`, "kind": "FRRNodeState", "metadata": {"name": "n1"}}`,
 		`{"runningConfig": "router bgp 64500\nexit\n", "lastConversionResult": "success", "lastReloadResult": "success"}`)
 	report(t, "bgpsessionstates.frrk8s.metallb.io",

@@ -13,7 +13,7 @@ import (
 
 // What a document may ask for, FRR can be told: it knows a local-as for routers
 // of other ASes only.
-func TestTheASNumbersThatADocumentMayHaveFRRTakes(t *testing.T) {
+func TestAcceptedASNumbersAreValidForFRR(t *testing.T) {
 	forms := []string{
 		"asn: 1", "asn: 2", "asn: internal", "asn: external",
 		"asn: 1, localASN: 2", "asn: 2, localASN: 2", "asn: internal, localASN: 2", "asn: 2, localASN: 1",

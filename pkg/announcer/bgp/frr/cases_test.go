@@ -200,7 +200,7 @@ func TestGolden(t *testing.T) {
 }
 
 // Another number after router bgp resets all sessions of a VRF.
-func TestTheRouterHasTheNumberOfTheDocumentWhoeverIsThere(t *testing.T) {
+func TestLocalASNumberDoesNotDependOnPeers(t *testing.T) {
 	peer := func(asn, localASN uint32) config.Peer {
 		return config.Peer{Name: fmt.Sprint(asn, "-", localASN), ASN: asn, LocalASN: localASN, Port: 179, Multihop: 1}
 	}
@@ -240,7 +240,7 @@ func TestTheRouterHasTheNumberOfTheDocumentWhoeverIsThere(t *testing.T) {
 
 // Sessions that still take leave would end at once if the router became another
 // one.
-func TestTheRouterIsThatOfThoseWhoLeave(t *testing.T) {
+func TestLeavingPeersKeepTheirLocalASNumber(t *testing.T) {
 	staying, leaving := peering("staying"), peering("leaving")
 	staying.Peer.Address, leaving.Peer.Address = netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	staying.ASN, staying.Peer.LocalASN, leaving.Leaving = 64600, 64600, plan.Draining

@@ -1,10 +1,9 @@
-// Package frr writes the configuration file of FRR for the sessions of a node
-// and what is advertised on them: values in, text out.
+// Package frr renders FRR's configuration file for a node's sessions and routes.
+// It is pure.
 //
-// The text is written as FRR itself shows it, so that comparing it with what
-// runs finds no difference. What is numbered has numbers that come from the
-// thing itself and not from its place, so that a Service that comes or goes
-// changes two lines and renumbers nothing.
+// The text matches FRR's own output, so it equals the running configuration.
+// Sequence numbers derive from an entry's content, not its position, so adding or
+// removing a Service changes two lines.
 package frr
 
 import (

@@ -99,7 +99,7 @@ func CheckPassword(password string) error {
 	case len(password) > longestPassword:
 		return fmt.Errorf("the password has more than %d bytes", longestPassword)
 	case slices.ContainsFunc([]byte(password), func(c byte) bool { return c <= ' ' || c > '~' || slices.Contains(illegible, c) }):
-		return errors.New("the password has a character that FRR cannot read: blanks, !, #, ?, quotes, backslashes and what is not ASCII")
+		return errors.New("the password has a character that FRR cannot read: spaces, !, #, ?, quotes, backslashes and non-ASCII characters")
 	}
 	return nil
 }

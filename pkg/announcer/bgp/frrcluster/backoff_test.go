@@ -16,7 +16,7 @@ import (
 
 // What is heard meanwhile is no reason to try again: neither what frr-k8s tells
 // of sessions, nor the same wish once more, nor what others do to the object.
-func TestNewsDoNotHurryAttempts(t *testing.T) {
+func TestWatchEventsKeepTheBackoff(t *testing.T) {
 	want := []plan.Peering{peering(nil, "198.51.100.1/32")}
 	for name, c := range map[string]struct {
 		begin func(*fakeAPI)
@@ -76,7 +76,7 @@ func foreign(a *fakeAPI, i int) {
 }
 
 // What a new document asks for may be taken, and is tried within a second.
-func TestAnotherWishIsTriedSoon(t *testing.T) {
+func TestChangedPeeringsAreTriedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		api.set(func() { api.refuse = errors.New("different asns") })
@@ -94,7 +94,7 @@ func TestAnotherWishIsTriedSoon(t *testing.T) {
 }
 
 // Two writers that do not agree do not write as fast as they can.
-func TestAnObjectThatOthersChangeAgainAndAgainIsRepairedSlowly(t *testing.T) {
+func TestContestedObjectIsRepairedSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		s := newSpeaker(t, api)
@@ -104,7 +104,7 @@ func TestAnObjectThatOthersChangeAgainAndAgainIsRepairedSlowly(t *testing.T) {
 		for i := range 10 * 60 * 10 {
 			foreign(api, i)
 			time.Sleep(100 * time.Millisecond)
-			told = told || strings.Contains(s.Sessions()[0].Why, "somebody else changes it again and again")
+			told = told || strings.Contains(s.Sessions()[0].Why, "another writer keeps changing it")
 		}
 		if n := len(api.written()); n < 25 || n > 1+5*11 {
 			t.Errorf("wrote %d times in ten minutes", n)
@@ -114,7 +114,7 @@ func TestAnObjectThatOthersChangeAgainAndAgainIsRepairedSlowly(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		api.waitText(t, own, "198.51.100.1/32")
-		waitSession(t, s, bgp.Idle, "frr-k8s says nothing of this node")
+		waitSession(t, s, bgp.Idle, "frr-k8s reports no state for this node")
 		s.Close()
 	})
 }
@@ -140,7 +140,7 @@ func TestSessionsOfAnotherRouterWaitForThoseThatLeave(t *testing.T) {
 				s.Set([]plan.Peering{next})
 				time.Sleep(9 * time.Second)
 				api.waitText(t, own, `"address":"192.0.2.1"`, shutdown, "!192.0.2.2\"")
-				if all := s.Sessions(); len(all) != 2 || !strings.HasPrefix(all[1].Why, "begins when those have left") {
+				if all := s.Sessions(); len(all) != 2 || !strings.HasPrefix(all[1].Why, "waiting for sessions with another") {
 					t.Errorf("got %+v", all)
 				}
 				time.Sleep(2 * time.Second)
@@ -156,7 +156,7 @@ func TestSessionsOfAnotherRouterWaitForThoseThatLeave(t *testing.T) {
 
 // With the number of the document all sessions are other ones. That one of them
 // has nothing to take leave of does not cut the others short.
-func TestAnotherASNumberCutsNoLeaveShort(t *testing.T) {
+func TestChangedASNumberLetsLeavesFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		s := newSpeaker(t, api)
@@ -179,7 +179,7 @@ func TestAnotherASNumberCutsNoLeaveShort(t *testing.T) {
 }
 
 // What never began has nothing to take leave of.
-func TestASessionThatWaitsAndIsNotWantedAnyMoreIsGone(t *testing.T) {
+func TestRemovedWaitingSessionIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		s := newSpeaker(t, api)

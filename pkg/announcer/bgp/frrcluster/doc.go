@@ -1,11 +1,9 @@
-// Package frrcluster advertises addresses to routers by an frr-k8s that the
-// cluster has. It keeps one FRRConfiguration for its node as it should be, and
-// follows what frr-k8s tells of the node's FRR and of its sessions. FRR goes on
-// with what it has whether the announcer lives or not.
+// Package frrcluster advertises addresses through the cluster's frr-k8s. It
+// maintains one FRRConfiguration for its node, and watches the state that frr-k8s
+// reports. FRR keeps its configuration while the announcer is down.
 //
-// All of it goes through the API server, which may be slow or away, and the API
-// of frr-k8s may be missing: that is in the state of the sessions, and holds
-// nothing else up.
+// A slow API server or a missing frr-k8s blocks nothing. The sessions' state shows
+// the problem.
 //
 // frr-k8s rejects a whole node for one mistake. So the object omits peers with a
 // missing Secret and leaving sessions that contradict remaining ones, and names

@@ -74,7 +74,7 @@ func (s *Speaker) recognize(ctx context.Context, gone bool) error {
 		}
 		host := n.Metadata.Labels[hostname]
 		if host == "" {
-			return fmt.Errorf("the Node has no label %s, by which frr-k8s could select it", hostname)
+			return fmt.Errorf("the Node has no label %s, which frr-k8s needs to select it", hostname)
 		}
 		s.self = frrk8s.Node{Name: s.o.Node, UID: n.Metadata.UID, Hostname: host}
 		return nil
@@ -107,7 +107,7 @@ func (s *Speaker) write(ctx context.Context, now time.Time, lineup []plan.Peerin
 	name := frrk8s.Name(s.o.Node)
 	repair := s.applied.want == string(text)
 	if repair && s.repairs.enough(now) {
-		return fmt.Errorf("write FRRConfiguration %s/%s: somebody else changes it again and again", s.o.Namespace, name)
+		return fmt.Errorf("write FRRConfiguration %s/%s: another writer keeps changing it", s.o.Namespace, name)
 	}
 	answer, err := s.o.API.Apply(ctx, s.object(), frrk8s.Manager, text)
 	switch {

@@ -19,7 +19,7 @@ func (a *fakeAPI) collect(uid string) {
 	}
 }
 
-func TestANodeThatIsRegisteredAnewOwnsTheObject(t *testing.T) {
+func TestReregisteredNodeOwnsTheObject(t *testing.T) {
 	want := []plan.Peering{peering(nil, "198.51.100.1/32")}
 	for name, before := range map[string]func(*testing.T, *fakeAPI) *frrcluster.Speaker{
 		"of the announcer": func(t *testing.T, api *fakeAPI) *frrcluster.Speaker {
@@ -68,7 +68,7 @@ func TestANodeThatIsRegisteredAnewOwnsTheObject(t *testing.T) {
 	}
 }
 
-func TestWhatHasJustBeenWrittenIsDeletedUnheard(t *testing.T) {
+func TestObjectIsDeletedBeforeTheWatchShowsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		api.set(func() { api.quiet = true })

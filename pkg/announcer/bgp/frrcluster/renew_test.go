@@ -12,7 +12,7 @@ import (
 )
 
 // FRR would edit the session that is up: break it off, or not use the settings.
-func TestOtherSettingsTakeLeaveFirst(t *testing.T) {
+func TestChangedSettingsLeaveGracefullyFirst(t *testing.T) {
 	slow := peering(nil, "198.51.100.1/32")
 	fast := peering(func(p *config.Peer) { p.HoldTime, p.KeepaliveTime = 9*time.Second, 3*time.Second }, "198.51.100.1/32")
 	for name, beside := range map[string][]plan.Peering{
@@ -44,7 +44,7 @@ func TestOtherSettingsTakeLeaveFirst(t *testing.T) {
 	}
 }
 
-func TestSettingsThatAreTakenBackLoseNothing(t *testing.T) {
+func TestRevertedSettingsLoseNoRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		s := newSpeaker(t, api)
@@ -65,7 +65,7 @@ func TestSettingsThatAreTakenBackLoseNothing(t *testing.T) {
 }
 
 // A node that is drained with other settings ends the session that it has.
-func TestDrainedWithOtherSettingsEndsTheSessionThatThereIs(t *testing.T) {
+func TestDrainWithChangedSettingsEndsTheExistingSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		s := newSpeaker(t, api)

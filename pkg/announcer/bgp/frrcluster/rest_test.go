@@ -15,7 +15,7 @@ import (
 // seconds, and those before.
 const mostInAnHour = 90
 
-func TestPasswordsDoNotHurryAttempts(t *testing.T) {
+func TestPasswordLookupsKeepTheBackoff(t *testing.T) {
 	drained := guarded()
 	drained.Leaving = plan.Draining
 	for name, c := range map[string]struct {
@@ -53,7 +53,7 @@ func TestPasswordsDoNotHurryAttempts(t *testing.T) {
 	}
 }
 
-func TestADrainedNodeAsksNothingForAPassword(t *testing.T) {
+func TestDrainedNodeReadsNoPassword(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		drained := guarded()
@@ -72,7 +72,7 @@ func TestADrainedNodeAsksNothingForAPassword(t *testing.T) {
 
 // What is not ours to see is left alone: manifests/base gives no right to
 // anything of frr-k8s.
-func TestWhatMustNotBeSeenIsLookedForRarely(t *testing.T) {
+func TestForbiddenReadsAreRetriedRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		api.put(own, map[string]any{"metadata": map[string]any{"name": "ccm-baremetal-n1"}})

@@ -18,7 +18,7 @@ func guarded() plan.Peering {
 	return peering(func(p *config.Peer) { p.PasswordSecret = "tor" }, "198.51.100.1/32")
 }
 
-func TestASecretThatCannotBeReadEndsNoSession(t *testing.T) {
+func TestUnreadableSecretEndsNoSession(t *testing.T) {
 	for name, refusal := range map[string]error{"away": errors.New("connection refused"), "forbidden": frrcluster.ErrForbidden} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestASecretThatCannotBeReadEndsNoSession(t *testing.T) {
 
 // Where nothing has the session yet, a peer with an unknown Secret would be a
 // danger to the others.
-func TestASecretThatCouldNeverBeReadIsNotReferredTo(t *testing.T) {
+func TestSecretThatWasNeverReadIsNotReferenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		api.set(func() { api.deny = map[string]error{secrets + "tor": frrcluster.ErrForbidden} })

@@ -96,7 +96,7 @@ func (s *Speaker) check(ctx context.Context, name string, now time.Time) secretC
 	case !seen && c.seen:
 		seen, err = true, c.err
 	case errors.Is(err, ErrAbsent):
-		err = fmt.Errorf("there is no Secret %s/%s: it has to be beside frr-k8s", s.o.Namespace, name)
+		err = fmt.Errorf("there is no Secret %s/%s: create it in the namespace of frr-k8s", s.o.Namespace, name)
 	case errors.Is(err, ErrForbidden):
 		err = fmt.Errorf("the announcer has no right to read Secret %s/%s: name it in the Role announcer-frr-k8s", s.o.Namespace, name)
 	case err != nil:
@@ -139,7 +139,7 @@ func (s *Speaker) readState() reportedState {
 	case node.err != nil:
 		t.fault = "read the FRRNodeState: " + node.err.Error()
 	case !ok:
-		t.fault = "frr-k8s says nothing of this node: does it run here?"
+		t.fault = "frr-k8s reports no state for this node: does it run here?"
 	default:
 		var err error
 		if t.node, err = frrk8s.ReadNodeState(text); err != nil {
@@ -191,7 +191,7 @@ func (s *Speaker) session(m roster.Member, heard reportedState) bgp.Session {
 	case ok:
 		x.State, x.BFD = cmp.Or(keeper.States[told.BGP], bgp.Idle), told.BFD
 	case heard.fault == "":
-		x.Why = "frr-k8s has told nothing of this session yet"
+		x.Why = "frr-k8s has not reported this session yet"
 	}
 	x.Why = cmp.Or(heard.fault, heard.node.Fault, x.Why)
 	if x.State != bgp.Established {
@@ -208,7 +208,7 @@ func (s *Speaker) session(m roster.Member, heard reportedState) bgp.Session {
 		return !heard.node.Running[frrk8s.Network{VRF: p.VRF, Prefix: r.Prefix}] || !slices.Contains(p.Families, config.FamilyOf(r.Prefix.Addr()))
 	})
 	if x.Why == "" && len(x.Advertised) < len(m.Routes) {
-		x.Why = fmt.Sprintf("frr-k8s has told of %d of %d prefixes so far: it looks every 30 s", len(x.Advertised), len(m.Routes))
+		x.Why = fmt.Sprintf("frr-k8s has reported %d of %d prefixes so far; it updates every 30 s", len(x.Advertised), len(m.Routes))
 	}
 	return x
 }

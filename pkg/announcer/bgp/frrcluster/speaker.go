@@ -36,7 +36,7 @@ type API interface {
 
 // ErrAbsent is what an API says of what is not there, be it an object or its
 // kind.
-var ErrAbsent = errors.New("there is no such thing")
+var ErrAbsent = errors.New("not found")
 
 // Options is what a Speaker is made of. All fields but LinkAddresses are required.
 type Options struct {
@@ -270,7 +270,7 @@ func (s *Speaker) sweep(ctx context.Context, now time.Time) error {
 		return s.nothingThere(err, now)
 	}
 	s.looked = true
-	s.o.Log.Info("deleted the FRRConfiguration of an earlier configuration", "name", frrk8s.Name(s.o.Node))
+	s.o.Log.Info("deleted a leftover FRRConfiguration", "name", frrk8s.Name(s.o.Node))
 	return nil
 }
 
@@ -290,7 +290,7 @@ func (s *Speaker) nothingThere(err error, now time.Time) error {
 	case errors.Is(err, ErrForbidden):
 		s.recheck = now.Add(bgp.Jitter(forbiddenPause))
 	default:
-		return fmt.Errorf("look for an FRRConfiguration of an announcer before: %w", err)
+		return fmt.Errorf("look for a leftover FRRConfiguration: %w", err)
 	}
 	return nil
 }
@@ -321,9 +321,9 @@ func (s *Speaker) logResult(err error) {
 	}
 	switch {
 	case text != "" && text != s.lastFailure:
-		s.o.Log.Warn("frr-k8s is not told what it should be, will retry", "err", err)
+		s.o.Log.Warn("frr-k8s sync failed, will retry", "err", err)
 	case text == "" && s.lastFailure != "":
-		s.o.Log.Info("frr-k8s is told what it should be again")
+		s.o.Log.Info("frr-k8s sync recovered")
 	}
 	s.lastFailure = text
 }

@@ -76,7 +76,7 @@ func TestDriftIsRepairedAndDeletedObjectsComeBack(t *testing.T) {
 	api.waitText(t, own, "198.51.100.1/32")
 }
 
-func TestWithoutFRRK8sItSaysSoAndTriesAgain(t *testing.T) {
+func TestMissingFRRK8sIsReportedAndRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(false)
 		s := newSpeaker(t, api)
@@ -97,7 +97,7 @@ func TestWithoutFRRK8sItSaysSoAndTriesAgain(t *testing.T) {
 	})
 }
 
-func TestWriteThatIsRefusedIsSaidAndTriedAgain(t *testing.T) {
+func TestRefusedWriteIsReportedAndRetried(t *testing.T) {
 	api := newAPI(true)
 	api.set(func() { api.refuse = errors.New("admission webhook denied the request: different asns") })
 	s := newSpeaker(t, api)
@@ -126,26 +126,26 @@ const (
 	statePath   = groupPath + "/frrnodestates/n1"
 )
 
-func TestSessionsAreWhatFRRK8sTells(t *testing.T) {
+func TestSessionsShowTheStateOfFRRK8s(t *testing.T) {
 	api := newAPI(true)
 	s := newSpeaker(t, api)
 	s.Set([]plan.Peering{peering(nil, "198.51.100.1/32", "198.51.100.2/32")})
-	waitSession(t, s, bgp.Idle, "frr-k8s says nothing of this node")
+	waitSession(t, s, bgp.Idle, "frr-k8s reports no state for this node")
 	api.put(statePath, state("success", ""))
-	waitSession(t, s, bgp.Idle, "frr-k8s has told nothing of this session yet")
+	waitSession(t, s, bgp.Idle, "frr-k8s has not reported this session yet")
 	api.put(sessionPath, session("Active", "N/A"))
 	waitSession(t, s, bgp.Connecting, "")
 	api.put(sessionPath, session("Established", "Up"))
-	waitSession(t, s, bgp.Established, "frr-k8s has told of 0 of 2 prefixes so far")
+	waitSession(t, s, bgp.Established, "frr-k8s has reported 0 of 2 prefixes so far")
 	api.put(statePath, state("success", "router bgp 64500\n address-family ipv4 unicast\n  network 198.51.100.1/32\n  network 198.51.100.2/32\n"))
 	if x := waitSession(t, s, bgp.Established, ""); x.BFD != "up" || x.ASN != 64501 || x.Times != 1 || len(x.Advertised) != 2 || !x.Uncounted {
 		t.Errorf("got %+v", x)
 	}
 	api.put(statePath, state("failed: multiple asns specified", ""))
-	waitSession(t, s, bgp.Established, "frr-k8s does not accept the FRRConfigurations of this node: failed: multiple asns specified")
+	waitSession(t, s, bgp.Established, "frr-k8s rejected this node's FRRConfigurations: failed: multiple asns specified")
 	api.remove(sessionPath)
 	api.put(statePath, state("success", ""))
-	waitSession(t, s, bgp.Idle, "told nothing")
+	waitSession(t, s, bgp.Idle, "has not reported")
 	api.put(sessionPath, session("Established", "Up"))
 	if x := waitSession(t, s, bgp.Established, "0 of 2"); x.Times != 2 {
 		t.Errorf("got %+v", x)
@@ -167,16 +167,16 @@ func TestPeerWhosePasswordIsMissingIsLeftOutAlone(t *testing.T) {
 		s.Set([]plan.Peering{guarded, open})
 		api.waitText(t, own, "192.0.2.2", "198.51.100.2/32", "!192.0.2.1\"", "!198.51.100.1/32")
 		s.Set([]plan.Peering{guarded})
-		waitSession(t, s, bgp.Idle, "there is no Secret frr-k8s-system/tor: it has to be beside frr-k8s")
+		waitSession(t, s, bgp.Idle, "there is no Secret frr-k8s-system/tor: create it in the namespace of frr-k8s")
 		api.put(secrets+"tor", secret("Opaque"))
-		waitSession(t, s, bgp.Idle, "its type is Opaque, and frr-k8s wants kubernetes.io/basic-auth")
+		waitSession(t, s, bgp.Idle, "its type is Opaque, but frr-k8s needs kubernetes.io/basic-auth")
 		api.put(secrets+"tor", secret("kubernetes.io/basic-auth"))
 		api.waitText(t, own, "192.0.2.1", `"passwordSecret":{"name":"tor","namespace":"frr-k8s-system"}`, "!hush")
 		s.Close()
 	})
 }
 
-func TestLeavingRoutersAreAskedFirst(t *testing.T) {
+func TestLeaveSendsGracefulShutdownFirst(t *testing.T) {
 	for name, leave := range map[string][]plan.Peering{
 		"drained": {func() plan.Peering {
 			p := peering(nil, "198.51.100.1/32")
@@ -219,7 +219,7 @@ func TestLeavingRoutersAreAskedFirst(t *testing.T) {
 	}
 }
 
-func TestLeaveThatIsTakenBackLosesNothing(t *testing.T) {
+func TestCancelledLeaveLosesNoRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		s := newSpeaker(t, api)
@@ -247,7 +247,7 @@ func end(t *testing.T, leave func(context.Context)) time.Duration {
 	return time.Since(began)
 }
 
-func TestEndOfAnAnnouncer(t *testing.T) {
+func TestShutdown(t *testing.T) {
 	for name, c := range map[string]struct {
 		edit  func(*plan.Peering)
 		stays bool
@@ -285,7 +285,7 @@ func TestEndOfAnAnnouncer(t *testing.T) {
 	}
 }
 
-func TestEndWithoutAnAPIServerIsBounded(t *testing.T) {
+func TestShutdownWithoutAnAPIServerIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		s := newSpeaker(t, api)
@@ -301,7 +301,7 @@ func TestEndWithoutAnAPIServerIsBounded(t *testing.T) {
 
 // A document that names another backend while the announcer is down leaves an
 // object behind.
-func TestWhatAnAnnouncerBeforeHasLeftIsDeleted(t *testing.T) {
+func TestLeftoverObjectIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(true)
 		api.put(own, map[string]any{"metadata": map[string]any{"name": "ccm-baremetal-n1"}})

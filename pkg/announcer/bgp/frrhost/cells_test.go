@@ -265,7 +265,7 @@ func TestRealFRRHasSessionsInEveryWay(t *testing.T) {
 
 	t.Run("AnExternalRouterInFRRsOwnASIsNamed", func(t *testing.T) {
 		node.eventually(func() error {
-			if x := session(s, "ours"); x.State != bgp.Idle || !strings.Contains(x.Why, "say its number in asn") {
+			if x := session(s, "ours"); x.State != bgp.Idle || !strings.Contains(x.Why, "set asn to that number") {
 				return fmt.Errorf("%s %q", x.State, x.Why)
 			}
 			return nil

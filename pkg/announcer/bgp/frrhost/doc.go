@@ -1,10 +1,9 @@
-// Package frrhost advertises addresses to routers by an FRR beside the
-// announcer or on its host. It writes FRR's configuration file into a directory
-// that both share, and what runs beside FRR (manifests/bgp-frr/reload.py)
-// reloads FRR, asks it what it has, and puts that into the same directory.
+// Package frrhost advertises addresses through an FRR sidecar or the host's FRR.
+// It writes FRR's configuration to a shared directory. manifests/bgp-frr/reload.py
+// applies it, and writes FRR's state back.
 //
-// Everything goes through files that are replaced as a whole, so an FRR that
-// is slow, broken or away holds nothing up: it is in the state of its sessions.
+// Files are replaced atomically, so a slow, broken or missing FRR blocks nothing.
+// The sessions' state shows the problem.
 //
 // The script applies the difference, adding policy before the routes that use it.
 // FRR's own reload tool takes seconds, flaps changed routes and removes the

@@ -92,7 +92,7 @@ func read(dir, name string, into any) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("read what FRR says: %w", err)
+		return fmt.Errorf("read FRR's state: %w", err)
 	}
 	if err := json.Unmarshal(text, into); err != nil {
 		return fmt.Errorf("read %s: %w", name, err)

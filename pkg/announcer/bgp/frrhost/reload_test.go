@@ -73,7 +73,7 @@ func (h *host) says(name string, words ...string) {
 	})
 }
 
-func TestNoPasswordLeavesTheReloaderByItsErrors(t *testing.T) {
+func TestReloaderErrorsLeakNoPassword(t *testing.T) {
 	t.Parallel()
 	h, run, log := beside(t, babbler)
 	h.says("result.json", "FRR does not say what it has", "line 7", "password ***")

@@ -11,7 +11,7 @@ import (
 
 // FRR has one AS number and one router ID, and would end all sessions to change
 // them.
-func TestAnotherAnswerOfTheWholeVRFCutsLeavesShort(t *testing.T) {
+func TestVRFWideChangesConflictWithLeaves(t *testing.T) {
 	number := func(document, local uint32) plan.Peering {
 		alone := []plan.Peering{{ASN: document, Peer: config.Peer{LocalASN: local, ASN: 64501}}}
 		return frr.Numbered(alone)[0]

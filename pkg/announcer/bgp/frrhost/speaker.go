@@ -156,9 +156,9 @@ func (s *Speaker) pass(ctx context.Context, wish keeper.Wish) error {
 	})))
 	switch {
 	case s.settled() && s.result.Error != "":
-		err = errors.Join(err, errors.New("FRR has not taken its configuration: "+s.result.Error))
+		err = errors.Join(err, errors.New("FRR could not apply its configuration: "+s.result.Error))
 	case s.unanswered(now):
-		err = errors.Join(err, errors.New("nobody gives FRR its configuration: does reload.py run beside it, with this directory?"))
+		err = errors.Join(err, errors.New("FRR's configuration was not applied: does reload.py run beside FRR, with this directory?"))
 	}
 	s.show(now, passwordErrs, err)
 	return err
@@ -227,11 +227,11 @@ func (s *Speaker) logResult(err error) {
 	}
 	switch {
 	case text != "" && text != s.lastFailure:
-		s.o.Log.Warn("FRR does not advertise what it should, will retry", "err", err)
+		s.o.Log.Warn("FRR sync failed, will retry", "err", err)
 	case text == "" && s.lastFailure != "":
-		s.o.Log.Info("FRR advertises what it should again")
+		s.o.Log.Info("FRR sync recovered")
 	case text == "" && s.settled() && !s.reported:
-		s.o.Log.Info("FRR has its configuration", "peers", strings.Join(slices.Sorted(maps.Keys(s.names())), " "))
+		s.o.Log.Info("FRR configuration applied", "peers", strings.Join(slices.Sorted(maps.Keys(s.names())), " "))
 	}
 	s.lastFailure = text
 	s.reported = s.reported || text == "" && s.settled()

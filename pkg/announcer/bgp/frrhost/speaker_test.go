@@ -101,7 +101,7 @@ func hang(ctx context.Context, _ string) (string, error) {
 	return "", ctx.Err()
 }
 
-func TestADirectoryThatIsMissingIsSaidOnce(t *testing.T) {
+func TestMissingDirectoryIsLoggedOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, d *shared) {
 		d.dir = d.path("mount")
 		s := d.speaker(given)
@@ -119,13 +119,13 @@ func TestADirectoryThatIsMissingIsSaidOnce(t *testing.T) {
 		pass(time.Second)
 		d.answer()
 		pass(time.Second)
-		if got := d.log.String(); d.warnings() != 1 || !strings.Contains(got, "again") || s.Writes() != 1 {
+		if got := d.log.String(); d.warnings() != 1 || !strings.Contains(got, "sync recovered") || s.Writes() != 1 {
 			t.Errorf("%d writes after the directory is there:\n%s", s.Writes(), got)
 		}
 	})
 }
 
-func TestTheFileIsForNobodyElse(t *testing.T) {
+func TestConfigurationFileIsPrivate(t *testing.T) {
 	bubble(t, func(t *testing.T, d *shared) {
 		victim := d.path("victim")
 		if err := errors.Join(os.WriteFile(victim, []byte("mine"), 0o666), os.Symlink(victim, d.path(".frr.conf.new"))); err != nil {
@@ -146,7 +146,7 @@ func TestTheFileIsForNobodyElse(t *testing.T) {
 	})
 }
 
-func TestAFileThatNobodyTakesIsSaidOnce(t *testing.T) {
+func TestUnappliedFileIsLoggedOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, d *shared) {
 		s := d.speaker(given)
 		s.Set(peerings(nil))
@@ -155,18 +155,18 @@ func TestAFileThatNobodyTakesIsSaidOnce(t *testing.T) {
 			t.Errorf("too early: %s", got)
 		}
 		pass(10 * time.Minute)
-		if x := session(s, "tor"); d.warnings() != 1 || !strings.Contains(x.Why, "nobody gives FRR its configuration") {
+		if x := session(s, "tor"); d.warnings() != 1 || !strings.Contains(x.Why, "FRR's configuration was not applied") {
 			t.Errorf("the session says %q, and the log\n%s", x.Why, d.log.String())
 		}
 		d.answer()
 		pass(time.Second)
-		if got := d.log.String(); d.warnings() != 1 || !strings.Contains(got, "again") {
+		if got := d.log.String(); d.warnings() != 1 || !strings.Contains(got, "sync recovered") {
 			t.Errorf("after an answer the log is\n%s", got)
 		}
 	})
 }
 
-func TestAnAPIServerThatHangsHoldsNothingUp(t *testing.T) {
+func TestHangingAPIServerBlocksNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, d *shared) {
 		d.follow()
 		var asked atomic.Int64
@@ -205,7 +205,7 @@ func TestAnAPIServerThatHangsHoldsNothingUp(t *testing.T) {
 	})
 }
 
-func TestAPasswordThatIsNotKnownKeepsNoOtherSessionWaiting(t *testing.T) {
+func TestUnknownPasswordDelaysNoOtherSession(t *testing.T) {
 	bubble(t, func(t *testing.T, d *shared) {
 		d.follow()
 		s := d.speaker(hang)

@@ -97,7 +97,7 @@ func (n neighbour) ended(p config.Peer) string {
 	case n.Notified == "":
 		return n.LastReset
 	case n.Notified == badPeerAS && n.LastReset == weNotified && p.Kind == config.External:
-		return "FRR takes the router for an internal one, for it has the AS number that FRR has itself: unless it is internal, say its number in asn"
+		return "FRR treats the router as internal because it has FRR's own AS number: if it is external, set asn to that number"
 	default:
 		return n.LastReset + ": " + n.Notified
 	}
@@ -121,7 +121,7 @@ func (s *Speaker) established(x *bgp.Session, m roster.Member, n neighbour) {
 			if x.Mute == nil {
 				x.Mute = map[config.Family]string{}
 			}
-			x.Mute[f] = "the router does not speak it"
+			x.Mute[f] = "the router does not support it"
 			if f == config.IPv6 && s.noIPv6[m.Peer.Name] {
 				x.Mute[f] = bgp.NoNextHop
 			}
@@ -145,9 +145,9 @@ func (s *Speaker) established(x *bgp.Session, m roster.Member, n neighbour) {
 func (s *Speaker) neighbour(p config.Peer, now time.Time) (n neighbour, why string) {
 	switch age := s.report.age(now); {
 	case s.report.At == 0:
-		return n, "nothing has been heard of FRR: does reload.py run beside it, with this directory?"
+		return n, "no status from FRR: does reload.py run beside it, with this directory?"
 	case age > staleAfter:
-		return n, fmt.Sprintf("nothing has been heard of FRR for %s: does reload.py run beside it?", age.Round(time.Second))
+		return n, fmt.Sprintf("no status from FRR for %s: does reload.py run beside it?", age.Round(time.Second))
 	case s.report.Error != "":
 		return n, "FRR does not answer: " + s.report.Error
 	}
@@ -156,7 +156,7 @@ func (s *Speaker) neighbour(p config.Peer, now time.Time) (n neighbour, why stri
 		return n, "FRR does not have this session yet"
 	}
 	if err := json.Unmarshal(raw, &n); err != nil {
-		return n, "read what FRR says of the session: " + err.Error()
+		return n, "read FRR's session state: " + err.Error()
 	}
 	return n, ""
 }

@@ -32,7 +32,7 @@ func TestOrderOfTheDocumentMakesNoDifference(t *testing.T) {
 
 // frr-k8s takes nothing of an object in which one VRF has two AS numbers, two
 // router IDs or a neighbor twice.
-func TestWhoLeavesGivesWay(t *testing.T) {
+func TestLeavingPeerYieldsInAConflict(t *testing.T) {
 	for name, differ := range map[string]func(*config.Peer){
 		"another AS number": func(p *config.Peer) { p.Address, p.LocalASN = p.Address.Next(), 64999 },
 		"another router ID": func(p *config.Peer) { p.Address, p.RouterID = p.Address.Next(), netip.MustParseAddr("10.0.0.9") },
@@ -61,7 +61,7 @@ func TestLocalPreferenceIsForInternalPeersOnly(t *testing.T) {
 	}
 }
 
-func TestNothingIsTakenFromPeers(t *testing.T) {
+func TestNoRouteIsAcceptedFromPeers(t *testing.T) {
 	for policy := range policies {
 		for _, r := range object(policy, "rich", "").Spec.BGP.Routers {
 			for _, n := range r.Neighbors {
@@ -96,7 +96,7 @@ func live(t *testing.T, o frrk8s.Object, change func(neighbor map[string]any, wh
 	return l
 }
 
-func TestWhatDiffersFromTheObjectThatIsThere(t *testing.T) {
+func TestDifferenceFromTheExistingObject(t *testing.T) {
 	o := object("internal", "rich", "")
 	for name, c := range map[string]struct {
 		same   bool
@@ -189,10 +189,10 @@ func TestStateOfTheNodeIsReadBack(t *testing.T) {
 	if got := read("failed: secret\nnot found", "success").Fault; !strings.HasSuffix(got, ": failed: secret not found") {
 		t.Errorf("got %q", got)
 	}
-	if got := read("success", strings.Repeat("x ", 9999)).Fault; !strings.HasPrefix(got, "FRR has not taken") || len(got) > 400 {
+	if got := read("success", strings.Repeat("x ", 9999)).Fault; !strings.HasPrefix(got, "FRR could not apply") || len(got) > 400 {
 		t.Errorf("got %q", got)
 	}
-	if got := read("", "").Fault; !strings.Contains(got, "does not say why") {
+	if got := read("", "").Fault; !strings.Contains(got, "no reason given") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -1,7 +1,5 @@
-// Package frrk8s writes the FRRConfiguration by which an frr-k8s of the cluster
-// has the sessions of a node, and reads what that frr-k8s tells of them: values
-// in, values out. It knows the version v1beta1 of the API, and of that what is
-// needed here.
+// Package frrk8s renders a node's FRRConfiguration, and parses the state that
+// frr-k8s reports. It is pure, and covers only the needed part of API v1beta1.
 package frrk8s
 
 import "github.com/ccm-baremetal/ccm-baremetal/pkg/config"

@@ -74,9 +74,9 @@ func ReadNodeState(text []byte) (NodeState, error) {
 	}
 	s := NodeState{Running: networks(o.Status.RunningConfig)}
 	if result := o.Status.LastConversionResult; result != success {
-		s.Fault = "frr-k8s does not accept the FRRConfigurations of this node: " + short(result)
+		s.Fault = "frr-k8s rejected this node's FRRConfigurations: " + short(result)
 	} else if result := o.Status.LastReloadResult; result != success {
-		s.Fault = "FRR has not taken its configuration: " + short(result)
+		s.Fault = "FRR could not apply its configuration: " + short(result)
 	}
 	return s, nil
 }
@@ -89,7 +89,7 @@ func short(text string) string {
 		text = strings.ToValidUTF8(text[:most], "") + " ..."
 	}
 	if text == "" {
-		return "it does not say why"
+		return "no reason given"
 	}
 	return text
 }
@@ -128,11 +128,11 @@ func CheckSecret(text []byte) error {
 	}
 	switch password := o.Data["password"]; {
 	case o.Type != secretType:
-		return fmt.Errorf("its type is %s, and frr-k8s wants %s", o.Type, secretType)
+		return fmt.Errorf("its type is %s, but frr-k8s needs %s", o.Type, secretType)
 	case len(password) == 0:
 		return errors.New("it has no password")
 	case strings.ContainsAny(string(password), " \t\r\n"):
-		return errors.New("its password has a blank or a line break in it, which FRR cannot read")
+		return errors.New("its password contains a space or a line break, which FRR cannot read")
 	case len(password) > longestPassword:
 		return fmt.Errorf("its password has more than %d bytes", longestPassword)
 	}

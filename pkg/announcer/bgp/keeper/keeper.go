@@ -1,6 +1,5 @@
-// Package keeper is the life of a Speaker that has another program hold the
-// sessions: a goroutine, which keeps that program in agreement with what is
-// wanted, what it is asked for, and what it last showed.
+// Package keeper is the reconcile loop that the FRR backends share. It holds the
+// wanted peerings and the last session states, and runs the backend's goroutine.
 package keeper
 
 import (

@@ -34,7 +34,7 @@ func newProgram() *program {
 	return p
 }
 
-func TestWhatIsWantedIsHeardUntilTheEnd(t *testing.T) {
+func TestSetTakesEffectUntilShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newProgram()
 		if p.keeper.Started() {
@@ -66,7 +66,7 @@ func TestWhatIsWantedIsHeardUntilTheEnd(t *testing.T) {
 	})
 }
 
-func TestEndsAreBounded(t *testing.T) {
+func TestShutdownIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newProgram()
 		p.keeper.Set(nil)
@@ -106,7 +106,7 @@ func TestSessionsHaveTheTimeOfTheirState(t *testing.T) {
 }
 
 // Whoever passes while the keeper is closed must not take it for a leave.
-func TestACloseAsksForNothing(t *testing.T) {
+func TestCloseSkipsTheGracefulLeave(t *testing.T) {
 	var at keeper.Wish
 	var k *keeper.Keeper
 	k = keeper.New(func(ctx context.Context) {

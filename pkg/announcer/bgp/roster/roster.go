@@ -1,9 +1,8 @@
-// Package roster decides who has a session, and who takes leave, where another
-// program has the sessions: values and the time in, steps out.
+// Package roster decides which peers an FRR backend configures, and steps them
+// through a graceful leave. It is pure.
 //
-// That program can be told what it is to have, and says some time later that it
-// has it. So a leave goes in steps, each of which is over when the program has
-// had it for long enough, or has not taken it for too long.
+// FRR confirms a configuration some time after it gets it. So each step of a leave
+// ends a pause after the confirmation, or after a timeout without one.
 package roster
 
 import (

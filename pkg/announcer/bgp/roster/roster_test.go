@@ -76,7 +76,7 @@ func (p *play) step(wait time.Duration, ending, applied bool, want string, wante
 	}
 }
 
-func TestALeaveIsOverWhenTheProgramHasHadItForThePause(t *testing.T) {
+func TestLeaveEndsOnePauseAfterItWasApplied(t *testing.T) {
 	p := begin(t, closes)
 	a, b, kept := peering("a", 0, "", 1), peering("b", 0, "", 0), peering("kept", time.Minute, "", 1)
 	p.step(0, false, false, "a 1 ;b 0 ;kept 1 ;", a, b, kept)
@@ -105,7 +105,7 @@ func TestALeaveIsOverWhenTheProgramHasHadItForThePause(t *testing.T) {
 	}
 }
 
-func TestAProgramThatForgetsHasNoStepOfClosing(t *testing.T) {
+func TestClosingStepIsOptional(t *testing.T) {
 	p := begin(t, forgets)
 	a := peering("a", 0, "", 1)
 	p.step(0, false, false, "a 1 ;", a)
@@ -122,14 +122,14 @@ func TestAProgramThatForgetsHasNoStepOfClosing(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsExcludedFromTheStartClosesWhatIsThere(t *testing.T) {
+func TestNodeExcludedAtStartClosesExistingSessions(t *testing.T) {
 	p := begin(t, closes)
 	want := peering("a", 0, plan.ExcludeLabel, 1)
 	p.step(0, false, false, "a 0 ExcludeLabel closed;", want)
 	p.step(time.Second, false, true, "", want)
 }
 
-func TestOtherTermsNeedAnotherSession(t *testing.T) {
+func TestChangedSettingsNeedANewSession(t *testing.T) {
 	old := peering("a", 0, "", 1)
 	renamed, slower := old, old
 	renamed.Peer.Name = "b"
@@ -174,7 +174,7 @@ func TestOtherTermsNeedAnotherSession(t *testing.T) {
 }
 
 // What ends is the session that there is.
-func TestANodeThatDrainsWithOtherTermsKeepsThoseOfBefore(t *testing.T) {
+func TestDrainingNodeKeepsItsOldSettings(t *testing.T) {
 	p := begin(t, closes)
 	old := peering("a", 0, "", 1)
 	old.ASN = 64500
@@ -187,12 +187,12 @@ func TestANodeThatDrainsWithOtherTermsKeepsThoseOfBefore(t *testing.T) {
 	}
 }
 
-func TestAnAnnouncerThatEndsAtOnceKeepsWhatRoutersKeep(t *testing.T) {
+func TestImmediateShutdownKeepsGracefulRestartPeers(t *testing.T) {
 	p := begin(t, closes)
 	p.step(0, true, false, "kept 1 ;a 0 Draining closed;", peering("kept", time.Minute, "", 1), peering("a", 0, "", 1))
 }
 
-func TestLeavesThatAreHurriedAreOver(t *testing.T) {
+func TestHurryEndsAllLeaves(t *testing.T) {
 	for _, rules := range []roster.Rules{closes, forgets} {
 		p := begin(t, rules)
 		a, b := peering("a", 0, "", 1), peering("b", 0, "", 1)
@@ -206,7 +206,7 @@ func TestLeavesThatAreHurriedAreOver(t *testing.T) {
 }
 
 // Sessions of a new document begin when those of the old one have left.
-func TestWhoIsExcludedWaitsForThoseThatLeave(t *testing.T) {
+func TestConflictingPeerWaitsForLeavingOnes(t *testing.T) {
 	old, beside, next := peering("a", 0, "", 1), peering("b", 0, "", 1), peering("b", 0, "", 1)
 	old.ASN, beside.ASN, next.ASN = 64500, 64500, 64600
 	for name, c := range map[string]struct {
@@ -234,7 +234,7 @@ func TestWhoIsExcludedWaitsForThoseThatLeave(t *testing.T) {
 
 // Nothing is known of a session with a router that appears on a node which drains:
 // to close what may be there must not end the leaves of others.
-func TestAStrangerOnANodeThatDrainsCutsNoLeaveShort(t *testing.T) {
+func TestNewPeerOnADrainingNodeLetsLeavesFinish(t *testing.T) {
 	a, stranger := peering("a", 0, "", 1), peering("b", 0, plan.Draining, 1)
 	drained := a
 	drained.Leaving = plan.Draining
@@ -251,7 +251,7 @@ func TestAStrangerOnANodeThatDrainsCutsNoLeaveShort(t *testing.T) {
 	p.step(0, false, true, "a 1 Draining;", stranger, drained) // all at once
 }
 
-func TestWhoWaitsAndIsNotWantedAnyMoreNeverBegins(t *testing.T) {
+func TestRemovedWaitingPeerNeverStarts(t *testing.T) {
 	old, next := peering("a", 0, "", 1), peering("b", 0, "", 1)
 	next.ASN = 64600
 	drained := next
@@ -281,7 +281,7 @@ func TestWhoWaitsAndIsNotWantedAnyMoreNeverBegins(t *testing.T) {
 
 // All sessions of a program are others when its own number is: those that differ
 // in nothing else take leave too, and begin when all have left.
-func TestAnotherNumberOfTheProgramRenewsAllSessions(t *testing.T) {
+func TestChangedLocalASNumberRenewsAllSessions(t *testing.T) {
 	p := begin(t, closes)
 	a, b := peering("a", 0, "", 1), peering("b", 0, "", 1)
 	p.step(0, false, false, "a 1 ;b 1 ;", a, b)

@@ -58,7 +58,7 @@ func attempts(ends <-chan *far) time.Duration {
 
 // A router counts from when it notices, and where a link was cut that is up to
 // its hold time after us.
-func TestLeaveIsTriedForAsLongAsRoutersThatNoticeLastKeepRoutes(t *testing.T) {
+func TestLeaveIsRetriedForHoldTimePlusRestartTime(t *testing.T) {
 	const restart = 30 * time.Second
 	patient := func(p *config.Peer) { p.GracefulRestart, p.HoldTime = restart, 90*time.Second }
 	judge := func(t *testing.T, last, hold time.Duration) {
@@ -95,13 +95,13 @@ func TestLeaveIsTriedForAsLongAsRoutersThatNoticeLastKeepRoutes(t *testing.T) {
 
 // The router keeps routes of a peer that goes while the session is down, as
 // long as nobody tells it that they are gone.
-func TestPeerThatIsRemovedWhileItsSessionIsDownIsTakenLeaveOf(t *testing.T) {
+func TestPeerRemovedWhileDownGetsItsRoutesWithdrawn(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		lose(t, s, ends)
 		s.Set(nil)
 		f := <-ends
 		synctest.Wait()
-		if all := s.Sessions(); len(all) != 1 || !strings.HasPrefix(all[0].Why, "removed, but the router may keep routes of ours") {
+		if all := s.Sessions(); len(all) != 1 || !strings.HasPrefix(all[0].Why, "removed, but the router may still hold our routes") {
 			t.Errorf("meanwhile it is %+v", all)
 		}
 		f.answer(graceful())
@@ -113,7 +113,7 @@ func TestPeerThatIsRemovedWhileItsSessionIsDownIsTakenLeaveOf(t *testing.T) {
 	})
 }
 
-func TestRemovedPeerIsForgottenWhenItsRouterKeepsNothingAnyMore(t *testing.T) {
+func TestRemovedPeerIsForgottenAfterTheRestartTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		lose(t, s, ends)
 		s.Set(nil)
@@ -139,7 +139,7 @@ func TestRemovedPeerIsForgottenWhenItsRouterKeepsNothingAnyMore(t *testing.T) {
 
 // What the router keeps is replaced by the session with other settings, which
 // does not wait for anything.
-func TestOtherSettingsOfASessionThatIsDownBeginAtOnce(t *testing.T) {
+func TestChangedSettingsOfADownSessionApplyAtOnce(t *testing.T) {
 	for name, edit := range map[string]func(*plan.Peering){
 		"settings": func(w *plan.Peering) { w.Peer.HoldTime = 30 * time.Second },
 		"name":     func(w *plan.Peering) { w.Peer.Name = "r2" },
@@ -163,7 +163,7 @@ func TestOtherSettingsOfASessionThatIsDownBeginAtOnce(t *testing.T) {
 }
 
 // A node that drains has to take leave of what was told by settings of before.
-func TestOtherSettingsInheritWhatTheRouterKeeps(t *testing.T) {
+func TestChangedSettingsInheritStaleRoutes(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		w := lose(t, s, ends)
 		w.Peer.GracefulRestart, w.Leaving = 0, plan.Draining
@@ -174,7 +174,7 @@ func TestOtherSettingsInheritWhatTheRouterKeeps(t *testing.T) {
 	})
 }
 
-func TestAnAnnouncerThatEndsWhileItsNodeDrainsTakesLeaveOfRoutersThatKeepRoutes(t *testing.T) {
+func TestShutdownDuringADrainWithdrawsStaleRoutes(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		w := lose(t, s, ends)
 		w.Leaving = plan.Draining
@@ -217,7 +217,7 @@ func TestRoutersOfOtherSpeakersAreYielded(t *testing.T) {
 
 // A peer that gets another name is one router still: there is one session at a
 // time.
-func TestPeerThatIsRenamedTakesLeaveFirst(t *testing.T) {
+func TestRenamedPeerLeavesFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
 		w := peering("r1", "192.0.2.1", nil, "198.51.100.1/32")
 		s.Set([]plan.Peering{w})
@@ -240,7 +240,7 @@ func TestPeerThatIsRenamedTakesLeaveFirst(t *testing.T) {
 
 // FRR keeps the routes of a session that is lost, and loses them by the leave:
 // long before the time of their restart is over.
-func TestFRRLosesWhatItKeepsOfAPeerThatIsRemoved(t *testing.T) {
+func TestRemovedPeerLeavesNoStaleRoutesInFRR(t *testing.T) {
 	l := newLAN(t, 1)
 	router := newFRR(l.router, openRouter)
 	var away atomic.Bool
