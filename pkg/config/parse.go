@@ -23,6 +23,10 @@ func (d *decoder) parse(document []byte) (node, bool) {
 		d.fail(place{line: 1}, "the configuration has %d bytes: at most %d are read, which is what a ConfigMap can hold", len(document), MostBytes)
 		return node{}, false
 	}
+	if hint := KeepalivedHint(document); hint != "" {
+		d.fail(place{line: 1}, "%s", hint)
+		return node{}, false
+	}
 	lines := &lineReader{text: readable(document)}
 	yamls := yaml.NewDecoder(lines)
 	var found node
@@ -114,6 +118,10 @@ func (d *decoder) reject(err error, lines *lineReader) {
 			d.fail(place{line: max(number, 1)}, "%s", cause)
 			return
 		}
+	}
+	if number, cause := pasteDamage(lines.text[:lines.end]); cause != "" {
+		d.fail(place{line: number}, "%s", cause)
+		return
 	}
 	d.fail(at, "invalid YAML: %s", parts[2])
 }

@@ -337,7 +337,11 @@ func printText(w io.Writer, files []checkedFile) error {
 // write prints one file for people: its faults, or what it says.
 func (f checkedFile) write(b *strings.Builder) {
 	for _, fault := range f.Faults {
-		fmt.Fprintln(b, printable.Line(f.File+":"+located(fault)))
+		text, example := strings.CutSuffix(located(fault), "\n"+config.Smallest)
+		fmt.Fprintln(b, printable.Line(f.File+":"+text))
+		if example { // our own text, so its line breaks are safe
+			b.WriteString(config.Smallest)
+		}
 	}
 	if !f.OK {
 		return

@@ -1,0 +1,30 @@
+package config
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+func TestPastedAndForeignTextsAreNamed(t *testing.T) {
+	for name, tt := range map[string]struct {
+		text string
+		line int
+		want string
+	}{
+		"no-break space after the first key": {strings.Replace(Smallest, ": ", ":\u00a0", 1), 1, `after "apiVersion:" there is a no-break space`},
+		"the same before a comment":          {strings.Replace(Smallest, ": ", ":\u00a0", 1) + "# end\n", 1, "no-break space"},
+		"em space after the second key":      {strings.Replace(Smallest, "kind: ", "kind:\u2003", 1), 2, "U+2003"},
+		"no-break space in a comment":        {"# note:\u00a0x\n" + Smallest + "a: b: c\n", 6, "invalid YAML"},
+		"fence":                              {"```yaml\n" + Smallest + "```\n", 1, "Markdown code fence"},
+		"closing fence":                      {Smallest + "```\n", 5, "Markdown code fence"},
+		"fence of tildes":                    {"~~~yaml\n" + Smallest + "~~~\n", 1, "Markdown code fence"},
+		"keepalived":                         {"global_defs {\n}\nvrrp_instance api {\n  state MASTER\n}\n", 1, "docs/control-plane.md"},
+	} {
+		var faults Errors
+		_, err := Load([]byte(tt.text))
+		if !errors.As(err, &faults) || len(faults) != 1 || faults[0].Line != tt.line || !strings.Contains(faults[0].Message, tt.want) {
+			t.Errorf("%s: got %v, want %q in line %d", name, err, tt.want, tt.line)
+		}
+	}
+}
