@@ -172,6 +172,8 @@ type importer struct {
 	class       string
 	excluded    bool // Nodes with the label that excludes them announce all the same
 
+	controlPlane []string // its addresses
+
 	mode    mode           // what speaks BGP for MetalLB
 	frrK8s  bool           // the cluster runs frr-k8s, for MetalLB or for somebody else
 	backend config.Backend // of the document; empty: the default one

@@ -18,6 +18,7 @@ type document struct {
 	Kind           string          `yaml:"kind"`
 	ExcludeLabel   string          `yaml:"excludeLabel,omitempty"`
 	Services       *services       `yaml:"services,omitempty"`
+	Nodes          *nodes          `yaml:"nodes,omitempty"`
 	Pools          []pool          `yaml:"pools"`
 	Advertisements []advertisement `yaml:"advertisements,omitempty"`
 	BGP            *bgp            `yaml:"bgp,omitempty"`
@@ -26,6 +27,10 @@ type document struct {
 type services struct {
 	Class           string `yaml:"loadBalancerClass"`
 	HandleUnclassed bool   `yaml:"handleUnclassed"`
+}
+
+type nodes struct {
+	Exclude []string `yaml:"excludeAddresses,flow"`
 }
 
 type pool struct {
@@ -125,6 +130,9 @@ func (im *importer) document() ([]byte, written, error) {
 	w := written{d.Pools, d.Advertisements, im.peers, im.profiles}
 	if im.class != "" {
 		d.Services = &services{Class: im.class}
+	}
+	if reserved := im.reserved(); len(reserved) > 0 {
+		d.Nodes = &nodes{Exclude: reserved}
 	}
 	if im.excluded {
 		d.ExcludeLabel = "ignore"

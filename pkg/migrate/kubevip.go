@@ -66,7 +66,7 @@ func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 		data.shadowed(other(key), key)
 		if im.kubeVIPPool(data, key, pool{Namespaces: []string{namespace}, Order: order}) {
 			own = append(own, namespace)
-			link := cmp.Or(data.text("interface-"+namespace), data.text("interface-global"), how.link)
+			link := kubeVIPLink(cmp.Or(data.text("interface-"+namespace), data.text("interface-global"), how.link))
 			links[link] = append(links[link], namespace)
 		}
 	}
@@ -76,7 +76,7 @@ func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 			p.NamespaceSelector = []string{"kubernetes.io/metadata.name notin (" + strings.Join(own, ",") + ")"}
 		}
 		if im.kubeVIPPool(data, global, p) {
-			link := cmp.Or(data.text("interface-global"), how.link)
+			link := kubeVIPLink(cmp.Or(data.text("interface-global"), how.link))
 			links[link] = append(links[link], "global")
 		}
 		data.shadowed(other(global), global)

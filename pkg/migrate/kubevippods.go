@@ -17,45 +17,60 @@ import (
 type kubeVIPMode struct {
 	env         *object // what says so; nil: nothing that was read
 	layer2, bgp bool
-	link        string // that has the addresses; empty: that of the default route
+	link        string   // that has the addresses, as kube-vip names it
+	nodes       []string // selectors; nil: all
 }
 
 // kubeVIPPods reads the environment of kube-vip's pods. Static pods of several
-// nodes say the same, so the first that serves Services counts.
+// nodes are alike, so the first that serves Services counts.
 func (im *importer) kubeVIPPods() kubeVIPMode {
-	var envs []*object
-	for _, o := range im.objects {
-		if env := o.settings("env", "vip_", "bgp_", "svc_enable"); env != nil {
-			o.holder = true
-			envs = append(envs, env)
-		}
-	}
-	for _, o := range im.bare {
-		if o.schema == "env" {
-			envs = append(envs, o.object("env").as("env"))
-		}
-	}
-	var first *object
-	for _, env := range envs {
+	var alike []kubeVIPWorkload
+	for _, w := range im.kubeVIPWorkloads() {
+		im.kubeVIPControlPlane(w)
 		switch {
-		case !env.flag("svc_enable") && env.has("svc_enable"):
-			env.note("svc_enable", "it serves no Services: the address of the control plane is its own affair")
-		case first == nil:
-			first = env
-		case !same(first.node, env.node):
-			env.lose("", "%s says something else, and that counts: settings for single Nodes are a matter of nodeSelector here", first.path)
+		case !w.servesServices():
+			w.env.note("svc_enable", "is not true, so this kube-vip serves no Services and its settings are not imported")
+		case len(alike) == 0 || same(alike[0].env.node, w.env.node):
+			alike = append(alike, w)
+		default:
+			w.env.lose("", "%s has different settings, and those were imported: use nodeSelector for settings of single Nodes", alike[0].env.path)
 		}
 	}
-	if first == nil {
+	if len(alike) == 0 {
 		return kubeVIPMode{}
 	}
-	return im.kubeVIPEnv(first)
+	return im.kubeVIPEnv(alike[0], kubeVIPNodes(alike))
+}
+
+// kubeVIPNodes returns selectors for the nodes that run any of the workloads; nil
+// selects all.
+func kubeVIPNodes(workloads []kubeVIPWorkload) []string {
+	var out []string
+	for _, w := range workloads {
+		nodes := w.nodes()
+		if nodes == nil && w.spec != nil {
+			return nil
+		}
+		out = append(out, nodes...)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// kubeVIPLink returns the interface that a setting names. Empty stands for the link
+// in the address's subnet, which kube-vip calls auto.
+func kubeVIPLink(name string) string {
+	if name == "auto" || name == "lo" {
+		return ""
+	}
+	return name
 }
 
 // fromElsewhere are the variables whose value may be in another place.
 var fromElsewhere = []string{"bgp_routerid", "bgp_peerpass"}
 
-func (im *importer) kubeVIPEnv(env *object) kubeVIPMode {
+func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
+	env := w.env
 	for _, name := range env.keys() {
 		k, _ := known(env.schema, name)
 		if _, value := env.pair(name); value.Kind == yaml.MappingNode && k.fate != needless && !slices.Contains(fromElsewhere, name) {
@@ -63,19 +78,19 @@ func (im *importer) kubeVIPEnv(env *object) kubeVIPMode {
 			*value = *word("", value.Line)
 		}
 	}
-	how := kubeVIPMode{env: env, layer2: env.flag("vip_arp"), bgp: env.flag("bgp_enable")}
-	if link := cmp.Or(env.text("vip_servicesinterface"), env.text("vip_interface")); link != "lo" {
-		how.link = link
-	}
+	how := kubeVIPMode{env: env, layer2: w.on("vip_arp"), bgp: w.on("bgp_enable"), nodes: nodes}
+	how.link = cmp.Or(env.text("vip_servicesinterface"), env.text("vip_interface"))
+	// kubeadm gives control-plane nodes the exclude label, which kube-vip ignores.
+	im.excluded = im.excluded || slices.ContainsFunc(nodes, selectsControlPlane)
 	if name := env.text("lb_class_name"); env.flag("lb_class_only") {
 		im.class = cmp.Or(im.class, name, "kube-vip.io/kube-vip-class")
 	} else if name != "" && name != "kube-vip.io/kube-vip-class" {
 		env.lose("lb_class_name", "write services.loadBalancerClass; Services without a class are served too")
 	}
 	if how.bgp {
-		im.kubeVIPRouters(env)
+		im.kubeVIPRouters(env, nodes)
 	}
-	env.skip("bgp_as", "bgp_peers", "bgp_peeraddress", "bgp_peeras", "bgp_peerpass", "bgp_multihop", "bgp_routerid", "bgp_sourceip", "bgp_hold_time", "bgp_keepalive_interval")
+	env.skip("svc_enable", "cp_enable", "address", "vip_address", "bgp_as", "bgp_peers", "bgp_peeraddress", "bgp_peeras", "bgp_peerpass", "bgp_multihop", "bgp_routerid", "bgp_sourceip", "bgp_hold_time", "bgp_keepalive_interval")
 	env.done()
 	return how
 }
@@ -85,8 +100,8 @@ func (im *importer) kubeVIPEnv(env *object) kubeVIPMode {
 func (im *importer) kubeVIPAnnounces(data *object, how kubeVIPMode, links map[string][]string) {
 	if how.env == nil {
 		how.layer2 = true
-		data.note("", "how kube-vip announces is not in its ConfigMap but in the environment of its pods, which were not read. "+
-			"The configuration announces by layer 2 from all nodes: give the file of its DaemonSet or static pod too")
+		data.note("", "no kube-vip pod that serves Services was read, so the configuration announces by layer 2 from all nodes. "+
+			"Import the file of its DaemonSet or static pod too")
 	}
 	from := data
 	if how.env != nil {
@@ -96,7 +111,7 @@ func (im *importer) kubeVIPAnnounces(data *object, how kubeVIPMode, links map[st
 		im.adverts = append(im.adverts, advertisement{Name: "bgp", product: config.KubeVIP, every: true, BGP: &bgpRule{}, from: from})
 	}
 	for _, link := range slices.Sorted(maps.Keys(links)) {
-		a := advertisement{Name: "layer2", product: config.KubeVIP, every: len(links) == 1, Layer2: &layer2{Interfaces: oneOf(link)}, from: from}
+		a := advertisement{Name: "layer2", product: config.KubeVIP, every: len(links) == 1, NodeSelector: how.nodes, Layer2: &layer2{Interfaces: oneOf(link)}, from: from}
 		if !a.every {
 			a.Pools = links[link]
 		}
@@ -107,14 +122,14 @@ func (im *importer) kubeVIPAnnounces(data *object, how kubeVIPMode, links map[st
 }
 
 // kubeVIPRouters reads the routers that kube-vip has sessions with.
-func (im *importer) kubeVIPRouters(env *object) {
+func (im *importer) kubeVIPRouters(env *object, nodes []string) {
 	for item := range strings.SplitSeq(env.text("bgp_peers"), ",") {
 		if item != "" {
-			im.kubeVIPRouter(env, item)
+			im.kubeVIPRouter(env, item, nodes)
 		}
 	}
 	if address := env.text("bgp_peeraddress"); address != "" {
-		p := peer{Address: address, ASN: cmp.Or(env.asn("bgp_peeras"), kubeVIPDefaultASN), password: env.at("bgp_peerpass")}
+		p := peer{Address: address, ASN: cmp.Or(env.asn("bgp_peeras"), kubeVIPDefaultASN), password: env.at("bgp_peerpass"), NodeSelector: nodes}
 		if n := env.get("bgp_peerpass"); n != nil && n.Kind == yaml.MappingNode {
 			p.PasswordSecret = scalarUnder(under(n, "secretKeyRef"), "name")
 		} else {
@@ -126,8 +141,8 @@ func (im *importer) kubeVIPRouters(env *object) {
 
 // kubeVIPRouter reads one item of bgp_peers:
 // address:AS:password:multihop:port:options:BFD.
-func (im *importer) kubeVIPRouter(env *object, item string) {
-	p := peer{password: env.at("bgp_peers")}
+func (im *importer) kubeVIPRouter(env *object, item string, nodes []string) {
+	p := peer{password: env.at("bgp_peers"), NodeSelector: nodes}
 	rest, unnumbered := strings.CutPrefix(item, "unnumbered:")
 	if v6, after, bracket := strings.Cut(strings.TrimPrefix(rest, "["), "]"); bracket && strings.HasPrefix(rest, "[") {
 		p.Address, rest = v6, after
@@ -168,19 +183,28 @@ func (im *importer) kubeVIPDetection(env *object, parts []string) string {
 	return im.addProfile(b)
 }
 
-// kubeVIPDefaultASN is the default of kube-vip's --localAS and --peerAS.
-const kubeVIPDefaultASN = 65000
+// The defaults of kube-vip's --localAS and --peerAS, and of --bgpHoldTimer.
+const (
+	kubeVIPDefaultASN      = 65000
+	kubeVIPDefaultHoldTime = "30s"
+)
 
 // kubeVIPSession adds a session, with what all of them have in common.
 func (im *importer) kubeVIPSession(env *object, key string, p peer, far bool) {
 	p.LocalASN = cmp.Or(env.asn("bgp_as"), kubeVIPDefaultASN)
 	p.SourceAddress = env.text("bgp_sourceip")
 	env.times(&p, "bgp_hold_time", "bgp_keepalive_interval")
+	if !env.has("bgp_hold_time") {
+		p.HoldTime = cmp.Or(p.HoldTime, kubeVIPDefaultHoldTime)
+	}
 	if n := env.get("bgp_routerid"); n != nil && n.Kind == yaml.ScalarNode {
 		p.RouterID = env.text("bgp_routerid")
 	}
 	if far && !p.internal() && p.Interface == "" {
 		p.Multihop = ttlAnyHops
+	}
+	if len(p.NodeSelector) > 0 && (p.RouterID != "" || p.SourceAddress != "") {
+		env.note(key, "the router ID or source address is fixed: make sure that the node selector matches only one Node")
 	}
 	if p.plain {
 		p.PasswordSecret = fmt.Sprintf("bgp-%s", unique(p.Address+p.Interface, map[string]bool{}))

@@ -112,6 +112,9 @@ func (im *importer) metallbPools() {
 func (o *object) restrict(p *pool) {
 	p.Namespaces = o.words("namespaces")
 	p.NamespaceSelector = o.selectors("namespaceSelectors")
+	if len(p.NamespaceSelector) == 0 && len(o.items("namespaceSelectors")) > 0 {
+		p.Namespaces = nil // an empty selector matches all, and MetalLB takes the union
+	}
 	p.ServiceSelector = o.selectors("serviceSelectors")
 	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
 	if len(p.ServiceSelector) > 0 {

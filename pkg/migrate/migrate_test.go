@@ -265,3 +265,10 @@ func TestOneWrongItemOfALongFileIsFound(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestKeepalivedGetsAPointerToTheControlPlanePage(t *testing.T) {
+	_, err := Import([]Source{{"keepalived.conf", []byte("vrrp_instance api {\n  interface ens3\n}\n")}})
+	if err == nil || !strings.Contains(err.Error(), "keepalived.conf: this is a keepalived.conf") || !strings.Contains(err.Error(), "docs/control-plane.md") {
+		t.Errorf("got %v", err)
+	}
+}

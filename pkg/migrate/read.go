@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // deepest is how many lists of objects may be in one another.
@@ -16,7 +18,10 @@ func (im *importer) read(sources []Source) {
 	for _, s := range sources {
 		t := file(s)
 		roots, fault := t.documents()
-		switch {
+		switch hint := config.KeepalivedHint(s.Text); {
+		case hint != "":
+			im.noConfiguration(Remark{Source: s.Name, Message: hint})
+			continue
 		case fault != nil && configures.MatchString(t.yaml):
 			im.fault(*fault)
 		case fault != nil:

@@ -93,7 +93,7 @@ func truth(n *yaml.Node) (value, ok bool) {
 // saysNothing tells whether a value is what a key means without one.
 func saysNothing(n *yaml.Node) bool {
 	value, is := truth(n)
-	return isNull(n) || is && !value || n.Kind != yaml.ScalarNode && len(n.Content) == 0 || n.Kind == yaml.ScalarNode && n.Value == ""
+	return isNull(n) || is && !value || n.Kind != yaml.ScalarNode && len(n.Content) == 0 || n.Kind == yaml.ScalarNode && (n.Value == "" || strings.EqualFold(n.Value, "false"))
 }
 
 // describe says what stands there, to follow "got". It quotes no text, which

@@ -145,7 +145,7 @@ func valuesOf(n *yaml.Node) string {
 		return "purelb values"
 	case isKubeVIP(under(n, "cm")):
 		return "kubevip"
-	case hasPrefixed(under(n, "env"), "vip_", "bgp_"):
+	case hasPrefixed(under(n, "env"), kubeVIPVariables...):
 		return "env"
 	}
 	return ""

@@ -53,7 +53,7 @@ func (f *folder) read(root string) {
 		case hidden && d.IsDir():
 			return fs.SkipDir
 		case hidden || d.IsDir():
-		case !isYAML(path):
+		case !isYAML(path) && d.Name() != "keepalived.conf":
 			f.others = append(f.others, path)
 		default:
 			text, err := os.ReadFile(path)

@@ -1,0 +1,122 @@
+package migrate
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// kubeVIPWorkload is one installation of kube-vip: a pod, a DaemonSet or chart values.
+type kubeVIPWorkload struct {
+	env    *object
+	values *object // nil: it is not a chart
+	spec   *object // has nodeSelector and affinity; nil for a single pod
+}
+
+// kubeVIPVariables are the prefixes by which kube-vip's environment is recognized.
+var kubeVIPVariables = []string{"vip_", "bgp_", "svc_enable", "svc_election", "cp_enable"}
+
+// kubeVIPChartDefaults are the variables that kube-vip's chart turns on.
+var kubeVIPChartDefaults = []string{"vip_arp", "svc_enable"}
+
+func (im *importer) kubeVIPWorkloads() []kubeVIPWorkload {
+	var out []kubeVIPWorkload
+	for _, o := range im.objects {
+		env := o.settings("env", kubeVIPVariables...)
+		if env == nil {
+			continue
+		}
+		o.holder = true
+		w := kubeVIPWorkload{env: env}
+		if o.kind != "Pod" {
+			w.spec = im.object(o.source, o.path+o.joint+"spec.template.spec", "pod", o.podSpec())
+		}
+		out = append(out, w)
+	}
+	for _, o := range im.bare {
+		if o.schema == "env" {
+			out = append(out, kubeVIPWorkload{env: o.object("env").as("env"), values: o, spec: o})
+		}
+	}
+	return out
+}
+
+// on reports whether a switch is on. One whose value is not in the source counts as on.
+func (w kubeVIPWorkload) on(name string) bool {
+	key, value := w.env.pair(name)
+	switch {
+	case key == nil:
+		return w.values != nil && slices.Contains(kubeVIPChartDefaults, name)
+	case value.Kind == yaml.MappingNode:
+		return true
+	}
+	return w.env.flag(name)
+}
+
+func (w kubeVIPWorkload) servesServices() bool { return w.on("svc_enable") || w.on("--services") }
+
+// nodes returns the node selectors of the workload, of which any may match; nil
+// selects all nodes.
+func (w kubeVIPWorkload) nodes() []string {
+	if w.spec == nil {
+		return nil
+	}
+	spec := *w.spec
+	spec.schema, spec.spare = "pod", true // what a selector cannot express is a loss
+	var labels []string
+	for key, value := range spec.texts("nodeSelector") {
+		if key != "kubernetes.io/os" { // the announcer runs only on Linux anyway
+			labels = append(labels, key+"="+value)
+		}
+	}
+	slices.Sort(labels)
+	terms := spec.object("affinity").object("nodeAffinity").object("requiredDuringSchedulingIgnoredDuringExecution").selectors("nodeSelectorTerms")
+	if len(terms) == 0 {
+		return oneOf(strings.Join(labels, ","))
+	}
+	for i, term := range terms {
+		terms[i] = strings.Join(append(slices.Clone(labels), term), ",")
+	}
+	return terms
+}
+
+// selectsControlPlane reports whether a selector asks for control-plane nodes.
+func selectsControlPlane(selector string) bool {
+	return slices.ContainsFunc(strings.Split(selector, ","), func(part string) bool {
+		role, ok := strings.CutPrefix(part, "node-role.kubernetes.io/")
+		return ok && !strings.Contains(role, " notin ") && (strings.HasPrefix(role, "control-plane") || strings.HasPrefix(role, "master"))
+	})
+}
+
+// kubeVIPControlPlane notes the control plane's address, if the workload holds one.
+func (im *importer) kubeVIPControlPlane(w kubeVIPWorkload) {
+	if !w.on("cp_enable") && !w.on("--controlplane") {
+		return
+	}
+	text := cmp.Or(scalarUnder(w.env.node, "address"), scalarUnder(w.env.node, "vip_address"), scalarUnder(w.env.node, "--address"))
+	if w.values != nil {
+		text = cmp.Or(text, scalarUnder(under(w.values.node, "config"), "address"))
+	}
+	var addresses []string
+	for item := range strings.SplitSeq(text, ",") {
+		if a, err := netip.ParseAddr(strings.TrimSpace(item)); err == nil {
+			addresses = append(addresses, a.String())
+		}
+	}
+	im.controlPlane = append(im.controlPlane, addresses...)
+	im.noConfiguration(w.env.remark("cp_enable",
+		"the control plane's address is not part of the configuration. Keep kube-vip for it, or run: announcer control-plane manifest --address %s (see docs/control-plane.md)",
+		cmp.Or(strings.Join(addresses, ","), "ADDRESS")))
+}
+
+// reserved returns the control plane's addresses that a pool would give to a Service.
+func (im *importer) reserved() []string {
+	out := slices.DeleteFunc(slices.Clone(im.controlPlane), func(address string) bool {
+		return !slices.ContainsFunc(im.pools, func(p pool) bool { return overlap(setOf(p.Addresses), address) })
+	})
+	slices.Sort(out)
+	return slices.Compact(out)
+}
