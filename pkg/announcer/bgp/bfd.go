@@ -17,15 +17,25 @@ import (
 // ceaseBFDDown is the subcode of a Cease after a BFD failure (RFC 9384).
 const ceaseBFDDown = 10
 
-// routerSettles is how long a Down from the router is ignored after BGP came up. FRR
-// replaces its BFD session at that moment. If a router means it, it closes BGP itself.
-const routerSettles = 5 * time.Second
+// FRR replaces its BFD session when BGP comes up, and the old one goes Down. If that
+// one was up already, either side may reset BGP.
+const (
+	// startAfterUp is how long BFD waits after BGP came up.
+	startAfterUp = 2 * time.Second
+
+	// startWithoutBGP is how long BFD waits for BGP to come up.
+	startWithoutBGP = 3 * time.Second
+
+	// routerSettles is how long after BGP came up a Down from the router is ignored. If
+	// the router means it, it closes BGP itself.
+	routerSettles = 5 * time.Second
+)
 
 // peerBFD ties a BFD session to a peer (RFC 5882).
 //
-// BFD starts before the first connection attempt and outlasts reconnects, because
-// some routers accept BGP only once it is up. BGP never waits for it: a router
-// without BFD, or a port that is in use, must not cost the routes.
+// BFD starts shortly after BGP, or without it, because some routers accept BGP only
+// once BFD is up. It outlasts reconnects. BGP never waits for it: a router without
+// BFD, or a port that is in use, must not cost the routes.
 type peerBFD struct {
 	ctx     context.Context
 	session *bfd.Session
@@ -34,6 +44,7 @@ type peerBFD struct {
 	profile *config.BFDProfile
 	local   netip.Addr
 	started bool
+	timer   *time.Timer             // sets started; nil before start and after stop
 	fail    context.CancelCauseFunc // ends the latest BGP session
 	since   time.Time               // when that came up
 }
@@ -65,11 +76,39 @@ func (b *peerBFD) setProfile(p *config.BFDProfile) { b.update(func() { b.profile
 // setLocal moves BFD to the address of the BGP connection, where the router expects it.
 func (b *peerBFD) setLocal(a netip.Addr) { b.update(func() { b.local = a }) }
 
-func (b *peerBFD) start() { b.update(func() { b.started = true }) }
+// start schedules BFD. It is idempotent.
+func (b *peerBFD) start() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.timer == nil {
+		b.startIn(startWithoutBGP)
+	}
+}
+
+// startIn replaces the time at which BFD starts. The mutex is held.
+func (b *peerBFD) startIn(delay time.Duration) {
+	b.cancelStart()
+	var timer *time.Timer
+	timer = time.AfterFunc(delay, func() {
+		b.update(func() { b.started = b.started || b.timer == timer })
+	})
+	b.timer = timer
+}
+
+// cancelStart stops the timer. The mutex is held.
+func (b *peerBFD) cancelStart() {
+	if b.timer != nil {
+		b.timer.Stop()
+		b.timer = nil
+	}
+}
 
 // stop sends AdminDown, and returns when the port is free.
 func (b *peerBFD) stop() {
-	b.update(func() { b.started = false })
+	b.update(func() {
+		b.cancelStart()
+		b.started = false
+	})
 	b.session.Wait()
 }
 
@@ -78,6 +117,7 @@ func (b *peerBFD) stop() {
 func (b *peerBFD) watch() context.Context {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.startIn(startAfterUp)
 	b.fail(nil)
 	ctx, fail := context.WithCancelCause(b.ctx)
 	b.fail, b.since = fail, time.Now()
@@ -97,10 +137,20 @@ func (b *peerBFD) failed(err error) {
 func (b *peerBFD) show(s *Session) {
 	status := b.session.Status()
 	if status.State == protocol.AdminDown {
+		if b.pending() {
+			s.BFD = protocol.Down.String()
+		}
 		return
 	}
 	s.BFD = status.State.String()
 	if s.State == Established && status.State != protocol.Up {
 		s.Why = "BFD is not up: " + status.Why.Error()
 	}
+}
+
+// pending reports whether BFD is configured and about to start.
+func (b *peerBFD) pending() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.profile != nil && b.timer != nil
 }

@@ -31,8 +31,7 @@ var bfdRouters = map[string]func(*host) bfdRouter{
 	"BIRD": birdWithBFD("bfd on; error wait time 1, 1;"),
 }
 
-// frrWithBFD returns when FRR accepts connections. If BFD comes up before its very first
-// BGP session, FRR 10 may reset that session once.
+// frrWithBFD returns when FRR waits for both sessions.
 func frrWithBFD(h *host) bfdRouter {
 	f := newFRR(h, frrBFDConfiguration, "bfdd")
 	eventually(h.T, func() error {
@@ -226,9 +225,13 @@ func pastDetection() time.Duration { return time.Duration(bfdMultiplier())*bfdIn
 
 func (l *bfdLAN) wantNoReset() {
 	l.t.Helper()
+	most := uint64(1)
+	if f, ok := l.daemon.(*frr); ok && !strings.Contains(f.vtysh("show version"), "FRRouting 8.") {
+		most++ // a fresh FRR 10 refuses BGP until BFD is up, and may then reset the first session
+	}
 	for _, x := range l.speaker.Sessions() {
-		if x.State != bgp.Established || x.Times != 1 {
-			l.t.Errorf("%s is %s and came up %d times, want once: %s", x.Peer, x.State, x.Times, x.Why)
+		if x.State != bgp.Established || x.Times > most {
+			l.t.Errorf("%s is %s and came up %d times, want %d: %s", x.Peer, x.State, x.Times, most, x.Why)
 		}
 	}
 }

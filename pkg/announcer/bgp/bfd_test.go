@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,24 +86,28 @@ type bfdBubble struct {
 	router *far
 	conn   *fakeBFD
 	conns  chan *fakeBFD
+	waited time.Duration // for BFD to start, after BGP was up
 }
 
-// inBFDBubble runs a test. The kernel's choice of a source address for BFD is source.
-func inBFDBubble(t *testing.T, source string, test func(*testing.T, *bfdBubble)) {
+// inBFDBubble runs a test. With refuse, the router accepts BGP only after BFD has
+// started. The kernel would choose another source address for BFD than BGP has.
+func inBFDBubble(t *testing.T, refuse bool, test func(*testing.T, *bfdBubble)) {
 	synctest.Test(t, func(t *testing.T) {
 		ends := make(chan *far, 100)
 		b := &bfdBubble{t: t, conns: make(chan *fakeBFD, 100)}
 		b.Speaker = bgp.New(bgp.Options{
 			Node: "n1", Log: slog.New(slog.DiscardHandler),
 			Dial: func(context.Context, bgp.Target) (bgp.Transport, error) {
-				time.Sleep(time.Millisecond) // BFD opens its sockets first
+				if refuse && len(b.conns) == 0 {
+					return bgp.Transport{}, syscall.ECONNREFUSED
+				}
 				a, z := net.Pipe()
 				ends <- &far{z, t}
 				return bgp.Transport{Conn: near{a}, IPv4: netip.MustParseAddr("192.0.2.11")}, nil
 			},
 			DialBFD: func(local, _ netip.Addr) (bfd.Conn, error) {
 				if !local.IsValid() {
-					local = netip.MustParseAddr(source)
+					local = netip.MustParseAddr("192.0.2.99")
 				}
 				c := &fakeBFD{local: local, in: make(chan []byte)}
 				b.conns <- c
@@ -115,9 +120,12 @@ func inBFDBubble(t *testing.T, source string, test func(*testing.T, *bfdBubble))
 			p.BFD = &config.BFDProfile{ReceiveInterval: bfdInterval, TransmitInterval: bfdInterval, DetectMultiplier: 3}
 		})
 		b.Set([]plan.Peering{b.want})
-		b.router, b.conn = <-ends, <-b.conns
+		b.router = <-ends
 		b.router.answer(usual(90))
 		b.router.expect(wire.BGP_MSG_UPDATE) // End-of-RIB
+		began := time.Now()
+		b.conn = <-b.conns
+		b.waited = time.Since(began)
 		test(t, b)
 	})
 }
@@ -131,7 +139,7 @@ func (b *bfdBubble) wantSession(state bgp.State, bfdState, why string) {
 }
 
 func TestBFDThatNeverCameUpLeavesBGPAlone(t *testing.T) {
-	inBFDBubble(t, "192.0.2.11", func(t *testing.T, b *bfdBubble) {
+	inBFDBubble(t, false, func(t *testing.T, b *bfdBubble) {
 		time.Sleep(5 * time.Second)
 		b.wantSession(bgp.Established, "down", "BFD is not up: the router sends no single-hop BFD packets")
 		b.conn.receive(protocol.Init, 254)
@@ -146,7 +154,7 @@ func TestBFDThatNeverCameUpLeavesBGPAlone(t *testing.T) {
 }
 
 func TestBFDAdminDownOfTheRouterLeavesBGPAlone(t *testing.T) {
-	inBFDBubble(t, "192.0.2.11", func(t *testing.T, b *bfdBubble) {
+	inBFDBubble(t, false, func(t *testing.T, b *bfdBubble) {
 		b.conn.receive(protocol.Init, 255)
 		b.conn.receive(protocol.AdminDown, 255)
 		time.Sleep(5 * time.Second)
@@ -155,7 +163,7 @@ func TestBFDAdminDownOfTheRouterLeavesBGPAlone(t *testing.T) {
 }
 
 func TestBFDDownRightAfterBGPCameUpIsIgnored(t *testing.T) {
-	inBFDBubble(t, "192.0.2.11", func(t *testing.T, b *bfdBubble) {
+	inBFDBubble(t, false, func(t *testing.T, b *bfdBubble) {
 		b.conn.receive(protocol.Init, 255)
 		b.conn.receive(protocol.Down, 255)
 		time.Sleep(10 * time.Second)
@@ -164,7 +172,7 @@ func TestBFDDownRightAfterBGPCameUpIsIgnored(t *testing.T) {
 }
 
 func TestBFDFailureEndsBGPWithCease(t *testing.T) {
-	inBFDBubble(t, "192.0.2.11", func(t *testing.T, b *bfdBubble) {
+	inBFDBubble(t, false, func(t *testing.T, b *bfdBubble) {
 		b.conn.receive(protocol.Init, 255)
 		began := time.Now()
 		b.router.expectNotification(wire.BGP_ERROR_CEASE, 10)
@@ -176,7 +184,7 @@ func TestBFDFailureEndsBGPWithCease(t *testing.T) {
 }
 
 func TestBFDFailureInterruptsABlockedWrite(t *testing.T) {
-	inBFDBubble(t, "192.0.2.11", func(t *testing.T, b *bfdBubble) {
+	inBFDBubble(t, false, func(t *testing.T, b *bfdBubble) {
 		time.Sleep(5 * time.Second)
 		b.conn.receive(protocol.Init, 255)
 		b.want.Routes = []plan.Route{{Prefix: netip.MustParsePrefix("198.51.100.1/32")}}
@@ -199,7 +207,7 @@ func TestBFDSendsAdminDownUnlessItCrashes(t *testing.T) {
 		"crash":           {func(b *bfdBubble) { b.Close() }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBFDBubble(t, "192.0.2.11", func(t *testing.T, b *bfdBubble) {
+			inBFDBubble(t, false, func(t *testing.T, b *bfdBubble) {
 				go func() { _, _ = io.Copy(io.Discard, b.router) }()
 				b.conn.receive(protocol.Init, 255)
 				tt.stop(b)
@@ -214,11 +222,19 @@ func TestBFDSendsAdminDownUnlessItCrashes(t *testing.T) {
 	}
 }
 
+func TestBFDStartsAfterBGP(t *testing.T) {
+	inBFDBubble(t, false, func(t *testing.T, b *bfdBubble) {
+		if b.waited != 2*time.Second {
+			t.Errorf("started after %s", b.waited)
+		}
+	})
+}
+
 // Policy routing can give TCP another source address than UDP.
-func TestBFDMovesToTheAddressOfTheBGPConnection(t *testing.T) {
-	inBFDBubble(t, "192.0.2.99", func(t *testing.T, b *bfdBubble) {
-		if _, closed := b.conn.state(); !closed {
-			t.Error("the first Conn is still open")
+func TestBFDStartsWithoutBGPAndMovesToTheAddressOfBGP(t *testing.T) {
+	inBFDBubble(t, true, func(t *testing.T, b *bfdBubble) {
+		if _, closed := b.conn.state(); !closed || b.waited != 0 {
+			t.Errorf("the first Conn opened after %s; closed: %t", b.waited, closed)
 		}
 		if got := (<-b.conns).local; got != netip.MustParseAddr("192.0.2.11") {
 			t.Errorf("BFD uses %s", got)
