@@ -16,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/witness"
 )
 
 // Options is what the user has chosen. Node, Namespace and Log are required.
@@ -74,10 +75,11 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Rehearse: o.ObserveOnly, Dial: h.Dial,
 	})
 	past, history := record.Open(o.recordFile(), log)
-	rekey := make(notifier, 1)
+	rekey, membersChanged := make(notifier, 1), new(witness.Signal)
 	secret, follow := keys(o, world, rekey)
 	gossip := newGossip(gossipOptions{
-		node: o.Node, api: api, world: world, secret: secret, rekey: rekey, kick: kick.notify, end: end, log: log,
+		node: o.Node, api: api, world: world, secret: secret, rekey: rekey, end: end, log: log,
+		kick:  func() { kick.notify(); membersChanged.Notify() },
 		label: o.gossipLabel(), machines: machines(h.Echo, world), rules: o.Rules, host: h,
 	})
 	speaker, router := speak(o, api, l2.Options{
@@ -87,7 +89,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	defer speaker.Close()
 	defer router.Close()
 	events, conditions := newReporters(o.Node, api, world, log)
-	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log})
+	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged})
 	loop := announcer.New(announcer.Options{
 		Source:   world.With(gossip),
 		Speakers: []announcer.Speaker{speaker},

@@ -8,6 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/witness"
 )
 
 // parts is what the status reports about.
@@ -21,6 +22,8 @@ type parts struct {
 	events      *status.Events
 	conditions  *status.Conditions
 	log         *slog.Logger
+
+	membersChanged *witness.Signal
 }
 
 // newStatus returns the status, and what reports each pass to it and on the Services.
@@ -39,6 +42,7 @@ func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 		Host:         func() []status.HostLink { return host(p.world) },
 		ObserveOnly:  p.observeOnly,
 		Reloads:      p.router.Reloads,
+		Routes:       witnessRoutes(p.gossip, p.membersChanged),
 		Moved:        p.events.Note,
 		Log:          p.log,
 	})

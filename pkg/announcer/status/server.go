@@ -13,12 +13,15 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Handler serves what probes and scrapers ask: /healthz, /readyz and /metrics.
+// Handler serves what probes and scrapers ask: /healthz, /readyz and /metrics, and the Routes.
 func (s *Status) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, s.Healthy(time.Now())) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { answer(w, s.Ready()) })
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{}))
+	for pattern, handler := range s.o.Routes {
+		mux.Handle(pattern, handler)
+	}
 	return mux
 }
 

@@ -5,6 +5,7 @@ package status
 
 import (
 	"log/slog"
+	"net/http"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -39,6 +40,9 @@ type Options struct {
 	Host         func() []HostLink
 	ObserveOnly  bool          // nothing of what is decided is done
 	Reloads      func() uint64 // how often FRR has been given another configuration
+
+	// Routes are served beside health and metrics, by pattern.
+	Routes map[string]http.Handler
 
 	// Moved is called for each change that concerns this node: when it has
 	// lost an address, and when a speaker has begun to answer for one that it

@@ -1,0 +1,105 @@
+package witness
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"time"
+)
+
+const (
+	answerWithin = 2 * time.Second // besides the time for which an announcer holds a request
+	maxBody      = 1 << 20
+)
+
+// ErrSignature means that no gossip key of the client signed the answer to this request.
+var ErrSignature = errors.New("the report is not signed with a known gossip key")
+
+// A Report is what one announcer has found. The zero Report stands for none yet.
+type Report struct {
+	// Dead has the time since when each dead machine is silent, by the client's clock.
+	// Delays on the way make it earlier, never later.
+	Dead map[string]time.Time
+
+	version string
+}
+
+// A Client asks announcers for reports. It may be used concurrently.
+type Client struct {
+	Transport http.RoundTripper
+	Keys      func() [][]byte // the gossip keys; any of them may have signed
+}
+
+// Next returns the report of the announcer at an address. If that is still last,
+// it waits up to ten seconds for news.
+func (c Client) Next(ctx context.Context, announcer netip.AddrPort, last Report) (Report, error) {
+	limit := answerWithin
+	if last.version != "" {
+		limit += hold
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	nonce, sent := rand.Text(), time.Now()
+	query := url.Values{nonceParameter: {nonce}, knownParameter: {last.version}}
+	body, signatures, err := c.get(ctx, url.URL{Scheme: "http", Host: announcer.String(), Path: Path, RawQuery: query.Encode()})
+	if err != nil {
+		return Report{}, err
+	}
+	if err := c.verify(nonce, body, signatures); err != nil {
+		return Report{}, err
+	}
+	var m message
+	if err := json.Unmarshal(body, &m); err != nil {
+		return Report{}, fmt.Errorf("decode the report: %w", err)
+	}
+	report := Report{Dead: make(map[string]time.Time, len(m.Dead)), version: m.Version}
+	for name, after := range m.Dead {
+		report.Dead[name] = sent.Add(after)
+	}
+	return report, nil
+}
+
+// get follows no redirect.
+func (c Client) get(ctx context.Context, u url.URL) (body []byte, signatures []string, err error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	response, err := c.Transport.RoundTrip(request)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer response.Body.Close()
+	if body, err = io.ReadAll(io.LimitReader(response.Body, maxBody)); err != nil {
+		return nil, nil, fmt.Errorf("read the report: %w", err)
+	}
+	switch response.StatusCode {
+	case http.StatusOK:
+		return body, response.Header.Values(signatureHeader), nil
+	case http.StatusNotFound:
+		return nil, nil, errors.New("the announcer is too old to report dead nodes")
+	}
+	return nil, nil, fmt.Errorf("status %d: %.200q", response.StatusCode, body)
+}
+
+func (c Client) verify(nonce string, body []byte, signatures []string) error {
+	for _, key := range c.Keys() {
+		want, err := sign(key, nonce, body)
+		if err != nil {
+			return err
+		}
+		for _, got := range signatures {
+			if len(key) > 0 && hmac.Equal([]byte(got), []byte(want)) {
+				return nil
+			}
+		}
+	}
+	return ErrSignature
+}
