@@ -28,8 +28,9 @@ import (
 
 // flags are our own, besides the framework's.
 type flags struct {
-	namespace   string
-	observeOnly bool
+	namespace     string
+	observeOnly   bool
+	announcerPort uint16
 }
 
 func (f *flags) set() *pflag.FlagSet {
@@ -40,6 +41,7 @@ func (f *flags) set() *pflag.FlagSet {
 	fs.BoolVar(&f.observeOnly, "observe-only", false,
 		"Write nothing and skip leader election. Log each skipped write and count it in ccm_baremetal_withheld_writes_total. "+
 			"Use it to rehearse a take-over beside the current controller.")
+	fs.Uint16Var(&f.announcerPort, "announcer-port", 7957, "The announcers' --metrics-port.")
 	return fs
 }
 
@@ -54,7 +56,11 @@ func newCommand(ctx context.Context) (*cobra.Command, error) {
 	initialize := func(c *appconfig.CompletedConfig) cloud.Interface {
 		// By now --controllers has been checked against all of them.
 		maps.DeleteFunc(controllers, cloudprovider.Disabled(c))
-		return cloudprovider.New(c, cloudprovider.Options{Namespace: f.namespace, ObserveOnly: f.observeOnly})
+		p := cloudprovider.New(c, cloudprovider.Options{
+			Namespace: f.namespace, ObserveOnly: f.observeOnly, Pod: os.Getenv("POD_NAME"), AnnouncerPort: f.announcerPort,
+		})
+		go p.RunReplica(ctx)
+		return p
 	}
 	cmd := app.NewCloudControllerManagerCommand(o, initialize, controllers, cloudprovider.Aliases(),
 		cliflag.NamedFlagSets{}, ctx.Done())

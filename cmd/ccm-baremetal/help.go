@@ -29,7 +29,7 @@ the last good one stays in force. The smallest useful configuration:
 %s
 With --cloud-config FILE the configuration is read from a file instead.
 
-One replica is active; the Lease ccm-baremetal says which. Health, metrics and
+One replica leads; the Lease ccm-baremetal says which. Health, metrics and
 profiles are served by HTTPS on port 10258 (--secure-port; 7959 in the
 manifests). All but health need authorization. /healthz fails while there is no
 configuration, which suits a readiness probe. A liveness probe should use

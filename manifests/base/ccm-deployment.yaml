@@ -43,6 +43,11 @@ spec:
             podAffinityTerm:
               topologyKey: kubernetes.io/hostname
               labelSelector: {matchLabels: *labels}
+      topologySpreadConstraints: # outweighs the preference for the control plane
+      - maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector: {matchLabels: *labels}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -66,6 +71,9 @@ spec:
         image: ccm-baremetal:v0.1.0
         imagePullPolicy: IfNotPresent
         args: [--leader-elect, --secure-port=7959, --permit-port-sharing]
+        env:
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
         livenessProbe: # a missing configuration is no reason for a restart
           httpGet: {path: "/healthz?exclude=configuration-controller", port: 7959, scheme: HTTPS}
           initialDelaySeconds: 20

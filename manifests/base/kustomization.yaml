@@ -9,6 +9,7 @@ labels:
 - pairs: {app.kubernetes.io/part-of: ccm-baremetal}
 resources:
 - ccm-rbac.yaml
+- ccm-dead-nodes.yaml
 - ccm-deployment.yaml
 - ccm-protection.yaml
 - announcer-rbac.yaml

@@ -1,6 +1,6 @@
 # manifests/base for a cluster whose Nodes are somebody else's: no right to change
-# a Node, none of the controllers that do. The controller need not run before the network
-# plugin then, so it leaves the host's network, and its NetworkPolicy takes effect.
+# a Node or a pod, none of the controllers that do. The controller need not run before the
+# network plugin then, so it leaves the host's network, and its NetworkPolicy takes effect.
 #
 #   kubectl apply -k manifests/lb-only
 apiVersion: kustomize.config.k8s.io/v1beta1
@@ -9,5 +9,6 @@ namespace: kube-system
 resources:
 - ../base
 patches:
+- path: ccm-dead-nodes.yaml
 - path: ccm-deployment.yaml
 - path: ccm-rbac.yaml

@@ -25,11 +25,13 @@ import (
 	"k8s.io/controller-manager/controller"
 	"k8s.io/klog/v2"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/fence"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/relay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/spread"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/watchdog"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
@@ -43,6 +45,9 @@ type Options struct {
 
 	// ObserveOnly lets nothing be written: what would be is counted and logged.
 	ObserveOnly bool
+
+	Pod           string // the name of this process's pod; empty: it has none
+	AnnouncerPort uint16 // where announcers serve HTTP
 }
 
 // New builds the provider out of the framework's configuration. It registers
@@ -50,7 +55,8 @@ type Options struct {
 // while this process leads, if it takes part in the election of a leader; and
 // no client of c writes anything if the provider only observes.
 func New(c *appconfig.CompletedConfig, o Options) *Provider {
-	log := slog.New(logr.ToSlogHandler(klog.Background()))
+	log := newLogger()
+	unfenced := rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component)
 	if e := c.ComponentConfig.Generic.LeaderElection; e.LeaderElect {
 		c.Kubeconfig.Wrap(fence.New(e.RenewDeadline.Duration).Wrap)
 	}
@@ -80,7 +86,8 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 			Events:    events,
 			Log:       log,
 		}),
-		gossip: &gossipKey{client: client, namespace: namespace, log: log},
+		gossip:  &gossipKey{client: client, namespace: namespace, log: log},
+		replica: newReplica(c, unfenced, o, events),
 	}
 	if !enabled(c, names.ServiceLBController) {
 		p.unbalanced = surveyor(client)
@@ -96,6 +103,8 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	legacyregistry.MustRegister(p.service.Latency())
 	return p
 }
+
+func newLogger() *slog.Logger { return slog.New(logr.ToSlogHandler(klog.Background())) }
 
 // relayed makes the informers that the framework's controllers share with ours
 // know soon what has happened during an outage. It must be called before anybody
@@ -176,6 +185,14 @@ func Controllers() map[string]app.ControllerInitFuncConstructor {
 		gossipKeyController: start(func(ctx context.Context, p *Provider) (controller.Interface, error) {
 			go p.gossip.Run(ctx)
 			return p.gossip, nil
+		}),
+		// RunReplica runs these two. They are here for --controllers.
+		deadnode.ControllerName: start(func(context.Context, *Provider) (controller.Interface, error) { return nil, nil }),
+		spread.ControllerName: start(func(_ context.Context, p *Provider) (controller.Interface, error) {
+			if p.replica.spreader != nil {
+				p.replica.spreader.Lead()
+			}
+			return nil, nil
 		}),
 	}
 }

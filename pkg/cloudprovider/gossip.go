@@ -27,8 +27,8 @@ const (
 	gossipKeyBytes      = 32
 )
 
-// A gossipKey makes the Secret, unless there is one. It is never read and
-// never written again, so the right to create Secrets is all that it takes.
+// A gossipKey makes the Secret, unless there is one. It needs only the right to
+// create Secrets.
 type gossipKey struct {
 	client    kubernetes.Interface
 	namespace string

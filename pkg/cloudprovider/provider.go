@@ -30,6 +30,7 @@ type Provider struct {
 	keeper    *document.Keeper
 	gossip    *gossipKey
 	watchdog  *watchdog.Watchdog
+	replica   *replica
 
 	// unbalanced reads what Services hold where no controller of ours does, as
 	// --controllers leaves it out; nil: one does.

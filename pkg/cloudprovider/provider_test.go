@@ -43,7 +43,8 @@ func TestProviderIsForLoadBalancersAndNodesAndNothingElse(t *testing.T) {
 
 func TestControllersAndTheirAliases(t *testing.T) {
 	want := []string{
-		"cloud-node-controller", "cloud-node-lifecycle-controller", "configuration-controller", "gossip-key-controller", "node-label-controller", "service-lb-controller",
+		"cloud-node-controller", "cloud-node-lifecycle-controller", "configuration-controller", "dead-node-controller",
+		"gossip-key-controller", "node-label-controller", "replica-spread-controller", "service-lb-controller",
 	}
 	if got := slices.Sorted(maps.Keys(Controllers())); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -117,7 +118,7 @@ func TestNodesAloneGetADocument(t *testing.T) {
 func TestControllersThatAreLeftOut(t *testing.T) {
 	for _, wanted := range [][]string{
 		{"configuration-controller", "gossip-key-controller", "service-lb-controller"},
-		{"*", "-cloud-node-controller", "-cloud-node-lifecycle-controller", "-node-label-controller"},
+		{"*", "-cloud-node-controller", "-cloud-node-lifecycle-controller", "-node-label-controller", "-dead-node-controller", "-replica-spread-controller"},
 	} {
 		c := &appconfig.Config{}
 		c.ComponentConfig.Generic.Controllers = wanted

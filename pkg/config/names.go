@@ -40,3 +40,11 @@ const (
 	AnnotationDrain  = "ccm-baremetal.io/drain"  // "true": move this node's addresses to other nodes
 	AnnotationIgnore = "ccm-baremetal.io/ignore" // "true": leave this Service alone
 )
+
+// Names for the pods of dead nodes. Changing one is an API change.
+const (
+	AnnotationMarkDeadPods = "ccm-baremetal.io/mark-dead-pods" // "true": mark pods of any kind on a [dead node](../nodes.md#dead-nodes); "false": none
+
+	ReasonNodeDead = "NodeDead"             // the machine is dead, and these pods were marked not ready
+	DeadPodReason  = "CCMBaremetalNodeDead" // of a marked pod's Ready condition; the admission policy names it
+)

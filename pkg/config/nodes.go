@@ -19,6 +19,7 @@ type Nodes struct {
 	GoneAfter     time.Duration    // for how long that must be so
 	GoneSightings int              // and how often it must have been seen in that time
 	OffAfter      time.Duration    // for how long a machine must have been seen to be off
+	DeadAfter     time.Duration    // for how long a machine must be silent before its pods are marked not ready; 0: never
 	Metal3        Metal3           // of no meaning unless Source is SourceMetal3
 
 	// InitializeForeign treats Nodes with another provider's ID, such as proxmox://,

@@ -34,7 +34,7 @@ type machineDoc struct {
 
 func defaultNodes() nodesDoc {
 	return nodesDoc{
-		Nodes:  Nodes{GoneAfter: 5 * time.Minute, GoneSightings: 3, OffAfter: 90 * time.Second},
+		Nodes:  Nodes{GoneAfter: 5 * time.Minute, GoneSightings: 3, OffAfter: 90 * time.Second, DeadAfter: 1500 * time.Millisecond},
 		source: placed[NodeSource]{value: SourceStatic},
 	}
 }
@@ -64,6 +64,8 @@ var nodesShape = object(
 		"Consecutive checks, five seconds apart, that must also find it gone."),
 	field("offAfter", duration(5*time.Second, time.Hour, "90s"), func(n *nodesDoc) *time.Duration { return &n.OffAfter },
 		"How long Metal3 must report power off before the shutdown taint. Its reports lag up to a minute."),
+	field("deadAfter", duration(0, time.Minute, "1.5s"), func(n *nodesDoc) *time.Duration { return &n.DeadAfter },
+		"How long a machine must be silent before [its pods leave Services](../nodes.md#dead-nodes), at least as long as `membership.detection` takes. `0s` turns it off."),
 	field("metal3", pointer(metal3Shape), func(n *nodesDoc) **Metal3 { return &n.metal3 },
 		"For `source: metal3`."),
 )

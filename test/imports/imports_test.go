@@ -22,6 +22,7 @@ var pure = []string{
 	"pkg/config",
 	"pkg/cloudprovider/ipam",
 	"pkg/cloudprovider/homes",
+	"pkg/cloudprovider/deadnode/decide",
 	"pkg/cloudprovider/instances/decide",
 	"pkg/announcer/election",
 	"pkg/announcer/plan",
@@ -69,7 +70,7 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/service":  {"pkg/config", "pkg/wish", "pkg/announcer/plan", "pkg/cloudprovider/homes", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/printable", "pkg/rehearse"},
 	"pkg/cloudprovider/homes":    {"pkg/config", "pkg/announcer/election"},
 	"pkg/cloudprovider/relay":    {},
-	"pkg/cloudprovider":          {"pkg/config", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/cloudprovider/document", "pkg/cloudprovider/service", "pkg/cloudprovider/watchdog", "pkg/cloudprovider/instances", "pkg/cloudprovider/fence", "pkg/rehearse"},
+	"pkg/cloudprovider":          {"pkg/config", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/cloudprovider/document", "pkg/cloudprovider/service", "pkg/cloudprovider/watchdog", "pkg/cloudprovider/instances", "pkg/cloudprovider/fence", "pkg/cloudprovider/deadnode", "pkg/cloudprovider/spread", "pkg/rehearse"},
 	"pkg/cloudprovider/watchdog": {"pkg/config"},
 	"pkg/cli/inspect":            {"pkg/controlplane/report", "pkg/config", "pkg/input", "pkg/printable", "pkg/migrate", "pkg/cloudprovider/document", "pkg/cloudprovider/service"},
 	"pkg/announcer/election":     {"pkg/config"},
@@ -95,7 +96,7 @@ var ours = map[string][]string{
 	"pkg/announcer/status":       {"pkg/config", "pkg/announcer", "pkg/announcer/plan"},
 	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/cli/replay", "pkg/announcer/status"},
 
-	"pkg/announcer/daemon": {
+	"pkg/announcer/daemon": {"pkg/witness",
 		"pkg/config", "pkg/rehearse", "pkg/version", "pkg/announcer", "pkg/announcer/plan", "pkg/announcer/source", "pkg/announcer/status",
 		"pkg/announcer/membership", "pkg/announcer/echo", "pkg/announcer/record", "pkg/announcer/liveness", "pkg/announcer/l2", "pkg/announcer/links",
 		"pkg/announcer/bgp", "pkg/announcer/bgp/frrcluster", "pkg/announcer/bgp/frrhost", "pkg/announcer/bgp/frrk8s",
@@ -104,6 +105,10 @@ var ours = map[string][]string{
 	"pkg/announcer/bgp/frrcluster":       {"pkg/config", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frrk8s", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},
 	"pkg/cloudprovider/fence":            {"pkg/rehearse"},
 	"pkg/cloudprovider/instances":        {"pkg/config", "pkg/printable", "pkg/rehearse", "pkg/cloudprovider/instances/decide"},
+	"pkg/cloudprovider/deadnode":         {"pkg/config", "pkg/printable", "pkg/witness", "pkg/cloudprovider/deadnode/decide"},
+	"pkg/cloudprovider/deadnode/decide":  {},
+	"pkg/cloudprovider/spread":           {"pkg/config"},
+	"pkg/witness":                        {},
 	"pkg/cloudprovider/instances/decide": {"pkg/config"},
 
 	"pkg/controlplane":           {"pkg/config", "pkg/announcer/bgp", "pkg/announcer/echo", "pkg/announcer/l2", "pkg/announcer/membership", "pkg/announcer/plan", "pkg/announcer/links", "pkg/controlplane/apiserver", "pkg/controlplane/check", "pkg/controlplane/filter", "pkg/controlplane/local", "pkg/controlplane/owner", "pkg/controlplane/report"},

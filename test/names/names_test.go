@@ -31,15 +31,16 @@ type about struct{ on, writer string }
 
 // annotations are all that we know.
 var annotations = map[string]about{
-	domain + "addresses":     {"Service", "you"},
-	domain + "pool":          {"Service", "you"},
-	domain + "address-count": {"Service", "you"},
-	domain + "sharing-key":   {"Service", "you"},
-	domain + "ignore":        {"Service", "you"},
-	domain + "drain":         {"Node", "you, or `kubectl baremetal drain`"},
-	domain + "node-labels":   {"Node", "`ccm-baremetal`"},
-	domain + "metal3":        {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
-	domain + "refused":       {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
+	domain + "addresses":      {"Service", "you"},
+	domain + "pool":           {"Service", "you"},
+	domain + "address-count":  {"Service", "you"},
+	domain + "sharing-key":    {"Service", "you"},
+	domain + "ignore":         {"Service", "you"},
+	domain + "mark-dead-pods": {"Service", "you"},
+	domain + "drain":          {"Node", "you, or `kubectl baremetal drain`"},
+	domain + "node-labels":    {"Node", "`ccm-baremetal`"},
+	domain + "metal3":         {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
+	domain + "refused":        {"ConfigMap `ccm-baremetal-accepted`", "`ccm-baremetal`"},
 }
 
 // others are names with our domain that are no annotations.
@@ -49,6 +50,7 @@ var others = map[string]string{
 	domain + "Announced":    "condition of Services, by the announcers; `NoAnnouncer` by `ccm-baremetal`: [reasons](services.md#status)",
 	domain + "announcer":    "`loadBalancerClass` of the Services that are ours, unless `services.loadBalancerClass` says otherwise",
 	domain + "v1alpha1":     "`apiVersion` of the [configuration](configuration.md)",
+	domain + "witness/v1":   "derives the keys that sign reports of dead nodes",
 	domain + "gossip/v1":    "derives gossip keys",
 	domain + "gossip/v1/id": "derives the IDs of gossip keys",
 }
@@ -66,6 +68,7 @@ var events = map[string]about{
 	"ExternalIPConflict":    {"Service", "Warning"},
 	"Metal3Unavailable":     {"ConfigMap `ccm-baremetal-accepted`", "Warning"},
 	"Metal3Available":       {"ConfigMap `ccm-baremetal-accepted`", "Normal"},
+	"NodeDead":              {"Node", "Warning"},
 	"NodeNotInitialized":    {"Node", "Warning"},
 	"PossibleNodeDeletion":  {"Node", "Warning"},
 	"NodeDeletionHeld":      {"Node", "Warning"},
@@ -175,7 +178,7 @@ func reasons(t *testing.T) map[string]constant {
 	t.Helper()
 	all := map[string]constant{}
 	for _, c := range constants(t, "pkg") {
-		if strings.HasPrefix(c.name, "reason") || c.name == "Announcing" {
+		if strings.HasPrefix(c.name, "reason") || c.name == "Announcing" || c.name == "ReasonNodeDead" {
 			all[c.value] = c
 		}
 	}

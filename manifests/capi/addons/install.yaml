@@ -177,6 +177,165 @@ data:
       name: ccm-baremetal
       namespace: kube-system
     ---
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: ClusterRole
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-dead-nodes
+    rules:
+    - apiGroups:
+      - ""
+      resources:
+      - pods
+      verbs:
+      - list
+    - apiGroups:
+      - ""
+      resources:
+      - pods/status
+      verbs:
+      - patch
+    - apiGroups:
+      - discovery.k8s.io
+      resources:
+      - endpointslices
+      verbs:
+      - list
+    - apiGroups:
+      - coordination.k8s.io
+      resources:
+      - leases
+      verbs:
+      - get
+    ---
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: ClusterRoleBinding
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-dead-nodes
+    roleRef:
+      apiGroup: rbac.authorization.k8s.io
+      kind: ClusterRole
+      name: ccm-baremetal-dead-nodes
+    subjects:
+    - kind: ServiceAccount
+      name: ccm-baremetal
+      namespace: kube-system
+    ---
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: Role
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-dead-nodes
+      namespace: kube-system
+    rules:
+    - apiGroups:
+      - ""
+      resourceNames:
+      - ccm-baremetal-gossip
+      resources:
+      - secrets
+      verbs:
+      - list
+      - watch
+    - apiGroups:
+      - ""
+      resources:
+      - pods/eviction
+      verbs:
+      - create
+    ---
+    apiVersion: rbac.authorization.k8s.io/v1
+    kind: RoleBinding
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-dead-nodes
+      namespace: kube-system
+    roleRef:
+      apiGroup: rbac.authorization.k8s.io
+      kind: Role
+      name: ccm-baremetal-dead-nodes
+    subjects:
+    - kind: ServiceAccount
+      name: ccm-baremetal
+      namespace: kube-system
+    ---
+    apiVersion: admissionregistration.k8s.io/v1
+    kind: ValidatingAdmissionPolicy
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-dead-nodes
+      namespace: kube-system
+    spec:
+      failurePolicy: Fail
+      matchConditions:
+      - expression: request.userInfo.username == 'system:serviceaccount:kube-system:ccm-baremetal'
+        name: is-controller
+      matchConstraints:
+        resourceRules:
+        - apiGroups:
+          - ""
+          apiVersions:
+          - v1
+          operations:
+          - UPDATE
+          resources:
+          - pods/status
+        - apiGroups:
+          - ""
+          apiVersions:
+          - v1
+          operations:
+          - CREATE
+          resources:
+          - pods/eviction
+          - secrets
+      validations:
+      - expression: variables.kind != 'Pod' || variables.old.status.conditions.exists(c,
+          c.type == 'Ready' && c.status == 'True') && variables.new.status.conditions.filter(c,
+          c.type == 'Ready').map(c, c.status + ' ' + c.?reason.orValue('')) == ['False
+          CCMBaremetalNodeDead']
+        message: ccm-baremetal only changes a pod's Ready from True to False, with the
+          reason CCMBaremetalNodeDead
+      - expression: variables.kind != 'Pod' || variables.new.status.conditions.filter(c,
+          c.type != 'Ready') == variables.old.status.conditions.filter(c, c.type != 'Ready')
+        message: ccm-baremetal changes no other condition of a pod
+      - expression: variables.kind != 'Pod' || size(variables.new.status) == size(variables.old.status)
+          && variables.new.status.all(k, k == 'conditions' || k in variables.old.status
+          && variables.new.status[k] == variables.old.status[k])
+        message: ccm-baremetal changes nothing else in the status of a pod
+      - expression: variables.kind != 'Pod' || ['labels', 'annotations', 'finalizers',
+          'ownerReferences'].all(k, variables.new.metadata[?k] == variables.old.metadata[?k])
+        message: ccm-baremetal does not change the metadata of a pod
+      - expression: variables.kind != 'Eviction' || request.name in request.userInfo.?extra[?'authentication.kubernetes.io/pod-name'].orValue([])
+        message: a replica of ccm-baremetal evicts only its own pod
+      - expression: variables.kind != 'Secret' || variables.new.type == 'Opaque'
+        message: ccm-baremetal creates only Opaque Secrets
+      variables:
+      - expression: request.kind.kind
+        name: kind
+      - expression: dyn(oldObject)
+        name: old
+      - expression: dyn(object)
+        name: new
+    ---
+    apiVersion: admissionregistration.k8s.io/v1
+    kind: ValidatingAdmissionPolicyBinding
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: ccm-baremetal
+      name: ccm-baremetal-dead-nodes
+      namespace: kube-system
+    spec:
+      policyName: ccm-baremetal-dead-nodes
+      validationActions:
+      - Deny
+    ---
     apiVersion: apps/v1
     kind: Deployment
     metadata:
@@ -226,6 +385,11 @@ data:
             - --leader-elect
             - --secure-port=7959
             - --permit-port-sharing
+            env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
             image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.1.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
@@ -305,6 +469,13 @@ data:
             key: node.kubernetes.io/unreachable
             operator: Exists
             tolerationSeconds: 30
+          topologySpreadConstraints:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: ccm-baremetal
+            maxSkew: 1
+            topologyKey: kubernetes.io/hostname
+            whenUnsatisfiable: ScheduleAnyway
     ---
     apiVersion: policy/v1
     kind: PodDisruptionBudget

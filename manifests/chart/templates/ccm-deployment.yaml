@@ -59,6 +59,11 @@ spec:
               topologyKey: kubernetes.io/hostname
               labelSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
         {{- end }}
+      topologySpreadConstraints: # outweighs the preference for the control plane
+      - maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -95,6 +100,9 @@ spec:
         {{- with .Values.ccm.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+        env:
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
         livenessProbe: # a missing configuration is no reason for a restart
           httpGet: {path: "/healthz?exclude=configuration-controller", port: {{ include "port" . }}, scheme: HTTPS}
           initialDelaySeconds: 20

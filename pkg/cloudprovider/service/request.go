@@ -148,9 +148,12 @@ func announced(svc *v1.Service) *metav1.Condition {
 }
 
 // unknownAnnotations returns the annotations under our prefix that mean
-// nothing, sorted: most likely somebody mistyped one.
+// nothing, sorted: most likely somebody mistyped a name, or a choice's value.
 func unknownAnnotations(svc *v1.Service) []string {
 	known := append(wish.Words(nil), config.AnnotationIgnore)
+	if value := svc.Annotations[config.AnnotationMarkDeadPods]; value == "true" || value == "false" {
+		known = append(known, config.AnnotationMarkDeadPods)
+	}
 	var out []string
 	for name := range svc.Annotations {
 		if strings.HasPrefix(name, prefix) && !slices.Contains(known, name) {

@@ -1,0 +1,30 @@
+# Removes the rights over pods.
+$patch: delete
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: ccm-baremetal-dead-nodes}
+---
+$patch: delete
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: ccm-baremetal-dead-nodes}
+---
+$patch: delete
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: ccm-baremetal-dead-nodes}
+---
+$patch: delete
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: ccm-baremetal-dead-nodes}
+---
+$patch: delete
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: ccm-baremetal-dead-nodes}
+---
+$patch: delete
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: ccm-baremetal-dead-nodes}

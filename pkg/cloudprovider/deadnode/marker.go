@@ -1,0 +1,233 @@
+// Package deadnode takes the pods of a dead machine out of our Services: it sets
+// their Ready condition to False, as Kubernetes does after its grace period.
+//
+// It needs two witnesses. Announcers report the machine dead, and a port of it that
+// answered this process lately is silent. Package decide has the rules. A wrong
+// mark lasts until the kubelet's next sync, about ten seconds.
+//
+// Every replica runs it, because the leader may be on the dead machine. So it keeps
+// no cache of pods or Services: it reads them while it waits for the probes.
+package deadnode
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	v1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/record"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// ControllerName is the name for --controllers. Changing it is an API change.
+const ControllerName = "dead-node-controller"
+
+const (
+	// readAhead is how long before a mark is due the pods and Services are read.
+	readAhead = 1500 * time.Millisecond
+
+	// The pause after an error doubles between these.
+	retryFirst = 100 * time.Millisecond
+	retryLast  = 5 * time.Second
+)
+
+// Options are what a Marker is made of. All are required, and no function but Dial
+// may block.
+type Options struct {
+	Client kubernetes.Interface // must write without the leader's Lease
+	HangUp func()               // closes the idle connections of Client
+	Events record.EventRecorder
+
+	Nodes  func() []*v1.Node     // all of them, or none while they are unknown
+	Config func() *config.Config // nil while it is unknown
+	Keys   func() [][]byte       // of the gossip
+
+	Dial          DialFunc // to machines
+	AnnouncerPort uint16
+
+	Log *slog.Logger
+}
+
+// A Marker watches for dead machines and marks their pods.
+type Marker struct {
+	o        Options
+	evidence *evidence
+	counts   counts
+
+	probe, act chan struct{} // wake watchSuspects and Run
+
+	leases map[string]leaseVersion // as first seen after a report; belongs to Run
+}
+
+// New returns a Marker, which Run sets to work.
+func New(o Options) *Marker {
+	return &Marker{
+		o: o, evidence: newEvidence(), leases: map[string]leaseVersion{},
+		probe: make(chan struct{}, 1), act: make(chan struct{}, 1),
+	}
+}
+
+// Run works until ctx ends.
+func (m *Marker) Run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { m.survey(ctx) })
+	tasks.Go(func() { m.watchSuspects(ctx) })
+	tasks.Go(func() { m.hearWitnesses(ctx) })
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.act:
+			m.passUntilDone(ctx)
+		}
+	}
+}
+
+// passUntilDone ends, because a report expires.
+func (m *Marker) passUntilDone(ctx context.Context) {
+	logged := false
+	for pause := retryFirst; ; pause = min(2*pause, retryLast) {
+		err := m.pass(ctx)
+		m.o.HangUp() // the next machine to die may be that of this API server
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if !logged && !errors.Is(err, errPodChanged) {
+			m.o.Log.Warn("cannot mark the pods of a dead node, will retry", "err", err)
+			logged = true
+		}
+		sleep(ctx, pause)
+	}
+}
+
+// pass closes the reports that have a verdict, and acts on those that are due soon.
+func (m *Marker) pass(ctx context.Context) error {
+	s, verdicts := m.judge(nil)
+	var suspects, due []decide.Node
+	for _, n := range s.Nodes {
+		switch v, open := verdicts[n.Name]; {
+		case !open:
+			delete(m.leases, n.Name)
+		case v.Final():
+			m.close(n.Name, v)
+		default:
+			suspects = append(suspects, n)
+			if v != decide.CutOff && n.Reported.Add(s.Wait).Sub(s.Now) <= readAhead {
+				due = append(due, n)
+			}
+		}
+	}
+	if err := m.noteLeases(ctx, suspects); err != nil || len(due) == 0 {
+		return err
+	}
+	return m.settle(ctx, due)
+}
+
+// settle reads the pods of suspects, waits for the rest of the evidence, and marks
+// the pods of those that are dead.
+func (m *Marker) settle(ctx context.Context, suspects []decide.Node) error {
+	defer wake(m.act) // for the reports that came meanwhile
+	pods, err := readPods(ctx, m.o.Client, suspects)
+	if err != nil {
+		return err
+	}
+	leases, err := m.compareLeases(ctx, m.awaitProbes(ctx, suspects))
+	if err != nil {
+		return err
+	}
+	s, verdicts := m.judge(leases)
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(leases)) {
+		if verdicts[name] == decide.Dead {
+			if err := m.mark(ctx, name, pods[name], s.Down()); err != nil {
+				errs = append(errs, err)
+				continue
+			}
+		}
+		if v, open := verdicts[name]; open && v.Final() {
+			m.close(name, v)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// awaitProbes returns the suspects that the probes have confirmed. It waits only
+// for as long as the pods that were read count as current.
+func (m *Marker) awaitProbes(ctx context.Context, suspects []decide.Node) []decide.Node {
+	ctx, cancel := context.WithTimeout(ctx, readAhead+2*probeTimeout)
+	defer cancel()
+	for {
+		_, verdicts := m.judge(nil)
+		waiting := slices.ContainsFunc(suspects, func(n decide.Node) bool {
+			return verdicts[n.Name] == decide.Waiting || verdicts[n.Name] == decide.CutOff
+		})
+		if !waiting || ctx.Err() != nil {
+			return slices.DeleteFunc(slices.Clone(suspects), func(n decide.Node) bool { return verdicts[n.Name] != decide.CheckLease })
+		}
+		select {
+		case <-ctx.Done():
+		case <-m.act:
+		}
+	}
+}
+
+// judge returns the evidence, and the verdicts of the reports that are not closed.
+func (m *Marker) judge(leases map[string]decide.Lease) (decide.Snapshot, map[string]decide.Verdict) {
+	nodes, wait := m.watched()
+	s := decide.Snapshot{Now: time.Now(), Wait: wait, Nodes: m.evidence.about(nodes)}
+	for i, n := range s.Nodes {
+		s.Nodes[i].Lease = leases[n.Name]
+	}
+	verdicts := decide.Machines(s)
+	for _, n := range s.Nodes {
+		if m.evidence.isClosed(n) {
+			delete(verdicts, n.Name)
+		}
+	}
+	return s, verdicts
+}
+
+// watched returns the Nodes, and for how long a machine must be silent.
+// There are none if marking is off, or if one death would be half of the cluster.
+func (m *Marker) watched() ([]*v1.Node, time.Duration) {
+	c, nodes := m.o.Config(), m.o.Nodes()
+	if c == nil || c.Nodes.DeadAfter == 0 || len(nodes) < 3 {
+		return nil, 0
+	}
+	return nodes, c.Nodes.DeadAfter
+}
+
+// close ends the work on a report. A pod that its kubelet makes ready again stays so.
+func (m *Marker) close(node string, v decide.Verdict) {
+	m.evidence.close(node, time.Now())
+	m.counts.addVerdict(v)
+	delete(m.leases, node)
+	if v != decide.Dead {
+		m.o.Log.Info("announcers report a dead node, but its pods are not marked", "node", node, "verdict", v)
+	}
+}
+
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// sleep reports false if ctx ended first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

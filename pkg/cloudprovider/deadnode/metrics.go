@@ -1,0 +1,79 @@
+package deadnode
+
+import (
+	"maps"
+	"sync"
+
+	"k8s.io/component-base/metrics"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode/decide"
+)
+
+// counts is what a Marker has done. The zero value is ready for concurrent use.
+type counts struct {
+	mu       sync.Mutex
+	marked   int
+	verdicts map[decide.Verdict]int
+}
+
+func (c *counts) addMarked(pods int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.marked += pods
+}
+
+func (c *counts) addVerdict(v decide.Verdict) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.verdicts == nil {
+		c.verdicts = map[decide.Verdict]int{}
+	}
+	c.verdicts[v]++
+}
+
+// read always has the verdict Dead, so that the first death shows as an increase.
+func (c *counts) read() (marked int, verdicts map[decide.Verdict]int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	verdicts = map[decide.Verdict]int{decide.Dead: 0}
+	maps.Copy(verdicts, c.verdicts)
+	return c.marked, verdicts
+}
+
+type collector struct {
+	metrics.BaseStableCollector
+
+	marker                      *Marker
+	marked, verdicts, witnesses *metrics.Desc
+}
+
+// Collector returns what renders the Marker's metrics; the caller registers it,
+// once. Changing a name is an API change.
+func (m *Marker) Collector() metrics.StableCollector {
+	return &collector{
+		marker: m,
+		marked: metrics.NewDesc("ccm_baremetal_dead_node_pods_marked_total",
+			"Pods of dead nodes that this replica marked not ready.", nil, nil, metrics.ALPHA, ""),
+		verdicts: metrics.NewDesc("ccm_baremetal_dead_node_reports_total",
+			"Dead nodes that announcers reported, by this replica's verdict.", []string{"verdict"}, nil, metrics.ALPHA, ""),
+		witnesses: metrics.NewDesc("ccm_baremetal_dead_node_witnesses",
+			"Announcers that report dead nodes to this replica. With 0 it marks no pod.", nil, nil, metrics.ALPHA, ""),
+	}
+}
+
+// DescribeWithStability names the metrics.
+func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
+	ch <- c.marked
+	ch <- c.verdicts
+	ch <- c.witnesses
+}
+
+// CollectWithStability reads the counts.
+func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
+	marked, verdicts := c.marker.counts.read()
+	ch <- metrics.NewLazyConstMetric(c.marked, metrics.CounterValue, float64(marked))
+	for v, n := range verdicts {
+		ch <- metrics.NewLazyConstMetric(c.verdicts, metrics.CounterValue, float64(n), string(v))
+	}
+	ch <- metrics.NewLazyConstMetric(c.witnesses, metrics.GaugeValue, float64(c.marker.evidence.witnesses()))
+}

@@ -1,0 +1,164 @@
+package deadnode
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	appsv1 "k8s.io/api/apps/v1"
+	v1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+const (
+	requestsWithin = 10 * time.Second // all reads, or all writes, of one pass
+	workers        = 16
+
+	servicesPerPage  = 1000
+	namesPerSelector = 100
+)
+
+// A pod is a ready pod on a suspect.
+type pod struct {
+	decide.Pod
+	object *v1.Pod
+}
+
+// readPods returns the ready pods on nodes with their Services, by node.
+func readPods(ctx context.Context, client kubernetes.Interface, nodes []decide.Node) (map[string][]*pod, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestsWithin)
+	defer cancel()
+	byNode, byNamespace := map[string][]*pod{}, map[string][]*pod{}
+	for _, n := range nodes {
+		// Version 0 is served from the API server's index by node. The mark's
+		// precondition catches a stale pod.
+		list, err := client.CoreV1().Pods("").List(ctx, metav1.ListOptions{
+			FieldSelector: fields.OneTermEqualSelector("spec.nodeName", n.Name).String(), ResourceVersion: "0",
+		})
+		if err != nil {
+			return nil, fmt.Errorf("list the pods of node %s: %w", n.Name, err)
+		}
+		for i := range list.Items {
+			if object := &list.Items[i]; serving(object) {
+				p := &pod{decide.Pod{Replicated: replicated(object)}, object}
+				byNode[n.Name] = append(byNode[n.Name], p)
+				byNamespace[object.Namespace] = append(byNamespace[object.Namespace], p)
+			}
+		}
+	}
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(workers)
+	for namespace, pods := range byNamespace {
+		reads.Go(func() error { return addServices(ctx, client, namespace, pods) })
+	}
+	return byNode, reads.Wait()
+}
+
+func serving(p *v1.Pod) bool {
+	return p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, func(c v1.PodCondition) bool {
+		return c.Type == v1.PodReady && c.Status == v1.ConditionTrue
+	})
+}
+
+// replicated checks the group too: other projects have kinds with these names.
+func replicated(p *v1.Pod) bool {
+	owner := metav1.GetControllerOfNoCopy(p)
+	return owner != nil && owner.APIVersion == appsv1.SchemeGroupVersion.String() && (owner.Kind == "ReplicaSet" || owner.Kind == "DaemonSet")
+}
+
+// addServices tells the pods of one namespace which Services select them.
+func addServices(ctx context.Context, client kubernetes.Interface, namespace string, pods []*pod) error {
+	services, selected := map[string]decide.Service{}, map[string][]*pod{}
+	err := eachService(ctx, client, namespace, func(svc *v1.Service) {
+		selector := labels.ValidatedSetSelector(svc.Spec.Selector)
+		for _, p := range pods {
+			if len(selector) > 0 && svc.Spec.Type != v1.ServiceTypeExternalName && selector.Matches(labels.Set(p.object.Labels)) {
+				services[svc.Name] = decide.Service{Name: svc.Name, Served: served(svc), Choice: choiceOf(svc)}
+				selected[svc.Name] = append(selected[svc.Name], p)
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	names := slices.Sorted(maps.Keys(services))
+	if !slices.ContainsFunc(names, func(name string) bool { return services[name].Served }) {
+		return nil
+	}
+	readyOn, err := readEndpoints(ctx, client, namespace, names)
+	for _, name := range names {
+		s := services[name]
+		s.ReadyOn = readyOn[name]
+		for _, p := range selected[name] {
+			p.Services = append(p.Services, s)
+		}
+	}
+	return err
+}
+
+// eachService reads in pages, so that memory does not grow with the namespace.
+func eachService(ctx context.Context, client kubernetes.Interface, namespace string, visit func(*v1.Service)) error {
+	for o := (metav1.ListOptions{Limit: servicesPerPage}); ; {
+		page, err := client.CoreV1().Services(namespace).List(ctx, o)
+		if err != nil {
+			return fmt.Errorf("list the services of namespace %s: %w", namespace, err)
+		}
+		for i := range page.Items {
+			visit(&page.Items[i])
+		}
+		if o.Continue = page.Continue; o.Continue == "" {
+			return nil
+		}
+	}
+}
+
+// served tells whether a mark would keep requests to an address of ours from the pod.
+func served(svc *v1.Service) bool {
+	return svc.Spec.Type == v1.ServiceTypeLoadBalancer && !svc.Spec.PublishNotReadyAddresses &&
+		meta.IsStatusConditionTrue(svc.Status.Conditions, config.ConditionAllocated)
+}
+
+// choiceOf takes a value that it does not understand for a no.
+func choiceOf(svc *v1.Service) decide.Choice {
+	switch value, set := svc.Annotations[config.AnnotationMarkDeadPods]; {
+	case !set:
+		return decide.Default
+	case value == "true":
+		return decide.OptIn
+	}
+	return decide.OptOut
+}
+
+// readEndpoints returns the nodes of the ready endpoints of Services, by Service.
+func readEndpoints(ctx context.Context, client kubernetes.Interface, namespace string, services []string) (map[string][]string, error) {
+	readyOn := map[string][]string{}
+	for names := range slices.Chunk(services, namesPerSelector) {
+		list, err := client.DiscoveryV1().EndpointSlices(namespace).List(ctx, metav1.ListOptions{
+			LabelSelector: fmt.Sprintf("%s in (%s)", discoveryv1.LabelServiceName, strings.Join(names, ",")), ResourceVersion: "0",
+		})
+		if err != nil {
+			return nil, fmt.Errorf("list the endpointslices of namespace %s: %w", namespace, err)
+		}
+		for _, slice := range list.Items {
+			service := slice.Labels[discoveryv1.LabelServiceName]
+			for _, e := range slice.Endpoints {
+				if e.NodeName != nil && (e.Conditions.Ready == nil || *e.Conditions.Ready) {
+					readyOn[service] = append(readyOn[service], *e.NodeName)
+				}
+			}
+		}
+	}
+	return readyOn, nil
+}

@@ -1,0 +1,127 @@
+package deadnode
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/witness"
+)
+
+const (
+	// witnessCount is how many announcers a replica listens to. One report is enough,
+	// but its announcer may be away or on the dead machine.
+	witnessCount = 3
+
+	// warnAfter is how long there may be no witness before the log says so.
+	warnAfter = time.Minute
+)
+
+// A candidate is an announcer that may be asked.
+type candidate struct {
+	node    string
+	address netip.AddrPort
+	failed  time.Time // when it last did; zero: never
+}
+
+// A hearing is the end of listening to an announcer.
+type hearing struct {
+	node string
+	err  error
+}
+
+// hearWitnesses listens to witnessCount announcers, and replaces those that fail.
+func (m *Marker) hearWitnesses(ctx context.Context) {
+	transport := &http.Transport{DialContext: m.o.Dial, IdleConnTimeout: time.Minute}
+	defer transport.CloseIdleConnections()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	client := witness.Client{Transport: transport, Keys: m.o.Keys}
+	asked, failed, ended := map[string]bool{}, map[string]time.Time{}, make(chan hearing, witnessCount)
+	outage := outage{heard: time.Now()}
+	for sleep(ctx, surveyTick) {
+		for len(ended) > 0 {
+			h := <-ended
+			delete(asked, h.node)
+			failed[h.node], outage.last = time.Now(), h
+		}
+		candidates := m.candidates(failed)
+		outage.observe(m.o.Log, m.evidence.witnesses() > 0 || len(candidates) == 0)
+		clear(failed) // forgets deleted Nodes
+		for _, c := range candidates {
+			failed[c.node] = c.failed
+			if len(asked) < witnessCount && !asked[c.node] && time.Since(c.failed) > surveyTick {
+				asked[c.node] = true
+				tasks.Go(func() { ended <- hearing{c.node, m.listen(ctx, client, c)} })
+			}
+		}
+	}
+}
+
+// candidates returns the announcers on Ready nodes: first those whose port is open,
+// and among equals the one that failed longest ago.
+func (m *Marker) candidates(failed map[string]time.Time) []candidate {
+	nodes, _ := m.watched()
+	var open, others []candidate
+	for _, n := range nodes {
+		p := m.evidence.machine(n.Name).port
+		c := candidate{node: n.Name, address: netip.AddrPortFrom(p.address.Addr(), m.o.AnnouncerPort), failed: failed[n.Name]}
+		switch {
+		case !ready(n) || !p.address.IsValid():
+		case p.announcer:
+			open = append(open, c)
+		default:
+			others = append(others, c)
+		}
+	}
+	for _, list := range [][]candidate{open, others} {
+		rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+		slices.SortStableFunc(list, func(a, b candidate) int { return a.failed.Compare(b.failed) })
+	}
+	return append(open, others...)
+}
+
+// listen records the reports of an announcer until it fails. It returns nil if
+// marking is turned off.
+func (m *Marker) listen(ctx context.Context, client witness.Client, c candidate) error {
+	defer m.evidence.dropReport(c.node)
+	var report witness.Report
+	for nodes, _ := m.watched(); nodes != nil; nodes, _ = m.watched() {
+		var err error
+		if report, err = client.Next(ctx, c.address, report); err != nil {
+			return err
+		}
+		m.evidence.setReport(c.node, report)
+		if len(report.Dead) > 0 {
+			wake(m.probe)
+			wake(m.act)
+		}
+	}
+	return nil
+}
+
+// An outage logs when no announcer reports, and when one does again.
+type outage struct {
+	heard  time.Time
+	last   hearing
+	logged bool
+}
+
+func (o *outage) observe(log *slog.Logger, well bool) {
+	switch {
+	case well && o.logged:
+		log.Info("announcers report dead nodes again")
+		fallthrough
+	case well:
+		o.heard, o.logged = time.Now(), false
+	case !o.logged && time.Since(o.heard) > warnAfter:
+		log.Warn("no announcer reports dead nodes, so their pods stay in Services until the Node is NotReady",
+			"node", o.last.node, "err", o.last.err)
+		o.logged = true
+	}
+}

@@ -1,0 +1,74 @@
+package document
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"os"
+	"sync/atomic"
+	"time"
+
+	v1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// Accepted follows the configuration as announcers do, for a replica that may not
+// lead. It judges nothing and writes nothing.
+type Accepted struct {
+	Client    kubernetes.Interface
+	Namespace string
+	File      string // read instead of the accepted ConfigMap, unless empty
+	Log       *slog.Logger
+
+	document []byte // the last one seen; belongs to Run
+	config   atomic.Pointer[config.Config]
+}
+
+// Config returns the last valid configuration, or nil if there was none.
+func (a *Accepted) Config() *config.Config { return a.config.Load() }
+
+// Run follows the configuration until ctx ends.
+func (a *Accepted) Run(ctx context.Context) {
+	if a.File != "" {
+		a.followFile(ctx)
+		return
+	}
+	changed := make(chan struct{}, 1)
+	informer := (&ConfigMap{Client: a.Client, Namespace: a.Namespace}).follow(ctx, config.AcceptedConfigMap, changed, a.Log)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+		for _, m := range informer.GetStore().List() {
+			a.take([]byte(m.(*v1.ConfigMap).Data[config.ConfigMapKey]))
+		}
+	}
+}
+
+func (a *Accepted) followFile(ctx context.Context) {
+	for {
+		if document, err := os.ReadFile(a.File); err == nil {
+			a.take(document)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(poll):
+		}
+	}
+}
+
+// take ignores a faulty document. The leader's Keeper reports it.
+func (a *Accepted) take(document []byte) {
+	if bytes.Equal(document, a.document) {
+		return
+	}
+	a.document = document
+	if c, err := config.Load(document); err == nil {
+		a.config.Store(&c)
+	}
+}

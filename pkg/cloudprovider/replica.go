@@ -1,0 +1,125 @@
+package cloudprovider
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/tools/record"
+	appconfig "k8s.io/cloud-provider/app/config"
+	"k8s.io/cloud-provider/names"
+	"k8s.io/component-base/metrics/legacyregistry"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/relay"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/spread"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// A replica is what runs in every process, whether it leads or not. Its clients pass
+// no fence. The framework starts its informers only on the leader, so a replica has
+// its own.
+type replica struct {
+	tasks    []func(context.Context)
+	spreader *spread.Spreader // nil: it does not run
+}
+
+// RunReplica runs the controllers that need no Lease, until ctx ends.
+func (p *Provider) RunReplica(ctx context.Context) {
+	var tasks sync.WaitGroup
+	for _, task := range p.replica.tasks {
+		tasks.Go(func() { task(ctx) })
+	}
+	tasks.Wait()
+}
+
+// newReplica takes a configuration that the fence has not wrapped.
+func newReplica(c *appconfig.CompletedConfig, unfenced *rest.Config, o Options, events record.EventRecorder) *replica {
+	r := &replica{}
+	marks := enabled(c, deadnode.ControllerName) && enabled(c, names.ServiceLBController)
+	spreads := enabled(c, spread.ControllerName) && o.Pod != "" && c.ComponentConfig.Generic.LeaderElection.LeaderElect
+	if o.ObserveOnly || !marks && !spreads {
+		return r
+	}
+	log := newLogger()
+	client := kubernetes.NewForConfigOrDie(unfenced) // the framework has made one of it already
+	nodes := r.followNodes(client, log)
+	if spreads {
+		r.spreader = spread.New(spread.Options{Client: client, Namespace: o.Namespace, Pod: o.Pod, Nodes: nodes, Log: log})
+		r.tasks = append(r.tasks, r.spreader.Run)
+	}
+	if !marks {
+		return r
+	}
+	own, hangUp, err := deadnode.NewClient(unfenced)
+	if err != nil {
+		log.Error("pods of dead nodes will not be marked", "err", err)
+		return r
+	}
+	accepted := &document.Accepted{Client: client, Namespace: o.Namespace, File: c.ComponentConfig.KubeCloudShared.CloudProvider.CloudConfigFile, Log: log}
+	marker := deadnode.New(deadnode.Options{
+		Client: own, HangUp: hangUp, Events: events, Log: log,
+		Nodes: nodes, Config: accepted.Config, Keys: r.followKeys(client, o.Namespace, log),
+		Dial: (&net.Dialer{}).DialContext, AnnouncerPort: o.AnnouncerPort,
+	})
+	legacyregistry.CustomMustRegister(marker.Collector())
+	r.tasks = append(r.tasks, accepted.Run, marker.Run)
+	return r
+}
+
+// followNodes returns what lists the Nodes, none before all are known.
+func (r *replica) followNodes(client kubernetes.Interface, log *slog.Logger) func() []*v1.Node {
+	informer := relay.New(client.CoreV1().Nodes(), &v1.Node{}, relay.Options{Client: client, Log: log})
+	_ = informer.SetTransform(trimNode) // fails only after the start
+	r.tasks = append(r.tasks, informer.RunWithContext)
+	return func() []*v1.Node { return synced[*v1.Node](informer) }
+}
+
+// trimNode drops the large parts of a Node. It works in place, because the relay keeps
+// the same object.
+func trimNode(obj any) (any, error) {
+	if n, ok := obj.(*v1.Node); ok {
+		n.ManagedFields, n.Annotations = nil, nil
+		conditions := slices.DeleteFunc(n.Status.Conditions, func(c v1.NodeCondition) bool { return c.Type != v1.NodeReady })
+		n.Status = v1.NodeStatus{Conditions: slices.Clone(conditions), Addresses: n.Status.Addresses, DaemonEndpoints: n.Status.DaemonEndpoints}
+	}
+	return obj, nil
+}
+
+// followKeys returns what gives the gossip keys, none while there is no Secret.
+func (r *replica) followKeys(client kubernetes.Interface, namespace string, log *slog.Logger) func() [][]byte {
+	informer := relay.New(client.CoreV1().Secrets(namespace), &v1.Secret{}, relay.Options{Client: client, Log: log,
+		Narrow: func(o *metav1.ListOptions) {
+			o.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, config.GossipSecret).String()
+		}})
+	r.tasks = append(r.tasks, informer.RunWithContext)
+	return func() (keys [][]byte) {
+		for _, secret := range synced[*v1.Secret](informer) {
+			keys = slices.AppendSeq(keys, maps.Values(secret.Data))
+		}
+		return keys
+	}
+}
+
+// synced returns the objects of an informer, none before it has all.
+func synced[T any](informer cache.SharedIndexInformer) []T {
+	if !informer.HasSynced() {
+		return nil
+	}
+	objects := informer.GetStore().List()
+	out := make([]T, len(objects))
+	for i, o := range objects {
+		out[i] = o.(T)
+	}
+	return out
+}

@@ -1,0 +1,105 @@
+package spread
+
+import (
+	"slices"
+	"time"
+
+	"github.com/go-logr/logr"
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	schedulingcorev1 "k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
+)
+
+const (
+	// settle is how long a move must have been possible. It outlasts a change of leader.
+	settle = 20 * time.Second
+
+	maxBackoff = time.Hour
+)
+
+// A state is how one replica stands to the others.
+type state int
+
+const (
+	alone     state = iota // on its node
+	unsettled              // a rollout or a drain is under way, or a replica is not ready
+	stuck                  // it shares its node, and no other would take it
+	movable                // it shares its node, and another would take it
+)
+
+// An assessment is the state of a replica, and how much younger it is than the oldest
+// one on its node.
+type assessment struct {
+	state   state
+	younger time.Duration
+}
+
+func assess(self *v1.Pod, replicas []v1.Pod, nodes []*v1.Node) assessment {
+	a, occupied, steady := assessment{state: alone}, map[string]bool{}, true
+	for i := range replicas {
+		p := &replicas[i]
+		if p.Status.Phase == v1.PodFailed || p.Status.Phase == v1.PodSucceeded {
+			continue
+		}
+		occupied[p.Spec.NodeName] = true
+		steady = steady && p.DeletionTimestamp == nil && podReady(p) && sameOwner(p, self)
+		if p.Name != self.Name && p.Spec.NodeName == self.Spec.NodeName {
+			a.state, a.younger = stuck, max(a.younger, self.CreationTimestamp.Sub(p.CreationTimestamp.Time))
+		}
+	}
+	switch {
+	case a.state == alone:
+	case !slices.ContainsFunc(nodes, func(n *v1.Node) bool { return !occupied[n.Name] && takes(n, self) }):
+	case steady:
+		a.state = movable
+	default:
+		a.state = unsettled
+	}
+	return a
+}
+
+// sameOwner is false for a pod without a controller: nothing would replace it.
+func sameOwner(a, b *v1.Pod) bool {
+	x, y := metav1.GetControllerOfNoCopy(a), metav1.GetControllerOfNoCopy(b)
+	return x != nil && y != nil && x.UID == y.UID
+}
+
+func podReady(p *v1.Pod) bool {
+	return slices.ContainsFunc(p.Status.Conditions, func(c v1.PodCondition) bool { return c.Type == v1.PodReady && c.Status == v1.ConditionTrue })
+}
+
+// takes checks what the scheduler checks, except resources and affinity to other pods.
+func takes(n *v1.Node, p *v1.Pod) bool {
+	ready := slices.ContainsFunc(n.Status.Conditions, func(c v1.NodeCondition) bool { return c.Type == v1.NodeReady && c.Status == v1.ConditionTrue })
+	_, repelled := schedulingcorev1.FindMatchingUntoleratedTaint(logr.Discard(), n.Spec.Taints, p.Spec.Tolerations, nil, true)
+	selected, err := nodeaffinity.GetRequiredNodeAffinity(p).Match(n)
+	return ready && !n.Spec.Unschedulable && !repelled && selected && err == nil
+}
+
+// A history is what a replica has seen since it started.
+type history struct {
+	movableSince time.Time // zero: it is not movable
+	wasStuck     bool
+}
+
+// step takes in an assessment, and tells whether the replica should go now.
+//
+// The scheduler may put the successor on the same node, for a reason that takes does
+// not see. So a replica that was movable from its start waits for as long as it is
+// younger than its neighbour, which doubles the wait with each attempt.
+func (h *history) step(now time.Time, a assessment) bool {
+	h.wasStuck = h.wasStuck || a.state == stuck
+	if a.state != movable {
+		h.movableSince = time.Time{}
+		return false
+	}
+	if h.movableSince.IsZero() {
+		h.movableSince = now
+	}
+	wait := settle
+	if !h.wasStuck {
+		wait = min(max(a.younger, settle), maxBackoff)
+	}
+	return now.Sub(h.movableSince) >= wait
+}
