@@ -39,6 +39,7 @@ func newCommand() *cobra.Command {
 		Pages:     func() ask.Pages { return &pages{cluster: c} },
 		Names:     c.names,
 		Announced: c.announced,
+		Marked:    c.markedPods,
 	})
 	for _, question := range questions {
 		if question.Name() == "explain" {

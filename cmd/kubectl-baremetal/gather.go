@@ -44,7 +44,8 @@ func (g gatherer) facts(ctx context.Context, now apiClock, views []diagnose.View
 		Nodes: g.nodes(ctx, now), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
 		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx), Views: views,
 		Denied: g.denied(ctx), Clock: now.skew, Others: g.others(ctx), Conflicts: known(conflictsOf(services), err),
-		Metal3: g.metal3(ctx),
+		Metal3:    g.metal3(ctx),
+		DeadNodes: g.deadNodes(ctx), Marking: known(g.marking(ctx)),
 	}
 }
 

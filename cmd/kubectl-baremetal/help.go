@@ -113,6 +113,7 @@ check says how to find out.
   exclude-label       which Nodes carry it, also with an empty value
   gossip              do all announcers see each other
   machines            who stands in for whom, who answers no echo requests
+  dead-nodes          which machines are dead; would their pods leave Services
   same-configuration  do all act on the configuration in force
   kube-proxy          IPVS without strictARP answers for every address
   ports               Pods on the host's network that have our ports

@@ -15,21 +15,26 @@ import (
 
 // denied asks the API server which rights of our accounts are missing.
 func (g gatherer) denied(ctx context.Context) diagnose.Known[[]diagnose.Right] {
-	var denied []diagnose.Right
 	i, err := g.installation(ctx)
 	if err != nil {
-		return known(denied, err)
+		return known([]diagnose.Right(nil), err)
 	}
-	for _, r := range diagnose.Rights(i) {
+	return known(g.missing(ctx, diagnose.Rights(i)))
+}
+
+// missing returns those of the rights that the API server denies.
+func (g gatherer) missing(ctx context.Context, rights []diagnose.Right) ([]diagnose.Right, error) {
+	var denied []diagnose.Right
+	for _, r := range rights {
 		allowed, err := g.may(ctx, r)
 		if err != nil {
-			return known(denied, fmt.Errorf("ask what %s may do: %w", r.Account, err))
+			return nil, fmt.Errorf("ask what %s may do: %w", r.Account, err)
 		}
 		if !allowed {
 			denied = append(denied, r)
 		}
 	}
-	return known(denied, nil)
+	return denied, nil
 }
 
 // installation returns what the document in force makes the announcers need.

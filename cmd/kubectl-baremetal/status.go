@@ -18,7 +18,7 @@ import (
 // summary is the output of status. The names in it are those of the JSON
 // output; changing one is an API change. Lists are never null.
 type summary struct {
-	Checks   []diagnose.Check `json:"checks"` // controller, announcers, configuration; conflicts, metal3 and control-plane if there are any
+	Checks   []diagnose.Check `json:"checks"` // controller, announcers, configuration; dead-nodes, conflicts, metal3 and control-plane if there are any
 	Pools    []inspect.Pool   `json:"pools"`
 	Services int              `json:"services"`
 	Trouble  []service        `json:"trouble"` // Services that are not served
@@ -58,7 +58,7 @@ func (g gatherer) summary(ctx context.Context, c *cluster) (summary, []service, 
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Controller: g.controller(ctx), Announcers: g.announcers(ctx), Config: g.configuration(ctx),
 		Conflicts: known(conflictsOf(services), nil), ControlPlane: g.controlPlane(ctx, c),
-		Metal3: g.metal3(ctx),
+		Metal3: g.metal3(ctx), DeadNodes: g.deadNodes(ctx),
 	})
 	return summary{
 		Checks: checks, Pools: append([]inspect.Pool{}, a.Pools...), hash: a.Hash,

@@ -69,6 +69,8 @@ type Endpoints struct {
 	Ready       []string `json:"ready"`
 	Terminating []string `json:"terminating"` // still serving
 	Nodeless    bool     `json:"nodeless"`    // some name no node
+
+	Marked []string `json:"marked,omitempty"` // pods on dead machines, as "POD on NODE"
 }
 
 // normal is the tier of a candidate that nothing is to be said against.
@@ -110,6 +112,9 @@ func newExplainCommand(o Options) *cobra.Command {
 			e := &answer.Addresses[i]
 			if text := status.ConflictsIn(o.Announced(ctx, e.Services[0]))[e.Address]; text != "" && len(e.Conflicts) == 0 {
 				e.Conflicts = []string{text}
+			}
+			for j := range e.Endpoints {
+				e.Endpoints[j].Marked = o.Marked(ctx, e.Endpoints[j].Service)
 			}
 		}
 		return answer, err

@@ -44,6 +44,9 @@ func (e Explanation) print(w io.Writer, node string) {
 	}
 	for i, p := range e.Endpoints {
 		line(w, title(i, "endpoints"), p.String())
+		for _, pod := range p.Marked {
+			line(w, "", "marked not ready: "+pod+", whose machine is dead")
+		}
 	}
 	line(w, "selected by", orNone(e.Advertisements, "no advertisement"))
 	for i, c := range e.Candidates {

@@ -46,6 +46,10 @@ type Options struct {
 	// Announced returns the message of a Service's condition Announced, empty if it
 	// is not known. It names conflicts that only another announcer sees. It may be nil.
 	Announced func(ctx context.Context, service string) string
+
+	// Marked returns a Service's pods that the controller has marked because their
+	// machine is dead. It is nil if Announced is.
+	Marked func(ctx context.Context, service string) []string
 }
 
 // Pages finds the page that a command is about.

@@ -53,6 +53,9 @@ type Facts struct {
 	// Conflicts are those that the conditions of Services report, by address.
 	Conflicts Known[map[netip.Addr]string]
 
+	DeadNodes []DeadNode
+	Marking   Known[Marking]
+
 	ControlPlane ControlPlane
 	Metal3       Metal3
 }
@@ -151,7 +154,7 @@ func Run(f Facts) []Check {
 		return append([]Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}, controlPlane(f)...)
 	}
 	return append([]Check{
-		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), sameConfig(f),
+		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 	}, append(metal3(f), controlPlane(f)...)...)
 }
@@ -169,13 +172,13 @@ func Worst(checks []Check) Verdict {
 }
 
 // Installed makes the checks of what is installed: the controller, the
-// announcers, and the configuration. It adds address conflicts and the address of the
-// control plane if there are any.
+// announcers, and the configuration. It adds dead nodes, address conflicts and the
+// address of the control plane if there are any.
 func Installed(f Facts) []Check {
 	if f.Absent {
 		return append([]Check{absent(f)}, controlPlane(f)...)
 	}
-	checks := []Check{controller(f), announcers(f), configuration(f)}
+	checks := append([]Check{controller(f), announcers(f), configuration(f)}, deadNodes(f)...)
 	if c := conflicts(f); c.Verdict == Fail {
 		checks = append(checks, c)
 	}
