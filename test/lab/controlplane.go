@@ -145,17 +145,21 @@ func (l *Lab) startControllers(ctx context.Context) error {
 	if l.state.NodeLifecycle {
 		controllers = "*,-node-ipam-controller"
 	}
-	p, err := l.startOwn(ControlPlane, "kube-controller-manager", l.state.Binaries["kube-controller-manager"],
+	argv := []string{
+		l.state.Binaries["kube-controller-manager"],
 		"--kubeconfig", l.pki("controller-manager.kubeconfig"),
 		"--controllers", controllers,
 		"--leader-elect=false",
 		"--service-account-private-key-file", l.pki(accountKey),
 		"--root-ca-file", l.pki(caCert),
-		"--cluster-cidr", podsV4+","+podsV6,
-		"--node-monitor-period", "1s",
-		"--node-monitor-grace-period", NodeGracePeriod.String(),
+		"--cluster-cidr", podsV4 + "," + podsV6,
 		"--flex-volume-plugin-dir", filepath.Join(l.dir, "volume-plugins"), // else it makes a directory in /usr/libexec
-		"--secure-port=0")
+		"--secure-port=0",
+	}
+	if !l.state.DefaultTimers {
+		argv = append(argv, "--node-monitor-period", "1s", "--node-monitor-grace-period", NodeGracePeriod.String())
+	}
+	p, err := l.startOwn(ControlPlane, "kube-controller-manager", argv...)
 	if err != nil {
 		return err
 	}

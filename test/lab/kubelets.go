@@ -137,7 +137,7 @@ func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
 
 // leaseSeconds is the duration of a node's Lease, in which its kubelet renews it four times.
 func (l *Lab) leaseSeconds() int {
-	if l.state.NodeLifecycle {
+	if l.state.NodeLifecycle && !l.state.DefaultTimers {
 		return 4
 	}
 	return 40

@@ -42,6 +42,10 @@ type Options struct {
 	// NodeGracePeriod. Otherwise a node that is cut off stays Ready.
 	NodeLifecycle bool
 
+	// DefaultTimers leaves the timers of NodeLifecycle as Kubernetes has them: a dead
+	// node stays Ready for about 50 s.
+	DefaultTimers bool
+
 	// Uninitialized starts the kubelets with --cloud-provider=external.
 	Uninitialized bool
 }
@@ -203,7 +207,7 @@ func create(o Options, programs Programs) (*Lab, error) {
 	}
 	l := newLab(state{
 		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs,
-		Kubeadm: o.Kubeadm, NodeLifecycle: o.NodeLifecycle, Uninitialized: o.Uninitialized,
+		Kubeadm: o.Kubeadm, NodeLifecycle: o.NodeLifecycle, DefaultTimers: o.DefaultTimers, Uninitialized: o.Uninitialized,
 	}, o.Out)
 	if err := l.checkNamespaces(); err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 )
 
 // NodeGracePeriod is how long a Node stays Ready without a heartbeat, in a lab with
-// NodeLifecycle.
+// NodeLifecycle and without DefaultTimers.
 const NodeGracePeriod = 6 * time.Second
 
 // SetNodeReady writes the Ready condition of a Node that has no machine, or whose

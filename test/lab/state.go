@@ -31,6 +31,7 @@ type state struct {
 
 	Kubeadm       bool `json:"kubeadm,omitempty"`
 	NodeLifecycle bool `json:"nodeLifecycle,omitempty"`
+	DefaultTimers bool `json:"defaultTimers,omitempty"`
 	Uninitialized bool `json:"uninitialized,omitempty"`
 }
 

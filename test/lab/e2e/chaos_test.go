@@ -37,9 +37,10 @@ func dropGossip(t *testing.T, direction string) func(...string) {
 	}
 }
 
-func faults(t *testing.T) []fault {
+// faults returns all kinds. Only the first makes a machine unreachable, and cuts notes when.
+func faults(t *testing.T, cuts cutLog) []fault {
 	return []fault{
-		{"plug", cut(t), plug(t), true},
+		{"plug", func(h ...string) { cuts.begin(h[0]); cut(t)(h...) }, func(h ...string) { plug(t)(h...); cuts.end(h[0]) }, true},
 		{"kill", kill(t), revive(t), false},
 		{"rollout", func(h ...string) { terminate(t, h[0]) }, revive(t), false},
 		{"stall", func(h ...string) { must(t, installed.Announcer(h[0]).Pause()) }, func(h ...string) { must(t, installed.Announcer(h[0]).Resume()) }, true},
@@ -61,6 +62,8 @@ func TestRandomFaults(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { restarted(t, document); keepCCMs(t) })
 	enforce(t, withMembership(settling))
+	pods, cuts := markable(t, "chaos-marks"), cutLog{}
+	defer cuts.checkMarks(t, time.Now(), pods)
 	f := launch(t, "chaos")
 	before := f.settled(t, time.Now(), healBound)
 
@@ -68,7 +71,7 @@ func TestRandomFaults(t *testing.T) {
 	for round := 0; time.Now().Before(until) && !t.Failed(); round++ {
 		keepCCMs(t)
 		passing := create(t, lab.LoadBalancer("chaos", fmt.Sprint("churn-", round), "web"))
-		f.befall(t, r, round%8 == 7)
+		f.befall(t, r, cuts, round%8 == 7)
 		keepCCMs(t)
 		address(t, passing)
 		distinct(t, held(t, "chaos"), fleetSize+1)
@@ -87,8 +90,8 @@ func TestRandomFaults(t *testing.T) {
 }
 
 // befall lets two faults overlap on two nodes, and judges what the client has seen.
-func (f *fleet) befall(t *testing.T, r *rand.Rand, apiOutage bool) {
-	all, order, mark := faults(t), r.Perm(nodes), time.Now()
+func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) {
+	all, order, mark := faults(t, cuts), r.Perm(nodes), time.Now()
 	pair := []fault{all[r.IntN(len(all))], all[r.IntN(len(all))]}
 	pause := func() { time.Sleep(time.Duration(200+r.IntN(3800)) * time.Millisecond) }
 	if apiOutage {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
@@ -33,11 +35,16 @@ func (c *cluster) runApplication(t *testing.T) {
 // expose creates a Service for the application and waits for its address.
 func (c *cluster) expose(t *testing.T, name string) service {
 	t.Helper()
-	object, err := c.CreateService(expect.Bounded(t), lab.LoadBalancer("shop", name, "web"))
+	return c.exposeAs(t, lab.LoadBalancer("shop", name, "web"))
+}
+
+func (c *cluster) exposeAs(t *testing.T, object *corev1.Service) service {
+	t.Helper()
+	object, err := c.CreateService(expect.Bounded(t), object)
 	expect.Must(t, err)
 	addresses, err := c.WaitIngress(expect.Bounded(t), object)
 	expect.Must(t, err)
-	return service{c, name, addresses[0]}
+	return service{c, object.Name, addresses[0]}
 }
 
 func (s service) url() string { return "http://" + s.address.String() + "/" }

@@ -207,15 +207,20 @@ func running(t *testing.T, namespace string) {
 		return nil
 	})
 	expect.Eventually(t, "the check of the policy's expressions", func(ctx context.Context) error {
-		policy, err := client.AdmissionregistrationV1().ValidatingAdmissionPolicies().Get(ctx, "ccm-baremetal-announcer", metav1.GetOptions{})
-		if err != nil {
-			return err
+		policies, err := client.AdmissionregistrationV1().ValidatingAdmissionPolicies().List(ctx, metav1.ListOptions{})
+		if err != nil || len(policies.Items) == 0 {
+			return fmt.Errorf("no policies: %w", err)
 		}
-		if policy.Status.TypeChecking == nil {
-			return fmt.Errorf("not checked yet")
-		}
-		for _, w := range policy.Status.TypeChecking.ExpressionWarnings {
-			t.Errorf("%s: %s", w.FieldRef, w.Warning)
+		for _, policy := range policies.Items {
+			if policy.Name == "ccm-baremetal-announcer-frr-k8s" {
+				continue // frr-k8s's types are not installed
+			}
+			if policy.Status.TypeChecking == nil {
+				return fmt.Errorf("%s is not checked yet", policy.Name)
+			}
+			for _, w := range policy.Status.TypeChecking.ExpressionWarnings {
+				t.Errorf("%s: %s: %s", policy.Name, w.FieldRef, w.Warning)
+			}
 		}
 		return nil
 	})

@@ -90,6 +90,9 @@ func newStage(t *testing.T) *stage {
 	apply(t, "-k", filepath.Join(root, "manifests", "base"))
 	p, err := product.Install(t.Context(), cluster, product.Options{CCMs: -1, Nodes: []string{}, Config: trialDocument(0), Out: t.Output()})
 	expect.Must(t, err)
+	// The roles for dead nodes overlap with those that are taken here.
+	_, err = cluster.Kubectl(expect.Bounded(t), "patch", "clusterrole", "ccm-baremetal-dead-nodes", "--patch", `{"rules": []}`)
+	expect.Must(t, err)
 	s := &stage{installed: p, ccm: confine(t, product.CCM), announcer: confine(t, product.Announcer)}
 	t.Cleanup(func() { expect.Must(t, p.Stop(context.Background())) })
 	t.Cleanup(func() {
@@ -106,7 +109,7 @@ func (s *stage) start(t *testing.T) {
 	t.Helper()
 	s.ccm.start(t, s.installed.CCM(0), func() (*lab.Process, error) {
 		// The framework looks at addresses of Nodes again after five minutes only.
-		return s.installed.StartCCMBy(s.ccm.kubeconfig, 0, "--node-status-update-frequency=2s")
+		return s.installed.StartCCMBy(s.ccm.kubeconfig, 0, "--node-status-update-frequency=2s", "--controllers=*,-dead-node-controller")
 	})
 	for _, n := range cluster.Nodes() {
 		s.announcer.start(t, s.installed.Announcer(n.Name), func() (*lab.Process, error) {

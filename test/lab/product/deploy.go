@@ -169,6 +169,29 @@ func (d *Deployment) Pods(ctx context.Context, program string) ([]corev1.Pod, er
 	return slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return p.DeletionTimestamp != nil }), nil
 }
 
+// WaitSpread waits until ready controllers run on two nodes, and have had the time to
+// meet the machines and announcers.
+func (d *Deployment) WaitSpread(ctx context.Context) error {
+	for since := time.Now(); time.Since(since) < 5*time.Second; {
+		pods, err := d.Pods(ctx, CCM)
+		nodes := map[string]bool{}
+		for _, p := range pods {
+			if lab.PodReady(&p) {
+				nodes[p.Spec.NodeName] = true
+			}
+		}
+		if len(nodes) < 2 {
+			since = time.Now()
+		}
+		select {
+		case <-ctx.Done():
+			return errors.Join(fmt.Errorf("wait for controllers on two nodes: ready ones run on %v", nodes), err)
+		case <-time.After(500 * time.Millisecond):
+		}
+	}
+	return nil
+}
+
 // Announcer returns the pod of a node's announcer.
 func (d *Deployment) Announcer(ctx context.Context, node string) (*corev1.Pod, error) {
 	pods, err := d.Pods(ctx, Announcer)

@@ -39,6 +39,9 @@ const (
 	CCMPort    = 10258 // of the first CCM; the next one has the next
 )
 
+// DeadPodReason is the reason of a pod's Ready condition after the controller has marked it.
+const DeadPodReason = "CCMBaremetalNodeDead"
+
 // Options say what of the product to run. The zero value runs one CCM and an
 // announcer on every node, without any configuration.
 type Options struct {

@@ -1,0 +1,130 @@
+package installed
+
+import (
+	"context"
+	"math"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+// What clients see when one of four nodes dies, with Kubernetes' own timers. A soak
+// kills each kind of node, counts until it is NotReady, and holds the manual's figures.
+func TestDeadNodeCostsFewRequests(t *testing.T) {
+	c := newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true})
+	c.kubectl(t, "cordon", "n2", "n3", "n4")
+	c.deploy(t, product.Options{Config: quickConfiguration})
+	c.waitControllers(t)
+	c.kubectl(t, "uncordon", "n2", "n3", "n4")
+	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
+	c.waitReady(t)
+	web, local := c.expose(t, "web"), c.exposeLocal(t)
+	leader := func(t *testing.T) string {
+		node, err := c.installed.LeaderNode(expect.Bounded(t))
+		expect.Must(t, err)
+		return node
+	}
+	ownerOf := func(t *testing.T, s service) string { _, owner := s.watch(t); return owner.Name }
+
+	step(t, "Pause", func(t *testing.T) { c.pause(t, "n4") })
+	step(t, "ReplicasSpread", c.waitSpread)
+	step(t, "Leader", func(t *testing.T) { c.cutPower(t, leader(t), web, local) })
+	if os.Getenv("CCM_SOAK") == "" {
+		return
+	}
+	step(t, "Owner", func(t *testing.T) { c.cutPower(t, ownerOf(t, web), web, local) })
+	step(t, "OwnerOfLocal", func(t *testing.T) { c.cutPower(t, ownerOf(t, local), web, local) })
+	step(t, "Other", func(t *testing.T) {
+		busy := []string{leader(t), ownerOf(t, web), ownerOf(t, local)}
+		idle := slices.DeleteFunc(c.Nodes(), func(h lab.Host) bool { return slices.Contains(busy, h.Name) })
+		c.cutPower(t, idle[0].Name, web, local)
+	})
+}
+
+func (c *cluster) exposeLocal(t *testing.T) service {
+	object := lab.LoadBalancer("shop", "local", "web")
+	object.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	return c.exposeAs(t, object)
+}
+
+func (c *cluster) waitSpread(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), recovery)
+	defer cancel()
+	expect.Must(t, c.installed.WaitSpread(ctx))
+}
+
+// waitMarked fails the test if Kubernetes marks the node's pod before we do.
+func (c *cluster) waitMarked(t *testing.T, node string, fault time.Time) {
+	t.Helper()
+	reason, err := c.WaitPodReady(expect.Bounded(t), "shop", "web", node, false)
+	expect.Must(t, err)
+	if reason != product.DeadPodReason {
+		t.Fatalf("the pod on %s is not ready because of %q", node, reason)
+	}
+	log, err := c.Audit(fault)
+	expect.Must(t, err)
+	for _, e := range log.User(product.Namespace + "/" + product.CCM).On("pods/status").Succeeded() {
+		t.Logf("%s on %s is marked after %.2f s", e.Name, node, e.Time.Sub(fault).Seconds())
+	}
+}
+
+// pause shows that a living kubelet undoes a mark.
+func (c *cluster) pause(t *testing.T, node string) {
+	time.Sleep(5 * time.Second) // the controllers find the announcers
+	begin := time.Now()
+	resume, err := c.PauseNode(t.Context(), node)
+	expect.Must(t, err)
+	c.waitMarked(t, node, begin)
+	expect.Must(t, resume())
+	resumed := time.Now()
+	_, err = c.WaitPodReady(expect.Bounded(t), "shop", "web", node, true)
+	expect.Must(t, err)
+	limit := time.Minute
+	if os.Getenv("CCM_SOAK") != "" {
+		limit = 15 * time.Second
+	}
+	if t.Logf("ready again %.1f s after the pause", time.Since(resumed).Seconds()); time.Since(resumed) > limit {
+		t.Errorf("want %s at most", limit)
+	}
+}
+
+// cutPower counts the requests that the death of a node costs. Only a soak bounds
+// them, because a busy machine loses some by itself. It also turns the node on again.
+func (c *cluster) cutPower(t *testing.T, node string, web, local service) {
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), web.url()))
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), local.url()))
+	toWeb, toLocal := c.Visitors(web.url()), c.Visitors(local.url())
+	defer toWeb.Stop()
+	defer toLocal.Stop()
+	fault, most, mostLate := time.Now(), math.MaxInt, math.MaxInt
+	expect.Must(t, c.KillNode(expect.Bounded(t), node))
+	c.waitMarked(t, node, fault)
+	time.Sleep(5 * time.Second)
+	soak := os.Getenv("CCM_SOAK") != ""
+	if soak {
+		most, mostLate = 60, 10
+		expect.Must(t, c.WaitNode(expect.Bounded(t), node, false))
+	}
+	for policy, requests := range map[string]*observe.Series{"Cluster": toWeb, "Local": toLocal} {
+		outage := requests.Stop().Outage(fault)
+		if t.Logf("policy %s: %s", policy, outage); outage.Failed > most || outage.Late > mostLate {
+			t.Errorf("want %d at most, and %d late", most, mostLate)
+		}
+	}
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), web.url()))
+	if soak {
+		expect.Must(t, c.ReviveNode(expect.Bounded(t), node))
+		c.waitReady(t)
+		_, err := c.WaitPodReady(expect.Bounded(t), "shop", "web", node, true)
+		expect.Must(t, err)
+		c.waitSpread(t)
+	}
+}

@@ -1,0 +1,41 @@
+package observe
+
+import (
+	"fmt"
+	"time"
+)
+
+// Prompt is the time after a fault by which nearly all failures should be over.
+const Prompt = 2500 * time.Millisecond
+
+// An Outage is what a fault has cost a client.
+type Outage struct {
+	Requests, Failed int
+	Late             int           // of the failed ones, begun later than Prompt after the fault
+	Last             time.Duration // from the fault to the beginning of the last failed one
+}
+
+// Outage counts the attempts that had not ended at the time of a fault.
+func (a Attempts) Outage(fault time.Time) Outage {
+	var o Outage
+	for _, x := range a {
+		if x.Begin.Add(x.Took).Before(fault) {
+			continue
+		}
+		if o.Requests++; x.Err == nil {
+			continue
+		}
+		o.Failed, o.Last = o.Failed+1, max(o.Last, x.Begin.Sub(fault))
+		if x.Begin.Sub(fault) > Prompt {
+			o.Late++
+		}
+	}
+	return o
+}
+
+func (o Outage) String() string {
+	if o.Failed == 0 {
+		return fmt.Sprintf("0 of %d requests failed", o.Requests)
+	}
+	return fmt.Sprintf("%d of %d requests failed, %d of them after %s, the last after %.1f s", o.Failed, o.Requests, o.Late, Prompt, o.Last.Seconds())
+}
