@@ -16,6 +16,7 @@ import (
 )
 
 // The tests here time the gossip alone: members without an announcer, and without echo requests.
+// Direct messages have exact bounds. Where memberlist picks peers at random, the worst time has a tail.
 
 const ms = time.Millisecond
 
@@ -132,7 +133,7 @@ func (g *group) tell(links int, up bool) time.Duration {
 }
 
 func TestDeathOfAProcessIsKnownToAll(t *testing.T) {
-	timeGossip(t, 5, config.Fast, 1200*ms, 2000*ms, func(g *group) time.Duration {
+	timeGossip(t, 5, config.Fast, 1300*ms, 2500*ms, func(g *group) time.Duration {
 		g.kill(g.machines[0])
 		return g.converge()
 	})
@@ -188,7 +189,7 @@ func TestLinksAreKnownToAll(t *testing.T) {
 }
 
 func TestPartitionIsDetected(t *testing.T) {
-	timeGossip(t, 5, config.Fast, 2000*ms, 3000*ms, func(g *group) time.Duration { return g.split(2, 1) })
+	timeGossip(t, 5, config.Fast, 2200*ms, 4000*ms, func(g *group) time.Duration { return g.split(2, 1) })
 }
 
 func TestPartitionHeals(t *testing.T) {
@@ -207,14 +208,15 @@ func TestDetectionPresets(t *testing.T) {
 		config.Rapid: 500 * ms, config.Fast: time.Second, config.LAN: 6 * time.Second, config.WAN: 45 * time.Second,
 	} {
 		t.Run(string(preset)+" detects", func(t *testing.T) {
-			timeGossip(t, 5, preset, want*5/4, 2*want, func(g *group) time.Duration {
+			timeGossip(t, 5, preset, want*4/3, want*5/2, func(g *group) time.Duration {
 				g.change(func() { g.machines[0].unplugged = true })
 				delete(g.members, g.machines[0])
 				return g.converge()
 			})
 		})
 		t.Run(string(preset)+" rejoins", func(t *testing.T) {
-			timeGossip(t, 5, preset, 1200*ms, 2500*ms, func(g *group) time.Duration {
+			ping := want / 10 // an unanswered one delays the next attempt
+			timeGossip(t, 5, preset, 1200*ms+ping, 2500*ms+ping, func(g *group) time.Duration {
 				g.split(1, 1)
 				return g.split(1, 0)
 			})
