@@ -32,10 +32,10 @@ func (im *importer) metallbMode() {
 		if strings.HasPrefix(o.name, "metallb-") {
 			written = modeFRRK8s
 			im.note(Remark{Source: o.source, Path: "FRRConfiguration " + o.namespace + "/metallb-*",
-				Message: "MetalLB has written these for its nodes, and leaves them behind: delete them when its speakers have ended, or frr-k8s goes on with its sessions and routes"})
+				Message: "MetalLB leaves these behind: delete them after its speakers have stopped, or frr-k8s keeps their sessions and routes"})
 			continue
 		}
-		o.note("", "belongs to frr-k8s, which goes on obeying it: nothing of it is carried over")
+		o.note("", "belongs to frr-k8s and stays in force there; it is not imported")
 	}
 	for _, o := range im.bare {
 		if o.schema == "values" {
@@ -134,24 +134,24 @@ const embeddedBFD = "the announcer runs BFD itself, with routers on the node's l
 // whyBackend says why a backend was chosen and what it takes; empty: there was
 // nothing to choose.
 func (im *importer) whyBackend(needs string) string {
-	const own = " It takes manifests/bgp-frr in the place of manifests/base (chart: bgp.backend), with an image that you name, and must not start on a node before MetalLB's speaker has ended: there is room for one FRR"
+	const own = " Apply manifests/bgp-frr instead of manifests/base (chart: bgp.backend), with an image that you name. Stop MetalLB's speaker on a node first: a node can run only one FRR"
 	switch {
 	case im.backend == config.FRRK8s:
-		return "frr-k8s, for " + needs + ": the announcer's own BGP cannot do that, and the cluster runs frr-k8s. It takes manifests/bgp-frr-k8s in the place of manifests/base (chart: bgp.frrK8s.enabled); " +
-			"and frr-k8s has to stay: if it came with MetalLB's chart it goes with that, so install it by itself then"
+		return "frr-k8s, for " + needs + ": the embedded backend does not support that, and the cluster runs frr-k8s. Apply manifests/bgp-frr-k8s instead of manifests/base (chart: bgp.frrK8s.enabled); " +
+			"frr-k8s must stay, so install it separately if it came with MetalLB's chart"
 	case im.backend == config.FRR && im.mode == modeNative:
-		return "frr, for " + needs + ": neither the announcer's own BGP nor MetalLB's, with which its speakers run, can do that. Take it out of the configuration to do without, as now." + own
+		return "frr, for " + needs + ": neither the embedded backend nor MetalLB's native mode supports that. Remove it from the configuration to keep today's behavior." + own
 	case im.backend == config.FRR && im.mode == modeFRR:
-		return "frr, for " + needs + ": the announcer's own BGP cannot do that, and MetalLB runs an FRR beside its speakers too." + own
+		return "frr, for " + needs + ": the embedded backend does not support that, and MetalLB runs an FRR beside its speakers too." + own
 	case im.backend == config.FRR && !im.metallbSpeaks():
-		return "frr, for " + needs + ": the announcer's own BGP cannot do that. If the cluster runs frr-k8s for somebody else, write frr-k8s. It takes manifests/bgp-frr in the place of manifests/base (chart: bgp.backend), with an image that you name"
+		return "frr, for " + needs + ": the embedded backend does not support that. If the cluster runs frr-k8s for somebody else, write frr-k8s. Apply manifests/bgp-frr instead of manifests/base (chart: bgp.backend), with an image that you name"
 	case im.backend == config.FRR:
-		return "frr, for " + needs + ": the announcer's own BGP cannot do that. The sources do not show which FRR MetalLB uses (METALLB_BGP_TYPE of its speakers): " +
+		return "frr, for " + needs + ": the embedded backend does not support that. The sources do not show which FRR MetalLB uses (METALLB_BGP_TYPE of its speakers): " +
 			"if it is frr-k8s, or the cluster runs that for somebody else, write frr-k8s." + own
 	case im.frrK8s && len(im.peers) > 0:
-		return "the default, the announcer's own BGP, which can do all that is asked for. A router has one session with a node: where frr-k8s keeps one with the same router for somebody else, write frr-k8s"
+		return "the default, embedded, is enough. A router accepts one session per node: write frr-k8s if it already has a session with the same router"
 	case im.mode == modeFRR && len(im.peers) > 0:
-		return "the default, the announcer's own BGP, which can do all that is asked for: no FRR is needed any more"
+		return "the default, embedded, is enough: FRR is no longer needed"
 	}
 	return ""
 }

@@ -86,7 +86,7 @@ func (im *importer) bfd(o *object, p *peer, key string) {
 	}
 	i := slices.IndexFunc(im.profiles, func(b bfdProfile) bool { return b.old == name })
 	if i < 0 {
-		o.lose(key, "there is no BFD profile %q in what was read: the session goes without BFD, and a router that dies is noticed when the hold time ends", name)
+		o.lose(key, "there is no BFD profile %q in the sources: the session goes without BFD, and a failure is noticed only after the hold time", name)
 		return
 	}
 	p.BFDProfile = im.profiles[i].Name
@@ -122,7 +122,7 @@ func (im *importer) disableEcho(b *bfdProfile, peers []*peer, shared bool) {
 		names = append(names, p.Name)
 	}
 	r := b.echo
-	r.Message = "echo mode has no effect on routers of IPv6 and on those that are not on the link, here as in the source; left out for " + quoted(names)
+	r.Message = "echo mode has no effect on IPv6 or multihop sessions, in the source or here; left out for " + quoted(names)
 	im.note(r)
 	if !shared {
 		b.EchoMode, b.EchoInterval = false, ""

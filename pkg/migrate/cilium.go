@@ -40,7 +40,7 @@ func (im *importer) ciliumPool(o *object) {
 	case edge == "No":
 		p.Exclude = spec.ends("allowFirstLastIPs", cidrs)
 	case edge == "" && len(cidrs) > 0:
-		spec.note("allowFirstLastIPs", "not said: Cilium gives out the first and last addresses of a CIDR since 1.16, and not before. The configuration has them; if your version is older and they must not be used, list them under exclude")
+		spec.note("allowFirstLastIPs", "not set: Cilium gives out the first and last addresses of a CIDR since 1.16, and not before. The configuration has them; if your version is older and they must not be used, list them under exclude")
 	}
 	if spec.boolean("disabled", false) {
 		p.State = "draining"
@@ -87,7 +87,7 @@ func (o *object) ciliumServices(p *pool) {
 		o.lose("", "%s: a pool for one Service is a reservation here (pools[].reservations). The pool is given out only on request, so that nobody else gets its addresses", name)
 	}
 	if own != "" {
-		o.lose("", "kept for Services that ask for nothing; but one that asks for this pool or its addresses by name gets them whatever its labels are")
+		o.lose("", "applies only to automatic allocation: a Service that asks for this pool or its addresses gets them regardless of its labels")
 	}
 }
 
@@ -167,7 +167,7 @@ func (im *importer) ciliumSelected(o *object, key, selector string, a *advertise
 	own, namespaces, name := splitSelector(selector)
 	a.ServiceSelector = oneOf(own)
 	if name != "" {
-		o.lose(key, "%s: the source announces only that Service by it; the configuration does not look at names: give it a label, and write that into serviceSelector", name)
+		o.lose(key, "%s: advertisements cannot select a Service by name: label the Service, and use serviceSelector", name)
 	}
 	if len(namespaces.names) == 0 && namespaces.selector == "" {
 		return

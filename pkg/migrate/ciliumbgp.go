@@ -46,7 +46,7 @@ func (im *importer) ciliumPeering(o *object) {
 func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool {
 	s := o.object(key)
 	if s == nil {
-		o.note(key, "not there: the source advertises no Service by it, and nothing is carried over")
+		o.note(key, "not set, so it advertises no Service and is not imported")
 		return false
 	}
 	text := s.selector()
@@ -55,7 +55,7 @@ func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool
 		o.note(key, "read as all Services")
 		text = ""
 	case "":
-		o.note(key, "empty: taken for all Services. Versions of Cilium differ about that; look at what the routers have")
+		o.note(key, "empty, which is read as all Services. Cilium's versions differ on this: check the routers' tables")
 	}
 	im.ciliumSelected(o, key, text, a)
 	return true
@@ -189,7 +189,7 @@ func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs 
 	o.done()
 	settings := configs[name]
 	if settings == nil && name != "" {
-		o.lose("peerConfigRef", "there is no CiliumBGPPeerConfig %q in what was read: the session has the defaults, and nothing is told by it", name)
+		o.lose("peerConfigRef", "there is no CiliumBGPPeerConfig %q in the sources: the session has the defaults, and advertises nothing", name)
 	}
 	var selectors []string
 	if settings != nil {
@@ -213,7 +213,7 @@ func (o *object) ciliumRouter(p *peer) {
 	discovery := o.object("autoDiscovery")
 	p.Interface = discovery.object("unnumbered").text("interface")
 	if discovery != nil && p.Interface == "" {
-		o.lose("autoDiscovery", "routers are not looked for: name the address of the default gateway")
+		o.lose("autoDiscovery", "routers are not discovered: write the default gateway's address")
 	}
 	if p.ASN == uint64(0) {
 		p.ASN = string(config.External)
@@ -281,7 +281,7 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 		item.ciliumAttributes(a.BGP)
 		item.done()
 		if len(peers) == 0 {
-			item.note("", "no session selects it by its labels, so nothing is told by it")
+			item.note("", "no session selects it by its labels, so it advertises nothing")
 		}
 		if advertised && len(peers) > 0 {
 			im.adverts = append(im.adverts, a)

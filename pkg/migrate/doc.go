@@ -101,7 +101,7 @@ func Import(sources []Source) (Result, error) {
 	im.echoes()
 	im.chooseBackend()
 	if len(im.faults) == 0 && len(im.pools) == 0 {
-		im.fault(Remark{Message: "no pool of addresses was found that can be carried over: there is nothing to convert"})
+		im.fault(Remark{Message: "no pool of addresses was found: there is nothing to convert"})
 		im.faults = append(im.faults, few(im.empty)...)
 	} else {
 		im.notes = append(im.notes, few(im.empty)...)
@@ -201,7 +201,7 @@ func few(remarks []Remark) []Remark {
 	if len(all) <= most {
 		return all
 	}
-	return append(all[:most:most], Remark{Message: fmt.Sprintf("%d more files and objects are without configuration of a load balancer", len(all)-most)})
+	return append(all[:most:most], Remark{Message: fmt.Sprintf("%d more files and objects have no load balancer configuration", len(all)-most)})
 }
 
 // quoted returns texts for a message.

@@ -190,7 +190,7 @@ func (im *importer) announcing() []advertisement {
 			}
 		}
 		if a.BGP != nil && len(im.peers) == 0 {
-			a.from.note("", "no router is in what was read, so nothing is advertised by it: give the file with the routers (BGPPeers, for MetalLB) too")
+			a.from.note("", "the sources have no router, so it advertises nothing: import the routers (BGPPeers, for MetalLB) too")
 			continue
 		}
 		if len(names) == 0 {
@@ -201,7 +201,7 @@ func (im *importer) announcing() []advertisement {
 	}
 	if len(out) == 0 {
 		out = append(out, advertisement{Name: "nobody", NodeSelector: []string{nowhere}, Layer2: &layer2{}})
-		im.note(Remark{Message: "nothing in the sources announces anything. That is kept by an advertisement that selects no Node; remove it to announce every pool by layer 2 from all nodes"})
+		im.note(Remark{Message: "nothing in the sources announces anything. So the configuration has an advertisement that selects no Node; remove it to announce every pool by layer 2 from all nodes"})
 	}
 	return out
 }
@@ -222,7 +222,7 @@ func (im *importer) poolsOf(product config.Dialect) []string {
 func (im *importer) addPool(p pool) {
 	for _, other := range im.pools {
 		if other.product == p.product && other.old == p.old {
-			p.from.fault("", "the pool %q is %s too: there can be one of each name", p.old, other.from.at("").where())
+			p.from.fault("", "the pool %q is %s too: names must be unique", p.old, other.from.at("").where())
 			return
 		}
 	}
@@ -248,7 +248,7 @@ func (im *importer) namePools() {
 		p := &im.pools[i]
 		if p.Name = p.old; !stays[i] {
 			p.Name = unique(p.old, taken)
-			p.from.note("", "the pool %q is called %q now, as names of pools are made of lower-case letters, digits, - and . and there is one of each: Services that ask for it by name need the new one", p.old, p.Name)
+			p.from.note("", "the pool %q is called %q now, because pool names must be unique and consist of lower-case letters, digits, - and .: Services that ask for it by name need the new one", p.old, p.Name)
 		}
 		renamed[string(p.product)+"/"+p.old] = p.Name
 	}

@@ -124,7 +124,7 @@ func (o *object) globs(key, expression string) []string {
 		out = []string{head + "]", head + "]?*"} // a document takes ]* for an expression
 	}
 	if !ok || strings.Contains(strings.Join(out, " "), "]*") {
-		o.lose(key, "the expression %q is no glob; name the interfaces in layer2.interfaces", expression)
+		o.lose(key, "the expression %q cannot be written as a glob; name the interfaces in layer2.interfaces", expression)
 		return nil
 	}
 	if text != expression {

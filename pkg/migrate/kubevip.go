@@ -28,7 +28,7 @@ func (im *importer) kubevip() {
 		if o.isConfiguration() {
 			all = append(all, o.part("data"))
 			if o.name != "kubevip" && o.name != "plndr" {
-				o.note("", "kube-vip's provider reads the ConfigMap kubevip, unless it was told another one (KUBEVIP_CONFIG_MAP). %s is taken all the same", o.name)
+				o.note("", "kube-vip's provider reads the ConfigMap kubevip, unless KUBEVIP_CONFIG_MAP names another. %s is imported anyway", o.name)
 			}
 		}
 	}
@@ -84,7 +84,7 @@ func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 	im.kubeVIPAnnounces(data, how, links)
 	for _, key := range data.keys() {
 		if strings.HasPrefix(key, "interface-") && !data.asked[key] && data.has(key) {
-			data.lose(key, "the interface is a matter of an advertisement: give this namespace a pool of its own, and name that beside layer2.interfaces")
+			data.lose(key, "interfaces are set per advertisement: give this namespace its own pool, and an advertisement with layer2.interfaces")
 		}
 	}
 	data.done()
@@ -136,7 +136,7 @@ func (im *importer) givenOnce(data *object, key string, p *pool) bool {
 	if len(both) == 0 {
 		return true
 	}
-	data.lose(key, "%s: another key has addresses of it too, and the source may give them out twice; here only the other one gives them out", strings.Join(both, ", "))
+	data.lose(key, "%s: overlaps another key, so the source may give addresses out twice; here only the other pool has them", strings.Join(both, ", "))
 	rest := without(setOf(p.Addresses), setOf(others))
 	p.Addresses = ranges(rest)
 	p.Exclude = slices.DeleteFunc(p.Exclude, func(text string) bool { return !overlap(rest, text) })

@@ -74,7 +74,7 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	for _, name := range env.keys() {
 		k, _ := known(env.schema, name)
 		if _, value := env.pair(name); value.Kind == yaml.MappingNode && k.fate != needless && !slices.Contains(fromElsewhere, name) {
-			env.lose(name, "its value is in another place (valueFrom), which is not read: write it here, and import again")
+			env.lose(name, "its value comes from valueFrom, which is not read: write it here, and import again")
 			*value = *word("", value.Line)
 		}
 	}

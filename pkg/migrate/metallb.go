@@ -118,7 +118,7 @@ func (o *object) restrict(p *pool) {
 	p.ServiceSelector = o.selectors("serviceSelectors")
 	p.EnforceNamespaces = len(p.Namespaces)+len(p.NamespaceSelector) > 0
 	if len(p.ServiceSelector) > 0 {
-		o.lose("serviceSelectors", "kept for Services that ask for nothing; but one that asks for this pool or its addresses by name gets them whatever its labels are")
+		o.lose("serviceSelectors", "applies only to automatic allocation: a Service that asks for this pool or its addresses gets them regardless of its labels")
 	}
 }
 
@@ -172,7 +172,7 @@ func (im *importer) metallbIdentity(spec *object, p *peer) {
 	}
 	if presented := spec.asn("localASN"); presented != 0 {
 		p.LocalASN = presented
-		spec.note("localASN", "routers see only this AS number of us, so it takes the place of myASN")
+		spec.note("localASN", "routers see only this AS number, so it replaces myASN")
 	}
 	p.SourceAddress = spec.text("sourceAddress")
 	if p.SourceAddress != "" && p.Interface != "" {
@@ -189,11 +189,11 @@ func (o *object) times(p *peer, hold, keepalive string) {
 	k, _ := time.ParseDuration(p.KeepaliveTime)
 	switch {
 	case h == 0 && o.has(hold):
-		o.note(hold, "0 is taken for the default of 90s; newer versions of MetalLB take it for a session that never ends by itself")
+		o.note(hold, "0 is read as the default of 90s; newer versions of MetalLB read it as no hold timer")
 	case k > 0 && h == 0:
 		p.HoldTime = fmt.Sprintf("%ds", int(3*k.Seconds()))
 	case 3*k > h:
-		o.lose(keepalive, "more than a third of the hold time of %s, so that one lost packet would end the session: a third is taken", p.HoldTime)
+		o.lose(keepalive, "more than a third of the hold time of %s, so one lost packet would end the session: a third is used", p.HoldTime)
 		p.KeepaliveTime = ""
 	}
 }
@@ -263,7 +263,7 @@ func (im *importer) addPeer(o *object, p peer) {
 		o.lose("", "the router has no address, so there is no session with it")
 		return
 	case p.Address != "" && p.Interface != "":
-		o.fault("interface", "there is a peerAddress too: which of them is meant cannot be told")
+		o.fault("interface", "peerAddress is set too: remove one")
 		return
 	}
 	if len(p.NodeSelector) == 0 && (p.RouterID != "" || p.SourceAddress != "") {
@@ -310,11 +310,11 @@ func (im *importer) chosen(spec *object, a *advertisement) {
 	}
 	for _, name := range names {
 		if !slices.Contains(a.Pools, name) {
-			spec.note("ipAddressPools", "there is no pool %q in what was read: the source ignores that name, and so does the configuration", name)
+			spec.note("ipAddressPools", "there is no pool %q in the sources: the source ignores that name, and so does the configuration", name)
 		}
 	}
 	if len(a.Pools) == 0 && !a.every {
-		spec.note("", "it selects no pool, so nothing is announced by it")
+		spec.note("", "it selects no pool, so it announces nothing")
 	}
 	if a.every {
 		a.Pools = nil
@@ -347,7 +347,7 @@ func (im *importer) bgpAdvertisement(o *object) {
 	im.route(spec, a.BGP, "aggregationLength", "aggregationLengthV6", "localPref")
 	finish(o, spec)
 	if len(named) > 0 && len(a.BGP.Peers) == 0 {
-		spec.note("peers", "none of its peers exists, so nothing is advertised by it")
+		spec.note("peers", "none of its peers exists, so it advertises nothing")
 		return
 	}
 	im.adverts = append(im.adverts, a)
@@ -360,7 +360,7 @@ func (im *importer) route(o *object, r *bgpRule, length, lengthV6, preference st
 	r.Communities = im.known(o, "communities")
 	for _, p := range im.peers {
 		if r.LocalPref != 0 && !p.internal() && (len(r.Peers) == 0 || slices.Contains(r.Peers, p.Name)) {
-			o.note(preference, "the peer %s is of another AS: it never hears of a local preference", p.Name)
+			o.note(preference, "the peer %s is external, so it gets no local preference", p.Name)
 		}
 	}
 }
@@ -380,7 +380,7 @@ func (im *importer) known(o *object, key string) []string {
 		case strings.Contains(text, ":"):
 			o.fault(key, "%q %v", text, err)
 		default:
-			o.lose(key, "%q is not a community, and nothing in what was read gives that name a number: the routes go without it. Give the file that does (Community) too; names with a number are %s",
+			o.lose(key, "%q is not a community, and the sources do not define that name: the routes go without it. Import its Community too; the defined names are %s",
 				text, cmp.Or(quoted(slices.Sorted(maps.Keys(im.communities))), "none"))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // configuration in them.
 func (im *importer) helmValues(o *object) {
 	if o.has("existingConfigMap") && o.has("configInline") {
-		o.fault("configInline", "existingConfigMap is set too: which of them is in force cannot be told")
+		o.fault("configInline", "existingConfigMap is set too: remove the one that is not in force")
 		return
 	}
 	if name := o.text("existingConfigMap"); !slices.ContainsFunc(im.objects, func(o *object) bool { return o.kind == "ConfigMap" && o.name == name }) {
@@ -74,7 +74,7 @@ func (im *importer) oldPool(o *object) {
 		o.fault("name", "the pool has no name")
 	}
 	if o.has("cidr") {
-		o.note("cidr", "the key of the time before 0.3; addresses since")
+		o.note("cidr", "MetalLB renamed this key to addresses in 0.3")
 		p.Addresses = o.addresses("cidr")
 	}
 	if o.has("addresses") || !o.has("cidr") {

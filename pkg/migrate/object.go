@@ -66,7 +66,7 @@ func (o *object) mapping(path, schema string, n *yaml.Node) *object {
 			break
 		}
 		if seen[key] {
-			o.fault(key, "this key is there twice: only one of them could be meant")
+			o.fault(key, "this key appears twice: remove one")
 		}
 		seen[key] = true
 	}

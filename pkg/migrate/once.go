@@ -20,7 +20,7 @@ func (im *importer) once() {
 		case !seen:
 			first[identity] = o
 		case before.source == Cluster:
-			o.note("", "what the cluster has under this name counts")
+			o.note("", "the cluster's object of this name takes precedence")
 		case same(before.node, o.node):
 			o.note("", "it is %s too, and the same there: read once", before.at("").where())
 		default:

@@ -123,7 +123,7 @@ func (im *importer) pureGroup(o, spec *object, bound map[string]binding) string 
 		return ""
 	}
 	if where == "remote" && len(im.of("bgp.purelb.io", "BGPConfiguration")) == 0 {
-		spec.lose("remote", "routers are told of these addresses, and which ones was not read: write bgp.peers. Until then nobody announces this pool")
+		spec.lose("remote", "these addresses are routed, but the sources name no router: write bgp.peers, or this pool is not announced")
 	}
 	o.pureNamespaces(&p, spec, bound)
 	im.addPool(p)
@@ -223,7 +223,7 @@ func (im *importer) pureLinks(local []string, others bool) {
 		if len(agents) > 1 {
 			one.Name = o.name
 			if len(one.NodeSelector) == 0 {
-				spec.note("", "it is for the Nodes that no other LBNodeAgent selects, there; here all Nodes announce by it: give it a nodeSelector if that matters")
+				spec.note("", "in PureLB it applies to the Nodes that no other LBNodeAgent selects; here it applies to all Nodes: add a nodeSelector if that matters")
 			}
 		}
 		im.adverts = append(im.adverts, one)
@@ -250,7 +250,7 @@ func (o *object) pureInterfaces() []string {
 	}
 	more := local.words("interfaces")
 	if byRoute && len(more) > 0 {
-		local.note("interfaces", "%s: nothing has to be said here, as an address is announced on the link whose subnet has it", quoted(more))
+		local.note("interfaces", "%s: not needed, because an address is announced on the link in its subnet", quoted(more))
 		return nil
 	}
 	out = append(out, more...)

@@ -88,9 +88,9 @@ func (im *importer) sort(o *object, depth int) {
 		}
 		im.objects = append(im.objects, o)
 	case o.kind == "" && o.group != "v1" && kinds[o.group] != nil:
-		o.lose("", "an object of %s without a kind: no cluster takes it, and it is left out", o.group)
+		o.lose("", "an object of %s without a kind: it is invalid, and is left out", o.group)
 	case o.group == "" && configures.MatchString("kind: "+o.kind):
-		o.lose("", "an object without an apiVersion: no cluster takes it, and it is left out")
+		o.lose("", "an object without an apiVersion: it is invalid, and is left out")
 	case o.kind == "" && valuesOf(o.node) != "":
 		im.values(at, o.node)
 	case o.kind == "Secret" || o.kind == "CustomResourceDefinition":
@@ -99,10 +99,10 @@ func (im *importer) sort(o *object, depth int) {
 		if o.holder = im.within(at, o.node); o.kind != "" {
 			im.objects = append(im.objects, o)
 			if o.holder && (o.kind != "ConfigMap" || o.name != "config") {
-				o.note("", "there is configuration of a load balancer inside of it: read as if it were in force")
+				o.note("", "it contains load balancer configuration, which is read as if it were in force")
 			}
 		} else if !o.holder {
-			o.im.noConfiguration(o.remark("", "this is no object of any product that is known here, nor MetalLB's configuration or Helm values. Variables of an installer are not read: import from the cluster that it has made"))
+			o.im.noConfiguration(o.remark("", "this is not an object, configuration or Helm values of a known product. Installer variables are not read: import from the installed cluster"))
 		}
 	}
 }

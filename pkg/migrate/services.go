@@ -25,7 +25,7 @@ func (o *object) loseAnnotations(annotations *object) {
 		case is && k.fate == lost:
 			place.Message = "not understood here: " + k.here
 		case !is && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) }):
-			place.Message = "an annotation that is not known here"
+			place.Message = "unknown annotation"
 		default:
 			continue
 		}
@@ -44,7 +44,7 @@ func (im *importer) services() {
 		}
 		o.loseAnnotations(o.object("metadata").object("annotations"))
 		for _, s := range wish.SharingKey(o.labels, config.Dialects()).Said {
-			o.note("label "+s.Where, "has no effect as a label, in the source neither: it is an annotation")
+			o.note("label "+s.Where, "has no effect as a label, even in the source: it must be an annotation")
 		}
 		im.holds(o)
 	}
@@ -87,13 +87,13 @@ func (im *importer) noteUnrelated() {
 			if near := config.Suggest(o.kind, kinds[o.group]); near != "" {
 				hint = "; was " + near + " meant?"
 			}
-			o.lose("", "a kind that is not known here: nothing of it is carried over%s", hint)
+			o.lose("", "unknown kind, not carried over%s", hint)
 		case o.kind == "ConfigMap" && o.name == "bgpextras":
-			o.lose("", "configuration for MetalLB's FRR in FRR's own words: see bgp.peers")
+			o.lose("", "raw FRR configuration for MetalLB: see bgp.peers")
 		case !useful[o.source]:
-			im.noConfiguration(Remark{Source: o.source, Message: "no configuration of a load balancer is in it"})
+			im.noConfiguration(Remark{Source: o.source, Message: "it contains no load balancer configuration"})
 		default:
-			o.note("", "no configuration of a load balancer: nothing of it is carried over")
+			o.note("", "not load balancer configuration, so it is not imported")
 		}
 	}
 }
@@ -123,4 +123,4 @@ var lostKinds = map[string]string{
 	"CiliumEgressGatewayPolicy": egressIsForeign,
 }
 
-const egressIsForeign = "packets of pods leave with the address of their node: leave egress to whoever does it now"
+const egressIsForeign = "packets of pods leave with the address of their node: leave egress to the component that handles it now"

@@ -128,10 +128,10 @@ func TestAliasesThatStandForTooMuchAreRefused(t *testing.T) {
 		levels += fmt.Sprintf("l%d: &l%d {kind: List, items: [%s*l%d]}\n", i+1, i+1, strings.Repeat(fmt.Sprintf("*l%d, ", i), 11), i)
 	}
 	for name, c := range map[string]struct{ text, want string }{
-		"a list in itself":    {"&a {kind: List, items: [*a, *a, *a, *a, *a, *a, *a, *a]}", "f: the alias *a stands for something that it is a part of"},
-		"in a part of itself": {"address-pools: &a\n- addresses: *a\n", "f:2: the alias *a stands for something that it is a part of"},
+		"a list in itself":    {"&a {kind: List, items: [*a, *a, *a, *a, *a, *a, *a, *a]}", "f: the alias *a refers to itself"},
+		"in a part of itself": {"address-pools: &a\n- addresses: *a\n", "f:2: the alias *a refers to itself"},
 		"lists of lists":      {levels + "kind: List\nitems: [*l8]\n", "stand for more than 100000 values"},
-		"in a ConfigMap":      {"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: config}\ndata: {config: '&a {address-pools: *a}'}\n", "f:4: ConfigMap config: data.config: the alias *a stands"},
+		"in a ConfigMap":      {"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: config}\ndata: {config: '&a {address-pools: *a}'}\n", "f:4: ConfigMap config: data.config: the alias *a refers to itself"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := Import([]Source{{Name: "f", Text: []byte(c.text)}}); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -184,7 +184,7 @@ func (a *aliases) follow(alias *yaml.Node) int {
 	switch {
 	case a.fault != "":
 	case size == 0:
-		a.line, a.fault = alias.Line, fmt.Sprintf("the alias *%s stands for something that it is a part of", alias.Value)
+		a.line, a.fault = alias.Line, fmt.Sprintf("the alias *%s refers to itself", alias.Value)
 	case a.count > mostAliased:
 		a.line, a.fault = alias.Line, fmt.Sprintf("the aliases up to *%s stand for more than %d values: write out what is meant", alias.Value, mostAliased)
 	}

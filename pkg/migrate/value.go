@@ -101,13 +101,13 @@ func saysNothing(n *yaml.Node) bool {
 func describe(n *yaml.Node) string {
 	switch {
 	case isMark(n):
-		return "the mark of a template that was not filled in, {{ ... }}: " + renderFirst
+		return "an unrendered template placeholder, {{ ... }}: " + renderFirst
 	case n.Kind == yaml.MappingNode:
 		return "a mapping"
 	case n.Kind == yaml.SequenceNode:
 		return "a list"
 	case isText(n) && strings.ContainsFunc(n.Value, isOddBlank):
-		return "a text with a no-break space in it: type a blank in its place"
+		return "a text with a no-break space in it: replace it with a plain space"
 	case isText(n):
 		return "a text"
 	}
@@ -127,7 +127,7 @@ func unfilled(text string) string {
 	case strings.HasPrefix(mark, "$"):
 		how = ": fill it in first, for example by envsubst"
 	}
-	return "the mark of a template that was not filled in: " + mark + how
+	return "an unrendered template placeholder: " + mark + how
 }
 
 const renderFirst = "import what it renders to, helm template ... | ccm-baremetal import -"

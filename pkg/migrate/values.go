@@ -25,7 +25,7 @@ func (o *object) addresses(key string) []string {
 	for i, text := range o.words(key) {
 		item := fmt.Sprintf("%s[%d]", key, i)
 		if a, err := netip.ParseAddr(text); err == nil {
-			o.note(item, "MetalLB takes no address without a length, and refuses all of its configuration for it: taken for %s/%d", a, a.BitLen())
+			o.note(item, "MetalLB rejects its whole configuration for an address without a prefix length: read as %s/%d", a, a.BitLen())
 		}
 		out = append(out, o.address(item, text)...)
 	}
@@ -102,7 +102,7 @@ func (o *object) selector() string {
 	slices.Sort(parts)
 	text := strings.Join(slices.Compact(parts), ",")
 	if _, err := labels.Parse(text); err != nil {
-		o.fault("", "no label selector: %v", err)
+		o.fault("", "invalid label selector: %v", err)
 	}
 	return text
 }

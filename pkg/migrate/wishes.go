@@ -21,7 +21,7 @@ func (im *importer) wishes() {
 		o.loseWishes(slices.Concat(addresses.Faults, pools.Faults, key.Faults, wish.AddressCount(annotations).Faults))
 		for _, s := range addresses.Said {
 			if s.Dialect == config.KubeVIP {
-				o.note("annotation "+s.Where, "read as a wish for that address; where kube-vip's provider wrote it, it is a record and may be removed")
+				o.note("annotation "+s.Where, "read as a request for that address; where kube-vip's provider wrote it, it is a record and may be removed")
 			}
 		}
 		for _, s := range pools.Said {
@@ -74,6 +74,6 @@ func (im *importer) checkPools(service *object, s wish.Said) {
 	case len(missing) == len(names):
 		service.lose(place, "the configuration has no pool %s: %s", quoted(missing), unfulfilled)
 	default:
-		service.note(place, "the configuration has no pool %s; an address of the others is given", quoted(missing))
+		service.note(place, "the configuration has no pool %s; the Service gets an address from another pool", quoted(missing))
 	}
 }

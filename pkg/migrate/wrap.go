@@ -39,7 +39,7 @@ func (im *importer) within(at place, n *yaml.Node) bool {
 			continue
 		}
 		if found[key.Value] {
-			im.fault(Remark{Source: at.source, Line: key.Line, Path: at.below(key.Value, 0).path, Message: "this key is there twice: only one of them could be meant"})
+			im.fault(Remark{Source: at.source, Line: key.Line, Path: at.below(key.Value, 0).path, Message: "this key appears twice: remove one"})
 		}
 		found[key.Value] = true
 	}
@@ -68,7 +68,7 @@ func (im *importer) search(at place, n *yaml.Node) bool {
 		im.values(at, n)
 		return true
 	case strings.HasPrefix(scalarUnder(n, "name"), "configInline"):
-		im.lose(Remark{Source: at.source, Line: n.Line, Path: at.path, Message: "a part of the configuration that is set as a parameter is not read: write it into the values, or import from the cluster"})
+		im.lose(Remark{Source: at.source, Line: n.Line, Path: at.path, Message: "configuration that is set as a parameter is not read: write it into the values, or import from the cluster"})
 	default:
 		at.depth++
 		return im.within(at, n)
@@ -87,7 +87,7 @@ func (im *importer) searchText(at place, n *yaml.Node) bool {
 	}
 	roots, fault := t.documents()
 	if fault != nil && hereDocument.MatchString(n.Value) {
-		im.lose(Remark{Source: at.source, Line: at.line, Path: at.path, Message: "a script writes configuration of a load balancer, and scripts are not read: if it is in force, import from the cluster"})
+		im.lose(Remark{Source: at.source, Line: at.line, Path: at.path, Message: "a script writes load balancer configuration, and scripts are not read: if it is in force, import from the cluster"})
 		return false
 	}
 	if fault != nil {

@@ -60,7 +60,7 @@ func readForeign(ctx context.Context, client rest.Interface) (reading, error) {
 			case apierrors.IsNotFound(err):
 				continue
 			case apierrors.IsForbidden(err):
-				out.unread = append(out.unread, migrate.Remark{Source: migrate.Cluster, Path: path, Message: "not read, and so not carried over: you have no right to"})
+				out.unread = append(out.unread, migrate.Remark{Source: migrate.Cluster, Path: path, Message: "not read, and so not carried over: permission denied"})
 			case err != nil:
 				return reading{}, fmt.Errorf("read %s: %w", path, err)
 			default:
@@ -78,7 +78,7 @@ func readForeign(ctx context.Context, client rest.Interface) (reading, error) {
 	for _, group := range slices.Sorted(maps.Keys(there)) {
 		if kinds := missing[group]; len(kinds) > 0 {
 			out.absent = append(out.absent, migrate.Remark{Source: migrate.Cluster, Path: group,
-				Message: "the API server does not have these kinds, so nothing can be in them: " + strings.Join(kinds, ", ")})
+				Message: "the API server does not have these kinds, so they were skipped: " + strings.Join(kinds, ", ")})
 		}
 	}
 	return out, nil

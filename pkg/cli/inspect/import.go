@@ -117,7 +117,7 @@ func NewImportCommand(o Options) *cobra.Command {
 	cmd.Flags().StringVarP(&f.output, "output", "o", "yaml", "yaml or json")
 	cmd.Flags().StringVar(&f.report, "report", "", "write losses and notes to this `file`")
 	cmd.Flags().BoolVar(&f.cluster, "cluster", false, "read the configuration, and the Services, of a cluster")
-	cmd.Flags().BoolVar(&f.allowLoss, "allow-loss", false, "losses are no reason for exit code 3")
+	cmd.Flags().BoolVar(&f.allowLoss, "allow-loss", false, "exit with 0 instead of 3 if there are losses")
 	reach.AddFlags(cmd.Flags())
 	return Quiet(cmd)
 }

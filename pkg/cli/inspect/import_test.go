@@ -95,7 +95,7 @@ func TestImportReadsFolders(t *testing.T) {
 	if err != nil || wrong != nil || len(c.Pools) != 1 || c.Pools[0].Name != "lan" || !slices.Equal(c.Advertisements[0].Layer2.Interfaces, []string{"eth0"}) {
 		t.Errorf("%v, %v: %s%s", err, wrong, stdout, stderr)
 	}
-	if strings.Count(stderr, "\n") != 2 || !strings.Contains(stderr, "not looked at: "+filepath.Join(root, "more/notes.txt")) || !strings.Contains(stderr, "peer.json: no configuration") {
+	if strings.Count(stderr, "\n") != 2 || !strings.Contains(stderr, "or .json: "+filepath.Join(root, "more/notes.txt")) || !strings.Contains(stderr, "peer.json: it contains no load balancer configuration") {
 		t.Errorf("the report is\n%s", stderr)
 	}
 }
@@ -130,7 +130,7 @@ func TestImportFromAClusterSaysWhoKeepsItsAddress(t *testing.T) {
 	if c, wrong := config.Load([]byte(got.Document)); wrong != nil || c.Pools[0].Name != "lan" {
 		t.Errorf("%v: %s", wrong, got.Document)
 	}
-	if len(got.Losses) != 1 || !strings.Contains(got.Losses[0].Path, "bfdprofiles") || !strings.Contains(got.Losses[0].Message, "no right") {
+	if len(got.Losses) != 1 || !strings.Contains(got.Losses[0].Path, "bfdprofiles") || !strings.Contains(got.Losses[0].Message, "permission denied") {
 		t.Errorf("losses %v", got.Losses)
 	}
 	absent := func(r migrate.Remark) bool {

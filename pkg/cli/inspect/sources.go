@@ -83,5 +83,5 @@ func (f folder) notes() []migrate.Remark {
 	if n > shown {
 		names += fmt.Sprintf(" and %d more", n-shown)
 	}
-	return []migrate.Remark{{Message: "neither YAML nor JSON by their names, and not looked at: " + names}}
+	return []migrate.Remark{{Message: "skipped, because their names do not end in .yaml, .yml or .json: " + names}}
 }
