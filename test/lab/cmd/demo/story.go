@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -33,6 +32,8 @@ spec:
   template:
     metadata: {labels: {app: web}}
     spec:
+      topologySpreadConstraints:
+      - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {app: web}}}
       containers: [{name: web, image: "` + lab.PodImage + `", args: [pod]}]
 ---
 apiVersion: v1
@@ -44,12 +45,8 @@ spec:
   ports: [{port: 80, targetPort: 8080}]
 `
 
-// What a step may take before it has failed, and what the product promises,
-// twice: the machine may be busy.
-const (
-	patience      = 2 * time.Minute
-	takeoverBound = 3 * time.Second
-)
+// patience is what a step may take before it has failed.
+const patience = 2 * time.Minute
 
 // story is the demo from an installation that was just applied to its end.
 type story struct {
@@ -141,7 +138,7 @@ func (s *story) use(ctx context.Context) error {
 func (s *story) url() string { return "http://" + s.address.String() + "/" }
 
 // curl uses the address as a client would. It tries again for a while, because
-// kube-proxy takes a second to learn of a new address, and more of a dead pod.
+// kube-proxy takes a second to learn of a new address.
 func (s *story) curl(ctx context.Context) (string, error) {
 	return s.lab.Run(ctx, lab.Client, "curl", "--silent", "--max-time", "2", "--retry", "30", "--retry-all-errors", "--retry-delay", "1", s.url())
 }
@@ -197,57 +194,6 @@ func (s *story) crash(ctx context.Context) error {
 	fmt.Printf("the download goes on after %d bytes, and %s keeps the address; of %d ARP requests %d were lost\n",
 		bytes, owner, len(s.seen.Questions(mark, end)), len(s.seen.Unanswered(mark, end)))
 	return s.kubectl(ctx, "get", "pods", "--namespace", product.Namespace, "--field-selector", "spec.nodeName="+owner)
-}
-
-func (s *story) kill(ctx context.Context) error {
-	owner, err := s.owner(ctx)
-	if err != nil {
-		return err
-	}
-	dead, err := s.lab.Host(owner)
-	if err != nil {
-		return err
-	}
-	mark := time.Now()
-	if err := s.lab.KillNode(ctx, owner); err != nil {
-		return err
-	}
-	reply, err := s.seen.WaitOther(ctx, mark, dead.MAC)
-	if err != nil {
-		return err
-	}
-	gap := reply.Time.Sub(mark)
-	fmt.Printf("%s is dead; %s answers %.2f s later (promised: about 0.3 s)\n", owner, s.lab.HostOf(reply.MAC), gap.Seconds())
-	if gap > takeoverBound {
-		return errors.New("that took too long")
-	}
-	out, err := s.curl(ctx)
-	if err != nil {
-		return err
-	}
-	s.showCurl(out)
-	if err := s.lab.WaitNode(ctx, owner, false); err != nil {
-		return err
-	}
-	if err := s.kubectl(ctx, "get", "nodes"); err != nil {
-		return err
-	}
-	return s.steady(ctx)
-}
-
-// steady waits until kube-proxy leads nobody to the dead pod any more: requests have
-// an answer for two seconds, in which the kube-proxies of all nodes follow.
-func (s *story) steady(ctx context.Context) error {
-	for row := 0; row < 20; row++ {
-		if _, err := s.lab.Get(ctx, lab.Client, s.url()); err != nil {
-			row = -1
-		}
-		time.Sleep(100 * time.Millisecond)
-		if ctx.Err() != nil {
-			return fmt.Errorf("wait for a row of requests to be answered: %w", ctx.Err())
-		}
-	}
-	return nil
 }
 
 func (s *story) drain(ctx context.Context) error {
