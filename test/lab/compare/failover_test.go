@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
@@ -42,7 +44,7 @@ func TestFailoverBesideMetalLB(t *testing.T) {
 		_, err := l.RunPods(expect.Bounded(t), "shop", "web", n.Name)
 		expect.Must(t, err)
 	}
-	theirAddresses, ourAddresses := serveByMetalLB(t, l), serveByUs(t, l)
+	theirAddresses, ourAddresses := serveByMetalLB(t, l, servicesOf("metallb", "web")), serveByUs(t, l, servicesOf("ours", "web"))
 	var ours, theirs []time.Duration
 	for i := range pulls {
 		node := l.Nodes()[i%nodes].Name
@@ -61,14 +63,22 @@ func TestFailoverBesideMetalLB(t *testing.T) {
 	}
 }
 
-// serveByUs installs the product and returns the addresses of its Services.
-func serveByUs(t *testing.T, l *lab.Lab) (addresses []netip.Addr) {
+// servicesOf returns the Services of one product, for the pods of app.
+func servicesOf(product, app string) (all []*corev1.Service) {
+	for i := range services {
+		all = append(all, lab.LoadBalancer("shop", fmt.Sprint(product, "-", i), app))
+	}
+	return all
+}
+
+// serveByUs installs the product, creates Services and returns their addresses.
+func serveByUs(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses []netip.Addr) {
 	t.Helper()
 	p, err := product.Install(t.Context(), l, product.Options{Config: configuration})
 	expect.Must(t, err)
 	expect.Must(t, p.Ready(expect.Bounded(t)))
-	for i := range services {
-		s, err := l.CreateService(expect.Bounded(t), lab.LoadBalancer("shop", fmt.Sprint("ours-", i), "web"))
+	for _, s := range all {
+		s, err := l.CreateService(expect.Bounded(t), s)
 		expect.Must(t, err)
 		given, err := l.WaitIngress(expect.Bounded(t), s)
 		expect.Must(t, err)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 )
@@ -21,7 +23,7 @@ const (
 // serveByMetalLB runs a speaker with default timers on each node, and returns the
 // addresses of their Services. MetalLB's controller has no part in a failover, so the
 // test assigns the addresses.
-func serveByMetalLB(t *testing.T, l *lab.Lab) (addresses []netip.Addr) {
+func serveByMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses []netip.Addr) {
 	t.Helper()
 	speaker := buildSpeaker(t)
 	configureMetalLB(t, l)
@@ -32,12 +34,11 @@ func serveByMetalLB(t *testing.T, l *lab.Lab) (addresses []netip.Addr) {
 		}, []string{"KUBECONFIG=" + l.AdminKubeconfig()})
 		expect.Must(t, err)
 	}
-	for i := range byte(services) {
-		s := lab.LoadBalancer("shop", fmt.Sprint("metallb-", i), "web")
+	for i, s := range all {
 		s.Spec.LoadBalancerClass = new(metalLBClass)
 		s, err := l.CreateService(expect.Bounded(t), s)
 		expect.Must(t, err)
-		addresses = append(addresses, netip.AddrFrom4([4]byte{198, 51, 100, 120 + i}))
+		addresses = append(addresses, netip.AddrFrom4([4]byte{198, 51, 100, 120 + byte(i)}))
 		expect.Must(t, l.SetIngress(expect.Bounded(t), s, addresses[i]))
 	}
 	return addresses

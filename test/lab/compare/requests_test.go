@@ -1,0 +1,82 @@
+package compare
+
+import (
+	"net/netip"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+)
+
+// halfLocal returns Services for the pods of app. The second half has the policy Local.
+func halfLocal(app string) []*corev1.Service {
+	all := servicesOf(app, app)
+	for _, s := range all[services/2:] {
+		s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	}
+	return all
+}
+
+// A node loses power that owns an address of each product and policy. Each product has
+// its own pods, so that MetalLB gains nothing by our marks.
+func TestFailedRequestsBesideMetalLB(t *testing.T) {
+	if os.Getenv("CCM_SOAK") == "" {
+		t.Skip("builds MetalLB and waits for Kubernetes' own timers: set CCM_SOAK=1")
+	}
+	l := lab.New(t, lab.Options{Nodes: nodes, NodeLifecycle: true, DefaultTimers: true})
+	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "metallb"))
+	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "ours"))
+	theirs, ours := serveByMetalLB(t, l, halfLocal("metallb")), serveByUs(t, l, halfLocal("ours"))
+	time.Sleep(20 * time.Second) // MetalLB's speakers find each other
+	names := []string{"ours, Cluster", "ours, Local", "MetalLB, Cluster", "MetalLB, Local"}
+	node, addresses := ownerOfEach(t, l, slices.Collect(slices.Chunk(slices.Concat(ours, theirs), services/2)))
+	var clients []*observe.Series
+	for _, a := range addresses {
+		url := "http://" + a.String() + "/"
+		expect.Must(t, l.WaitSteady(expect.Bounded(t), url))
+		clients = append(clients, l.Visitors(url))
+		defer clients[len(clients)-1].Stop()
+	}
+	fault := time.Now()
+	expect.Must(t, l.KillNode(expect.Bounded(t), node))
+	expect.Must(t, l.WaitNode(expect.Bounded(t), node, false))
+	time.Sleep(15 * time.Second)
+	var failed []int
+	for i, client := range clients {
+		outage := client.Stop().Outage(fault)
+		failed = append(failed, outage.Failed)
+		t.Logf("%s: %s", names[i], outage)
+	}
+	if failed[0] >= failed[2] || failed[1] >= failed[3] {
+		t.Error("docs/performance.md says that we lose fewer requests with either policy")
+	}
+}
+
+// ownerOfEach returns a node that owns an address of each group, and those addresses.
+func ownerOfEach(t *testing.T, l *lab.Lab, groups [][]netip.Addr) (string, []netip.Addr) {
+	t.Helper()
+	w, err := l.Watch(lab.Client, 250*time.Millisecond, slices.Concat(groups...)...)
+	expect.Must(t, err)
+	defer func() { expect.Must(t, w.Close()) }()
+	begin := time.Now()
+	time.Sleep(2 * time.Second)
+	for _, n := range l.Nodes() {
+		var chosen []netip.Addr
+		for _, group := range groups {
+			if i := slices.IndexFunc(group, func(a netip.Addr) bool { return slices.Equal(w.Of(a).MACs(begin, time.Now()), []string{n.MAC}) }); i >= 0 {
+				chosen = append(chosen, group[i])
+			}
+		}
+		if len(chosen) == len(groups) {
+			return n.Name, chosen
+		}
+	}
+	t.Fatal("no node owns an address of each product and policy")
+	return "", nil
+}
