@@ -170,7 +170,7 @@ func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
 	f.want = append(f.want, plan.Announcement{
 		Address: e.address, Links: links, Layer2: *l.layer2, Peers: l.gossip.macs(), Returns: l.gossip.disturbances(),
 	})
-	e.hadSubnet = e.hadSubnet || inSubnet || len(l.peerings) == 0 &&
+	e.hadSubnet = e.hadSubnet || inSubnet || len(l.peerings) == 0 && len(l.flags.Interfaces) == 0 && // a named link needs no address
 		slices.ContainsFunc(l.view.Others, func(m owner.Machine) bool { return m.Reach[e.family] == owner.Direct })
 	switch {
 	case e.cutoff.Step(f.now, l.self, l.view, func() bool { return local.HasClients(e.address, clientsWithin) }):

@@ -87,7 +87,7 @@ func (f *Filter) Set(want Guard) error {
 		ip, arp = ipChains(f.address, want.Ports), arpChains(f.address, want)
 	}
 	if err := f.set(&f.ip, ip); err != nil {
-		return fmt.Errorf("set the nftables table %s: %w", Name, err)
+		return fmt.Errorf("set the nftables table %s: %w; this needs the kernel modules for fib and reject", Name, err)
 	}
 	if !f.address.Is4() {
 		return nil

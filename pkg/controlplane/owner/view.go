@@ -26,8 +26,13 @@ func (v View) with(self Machine) (Machine, []Machine) {
 	return all[0], all[1:]
 }
 
-// HasSuccessor tells whether another machine would accept the address.
+// HasSuccessor tells whether another machine would accept the address. A cordoned
+// one stops leaving when it is the last that can serve.
 func (v View) HasSuccessor(self Machine) bool {
+	v.Others = slices.Clone(v.Others)
+	for i, m := range v.Others {
+		v.Others[i].Leaving = m.Leaving && !m.Cordoned
+	}
 	_, others := v.with(self)
 	return slices.ContainsFunc(others, Machine.canTake)
 }

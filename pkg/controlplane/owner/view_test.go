@@ -63,6 +63,14 @@ func TestCordonedMachineHandsOverOnlyToAnEqual(t *testing.T) {
 	}
 }
 
+func TestCordonedMachineSucceedsOneThatStops(t *testing.T) {
+	for other, want := range map[Machine]bool{at(Ready, leaves): false, at(Ready, leaves, cordoned): true, at(Failing): false} {
+		if got := (View{Others: []Machine{other}}).HasSuccessor(at(Ready, holds)); got != want {
+			t.Errorf("%+v: %v, want %v", other, got, want)
+		}
+	}
+}
+
 func TestAdvertises(t *testing.T) {
 	for name, c := range map[string]struct {
 		self, other Machine
