@@ -83,4 +83,5 @@ require (
 	sigs.k8s.io/structured-merge-diff/v6 v6.4.2 // indirect
 )
 
+// With the product's version, both share their compiled packages.
 exclude github.com/go-logr/logr v1.4.4
