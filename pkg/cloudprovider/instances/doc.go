@@ -3,6 +3,6 @@
 // framework has set them once, and follows the BareMetalHosts of a management
 // cluster.
 //
-// Decisions are made in package decide; here is what it takes to ask them and
-// to act on them. Unknown is an error, never an answer.
+// Package decide makes the decisions. This one gathers their facts and acts on
+// them. It returns an error for what it does not know.
 package instances

@@ -13,7 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances/decide"
 )
 
-// What is read of a management cluster.
+// The resources that we watch in a management cluster.
 var (
 	hostResource     = schema.GroupVersionResource{Group: "metal3.io", Version: "v1alpha1", Resource: "baremetalhosts"}
 	hardwareResource = schema.GroupVersionResource{Group: "metal3.io", Version: "v1alpha1", Resource: "hardwaredata"}
@@ -121,12 +121,12 @@ type cachedObject struct {
 	hardware *hardware   // of a HardwareData
 }
 
-// same tells whether nothing that counts has changed.
+// same tells whether the fields that we read are equal.
 func (k *cachedObject) same(other *cachedObject) bool {
 	return reflect.DeepEqual(k.host, other.host) && reflect.DeepEqual(k.hardware, other.hardware)
 }
 
-// trimHost reduces a BareMetalHost to what counts.
+// trimHost reduces a BareMetalHost to the fields that we read.
 func trimHost(obj any) (any, error) {
 	u, ok := obj.(*unstructured.Unstructured)
 	if !ok {
@@ -136,7 +136,7 @@ func trimHost(obj any) (any, error) {
 	return &cachedObject{ObjectMeta: identity(u), host: host}, err
 }
 
-// trimHardware reduces a HardwareData to what counts.
+// trimHardware reduces a HardwareData to the fields that we read.
 func trimHardware(obj any) (any, error) {
 	u, ok := obj.(*unstructured.Unstructured)
 	if !ok {

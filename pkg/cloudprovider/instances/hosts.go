@@ -34,7 +34,7 @@ var _ decide.Hosts = hosts{}
 // ByUID returns the hosts with a UID.
 func (h hosts) ByUID(uid string) []decide.Host { return h.find(byUID, uid) }
 
-// ByConsumer returns the hosts that something of a name uses.
+// ByConsumer returns the hosts whose consumer has that name.
 func (h hosts) ByConsumer(name string) []decide.Host { return h.find(byConsumer, name) }
 
 // ByName returns the hosts of a name.

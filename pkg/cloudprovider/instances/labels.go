@@ -122,7 +122,7 @@ func (l *Labeller) reconcile(ctx context.Context, name string) {
 }
 
 // labelChange tells what to change about the labels of a Node, and whether
-// there is anything. What is not known for certain changes nothing.
+// there is anything. Without trusted data it changes nothing.
 func (i *Instances) labelChange(node *v1.Node) (decide.LabelChange, bool) {
 	c, err := i.inForce()
 	if err != nil || Uninitialized(node) {
@@ -134,8 +134,8 @@ func (i *Instances) labelChange(node *v1.Node) (decide.LabelChange, bool) {
 	}
 	change := decide.Labels(node.Labels, ownedLabels(node), m.describe(c, node))
 	if m.hosted(c, node) && m.host == nil {
-		// That there is no such host says nothing: hosts are moved to another
-		// cluster while their machines run.
+		// A missing host proves nothing: clusterctl move removes hosts whose
+		// machines still run.
 		change = change.KeepAll(ownedLabels(node))
 	}
 	news := len(change.Set) > 0 || len(change.Remove) > 0 || !slices.Equal(change.Owned, ownedLabels(node))

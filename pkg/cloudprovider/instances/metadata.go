@@ -101,9 +101,8 @@ func (i *Instances) addressesOf(c config.Config, node *v1.Node, m machine) ([]v1
 	return want, nil // with an error, the framework will say the same
 }
 
-// heldOf returns the addresses among those of a Node that Services hold. As
-// long as that is not known it returns none: what cannot be told from the Node's
-// own stays the Node's.
+// heldOf returns those of a Node's addresses that Services hold. While that is not
+// known it returns none, so the Node keeps its addresses.
 func (i *Instances) heldOf(addresses []decide.Address) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range addresses {
@@ -165,10 +164,10 @@ func merged(node *v1.Node, want []v1.NodeAddress) ([]decide.Address, error) {
 	return ipsOf(want), nil
 }
 
-// shouldSetAddresses tells whether the framework is to set the addresses of a Node. One that
-// is initialized and has them must not be shown them again: two addresses of
-// one type are taken for a change each time. Nor must one whose kubelet would
-// only replace them, unless it has an address of a Service.
+// shouldSetAddresses tells whether the framework should set a Node's addresses. It
+// should not if the Node has them, because it takes two addresses of one type for a
+// change each time. Nor should it if the kubelet would only overwrite them, unless
+// the Node has a Service's address.
 func (i *Instances) shouldSetAddresses(node *v1.Node, want []decide.Address, hasServiceAddress bool) bool {
 	fresh := Uninitialized(node)
 	if !fresh && slices.Equal(ipsOf(node.Status.Addresses), want) {
