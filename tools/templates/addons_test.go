@@ -39,6 +39,19 @@ func TestResourceSetsSelectEveryFlavour(t *testing.T) {
 	})
 }
 
+// So a feature of manifests/base, with its rights, is on in every flavour. clusterctl
+// would also change a dollar sign or a backslash in the manifests.
+func TestAddOnInstallsExactlyTheBase(t *testing.T) {
+	want, err := (&generator{manifests: manifests}).kustomize("base")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := one[*corev1.ConfigMap](t, decode(t, "capi/addons/install.yaml")).Data["install.yaml"]
+	if strings.TrimSpace(got) != strings.ReplaceAll(want, "${IMAGE_REGISTRY}", values["IMAGE_REGISTRY"]) {
+		t.Error("addons/install.yaml differs from manifests/base once its variables are filled in")
+	}
+}
+
 // delivered returns the configuration in a file with a ClusterResourceSet, and its Secret.
 func delivered(t *testing.T, path string) (string, *corev1.Secret) {
 	t.Helper()

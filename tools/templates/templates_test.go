@@ -80,6 +80,29 @@ func TestReadmeListsExactlyTheVariablesInUse(t *testing.T) {
 	}
 }
 
+func TestReadmeStepsSetEveryRequiredVariable(t *testing.T) {
+	readme, err := os.ReadFile(filepath.Join(manifests, "capi", "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps := regexp.MustCompile(`(?m)^ +apply (\S+)$`).FindAllSubmatchIndex(readme, -1)
+	if len(steps) < 4 {
+		t.Fatalf("the README applies only %d files", len(steps))
+	}
+	for _, step := range steps {
+		before, file := string(readme[:step[0]]), string(readme[step[2]:step[3]])
+		text, err := os.ReadFile(filepath.Join(manifests, "capi", file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range withoutDefault.FindAllStringSubmatch(string(text), -1) {
+			if !strings.Contains(before, " "+match[1]+"=") {
+				t.Errorf("%s needs %s, which no earlier step exports", file, match[1])
+			}
+		}
+	}
+}
+
 func TestMachinesGetNameServersAndAUser(t *testing.T) {
 	check := func(dns, keys []string) {
 		t.Helper()
