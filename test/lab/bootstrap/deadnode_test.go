@@ -19,6 +19,7 @@ import (
 
 const beside = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
+excludeLabel: ignore # kubeadm sets that label on every control-plane Node
 membership: {settle: 0s}
 pools: [{addresses: [198.51.100.110-198.51.100.119]}]
 `
