@@ -20,10 +20,10 @@ import (
 //	Details  the name of a link without a MAC, whose prefix is the gossip address
 //
 // Earlier builds read only the MACs of links. Later ones may append to the name.
-const (
-	notReady      plan.Reason = "APIServerNotReady"
-	detailsFormat             = "details %t %d %d %d %d %d %d %d %d"
-)
+const detailsFormat = "details %t %d %d %d %d %d %d %d %d"
+
+// notReady is the Unfit of a machine that is not Ready.
+const notReady plan.Reason = "APIServerNotReady"
 
 // member is all that a machine gossips.
 type member struct {

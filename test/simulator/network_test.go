@@ -81,12 +81,6 @@ func (n *network) change(edit func()) {
 	n.changed = make(chan struct{})
 }
 
-// block installs a filter, and returns a function that removes it.
-func (n *network) block(f filter) (unblock func()) {
-	n.change(func() { n.filters[&f] = true })
-	return func() { n.change(func() { delete(n.filters, &f) }) }
-}
-
 // at returns the machine with an address, or nil.
 func (n *network) at(address netip.Addr) *machine {
 	if i := int(address.As16()[15]) - 1; i >= 0 && i < len(n.machines) && n.machines[i].address == address {

@@ -34,14 +34,6 @@ func (j *journal) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(j, &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// BenchmarkOneChange is a pass's share of the source when one Service of many
 func addrs(texts ...string) []netip.Addr {
 	var list []netip.Addr
 	for _, text := range texts {

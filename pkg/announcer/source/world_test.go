@@ -58,7 +58,7 @@ func (members) View() (liveness.View, error) {
 }
 
 // unmet is a membership that has not started.
-type unmet struct{ members }
+type unmet struct{}
 
 func (unmet) View() (liveness.View, error) { return liveness.View{}, errors.New("the gossip key") }
 
