@@ -136,7 +136,9 @@ func newWorld(t *testing.T, archive *txtar.Archive) *world {
 	}
 	c := configOf(t, string(files["config.yaml"]))
 	w.Apply(c)
+	w.hosts.mu.Lock()
 	w.hosts.firstReadBy = time.Time{} // scenarios begin after the wait for the first read
+	w.hosts.mu.Unlock()
 	if text, ok := files["hosts.yaml"]; ok && c.Nodes.Source == config.SourceMetal3 {
 		w.begin(hostsFrom(t, text))
 	}
