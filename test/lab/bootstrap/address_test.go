@@ -178,8 +178,13 @@ func (c *cluster) remove(t *testing.T) {
 	c.exec(t, owner, "kubeadm reset --force --cri-socket unix://"+c.RuntimeSocket(owner))
 	c.owner(t, without(owner)...)
 	expect.Eventually(t, "an answer", c.readyz(t, endpoint))
-	if left := c.exec(t, owner, "nft list tables; ip address"); strings.Contains(left, "control-plane") || strings.Contains(left, address4) {
-		t.Errorf("kubeadm reset has left:\n%s", left)
+	expect.Eventually(t, "the address to expire on "+owner, func(ctx context.Context) error { // kubeadm kills the pod
+		_, err := c.Exec(ctx, owner, "! ip address | grep -e "+address4+" -e "+address6)
+		return err
+	})
+	c.exec(t, owner, "for f in ip ip6 arp; do nft delete table $f ccm-baremetal-control-plane-address || true; done")
+	if tables := c.exec(t, owner, "nft list tables"); strings.Contains(tables, "control-plane") {
+		t.Errorf("the manual's command has left:\n%s", tables)
 	}
 }
 
