@@ -184,7 +184,7 @@ func TestReleaseIsReproducibleAndHasItsVersion(t *testing.T) {
 			t.Errorf("%s differs between two runs", name)
 		}
 		plain := must[[]byte](t)(overlay(filepath.Join(manifests, directory), ""))
-		versioned := strings.NewReplacer("image: ccm-baremetal:v0.1.0", "image: ccm-baremetal:v7.8.9", "image: announcer:v0.1.0", "image: announcer:v7.8.9").Replace(string(plain))
+		versioned := strings.NewReplacer("image: ccm-baremetal:v0.2.0", "image: ccm-baremetal:v7.8.9", "image: announcer:v0.2.0", "image: announcer:v7.8.9").Replace(string(plain))
 		if _, body, _ := strings.Cut(string(one), "\n"); body != versioned {
 			t.Errorf("%s is not manifests/%s with the version:\n%s", name, directory, diff.Diff(versioned, body))
 		}

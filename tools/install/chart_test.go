@@ -136,7 +136,7 @@ var effects = map[string]struct{ values, text string }{
 	"config":                        {"config: \"apiVersion: ccm-baremetal.io/v1alpha1\\nkind: CloudConfig\\n\"", "kind: CloudConfig"},
 	"image.pullPolicy":              {"image: {pullPolicy: Always}", "imagePullPolicy: Always"},
 	"image.pullSecrets":             {"image: {pullSecrets: [pull]}", "- name: pull"},
-	"image.registry":                {"image: {registry: registry.test/a}", "image: registry.test/a/announcer:v0.1.0"},
+	"image.registry":                {"image: {registry: registry.test/a}", "image: registry.test/a/announcer:v0.2.0"},
 	"image.tag":                     {"image: {tag: v9}", "image: ccm-baremetal:v9"},
 	"networkPolicy":                 {"networkPolicy: false", "not kind: NetworkPolicy"},
 	"nodes.delete":                  {"nodes: {delete: true}", "name: ccm-baremetal-delete-nodes"},

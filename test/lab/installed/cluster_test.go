@@ -72,14 +72,13 @@ func (c *cluster) deploy(t *testing.T, o product.Options) {
 	c.installed = d
 }
 
-// deployFormer applies the manifests and images of the release before this one.
-func (c *cluster) deployFormer(t *testing.T, configuration string) {
+// deployFormer applies the manifests and images of an earlier commit.
+func (c *cluster) deployFormer(t *testing.T, commit, configuration string) {
 	t.Helper()
-	release, err := lab.FormerRelease(t.Context(), lab.WithoutStandIns)
+	release, err := lab.FormerRelease(t.Context(), commit)
 	expect.Must(t, err)
-	objects := c.kubectl(t, "kustomize", filepath.Join(release, "manifests", "base"))
 	c.deploy(t, product.Options{
-		Rendered: writeFile(t, strings.ReplaceAll(objects, ":v0.1.0", ":former")),
+		Rendered: writeFile(t, c.kubectl(t, "kustomize", filepath.Join(release, "manifests", "base"))),
 		Programs: filepath.Join(release, "bin"),
 		Config:   configuration,
 	})

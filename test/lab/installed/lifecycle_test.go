@@ -47,7 +47,7 @@ func (c *cluster) drainEach(t *testing.T) {
 // evictions, and for the 30 s that pods tolerate a dead node.
 func TestTwoNodes(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 2})
-	c.deployFormer(t, quickConfiguration)
+	c.deployFormer(t, lab.WithStandIns, quickConfiguration)
 	c.waitReady(t)
 	c.runApplication(t)
 	web := c.expose(t, "web")
@@ -116,11 +116,11 @@ func survivorServesAndSaysSo(t *testing.T, web service, dead, survivor string) {
 	c.waitPrinted(t, "True", "-n", "shop", "get", "service", web.name, "-o", condition+".status}")
 }
 
-// From the former release to the removal, no step waits for a second node. Slow,
+// From the oldest build to the removal, no step waits for a second node. Slow,
 // because the replicas of the controller are replaced one after the other, twice.
 func TestOneNode(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 1})
-	c.deployFormer(t, configuration)
+	c.deployFormer(t, lab.WithoutStandIns, configuration)
 	c.runApplication(t)
 	web := c.expose(t, "web")
 	if !strings.HasPrefix(c.Kubernetes(), "1.30.") { // the former announcers never get ready there
