@@ -183,7 +183,7 @@ func (l *Lab) startProxies(ctx context.Context) error {
 		if _, err := l.startOwn(node.Name, "kube-proxy", l.state.Binaries["kube-proxy"],
 			"--kubeconfig", l.pki("proxy.kubeconfig"),
 			"--hostname-override", node.Name,
-			"--proxy-mode", "nftables",
+			"--proxy-mode", l.state.ProxyMode,
 			"--feature-gates", gates,
 			"--cluster-cidr", podsV4+","+podsV6,
 			// These would be written to files that only the real host has.

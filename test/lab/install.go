@@ -16,7 +16,7 @@ type program struct{ name, pkg string }
 // neededPrograms are what the lab and its nodes call.
 func neededPrograms() []program {
 	needed := []program{
-		{"ip", "iproute2"}, {"nft", "nftables"},
+		{"ip", "iproute2"}, {"nft", "nftables"}, {"iptables", "iptables"},
 		{"containerd", "containerd"}, {"ctr", "containerd"}, {"runc", "runc"},
 	}
 	if _, err := networkPlugins(); err != nil {

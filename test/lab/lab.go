@@ -48,7 +48,16 @@ type Options struct {
 
 	// Uninitialized starts the kubelets with --cloud-provider=external.
 	Uninitialized bool
+
+	// ProxyMode is the mode of kube-proxy; default NFTables.
+	ProxyMode string
 }
+
+// The modes of kube-proxy.
+const (
+	NFTables = "nftables"
+	IPTables = "iptables"
+)
 
 // A Lab is a running cluster with its network. Its methods may be called from
 // several goroutines.
@@ -102,6 +111,9 @@ func (o Options) withDefaults() Options {
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}
+	if o.ProxyMode == "" {
+		o.ProxyMode = NFTables
+	}
 	if o.Out == nil {
 		o.Out = io.Discard
 	}
@@ -111,6 +123,9 @@ func (o Options) withDefaults() Options {
 func (o Options) check() error {
 	if o.Nodes < 1 || o.Nodes > MaxNodes {
 		return fmt.Errorf("a lab has 1 to %d nodes, not %d", MaxNodes, o.Nodes)
+	}
+	if o.ProxyMode != NFTables && o.ProxyMode != IPTables {
+		return fmt.Errorf("proxy mode %q: want %s or %s", o.ProxyMode, NFTables, IPTables)
 	}
 	if os.Geteuid() != 0 {
 		return errors.New("a lab needs root: it makes network namespaces")
@@ -206,7 +221,7 @@ func create(o Options, programs Programs) (*Lab, error) {
 		return nil, err
 	}
 	l := newLab(state{
-		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs,
+		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs, ProxyMode: o.ProxyMode,
 		Kubeadm: o.Kubeadm, NodeLifecycle: o.NodeLifecycle, DefaultTimers: o.DefaultTimers, Uninitialized: o.Uninitialized,
 	}, o.Out)
 	if err := l.checkNamespaces(); err != nil {
@@ -257,7 +272,7 @@ func (l *Lab) clusterSteps() []step {
 		{"etcd and kube-apiserver", l.startAPI},
 		{"kube-controller-manager and kube-scheduler", l.startControllers},
 		{"nodes", l.startKubelets},
-		{"kube-proxy on every node", l.startProxies},
+		{"kube-proxy in " + l.state.ProxyMode + " mode on every node", l.startProxies},
 	}
 }
 

@@ -21,10 +21,13 @@ func TestOptions(t *testing.T) {
 		{"x", MaxNodes + 1, "nodes"},
 		{"x", -1, "nodes"},
 	} {
-		err := Options{Name: test.name, Nodes: test.nodes}.check()
+		err := Options{Name: test.name, Nodes: test.nodes, ProxyMode: IPTables}.check()
 		if got := fmt.Sprint(err); (err == nil) != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("name %q, %d nodes: %v, want %q", test.name, test.nodes, err, test.want)
 		}
+	}
+	if err := (Options{ProxyMode: "userspace"}).withDefaults().check(); !strings.Contains(fmt.Sprint(err), "proxy mode") {
+		t.Errorf("an unknown proxy mode: %v", err)
 	}
 }
 

@@ -29,6 +29,8 @@ type state struct {
 	Up       bool      `json:"up"`    // Up has come to its end
 	Programs
 
+	ProxyMode string `json:"proxyMode,omitempty"`
+
 	Kubeadm       bool `json:"kubeadm,omitempty"`
 	NodeLifecycle bool `json:"nodeLifecycle,omitempty"`
 	DefaultTimers bool `json:"defaultTimers,omitempty"`

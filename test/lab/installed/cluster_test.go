@@ -7,9 +7,11 @@
 //	cd test/lab && CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v -run TestTwoNodes ./installed
 //
 // CCM_KUBERNETES=1.30 chooses that release, and "oldest" the oldest to be had.
+// CCM_PROXY_MODE=iptables chooses that mode of kube-proxy where a test names none.
 package installed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -47,6 +49,7 @@ func newCluster(t *testing.T, o lab.Options) *cluster {
 	t.Helper()
 	t.Parallel()
 	o.NodeLifecycle, o.Kubernetes = true, os.Getenv("CCM_KUBERNETES")
+	o.ProxyMode = cmp.Or(o.ProxyMode, os.Getenv("CCM_PROXY_MODE"))
 	c := &cluster{Lab: lab.New(t, o)}
 	t.Cleanup(func() {
 		if t.Failed() && c.installed != nil {

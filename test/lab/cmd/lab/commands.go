@@ -72,6 +72,7 @@ crashed has left behind is removed first. Each step is told on standard error.`,
 		},
 	}
 	flags := cmd.Flags()
+	flags.StringVar(&o.ProxyMode, "proxy-mode", lab.NFTables, "the mode of kube-proxy: nftables or iptables")
 	flags.IntVar(&o.Nodes, "nodes", 3, fmt.Sprintf("how many nodes, 1 to %d", lab.MaxNodes))
 	kubernetesFlag(cmd, &o.Kubernetes)
 	flags.BoolVar(&o.NodeLifecycle, "node-lifecycle", false, "let a node that is cut off become NotReady")
