@@ -1,10 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -24,6 +27,8 @@ type cluster struct {
 	flags        *genericclioptions.ConfigFlags
 	installed    string // namespace of our own objects
 	announcerURL string // empty: through the API server
+
+	answered atomic.Pointer[time.Time] // see firstAnswer
 }
 
 // answerWithin is how long the API server may take for an answer, unless
@@ -48,11 +53,17 @@ func (c *cluster) AddFlags(*pflag.FlagSet) {}
 func (c *cluster) Namespace() string { return c.installed }
 
 // Client returns a client that is as fast as a command may be.
-func (c *cluster) Client() (kubernetes.Interface, error) {
+func (c *cluster) Client() (kubernetes.Interface, error) { return c.client(nil) }
+
+// client returns a client whose requests go through wrap, unless that is nil.
+func (c *cluster) client(wrap func(http.RoundTripper) http.RoundTripper) (kubernetes.Interface, error) {
 	config, err := c.config()
 	if err != nil {
 		return nil, err
 	}
+	patience := c.patience(apiSilentAfter)
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return firstAnswer{next, patience, &c.answered} })
+	config.Wrap(wrap)
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, fmt.Errorf("find the cluster: %w", err)
@@ -80,6 +91,7 @@ func (c *cluster) config() (*rest.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the cluster: %w", err)
 	}
+	config = rest.CopyConfig(config) // the flags keep theirs
 	config.QPS, config.Burst = 50, 100
 	config.ContentType = runtime.ContentTypeJSON // what is asked for is little, and can be read in a trace
 	config.AcceptContentTypes = runtime.ContentTypeJSON
@@ -137,5 +149,6 @@ func (p *pages) Open(ctx context.Context, stdin io.Reader) (io.ReadCloser, error
 	if err != nil {
 		return nil, err
 	}
-	return a.open(ctx, p.node)
+	h := a.one(ctx, p.node)
+	return io.NopCloser(bytes.NewReader(h.page)), h.err
 }

@@ -16,8 +16,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -58,7 +58,7 @@ func TestCommandsThatReadTheCluster(t *testing.T) {
 
 func TestCommandsThatAskAnAnnouncer(t *testing.T) {
 	p := newPlan(t)
-	url := announcer(t, func(int) status.Plan { return p })
+	url := announcer(t, func(int) debugpage.Plan { return p })
 	kubeconfig := newAPI(t).serve(t)
 	for want, args := range map[string][]string{
 		"label node.kubernetes.io/exclude-from-external-load-balancers is present and empty": {"explain", "192.0.2.101"},
@@ -80,7 +80,7 @@ func TestPageOfARehearsal(t *testing.T) {
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
 	p := newPlan(t)
 	p.ObserveOnly = true
-	out, err := command(t, "ui", "--once", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }))
+	out, err := command(t, "ui", "--once", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestARehearsalDoesNotLookBroken(t *testing.T) {
 	p := newPlan(t)
 	p.ObserveOnly = true
 	kubeconfig := a.serve(t)
-	url := announcer(t, func(int) status.Plan { return p })
+	url := announcer(t, func(int) debugpage.Plan { return p })
 	for _, args := range [][]string{{"status"}, {"doctor", "--announcer-url", url}} {
 		out, _ := command(t, append(args, "--kubeconfig", kubeconfig)...)
 		for check, want := range map[string]string{
@@ -120,7 +120,7 @@ func TestDoctorSeesAnnouncementsOfAnnouncersThatAreNotReady(t *testing.T) {
 	a := newAPI(t)
 	a.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
 	p := newPlan(t)
-	out, _ := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }))
+	out, _ := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
 	if !strings.Contains(out, "0 of 3 ready; addresses are still announced by n2") {
 		t.Error(out)
 	}
@@ -150,7 +150,7 @@ func TestFlagOf(t *testing.T) {
 func TestDrainDryRunSaysWhatMovesAndWhatStays(t *testing.T) {
 	a := newAPI(t)
 	p := newPlan(t)
-	out, err := command(t, "drain", "n2", "--dry-run", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }))
+	out, err := command(t, "drain", "n2", "--dry-run", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
 	moves := strings.Count(out, "  n2    n3")
 	owned := 0
 	for _, v := range p.Verdicts {
@@ -172,7 +172,7 @@ func TestDrainDryRunSaysWhatMovesAndWhatStays(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Verdicts = plan.Decide(s)
-	out, err = command(t, "drain", "n2", "--dry-run", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }))
+	out, err = command(t, "drain", "n2", "--dry-run", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
 	if err != nil || !strings.Contains(out, "192.0.2.100, 192.0.2.101, 192.0.2.102, 192.0.2.103 would stay on n2") {
 		t.Errorf("%v:\n%s", err, out)
 	}
@@ -180,7 +180,7 @@ func TestDrainDryRunSaysWhatMovesAndWhatStays(t *testing.T) {
 
 func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 	a := newAPI(t)
-	url := announcer(t, func(asked int) status.Plan {
+	url := announcer(t, func(asked int) debugpage.Plan {
 		p := newPlan(t)
 		p.World.Members[1].Draining = asked > 1
 		if asked > 3 {
@@ -215,7 +215,7 @@ node n2: drained, it announces nothing
 func TestDrainThatDoesNotEndSaysSo(t *testing.T) {
 	p := newPlan(t)
 	p.World.Members[1].Draining = true
-	url := announcer(t, func(int) status.Plan { return p })
+	url := announcer(t, func(int) debugpage.Plan { return p })
 	kubeconfig := newAPI(t).serve(t)
 	_, err := command(t, "drain", "n2", "--timeout", "2s", "--kubeconfig", kubeconfig, "--announcer-url", url)
 	if err == nil || !strings.Contains(err.Error(), "not drained yet: still answers for") {
@@ -234,8 +234,8 @@ func TestDoctor(t *testing.T) {
 	a := newAPI(t)
 	a.denied = "endpointslices"
 	p := newPlan(t)
-	p.Host = []status.HostLink{{Name: "eth0", MTU: 1500, ReversePath: 1}}
-	url := announcer(t, func(int) status.Plan { return p })
+	p.Host = []debugpage.HostLink{{Name: "eth0", MTU: 1500, ReversePath: 1}}
+	url := announcer(t, func(int) debugpage.Plan { return p })
 	out, err := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", url)
 	if inspect.ExitCode(err) != 1 {
 		t.Errorf("exit code of %v", err)
@@ -268,8 +268,8 @@ pools: [{addresses: [192.0.2.100]}]
 bgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, passwordSecret: bgp-tor}]}
 `}}
 	p := newPlan(t)
-	p.BGP = []status.BGPSession{{Peer: "tor", State: "Idle", Why: "the Secret kube-system/bgp-tor cannot be read"}}
-	out, err := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }))
+	p.BGP = []debugpage.BGPSession{{Peer: "tor", State: "Idle", Why: "the Secret kube-system/bgp-tor cannot be read"}}
+	out, err := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
 	if inspect.ExitCode(err) != 1 {
 		t.Errorf("exit code of %v", err)
 	}
@@ -300,7 +300,7 @@ func TestDumpHasEverythingButSecrets(t *testing.T) {
 	p := newPlan(t)
 	p.Document += "# password: " + hidden + "\n"
 	file := filepath.Join(t.TempDir(), "dump.tar.gz")
-	out, err := command(t, "dump", "-f", file, "--kubeconfig", newAPI(t).serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }))
+	out, err := command(t, "dump", "-f", file, "--kubeconfig", newAPI(t).serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
 	if err != nil || !strings.Contains(out, "Read it before you send it") {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -362,7 +362,7 @@ func TestHelpIsOfOneProgram(t *testing.T) {
 }
 
 func TestSessionsSayWhatIsWrong(t *testing.T) {
-	got := sessions(status.Plan{BGP: []status.BGPSession{
+	got := sessions(debugpage.Plan{BGP: []debugpage.BGPSession{
 		{Peer: "a", State: "Established"},
 		{Peer: "b", State: "Established", Why: "FRR could not apply its configuration", Mute: map[config.Family]string{config.IPv6: "no next hop"}},
 		{Peer: "c", State: "Idle"},

@@ -3,20 +3,12 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"fmt"
-	"io"
-	"net/http"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
-)
-
-const (
-	reportWithin = 5 * time.Second // so that a dead machine does not hold status up
-	reportAtMost = 1 << 20
 )
 
 // controlPlane asks all static pods that keep the address of the control plane.
@@ -29,58 +21,25 @@ func (g gatherer) controlPlane(ctx context.Context, c *cluster) diagnose.Control
 	if accepted, _ := g.accepted(ctx); accepted != nil { // the check of the configuration has the error
 		out.Exposed = found.Exposed(*accepted)
 	}
-	ctx, cancel := context.WithTimeout(ctx, reportWithin)
-	defer cancel()
-	type answer struct {
-		pod int
-		report.Report
-		err error
-	}
-	answers := make(chan answer, len(found.Pods))
-	for i, pod := range found.Pods {
-		out.Machines = append(out.Machines, diagnose.Machine{Node: pod.Spec.NodeName, Why: "no answer within " + reportWithin.String()})
-		go func() {
-			r, err := g.askMachine(ctx, c, pod.Name)
-			answers <- answer{i, r, err}
-		}()
-	}
-	for range found.Pods {
-		select {
-		case <-ctx.Done(): // a port-forward that still dials ignores it
-			return out
-		case a := <-answers:
-			m := &out.Machines[a.pod]
-			m.Why, m.Owner, m.Sees, m.Problems = known(a.Report, a.err).Why, a.Owner, len(a.Machines), a.Problems
-		}
-	}
-	return out
-}
-
-func (g gatherer) askMachine(ctx context.Context, c *cluster, pod string) (r report.Report, err error) {
 	config, err := c.config()
 	if err != nil {
-		return r, err
+		return out // g.client was made from it
 	}
-	way := forward{config: config, client: g.client, namespace: report.Namespace, port: report.Port}
-	url, done, err := way.reach(ctx, target{pod: pod})
-	if err != nil {
-		return r, err
+	keepers := &announcers{way: &forward{config: config, client: g.client, namespace: report.Namespace, port: report.Port}, patience: c.patience(silentAfter)}
+	for _, pod := range found.Pods {
+		keepers.targets = append(keepers.targets, target{node: pod.Spec.NodeName, pod: pod.Name})
 	}
-	defer done()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+report.Path, nil)
-	if err != nil {
-		return r, err
-	}
-	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
-	if err != nil {
-		return r, err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return r, fmt.Errorf("it answers %s", response.Status)
-	}
-	err = json.NewDecoder(io.LimitReader(response.Body, reportAtMost)).Decode(&r)
-	return r, err
+	out.Machines = make([]diagnose.Machine, len(keepers.targets))
+	keepers.each(ctx, keepers.targets, report.Path, func(t target, page []byte, err error) {
+		var r report.Report
+		if err == nil {
+			err = json.Unmarshal(page, &r)
+		}
+		out.Machines[slices.Index(keepers.targets, t)] = diagnose.Machine{
+			Node: t.node, Why: known(r, err).Why, Owner: r.Owner, Sees: len(r.Machines), Problems: r.Problems,
+		}
+	})
+	return out
 }
 
 // controlPlane returns the address of the control plane and its owner, in words.

@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
@@ -85,7 +85,7 @@ func dryRunDrain(ctx context.Context, c *cluster, node string, w io.Writer) erro
 }
 
 // staying names the addresses of a node that have nowhere to go.
-func staying(p status.Plan, s ask.Simulation, node string) []string {
+func staying(p debugpage.Plan, s ask.Simulation, node string) []string {
 	moves := func(v plan.Verdict) bool {
 		return slices.ContainsFunc(s.Moves, func(m ask.Move) bool { return m.Address == v.Address })
 	}
@@ -147,7 +147,7 @@ func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) er
 }
 
 // progress says what a draining node still has to do; empty: nothing.
-func progress(p status.Plan, node string) string {
+func progress(p debugpage.Plan, node string) string {
 	if p.World.Node != node {
 		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node)
 	}

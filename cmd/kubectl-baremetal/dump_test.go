@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 )
 
@@ -21,7 +21,7 @@ import (
 func TestPageNamesNoFile(t *testing.T) {
 	p := newPlan(t)
 	p.World.Node = "../../../etc/cron.d/x"
-	url := announcer(t, func(int) status.Plan { return p })
+	url := announcer(t, func(int) debugpage.Plan { return p })
 	for _, way := range []string{url, url + "/?{node}"} {
 		out, err := command(t, "dump", "-f", "-", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", way)
 		if err != nil {
@@ -77,7 +77,7 @@ func TestPageOfALargeClusterFits(t *testing.T) {
 		svc.Name, svc.Addresses = fmt.Sprintf("service-%d", i), []netip.Addr{netip.AddrFrom4([4]byte{192, 0, byte(i >> 8), byte(i)})}
 		s.Services = append(s.Services, svc)
 	}
-	text, err := json.Marshal(status.Plan{World: status.World{Services: s.Services, Nodes: s.Nodes, Members: s.Members}, Verdicts: plan.Decide(s)})
+	text, err := json.Marshal(debugpage.Plan{World: debugpage.World{Services: s.Services, Nodes: s.Nodes, Members: s.Members}, Verdicts: plan.Decide(s)})
 	if err != nil || len(text) > ask.PageAtMost/2 {
 		t.Errorf("%d MiB, %v", len(text)>>20, err)
 	}

@@ -25,9 +25,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	apiversion "k8s.io/apimachinery/pkg/version"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -205,7 +205,7 @@ users: [{name: me, user: {}}]
 }
 
 // newPlan is what the announcer on n2 shows: n1 is left out, n2 announces all.
-func newPlan(t *testing.T) status.Plan {
+func newPlan(t *testing.T) debugpage.Plan {
 	t.Helper()
 	c, err := config.Load([]byte(documentText))
 	if err != nil {
@@ -227,14 +227,14 @@ func newPlan(t *testing.T) status.Plan {
 			Addresses: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)})}, Endpoints: plan.Endpoints{Ready: []string{"n2"}}})
 	}
 	verdicts := plan.Decide(s)
-	return status.Plan{
+	return debugpage.Plan{
 		Document: documentText, Verdicts: verdicts, Answering: plan.Announcements(verdicts, s),
-		World: status.World{Node: s.Node, Services: s.Services, Nodes: s.Nodes, Members: s.Members, Links: s.Links},
+		World: debugpage.World{Node: s.Node, Services: s.Services, Nodes: s.Nodes, Members: s.Members, Links: s.Links},
 	}
 }
 
 // announcer serves a plan that changes with each question.
-func announcer(t *testing.T, page func(asked int) status.Plan) string {
+func announcer(t *testing.T, page func(asked int) debugpage.Plan) string {
 	t.Helper()
 	var mu sync.Mutex
 	asked := 0

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/portforward"
 	"k8s.io/client-go/transport/spdy"
+	"k8s.io/klog/v2"
 	"k8s.io/streaming/pkg/httpstream"
 )
 
@@ -23,41 +25,35 @@ type forward struct {
 	port      int
 }
 
-func (f *forward) reach(ctx context.Context, t target) (string, func(), error) {
+func (f *forward) reach(ctx context.Context, t target) (string, error) {
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
 	dialer, err := f.dialer(t.pod)
 	if err != nil {
-		return "", nil, err
+		return "", err
 	}
-	ctx, cancel := context.WithCancel(ctx)
 	ready := make(chan struct{})
-	var complaint strings.Builder // read after the end only
-	ports, err := portforward.NewOnAddressesForStreamingWithContext(ctx, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", f.port)}, ready, io.Discard, &complaint)
+	var complaint strings.Builder                // read after the end only
+	quiet := klog.NewContext(ctx, klog.Logger{}) // it would log each answer that is no longer wanted
+	ports, err := portforward.NewOnAddressesForStreamingWithContext(quiet, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", f.port)}, ready, io.Discard, &complaint)
 	if err != nil {
-		cancel()
-		return "", nil, fmt.Errorf("forward a port to %s: %w", t.pod, err)
+		return "", fmt.Errorf("forward a port to %s: %w", t.pod, err)
 	}
-	ended := make(chan struct{})
-	var end error // valid once ended is closed
-	go func() {
-		defer close(ended)
-		end = ports.ForwardPorts()
-	}()
-	done := func() { cancel(); <-ended }
+	ended := make(chan error, 1)
+	go func() { ended <- ports.ForwardPorts() }() // its dial ignores ctx, so nobody waits for it
 	select {
-	case <-ended:
-		cancel()
-		return "", nil, fmt.Errorf("forward a port to %s: %w %s", t.pod, end, complaint.String())
+	case err := <-ended:
+		return "", fmt.Errorf("forward a port to %s: %w %s", t.pod, cmp.Or(err, ctx.Err()), complaint.String())
 	case <-ctx.Done():
-		done()
-		return "", nil, fmt.Errorf("forward a port to %s: %w", t.pod, ctx.Err())
+		return "", fmt.Errorf("forward a port to %s: %w", t.pod, ctx.Err())
 	case <-ready:
 	}
 	local, err := ports.GetPorts()
 	if err != nil {
-		done()
-		return "", nil, fmt.Errorf("forward a port to %s: %w", t.pod, err)
+		return "", fmt.Errorf("forward a port to %s: %w", t.pod, err)
 	}
-	return loopback(local[0].Local), done, nil
+	return fmt.Sprintf("http://127.0.0.1:%d", local[0].Local), nil
 }
 
 // dialer speaks SPDY within a web socket, as API servers have it since 1.31,

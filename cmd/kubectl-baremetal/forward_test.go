@@ -13,7 +13,7 @@ import (
 	"k8s.io/streaming/pkg/httpstream"
 	"k8s.io/streaming/pkg/httpstream/spdy"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 )
 
 // kubelet forwards to an address whatever port it is asked for, in SPDY, as
@@ -72,7 +72,7 @@ func pipe(s httpstream.Stream, address string) {
 
 func TestAnnouncersAreReachedThroughTheAPIServer(t *testing.T) {
 	p := newPlan(t)
-	page := announcer(t, func(int) status.Plan { return p })
+	page := announcer(t, func(int) debugpage.Plan { return p })
 	a := newAPI(t)
 	a.kubelet = kubelet(t, strings.TrimPrefix(page, "http://"))
 	out, err := command(t, "members", "-o", "json", "--kubeconfig", a.serve(t))

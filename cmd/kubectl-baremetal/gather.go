@@ -14,7 +14,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
@@ -36,14 +35,14 @@ func known[T any](value T, err error) diagnose.Known[T] {
 	return diagnose.Known[T]{Value: value}
 }
 
-// facts asks the API server for everything, and takes what announcers said.
-func (g gatherer) facts(ctx context.Context, now apiClock, views []diagnose.View) diagnose.Facts {
+// facts asks the API server for everything.
+func (g gatherer) facts(ctx context.Context, clock *clockRecorder) diagnose.Facts {
 	services, err := g.services(ctx, "", inspect.Allocations{})
 	return diagnose.Facts{
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
-		Nodes: g.nodes(ctx, now), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
-		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx), Views: views,
-		Denied: g.denied(ctx), Clock: now.skew, Others: g.others(ctx), Conflicts: known(conflictsOf(services), err),
+		Nodes: g.nodes(ctx, clock), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
+		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx),
+		Denied: g.denied(ctx), Clock: clock.seen().skew, Others: g.others(ctx), Conflicts: known(conflictsOf(services), err),
 		Metal3:    g.metal3(ctx),
 		DeadNodes: g.deadNodes(ctx), Marking: known(g.marking(ctx)),
 	}
@@ -214,7 +213,7 @@ func (g gatherer) others(ctx context.Context) diagnose.Known[[]string] {
 	return known(found, nil)
 }
 
-func (g gatherer) nodes(ctx context.Context, now apiClock) diagnose.Known[[]diagnose.Node] {
+func (g gatherer) nodes(ctx context.Context, clock *clockRecorder) diagnose.Known[[]diagnose.Node] {
 	all, err := g.client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return known([]diagnose.Node(nil), fmt.Errorf("list Nodes: %w", err))
@@ -223,6 +222,7 @@ func (g gatherer) nodes(ctx context.Context, now apiClock) diagnose.Known[[]diag
 	if err != nil {
 		leases = &coordination.LeaseList{}
 	}
+	now := clock.seen() // of the answer with the Leases
 	renewed := map[string]time.Time{}
 	for _, l := range leases.Items {
 		if l.Spec.RenewTime != nil {
@@ -267,11 +267,7 @@ type clockRecorder struct {
 }
 
 // wrap makes a client's answers known to w.
-func (w *clockRecorder) wrap(config *rest.Config) *rest.Config {
-	config = rest.CopyConfig(config)
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return dateReader{next, w} })
-	return config
-}
+func (w *clockRecorder) wrap(next http.RoundTripper) http.RoundTripper { return dateReader{next, w} }
 
 func (w *clockRecorder) note(date string, now time.Time) {
 	at, err := http.ParseTime(date)
@@ -320,19 +316,32 @@ type diagnosis struct {
 // examine makes all checks of a cluster. It gives what each announcer says to
 // see. One that was interrupted knows nothing, and is an error.
 func examine(ctx context.Context, c *cluster, see func(pageResult)) (diagnosis, error) {
-	rest, err := c.config()
+	var clock clockRecorder
+	client, err := c.client(clock.wrap)
 	if err != nil {
 		return diagnosis{}, err
-	}
-	var clock clockRecorder
-	client, err := kubernetes.NewForConfig(clock.wrap(rest))
-	if err != nil {
-		return diagnosis{}, fmt.Errorf("find the cluster: %w", err)
 	}
 	if err := ping(ctx, client); err != nil {
 		return diagnosis{}, err
 	}
-	var views []diagnose.View
+	g := gatherer{client: client, namespace: c.installed}
+	var (
+		facts diagnose.Facts
+		views []diagnose.View
+		plane diagnose.ControlPlane
+	)
+	together(
+		func() { facts = g.facts(ctx, &clock) },
+		func() { views = c.views(ctx, see) },
+		func() { plane = g.controlPlane(ctx, c) },
+	)
+	facts.Views, facts.ControlPlane = views, plane
+	checks := diagnose.Run(facts)
+	return diagnosis{diagnose.Worst(checks), checks}, interrupted(ctx)
+}
+
+// views asks all announcers, and gives what each says to see.
+func (c *cluster) views(ctx context.Context, see func(pageResult)) (views []diagnose.View) {
 	collect := func(h pageResult) {
 		views = append(views, view(h))
 		see(h)
@@ -343,11 +352,16 @@ func examine(ctx context.Context, c *cluster, see func(pageResult)) (diagnosis, 
 		a.all(ctx, collect)
 	}
 	slices.SortFunc(views, func(a, b diagnose.View) int { return cmp.Compare(a.Node, b.Node) })
-	g := gatherer{client: client, namespace: c.installed}
-	facts := g.facts(ctx, clock.seen(), views)
-	facts.ControlPlane = g.controlPlane(ctx, c)
-	checks := diagnose.Run(facts)
-	return diagnosis{diagnose.Worst(checks), checks}, interrupted(ctx)
+	return views
+}
+
+// together runs tasks at once, so that the waits for a dead node overlap.
+func together(tasks ...func()) {
+	var wg sync.WaitGroup
+	for _, task := range tasks {
+		wg.Go(task)
+	}
+	wg.Wait()
 }
 
 // interrupted returns an error if nobody waits any more.

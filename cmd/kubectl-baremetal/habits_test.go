@@ -21,8 +21,8 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 )
@@ -32,7 +32,7 @@ func TestExplainTakesServicesAsKubectlDoes(t *testing.T) {
 	p.World.Services = append(p.World.Services, plan.Service{Namespace: "shop", Name: "db"})
 	a := newAPI(t)
 	a.objects["/api/v1/namespaces/shop/services/db"] = a.objects["/api/v1/services"].(v1.ServiceList).Items[1]
-	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p })}
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p })}
 	for _, question := range [][]string{{"shop/s1"}, {"s1", "-n", "shop"}, {"service/s1", "-n", "shop"}, {"svc/s1", "-n", "shop"}} {
 		out, err := command(t, append(append([]string{"explain"}, question...), flags...)...)
 		if err != nil || !strings.Contains(out, "192.0.2.101, held by shop/s1") {
@@ -126,8 +126,8 @@ func TestPendingServiceIsExplainedWithoutAnnouncers(t *testing.T) {
 // contested makes an announced Service report that n3 has seen a conflict.
 func contested(s v1.Service) v1.Service {
 	c := &s.Status.Conditions[1]
-	c.Status, c.Reason = metav1.ConditionFalse, status.AddressConflict
-	c.Message = status.Conflict{Address: s.Status.LoadBalancer.Ingress[0].IP, Link: "eth0", MAC: "02:00:00:00:00:99"}.Describe("n3")
+	c.Status, c.Reason = metav1.ConditionFalse, "AddressConflict"
+	c.Message = debugpage.Conflict{Address: s.Status.LoadBalancer.Ingress[0].IP, Link: "eth0", MAC: "02:00:00:00:00:99"}.Describe("n3")
 	return s
 }
 
@@ -135,8 +135,8 @@ func contested(s v1.Service) v1.Service {
 func TestConflictsAreShownEverywhere(t *testing.T) {
 	a, p := newAPI(t), newPlan(t)
 	a.objects["/api/v1/namespaces/shop/services/s1"] = contested(a.objects["/api/v1/services"].(v1.ServiceList).Items[0])
-	p.Layer2.Conflicts = []status.Conflict{{Address: "192.0.2.102", Link: "eth0", MAC: "02:00:00:00:00:98"}}
-	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p })}
+	p.Layer2.Conflicts = []debugpage.Conflict{{Address: "192.0.2.102", Link: "eth0", MAC: "02:00:00:00:00:98"}}
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p })}
 	const reported, seen = "192.0.2.101 of n3: a foreign station, 02:00:00:00:00:99, claims it on eth0", "192.0.2.102 of n2: a foreign"
 	for args, want := range map[string]string{
 		"status":              "conflicts fail " + reported,

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
@@ -56,7 +56,7 @@ type uiMove struct {
 }
 
 // movesOf puts the newest moves of a plan into words.
-func movesOf(p status.Plan) []uiMove {
+func movesOf(p debugpage.Plan) []uiMove {
 	var out []uiMove
 	for _, m := range p.Moves[:min(len(p.Moves), movesShown)] {
 		why := string(m.Cause)
@@ -112,7 +112,7 @@ func readPage(ctx context.Context, c *cluster) (uiPage, error) {
 	if err != nil {
 		return uiPage{}, err
 	}
-	var p status.Plan
+	var p debugpage.Plan
 	all, err := c.announcers(ctx)
 	if err == nil {
 		p, err = all.plan(ctx, "")
@@ -121,7 +121,7 @@ func readPage(ctx context.Context, c *cluster) (uiPage, error) {
 }
 
 // newPage puts the page together. err is why there is no plan.
-func newPage(now time.Time, state summary, services []service, p status.Plan, err error) uiPage {
+func newPage(now time.Time, state summary, services []service, p debugpage.Plan, err error) uiPage {
 	out := uiPage{Time: now, Hash: state.hash}
 	out.Headline, out.Well = headline(state)
 	out.Problems = slices.DeleteFunc(state.causesFirst(), func(c diagnose.Check) bool { return c.Verdict == diagnose.OK })
@@ -175,7 +175,7 @@ func headline(s summary) (text string, well bool) {
 }
 
 // nodesOf returns each Node with what it announces and why it is left out.
-func nodesOf(p status.Plan) []uiNode {
+func nodesOf(p debugpage.Plan) []uiNode {
 	owns, out := map[string]int{}, map[string]map[string]int{}
 	for _, v := range p.Verdicts {
 		owns[v.Owner]++
@@ -200,7 +200,7 @@ func nodesOf(p status.Plan) []uiNode {
 }
 
 // meaning says of the exclude label what its value is: an empty one is easily missed.
-func meaning(r plan.Reason, node string, p status.Plan) string {
+func meaning(r plan.Reason, node string, p debugpage.Plan) string {
 	if r != plan.ExcludeLabel {
 		return ""
 	}

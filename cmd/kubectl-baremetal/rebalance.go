@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/retry"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	controller "github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
@@ -150,7 +150,7 @@ func storeHomes(ctx context.Context, client kubernetes.Interface, step plan.Step
 
 // arrived tells whether the new home answers as the owner. If --announcer-url
 // reaches only another announcer, its verdict has to do.
-func arrived(p status.Plan, step plan.Step) bool {
+func arrived(p debugpage.Plan, step plan.Step) bool {
 	if p.World.Node != step.To {
 		return slices.ContainsFunc(p.Verdicts, func(v plan.Verdict) bool { return v.Address == step.Address && v.Owner == step.To })
 	}

@@ -7,14 +7,14 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // planWithHomes has the first moved addresses at home on n2, and the others on n3.
-func planWithHomes(t *testing.T, moved int) status.Plan {
+func planWithHomes(t *testing.T, moved int) debugpage.Plan {
 	p := newPlan(t)
 	for i := range p.World.Members {
 		p.World.Members[i].Rules = election.Rules
@@ -50,7 +50,7 @@ func TestRebalance(t *testing.T) {
 				path, svc := "/api/v1/namespaces/shop/services/"+name, v1.Service{ObjectMeta: meta("shop", name)}
 				a.objects[path], a.objects[path+"/status"] = svc, svc
 			}
-			url := announcer(t, func(int) status.Plan { return planWithHomes(t, min(c.follows, len(a.writes()))) })
+			url := announcer(t, func(int) debugpage.Plan { return planWithHomes(t, min(c.follows, len(a.writes()))) })
 			out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", url, "rebalance", c.flag)
 			if err != nil {
 				out = err.Error()
@@ -70,7 +70,7 @@ func TestRebalanceNamesMembersInTheWay(t *testing.T) {
 	for want, standing := range map[string]plan.Standing{"n2 has no API server": {NoAPI: true}, "n2 is still settling": {Settling: true}} {
 		a, p := newAPI(t), planWithHomes(t, 0)
 		p.World.Members[1].Standing = standing
-		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p }), "rebalance")
+		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }), "rebalance")
 		if err != nil {
 			out = err.Error()
 		}
@@ -87,7 +87,7 @@ func TestOnlyAnOwnerHasArrived(t *testing.T) {
 		"yielding": {Address: step.Address, Yield: true},
 		"stand-in": {Address: step.Address, OwnerMACs: map[string]string{"eth0": "02:00:00:00:00:01"}},
 	} {
-		p := status.Plan{World: status.World{Node: step.To}, Answering: []plan.Announcement{a}}
+		p := debugpage.Plan{World: debugpage.World{Node: step.To}, Answering: []plan.Announcement{a}}
 		if got := arrived(p, step); got != (role == "owner") {
 			t.Errorf("%s: arrived is %v", role, got)
 		}

@@ -16,7 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -124,7 +124,7 @@ func (g gatherer) announcersDown(ctx context.Context) bool {
 func conflictsOf(services []service) map[netip.Addr]string {
 	all := map[netip.Addr]string{}
 	for _, s := range services {
-		maps.Copy(all, status.ConflictsIn(s.Announced.Message))
+		maps.Copy(all, debugpage.ConflictsIn(s.Announced.Message))
 	}
 	return all
 }

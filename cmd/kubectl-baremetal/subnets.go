@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -14,8 +14,6 @@ import (
 // Subnets implements inspect.SubnetSource. It hides errors, because check-config
 // has to work without the right to port-forward.
 func (c *cluster) Subnets(ctx context.Context) []netip.Prefix {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
-	defer cancel()
 	a, err := c.announcers(ctx)
 	if err != nil {
 		return nil
@@ -28,7 +26,7 @@ func (c *cluster) Subnets(ctx context.Context) []netip.Prefix {
 }
 
 // subnetsOf returns those of all live members, none until each has told its links.
-func subnetsOf(p status.Plan) []netip.Prefix {
+func subnetsOf(p debugpage.Plan) []netip.Prefix {
 	if slices.ContainsFunc(p.World.Members, func(m plan.Member) bool { return m.Links == nil && m.Name != p.World.Node }) {
 		return nil
 	}
@@ -36,7 +34,7 @@ func subnetsOf(p status.Plan) []netip.Prefix {
 }
 
 // outsideSubnets names the pools with addresses in no live member's subnet.
-func outsideSubnets(p status.Plan) diagnose.Known[[]string] {
+func outsideSubnets(p debugpage.Plan) diagnose.Known[[]string] {
 	subnets := subnetsOf(p)
 	if len(subnets) == 0 {
 		return diagnose.Known[[]string]{Why: "it does not know the links of all members"}

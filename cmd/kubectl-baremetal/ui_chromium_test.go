@@ -24,9 +24,9 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
@@ -60,7 +60,7 @@ var hostile = map[string]string{
 
 // scene is a cluster of five nodes on a bad day, in which every string that comes
 // from somebody else is hostile somewhere.
-func scene(t *testing.T) (*api, status.Plan) {
+func scene(t *testing.T) (*api, debugpage.Plan) {
 	t.Helper()
 	a := newAPI(t)
 	a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted"] = v1.ConfigMap{
@@ -105,7 +105,7 @@ func waiting(namespace, name, reason, message string) v1.Service {
 
 // scenePlan is what the announcer on n2 shows: n1 carries kubeadm's label, n4 is
 // leaving, and n5 is hostile.
-func scenePlan(t *testing.T) status.Plan {
+func scenePlan(t *testing.T) debugpage.Plan {
 	t.Helper()
 	c, err := config.Load([]byte(sceneDocument))
 	if err != nil {
@@ -131,14 +131,14 @@ func scenePlan(t *testing.T) status.Plan {
 		s.Services = append(s.Services, plan.Service{Namespace: namespace, Name: name, Allocated: true, Created: sceneTime, Addresses: []netip.Addr{netip.MustParseAddr(address)}, Endpoints: plan.Endpoints{Ready: []string{"n2"}}})
 	}
 	verdicts := plan.Decide(s)
-	return status.Plan{
+	return debugpage.Plan{
 		Document: sceneDocument, Verdicts: verdicts, Answering: plan.Announcements(verdicts, s),
-		World: status.World{Node: s.Node, Services: s.Services, Nodes: s.Nodes, Members: s.Members, Links: s.Links},
-		BGP: []status.BGPSession{
+		World: debugpage.World{Node: s.Node, Services: s.Services, Nodes: s.Nodes, Members: s.Members, Links: s.Links},
+		BGP: []debugpage.BGPSession{
 			{Peer: "tor-a", Address: "192.0.2.1", Port: 179, ASN: 64501, State: "Established", Wanted: 0},
 			{Peer: hostile["peer"], Address: "192.0.2.2", Port: 179, ASN: 64502, State: "Idle", Why: hostile["why"], Wanted: 3},
 		},
-		Moves: []status.Move{
+		Moves: []debugpage.Move{
 			{Time: sceneTime, Address: netip.MustParseAddr("192.0.2.201"), From: "n4", To: "n2", Cause: plan.Draining, Services: []string{"media/radio"}},
 			{Time: sceneTime.Add(-time.Minute), Address: netip.MustParseAddr("192.0.2.101"), From: hostile["from"], To: "n3", Cause: plan.ExcludeLabel, Services: []string{"shop/" + hostile["Service"]}},
 			{Time: sceneTime.Add(-time.Hour), Address: netip.MustParseAddr("192.0.2.203"), From: "n3", Cause: plan.NoEndpoints, Services: []string{"media/tv"}},
@@ -147,9 +147,9 @@ func scenePlan(t *testing.T) status.Plan {
 }
 
 // startUI runs the command until the test ends, and returns the URL that it prints.
-func startUI(t *testing.T, a *api, p status.Plan) string {
+func startUI(t *testing.T, a *api, p debugpage.Plan) string {
 	t.Helper()
-	args := []string{"ui", "--listen", "127.0.0.1:0", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) status.Plan { return p })}
+	args := []string{"ui", "--listen", "127.0.0.1:0", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p })}
 	ctx, cancel := context.WithCancel(t.Context())
 	reader, writer := io.Pipe()
 	ended := make(chan error, 1)

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
@@ -25,8 +25,8 @@ import (
 
 func TestUIPage(t *testing.T) {
 	p := newPlan(t)
-	p.BGP = []status.BGPSession{{Peer: "tor-a", Address: "192.0.2.1", Port: 179, ASN: 64501, State: "Idle", Why: "connection <refused>", Wanted: 3}}
-	p.Moves = []status.Move{
+	p.BGP = []debugpage.BGPSession{{Peer: "tor-a", Address: "192.0.2.1", Port: 179, ASN: 64501, State: "Idle", Why: "connection <refused>", Wanted: 3}}
+	p.Moves = []debugpage.Move{
 		{Time: time.Date(2026, 1, 31, 11, 59, 8, 0, time.UTC), Address: netip.MustParseAddr("192.0.2.101"), From: "n1", To: "n2", Cause: plan.Draining, Services: []string{"shop/s1"}},
 		{Time: time.Date(2026, 1, 31, 11, 58, 0, 0, time.UTC), Address: netip.MustParseAddr("192.0.2.102"), From: "n1", Cause: plan.NoEndpoints, Services: []string{"shop/s2"}},
 	}
@@ -63,7 +63,7 @@ func TestUIPage(t *testing.T) {
 		}
 	}
 	out.Reset()
-	if err := render(&out, newPage(now, a, nil, status.Plan{}, errors.New("forbidden"))); err != nil || !strings.Contains(out.String(), "No announcer could be asked") {
+	if err := render(&out, newPage(now, a, nil, debugpage.Plan{}, errors.New("forbidden"))); err != nil || !strings.Contains(out.String(), "No announcer could be asked") {
 		t.Errorf("%v: %s", err, out.String())
 	}
 }

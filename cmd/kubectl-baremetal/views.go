@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 )
@@ -50,14 +50,14 @@ func view(h pageResult) diagnose.View {
 
 // announces tells whether a node's announcer answers for any address, or has told
 // a router of one. What it is to announce, and does not, does not count.
-func announces(p status.Plan) bool {
+func announces(p debugpage.Plan) bool {
 	return !p.ObserveOnly && (len(p.Answering) > 0 ||
-		slices.ContainsFunc(p.BGP, func(b status.BGPSession) bool { return len(b.Advertised) > 0 }))
+		slices.ContainsFunc(p.BGP, func(b debugpage.BGPSession) bool { return len(b.Advertised) > 0 }))
 }
 
 // sessions returns what is wrong with a node's sessions. One that has taken leave
 // is as it should be: the node serves nothing.
-func sessions(p status.Plan) []diagnose.Session {
+func sessions(p debugpage.Plan) []diagnose.Session {
 	var out []diagnose.Session
 	for _, b := range p.BGP {
 		s := diagnose.Session{Peer: b.Peer, Down: !slices.Contains([]string{"Established", "Leaving", "Left"}, b.State)}
@@ -82,7 +82,7 @@ func sessions(p status.Plan) []diagnose.Session {
 
 // linksWithoutDefaultRoute names the links of a node that it answers ARP on and that have no default
 // route. IPv6 has no reverse path filter.
-func linksWithoutDefaultRoute(p status.Plan) []string {
+func linksWithoutDefaultRoute(p debugpage.Plan) []string {
 	var out []string
 	for _, a := range p.Answering {
 		if !a.Address.Is4() {
@@ -100,7 +100,7 @@ func linksWithoutDefaultRoute(p status.Plan) []string {
 
 // settings returns what counts for each link of rp_filter, and the MTU of the
 // one with the Node's address; 0 if the announcer does not say.
-func settings(p status.Plan) (reversePath map[string]int, mtu int) {
+func settings(p debugpage.Plan) (reversePath map[string]int, mtu int) {
 	reversePath = map[string]int{}
 	for _, l := range p.Host {
 		if l.ReversePath >= 0 {

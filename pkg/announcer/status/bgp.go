@@ -1,44 +1,13 @@
 package status
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// BGPSession is a session with a router. The names in it are part of
-// /debug/plan; changing one is an API change.
-type BGPSession struct {
-	Peer     string
-	Address  string // of the router
-	Port     int
-	ASN      uint32 // the router's, 0 before it has said it
-	LocalASN uint32
-	RouterID string // ours
-	Local    string // the node's end of the connection; empty: there has been none
-
-	State string    // Idle, Connecting, Opening, Established, Leaving or Left
-	Since time.Time // when it came into this state
-	Why   string    // what keeps it from coming up, or ended it; empty: nothing
-
-	Families   []config.Family          // that are sent
-	Mute       map[config.Family]string // that are configured and not sent, with the reason
-	Advertised []plan.Route             // what the router has been told, by prefix
-	Wanted     int                      // how many routes it should be told
-	BFD        string                   // up, down or another word; empty: there is none
-	Restarting bool                     // the router keeps the routes while the announcer restarts
-
-	Times           uint64 // how often it has come up
-	UpdatesSent     uint64
-	UpdatesReceived uint64 // all dropped
-	Uncounted       bool   `json:",omitempty"` // what speaks BGP does not count them
-}
-
 // up tells whether routes are advertised.
-func (b BGPSession) up() bool { return b.State == "Established" || b.State == "Leaving" }
+func up(b BGPSession) bool { return b.State == "Established" || b.State == "Leaving" }
 
 const sessionUp = "Whether the session is established. Absent after a planned close and in a rehearsal."
 
@@ -54,9 +23,9 @@ func (s state) collectBGP(ch chan<- prometheus.Metric) {
 		}
 		peer := []string{"peer"}
 		if s.due(b) {
-			gauge("session_up", sessionUp, peer, truth(b.up(), b.Peer))
+			gauge("session_up", sessionUp, peer, truth(up(b), b.Peer))
 		}
-		if b.up() {
+		if up(b) {
 			gauge("session_established_timestamp_seconds", "When the session came up, or began to close.", peer, sample{float64(b.Since.Unix()), []string{b.Peer}})
 		}
 		if b.BFD != "" {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -65,12 +66,12 @@ func TestAnnouncedOwnersKeepTheirBytes(t *testing.T) {
 func TestAnnouncedConflictsKeepTheirBytes(t *testing.T) {
 	for message, c := range map[string]Conflict{
 		"192.0.2.1 of n1: a foreign station, 02:00:00:00:00:99, claims it on eth0":                                                  {},
-		"192.0.2.1 of n1: the announcer of node n2, 02:00:00:00:00:99, claims it on eth0":                                           {Node: "n2", Cause: memberAnnounces},
+		"192.0.2.1 of n1: the announcer of node n2, 02:00:00:00:00:99, claims it on eth0":                                           {Node: "n2", Cause: debugpage.MemberAnnounces},
 		"192.0.2.1 of n1: the kernel of node n2 (kube-proxy in IPVS mode without strictARP?), 02:00:00:00:00:99, claims it on eth0": {Node: "n2"},
 	} {
 		c.Address, c.MAC, c.Link = v4.String(), "02:00:00:00:00:99", "eth0"
 		wantBytes(t, c.Describe("n1"), message)
-		if got := ConflictsIn(message); len(got) != 1 || got[v4] != message {
+		if got := debugpage.ConflictsIn(message); len(got) != 1 || got[v4] != message {
 			t.Errorf("%q is read as %v", message, got)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -112,7 +113,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 	if len(svc.Addresses) == 0 {
 		return f.withoutAddress(observed)
 	}
-	reported := ConflictsIn(observed.Message)
+	reported := debugpage.ConflictsIn(observed.Message)
 	if !f.reports(*f.verdict(svc.Addresses[0])) && !f.correctsConflict(svc, reported) {
 		return proposal{}, false
 	}
@@ -131,7 +132,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 	if f.confidence.HearsNobody() && config.SameButStandIns(c.Message, observed.Message) {
 		return proposal{}, false // it is more likely this announcer that is away
 	}
-	if len(ConflictsIn(c.Message)) < len(reported) {
+	if len(debugpage.ConflictsIn(c.Message)) < len(reported) {
 		c.holdFor = max(c.holdFor, conflictOverAfter)
 	}
 	return c, c.Status == metav1.ConditionTrue || !f.confidence.InMinority() || needsNoMembers(c.Reason)

@@ -10,6 +10,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -35,7 +36,7 @@ func TestConditionTexts(t *testing.T) {
 			"False PartlyAnnounced: 192.0.2.101 of n1: a foreign station, 02:00:00:00:00:99, claims it on eth0; announcing 192.0.2.103 from n2, eth0"},
 		{"conflict with a node's kernel", func(*plan.Snapshot) {}, []Conflict{{Address: "192.0.2.101", Link: "eth0", MAC: "02:00:00:00:00:02", Node: "n2"}},
 			"False AddressConflict: 192.0.2.101 of n1: the kernel of node n2 (kube-proxy in IPVS mode without strictARP?), 02:00:00:00:00:02, claims it on eth0"},
-		{"conflict with another announcer", func(*plan.Snapshot) {}, []Conflict{{Address: "192.0.2.101", Link: "eth0", MAC: "02:00:00:00:00:02", Node: "n2", Cause: memberAnnounces}},
+		{"conflict with another announcer", func(*plan.Snapshot) {}, []Conflict{{Address: "192.0.2.101", Link: "eth0", MAC: "02:00:00:00:00:02", Node: "n2", Cause: debugpage.MemberAnnounces}},
 			"False AddressConflict: 192.0.2.101 of n1: the announcer of node n2, 02:00:00:00:00:02, claims it on eth0"},
 		{"conflict beside routers", func(s *plan.Snapshot) { s.Config = routed(t, "{layer2: {}, bgp: {}}") }, foreignClaim("192.0.2.101"),
 			"False AddressConflict: 192.0.2.101 of n1" + claimed},

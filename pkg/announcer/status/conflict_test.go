@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -71,10 +72,10 @@ func TestOwnerOfASecondAddressReportsItsConflict(t *testing.T) {
 }
 
 func TestConflictsAreReadAsTheyAreWritten(t *testing.T) {
-	for _, c := range []Conflict{{Address: "192.0.2.1"}, {Address: "2001:db8::1", Node: "n2"}, {Address: "192.0.2.1", Node: "n2", Cause: memberAnnounces}} {
+	for _, c := range []Conflict{{Address: "192.0.2.1"}, {Address: "2001:db8::1", Node: "n2"}, {Address: "192.0.2.1", Node: "n2", Cause: debugpage.MemberAnnounces}} {
 		c.MAC, c.Link = "02:00:00:00:00:99", "bond0.7"
 		text := c.Describe("n1.example.com")
-		got := ConflictsIn("announcing 192.0.2.9 from n1, eth0; " + text)
+		got := debugpage.ConflictsIn("announcing 192.0.2.9 from n1, eth0; " + text)
 		if len(got) != 1 || got[netip.MustParseAddr(c.Address)] != text {
 			t.Errorf("%s: %v", text, got)
 		}

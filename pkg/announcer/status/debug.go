@@ -5,101 +5,31 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
-	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Plan is what /debug/plan shows: all that the last pass was decided from, and
-// what came of it. Changing a name in it is an API change.
-type Plan struct {
-	Time  time.Time // of the last pass
-	Error string    // what was wrong with it
-
-	// Document and World are the snapshot: the configuration as its text, and
-	// everything else.
-	Document string
-	World    World
-
-	// Verdicts name the first of many candidates and excluded nodes. Who needs
-	// all of them asks plan.Explain with the snapshot.
-	Verdicts  []plan.Verdict
-	Answering []plan.Announcement // what is really answered for, those being handed over included
-	LeftOut   map[string]string   // links of this node that never carry an announcement, with the cause
-	Layer2    Layer2
-	BGP       []BGPSession // with routers, by the peer's name
-
-	ObserveOnly bool       // nothing is announced: all this is what would be
-	Moves       []Move     // the last that this announcer has seen, newest first
-	Host        []HostLink // what is set on this node, by the name of the link
-
-	NeedsRestart []string // the changes that take effect only after a restart
-}
-
-// Move is a change of the node that announces an address, or of whether any does.
-type Move struct {
-	Time     time.Time // of the pass that saw it
-	Address  netip.Addr
-	From, To string      // Nodes; empty: nobody
-	Cause    plan.Reason // why From announces it no more, or nobody does
-	Services []string    // that hold it, sorted
-}
-
-// HostLink is a link that may carry announcements, as the node has set it up.
-type HostLink struct {
-	Name string
-	MTU  int // bytes
-
-	// ReversePath is the greater of net.ipv4.conf.all.rp_filter and the link's
-	// own, which is what counts: 0 off, 1 strict, 2 loose; -1 if it is not known.
-	ReversePath int
-}
-
-// World is a snapshot without its configuration.
-type World struct {
-	Node     string
-	Self     plan.Standing
-	Services []plan.Service
-	Nodes    []plan.Node
-	Members  []plan.Member
-	Departed []plan.Member
-	Left     []string
-	Links    []plan.Link
-	Reserved []netip.Addr
-	Returns  int
-	Isolated bool
-	Arrival  plan.Arrival
-}
-
-// Snapshot puts together what the decisions were made from, so that they can
-// be made again anywhere.
-func (p Plan) Snapshot() (plan.Snapshot, error) {
-	c, err := config.Load([]byte(p.Document))
-	if err != nil {
-		return plan.Snapshot{}, fmt.Errorf("load the configuration of the plan: %w", err)
-	}
-	w := p.World
-	return plan.Snapshot{
-		Node: w.Node, Self: w.Self, Config: c, Services: w.Services, Nodes: w.Nodes, Members: w.Members,
-		Departed: w.Departed, Left: w.Left, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
-		Arrival: w.Arrival,
-	}, nil
-}
+// The parts of the page that Options provide.
+type (
+	Plan       = debugpage.Plan
+	Move       = debugpage.Move
+	HostLink   = debugpage.HostLink
+	Layer2     = debugpage.Layer2
+	Layer2Link = debugpage.Layer2Link
+	Frames     = debugpage.Frames
+	Conflict   = debugpage.Conflict
+	Withheld   = debugpage.Withheld
+	BGPSession = debugpage.BGPSession
+)
 
 // Plan returns the decisions in force.
 func (s *Status) Plan() Plan {
 	last := s.last.Load()
-	from := last.Snapshot
 	p := Plan{
 		Time:     last.Started,
 		Document: s.o.Document(),
-		World: World{
-			Node: s.o.Node, Self: from.Self, Services: from.Services, Nodes: from.Nodes, Members: from.Members,
-			Departed: from.Departed, Left: from.Left, Links: from.Links, Reserved: from.Reserved, Returns: from.Returns, Isolated: from.Isolated,
-			Arrival: from.Arrival,
-		},
+		World:    debugpage.WorldOf(last.Snapshot),
 		Verdicts: last.Verdicts,
 		LeftOut:  s.o.LeftOut(),
 		Layer2:   s.o.Layer2(),
@@ -111,6 +41,7 @@ func (s *Status) Plan() Plan {
 
 		NeedsRestart: s.o.NeedsRestart(),
 	}
+	p.World.Node = s.o.Node // also before the first snapshot
 	for _, a := range s.o.Answering() {
 		a.Peers = nil // the same for all of them, and to be seen at the members
 		p.Answering = append(p.Answering, a)
@@ -128,10 +59,10 @@ func (s *Status) servePlan(w http.ResponseWriter, r *http.Request) {
 	switch format := r.FormValue("format"); format {
 	case "text":
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		p.writeText(out)
+		writeText(out, p)
 	case "", "json":
 		w.Header().Set("Content-Type", "application/json")
-		p.writeJSON(out)
+		writeJSON(out, p)
 	default:
 		http.Error(w, fmt.Sprintf("unknown format %q: json or text", format), http.StatusBadRequest)
 		return
@@ -142,7 +73,7 @@ func (s *Status) servePlan(w http.ResponseWriter, r *http.Request) {
 }
 
 // writeText renders the plan for people.
-func (p Plan) writeText(w io.Writer) {
+func writeText(w io.Writer, p Plan) {
 	if p.ObserveOnly {
 		fmt.Fprintln(w, "only observing: nothing is announced, and this is what would be")
 	}
@@ -150,5 +81,5 @@ func (p Plan) writeText(w io.Writer) {
 		fmt.Fprintf(w, "the last pass failed: %s\n", p.Error)
 	}
 	fmt.Fprint(w, plan.Table(p.Verdicts))
-	p.Layer2.writeText(w)
+	writeLayer2(w, p.Layer2)
 }

@@ -10,50 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Layer2 is what the layer 2 speaker counts and knows.
-type Layer2 struct {
-	Frames    map[string]Frames // by protocol: arp, ndp
-	Links     []Layer2Link
-	Conflicts []Conflict
-	Withheld  []Withheld
-}
-
-// Frames counts the frames of one protocol.
-type Frames struct {
-	Requests, Replies, Unsent, Gratuitous, Probes, Foreign uint64
-	Dropped                                                map[string]uint64 // by cause
-}
-
-// Layer2Link is a link that addresses are announced on.
-type Layer2Link struct {
-	Name                 string
-	Open                 bool // every socket of it is open
-	Errors, Overflow     uint64
-	Broadcasts, Filtered uint64 // ARP frames to all, and those of them that woke nobody
-	Deaf                 bool   // it has received no broadcast for half an hour
-}
-
-// memberAnnounces is the cause of a Conflict that another announcer makes.
-const memberAnnounces = "MemberAnnounces"
-
-// Conflict is a station that claims an address of ours.
-type Conflict struct {
-	Address, Link, MAC, Node string
-	Cause                    string // ForeignStation, KernelAnswers or MemberAnnounces
-	Since                    time.Time
-	Refused                  bool // the address is not announced because of it
-}
-
-// Withheld is an address that this node should announce and does not: it asks
-// the wire for it, or has left it to the station that answered.
-type Withheld struct {
-	Address, Link string
-	MAC, Node     string // empty: nobody has answered yet; no member
-	Since         time.Time
-}
-
-// writeText renders for people what is not as it should be.
-func (l Layer2) writeText(w io.Writer) {
+// writeLayer2 renders for people what is not as it should be.
+func writeLayer2(w io.Writer, l Layer2) {
 	for _, link := range l.Links {
 		if link.Deaf {
 			fmt.Fprintf(w, "%s has received no broadcast for half an hour: requests may not arrive\n", link.Name)

@@ -9,7 +9,7 @@ import (
 // writeJSON writes the plan a piece at a time, an item of a list to a line:
 // what encoding/json makes of all of it at once is as big as all else that an
 // announcer has in memory, and no look at it may end in its death.
-func (p Plan) writeJSON(w *bufio.Writer) { writeValue(w, reflect.ValueOf(p), 3) }
+func writeJSON(w *bufio.Writer, p Plan) { writeValue(w, reflect.ValueOf(p), 3) }
 
 // writeValue writes a struct field by field, a list item by item, down to a
 // depth, and everything else as a whole. Errors are the writer's.

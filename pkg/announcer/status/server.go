@@ -11,6 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 )
 
 // Handler serves what probes and scrapers ask: /healthz, /readyz and /metrics, and the Routes.
@@ -29,7 +31,7 @@ func (s *Status) Handler() http.Handler {
 // /debug/pprof.
 func (s *Status) DebugHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /debug/plan", s.servePlan)
+	mux.HandleFunc("GET "+debugpage.PlanPath, s.servePlan)
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
@@ -159,7 +160,7 @@ func TestDebugPlanIsBounded(t *testing.T) {
 		t.Errorf("%d excluded nodes shown and %d not", len(got.Excluded), got.MoreExcluded())
 	}
 	var text strings.Builder
-	p.writeText(&text)
+	writeText(&text, p)
 	if got, want := strings.Count(text.String(), ", and 485 more\n"), 2; got != want {
 		t.Errorf("%d times the rest, want %d:\n%s", got, want, &text)
 	}
@@ -290,7 +291,7 @@ func TestDebugPlanSaysWhatIsWrongOnTheWire(t *testing.T) {
 		},
 	}
 	var text strings.Builder
-	r.Plan().Layer2.writeText(&text)
+	writeLayer2(&text, r.Plan().Layer2)
 	want := `eth1 has received no broadcast for half an hour: requests may not arrive
 conflict: 192.0.2.101 is claimed on eth0 by 02:00:00:00:00:99 (ForeignStation) since 2026-01-02T03:04:05Z
 conflict: 192.0.2.101 is claimed on eth0 by 02:00:00:00:00:03 of n3 (KernelAnswers) since 2026-01-02T03:04:05Z

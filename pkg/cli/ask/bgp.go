@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
@@ -61,7 +61,7 @@ func newBGPCommand(o Options) *cobra.Command {
 		Long:    bgpHelp,
 		Example: bgpExamples,
 		Args:    cobra.MaximumNArgs(1),
-	}, func(_ context.Context, p status.Plan, args []string) (Printer, error) {
+	}, func(_ context.Context, p debugpage.Plan, args []string) (Printer, error) {
 		list := NewSessions(p)
 		if len(args) == 0 {
 			return list, nil
@@ -78,7 +78,7 @@ func only(all []Session, peer string) []Session {
 }
 
 // NewSessions returns the sessions that a plan shows, by peer.
-func NewSessions(p status.Plan) Sessions {
+func NewSessions(p debugpage.Plan) Sessions {
 	list := Sessions{Node: p.World.Node, Sessions: []Session{}, now: p.Time}
 	for _, b := range p.BGP {
 		s := Session{

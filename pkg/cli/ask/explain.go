@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -103,14 +103,14 @@ func newExplainCommand(o Options) *cobra.Command {
 		Example: explainExamples,
 		Args:    cobra.ExactArgs(1),
 	}
-	return o.command(cmd, func(ctx context.Context, p status.Plan, args []string) (Printer, error) {
+	return o.command(cmd, func(ctx context.Context, p debugpage.Plan, args []string) (Printer, error) {
 		answer, err := Explain(p, o.meant(p, args[0]))
 		if o.Announced == nil || cmd.Flags().Changed("file") {
 			return answer, err
 		}
 		for i := range answer.Addresses {
 			e := &answer.Addresses[i]
-			if text := status.ConflictsIn(o.Announced(ctx, e.Services[0]))[e.Address]; text != "" && len(e.Conflicts) == 0 {
+			if text := debugpage.ConflictsIn(o.Announced(ctx, e.Services[0]))[e.Address]; text != "" && len(e.Conflicts) == 0 {
 				e.Conflicts = []string{text}
 			}
 			for j := range e.Endpoints {
@@ -122,7 +122,7 @@ func newExplainCommand(o Options) *cobra.Command {
 }
 
 // meant returns the first thing that a question may mean and that there is.
-func (o Options) meant(p status.Plan, question string) string {
+func (o Options) meant(p debugpage.Plan, question string) string {
 	if o.Names == nil {
 		return question
 	}
@@ -141,7 +141,7 @@ var ErrNoAddress = errors.New("holds no address")
 // Explain answers a question about a plan: what is an address or
 // NAMESPACE/SERVICE. It decides again from the snapshot,
 // which gives the whole ranking and not only its beginning.
-func Explain(p status.Plan, what string) (Answer, error) {
+func Explain(p debugpage.Plan, what string) (Answer, error) {
 	s, err := p.Snapshot()
 	if err != nil {
 		return Answer{}, err

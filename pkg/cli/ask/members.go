@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
@@ -71,11 +71,11 @@ func newMembersCommand(o Options) *cobra.Command {
 		Long:    membersHelp,
 		Example: membersExamples,
 		Args:    cobra.NoArgs,
-	}, func(_ context.Context, p status.Plan, _ []string) (Printer, error) { return NewMembers(p), nil })
+	}, func(_ context.Context, p debugpage.Plan, _ []string) (Printer, error) { return NewMembers(p), nil })
 }
 
 // NewMembers returns the announcers that a plan knows.
-func NewMembers(p status.Plan) Members {
+func NewMembers(p debugpage.Plan) Members {
 	owns, standIns := map[string]int{}, map[string][]string{}
 	for _, v := range p.Verdicts {
 		owns[v.Owner]++

@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 )
 
@@ -67,7 +67,7 @@ func Commands(o Options) []*cobra.Command {
 }
 
 // command completes a command that shows what answer makes of a page.
-func (o Options) command(cmd *cobra.Command, answer func(context.Context, status.Plan, []string) (Printer, error)) *cobra.Command {
+func (o Options) command(cmd *cobra.Command, answer func(context.Context, debugpage.Plan, []string) (Printer, error)) *cobra.Command {
 	pages, output := o.Pages(), ""
 	cmd.Long, cmd.Example = o.worded(cmd.Long), o.worded(cmd.Example)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -94,18 +94,18 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, status
 	return cmd
 }
 
-func read(cmd *cobra.Command, pages Pages) (status.Plan, error) {
+func read(cmd *cobra.Command, pages Pages) (debugpage.Plan, error) {
 	page, err := pages.Open(cmd.Context(), cmd.InOrStdin())
 	if err != nil {
-		return status.Plan{}, err
+		return debugpage.Plan{}, err
 	}
 	defer page.Close()
 	return Read(page)
 }
 
 // Read reads a page. One that shows nothing yet is an error.
-func Read(page io.Reader) (status.Plan, error) {
-	var p status.Plan
+func Read(page io.Reader) (debugpage.Plan, error) {
+	var p debugpage.Plan
 	text, err := input.Limited(page, "the page of the announcer", PageAtMost)
 	if err == nil {
 		err = json.Unmarshal(text, &p)
@@ -138,7 +138,7 @@ func (s *Server) Open(ctx context.Context, stdin io.Reader) (io.ReadCloser, erro
 		return OpenFile(s.file, stdin)
 	}
 	client := &http.Client{Timeout: pageWithin, Transport: &http.Transport{}} // no proxy knows the way to this node
-	page, err := Get(ctx, client, s.address)
+	page, err := Get(ctx, client, s.address, debugpage.PlanPath)
 	if err != nil {
 		return nil, fmt.Errorf("%w; is it running on this node?", err)
 	}
@@ -153,9 +153,9 @@ func OpenFile(name string, stdin io.Reader) (io.ReadCloser, error) {
 	return os.Open(name)
 }
 
-// Get asks the announcer with a debug address for its page. The caller closes it.
-func Get(ctx context.Context, client *http.Client, address string) (io.ReadCloser, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/")+"/debug/plan", nil)
+// Get asks the announcer with a debug address for a page. The caller closes it.
+func Get(ctx context.Context, client *http.Client, address, path string) (io.ReadCloser, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/")+path, nil)
 	if err != nil {
 		return nil, fmt.Errorf("the address of the announcer: %w", err)
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
@@ -66,7 +66,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 		Long:    simulateHelp,
 		Example: simulateExamples,
 		Args:    cobra.NoArgs,
-	}, func(_ context.Context, p status.Plan, _ []string) (Printer, error) { return c.outcome(p) })
+	}, func(_ context.Context, p debugpage.Plan, _ []string) (Printer, error) { return c.outcome(p) })
 	fs := cmd.Flags()
 	fs.SortFlags = false
 	fs.StringSliceVar(&c.Drain, "drain", nil, "suppose that this `node` drains; may be repeated")
@@ -77,7 +77,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 }
 
 // outcome simulates what the flags ask for.
-func (c *Change) outcome(p status.Plan) (Printer, error) {
+func (c *Change) outcome(p debugpage.Plan) (Printer, error) {
 	switch {
 	case c.trace == "":
 		return Simulate(p, *c)
@@ -91,7 +91,7 @@ func (c *Change) outcome(p status.Plan) (Printer, error) {
 func (c Change) once() bool { return len(c.Drain)+len(c.Lose) > 0 || c.Config != "" }
 
 // Simulate decides a plan as it is and as it would be.
-func Simulate(p status.Plan, c Change) (Simulation, error) {
+func Simulate(p debugpage.Plan, c Change) (Simulation, error) {
 	before, err := p.Snapshot()
 	if err != nil {
 		return Simulation{}, err

@@ -49,7 +49,7 @@ func newPlugin(t *testing.T) *plugin {
 	}))
 	server := &http.Server{ReadHeaderTimeout: patience, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		node, path, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
-		page, err := installed.Debug(r.Context(), node, "/"+path)
+		page, err := installed.Debug(r.Context(), node, "/"+path+"?"+r.URL.RawQuery)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadGateway)
 			return
@@ -68,10 +68,11 @@ func newPlugin(t *testing.T) *plugin {
 	return p
 }
 
-// run returns what a command prints, on both outputs, and its exit code.
+// run returns what a command prints, on both outputs, and its exit code. The
+// machine may be busy, so the command is patient.
 func (p *plugin) run(args ...string) (string, int) {
 	p.t.Helper()
-	out, err := cluster.Run(bounded(p.t), lab.ControlPlane, append([]string{p.path, "--announcer-url", p.url}, args...)...)
+	out, err := cluster.Run(bounded(p.t), lab.ControlPlane, append([]string{p.path, "--announcer-url", p.url, "--request-timeout", patience.String()}, args...)...)
 	var exit *exec.ExitError
 	switch {
 	case err == nil:

@@ -1,0 +1,106 @@
+// Package debugpage is the format of an announcer's debug pages. The announcer
+// writes them, and the commands read them without importing any of its machinery.
+package debugpage
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// PlanPath is where an announcer serves its Plan.
+const PlanPath = "/debug/plan"
+
+// Plan is what /debug/plan shows: all that the last pass was decided from, and
+// what came of it. Changing a name in it is an API change.
+type Plan struct {
+	Time  time.Time // of the last pass
+	Error string    // what was wrong with it
+
+	// Document and World are the snapshot: the configuration as its text, and
+	// everything else.
+	Document string
+	World    World
+
+	// Verdicts name the first of many candidates and excluded nodes. Who needs
+	// all of them asks plan.Explain with the snapshot.
+	Verdicts  []plan.Verdict
+	Answering []plan.Announcement // what is really answered for, those being handed over included
+	LeftOut   map[string]string   // links of this node that never carry an announcement, with the cause
+	Layer2    Layer2
+	BGP       []BGPSession // with routers, by the peer's name
+
+	ObserveOnly bool       // nothing is announced: all this is what would be
+	Moves       []Move     // the last that this announcer has seen, newest first
+	Host        []HostLink // what is set on this node, by the name of the link
+
+	NeedsRestart []string // the changes that take effect only after a restart
+}
+
+// Move is a change of the node that announces an address, or of whether any does.
+type Move struct {
+	Time     time.Time // of the pass that saw it
+	Address  netip.Addr
+	From, To string      // Nodes; empty: nobody
+	Cause    plan.Reason // why From announces it no more, or nobody does
+	Services []string    // that hold it, sorted
+}
+
+// HostLink is a link that may carry announcements, as the node has set it up.
+type HostLink struct {
+	Name string
+	MTU  int // bytes
+
+	// ReversePath is the greater of net.ipv4.conf.all.rp_filter and the link's
+	// own, which is what counts: 0 off, 1 strict, 2 loose; -1 if it is not known.
+	ReversePath int
+}
+
+// World is a snapshot without its configuration.
+type World struct {
+	Node     string
+	Self     plan.Standing
+	Services []plan.Service
+	Nodes    []plan.Node
+	Members  []plan.Member
+	Departed []plan.Member
+	Left     []string
+	Links    []plan.Link
+	Reserved []netip.Addr
+	Returns  int
+	Isolated bool
+	Arrival  plan.Arrival
+}
+
+// WorldOf returns a snapshot as the page shows it.
+func WorldOf(s plan.Snapshot) World {
+	return World{
+		Node: s.Node, Self: s.Self, Services: s.Services, Nodes: s.Nodes, Members: s.Members,
+		Departed: s.Departed, Left: s.Left, Links: s.Links, Reserved: s.Reserved, Returns: s.Returns, Isolated: s.Isolated,
+		Arrival: s.Arrival,
+	}
+}
+
+// Snapshot puts together what the decisions were made from, so that they can
+// be made again anywhere.
+func (p Plan) Snapshot() (plan.Snapshot, error) {
+	c, err := config.Load([]byte(p.Document))
+	if err != nil {
+		return plan.Snapshot{}, fmt.Errorf("load the configuration of the plan: %w", err)
+	}
+	w := p.World
+	return plan.Snapshot{
+		Node: w.Node, Self: w.Self, Config: c, Services: w.Services, Nodes: w.Nodes, Members: w.Members,
+		Departed: w.Departed, Left: w.Left, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
+		Arrival: w.Arrival,
+	}, nil
+}
+
+// Sure tells whether the announcer sees and hears a majority, so that its view is the cluster's.
+func (p Plan) Sure() bool {
+	s, err := p.Snapshot()
+	return err == nil && s.Confidence() == plan.Sure
+}
