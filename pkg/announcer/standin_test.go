@@ -50,3 +50,26 @@ func TestMembershipLearnsWhomThisNodeBacksUp(t *testing.T) {
 		}
 	})
 }
+
+// A member that was cut off may have announced the address while its owner was stalled.
+func TestStandInAnnouncesAfterARejoin(t *testing.T) {
+	for since, silent := range map[time.Duration]bool{time.Second: false, 2 * knownAfter: true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, theirs)
+			r.world.change(func(s *plan.Snapshot) {
+				s.Members[1].Links = []plan.Link{{Name: "eth0", MAC: "02:00:00:00:00:02", Up: true, NodeIP: true, Default: true}}
+			})
+			r.start(t)
+			defer r.finish()
+			time.Sleep(2 * knownAfter)
+			r.world.change(func(s *plan.Snapshot) { s.Returns++ })
+			r.kickAndWait()
+			time.Sleep(since)
+			r.world.change(func(s *plan.Snapshot) { s.Members[1].Away, s.Members[2].Away = true, true })
+			r.kickAndWait()
+			if got := r.wire.Answering(); len(got) != 1 || got[0].OwnerMACs == nil || got[0].Known != silent {
+				t.Errorf("%s after a rejoin: %+v, want a stand-in with Known %t", since, got, silent)
+			}
+		})
+	}
+}

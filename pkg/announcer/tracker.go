@@ -26,6 +26,8 @@ type tracker struct {
 	members  []plan.Member            // of the last pass; nil before the first
 	departed []plan.Member            // see plan.Snapshot
 	merges   int                      // how often two parts of the network have met
+	returns  int                      // Snapshot.Returns of the last pass
+	rejoined time.Time                // when that last changed
 	gained   map[netip.Addr]Gain      // won, and not answered yet
 	moved    map[netip.Addr]time.Time // when the owner changed, within knownAfter
 }
@@ -41,7 +43,9 @@ func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
 	}
 	t.departed, t.members = departed(slices.Concat(t.departed, t.members), *s), s.Members
 	s.Departed = t.departed
-	s.Returns += t.merges
+	if s.Returns += t.merges; s.Returns != t.returns {
+		t.returns, t.rejoined = s.Returns, now
+	}
 	result := t.settling.Step(now, settlingFacts(*s))
 	s.Self.Settling = result.Settling
 	return result
@@ -145,10 +149,11 @@ func (t *tracker) want(p Pass) []plan.Announcement {
 		from[c.Address] = c.From
 	}
 	want := plan.Announcements(p.Verdicts, p.Snapshot)
+	undisturbed := p.Started.Sub(t.rejoined) > knownAfter // a member that was cut off may have announced anything
 	for i := range want {
 		was, changed := from[want[i].Address]
 		want[i].First = changed && was == "" && !want[i].Yield
-		want[i].Known = want[i].OwnerMACs != nil && t.moved[want[i].Address].IsZero()
+		want[i].Known = want[i].OwnerMACs != nil && undisturbed && t.moved[want[i].Address].IsZero()
 		if want[i].Ask {
 			// A member hands over, and answers until then. A stand-in need not ask either,
 			// unless it is isolated: it may have missed a move.
