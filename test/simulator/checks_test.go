@@ -311,6 +311,11 @@ func (k *checker) excuseFaults() {
 	if k.majority && k.wellCandidate(k.services[0], 0) == nil {
 		k.excuse(k.nodes) // without a quorum, all give up everything
 	}
+	for n, until := range k.mayGain {
+		if time.Now().Before(until) && !n.runs() {
+			k.excuseReturn(n) // it begins to settle only when it has synced
+		}
+	}
 	for f := range k.active {
 		if f.cost == moves || f.cost == standIn && !(k.standsIn() && k.alone == f) {
 			k.excuse(f.hits)
@@ -319,15 +324,20 @@ func (k *checker) excuseFaults() {
 }
 
 func (k *checker) excuse(nodes []*node) {
+	for _, n := range nodes {
+		k.mayLose[n] = time.Now().Add(leaveWithin)
+		k.excuseReturn(n)
+	}
+}
+
+// excuseReturn lets a node take addresses back until it has settled.
+func (k *checker) excuseReturn(n *node) {
 	settling := 3 * k.config.Membership.Settle
 	if !k.standsIn() {
 		settling = time.Hour
 	}
-	for _, n := range nodes {
-		k.mayLose[n] = time.Now().Add(leaveWithin)
-		if until := time.Now().Add(settling + leaveWithin); until.After(k.mayGain[n]) {
-			k.mayGain[n] = until
-		}
+	if until := time.Now().Add(settling + leaveWithin); until.After(k.mayGain[n]) {
+		k.mayGain[n] = until
 	}
 }
 
