@@ -138,7 +138,7 @@ func TestDebugPlanCanBeReplayed(t *testing.T) {
 
 func TestDebugPlanShowsAllOfASnapshot(t *testing.T) {
 	shown := map[string]bool{"Config": true} // as Document
-	for _, f := range reflect.VisibleFields(reflect.TypeFor[World]()) {
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[debugpage.World]()) {
 		shown[f.Name] = true
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[plan.Snapshot]()) {
