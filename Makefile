@@ -55,7 +55,7 @@ test: ## Run every test; without root, those that can do without
 
 .PHONY: unit
 unit: ## Run only the tests that need neither root nor the lab
-	go test -race ./...
+	go test -race -skip '^TestRealKernel' ./...
 
 .PHONY: lint
 lint: ## Run only the linters

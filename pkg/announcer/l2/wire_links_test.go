@@ -1,7 +1,6 @@
 package l2
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -229,47 +227,6 @@ func (p pair) answersOn(f family, name string, below ...string) {
 			t.Errorf("%s, a link below, answers", name)
 		}
 	}
-}
-
-// A bond answers with its own MAC, its members are silent, and a VLAN on it
-// answers on that VLAN only. Where the kernel has no such links their stand-ins
-// are links.TestMessagesOfBondsVLANsAndDummies, for what is used of them,
-// and the frames with tags of TestUnusualRequests.
-func TestBondAndVLAN(t *testing.T) {
-	eachFamily(t, func(t *testing.T, f family) {
-		p := newPair(t, f)
-		bond := netlink.NewLinkBond(netlink.LinkAttrs{Name: "bond0"})
-		bond.Mode, bond.Miimon = netlink.BOND_MODE_ACTIVE_BACKUP, 100
-		if err := p.node.Net.LinkAdd(bond); errors.Is(err, unix.EOPNOTSUPP) {
-			t.Logf("NOT TESTED HERE: this kernel has no bonds; stand-ins are named above this test")
-			return
-		} else if err != nil {
-			t.Fatal(err)
-		}
-		p.node.Down("eth0")
-		p.node.Must(p.node.Net.LinkSetMaster(p.node.Link("eth0"), p.node.Link("bond0")))
-		p.node.Up("bond0")
-		p.node.eventually("carrier", func() bool { return p.node.link("bond0").Up })
-		p.answersOn(f, "bond0", "eth0")
-
-		for _, h := range []*host{p.node, p.client} {
-			parent := map[*host]string{p.node: "bond0", p.client: "eth0"}[h]
-			err := h.Net.LinkAdd(&netlink.Vlan{VlanId: 20, LinkAttrs: netlink.LinkAttrs{
-				Name: "vlan20", ParentIndex: h.Link(parent).Attrs().Index,
-			}})
-			if errors.Is(err, unix.EOPNOTSUPP) {
-				t.Logf("NOT TESTED HERE: this kernel has no VLANs; stand-ins are named above this test")
-				return
-			}
-			h.Must(err)
-			h.Up("vlan20")
-		}
-		tagged := f.station(p.client, "vlan20")
-		set(t, p.speaker, own(f.vip, p.node.link("bond0")), own(f.vip2, p.node.link("vlan20")))
-		tagged.resolve(f.vip2)
-		tagged.unanswered(f.vip, f.vip2)
-		p.station.unanswered(f.vip2, f.vip)
-	})
 }
 
 // Close leaves nothing: no socket, no address.

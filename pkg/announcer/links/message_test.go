@@ -1,7 +1,6 @@
 package links
 
 import (
-	"errors"
 	"net"
 	"testing"
 
@@ -109,48 +108,5 @@ func TestMessagesOfBondsVLANsAndDummies(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("used (-want +got):\n%s", diff)
-	}
-}
-
-// The same with real links, where the kernel can make them.
-func TestRealBondsVLANsAndDummies(t *testing.T) {
-	if !inNamespace(t) {
-		return
-	}
-	k := newKernel(t)
-	k.veth("eth0", "far0")
-	named := func(name string) netlink.LinkAttrs {
-		a := netlink.NewLinkAttrs()
-		a.Name, a.ParentIndex = name, k.link("eth0").Attrs().Index
-		return a
-	}
-	bond := netlink.NewLinkBond(netlink.LinkAttrs{Name: "bond0"})
-	bond.Mode = netlink.BOND_MODE_ACTIVE_BACKUP
-	dummy := named("dummy0")
-	dummy.ParentIndex = 0
-	for _, c := range []struct {
-		link netlink.Link
-		then func()
-	}{
-		{&netlink.Vlan{LinkAttrs: named("eth0.20"), VlanId: 20}, func() {
-			k.must(netlink.LinkSetUp(k.link("eth0.20")))
-			k.shows("eth0.20", "up")
-		}},
-		{&netlink.Dummy{LinkAttrs: dummy}, func() { k.shows("dummy0", "left out: NoARP") }},
-		{bond, func() {
-			k.must(netlink.LinkSetDown(k.link("eth0")))
-			k.must(netlink.LinkSetMaster(k.link("eth0"), k.link("bond0")))
-			k.must(netlink.LinkSetUp(k.link("bond0")))
-			k.shows("bond0", "up")
-			k.shows("eth0", "left out: Enslaved")
-		}},
-	} {
-		err := netlink.LinkAdd(c.link)
-		if errors.Is(err, unix.EOPNOTSUPP) {
-			t.Logf("NOT TESTED HERE: this kernel has no links of kind %s; TestMessagesOfBondsVLANsAndDummies stands in", c.link.Type())
-			continue
-		}
-		k.must(err)
-		c.then()
 	}
 }

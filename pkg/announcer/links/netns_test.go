@@ -49,15 +49,15 @@ func inNamespace(t *testing.T) bool {
 	return false
 }
 
-// kernel changes real links and watches the Watcher follow.
-type kernel struct {
+// namespace changes real links and watches the Watcher follow.
+type namespace struct {
 	t       *testing.T
 	links   *Watcher
 	slowest time.Duration
 }
 
-func newKernel(t *testing.T) *kernel {
-	k := &kernel{t: t, links: NewWatcher(func() {}, (&journal{}).logger())}
+func watchNamespace(t *testing.T) *namespace {
+	k := &namespace{t: t, links: NewWatcher(func() {}, (&journal{}).logger())}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- k.links.Run(ctx) }()
@@ -70,14 +70,14 @@ func newKernel(t *testing.T) *kernel {
 	return k
 }
 
-func (k *kernel) must(err error) {
+func (k *namespace) must(err error) {
 	k.t.Helper()
 	if err != nil {
 		k.t.Fatal(err)
 	}
 }
 
-func (k *kernel) link(name string) netlink.Link {
+func (k *namespace) link(name string) netlink.Link {
 	k.t.Helper()
 	l, err := netlink.LinkByName(name)
 	k.must(err)
@@ -85,7 +85,7 @@ func (k *kernel) link(name string) netlink.Link {
 }
 
 // veth adds a pair that is up.
-func (k *kernel) veth(name, peer string) {
+func (k *namespace) veth(name, peer string) {
 	k.t.Helper()
 	a := netlink.NewLinkAttrs()
 	a.Name = name
@@ -94,7 +94,7 @@ func (k *kernel) veth(name, peer string) {
 	k.must(netlink.LinkSetUp(k.link(name)))
 }
 
-func (k *kernel) address(name, address string) {
+func (k *namespace) address(name, address string) {
 	k.t.Helper()
 	a, err := netlink.ParseAddr(address)
 	k.must(err)
@@ -102,7 +102,7 @@ func (k *kernel) address(name, address string) {
 }
 
 // shows waits until the link is described like that.
-func (k *kernel) shows(name, want string) {
+func (k *namespace) shows(name, want string) {
 	k.t.Helper()
 	began := time.Now()
 	eventually(k.t, name, func() string {
@@ -114,7 +114,7 @@ func (k *kernel) shows(name, want string) {
 	k.slowest = max(k.slowest, time.Since(began))
 }
 
-func (k *kernel) describe(name string) string {
+func (k *namespace) describe(name string) string {
 	table, err := k.links.Table()
 	if err != nil {
 		return err.Error()
@@ -144,7 +144,7 @@ func TestLinksFollowTheKernel(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}
-	k := newKernel(t)
+	k := watchNamespace(t)
 	k.shows("lo", "left out: Loopback")
 	k.shows("eth0", "absent")
 
@@ -204,7 +204,7 @@ func TestLinksThatCarryNothingAreLeftOut(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}
-	k := newKernel(t)
+	k := watchNamespace(t)
 	k.veth("eth0", "far0")
 	k.shows("eth0", "up")
 
@@ -244,7 +244,7 @@ func TestFlappingLinkLeavesNothingBehind(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}
-	k := newKernel(t)
+	k := watchNamespace(t)
 	k.veth("eth0", "far0")
 	k.address("eth0", "192.0.2.11/24")
 	k.shows("eth0", "up 192.0.2.0/24")

@@ -18,7 +18,7 @@ func TestForeignRoutesCostNothing(t *testing.T) {
 		return
 	}
 	const foreign = 20000
-	k := newKernel(t)
+	k := watchNamespace(t)
 	k.veth("eth0", "far0")
 	k.address("eth0", "192.0.2.11/24")
 	index := k.link("eth0").Attrs().Index
@@ -67,7 +67,7 @@ func TestMultipathRouteCountsForEachLink(t *testing.T) {
 	if !inNamespace(t) {
 		return
 	}
-	k := newKernel(t)
+	k := watchNamespace(t)
 	for i, name := range []string{"eth0", "eth1"} {
 		k.veth(name, []string{"far0", "far1"}[i])
 		k.address(name, []string{"192.0.2.11/24", "198.51.100.11/24"}[i])

@@ -1,0 +1,93 @@
+// Package kernel gives a test the bonds, VLANs, VRFs, Open vSwitch or IPVS that the
+// host's kernel lacks, by running it on Debian's kernel in an emulated machine:
+//
+//	func TestRealKernelBond(t *testing.T) {
+//		if kernel.Emulate(t, kernel.Bond) {
+//			return
+//		}
+//		node := wire.NewHost(t, "node")
+//		...
+//
+// The machine sees the host's files and environment, keeps what it writes in memory, and
+// has no network but the namespaces that the test makes. It is about twenty times slower
+// than the host, but its clock counts instructions, so a busy host does not stretch what
+// the test measures. Each call boots a machine, so put cases into subtests.
+//
+// The name of such a test begins with TestRealKernel: scripts/test runs those in a part
+// of their own, without the race detector. Only tests may import this package.
+package kernel
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
+)
+
+// A Feature is a part of Linux that a kernel may lack.
+type Feature string
+
+// The features. Any other kind of link can be named as `ip link add type` does.
+const (
+	Bond        Feature = "bond"
+	Bridge      Feature = "bridge"
+	Dummy       Feature = "dummy"
+	VLAN        Feature = "vlan"
+	VRF         Feature = "vrf"
+	OpenVSwitch Feature = "ovs_datapath" // a family of generic netlink
+	IPVS        Feature = "IPVS"         // likewise
+)
+
+const (
+	// directory is where scripts/need has scripts/kernel put the kernel.
+	directory = "/opt/ccm-kernel"
+
+	// modeEnv is "emulated" to use the emulated machine on any host, and "inside" in it.
+	modeEnv = "CCM_KERNEL"
+)
+
+// Emulate returns false if this kernel has all features, and the test goes on. Otherwise
+// it runs the test in an emulated machine, passes on its output and result, and returns
+// true. A test that is skipped there fails. Without root it acts like wire.Need.
+func Emulate(t *testing.T, features ...Feature) bool {
+	t.Helper()
+	if !strings.HasPrefix(t.Name(), "TestRealKernel") {
+		t.Fatal("begin the name of this test with TestRealKernel, by which scripts/test finds it")
+	}
+	missing, mode := lacks(t, features), os.Getenv(modeEnv)
+	switch {
+	case len(missing) == 0 && mode != "emulated":
+		return false
+	case mode == "inside":
+		t.Fatalf("the emulated machine lacks %v too: add the modules to scripts/kernel, and remove %s", missing, directory)
+	}
+	wire.Need(t, qemu, directory+"/root/usr/bin/ovs-vsctl") // the last says that the directory is there
+	t.Logf("this kernel lacks %v: running in an emulated machine", missing)
+	runEmulated(t)
+	return true
+}
+
+// lacks returns the features that this kernel neither has nor can load.
+func lacks(t *testing.T, features []Feature) []Feature {
+	t.Helper()
+	h := wire.NewHost(t, "features")
+	var missing []Feature
+	for _, f := range features {
+		var err error
+		if f == OpenVSwitch || f == IPVS {
+			_, err = h.Net.GenlFamilyGet(string(f))
+		} else {
+			// A kind that needs more attributes fails in another way.
+			err = h.Net.LinkAdd(&netlink.GenericLink{LinkType: string(f), LinkAttrs: netlink.LinkAttrs{Name: "try-" + string(f)}})
+		}
+		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) {
+			missing = append(missing, f)
+		}
+	}
+	return missing
+}

@@ -1,0 +1,129 @@
+package kernel
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const (
+	qemu = "qemu-system-x86_64"
+
+	// testTimeout ends a test that hangs, by the machine's own clock.
+	testTimeout = 5 * time.Minute
+
+	// reportWithin is the time left to tell of a machine that is ended at the test's deadline.
+	reportWithin = 10 * time.Second
+)
+
+//go:embed boot
+var boot string
+
+// runEmulated boots a machine that runs the calling test, and fails if that does.
+func runEmulated(t *testing.T) {
+	t.Helper()
+	job := t.TempDir()
+	if err := writeJob(job, t.Name()); err != nil {
+		t.Fatal(err)
+	}
+	ctx := t.Context()
+	if deadline, ok := t.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-reportWithin))
+		defer cancel()
+	}
+	cmd := machine(ctx, job)
+	console, ran := cmd.CombinedOutput()
+	output, noOutput := os.ReadFile(filepath.Join(job, "output"))
+	status, noStatus := os.ReadFile(filepath.Join(job, "status"))
+	if err := errors.Join(ran, noOutput, noStatus); err != nil {
+		t.Fatalf("the machine did not finish the test: %v\n%s", err, console)
+	}
+	t.Logf("the machine took %.0f s of CPU:\n%s", (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), output)
+	if err := judge(t.Name(), string(output), strings.TrimSpace(string(status))); err != nil {
+		t.Errorf("in the emulated machine: %v\n%s", err, console)
+	}
+}
+
+// judge returns why a run of a test binary does not prove that the named test passes.
+func judge(name, output, status string) error {
+	switch {
+	case status != "0":
+		return fmt.Errorf("exit status %s", status)
+	case strings.Contains(output, "--- SKIP: "):
+		return errors.New("a test was skipped")
+	case !strings.Contains(output, "--- PASS: "+name+" ("):
+		return errors.New("the test did not run")
+	}
+	return nil
+}
+
+// writeJob writes the files that the machine's first process reads.
+func writeJob(dir, test string) error {
+	executable, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	workdir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	command := append([]string{"exec", "env", "-i"}, os.Environ()...)
+	command = append(command, modeEnv+"=inside", "GOMAXPROCS=1", executable, "-test.v",
+		"-test.run="+pattern(test, flag.Lookup("test.run").Value.String()), "-test.timeout="+testTimeout.String())
+	var errs []error
+	for name, text := range map[string]string{
+		"boot":     boot,
+		"settings": fmt.Sprintf("kernel=%s executable=%s\n", quote(directory), quote(executable)),
+		"run":      fmt.Sprintf("PATH=/usr/bin:/bin\ncd %s && %s\n", quote(workdir), quote(command...)),
+	} {
+		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	return errors.Join(errs...)
+}
+
+// pattern matches one test, and those of its subtests that the pattern asked matches.
+func pattern(test, asked string) string {
+	levels := strings.Split(test, "/")
+	for i, name := range levels {
+		levels[i] = "^" + regexp.QuoteMeta(name) + "$"
+	}
+	if below := strings.Split(asked, "/"); len(below) > len(levels) {
+		levels = append(levels, below[len(levels):]...)
+	}
+	return strings.Join(levels, "/")
+}
+
+// quote returns words as a shell reads them.
+func quote(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, w := range words {
+		quoted[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
+	}
+	return strings.Join(quoted, " ")
+}
+
+// machine returns the emulator's command. It needs no hardware support, and ends with the test.
+func machine(ctx context.Context, job string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, qemu,
+		"-accel", "tcg,tb-size=512", "-cpu", "qemu64", "-smp", "1", "-m", "2560",
+		"-icount", "shift=0,sleep=on", // one instruction takes a nanosecond, however busy the host is
+		"-nodefaults", "-display", "none", "-serial", "stdio", "-no-reboot",
+		"-kernel", directory+"/vmlinuz", "-initrd", directory+"/initramfs",
+		"-append", "console=ttyS0 quiet panic=-1 mitigations=off nokaslr tsc=reliable cryptomgr.notests init_on_alloc=0",
+		"-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap",
+		"-virtfs", "local,path="+strings.ReplaceAll(job, ",", ",,")+",mount_tag=job,security_model=none",
+	)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd
+}
