@@ -27,7 +27,7 @@ type tracker struct {
 	departed []plan.Member            // see plan.Snapshot
 	merges   int                      // how often two parts of the network have met
 	returns  int                      // Snapshot.Returns of the last pass
-	rejoined time.Time                // when that last changed
+	joined   time.Time                // when that last changed, or the first pass was
 	gained   map[netip.Addr]Gain      // won, and not answered yet
 	moved    map[netip.Addr]time.Time // when the owner changed, within knownAfter
 }
@@ -41,11 +41,11 @@ func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
 	if t.members != nil && partitionMerged(t.members, s.Members) {
 		t.merges++
 	}
+	if s.Returns += t.merges; s.Returns != t.returns || t.members == nil {
+		t.returns, t.joined = s.Returns, now
+	}
 	t.departed, t.members = departed(slices.Concat(t.departed, t.members), *s), s.Members
 	s.Departed = t.departed
-	if s.Returns += t.merges; s.Returns != t.returns {
-		t.returns, t.rejoined = s.Returns, now
-	}
 	result := t.settling.Step(now, settlingFacts(*s))
 	s.Self.Settling = result.Settling
 	return result
@@ -149,7 +149,8 @@ func (t *tracker) want(p Pass) []plan.Announcement {
 		from[c.Address] = c.From
 	}
 	want := plan.Announcements(p.Verdicts, p.Snapshot)
-	undisturbed := p.Started.Sub(t.rejoined) > knownAfter // a member that was cut off may have announced anything
+	// Members that were apart, this one included, may have announced other owners.
+	undisturbed := p.Started.Sub(t.joined) > knownAfter
 	for i := range want {
 		was, changed := from[want[i].Address]
 		want[i].First = changed && was == "" && !want[i].Yield
