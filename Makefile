@@ -25,28 +25,35 @@ demo: ## Show the product in pods, on real nodes in namespaces (root, about a mi
 build: ## Build the binaries into bin/
 	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
 
-.PHONY: images
-images: ## Build the container images of VERSION for amd64 and arm64 into dist/images, without a container engine
-	cd tools/images && CGO_ENABLED=0 go run . -version $(VERSION) -out ../../dist/images
-
-PLUGINS := linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
+DIST ?= dist
+ARCHITECTURES ?= amd64,arm64
+PLUGINS ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
 # Where you will publish the archives. The manifest for krew points there.
 PLUGIN_URL ?= .
+dist = $(abspath $(DIST))
+
+.PHONY: release
+release: ## Build all of VERSION, push images and chart to REGISTRY, and leave the files to publish in dist/release
+	@VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' DIST='$(dist)' scripts/release
+
+.PHONY: images
+images: ## Build the container images of VERSION for amd64 and arm64 into dist/images, without a container engine
+	cd tools/images && CGO_ENABLED=0 go run . -version $(VERSION) -arch $(ARCHITECTURES) -out "$(dist)/images"
 
 .PHONY: plugins
 plugins: ## Build kubectl-baremetal of VERSION for workstations into dist/plugins, with checksums and a krew manifest
-	@rm -rf dist/plugins && mkdir -p dist/plugins
+	@rm -rf "$(dist)/plugins" && mkdir -p "$(dist)/plugins"
 	@set -e; for platform in $(PLUGINS); do \
 		echo "==> kubectl-baremetal for $$platform"; \
 		CGO_ENABLED=0 GOOS=$${platform%-*} GOARCH=$${platform#*-} go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' \
-			-o dist/plugins/kubectl-baremetal-$$platform ./cmd/kubectl-baremetal; \
+			-o "$(dist)/plugins/kubectl-baremetal-$$platform" ./cmd/kubectl-baremetal; \
 	done
-	@cd tools/install && CGO_ENABLED=0 go run ./krew -version $(VERSION) -url $(PLUGIN_URL) $(PLUGINS)
-	@cd dist/plugins && sha256sum kubectl-baremetal-* | tee SHA256SUMS
+	@cd tools/install && CGO_ENABLED=0 go run ./krew -dir "$(dist)/plugins" -version $(VERSION) -url $(PLUGIN_URL) $(PLUGINS)
+	@cd "$(dist)/plugins" && sha256sum kubectl-baremetal-* | tee SHA256SUMS
 
 .PHONY: release-manifests
 release-manifests: ## Write the manifests of VERSION into dist/: install.yaml and its variants
-	cd tools/install && CGO_ENABLED=0 go run . -version $(VERSION) -out ../../dist
+	cd tools/install && CGO_ENABLED=0 go run . -version $(VERSION) -out "$(dist)"
 
 .PHONY: test
 test: ## Run every test; without root, those that can do without

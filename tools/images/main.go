@@ -45,11 +45,16 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	arch := fs.String("arch", platforms, "the `architectures` to build for")
 	program := fs.String("program", "", "build the image of this `program` only; default: of each")
 	built := fs.String("built", "", "take the programs from this `directory` instead of building them; then -program can be any")
+	registry := fs.String("push", "", "build nothing, and push the images in -out to this `registry`")
+	describe := fs.String("describe", "", "build nothing, and print the bill of materials of the program in this `file`")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	if *version == "" || *dir == "" {
+	if *version == "" || *dir == "" && *describe == "" {
 		return errors.New("say -version and -out")
+	}
+	if *registry != "" {
+		return push(ctx, *dir, *registry, *version, out)
 	}
 	chosen, err := choose(*program, *built != "")
 	if err != nil {
@@ -58,6 +63,9 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	b := builder{root: *root, version: *version, out: *dir, built: *built}
 	if b.commit, b.created, err = source(ctx, *root); err != nil {
 		return err
+	}
+	if *describe != "" {
+		return b.describe(*describe, out)
 	}
 	for _, p := range chosen {
 		if err := b.write(ctx, p, strings.Split(*arch, ",")); err != nil {

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"debug/buildinfo"
 	"encoding/json"
+	"io"
 	"net/url"
+	"path"
 	"runtime/debug"
 	"time"
 )
@@ -58,13 +61,27 @@ func (b builder) materials(name string, info *debug.BuildInfo) ([]byte, error) {
 	return json.MarshalIndent(list, "", "  ")
 }
 
-func newComponent(kind, path, version string) component {
-	p := purl(path, version)
-	return component{Type: kind, Ref: p, Name: path, Version: version, PURL: p}
+// describe prints the bill of materials of a program that gets no image.
+func (b builder) describe(file string, out io.Writer) error {
+	info, err := buildinfo.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	bill, err := b.materials(path.Base(info.Path), info)
+	if err != nil {
+		return err
+	}
+	_, err = out.Write(bill)
+	return err
+}
+
+func newComponent(kind, module, version string) component {
+	p := purl(module, version)
+	return component{Type: kind, Ref: p, Name: module, Version: version, PURL: p}
 }
 
 // purl returns the package URL of a Go module. What it must escape of a version
 // is the plus of +incompatible.
-func purl(path, version string) string {
-	return "pkg:golang/" + path + "@" + url.QueryEscape(version)
+func purl(module, version string) string {
+	return "pkg:golang/" + module + "@" + url.QueryEscape(version)
 }

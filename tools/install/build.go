@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
+	"path"
 	"slices"
 	"strings"
 
@@ -25,25 +25,23 @@ import (
 // images are the names of the two images, without registry and version.
 var images = []string{"ccm-baremetal", "announcer"}
 
-// overlay returns the objects of a directory for kustomize, as YAML. A version
-// other than "" becomes that of the images.
-func overlay(dir, version string) ([]byte, error) {
+// overlay returns the objects of a directory for kustomize, as YAML, with the images
+// of a release.
+func overlay(dir string, r release) ([]byte, error) {
 	objects, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
 	if err != nil {
 		return nil, fmt.Errorf("build %s: %w", dir, err)
 	}
-	if version != "" {
-		if err := tag(objects, version); err != nil {
-			return nil, fmt.Errorf("set the version in %s: %w", dir, err)
-		}
+	if err := setImages(objects, r); err != nil {
+		return nil, fmt.Errorf("set the images in %s: %w", dir, err)
 	}
 	return objects.AsYaml()
 }
 
-func tag(objects resmap.ResMap, version string) error {
+func setImages(objects resmap.ResMap, r release) error {
 	for _, name := range images {
 		set := builtins.ImageTagTransformerPlugin{
-			ImageTag:   types.Image{Name: name, NewTag: version},
+			ImageTag:   types.Image{Name: name, NewName: path.Join(r.registry, name), NewTag: r.version},
 			FieldSpecs: []types.FieldSpec{{Path: "spec/template/spec/containers[]/image"}},
 		}
 		if err := set.Transform(objects); err != nil {
@@ -79,49 +77,17 @@ func chart(dir, namespace string, values map[string]any) ([]byte, error) {
 }
 
 // readValues reads a file of values; "" stands for none.
-func readValues(path string) (map[string]any, error) {
-	if path == "" {
+func readValues(file string) (map[string]any, error) {
+	if file == "" {
 		return map[string]any{}, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
 	values := map[string]any{}
 	if err := yaml.UnmarshalStrict(text, &values); err != nil {
-		return nil, fmt.Errorf("read the values %s: %w", path, err)
+		return nil, fmt.Errorf("read the values %s: %w", file, err)
 	}
 	return values, nil
-}
-
-// released are the overlays of which a release has one file each, by the name of
-// that file. metal3 and delete-nodes are rights that are applied beside one of
-// these.
-var released = map[string]string{
-	"install.yaml":               "base",
-	"install-bgp-passwords.yaml": "bgp",
-	"install-bgp-frr-k8s.yaml":   "bgp-frr-k8s",
-	"install-bgp-frr.yaml":       "bgp-frr",
-	"install-lb-only.yaml":       "lb-only",
-	"metal3.yaml":                "metal3",
-	"delete-nodes.yaml":          "delete-nodes",
-}
-
-// release writes the manifests of a version into dir, which is made if needed.
-// Equal input gives equal bytes.
-func release(manifests, dir, version string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	for _, name := range slices.Sorted(maps.Keys(released)) {
-		text, err := overlay(filepath.Join(manifests, released[name]), version)
-		if err != nil {
-			return err
-		}
-		title := fmt.Sprintf("# ccm-baremetal %s, made of manifests/%s.\n", version, released[name])
-		if err := os.WriteFile(filepath.Join(dir, name), append([]byte(title), text...), 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -58,7 +59,7 @@ func kustomized(t *testing.T, overlays ...string) map[string]map[string]any {
 	t.Helper()
 	all := map[string]map[string]any{}
 	for _, o := range overlays {
-		maps.Copy(all, objects(t, must[[]byte](t)(overlay(filepath.Join(manifests, o), ""))))
+		maps.Copy(all, objects(t, must[[]byte](t)(overlay(filepath.Join(manifests, o), release{}))))
 	}
 	return all
 }
@@ -170,23 +171,39 @@ func TestLoadBalancersOnlyMeansNoRightToChangeANode(t *testing.T) {
 	}
 }
 
-func TestReleaseIsReproducibleAndHasItsVersion(t *testing.T) {
+func TestReleaseIsReproducibleAndNamesItsImages(t *testing.T) {
 	first, second := t.TempDir(), t.TempDir()
-	for _, dir := range []string{first, second} {
-		if err := run([]string{"-version", "v7.8.9", "-out", dir}, &bytes.Buffer{}); err != nil {
+	copied := filepath.Join(t.TempDir(), "manifests") // with other times
+	if err := os.CopyFS(copied, os.DirFS(manifests)); err != nil {
+		t.Fatal(err)
+	}
+	for dir, from := range map[string]string{first: manifests, second: copied} {
+		if err := run([]string{"-manifests", from, "-version", "v7.8.9", "-registry", "registry.test/a", "-out", dir}, &bytes.Buffer{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for name, directory := range released {
-		one := must[[]byte](t)(os.ReadFile(filepath.Join(first, name)))
-		two := must[[]byte](t)(os.ReadFile(filepath.Join(second, name)))
-		if !bytes.Equal(one, two) {
+	read := func(dir, name string) string { return string(must[[]byte](t)(os.ReadFile(filepath.Join(dir, name)))) }
+	for _, name := range append(slices.Collect(maps.Keys(released)), "ccm-baremetal-7.8.9.tgz") {
+		if read(first, name) != read(second, name) {
 			t.Errorf("%s differs between two runs", name)
 		}
-		plain := must[[]byte](t)(overlay(filepath.Join(manifests, directory), ""))
-		versioned := strings.NewReplacer("image: ccm-baremetal:v0.2.0", "image: ccm-baremetal:v7.8.9", "image: announcer:v0.2.0", "image: announcer:v7.8.9").Replace(string(plain))
-		if _, body, _ := strings.Cut(string(one), "\n"); body != versioned {
-			t.Errorf("%s is not manifests/%s with the version:\n%s", name, directory, diff.Diff(versioned, body))
+	}
+	ours := regexp.MustCompile(`image: (ccm-baremetal|announcer):\S+`)
+	for name, directory := range released {
+		plain := must[[]byte](t)(overlay(filepath.Join(manifests, directory), release{}))
+		want := ours.ReplaceAllString(string(plain), "image: registry.test/a/$1:v7.8.9")
+		if _, got, _ := strings.Cut(read(first, name), "\n"); got != want {
+			t.Errorf("%s is not manifests/%s with the release's images:\n%s", name, directory, diff.Diff(want, got))
+		}
+	}
+}
+
+func TestOnlyLoopbackGetsPlainHTTP(t *testing.T) {
+	for registry, want := range map[string]bool{
+		"127.0.0.1:5000/a": true, "localhost/a": true, "localhost.test/a": false, "192.0.2.1:5000": false, "registry.test/localhost": false,
+	} {
+		if got := onLoopback(registry); got != want {
+			t.Errorf("%s: %v, want %v", registry, got, want)
 		}
 	}
 }

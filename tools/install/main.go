@@ -1,7 +1,6 @@
-// Command install makes what is applied to a cluster: the manifests of a release
-// of the directories for kustomize, and, to look at it without Helm, what the
-// chart makes of given values. It is a module of its own, because nobody else
-// needs kustomize and Helm.
+// Command install makes what is applied to a cluster: the manifests and the chart of
+// a release, and, to look at it without Helm, what the chart makes of given values.
+// It is a module of its own, because nobody else needs kustomize and Helm.
 //
 //	go run . -version v0.2.0 -out ../../dist    # the files of a release
 //	go run . -chart -values my-values.yaml      # what the chart would install
@@ -30,12 +29,15 @@ func run(args []string, out io.Writer) error {
 	manifests := fs.String("manifests", "../../manifests", "the `directory` manifests of the repository")
 	version := fs.String("version", "", "the `version` of the images; needed with -out")
 	dir := fs.String("out", "", "write the manifests of a release into this `directory`")
+	registry := fs.String("registry", "", "the `registry` of the images; with it, -out also gets the chart")
+	push := fs.Bool("push", false, "push the chart that is in -out to -registry")
 	asChart := fs.Bool("chart", false, "print what the chart makes of -values")
 	values := fs.String("values", "", "a `file` of values for the chart; default: none")
 	namespace := fs.String("namespace", "kube-system", "the `namespace` into which the chart would be installed")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
+	r := release{*version, *registry}
 	switch {
 	case *asChart:
 		given, err := readValues(*values)
@@ -48,8 +50,10 @@ func run(args []string, out io.Writer) error {
 		}
 		_, err = out.Write(text)
 		return err
+	case *push:
+		return r.pushChart(*dir, out)
 	case *dir != "" && *version != "":
-		return release(*manifests, *dir, *version)
+		return r.write(*manifests, *dir)
 	}
 	return errors.New("nothing to do: say -chart, or -out with -version")
 }

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
+	"helm.sh/helm/v4/pkg/registry"
+)
+
+// released are the overlays of which a release has one file each, by the name of
+// that file. metal3 and delete-nodes are rights that are applied beside one of
+// these.
+var released = map[string]string{
+	"install.yaml":               "base",
+	"install-bgp-passwords.yaml": "bgp",
+	"install-bgp-frr-k8s.yaml":   "bgp-frr-k8s",
+	"install-bgp-frr.yaml":       "bgp-frr",
+	"install-lb-only.yaml":       "lb-only",
+	"metal3.yaml":                "metal3",
+	"delete-nodes.yaml":          "delete-nodes",
+}
+
+// A release says where the images are. The zero value leaves them as the manifests name them.
+type release struct {
+	version  string // the tag
+	registry string // empty: the nodes have them
+}
+
+// write puts the manifests and the chart into dir, which is made if needed. Equal
+// input gives equal bytes.
+func (r release) write(manifests, dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(released)) {
+		text, err := overlay(filepath.Join(manifests, released[name]), r)
+		if err != nil {
+			return err
+		}
+		title := fmt.Sprintf("# ccm-baremetal %s, made of manifests/%s.\n", r.version, released[name])
+		if err := os.WriteFile(filepath.Join(dir, name), append([]byte(title), text...), 0o644); err != nil {
+			return err
+		}
+	}
+	if r.registry == "" {
+		return nil // the version may be no semantic one, and manifests/chart serves as well
+	}
+	if err := r.packChart(filepath.Join(manifests, "chart"), dir); err != nil {
+		return fmt.Errorf("pack the chart: %w", err)
+	}
+	return nil
+}
+
+func (r release) chartVersion() string { return strings.TrimPrefix(r.version, "v") }
+
+// packChart writes the chart's archive, with the release's images as its defaults.
+func (r release) packChart(source, dir string) error {
+	c, err := loader.LoadDir(source)
+	if err != nil {
+		return err
+	}
+	c.Metadata.Version, c.Metadata.AppVersion = r.chartVersion(), r.version
+	epoch := time.Unix(0, 0)
+	c.ModTime, c.SchemaModTime = epoch, epoch
+	for _, f := range slices.Concat(c.Raw, c.Templates, c.Files) {
+		if f.ModTime = epoch; f.Name != chartutil.ValuesfileName {
+			continue
+		}
+		before, after, found := bytes.Cut(f.Data, []byte(`registry: ""`))
+		if !found {
+			return errors.New("values.yaml has no empty registry")
+		}
+		f.Data = fmt.Appendf(nil, "%sregistry: %q%s", before, r.registry, after)
+	}
+	_, err = chartutil.Save(c, dir)
+	return err
+}
+
+// pushChart copies the archive in dir to REGISTRY/charts, with Helm's or Docker's credentials.
+func (r release) pushChart(dir string, out io.Writer) error {
+	archive, err := os.ReadFile(filepath.Join(dir, "ccm-baremetal-"+r.chartVersion()+".tgz"))
+	if err != nil {
+		return err
+	}
+	var options []registry.ClientOption
+	if onLoopback(r.registry) {
+		options = append(options, registry.ClientOptPlainHTTP())
+	}
+	client, err := registry.NewClient(options...)
+	if err != nil {
+		return err
+	}
+	name := r.registry + "/charts/ccm-baremetal:" + r.chartVersion()
+	if _, err := client.Push(archive, name); err != nil {
+		return fmt.Errorf("push %s: %w", name, err)
+	}
+	fmt.Fprintln(out, "pushed", name)
+	return nil
+}
+
+// onLoopback tells whether container runtimes speak plain HTTP to a registry.
+func onLoopback(registry string) bool {
+	u, err := url.Parse("//" + registry)
+	if err != nil {
+		return false
+	}
+	address, err := netip.ParseAddr(u.Hostname())
+	return u.Hostname() == "localhost" || err == nil && address.IsLoopback()
+}
