@@ -11,11 +11,13 @@ It runs as root, and vtysh as FRR's user. DIRECTORY is shared with the announcer
   state.json   what FRR says of its sessions, renewed every few seconds
 
 FRR is touched only if frr.conf has changed, if a daemon of FRR has started anew, or
-if the attempt before has failed, and then only where it differs: BGP, BFD, and route maps whose names begin with
-ccm-. All else that FRR may have is left alone. An attempt counts
-as done when FRR has been asked what it has and there is no difference. No password
-is ever printed or written.
+if the attempt before has failed, and then only where it differs: BGP, BFD, and route
+maps whose names begin with ccm-. All else that FRR may have is left alone. An attempt
+counts as done when FRR has been asked what it has and there is no difference. No
+password is ever printed or written.
 """
+
+from __future__ import annotations
 
 import hashlib
 import json
@@ -26,13 +28,18 @@ import signal
 import subprocess
 import sys
 import time
+from typing import Any, Optional, Tuple
+
+Path = Tuple[str, ...]  # a line of a configuration, after the contexts that it is in
+Step = Tuple[Path, Optional[str]]  # a context to enter, and the line to give there
+Stamp = Optional[Tuple[int, int, int]]
 
 GLANCE = 0.1  # seconds between two looks at the file
 LOOK = 1.0  # seconds between two looks at the sessions, while something happens
 REST = 5.0  # and at rest
 BUSY = 15.0  # seconds after a change in which something happens
 RETRY = 2.0  # seconds before a failed attempt is repeated
-PATIENCE = 60  # seconds that FRR may take for an answer
+PATIENCE = 60.0  # seconds that FRR may take for an answer
 ROUNDS = 2  # attempts at once: the second one sees what the first has left
 
 DAEMONS = os.environ.get("FRR_DAEMONS", "/usr/lib/frr")
@@ -51,16 +58,19 @@ BORN = re.compile(r"neighbor (\S+) (?:remote-as|(interface) v6only remote-as) ")
 SINGLE = re.compile(
     r"bgp (?:route-map delay-timer|router-id|graceful-restart restart-time) |set \S+ |network \S+ "
     r"|(?:detect-multiplier|(?:echo )?(?:transmit|receive)-interval|minimum-ttl) "
-    r"|neighbor \S+ (?:remote-as|interface|local-as|description|password|port|ebgp-multihop|ttl-security|update-source|bfd profile|timers connect|timers) "
+    r"|neighbor \S+ (?:remote-as|interface|local-as|description|password|port|ebgp-multihop|ttl-security|update-source"
+    r"|bfd profile|timers connect|timers) "
 )
 OUT = re.compile(r"(neighbor \S+ route-map )\S+( (?:in|out))$")
 SECRET = re.compile(r"(password )\S+")
 INTERNET = re.compile(r"^(set community .*)\binternet\b")  # what FRR 8 shows for 0:0
 
 
-def parse(text):
+def parse(text: str) -> list[Path]:
     """Returns what a configuration has of ours: for each line the contexts that it is in, and itself."""
-    out, path, skip = [], (), False
+    out: list[Path] = []
+    path: Path = ()
+    skip = False
     for raw in text.splitlines():
         line = INTERNET.sub(r"\g<1>0:0", raw.strip())
         deep = len(raw) - len(raw.lstrip(" "))
@@ -78,7 +88,7 @@ def parse(text):
     return out
 
 
-def key(path):
+def key(path: Path) -> Path:
     """Returns what no two lines of a context have in common."""
     line = path[-1]
     if OUT.match(line):
@@ -87,30 +97,35 @@ def key(path):
     return path[:-1] + (one.group(0) if one else line,)
 
 
-def changes(have, want):
+def changes(have: list[Path], want: list[Path]) -> list[Step]:
     """Returns the lines that make of one configuration another one, each with its context."""
     had, wanted, keys = set(have), set(want), {key(p) for p in want}
     gone = [p for p in have if p not in wanted and key(p) not in keys]
     new = [p for p in want if p not in had]
-    routing = lambda p: p[0].startswith("router bgp ")
     # Routes find their way through the old policy, or the new one, all the time.
     return (
         [add(p) for p in new if not routing(p)]
-        + removals([p for p in gone if routing(p)], wanted)
+        + removals([p for p in gone if routing(p)])
         + [add(p) for p in new if routing(p)]
-        + removals([p for p in gone if not routing(p)], wanted)
+        + removals([p for p in gone if not routing(p)])
     )
 
 
-def add(path):
+def routing(path: Path) -> bool:
+    return path[0].startswith("router bgp ")
+
+
+def add(path: Path) -> Step:
     if OPENS.match(" " * (len(path) - 1) + path[-1]):
         return path, None
     return path[:-1], path[-1]
 
 
-def removals(gone, wanted):
+def removals(gone: list[Path]) -> list[Step]:
     """Returns the lines that remove others. With a neighbour or a context goes all that it has."""
-    out, whole, dead = [], set(), set()
+    out: list[Step] = []
+    whole: set[Path] = set()
+    dead: set[tuple[str, str]] = set()
     for p in gone:
         born = BORN.match(p[-1])
         if born:
@@ -131,9 +146,10 @@ def removals(gone, wanted):
     return out
 
 
-def script(steps):
+def script(steps: list[Step]) -> str:
     """Returns the steps as a file for vtysh."""
-    out, at = [], ()
+    out: list[str] = []
+    at: Path = ()
     for context, line in steps:
         if context != at:
             out += ["exit"] * len(at) + list(context)
@@ -143,7 +159,7 @@ def script(steps):
     return "\n".join(out + ["exit"] * len(at)) + "\n"
 
 
-def vtysh(*args, fds=()):
+def vtysh(*args: str, fds: tuple[int, ...] = ()) -> tuple[bool, str, str]:
     """Returns whether vtysh has done it, what it says, and what it says besides. As FRR's user it needs no capability
     for its sockets."""
     groups = os.getgrouplist(USER, pwd.getpwnam(USER).pw_gid)
@@ -158,7 +174,7 @@ def vtysh(*args, fds=()):
     return not done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace")
 
 
-def configure(text):
+def configure(text: str) -> str:
     """Lets FRR read lines. They are in no file, because they have passwords in them. Returns what it says."""
     fd = os.memfd_create("frr.conf")
     with os.fdopen(fd, "w", encoding="utf-8") as f:
@@ -168,7 +184,7 @@ def configure(text):
         return said + besides
 
 
-def hush(value):
+def hush(value: Any) -> Any:
     """Returns a value of JSON without passwords."""
     if isinstance(value, str):
         return SECRET.sub(r"\1***", value)
@@ -177,7 +193,7 @@ def hush(value):
     return [hush(v) for v in value] if isinstance(value, list) else value
 
 
-def write(path, value):
+def write(path: str, value: dict[str, Any]) -> None:
     """Replaces a file as a whole, for everybody to read: no password gets into it. The new file is never one that
     somebody else has put there."""
     new = path + ".new"
@@ -192,12 +208,12 @@ def write(path, value):
     os.replace(new, path)
 
 
-def life():
+def life() -> list[Stamp]:
     """Returns what changes when one of FRR's daemons starts anew."""
     return [stamp(os.path.join(RUN, name + ".vty")) for name in ("zebra", "bgpd", "bfdd")]
 
 
-def unready():
+def unready() -> str:
     """Returns what is not ready yet. A bgpd that zebra does not know yet never tells of the routers that BFD is to watch."""
     done, clients, besides = vtysh("-c", "show zebra client summary")
     if not done:
@@ -207,10 +223,10 @@ def unready():
     return ", ".join("%sd is not connected to zebra yet" % name for name in wanted if name not in known)
 
 
-def running():
+def running() -> tuple[list[Path] | None, str]:
     """Returns what FRR has of ours, or None, and why. Each daemon is asked for what is its own: of them
     all together vtysh shows as well what one has lost and another one still has."""
-    out = []
+    out: list[Path] = []
     for name in ("bgpd", "bfdd"):
         if not stamp(os.path.join(RUN, name + ".vty")):
             continue
@@ -221,7 +237,7 @@ def running():
     return out, ""
 
 
-def bring(text):
+def bring(text: str) -> str:
     """Brings FRR to a configuration. Returns what is wrong, "" if nothing is."""
     waits = unready()
     if waits:
@@ -239,12 +255,12 @@ def bring(text):
     return short("FRR differs from what it should have in %d lines: %s\n%s" % (len(left), "; ".join(sorted(left)[:10]), said), 2000)
 
 
-def short(text, most=500):
+def short(text: str, most: int = 500) -> str:
     """Returns the beginning of what is said. A password is hidden as long as it is whole."""
-    return hush(text.strip())[:most]
+    return SECRET.sub(r"\1***", text.strip())[:most]
 
 
-def state():
+def state() -> dict[str, Any]:
     """Returns what FRR says of its sessions."""
     done, out, besides = vtysh("-c", "show bgp vrf all neighbors json")
     if not done:
@@ -255,7 +271,7 @@ def state():
         return {"at": time.time(), "error": "FRR says what is no JSON: %s" % err, "bgp": {}}
 
 
-def read(path):
+def read(path: str) -> bytes | None:
     """Returns a file, and None if there is none."""
     try:
         with open(path, "rb") as f:
@@ -264,7 +280,7 @@ def read(path):
         return None
 
 
-def stamp(path):
+def stamp(path: str) -> Stamp:
     """Returns what changes when a file is replaced."""
     try:
         info = os.stat(path)
@@ -276,13 +292,15 @@ def stamp(path):
 class Follower:
     """What has been done with the files of a directory."""
 
-    def __init__(self, directory):
+    def __init__(self, directory: str) -> None:
         self.directory, self.conf = directory, os.path.join(directory, "frr.conf")
-        self.applied = self.seen = self.life = None
+        self.applied: str | None = None
+        self.seen: Stamp = None
+        self.life: list[Stamp] = []
         self.tried = self.looked = self.changed = -PATIENCE
-        self.trouble = {}  # that has been complained of, by file
+        self.trouble: dict[str, str] = {}  # that has been complained of, by file
 
-    def put(self, name, value):
+    def put(self, name: str, value: dict[str, Any]) -> bool:
         """Replaces a file, and returns whether that went well. FRR and its sessions go on if it did not."""
         trouble = ""
         try:
@@ -294,7 +312,7 @@ class Follower:
         self.trouble[name] = trouble
         return not trouble
 
-    def step(self, now):
+    def step(self, now: float) -> None:
         failed = self.applied is None and now - self.tried >= RETRY
         at, alive = stamp(self.conf), life()
         if alive != self.life:
@@ -306,9 +324,11 @@ class Follower:
             self.put("state.json", state())
             self.looked = now
 
-    def follow(self, text, now):
-        wanted = None if text is None else hashlib.sha256(text).hexdigest()
-        if wanted is None or wanted == self.applied:
+    def follow(self, text: bytes | None, now: float) -> None:
+        if text is None:
+            return
+        wanted = hashlib.sha256(text).hexdigest()
+        if wanted == self.applied:
             return
         error = bring(text.decode(errors="replace"))
         told = self.put("result.json", {"hash": wanted, "error": error})
@@ -316,7 +336,7 @@ class Follower:
         self.looked, self.changed = -PATIENCE, now
 
 
-def options(program, empty):
+def options(program: str, empty: str) -> list[str]:
     """Returns the options for a daemon, of those that this FRR's has."""
     name = os.path.basename(program)
     known = subprocess.run([program, "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout.split()
@@ -338,8 +358,8 @@ class Daemons:
     """FRR's daemons. They begin with nothing, and end without a word to routers: those that are to
     hear something have heard it from the announcer, and the others keep the routes."""
 
-    def __init__(self):
-        self.all = []
+    def __init__(self) -> None:
+        self.all: dict[str, subprocess.Popen[bytes]] = {}
         empty = os.path.join(RUN, "vtysh.conf")  # which vtysh asks for, and nobody else has anything to say either
         with open(empty, "w", encoding="utf-8"):
             pass
@@ -349,25 +369,25 @@ class Daemons:
                 continue  # this FRR does without it
             if os.path.exists(socket):
                 os.remove(socket)
-            self.all.append(subprocess.Popen([program, *options(program, empty)]))
+            self.all[program] = subprocess.Popen([program, *options(program, empty)])
             while not os.path.exists(socket):  # whoever does not find the one before looks again after seconds
                 self.check()
                 time.sleep(GLANCE)
 
-    def check(self):
-        for d in self.all:
+    def check(self) -> None:
+        for program, d in self.all.items():
             if d.poll() is not None:
-                sys.exit("%s has ended: %d" % (d.args[0], d.returncode))
+                sys.exit("%s has ended: %d" % (program, d.returncode))
 
-    def kill(self):
-        for d in self.all:
+    def kill(self) -> None:
+        for d in self.all.values():
             try:
                 d.kill()
             except PermissionError:
                 pass  # in a container, whose end they do not survive
 
 
-def main(args):
+def main(args: list[str]) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     daemons = Daemons() if args[:1] == ["--daemons"] else None
     follower = Follower(args[-1])
