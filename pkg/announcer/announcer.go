@@ -49,6 +49,7 @@ type Router interface {
 type State struct {
 	Passive  bool
 	Draining bool
+	Ending   bool // see plan.Member
 	plan.Standing
 	Config string // hash of the configuration in force
 	Links  []plan.Link
@@ -215,12 +216,12 @@ func (a *Announcer) decide(p *Pass) error {
 	}
 	a.settle(a.tracker.complete(p.Started, &s))
 	resumes := slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == s.Node && m.Away })
-	s.Members = withSelf(s.Members, s.Node, a.drains(s))
+	s.Members = withSelf(s.Members, s.Node, a.drains(s), a.phase == handingOver)
 	verdicts := a.planner.Decide(s)
 	if resumes {
 		p.Verdicts = verdicts // all is as the process before left it
 	}
-	p.Changes = plan.Diff(p.Verdicts, verdicts)
+	p.Changes = plan.Changes(plan.Outcome{Snapshot: p.Snapshot, Verdicts: p.Verdicts}, plan.Outcome{Snapshot: s, Verdicts: verdicts})
 	p.Snapshot, p.Verdicts = s, verdicts
 	return nil
 }
@@ -246,7 +247,7 @@ func (a *Announcer) publish(s plan.Snapshot, verdicts []plan.Verdict) {
 	}
 	a.o.Publish(State{
 		Passive: s.Node == "", Draining: a.drains(s), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
-		Established: a.settled.Phase == settling.Established, Restarting: a.phase == restarting,
+		Established: a.settled.Phase == settling.Established, Restarting: a.phase == restarting, Ending: a.phase == handingOver,
 		EchoAddress: plan.EchoAddress(verdicts), BackupFor: plan.BackupFor(verdicts, s.Node),
 	})
 }
@@ -256,13 +257,13 @@ func (a *Announcer) drains(s plan.Snapshot) bool { return a.phase == handingOver
 
 // withSelf returns members with this node present, and draining or not. What it
 // says of itself takes a moment to come back to it by gossip.
-func withSelf(members []plan.Member, node string, drains bool) []plan.Member {
+func withSelf(members []plan.Member, node string, drains, ends bool) []plan.Member {
 	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == node })
-	if i < 0 || members[i].Draining == drains && !members[i].Away {
+	if i < 0 || members[i].Draining == drains && members[i].Ending == ends && !members[i].Away {
 		return members
 	}
 	members = slices.Clone(members)
-	members[i].Draining, members[i].Away = drains, false
+	members[i].Draining, members[i].Ending, members[i].Away = drains, ends, false
 	return members
 }
 

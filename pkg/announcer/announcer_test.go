@@ -46,7 +46,7 @@ func TestOwnedAddressesAreAnnounced(t *testing.T) {
 		r.start(t)
 		defer r.finish()
 		wantAnswering(t, r, mine)
-		wantLog(t, r, "level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner")
+		wantLog(t, r, `level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner service=shop/s0 cause="node available"`)
 		if said := r.lastSaid(); said.Passive || said.Draining || len(said.Links) != 1 {
 			t.Errorf("published %+v", said)
 		}
@@ -63,7 +63,7 @@ func TestTakeOverSaysFromWhomAndWhy(t *testing.T) {
 		r.world.change(func(s *plan.Snapshot) { s.Members = slices.Clone(s.Members); s.Members[1].Draining = true })
 		r.kickAndWait()
 		wantAnswering(t, r, mine+", "+theirs)
-		wantLog(t, r, "level=INFO msg=announcing address=192.0.2.103 node=n1 links=eth0 was=n2 because=NoAnnouncer")
+		wantLog(t, r, `level=INFO msg=announcing address=192.0.2.103 node=n1 links=eth0 was=n2 because=NoAnnouncer service=shop/s1 cause="announcer lost"`)
 	})
 }
 
@@ -173,7 +173,7 @@ func TestOneFailingSpeakerStopsNoOther(t *testing.T) {
 		}
 		wantLog(t, r,
 			`level=WARN msg="reconcile failed, keeping the announcements and retrying" err="announce: open socket on eth0: permission denied"`,
-			"level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner")
+			`level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner service=shop/s0 cause="node available"`)
 
 		broken.set(nil)
 		time.Sleep(2 * time.Second) // without a kick
@@ -196,7 +196,7 @@ func TestAGainIsToldWhenItIsAnswered(t *testing.T) {
 		r.wire.stuck = false
 		r.wire.mu.Unlock()
 		r.kickAndWait()
-		wantLog(t, r, "level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner")
+		wantLog(t, r, `level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner service=shop/s0 cause="node available"`)
 	})
 }
 
@@ -214,7 +214,7 @@ func TestLostAddressIsHandedOver(t *testing.T) {
 		r.world.change(func(s *plan.Snapshot) { s.Members = all }) // they come back
 		r.kickAndWait()
 		wantAnswering(t, r, theirs+" (yielding)")
-		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.103 now=n2 was=n1 because=NotOwner`)
+		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.103 now=n2 was=n1 because=NotOwner service=shop/s0 cause="node available"`)
 		r.wire.takenOver()
 		r.kickAndWait()
 		wantAnswering(t, r, "")
@@ -235,14 +235,14 @@ func TestNobodyAnnouncesIsSaidByOneNode(t *testing.T) {
 		r.kickAndWait()
 		wantAnswering(t, r, "")
 		// .103 is n2's to tell.
-		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now="" was=n1 because=NoEndpoints`)
+		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now="" was=n1 because=NoEndpoints service=shop/s0 cause="no endpoints"`)
 		r.world.change(func(s *plan.Snapshot) {
 			for i := range s.Services {
 				s.Services[i].Deleting = true
 			}
 		})
 		r.kickAndWait()
-		wantLog(t, r, `level=INFO msg="nobody announces" address=192.0.2.101 because=Deleting`)
+		wantLog(t, r, `level=INFO msg="nobody announces" address=192.0.2.101 because=Deleting service=shop/s0`)
 	})
 }
 
@@ -255,8 +255,8 @@ func TestReleasedAddressIsSilentAtOnce(t *testing.T) {
 		r.world.change(func(s *plan.Snapshot) { s.Services = nil })
 		r.kickAndWait()
 		wantAnswering(t, r, "")
-		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now="" was=n1 because=Released`)
-		want := plan.Change{Address: netip.MustParseAddr(mine), From: "n1", Cause: plan.Released}
+		wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now="" was=n1 because=Released service=shop/s0 cause=released`)
+		want := plan.Change{Address: netip.MustParseAddr(mine), From: "n1", Cause: plan.Released, Why: plan.CauseReleased, Services: []string{"shop/s0"}}
 		if got := r.observed(); len(got) == 0 || !cmp.Equal(got[len(got)-1], want, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })) {
 			t.Errorf("observed %+v, last want %+v", got, want)
 		}

@@ -68,7 +68,7 @@ func TestMinorityDoesNotAskWhenAMemberHandsOver(t *testing.T) {
 		defer r.finish()
 		r.world.change(missing("n4", "n5", "n6", "n7", "n8"))
 		r.kickAndWait()
-		r.world.change(func(s *plan.Snapshot) { s.Members = withSelf(s.Members, "n2", true) })
+		r.world.change(func(s *plan.Snapshot) { s.Members = withSelf(s.Members, "n2", true, false) })
 		r.kickAndWait()
 		wantAsked(t, r, theirs, false)
 

@@ -46,7 +46,7 @@ func TestNodeThatIsToLeaveHandsOverAndComesBack(t *testing.T) {
 					t.Error("it does not say that it drains")
 				}
 				wantAnswering(t, r, mine+" (yielding)")
-				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n3 was=n1 because=`+string(way.cause))
+				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n3 was=n1 because=`+string(way.cause)+" service=shop/s0 cause=drained")
 				r.wire.takenOver()
 				r.kickAndWait()
 				wantAnswering(t, r, "")

@@ -59,7 +59,7 @@ func TestLeavingEndsIfNobodyTakesOver(t *testing.T) {
 		wantAnswering(t, r, "")
 		wantLog(t, r,
 			"level=INFO msg=leaving addresses=1",
-			`level=INFO msg="no longer announcing" address=192.0.2.101 now=n3 was=n1 because=Draining`,
+			`level=INFO msg="no longer announcing" address=192.0.2.101 now=n3 was=n1 because=Draining service=shop/s0 cause="announcer stopped"`,
 			"level=INFO msg=left withdrawn=1")
 	})
 }

@@ -104,11 +104,17 @@ func isReporter(p Pass, c plan.Change) bool {
 // attributes puts the address first and what led to a change last.
 func attributes(c plan.Change, facts ...any) []any {
 	out := append([]any{"address", c.Address}, facts...)
-	if c.From != "" {
-		out = append(out, "was", c.From)
+	switch {
+	case c.From != "":
+		out = append(out, "was", c.From, "because", string(c.Cause))
+	case c.To == "":
+		out = append(out, "because", string(c.Cause))
+	case c.Cause != "":
+		out = append(out, "before", string(c.Cause))
 	}
-	if c.Cause != "" {
-		out = append(out, slog.String("because", string(c.Cause)))
+	out = append(out, "service", strings.Join(c.Services, ","))
+	if c.From != "" || c.To != "" {
+		out = append(out, "cause", string(c.Why))
 	}
 	return out
 }

@@ -75,6 +75,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Rehearse: o.ObserveOnly, Dial: h.Dial,
 	})
 	past, history := record.Open(o.recordFile(), log)
+	happened := openJournal(o)
 	rekey, membersChanged := make(notifier, 1), new(witness.Signal)
 	secret, follow := keys(o, world, rekey)
 	gossip := newGossip(gossipOptions{
@@ -89,7 +90,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	defer speaker.Close()
 	defer router.Close()
 	events, conditions := newReporters(o.Node, api, world, log)
-	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged})
+	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened})
 	loop := announcer.New(announcer.Options{
 		Source:   world.With(gossip),
 		Speakers: []announcer.Speaker{speaker},
@@ -107,7 +108,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
-		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run,
+		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)
 }

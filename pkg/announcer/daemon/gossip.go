@@ -240,7 +240,7 @@ func (g *gossip) Stays() bool {
 func (g *gossip) Publish(s announcer.State) {
 	if m, _ := g.started(); m != nil {
 		m.Publish(membership.State{
-			Passive: s.Passive, Draining: s.Draining, Standing: s.Standing, Established: s.Established,
+			Passive: s.Passive, Draining: s.Draining, Ending: s.Ending, Standing: s.Standing, Established: s.Established,
 			Config: s.Config, Links: s.Links, Restarting: s.Restarting, EchoAddress: s.EchoAddress, BackupFor: s.BackupFor,
 		})
 	}

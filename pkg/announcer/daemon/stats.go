@@ -5,9 +5,11 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/journal"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/witness"
 )
 
@@ -24,6 +26,7 @@ type parts struct {
 	log         *slog.Logger
 
 	membersChanged *witness.Signal
+	journal        *journal.Journal
 }
 
 // newStatus returns the status, and what reports each pass to it and on the Services.
@@ -44,9 +47,14 @@ func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 		Reloads:      p.router.Reloads,
 		Routes:       witnessRoutes(p.gossip, p.membersChanged),
 		Moved:        p.events.Note,
+		Version:      version.String(),
+		Outages:      p.journal.Outages,
+		History:      p.journal,
 		Log:          p.log,
 	})
+	lookout := conflictLookout{observed: conditionSink{world: p.world}.observed}
 	return page, func(pass announcer.Pass) {
+		p.journal.Observe(pass, lookout.all(pass, conflicts(p.speaker)))
 		page.Observe(status.Pass(pass))
 		if !p.observeOnly { // what Services say is up to those who announce
 			p.conditions.Observe(status.Pass(pass), p.speaker.Answering(), conflicts(p.speaker))

@@ -38,6 +38,9 @@ type Plan struct {
 	Host        []HostLink // what is set on this node, by the name of the link
 
 	NeedsRestart []string // the changes that take effect only after a restart
+
+	Version string   // of the announcer; empty before v0.2.0
+	Outages []Outage // the nodes whose announcer was there and is not, by name
 }
 
 // Move is a change of the node that announces an address, or of whether any does.
@@ -47,6 +50,7 @@ type Move struct {
 	From, To string      // Nodes; empty: nobody
 	Cause    plan.Reason // why From announces it no more, or nobody does
 	Services []string    // that hold it, sorted
+	Why      plan.Cause
 }
 
 // HostLink is a link that may carry announcements, as the node has set it up.
@@ -67,6 +71,7 @@ type World struct {
 	Nodes    []plan.Node
 	Members  []plan.Member
 	Departed []plan.Member
+	Absent   []plan.Absence
 	Left     []string
 	Links    []plan.Link
 	Reserved []netip.Addr
@@ -79,7 +84,7 @@ type World struct {
 func WorldOf(s plan.Snapshot) World {
 	return World{
 		Node: s.Node, Self: s.Self, Services: s.Services, Nodes: s.Nodes, Members: s.Members,
-		Departed: s.Departed, Left: s.Left, Links: s.Links, Reserved: s.Reserved, Returns: s.Returns, Isolated: s.Isolated,
+		Departed: s.Departed, Absent: s.Absent, Left: s.Left, Links: s.Links, Reserved: s.Reserved, Returns: s.Returns, Isolated: s.Isolated,
 		Arrival: s.Arrival,
 	}
 }
@@ -94,7 +99,7 @@ func (p Plan) Snapshot() (plan.Snapshot, error) {
 	w := p.World
 	return plan.Snapshot{
 		Node: w.Node, Self: w.Self, Config: c, Services: w.Services, Nodes: w.Nodes, Members: w.Members,
-		Departed: w.Departed, Left: w.Left, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
+		Departed: w.Departed, Absent: w.Absent, Left: w.Left, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
 		Arrival: w.Arrival,
 	}, nil
 }

@@ -71,6 +71,8 @@ type member struct {
 	notice     *deathNotice
 
 	machine *machine // nil unless it was active and watches machines too
+
+	silentSince time.Time // of a machine that was forgotten for want of a witness; zero: it was not
 }
 
 // New returns a table in which this announcer is alone and passive.

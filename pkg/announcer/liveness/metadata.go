@@ -38,6 +38,9 @@ const (
 // flagWatches is in a second byte of flags, which follows the keys.
 const flagWatches byte = 1
 
+// flagEnding is in the second byte too.
+const flagEnding byte = 1 << 7
+
 // metadata is what a member says of itself in its gossip. Encoded it has about
 // 40 bytes, less than 160 in any case, and the padding.
 //
@@ -64,6 +67,7 @@ type metadata struct {
 	keys   string // the identities of the gossip keys that it holds, one after the other
 
 	watches     bool       // it watches machines
+	ending      bool       // it drains because it ends
 	restarting  bool       // it ends, and wants its machine to be held
 	echoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
 }
@@ -81,7 +85,7 @@ func (d metadata) encode() []byte {
 	b = appendChunk(b, d.config)
 	b = appendChunk(b, d.unfit)
 	b = appendChunk(b, d.keys)
-	b = append(b, flag(d.watches, flagWatches))
+	b = append(b, flag(d.watches, flagWatches)|flag(d.ending, flagEnding))
 	return appendChunk(b, d.echoAddress.AsSlice())
 }
 
@@ -130,7 +134,8 @@ func decodeMetadata(b []byte) (metadata, error) {
 		d.keys = string(r.chunk(MaxKeyIDs))
 	}
 	if len(r.buf) > 0 {
-		d.watches = r.byte()&flagWatches != 0
+		more := r.byte()
+		d.watches, d.ending = more&flagWatches != 0, more&flagEnding != 0
 		d.echoAddress, _ = netip.AddrFromSlice(r.chunk(maxAddress))
 	}
 	if err := r.err(); err != nil {
@@ -159,7 +164,7 @@ func (d metadata) standing() plan.Standing {
 // member returns what View shows of a member.
 func (d metadata) member(name string, links []plan.Link) plan.Member {
 	return plan.Member{
-		Name: name, Rules: d.rules, Passive: d.passive, Draining: d.draining, Stopped: d.restarting,
+		Name: name, Rules: d.rules, Passive: d.passive, Draining: d.draining, Stopped: d.restarting, Ending: d.ending,
 		Standing: d.standing(), Config: d.config, Links: links,
 	}
 }

@@ -91,7 +91,7 @@ func (s *step) join(e Joined) {
 func (s *step) begin(m *member, p Peer, said metadata) {
 	m.move(gossipHasIt)
 	m.since, m.address, m.said, m.answered = s.now, p.Address, said, time.Time{}
-	s.Changed = true
+	m.silentSince, s.Changed = time.Time{}, true
 }
 
 // update takes in what a live member says of itself by gossip.

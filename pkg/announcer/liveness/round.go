@@ -84,7 +84,7 @@ func (s *step) judge(m *member) {
 	case s.mayAccuse():
 		s.endHold(c, machineSilent)
 	default:
-		m.machine = nil // others may still hold it, and will say so
+		m.machine, m.silentSince = nil, c.suspected // others may still hold it, and will say so
 		s.drop(c, machineSilent)
 	}
 }

@@ -17,6 +17,7 @@ const promoteWithin = 15 * time.Second
 type State struct {
 	Passive  bool
 	Draining bool
+	Ending   bool // see plan.Member
 	plan.Standing
 
 	// Restarting: it is about to end, and its machine stays. Members that do not
@@ -71,7 +72,7 @@ func (s *step) say(next metadata) {
 func (s *step) publish(state State) {
 	s.self.backupFor = state.BackupFor
 	next := s.self.metadata
-	next.passive, next.draining = state.Passive, state.Draining
+	next.passive, next.draining, next.ending = state.Passive, state.Draining, state.Ending
 	next.restarting, next.echoAddress = state.Restarting, state.EchoAddress
 	next.settling, next.stale, next.noAPI = state.Settling, state.Stale, state.NoAPI
 	next.established, next.config, next.unfit = state.Established, state.Config, string(state.Unfit)

@@ -25,6 +25,8 @@ type View struct {
 	// is Away until it ends being passive, if its machine was held.
 	Members []plan.Member
 
+	Absent []plan.Absence // of the former members, sorted by name
+
 	// Left names the announcers that have said good-bye and have not come back, sorted.
 	Left []string
 
@@ -52,6 +54,10 @@ func (t *Table) View(now time.Time) View {
 			v.Members = append(v.Members, m.present())
 		case Held:
 			v.Members = append(v.Members, m.machine.said.held(m.name, m.machine.links.links))
+		case Absent:
+			if m.process != Unknown {
+				v.Absent = append(v.Absent, m.absence())
+			}
 		}
 		if m.process == Left || m.live() && m.said.leaving {
 			v.Left = append(v.Left, m.name)

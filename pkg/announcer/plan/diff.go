@@ -20,6 +20,10 @@ type Change struct {
 	// Links are the names of the links on which To announces it, if To is the
 	// node that decided.
 	Links []string
+
+	// Only Changes fills in these two.
+	Why      Cause
+	Services []string // namespace/name of all that hold the address, or held it
 }
 
 // Diff returns what has changed from one pass of a node to its next, sorted by

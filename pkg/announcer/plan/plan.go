@@ -25,6 +25,9 @@ type Snapshot struct {
 	// nothing; whoever hears one of their MACs knows whose it is.
 	Departed []Member
 
+	// Absent says why former members are none now, sorted by name.
+	Absent []Absence
+
 	// Left names the Nodes whose announcer has said good-bye and has not come back.
 	Left []string
 
@@ -111,6 +114,7 @@ type Member struct {
 	Away, NoEcho bool
 
 	Stopped bool // its announcer has said that it ends, and that its machine stays
+	Ending  bool `json:",omitempty"` // it drains because it ends; this decides nothing
 
 	// Config is the hash of the configuration that it acts on, empty if it has
 	// not told one. It decides nothing: people look for who differs.

@@ -54,6 +54,7 @@ func (s *Source) Snapshot() (plan.Snapshot, error) {
 		return plan.Snapshot{}, fmt.Errorf("waiting for %w", err)
 	}
 	snapshot.Members, snapshot.Left, snapshot.Returns = v.Members, v.Left, v.Returns
+	snapshot.Absent = v.Absent
 	snapshot.Isolated, snapshot.Arrival, snapshot.Self = v.Isolated, v.Arrival, s.world.standing(time.Now())
 	return snapshot, nil
 }

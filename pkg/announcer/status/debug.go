@@ -40,6 +40,8 @@ func (s *Status) Plan() Plan {
 		Host:        s.o.Host(),
 
 		NeedsRestart: s.o.NeedsRestart(),
+		Version:      s.o.Version,
+		Outages:      s.o.Outages(),
 	}
 	p.World.Node = s.o.Node // also before the first snapshot
 	for _, a := range s.o.Answering() {

@@ -179,6 +179,9 @@ func (n Note) text() string {
 	case n.Cause != "":
 		text += fmt.Sprintf(" (was nobody: %s)", n.Cause)
 	}
+	if n.Why != "" {
+		text += "; cause: " + string(n.Why)
+	}
 	return text
 }
 

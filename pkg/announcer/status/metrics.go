@@ -20,6 +20,7 @@ type counters struct {
 	passes   *prometheus.CounterVec
 	duration prometheus.Histogram
 	moves    *prometheus.CounterVec
+	causes   *prometheus.CounterVec
 	takeover prometheus.Histogram
 }
 
@@ -39,6 +40,10 @@ func (s *Status) register() {
 			Name: "announcer_moves_total",
 			Help: "Addresses that left their node, by reason.",
 		}, []string{"cause"}),
+		causes: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "announcer_move_causes_total",
+			Help: "Addresses that left their node, by what made them move.",
+		}, []string{"cause"}),
 		takeover: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "announcer_takeover_duration_seconds",
 			Help:    "From the start of the pass that won an address until it is answered.",
@@ -49,7 +54,7 @@ func (s *Status) register() {
 		s.counters.passes.WithLabelValues(result)
 	}
 	s.registry = prometheus.NewRegistry()
-	s.registry.MustRegister(s.counters.passes, s.counters.duration, s.counters.moves, s.counters.takeover, state{s},
+	s.registry.MustRegister(s.counters.passes, s.counters.duration, s.counters.moves, s.counters.causes, s.counters.takeover, state{s},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 }
 
@@ -63,6 +68,7 @@ func (c counters) count(p Pass) {
 	for _, change := range p.Changes {
 		if change.From != "" && change.From != change.To {
 			c.moves.WithLabelValues(string(change.Cause)).Inc()
+			c.causes.WithLabelValues(string(change.Why)).Inc()
 		}
 	}
 }

@@ -27,11 +27,12 @@ func (s *Status) Handler() http.Handler {
 	return mux
 }
 
-// DebugHandler serves what only somebody on the node may see: /debug/plan and
-// /debug/pprof.
+// DebugHandler serves what only somebody on the node may see: /debug/plan,
+// /debug/history and /debug/pprof.
 func (s *Status) DebugHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+debugpage.PlanPath, s.servePlan)
+	mux.Handle("GET "+debugpage.HistoryPath, s.o.History)
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)

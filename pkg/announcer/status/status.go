@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -26,7 +27,8 @@ func (p Pass) known() bool { return p.Snapshot.Node != "" }
 // Options is what a Status reports about. All fields are required. The
 // functions are called from any goroutine and return what holds now.
 type Options struct {
-	Node string
+	Node    string
+	Version string
 
 	Document     func() string            // the text of the configuration in force
 	ConfigFault  func() error             // why the newest document was refused, nil if it was not
@@ -38,6 +40,8 @@ type Options struct {
 	Layer2       func() Layer2
 	BGP          func() []BGPSession
 	Host         func() []HostLink
+	Outages      func() []debugpage.Outage
+	History      http.Handler  // of the journal
 	ObserveOnly  bool          // nothing of what is decided is done
 	Reloads      func() uint64 // how often FRR has been given another configuration
 

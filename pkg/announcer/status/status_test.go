@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/netip"
 	"os"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -62,7 +64,8 @@ func world(t *testing.T) plan.Snapshot {
 // pass decides a world as the loop does.
 func pass(s plan.Snapshot, before []plan.Verdict) Pass {
 	verdicts := plan.Decide(s)
-	return Pass{Snapshot: s, Verdicts: verdicts, Changes: plan.Diff(before, verdicts), Started: time.Now(), Took: 3 * time.Millisecond}
+	changes := plan.Changes(plan.Outcome{Snapshot: s, Verdicts: before}, plan.Outcome{Snapshot: s, Verdicts: verdicts})
+	return Pass{Snapshot: s, Verdicts: verdicts, Changes: changes, Started: time.Now(), Took: 3 * time.Millisecond}
 }
 
 // rig is a Status whose surroundings a test sets.
@@ -80,6 +83,7 @@ type rig struct {
 func newRig() *rig {
 	r := &rig{}
 	r.Status = New(Options{
+		Outages: func() []debugpage.Outage { return nil }, History: http.NotFoundHandler(),
 		Node:         "n1",
 		Document:     func() string { return document },
 		NeedsRestart: func() []string { return nil },
@@ -128,7 +132,7 @@ func TestOnlyAnAnsweredGainIsTold(t *testing.T) {
 	r.Observe(p)
 	p.Gained[0].From = p.Gained[0].To // only its links have changed
 	r.Observe(p)
-	if diff := cmp.Diff([]string{"web/s101 announcing 192.0.2.101 from n1, eth0"}, r.moved); diff != "" {
+	if diff := cmp.Diff([]string{"web/s101 announcing 192.0.2.101 from n1, eth0; cause: allocated"}, r.moved); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -160,9 +164,9 @@ func TestMovesAreToldWithTheirCause(t *testing.T) {
 	r.Observe(fourth)
 
 	want := []string{
-		"web/s103 announcing 192.0.2.103 from n1, eth0 (was n2: Draining)",
+		"web/s103 announcing 192.0.2.103 from n1, eth0 (was n2: Draining); cause: drained",
 		"lost 192.0.2.101: NoEndpoints",
-		"web/s101 announcing 192.0.2.101 from n1, eth0 (was nobody: NoEndpoints)",
+		"web/s101 announcing 192.0.2.101 from n1, eth0 (was nobody: NoEndpoints); cause: endpoints ready",
 	}
 	if diff := cmp.Diff(want, r.moved); diff != "" {
 		t.Error(diff)
@@ -182,7 +186,7 @@ func TestMovesAreRemembered(t *testing.T) {
 	second := pass(s, first.Verdicts)
 	r.Observe(second)
 	r.Observe(pass(s, second.Verdicts)) // at rest
-	want := []Move{{Time: second.Started, Address: netip.MustParseAddr("192.0.2.103"), From: "n2", To: "n1", Cause: plan.Draining, Services: []string{"web/s103"}}}
+	want := []Move{{Time: second.Started, Address: netip.MustParseAddr("192.0.2.103"), From: "n2", To: "n1", Cause: plan.Draining, Services: []string{"web/s103"}, Why: plan.CauseDrained}}
 	if diff := cmp.Diff(want, r.Plan().Moves, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 		t.Error(diff)
 	}

@@ -1,0 +1,55 @@
+package daemon
+
+import (
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/journal"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
+)
+
+// reportsEvery is how often at most the conditions of all Services are searched for conflicts.
+const reportsEvery = 2 * time.Second
+
+// openJournal returns the journal, whose file lies beside the record.
+func openJournal(o Options) *journal.Journal {
+	file := o.recordFile()
+	if file != "" {
+		file += ".journal"
+	}
+	return journal.Open(journal.Options{Node: o.Node, Version: version.String(), File: file, Log: o.Log})
+}
+
+// conflictLookout collects conflicts for the journal. Those of other nodes it reads from the
+// conditions, so that they are not lost with the node that saw them.
+type conflictLookout struct {
+	observed func(service string) status.Condition
+
+	read     time.Time
+	reported []journal.Conflict
+}
+
+// all returns this node's own conflicts, and then those of the others.
+func (l *conflictLookout) all(p announcer.Pass, own []status.Conflict) (out []journal.Conflict) {
+	node := p.Snapshot.Node
+	for _, c := range own {
+		if address, err := netip.ParseAddr(c.Address); err == nil {
+			out = append(out, journal.Conflict{Address: address, Node: node, Text: c.Describe(node)})
+		}
+	}
+	if p.Started.Sub(l.read) >= reportsEvery {
+		l.read, l.reported = p.Started, nil
+		for i := range p.Verdicts {
+			v := &p.Verdicts[i]
+			text := debugpage.ConflictsIn(l.observed(v.Services[0]).Message)[v.Address]
+			if text != "" && v.Owner != node && strings.Contains(text, " of "+v.Owner+":") {
+				l.reported = append(l.reported, journal.Conflict{Address: v.Address, Node: v.Owner, Text: text})
+			}
+		}
+	}
+	return append(out, l.reported...)
+}

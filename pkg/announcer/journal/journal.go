@@ -1,0 +1,182 @@
+// Package journal keeps what an announcer has seen happen: moves, stand-ins, deaths,
+// conflicts and configurations. Every announcer writes down the whole cluster, so the
+// history outlives any one node. Package timeline merges the journals.
+//
+// A journal is a file of JSON lines, of bounded size, written only when something
+// happens. One that is damaged or cannot be written costs history, and nothing else.
+package journal
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+const (
+	// maxBytes bounds the file and the memory. The older half goes when it is reached.
+	maxBytes = 1 << 20
+
+	// addressesPerLine keeps lines short, so that neither damage nor the bound takes much.
+	addressesPerLine = 100
+
+	// writeEvery is the least time between two writes.
+	writeEvery = time.Second
+)
+
+// Options is what a Journal needs.
+type Options struct {
+	Node    string
+	Version string
+	File    string // empty: nothing outlives the process
+	Log     *slog.Logger
+}
+
+// Journal is one node's journal. Its methods may be called concurrently.
+type Journal struct {
+	o    Options
+	wake chan struct{} // capacity 1: there is something to write
+
+	mu      sync.Mutex
+	witness witness
+	lines   [][]byte // oldest first, each with its newline
+	size    int      // of all lines
+	stored  int      // how many of them are the file; -1: it has to be written anew
+}
+
+// Open reads what earlier processes have left, and notes the start of this one.
+func Open(o Options) *Journal {
+	j := &Journal{o: o, wake: make(chan struct{}, 1), witness: newWitness()}
+	entries, intact, err := load(o.File)
+	if err != nil || !intact {
+		o.Log.Warn("this node's journal is damaged, keeping what can be read", "file", o.File, "entries", len(entries), "err", err)
+	}
+	j.add(entries...)
+	if j.stored = len(j.lines); !intact || len(j.lines) != len(entries) {
+		j.stored = -1
+	}
+	j.add(debugpage.Entry{Time: time.Now(), Kind: debugpage.Up, Node: o.Node, Detail: o.Version})
+	return j
+}
+
+// Observe notes what a pass has brought, and the conflicts that are known now. It
+// does not wait for the disk.
+func (j *Journal) Observe(p announcer.Pass, conflicts []Conflict) {
+	if p.Snapshot.Node == "" {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.add(j.witness.see(p, conflicts)...)
+}
+
+// add appends entries. The caller holds the mutex.
+func (j *Journal) add(entries ...debugpage.Entry) {
+	for _, e := range entries {
+		j.witness.remember(e)
+		for rest := e.Addresses; ; rest = rest[addressesPerLine:] {
+			e.Time, e.Addresses = e.Time.UTC().Truncate(time.Millisecond), rest[:min(len(rest), addressesPerLine)]
+			if line, err := json.Marshal(e); err == nil { // else the clock is beyond the year 9999
+				j.lines, j.size = append(j.lines, append(line, '\n')), j.size+len(line)+1
+			}
+			if len(rest) <= addressesPerLine {
+				break
+			}
+		}
+	}
+	if j.size > maxBytes {
+		old := 0
+		for ; j.size > maxBytes/2; old++ {
+			j.size -= len(j.lines[old])
+		}
+		j.lines, j.stored = slices.Clone(j.lines[old:]), -1
+	}
+	if len(entries) > 0 {
+		select {
+		case j.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Outages returns the nodes whose announcer was there and is not, by name.
+func (j *Journal) Outages() []debugpage.Outage {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.witness.outages(j.o.Node)
+}
+
+// Run writes what is noted until ctx ends, and then that this announcer has stopped.
+func (j *Journal) Run(ctx context.Context) error {
+	failing := false
+	for stopped := false; !stopped; {
+		select {
+		case <-j.wake:
+		case <-ctx.Done():
+			stopped = true
+			j.mu.Lock()
+			j.add(debugpage.Entry{Time: time.Now(), Kind: debugpage.Down, Node: j.o.Node, Cause: plan.CauseAnnouncerStopped})
+			j.mu.Unlock()
+		}
+		err := j.write()
+		if err != nil && !failing {
+			j.o.Log.Warn("cannot write this node's journal, so a restart will forget what happened", "file", j.o.File, "err", err)
+		}
+		failing = err != nil
+		select {
+		case <-time.After(writeEvery):
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// write makes the file agree with the lines.
+func (j *Journal) write() error {
+	j.mu.Lock()
+	lines, stored := j.lines, j.stored
+	j.stored = len(lines)
+	j.mu.Unlock()
+	err := store(j.o.File, lines, stored)
+	if err != nil {
+		j.mu.Lock()
+		j.stored = -1
+		j.mu.Unlock()
+	}
+	return err
+}
+
+// ServeHTTP serves debugpage.HistoryPath.
+func (j *Journal) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := debugpage.History{Node: j.o.Node, Now: time.Now().UTC()}
+	var since time.Time
+	if text := r.FormValue("since"); text != "" {
+		age, err := time.ParseDuration(text)
+		if err != nil {
+			http.Error(w, fmt.Sprintf("since: %v", err), http.StatusBadRequest)
+			return
+		}
+		since = h.Now.Add(-age)
+	}
+	j.mu.Lock()
+	lines := j.lines
+	j.mu.Unlock()
+	for i, line := range lines {
+		// The first entry says how far back the journal knows.
+		if e, ok := parse(line); ok && (i == 0 || e.Addresses == nil || !e.Time.Before(since)) {
+			h.Entries = append(h.Entries, e)
+		}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	if err := json.NewEncoder(w).Encode(h); err != nil {
+		j.o.Log.Debug("history not written", "err", err)
+	}
+}

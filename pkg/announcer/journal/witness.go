@@ -1,0 +1,190 @@
+package journal
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// Conflict is an address that somebody else claims, as the node that answers for it says.
+type Conflict struct {
+	Address    netip.Addr
+	Node, Text string
+}
+
+// witness turns passes, which are whole states, into entries, which are changes. It
+// reads no clock.
+type witness struct {
+	// What this process has seen.
+	decided   bool
+	cutOff    bool
+	drained   map[string]bool
+	standIns  map[[2]string]bool // owner and stand-in
+	conflicts map[netip.Addr]Conflict
+
+	// What the entries say, also those of earlier processes.
+	hash string
+	down map[string]*debugpage.Outage
+}
+
+func newWitness() witness { return witness{down: map[string]*debugpage.Outage{}} }
+
+// remember takes in an entry of the journal.
+func (w *witness) remember(e debugpage.Entry) {
+	switch e.Kind {
+	case debugpage.Configured:
+		w.hash = e.Detail
+	case debugpage.Up:
+		delete(w.down, e.Node)
+	case debugpage.Down:
+		o := cmp.Or(w.down[e.Node], &debugpage.Outage{Node: e.Node})
+		o.Cause, o.Since, w.down[e.Node] = e.Cause, e.Time, o
+	case debugpage.Moved:
+		if o := w.down[e.From]; o != nil {
+			for _, held := range e.Addresses {
+				o.Addresses = append(o.Addresses, held.Address)
+			}
+		}
+	}
+}
+
+func (w *witness) outages(self string) (out []debugpage.Outage) {
+	for _, node := range slices.Sorted(maps.Keys(w.down)) {
+		if node != self {
+			out = append(out, *w.down[node])
+		}
+	}
+	return out
+}
+
+// see returns what is new in a pass, causes before their effects.
+func (w *witness) see(p announcer.Pass, conflicts []Conflict) []debugpage.Entry {
+	s := p.Snapshot
+	confidence := s.Confidence()
+	entries := slices.Concat(w.seeSelf(s, confidence), w.seeMembers(s), w.seeDrains(s), w.seeStandIns(p), w.seeMoves(p), w.seeConflicts(p, conflicts))
+	for i := range entries {
+		e := &entries[i]
+		e.Time, e.Doubtful = cmp.Or(e.Time, p.Started), confidence != plan.Sure
+	}
+	w.decided = true
+	return entries
+}
+
+func (w *witness) seeSelf(s plan.Snapshot, c plan.Confidence) (out []debugpage.Entry) {
+	if s.Config.Hash != w.hash {
+		out = append(out, debugpage.Entry{Kind: debugpage.Configured, Detail: s.Config.Hash})
+	}
+	if cutOff := c.InMinority() || c.HearsNobody(); cutOff != w.cutOff {
+		w.cutOff = cutOff
+		out = append(out, debugpage.Entry{Kind: either(cutOff, debugpage.CutOff, debugpage.Rejoined), Node: s.Node})
+	}
+	return out
+}
+
+func either[T any](condition bool, yes, no T) T {
+	if condition {
+		return yes
+	}
+	return no
+}
+
+// seeMembers notes who went and who is back. It forgets the outages of deleted Nodes.
+func (w *witness) seeMembers(s plan.Snapshot) (out []debugpage.Entry) {
+	exists := func(node string) bool {
+		return slices.ContainsFunc(s.Nodes, func(n plan.Node) bool { return n.Name == node })
+	}
+	maps.DeleteFunc(w.down, func(node string, _ *debugpage.Outage) bool { return !exists(node) })
+	went := func(node string, cause plan.Cause, since time.Time) {
+		o := w.down[node]
+		if o != nil && (o.Cause == cause || o.Cause == plan.CauseMachineSilent) || !exists(node) {
+			return
+		}
+		if o != nil && cause != plan.CauseMachineSilent {
+			since = time.Time{} // the hold has ended now
+		}
+		out = append(out, debugpage.Entry{Time: since, Kind: debugpage.Down, Node: node, Cause: cause})
+	}
+	for i := range s.Members {
+		switch m := &s.Members[i]; {
+		case m.Name == s.Node:
+		case m.Away && w.down[m.Name] == nil:
+			went(m.Name, either(m.Stopped, plan.CauseAnnouncerStopped, plan.CauseAnnouncerLost), time.Time{})
+		case !m.Away && !m.Passive && !m.Stopped && w.down[m.Name] != nil:
+			out = append(out, debugpage.Entry{Kind: debugpage.Up, Node: m.Name})
+		}
+	}
+	for _, a := range s.Absent {
+		went(a.Name, a.Cause, a.Since)
+	}
+	return out
+}
+
+func (w *witness) seeDrains(s plan.Snapshot) (out []debugpage.Entry) {
+	now := map[string]bool{}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if n.Drain {
+			now[n.Name] = true
+		}
+		if w.decided && now[n.Name] != w.drained[n.Name] {
+			out = append(out, debugpage.Entry{Kind: either(now[n.Name], debugpage.Drained, debugpage.Undrained), Node: n.Name})
+		}
+	}
+	w.drained = now
+	return out
+}
+
+func (w *witness) seeStandIns(p announcer.Pass) (out []debugpage.Entry) {
+	now := map[[2]string]bool{}
+	for i := range p.Verdicts {
+		v := &p.Verdicts[i]
+		if v.StandIn == "" {
+			continue
+		}
+		pair := [2]string{v.Owner, v.StandIn}
+		if now[pair] = true; !w.standIns[pair] && (w.decided || v.StandIn == p.Snapshot.Node) {
+			out = debugpage.Gather(out, debugpage.Entry{Kind: debugpage.StandIn, Node: v.Owner, To: v.StandIn}, debugpage.Held{Address: v.Address, Services: v.Services})
+		}
+	}
+	w.standIns = now
+	return out
+}
+
+// seeMoves notes the changes of owner. What the first pass finds on other nodes was so before.
+func (w *witness) seeMoves(p announcer.Pass) (out []debugpage.Entry) {
+	for _, c := range p.Changes {
+		if c.From != c.To && (w.decided || c.To == p.Snapshot.Node) {
+			out = debugpage.Gather(out, debugpage.Entry{Kind: debugpage.Moved, From: c.From, To: c.To, Cause: c.Why}, debugpage.Held{Address: c.Address, Services: c.Services})
+		}
+	}
+	return out
+}
+
+func (w *witness) seeConflicts(p announcer.Pass, conflicts []Conflict) (out []debugpage.Entry) {
+	note := func(kind debugpage.Kind, c Conflict) {
+		held := debugpage.Held{Address: c.Address, Services: plan.Outcome{Verdicts: p.Verdicts}.Verdict(c.Address).Services}
+		out = append(out, debugpage.Entry{Kind: kind, Node: c.Node, Detail: c.Text, Addresses: []debugpage.Held{held}})
+	}
+	now := map[netip.Addr]Conflict{}
+	for _, c := range conflicts {
+		if _, twice := now[c.Address]; twice {
+			continue
+		}
+		if now[c.Address] = c; w.conflicts[c.Address].Node != c.Node {
+			note(debugpage.Conflicted, c)
+		}
+	}
+	for _, address := range slices.SortedFunc(maps.Keys(w.conflicts), netip.Addr.Compare) {
+		if _, lasts := now[address]; !lasts {
+			note(debugpage.ConflictEnded, Conflict{Address: address, Node: w.conflicts[address].Node})
+		}
+	}
+	w.conflicts = now
+	return out
+}

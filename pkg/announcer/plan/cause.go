@@ -1,0 +1,185 @@
+package plan
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Cause says what made an address move. A Reason only says what rules the old owner
+// out now: a power cut and a stopped announcer are both NoAnnouncer. The words are the
+// same in events, logs, metrics and the history. Changing one is an API change.
+type Cause string
+
+// Causes that lie with the old owner.
+const (
+	CauseMachineSilent    Cause = "machine silent"    // it answers neither echo requests nor gossip
+	CauseAnnouncerLost    Cause = "announcer lost"    // its announcer went without a good-bye
+	CauseAnnouncerStopped Cause = "announcer stopped" // its announcer ended in the orderly way
+	CauseStandInEnded     Cause = "stand-in ended"    // its announcer stayed away, and its machine is held no more
+	CauseNotForwarding    Cause = "not forwarding"    // its data path does not serve
+	CauseDrained          Cause = "drained"           // by annotation, cordon, label, taint or deletion of its Node
+	CauseNoLocalPod       Cause = "no local pod"      // policy Local, and it has no ready endpoint
+	CauseLinkDown         Cause = "link down"         // its link for the address has no carrier
+	CauseLinksChanged     Cause = "links changed"     // a link or a subnet came or went
+	CauseNodeNotReady     Cause = "node not ready"    // by the conditions of its Node
+	CauseNoAPIServer      Cause = "no API server"     // it has none while most others have
+	CauseNoQuorum         Cause = "no quorum"         // it is in a minority
+	CauseSettling         Cause = "settling"          // it was taken for dead a moment ago
+)
+
+// Causes that lie elsewhere.
+const (
+	CauseRebalanced       Cause = "rebalanced"            // the address got another home
+	CausePreferred        Cause = "preferred"             // layer2.prefer weighs the new owner higher
+	CauseSpread           Cause = "spread"                // the addresses of one Service keep apart
+	CauseNodeAvailable    Cause = "node available"        // a node that ranks higher joined or recovered
+	CauseAnnouncerStarted Cause = "announcer started"     // it found nobody announcing the address
+	CauseConfiguration    Cause = "configuration changed" // another configuration came into force
+	CauseLabelsChanged    Cause = "labels changed"        // selectors match other Nodes or Services
+	CauseNoEndpoints      Cause = "no endpoints"          // no pod is left to serve
+	CauseEndpointsReady   Cause = "endpoints ready"       // a pod has become ready
+	CauseAllocated        Cause = "allocated"             // a Service got the address
+	CauseReleased         Cause = "released"              // no Service may use the address any more
+)
+
+// Absence says why a node is no member any more. It decides nothing.
+type Absence struct {
+	Name  string
+	Cause Cause
+	Since time.Time // by this node's clock
+}
+
+// Outcome is a snapshot and what was decided from it.
+type Outcome struct {
+	Snapshot Snapshot
+	Verdicts []Verdict
+}
+
+// Changes returns the Diff of two outcomes, each change with its cause and its
+// Services. Before the first pass, before.Snapshot is zero.
+func Changes(before, after Outcome) []Change {
+	changes := Diff(before.Verdicts, after.Verdicts)
+	for i := range changes {
+		c := &changes[i]
+		m := move{before: &before.Snapshot, after: &after.Snapshot, was: before.Verdict(c.Address), is: after.Verdict(c.Address)}
+		c.Why, c.Services = m.cause(*c), m.is.Services
+		if c.Services == nil {
+			c.Services = m.was.Services
+		}
+	}
+	return changes
+}
+
+// Verdict returns the one about an address, an empty one if there is none.
+func (o Outcome) Verdict(address netip.Addr) *Verdict {
+	i, found := slices.BinarySearchFunc(o.Verdicts, address, func(v Verdict, a netip.Addr) int { return v.Address.Compare(a) })
+	if !found {
+		return &Verdict{}
+	}
+	return &o.Verdicts[i]
+}
+
+// move is what is known around one change.
+type move struct {
+	before, after *Snapshot
+	was, is       *Verdict
+}
+
+func (m move) cause(c Change) Cause {
+	switch {
+	case c.From == "" && c.To != "":
+		return m.ofArrival(c.Cause)
+	case c.From != "" && c.Cause == NoEligibleNode:
+		return m.ofReason(c.From, m.is.whyNot(c.From))
+	case c.Cause == NotOwner:
+		return m.ofRank(c.From, c.To)
+	}
+	return m.ofReason(c.From, c.Cause)
+}
+
+// ofArrival says why an address that nobody announced has an owner now.
+func (m move) ofArrival(was Reason) Cause {
+	switch {
+	case m.before.Node == "":
+		return CauseAnnouncerStarted
+	case was == NoEndpoints:
+		return CauseEndpointsReady
+	case was == NoAdvertisement, was == OnlyBGP:
+		return m.ofSelection()
+	case was == NoEligibleNode, was == NoQuorum:
+		return m.ofNewcomer(m.is.Owner)
+	}
+	return CauseAllocated
+}
+
+// ofRank says why a node outranks an owner that could still serve.
+func (m move) ofRank(from, to string) Cause {
+	switch {
+	case m.is.Weights[to] > m.is.Weights[from]:
+		return CausePreferred
+	case m.is.DecidedBy == BySpread:
+		return CauseSpread
+	case m.is.Home == to && m.was.Home != to && !m.reconfigured():
+		return CauseRebalanced
+	case m.was.DecidedBy == BySpread:
+		return CauseSpread
+	}
+	return m.ofNewcomer(to)
+}
+
+// ofNewcomer says what has let a node in.
+func (m move) ofNewcomer(node string) Cause {
+	switch why := m.was.whyNot(node); {
+	case why == NotSelected, m.reconfigured():
+		return m.ofSelection()
+	case why == NoLocalEndpoint:
+		return CauseEndpointsReady
+	}
+	return CauseNodeAvailable
+}
+
+func (m move) reconfigured() bool { return m.before.Config.Hash != m.after.Config.Hash }
+
+func (m move) ofSelection() Cause {
+	if m.reconfigured() {
+		return CauseConfiguration
+	}
+	return CauseLabelsChanged
+}
+
+// ofReason says what is behind the reason that rules out a node or the address.
+func (m move) ofReason(node string, reason Reason) Cause {
+	switch reason {
+	case NoAnnouncer:
+		if i := slices.IndexFunc(m.after.Absent, func(a Absence) bool { return a.Name == node }); i >= 0 {
+			return m.after.Absent[i].Cause
+		}
+		fallthrough
+	case Passive: // a new process has replaced the owner
+		return CauseAnnouncerLost
+	case Draining:
+		if slices.ContainsFunc(m.after.Members, func(o Member) bool { return o.Name == node && (o.Ending || o.Stopped) }) {
+			return CauseAnnouncerStopped
+		}
+		return CauseDrained
+	case NotSelected, NoAdvertisement, OnlyBGP, Windows:
+		return m.ofSelection()
+	case NoInterface, NotInSubnet, LinksChanged:
+		if m.reconfigured() {
+			return CauseConfiguration
+		}
+		return CauseLinksChanged
+	}
+	return cmp.Or(causes[reason], Cause(reason))
+}
+
+// causes are those that follow from a reason alone.
+var causes = map[Reason]Cause{
+	ExcludeLabel: CauseDrained, Tainted: CauseDrained, NodeDeleting: CauseDrained, NodeMissing: CauseDrained,
+	NodeNotReady: CauseNodeNotReady, NetworkUnavailable: CauseNodeNotReady, DataPathDown: CauseNotForwarding,
+	NoLocalEndpoint: CauseNoLocalPod, LinkDown: CauseLinkDown, Stale: CauseNoAPIServer, Settling: CauseSettling,
+	NoQuorum: CauseNoQuorum, NoEndpoints: CauseNoEndpoints,
+	Released: CauseReleased, Deleting: CauseReleased, NotAllocated: CauseReleased, NodeAddress: CauseReleased,
+}

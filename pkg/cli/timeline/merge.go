@@ -1,0 +1,244 @@
+// Package timeline merges the journals of announcers into one history, and puts it
+// into words. It is pure.
+//
+// Journals overlap, and disagree while a fault lasts. Three rules tell each thing once:
+//
+//  1. Like entries of different journals at about the same time are one.
+//  2. Whoever takes an address, stands in or sees a conflict knows best. Others count
+//     only if that node's journal is missing or has a gap there.
+//  3. What a node in doubt says of another is dropped if that one was running and had none.
+package timeline
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+const (
+	// sameWithin is how long after the first announcer the last may notice a thing.
+	sameWithin = 15 * time.Second
+
+	// skewIgnored is the error of a clock that may as well be the time that its page took.
+	skewIgnored = 2 * time.Second
+)
+
+// Journal is an announcer's history, and when it arrived by the reader's clock.
+type Journal struct {
+	debugpage.History
+	Received time.Time
+}
+
+// report is an entry of one journal, about one address at most.
+type report struct {
+	debugpage.Entry
+	held debugpage.Held
+	by   string
+}
+
+// Merge returns what has happened, oldest first, by the reader's clock.
+func Merge(journals []Journal) []debugpage.Entry {
+	var reports []report
+	lives := map[string]life{}
+	for _, j := range journals {
+		if _, twice := lives[j.Node]; !twice {
+			entries := j.corrected()
+			lives[j.Node], reports = lifeOf(j.Node, entries), appendReports(reports, j.Node, entries)
+		}
+	}
+	slices.SortStableFunc(reports, byTime)
+	reports = slices.DeleteFunc(reports, func(r report) bool { return r.Doubtful && r.refuted(lives) })
+	var facts []report
+	for _, same := range clusters(reports) {
+		if r, ok := believe(same, lives); ok {
+			facts = append(facts, r)
+		}
+	}
+	slices.SortStableFunc(facts, byTime)
+	var out []debugpage.Entry
+	state := states{}
+	for _, r := range facts {
+		switch r.Doubtful = false; {
+		case !state.changedBy(r):
+		case r.held.Address.IsValid():
+			out = debugpage.Gather(out, r.Entry, r.held)
+		default:
+			out = append(out, r.Entry)
+		}
+	}
+	return out
+}
+
+// byTime puts causes before their effects where the time is the same.
+func byTime(a, b report) int {
+	isEffect := func(r report) int { return min(1, r.held.Address.BitLen()) }
+	return cmp.Or(a.Time.Compare(b.Time), isEffect(a)-isEffect(b))
+}
+
+// corrected returns the entries of known kinds in order, without the error of the node's clock.
+func (j Journal) corrected() []debugpage.Entry {
+	entries := slices.DeleteFunc(slices.Clone(j.Entries), func(e debugpage.Entry) bool { return Describe(e, 0) == "" })
+	if skew := j.Received.Sub(j.Now); skew.Abs() > skewIgnored {
+		for i := range entries {
+			entries[i].Time = entries[i].Time.Add(skew)
+		}
+	}
+	slices.SortStableFunc(entries, func(a, b debugpage.Entry) int { return a.Time.Compare(b.Time) })
+	return entries
+}
+
+func appendReports(reports []report, by string, entries []debugpage.Entry) []report {
+	for _, e := range entries {
+		addresses := e.Addresses
+		if e.Addresses = nil; len(addresses) == 0 {
+			addresses = []debugpage.Held{{}}
+		}
+		for _, held := range addresses {
+			reports = append(reports, report{e, held, by})
+		}
+	}
+	return reports
+}
+
+// life says for each entry of a journal how its announcer was from then on.
+type life []moment
+
+type moment struct {
+	at              time.Time
+	started, cutOff bool
+}
+
+func lifeOf(node string, entries []debugpage.Entry) (l life) {
+	cutOff := false
+	for _, e := range entries {
+		started := e.Kind == debugpage.Up && e.Node == node
+		cutOff = e.Kind == debugpage.CutOff || cutOff && !started && e.Kind != debugpage.Rejoined
+		l = append(l, moment{e.Time, started, cutOff})
+	}
+	return l
+}
+
+// attests tells whether the announcer is known to have run at a time, and was not cut
+// off. Nothing is known between the last entry of a process and the start of the next.
+func (l life) attests(at time.Time) bool {
+	next := sort.Search(len(l), func(i int) bool { return l[i].at.After(at) })
+	return next > 0 && !l[next-1].cutOff && (next == len(l) || !l[next].started)
+}
+
+// refuted tells whether a report blames a node that was well.
+func (r report) refuted(lives map[string]life) bool {
+	blamed := r.Node
+	if r.Kind == debugpage.Moved {
+		blamed = r.From
+	}
+	unseen := r.Kind == debugpage.StandIn || r.Cause != plan.CauseAnnouncerStopped && slices.Contains(absences, r.Cause)
+	return unseen && blamed != r.by && lives[blamed].attests(r.Time) && !lives[blamed].missed(r.Time)
+}
+
+// missed tells whether the announcer found itself cut off soon after a time.
+func (l life) missed(at time.Time) bool {
+	return slices.ContainsFunc(l, func(m moment) bool { return m.cutOff && m.at.After(at) && m.at.Sub(at) < sameWithin })
+}
+
+// absences are the causes for a missing announcer. One that ends a hold may reach some
+// nodes as the first alone.
+var absences = []plan.Cause{
+	plan.CauseStandInEnded, plan.CauseNotForwarding, plan.CauseMachineSilent, plan.CauseAnnouncerLost, plan.CauseAnnouncerStopped,
+}
+
+// identity is what like reports have in common.
+type identity struct {
+	kind             debugpage.Kind
+	node, to, detail string
+	address          netip.Addr
+}
+
+func (r report) identity() identity {
+	id := identity{kind: r.Kind, node: r.Node, to: r.To, address: r.held.Address}
+	switch {
+	case r.Kind == debugpage.Configured:
+		id.detail = r.Detail
+	case r.Kind == debugpage.Down && r.Cause != plan.CauseStandInEnded && r.Cause != plan.CauseNotForwarding:
+		id.detail = string(r.Cause)
+	}
+	return id
+}
+
+// clusters groups sorted reports: like ones, close in time, one of each journal at most.
+func clusters(reports []report) (all [][]report) {
+	latest := map[identity]int{}
+	for _, r := range reports {
+		i, known := latest[r.identity()]
+		if !known || r.Time.Sub(all[i][0].Time) > sameWithin || slices.ContainsFunc(all[i], func(o report) bool { return o.by == r.by }) {
+			i, all = len(all), append(all, nil)
+			latest[r.identity()] = i
+		}
+		all[i] = append(all[i], r)
+	}
+	return all
+}
+
+// author returns the node that knows best, empty if any does.
+func (r report) author() string {
+	switch r.Kind {
+	case debugpage.Moved, debugpage.StandIn:
+		return r.To
+	case debugpage.Conflicted, debugpage.ConflictEnded:
+		return r.Node
+	}
+	return ""
+}
+
+// believe returns the report that stands for like ones, and whether it happened at all.
+func believe(same []report, lives map[string]life) (report, bool) {
+	r := same[0]
+	own := slices.IndexFunc(same, func(o report) bool { return o.by == r.author() || r.Kind == debugpage.Up && o.by == r.Node })
+	switch {
+	case own >= 0:
+		r = same[own]
+	case lives[r.author()].attests(r.Time):
+		return r, false
+	}
+	for _, o := range same {
+		if r.Cause == plan.CauseStandInEnded && slices.Contains(absences[1:3], o.Cause) {
+			r.Cause = o.Cause
+		}
+	}
+	return r, true
+}
+
+// states is what the history has said so far, by subject.
+type states map[identity]string
+
+// changedBy takes in a fact, and tells whether it is news. An announcer that was away
+// notes late what the others have noted in time.
+func (s states) changedBy(r report) bool {
+	subject, state := identity{kind: r.Kind, node: r.Node}, ""
+	switch r.Kind {
+	case debugpage.Configured:
+		state = r.Detail
+	case debugpage.Down:
+		state = string(r.Cause)
+	case debugpage.Up:
+		subject.kind = debugpage.Down
+	case debugpage.Drained, debugpage.Undrained:
+		subject.kind, state = debugpage.Drained, string(r.Kind)
+	case debugpage.Conflicted:
+		subject, state = identity{kind: debugpage.Conflicted, address: r.held.Address}, r.Node
+	case debugpage.ConflictEnded:
+		subject = identity{kind: debugpage.Conflicted, address: r.held.Address}
+	default:
+		return true
+	}
+	was := s[subject]
+	if was == string(plan.CauseMachineSilent) && r.Kind == debugpage.Down {
+		return false // some know only that its announcer is missing
+	}
+	s[subject] = state
+	return state != was || r.Kind == debugpage.Up && r.by == r.Node
+}

@@ -1,0 +1,95 @@
+package timeline
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+var epoch = time.Date(2026, 1, 1, 3, 0, 0, 0, time.UTC)
+
+func at(seconds float64) time.Time { return epoch.Add(time.Duration(seconds * float64(time.Second))) }
+
+func of(seconds float64, kind debugpage.Kind, node string) debugpage.Entry {
+	return debugpage.Entry{Time: at(seconds), Kind: kind, Node: node}
+}
+
+func down(seconds float64, node string, cause plan.Cause) debugpage.Entry {
+	return debugpage.Entry{Time: at(seconds), Kind: debugpage.Down, Node: node, Cause: cause}
+}
+
+func move(seconds float64, from, to string, cause plan.Cause) debugpage.Entry {
+	held := debugpage.Held{Address: netip.MustParseAddr("192.0.2.1"), Services: []string{"a/b"}}
+	return debugpage.Entry{Time: at(seconds), Kind: debugpage.Moved, From: from, To: to, Cause: cause, Addresses: []debugpage.Held{held}}
+}
+
+func doubtful(e debugpage.Entry) debugpage.Entry {
+	e.Doubtful = true
+	return e
+}
+
+// journal is that of an announcer that started long ago.
+func journal(node string, entries ...debugpage.Entry) Journal {
+	return Journal{History: debugpage.History{Node: node, Entries: append([]debugpage.Entry{of(-1000, debugpage.Up, node)}, entries...)}}
+}
+
+func TestMerge(t *testing.T) {
+	const silent, stopped, up = plan.CauseMachineSilent, plan.CauseAnnouncerStopped, debugpage.Up
+	fast := journal("n3", down(3610, "n1", silent))
+	fast.Now = fast.Received.Add(time.Hour)
+	for name, c := range map[string]struct {
+		journals []Journal
+		want     string
+	}{
+		"a power cut is told once, in the new owner's time": {[]Journal{
+			journal("n1", of(60, up, "n1")),
+			journal("n2", down(10, "n1", silent), move(11, "n1", "n2", silent), of(61, up, "n1")),
+			journal("n3", down(10.1, "n1", silent), move(10.2, "n1", "n2", silent), of(62, up, "n1")),
+		}, "10 n1: machine silent | 11 n1 -> n2, machine silent | 60 n1: announcer back"},
+		"others tell the moves to a node that is lost": {[]Journal{
+			journal("n1", move(10, "n1", "n2", plan.CauseDrained)), journal("n3", move(10.3, "n1", "n2", plan.CauseDrained)),
+		}, "10 n1 -> n2, drained"},
+		"and those that its power cut kept from the disk": {[]Journal{
+			journal("n1", move(10, "n1", "n2", plan.CauseDrained)), journal("n2", of(60, up, "n2")),
+		}, "10 n1 -> n2, drained | 60 n2: announcer back"},
+		"a move that its owner never made is none": {[]Journal{
+			journal("n2", move(10.1, "n1", "n2", silent)), journal("n3"),
+			journal("n4", move(10, "n1", "n3", silent), move(10.2, "n3", "n2", plan.CauseNodeAvailable)),
+		}, "10 n1 -> n2, machine silent"},
+		"quick moves back and forth all count": {[]Journal{
+			journal("n3", move(1, "n1", "n2", "x"), move(2, "n2", "n1", "y"), move(3, "n1", "n2", "z")),
+			journal("n4", move(1, "n1", "n2", "x"), move(2, "n2", "n1", "y"), move(3, "n1", "n2", "z")),
+		}, "1 n1 -> n2, x | 2 n2 -> n1, y | 3 n1 -> n2, z"},
+		"a node that is cut off buries nobody": {[]Journal{
+			journal("n1", of(11, debugpage.CutOff, "n1"), doubtful(down(12, "n2", silent)), doubtful(move(12, "n2", "n1", silent)), of(50, up, "n2")),
+			journal("n2", down(10, "n1", silent)),
+		}, "10 n1: machine silent | 11 n1: hears half of the announcers or fewer"},
+		"the survivor of two is believed": {[]Journal{
+			journal("n1", of(60, up, "n1")), journal("n2", doubtful(down(10, "n1", silent)), doubtful(move(11, "n1", "n2", silent))),
+		}, "10 n1: machine silent | 11 n1 -> n2, machine silent | 60 n1: announcer back"},
+		"a restart is one stop and one start": {[]Journal{
+			journal("n1", down(11, "n1", stopped), of(12, up, "n1")), journal("n2", down(10, "n1", stopped), of(13, up, "n1")),
+		}, "10 n1: announcer stopped | 12 n1: announcer back"},
+		"the watcher knows why a hold ended": {[]Journal{
+			journal("n2", down(10, "n1", plan.CauseStandInEnded)), journal("n3", down(10.1, "n1", plan.CauseNotForwarding)),
+		}, "10 n1: not forwarding"},
+		"a wrong clock is corrected":    {[]Journal{journal("n2", down(10, "n1", silent)), fast}, "10 n1: machine silent"},
+		"what is noted late is no news": {[]Journal{journal("n2", of(1, debugpage.Drained, "n1")), journal("n3", of(99, debugpage.Drained, "n1"))}, "1 n1: drain requested"},
+		"a later release's kind":        {[]Journal{journal("n2", of(1, "eclipse", "n1"))}, ""},
+	} {
+		var got []string
+		for _, e := range Merge(c.journals) {
+			if e.Time.After(epoch) {
+				got = append(got, fmt.Sprintf("%.0f %s", e.Time.Sub(epoch).Seconds(), strings.TrimSuffix(Describe(e, 1), ": 192.0.2.1 (a/b)")))
+			}
+		}
+		if text := strings.Join(got, " | "); text != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", name, text, c.want)
+		}
+	}
+}

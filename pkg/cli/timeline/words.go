@@ -1,0 +1,87 @@
+package timeline
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
+)
+
+// Describe puts an entry into a sentence that names up to most of its addresses. It is
+// empty for a kind of a later release.
+func Describe(e debugpage.Entry, most int) string {
+	switch e.Kind {
+	case debugpage.Moved:
+		return fmt.Sprintf("%s -> %s, %s: %s", cmp.Or(e.From, "nobody"), cmp.Or(e.To, "nobody"), e.Cause, addresses(e, most))
+	case debugpage.StandIn:
+		return fmt.Sprintf("%s stands in for %s: %s", e.To, e.Node, addresses(e, most))
+	case debugpage.Down:
+		return fmt.Sprintf("%s: %s", e.Node, e.Cause)
+	case debugpage.Up:
+		if e.Detail == "" {
+			return e.Node + ": announcer back"
+		}
+		return e.Node + ": announcer started, " + e.Detail
+	case debugpage.Drained:
+		return e.Node + ": drain requested"
+	case debugpage.Undrained:
+		return e.Node + ": drain ended"
+	case debugpage.CutOff:
+		return e.Node + ": hears half of the announcers or fewer"
+	case debugpage.Rejoined:
+		return e.Node + ": hears a majority again"
+	case debugpage.Conflicted:
+		return "conflict: " + e.Detail
+	case debugpage.ConflictEnded:
+		return "conflict ended: " + addresses(e, most)
+	case debugpage.Configured:
+		return "configuration " + e.Detail + " in force"
+	}
+	return ""
+}
+
+func addresses(e debugpage.Entry, most int) string {
+	var words []string
+	for _, held := range e.Addresses[:min(most, len(e.Addresses))] {
+		words = append(words, fmt.Sprintf("%s (%s)", held.Address, strings.Join(held.Services, ", ")))
+	}
+	if more := len(e.Addresses) - len(words); more > 0 {
+		words = append(words, fmt.Sprintf("%d more", more))
+	}
+	return printable.And(words)
+}
+
+// About returns the entries about some addresses, without their other addresses, and
+// the changes of the configuration.
+func About(entries []debugpage.Entry, wanted func(debugpage.Held) bool) (out []debugpage.Entry) {
+	for _, e := range entries {
+		e.Addresses = slices.DeleteFunc(slices.Clone(e.Addresses), func(h debugpage.Held) bool { return !wanted(h) })
+		if len(e.Addresses) > 0 || e.Kind == debugpage.Configured {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// Concerns tells whether an entry is about a node, or about all.
+func Concerns(e debugpage.Entry, node string) bool {
+	return e.Node == node || e.From == node || e.To == node || e.Kind == debugpage.Configured
+}
+
+// LastMoves returns the last move of each address, without the list of addresses.
+func LastMoves(entries []debugpage.Entry) map[netip.Addr]debugpage.Entry {
+	last := map[netip.Addr]debugpage.Entry{}
+	for _, e := range entries {
+		moved := e.Addresses
+		if e.Addresses = nil; e.Kind == debugpage.Moved {
+			for _, held := range moved {
+				last[held.Address] = e
+			}
+		}
+	}
+	return last
+}
