@@ -66,6 +66,7 @@ unit: ## Run only the tests that need neither root nor the lab
 
 .PHONY: lint
 lint: ## Run only the linters
+	@scripts/need lint
 	@scripts/test lint
 
 .PHONY: update

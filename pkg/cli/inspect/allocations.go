@@ -112,7 +112,7 @@ func NoArguments(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// allocations is what is printed.
+// Allocations is what is printed.
 type Allocations struct {
 	Hash    string    `json:"hash"`
 	Pools   []Pool    `json:"pools"`

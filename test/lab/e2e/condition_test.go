@@ -78,8 +78,8 @@ func TestAnnouncedConditionTellsTheTruth(t *testing.T) {
 		t.Errorf("the condition Allocated is gone: %v", get(t, svc).Status.Conditions)
 	}
 	for _, f := range get(t, svc).ManagedFields {
-		if f.Manager == "ccm-baremetal-announcer" && strings.Contains(string(f.FieldsV1.Raw), "Allocated") {
-			t.Errorf("the announcer owns the CCM's condition: %s", f.FieldsV1.Raw)
+		if f.Manager == "ccm-baremetal-announcer" && strings.Contains(f.FieldsV1.GetRawString(), "Allocated") {
+			t.Errorf("the announcer owns the CCM's condition: %s", f.FieldsV1.GetRawString())
 		}
 	}
 }

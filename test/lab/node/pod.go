@@ -56,7 +56,7 @@ func handler(name, node string) http.Handler {
 	})
 	mux.HandleFunc("/download", func(w http.ResponseWriter, _ *http.Request) {
 		for chunk := make([]byte, 1000); http.NewResponseController(w).Flush() == nil; time.Sleep(250 * time.Millisecond) {
-			w.Write(chunk) // Flush has the error
+			_, _ = w.Write(chunk) // Flush has the error
 		}
 	})
 	return mux
@@ -74,7 +74,7 @@ func echoTCP() error {
 		}
 		go func() {
 			defer conn.Close()
-			io.Copy(conn, conn) // its error is the client's affair
+			_, _ = io.Copy(conn, conn) // its error is the client's affair
 		}()
 	}
 }
@@ -113,7 +113,7 @@ func echoUDP() error {
 			return err
 		}
 		if err == nil {
-			conn.WriteToUDPAddrPort(buffer[:n], from) // a lost answer is seen by the one who counts
+			_, _ = conn.WriteToUDPAddrPort(buffer[:n], from) // a lost answer is seen by the one who counts
 		}
 	}
 }

@@ -72,7 +72,7 @@ func (e *Echo) send(interval time.Duration) {
 		if _, err := e.conn.Write(payload); err != nil {
 			// The error is about an earlier datagram (that a host or port cannot
 			// be reached), and it was reported instead of sending this one.
-			e.conn.Write(payload)
+			_, _ = e.conn.Write(payload)
 		}
 	}
 }

@@ -253,7 +253,7 @@ func (a *fakeAPI) text(p string) string {
 // newSpeaker returns a Speaker that ends with the test.
 func newSpeaker(t *testing.T, api frrcluster.API) *frrcluster.Speaker {
 	t.Helper()
-	var w io.Writer = io.Discard
+	w := io.Discard
 	if testing.Verbose() {
 		w = os.Stderr
 	}

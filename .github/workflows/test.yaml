@@ -1,0 +1,27 @@
+name: test
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: true
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the upgrade tests build earlier releases
+          persist-credentials: false
+      # The tests need Debian's packages, and root for their namespaces. /var/lib and /tmp
+      # are volumes because container runtimes cannot work on an overlay.
+      - run: >-
+          docker run --rm --privileged --init --env CI=true
+          --volume /var/lib --volume /tmp --volume /lib/modules:/lib/modules:ro
+          --volume "$PWD:/source" --workdir /source
+          --env GIT_CONFIG_COUNT=1 --env GIT_CONFIG_KEY_0=safe.directory --env GIT_CONFIG_VALUE_0='*'
+          golang:1.26-bookworm make test

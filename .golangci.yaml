@@ -1,0 +1,30 @@
+version: "2"
+linters:
+  default: standard # errcheck, govet, ineffassign, staticcheck, unused
+  settings:
+    errcheck:
+      exclude-functions:
+        - fmt.Fprint
+        - fmt.Fprintf
+        - fmt.Fprintln
+        - (io.Closer).Close
+        - (io.ReadCloser).Close
+        - (*bufio.Writer).WriteString
+        - (*bufio.Writer).Write
+        - (*text/tabwriter.Writer).Flush
+        - (*github.com/mdlayher/packet.Conn).Close
+        - (net.PacketConn).Close
+        - (github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2.Conn).Close
+        - (github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2.Reporter).Close
+    staticcheck:
+      checks: [all, -QF*, -ST1003, -ST1016] # QF are an editor's rewrites; the others are about names
+  exclusions:
+    rules:
+      - path: _test\.go$
+        linters: [errcheck]
+      - path: ^test/lab/ # it cleans up as well as it can
+        linters: [errcheck]
+        text: (Close|RemoveAll|Release)`
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
