@@ -32,8 +32,8 @@ type Ownership struct {
 	Owner   string
 	Links   []string // of the owner
 
-	// HomeUnsuitable is why the announcers pass over Home although it is well.
-	// If it is empty, Home is not mentioned.
+	// HomeUnsuitable is why the announcers pass over Home. If it is empty, Home is
+	// not mentioned.
 	Home, HomeUnsuitable string
 
 	NoSubnet bool   // see InNoSubnet
@@ -63,10 +63,13 @@ func (o Ownership) Place() string {
 // UnsuitableHome returns the note that asks the controller for another home.
 func UnsuitableHome(home, why string) string { return notFromHome + home + ": " + why + ")" }
 
+// PassesOverHome reports whether a message of the condition Announced has such a note.
+func PassesOverHome(message string) bool { return strings.Contains(message, notFromHome) }
+
 // An OwnerReport is what the controller reads of an Ownership.
 type OwnerReport struct {
 	Owner      string // the node that announces it
-	Unsuitable string // a home that the announcers pass over although it is well; empty: none
+	Unsuitable string // a home that the announcers pass over; empty: none
 	NoSubnet   bool   // see InNoSubnet
 }
 

@@ -28,6 +28,7 @@ type Config struct {
 	BGP            BGP
 	Membership     Membership
 	Placement      Placement
+	DrainOnCordon  bool
 	ExcludeLabel   ExcludeLabel
 	DataPathCheck  DataPathCheck
 	Nodes          Nodes

@@ -72,6 +72,7 @@ type World struct {
 	Members  []plan.Member
 	Departed []plan.Member
 	Absent   []plan.Absence
+	Awaited  []plan.Member `json:",omitempty"`
 	Left     []string
 	Links    []plan.Link
 	Reserved []netip.Addr
@@ -85,7 +86,7 @@ func WorldOf(s plan.Snapshot) World {
 	return World{
 		Node: s.Node, Self: s.Self, Services: s.Services, Nodes: s.Nodes, Members: s.Members,
 		Departed: s.Departed, Absent: s.Absent, Left: s.Left, Links: s.Links, Reserved: s.Reserved, Returns: s.Returns, Isolated: s.Isolated,
-		Arrival: s.Arrival,
+		Arrival: s.Arrival, Awaited: s.Awaited,
 	}
 }
 
@@ -100,7 +101,7 @@ func (p Plan) Snapshot() (plan.Snapshot, error) {
 	return plan.Snapshot{
 		Node: w.Node, Self: w.Self, Config: c, Services: w.Services, Nodes: w.Nodes, Members: w.Members,
 		Departed: w.Departed, Absent: w.Absent, Left: w.Left, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
-		Arrival: w.Arrival,
+		Arrival: w.Arrival, Awaited: w.Awaited,
 	}, nil
 }
 

@@ -25,7 +25,10 @@ import (
 // are unfit. With the third a node that is going to be removed is a candidate
 // where nobody else could serve, and only nodes in an address's subnet are if there
 // are any. Preferences, homes and the other addresses of a Service count too.
-const Rules = 3
+//
+// With the fourth the condition NetworkUnavailable bars no node: the node says
+// itself when that makes it unfit. A settling node may keep the homes that it serves.
+const Rules = 4
 
 // Owner returns the candidate that announces address, and whether there is
 // one. The order of candidates does not matter; none may be listed twice, and

@@ -35,11 +35,12 @@ const (
 	flagRestarting
 )
 
-// flagWatches is in a second byte of flags, which follows the keys.
-const flagWatches byte = 1
-
-// flagEnding is in the second byte too.
-const flagEnding byte = 1 << 7
+// These are in a second byte of flags, which follows the keys.
+const (
+	flagWatches byte = 1
+	flagKeeping byte = 1 << 4
+	flagEnding  byte = 1 << 7
+)
 
 // metadata is what a member says of itself in its gossip. Encoded it has about
 // 40 bytes, less than 160 in any case, and the padding.
@@ -61,6 +62,8 @@ type metadata struct {
 
 	settling, stale, noAPI bool
 	established            bool // settled, and has taken part for the time of settling
+
+	keeping bool // see plan.Standing
 
 	config string // hash of the configuration
 	unfit  string // a plan.Reason
@@ -85,7 +88,7 @@ func (d metadata) encode() []byte {
 	b = appendChunk(b, d.config)
 	b = appendChunk(b, d.unfit)
 	b = appendChunk(b, d.keys)
-	b = append(b, flag(d.watches, flagWatches)|flag(d.ending, flagEnding))
+	b = append(b, flag(d.watches, flagWatches)|flag(d.keeping, flagKeeping)|flag(d.ending, flagEnding))
 	return appendChunk(b, d.echoAddress.AsSlice())
 }
 
@@ -135,7 +138,7 @@ func decodeMetadata(b []byte) (metadata, error) {
 	}
 	if len(r.buf) > 0 {
 		more := r.byte()
-		d.watches, d.ending = more&flagWatches != 0, more&flagEnding != 0
+		d.watches, d.keeping, d.ending = more&flagWatches != 0, more&flagKeeping != 0, more&flagEnding != 0
 		d.echoAddress, _ = netip.AddrFromSlice(r.chunk(maxAddress))
 	}
 	if err := r.err(); err != nil {
@@ -158,7 +161,7 @@ func (r *reader) word(most int) string {
 
 // standing returns how fit the member takes itself to be.
 func (d metadata) standing() plan.Standing {
-	return plan.Standing{Settling: d.settling, Stale: d.stale, NoAPI: d.noAPI, Unfit: plan.Reason(d.unfit)}
+	return plan.Standing{Settling: d.settling, Keeping: d.keeping, Stale: d.stale, NoAPI: d.noAPI, Unfit: plan.Reason(d.unfit)}
 }
 
 // member returns what View shows of a member.

@@ -76,7 +76,9 @@ func (s *step) publish(state State) {
 	next.restarting, next.echoAddress = state.Restarting, state.EchoAddress
 	next.settling, next.stale, next.noAPI = state.Settling, state.Stale, state.NoAPI
 	next.established, next.config, next.unfit = state.Established, state.Config, string(state.Unfit)
+	next.keeping = state.Keeping
 	if s.deferPromotion(next) {
+		next.keeping = s.self.keeping && (next.keeping || !next.settling)
 		next.settling, next.stale = next.settling || s.self.settling, next.stale || s.self.stale
 	}
 	if s.linksDiffer(state.Links) {
@@ -97,7 +99,7 @@ func (t *Table) linksDiffer(links []plan.Link) bool {
 // addresses that their owners keep.
 func (s *step) deferPromotion(next metadata) bool {
 	self := &s.self
-	promoted := self.settling && !next.settling || self.stale && !next.stale
+	promoted := self.settling && !next.settling || self.stale && !next.stale || !self.keeping && next.keeping
 	if promoted && !self.passive && slices.ContainsFunc(s.members, func(m *member) bool { return m.process != Unknown }) {
 		if self.promotion.IsZero() {
 			self.promotion = s.now
@@ -125,7 +127,7 @@ func (s *step) declaredDead(notice message) {
 	if notice.life != next.life || notice.counter < next.counter {
 		return
 	}
-	next.counter, next.settling = notice.counter+1, true
+	next.counter, next.settling, next.keeping = notice.counter+1, true, false
 	s.say(next)
 	s.returns++
 	s.self.deaths++

@@ -110,3 +110,24 @@ func TestNewLifeIsSettlingFromItsFirstWord(t *testing.T) {
 		t.Errorf("it says %+v", sent)
 	}
 }
+
+func TestKeepingBeginsWhenHeardAndEndsWithADeath(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b")
+	settling, keeping := plan.Standing{Settling: true}, plan.Standing{Settling: true, Keeping: true}
+	say := func(when string, state, want plan.Standing) {
+		t.Helper()
+		r.publish(State{Standing: state})
+		if got, err := decodeMetadata(r.self.encode()); err != nil || got.standing() != want {
+			t.Errorf("%s: %+v, %v; want %+v", when, got.standing(), err, want)
+		}
+		r.sleep(time.Second)
+	}
+	say("at first", settling, settling)
+	say("without an answer", keeping, settling)
+	r.do(Answered{"b", *r.now})
+	say("after an answer", keeping, keeping)
+	say("while the end of the settling waits", plan.Standing{}, keeping)
+	r.receive(message{kind: kindReturned, life: 1})
+	say("in a pass that began before its death", keeping, settling)
+}

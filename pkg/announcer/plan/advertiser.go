@@ -84,7 +84,7 @@ func (v *view) advertiser(address netip.Addr) Advertiser {
 	}
 	claims := v.served(address, v.claims(address, v.selectedHere()), ownTier)
 	if len(claims) == 0 {
-		h.Reason = cmp.Or(self.member.Unfit, self.removal(), NoLocalEndpoint)
+		h.Reason = cmp.Or(self.member.Unfit, self.lingers(), NoLocalEndpoint)
 		return h
 	}
 	if h.Peers = v.receivingPeers(advertised{address: address, claims: claims}); len(h.Peers) == 0 {

@@ -107,7 +107,7 @@ func (v *view) elect(d *Verdict) {
 // describeOwner fills in why it is the owner, its links, whether they are in the
 // address's subnet, and who stands in.
 func (v *view) describeOwner(d *Verdict) {
-	d.DecidedBy, d.HomeUnsuitable = cmp.Or(d.DecidedBy, d.rule()), d.unsuitable()
+	d.DecidedBy, d.HomeUnsuitable = cmp.Or(d.DecidedBy, d.rule()), v.unsuitable(d)
 	p := v.ownerLinkChoice(d.Owner, d.Address, d.selection)
 	d.OwnerLinks, d.NoSubnet = p.names, v.rules >= 3 && p.offSubnet && len(p.links) > 0
 	if d.NoSubnet {

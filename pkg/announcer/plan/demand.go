@@ -15,6 +15,7 @@ type demand struct {
 	local          bool
 	eligible       []int // policy Local: the nodes whose endpoints count
 	serving        []int // policy Local: the nodes with any endpoint that serves
+	keeper         int   // see view.keeper
 }
 
 // demands returns what the Services on an address ask for, oldest first, and
@@ -22,7 +23,7 @@ type demand struct {
 func (v *view) demands(address netip.Addr, holders []holder, reasons []Holder) []demand {
 	out := v.demandBuffer[:0]
 	pool, _ := v.config.PoolOf(address)
-	ban := v.forbiddenReason(address)
+	ban, keeper := v.forbiddenReason(address), v.keeper(address)
 	for i, h := range holders {
 		matching := v.matching(h.selected, pool.Name)
 		reason := ban
@@ -31,7 +32,7 @@ func (v *view) demands(address netip.Addr, holders []holder, reasons []Holder) [
 		}
 		reasons[i] = Holder{Service: h.key, Reason: reason}
 		if reason == Honoured {
-			out = append(out, demand{i, matching, v.reach(address, matching), h.Local, h.eligible, h.serving})
+			out = append(out, demand{i, matching, v.reach(address, matching), h.Local, h.eligible, h.serving, keeper})
 		}
 	}
 	v.demandBuffer = out

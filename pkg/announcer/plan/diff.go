@@ -82,7 +82,7 @@ func (v Verdict) down() bool { return v.Behind[v.Owner] == LinkDown }
 // nor excluded is not known at all any more.
 func (v Verdict) whyNot(node string) Reason {
 	if slices.Contains(v.Candidates, node) {
-		return cmp.Or(v.Behind[node], NotOwner)
+		return cmp.Or(v.Behind[node], v.selection.outranked(node))
 	}
 	for _, e := range v.Excluded {
 		if e.Node == node {
@@ -96,7 +96,7 @@ func (v Verdict) whyNot(node string) Reason {
 	if !known {
 		return NoAnnouncer
 	}
-	return cmp.Or(v.selection.fault(i), v.Behind[node], NotOwner)
+	return cmp.Or(v.selection.fault(i), v.Behind[node], v.selection.outranked(node))
 }
 
 func linkNames(links []Link) []string {

@@ -164,7 +164,7 @@ func naiveMatching(s Snapshot, a netip.Addr, svc Service) []config.Advertisement
 // naivePoll fills in candidates, best first, and exclusions; it returns the
 // Service that decided alone.
 func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) string {
-	order := []Reason{"", Settling, Stale, Draining, NodeNotReady, DataPathDown, LinkDown}
+	order := []Reason{"", Settling, Stale, Draining, NodeNotReady, NetworkUnavailable, DataPathDown, LinkDown}
 	inSubnet := false
 	try := func(services []Service, lastResort bool) Reason {
 		v.Candidates, v.Excluded, v.Behind = nil, nil, nil
@@ -239,7 +239,7 @@ func naiveTier(s Snapshot, a netip.Addr, name string, services []Service, lastRe
 		return Draining
 	case m.Stale:
 		return Stale
-	case m.Settling:
+	case m.Settling && !(m.Keeping && naiveRules(s) >= 4 && naiveHome(s, a) == name):
 		return Settling
 	}
 	return ""
@@ -287,7 +287,7 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 		return Passive
 	case object < 0:
 		return NodeMissing
-	case s.Nodes[object].NetworkUnavailable:
+	case s.Nodes[object].NetworkUnavailable && naiveRules(s) < 4:
 		return NetworkUnavailable
 	case s.Config.ExcludeLabel.Excludes(s.Nodes[object].Labels):
 		return ExcludeLabel
@@ -471,10 +471,10 @@ func randomSnapshot(t testing.TB, seed uint64) Snapshot {
 		if !one(8) {
 			m := Member{
 				Name: name, Rules: election.Rules - r.IntN(2)*r.IntN(2)*r.IntN(election.Rules), Passive: one(12), Draining: one(8), Links: randomLinks(r),
-				Standing: Standing{Settling: one(5), Stale: one(8)},
+				Standing: Standing{Settling: one(5), Stale: one(8), Keeping: i%3 == 0},
 			}
 			if one(10) {
-				m.Unfit = DataPathDown
+				m.Unfit = []Reason{DataPathDown, NetworkUnavailable}[i%2]
 			}
 			if name == s.Node {
 				s.Links = m.Links

@@ -13,7 +13,7 @@ const osLabel = "kubernetes.io/os"
 
 // awayTaints say that the machine is out of service or shut down, and
 // leavingTaint that the cluster autoscaler is about to remove it: until then it
-// serves. Cordon is none of them.
+// serves. A cordon is none of them.
 var awayTaints = [...]string{
 	"node.kubernetes.io/out-of-service",
 	"node.cloudprovider.kubernetes.io/shutdown",
@@ -26,6 +26,9 @@ type node struct {
 	name   string
 	object *Node
 	member *Member
+
+	// asked: its Node is drained, whether or not its announcer says so yet.
+	asked bool
 
 	// excluded is the first filter that the node fails whatever the address and
 	// whoever else is there, empty if none; fault is the same by the rules in force.
@@ -57,7 +60,7 @@ func (n *node) bgpTier() (t tier, ok bool) {
 	switch {
 	case n.excluded != "" || n.object.Drain || n.away():
 		return 0, false
-	case n.removal() != "":
+	case n.lingers() != "":
 		return max(draining, bgpUnfitness(n.member.Unfit)), true
 	case n.member.Draining:
 		return 0, false
@@ -79,6 +82,15 @@ func (n *node) removal() Reason {
 	return ""
 }
 
+// lingers returns why the node gives up its routes, except those that no other node
+// can advertise. After a cordon its pods serve until they are evicted.
+func (n *node) lingers() Reason {
+	if n.asked && !n.object.Drain {
+		return cmp.Or(n.removal(), Draining)
+	}
+	return n.removal()
+}
+
 // linksKnown tells whether the node's announcer has told its links.
 func (n *node) linksKnown() bool { return n.member != nil && n.member.Links != nil }
 
@@ -86,9 +98,9 @@ func (n *node) linksKnown() bool { return n.member != nil && n.member.Links != n
 func newNodes(s Snapshot) []node {
 	known := map[string]node{}
 	for i := range s.Nodes {
-		known[s.Nodes[i].Name] = node{name: s.Nodes[i].Name, object: &s.Nodes[i]}
+		known[s.Nodes[i].Name] = node{name: s.Nodes[i].Name, object: &s.Nodes[i], asked: s.Nodes[i].Drains(s.Config)}
 	}
-	for _, m := range s.Members {
+	for _, m := range slices.Concat(s.Members, s.presumed()) {
 		n := known[m.Name]
 		n.name, n.member = m.Name, &m
 		if m.Name == s.Node {
@@ -110,7 +122,7 @@ func newNodes(s Snapshot) []node {
 // of no standing: whoever obeys them cannot have heard of it either. Rules before
 // the third bar a node that is going to be removed.
 func (n *node) classify(label config.ExcludeLabel, rules int) {
-	n.excluded = n.filter(label)
+	n.excluded = n.filter(label, rules)
 	n.fault = n.excluded
 	if rules < 3 {
 		n.fault = cmp.Or(n.excluded, n.removal())
@@ -134,7 +146,7 @@ func (n *node) classify(label config.ExcludeLabel, rules int) {
 
 // filter returns the first filter that the node fails of those that depend on no
 // address and bar it whoever else is there; empty if it passes them all.
-func (n *node) filter(label config.ExcludeLabel) Reason {
+func (n *node) filter(label config.ExcludeLabel, rules int) Reason {
 	switch {
 	case n.member == nil:
 		return NoAnnouncer
@@ -142,7 +154,7 @@ func (n *node) filter(label config.ExcludeLabel) Reason {
 		return Passive
 	case n.object == nil:
 		return NodeMissing
-	case n.object.NetworkUnavailable:
+	case n.object.NetworkUnavailable && rules < 4:
 		return NetworkUnavailable
 	case label.Excludes(n.object.Labels):
 		return ExcludeLabel
@@ -154,13 +166,24 @@ func (n *node) filter(label config.ExcludeLabel) Reason {
 	return ""
 }
 
+// Drains tells whether somebody has asked the Node to give its addresses away: by the
+// annotation, or by a cordon if the configuration counts that.
+func (n Node) Drains(c config.Config) bool { return n.Drain || n.Cordoned && c.DrainOnCordon }
+
+// Own returns the Node that this announcer runs on, the zero Node if there is none.
+func (s Snapshot) Own() Node {
+	if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == s.Node }); i >= 0 {
+		return s.Nodes[i]
+	}
+	return Node{}
+}
+
 // Leaving tells whether s.Node is to give its addresses away, by what its Node
 // object says. Its announcer then says that it drains: that reaches the others
 // before they have read the same, and all of them at once.
 func Leaving(s Snapshot) bool {
-	return slices.ContainsFunc(s.Nodes, func(n Node) bool {
-		return n.Name == s.Node && (n.Drain || s.Config.ExcludeLabel.Excludes(n.Labels) || slices.ContainsFunc(n.Taints, IsAway))
-	})
+	n := s.Own()
+	return n.Drains(s.Config) || s.Config.ExcludeLabel.Excludes(n.Labels) || slices.ContainsFunc(n.Taints, IsAway)
 }
 
 // IsAway tells whether a taint, by its key, says that its Node is away or is

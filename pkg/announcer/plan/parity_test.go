@@ -19,7 +19,7 @@ func TestParityOwnersFollowSelectorsAndNodes(t *testing.T) {
 	}{
 		{"the owner's network is unavailable, and available again", []step{
 			{``, three + service, "n2"},
-			{``, "nodes: {n1: {}, n2: {networkUnavailable: true}, n3: {}}\n" + service, "n3"},
+			{``, "nodes: {n1: {}, n2: {standing: NetworkUnavailable}, n3: {}}\n" + service, "n3"},
 			{``, three + service, "n2"},
 		}},
 		{"the owner gets the exclude label, and loses it", []step{

@@ -28,6 +28,11 @@ type Snapshot struct {
 	// Absent says why former members are none now, sorted by name.
 	Absent []Absence
 
+	// Awaited are Nodes whose announcer this one has not met since its start a moment
+	// ago, and whose machine may still have its clients. They keep their homes. One with
+	// Links also keeps its addresses, as if it were a member that is Away.
+	Awaited []Member
+
 	// Left names the Nodes whose announcer has said good-bye and has not come back.
 	Left []string
 
@@ -95,6 +100,8 @@ type Node struct {
 	// reads that, and tells the others that it drains.
 	Drain bool
 
+	Cordoned bool `json:",omitempty"` // spec.unschedulable
+
 	Ready bool // condition Ready is True
 }
 
@@ -132,12 +139,16 @@ type Standing struct {
 	Settling bool // it returned recently, so other nodes are preferred
 	Stale    bool // it cannot reach the API server while most others can
 
+	// Keeping: it settles, but already serves all addresses whose home it is, because
+	// nobody was better. For those it ranks as if it had settled.
+	Keeping bool `json:",omitempty"`
+
 	// NoAPI: it has no API server at the moment. By itself that decides nothing,
 	// but a node is stale only while most of the others have one.
 	NoAPI bool
 
-	// Unfit is why it cannot serve: NodeNotReady, DataPathDown or, by layer 2
-	// only, NoQuorum. It is empty if it can.
+	// Unfit is why it cannot serve: NodeNotReady, NetworkUnavailable, DataPathDown
+	// or, by layer 2 only, NoQuorum. It is empty if it can.
 	Unfit Reason
 }
 
@@ -185,8 +196,8 @@ type Verdict struct {
 	LostSubnet netip.Prefix `json:",omitzero"`
 
 	// Home is the node that comes first among equally good candidates, if any.
-	// HomeUnsuitable says why it is not the owner although it is well. The
-	// controller then makes the owner the home.
+	// HomeUnsuitable says why it is not the owner. The controller then makes
+	// the owner the home, so that the address does not go back.
 	Home           string `json:",omitempty"`
 	HomeUnsuitable Reason `json:",omitempty"`
 
@@ -289,7 +300,6 @@ const (
 	NoAnnouncer        Reason = "NoAnnouncer"        // no live announcer on it
 	Passive            Reason = "Passive"            // its announcer has not synced yet
 	NodeMissing        Reason = "NodeMissing"        // there is no such Node object
-	NetworkUnavailable Reason = "NetworkUnavailable" // the Node says so
 	ExcludeLabel       Reason = "ExcludeLabel"       // node.kubernetes.io/exclude-from-external-load-balancers
 	Tainted            Reason = "Tainted"            // out of service, shut down or about to be removed
 	Windows            Reason = "Windows"            // no announcer runs there
@@ -299,6 +309,7 @@ const (
 	NoLocalEndpoint    Reason = "NoLocalEndpoint"    // externalTrafficPolicy: Local and no ready endpoint there
 	NoPeer             Reason = "NoPeer"             // no BGP peer of this node gets this advertisement
 	NodeNotReady       Reason = "NodeNotReady"       // its Node has been NotReady for a minute
+	NetworkUnavailable Reason = "NetworkUnavailable" // its Node says so: for a minute, if it had addresses
 	DataPathDown       Reason = "DataPathDown"       // its kube-proxy is unhealthy
 	NodeDeleting       Reason = "NodeDeleting"       // its Node object is being deleted
 	Draining           Reason = "Draining"           // it is leaving, and there is another candidate

@@ -136,15 +136,20 @@ func (v *Verdict) rule() Rule {
 	return ""
 }
 
-// unsuitable says why the home is the wrong node for an address. It is empty if
-// the home is only away or unwell, because that may pass.
-func (v *Verdict) unsuitable() Reason {
-	if v.Home == "" || v.Home == v.Owner {
+// unsuitable says why the home of an address is not its owner, which is then to become
+// the home. It is empty while the home may only seem to be absent or unwell: to an
+// announcer that has just started, or that may be cut off.
+func (v *view) unsuitable(d *Verdict) Reason {
+	if d.Home == "" || d.Home == d.Owner || v.awaits(d.Home) {
 		return ""
 	}
-	switch why := v.whyNot(v.Home); why {
+	switch why := d.whyNot(d.Home); why {
 	case NotSelected, NoInterface, NotInSubnet, NoLocalEndpoint, NotOwner:
 		return why
+	default:
+		if v.confidence != Sure {
+			return ""
+		}
+		return why
 	}
-	return ""
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -30,7 +31,6 @@ var flaws = []flaw{
 	{NoAnnouncer, func(n *flawed) { n.mute = true }},
 	{Passive, func(n *flawed) { n.Passive = true }},
 	{NodeMissing, func(n *flawed) { n.absent = true }},
-	{NetworkUnavailable, func(n *flawed) { n.NetworkUnavailable = true }},
 	{ExcludeLabel, func(n *flawed) { n.Labels[config.LabelExclude] = "" }},
 	{Tainted, func(n *flawed) { n.Taints = append(n.Taints, "node.kubernetes.io/out-of-service") }},
 	{Windows, func(n *flawed) { n.Labels[osLabel] = "windows" }},
@@ -43,6 +43,7 @@ var flaws = []flaw{
 	}},
 	{NoLocalEndpoint, func(n *flawed) { n.ready = false }},
 	{DataPathDown, func(n *flawed) { n.Unfit = DataPathDown }},
+	{NetworkUnavailable, func(n *flawed) { n.Unfit = cmp.Or(n.Unfit, NetworkUnavailable) }},
 	{NodeDeleting, func(n *flawed) { n.Deleting = true }},
 	{Tainted, func(n *flawed) { n.Taints = append(n.Taints, leavingTaint) }},
 	{Draining, func(n *flawed) { n.Draining = true }},

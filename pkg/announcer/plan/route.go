@@ -116,9 +116,9 @@ func avoidOthers(routes, needed []Route) []Route {
 // the filters: it depends on who else can serve an address.
 func (v *view) advertising() (fault Reason, leaving, lingers bool) {
 	self := v.nodes[v.self]
-	drains := self.object.Drain || self.member != nil && self.member.Draining && self.removal() == ""
+	drains := self.object.Drain || self.member != nil && self.member.Draining && self.lingers() == ""
 	self.member = &Member{}
-	switch fault = self.filter(v.config.ExcludeLabel); {
+	switch fault = self.filter(v.config.ExcludeLabel, v.rules); {
 	case fault == ExcludeLabel, fault == Tainted:
 		return fault, true, false
 	case fault != "":
@@ -126,8 +126,8 @@ func (v *view) advertising() (fault Reason, leaving, lingers bool) {
 	case drains:
 		return Draining, true, false
 	}
-	going := self.removal() != ""
-	return self.removal(), going, going
+	going := self.lingers() != ""
+	return self.lingers(), going, going
 }
 
 // advertised is an address that this node serves, and for whom.

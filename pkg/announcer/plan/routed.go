@@ -55,7 +55,7 @@ func (v *view) bgpTiers() []tier {
 	if v.confidence != Sure {
 		return []tier{normal, draining}
 	}
-	return []tier{normal, draining, notReady, pathDown}
+	return []tier{normal, draining, notReady, noNetwork, pathDown}
 }
 
 // inTier returns those of some nodes that advertise in a tier.

@@ -157,9 +157,9 @@ type (
 		Addresses          []netip.Addr
 		Object             string // missing, deleting
 		NetworkUnavailable bool
-		Drain              bool
-		Announcer          string // none, away, passive, draining, departed; for the last the Node must be ready to be missed
-		Standing           string // settling, stale, or the reason why it is unfit
+		Drain, Cordoned    bool
+		Announcer          string // none, away, awaited, passive, draining, departed; for the last the Node must be ready to be missed
+		Standing           string // settling, keeping, stale, or the reason why it is unfit
 		Rules              int    // default: the newest
 		Ready              bool
 		Links              map[string]linkDoc
@@ -221,12 +221,14 @@ func (doc scenarioDoc) snapshot() Snapshot {
 		if n.Object != "missing" {
 			s.Nodes = append(s.Nodes, Node{
 				Name: name, Labels: n.Labels, Taints: n.Taints, Addresses: n.Addresses,
-				Deleting: n.Object == "deleting", NetworkUnavailable: n.NetworkUnavailable, Drain: n.Drain, Ready: n.Ready,
+				Deleting: n.Object == "deleting", NetworkUnavailable: n.NetworkUnavailable, Drain: n.Drain, Cordoned: n.Cordoned, Ready: n.Ready,
 			})
 		}
 		m := n.member(name)
 		switch n.Announcer {
 		case "none":
+		case "awaited":
+			s.Awaited = append(s.Awaited, m)
 		case "departed":
 			m.Draining = n.Drain
 			s.Departed = append(s.Departed, m)
@@ -254,6 +256,8 @@ func (n nodeDoc) member(name string) Member {
 	switch n.Standing {
 	case "settling":
 		m.Settling = true
+	case "keeping":
+		m.Settling, m.Keeping = true, true
 	case "stale":
 		m.Stale = true
 	default:

@@ -36,6 +36,7 @@ type eligibility struct {
 	tiers    []tier   // by node
 	passing  []int    // the nodes without a fault, ascending
 	fallback []int    // those that only leave or are unfit, ascending
+	asked    []string // see node.asked
 	leftOut  map[Reason]int
 }
 
@@ -196,6 +197,15 @@ func (o *selection) fault(node int) Reason {
 	return fault
 }
 
+// outranked says why a candidate of the normal tier is not the owner. A drained node
+// loses its addresses to their new homes before its announcer says that it drains.
+func (o *selection) outranked(node string) Reason {
+	if o != nil && slices.Contains(o.eligibility.asked, node) {
+		return Draining
+	}
+	return NotOwner
+}
+
 // serves tells whether a node has the endpoints that count.
 func (o *selection) serves(node int) bool {
 	return !slices.ContainsFunc(o.local, func(eligible []int) bool { return !contains(eligible, node) })
@@ -207,7 +217,7 @@ func (v *view) eligibility(demands []demand, s stage) *eligibility {
 	for _, d := range demands {
 		key = binary.AppendUvarint(key, uint64(d.reach.id))
 	}
-	key = fmt.Appendf(key, "%t %t", s.lastResort, s.inSubnet)
+	key = fmt.Appendf(key, "%t %t %d", s.lastResort, s.inSubnet, demands[0].keeper)
 	if known, ok := v.eligibilities[string(key)]; ok {
 		return known
 	}
@@ -238,6 +248,9 @@ func (v *view) newEligibility(demands []demand, s stage) *eligibility {
 			fault, down = n.fallback, false
 			g.fallback = append(g.fallback, i)
 		}
+		if g.tiers[i] == settling && i == demands[0].keeper {
+			g.tiers[i] = normal
+		}
 		if down {
 			g.tiers[i] = linkDown
 		}
@@ -246,6 +259,9 @@ func (v *view) newEligibility(demands []demand, s stage) *eligibility {
 		} else {
 			g.faults[i] = fault
 			g.leftOut[fault]++
+		}
+		if n.asked {
+			g.asked = append(g.asked, n.name)
 		}
 	}
 	return g
@@ -300,6 +316,7 @@ type keyBuffer [64]byte
 // how far they reach and, with policy Local, where endpoints are, and whether
 // one that serves is here.
 func (v *view) appendSelectionKey(key []byte, demands []demand) []byte {
+	key = binary.AppendVarint(key, int64(demands[0].keeper))
 	for _, d := range demands {
 		key = binary.AppendUvarint(key, uint64(d.reach.id))
 		switch {

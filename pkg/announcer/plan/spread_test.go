@@ -13,13 +13,19 @@ func naiveSpreads(s Snapshot) bool {
 	return naiveRules(s) >= 3 && s.Config.Placement == config.PlaceSpread
 }
 
-// naiveOrder sorts candidates that the hash has ranked by weight and home.
-func naiveOrder(s Snapshot, v *Verdict, deciding []Service) {
-	for _, svc := range naiveHolders(s, v.Address) {
-		if naiveSpreads(s) && svc.Allocated && !svc.Deleting {
-			v.Home = cmp.Or(v.Home, svc.Homes.Of(v.Address))
+// naiveHome returns the home of an address, where homes count.
+func naiveHome(s Snapshot, a netip.Addr) (home string) {
+	for _, svc := range naiveHolders(s, a) {
+		if svc.Allocated && !svc.Deleting && naiveRules(s) >= 3 && s.Config.Placement == config.PlaceSpread {
+			home = cmp.Or(home, svc.Homes.Of(a))
 		}
 	}
+	return home
+}
+
+// naiveOrder sorts candidates that the hash has ranked by weight and home.
+func naiveOrder(s Snapshot, v *Verdict, deciding []Service) {
+	v.Home = naiveHome(s, v.Address)
 	advertisements := map[string]config.Advertisement{}
 	for _, svc := range deciding {
 		for _, ad := range naiveMatching(s, v.Address, svc) {

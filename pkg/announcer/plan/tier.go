@@ -21,6 +21,7 @@ const (
 	stale
 	draining
 	notReady
+	noNetwork
 	pathDown
 	linkDown
 )
@@ -28,7 +29,7 @@ const (
 // reasons say why a node stands in a tier.
 var reasons = [...]Reason{
 	normal: "", settling: Settling, stale: Stale, draining: Draining,
-	notReady: NodeNotReady, pathDown: DataPathDown, linkDown: LinkDown,
+	notReady: NodeNotReady, noNetwork: NetworkUnavailable, pathDown: DataPathDown, linkDown: LinkDown,
 }
 
 // unfitness returns where a node stands by what it takes itself for.
@@ -38,6 +39,8 @@ func unfitness(unfit Reason) tier {
 		return normal
 	case NodeNotReady:
 		return notReady
+	case NetworkUnavailable:
+		return noNetwork
 	}
 	return pathDown
 }

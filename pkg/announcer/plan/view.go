@@ -20,6 +20,8 @@ type view struct {
 	rules          int
 	forbidden      bool // to announce anything
 	confidence     Confidence
+	keeping        map[string]bool // see view.keeper
+	awaits         func(node string) bool
 	shown          int // how many candidates and excluded nodes a Verdict names at most
 	self           int // the place of this announcer's Node among them, -1 if it is not there
 	advertisements []advertisement
@@ -51,6 +53,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 		rules:         rulesOf(s.Members),
 		shown:         shown,
 		confidence:    s.Confidence(),
+		awaits:        s.Awaits,
 		forbidden:     s.LacksQuorum(),
 		nodes:         newNodes(s),
 		config:        s.Config,
@@ -64,7 +67,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 	for i := range v.nodes {
 		v.names[i] = v.nodes[i].name
 	}
-	v.self = v.index(s.Node)
+	v.self, v.keeping = v.index(s.Node), v.newKeeping()
 	v.subnets, v.departed = newSubnets(v.nodes), Subnets(s.Departed)
 	v.advertisements = newAdvertisements(s.Config, v.nodes)
 	v.bgpNodes = v.newBGPNodes()

@@ -26,6 +26,7 @@ func convertNode(o *corev1.Node) (node, bool) {
 		Labels:   o.Labels,
 		Taints:   taints(o.Spec.Taints),
 		Deleting: o.DeletionTimestamp != nil,
+		Cordoned: o.Spec.Unschedulable,
 		Drain:    isTrue(o.Annotations[config.AnnotationDrain]),
 	}}
 	for _, entry := range o.Status.Addresses {
