@@ -248,6 +248,9 @@ func note(s plan.Snapshot, name string, reason plan.Reason) string {
 	if n.Drain {
 		facts = append(facts, "annotation "+config.AnnotationDrain+" is true")
 	}
+	if n.Cordoned && s.Config.DrainOnCordon {
+		facts = append(facts, "its Node is cordoned, and drainOnCordon is true")
+	}
 	if value, present := n.Labels[config.LabelExclude]; present && s.Config.ExcludeLabel.Excludes(n.Labels) {
 		text := "label " + config.LabelExclude + " is present and empty"
 		if value != "" {

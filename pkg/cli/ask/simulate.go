@@ -14,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/homes"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
@@ -146,6 +147,9 @@ func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 		if !slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == node }) {
 			return s, fmt.Errorf("there is no live announcer on %s", node)
 		}
+	}
+	if len(c.Drain) > 0 {
+		s.Services = homes.AfterDrain(s, c.Drain)
 	}
 	for _, node := range c.Drain {
 		s = plan.Drain(s, node)

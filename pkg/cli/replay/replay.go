@@ -52,9 +52,6 @@ type Trace struct {
 // Sync is how long a new announcer takes to know the world, as measured.
 const Sync = 500 * time.Millisecond
 
-// nodeGrace is how long Kubernetes takes to mark the Node of a dead machine not Ready.
-const nodeGrace = 50 * time.Second
-
 // Silence returns after what silence an announcer is taken for dead, and a
 // machine, in clusters of a few nodes.
 func Silence(d config.Detection) (announcer, machine time.Duration) {
@@ -101,6 +98,7 @@ func Moves(t Trace, r Rule) []Move {
 			}
 		}
 		owners = after
+		c.rehome(owners)
 	}
 }
 
@@ -219,15 +217,12 @@ func (c *cluster) depart(e Event) {
 	}
 	c.at(noticed, func() { n.gone = true })
 	c.at(n.silent, func() { c.comeBack(n, e.Kind) })
-	if e.Kind == Outage && e.For > nodeGrace {
-		c.at(e.At+nodeGrace, func() { c.rehome(e.Node) })
-	}
 }
 
-// rehome does what the controller does for a lost node: each owner becomes the home.
-func (c *cluster) rehome(lost string) {
-	for i, owner := range c.owners() {
-		if home := &c.snapshot.Services[i].Homes[0]; home.Node == lost && owner != "" {
+// rehome does what the controller does after a move: the owner becomes the home.
+func (c *cluster) rehome(owners []string) {
+	for i, owner := range owners {
+		if home := &c.snapshot.Services[i].Homes[0]; home.Node != "" && owner != "" && home.Node != owner {
 			home.Node = owner
 			clear(c.known)
 		}

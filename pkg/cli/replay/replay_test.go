@@ -195,18 +195,18 @@ func testSpreadAgain(t *testing.T, rule Rule) {
 	}
 }
 
-// An address leaves its home, whichever node that is. It returns after a short outage,
-// and stays where it is after one in which the Node was lost.
+// An address leaves its home, whichever node that is. It does not return, however short
+// the outage.
 func TestMovesFollowHomes(t *testing.T) {
 	nodes := []string{"n1", "n2", "n3"}
 	for _, home := range nodes {
-		for outage, want := range map[time.Duration]int{10 * time.Second: 2, 5 * time.Minute: 1} {
+		for _, outage := range []time.Duration{10 * time.Second, 5 * time.Minute} {
 			moves := Moves(Trace{
 				Nodes: nodes, Addresses: []netip.Addr{addressA}, Homes: config.Homes{{Address: addressA, Node: home}},
 				Events: []Event{{At: time.Hour, Node: home, Kind: Outage, For: outage}}, Echo: time.Second,
 			}, defaults)
-			if len(moves) != want || moves[0].From != home {
-				t.Errorf("%s is off for %s: moves are %v, want %d", home, outage, moves, want)
+			if len(moves) != 1 || moves[0].From != home {
+				t.Errorf("%s is off for %s: moves are %v, want one", home, outage, moves)
 			}
 		}
 	}

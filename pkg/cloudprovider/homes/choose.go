@@ -13,15 +13,20 @@ import (
 type Node struct {
 	Name   string
 	Labels map[string]string
-	Lost   bool // not Ready, drained, out of service or being deleted
+
+	// With any of these it gets no new homes.
+	Lost      bool // not Ready, out of service or being deleted: its homes follow their addresses
+	Drained   bool // its homes go to the emptiest nodes
+	NoNetwork bool // condition NetworkUnavailable: it keeps its homes
 }
 
 // choose returns the home of a Service's address, empty if it is to have none.
-func (t *Table) choose(s Service, address netip.Addr, all claims) string {
+func (t *Table) choose(s Service, address netip.Addr) string {
 	if t.config.Placement != config.PlaceSpread {
 		return ""
 	}
-	home, in := all.home(), t.scopeOf(s, address)
+	all, in := t.claims[address], t.scopeOf(s, address)
+	home := all.home()
 	switch {
 	case in == nil:
 		return ""
@@ -29,14 +34,38 @@ func (t *Table) choose(s Service, address netip.Addr, all claims) string {
 	case len(all) > 1 || slices.Contains(s.Held, address):
 		// It is announced by the hash. The winner of all selected nodes is its
 		// owner, or no rival to the owner.
-		home, _ = election.Owner(in.selected, address)
+		home, _ = election.Owner(in.selected, hashedBy(s, address))
 	default:
 		return t.emptiest(in.best, s, address)
 	}
-	if r := all.report(); in.usable[r.Owner] && (!in.usable[home] || r.Unsuitable == home) {
+	r := all.report()
+	owner, selected := in.nodes[r.Owner]
+	switch at, ok := in.nodes[home]; {
+	case r.Unsuitable == home && selected && !owner.Drained:
 		return r.Owner
+	case !ok || at.Lost:
+		if selected && !owner.Lost && !owner.Drained {
+			return r.Owner
+		}
+	case at.Drained && in.open && all.deciding().service == s.Key: // other holders copy the choice
+		return t.emptiest(in.best, s, address)
 	}
 	return home
+}
+
+// hashedBy returns the address whose hash has chosen the node that answers for an address.
+// If no announcer has, it comes from another product. MetalLB has the same hash, but
+// serves both families from the winner for the first address.
+func hashedBy(s Service, address netip.Addr) netip.Addr {
+	if len(s.Reports) == 0 && dualStack(s.Held) {
+		return s.Held[0]
+	}
+	return address
+}
+
+// dualStack tells whether there is one address of each family.
+func dualStack(addresses []netip.Addr) bool {
+	return len(addresses) == 2 && addresses[0].Is4() != addresses[1].Is4()
 }
 
 // emptiest returns the node with the fewest of a Service's addresses of one
@@ -44,7 +73,7 @@ func (t *Table) choose(s Service, address netip.Addr, all claims) string {
 func (t *Table) emptiest(nodes []string, s Service, address netip.Addr) string {
 	siblings := map[string]int{}
 	for _, a := range s.Addresses {
-		if a.Is4() != address.Is4() {
+		if a == address || a.Is4() != address.Is4() {
 			continue
 		}
 		home := t.claims[a].home()
@@ -77,8 +106,9 @@ func least(nodes []string, cost func(node string) int) []string {
 // scope is the nodes of some layer 2 advertisements.
 type scope struct {
 	selected []string
-	usable   map[string]bool // selected and not lost
-	best     []string        // for new addresses: the most preferred, of the usable if there are any
+	nodes    map[string]Node // the selected, by name
+	open     bool            // one of them takes new homes
+	best     []string        // for new homes: the most preferred of those, or else of all
 }
 
 // scopeOf returns the scope of a Service's address, nil if it is not announced by
@@ -103,18 +133,18 @@ func (t *Table) scopeOf(s Service, address netip.Addr) *scope {
 }
 
 func (t *Table) newScope(advertisements []int) *scope {
-	in, weights := &scope{usable: map[string]bool{}}, map[string]int{}
+	in, weights := &scope{nodes: map[string]Node{}}, map[string]int{}
 	for _, n := range t.nodes {
 		weight, selected := t.weight(n, advertisements)
 		if !selected {
 			continue
 		}
-		in.selected, weights[n.Name] = append(in.selected, n.Name), weight
-		if !n.Lost {
-			in.best, in.usable[n.Name] = append(in.best, n.Name), true
+		in.selected, in.nodes[n.Name], weights[n.Name] = append(in.selected, n.Name), n, weight
+		if !n.Lost && !n.Drained && !n.NoNetwork {
+			in.best, in.open = append(in.best, n.Name), true
 		}
 	}
-	if len(in.best) == 0 { // as in a new cluster without a pod network
+	if !in.open { // as in a new cluster without a pod network
 		in.best = in.selected
 	}
 	in.best = least(in.best, func(node string) int { return -weights[node] })

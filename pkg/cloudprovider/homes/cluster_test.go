@@ -26,9 +26,10 @@ type cluster struct {
 }
 
 type machine struct {
-	labels       map[string]string
-	lost, silent bool // to Kubernetes, to the announcers
-	otherSubnet  bool
+	labels                       map[string]string
+	lost, silent                 bool // to Kubernetes, to the announcers
+	otherSubnet                  bool
+	drained, noNetwork, settling bool
 }
 
 func newCluster(t testing.TB) *cluster {
@@ -80,8 +81,8 @@ func (c *cluster) restart() {
 // control is a pass of the controller over all Services. It tells whether it wrote.
 func (c *cluster) control() bool {
 	var nodes []Node
-	for name, m := range c.machines {
-		nodes = append(nodes, Node{name, m.labels, m.lost})
+	for _, n := range c.snapshot().Nodes {
+		nodes = append(nodes, NodeOf(n, c.config))
 	}
 	c.table.Configure(c.config, nodes)
 	before := c.writes
@@ -97,13 +98,13 @@ func (c *cluster) control() bool {
 func (c *cluster) snapshot() plan.Snapshot {
 	out := plan.Snapshot{Config: c.config}
 	for name, m := range c.machines {
-		out.Nodes = append(out.Nodes, plan.Node{Name: name, Labels: m.labels, Ready: !m.lost})
+		out.Nodes = append(out.Nodes, plan.Node{Name: name, Labels: m.labels, Ready: !m.lost, Drain: m.drained, NetworkUnavailable: m.noNetwork})
 		link := plan.Link{Name: "eth0", Up: true, Default: true}
 		if !m.otherSubnet {
 			link.Prefixes = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}
 		}
 		if !m.silent {
-			out.Members = append(out.Members, plan.Member{Name: name, Rules: election.Rules, Links: []plan.Link{link}})
+			out.Members = append(out.Members, plan.Member{Name: name, Rules: election.Rules, Links: []plan.Link{link}, Draining: m.drained, Standing: plan.Standing{Settling: m.settling}})
 		}
 	}
 	for _, s := range c.services {

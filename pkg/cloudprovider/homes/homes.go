@@ -1,8 +1,8 @@
 // Package homes chooses the node on which each layer 2 address lives. It is pure.
 //
-// A new address gets the emptiest node. After that a home only follows its
-// address: when the home is lost or unsuitable, the node that the announcers
-// chose instead becomes the home. So nothing in here moves an address.
+// A new address gets the emptiest node, and so does one whose home is drained. That
+// is the only move made here. Otherwise a home follows its address: when the announcers
+// pass over the home, the node that they chose instead becomes the home.
 package homes
 
 import (
@@ -48,15 +48,17 @@ type claim struct {
 // claims are those about one address, of the oldest Service first.
 type claims []claim
 
-// home returns the one that counts, as the announcers see it.
-func (all claims) home() string {
+// deciding returns the one whose home counts, as the announcers see it.
+func (all claims) deciding() claim {
 	for _, c := range all {
 		if c.home != "" {
-			return c.home
+			return c
 		}
 	}
-	return ""
+	return claim{}
 }
+
+func (all claims) home() string { return all.deciding().home }
 
 // report returns the first one. A Service without endpoints has none.
 func (all claims) report() config.OwnerReport {
@@ -120,7 +122,8 @@ func (t *Table) Place(s Service) (homes config.Homes, outdated []string) {
 	for _, a := range s.Addresses {
 		before := t.claims[a].of(s.Key)
 		mine := claim{s.Key, s.Created, cmp.Or(s.Stored.Of(a), before.home), s.Reports[a]}
-		mine.home = t.choose(s, a, t.claims[a].with(mine))
+		t.set(a, t.claims[a].with(mine)) // so that an earlier choice which was not stored counts no more
+		mine.home = t.choose(s, a)
 		t.set(a, t.claims[a].with(mine))
 		if mine.home == "" {
 			continue

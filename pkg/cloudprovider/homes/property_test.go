@@ -12,7 +12,7 @@ import (
 func (c *cluster) loads(now owners) []int {
 	count := map[string]int{}
 	for name, m := range c.machines {
-		if !m.silent {
+		if !m.silent && !m.drained {
 			count[name] = 0
 		}
 	}
@@ -62,7 +62,7 @@ func TestNewServicesAreEvenAndCostOneWrite(t *testing.T) {
 	}
 }
 
-// An address moves only off a dead node, or away from a sibling to a free node.
+// An address moves only off a silent or drained node, or away from a sibling to a free node.
 // Rebalancing makes any outcome even.
 func TestNoMoveWithoutCause(t *testing.T) {
 	for seed := range uint64(100) {
@@ -88,7 +88,7 @@ func TestNoMoveWithoutCause(t *testing.T) {
 // happen lets one random thing happen. The nodes n0 and n1 never die.
 func (c *cluster) happen(r *rand.Rand) {
 	node, service := fmt.Sprint("n", 2+r.IntN(6)), fmt.Sprint("s", r.IntN(12))
-	switch r.IntN(8) {
+	switch r.IntN(10) {
 	case 0:
 		c.machines[node] = &machine{silent: true, lost: true}
 	case 1:
@@ -99,6 +99,10 @@ func (c *cluster) happen(r *rand.Rand) {
 		c.remove(service)
 	case 4:
 		c.restart()
+	case 5:
+		c.machines["n2"] = &machine{silent: true} // only one, or the others could be a minority
+	case 6:
+		c.machines[node] = &machine{drained: true}
 	default:
 		c.resize(service, 1+r.IntN(4))
 	}
@@ -112,12 +116,36 @@ func (c *cluster) checkMoves(before, after owners) {
 		}
 		moved := 0
 		for _, a := range s.Addresses {
-			if m := c.machines[before[a]]; m != nil && !m.silent && after[a] != before[a] {
+			if m := c.machines[before[a]]; m != nil && !m.silent && !m.drained && after[a] != before[a] {
 				moved++
 			}
 		}
 		if moved > max(0, nodesOf(s, after)-nodesOf(s, before)) {
 			c.t.Fatalf("%s moved without cause:\n%v\n%v", s.Stored, before, after)
+		}
+	}
+}
+
+// Nodes are drained in turn. The others stay even, and a dry run tells each outcome.
+func TestDrainsKeepTheOthersEven(t *testing.T) {
+	for seed := range uint64(40) {
+		r := rand.New(rand.NewPCG(seed, 4))
+		c := equalNodes(t, 2+r.IntN(6))
+		for i := range 1 + r.IntN(30) {
+			c.resize(fmt.Sprint("s", i), 1)
+		}
+		c.settle()
+		for _, node := range slices.Sorted(maps.Keys(c.machines)) {
+			predicted := AfterDrain(c.snapshot(), []string{node})
+			c.machines[node].drained = true
+			after := c.settle()
+			c.checkEven(after)
+			for _, s := range predicted {
+				if home := s.Homes[0]; after[home.Address] != home.Node {
+					t.Fatalf("seed %d: %s went to %s, predicted was %s", seed, home.Address, after[home.Address], home.Node)
+				}
+			}
+			c.machines[node].drained = false
 		}
 	}
 }

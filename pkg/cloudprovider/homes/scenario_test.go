@@ -2,6 +2,7 @@ package homes
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -52,6 +53,7 @@ func (c *cluster) do(verb string, args []string) {
 	states := map[string]machine{
 		"up": {}, "silent": {silent: true}, "not-ready": {lost: true}, "dead": {silent: true, lost: true},
 		"edge": {labels: map[string]string{"edge": "true"}}, "other-subnet": {otherSubnet: true},
+		"drained": {drained: true}, "no-network": {noNetwork: true}, "settling": {settling: true},
 	}
 	switch verb {
 	case "service":
@@ -59,6 +61,11 @@ func (c *cluster) do(verb string, args []string) {
 		c.resize(args[0], size)
 	case "share":
 		c.service(args[0]).Addresses = c.service(args[1]).Addresses
+	case "adopt": // a dual-stack Service of another product
+		c.resize(args[0], 1)
+		s := c.service(args[0])
+		s.Addresses = append(s.Addresses, netip.MustParseAddr(args[1]))
+		s.Held = s.Addresses
 	case "pods":
 		c.pods[args[0]] = args[1:]
 	case "delete":

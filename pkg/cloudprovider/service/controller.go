@@ -310,7 +310,7 @@ func (c *Controller) configure() {
 	cfg := *c.config
 	c.mu.Unlock()
 	c.balancer.Configure(cfg, c.cluster())
-	c.homes.Configure(cfg, c.homesNodes())
+	c.homes.Configure(cfg, c.homesNodes(cfg))
 }
 
 // cluster returns what must never be given out.

@@ -1,7 +1,7 @@
 package service
 
 import (
-	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,26 +72,33 @@ func homesService(svc *v1.Service) homes.Service {
 }
 
 // homesNodes translates all Nodes.
-func (c *Controller) homesNodes() []homes.Node {
+func (c *Controller) homesNodes(cfg config.Config) []homes.Node {
 	nodes, _ := c.nodes.List(labels.Everything()) // reads from memory
 	out := make([]homes.Node, len(nodes))
 	for i, n := range nodes {
-		out[i] = homes.Node{Name: n.Name, Labels: n.Labels, Lost: isLost(n)}
+		out[i] = homes.NodeOf(planNode(n), cfg)
 	}
 	return out
 }
 
-// sameForHomes tells whether two states of a Node lead to the same homes.
-func sameForHomes(a, b *v1.Node) bool {
-	return isLost(a) == isLost(b) && maps.Equal(a.Labels, b.Labels)
-}
+// sameForHomes tells whether two states of a Node lead to the same homes, whatever the
+// configuration.
+func sameForHomes(a, b *v1.Node) bool { return reflect.DeepEqual(planNode(a), planNode(b)) }
 
-// isLost tells whether a Node is to give up its homes.
-func isLost(n *v1.Node) bool {
+// planNode returns what homes depend on of a Node, as announcers read it.
+func planNode(n *v1.Node) plan.Node {
 	is := func(kind v1.NodeConditionType) bool {
 		return slices.ContainsFunc(n.Status.Conditions, func(c v1.NodeCondition) bool { return c.Type == kind && c.Status == v1.ConditionTrue })
 	}
-	drained, _ := strconv.ParseBool(strings.TrimSpace(n.Annotations[config.AnnotationDrain])) // as for announcers, nonsense means no
-	return drained || n.DeletionTimestamp != nil || !is(v1.NodeReady) || is(v1.NodeNetworkUnavailable) ||
-		slices.ContainsFunc(n.Spec.Taints, func(t v1.Taint) bool { return plan.IsAway(t.Key) })
+	out := plan.Node{
+		Name: n.Name, Labels: n.Labels, Deleting: n.DeletionTimestamp != nil, Cordoned: n.Spec.Unschedulable,
+		Ready: is(v1.NodeReady), NetworkUnavailable: is(v1.NodeNetworkUnavailable),
+	}
+	out.Drain, _ = strconv.ParseBool(strings.TrimSpace(n.Annotations[config.AnnotationDrain])) // nonsense means no
+	for _, t := range n.Spec.Taints {
+		if plan.IsAway(t.Key) {
+			out.Taints = append(out.Taints, t.Key)
+		}
+	}
+	return out
 }

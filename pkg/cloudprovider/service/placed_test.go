@@ -1,6 +1,8 @@
 package service
 
 import (
+	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
@@ -8,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/homes"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
@@ -71,21 +74,42 @@ func TestHomeComesWithTheAddressAndFollowsIt(t *testing.T) {
 	eventually(t, "a released Service has no home", func() bool { return api.home(t, "web/a") == "" })
 }
 
-func TestWhichNodesAreLost(t *testing.T) {
+func TestCordonMovesHomesOnlyWithTheKey(t *testing.T) {
+	for _, counts := range []bool{false, true} {
+		api := newAPIServer(readyNode("n1"), readyNode("n2"))
+		l := lead(t, api, pool(1)+fmt.Sprintf("drainOnCordon: %t\n", counts))
+		api.create(lb("a"))
+		api.awaitAddress(t, "web/a")
+		cordoned := readyNode(api.home(t, "web/a"))
+		cordoned.Spec.Unschedulable = true
+		if _, err := api.CoreV1().Nodes().Update(t.Context(), cordoned, metav1.UpdateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		l.settle(t)
+		eventually(t, "the home is as the key says", func() bool { return (api.home(t, "web/a") != cordoned.Name) == counts })
+	}
+}
+
+func TestWhatANodeMeansForHomes(t *testing.T) {
+	noNetwork := v1.NodeCondition{Type: v1.NodeNetworkUnavailable, Status: v1.ConditionTrue}
 	for name, c := range map[string]struct {
 		change func(*v1.Node)
-		lost   bool
+		want   homes.Node
 	}{
-		"cordoned":  {func(n *v1.Node) { n.Spec.Taints = []v1.Taint{{Key: v1.TaintNodeUnschedulable}} }, false},
-		"undrained": {func(n *v1.Node) { n.Annotations = map[string]string{"ccm-baremetal.io/drain": "false"} }, false},
-		"drained":   {func(n *v1.Node) { n.Annotations = map[string]string{"ccm-baremetal.io/drain": "true"} }, true},
-		"not Ready": {func(n *v1.Node) { n.Status.Conditions[0].Status = v1.ConditionFalse }, true},
-		"deleted":   {func(n *v1.Node) { n.DeletionTimestamp = &metav1.Time{Time: time.Now()} }, true},
-		"tainted":   {func(n *v1.Node) { n.Spec.Taints = []v1.Taint{{Key: v1.TaintNodeOutOfService}} }, true},
+		"cordoned": {func(n *v1.Node) {
+			n.Spec.Unschedulable, n.Spec.Taints = true, []v1.Taint{{Key: v1.TaintNodeUnschedulable}}
+		}, homes.Node{}},
+		"undrained":  {func(n *v1.Node) { n.Annotations = map[string]string{"ccm-baremetal.io/drain": "false"} }, homes.Node{}},
+		"drained":    {func(n *v1.Node) { n.Annotations = map[string]string{"ccm-baremetal.io/drain": "true"} }, homes.Node{Drained: true}},
+		"no network": {func(n *v1.Node) { n.Status.Conditions = append(n.Status.Conditions, noNetwork) }, homes.Node{NoNetwork: true}},
+		"not Ready":  {func(n *v1.Node) { n.Status.Conditions[0].Status = v1.ConditionFalse }, homes.Node{Lost: true}},
+		"deleted":    {func(n *v1.Node) { n.DeletionTimestamp = &metav1.Time{Time: time.Now()} }, homes.Node{Lost: true}},
+		"tainted":    {func(n *v1.Node) { n.Spec.Taints = []v1.Taint{{Key: v1.TaintNodeOutOfService}} }, homes.Node{Lost: true}},
 	} {
-		n := readyNode("n1")
-		if c.change(n); isLost(n) != c.lost {
-			t.Errorf("%s: lost is %t", name, !c.lost)
+		n := readyNode("")
+		c.change(n)
+		if got := homes.NodeOf(planNode(n), config.Config{}); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }
