@@ -76,7 +76,8 @@ owner's announcement. It asks routers to prefer other nodes, then withdraws its
 routes. The command waits until the node announces nothing. An address that no
 other node can serve stays; --dry-run lists those too.
 
-It does not evict Pods. kubectl drain does that, and moves no address.
+It does not evict Pods. kubectl drain does that, and moves no address unless
+the configuration says drainOnCordon: true.
 A move resets existing connections, because connection tracking is per node.
 
 To undo: kubectl baremetal undrain NODE

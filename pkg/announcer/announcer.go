@@ -113,11 +113,11 @@ const (
 	resyncEvery = 30 * time.Second
 	retryAfter  = time.Second
 
-	// meetWithin is how long a new announcer waits for its first contact with
+	// MeetWithin is how long a new announcer waits for its first contact with
 	// another one, if there are other Nodes. It would claim every address
 	// before, and turn all clients away from the owners. That it may be the
 	// only announcer is why it does not wait for longer.
-	meetWithin = 2 * time.Second
+	MeetWithin = 2 * time.Second
 )
 
 var errAlone = errors.New("waiting for contact with another announcer")
@@ -169,8 +169,10 @@ func (a *Announcer) Run(ctx context.Context) error {
 		if !a.pass(lasting) {
 			wait = retryAfter
 		}
-		if a.settled.Next.After(a.last.Started) {
-			wait = min(wait, time.Until(a.settled.Next))
+		for _, next := range []time.Time{a.settled.Next, a.tracker.next(a.last.Started)} {
+			if next.After(a.last.Started) {
+				wait = min(wait, time.Until(next))
+			}
 		}
 		select {
 		case <-ctx.Done():
@@ -209,15 +211,17 @@ func (a *Announcer) decide(p *Pass) error {
 		a.phase, a.synced = meeting, p.Started
 	}
 	if a.phase == meeting {
-		if p.Started.Sub(a.synced) < meetWithin && expectsContact(s) {
+		if p.Started.Sub(a.synced) < MeetWithin && expectsContact(s) {
 			return errAlone
 		}
 		a.phase = running
 	}
 	a.settle(a.tracker.complete(p.Started, &s))
+	a.tracker.judge(p.Started, &s, p.Verdicts, a.planner.Peerings())
 	resumes := slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == s.Node && m.Away })
-	s.Members = withSelf(s.Members, s.Node, a.drains(s), a.phase == handingOver)
+	s.Members = withSelf(s.Members, s.Node, a.drains(), a.phase == handingOver)
 	verdicts := a.planner.Decide(s)
+	s.Self.Keeping = a.tracker.keeps(s, verdicts)
 	if resumes {
 		p.Verdicts = verdicts // all is as the process before left it
 	}
@@ -246,14 +250,14 @@ func (a *Announcer) publish(s plan.Snapshot, verdicts []plan.Verdict) {
 		s.Self.Unfit = plan.NoQuorum // members that count differently must not wait for this node
 	}
 	a.o.Publish(State{
-		Passive: s.Node == "", Draining: a.drains(s), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
+		Passive: s.Node == "", Draining: a.drains(), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
 		Established: a.settled.Phase == settling.Established, Restarting: a.phase == restarting, Ending: a.phase == handingOver,
 		EchoAddress: plan.EchoAddress(verdicts), BackupFor: plan.BackupFor(verdicts, s.Node),
 	})
 }
 
 // drains tells whether this announcer wants to get rid of its addresses.
-func (a *Announcer) drains(s plan.Snapshot) bool { return a.phase == handingOver || plan.Leaving(s) }
+func (a *Announcer) drains() bool { return a.phase == handingOver || a.tracker.drain.phase == drained }
 
 // withSelf returns members with this node present, and draining or not. What it
 // says of itself takes a moment to come back to it by gossip.

@@ -270,7 +270,7 @@ func TestAloneAmongNodesItWaitsForContactBeforeItClaims(t *testing.T) {
 		r.world.change(lose("n2", "n3")) // not met yet
 		r.start(t)
 		defer r.finish()
-		time.Sleep(meetWithin - time.Second)
+		time.Sleep(MeetWithin - time.Second)
 		wantAnswering(t, r, "")
 		if said := r.lastSaid(); !said.Passive {
 			t.Errorf("published %+v before it met anybody", said)
@@ -287,7 +287,7 @@ func TestAloneAmongNodesItClaimsInTheEnd(t *testing.T) {
 		r.world.change(lose("n2", "n3"))
 		r.start(t)
 		defer r.finish()
-		time.Sleep(meetWithin + retryAfter)
+		time.Sleep(MeetWithin + retryAfter)
 		wantAnswering(t, r, mine+", "+theirs)
 	})
 }

@@ -127,7 +127,7 @@ func TestAnnouncerIsSettlingUntilItMeetsAnExpectedOne(t *testing.T) {
 		r.world.change(missing("n2", "n3"))
 		r.start(t)
 		defer r.finish()
-		time.Sleep(2 * meetWithin)
+		time.Sleep(2 * MeetWithin)
 		if said := r.lastSaid(); said.Passive || !said.Settling {
 			t.Errorf("alone it says %+v", said)
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -68,7 +69,7 @@ func TestCordonAndOtherNodesConcernNobody(t *testing.T) {
 		r.start(t)
 		defer r.finish()
 		r.world.change(func(s *plan.Snapshot) {
-			own(func(n *plan.Node) { n.Taints = []string{"node.kubernetes.io/unschedulable"} })(s)
+			own(func(n *plan.Node) { n.Cordoned, n.Taints = true, []string{"node.kubernetes.io/unschedulable"} })(s)
 			s.Nodes[1].Drain = true
 		})
 		r.kickAndWait()
@@ -90,5 +91,61 @@ func TestIgnoredExcludeLabelIsNoReasonToLeave(t *testing.T) {
 		})
 		r.kickAndWait()
 		wantAnswering(t, r, mine)
+	})
+}
+
+// homeOn gives each Service's address a home, in the order of the Services.
+func homeOn(nodes ...string) func(*plan.Snapshot) {
+	return func(s *plan.Snapshot) {
+		s.Services = slices.Clone(s.Services)
+		for i, node := range nodes {
+			s.Services[i].Homes = config.Homes{{Address: s.Services[i].Addresses[0], Node: node}}
+		}
+	}
+}
+
+// The hash would send the address to n3. It goes to n2 at once, however long the
+// controller takes for all homes.
+func TestDrainWaitsForNewHomes(t *testing.T) {
+	for name, ask := range map[string]func(*plan.Node){
+		"annotation": func(n *plan.Node) { n.Drain = true },
+		"cordon":     func(n *plan.Node) { n.Cordoned = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, mine, "192.0.2.120")
+				r.world.state.Config.DrainOnCordon = true
+				r.world.change(homeOn("n1", "n1"))
+				r.start(t)
+				defer r.finish()
+				r.world.change(own(ask))
+				r.kickAndWait()
+				for _, homes := range [][]string{{"n1", "n3"}, {"n2", "n3"}} {
+					time.Sleep(rehomeWithin - time.Second)
+					r.logged()
+					r.world.change(homeOn(homes...))
+					if r.kickAndWait(); r.lastSaid().Draining {
+						t.Fatalf("it says that it drains as soon as the homes are %v", homes)
+					}
+				}
+				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n2 was=n1 because=Draining service=shop/s0 cause=drained`)
+				if time.Sleep(time.Second); !r.lastSaid().Draining {
+					t.Error("it does not say that it drains")
+				}
+			})
+		})
+	}
+}
+
+func TestDrainNeedsNoController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, mine)
+		r.world.change(homeOn("n1"))
+		r.start(t)
+		defer r.finish()
+		r.world.change(own(func(n *plan.Node) { n.Drain = true }))
+		r.kickAndWait()
+		time.Sleep(rehomeWithin + rehomePoll)
+		wantAnswering(t, r, mine+" (yielding)")
 	})
 }

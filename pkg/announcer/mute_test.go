@@ -60,7 +60,7 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 	r.world.change(lose("n2", "n3"))
 	r.other = speaker
 	r.start(t)
-	time.Sleep(meetWithin) // with another announcer
+	time.Sleep(MeetWithin) // with another announcer
 	synctest.Wait()
 
 	at := func(state bgp.State, services []plan.Service, want string) {

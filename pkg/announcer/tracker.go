@@ -23,6 +23,9 @@ type Gain struct {
 // no clock. Logs and status get its findings with the Pass.
 type tracker struct {
 	settling *settling.State
+	keeping  bool // see plan.Standing
+	drain    drain
+	network  podNetwork
 	members  []plan.Member            // of the last pass; nil before the first
 	departed []plan.Member            // see plan.Snapshot
 	merges   int                      // how often two parts of the network have met
@@ -48,7 +51,31 @@ func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
 	s.Departed = t.departed
 	result := t.settling.Step(now, settlingFacts(*s))
 	s.Self.Settling = result.Settling
+	t.keeping = t.keeping && result.Settling && !result.Began
 	return result
+}
+
+// judge follows what this node's own Node object says, given the last decision.
+func (t *tracker) judge(now time.Time, s *plan.Snapshot, verdicts []plan.Verdict, peerings []plan.Peering) {
+	t.drain.step(now, plan.Leaving(*s), awaitingHomes(*s, verdicts))
+	unavailable := s.Own().NetworkUnavailable
+	if t.network.step(now, unavailable, unavailable && serves(*s, verdicts, peerings)) && s.Self.Unfit == "" {
+		s.Self.Unfit = plan.NetworkUnavailable
+	}
+}
+
+// keeps tells whether this node is Keeping after a decision. That lasts while it settles.
+func (t *tracker) keeps(s plan.Snapshot, verdicts []plan.Verdict) bool {
+	t.keeping = t.keeping || s.Self.Settling && plan.MayKeep(s, verdicts)
+	return t.keeping
+}
+
+// next returns when time alone may change what judge finds. A time up to now means never.
+func (t *tracker) next(now time.Time) time.Time {
+	if t.drain.phase == rehoming {
+		return now.Add(rehomePoll)
+	}
+	return t.network.unfitAt
 }
 
 // stop notes an end in the orderly way.

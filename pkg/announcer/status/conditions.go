@@ -27,9 +27,13 @@ const (
 	troubleHold         = 3 * time.Second
 
 	// settledAfter is how long an address has to be announced by another node, or
-	// on another link, before that is told: by then most restarts are over, and
-	// their addresses are back.
+	// on another link, before that is told: without homes, most addresses are back
+	// by then.
 	settledAfter = 10 * time.Second
+
+	// passedOverAfter replaces it when a home is passed over, or is not any more. The
+	// controller must have made the owner the home before the old one is back.
+	passedOverAfter = 250 * time.Millisecond
 
 	// conflictOverAfter is how long an owner has to see no conflict before it takes
 	// the report of one back. A new owner needs up to 10 s to find it again.
@@ -95,6 +99,7 @@ type pendingChange struct {
 	holdFor time.Duration // how long it has to have been wanted
 	since   time.Time     // when its status was first wanted, or all of it if it is a move
 	moved   bool          // the addresses were announced before, only from elsewhere
+	rehomes bool          // and the controller is to change a home, or has done so
 }
 
 // continues tells whether a change is news of the same thing as the one after it.
@@ -157,6 +162,9 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		p := pendingChange{want: want.Condition, holdFor: want.holdFor, since: now}
 		if p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason; p.moved {
 			p.holdFor = settledAfter
+			if p.rehomes = config.PassesOverHome(want.Message) || config.PassesOverHome(observed.Message); p.rehomes {
+				p.holdFor = passedOverAfter
+			}
 		}
 		if was, waits := before[key]; waits && was.continues(p) {
 			p.since = was.since
@@ -239,17 +247,18 @@ func (c *Conditions) sleep(ctx context.Context, wait time.Duration, deaf bool) b
 }
 
 // next returns the Service whose condition is to be written first, and when. Of
-// those that are due a mere move comes last: a node that goes moves thousands,
-// and trouble cannot wait for them.
+// those that are due trouble comes first, then what changes a home, and a mere move
+// last: a node that goes moves thousands.
 func (c *Conditions) next() (key string, due time.Time, any bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, moved := time.Now(), false
+	now, first := time.Now(), pendingChange{}
 	for k, p := range c.pending {
 		at := c.due(k, p)
-		order := cmp.Or(later(at, now).Compare(later(due, now)), falseFirst(p.moved, moved), at.Compare(due), cmp.Compare(k, key))
+		order := cmp.Or(later(at, now).Compare(later(due, now)), falseFirst(p.moved, first.moved), falseFirst(first.rehomes, p.rehomes),
+			at.Compare(due), cmp.Compare(k, key))
 		if !any || order < 0 {
-			key, due, any, moved = k, at, true, p.moved
+			key, due, any, first = k, at, true, p
 		}
 	}
 	return key, due, any

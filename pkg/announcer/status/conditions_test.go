@@ -21,6 +21,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // board is an API server as far as the condition is concerned.
@@ -574,6 +575,41 @@ func TestConditionIsWrittenSoonAfterAFailedWriteBecameNeedless(t *testing.T) {
 			b.fails(nil)
 			w.passes(s)
 			w.wantWritten(t, "web/s101 True Layer2: announcing 192.0.2.101 from n1, eth0")
+		})
+	})
+}
+
+// The controller follows the note, and must not find an outdated one after a rebalance.
+func TestPassedOverHomeIsWrittenAndTakenBackAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBoard()
+		s := crowd(t, b) // whose moves must not be in the way
+		s.Services[2].Endpoints.Ready, s.Services[2].Local = []string{"n1"}, true
+		b.set("web/s103", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.103 from n2, eth0"})
+		withConditions(t, b, func(w *writer) {
+			w.passes(s)
+			time.Sleep(settledAfter + time.Second)
+			for _, step := range [][2]string{{"n3", " (not from its home n3: NoLocalEndpoint)"}, {"n1", ""}} {
+				s.Services = slices.Clone(s.Services)
+				s.Services[2].Homes = config.Homes{{Address: s.Services[2].Addresses[0], Node: step[0]}}
+				w.passes(s)
+				time.Sleep(2 * time.Second)
+				if got, want := b.observed("web/s103").Message, "announcing 192.0.2.103 from n1, eth0"+step[1]; got != want {
+					t.Errorf("with the home on %s it says %q, want %q", step[0], got, want)
+				}
+			}
+		})
+	})
+}
+
+func TestAwaitedOwnerIsNotSaidToServe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withConditions(t, newBoard(), func(w *writer) {
+			s := world(t)
+			s.Services, s.Awaited, s.Members = s.Services[2:], s.Members[1:2], s.Members[:1]
+			w.passes(s)
+			time.Sleep(time.Minute)
+			w.wantWritten(t)
 		})
 	})
 }

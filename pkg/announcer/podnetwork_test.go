@@ -1,0 +1,58 @@
+package announcer
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+func TestNetworkUnavailableMakesUnfit(t *testing.T) {
+	const never = time.Hour
+	for name, c := range map[string]struct {
+		home  string
+		start func(*plan.Member) // the condition is set before the start, and this is the own member
+		after time.Duration
+	}{
+		"an owner":                          {home: "n1", after: podNetworkGrace},
+		"a node without addresses":          {home: "n2"},
+		"a node that joins":                 {home: "n1", start: func(*plan.Member) {}},
+		"an owner whose announcer restarts": {home: "n1", start: func(m *plan.Member) { m.Passive, m.Away = false, true }, after: podNetworkGrace},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, mine)
+				set := func(to bool) { r.world.change(own(func(n *plan.Node) { n.NetworkUnavailable = to })) }
+				r.world.change(homeOn(c.home))
+				if c.start != nil {
+					c.start(&r.world.state.Members[0])
+					set(true)
+				}
+				r.start(t)
+				defer r.finish()
+				set(true)
+				r.kickAndWait()
+				began := time.Now()
+				for r.lastSaid().Unfit != plan.NetworkUnavailable && time.Since(began) < never {
+					time.Sleep(time.Second)
+					synctest.Wait()
+				}
+				if took := time.Since(began); took != c.after {
+					t.Errorf("unfit after %s, want %s", took, c.after)
+				}
+				set(false)
+				if r.kickAndWait(); r.lastSaid().Unfit != "" {
+					t.Errorf("still %s after the condition has cleared", r.lastSaid().Unfit)
+				}
+			})
+		})
+	}
+}
+
+func TestRoutesCountAsServing(t *testing.T) {
+	s := plan.Snapshot{Node: "n1"}
+	if serves(s, nil, []plan.Peering{{}}) || !serves(s, nil, []plan.Peering{{Routes: []plan.Route{{}}}}) {
+		t.Error("a session serves clients if, and only if, it has routes")
+	}
+}
