@@ -91,8 +91,11 @@ func Run(ctx context.Context, o Options, h Host) error {
 	defer router.Close()
 	events, conditions := newReporters(o.Node, api, world, log)
 	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened})
+	snapshots, await := newSource(o, world.With(gossip), &awaiting{
+		host: h, kubelet: world.Kubelet, announced: world.Announced, isNew: len(history) == 0, kick: kick.notify,
+	})
 	loop := announcer.New(announcer.Options{
-		Source:   world.With(gossip),
+		Source:   snapshots,
 		Speakers: []announcer.Speaker{speaker},
 		Router:   router,
 		Kicks:    kick,
@@ -108,7 +111,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
-		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run,
+		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, await,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)
 }

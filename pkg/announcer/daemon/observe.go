@@ -17,12 +17,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/homes"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // observersLabel ends the gossip label of observers. They never meet real announcers,
 // so they cannot become candidates for an address.
 const observersLabel = "/observe-only"
+
+// adopting is an observer's Source. No controller gives homes during a rehearsal, so it
+// adds those that would change an owner.
+type adopting struct{ announcer.Source }
+
+// Snapshot returns the current state with those homes.
+func (a adopting) Snapshot() (plan.Snapshot, error) {
+	s, err := a.Source.Snapshot()
+	s.Services = homes.AfterAdoption(s)
+	return s, err
+}
 
 // layer2Speaker answers ARP and NDP, and tells what it does.
 type layer2Speaker interface {
