@@ -43,6 +43,10 @@ const (
 	// restAfter is how long after a fault the cluster counts as at rest.
 	restAfter = 20 * time.Second
 
+	// rootWithin bounds the time until an address's owner is its home: a new announcer waits
+	// 5 s before it writes, and after an outage of the API server 5 s between attempts.
+	rootWithin = 8 * time.Second
+
 	// leaveWithin is how long after its fault a node may still lose addresses.
 	leaveWithin = 10 * time.Second
 )
@@ -60,12 +64,13 @@ type checker struct {
 	mayLose map[*node]time.Time     // until when it may lose addresses
 	mayGain map[*node]time.Time     // until when it may take addresses back
 	strayed map[netip.Addr]*machine // where an address was before it moved during a rejoin
-	failure string                  // the first
+	rooted  map[netip.Addr]root
+	failure string // the first
 }
 
 func newChecker(c *cluster) *checker {
 	k := &checker{cluster: c, active: map[*fault]bool{}, mayLose: map[*node]time.Time{}, mayGain: map[*node]time.Time{}}
-	k.strayed = map[netip.Addr]*machine{}
+	k.strayed, k.rooted = map[netip.Addr]*machine{}, map[netip.Addr]root{}
 	c.change(func() {
 		k.excuse(c.nodes) // the first announcer takes everything
 		for n := range k.mayGain {
@@ -165,6 +170,7 @@ func (k *checker) check() {
 			delete(k.strayed, s.address)
 			k.checkMove(s.address, from, k.clients[0].cache[s.address].owner)
 		}
+		k.noteRoot(s.address)
 		k.checkQuorum(s, wrong)
 		k.checkCondition(s, wrong)
 	}
@@ -356,10 +362,50 @@ func (k *checker) moved(address netip.Addr, from, to *machine) {
 // the other and act on partial views, so only where an address ends up counts.
 func (k *checker) rejoining() bool { return time.Since(k.healed) < agreeWithin }
 
-// checkMove checks that a move has a cause: a fault of the node that loses the
-// address, or the return of the one that gains it.
+// checkMove checks that a move has a cause: a fault of the node that loses the address.
+// The return of the one that gains it is a cause only if the address has not taken root.
 func (k *checker) checkMove(address netip.Addr, from, to *machine) {
-	if now := time.Now(); from != nil && from != to && now.After(k.mayLose[k.nodeOf(from)]) && now.After(k.mayGain[k.nodeOf(to)]) {
+	now, r := time.Now(), k.rooted[address]
+	delete(k.rooted, address)
+	switch {
+	case from == nil, from == to, !now.After(k.mayLose[k.nodeOf(from)]):
+	case now.After(k.mayGain[k.nodeOf(to)]):
 		k.fail("%s moves from %s to %s without a cause", address, from, to)
+	case r.on == from && r.firm:
+		k.fail("%s goes from %s to %s, which has only returned", address, from, to)
 	}
+}
+
+// root says that an address has been on a machine since a time, while nothing kept the
+// controller from learning that. It is firm after rootWithin.
+type root struct {
+	on    *machine
+	since time.Time
+	firm  bool
+}
+
+func (k *checker) noteRoot(address netip.Addr) {
+	r, on := k.rooted[address], k.clients[0].cache[address].owner
+	switch {
+	case on == nil || k.hash || slices.ContainsFunc(k.nodes, func(n *node) bool { return n.rules != 0 }):
+		r = root{}
+	case r.on == on && r.firm:
+	case r.on != on || !k.reports(k.nodeOf(on)):
+		r = root{on: on, since: time.Now()}
+	default:
+		r.firm = time.Since(r.since) > rootWithin
+	}
+	k.rooted[address] = r
+}
+
+// reports tells whether a node's announcer can tell the controller of a move, and sees a majority.
+func (k *checker) reports(n *node) bool {
+	running := 0
+	for _, other := range k.nodes {
+		if other.runs() && other.on(n.side) {
+			running++
+		}
+	}
+	return n.runs() && n.on(0) && !n.drained && k.api.reaches(n.machine) && !n.announcer.behind() && !k.filtered(n) &&
+		2*running > k.workers+k.controlPlanes
 }

@@ -54,8 +54,8 @@ type node struct {
 	*machine
 	role role
 
-	drained, cordoned, unreachable bool // as the Node object says
-	heartbeat, plugged             time.Time
+	drained, cordoned, unreachable, noNetwork bool // as the Node object says
+	heartbeat, plugged                        time.Time
 
 	wanted    bool       // the kubelet is to run an announcer
 	rules     int        // that the next announcer offers; zero: the newest

@@ -72,6 +72,9 @@ func (c *cluster) putNode(n *node) {
 		o.Status.Conditions[0].Status = corev1.ConditionUnknown
 		taint(corev1.TaintNodeUnreachable)
 	}
+	if n.noNetwork {
+		o.Status.Conditions = append(o.Status.Conditions, corev1.NodeCondition{Type: corev1.NodeNetworkUnavailable, Status: corev1.ConditionTrue})
+	}
 	if o.Spec.Unschedulable = n.cordoned; n.cordoned {
 		taint(corev1.TaintNodeUnschedulable)
 	}
@@ -145,7 +148,7 @@ func (c *cluster) monitorNodes() {
 func (c *cluster) placeHomes() {
 	var nodes []homes.Node
 	for _, n := range c.nodes {
-		nodes = append(nodes, homes.Node{Name: n.name, Labels: n.labels(), Lost: n.unreachable || n.drained})
+		nodes = append(nodes, homes.Node{Name: n.name, Labels: n.labels(), Lost: n.unreachable, Drained: n.drained || n.cordoned && c.drainOnCordon, NoNetwork: n.noNetwork})
 	}
 	c.homes.Configure(c.config, nodes)
 	for _, s := range c.services {

@@ -22,6 +22,8 @@ type layout struct {
 	hash       bool // no homes
 	noSettling bool
 
+	drainOnCordon bool
+
 	// bareLinks: addresses are announced on two links without addresses, whose
 	// names depend on the machine's vendor. Gossip has a third link.
 	bareLinks bool
@@ -55,6 +57,9 @@ func (l layout) document() string {
 	}
 	if l.hash {
 		text += "placement: hash\n"
+	}
+	if l.drainOnCordon {
+		text += "drainOnCordon: true\n"
 	}
 	advertisement := "name: lan, layer2: {}"
 	if l.bareLinks {

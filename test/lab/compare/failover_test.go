@@ -26,7 +26,8 @@ const (
 	pulls    = 20
 )
 
-// With settling, a node that was cut off would own nothing at its next turn.
+// With settling, a node that was cut off would own nothing at its next turn. Nor would it
+// with homes.
 const configuration = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 membership: {settle: 0s}
@@ -44,7 +45,7 @@ func TestFailoverBesideMetalLB(t *testing.T) {
 		_, err := l.RunPods(expect.Bounded(t), "shop", "web", n.Name)
 		expect.Must(t, err)
 	}
-	theirAddresses, ourAddresses := serveByMetalLB(t, l, servicesOf("metallb", "web")), serveByUs(t, l, servicesOf("ours", "web"))
+	theirAddresses, ourAddresses := serveByMetalLB(t, l, servicesOf("metallb", "web")), serveByUs(t, l, configuration+"placement: hash\n", servicesOf("ours", "web"))
 	var ours, theirs []time.Duration
 	for i := range pulls {
 		node := l.Nodes()[i%nodes].Name
@@ -72,9 +73,9 @@ func servicesOf(product, app string) (all []*corev1.Service) {
 }
 
 // serveByUs installs the product, creates Services and returns their addresses.
-func serveByUs(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses []netip.Addr) {
+func serveByUs(t *testing.T, l *lab.Lab, config string, all []*corev1.Service) (addresses []netip.Addr) {
 	t.Helper()
-	p, err := product.Install(t.Context(), l, product.Options{Config: configuration})
+	p, err := product.Install(t.Context(), l, product.Options{Config: config})
 	expect.Must(t, err)
 	expect.Must(t, p.Ready(expect.Bounded(t)))
 	for _, s := range all {

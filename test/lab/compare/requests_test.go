@@ -32,7 +32,7 @@ func TestFailedRequestsBesideMetalLB(t *testing.T) {
 	l := lab.New(t, lab.Options{Nodes: nodes, NodeLifecycle: true, DefaultTimers: true})
 	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "metallb"))
 	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "ours"))
-	theirs, ours := serveByMetalLB(t, l, halfLocal("metallb")), serveByUs(t, l, halfLocal("ours"))
+	theirs, ours := serveByMetalLB(t, l, halfLocal("metallb")), serveByUs(t, l, configuration, halfLocal("ours"))
 	time.Sleep(20 * time.Second) // MetalLB's speakers find each other
 	names := []string{"ours, Cluster", "ours, Local", "MetalLB, Cluster", "MetalLB, Local"}
 	node, addresses := ownerOfEach(t, l, slices.Collect(slices.Chunk(slices.Concat(ours, theirs), services/2)))

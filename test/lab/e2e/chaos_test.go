@@ -2,8 +2,8 @@ package e2e
 
 import (
 	"cmp"
+	"context"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -54,7 +54,7 @@ func faults(t *testing.T, cuts cutLog) []fault {
 // and go and the API server fails. CCM_SEED repeats the faults of a run. Slow: it takes
 // ten minutes, and an hour in a soak.
 func TestRandomFaults(t *testing.T) {
-	const evenWithin = 2 * time.Minute
+	const settledWithin = 2 * time.Minute
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CCM_SEED"), fmt.Sprint(rand.Uint32())), 10, 64)
 	must(t, err)
 	t.Logf("CCM_SEED=%d repeats these faults", seed)
@@ -65,9 +65,8 @@ func TestRandomFaults(t *testing.T) {
 	pods, cuts := markable(t, "chaos-marks"), cutLog{}
 	defer cuts.checkMarks(t, time.Now(), pods)
 	f := launch(t, "chaos")
-	before := f.settled(t, time.Now(), healBound)
 
-	until := time.Now().Add(time.Duration(times(10, 60))*time.Minute - evenWithin)
+	until := time.Now().Add(time.Duration(times(10, 60))*time.Minute - settledWithin)
 	for round := 0; time.Now().Before(until) && !t.Failed(); round++ {
 		keepCCMs(t)
 		passing := create(t, lab.LoadBalancer("chaos", fmt.Sprint("churn-", round), "web"))
@@ -77,16 +76,24 @@ func TestRandomFaults(t *testing.T) {
 		distinct(t, held(t, "chaos"), fleetSize+1)
 		remove(t, passing)
 	}
-	for last := time.Now(); !t.Failed(); {
-		after := f.settled(t, time.Now(), healBound)
-		if maps.Equal(after, before) {
-			t.Logf("spread as before %s after the last fault: %v", time.Since(last).Round(time.Second), shares(after))
-			return
-		}
-		if time.Since(last) > evenWithin {
-			t.Errorf("the nodes own %v, at first %v", shares(after), shares(before))
-		}
+	if !t.Failed() {
+		f.endsAtHome(t, settledWithin)
 	}
+}
+
+// endsAtHome waits until no node settles any more. Each address must then be where the
+// controller has it, so that none is still to move.
+func (f *fleet) endsAtHome(t *testing.T, within time.Duration) {
+	eventuallyWithin(t, within, "no node to settle", func(ctx context.Context) error {
+		page, err := debug(ctx, names()[0])
+		if err == nil && slices.ContainsFunc(page.World.Members, func(m debugMember) bool { return m.Settling }) {
+			return fmt.Errorf("the members are %+v", page.World.Members)
+		}
+		return err
+	})
+	owners := f.settled(t, time.Now(), healBound)
+	allAtHome(t, "chaos", owners)
+	t.Logf("in the end the nodes own %v", shares(owners))
 }
 
 // befall lets two faults overlap on two nodes, and judges what the client has seen.

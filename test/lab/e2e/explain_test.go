@@ -28,7 +28,7 @@ func drainNode(t *testing.T, node string, drain bool) {
 // What simulate says beforehand is what the network does afterwards.
 func TestSimulatedDrainIsWhatThenHappens(t *testing.T) {
 	atRest(t)
-	temporarily(t, withPlainHash(document))
+	temporarily(t, withHomes(document))
 	serve(t, "simulate", "web")
 	services := map[string]*corev1.Service{} // by address
 	for i := range 6 {
@@ -83,9 +83,5 @@ func TestSimulatedDrainIsWhatThenHappens(t *testing.T) {
 	must(t, err)
 	if !strings.Contains(text, drained+": Draining (it is leaving: annotation ccm-baremetal.io/drain is true)") {
 		t.Errorf("explain does not say why %s is left out:\n%s", drained, text)
-	}
-	drainNode(t, drained, false)
-	for vip, svc := range services {
-		saysAnnounced(t, svc, metav1.ConditionTrue, "Layer2", fmt.Sprintf("announcing %s from %s, eth0", vip, from[vip]))
 	}
 }

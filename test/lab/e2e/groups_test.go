@@ -92,7 +92,7 @@ var groups = map[string][]string{
 		"TestOwnership",
 		"TestServiceByFRR",
 	},
-	"machines": {"TestAddressesStayWithTheirMachines"},
+	"machines": {"TestAddressesMoveOnlyForACause", "TestAddressesStayWithTheirMachines"},
 	"chaos":    {"TestRandomFaults"},
 	takeovers:  nil,
 }

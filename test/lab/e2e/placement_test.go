@@ -58,8 +58,8 @@ type threeAddresses struct {
 }
 
 // A Service's three addresses live on three nodes, and the loss of one node does
-// not touch the other two. Slow, because a move is reported after ten seconds, and
-// the node settles for thirty. In that time it learns that it is no home any more.
+// not touch the other two. Slow, because the node settles for thirty seconds. In that time
+// it learns that it is no home any more.
 func TestThreeAddressesFailSeparately(t *testing.T) {
 	atRest(t)
 	p := newPlugin(t)
@@ -78,17 +78,16 @@ func TestThreeAddressesFailSeparately(t *testing.T) {
 	t.Cleanup(repair)
 	web.unplugUnderLoad(t, victim, moving)
 	after := web.owners(t)
-	if before[moving] = after[moving]; !maps.Equal(before, after) || !strings.Contains(placed(t, web.service), victim) {
-		t.Errorf("with %s unplugged and Ready the owners are %v, want %v; homes: %s", victim, after, before, placed(t, web.service))
+	if before[moving] = after[moving]; !maps.Equal(before, after) {
+		t.Errorf("with %s unplugged the owners are %v, want %v", victim, after, before)
 	}
-
-	must(t, cluster.SetNodeReady(bounded(t), victim, false))
 	eventually(t, victim+" to be no home any more", func(context.Context) error {
 		if homes := placed(t, web.service); strings.Contains(homes, victim) {
 			return fmt.Errorf("homes: %s", homes)
 		}
 		return nil
 	})
+	must(t, cluster.SetNodeReady(bounded(t), victim, false)) // or it would be the next home
 	fourth := watch(t, address(t, create(t, lab.LoadBalancer("spread", "fourth", "web"))))
 	returned := time.Now()
 	repair()

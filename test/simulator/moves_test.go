@@ -1,0 +1,160 @@
+package simulator
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// story is a cluster at rest, and the moves that its client sees.
+type story struct {
+	*cluster
+	moves map[netip.Addr]int
+}
+
+// tell runs a test on a cluster with six Services. The last has the policy Local.
+func tell(t *testing.T, l layout, test func(*story)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &story{newCluster(t, l, 6), map[netip.Addr]int{}}
+		time.Sleep(s.config.Membership.Settle + leaveWithin)
+		s.owners()
+		s.change(func() { s.clients[0].moved = func(a netip.Addr, _, _ *machine) { s.moves[a]++ } })
+		if test(s); t.Failed() {
+			t.Log(s.timeline.text(shownEntries))
+		}
+	})
+}
+
+// owners asks for all addresses, and returns the machine in the client's cache for each.
+func (s *story) owners() map[netip.Addr]*machine {
+	s.change(func() { s.clients[0].ask(s.network, s.addresses) })
+	time.Sleep(10 * time.Millisecond)
+	owners := map[netip.Addr]*machine{}
+	s.change(func() {
+		for _, a := range s.addresses {
+			if owners[a] = s.clients[0].cache[a].owner; len(s.clients[0].answers[a]) != 1 {
+				s.t.Errorf("%v answer for %s", s.clients[0].answers[a], a)
+			}
+		}
+	})
+	return owners
+}
+
+// movesOnce fails the test unless, during something, the addresses of some nodes move
+// once and no others move.
+func (s *story) movesOnce(do func(), from ...*node) {
+	s.t.Helper()
+	before := s.owners()
+	s.change(func() { clear(s.moves) })
+	do()
+	s.owners()
+	s.change(func() {
+		for a, owner := range before {
+			want := 0
+			if slices.Contains(from, s.nodeOf(owner)) {
+				want = 1
+			}
+			if s.moves[a] != want {
+				s.t.Errorf("%s of %s moved %d times, want %d", a, owner, s.moves[a], want)
+			}
+		}
+	})
+}
+
+// during returns a function that lets a fault last, and waits out the settling after it.
+func (s *story) during(d time.Duration, faults ...fault) func() {
+	return func() {
+		for _, f := range faults {
+			s.change(f.begin)
+		}
+		time.Sleep(d)
+		for _, f := range faults {
+			s.change(f.end)
+			time.Sleep(2 * time.Second)
+		}
+		if len(faults[0].hits) > 0 {
+			time.Sleep(s.config.Membership.Settle + leaveWithin)
+		}
+	}
+}
+
+func TestQuickRebootMovesAddressesOnce(t *testing.T) {
+	for _, workers := range []int{2, 3} {
+		tell(t, layout{workers: workers}, func(s *story) {
+			s.movesOnce(s.during(10*time.Second, powerOff(s.cluster, s.nodes[0], nil)), s.nodes[0])
+		})
+	}
+}
+
+func TestReplacedPodMovesItsAddressOnce(t *testing.T) {
+	tell(t, layout{workers: 3}, func(s *story) {
+		local := s.services[len(s.services)-1]
+		all, owner := local.endpoints, s.nodeOf(s.owners()[local.address])
+		set := func(nodes []*node) func() { return func() { local.endpoints = nodes; s.putEndpoints(local) } }
+		others := slices.DeleteFunc(slices.Clone(all), func(n *node) bool { return n == owner })
+		s.during(2*time.Second, fault{hits: all, begin: set(others), end: set(all)})()
+		s.change(func() {
+			if want := map[netip.Addr]int{local.address: 1}; !maps.Equal(s.moves, want) {
+				t.Errorf("moves are %v, want %v", s.moves, want)
+			}
+		})
+	})
+}
+
+func TestNetworkUnavailableMovesAddressesOnlyIfItLasts(t *testing.T) {
+	for _, hash := range []bool{false, true} {
+		tell(t, layout{workers: 3, hash: hash}, func(s *story) {
+			var all []fault
+			for _, n := range s.nodes {
+				begin, end := toggle(&n.noNetwork, func() { s.putNode(n) })
+				all = append(all, fault{begin: begin, end: end})
+				s.movesOnce(s.during(20*time.Second, all[len(all)-1]))
+			}
+			s.movesOnce(s.during(20*time.Second, all...))
+			s.movesOnce(func() { s.change(all[0].begin); time.Sleep(62 * time.Second) }, s.nodes[0])
+		})
+	}
+}
+
+// As with kured. The Service with the policy Local has pods on the first two nodes only.
+func TestCordonsInTurnKeepTheOthersEven(t *testing.T) {
+	tell(t, layout{workers: 3, drainOnCordon: true}, func(s *story) {
+		for _, n := range s.nodes {
+			f := cordon(s.cluster, n, nil)
+			s.movesOnce(func() { s.change(f.begin); time.Sleep(2 * time.Second) }, n)
+			shares := map[*machine]int{}
+			for _, owner := range s.owners() {
+				shares[owner]++
+			}
+			if got := slices.Sorted(maps.Values(shares)); !slices.Equal(got, []int{3, 3}) {
+				t.Errorf("with %s cordoned the others own %v", n, got)
+			}
+			s.movesOnce(s.during(20*time.Second, powerOff(s.cluster, n, nil)))
+			s.movesOnce(func() { s.change(f.end); time.Sleep(2 * time.Second) })
+		}
+	})
+}
+
+// The only two nodes with endpoints come back, and one of them finishes settling first.
+func TestSettlingOwnerKeepsItsAddress(t *testing.T) {
+	tell(t, layout{workers: 5}, func(s *story) {
+		local := s.services[len(s.services)-1]
+		first, second := s.nodes[0], s.nodes[1]
+		if s.owners()[local.address] == first.machine {
+			first, second = second, first
+		}
+		set := func(nodes ...*node) { s.change(func() { local.endpoints = nodes; s.putEndpoints(local) }) }
+		for _, n := range []*node{first, second} {
+			off := powerOff(s.cluster, n, nil)
+			set(second)
+			s.change(off.begin)
+			time.Sleep(5 * time.Second)
+			s.change(off.end)
+			time.Sleep(10 * time.Second)
+		}
+		s.movesOnce(func() { set(first, second); time.Sleep(time.Minute) })
+	})
+}
