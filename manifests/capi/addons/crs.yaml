@@ -29,6 +29,7 @@ stringData:
         apiVersion: ccm-baremetal.io/v1alpha1
         kind: CloudConfig
         clusterName: ${CLUSTER_NAME}
+        drainOnCordon: true # Cluster API cordons a machine before it cuts the power
         pools:
         - addresses: ["${SERVICE_ADDRESSES}"]
         nodes:

@@ -24,6 +24,7 @@ spec:
       apiVersion: ccm-baremetal.io/v1alpha1
       kind: CloudConfig
       clusterName: {{ .Cluster.metadata.name }}
+      drainOnCordon: true # Cluster API cordons a machine before it cuts the power
       pools:
       - addresses: ["${SERVICE_ADDRESSES}"]
       nodes:
