@@ -18,8 +18,8 @@ import (
 const (
 	passEvery = 100 * time.Millisecond
 
-	// meetWithin is how long a new process looks for the others before it acts alone.
-	meetWithin = 500 * time.Millisecond
+	// MeetWithin is how long a new process looks for the others before it acts alone.
+	MeetWithin = 500 * time.Millisecond
 
 	routersWithin = 20 * time.Second
 
@@ -124,7 +124,7 @@ func (l *loop) decide(f *facts) {
 }
 
 func (l *loop) starting(f *facts) bool {
-	return f.unprobed || len(l.view.Others) == 0 && f.now.Sub(l.started) < meetWithin
+	return f.unprobed || len(l.view.Others) == 0 && f.now.Sub(l.started) < MeetWithin
 }
 
 // machines returns the live machines, this one included, by name.
