@@ -254,7 +254,9 @@ func (p *provider) boot(ctx context.Context, node, instance, data string) error 
 		return err
 	}
 	script := []string{"umask 077", "mkdir -p /run/containerd", "ln -sf " + p.lab.RuntimeSocket(node) + " " + usualSocket}
+	wipe := "rm -f" // a host whose user data fails is used again
 	for _, file := range config.Files {
+		wipe += " " + file.Path
 		if file.Path == "/run/kubeadm/kubeadm.yaml" {
 			file.Content += "\n---\n" + kubeProxy + "---\n" + strings.ReplaceAll(p.lab.KubeletConfiguration(node), p.lab.RuntimeSocket(node), usualSocket)
 		}
@@ -267,6 +269,6 @@ func (p *provider) boot(ctx context.Context, node, instance, data string) error 
 		return err
 	}
 	log := filepath.Join(p.lab.LogDir(), instance+".cloud-init.log")
-	_, err = p.lab.Exec(ctx, node, fmt.Sprintf("sh %s >%s 2>&1 || { tail -n 15 %[2]s; exit 1; }", path, log))
+	_, err = p.lab.Exec(ctx, node, fmt.Sprintf("sh %s >%s 2>&1 || { tail -n 15 %[2]s; %[3]s; exit 1; }", path, log, wipe))
 	return err
 }
