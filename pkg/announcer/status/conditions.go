@@ -31,10 +31,6 @@ const (
 	// by then.
 	settledAfter = 10 * time.Second
 
-	// passedOverAfter replaces it when a home is passed over, or is not any more. The
-	// controller must have made the owner the home before the old one is back.
-	passedOverAfter = 250 * time.Millisecond
-
 	// conflictOverAfter is how long an owner has to see no conflict before it takes
 	// the report of one back. A new owner needs up to 10 s to find it again.
 	conflictOverAfter = 15 * time.Second
@@ -86,25 +82,12 @@ type Conditions struct {
 	wake chan struct{}
 
 	mu        sync.Mutex
-	startedAt time.Time                // of the first pass
+	startedAt time.Time // of the first pass
+	members   steadiness
 	pending   map[string]pendingChange // by Service
 	written   map[string]writtenChange // what was written last, by Service
 	refused   map[string]refusal       // by Service that has a pending change
 	warned    map[string]time.Time     // when a Service that is in trouble had its last Warning
-}
-
-// pendingChange is a condition that a Service does not have yet.
-type pendingChange struct {
-	want    Condition
-	holdFor time.Duration // how long it has to have been wanted
-	since   time.Time     // when its status was first wanted, or all of it if it is a move
-	moved   bool          // the addresses were announced before, only from elsewhere
-	rehomes bool          // and the controller is to change a home, or has done so
-}
-
-// continues tells whether a change is news of the same thing as the one after it.
-func (p pendingChange) continues(next pendingChange) bool {
-	return p.want.Status == next.want.Status && p.moved == next.moved && (!p.moved || p.want == next.want)
 }
 
 // writtenChange is the last write of a Service's condition.
@@ -140,6 +123,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	if c.startedAt.IsZero() {
 		c.startedAt = now
 	}
+	c.members.note(now, p.Snapshot.Members)
 	before, warned := c.pending, c.warned
 	c.pending, c.warned = map[string]pendingChange{}, map[string]time.Time{}
 	ours := map[string]writtenChange{}
@@ -159,12 +143,9 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		if observed == want.Condition {
 			continue
 		}
-		p := pendingChange{want: want.Condition, holdFor: want.holdFor, since: now}
-		if p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason; p.moved {
-			p.holdFor = settledAfter
-			if p.rehomes = config.PassesOverHome(want.Message) || config.PassesOverHome(observed.Message); p.rehomes {
-				p.holdFor = passedOverAfter
-			}
+		p := newPendingChange(now, observed, want)
+		if f.missesHome(svc) {
+			p.notBefore = c.members.since.Add(absentAfter)
 		}
 		if was, waits := before[key]; waits && was.continues(p) {
 			p.since = was.since
@@ -276,7 +257,7 @@ func falseFirst(a, b bool) int {
 
 // due returns when a condition may be written.
 func (c *Conditions) due(key string, p pendingChange) time.Time {
-	at := later(c.startedAt.Add(quietAtStart), p.since.Add(p.holdFor))
+	at := later(later(c.startedAt.Add(quietAtStart), p.notBefore), p.since.Add(p.holdFor))
 	if w, ok := c.written[key]; ok && w.Condition == p.want {
 		at = later(at, w.at.Add(doubled(rewriteFirst, rewriteLast, w.again)))
 	}

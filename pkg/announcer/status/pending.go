@@ -1,0 +1,78 @@
+package status
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+const (
+	// passedOverAfter replaces settledAfter when a home is passed over, or is not any
+	// more. The controller must have made the owner the home before the old one is back.
+	passedOverAfter = 250 * time.Millisecond
+
+	// absentAfter is how long the members must not have changed before a home is said to be
+	// absent. Nodes that are cut off miss the others one by one, and feel sure meanwhile.
+	// They would take the homes of nodes that serve the majority. When a partition heals,
+	// the nodes begin to settle one by one, and the last would get all homes.
+	absentAfter = 2 * time.Second
+)
+
+// pendingChange is a condition that a Service does not have yet.
+type pendingChange struct {
+	want    Condition
+	holdFor time.Duration // how long it has to have been wanted
+	since   time.Time     // when its status was first wanted, or all of it if it is a move
+	moved   bool          // the addresses were announced before, only from elsewhere
+	rehomes bool          // and the controller is to change a home, or has done so
+
+	notBefore time.Time // see absentAfter
+}
+
+func newPendingChange(now time.Time, observed Condition, want proposal) pendingChange {
+	p := pendingChange{want: want.Condition, holdFor: want.holdFor, since: now}
+	if p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason; p.moved {
+		p.holdFor = settledAfter
+		if p.rehomes = config.PassesOverHome(want.Message) || config.PassesOverHome(observed.Message); p.rehomes {
+			p.holdFor = passedOverAfter
+		}
+	}
+	return p
+}
+
+// continues tells whether a change is news of the same thing as the one after it.
+func (p pendingChange) continues(next pendingChange) bool {
+	return p.want.Status == next.want.Status && p.moved == next.moved && (!p.moved || p.want == next.want)
+}
+
+// missesHome tells whether an address of a Service is reported away from a home that has
+// left or has just returned.
+func (f facts) missesHome(svc *plan.Service) bool {
+	return slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool {
+		why := f.verdict(a).HomeUnsuitable
+		return why == plan.NoAnnouncer || why == plan.Passive || why == plan.Settling
+	})
+}
+
+// steadiness is since when there have been as many members, and as many of them away.
+type steadiness struct {
+	all, away int
+	since     time.Time
+}
+
+func (s *steadiness) note(now time.Time, members []plan.Member) {
+	away := 0
+	for i := range members {
+		if members[i].Away {
+			away++
+		}
+	}
+	if s.all != len(members) || s.away != away {
+		*s = steadiness{len(members), away, now}
+	}
+}
