@@ -45,7 +45,8 @@ const (
 
 	// rootWithin bounds the time until an address's owner is its home: a new announcer waits
 	// 5 s before it writes, and after an outage of the API server 5 s between attempts.
-	rootWithin = 8 * time.Second
+	// The members must have been steady for 2 s, and the controller takes up to one.
+	rootWithin = 9 * time.Second
 
 	// leaveWithin is how long after its fault a node may still lose addresses.
 	leaveWithin = 10 * time.Second
@@ -64,6 +65,7 @@ type checker struct {
 	mayLose map[*node]time.Time     // until when it may lose addresses
 	mayGain map[*node]time.Time     // until when it may take addresses back
 	strayed map[netip.Addr]*machine // where an address was before it moved during a rejoin
+	apart   map[*node]time.Time     // until when it may act on a view that the others have left behind
 	rooted  map[netip.Addr]root
 	failure string // the first
 }
@@ -71,6 +73,7 @@ type checker struct {
 func newChecker(c *cluster) *checker {
 	k := &checker{cluster: c, active: map[*fault]bool{}, mayLose: map[*node]time.Time{}, mayGain: map[*node]time.Time{}}
 	k.strayed, k.rooted = map[netip.Addr]*machine{}, map[netip.Addr]root{}
+	k.apart = map[*node]time.Time{}
 	c.change(func() {
 		k.excuse(c.nodes) // the first announcer takes everything
 		for n := range k.mayGain {
@@ -325,6 +328,11 @@ func (k *checker) excuseFaults() {
 	for f := range k.active {
 		if f.cost == moves || f.cost == standIn && !(k.standsIn() && k.alone == f) {
 			k.excuse(f.hits)
+			for _, n := range f.hits {
+				if !f.inOneView {
+					k.apart[n] = time.Now().Add(agreeWithin)
+				}
+			}
 		}
 	}
 }
@@ -371,7 +379,7 @@ func (k *checker) checkMove(address netip.Addr, from, to *machine) {
 	case from == nil, from == to, !now.After(k.mayLose[k.nodeOf(from)]):
 	case now.After(k.mayGain[k.nodeOf(to)]):
 		k.fail("%s moves from %s to %s without a cause", address, from, to)
-	case r.on == from && r.firm:
+	case r.on == from && r.firm && now.After(k.apart[k.nodeOf(to)]):
 		k.fail("%s goes from %s to %s, which has only returned", address, from, to)
 	}
 }

@@ -26,6 +26,7 @@ type fault struct {
 	hits       []*node
 	cost       cost
 	planned    bool // alone, it loses no request
+	inOneView  bool // whoever it hits goes on seeing what the others see, or is off
 	begin, end func()
 }
 
@@ -48,7 +49,9 @@ func (n *node) fault(what string, c cost, begin, end func()) fault {
 
 func powerOff(c *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.off, func() { c.kill(n) })
-	return n.fault("loses power", moves, begin, end)
+	f := n.fault("loses power", moves, begin, end)
+	f.inOneView = true
+	return f
 }
 
 func unplug(_ *cluster, n *node, _ *rand.Rand) fault {
@@ -148,7 +151,7 @@ func cutAPI(c *cluster, n *node, _ *rand.Rand) fault {
 func drain(c *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.drained, func() { c.putNode(n) })
 	f := n.fault("has the drain annotation", moves, begin, end)
-	f.planned = true
+	f.planned, f.inOneView = true, true
 	return f
 }
 
@@ -203,7 +206,7 @@ func moveEndpoints(c *cluster, r *rand.Rand) fault {
 	during := c.nodes[i : i+r.IntN(2)]
 	return fault{
 		name: fmt.Sprint(s.name, " has its endpoints on ", during), hits: slices.Concat(s.endpoints, during), cost: moves,
-		begin: set(during), end: set(s.endpoints),
+		inOneView: true, begin: set(during), end: set(s.endpoints),
 	}
 }
 
