@@ -27,7 +27,7 @@ const (
 	// An awaited machine keeps its addresses while its kubelet accepts connections. Up to
 	// mostKnocks machines are asked, every knockEvery.
 	knockEvery  = time.Second
-	knockWithin = 250 * time.Millisecond
+	knockWithin = 500 * time.Millisecond
 	mostKnocks  = 100
 )
 
@@ -104,7 +104,8 @@ func (a *awaiting) Run(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	for ctx.Err() == nil && a.knockAll(ctx, first) {
+	for ctx.Err() == nil {
+		a.setLinks(a.knockAll(ctx, first))
 		select {
 		case <-ctx.Done():
 		case <-time.After(knockEvery):
@@ -117,17 +118,19 @@ func (a *awaiting) Run(ctx context.Context) error {
 	return nil
 }
 
-// knockAll updates the links of the awaited machines, and tells whether there are any.
-func (a *awaiting) knockAll(ctx context.Context, first plan.Snapshot) bool {
+// knockAll returns the links of the awaited machines that answer. One that has failed is
+// not asked again: its addresses have moved.
+func (a *awaiting) knockAll(ctx context.Context, first plan.Snapshot) map[string][]plan.Link {
 	a.mu.Lock()
-	asked := slices.Clone(a.awaited[:min(len(a.awaited), mostKnocks)])
+	asked := slices.DeleteFunc(slices.Clone(a.awaited), func(m plan.Member) bool { return a.knocked && m.Links == nil })
 	a.mu.Unlock()
+	if len(asked) == 0 || first.Config.Membership.StandIn == 0 {
+		return nil
+	}
 	var knocks sync.WaitGroup
-	open := make([]netip.Addr, len(asked))
-	for i := range asked {
-		if first.Config.Membership.StandIn > 0 {
-			knocks.Go(func() { open[i] = a.knock(ctx, asked[i].Name) })
-		}
+	open := make([]netip.Addr, min(len(asked), mostKnocks))
+	for i := range open {
+		knocks.Go(func() { open[i] = a.knock(ctx, asked[i].Name) })
 	}
 	knocks.Wait()
 	macs, _ := a.host.Neighbours() // without a MAC, a machine keeps only its homes
@@ -135,14 +138,21 @@ func (a *awaiting) knockAll(ctx context.Context, first plan.Snapshot) bool {
 	for i, address := range open {
 		links[asked[i].Name] = linkTo(first.Links, address, macs[address])
 	}
+	return links
+}
+
+// setLinks takes in the outcome of knockAll.
+func (a *awaiting) setLinks(links map[string][]plan.Link) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i := range a.awaited {
-		a.awaited[i].Links = links[a.awaited[i].Name]
+		m := &a.awaited[i]
+		if !a.knocked || len(m.Links) != len(links[m.Name]) {
+			m.Links = links[m.Name]
+			a.kick()
+		}
 	}
 	a.knocked = true
-	a.kick()
-	return len(a.awaited) > 0
 }
 
 // knock returns the address at which a node's kubelet accepts a connection, if it does.

@@ -227,7 +227,7 @@ func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	if own := holderReason(v, svc); own != plan.Honoured && own != plan.Overruled {
 		return silent(own, fmt.Sprintf("not announcing %s: %s", v.Address, own.Meaning())), true
 	}
-	if f.plan.Snapshot.Awaits(v.Owner) && v.StandIn != "" {
+	if v.StandIn != "" && f.plan.Snapshot.Awaits(v.Owner) {
 		return addressState{}, false // that it serves is a guess
 	}
 	switch v.Answerer() {
