@@ -53,12 +53,16 @@ func newCommand(ctx context.Context) (*cobra.Command, error) {
 	}
 	f := &flags{}
 	controllers := cloudprovider.Controllers()
+	var p *cloudprovider.Provider
 	initialize := func(c *appconfig.CompletedConfig) cloud.Interface {
 		// By now --controllers has been checked against all of them.
 		maps.DeleteFunc(controllers, cloudprovider.Disabled(c))
-		p := cloudprovider.New(c, cloudprovider.Options{
+		p = cloudprovider.New(c, cloudprovider.Options{
 			Namespace: f.namespace, ObserveOnly: f.observeOnly, Pod: os.Getenv("POD_NAME"), AnnouncerPort: f.announcerPort,
 		})
+		if c.SecureServing != nil && o.SecureServing.PermitPortSharing {
+			c.SecureServing.Listener = p.PreferLeader(c.SecureServing.Listener)
+		}
 		go p.RunReplica(ctx)
 		return p
 	}
@@ -75,7 +79,11 @@ func newCommand(ctx context.Context) (*cobra.Command, error) {
 		if err := prepare(cmd, o, f); err != nil {
 			return err
 		}
-		return manage(cmd, args)
+		if err := manage(cmd, args); err != nil || p == nil {
+			return err
+		}
+		p.Resign(context.WithoutCancel(ctx))
+		return nil
 	}
 	looking := inspect.Options{Program: "ccm-baremetal", Cluster: func() inspect.Cluster { return &inspect.Connection{} }}
 	cmd.AddCommand(inspect.NewCheckConfigCommand(looking), inspect.NewAllocationsCommand(looking), inspect.NewImportCommand(looking), cleanup.NewCommand(looking))

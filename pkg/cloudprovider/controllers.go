@@ -57,8 +57,11 @@ type Options struct {
 func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	log := newLogger()
 	unfenced := rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component)
+	var lead *leadership
 	if e := c.ComponentConfig.Generic.LeaderElection; e.LeaderElect {
-		c.Kubeconfig.Wrap(fence.New(e.RenewDeadline.Duration).Wrap)
+		leases := kubernetes.NewForConfigOrDie(unfenced).CoordinationV1().Leases(e.ResourceNamespace) // the framework has made a client of it already
+		lead = &leadership{fence.New(e.RenewDeadline.Duration), leases, e.ResourceName}
+		c.Kubeconfig.Wrap(lead.fence.Wrap)
 	}
 	if o.ObserveOnly {
 		observe(c, log)
@@ -76,7 +79,8 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 		Reserved: host(c.Kubeconfig.Host),
 	})
 	p := &Provider{
-		service: services,
+		service:    services,
+		leadership: lead,
 		instances: instances.New(instances.Options{
 			Client:    client,
 			Config:    rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component),

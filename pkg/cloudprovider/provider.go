@@ -32,6 +32,8 @@ type Provider struct {
 	watchdog  *watchdog.Watchdog
 	replica   *replica
 
+	leadership *leadership // nil without an election
+
 	// unbalanced reads what Services hold where no controller of ours does, as
 	// --controllers leaves it out; nil: one does.
 	unbalanced func(context.Context) (service.Survey, error)

@@ -12,6 +12,7 @@
 package fence
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -33,7 +34,9 @@ type Fence struct {
 	now      func() time.Time
 
 	mu      sync.Mutex
-	renewed time.Time // when the request of the last renewal was made; zero: none yet
+	renewed time.Time      // when the request of the last renewal was made; zero: none yet
+	closed  bool           // for good
+	flying  sync.WaitGroup // writes and renewals that have no answer yet
 }
 
 // New returns a closed fence: the first renewal opens it. After deadline
@@ -53,23 +56,23 @@ type transport struct {
 }
 
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	switch kindOf(r) {
-	case renewal:
-		began := t.fence.now()
-		response, err := t.next.RoundTrip(r)
-		if err == nil && response.StatusCode/100 == 2 {
-			t.fence.renew(began)
-		}
-		return response, err
-	case write:
-		if err := t.fence.check(); err != nil {
-			if r.Body != nil {
-				_ = r.Body.Close() // as a RoundTripper must
-			}
-			return nil, fmt.Errorf("%s %s was not sent: %w", r.Method, r.URL.Path, err)
-		}
+	kind := kindOf(r)
+	if kind == other {
+		return t.next.RoundTrip(r)
 	}
-	return t.next.RoundTrip(r)
+	if err := t.fence.admit(kind); err != nil {
+		if r.Body != nil {
+			_ = r.Body.Close() // as a RoundTripper must
+		}
+		return nil, fmt.Errorf("%s %s was not sent: %w", r.Method, r.URL.Path, err)
+	}
+	defer t.fence.flying.Done()
+	began := t.fence.now()
+	response, err := t.next.RoundTrip(r)
+	if kind == renewal && err == nil && response.StatusCode/100 == 2 {
+		t.fence.renew(began)
+	}
+	return response, err
 }
 
 // WrappedRoundTripper lets the client library find the transport below.
@@ -81,9 +84,48 @@ func (f *Fence) renew(began time.Time) {
 	f.renewed = began
 }
 
-func (f *Fence) check() error {
+// admit counts a request as in flight, unless it returns an error.
+func (f *Fence) admit(k kind) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.closed {
+		return fmt.Errorf("this process ends: %w", ErrNotLeading)
+	}
+	if err := f.check(); err != nil && k == write {
+		return err
+	}
+	f.flying.Add(1)
+	return nil
+}
+
+// Leads tells whether the Lease was renewed lately.
+func (f *Fence) Leads() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.check() == nil
+}
+
+// Close lets no write and no renewal pass any more. It returns once all that have
+// passed are answered, or with the error of ctx.
+func (f *Fence) Close(ctx context.Context) error {
+	f.mu.Lock()
+	f.closed = true
+	f.mu.Unlock()
+	landed := make(chan struct{})
+	go func() {
+		f.flying.Wait()
+		close(landed)
+	}()
+	select {
+	case <-landed:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// check says why the Lease may be lost. The caller holds the mutex.
+func (f *Fence) check() error {
 	if f.renewed.IsZero() {
 		return fmt.Errorf("the lease was never renewed: %w", ErrNotLeading)
 	}

@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -123,6 +124,30 @@ func TestReadsAlwaysPass(t *testing.T) {
 	} {
 		if err := p.send(r[0], r[1]); !errors.Is(err, ErrNotLeading) {
 			t.Errorf("%s %s: %v", r[0], r[1], err)
+		}
+	}
+}
+
+func TestCloseWaitsForWritesAndAdmitsNoMore(t *testing.T) {
+	const lease, service = "/apis/coordination.k8s.io/v1/namespaces/a/leases/b", "/api/v1/namespaces/a/services/b/status"
+	p := start(t)
+	f := p.client.(*transport).fence
+	if err := p.send(http.MethodPut, lease); err != nil || !f.Leads() {
+		t.Fatalf("leads: %t, %v", f.Leads(), err)
+	}
+	p.server.work = func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		if err := f.Close(ctx); err == nil {
+			t.Error("Close has returned during a write")
+		}
+	}
+	if err := errors.Join(p.send(http.MethodPatch, service), f.Close(t.Context())); err != nil {
+		t.Error(err)
+	}
+	for _, path := range []string{lease, service} {
+		if err := p.send(http.MethodPut, path); !errors.Is(err, ErrNotLeading) {
+			t.Errorf("%s after Close: %v", path, err)
 		}
 	}
 }

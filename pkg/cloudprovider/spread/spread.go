@@ -47,7 +47,7 @@ type Spreader struct {
 func New(o Options) *Spreader { return &Spreader{o: o} }
 
 // Lead says that this process leads. It then stays where it is: its end would stop
-// allocations until the Lease expires.
+// allocations for a moment.
 func (s *Spreader) Lead() { s.leading.Store(true) }
 
 // Run looks at the replicas until this one leads or ctx ends.

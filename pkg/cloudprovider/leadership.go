@@ -1,0 +1,95 @@
+package cloudprovider
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	coordination "k8s.io/client-go/kubernetes/typed/coordination/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/fence"
+)
+
+const (
+	resignWithin = 3 * time.Second
+
+	// standbyConnection is how long a standby keeps a connection to a shared port. It is
+	// no usual scrape interval, so the end does not meet a request.
+	standbyConnection = 7 * time.Second
+)
+
+// leadership is this process's part in the election, which the framework runs.
+type leadership struct {
+	fence  *fence.Fence
+	leases coordination.LeaseInterface // pass no fence
+	name   string
+}
+
+// Resign ends all writes and gives the Lease back if this process holds it, so a standby
+// need not wait for it to expire. The framework never does that.
+func (p *Provider) Resign(ctx context.Context) {
+	if p.leadership == nil {
+		return
+	}
+	if err := p.leadership.resign(ctx); err != nil {
+		newLogger().Info("lease not released, it will expire", "err", err)
+	}
+}
+
+func (l *leadership) resign(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, resignWithin)
+	defer cancel()
+	if err := l.fence.Close(ctx); err != nil {
+		return fmt.Errorf("wait for writes: %w", err)
+	}
+	if !l.fence.Leads() {
+		return nil
+	}
+	lease, err := l.leases.Get(ctx, l.name, metav1.GetOptions{})
+	if err != nil {
+		return fmt.Errorf("get lease %s: %w", l.name, err)
+	}
+	// The framework keeps its identity to itself. A Lease that was read while the fence
+	// still vouches for it is ours, and the update is bound to that version.
+	host, err := os.Hostname()
+	if holder := lease.Spec.HolderIdentity; err != nil || !l.fence.Leads() || holder == nil || !strings.HasPrefix(*holder, host+"_") {
+		return err
+	}
+	lease.Spec.HolderIdentity = new("")
+	if _, err := l.leases.Update(ctx, lease, metav1.UpdateOptions{}); err != nil {
+		return fmt.Errorf("update lease %s: %w", l.name, err)
+	}
+	return nil
+}
+
+// PreferLeader wraps the listener of a port that replicas on one host share. The kernel
+// gives a connection to either, and Prometheus keeps it for ever. So a standby hangs up
+// after a while, until the scraper has found the leader.
+func (p *Provider) PreferLeader(l net.Listener) net.Listener {
+	if p.leadership == nil {
+		return l
+	}
+	return standbyListener{l, p.leadership.fence.Leads}
+}
+
+type standbyListener struct {
+	net.Listener
+	leads func() bool
+}
+
+// Accept returns the next connection.
+func (l standbyListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil && !l.leads() {
+		time.AfterFunc(standbyConnection, func() {
+			if !l.leads() {
+				_ = conn.Close() // it may be closed already
+			}
+		})
+	}
+	return conn, err
+}
