@@ -19,7 +19,19 @@ pools:
 // Load reads a document: strictly, with defaults filled in. The error is an
 // Errors with everything that is wrong, in the order of the document.
 func Load(document []byte) (Config, error) {
-	d := &decoder{root: &documentShape.spec}
+	return (&decoder{root: &documentShape.spec}).load(document)
+}
+
+// LoadAccepted is Load for a document that a controller has accepted. A key that is
+// unknown there is no typing error but one of a later release, as after a rollback.
+// It is skipped, and its path is returned in ignored.
+func LoadAccepted(document []byte) (c Config, ignored []string, err error) {
+	d := &decoder{root: &documentShape.spec, lenient: true}
+	c, err = d.load(document)
+	return c, d.ignored, err
+}
+
+func (d *decoder) load(document []byte) (Config, error) {
 	root, ok := d.parse(document)
 	if !ok || d.foreign(root) {
 		return Config{}, d.sorted()

@@ -355,3 +355,16 @@ func TestErrorsAreOneLineEach(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestLoadAcceptedSkipsOnlyUnknownKeys(t *testing.T) {
+	const later = "apiVersion: " + config.APIVersion + "\nkind: CloudConfig\nmagic: {on: 1}\npools: [{name: lan, addresses: [192.0.2.0/29], colour: red}]\n"
+	if _, err := config.Load([]byte(later)); err == nil {
+		t.Error("Load takes unknown keys")
+	}
+	if c, ignored, err := config.LoadAccepted([]byte(later)); err != nil || len(c.Pools) != 1 || len(ignored) != 2 || ignored[0] != "magic" {
+		t.Errorf("%+v, ignored %q, %v", c.Pools, ignored, err)
+	}
+	if _, _, err := config.LoadAccepted([]byte(later + "placement: magic\n")); err == nil {
+		t.Error("LoadAccepted takes an unknown value")
+	}
+}

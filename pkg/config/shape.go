@@ -54,6 +54,9 @@ type decoder struct {
 	faults
 	root *spec           // of the whole document, to tell where a misplaced key belongs
 	lost map[string]bool // paths whose values stand under another key, which has been said
+
+	lenient bool     // unknown keys are no faults
+	ignored []string // the paths of those
 }
 
 func (d *decoder) misnamed(path string) {
@@ -172,6 +175,10 @@ func (d *decoder) given(n node, s spec) map[string]node {
 		first[child.name] = node{Node: n.Content[2*i]}
 		if s.has(child.name) {
 			meant[child.name] = child
+			continue
+		}
+		if d.lenient {
+			d.ignored = append(d.ignored, child.path)
 			continue
 		}
 		suggestion, why := d.unknown(n.Content[2*i], s)

@@ -93,7 +93,7 @@ func WorldOf(s plan.Snapshot) World {
 // Snapshot puts together what the decisions were made from, so that they can
 // be made again anywhere.
 func (p Plan) Snapshot() (plan.Snapshot, error) {
-	c, err := config.Load([]byte(p.Document))
+	c, _, err := config.LoadAccepted([]byte(p.Document))
 	if err != nil {
 		return plan.Snapshot{}, fmt.Errorf("load the configuration of the plan: %w", err)
 	}

@@ -24,8 +24,9 @@ var errNoKey = errors.New("no key " + config.ConfigMapKey)
 // document is the configuration in force. Once there is one, only a better one
 // replaces it: neither a fault nor a deletion takes it away.
 type document struct {
-	log     *slog.Logger
-	changed func() // called after another document has come into force
+	log      *slog.Logger
+	changed  func() // called after another document has come into force
+	accepted bool   // it comes from the accepted ConfigMap, not from a file
 
 	mu     sync.Mutex
 	config config.Config
@@ -56,12 +57,24 @@ func (d *document) offer(text []byte, err error) {
 	if same {
 		return
 	}
-	c, err := config.Load(text)
+	c, err := d.load(text)
 	if err != nil {
 		d.refuse(err, sum)
 		return
 	}
 	d.accept(c, text, sum)
+}
+
+// load reads a document. Only one that a controller has accepted may have unknown keys.
+func (d *document) load(text []byte) (config.Config, error) {
+	if !d.accepted {
+		return config.Load(text)
+	}
+	c, ignored, err := config.LoadAccepted(text)
+	if err == nil && len(ignored) > 0 {
+		d.log.Warn("configuration has keys of a later release, ignoring them", "keys", ignored)
+	}
+	return c, err
 }
 
 func (d *document) accept(c config.Config, text []byte, sum [sha256.Size]byte) {

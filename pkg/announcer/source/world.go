@@ -67,7 +67,7 @@ func New(o Options) *World {
 	w := &World{
 		o:          o,
 		readErrors: &readErrors{log: o.Log, down: map[string]error{}},
-		document:   &document{log: o.Log, changed: o.Kick},
+		document:   &document{log: o.Log, changed: o.Kick, accepted: o.File == ""},
 		owned:      map[string][]string{},
 		views:      views{endpoints: map[string]plan.Endpoints{}, outdated: map[string]bool{}},
 	}

@@ -90,7 +90,8 @@ func InForce(ctx context.Context, client kubernetes.Interface, namespace, file s
 		if err != nil {
 			return nil, fmt.Errorf("read --cloud-config: %w", err)
 		}
-		return loaded(text, file)
+		c, err := config.Load(text)
+		return loaded(c, err, file)
 	}
 	name := config.AcceptedConfigMap
 	m, err := client.CoreV1().ConfigMaps(namespace).Get(ctx, name, metav1.GetOptions{})
@@ -100,11 +101,11 @@ func InForce(ctx context.Context, client kubernetes.Interface, namespace, file s
 	case err != nil:
 		return nil, fmt.Errorf("get configmap %s/%s: %w", namespace, name, err)
 	}
-	return loaded([]byte(m.Data[config.ConfigMapKey]), "configmap "+namespace+"/"+name)
+	c, _, err := config.LoadAccepted([]byte(m.Data[config.ConfigMapKey]))
+	return loaded(c, err, "configmap "+namespace+"/"+name)
 }
 
-func loaded(text []byte, where string) (*config.Config, error) {
-	c, err := config.Load(text)
+func loaded(c config.Config, err error, where string) (*config.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration in force out of %s: %w", where, err)
 	}

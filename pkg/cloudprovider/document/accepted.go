@@ -68,7 +68,7 @@ func (a *Accepted) take(document []byte) {
 		return
 	}
 	a.document = document
-	if c, err := config.Load(document); err == nil {
+	if c, ignored, err := config.LoadAccepted(document); err == nil && (a.File == "" || ignored == nil) {
 		a.config.Store(&c)
 	}
 }

@@ -21,10 +21,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/rehearse"
 )
 
-// annotationRefused is, on the accepted ConfigMap, the hash of the user's
+// AnnotationRefused is, on the accepted ConfigMap, the hash of the user's
 // document if that was refused because it would change too much. Changing it is
 // an API change.
-const annotationRefused = "ccm-baremetal.io/refused" // the hash of a configuration refused as a mass change
+const AnnotationRefused = "ccm-baremetal.io/refused" // the hash of a configuration refused as a mass change
 
 // Reasons of events on the user's ConfigMap. Changing one is an API change.
 const (
@@ -170,12 +170,15 @@ func (f *follower) resume() {
 	if f.accepted == nil {
 		return
 	}
-	f.excess = f.accepted.Annotations[annotationRefused]
+	f.excess = f.accepted.Annotations[AnnotationRefused]
 	document := []byte(f.accepted.Data[config.ConfigMapKey])
-	c, err := config.Load(document)
+	c, ignored, err := config.LoadAccepted(document)
 	if err != nil {
 		f.keeper.log.Warn("accepted configuration is invalid, waiting for a new one", "configmap", config.AcceptedConfigMap, "err", err)
 		return
+	}
+	if len(ignored) > 0 {
+		f.keeper.log.Warn("accepted configuration has keys of a later release, ignoring them", "keys", ignored)
 	}
 	f.keeper.resume(c, document)
 }
@@ -247,7 +250,7 @@ func (f *follower) store(ctx context.Context, document []byte) error {
 		f.accepted, err = client.Create(ctx, f.record(&v1.ConfigMap{
 			ObjectMeta: metav1.ObjectMeta{Name: config.AcceptedConfigMap, Namespace: f.Namespace, Labels: map[string]string{config.LabelManagedBy: config.ControllerManager}},
 		}, document), metav1.CreateOptions{FieldManager: config.ControllerManager})
-	case f.accepted.Data[config.ConfigMapKey] != string(document) || f.accepted.Annotations[annotationRefused] != f.excess:
+	case f.accepted.Data[config.ConfigMapKey] != string(document) || f.accepted.Annotations[AnnotationRefused] != f.excess:
 		f.accepted, err = client.Update(ctx, f.record(f.accepted.DeepCopy(), document), metav1.UpdateOptions{FieldManager: config.ControllerManager})
 	}
 	if errors.Is(err, rehearse.ErrWithheld) {
@@ -266,12 +269,12 @@ func (f *follower) record(m *v1.ConfigMap, document []byte) *v1.ConfigMap {
 		m.Data = map[string]string{}
 	}
 	m.Data[config.ConfigMapKey] = string(document)
-	delete(m.Annotations, annotationRefused)
+	delete(m.Annotations, AnnotationRefused)
 	if f.excess != "" {
 		if m.Annotations == nil {
 			m.Annotations = map[string]string{}
 		}
-		m.Annotations[annotationRefused] = f.excess
+		m.Annotations[AnnotationRefused] = f.excess
 	}
 	return m
 }
