@@ -32,7 +32,8 @@ Service is touched.
 
 Stop the controller and the announcers first: they would restore what is removed,
 and an announcer withdraws the address of a Service without the condition. So
---yes is refused while one runs. It makes --pace writes per second, one at a time.
+--yes is refused while one runs; --wait gives them time to end. It makes --pace
+writes per second, one at a time.
 It reports each failure and continues, and you can run it again.
 
 To undo, install again. A Service that still shows its address keeps it. One
@@ -61,7 +62,7 @@ const cleanupExamples = `  # 1. end controller and announcers
   PROGRAM cleanup
 
   # 3. remove it; Services keep their addresses, for another product to adopt
-  PROGRAM cleanup --yes
+  PROGRAM cleanup --yes --wait 2m
 
   # or: leave no address behind either
   PROGRAM cleanup --release-addresses --yes`
@@ -98,6 +99,7 @@ func NewCommand(program inspect.Options) *cobra.Command {
 	cmd.Flags().StringVarP(&output, "output", "o", "text", "text or json")
 	cmd.Flags().BoolVar(&o.yes, "yes", false, "make the changes")
 	cmd.Flags().BoolVar(&o.release, "release-addresses", false, "also remove the addresses that we gave from the status of Services")
+	cmd.Flags().DurationVar(&o.wait, "wait", 0, "with --yes: how long to wait for the controller and the announcers to end")
 	cmd.Flags().IntVar(&o.pace, "pace", 10, "maximum writes per second")
 	reach.AddFlags(cmd.Flags())
 	return inspect.Quiet(cmd)
@@ -107,6 +109,7 @@ type options struct {
 	namespace    string
 	yes, release bool
 	pace         int
+	wait         time.Duration
 }
 
 // report is what was removed or, if not Done, would be.
@@ -139,7 +142,7 @@ type cleanedObject struct {
 func (c *cleaner) run(ctx context.Context) (report, error) {
 	result := report{Services: []cleanedService{}, Objects: []cleanedObject{}, releases: c.release}
 	var err error
-	if result.Running, err = c.running(ctx, time.Now()); err != nil {
+	if result.Running, err = c.stillRunning(ctx); err != nil {
 		return result, err
 	}
 	traces, err := c.traces(ctx)
@@ -160,8 +163,21 @@ func (c *cleaner) run(ctx context.Context) (report, error) {
 	case !c.yes:
 		return result, nil
 	case len(result.Running) > 0:
-		return result, errors.New("the controller or an announcer still runs, so nothing was changed; stop it first")
+		return result, errors.New("the controller or an announcer still runs, so nothing was changed; stop it first, or give --wait 2m if it is ending")
 	}
 	result.Done = true
 	return result, c.remove(ctx, &result, traces, objects)
+}
+
+// stillRunning returns what runs of ours after the time that the user gives it to end.
+func (c *cleaner) stillRunning(ctx context.Context) ([]string, error) {
+	for began := time.Now(); ; {
+		running, err := c.running(ctx, time.Now())
+		if err != nil || len(running) == 0 || !c.yes || time.Since(began) >= c.wait {
+			return running, err
+		}
+		if err := wait(ctx, time.After(time.Second)); err != nil {
+			return running, err
+		}
+	}
 }

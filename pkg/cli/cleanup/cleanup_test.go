@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -200,7 +201,7 @@ func TestCleanupIsPrinted(t *testing.T) {
 				"Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, but are not announced.\n"},
 		{report{Done: true, Services: []cleanedService{{Service: "shop/web", Conditions: []string{"c"}, Released: []string{"192.0.2.1"}, Error: "no right"}},
 			Objects: []cleanedObject{{Kind: "Lease", Name: "kube-system/x"}}},
-			"SERVICE   REMOVED       KEPT  RESULT\nshop/web  c, 192.0.2.1  -     FAILED: no right\nLease kube-system/x: done\nProcessed: 1 Services, 1 objects.\n"},
+			"SERVICE   REMOVED       KEPT  RESULT\nshop/web  c, 192.0.2.1  -     FAILED: no right\nLease kube-system/x: done\nProcessed: 1 Service, 1 object.\n"},
 		{report{Running: []string{"pod x"}, Objects: []cleanedObject{{Kind: "Lease", Name: "kube-system/x"}}},
 			"Lease kube-system/x\nstill runs: pod x\nNothing has been changed. Stop what still runs (kubectl delete -k manifests/base), or it would restore what is removed.\n"},
 	} {
@@ -212,4 +213,16 @@ func TestCleanupIsPrinted(t *testing.T) {
 			t.Errorf("-want +got\n%s", diff)
 		}
 	}
+}
+
+func TestCleanupWaitsForTheLeaseToRunOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := leftovers(leaseOf(0))
+		if result, err := clean(client, options{yes: true, wait: 5 * time.Second}); err == nil || result.Done {
+			t.Errorf("after 5 s: %+v, %v", result, err)
+		}
+		if result, err := clean(client, options{yes: true, wait: time.Minute}); err != nil || !result.Done {
+			t.Errorf("after a minute: %+v, %v", result, err)
+		}
+	})
 }

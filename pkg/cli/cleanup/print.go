@@ -42,7 +42,7 @@ func (c report) conclusion() string {
 	case len(c.Services)+len(c.Objects) == 0:
 		return "Nothing of ours is left."
 	case c.Done:
-		return fmt.Sprintf("Processed: %d Services, %d objects.", len(c.Services), len(c.Objects))
+		return fmt.Sprintf("Processed: %s, %s.", printable.Count(len(c.Services), "Service", "Services"), printable.Count(len(c.Objects), "object", "objects"))
 	case len(c.Running) > 0:
 		return "Nothing has been changed. Stop what still runs (kubectl delete -k manifests/base), or it would restore what is removed."
 	case c.releases:
