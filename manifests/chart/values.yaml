@@ -6,7 +6,7 @@ image:
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
-config: ""
+config: null
 observeOnly: false
 ccm:
   replicas: 2

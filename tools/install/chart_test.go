@@ -187,7 +187,7 @@ func TestSchemaRefusesWhatItDoesNotKnow(t *testing.T) {
 		"announcer: {maxUnavailable: 0%}":     "/announcer/maxUnavailable",
 		"image: {registry: registry.test/a/}": "/image/registry",
 		"image: {pullPolicy: Sometimes}":      "/image/pullPolicy",
-		"config: {pools: []}":                 "/config",
+		"config: [pools]":                     "/config",
 		"bgp: {backend: bird}":                "/bgp/backend",
 		"bgp: {passwordSecrets: [a, a]}":      "/bgp/passwordSecrets",
 		"nodes: {metal3: {namespace: hosts}}": "namespace",

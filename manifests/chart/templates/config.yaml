@@ -7,5 +7,5 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 data:
   config.yaml: |
-    {{- . | nindent 4 }}
+    {{- ternary . (toYaml .) (kindIs "string" .) | nindent 4 }}
 {{- end }}
