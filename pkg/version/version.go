@@ -36,6 +36,9 @@ func describe(release, commit string, info *debug.BuildInfo) string {
 	if commit == "" {
 		commit, dirty = setting(info, "vcs.revision"), setting(info, "vcs.modified") == "true"
 	}
+	if commit == "" && info.Main.Sum != "" { // go install of a module: its version names the source
+		return cmp.Or(release, info.Main.Version)
+	}
 	text := cmp.Or(release, info.Main.Version, "unknown") + " (commit " + cmp.Or(commit, "unknown")
 	if dirty {
 		text += ", dirty"

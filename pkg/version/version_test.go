@@ -26,6 +26,7 @@ func TestVersionNamesReleaseAndCommit(t *testing.T) {
 		{"", "", built("v0.0.0-20260102030405-0123abcd", "0123abcd", "false"), "v0.0.0-20260102030405-0123abcd (commit 0123abcd)"},
 		{"", "", &debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, "(devel) (commit unknown)"},
 		{"v0.1.0", "", &debug.BuildInfo{}, "v0.1.0 (commit unknown)"},
+		{"", "", &debug.BuildInfo{Main: debug.Module{Version: "v0.2.0", Sum: "h1:x"}}, "v0.2.0"},
 		{"", "", &debug.BuildInfo{}, "unknown (commit unknown)"},
 	} {
 		if got := describe(c.release, c.commit, c.info); got != c.want {
