@@ -59,7 +59,7 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "T
 // ours says which of our own packages a package may import.
 var ours = map[string][]string{
 	"pkg/cli/cleanup":            {"pkg/config", "pkg/printable", "pkg/cli/inspect", "pkg/cloudprovider/service"},
-	"pkg/cli/diagnose":           {"pkg/config"},
+	"pkg/cli/diagnose":           {"pkg/printable", "pkg/config"},
 	"pkg/rehearse":               {},
 	"pkg/version":                {},
 	"pkg/printable":              {},
@@ -74,7 +74,7 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/relay":    {},
 	"pkg/cloudprovider":          {"pkg/config", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/cloudprovider/document", "pkg/cloudprovider/service", "pkg/cloudprovider/watchdog", "pkg/cloudprovider/instances", "pkg/cloudprovider/fence", "pkg/cloudprovider/deadnode", "pkg/cloudprovider/spread", "pkg/rehearse"},
 	"pkg/cloudprovider/watchdog": {"pkg/config"},
-	"pkg/cli/inspect":            {"pkg/controlplane/report", "pkg/config", "pkg/input", "pkg/printable", "pkg/migrate", "pkg/cloudprovider/document", "pkg/cloudprovider/service"},
+	"pkg/cli/inspect":            {"pkg/announcer/plan", "pkg/announcer/election", "pkg/controlplane/report", "pkg/config", "pkg/input", "pkg/printable", "pkg/migrate", "pkg/cloudprovider/document", "pkg/cloudprovider/service"},
 	"pkg/announcer/election":     {"pkg/config"},
 	"pkg/announcer/plan":         {"pkg/config", "pkg/announcer/election"},
 	"pkg/announcer":              {"pkg/config", "pkg/announcer/plan", "pkg/announcer/settling"},

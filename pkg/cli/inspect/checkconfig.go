@@ -67,7 +67,9 @@ their address, get another one, or keep one that no Node is selected to announce
 whether the controller would refuse the configuration because it changes too much
 (more than 20 %, and more than 5, of the addresses in use, without
 services.allowMassChange); and which addresses would be announced by no Node,
-newly or still. Nothing is ever written.
+newly or still. It also names the addresses that would move to another node. For
+that it supposes an announcer and a suitable link on each Ready Node; simulate
+--config asks the announcers instead. Nothing is ever written.
 
 With --cluster it also warns of addresses in no node's subnet: of whole pools if
 kubectl baremetal can ask an announcer, otherwise only of addresses in use.
@@ -90,7 +92,9 @@ With -o json the result is one object:
       "effects": [{"service": "shop/web", "address": "192.0.2.100", "fate": "Moved",
                    "to": "192.0.2.7", "message": "..."}],
       "silent":  [{"service": "shop/db", "address": "192.0.2.9", "fate": "Unannounced",
-                   "to": "", "message": "..."}]}}]}
+                   "to": "", "message": "..."}],
+      "moves":   [{"address": "192.0.2.101", "services": ["shop/api"], "from": "n1",
+                   "to": "n2", "cause": "preferred"}]}}]}
 
 Lists are never null; a configuration with faults has neither pools nor
 advertisements nor peers; no pools in an advertisement means all; line 0 means not

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"strings"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -21,6 +23,8 @@ type impact struct {
 	Refused  string   `json:"refused"` // why the controller would refuse it; empty: it would not
 	Effects  []effect `json:"effects"`
 	Silent   []effect `json:"silent"`
+
+	Moves []ownerMove `json:"moves"`
 }
 
 type effect struct {
@@ -39,6 +43,7 @@ type judge struct {
 	subnets []netip.Prefix // of the nodes; empty: not known
 
 	controlPlane ControlPlane
+	election     plan.Snapshot
 }
 
 func newJudge(ctx context.Context, reach Cluster, file string) (judge, error) {
@@ -52,6 +57,7 @@ func newJudge(ctx context.Context, reach Cluster, file string) (judge, error) {
 	}
 	survey, err := service.NewSurvey(ctx, client)
 	j := judge{survey: survey, inForce: c, controlPlane: FindControlPlane(ctx, client)}
+	j.election = electionOf(ctx, client, survey)
 	if source, ok := reach.(SubnetSource); ok && err == nil {
 		j.subnets = source.Subnets(ctx)
 	}
@@ -67,7 +73,7 @@ func (j judge) judge(f *checkedFile) {
 	f.Warnings = append(f.Warnings, j.subnetWarnings(f.config)...)
 	f.Warnings = append(f.Warnings, j.controlPlane.warnings(f.config)...)
 	affected := found.Addresses()
-	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent)}
+	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent), Moves: j.ownerMoves(f.config)}
 	if j.inForce != nil {
 		i.InForce = j.inForce.Hash
 	}
@@ -108,7 +114,14 @@ func (i impact) write(w io.Writer, file string) {
 	if i.InForce == "" {
 		compared = "what Services say that they were given"
 	}
-	fmt.Fprintf(w, "%s: compared with %s: of %d addresses in use %d would change\n", file, compared, i.InUse, i.Affected)
+	moving := ""
+	if len(i.Moves) > 0 {
+		moving = fmt.Sprintf(", and %d would move to another node, which resets connections", len(i.Moves))
+		printable.Table(w, "  SERVICE\tADDRESS\tFROM\tTO\tCAUSE", i.Moves, func(m ownerMove) string {
+			return fmt.Sprintf("  %s\t%s\t%s\t%s\t%s", strings.Join(m.Services, ", "), m.Address, m.From, m.To, m.Cause)
+		})
+	}
+	fmt.Fprintf(w, "%s: compared with %s: of %s in use %d would change%s\n", file, compared, printable.Addresses(i.InUse), i.Affected, moving)
 	if i.Refused != "" {
 		fmt.Fprintf(w, "%s: the controller would refuse it: more than 20 %%, and more than 5, of the addresses in use; if that is meant, set services.allowMassChange: true\n", file)
 	}

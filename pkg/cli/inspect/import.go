@@ -14,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // exitLosses is the exit code of import when something of the sources is not
@@ -224,7 +225,7 @@ func (i imported) text() string {
 		fmt.Fprintf(&b, "service: %s\n", e.Message)
 	}
 	if i.surveyed && len(i.Faults) == 0 {
-		fmt.Fprintf(&b, "of %d addresses that Services have, %d would not stay as they are\n", i.InUse, len(i.Services))
+		fmt.Fprintf(&b, "of %s that Services have, %d would not stay as they are\n", printable.Addresses(i.InUse), len(i.Services))
 	}
 	return b.String()
 }
@@ -235,7 +236,7 @@ func (i imported) verdict(allowLoss bool) error {
 	case len(i.Faults) > 0:
 		return ExitError{exitFaults, fmt.Errorf("no configuration, because of the faults above (%d)", len(i.Faults))}
 	case len(i.Services) > 0:
-		return ExitError{exitLosses, fmt.Errorf("%d Services would not keep their address, or nobody would announce it", len(i.Services))}
+		return ExitError{exitLosses, fmt.Errorf("%s address, or nobody would announce it", printable.Count(len(i.Services), "Service would not keep its", "Services would not keep their"))}
 	case len(i.Losses) > 0 && !allowLoss:
 		return ExitError{exitLosses, fmt.Errorf("the configuration has the losses above (%d); --allow-loss accepts them", len(i.Losses))}
 	}
