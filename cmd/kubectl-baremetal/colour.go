@@ -53,7 +53,7 @@ func (l serviceList) verdicts() verdicts {
 }
 
 func (s summary) verdicts() verdicts {
-	v := serviceList{s.Trouble}.verdicts()
+	v := serviceList{Services: s.Trouble}.verdicts()
 	maps.Copy(v, diagnosis{}.verdicts())
 	return v
 }

@@ -40,6 +40,7 @@ func newCommand() *cobra.Command {
 		Names:     c.names,
 		Announced: c.announced,
 		Marked:    c.markedPods,
+		History:   c.recent,
 	})
 	for _, question := range questions {
 		if question.Name() == "explain" {
@@ -47,6 +48,7 @@ func newCommand() *cobra.Command {
 		}
 	}
 	cmd.AddCommand(questions...)
+	cmd.AddCommand(newHistoryCommand(c))
 	cmd.AddCommand(newDrainCommand(c), newUndrainCommand(c), newRebalanceCommand(c), newDoctorCommand(c), newDumpCommand(c), newUICommand(c))
 	cmd.AddCommand(inspect.NewCheckConfigCommand(look), inspect.NewImportCommand(look), cleanup.NewCommand(look))
 	c.completeFlags(cmd)

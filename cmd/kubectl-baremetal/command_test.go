@@ -182,8 +182,8 @@ func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 	a := newAPI(t)
 	url := announcer(t, func(asked int) debugpage.Plan {
 		p := newPlan(t)
-		p.World.Members[1].Draining = asked > 1
-		if asked > 3 {
+		p.World.Members[1].Draining = asked > 2
+		if asked > 4 {
 			p.Answering = nil
 		} else {
 			p.Answering = p.Answering[:1]
@@ -194,7 +194,7 @@ func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 	out, err := command(t, "drain", "n2", "--kubeconfig", kubeconfig, "--announcer-url", url)
 	want := `node n2: annotation ccm-baremetal.io/drain is true. To undo: kubectl baremetal undrain n2
 node n2: has not noticed yet
-node n2: still answers for 1 addresses
+node n2: still answers for 1 address
 node n2: drained, it announces nothing
 `
 	if diff := cmp.Diff(want, out); err != nil || diff != "" {
@@ -244,7 +244,7 @@ func TestDoctor(t *testing.T) {
 		"ok       controller          ccm-1 leads",
 		"fail     configuration ", // the comment changes the hash
 		"n1 (present and empty, as kubeadm sets it)",
-		"ok       gossip              1 announcers see each other",
+		"ok       gossip              1 announcer answers",
 		"fail     kube-proxy          mode ipvs without strictARP",
 		"fail     ports               metallb-system/speaker-1 on n3 has 7957",
 		"fail     rights              missing: ccm-baremetal may not list endpointslices kubernetes of discovery.k8s.io",
@@ -315,7 +315,7 @@ func TestDumpHasEverythingButSecrets(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{
-		"doctor.json": `"verdict": "fail"`, "plans/n2.json": `"Verdicts"`, "services.json": "192.0.2.101", "nodes.json": "n3",
+		"doctor.json": `"verdict": "fail"`, "history.json": `"entries"`, "plans/n2.json": `"Verdicts"`, "services.json": "192.0.2.101", "nodes.json": "n3",
 		"configmap-ccm-baremetal.json": "192.0.2.100-192.0.2.103", "secrets.json": "ccm-baremetal-gossip", "daemonset.json": maskedAs,
 		"logs/a-n2-announcer.log": "msg=started", "logs/a-n2-frr.log": "msg=started", "errors.txt": "deployment.json",
 	} {

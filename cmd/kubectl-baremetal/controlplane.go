@@ -43,11 +43,7 @@ func (g gatherer) controlPlane(ctx context.Context, c *cluster) diagnose.Control
 }
 
 // controlPlane returns the address of the control plane and its owner, in words.
-func (s summary) controlPlane() (line string) {
-	for _, c := range s.Checks {
-		if c.Name == diagnose.ControlPlaneCheck {
-			line, _, _ = strings.Cut(c.Seen, "\n")
-		}
-	}
+func (s summary) controlPlane() string {
+	line, _, _ := strings.Cut(s.check(diagnose.ControlPlaneCheck).Seen, "\n")
 	return line
 }

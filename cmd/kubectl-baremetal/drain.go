@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -71,6 +70,9 @@ func dryRunDrain(ctx context.Context, c *cluster, node string, w io.Writer) erro
 	if err != nil {
 		return err
 	}
+	if err := ask.PrintTroubles(w, ask.Troubles(p, time.Now())); err != nil {
+		return err
+	}
 	s, err := ask.Simulate(p, ask.Change{Drain: []string{node}})
 	if err != nil {
 		return err
@@ -103,6 +105,11 @@ func (o drainOptions) drain(ctx context.Context, c *cluster, client kubernetes.I
 	if err := annotate(ctx, client, node, "true"); err != nil {
 		return err
 	}
+	if o.wait {
+		if err := ask.PrintTroubles(w, c.look(ctx).troubles()); err != nil {
+			return err
+		}
+	}
 	fmt.Fprintf(w, "node %s: annotation %s is true. To undo: kubectl baremetal undrain %s\n", node, config.AnnotationDrain, node)
 	if !o.wait {
 		return nil
@@ -116,23 +123,17 @@ func (o drainOptions) drain(ctx context.Context, c *cluster, client kubernetes.I
 	return watchDrain(ctx, a, node, w)
 }
 
-// watchDrain returns when the node's announcer says that it drains and answers
-// for nothing. Progress is told when it changes.
+// watchDrain returns when the node has given away all that another node can take.
+// Progress is told when it changes.
 func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) error {
-	last := ""
+	last := "has not answered"
 	for {
-		p, err := a.plan(ctx, node)
-		state := "cannot be asked: "
-		if err == nil {
-			state = progress(p, node)
-		} else if ctx.Err() == nil {
-			state += err.Error()
-		}
-		if state != last && ctx.Err() == nil {
-			fmt.Fprintf(w, "node %s: %s\n", node, printable.Line(cmp.Or(state, "drained, it announces nothing")))
+		state, done := drainState(ctx, a, node)
+		if done || state != last && ctx.Err() == nil {
+			fmt.Fprintf(w, "node %s: %s\n", node, printable.Line(state))
 			last = state
 		}
-		if state == "" {
+		if done {
 			return nil
 		}
 		select {
@@ -146,32 +147,65 @@ func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) er
 	}
 }
 
-// progress says what a draining node still has to do; empty: nothing.
-func progress(p debugpage.Plan, node string) string {
+// drainState asks the node how far it is. If it cannot say, the others may know that it is gone.
+func drainState(ctx context.Context, a *announcers, node string) (state string, done bool) {
+	p, err := a.plan(ctx, node)
+	if err == nil {
+		return progress(p, node)
+	}
+	if p, _ = a.plan(ctx, ""); !isMember(p, node) && slices.ContainsFunc(p.Outages, func(o debugpage.Outage) bool { return o.Node == node }) {
+		return "drained, its announcer is gone", true
+	}
+	return "cannot be asked: " + err.Error(), false
+}
+
+func isMember(p debugpage.Plan, node string) bool {
+	return slices.ContainsFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node })
+}
+
+// progress says what a draining node still has to do, or that it is done. An address whose
+// only pods are on the node does not hold it up: it can move only after they have.
+func progress(p debugpage.Plan, node string) (state string, done bool) {
 	if p.World.Node != node {
-		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node)
+		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node), false
 	}
-	i := slices.IndexFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node })
-	if i < 0 || !p.World.Members[i].Draining {
-		return "has not noticed yet"
+	if !slices.ContainsFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node && m.Draining }) {
+		if slices.ContainsFunc(p.World.Nodes, func(n plan.Node) bool { return n.Name == node && n.Drain }) {
+			return "hands its addresses over", false
+		}
+		return "has not noticed yet", false
 	}
-	var routers []string
+	var withPods, stuck, left, routers []string
+	for _, a := range p.Answering {
+		switch v := (plan.Outcome{Verdicts: p.Verdicts}).Verdict(a.Address); {
+		case v.Owner != node || v.Behind[node] == "":
+		case v.LeftOut[plan.NoLocalEndpoint] > 0:
+			withPods = append(withPods, fmt.Sprintf("%s (%s)", a.Address, strings.Join(v.Services, ", ")))
+		default:
+			stuck = append(stuck, a.Address.String())
+		}
+	}
+	if n := len(p.Answering) - len(withPods); n > 0 {
+		left = append(left, "answers for "+printable.Addresses(n))
+	}
+	if len(stuck) > 0 {
+		left = append(left, "and no other node can serve "+printable.Few(stuck))
+	}
 	for _, b := range p.BGP {
 		if len(b.Advertised) > 0 {
 			routers = append(routers, b.Peer)
 		}
 	}
-	var left []string
-	if n := len(p.Answering); n > 0 {
-		left = append(left, fmt.Sprintf("answers for %d addresses", n))
-	}
 	if len(routers) > 0 {
 		left = append(left, "advertises to "+strings.Join(routers, ", "))
 	}
-	if len(left) == 0 {
-		return ""
+	switch {
+	case len(left) > 0:
+		return "still " + strings.Join(left, ", "), false
+	case len(withPods) > 0:
+		return "drained, except for " + printable.Few(withPods) + ": externalTrafficPolicy is Local and no other node has a pod. Evict the pods next: the addresses follow them", true
 	}
-	return "still " + strings.Join(left, ", ")
+	return "drained, it announces nothing", true
 }
 
 func newUndrainCommand(c *cluster) *cobra.Command {

@@ -9,12 +9,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
@@ -62,6 +65,7 @@ func newDumpCommand(c *cluster) *cobra.Command {
 // more than the memory has room for. What cannot be read becomes a line in
 // errors.txt, and the rest goes on.
 type dump struct {
+	mu     sync.Mutex // parts are collected at once
 	now    time.Time
 	out    bytes.Buffer
 	packed *gzip.Writer
@@ -80,17 +84,22 @@ func newDump(now time.Time) *dump {
 // write packs a file. Its name is never one that a stranger chose.
 func (d *dump) write(name string, text []byte) {
 	head := &tar.Header{Name: "ccm-baremetal/" + name, Mode: 0o600, Size: int64(len(text)), ModTime: d.now, Format: tar.FormatPAX}
+	d.mu.Lock()
 	err := d.files.WriteHeader(head)
 	if err == nil {
 		_, err = d.files.Write(text)
 	}
-	if d.count++; err != nil {
+	d.count++
+	d.mu.Unlock()
+	if err != nil {
 		d.miss(name, err)
 	}
 }
 
 // miss notes why there is no such file.
 func (d *dump) miss(name string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	d.errs = append(d.errs, name+": "+maskCause(err.Error())+"\n")
 }
 
@@ -117,24 +126,41 @@ func pack(ctx context.Context, c *cluster) ([]byte, int, error) {
 		return nil, 0, err
 	}
 	d := newDump(time.Now())
-	found, err := examine(ctx, c, func(h pageResult) {
-		if name := "plans/" + cmp.Or(h.node, "announcer") + ".json"; h.page == nil {
-			d.miss(name, h.err)
-		} else {
-			d.add(name, json.RawMessage(h.page), nil)
-		}
-	})
-	if err != nil {
+	if err := ping(ctx, client); err != nil {
 		return nil, 0, err
 	}
-	d.add("doctor.json", found, nil)
-	d.objects(ctx, client, c.installed)
-	d.secrets(ctx, c)
-	d.logs(ctx, client, c.installed)
+	together(
+		func() {
+			found, err := examine(ctx, c, d.plan)
+			d.add("doctor.json", found, err)
+		},
+		func() { d.history(ctx, c) },
+		func() { d.objects(ctx, client, c.installed); d.secrets(ctx, c) },
+		func() { d.logs(ctx, client, c.installed, c.patience(silentAfter)) },
+	)
 	if err := interrupted(ctx); err != nil {
 		return nil, 0, err
 	}
 	return d.archive()
+}
+
+// plan adds the page of an announcer.
+func (d *dump) plan(h pageResult) {
+	if name := "plans/" + cmp.Or(h.node, "announcer") + ".json"; h.page == nil {
+		d.miss(name, h.err)
+	} else {
+		d.add(name, json.RawMessage(h.page), nil)
+	}
+}
+
+// history adds all that the journals have, for tools and for people.
+func (d *dump) history(ctx context.Context, c *cluster) {
+	h, err := c.history(ctx, 0)
+	d.add("history.json", h, err)
+	var text strings.Builder
+	if err == nil && h.PrintWide(&text) == nil {
+		d.write("history.txt", []byte(maskText(text.String())))
+	}
 }
 
 // objects adds what the API server knows of us and of what we serve.
@@ -204,13 +230,14 @@ func (d *dump) secrets(ctx context.Context, c *cluster) {
 }
 
 // logs adds the last lines of our Pods, of the process before as well.
-func (d *dump) logs(ctx context.Context, client kubernetes.Interface, namespace string) {
+func (d *dump) logs(ctx context.Context, client kubernetes.Interface, namespace string, patience time.Duration) {
 	pods, err := client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name in (announcer, ccm-baremetal)"})
 	d.add("pods.json", pods, err)
 	if err != nil {
 		return
 	}
-	lines := int64(logLines)
+	var g errgroup.Group
+	g.SetLimit(waitTogether)
 	for _, p := range pods.Items {
 		// FRR beside the announcer is among the former.
 		for _, status := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
@@ -222,15 +249,24 @@ func (d *dump) logs(ctx context.Context, client kubernetes.Interface, namespace 
 				if previous {
 					name = fmt.Sprintf("logs/%s-%s-previous.log", p.Name, status.Name)
 				}
-				text, err := client.CoreV1().Pods(namespace).GetLogs(p.Name, &v1.PodLogOptions{Container: status.Name, Previous: previous, TailLines: &lines}).DoRaw(ctx)
-				if err != nil {
-					d.miss(name, err)
-					continue
-				}
-				d.write(name, []byte(maskText(string(text))))
+				request := client.CoreV1().Pods(namespace).GetLogs(p.Name, &v1.PodLogOptions{Container: status.Name, Previous: previous, TailLines: new(int64(logLines))})
+				g.Go(func() error {
+					d.log(ctx, name, patience, request.Stream)
+					return nil
+				})
 			}
 		}
 	}
+	_ = g.Wait() // errors.txt has the errors
+}
+
+func (d *dump) log(ctx context.Context, name string, patience time.Duration, open func(context.Context) (io.ReadCloser, error)) {
+	text, err := readAll(openPatiently(ctx, patience, open))
+	if err != nil {
+		d.miss(name, err)
+		return
+	}
+	d.write(name, []byte(maskText(string(text))))
 }
 
 // archive ends the archive and returns it, with how many files are in it.

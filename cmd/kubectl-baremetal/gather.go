@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -37,13 +39,14 @@ func known[T any](value T, err error) diagnose.Known[T] {
 
 // facts asks the API server for everything.
 func (g gatherer) facts(ctx context.Context, clock *clockRecorder) diagnose.Facts {
-	services, err := g.services(ctx, "", inspect.Allocations{})
+	list, err := g.services(ctx, "", inspect.Allocations{})
+	services := list.Services
 	return diagnose.Facts{
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Nodes: g.nodes(ctx, clock), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
 		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx),
 		Denied: g.denied(ctx), Clock: clock.seen().skew, Others: g.others(ctx), Conflicts: known(conflictsOf(services), err),
-		Metal3:    g.metal3(ctx),
+		Metal3: g.metal3(ctx), Versions: g.versions(ctx), Sticky: sticky(services), Elsewhere: g.elsewhere(ctx),
 		DeadNodes: g.deadNodes(ctx), Marking: known(g.marking(ctx)),
 	}
 }
@@ -53,6 +56,20 @@ func (g gatherer) absent(ctx context.Context) bool {
 	_, controller := g.client.AppsV1().Deployments(g.namespace).Get(ctx, config.ControllerName, metav1.GetOptions{})
 	_, announcer := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	return apierrors.IsNotFound(controller) && apierrors.IsNotFound(announcer)
+}
+
+// elsewhere returns the other namespaces that have our DaemonSet, as far as it may look.
+func (g gatherer) elsewhere(ctx context.Context) (namespaces []string) {
+	sets, err := g.client.AppsV1().DaemonSets("").List(ctx, metav1.ListOptions{LabelSelector: announcerPods})
+	if err != nil {
+		return nil
+	}
+	for _, set := range sets.Items {
+		if set.Namespace != g.namespace && set.Name == config.AnnouncerName {
+			namespaces = append(namespaces, set.Namespace)
+		}
+	}
+	return namespaces
 }
 
 func (g gatherer) controller(ctx context.Context) diagnose.Known[diagnose.Lease] {
@@ -66,6 +83,7 @@ func (g gatherer) controller(ctx context.Context) diagnose.Known[diagnose.Lease]
 	out := diagnose.Lease{}
 	if s := l.Spec; s.HolderIdentity != nil && s.RenewTime != nil && s.LeaseDurationSeconds != nil {
 		out = diagnose.Lease{Holder: *s.HolderIdentity, Age: time.Since(s.RenewTime.Time), For: time.Duration(*s.LeaseDurationSeconds) * time.Second}
+		out.Node = g.nodeOfLeader(ctx, out.Holder)
 	}
 	return known(out, nil)
 }
@@ -76,64 +94,6 @@ func (g gatherer) announcers(ctx context.Context) diagnose.Known[diagnose.Daemon
 		return known(diagnose.DaemonSet{}, fmt.Errorf("get daemonset %s/announcer: %w", g.namespace, err))
 	}
 	return known(diagnose.DaemonSet{Wanted: int(d.Status.DesiredNumberScheduled), Ready: int(d.Status.NumberReady), ObserveOnly: observes(d.Spec.Template)}, nil)
-}
-
-// text returns the document in a ConfigMap, empty if there is none.
-func (g gatherer) text(ctx context.Context, name string) (string, error) {
-	m, err := g.client.CoreV1().ConfigMaps(g.namespace).Get(ctx, name, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return "", nil
-	}
-	if err != nil {
-		return "", fmt.Errorf("get configmap %s/%s: %w", g.namespace, name, err)
-	}
-	return m.Data[config.ConfigMapKey], nil
-}
-
-func (g gatherer) configuration(ctx context.Context) diagnose.Known[diagnose.Configuration] {
-	var out diagnose.Configuration
-	user, err := g.text(ctx, config.UserConfigMap)
-	if err != nil {
-		return known(out, err)
-	}
-	accepted, err := g.accepted(ctx)
-	if err != nil {
-		return known(out, err)
-	}
-	if user != "" {
-		c, err := config.Load([]byte(user))
-		if out.User = c.Hash; err != nil {
-			out.Faults = err.Error()
-		}
-		out.IgnoreExclude = c.ExcludeLabel == config.IgnoreLabel // unless another is in force
-		out.Peers = bgpPeers(c)
-	}
-	if accepted != nil {
-		out.Accepted, out.IgnoreExclude = accepted.Hash, accepted.ExcludeLabel == config.IgnoreLabel
-		out.Peers = bgpPeers(*accepted)
-	}
-	return known(out, nil)
-}
-
-func bgpPeers(c config.Config) []diagnose.Peer {
-	var out []diagnose.Peer
-	for _, p := range c.BGP.Peers {
-		out = append(out, diagnose.Peer{Name: p.Name, HoldTime: p.HoldTime, BFD: p.BFD != nil})
-	}
-	return out
-}
-
-// accepted returns the document in force, nil if there is none.
-func (g gatherer) accepted(ctx context.Context) (*config.Config, error) {
-	text, err := g.text(ctx, config.AcceptedConfigMap)
-	if err != nil || text == "" {
-		return nil, err
-	}
-	c, err := config.Load([]byte(text))
-	if err != nil {
-		return nil, fmt.Errorf("read the configuration in force: %w", err)
-	}
-	return &c, nil
 }
 
 func (g gatherer) proxy(ctx context.Context) diagnose.Known[diagnose.Proxy] {
@@ -231,7 +191,7 @@ func (g gatherer) nodes(ctx context.Context, clock *clockRecorder) diagnose.Know
 	}
 	var out []diagnose.Node
 	for _, n := range all.Items {
-		d := diagnose.Node{Name: n.Name, Windows: n.Labels["kubernetes.io/os"] == "windows", Ready: isReady(n)}
+		d := diagnose.Node{Name: n.Name, Windows: n.Labels["kubernetes.io/os"] == "windows", Ready: isReady(n), Drained: isDrained(n)}
 		if value, present := n.Labels[config.LabelExclude]; present {
 			d.Exclude = &value
 		}
@@ -247,6 +207,11 @@ func (g gatherer) nodes(ctx context.Context, clock *clockRecorder) diagnose.Know
 	}
 	slices.SortFunc(out, func(a, b diagnose.Node) int { return cmp.Compare(a.Name, b.Name) })
 	return known(out, nil)
+}
+
+func isDrained(n v1.Node) bool {
+	drained, err := strconv.ParseBool(strings.TrimSpace(n.Annotations[config.AnnotationDrain]))
+	return err == nil && drained
 }
 
 func isReady(n v1.Node) bool {
@@ -329,13 +294,14 @@ func examine(ctx context.Context, c *cluster, see func(pageResult)) (diagnosis, 
 		facts diagnose.Facts
 		views []diagnose.View
 		plane diagnose.ControlPlane
+		best  sight
 	)
 	together(
 		func() { facts = g.facts(ctx, &clock) },
-		func() { views = c.views(ctx, see) },
+		func() { views = c.views(ctx, func(h pageResult) { best.consider(h); see(h) }) },
 		func() { plane = g.controlPlane(ctx, c) },
 	)
-	facts.Views, facts.ControlPlane = views, plane
+	facts.Views, facts.ControlPlane, facts.Fleet = views, plane, best.fleet()
 	checks := diagnose.Run(facts)
 	return diagnosis{diagnose.Worst(checks), checks}, interrupted(ctx)
 }

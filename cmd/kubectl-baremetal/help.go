@@ -11,6 +11,7 @@ NO_COLOR=1 turns colour off.
 Where to begin:
   Something does not work         kubectl baremetal status, then doctor
   One address or Service          kubectl baremetal explain web -n shop
+  What happened last night        kubectl baremetal history
   Before you reboot a node        kubectl baremetal drain NODE --dry-run
 
 The plugin reads the announcers' debug pages, which listen only on the node's
@@ -25,15 +26,16 @@ const examples = `  kubectl baremetal status
   kubectl baremetal drain n1 --dry-run
   kubectl baremetal ui`
 
-const statusHelp = `Show on one screen whether everything is served: who leads, how many announcers
-are ready, which configuration is in force, how full the pools are, and each Service
-that is not served, with the reason. Configuration errors come first.
-Address conflicts get a line each. It always covers all namespaces.
+const statusHelp = `Show on one screen whether everything is served. It begins with what is wrong with
+nodes or the configuration. Then come the leader, the announcers, the versions, drained
+nodes, an uneven spread, address conflicts, the pools, and each Service that is not
+served, with the reason. A Service without any pod is idle, not in trouble. It always
+covers all namespaces.
 
-You need the rights to list Services, Nodes, Namespaces, and to get ConfigMaps,
-the Lease and the DaemonSet in the namespace of the installation. Announcers are
-not asked. To show the address of the control plane and its owner, it needs to
-list and port-forward to Pods in kube-system.
+You need the rights to list Services, Nodes, Namespaces, and to get ConfigMaps, the
+Lease and the DaemonSet in the namespace of the installation. To show versions, the
+state of nodes and the address of the control plane, it lists Pods and port-forwards
+to them.
 
 Exit code: 0, also if Services are in trouble; 1 if the cluster cannot be read.`
 
@@ -60,7 +62,8 @@ they were allocated and are announced, by which node and link, or why not.
 ALLOCATED and ANNOUNCED are the reasons of the conditions
 ccm-baremetal.io/Allocated and ccm-baremetal.io/Announced, WHY is the message of
 the first that is not True, else of the second. With -n only Services of that
-namespace are shown, else all. -o wide adds the pools and the age of the state.
+namespace are shown, else all. -o wide adds the pools, and the time since the
+last move or change of state. Load balancers that are not ours follow, with the reason.
 
 Exit code: 0, or 1 if the cluster cannot be read.`
 
@@ -73,8 +76,9 @@ repaired.
 It sets the annotation ccm-baremetal.io/drain of the Node to true. The announcer
 there informs the others, and answers for each address until it hears the new
 owner's announcement. It asks routers to prefer other nodes, then withdraws its
-routes. The command waits until the node announces nothing. An address that no
-other node can serve stays; --dry-run lists those too.
+routes. The command waits until the node announces nothing, except for addresses of
+policy Local whose only pods are there: those move when the pods have. Any other
+address that no other node can serve stays, and the drain fails. --dry-run lists both.
 
 It does not evict Pods. kubectl drain does that, and moves no address unless
 the configuration says drainOnCordon: true.
@@ -108,6 +112,7 @@ something does not work; unknown, if it cannot be checked from here. An unknown
 check says how to find out.
 
   installation        only where we are not installed: then without what follows from it
+  nodes               only where one is in trouble: since when, and where its addresses are
   controller          does one lead
   announcers          are all ready; if none is, do some announce all the same
   configuration       is what was written in force
@@ -126,6 +131,9 @@ check says how to find out.
   bgp                 sessions with routers that are down, and why
   hold-time           BGP peers with a long hold time and no BFD
   conflicts           addresses that another machine claims too
+  versions            do all run the same
+  drained, spread     is an undrain or a rebalance due
+  session-affinity    Services with ClientIP affinity that are advertised by BGP
   metal3              where it is the source of Nodes: can the controller read the hosts
   control-plane       where static pods keep its address: who owns it, can a Service get it
 
@@ -141,8 +149,8 @@ Exit code: 0; 1 if a check failed or the API server cannot be reached.`
 const doctorExamples = `  kubectl baremetal doctor
   kubectl baremetal doctor -o json | jq -r '.checks[] | select(.verdict == "fail")'`
 
-const dumpHelp = `Write one archive for a bug report: the diagnosis of doctor, the debug pages of
-all announcers, Services of type LoadBalancer, Nodes, EndpointSlices, our objects,
+const dumpHelp = `Write one archive for a bug report: the diagnosis of doctor, the history, the debug
+pages of all announcers, Services of type LoadBalancer, Nodes, EndpointSlices, our objects,
 events, and the last lines of our logs.
 
 It reads only the names of Secrets, never their values. Everywhere else it masks
@@ -158,9 +166,10 @@ const dumpExamples = `  kubectl baremetal dump
   kubectl baremetal dump -f - | tar tzf -`
 
 const uiHelp = `Serve a read-only status page on this machine. It begins with what is wrong. Then
-come Services, pools, Nodes, recent moves, announcers and BGP sessions.
+come the last day with a lane for each node, Nodes, pools, announcers, BGP sessions
+and all Services.
 
-The page refreshes every 10 seconds, from the API server and one announcer
+The page refreshes every 10 seconds, from the API server and a few announcers
 (by port-forward), with your rights. It listens on a loopback address only: anyone who
 can log in to this machine can see it. It needs no script, and loads nothing from
 anywhere. End it with Ctrl-C.

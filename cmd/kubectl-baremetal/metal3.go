@@ -17,7 +17,7 @@ func (g gatherer) metal3(ctx context.Context) diagnose.Metal3 {
 	if err != nil {
 		return diagnose.Metal3{}
 	}
-	c, err := config.Load([]byte(m.Data[config.ConfigMapKey]))
+	c, _, err := config.LoadAccepted([]byte(m.Data[config.ConfigMapKey]))
 	out := diagnose.Metal3{Configured: err == nil && c.Nodes.Source == config.SourceMetal3}
 	if state := decide.SourceState(m.Annotations[decide.AnnotationSource]); state != "" {
 		out.Seen, out.Advice = state.Explain()

@@ -17,6 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 //go:embed ui.html
@@ -31,44 +32,19 @@ type uiPage struct {
 	Problems []diagnose.Check
 	Hash     string
 	Pools    []uiPool
-	Services []uiService // those in trouble first
-	Asked    string      // the announcer that was asked; empty: none
-	Silence  string      // why none was
+	Unserved []uiService
+	Services []uiService // the rest
+	Others   []other
+	Versions string
+	Asked    string // the announcer that was asked; empty: none
 	Nodes    []uiNode
 	Members  []ask.Member
 	Sessions []ask.Session
-	Moves    []uiMove // newest first
+	History  uiHistory
 
 	ControlPlane string // its address and owner; empty: it has none of ours
 
 	Observers string // the announcer that was asked, if it only observes; empty: it announces
-}
-
-// movesShown is how many moves the page has room for.
-const movesShown = 20
-
-// uiMove is a move of an address in words.
-type uiMove struct {
-	When                   time.Time
-	Address, From, To, Why string
-	Services               []string
-	Served                 bool // somebody has it now
-}
-
-// movesOf puts the newest moves of a plan into words.
-func movesOf(p debugpage.Plan) []uiMove {
-	var out []uiMove
-	for _, m := range p.Moves[:min(len(p.Moves), movesShown)] {
-		why := string(m.Cause)
-		if meaning := m.Cause.Meaning(); meaning != "" {
-			why += ": " + meaning
-		}
-		out = append(out, uiMove{
-			When: m.Time, Address: m.Address.String(), Services: m.Services,
-			From: cmp.Or(m.From, "nobody"), To: cmp.Or(m.To, "nobody"), Why: why, Served: m.To != "",
-		})
-	}
-	return out
 }
 
 type uiPool struct {
@@ -86,10 +62,19 @@ func (p uiPool) Full() bool { return p.Percent >= 90 || p.Waiting > 0 }
 type uiService struct {
 	service
 	Owners []string // for each address of the layer 2 election
+	idle   bool
 }
 
-// Well tells whether it is served.
-func (s uiService) Well() bool { return s.well() }
+// Class says how its state is shown.
+func (s uiService) Class() string {
+	switch {
+	case s.well():
+		return "good"
+	case s.idle:
+		return "idle"
+	}
+	return "bad"
+}
 
 // Why is what is most worth reading about it.
 func (s uiService) Why() string { return s.why() }
@@ -100,6 +85,8 @@ func (s uiService) Since() time.Time { return s.since() }
 type uiNode struct {
 	Name    string
 	Owns    int
+	State   string // as members says it, or what is wrong
+	Well    bool
 	LeftOut []string // reasons, each with the number of addresses
 }
 
@@ -108,21 +95,17 @@ func readPage(ctx context.Context, c *cluster) (uiPage, error) {
 	if err != nil {
 		return uiPage{}, err
 	}
-	s, services, err := gatherer{client, c.installed}.summary(ctx, c)
+	s, services, seen, err := gatherer{client, c.installed}.summary(ctx, c)
 	if err != nil {
 		return uiPage{}, err
 	}
-	var p debugpage.Plan
-	all, err := c.announcers(ctx)
-	if err == nil {
-		p, err = all.plan(ctx, "")
-	}
-	return newPage(time.Now().UTC(), s, services, p, err), nil
+	return newPage(time.Now(), s, services, seen, c.recent(ctx, seen.plan)), nil
 }
 
-// newPage puts the page together. err is why there is no plan.
-func newPage(now time.Time, state summary, services []service, p debugpage.Plan, err error) uiPage {
-	out := uiPage{Time: now, Hash: state.hash}
+// newPage puts the page together.
+func newPage(now time.Time, state summary, services []service, seen sight, history []debugpage.Entry) uiPage {
+	p := seen.plan
+	out := uiPage{Time: now, Hash: state.hash, Others: state.Others, Versions: state.check("versions").Seen}
 	out.Headline, out.Well = headline(state)
 	out.Problems = slices.DeleteFunc(state.causesFirst(), func(c diagnose.Check) bool { return c.Verdict == diagnose.OK })
 	out.ControlPlane = state.controlPlane()
@@ -133,23 +116,27 @@ func newPage(now time.Time, state summary, services []service, p debugpage.Plan,
 	for _, v := range p.Verdicts {
 		owners[v.Address.String()] = cmp.Or(v.Owner, string(v.Reason))
 	}
-	served := slices.DeleteFunc(slices.Clone(services), func(s service) bool { return !s.well() })
-	for _, s := range slices.Concat(state.Trouble, served) {
-		u := uiService{service: s}
+	noteMoves(services, history)
+	idle := keysOf(state.Idle)
+	for _, s := range services {
+		u := uiService{service: s, idle: slices.Contains(idle, s.Service)}
 		for _, address := range s.Addresses {
 			if owner := owners[address]; owner != "" {
 				u.Owners = append(u.Owners, owner)
 			}
 		}
-		out.Services = append(out.Services, u)
+		if s.well() || u.idle {
+			out.Services = append(out.Services, u)
+		} else {
+			out.Unserved = append(out.Unserved, u)
+		}
 	}
-	if err != nil {
-		out.Silence = err.Error()
+	if seen.err != nil {
 		return out
 	}
 	out.Asked = p.World.Node
-	out.Nodes = nodesOf(p)
-	out.Moves = movesOf(p)
+	out.Nodes = nodesOf(p, now)
+	out.History = newHistory(now, out.Nodes, history)
 	if p.ObserveOnly {
 		out.Observers = out.Asked
 	}
@@ -159,7 +146,11 @@ func newPage(now time.Time, state summary, services []service, p debugpage.Plan,
 
 // headline says in a few words what is wrong, or that all is well.
 func headline(s summary) (text string, well bool) {
+	nodes := s.check(diagnose.NodesCheck)
+	first, _, _ := strings.Cut(nodes.Seen, "\n")
 	switch {
+	case nodes.Verdict == diagnose.Warn || nodes.Verdict == diagnose.Fail:
+		return first, false
 	case len(s.Trouble) == 1:
 		return fmt.Sprintf("1 of %d Services is not served", s.Services), false
 	case len(s.Trouble) > 1:
@@ -168,6 +159,10 @@ func headline(s summary) (text string, well bool) {
 		return "No configuration is in force", false
 	case diagnose.Worst(s.Checks) == diagnose.Fail:
 		return "The installation needs attention", false
+	case s.unsure:
+		return "No announcer answers", false
+	case len(s.Idle) > 0:
+		return fmt.Sprintf("All Services with pods are served (%d)", s.Services-len(s.Idle)), true
 	case s.Services == 0:
 		return "No Service asks for an address", true
 	}
@@ -175,7 +170,7 @@ func headline(s summary) (text string, well bool) {
 }
 
 // nodesOf returns each Node with what it announces and why it is left out.
-func nodesOf(p debugpage.Plan) []uiNode {
+func nodesOf(p debugpage.Plan, now time.Time) []uiNode {
 	owns, out := map[string]int{}, map[string]map[string]int{}
 	for _, v := range p.Verdicts {
 		owns[v.Owner]++
@@ -186,11 +181,18 @@ func nodesOf(p debugpage.Plan) []uiNode {
 			out[x.Node][string(x.Reason)+meaning(x.Reason, x.Node, p)]++
 		}
 	}
+	states := map[string]string{}
+	for _, m := range ask.NewMembers(p).Members {
+		states[m.Name] = m.Described()
+	}
+	for _, t := range ask.Troubles(p, now) {
+		states[t.Node] = cmp.Or(string(t.Cause), strings.TrimPrefix(t.Text, t.Node+": "))
+	}
 	var nodes []uiNode
 	for _, n := range p.World.Nodes {
-		u := uiNode{Name: n.Name, Owns: owns[n.Name]}
+		u := uiNode{Name: n.Name, Owns: owns[n.Name], State: cmp.Or(states[n.Name], "no announcer"), Well: states[n.Name] == "active"}
 		for reason, count := range out[n.Name] {
-			u.LeftOut = append(u.LeftOut, fmt.Sprintf("%s: %d addresses", reason, count))
+			u.LeftOut = append(u.LeftOut, fmt.Sprintf("%s: %s", reason, printable.Addresses(count)))
 		}
 		slices.Sort(u.LeftOut)
 		nodes = append(nodes, u)

@@ -19,6 +19,8 @@ import (
 type poolList struct {
 	Pools   []inspect.Pool    `json:"pools"`
 	Waiting []inspect.Waiting `json:"waiting"`
+
+	troubles []ask.Trouble
 }
 
 func newPoolsCommand(c *cluster) *cobra.Command {
@@ -30,7 +32,10 @@ func newPoolsCommand(c *cluster) *cobra.Command {
 		Args:    cobra.NoArgs,
 	}, func(ctx context.Context, g gatherer) (ask.Printer, error) {
 		a, err := readAllocations(ctx, g.client, g.namespace)
-		return poolList{a.Pools, a.Waiting}, err
+		if err != nil {
+			return nil, err
+		}
+		return poolList{a.Pools, a.Waiting, c.look(ctx).troubles()}, nil
 	})
 }
 
@@ -46,6 +51,9 @@ func (l poolList) Names() []string {
 // Print shows a line for each family of each pool.
 func (l poolList) Print(w io.Writer) error {
 	var b strings.Builder
+	if err := ask.PrintTroubles(&b, l.troubles); err != nil {
+		return err
+	}
 	printPools(&b, l.Pools)
 	if len(l.Waiting) > 0 {
 		printable.Table(&b, "\nWAITS\tREASON\tPOOLS\tMESSAGE", l.Waiting, func(s inspect.Waiting) string {

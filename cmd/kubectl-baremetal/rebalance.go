@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
@@ -16,12 +17,16 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	controller "github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/service"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 const rebalanceHelp = `Even out the layer 2 addresses over the nodes. Run it after a node has returned
 or joined: such a node takes no addresses by itself.
+
+First it waits for nodes that are about to take part: those that start, settle or
+have just been undrained. Otherwise it would move addresses twice.
 
 It gives one address after the other a new home, and waits until that node
 answers for it. No ARP or NDP request is lost, but each move resets the
@@ -38,8 +43,8 @@ const rebalanceExamples = `  kubectl baremetal rebalance --dry-run
   kubectl baremetal rebalance`
 
 type rebalanceOptions struct {
-	dryRun  bool
-	timeout time.Duration
+	dryRun          bool
+	timeout, settle time.Duration
 }
 
 func newRebalanceCommand(c *cluster) *cobra.Command {
@@ -54,6 +59,7 @@ func newRebalanceCommand(c *cluster) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show which addresses would move where")
 	cmd.Flags().DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait for each move")
+	cmd.Flags().DurationVar(&o.settle, "settle-timeout", 10*time.Minute, "maximum time to wait for nodes that start or settle; 0: go on without them")
 	return cmd
 }
 
@@ -66,7 +72,11 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster, w io.Writer
 	if err != nil {
 		return err
 	}
-	steps, err := rebalanceSteps(ctx, a, w)
+	p, err := o.settled(ctx, client, a, w)
+	if err != nil {
+		return err
+	}
+	steps, err := rebalanceSteps(p)
 	if err != nil {
 		return err
 	}
@@ -86,21 +96,74 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster, w io.Writer
 	return nil
 }
 
-// rebalanceSteps plans with what an announcer knows, and names nodes that settle.
-func rebalanceSteps(ctx context.Context, a *announcers, w io.Writer) ([]plan.Step, error) {
-	p, err := a.plan(ctx, "")
-	if err != nil {
-		return nil, err
+// settled returns what an announcer knows once no node is about to take part.
+func (o rebalanceOptions) settled(ctx context.Context, client kubernetes.Interface, a *announcers, w io.Writer) (debugpage.Plan, error) {
+	began, told := time.Now(), ""
+	for {
+		p, err := a.plan(ctx, "")
+		if err == nil && told == "" {
+			err = ask.PrintTroubles(w, ask.Troubles(p, began))
+		}
+		if err != nil {
+			return p, err
+		}
+		switch coming := printable.Line(printable.Few(arriving(ctx, client, p))); {
+		case coming == "":
+			return p, nil
+		case o.dryRun || o.settle == 0:
+			fmt.Fprintf(w, "%s, and gets no addresses: rebalance again later\n", coming)
+			return p, nil
+		case time.Since(began) > o.settle:
+			return p, fmt.Errorf("%s after %s, so nothing was moved; --settle-timeout 0 goes on without", coming, o.settle)
+		case coming != told:
+			fmt.Fprintf(w, "waiting: %s\n", coming)
+			told = coming
+		}
+		select {
+		case <-ctx.Done():
+			return p, ctx.Err()
+		case <-time.After(watchEvery):
+		}
 	}
+}
+
+// arriving has a sentence for each node that gets no addresses now, and soon will.
+func arriving(ctx context.Context, client kubernetes.Interface, p debugpage.Plan) (out []string) {
+	s, err := p.Snapshot()
+	if err != nil {
+		return nil // rebalanceSteps reports it
+	}
+	for _, m := range s.Members {
+		switch s.Node = m.Name; {
+		case plan.Leaving(s):
+		case m.Settling:
+			out = append(out, "node "+m.Name+" is still settling")
+		case m.Passive || m.Away || m.Draining:
+			out = append(out, "node "+m.Name+" does not take part yet")
+		}
+	}
+	for _, t := range ask.Troubles(p, time.Now()) {
+		if s.Node = t.Node; !t.Since.IsZero() && !isMember(p, t.Node) && !plan.Leaving(s) && kubeletRunsSince(ctx, client, t.Node, t.Since) {
+			out = append(out, "node "+t.Node+" has no announcer yet")
+		}
+	}
+	return out
+}
+
+// kubeletRunsSince tells whether a node's kubelet has renewed its Lease after a time, and lately.
+func kubeletRunsSince(ctx context.Context, client kubernetes.Interface, node string, since time.Time) bool {
+	l, err := client.CoordinationV1().Leases(v1.NamespaceNodeLease).Get(ctx, node, metav1.GetOptions{})
+	return err == nil && l.Spec.RenewTime != nil && l.Spec.RenewTime.After(since) && time.Since(l.Spec.RenewTime.Time) < time.Minute
+}
+
+// rebalanceSteps plans with what an announcer knows.
+func rebalanceSteps(p debugpage.Plan) ([]plan.Step, error) {
 	if p.ObserveOnly {
 		return nil, fmt.Errorf("the announcer on %s only observes: there is nothing to move", p.World.Node)
 	}
 	for _, m := range p.World.Members {
-		switch {
-		case m.NoAPI:
+		if m.NoAPI {
 			return nil, fmt.Errorf("the announcer on %s has no API server and would miss the moves; see kubectl baremetal doctor", m.Name)
-		case m.Settling:
-			fmt.Fprintf(w, "node %s is still settling and gets no addresses: rebalance again later\n", printable.Line(m.Name))
 		}
 	}
 	s, err := p.Snapshot()

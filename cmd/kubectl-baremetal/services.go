@@ -31,13 +31,16 @@ type service struct {
 	Allocated condition `json:"allocated"`
 	Announced condition `json:"announced"`
 
-	pools []string // of its addresses, or those that it waits for
+	pools  []string  // of its addresses, or those that it waits for
+	moved  time.Time // when an address last came to its owner; zero: not known
+	sticky bool      // it has sessionAffinity: ClientIP
 }
 
 func newService(svc v1.Service) service {
 	return service{
 		Service: svc.Namespace + "/" + svc.Name, Addresses: addressesOf(svc),
 		Allocated: conditionOf(svc, config.ConditionAllocated), Announced: conditionOf(svc, config.ConditionAnnounced),
+		sticky: svc.Spec.SessionAffinity == v1.ServiceAffinityClientIP,
 	}
 }
 
@@ -57,11 +60,15 @@ func (s service) well() bool {
 // serviceList is the output of services.
 type serviceList struct {
 	Services []service `json:"services"`
+	Others   []other   `json:"others"`
+
+	troubles []ask.Trouble
 }
 
 func newServicesCommand(c *cluster) *cobra.Command {
 	var all bool
-	cmd := c.watchable(&cobra.Command{
+	var cmd *cobra.Command
+	cmd = c.watchable(&cobra.Command{
 		Use:     "services",
 		Aliases: []string{"service", "svc"},
 		Short:   "Show where each Service is announced, or why it is not",
@@ -77,19 +84,24 @@ func newServicesCommand(c *cluster) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		services, err := g.services(ctx, namespace, a)
-		return serviceList{services}, err
+		var l serviceList
+		var seen sight
+		together(func() { l, err = g.services(ctx, namespace, a) }, func() { seen = c.look(ctx) })
+		if l.troubles = seen.troubles(); cmd.Flag("output").Value.String() == "wide" {
+			noteMoves(l.Services, c.recent(ctx, seen.plan))
+		}
+		return l, err
 	})
 	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "show the Services of all namespaces, as without -n")
 	return cmd
 }
 
 // services returns the Services of ours: those with a condition of ours,
-// and those that the document in force makes ours.
-func (g gatherer) services(ctx context.Context, namespace string, known inspect.Allocations) ([]service, error) {
+// and those that the document in force makes ours. It lists the other load balancers too.
+func (g gatherer) services(ctx context.Context, namespace string, known inspect.Allocations) (serviceList, error) {
 	all, err := g.client.CoreV1().Services(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, fmt.Errorf("list Services: %w", err)
+		return serviceList{}, fmt.Errorf("list Services: %w", err)
 	}
 	ours := map[string][]string{} // each with its pools
 	for _, h := range known.Holders {
@@ -98,7 +110,7 @@ func (g gatherer) services(ctx context.Context, namespace string, known inspect.
 	for _, w := range known.Waiting {
 		ours[w.Service] = append(ours[w.Service], w.Pools...)
 	}
-	out, down := []service{}, g.announcersDown(ctx)
+	out, others, down := []service{}, []other{}, g.announcersDown(ctx)
 	for _, svc := range all.Items {
 		s := newService(svc)
 		if down {
@@ -107,17 +119,19 @@ func (g gatherer) services(ctx context.Context, namespace string, known inspect.
 		if pools, ok := ours[s.Service]; ok || s.Allocated.Status != "" {
 			s.pools = slices.Compact(slices.Sorted(slices.Values(pools)))
 			out = append(out, s)
+		} else if svc.Spec.Type == v1.ServiceTypeLoadBalancer && known.Hash != "" {
+			others = append(others, newOther(svc))
 		}
 	}
 	slices.SortFunc(out, func(a, b service) int { return cmp.Compare(a.Service, b.Service) })
-	return out, nil
+	return serviceList{Services: out, Others: others}, nil
 }
 
 // announcersDown tells whether it is known that no announcer is ready. Nobody is
 // left then to take the condition Announced back.
 func (g gatherer) announcersDown(ctx context.Context) bool {
 	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
-	return apierrors.IsNotFound(err) || err == nil && d.Status.NumberReady == 0
+	return apierrors.IsNotFound(err) && len(g.elsewhere(ctx)) == 0 || err == nil && d.Status.NumberReady == 0
 }
 
 // conflictsOf returns the address conflicts that the conditions report.
@@ -150,28 +164,36 @@ func conditionOf(svc v1.Service, kind string) condition {
 
 // Print shows a line for each Service: where it is announced, or what is wrong.
 func (l serviceList) Print(w io.Writer) error {
-	if len(l.Services) == 0 {
-		_, err := fmt.Fprintln(w, "No Service of ours.")
-		return err
-	}
-	printable.Table(w, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\tWHY", l.Services, func(s service) string {
-		return strings.Join([]string{s.Service, inspect.OrNone(strings.Join(s.Addresses, ",")), s.Allocated.word(), s.Announced.word(), s.why()}, "\t")
-	})
-	return nil
+	return l.print(w, "WHY", service.why)
 }
 
 // PrintWide adds the pools, and for how long each Service has been in its state.
 func (l serviceList) PrintWide(w io.Writer) error {
-	if len(l.Services) == 0 {
-		return l.Print(w)
-	}
-	printable.Table(w, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\tPOOLS\tSINCE\tWHY", l.Services, func(s service) string {
-		return strings.Join([]string{
-			s.Service, inspect.OrNone(strings.Join(s.Addresses, ",")), s.Allocated.word(), s.Announced.word(),
-			inspect.OrNone(strings.Join(s.pools, ",")), age(s.since(), time.Now()), s.why(),
-		}, "\t")
+	return l.print(w, "POOLS\tSINCE\tWHY", func(s service) string {
+		return strings.Join([]string{inspect.OrNone(strings.Join(s.pools, ",")), age(s.since(), time.Now()), s.why()}, "\t")
 	})
-	return nil
+}
+
+// print shows the tables, with a choice of last columns.
+func (l serviceList) print(w io.Writer, head string, rest func(service) string) error {
+	var b strings.Builder
+	if len(l.Services) == 0 {
+		fmt.Fprintln(&b, "No Service of ours.")
+	} else {
+		printable.Table(&b, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\t"+head, l.Services, func(s service) string {
+			return strings.Join([]string{s.Service, inspect.OrNone(strings.Join(s.Addresses, ",")), s.Allocated.word(), s.Announced.word(), rest(s)}, "\t")
+		})
+	}
+	if len(l.Others) > 0 {
+		printable.Table(&b, "\nNOT OURS\tADDRESSES\tWHY", l.Others, func(o other) string {
+			return strings.Join([]string{o.Service, inspect.OrNone(strings.Join(o.Addresses, ",")), o.Why}, "\t")
+		})
+	}
+	if err := ask.PrintTroubles(w, l.troubles); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
 }
 
 // Names names the Services as kubectl does.
@@ -184,10 +206,13 @@ func (l serviceList) Names() []string {
 	return names
 }
 
-// since returns when the Service came into its state, zero if that is not known.
+// since returns when the Service came into its state or to its owner, zero if that is not known.
 func (s service) since() time.Time {
 	if s.Allocated.Status != string(metav1.ConditionTrue) {
 		return s.Allocated.Since
+	}
+	if s.well() && s.moved.After(s.Announced.Since) {
+		return s.moved
 	}
 	return s.Announced.Since
 }

@@ -39,7 +39,7 @@ func outsideSubnets(p debugpage.Plan) diagnose.Known[[]string] {
 	if len(subnets) == 0 {
 		return diagnose.Known[[]string]{Why: "it does not know the links of all members"}
 	}
-	c, err := config.Load([]byte(p.Document))
+	c, _, err := config.LoadAccepted([]byte(p.Document))
 	var pools []string
 	for _, w := range config.SubnetWarnings(c, subnets) {
 		pools = append(pools, w.Error())

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -17,7 +16,6 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
@@ -26,10 +24,7 @@ import (
 func TestUIPage(t *testing.T) {
 	p := newPlan(t)
 	p.BGP = []debugpage.BGPSession{{Peer: "tor-a", Address: "192.0.2.1", Port: 179, ASN: 64501, State: "Idle", Why: "connection <refused>", Wanted: 3}}
-	p.Moves = []debugpage.Move{
-		{Time: time.Date(2026, 1, 31, 11, 59, 8, 0, time.UTC), Address: netip.MustParseAddr("192.0.2.101"), From: "n1", To: "n2", Cause: plan.Draining, Services: []string{"shop/s1"}},
-		{Time: time.Date(2026, 1, 31, 11, 58, 0, 0, time.UTC), Address: netip.MustParseAddr("192.0.2.102"), From: "n1", Cause: plan.NoEndpoints, Services: []string{"shop/s2"}},
-	}
+	history := night(time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC))
 	a := summary{hash: "aa", Services: 2, Pools: []inspect.Pool{
 		{Name: "lan", State: "active", Family: "IPv4", Size: 4, Used: 1, Free: 3},
 		{Name: "full", State: "active", Family: "IPv6", Size: 10, Used: 10, Waiting: 2},
@@ -41,7 +36,7 @@ func TestUIPage(t *testing.T) {
 	a.Trouble = services[1:]
 	now := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
 	var out bytes.Buffer
-	if err := render(&out, newPage(now, a, services, p, nil)); err != nil {
+	if err := render(&out, newPage(now, a, services, sight{plan: p}, history)); err != nil {
 		t.Fatal(err)
 	}
 	golden.Check(t, filepath.Join("testdata", "ui.html"), out.String())
@@ -52,18 +47,18 @@ func TestUIPage(t *testing.T) {
 		}
 	}
 	out.Reset()
-	p.ObserveOnly, p.Moves = true, nil
-	if err := render(&out, newPage(now, a, services, p, nil)); err != nil {
+	p.ObserveOnly = true
+	if err := render(&out, newPage(now, a, services, sight{plan: p}, nil)); err != nil {
 		t.Fatal(err)
 	}
 	wellFormed(t, out.String())
-	for _, want := range []string{"A rehearsal: the announcer on n2 only observes", "None since the announcer on n2 has started"} {
+	for _, want := range []string{"A rehearsal: the announcer on n2 only observes", "The journals have nothing"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("an observer's page does not say %q:\n%s", want, out.String())
 		}
 	}
 	out.Reset()
-	if err := render(&out, newPage(now, a, nil, debugpage.Plan{}, errors.New("forbidden"))); err != nil || !strings.Contains(out.String(), "No announcer could be asked") {
+	if err := render(&out, newPage(now, a, nil, sight{err: errors.New("forbidden")}, nil)); err != nil || strings.Contains(out.String(), "Recent moves") {
 		t.Errorf("%v: %s", err, out.String())
 	}
 }
@@ -86,7 +81,7 @@ func wellFormed(t *testing.T, page string) {
 			depth[e.Name.Local]++
 		}
 	}
-	if depth["html"] != 1 || depth["title"] != 1 || depth["table"] < 2 || depth["tr"] < depth["table"] {
+	if depth["html"] != 1 || depth["h1"] != 1 || depth["table"] < 2 || depth["tr"] < depth["table"] {
 		t.Errorf("elements: %v", depth)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // view takes out of a page what is to be compared.
 func view(h pageResult) diagnose.View {
-	v := diagnose.View{Node: h.node, Config: map[string]string{}}
+	v := diagnose.View{Node: h.node, Version: h.plan.Version, Config: map[string]string{}}
 	if h.err != nil {
 		v.Why = h.err.Error()
 	}

@@ -129,7 +129,7 @@ func (w *witness) seeDrains(s plan.Snapshot) (out []debugpage.Entry) {
 	now := map[string]bool{}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.Drain {
+		if n.Drains(s.Config) {
 			now[n.Name] = true
 		}
 		if w.decided && now[n.Name] != w.drained[n.Name] {

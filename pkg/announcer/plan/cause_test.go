@@ -2,7 +2,10 @@ package plan
 
 import (
 	"net/netip"
+	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
@@ -94,5 +97,24 @@ func TestEveryReasonAgainstANodeHasACause(t *testing.T) {
 		if cause := (move{before: &s, after: &s}).ofReason("a", r); cause == Cause(r) {
 			t.Errorf("%s has no cause: add it to causes", r)
 		}
+	}
+}
+
+func TestEveryCauseIsDocumented(t *testing.T) {
+	read := func(file string) string {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	page, declared := read("../../../docs/reference/causes.md"), regexp.MustCompile(`Cause = "(.+?)"`).FindAllStringSubmatch(read("cause.go"), -1)
+	for _, match := range declared {
+		if !strings.Contains(page, "| `"+match[1]+"` |") {
+			t.Errorf("docs/reference/causes.md lacks %q", match[1])
+		}
+	}
+	if rows := strings.Count(page, "\n| `"); rows != len(declared) {
+		t.Errorf("%d causes are documented, %d declared", rows, len(declared))
 	}
 }

@@ -58,7 +58,7 @@ func TestBGP(t *testing.T) {
 
 func TestBGPWithoutSessions(t *testing.T) {
 	out, err := ask(t, page(t), "bgp")
-	if err != nil || out != "n1 has no BGP session: no peer in the configuration selects it\n" {
+	if err != nil || !strings.HasSuffix(out, "\n\nn1 has no BGP session: no peer in the configuration selects it\n") {
 		t.Errorf("got %q, %v", out, err)
 	}
 	if _, err := ask(t, sessionsPage(t), "bgp", "tor-z"); err == nil || !strings.Contains(err.Error(), `n1 has no session with a peer "tor-z"`) {

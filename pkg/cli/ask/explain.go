@@ -13,6 +13,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -43,6 +44,8 @@ type Explanation struct {
 	DecidedBy plan.Rule `json:"decidedBy,omitempty"` // empty: the hash
 
 	Conflicts []string `json:"conflicts,omitempty"` // who else claims the address
+
+	LastMove *debugpage.Entry `json:"lastMove,omitempty"` // nil: none is known
 }
 
 // Advertiser is a node, the routers that it tells of an address, and why it tells none.
@@ -105,11 +108,15 @@ func newExplainCommand(o Options) *cobra.Command {
 	}
 	return o.command(cmd, func(ctx context.Context, p debugpage.Plan, args []string) (Printer, error) {
 		answer, err := Explain(p, o.meant(p, args[0]))
-		if o.Announced == nil || cmd.Flags().Changed("file") {
+		if err != nil || o.Announced == nil || cmd.Flags().Changed("file") {
 			return answer, err
 		}
+		moves := timeline.LastMoves(o.History(ctx, p))
 		for i := range answer.Addresses {
 			e := &answer.Addresses[i]
+			if m, ok := moves[e.Address]; ok && m.To == e.Owner {
+				e.LastMove = &m
+			}
 			if text := debugpage.ConflictsIn(o.Announced(ctx, e.Services[0]))[e.Address]; text != "" && len(e.Conflicts) == 0 {
 				e.Conflicts = []string{text}
 			}
@@ -160,6 +167,10 @@ func Explain(p debugpage.Plan, what string) (Answer, error) {
 		e.Advertisements = advertisements(s, v)
 		e.addAnswering(p.Answering)
 		e.ObserveOnly = p.ObserveOnly
+		if i := slices.IndexFunc(p.Moves, func(m debugpage.Move) bool { return m.Address == address }); i >= 0 {
+			m := p.Moves[i]
+			e.LastMove = &debugpage.Entry{Time: m.Time, Kind: debugpage.Moved, From: m.From, To: m.To, Cause: cmp.Or(m.Why, plan.Cause(m.Cause))}
+		}
 		for _, c := range p.Layer2.Conflicts {
 			if c.Address == address.String() {
 				e.Conflicts = append(e.Conflicts, c.Describe(s.Node))

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
@@ -65,6 +67,9 @@ func (e Explanation) print(w io.Writer, node string) {
 	e.printRouters(w)
 	for i, h := range e.Overruled {
 		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
+	}
+	if m := e.LastMove; m != nil {
+		line(w, "last move", Clock(m.Time, time.Now())+", "+timeline.Move(*m))
 	}
 }
 

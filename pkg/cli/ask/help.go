@@ -18,7 +18,8 @@ All announcers with the same view give the same answer, except for the line
 its links, the advertisements, and the candidates in order. A candidate that is
 settling, stale or draining, or whose link is down, is marked. Every other node is
 listed with the first reason that rules it out. With BGP it also shows the peers
-to which each node advertises the address, or why it does not.
+to which each node advertises the address, or why it does not. The last line is
+the last move and its cause.
 
 Exit code: 0, or 1 if the Service or address is not known.`
 

@@ -50,6 +50,10 @@ type Options struct {
 	// Marked returns a Service's pods that the controller has marked because their
 	// machine is dead. It is nil if Announced is.
 	Marked func(ctx context.Context, service string) []string
+
+	// History returns what has happened, oldest first, by more than the announcer whose
+	// page this is. It is nil if Announced is.
+	History func(ctx context.Context, p debugpage.Plan) []debugpage.Entry
 }
 
 // Pages finds the page that a command is about.
@@ -78,12 +82,17 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, debugp
 		if err != nil {
 			return err
 		}
+		if p.ObserveOnly && IsText(output) {
+			fmt.Fprintf(cmd.OutOrStdout(), "The announcer on %s only observes: it announces nothing, and this is what it would do.\n\n", p.World.Node)
+		}
+		if IsText(output) {
+			if err := PrintTroubles(cmd.OutOrStdout(), Troubles(p, time.Now())); err != nil {
+				return err
+			}
+		}
 		out, err := answer(cmd.Context(), p, args)
 		if err != nil {
 			return err
-		}
-		if p.ObserveOnly && IsText(output) {
-			fmt.Fprintf(cmd.OutOrStdout(), "The announcer on %s only observes: it announces nothing, and this is what it would do.\n\n", p.World.Node)
 		}
 		return Write(cmd.OutOrStdout(), output, out)
 	}

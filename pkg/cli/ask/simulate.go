@@ -173,7 +173,7 @@ func (c Change) apply(s plan.Snapshot) (plan.Snapshot, error) {
 // Print shows a line for each move, and then for each address that other nodes
 // would tell routers of.
 func (s Simulation) Print(w io.Writer) error {
-	fmt.Fprintf(w, "%d of %d addresses would move\n", len(s.Moves), s.Addresses)
+	fmt.Fprintf(w, "%d of %s would move\n", len(s.Moves), printable.Addresses(s.Addresses))
 	s.printMoves(w)
 	if len(s.Routes) == 0 {
 		return nil

@@ -155,8 +155,8 @@ func parseEvent(fields, nodes []string) (replay.Event, error) {
 
 // Print shows how often each address moves.
 func (r replayed) Print(w io.Writer) error {
-	fmt.Fprintf(w, "%d moves of %d addresses in %d events, settling for %s; %d without stand-ins and settling\n",
-		len(r.Moves), r.Addresses, r.Events, r.Settle, r.PlainHash)
+	fmt.Fprintf(w, "%s of %s in %s, settling for %s; %d without stand-ins and settling\n",
+		printable.Count(len(r.Moves), "move", "moves"), printable.Addresses(r.Addresses), printable.Count(r.Events, "event", "events"), r.Settle, r.PlainHash)
 	if len(r.ByAddress) == 0 {
 		return nil
 	}

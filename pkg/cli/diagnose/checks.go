@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 func unknown(name, why, do string) Check { return Check{name, Unknown, why, do} }
@@ -34,6 +35,8 @@ func controller(f Facts) Check {
 		return Check{name, Warn, "the controller only observes: it does not lead or allocate addresses", "to end the rehearsal, remove --observe-only from the Deployment ccm-baremetal"}
 	case l.Holder == "":
 		return Check{name, Fail, "no controller leads: Services get no addresses", "does ccm-baremetal run? kubectl -n " + f.Namespace + " get pods -l app.kubernetes.io/name=ccm-baremetal"}
+	case slices.Contains(f.Fleet.Value.Silent, l.Node) && l.Age <= l.For:
+		return Check{name, Warn, "the leader was on " + l.Node + ", which is silent: new Services wait until another controller has the Lease", ""}
 	case l.Age > l.For:
 		return Check{name, Fail, fmt.Sprintf("%s was the leader, and has not renewed the Lease for %s", l.Holder, l.Age.Round(1e9)), "look at the log of ccm-baremetal"}
 	}
@@ -45,6 +48,10 @@ func announcers(f Facts) Check {
 	d := f.Announcers.Value
 	const waits = "http://NODE:7957/readyz says what an announcer waits for; a new one settles first"
 	const endsFor = "to end the rehearsal, remove --observe-only from the DaemonSet announcer"
+	gone := f.Fleet.Value.Gone
+	if len(gone) > 0 {
+		d.Ready = min(d.Ready, f.Fleet.Value.Live) // the DaemonSet learns of a dead node late
+	}
 	seen := fmt.Sprintf("%d of %d ready", d.Ready, d.Wanted)
 	var observers, active []string
 	for _, v := range f.Views {
@@ -66,6 +73,8 @@ func announcers(f Facts) Check {
 		return Check{name, Warn, seen + "; addresses are still announced by " + strings.Join(active, ", "), waits}
 	case d.Ready == 0:
 		return Check{name, Fail, seen, "kubectl -n " + f.Namespace + " describe daemonset announcer; " + waits + "; one that says Settling or MembershipIncomplete still announces"}
+	case d.Ready < d.Wanted && len(gone) > 0:
+		return Check{name, Warn, seen + "; missing on " + printable.Few(gone), ""}
 	case d.Ready < d.Wanted:
 		return Check{name, Warn, seen, waits}
 	}
@@ -79,6 +88,16 @@ func configuration(f Facts) Check {
 	switch {
 	case f.Config.Why != "":
 		return unknown(name, f.Config.Why, "")
+	case len(c.Ignored) > 0 && c.SameText:
+		return Check{name, Warn, inForce(c.Accepted) + " without these keys of a later release: " + printable.And(c.Ignored), "upgrade again, or remove them: no edit is accepted while they are there"}
+	case c.OtherKeys != nil:
+		return Check{name, Fail, "the ConfigMap ccm-baremetal has no key " + config.ConfigMapKey + "; its keys: " + orNone(c.OtherKeys), "create it with --from-file " + config.ConfigMapKey + "=FILE"}
+	case c.MassChange:
+		return Check{name, Fail, fmt.Sprintf("hash %s is in force; %s was refused as a mass change: it takes away, moves or silences too many addresses", c.Accepted, c.User),
+			"kubectl baremetal check-config --cluster FILE lists them; if you mean it, set services.allowMassChange: true"}
+	case c.Faults != "" && c.Accepted != "":
+		return Check{name, Fail, "the ConfigMap ccm-baremetal has errors: " + c.Faults + "\nhash " + c.Accepted + " stays in force",
+			"correct them, or upgrade if they are keys of a later release: kubectl -n " + f.Namespace + " edit configmap ccm-baremetal"}
 	case c.Faults != "":
 		return Check{name, Fail, "the ConfigMap ccm-baremetal has errors: " + c.Faults, "correct them: kubectl -n " + f.Namespace + " edit configmap ccm-baremetal"}
 	case f.rehearsal() && c.User != "" && c.User != c.Accepted:
@@ -89,6 +108,8 @@ func configuration(f Facts) Check {
 		return Check{name, Warn, "hash " + c.Accepted + " is in force, and there is no ConfigMap ccm-baremetal", "that is correct only if the controller reads a file (--cloud-config)"}
 	case c.User != c.Accepted:
 		return Check{name, Fail, fmt.Sprintf("hash %s is in force, but the ConfigMap has %s", c.Accepted, c.User), look}
+	case c.AllowsMassChange:
+		return Check{name, Warn, inForce(c.Accepted) + "; services.allowMassChange is on, so any edit may take all addresses away", "remove that key"}
 	}
 	return Check{name, OK, inForce(c.Accepted), ""}
 }
@@ -174,13 +195,17 @@ func gossip(f Facts) Check {
 	case len(asked) == 0:
 		return unknown(name, "no announcer could be asked: "+orNone(mute), "you need the right to create pods/portforward, or --announcer-url")
 	case len(mute) > 0:
-		return unknown(name, fmt.Sprintf("%d announcers see each other; not asked: %s", len(asked), strings.Join(mute, ", ")), "")
+		return unknown(name, seeing(len(asked))+"; not asked: "+strings.Join(mute, ", "), "")
 	}
 	if i := slices.IndexFunc(f.Views, func(v View) bool { return len(v.Missing) > 0 }); i >= 0 {
 		v := f.Views[i]
 		return Check{name, Warn, v.Node + " is in a minority without announcers on " + strings.Join(v.Missing, ", "), "run the DaemonSet there, or leave those Nodes out of the advertisements' nodeSelector"}
 	}
-	return Check{name, OK, fmt.Sprintf("%d announcers see each other", len(asked)), ""}
+	return Check{name, OK, seeing(len(asked)), ""}
+}
+
+func seeing(announcers int) string {
+	return printable.Count(announcers, "announcer answers", "announcers see each other")
 }
 
 func orNone(list []string) string {

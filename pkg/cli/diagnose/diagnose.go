@@ -5,7 +5,10 @@ package diagnose
 
 import (
 	"net/netip"
+	"slices"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Verdict is the outcome of a check. Changing a value is an API change.
@@ -53,6 +56,11 @@ type Facts struct {
 	// Conflicts are those that the conditions of Services report, by address.
 	Conflicts Known[map[netip.Addr]string]
 
+	Fleet     Known[Fleet]
+	Versions  Versions
+	Sticky    []string // Services with sessionAffinity: ClientIP that are advertised to routers
+	Elsewhere []string // the namespaces that have an installation, if Absent
+
 	DeadNodes []DeadNode
 	Marking   Known[Marking]
 
@@ -65,6 +73,7 @@ type Node struct {
 	Name    string
 	Ready   bool
 	Windows bool
+	Drained bool    // it has the drain annotation
 	Exclude *string // the value of the exclude label; nil: it is not there
 
 	// Heartbeat is how long ago the node's Lease was renewed by the node's own
@@ -77,6 +86,7 @@ type Lease struct {
 	Holder string // empty: nobody
 	Age    time.Duration
 	For    time.Duration // how long it lasts
+	Node   string        // of the holder; empty: not known
 }
 
 // Deployment is how the controllers are to run.
@@ -96,6 +106,12 @@ type Configuration struct {
 	Faults         string // of the user's, empty: none
 	IgnoreExclude  bool   // what is in force ignores the exclude label
 	Peers          []Peer // of the one in force
+
+	OtherKeys        []string // of a user's ConfigMap that lacks ours; nil: it has it, or is not there
+	Ignored          []string // the keys of the one in force that this release does not know
+	SameText         bool     // the user's is the one in force
+	MassChange       bool     // the user's was refused as one
+	AllowsMassChange bool     // the one in force does
 }
 
 // Proxy is what kube-proxy is configured to do.
@@ -120,6 +136,7 @@ type View struct {
 	Why     string            // it could not be asked; empty: it was
 	Members []string          // that it sees, itself included
 	Config  map[string]string // hash by member; empty: not told
+	Version string            // of its build; empty: not told
 	Aside   []string          // links that it announces on without a default route
 
 	NeedsRestart []string // the changes that it applies only after a restart
@@ -153,10 +170,10 @@ func Run(f Facts) []Check {
 	if f.Absent {
 		return append([]Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}, controlPlane(f)...)
 	}
-	return append([]Check{
+	return slices.Concat(nodes(f), []Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
-	}, append(metal3(f), controlPlane(f)...)...)
+	}, upkeep(f), affinity(f), metal3(f), controlPlane(f))
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.
@@ -172,13 +189,13 @@ func Worst(checks []Check) Verdict {
 }
 
 // Installed makes the checks of what is installed: the controller, the
-// announcers, and the configuration. It adds dead nodes, address conflicts and the
-// address of the control plane if there are any.
+// announcers, and the configuration. Nodes in trouble come first. It adds what upkeep
+// is due, address conflicts and the address of the control plane if there are any.
 func Installed(f Facts) []Check {
 	if f.Absent {
 		return append([]Check{absent(f)}, controlPlane(f)...)
 	}
-	checks := append([]Check{controller(f), announcers(f), configuration(f)}, deadNodes(f)...)
+	checks := slices.Concat(nodes(f), []Check{controller(f), announcers(f), configuration(f)}, upkeep(f), deadNodes(f))
 	if c := conflicts(f); c.Verdict == Fail {
 		checks = append(checks, c)
 	}
@@ -188,5 +205,8 @@ func Installed(f Facts) []Check {
 
 // absent says that there is nothing to look at yet.
 func absent(f Facts) Check {
+	if len(f.Elsewhere) > 0 {
+		return Check{"installation", Warn, "not installed in namespace " + f.Namespace + ", but in " + printable.And(f.Elsewhere), "add --install-namespace " + f.Elsewhere[0]}
+	}
 	return Check{"installation", Warn, "not installed in namespace " + f.Namespace, "if it is in another one: --install-namespace"}
 }

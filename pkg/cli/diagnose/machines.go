@@ -24,6 +24,9 @@ func machines(f Facts) Check {
 		seen = append(seen, "no echo replies from "+strings.Join(slices.Compact(mute), ", "))
 		do = append(do, "allow ICMP echo between all nodes: without it a restart of the announcer resets connections, and failover is slower")
 	}
+	if silent := f.Fleet.Value.Silent; len(silent) > 0 {
+		seen = append(seen, "silent: "+strings.Join(silent, ", "))
+	}
 	switch {
 	case !asked:
 		return unknown(name, "no announcer could be asked", "")

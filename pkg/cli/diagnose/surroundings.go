@@ -133,6 +133,7 @@ func clocks(f Facts) Check {
 	var wrong, dark []string
 	for _, n := range f.Nodes.Value {
 		switch age := n.Heartbeat.Value; {
+		case slices.Contains(f.Fleet.Value.Gone, n.Name): // its heartbeat is old for a better reason
 		case n.Heartbeat.Why != "":
 			dark = append(dark, n.Name)
 		case age < -skewAtMost:

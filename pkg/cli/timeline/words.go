@@ -16,7 +16,7 @@ import (
 func Describe(e debugpage.Entry, most int) string {
 	switch e.Kind {
 	case debugpage.Moved:
-		return fmt.Sprintf("%s -> %s, %s: %s", cmp.Or(e.From, "nobody"), cmp.Or(e.To, "nobody"), e.Cause, addresses(e, most))
+		return Move(e) + ": " + addresses(e, most)
 	case debugpage.StandIn:
 		return fmt.Sprintf("%s stands in for %s: %s", e.To, e.Node, addresses(e, most))
 	case debugpage.Down:
@@ -42,6 +42,11 @@ func Describe(e debugpage.Entry, most int) string {
 		return "configuration " + e.Detail + " in force"
 	}
 	return ""
+}
+
+// Move says from where to where addresses went, and why.
+func Move(e debugpage.Entry) string {
+	return fmt.Sprintf("%s -> %s, %s", cmp.Or(e.From, "nobody"), cmp.Or(e.To, "nobody"), e.Cause)
 }
 
 func addresses(e debugpage.Entry, most int) string {

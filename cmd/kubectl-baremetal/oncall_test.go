@@ -1,0 +1,222 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	coordination "k8s.io/api/coordination/v1"
+	v1 "k8s.io/api/core/v1"
+	discovery "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+const (
+	userPath     = "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal"
+	acceptedPath = userPath + "-accepted"
+)
+
+// night is a history that ends with the death of n3, 77 s before now.
+func night(now time.Time) []debugpage.Entry {
+	held := func(i int) []debugpage.Held {
+		return []debugpage.Held{{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)}), Services: []string{fmt.Sprint("shop/s", i)}}}
+	}
+	ago := func(minutes time.Duration) time.Time { return now.Add(-minutes * time.Minute) }
+	return []debugpage.Entry{
+		{Time: ago(300), Kind: debugpage.Configured, Detail: "aa"},
+		{Time: ago(290), Kind: debugpage.Moved, To: "n1", Cause: plan.CauseAllocated, Addresses: held(1)},
+		{Time: ago(200), Kind: debugpage.Drained, Node: "n1"},
+		{Time: ago(200), Kind: debugpage.Moved, From: "n1", To: "n3", Cause: plan.CauseDrained, Addresses: held(1)},
+		{Time: ago(170), Kind: debugpage.Undrained, Node: "n1"},
+		{Time: ago(90), Kind: debugpage.Moved, From: "n2", Cause: plan.CauseNoEndpoints, Addresses: held(2)},
+		{Time: ago(80), Kind: debugpage.Moved, To: "n2", Cause: plan.CauseEndpointsReady, Addresses: held(2)},
+		{Time: now.Add(-77 * time.Second), Kind: debugpage.Down, Node: "n3", Cause: plan.CauseMachineSilent},
+		{Time: now.Add(-77 * time.Second), Kind: debugpage.Moved, From: "n3", To: "n2", Cause: plan.CauseMachineSilent, Addresses: held(1)},
+	}
+}
+
+// redecide makes the verdicts of a plan fit its world.
+func redecide(t *testing.T, p *debugpage.Plan) {
+	s, err := p.Snapshot()
+	if err != nil {
+		t.Error(err)
+	}
+	p.Verdicts = plan.Decide(s)
+	p.Answering = plan.Announcements(p.Verdicts, s)
+}
+
+// pagesOf serves a plan, and entries as the journal of the plan's node.
+func pagesOf(p debugpage.Plan, entries []debugpage.Entry) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, debugpage.HistoryPath) {
+			serving(debugpage.History{Node: p.World.Node, Now: time.Now(), Entries: entries})(w, r)
+			return
+		}
+		serving(p)(w, r)
+	}
+}
+
+// says runs a command line, and compares what it prints with single spaces.
+func says(t *testing.T, flags []string, line string, parts ...string) string {
+	t.Helper()
+	out, err := command(t, append(strings.Fields(line), flags...)...)
+	out = strings.Join(strings.Fields(fmt.Sprint(out, " error: ", err)), " ")
+	for _, part := range parts {
+		if text, never := strings.CutPrefix(part, "!"); strings.Contains(out, text) == never {
+			t.Errorf("%s, want %q:\n%s", line, part, out)
+		}
+	}
+	return out
+}
+
+// Kubernetes knows nothing yet: n3 is Ready, has a ready announcer and holds the Lease.
+func TestCommandsNameADeadNode(t *testing.T) {
+	now, a, p := time.Now(), newAPI(t), newPlan(t)
+	entries := night(now)
+	died := entries[len(entries)-1]
+	p.World.Members = p.World.Members[:2]
+	p.Outages = []debugpage.Outage{{Node: "n3", Cause: died.Cause, Since: died.Time, Addresses: []netip.Addr{died.Addresses[0].Address}}}
+	redecide(t, &p)
+	a.objects["/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal"] = coordination.Lease{Spec: coordination.LeaseSpec{
+		HolderIdentity: new("n3_0a"), LeaseDurationSeconds: new(int32(3600)), RenewTime: new(metav1.NowMicro()),
+	}}
+	a.objects["/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"].(coordination.LeaseList).Items[2].Spec.RenewTime = &metav1.MicroTime{Time: died.Time}
+	way := fleet(t, 0, frozen(t), pagesOf(p, entries), frozen(t)).way
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", string(way.(direct))}
+	first := "n3: machine silent since " + ask.Clock(died.Time, now) + "; its 1 address is on n2"
+	for line, parts := range map[string][]string{
+		"status":                         {"nodes warn " + first, "2 of 3 ready; missing on n3", "the leader was on n3", "!readyz"},
+		"doctor":                         {"warn nodes " + first, "silent: n3", "!NTP", "!3 of 3"},
+		"members":                        {first},
+		"pools":                          {first},
+		"bgp":                            {first},
+		"rebalance":                      {first, "!waiting"},
+		"drain n2 --dry-run":             {first},
+		"drain n3":                       {first, "node n3: drained, its announcer is gone error: <nil>"},
+		"services -o wide":               {first, "!d announcing"}, // since the move, not for days
+		"explain 192.0.2.101":            {first, "last move " + ask.Clock(died.Time, now) + ", n3 -> n2, machine silent error: <nil>"},
+		"history":                        {first, "n1 -> n3, drained: 192.0.2.101 (shop/s1)", "Without the journal of n3: no answer within 3s"},
+		"history s2 -n shop":             {first, "n2 -> nobody, no endpoints", "!drained"},
+		"history --node n1":              {first, "n1: drain requested", "!no endpoints"},
+		"history 192.0.2.101 --since 1h": {first, "n3 -> n2", "!drained"},
+		"history 192.0.2.999":            {"error: ", "neither an address nor a Service"},
+		"ui --once":                      {"<!doctype", `<h1 class="bad">` + first, "<circle", "!readyz"},
+		"dump -f " + filepath.Join(t.TempDir(), "dump"): {"", "error: <nil>"},
+	} {
+		t.Run(strings.Fields(line)[0], func(t *testing.T) {
+			t.Parallel()
+			if out := says(t, flags, line, parts...); !strings.HasPrefix(out, parts[0]) {
+				t.Errorf("%s does not begin with %q:\n%s", line, parts[0], out)
+			}
+		})
+	}
+}
+
+func TestStatusDoesNotVouchForFrozenAnnouncers(t *testing.T) {
+	a := newAPI(t)
+	services := a.objects["/api/v1/services"].(v1.ServiceList)
+	a.objects["/api/v1/services"] = v1.ServiceList{Items: services.Items[:1]}
+	way := fleet(t, 0, frozen(t), frozen(t), frozen(t)).way
+	says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", string(way.(direct))}, "status", "nodes unknown", "services unknown")
+}
+
+func TestStatusSaysWhatIsAmiss(t *testing.T) {
+	text := func(text string) v1.ConfigMap {
+		return v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: text}}
+	}
+	both := func(more string) func(*api, *debugpage.Plan) {
+		return func(a *api, _ *debugpage.Plan) {
+			a.objects[userPath], a.objects[acceptedPath] = text(documentText+more), text(documentText+more)
+		}
+	}
+	web := func(a *api) *v1.Service { return &a.objects["/api/v1/services"].(v1.ServiceList).Items[0] }
+	noEndpoints := func(endpoints ...discovery.Endpoint) func(*api, *debugpage.Plan) {
+		return func(a *api, _ *debugpage.Plan) {
+			c := &web(a).Status.Conditions[1]
+			c.Status, c.Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
+			slice := discovery.EndpointSlice{ObjectMeta: meta("shop", "web-1"), Endpoints: endpoints}
+			slice.Labels = map[string]string{discovery.LabelServiceName: "web"}
+			a.objects["/apis/discovery.k8s.io/v1/endpointslices"] = discovery.EndpointSliceList{Items: []discovery.EndpointSlice{slice}}
+		}
+	}
+	for _, c := range []struct {
+		line, want string
+		edit       func(*api, *debugpage.Plan)
+	}{
+		{"status", "has no key config.yaml; its keys: my.yaml", func(a *api, _ *debugpage.Plan) {
+			a.objects[userPath] = v1.ConfigMap{Data: map[string]string{"my.yaml": documentText}}
+		}},
+		{"status", "was refused as a mass change", func(a *api, _ *debugpage.Plan) {
+			refused, _ := config.Load([]byte(documentText + "# more\n"))
+			accepted := text(documentText)
+			accepted.Annotations = map[string]string{document.AnnotationRefused: refused.Hash}
+			a.objects[userPath], a.objects[acceptedPath] = text(documentText+"# more\n"), accepted
+		}},
+		{"status", "services.allowMassChange is on", both("services: {allowMassChange: true}\n")},
+		{"status", "without these keys of a later release: services.magic", both("services: {magic: true}\n")},
+		{"status", "2 of ours, 1 not served, 1 without pods (shop/web)", noEndpoints()},
+		{"status", "2 of ours, 2 not served", noEndpoints(discovery.Endpoint{})},
+		{"status", "but in lb -> add --install-namespace lb services fail 2 of ours, 1 not served", func(a *api, _ *debugpage.Plan) {
+			delete(a.objects, "/apis/apps/v1/namespaces/kube-system/daemonsets/announcer")
+			a.objects["/apis/apps/v1/daemonsets"] = appsv1.DaemonSetList{Items: []appsv1.DaemonSet{{ObjectMeta: meta("lb", "announcer")}}}
+		}},
+		{"services", "NOT OURS ADDRESSES WHY shop/web - its loadBalancerClass is example.com/lb", func(a *api, _ *debugpage.Plan) {
+			web(a).Spec.LoadBalancerClass, web(a).Status = new("example.com/lb"), v1.ServiceStatus{}
+		}},
+		{"status", "kubectl baremetal undrain n2", func(a *api, _ *debugpage.Plan) {
+			a.objects["/api/v1/nodes"].(v1.NodeList).Items[1].Annotations = map[string]string{config.AnnotationDrain: "true"}
+		}},
+		{"status", "n3 has 4 addresses, n2 has 0 -> kubectl baremetal rebalance moves 2 addresses", func(_ *api, p *debugpage.Plan) { *p = planWithHomes(t, 0) }},
+		{"status", "versions warn announcers v1 on n1, v2 on n2; plugin", func(a *api, _ *debugpage.Plan) {
+			pods := []v1.Pod{announcerPod("n1"), announcerPod("n2")}
+			for i, image := range []string{"registry.test:5000/announcer:v1", "announcer:v2@sha256:00"} {
+				pods[i].Spec.Containers = []v1.Container{{Name: "announcer", Image: image}}
+			}
+			a.objects["/api/v1/namespaces/kube-system/pods"] = v1.PodList{Items: pods}
+		}},
+		{"members", "n3: LinkDown (its link for the address is down)", func(_ *api, p *debugpage.Plan) {
+			p.World.Members[2].Links[0].Up = false
+			redecide(t, p)
+		}},
+		{"doctor", "does not hold by BGP if a router hashes on ports: shop/web", func(a *api, _ *debugpage.Plan) {
+			web(a).Spec.SessionAffinity, web(a).Status.Conditions[1].Reason = v1.ServiceAffinityClientIP, "BGP"
+		}},
+		{"drain n2", "node n2: drained, except for 192.0.2.101 (shop/s1)", func(_ *api, p *debugpage.Plan) {
+			p.World.Services[1].Local, p.World.Members[1].Draining = true, true
+			redecide(t, p)
+			p.Answering = slices.DeleteFunc(p.Answering, func(a plan.Announcement) bool { return a.Yield })
+		}},
+		{"drain n2", "node n2: drained, it announces nothing", func(_ *api, p *debugpage.Plan) {
+			p.World.Members[1].Draining, p.Answering = true, nil
+		}},
+	} {
+		a, p := newAPI(t), newPlan(t)
+		c.edit(a, &p)
+		says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p })}, c.line, c.want)
+	}
+}
+
+func TestRebalanceWaitsForANodeThatSettles(t *testing.T) {
+	a := newAPI(t)
+	url := announcer(t, func(int) debugpage.Plan {
+		p := planWithHomes(t, 0)
+		p.World.Members[0].Settling, p.World.Nodes[0].Labels = true, nil
+		return p
+	})
+	says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", url}, "rebalance --settle-timeout 1s", "waiting: node n1 is still settling", "so nothing was moved")
+	if writes := a.writes(); len(writes) > 0 {
+		t.Errorf("it wrote %v", writes)
+	}
+}
