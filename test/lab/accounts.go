@@ -151,6 +151,9 @@ func (l *Lab) Kubectl(ctx context.Context, args ...string) (string, error) {
 	return l.Run(ctx, ControlPlane, append([]string{l.state.Binaries["kubectl"]}, args...)...)
 }
 
+// KubectlPath returns where the kubectl of the lab is.
+func (l *Lab) KubectlPath() string { return l.state.Binaries["kubectl"] }
+
 // server returns the URL of the API server, as every host reaches it.
 func (l *Lab) server() string { return l.url(APIPort) }
 

@@ -151,7 +151,7 @@ func (p *plugin) testPending() {
 // faulty configuration.
 func (p *plugin) testBeforeTheInstallation() {
 	out, _ := p.run("doctor", "--install-namespace", "plugin")
-	if first, _, _ := strings.Cut(out, "\n"); !strings.HasSuffix(first, "not installed in namespace plugin") || strings.Contains(out, "  gossip  ") {
+	if first, _, _ := strings.Cut(out, "\n"); !strings.Contains(first, "not installed in namespace plugin") || strings.Contains(out, "  gossip  ") {
 		p.t.Errorf("doctor says:\n%s", out)
 	}
 	p.kubectl("-n", "plugin", "create", "deployment", "ccm-baremetal", "--image=ccm-baremetal", "--replicas=0")

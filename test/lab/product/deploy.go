@@ -66,7 +66,7 @@ func (d *Deployment) install(ctx context.Context, objects string) error {
 	if match == nil {
 		return errors.New("the objects name no image of the product")
 	}
-	if err := d.load(ctx, match[2]); err != nil {
+	if err := d.Load(ctx, match[2]); err != nil {
 		return err
 	}
 	d.objects = objects
@@ -89,8 +89,8 @@ func (o Options) objects(ctx context.Context, l *lab.Lab, root string) (string, 
 // ourImage finds the product's images in objects, each with its version.
 var ourImage = regexp.MustCompile(`\bimage: "?(` + CCM + `|` + Announcer + `):([^\s"]+)"?`)
 
-// load gives every node images of the programs, unless they have that version.
-func (d *Deployment) load(ctx context.Context, version string) error {
+// Load gives every node images of the programs, unless they have that version.
+func (d *Deployment) Load(ctx context.Context, version string) error {
 	loaded := filepath.Join(d.Lab.Dir(), "loaded-"+version)
 	if _, err := os.Stat(loaded); err == nil {
 		return nil

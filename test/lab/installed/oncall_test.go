@@ -1,0 +1,228 @@
+package installed
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+// onCallConfiguration lets a node that returns settle, but not for long.
+const onCallConfiguration = configuration + "membership: {settle: 2s}\n"
+
+// A night of faults and maintenance by the manual's own blocks, and what the history says
+// in the morning. A soak adds a frozen machine, an upgrade and a rollback.
+func TestOnCall(t *testing.T) {
+	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
+	c.deploy(t, product.Options{Config: onCallConfiguration})
+	term, root := c.newTerminal(t), checkout(t)
+	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
+	c.waitReady(t)
+	var all []service
+	for i := range 5 {
+		all = append(all, c.expose(t, fmt.Sprint("web", i)))
+	}
+	solo := c.exposeSolo(t)
+
+	step(t, "Reboot", func(t *testing.T) {
+		recipe := blocks(t, "operations.md", "Reboot a node")
+		wantInOrder(t, term.run(t, root, recipe[0]), `node n1: drained, except for \S+ \(shop/solo\)`, "node/n1 drained")
+		solo.waitServed(t)
+		wantInOrder(t, term.run(t, root, "kubectl baremetal status"), "kubectl baremetal undrain n1")
+		expect.Must(t, c.KillNode(expect.Bounded(t), "n1"))
+		time.Sleep(2 * time.Second)
+		c.revive(t, "n1")
+		said := term.run(t, root, recipe[1])
+		if wantInOrder(t, said, `moved from n[23] to n1`, "6 of ours, 0 not served"); regexp.MustCompile(`(?m)^(drained|spread) `).MatchString(said) {
+			t.Error("status still warns")
+		}
+	})
+	step(t, "PowerCut", func(t *testing.T) {
+		expect.Must(t, c.KillNode(expect.Bounded(t), "n2"))
+		term.everyCommandNames(t, `n2: machine silent since [\d: -]+; its \d address`)
+		c.revive(t, "n2")
+		c.waitReady(t)
+	})
+	step(t, "AllAnnouncersRestart", func(t *testing.T) {
+		c.kubectl(t, "-n", product.Namespace, "delete", "pods", "-l", "app.kubernetes.io/name="+product.Announcer)
+		c.waitReady(t)
+	})
+	step(t, "History", func(t *testing.T) {
+		said := term.run(t, root, blocks(t, "operations.md", "What happened")[0])
+		wantInOrder(t, said, "n1: drain requested", "n1 -> n[23], drained", `n1 -> nobody, no endpoints: \S+ \(shop/solo\)`, "n1: machine silent",
+			"n1: announcer started", "n[23] -> n1, rebalanced", "n2: machine silent", "n2 -> n[13], machine silent", "n2: announcer started", "announcer stopped", "announcer started")
+		for _, once := range []string{"n1: drain requested", "n1: drain ended", "n1: machine silent", "n2: machine silent", "in force", "n3: announcer stopped"} {
+			if n := strings.Count(said, once); n != 1 {
+				t.Errorf("%q is told %d times", once, n)
+			}
+		}
+		term.checkMovesChain(t)
+		wantInOrder(t, term.run(t, root, "kubectl baremetal explain solo -n shop"), "last move")
+	})
+	if os.Getenv("CCM_SOAK") != "" {
+		step(t, "Freeze", func(t *testing.T) {
+			resume, err := c.PauseNode(t.Context(), "n3")
+			expect.Must(t, err)
+			term.everyCommandNames(t, `n3: machine silent since`)
+			expect.Must(t, resume())
+			c.waitReady(t)
+		})
+		step(t, "Upgrade", func(t *testing.T) { all[0].inUse(t, term.upgrade) })
+		step(t, "Rollback", term.rollBack)
+	}
+	step(t, "Remove", func(t *testing.T) {
+		for _, s := range append(all, solo) {
+			s.waitServed(t)
+		}
+		term.run(t, root, "kubectl baremetal history --since 10m")
+		wantInOrder(t, term.run(t, root, blocks(t, "install.md", "Remove")[0]), "Processed: ", `configmap "ccm-baremetal" deleted`)
+	})
+}
+
+// exposeSolo makes a Service of policy Local whose only pod starts on n1.
+func (c *cluster) exposeSolo(t *testing.T) service {
+	c.kubectl(t, "apply", "-f", writeFile(t, fmt.Sprintf(`apiVersion: apps/v1
+kind: Deployment
+metadata: {namespace: shop, name: solo}
+spec:
+  selector: {matchLabels: {%[1]s: solo}}
+  template:
+    metadata: {labels: {%[1]s: solo}}
+    spec:
+      dnsPolicy: Default
+      terminationGracePeriodSeconds: 0
+      nodeSelector: {solo: allowed}
+      containers:
+      - name: lab
+        image: %[2]s
+        args: [pod]
+        ports: [{name: http, containerPort: %[3]d}]
+        securityContext: {capabilities: {add: [NET_ADMIN]}}
+        readinessProbe: {tcpSocket: {port: http}, initialDelaySeconds: 1, periodSeconds: 1}
+`, lab.AppLabel, lab.PodImage, lab.PodHTTPPort)))
+	c.kubectl(t, "label", "node", "n1", "solo=allowed")
+	_, err := c.WaitPodReady(expect.Bounded(t), "shop", "solo", "n1", true)
+	expect.Must(t, err)
+	c.kubectl(t, "label", "node", "n3", "solo=allowed")
+	object := lab.LoadBalancer("shop", "solo", "solo")
+	object.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	solo := c.exposeAs(t, object)
+	solo.waitServed(t)
+	return solo
+}
+
+// revive turns a node on, and waits until its kubelet is back.
+func (c *cluster) revive(t *testing.T, node string) {
+	t.Helper()
+	renewed := func() string {
+		return c.kubectl(t, "-n", corev1.NamespaceNodeLease, "get", "lease", node, "-o", "jsonpath={.spec.renewTime}")
+	}
+	before := renewed()
+	expect.Must(t, c.ReviveNode(expect.Bounded(t), node))
+	expect.Eventually(t, "the kubelet of "+node, func(context.Context) error {
+		if time.Sleep(time.Second); renewed() == before {
+			return errors.New("it has not renewed its Lease")
+		}
+		return nil
+	})
+}
+
+// everyCommandNames runs the commands during a fault, before Kubernetes knows of it. Only a
+// soak holds them to 5 s at the first try, because a busy machine is slow by itself.
+func (term terminal) everyCommandNames(t *testing.T, trouble string) {
+	limit, tries := 10*time.Second, 3
+	if os.Getenv("CCM_SOAK") != "" {
+		limit, tries = 5*time.Second, 1
+	}
+	time.Sleep(3 * time.Second)
+	var wg sync.WaitGroup
+	for line, first := range map[string]string{
+		"status": `nodes +\w+ +` + trouble, "doctor": `\w+ +nodes +` + trouble, "explain web0 -n shop": trouble, "members": trouble,
+		"history": trouble, "services -o wide": trouble, "pools": trouble, "rebalance --dry-run": trouble,
+		"ui --once": `(?s).*<h1 class="bad">` + trouble, "dump -f " + filepath.Join(t.TempDir(), "dump"): `\S+ \d+ files`,
+	} {
+		wg.Go(func() {
+			for try := 1; ; try++ {
+				began := time.Now()
+				said, _ := term.Run(t.Context(), lab.ControlPlane, append([]string{term.plugin}, strings.Fields(line)...)...) // doctor may fail
+				took := time.Since(began)
+				good := took < limit && regexp.MustCompile(`^`+first).MatchString(said) && !regexp.MustCompile(`3 of 3|NTP|readyz`).MatchString(said)
+				if good || try == tries {
+					if t.Logf("%s took %.1f s:\n%.2500s", line, took.Seconds(), said); !good {
+						t.Errorf("%s: want %q first and nothing false within %s", line, first, limit)
+					}
+					return
+				}
+			}
+		})
+		time.Sleep(300 * time.Millisecond)
+	}
+	wg.Wait()
+}
+
+// checkMovesChain checks that no move is told twice, and that the last of each address names its owner.
+func (term terminal) checkMovesChain(t *testing.T) {
+	var h struct {
+		Entries []struct {
+			Kind, From, To string
+			Addresses      []struct{ Address string }
+		}
+	}
+	said, err := term.Output(t.Context(), lab.ControlPlane, filepath.Join(term.bin, "kubectl-baremetal"), "history", "-o", "json")
+	expect.Must(t, errors.Join(err, json.Unmarshal([]byte(said), &h)))
+	owners, last := map[string]string{}, map[string]string{}
+	for _, e := range h.Entries {
+		for _, a := range e.Addresses {
+			if e.Kind != "move" {
+				continue
+			}
+			if move := e.From + " -> " + e.To; last[a.Address] == move {
+				t.Errorf("%s: %s is told twice", a.Address, move)
+			}
+			owners[a.Address], last[a.Address] = e.To, e.From+" -> "+e.To
+		}
+	}
+	for address, owner := range owners {
+		term.waitPrinted(t, "announcing "+address+" from "+owner, "-n", "shop", "get", "services", "-o", "jsonpath={..message}")
+	}
+}
+
+// upgrade follows the manual in the checkout of a release with the tag next.
+func (term terminal) upgrade(t *testing.T) {
+	expect.Must(t, term.installed.Load(t.Context(), "next"))
+	release := t.TempDir()
+	base := filepath.Join(release, "manifests", "base")
+	expect.Must(t, os.CopyFS(base, os.DirFS(manifests(t, "base"))))
+	term.run(t, base, `sed -i -E 's/(image: (announcer|ccm-baremetal)):.*/\1:next/' *.yaml`)
+	wantInOrder(t, term.run(t, release, blocks(t, "install.md", "Upgrade")[0]), `versions +ok +controller next; announcers next`)
+}
+
+// rollBack follows the manual after the later release has accepted a key of its own.
+func (term terminal) rollBack(t *testing.T) {
+	patch, err := json.Marshal(map[string]any{"data": map[string]string{"config.yaml": onCallConfiguration + "magic: true\n"}})
+	expect.Must(t, err)
+	kube := func(args ...string) { term.kubectl(t, append([]string{"-n", product.Namespace}, args...)...) }
+	kube("scale", "deployment", product.CCM, "--replicas=0") // it would put its own back
+	kube("wait", "--for=delete", "pods", "-l", "app.kubernetes.io/name="+product.CCM)
+	if holder := term.kubectl(t, "-n", product.Namespace, "get", "lease", product.Lease, "-o", "jsonpath={.spec.holderIdentity}"); holder != "" {
+		t.Errorf("%s has ended, and still holds the Lease", holder)
+	}
+	kube("patch", "configmap", product.CCM, "-p", string(patch))
+	kube("patch", "configmap", product.Accepted, "-p", string(patch))
+	said := term.run(t, checkout(t), blocks(t, "install.md", "Upgrade")[0])
+	wantInOrder(t, said, `configuration +warn .* keys of a later release: magic`, `versions +ok +controller v`)
+	term.expose(t, "after").waitServed(t)
+}
