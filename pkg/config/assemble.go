@@ -18,7 +18,7 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		Services:     doc.services,
 		Membership:   doc.membership,
 		Placement:    doc.placement,
-		ExcludeLabel: doc.excludeLabel, DataPathCheck: doc.dataPathCheck, DrainOnCordon: doc.drainOnCordon,
+		ExcludeLabel: doc.excludeLabel, DataPathCheck: doc.dataPathCheck, DrainOnCordon: doc.drainOnCordon, SYNCheck: doc.synCheck,
 	}
 	s := scope{aliases: doc.bgp.aliases}
 	for i, name := range d.poolNames(doc.pools) {

@@ -31,6 +31,7 @@ type Config struct {
 	DrainOnCordon  bool
 	ExcludeLabel   ExcludeLabel
 	DataPathCheck  DataPathCheck
+	SYNCheck       DataPathCheck
 	Nodes          Nodes
 
 	// Hash identifies the document that this Config was read from: the first
@@ -169,7 +170,8 @@ const (
 	QuorumMajority Quorum = "majority" // who sees no more than half of the announcers announces nothing
 )
 
-// DataPathCheck says whether kube-proxy's own health counts as a sign of fitness.
+// DataPathCheck says whether a check of the data path is made: of kube-proxy's own
+// health, or by SYNs.
 type DataPathCheck string
 
 // What may be done. Changing a value is an API change.

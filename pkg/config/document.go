@@ -24,6 +24,7 @@ type documentDoc struct {
 	drainOnCordon  bool
 	excludeLabel   ExcludeLabel
 	dataPathCheck  DataPathCheck
+	synCheck       DataPathCheck
 	nodes          nodesDoc
 }
 
@@ -63,6 +64,7 @@ var documentShape = object(
 			placement:     PlaceSpread,
 			excludeLabel:  HonourLabel,
 			dataPathCheck: DataPathAuto,
+			synCheck:      DataPathAuto,
 			nodes:         defaultNodes(),
 		}
 	},
@@ -94,6 +96,8 @@ var documentShape = object(
 		"Whether `node.kubernetes.io/exclude-from-external-load-balancers` stops a Node from announcing."),
 	field("dataPathCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.dataPathCheck },
 		"Whether an unhealthy kube-proxy (port 10256) stops a node from announcing. No answer has no effect."),
+	field("synCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.synCheck },
+		"Whether announcers send TCP SYNs to Services, to see [whether a node forwards](../layer2.md#checks-between-nodes)."),
 	field("nodes", nodesShape, func(d *documentDoc) *nodesDoc { return &d.nodes },
 		"The machines behind Nodes."),
 )
@@ -209,7 +213,7 @@ var layer2Shape = object(
 )
 
 func defaultMembership() Membership {
-	return Membership{Port: 7956, Detection: Fast, Settle: 30 * time.Second, Quorum: QuorumOff, StandIn: 10 * time.Minute}
+	return Membership{Port: 7956, Detection: Fast, Settle: 30 * time.Second, Quorum: QuorumOff, StandIn: time.Minute}
 }
 
 var membershipShape = object(
@@ -222,7 +226,7 @@ var membershipShape = object(
 		"How soon a silent node [counts as dead](../membership.md#failure-detection). Restart announcers after a change."),
 	field("settle", duration(0, 10*time.Minute, "30s"), func(m *Membership) *time.Duration { return &m.Settle },
 		"How long a returning node [leaves addresses to others](../membership.md#settling). `0s` turns it off."),
-	field("standIn", duration(0, 24*time.Hour, "10m"), func(m *Membership) *time.Duration { return &m.StandIn },
+	field("standIn", duration(0, 24*time.Hour, "1m"), func(m *Membership) *time.Duration { return &m.StandIn },
 		"How long a live machine keeps its addresses without its announcer, while another node answers for it. `0s`: they move with the announcer."),
 	field("quorum", oneOf(QuorumOff, QuorumMajority), func(m *Membership) *Quorum { return &m.Quorum },
 		"With half of the members or fewer, `off` probes before it takes an address. `majority` announces nothing."),

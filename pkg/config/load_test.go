@@ -83,6 +83,9 @@ func render(c config.Config) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("cluster %q, exclude label: %s, data path check: %s", c.ClusterName, c.ExcludeLabel, c.DataPathCheck)
+	if c.SYNCheck != config.DataPathAuto {
+		line("SYN check: %s", c.SYNCheck)
+	}
 	line("services: class %s, unclassed too: %t, also understood: %v, mass change: %t",
 		c.Services.LoadBalancerClass, c.Services.HandleUnclassed, c.Services.Compatibility, c.Services.AllowMassChange)
 	line("membership: port %d, advertise %q, detection %s, settle %s, quorum %s",
