@@ -78,8 +78,8 @@ type Pass struct {
 	Took    time.Duration
 }
 
-// Options is what an Announcer is made of. Observe, Stays, History and
-// Remember are optional.
+// Options is what an Announcer is made of. Observe, Stays, Waiting, History
+// and Remember are optional.
 type Options struct {
 	Source   Source
 	Speakers []Speaker
@@ -100,6 +100,10 @@ type Options struct {
 	// Stays is asked when the announcer ends. It tells whether the machine is to
 	// keep its addresses, with others standing in. Nil: they are handed over.
 	Stays func() bool
+
+	// Waiting gets each decision, and returns the addresses that are not to be answered
+	// for yet. It must not block.
+	Waiting func(plan.Snapshot, []plan.Verdict) map[netip.Addr]bool
 
 	// History is this node's past, and Remember is called with each new one. It must not block.
 	History  settling.History
@@ -189,7 +193,7 @@ func (a *Announcer) pass(ctx context.Context) bool {
 	p.Err = a.decide(&p)
 	if p.Err == nil {
 		p.Lost = a.tracker.noteChanges(p)
-		p.Err = a.set(ctx, a.tracker.want(p))
+		p.Err = a.set(ctx, a.want(p))
 		a.publish(p.Snapshot, p.Verdicts) // only now may a stand-in fall silent
 		a.route()
 	}
@@ -199,6 +203,16 @@ func (a *Announcer) pass(ctx context.Context) bool {
 	a.log.pass(p)
 	a.o.Observe(p)
 	return p.Err == nil
+}
+
+// want returns what the speakers are to do after a pass.
+func (a *Announcer) want(p Pass) []plan.Announcement {
+	want := a.tracker.want(p)
+	if a.o.Waiting == nil {
+		return want
+	}
+	waiting := a.o.Waiting(p.Snapshot, p.Verdicts)
+	return slices.DeleteFunc(want, func(an plan.Announcement) bool { return waiting[an.Address] })
 }
 
 // decide fills in what is in force now, or leaves what was.

@@ -76,7 +76,6 @@ func (l *loop) openGossip(pings membership.Echo) (*gossip, error) {
 		Machines: &membership.Machines{ // nobody stands in: without its process a machine loses the address
 			Echo:    pings,
 			StandIn: func() map[string]time.Duration { return nil },
-			Unwell:  func(context.Context, string) bool { return false },
 		},
 	})
 	return g, err

@@ -32,6 +32,7 @@ var pure = []string{
 	"pkg/announcer/bfd/protocol",
 	"pkg/announcer/liveness",
 	"pkg/announcer/settling",
+	"pkg/announcer/evidence",
 	"pkg/announcer/debugpage",
 	"pkg/cli/replay",
 	"pkg/cli/timeline",
@@ -59,7 +60,7 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "T
 // ours says which of our own packages a package may import.
 var ours = map[string][]string{
 	"pkg/cli/cleanup":            {"pkg/config", "pkg/printable", "pkg/cli/inspect", "pkg/cloudprovider/service"},
-	"pkg/cli/diagnose":           {"pkg/printable", "pkg/config"},
+	"pkg/cli/diagnose":           {"pkg/printable", "pkg/config", "pkg/announcer/debugpage", "pkg/announcer/plan"},
 	"pkg/rehearse":               {},
 	"pkg/version":                {},
 	"pkg/printable":              {},
@@ -101,7 +102,10 @@ var ours = map[string][]string{
 	"pkg/announcer/status":       {"pkg/config", "pkg/announcer/debugpage", "pkg/announcer", "pkg/announcer/plan"},
 	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/cloudprovider/homes", "pkg/cli/replay", "pkg/cli/timeline", "pkg/announcer/debugpage"},
 
-	"pkg/announcer/daemon": {"pkg/witness", "pkg/cloudprovider/homes", "pkg/announcer/journal", "pkg/announcer/debugpage",
+	"pkg/announcer/evidence": {"pkg/config", "pkg/announcer/liveness", "pkg/announcer/plan"},
+	"pkg/announcer/probe":    {"pkg/config", "pkg/announcer/debugpage", "pkg/announcer/evidence", "pkg/announcer/l2", "pkg/announcer/links", "pkg/announcer/liveness", "pkg/announcer/plan"},
+
+	"pkg/announcer/daemon": {"pkg/witness", "pkg/announcer/evidence", "pkg/announcer/probe", "pkg/announcer/journal", "pkg/announcer/debugpage", "pkg/cloudprovider/homes",
 		"pkg/config", "pkg/rehearse", "pkg/version", "pkg/announcer", "pkg/announcer/plan", "pkg/announcer/source", "pkg/announcer/status",
 		"pkg/announcer/membership", "pkg/announcer/echo", "pkg/announcer/record", "pkg/announcer/liveness", "pkg/announcer/l2", "pkg/announcer/links",
 		"pkg/announcer/bgp", "pkg/announcer/bgp/frrcluster", "pkg/announcer/bgp/frrhost", "pkg/announcer/bgp/frrk8s",

@@ -77,6 +77,7 @@ type announcer struct {
 // newCluster starts a cluster, which ends with the test.
 func newCluster(t *testing.T, l layout, services int) *cluster {
 	c := &cluster{network: newNetwork(), layout: l, t: t, dir: t.TempDir(), homes: homes.New(), timeline: &timeline{began: time.Now()}}
+	c.wiring.forwards = c.forwards
 	var err error
 	if c.config, err = config.Load([]byte(l.document())); err != nil {
 		t.Fatal(err)

@@ -98,6 +98,9 @@ func (n *node) labels() map[string]string {
 func (c *cluster) putService(s *service) {
 	o := &corev1.Service{TypeMeta: kinds["services"], ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: s.name, UID: types.UID(s.name)}}
 	o.Spec.Type = corev1.ServiceTypeLoadBalancer
+	if !c.onlyUDP {
+		o.Spec.Ports = []corev1.ServicePort{{Port: servicePort}}
+	}
 	if s.local {
 		o.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	}

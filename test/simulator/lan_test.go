@@ -2,6 +2,7 @@ package simulator
 
 import (
 	"bytes"
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -21,14 +22,14 @@ const clientLAN = 2
 var broadcast = [6]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // Packet implements l2.Sockets.
-func (p *process) Packet(l plan.Link, _ int, _ []bpf.RawInstruction) (l2.Conn, error) {
-	mac, err := net.ParseMAC(l.MAC)
+func (p *process) Packet(l plan.Link, etherType int, _ []bpf.RawInstruction) (l2.Conn, error) {
+	mac, err := net.ParseMAC(cmp.Or(l.MAC, "00:00:00:00:00:00")) // without one it reads on all links
 	if err != nil {
 		return nil, err
 	}
 	p.lock()
 	defer p.net.mu.Unlock()
-	s := &packetSocket{process: p, lan: l.Index, mac: [6]byte(mac), inbox: newInbox()}
+	s := &packetSocket{process: p, lan: l.Index, etherType: etherType, mac: [6]byte(mac), inbox: newInbox()}
 	p.packets[s] = true
 	return s, nil
 }
@@ -49,9 +50,9 @@ func (busyLink) Close()        {}
 
 type packetSocket struct {
 	*process
-	lan   int
-	mac   [6]byte
-	inbox *inbox
+	lan, etherType int
+	mac            [6]byte
+	inbox          *inbox
 }
 
 func (s *packetSocket) Reader() func([]byte) (int, error) {
@@ -65,7 +66,7 @@ func (s *packetSocket) Sender() func([]byte) error {
 	return func(frame []byte) error {
 		s.lock()
 		defer s.net.mu.Unlock()
-		if m := s.machine; !s.dead && m.on(m.side) {
+		if m := s.machine; !s.dead && m.on(m.side) && !s.net.answerForHosts(m, s.lan, frame) {
 			s.net.transmit(m.side, s.lan, bytes.Clone(frame), arrival())
 		}
 		return nil
@@ -94,13 +95,13 @@ func (n *network) transmit(side, lan int, frame []byte, arrives time.Time) {
 			continue
 		}
 		for s := range m.process.packets {
-			if s.lan == lan && isFor(s.mac) {
+			if s.lan == lan && s.etherType == etherTypeARP && isFor(s.mac) && n.carries(lan, n.sender(frame), m, frame) {
 				s.inbox.put(datagram{data: frame, arrives: arrives})
 			}
 		}
 	}
 	for _, c := range n.clients {
-		if lan == clientLAN && c.side == side && isFor(c.mac) && src[4] == clientLAN { // not from the other client
+		if lan == clientLAN && c.side == side && isFor(c.mac) && src[4] == clientLAN && n.carries(lan, n.sender(frame), nil, frame) { // not from the other client
 			c.receive(frame, n.machines[frame[27]-1])
 		}
 	}

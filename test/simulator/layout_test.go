@@ -21,6 +21,8 @@ type layout struct {
 	noStandIns bool
 	hash       bool // no homes
 	noSettling bool
+	onlyUDP    bool // no Service has a TCP port
+	gateway    bool // the clients' LAN has one
 
 	drainOnCordon bool
 
@@ -84,5 +86,9 @@ func (l layout) linksOf(m *machine) []links.Link {
 	}
 	first.Default, first.Address, first.Addresses = true, m.address, []netip.Addr{m.address}
 	first.Prefixes = []netip.Prefix{netip.PrefixFrom(m.address, 24).Masked()}
-	return append(bare, first)
+	all := append(bare, first)
+	if l.gateway {
+		all[0].Gateway = gatewayAddress
+	}
+	return all
 }

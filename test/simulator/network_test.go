@@ -20,6 +20,7 @@ type network struct {
 	changed  chan struct{} // closed and replaced by each change
 	machines []*machine
 	filters  map[*filter]bool
+	wiring   wiring
 	clients  [2]*client // one on each side of a partition
 }
 
@@ -31,6 +32,7 @@ type machine struct {
 
 	off       bool
 	unplugged bool
+	gutted    bool     // only its kernel runs, without kube-proxy's rules
 	side      int      // of a partition; 0 without one
 	process   *process // nil: none runs
 }
@@ -41,6 +43,7 @@ type protocol int
 const (
 	gossip protocol = iota
 	icmp
+	other
 )
 
 // filter is a firewall rule. It returns true to drop a packet.

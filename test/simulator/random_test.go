@@ -63,6 +63,9 @@ func simulate(t *testing.T, seed uint64, verbose bool) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			k := newChecker(newCluster(t, drawLayout(r), services))
+			if seed%2 == 0 {
+				k.change(func() { k.wiring.drops = lossy })
+			}
 			var all []episode
 			for range episodes {
 				all = append(all, k.drawEpisode(r))

@@ -117,6 +117,9 @@ func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn,
 		return nil, err
 	}
 	time.Sleep(time.Until(arrival()))
+	if target.Port() == kubeletPort || target.Port() == servicePort {
+		return p.knock(ctx, target)
+	}
 	to := p.net.at(target.Addr())
 	if target.Addr().IsLoopback() {
 		to = p.machine

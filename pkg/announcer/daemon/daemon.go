@@ -10,7 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/membership"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/probe"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
@@ -81,7 +81,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	gossip := newGossip(gossipOptions{
 		node: o.Node, api: api, world: world, secret: secret, rekey: rekey, end: end, log: log,
 		kick:  func() { kick.notify(); membersChanged.Notify() },
-		label: o.gossipLabel(), machines: machines(h.Echo, world), rules: o.Rules, host: h,
+		label: o.gossipLabel(), rules: o.Rules, host: h,
 	})
 	speaker, router := speak(o, api, l2.Options{
 		Node: o.Node, Log: log, Kick: kick.notify, Sockets: h.Sockets,
@@ -89,20 +89,26 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 	defer speaker.Close()
 	defer router.Close()
+	probes := newProbes(o, h, probe.Options{
+		Links: watcher.Table, ReversePath: source.ReversePath, Kubelet: world.Kubelet,
+		Answering: speaker.Answering, Release: gossip.release, Kick: kick.notify,
+	})
 	events, conditions := newReporters(o.Node, api, world, log)
-	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened})
+	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened, probes})
 	snapshots, await := newSource(o, world.With(gossip), &awaiting{
 		host: h, kubelet: world.Kubelet, announced: world.Announced, isNew: len(history) == 0, kick: kick.notify,
 	})
 	loop := announcer.New(announcer.Options{
-		Source:   snapshots,
+		Source:   annotated{snapshots, probes.Prober},
 		Speakers: []announcer.Speaker{speaker},
 		Router:   router,
 		Kicks:    kick,
 		Publish:  gossip.Publish,
 		Stays:    gossip.Stays,
+		Waiting:  probes.waiting,
 		Observe: func(p announcer.Pass) {
 			world.NoteMembers(p.Snapshot.Members)
+			probes.observe(p)
 			observe(p)
 		},
 		History:  history,
@@ -112,6 +118,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
 		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, await,
+		probes.Run, probes.gate.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)
 }
@@ -124,14 +131,6 @@ func keys(o Options, world *source.World, rekey notifier) (*source.Secret, func(
 	}
 	secret := world.NewSecret(config.GossipSecret, rekey.notify)
 	return secret, secret.Run
-}
-
-// machines returns what watches the other machines, nil without echo requests.
-func machines(echo membership.Echo, world *source.World) *membership.Machines {
-	if echo == nil {
-		return nil
-	}
-	return &membership.Machines{Echo: echo, StandIn: world.StandIn, Unwell: world.Unwell}
 }
 
 // newReporters makes what tells of this node's announcements on the Services.

@@ -39,20 +39,19 @@ var (
 	errGathering = errors.New("the other announcers to answer")
 )
 
-// gossipOptions is what a gossip needs. All fields but secret and machines are required.
+// gossipOptions is what a gossip needs. All fields but secret are required.
 type gossipOptions struct {
-	node     string
-	api      *source.API
-	world    *source.World
-	secret   *source.Secret // with the keys; nil: clear text
-	machines *membership.Machines
-	host     Host
-	rules    int
-	label    string        // what the cluster's label ends with
-	rekey    chan struct{} // capacity 1: the Secret has changed
-	kick     func()
-	end      func() // ends the announcer as SIGTERM does; whoever runs it starts it again
-	log      *slog.Logger
+	node   string
+	api    *source.API
+	world  *source.World
+	secret *source.Secret // with the keys; nil: clear text
+	host   Host
+	rules  int
+	label  string        // what the cluster's label ends with
+	rekey  chan struct{} // capacity 1: the Secret has changed
+	kick   func()
+	end    func() // ends the announcer as SIGTERM does; whoever runs it starts it again
+	log    *slog.Logger
 }
 
 // gossip is the membership together with what it has to know before it can
@@ -169,12 +168,20 @@ func (g *gossip) knownOptions() (membership.Options, error) {
 		Port:      c.Membership.Port,
 		Detection: c.Membership.Detection,
 		Peers:     func() (map[string]netip.Addr, error) { return g.o.world.PeersOf(address) },
-		Machines:  g.o.machines,
+		Machines:  g.machines(),
 		Network:   g.o.host.Gossip,
 		Rules:     g.o.rules,
 		Kick:      g.o.kick,
 		Log:       g.o.log,
 	}, nil
+}
+
+// machines returns what watches the other machines, nil without echo requests.
+func (g *gossip) machines() *membership.Machines {
+	if g.o.host.Echo == nil {
+		return nil
+	}
+	return &membership.Machines{Echo: g.o.host.Echo, StandIn: g.holdLimits}
 }
 
 // ask adds what only the API server knows.
@@ -233,7 +240,7 @@ func (g *gossip) View() (liveness.View, error) {
 // Stays tells whether this machine is to keep its addresses when this announcer ends.
 func (g *gossip) Stays() bool {
 	m, _ := g.started()
-	return m != nil && m.View().Holdable && g.o.world.StandIn()[g.o.node] > 0
+	return m != nil && m.View().Holdable && g.holdLimits()[g.o.node] > 0
 }
 
 // Publish tells the others this announcer's state. Without gossip there are no others.

@@ -24,7 +24,7 @@ type Host struct {
 	Sockets l2.Sockets         // nil: the kernel's
 	Echo    membership.Echo    // nil: machines are not watched
 
-	// Dial connects to the health port of a kube-proxy. Nil: the kernel's.
+	// Dial connects to this node's kube-proxy, to kubelets and to new Services. Nil: the kernel's.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	WatchLinks func(changed func()) LinkWatcher

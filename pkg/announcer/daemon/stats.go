@@ -27,6 +27,7 @@ type parts struct {
 
 	membersChanged *witness.Signal
 	journal        *journal.Journal
+	probes         probes
 }
 
 // newStatus returns the status, and what reports each pass to it and on the Services.
@@ -46,6 +47,7 @@ func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 		ObserveOnly:  p.observeOnly,
 		Reloads:      p.router.Reloads,
 		Routes:       witnessRoutes(p.gossip, p.membersChanged),
+		DebugRoutes:  p.probes.routes(),
 		Moved:        p.events.Note,
 		Version:      version.String(),
 		Outages:      p.journal.Outages,

@@ -61,6 +61,8 @@ type HostLink struct {
 	// ReversePath is the greater of net.ipv4.conf.all.rp_filter and the link's
 	// own, which is what counts: 0 off, 1 strict, 2 loose; -1 if it is not known.
 	ReversePath int
+
+	NoIPv4 bool `json:",omitempty"` // it has no address of that family
 }
 
 // World is a snapshot without its configuration.

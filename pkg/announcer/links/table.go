@@ -37,6 +37,7 @@ type Link struct {
 	plan.Link
 	MTU       int
 	Addresses []netip.Addr
+	Gateway   netip.Addr     // of its first default route; invalid without one
 	OnLink    []netip.Prefix // reached by a route without a gateway, and not among Prefixes
 }
 
@@ -152,6 +153,9 @@ func (l *Link) addRoutes(all []netlink.Route) {
 			continue
 		}
 		l.Default = l.Default || isDefault
+		if gateway, ok := netip.AddrFromSlice(r.Gw); ok && isDefault && !l.Gateway.IsValid() {
+			l.Gateway = gateway.Unmap()
+		}
 		if !isDefault && r.Gw == nil && len(r.MultiPath) == 0 && !slices.Contains(l.Prefixes, prefix) {
 			l.OnLink = append(l.OnLink, prefix)
 		}

@@ -24,5 +24,6 @@ func (m *member) absence() plan.Absence {
 
 // holdEnds names the ends of a hold that say more than how the announcer went.
 var holdEnds = map[cause]plan.Cause{
-	timeIsUp: plan.CauseStandInEnded, peerReleased: plan.CauseStandInEnded, pathUnhealthy: plan.CauseNotForwarding,
+	timeIsUp: plan.CauseStandInEnded, peerReleased: plan.CauseStandInEnded,
+	cause(NotForwarding): plan.CauseNotForwarding, cause(NoSign): plan.CauseNotForwarding, cause(StandInUnheard): plan.CauseStandInEnded,
 }

@@ -75,8 +75,11 @@ type (
 	// LifelineBroke is the end of the connection to a watched announcer.
 	LifelineBroke Watched
 
-	// Unhealthy is a held machine whose data path says that it does not work.
-	Unhealthy Watched
+	// Release is a check that speaks against the hold of a machine.
+	Release struct {
+		Name string
+		Why  Ending
+	}
 )
 
 func (Heard) event()         {}
@@ -97,7 +100,7 @@ func (Sweep) event()         {}
 func (Round) event()         {}
 func (Review) event()        {}
 func (LifelineBroke) event() {}
-func (Unhealthy) event()     {}
+func (Release) event()       {}
 
 // Peer is the announcer of another node.
 type Peer struct {

@@ -21,6 +21,7 @@ const (
 	maxPrefixes = 32 // per link
 	maxLinkName = 64 // a kernel gives 15, an alternative name may have more
 	maxMAC      = 32
+	maxMisses   = 8         // per link
 	maxNumber   = 1<<31 - 1 // an index or a metric
 	maxTable    = 64 << 10  // encoded
 	maxState    = 8 << 20   // all tables, encoded; memberlist takes 20 MiB in all
@@ -31,6 +32,10 @@ const (
 	linkUp byte = 1 << iota
 	linkNodeIP
 	linkDefault
+
+	linkUnheard   byte = 0x20
+	linkNoStandIn byte = 0x40
+	linkDropsIPv4 byte = 0x80
 )
 
 // linkTable is the links of one member.
@@ -125,6 +130,7 @@ func first(a, b bool) int {
 
 func encodeLink(l plan.Link) []byte {
 	b := []byte{flag(l.Up, linkUp) | flag(l.NodeIP, linkNodeIP) | flag(l.Default, linkDefault)}
+	b[0] |= flag(l.Unheard, linkUnheard) | flag(l.NoStandIn, linkNoStandIn) | flag(l.DropsIPv4, linkDropsIPv4)
 	b = appendChunk(b, strings.ToValidUTF8(l.Name[:min(len(l.Name), maxLinkName)], ""))
 	b = binary.AppendUvarint(b, uint64(min(max(l.Index, 0), maxNumber)))
 	b = appendChunk(b, parseMAC(l.MAC))
@@ -134,6 +140,14 @@ func encodeLink(l plan.Link) []byte {
 	for _, p := range prefixes {
 		b = append(b, byte(p.Bits()))
 		b = appendChunk(b, p.Addr().AsSlice())
+	}
+	misses := l.Misses[:min(len(l.Misses), maxMisses)]
+	if len(misses) == 0 {
+		return b
+	}
+	b = binary.AppendUvarint(b, uint64(len(misses)))
+	for _, mac := range misses {
+		b = appendChunk(b, parseMAC(mac))
 	}
 	return b
 }
@@ -152,6 +166,12 @@ func decodeLink(b []byte) (plan.Link, error) {
 	}
 	for range r.number(maxPrefixes) {
 		l.Prefixes = append(l.Prefixes, r.prefix())
+	}
+	l.Unheard, l.NoStandIn, l.DropsIPv4 = flags&linkUnheard != 0, flags&linkNoStandIn != 0, flags&linkDropsIPv4 != 0
+	if len(r.buf) > 0 {
+		for range r.number(maxMisses) {
+			l.Misses = append(l.Misses, formatMAC(r.chunk(maxMAC)))
+		}
 	}
 	return l, r.err()
 }

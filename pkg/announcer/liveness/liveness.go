@@ -126,9 +126,9 @@ func (t *Table) Step(now time.Time, e Event) Effects {
 	case Review:
 		s.review(e.Limits)
 	case LifelineBroke:
-		s.spread(kindExited, Watched(e))
-	case Unhealthy:
-		s.spread(kindReleased, Watched(e))
+		s.noteExit(Watched(e))
+	case Release:
+		s.release(e)
 	}
 	return s.Effects
 }

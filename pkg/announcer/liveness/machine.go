@@ -142,9 +142,9 @@ func (t *Table) aim(c *machine) {
 	}
 }
 
-// noteMachine takes in a finding about a machine. released is the cause if the finding is a
-// release. It returns the machine, or nil if the finding is about none that is still of interest.
-func (s *step) noteMachine(msg message, released cause) *machine {
+// noteMachine takes in a finding about a machine. It returns the machine, or nil if the
+// finding is about none that is still of interest.
+func (s *step) noteMachine(msg message) *machine {
 	m := s.find(msg.name)
 	if m == nil || m.machine == nil || m.machine.said.life != msg.life || m.machine.over() {
 		return nil
@@ -165,21 +165,25 @@ func (s *step) noteMachine(msg message, released cause) *machine {
 			c.holdSince, s.Changed = s.now, true
 		}
 	case kindReleased:
-		s.Changed = c.release(released)
+		s.Changed = c.release(peerReleased)
 	}
 	return c
 }
 
-// spread takes in a finding of this announcer's watcher, and tells all members.
-func (s *step) spread(k kind, w Watched) {
-	msg := message{kind: k, name: w.Name, life: w.Life}
-	c := s.noteMachine(msg, pathUnhealthy)
-	if c == nil {
-		return
+// noteExit takes in that a lifeline has broken, and tells all members.
+func (s *step) noteExit(w Watched) {
+	msg := message{kind: kindExited, name: w.Name, life: w.Life}
+	if s.noteMachine(msg) != nil {
+		s.sendAll(msg, false)
 	}
-	s.sendAll(msg, false)
-	if c.hold == Released {
-		s.drop(c, c.ended)
+}
+
+// release ends a hold for a check of this node. No other node will, so the news goes by a
+// connection too.
+func (s *step) release(e Release) {
+	if m := s.find(e.Name); m != nil && s.holds(m.machine) && m.machine.release(cause(e.Why)) {
+		s.sendAll(m.machine.message(kindReleased), true)
+		s.drop(m.machine, cause(e.Why))
 	}
 }
 

@@ -250,12 +250,12 @@ func TestBrokenLifelineStartsAHoldThatGossipMustConfirm(t *testing.T) {
 	})
 }
 
-func TestUnhealthyDataPathEndsAHoldEverywhere(t *testing.T) {
+func TestFailedCheckEndsAHoldEverywhere(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
 		l.lose(a)
-		effects := b.do(Unhealthy{Peer: a.gossip().Peer, Life: a.self.life})
-		if len(effects.News) != 1 || effects.News[0].Cause != string(pathUnhealthy) {
+		effects := b.do(Release{Name: a.name, Why: NotForwarding})
+		if len(effects.News) != 1 || effects.News[0].Cause != string(NotForwarding) {
 			t.Errorf("news are %+v", effects.News)
 		}
 		l.act(b, effects)

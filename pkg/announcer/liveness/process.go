@@ -200,6 +200,6 @@ func (s *step) receive(b []byte) {
 	case kindReturned:
 		s.declaredDead(msg)
 	case kindSuspect, kindDead, kindExited, kindReleased:
-		s.noteMachine(msg, peerReleased)
+		s.noteMachine(msg)
 	}
 }

@@ -118,8 +118,17 @@ const (
 	nodeForbids     cause = "its Node is cordoned, drained, not Ready or deleted, or stand-ins are off"
 	timeIsUp        cause = "membership.standIn has passed"
 	machineSilent   cause = "the machine is silent"
-	pathUnhealthy   cause = "its kube-proxy is unhealthy"
 	peerReleased    cause = "another member has released it"
+)
+
+// Ending is why a check ends a hold. Its text appears in the log and in docs/design.md.
+type Ending string
+
+// The endings.
+const (
+	NotForwarding  Ending = "it no longer answers a SYN"
+	NoSign         Ending = "neither a Service nor its kubelet answers"
+	StandInUnheard Ending = "a third node does not hear its stand-in"
 )
 
 var holdTable = []transition[Hold]{
@@ -131,7 +140,9 @@ var holdTable = []transition[Hold]{
 	{[]Hold{Away}, nodeForbids, Released},
 	{[]Hold{Away}, timeIsUp, Released},
 	{[]Hold{Away}, machineSilent, Released},
-	{[]Hold{Away}, pathUnhealthy, Released},
+	{[]Hold{Away}, cause(NotForwarding), Released},
+	{[]Hold{Away}, cause(NoSign), Released},
+	{[]Hold{Away}, cause(StandInUnheard), Released},
 	{[]Hold{Away}, peerReleased, Released},
 }
 

@@ -1,15 +1,14 @@
 package membership
 
 import (
-	"context"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -125,19 +124,17 @@ func (m *mirror) Replies() []netip.Addr {
 	return replies
 }
 
-// With real sockets: the lifeline tells of a crash long before gossip does, and an
-// unhealthy kube-proxy ends the hold.
-func TestCrashIsKnownAtOnceAndHeldWhileHealthy(t *testing.T) {
+// With real sockets: the lifeline tells of a crash long before gossip does, and a
+// release ends the hold.
+func TestCrashIsKnownAtOnceAndHeldUntilReleased(t *testing.T) {
 	c := newCluster(t)
 	c.detection = config.LAN
 	c.know("a", "b")
-	var unwell atomic.Bool
 	for _, name := range []string{"a", "b"} {
 		o := c.options(name)
 		o.Machines = &Machines{
 			Echo:    &mirror{},
 			StandIn: func() map[string]time.Duration { return map[string]time.Duration{"a": time.Hour, "b": time.Hour} },
-			Unwell:  func(context.Context, string) bool { return unwell.Load() },
 		}
 		c.start(o).Publish(State{Links: []plan.Link{{Name: "eth0"}}})
 	}
@@ -155,6 +152,6 @@ func TestCrashIsKnownAtOnceAndHeldWhileHealthy(t *testing.T) {
 	if until("loss", func() bool { return !a.live("b") }); !away() {
 		t.Error("not held any more")
 	}
-	unwell.Store(true)
+	a.Release("b", liveness.NotForwarding)
 	until("release", func() bool { return len(a.Members()) == 1 })
 }

@@ -13,8 +13,6 @@ const (
 	// members brings a review with the next round, but no more than reviewAtMost.
 	reviewEvery  = time.Second
 	reviewAtMost = 100 * time.Millisecond
-
-	healthEvery = 2 * time.Second // of the data path of a machine that is held
 )
 
 // Machines is what a membership needs to watch machines besides processes. All
@@ -25,10 +23,6 @@ type Machines struct {
 	// StandIn returns, for every Node by name, for how long it may stay a member
 	// without its announcer.
 	StandIn func() map[string]time.Duration
-
-	// Unwell asks a Node's data path over the network, and tells whether it says
-	// that it does not work. No answer is false.
-	Unwell func(ctx context.Context, node string) bool
 }
 
 // Echo sends echo requests and collects the replies. Neither call may block.
@@ -40,9 +34,8 @@ type Echo interface {
 // watcher paces the rounds of echo requests and the reviews.
 type watcher struct {
 	*Members
-	lifelines     map[uint64]*lifeline // by the life of the announcer at the other end
-	reviewed      time.Time
-	healthChecked time.Time
+	lifelines map[uint64]*lifeline // by the life of the announcer at the other end
+	reviewed  time.Time
 }
 
 // watch watches machines until ctx ends.
@@ -92,17 +85,10 @@ func (w *watcher) review(ctx context.Context) {
 	w.reviewed = time.Now()
 	watched := w.step(liveness.Review{Limits: w.o.Machines.StandIn()}).Watched
 	w.keepLifelines(ctx, watched)
-	if time.Since(w.healthChecked) < healthEvery {
-		return
-	}
-	w.healthChecked = w.reviewed
-	for _, m := range watched {
-		if m.Away {
-			w.tasks.run(func() {
-				if w.o.Machines.Unwell(ctx, m.Name) {
-					w.step(liveness.Unhealthy(m))
-				}
-			})
-		}
-	}
+}
+
+// Release ends the hold of a machine, here and for all members. It does nothing unless gossip
+// has lost the machine's announcer.
+func (m *Members) Release(name string, why liveness.Ending) {
+	m.step(liveness.Release{Name: name, Why: why})
 }

@@ -22,6 +22,7 @@ const (
 	CauseDrained          Cause = "drained"           // by annotation, cordon, label, taint or deletion of its Node
 	CauseNoLocalPod       Cause = "no local pod"      // policy Local, and it has no ready endpoint
 	CauseLinkDown         Cause = "link down"         // its link for the address has no carrier
+	CauseNotHeard         Cause = "not heard"         // two other nodes no longer hear its link for the address
 	CauseLinksChanged     Cause = "links changed"     // a link or a subnet came or went
 	CauseNodeNotReady     Cause = "node not ready"    // by the conditions of its Node
 	CauseNoAPIServer      Cause = "no API server"     // it has none while most others have
@@ -180,6 +181,6 @@ var causes = map[Reason]Cause{
 	ExcludeLabel: CauseDrained, Tainted: CauseDrained, NodeDeleting: CauseDrained, NodeMissing: CauseDrained,
 	NodeNotReady: CauseNodeNotReady, NetworkUnavailable: CauseNodeNotReady, DataPathDown: CauseNotForwarding,
 	NoLocalEndpoint: CauseNoLocalPod, LinkDown: CauseLinkDown, Stale: CauseNoAPIServer, Settling: CauseSettling,
-	NoQuorum: CauseNoQuorum, NoEndpoints: CauseNoEndpoints,
+	Unheard: CauseNotHeard, NoQuorum: CauseNoQuorum, NoEndpoints: CauseNoEndpoints,
 	Released: CauseReleased, Deleting: CauseReleased, NotAllocated: CauseReleased, NodeAddress: CauseReleased,
 }

@@ -54,6 +54,8 @@ func (r Reason) ofNode() string {
 		return "it returned recently, so other nodes are preferred"
 	case Stale:
 		return "it cannot reach the API server while most others can"
+	case Unheard:
+		return "two other nodes no longer hear its link for the address"
 	case LinkDown:
 		return "its link for the address is down"
 	case NodeNotReady:

@@ -77,6 +77,10 @@ type Service struct {
 	Local           bool // externalTrafficPolicy: Local
 	Endpoints       Endpoints
 	Homes           config.Homes `json:",omitempty"` // by the condition ccm-baremetal.io/Placed
+
+	// These decide nothing. They say whether a SYN from another node can test the Service.
+	TCPPorts   []uint16 `json:",omitempty"`
+	Restricted bool     `json:",omitempty"` // it has source ranges
 }
 
 // Endpoints says on which nodes a Service has endpoints, each list sorted and
@@ -167,6 +171,8 @@ type Link struct {
 	// Address is the machine's own on the link, for echo requests. It is invalid if
 	// there is none, and on the links of other nodes.
 	Address netip.Addr `json:",omitzero"`
+
+	Findings
 }
 
 // Verdict is the decision about one address. Verdicts share memory: whoever
@@ -320,6 +326,7 @@ const (
 const (
 	Settling Reason = "Settling" // it returned recently
 	Stale    Reason = "Stale"    // it cannot reach the API server while most others can
+	Unheard  Reason = "Unheard"  // two other nodes no longer hear its link for the address
 	LinkDown Reason = "LinkDown" // its link for the address is down
 )
 

@@ -13,7 +13,7 @@ import (
 // nodes are selected and have a usable link.
 type reach struct {
 	id        int
-	faults    []Reason // by node: NotSelected, NoInterface, LinkDown, or empty
+	faults    []Reason // by node: NotSelected, NoInterface, LinkDown, Unheard, or empty
 	offSubnet []bool   // by node: see linkChoice
 }
 
@@ -49,6 +49,8 @@ func (v *view) linkFault(node int, address netip.Addr, settings []config.Layer2)
 		return NoInterface
 	case !links[0].Up:
 		return LinkDown
+	case v.rules >= HearingRules && slices.ContainsFunc(links, func(l Link) bool { return l.Unheard }):
+		return Unheard
 	}
 	return ""
 }

@@ -166,6 +166,7 @@ type (
 		LinksUntold        bool
 	}
 	linkDoc struct {
+		Unheard  bool
 		Prefixes []netip.Prefix
 		Down     bool
 		NodeIP   bool
@@ -279,7 +280,8 @@ func (n nodeDoc) links() []Link {
 	for i, name := range slices.Sorted(maps.Keys(n.Links)) {
 		l := n.Links[name]
 		links = append(links, Link{
-			Name: name, Index: i + 2, Up: !l.Down, Prefixes: l.Prefixes, NodeIP: l.NodeIP, Default: l.Default, Metric: l.Metric,
+			Findings: Findings{Unheard: l.Unheard},
+			Name:     name, Index: i + 2, Up: !l.Down, Prefixes: l.Prefixes, NodeIP: l.NodeIP, Default: l.Default, Metric: l.Metric,
 		})
 	}
 	return links

@@ -83,7 +83,7 @@ func (v *view) attempt(demands []demand, inSubnet bool) *selection {
 	for _, try := range []struct {
 		lastResort bool
 		worst      tier
-	}{{false, stale}, {true, draining}, {true, pathDown}, {false, linkDown}, {true, linkDown}} {
+	}{{false, stale}, {true, draining}, {true, pathDown}, {false, unheard}, {true, unheard}, {false, linkDown}, {true, linkDown}} {
 		accept := func(demands []demand) *selection {
 			o := v.filter(demands, stage{try.lastResort, inSubnet})
 			if best, any := o.candidates.best(); !any || best > try.worst {
@@ -233,27 +233,25 @@ func (v *view) newEligibility(demands []demand, s stage) *eligibility {
 	}
 	for i := range v.nodes {
 		n := &v.nodes[i]
-		fault, down := n.fault, false
+		fault, link := n.fault, normal
 		g.tiers[i] = n.tier
 		if fault == "" {
-			fault, down = reachFault(i, demands)
+			fault, link = reachFault(i, demands)
 		}
 		if fault == "" && s.inSubnet && offSubnet(i, demands) {
-			fault, down = NotInSubnet, false
+			fault, link = NotInSubnet, normal
 		}
 		switch {
 		case s.lastResort:
 			g.tiers[i] = n.lastTier
 		case fault == "" && n.fallback != "":
-			fault, down = n.fallback, false
+			fault, link = n.fallback, normal
 			g.fallback = append(g.fallback, i)
 		}
 		if g.tiers[i] == settling && i == demands[0].keeper {
 			g.tiers[i] = normal
 		}
-		if down {
-			g.tiers[i] = linkDown
-		}
+		g.tiers[i] = max(g.tiers[i], link)
 		if fault == "" {
 			g.passing = append(g.passing, i)
 		} else {
@@ -268,19 +266,24 @@ func (v *view) newEligibility(demands []demand, s stage) *eligibility {
 }
 
 // reachFault returns the first filter, of advertisements and links, that a
-// node fails for any demand, and whether it passes with a link that is down.
-func reachFault(node int, demands []demand) (first Reason, down bool) {
+// node fails for any demand, or else the tier in which its links put it.
+func reachFault(node int, demands []demand) (first Reason, link tier) {
 	for _, d := range demands {
 		switch d.reach.faults[node] {
 		case NotSelected:
-			return NotSelected, false
+			return NotSelected, normal
 		case NoInterface:
 			first = NoInterface
 		case LinkDown:
-			down = true
+			link = linkDown
+		case Unheard:
+			link = max(link, unheard)
 		}
 	}
-	return first, down && first == ""
+	if first != "" {
+		return first, normal
+	}
+	return "", link
 }
 
 // offSubnet tells whether a node would announce for all demands outside of the

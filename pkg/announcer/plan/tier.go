@@ -23,13 +23,14 @@ const (
 	notReady
 	noNetwork
 	pathDown
+	unheard
 	linkDown
 )
 
 // reasons say why a node stands in a tier.
 var reasons = [...]Reason{
 	normal: "", settling: Settling, stale: Stale, draining: Draining,
-	notReady: NodeNotReady, noNetwork: NetworkUnavailable, pathDown: DataPathDown, linkDown: LinkDown,
+	notReady: NodeNotReady, noNetwork: NetworkUnavailable, pathDown: DataPathDown, unheard: Unheard, linkDown: LinkDown,
 }
 
 // unfitness returns where a node stands by what it takes itself for.

@@ -42,14 +42,9 @@ func (w *World) followDataPath(ctx context.Context) {
 // askProxy asks this node's kube-proxy how it is: on loopback, where it listens
 // unless it was told to use the node's address only.
 func (w *World) askProxy(ctx context.Context) probeResult {
-	return w.askProxyOf(ctx, w.o.Node, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
-}
-
-// askProxyOf asks a Node's kube-proxy at some hosts, and then at its InternalIPs.
-func (w *World) askProxyOf(ctx context.Context, node string, hosts ...netip.Addr) probeResult {
 	client := &http.Client{Transport: &http.Transport{DialContext: w.o.Dial, DisableKeepAlives: true}, Timeout: dataPathWithin}
 	w.mu.Lock()
-	hosts = append(hosts, w.nodes.rows[node].internal...)
+	hosts := append([]netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}, w.nodes.rows[w.o.Node].internal...)
 	w.mu.Unlock()
 	for _, host := range hosts {
 		if v := askHealth(ctx, client, net.JoinHostPort(host.String(), proxyPort)); v != probeUnknown {

@@ -2,7 +2,9 @@ package source
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,7 +15,8 @@ import (
 type HostLink struct {
 	Name        string
 	MTU         int
-	ReversePath int // the greater of all's and its own: 0 off, 1 strict, 2 loose; -1: not known
+	ReversePath int  // the greater of all's and its own: 0 off, 1 strict, 2 loose; -1: not known
+	NoIPv4      bool // it has no address of that family
 }
 
 // sysctls is where the kernel shows its settings for IPv4.
@@ -29,11 +32,14 @@ func (w *World) Host() []HostLink {
 	var out []HostLink
 	for _, l := range from.Links {
 		if configErr == nil && plan.MayUse(c, l.Name) {
-			out = append(out, HostLink{l.Name, l.MTU, reversePath(sysctls, l.Name)})
+			out = append(out, HostLink{l.Name, l.MTU, ReversePath(l.Name), !slices.ContainsFunc(l.Addresses, netip.Addr.Is4)})
 		}
 	}
 	return out
 }
+
+// ReversePath returns the rp_filter that counts for a link of this host, -1 if it is not known.
+func ReversePath(link string) int { return reversePath(sysctls, link) }
 
 // reversePath returns what counts for a link. The kernel takes the greater.
 func reversePath(dir, link string) int {

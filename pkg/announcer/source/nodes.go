@@ -16,7 +16,9 @@ type node struct {
 	plan.Node
 	internal []netip.Addr // of type InternalIP, in the order of the status
 	notReady bool         // condition Ready is False, which Unknown is not
-	cordoned bool
+
+	kubeletPort uint16 // zero: not told
+	cordoned    bool
 }
 
 // convertNode keeps every Node, and of it nothing that a heartbeat changes.
@@ -29,6 +31,7 @@ func convertNode(o *corev1.Node) (node, bool) {
 		Cordoned: o.Spec.Unschedulable,
 		Drain:    isTrue(o.Annotations[config.AnnotationDrain]),
 	}}
+	n.kubeletPort = uint16(o.Status.DaemonEndpoints.KubeletEndpoint.Port)
 	for _, entry := range o.Status.Addresses {
 		address, ok := parseAddr(entry.Address)
 		switch {

@@ -1,12 +1,12 @@
 package source
 
 import (
-	"context"
+	"cmp"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // StandIn returns, for every Node by name, for how long it keeps its addresses
@@ -25,8 +25,16 @@ func (w *World) StandIn() map[string]time.Duration {
 	return limits
 }
 
-// Unwell tells whether the kube-proxy of a Node says that it does not work.
-func (w *World) Unwell(ctx context.Context, node string) bool {
-	c, err := w.Config()
-	return err == nil && c.DataPathCheck == config.DataPathAuto && w.askProxyOf(ctx, node) == probeUnhealthy
+// kubeletPort is where a kubelet listens unless its Node says otherwise.
+const kubeletPort = 10250
+
+// Kubelet returns where the kubelet of a Node listens. It is invalid if that is not known.
+func (w *World) Kubelet(node string) netip.AddrPort {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n := w.nodes.rows[node]
+	if len(n.internal) == 0 {
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(n.internal[0], cmp.Or(n.kubeletPort, kubeletPort))
 }

@@ -275,6 +275,9 @@ func unanswered(v *plan.Verdict) addressState {
 }
 
 func announced(v *plan.Verdict) addressState {
+	if state, dark := darkLink(v); dark {
+		return state
+	}
 	if v.LostSubnet.IsValid() {
 		return silent(plan.NotInSubnet, fmt.Sprintf("no node is left to announce in %s: %s is outside of that subnet", v.LostSubnet, ownership(v).Place()))
 	}

@@ -38,6 +38,9 @@ func (s *Status) DebugHandler() http.Handler {
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	for pattern, handler := range s.o.DebugRoutes {
+		mux.Handle(pattern, handler)
+	}
 	return mux
 }
 

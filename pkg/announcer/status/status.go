@@ -45,8 +45,8 @@ type Options struct {
 	ObserveOnly  bool          // nothing of what is decided is done
 	Reloads      func() uint64 // how often FRR has been given another configuration
 
-	// Routes are served beside health and metrics, by pattern.
-	Routes map[string]http.Handler
+	// Routes are served beside health and metrics, and DebugRoutes beside the plan, by pattern.
+	Routes, DebugRoutes map[string]http.Handler
 
 	// Moved is called for each change that concerns this node: when it has
 	// lost an address, and when a speaker has begun to answer for one that it

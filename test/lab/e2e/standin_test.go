@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
@@ -24,7 +22,7 @@ func TestAddressesStayWithTheirMachines(t *testing.T) {
 	atRest(t)
 	t.Cleanup(func() { startMissing(t); enforce(t, document) })
 	// A node that lost its addresses would not have them back before anybody looks.
-	enforce(t, strings.Replace(withMembership("settle: 2s"), "198.51.100.159]", `198.51.100.159, "2001:db8:51::100/124"]`, 1))
+	enforce(t, strings.Replace(withMembership("standIn: 10m, settle: 2s"), "198.51.100.159]", `198.51.100.159, "2001:db8:51::100/124"]`, 1))
 	f := launch(t, "machines", someIPv6)
 	t.Run("Restarts", func(t *testing.T) {
 		mark := time.Now()
@@ -191,8 +189,8 @@ func othersSee(t *testing.T, node, what string, is func(debugMember) bool) {
 	})
 }
 
-// A stand-in ends when the Node is cordoned, drained or not Ready, when its kube-proxy
-// is ill, when the time is up, and when the machine dies. Only the last loses a request.
+// A stand-in ends when the Node is cordoned, drained or not Ready, when the time is up,
+// and when the machine dies. Only the last loses a request.
 func (f *fleet) testStandInEnds(t *testing.T) {
 	page, err := debug(bounded(t), names()[0])
 	must(t, err)
@@ -212,10 +210,9 @@ func (f *fleet) testStandInEnds(t *testing.T) {
 			}
 			must(t, cluster.SetNodeReady(bounded(t), node, !on))
 		},
-		"DataPath": illProxy(node),
 		"Time": func(t *testing.T, on bool) {
-			limit := map[bool]string{true: "standIn: 3s, "}[on]
-			must(t, installed.Configure(bounded(t), strings.Replace(returning, "settle:", limit+"settle:", 1)))
+			limit := map[bool]string{true: "standIn: 3s", false: "standIn: 10m"}[on]
+			must(t, installed.Configure(bounded(t), strings.Replace(returning, "standIn: 10m", limit, 1)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -237,29 +234,6 @@ func (f *fleet) testStandInEnds(t *testing.T) {
 		f.mend(t, l, func(hosts ...string) { plug(t)(hosts...); revive(t)(hosts...) })
 		f.owns(t, node, owned(l.owners, node))
 	})
-}
-
-// illProxy returns a switch that puts a server, which answers 503 as a kube-proxy with
-// outdated rules does, in the place of a node's kube-proxy. The rules stay in the kernel.
-func illProxy(node string) func(t *testing.T, on bool) {
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusServiceUnavailable)
-	})}
-	return func(t *testing.T, on bool) {
-		proxy, _ := cluster.Process(node, "kube-proxy")
-		if !on {
-			must(t, server.Close())
-			_, err := cluster.Restart(proxy)
-			must(t, err)
-			return
-		}
-		must(t, proxy.Kill())
-		host, err := cluster.Host(node)
-		must(t, err)
-		listener, err := netns.Listen(host.Namespace, "tcp", "0.0.0.0:10256")
-		must(t, err)
-		go server.Serve(listener)
-	}
 }
 
 // A machine that stops answering echo requests keeps its addresses, and gossip alone

@@ -1,0 +1,89 @@
+package daemon
+
+import (
+	"net"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/probe"
+)
+
+// probes are the checks that ask as a client does. Those of an observer never get a
+// decision, so they send nothing.
+type probes struct {
+	*probe.Prober
+	gate     *probe.Gate
+	observes bool
+}
+
+// newProbes completes the options with the host's sockets.
+func newProbes(o Options, h Host, with probe.Options) probes {
+	with.Sockets, with.Dial, with.Log = h.Sockets, h.Dial, o.Log
+	if with.Sockets == nil {
+		with.Sockets = l2.KernelSockets()
+	}
+	if with.Dial == nil {
+		with.Dial = new(net.Dialer).DialContext
+	}
+	return probes{probe.New(with), probe.NewGate(with.Dial, with.Kick), o.ObserveOnly}
+}
+
+func (p probes) observe(pass announcer.Pass) {
+	if !p.observes {
+		p.Observe(pass.Snapshot, pass.Verdicts)
+	}
+}
+
+func (p probes) waiting(s plan.Snapshot, verdicts []plan.Verdict) map[netip.Addr]bool {
+	if p.observes {
+		return nil
+	}
+	return p.gate.Waiting(s, verdicts)
+}
+
+func (p probes) routes() map[string]http.Handler {
+	return map[string]http.Handler{"GET " + debugpage.CheckPath: p.Prober}
+}
+
+// holdLimits returns for how long each Node may be held. That is not at all where no
+// stand-in is heard.
+func (g *gossip) holdLimits() map[string]time.Duration {
+	limits := g.o.world.StandIn()
+	if m, _ := g.started(); m != nil {
+		for _, name := range evidence.WithoutStandIn(m.Members()) {
+			if _, exists := limits[name]; exists {
+				limits[name] = 0
+			}
+		}
+	}
+	return limits
+}
+
+// release ends the hold of a machine.
+func (g *gossip) release(node string, why liveness.Ending) {
+	if m, _ := g.started(); m != nil {
+		m.Release(node, why)
+	}
+}
+
+// annotated is a source whose own links have their findings.
+type annotated struct {
+	announcer.Source
+	prober *probe.Prober
+}
+
+// Snapshot implements announcer.Source.
+func (a annotated) Snapshot() (plan.Snapshot, error) {
+	s, err := a.Source.Snapshot()
+	if err != nil {
+		return s, err
+	}
+	return a.prober.Annotate(s), nil
+}

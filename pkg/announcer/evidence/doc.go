@@ -1,0 +1,13 @@
+// Package evidence decides what a node asks other nodes, and what their answers mean. It is
+// pure: package probe sends the packets.
+//
+// Gossip and echo requests show that a process and a kernel live. Neither shows that a client
+// is served. These questions do:
+//
+//	Hearing  Do other nodes still hear this one on a link?
+//	Hold     Does a machine without its announcer still forward?
+//	Audit    Do the answers of a stand-in arrive?
+//
+// All of them count questions and not time, so a node that stalls accuses nobody. A question
+// that was never answered proves nothing by going unanswered.
+package evidence

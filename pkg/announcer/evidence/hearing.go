@@ -1,0 +1,215 @@
+package evidence
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// Round is the time between two steps of a Hearing.
+const Round = 250 * time.Millisecond
+
+const (
+	// At rest a neighbour is asked every askEvery, and a gateway that answers every gatewayEvery.
+	askEvery     = 2 * time.Second
+	gatewayEvery = time.Minute
+
+	// After so many misses in a row: all stations are asked in every round, this one counts as
+	// silent, and all are asked at the pace of rest again.
+	alertAfter  = 2
+	silentAfter = 4
+	calmAfter   = 20
+
+	// accusedFor lets an accusation that was on its way when the link healed pass.
+	accusedFor = time.Second
+
+	// recoverAfter is how long an unheard link must work again, so that it cannot flap.
+	recoverAfter = 30 * time.Second
+
+	// rememberFor is how long a neighbour that is gone counts as heard before. It may reboot.
+	rememberFor = time.Hour
+
+	// configSpreadsIn is how long other members may still report under the former configuration.
+	configSpreadsIn = 10 * time.Second
+)
+
+// station is a neighbour, or the gateway.
+type station struct {
+	proven  bool // it has answered once
+	pending bool // the last question has no answer yet
+	asked   time.Time
+	misses  int // in a row
+	against int // those of them since this node last had to doubt its own link
+}
+
+func (s *station) answers() bool { return s.proven && s.misses < silentAfter }
+func (s *station) silent() bool  { return s.proven && s.misses >= silentAfter }
+
+// count takes in the outcome of the last round.
+func (s *station) count(answered bool) {
+	switch {
+	case answered:
+		*s = station{proven: true, asked: s.asked}
+	case s.pending && s.proven:
+		s.misses++
+		s.against++
+	}
+	s.pending = false
+}
+
+// ask tells whether a question is due, and notes it.
+func (s *station) ask(now time.Time, hurry bool, every time.Duration) bool {
+	if !(hurry && s.proven) && now.Sub(s.asked) < every {
+		return false
+	}
+	s.asked, s.pending = now, true
+	return true
+}
+
+// Hearing finds out whom this node hears on one link, and whether it is heard.
+//
+// Accusing and ranking last are separate steps of different nodes. A node publishes whom it
+// misses, unless the fault may be its own. The node that two others miss declares its link
+// unheard, unless it has proof that the link works. So all members act on one statement.
+type Hearing struct {
+	stations map[string]*station // by MAC
+	gateway  station
+
+	misses    []string
+	unheard   bool
+	changing  time.Time // since when all speaks for the opposite of unheard; zero: it does not
+	noStandIn bool
+
+	config     string
+	configured time.Time // when config replaced another one
+}
+
+// NewHearing returns the Hearing of a link that was never asked on. It may be known as unheard.
+func NewHearing(lan LAN, unheard bool) *Hearing {
+	return &Hearing{stations: map[string]*station{}, unheard: unheard, config: lan.Config, noStandIn: lan.NoStandIn}
+}
+
+// Questions are those of one round, or the ones among them that were answered.
+type Questions struct {
+	Neighbours []string // by MAC
+	Gateway    bool
+}
+
+// Step takes in the answers since the last step, and returns what to ask now.
+func (h *Hearing) Step(now time.Time, lan LAN, answered Questions) Questions {
+	asked := h.follow(now, lan)
+	h.gateway.count(answered.Gateway)
+	answering, silent := 0, 0
+	for _, mac := range asked {
+		s := h.stations[mac]
+		switch s.count(slices.Contains(answered.Neighbours, mac)); {
+		case s.answers():
+			answering++
+		case s.silent():
+			silent++
+		}
+	}
+	majority := answering+1 > silent
+	h.accuse(lan, majority && !h.gateway.silent())
+	h.judgeOwn(now, lan.Accused, h.gateway.answers() || majority && answering > 0)
+	h.followStandIns(now, lan)
+	return h.questions(now, lan, asked, silent > 0)
+}
+
+// follow keeps a station for each neighbour, and returns those that can answer. One that
+// cannot starts anew, unless it was missed already.
+func (h *Hearing) follow(now time.Time, lan LAN) (asked []string) {
+	for _, n := range lan.Neighbours {
+		if h.stations[n.MAC] == nil {
+			h.stations[n.MAC] = &station{}
+		}
+		s := h.stations[n.MAC]
+		s.proven = s.proven || n.Unheard // others heard it before this process started
+		if !n.Idle {
+			asked = append(asked, n.MAC)
+		}
+	}
+	for mac, s := range h.stations {
+		listed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool { return n.MAC == mac })
+		if !slices.Contains(asked, mac) && (!listed || s.against < lan.Patience) {
+			*s = station{proven: s.proven, asked: s.asked}
+		}
+	}
+	maps.DeleteFunc(h.stations, func(mac string, s *station) bool {
+		return !slices.Contains(asked, mac) && now.Sub(s.asked) > rememberFor && s.against == 0
+	})
+	return asked
+}
+
+// accuse lists the neighbours that have been silent for long, while this node's link was sound.
+func (h *Hearing) accuse(lan LAN, sound bool) {
+	h.misses = nil
+	for mac, s := range h.stations {
+		if !sound {
+			s.against = 0
+		}
+		if s.against >= lan.Patience {
+			h.misses = append(h.misses, mac)
+		}
+	}
+	slices.Sort(h.misses)
+}
+
+// judgeOwn decides whether this node's link is unheard. A link that reaches its gateway works,
+// whatever neighbours say: their switch ports may be isolated from it.
+func (h *Hearing) judgeOwn(now time.Time, accused, works bool) {
+	changes, after := accused && !works, accusedFor
+	if h.unheard {
+		changes, after = works, recoverAfter
+	}
+	switch {
+	case !changes:
+		h.changing = time.Time{}
+	case h.changing.IsZero():
+		h.changing = now
+	case now.Sub(h.changing) >= after:
+		h.unheard, h.changing = !h.unheard, time.Time{}
+	}
+}
+
+// followStandIns takes over NoStandIn from other members, so that it outlasts a rollout. It
+// ends with the configuration.
+func (h *Hearing) followStandIns(now time.Time, lan LAN) {
+	if lan.Config != h.config {
+		h.config, h.configured, h.noStandIn = lan.Config, now, false
+	}
+	h.noStandIn = h.noStandIn || lan.NoStandIn && now.Sub(h.configured) >= configSpreadsIn
+}
+
+func (h *Hearing) questions(now time.Time, lan LAN, asked []string, troubled bool) Questions {
+	undecided := func(s *station, after int) bool {
+		return s.misses >= after && (s.misses < calmAfter || s.against > 0 && s.against < lan.Patience)
+	}
+	alert := !h.unheard && !h.changing.IsZero() ||
+		slices.ContainsFunc(asked, func(mac string) bool { return undecided(h.stations[mac], alertAfter) })
+	var q Questions
+	for _, mac := range asked {
+		if s := h.stations[mac]; s.ask(now, alert || undecided(s, 1), askEvery) {
+			q.Neighbours = append(q.Neighbours, mac)
+		}
+	}
+	every := gatewayEvery
+	if troubled || lan.Accused || h.unheard || h.gateway.silent() {
+		every = askEvery
+	}
+	q.Gateway = len(asked) > 0 && h.gateway.ask(now, alert || h.gateway.misses > 0 && !h.gateway.silent(), every)
+	return q
+}
+
+// ForgetGateway is for when the link has another gateway, or none any more.
+func (h *Hearing) ForgetGateway() { h.gateway = station{} }
+
+// StandInUnheard notes that the answers of a stand-in do not arrive on this link.
+func (h *Hearing) StandInUnheard() { h.noStandIn = true }
+
+// Findings returns what to tell the other members.
+func (h *Hearing) Findings() plan.Findings {
+	return plan.Findings{Misses: h.misses, Unheard: h.unheard, NoStandIn: h.noStandIn}
+}

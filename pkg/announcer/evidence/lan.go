@@ -1,0 +1,99 @@
+package evidence
+
+import (
+	"cmp"
+	"hash/crc32"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+const (
+	// neighbours is how many links of other members a node asks on each of its own.
+	neighbours = 8
+
+	// accusers is how many members must miss a link.
+	accusers = 2
+)
+
+// Neighbour is a link of another member.
+type Neighbour struct {
+	MAC     string
+	Idle    bool // its announcer is away, starts or ends, so it answers nothing
+	Unheard bool // it says so itself
+}
+
+// LAN is what the members say of the network of one of this node's links.
+type LAN struct {
+	// Neighbours follow this node on a ring of hashed names. So each member is asked by
+	// as many others, whatever the size of the cluster.
+	Neighbours []Neighbour
+
+	// Accused: two members miss this node's link, and fewer than half of the members in
+	// the LAN are missed so.
+	Accused bool
+
+	NoStandIn bool   // a member with the same configuration says so
+	Config    string // the hash of that configuration
+	Patience  int    // for how many rounds a neighbour may be silent
+}
+
+// Survey returns the LAN of a link of s.Node.
+func Survey(s plan.Snapshot, own plan.Link) LAN {
+	lan := LAN{Config: s.Config.Hash, Patience: patience(s.Config.Membership.Detection)}
+	type place struct {
+		Neighbour
+		distance uint32
+	}
+	var ring []place
+	members, missedBy := 1, map[string]int{}
+	for _, mac := range own.Misses {
+		missedBy[mac]++
+	}
+	for i := range s.Members {
+		m := &s.Members[i]
+		facing := own.Facing(m.Links)
+		if m.Name == s.Node || m.Rules < plan.HearingRules || facing == nil {
+			continue
+		}
+		members++
+		for _, l := range facing {
+			lan.NoStandIn = lan.NoStandIn || l.NoStandIn && m.Config == lan.Config
+			if !l.Up {
+				continue
+			}
+			ring = append(ring, place{Neighbour{l.MAC, m.Away || m.Passive || m.Stopped, l.Unheard}, hash(m.Name) - hash(s.Node)})
+			for _, mac := range l.Misses {
+				if !m.Away {
+					missedBy[mac]++
+				}
+			}
+		}
+	}
+	accused := 0
+	for _, n := range missedBy {
+		if n >= accusers {
+			accused++
+		}
+	}
+	lan.Accused = missedBy[own.MAC] >= accusers && 2*accused < members
+	slices.SortStableFunc(ring, func(a, b place) int { return cmp.Compare(a.distance, b.distance) })
+	for _, p := range ring[:min(len(ring), neighbours)] {
+		lan.Neighbours = append(lan.Neighbours, p.Neighbour)
+	}
+	return lan
+}
+
+func hash(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
+
+// patience outlasts the time in which gossip finds a stalled announcer, which answers no hello.
+func patience(d config.Detection) int {
+	switch d {
+	case config.LAN:
+		return 40
+	case config.WAN:
+		return 240
+	}
+	return 12
+}

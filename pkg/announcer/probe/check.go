@@ -1,0 +1,188 @@
+package probe
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+const (
+	// A check asks attempts times. It waits askGap after each question by ARP or NDP, also
+	// after an answer: a second station may answer too.
+	attempts = 3
+	askGap   = 100 * time.Millisecond
+
+	portsAtMost = 8 // of one address
+)
+
+// ServeHTTP serves debugpage.CheckPath. It asks only for addresses that Services hold, and
+// only at their ports.
+func (p *Prober) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	addresses, err := parseAddresses(r.URL.Query()["address"])
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	d := p.last.Load()
+	if d == nil {
+		http.Error(w, "this announcer has not synced yet", http.StatusServiceUnavailable)
+		return
+	}
+	checks := make([]debugpage.Check, len(addresses))
+	var asking sync.WaitGroup
+	p.checking.Lock()
+	for i, address := range addresses {
+		asking.Go(func() { checks[i] = p.check(r.Context(), d, address) })
+	}
+	asking.Wait()
+	p.checking.Unlock()
+	w.Header().Set("Content-Type", "application/json")
+	if err := json.NewEncoder(w).Encode(checks); err != nil {
+		p.o.Log.Debug("debug page not written", "err", err)
+	}
+}
+
+func parseAddresses(texts []string) ([]netip.Addr, error) {
+	if len(texts) == 0 || len(texts) > debugpage.ChecksAtMost {
+		return nil, fmt.Errorf("name 1 to %d addresses, each as address=A", debugpage.ChecksAtMost)
+	}
+	var addresses []netip.Addr
+	for _, text := range texts {
+		address, err := netip.ParseAddr(text)
+		if err != nil {
+			return nil, err
+		}
+		addresses = append(addresses, address)
+	}
+	return addresses, nil
+}
+
+func (p *Prober) check(ctx context.Context, d *decision, address netip.Addr) debugpage.Check {
+	c := debugpage.Check{Address: address}
+	i, found := evidence.Find(d.verdicts, address)
+	if !found || d.verdicts[i].Owner == "" {
+		c.Skipped = "it knows of no node that announces the address by layer 2"
+		return c
+	}
+	v := &d.verdicts[i]
+	if c.Owner, c.StandIn = v.Owner, v.StandIn; v.Answerer() == d.Node {
+		c.Skipped = "it answers for the address itself"
+		return c
+	}
+	paths := slices.DeleteFunc(v.Paths(), func(path plan.Path) bool { return p.wire(path.Link) == nil })
+	if len(paths) == 0 {
+		c.Skipped = "it has no open link in the owner's network"
+	}
+	c.Links = make([]debugpage.CheckedLink, len(paths))
+	var asking sync.WaitGroup
+	for i, path := range paths {
+		l := &c.Links[i]
+		*l = debugpage.CheckedLink{Name: path.Link.Name, OwnerMAC: path.MAC, Ports: portsOf(d, v)}
+		w := p.wire(path.Link)
+		if w == nil {
+			continue
+		}
+		asking.Go(func() { l.Answers, l.Hello = w.resolve(ctx, d, v) })
+		for j := range l.Ports {
+			asking.Go(func() {
+				w.tryPort(ctx, &l.Ports[j], netip.AddrPortFrom(address, l.Ports[j].Port), path.MAC, d.ownAddresses())
+			})
+		}
+	}
+	asking.Wait()
+	return c
+}
+
+// portsOf returns what to try at an address, and the Services that no SYN can test.
+func portsOf(d *decision, v *plan.Verdict) []debugpage.CheckedPort {
+	var out []debugpage.CheckedPort
+	for i := range d.Services {
+		svc := &d.Services[i]
+		if !slices.Contains(svc.Addresses, v.Address) {
+			continue
+		}
+		p := debugpage.CheckedPort{Service: svc.Namespace + "/" + svc.Name, State: debugpage.PortNotTried}
+		switch {
+		case d.Config.SYNCheck == config.DataPathOff:
+			p.Why = "synCheck is off"
+		case len(svc.TCPPorts) == 0:
+			p.Why = "it has no TCP port"
+		case svc.Restricted:
+			p.Why = "it has loadBalancerSourceRanges"
+		default:
+			for _, p.Port = range svc.TCPPorts {
+				out = append(out, p)
+			}
+			continue
+		}
+		out = append(out, p)
+	}
+	tried := 0
+	for i := range out {
+		if out[i].Why == "" {
+			if tried++; tried > portsAtMost {
+				out[i].Why = fmt.Sprintf("only %d ports of an address are", portsAtMost)
+			}
+		}
+	}
+	return out
+}
+
+// resolve asks everybody for an address, and sends a hello to the node that should answer.
+func (w *wire) resolve(ctx context.Context, d *decision, v *plan.Verdict) (stations []debugpage.Station, hello bool) {
+	nodes := map[string]string{}
+	var answerers []string
+	for _, m := range d.Members {
+		for _, l := range m.Links {
+			nodes[l.MAC] = m.Name
+		}
+		for _, l := range w.link.Facing(m.Links) {
+			if m.Name == v.Answerer() {
+				answerers = append(answerers, l.MAC)
+			}
+		}
+	}
+	answers, stop := w.listen(func(a answer) bool {
+		return a.address == v.Address || !a.address.IsValid() && slices.Contains(answerers, a.mac)
+	})
+	defer stop()
+	for i := 0; i < attempts && ctx.Err() == nil; i++ {
+		w.ask("", v.Address)
+		for _, mac := range answerers {
+			w.hello(mac, note{})
+		}
+		time.Sleep(askGap)
+	}
+	for range len(answers) {
+		a := <-answers
+		if s := (debugpage.Station{MAC: a.mac, Node: nodes[a.mac]}); !a.address.IsValid() {
+			hello = true
+		} else if !slices.Contains(stations, s) {
+			stations = append(stations, s)
+		}
+	}
+	return stations, hello
+}
+
+// tryPort fills in the state of a port, unless it is not to be tried.
+func (w *wire) tryPort(ctx context.Context, p *debugpage.CheckedPort, to netip.AddrPort, mac string, own []netip.Addr) {
+	states := [...]debugpage.PortState{evidence.Silent: debugpage.PortSilent, evidence.Open: debugpage.PortOpen, evidence.Closed: debugpage.PortClosed}
+	for i := 0; i < attempts && p.Why == "" && p.State != debugpage.PortOpen; i++ {
+		waiting, cancel := context.WithTimeout(ctx, evidence.AnswerWithin)
+		outcome, err := w.syn(waiting, mac, to, own)
+		cancel()
+		if p.State = states[outcome]; err != nil {
+			p.State, p.Why = debugpage.PortNotTried, err.Error()
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// trialsAtMost is how many trials start in one round. It bounds the packets of a node,
+// however many machines are held.
+const trialsAtMost = 8
+
+// trials are the checks of other machines and of their stand-ins. Each waits for its answers
+// in a goroutine of its own, and leaves the rest to Run.
+type trials struct {
+	holds    []*hold
+	audits   []*audit
+	standsIn bool // this node does, for some address
+	turn     int
+
+	running sync.WaitGroup
+	done    chan func()
+}
+
+type hold struct {
+	evidence.Hold
+	owner evidence.Owner
+	busy  bool
+}
+
+type audit struct {
+	evidence.Audit
+	of   evidence.StandIn
+	busy bool
+}
+
+func newTrials() *trials { return &trials{done: make(chan func())} }
+
+// follow takes over the duties of a decision, and keeps what is known of those that go on.
+func (t *trials) follow(d *decision) {
+	var holds []*hold
+	for _, o := range evidence.Owners(d.Snapshot, d.verdicts) {
+		h := findOrNew(t.holds, func(h *hold) bool { return h.owner.Name == o.Name })
+		h.owner, holds = o, append(holds, h)
+	}
+	var audits []*audit
+	for _, s := range evidence.StandIns(d.Snapshot, d.verdicts) {
+		a := findOrNew(t.audits, func(a *audit) bool {
+			return a.of.Address == s.Address && a.of.MAC == s.MAC && a.of.Link.Index == s.Link.Index
+		})
+		a.of, audits = s, append(audits, a)
+	}
+	t.holds, t.audits = holds, audits
+	t.standsIn = len(plan.StandsInFor(d.verdicts, d.Node)) > 0
+}
+
+func findOrNew[T any](known []*T, is func(*T) bool) *T {
+	if i := slices.IndexFunc(known, is); i >= 0 {
+		return known[i]
+	}
+	return new(T)
+}
+
+// startTrials starts those that are due. Each round goes on where the one before stopped.
+func (r *rounds) startTrials(ctx context.Context, now time.Time) {
+	t, started := r.trials, 0
+	all := len(t.holds) + len(t.audits)
+	for left := all; left > 0 && started < trialsAtMost; left-- {
+		t.turn = (t.turn + 1) % all
+		if t.turn < len(t.holds) && r.startHold(ctx, now, t.holds[t.turn]) ||
+			t.turn >= len(t.holds) && r.startAudit(ctx, now, t.audits[t.turn-len(t.holds)]) {
+			started++
+		}
+	}
+}
+
+// start runs ask, and then in Run's goroutine what that returns.
+func (t *trials) start(ctx context.Context, busy *bool, ask func(context.Context) (finish func())) {
+	*busy = true
+	t.running.Go(func() {
+		waiting, cancel := context.WithTimeout(ctx, evidence.AnswerWithin)
+		finish := ask(waiting)
+		cancel()
+		select {
+		case t.done <- func() { *busy = false; finish() }:
+		case <-ctx.Done():
+		}
+	})
+}
+
+func (r *rounds) startHold(ctx context.Context, now time.Time, h *hold) bool {
+	if h.busy {
+		return false
+	}
+	trial, due := h.Next(now, h.owner)
+	if !due {
+		return false
+	}
+	name, own := h.owner.Name, r.decision.ownAddresses()
+	r.trials.start(ctx, &h.busy, func(ctx context.Context) func() {
+		signs := r.try(ctx, trial, name, own)
+		return func() {
+			if why, ends := h.Note(time.Now(), h.owner, signs); ends && slices.Contains(r.trials.holds, h) {
+				r.o.Release(name, why)
+			}
+		}
+	})
+	return true
+}
+
+// try makes a trial. It returns when all answers are there, or ctx ends.
+func (p *Prober) try(ctx context.Context, t evidence.Trial, node string, own []netip.Addr) evidence.Signs {
+	var signs evidence.Signs
+	var asking sync.WaitGroup
+	outcomes := make([]evidence.Port, len(t.SYNs))
+	for i, target := range t.SYNs {
+		if w := p.wire(target.Link); w != nil {
+			asking.Go(func() { outcomes[i], _ = w.syn(ctx, target.MAC, target.To, own) }) // what cannot be sent is no sign
+		}
+	}
+	if t.Kubelet {
+		signs.Kubelet = p.o.Dial.knock(ctx, p.o.Kubelet(node))
+	}
+	asking.Wait()
+	if i := slices.Index(outcomes, evidence.Open); i >= 0 {
+		signs.Forwarded = t.SYNs[i].To
+	}
+	return signs
+}
+
+// knock connects to a port, and hangs up.
+func (dial Dial) knock(ctx context.Context, to netip.AddrPort) evidence.Port {
+	if !to.IsValid() {
+		return evidence.Silent
+	}
+	switch c, err := dial(ctx, "tcp", to.String()); {
+	case err == nil:
+		_ = c.Close() // nothing was written
+		return evidence.Open
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return evidence.Closed
+	}
+	return evidence.Silent
+}
+
+func (r *rounds) startAudit(ctx context.Context, now time.Time, a *audit) bool {
+	of, l := a.of, r.links[a.of.Link.Index]
+	if a.busy || !a.Due(now) || l == nil || l.wire == nil {
+		return false
+	}
+	w := l.wire
+	r.trials.start(ctx, &a.busy, func(ctx context.Context) func() {
+		heard, confirmed := w.listenTo(ctx, of)
+		return func() {
+			if a.Note(time.Now(), heard, confirmed) {
+				l.hearing.StandInUnheard()
+				r.o.Release(of.Owner, liveness.StandInUnheard)
+			}
+		}
+	})
+	return true
+}
+
+// listenTo asks a stand-in for an address, and by a hello whether it answers for it.
+func (w *wire) listenTo(ctx context.Context, s evidence.StandIn) (heard, confirmed bool) {
+	confirmation := answer{mac: s.MAC, note: noteOf(s.Address)}
+	answers, stop := w.listen(func(a answer) bool { return a.address == s.Address || a == confirmation })
+	defer stop()
+	for range evidence.AuditQuestions {
+		w.ask(s.MAC, s.Address)
+	}
+	w.hello(s.MAC, confirmation.note)
+	for {
+		select {
+		case <-ctx.Done():
+			return false, confirmed
+		case a := <-answers:
+			if a != confirmation {
+				return true, confirmed
+			}
+			confirmed = true
+		}
+	}
+}

@@ -1,0 +1,220 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/net/bpf"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+const (
+	frameRoom   = 256 // holds every answer
+	answersRoom = 64  // of one listener
+
+	// SYNs come from ports above Linux's ephemeral range, so they meet no connection of the node.
+	firstPort = 61000
+	ports     = 1<<16 - firstPort
+)
+
+// note is what a hello says beyond that its sender is there. In a question it names an
+// address. The reply repeats it if the announcer stands in for that address.
+type note = [6]byte
+
+func noteOf(address netip.Addr) note {
+	b := address.As16()
+	return note(b[10:])
+}
+
+// answer is the reply to a hello if it has no address, and else an answer by ARP or NDP.
+type answer struct {
+	address netip.Addr
+	mac     string
+	note    note
+}
+
+// wire asks on one link, and replies to hellos there. Its methods may be called at the same time.
+type wire struct {
+	link     links.Link
+	mac      net.HardwareAddr
+	sockets  l2.Sockets
+	standsIn func(note) bool
+	conns    []l2.Conn
+	broken   atomic.Bool // a socket cannot be read: the link was down, or is gone
+
+	mu        sync.Mutex
+	listeners map[chan answer]func(answer) bool
+}
+
+// openWire opens the sockets of a link. The caller closes the wire.
+func openWire(sockets l2.Sockets, link links.Link, standsIn func(note) bool) (*wire, error) {
+	w := &wire{link: link, mac: parseMAC(link.MAC), sockets: sockets, standsIn: standsIn, listeners: map[chan answer]func(answer) bool{}}
+	if w.mac == nil {
+		return nil, fmt.Errorf("%q is no Ethernet address", link.MAC)
+	}
+	for etherType, filter := range l2.AnswerFilters(link.Index) {
+		c, err := w.open(link.Link, etherType, filter)
+		if err != nil {
+			return nil, errors.Join(err, w.close())
+		}
+		w.conns = append(w.conns, c)
+	}
+	for _, c := range w.conns {
+		go w.read(c)
+	}
+	return w, nil
+}
+
+// parseMAC returns nil for what is no Ethernet address.
+func parseMAC(text string) net.HardwareAddr {
+	if mac, err := net.ParseMAC(text); err == nil && len(mac) == 6 {
+		return mac
+	}
+	return nil
+}
+
+func (w *wire) open(link plan.Link, etherType int, filter []bpf.Instruction) (l2.Conn, error) {
+	program, err := bpf.Assemble(filter)
+	if err != nil {
+		return nil, fmt.Errorf("assemble a filter: %w", err)
+	}
+	c, err := w.sockets.Packet(link, etherType, program)
+	if err != nil {
+		return nil, fmt.Errorf("open a packet socket: %w", err)
+	}
+	return c, nil
+}
+
+func (w *wire) close() error {
+	var errs []error
+	for _, c := range w.conns {
+		errs = append(errs, c.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// send sends a frame of any EtherType. One that cannot be sent is as good as lost.
+func (w *wire) send(frame []byte) { _ = w.conns[0].Sender()(frame) }
+
+func (w *wire) read(c l2.Conn) {
+	defer w.broken.Store(true)
+	read, frame := c.Reader(), make([]byte, frameRoom)
+	for {
+		n, err := read(frame)
+		if err != nil {
+			return
+		}
+		w.take(frame[:n])
+	}
+}
+
+func (w *wire) take(frame []byte) {
+	switch h, isHello := l2.ParseHello(frame); {
+	case isHello && h.Reply:
+		w.deliver(answer{mac: h.From.String(), note: h.Note})
+	case isHello:
+		if !w.standsIn(h.Note) {
+			h.Note = note{}
+		}
+		w.send(l2.Hello{From: w.mac, To: h.From, Reply: true, Note: h.Note}.Frame())
+	default:
+		if address, mac, ok := l2.ParseAnswer(frame); ok {
+			w.deliver(answer{address: address, mac: mac.String()})
+		}
+	}
+}
+
+func (w *wire) deliver(a answer) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for answers, wants := range w.listeners {
+		if wants(a) && len(answers) < cap(answers) {
+			answers <- a
+		}
+	}
+}
+
+// listen returns the answers that are wanted from now on, until stop is called.
+func (w *wire) listen(wants func(answer) bool) (answers chan answer, stop func()) {
+	answers = make(chan answer, answersRoom)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.listeners[answers] = wants
+	return answers, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.listeners, answers)
+	}
+}
+
+func (w *wire) hello(to string, n note) {
+	if mac := parseMAC(to); mac != nil {
+		w.send(l2.Hello{From: w.mac, To: mac, Note: n}.Frame())
+	}
+}
+
+// ask asks one station for an address, or everybody if to is empty.
+func (w *wire) ask(to string, address netip.Addr) {
+	w.send(l2.Question{From: w.mac, To: parseMAC(to), Source: w.source(address, nil), Address: address}.Frame())
+}
+
+// source returns an address from which to ask for another: the link's main one, another one
+// of the link, or one of others. It is invalid if none is of the same family.
+func (w *wire) source(to netip.Addr, others []netip.Addr) netip.Addr {
+	addresses := slices.Concat([]netip.Addr{w.link.Address}, w.link.Addresses, others)
+	if i := slices.IndexFunc(addresses, func(a netip.Addr) bool { return a.BitLen() == to.BitLen() }); i >= 0 {
+		return addresses[i]
+	}
+	return netip.Addr{}
+}
+
+var errNoSource = errors.New("this node has no address of that family")
+
+// syn sends a SYN to a station by its MAC, past this node's own kube-proxy, and waits for the
+// reply until ctx ends. It resets what opens, so no pod accepts a connection. Its source is an
+// address of the link, or else one of node.
+func (w *wire) syn(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr) (evidence.Port, error) {
+	station, source := parseMAC(mac), w.source(to.Addr(), node)
+	if !source.IsValid() {
+		return evidence.Silent, errNoSource
+	}
+	if station == nil {
+		return evidence.Silent, fmt.Errorf("%q is no Ethernet address", mac)
+	}
+	syn := segment{from: netip.AddrPortFrom(source, firstPort+rand.N[uint16](ports)), to: to, seq: rand.Uint32(), flags: flagSYN}
+	// The reply is routed, so it may come by any link.
+	c, err := w.open(plan.Link{}, etherType(source), replyFilter(source, syn.seq))
+	if err != nil {
+		return evidence.Silent, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = c.Close() }) // only reading could have failed
+	w.send(syn.frame(w.mac, station))
+	read, frame := c.Reader(), make([]byte, frameRoom)
+	for {
+		n, err := read(frame)
+		if err != nil {
+			return evidence.Silent, nil
+		}
+		switch reply, ok := parseSegment(frame[:n]); {
+		case !ok || !reply.answers(syn):
+		case reply.flags&flagRST != 0:
+			return evidence.Closed, nil
+		case reply.flags&flagSYN != 0:
+			w.send(segment{from: syn.from, to: to, seq: syn.seq + 1, flags: flagRST}.frame(w.mac, station))
+			return evidence.Open, nil
+		}
+	}
+}

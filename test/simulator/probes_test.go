@@ -1,0 +1,115 @@
+package simulator
+
+import (
+	"context"
+	"encoding/binary"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"syscall"
+)
+
+// This file is what machines and the gateway do about the frames of package probe. The
+// network's mutex is held.
+
+const etherTypeARP = 0x0806
+
+const (
+	kubeletPort = 10250
+	servicePort = 80
+)
+
+var (
+	gatewayAddress = netip.MustParseAddr("192.0.2.254")
+	gatewayMAC     = [6]byte{2, 0, 0, 0, 0xfe, 0xfe}
+)
+
+// wiring is what may be wrong with the frames of the clients' LAN. The zero value is sound.
+type wiring struct {
+	// drops is asked for each frame. A nil machine is the gateway or a client.
+	drops func(from, to *machine, frame []byte) bool
+
+	forwards func(*machine, netip.Addr) bool // by its data path
+	frames   map[*machine]int                // that each has sent; nil: not counted
+}
+
+func (n *network) carries(lan int, from, to *machine, frame []byte) bool {
+	return lan != clientLAN || n.wiring.drops == nil || !n.wiring.drops(from, to, frame)
+}
+
+// sender returns the machine with a frame's Ethernet source, nil for the gateway and clients.
+func (n *network) sender(frame []byte) *machine {
+	if lan := frame[10]; lan >= 0xc0 {
+		return nil
+	}
+	return n.machines[frame[11]-1]
+}
+
+// answerForHosts replies to a SYN as the data path of a machine does, and to ARP as the
+// gateway does. It tells whether the frame needs no other delivery.
+func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done bool) {
+	if n.wiring.frames != nil {
+		n.wiring.frames[from]++
+	}
+	if binary.BigEndian.Uint16(frame[12:]) != etherTypeARP {
+		n.answerSYN(from, lan, frame)
+		return true
+	}
+	if frame[21] != 1 || netip.AddrFrom4([4]byte(frame[38:])) != gatewayAddress {
+		return false
+	}
+	if from.side == 0 && n.carries(lan, from, nil, frame) {
+		n.transmit(0, lan, slices.Concat(frame[6:12], gatewayMAC[:], frame[12:21], []byte{2}, gatewayMAC[:], frame[38:42], frame[22:32]), arrival())
+	}
+	return true
+}
+
+func (n *network) answerSYN(from *machine, lan int, frame []byte) {
+	const syn, synAck = 0x02, 0x12
+	to := n.machines[frame[5]-1]
+	if frame[47] != syn || int(frame[4]) != lan || !n.connects(from, to, other) || !n.wiring.forwards(to, netip.AddrFrom4([4]byte(frame[30:]))) {
+		return
+	}
+	reply := slices.Concat(frame[6:12], frame[:6], frame[12:26], frame[30:34], frame[26:30], frame[36:38], frame[34:36], frame[38:])
+	binary.BigEndian.PutUint32(reply[42:], binary.BigEndian.Uint32(frame[38:])+1)
+	reply[47] = synAck
+	if !n.carries(lan, from, to, frame) || !n.carries(lan, to, from, reply) {
+		return
+	}
+	for s := range from.process.packets {
+		if s.lan == 0 {
+			s.inbox.put(datagram{data: reply, arrives: arrival()})
+		}
+	}
+}
+
+// forwards tells whether a machine's data path serves an address.
+func (c *cluster) forwards(m *machine, address netip.Addr) bool {
+	i := slices.Index(c.addresses, address)
+	return i >= 0 && !m.gutted && c.services[i].accepts(c.nodeOf(m))
+}
+
+// knock connects to a kubelet, or to a Service through the machine's own data path.
+func (p *process) knock(ctx context.Context, target netip.AddrPort) (net.Conn, error) {
+	p.lock()
+	to := p.net.at(target.Addr())
+	reached := !p.dead && p.net.connects(p.machine, to, other)
+	open := reached && !to.gutted || target.Port() == servicePort && p.net.wiring.forwards(p.machine, target.Addr())
+	p.net.mu.Unlock()
+	switch {
+	case open:
+		c, _ := net.Pipe()
+		return c, nil
+	case reached:
+		return nil, syscall.ECONNREFUSED
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// lossy drops one in twenty of the unicast frames between machines. All questions of package
+// probe and their answers are such frames.
+func lossy(from, to *machine, frame []byte) bool {
+	return from != nil && to != nil && [6]byte(frame) != broadcast && rand.IntN(20) == 0
+}
