@@ -48,7 +48,7 @@ func newCommand() *cobra.Command {
 		}
 	}
 	cmd.AddCommand(questions...)
-	cmd.AddCommand(newHistoryCommand(c))
+	cmd.AddCommand(newCheckCommand(c), newHistoryCommand(c))
 	cmd.AddCommand(newDrainCommand(c), newUndrainCommand(c), newRebalanceCommand(c), newDoctorCommand(c), newDumpCommand(c), newUICommand(c))
 	cmd.AddCommand(inspect.NewCheckConfigCommand(look), inspect.NewImportCommand(look), cleanup.NewCommand(look))
 	c.completeFlags(cmd)

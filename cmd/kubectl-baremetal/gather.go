@@ -291,17 +291,19 @@ func examine(ctx context.Context, c *cluster, see func(pageResult)) (diagnosis, 
 	}
 	g := gatherer{client: client, namespace: c.installed}
 	var (
-		facts diagnose.Facts
-		views []diagnose.View
-		plane diagnose.ControlPlane
-		best  sight
+		facts  diagnose.Facts
+		views  []diagnose.View
+		plane  diagnose.ControlPlane
+		traces diagnose.Known[[]diagnose.Trace]
+		best   sight
 	)
 	together(
 		func() { facts = g.facts(ctx, &clock) },
 		func() { views = c.views(ctx, func(h pageResult) { best.consider(h); see(h) }) },
 		func() { plane = g.controlPlane(ctx, c) },
+		func() { traces = known(c.trace(ctx, sample())) },
 	)
-	facts.Views, facts.ControlPlane, facts.Fleet = views, plane, best.fleet()
+	facts.Views, facts.ControlPlane, facts.Fleet, facts.Traces = views, plane, best.fleet(), traces
 	checks := diagnose.Run(facts)
 	return diagnosis{diagnose.Worst(checks), checks}, interrupted(ctx)
 }

@@ -12,6 +12,7 @@ Where to begin:
   Something does not work         kubectl baremetal status, then doctor
   One address or Service          kubectl baremetal explain web -n shop
   What happened last night        kubectl baremetal history
+  How far a client gets           kubectl baremetal check web -n shop
   Before you reboot a node        kubectl baremetal drain NODE --dry-run
 
 The plugin reads the announcers' debug pages, which listen only on the node's
@@ -127,6 +128,8 @@ check says how to find out.
   other-products      MetalLB, kube-vip, PureLB, OpenELB, Cilium, k3s servicelb
   clocks              of Nodes, by their heartbeats
   rp_filter, mtu      of the links, as announcers see them
+  clients             what check finds for a sample of addresses
+  replies             only where they leave by another link than requests come in
   subnets             layer 2 pools with addresses in no node's subnet
   bgp                 sessions with routers that are down, and why
   hold-time           BGP peers with a long hold time and no BFD

@@ -32,6 +32,7 @@ func view(h pageResult) diagnose.View {
 	}
 	v.Aside, v.ObserveOnly = linksWithoutDefaultRoute(h.plan), h.plan.ObserveOnly
 	v.ReversePath, v.MTU = settings(h.plan)
+	addFindings(&v, h.plan)
 	v.OutsideSubnets = outsideSubnets(h.plan)
 	v.NeedsRestart = h.plan.NeedsRestart
 	if s, err := h.plan.Snapshot(); err == nil && s.Minority() {

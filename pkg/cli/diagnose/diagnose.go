@@ -61,6 +61,8 @@ type Facts struct {
 	Sticky    []string // Services with sessionAffinity: ClientIP that are advertised to routers
 	Elsewhere []string // the namespaces that have an installation, if Absent
 
+	Traces Known[[]Trace] // of a sample of addresses
+
 	DeadNodes []DeadNode
 	Marking   Known[Marking]
 
@@ -145,6 +147,12 @@ type View struct {
 	StandsInFor []string // the owners that it answers for
 	NoEcho      []string // the members that answer none of its echo requests
 
+	Unheard, NoStandIn []string // its links with that finding, each as NODE (LINK)
+
+	// Unaddressed has its links without an IPv4 address, and whether each drops all IPv4.
+	Unaddressed map[string]bool
+	Detours     []string // links that it announces on while its default route is elsewhere
+
 	// ReversePath is the rp_filter that counts for each of its links that may
 	// carry announcements; a link that is missing is not known.
 	ReversePath map[string]int
@@ -173,7 +181,8 @@ func Run(f Facts) []Check {
 	return slices.Concat(nodes(f), []Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
-	}, upkeep(f), affinity(f), metal3(f), controlPlane(f))
+		clients(f.Traces),
+	}, replies(f), upkeep(f), affinity(f), metal3(f), controlPlane(f))
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.

@@ -71,6 +71,14 @@ func TestChecks(t *testing.T) {
 	}{
 		{"conflicts", "in a condition", func(f *Facts) { f.Conflicts.Value = claim("of n1") }, Fail, "of n1"},
 		{"conflicts", "at a new owner", func(f *Facts) { f.Conflicts.Value, f.Views[1].Conflicts = claim("of n1"), claim("of n2") }, Fail, "of n2"},
+		{"rp_filter", "no IPv4 address", func(f *Facts) {
+			f.Views[0].Aside, f.Views[0].Unaddressed = []string{"eth1"}, map[string]bool{"eth1": true}
+		}, Fail, "all IPv4 is dropped"},
+		{"rp_filter", "only a route", func(f *Facts) {
+			f.Views[0].Aside, f.Views[0].Unaddressed, f.Views[0].ReversePath = []string{"eth1"}, map[string]bool{"eth1": false}, map[string]int{"eth1": 2}
+		}, Warn, "n1 (eth1)"},
+		{"replies", "second link", func(f *Facts) { f.Views[0].Detours = []string{"eth1"} }, Unknown, "leave by the default route"},
+		{"clients", "unseen", func(f *Facts) { f.Traces.Why = unseen }, Unknown, unseen},
 		{"conflicts", "unseen", func(f *Facts) { f.Conflicts.Why = unseen }, Unknown, unseen},
 		{"subnets", "outside", func(f *Facts) { f.Views[0].OutsideSubnets.Value = []string{"pool dmz"} }, Warn, "pool dmz"},
 		{"subnets", "says who is cut off", func(f *Facts) { f.Views[0].Members, f.Views[0].OutsideSubnets.Value = nil, []string{"pool dmz"} }, OK, "each"},
@@ -100,6 +108,8 @@ func TestChecks(t *testing.T) {
 		{"exclude-label", "ignored", func(f *Facts) { f.Nodes.Value[0].Exclude, f.Config.Value.IgnoreExclude = value(""), true }, OK, "ignores it"},
 		{"exclude-label", "Windows is no way out", func(f *Facts) { f.Nodes.Value[0].Exclude, f.Nodes.Value[1].Windows = value(""), true }, Fail, "no Node is left"},
 		{"machines", "stand-in", func(f *Facts) { f.Views[0].StandsInFor = []string{"n3"} }, Warn, "n1 stands in for n3"},
+		{"machines", "unheard", func(f *Facts) { f.Views[0].Unheard = []string{"n1 (eth1)"} }, Warn, "no longer hear n1 (eth1)"},
+		{"machines", "ARP inspection", func(f *Facts) { f.Views[0].NoStandIn = []string{"n1 (eth0)"} }, Warn, "stand-ins are off"},
 		{"machines", "firewall", func(f *Facts) { f.Views[0].NoEcho = []string{"n2"} }, Warn, "no echo replies from n2"},
 		{"machines", "none asked", func(f *Facts) { f.Views = nil }, Unknown, "no announcer could be asked"},
 		{"gossip", "one way", func(f *Facts) { f.Views[1].Members = []string{"n2"} }, Fail, "n2 does not see n1"},

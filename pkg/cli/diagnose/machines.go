@@ -5,14 +5,16 @@ import (
 	"strings"
 )
 
-// machines says who stands in for whom, and which machines answer no echo requests.
+// machines says who stands in for whom, which machines answer no echo requests, and where
+// links or stand-ins are not heard.
 func machines(f Facts) Check {
 	const name = "machines"
-	var seen, do, mute []string
+	var seen, do, mute, unheard, filtered []string
 	asked := false
 	for _, v := range f.Views {
 		asked = asked || v.Why == ""
 		mute = append(mute, v.NoEcho...)
+		unheard, filtered = append(unheard, v.Unheard...), append(filtered, v.NoStandIn...)
 		if len(v.StandsInFor) > 0 {
 			seen = append(seen, v.Node+" stands in for "+strings.Join(v.StandsInFor, ", "))
 		}
@@ -26,6 +28,14 @@ func machines(f Facts) Check {
 	}
 	if silent := f.Fleet.Value.Silent; len(silent) > 0 {
 		seen = append(seen, "silent: "+strings.Join(silent, ", "))
+	}
+	if len(unheard) > 0 {
+		seen = append(seen, "other nodes no longer hear "+strings.Join(unheard, ", "))
+		do = append(do, "check the cable, switch port and VLAN: the node ranks last for addresses there")
+	}
+	if len(filtered) > 0 {
+		seen = append(seen, "stand-ins are off, because the network drops their answers at "+strings.Join(filtered, ", "))
+		do = append(do, "allow ARP and NDP that name another node's MAC, and change the configuration to try again; or set membership.standIn: 0s")
 	}
 	switch {
 	case !asked:

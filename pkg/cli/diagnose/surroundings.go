@@ -155,12 +155,13 @@ func clocks(f Facts) Check {
 }
 
 // reversePath: strict filtering drops what comes in by a link that the answer
-// would not leave by. That needs a link besides the one with the default route.
+// would not leave by. That needs a link besides the one with the default route. On a
+// link without an IPv4 address, loose filtering is strict too.
 func reversePath(f Facts) Check {
 	const name = "rp_filter"
-	const do = "on such a node: sysctl net.ipv4.conf.all.rp_filter net.ipv4.conf.LINK.rp_filter; neither may be 1"
+	const do = "on such a node: sysctl net.ipv4.conf.all.rp_filter net.ipv4.conf.LINK.rp_filter; neither may be 1, nor 2 if the link has no IPv4 address"
 	asked := 0
-	var strict, dark, loose, rehearsing []string
+	var closed, strict, dark, loose, rehearsing []string
 	for _, v := range f.Views {
 		if v.Why != "" {
 			continue
@@ -171,10 +172,13 @@ func reversePath(f Facts) Check {
 		}
 		for _, link := range v.Aside {
 			where := v.Node + " (" + link + ")"
+			_, bare := v.Unaddressed[link]
 			switch filter, known := v.ReversePath[link]; {
+			case v.Unaddressed[link]:
+				closed = append(closed, where)
 			case !known:
 				dark = append(dark, where)
-			case filter == 1:
+			case filter == 1, filter == 2 && bare:
 				strict = append(strict, where)
 			default:
 				loose = append(loose, where)
@@ -183,6 +187,8 @@ func reversePath(f Facts) Check {
 	}
 	const without = "addresses are announced on links without the default route, "
 	switch {
+	case len(closed) > 0:
+		return Check{name, Fail, "all IPv4 is dropped on links without an IPv4 address, by " + strings.Join(closed, ", "), openLink("LINK")}
 	case len(strict) > 0:
 		return Check{name, Warn, without + "where strict filtering drops requests from beyond the routes of that link, by " + strings.Join(strict, ", "), do}
 	case len(rehearsing) > 0:

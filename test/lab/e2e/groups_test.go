@@ -92,7 +92,7 @@ var groups = map[string][]string{
 		"TestOwnership",
 		"TestServiceByFRR",
 	},
-	"machines": {"TestAddressesMoveOnlyForACause", "TestAddressesStayWithTheirMachines"},
+	"machines": {"TestAddressesAreNotLeftDark", "TestAddressesMoveOnlyForACause", "TestAddressesStayWithTheirMachines"},
 	"chaos":    {"TestRandomFaults"},
 	takeovers:  nil,
 }

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"regexp"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+)
+
+// checking returns the URL of announcers that have found the same on every link.
+func checking(t *testing.T, p debugpage.Plan, found func(*debugpage.CheckedLink)) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != debugpage.CheckPath {
+			_ = json.NewEncoder(w).Encode(p)
+			return
+		}
+		var checks []debugpage.Check
+		for _, text := range r.URL.Query()["address"] {
+			for _, v := range p.Verdicts {
+				if v.Address != netip.MustParseAddr(text) {
+					continue
+				}
+				l := debugpage.CheckedLink{
+					Name: "eth0", OwnerMAC: "own", Answers: []debugpage.Station{{MAC: "own", Node: v.Owner}}, Hello: true,
+					Ports: []debugpage.CheckedPort{{Service: v.Services[0], Port: 80, State: debugpage.PortOpen}},
+				}
+				found(&l)
+				checks = append(checks, debugpage.Check{Address: v.Address, Owner: v.Owner, Links: []debugpage.CheckedLink{l}})
+			}
+		}
+		_ = json.NewEncoder(w).Encode(checks)
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestCheckNamesTheStepAndTheCause(t *testing.T) {
+	type link = debugpage.CheckedLink
+	kubeconfig := newAPI(t).serve(t)
+	for name, test := range map[string]struct {
+		found        func(*link)
+		says, doctor string
+		fails        bool
+	}{
+		"served":        {func(*link) {}, `ok +owner +n\d announces it on eth0\nok +arp .*\nok +tcp/80 +shop/s1 opens`, "ok", false},
+		"no data path":  {func(l *link) { l.Ports[0].State = debugpage.PortSilent }, `fail +tcp/80 .*no reply.*\n.*kube-proxy`, "warn", true},
+		"closed":        {func(l *link) { l.Ports[0].State = debugpage.PortClosed }, `refused.*\n.*targetPort`, "warn", true},
+		"ARP filtered":  {func(l *link) { l.Answers = nil }, `fail +arp .*\n.*ARP inspection`, "warn", true},
+		"second holder": {func(l *link) { l.Answers = append(l.Answers, debugpage.Station{MAC: "x"}) }, `fail +arp +x \(no node\)`, "warn", true},
+		"proxy ARP":     {func(l *link) { l.Answers[0] = debugpage.Station{MAC: "x"} }, `warn +arp .*\n.*proxy ARP`, "warn", false},
+		"isolated": {func(l *link) { l.Answers, l.Hello, l.Ports[0].State = nil, false, debugpage.PortSilent },
+			`warn +arp .*\n.*isolated.*\nunknown +tcp/80`, "warn", false},
+		"only UDP": {func(l *link) {
+			l.Ports[0] = debugpage.CheckedPort{Service: "shop/s1", State: debugpage.PortNotTried, Why: "it has no TCP port"}
+		}, `unknown +tcp +shop/s1 is not tried: it has no TCP port`, "ok", false},
+	} {
+		flags := []string{"--kubeconfig", kubeconfig, "--announcer-url", checking(t, newPlan(t), test.found)}
+		out, err := command(t, append(flags, "check", "s1", "-n", "shop")...)
+		if !regexp.MustCompile(`^192.0.2.101  shop/s1\n(?s:.*)`+test.says).MatchString(out) || (err != nil) != test.fails {
+			t.Errorf("%s: %v\n%s", name, err, out)
+		}
+		if out, _ := command(t, append(flags, "doctor")...); !regexp.MustCompile(test.doctor + ` +clients`).MatchString(out) {
+			t.Errorf("%s: doctor says\n%s", name, out)
+		}
+	}
+}
+
+func TestCheckChoosesAddresses(t *testing.T) {
+	flags := []string{"check", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", checking(t, newPlan(t), func(*debugpage.CheckedLink) {})}
+	for _, test := range []struct {
+		args []string
+		want int // negative: an error
+	}{{nil, 4}, {[]string{"-n", "web"}, 0}, {[]string{"192.0.2.102"}, 1}, {[]string{"shop/s0"}, 1}, {[]string{"s0"}, -1}, {[]string{"192.0.2.9"}, -1}} {
+		out, err := command(t, append(flags, test.args...)...)
+		if got := len(regexp.MustCompile(`(?m)^192`).FindAllString(out, -1)); got != max(test.want, 0) || (err != nil) != (test.want < 0) {
+			t.Errorf("%v: %v\n%s", test.args, err, out)
+		}
+	}
+}
+
+func TestCheckSaysWhenNobodyHasAsked(t *testing.T) {
+	p := newPlan(t)
+	out, err := command(t, "check", "shop/s1", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
+	if !regexp.MustCompile(`unknown +ask +n\d has not asked`).MatchString(out) || err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

@@ -1,0 +1,240 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+)
+
+// darkWithin is how long an address may be dark after Kubernetes has died on its owner.
+const darkWithin = 5 * time.Second
+
+// TestAddressesAreNotLeftDark breaks what neither gossip nor echo requests notice, and judges
+// by the requests of a client.
+func TestAddressesAreNotLeftDark(t *testing.T) {
+	atRest(t)
+	t.Cleanup(func() { tellLogs(t); startMissing(t) })
+	text := strings.Replace(document, "198.51.100.159]", `198.51.100.159, "2001:db8:51::100/124"]`, 1)
+	temporarily(t, text)
+	p := newPlugin(t)
+	serve(t, "dark", "web")
+	s := lab.LoadBalancer("dark", "web", "web")
+	s.Spec.IPFamilyPolicy = new(corev1.IPFamilyPolicyRequireDualStack)
+	addresses, err := cluster.WaitIngress(bounded(t), create(t, s))
+	must(t, err)
+	for _, a := range addresses {
+		reachable(t, a)
+	}
+	t.Run("NewAddress", testNewAddress)
+	t.Run("Check", func(t *testing.T) { p.t = t; p.testCheck() })
+	t.Run("KubernetesKilled", func(t *testing.T) { killKubernetes(t, addresses[1], func() {}) })
+	t.Run("KubeletIsASign", func(t *testing.T) {
+		enforce(t, text+"synCheck: off\n")
+		defer enforce(t, text)
+		testKubeletIsASign(t, addresses[0])
+	})
+	t.Run("StandInUnheard", func(t *testing.T) { p.t = t; p.testStandInUnheard(addresses[0]) })
+	t.Run("SecondLAN", func(t *testing.T) { p.t = t; p.testSecondLAN(text) })
+	t.Run("KubernetesKilledWithTheAPIServer", func(t *testing.T) {
+		enforce(t, text)
+		killKubernetes(t, addresses[0], func() {
+			must(t, cluster.CutAPI(bounded(t), names()...))
+			t.Cleanup(func() { plug(t)(names()...) })
+		})
+	})
+}
+
+func pageOf(a netip.Addr) string { return "http://" + netip.AddrPortFrom(a, 80).String() + "/" }
+
+// outage stops requests, and returns the time from the first that failed to the last.
+func outage(requests *observe.Series) time.Duration {
+	failed := requests.Stop().Failed()
+	if len(failed) == 0 {
+		return 0
+	}
+	return failed[len(failed)-1].Begin.Sub(failed[0].Begin)
+}
+
+// movesOn disturbs the owner of an address while a client sends requests. It wants another
+// owner, and an outage within darkWithin, or twice that beside other tests.
+func movesOn(t *testing.T, o *observe.Observation, a netip.Addr, disturb func()) {
+	t.Helper()
+	before, err := o.WaitReply(bounded(t), time.Now())
+	must(t, err)
+	requests := cluster.Connects(lab.Client, pageOf(a), 100*time.Millisecond, 900*time.Millisecond)
+	mark := time.Now()
+	disturb()
+	_, err = o.WaitOther(bounded(t), mark, before.MAC)
+	time.Sleep(time.Second)
+	dark := outage(requests)
+	must(t, err)
+	if t.Logf("requests failed for %s", dark.Round(100*time.Millisecond)); dark > darkWithin*time.Duration(times(2, 1)) {
+		t.Errorf("want at most %s", darkWithin)
+	}
+	_, err = cluster.Get(bounded(t), lab.Client, pageOf(a))
+	must(t, err)
+}
+
+// Every connection that is opened once a Service shows its address gets through. Services
+// come one after the other, so that kube-proxy has to wait for its next sync.
+func testNewAddress(t *testing.T) {
+	var all []*observe.Series
+	for i := range 5 {
+		a := address(t, create(t, lab.LoadBalancer("dark", fmt.Sprint("new", i), "web")))
+		all = append(all, cluster.Connects(lab.Client, pageOf(a), 250*time.Millisecond, 10*time.Second))
+	}
+	time.Sleep(time.Second)
+	for _, requests := range all {
+		attempts := requests.Stop()
+		if t.Log(attempts); len(attempts.Failed()) > 0 {
+			t.Error("want none to fail")
+		}
+	}
+}
+
+// shows waits until the output of a command has an exit code, and matches patterns.
+func (p *plugin) shows(args []string, code int, patterns ...string) {
+	p.t.Helper()
+	eventually(p.t, fmt.Sprintf("%v to show %q", args, patterns), func(context.Context) error {
+		out, got := p.run(args...)
+		for _, pattern := range patterns {
+			if !regexp.MustCompile(pattern).MatchString(out) || code >= 0 && got != code {
+				return fmt.Errorf("it ends with %d, and says\n%s", got, out)
+			}
+		}
+		return nil
+	})
+}
+
+func (p *plugin) testCheck() {
+	p.shows([]string{"check", "web", "-n", "dark"}, 0, `ok +arp .*the MAC of n\d`, `ok +ndp `, `(?s)ok +tcp/80 +dark/web opens.*ok +tcp/80 `)
+	p.shows([]string{"doctor"}, -1, `ok +clients +other nodes reach`)
+	s := lab.LoadBalancer("dark", "closed", "web")
+	s.Spec.Ports[0].TargetPort = intstr.FromInt32(9)
+	a := address(p.t, create(p.t, s))
+	p.shows([]string{"check", a.String()}, 1, `ok +arp`, `fail +tcp/80 +dark/closed is refused`, "targetPort")
+}
+
+// killKubernetes does to the owner of an address what the kill-all scripts of k3s and RKE2 do
+// to its data path. The kubelet stays, and must not count as a sign.
+func killKubernetes(t *testing.T, a netip.Addr, before func()) {
+	o := watch(t, a)
+	node := owner(t, o)
+	time.Sleep(2 * time.Second) // for the baseline
+	t.Cleanup(func() {
+		must(t, cluster.ReviveNode(context.Background(), node))
+		revive(t)(node)
+		whole(t)
+		eventually(t, "kube-proxy on "+node, func(ctx context.Context) error {
+			_, err := cluster.Get(ctx, node, pageOf(a))
+			return err
+		})
+	})
+	before()
+	movesOn(t, o, a, func() {
+		proxy, _ := cluster.Process(node, "kube-proxy")
+		must(t, proxy.Kill())
+		kill(t)(node)
+		// With a neighbour entry of a former owner, the machine would pass requests on to that one.
+		_, err := cluster.Run(bounded(t), node, "sh", "-c", "nft 'delete table ip kube-proxy; delete table ip6 kube-proxy' && ip neighbour flush all")
+		must(t, err)
+	})
+	if !slices.ContainsFunc(without(node), func(n string) bool {
+		return strings.Contains(installed.Announcer(n).Log(), "member="+node+` because="it no longer answers a SYN"`)
+	}) {
+		t.Error("no announcer says that a SYN ended the hold")
+	}
+}
+
+func testKubeletIsASign(t *testing.T, a netip.Addr) {
+	o := watch(t, a)
+	node := owner(t, o)
+	kill(t)(node)
+	defer whole(t)
+	defer revive(t)(node)
+	time.Sleep(darkWithin)
+	if stoodInFor(t, node); owner(t, o) != node {
+		t.Errorf("%s has lost %s\n%s", node, a, o)
+	}
+}
+
+// Each node's port lets only ARP pass that names the node's own MAC, as oVirt's do.
+func (p *plugin) testStandInUnheard(a netip.Addr) {
+	t := p.t
+	defer plug(t)(names()...)
+	for _, n := range names() {
+		must(t, cluster.Drop(bounded(t), fmt.Sprintf("ether saddr %[1]s arp saddr ether != %[1]s", macOf(n)), n))
+	}
+	o := watch(t, a)
+	node, mark := owner(t, o), time.Now()
+	movesOn(t, o, a, func() { kill(t)(node) })
+	t.Logf("%d of the client's ARP requests had no answer", len(unanswered(o, mark)))
+	revive(t)(node)
+	whole(t)
+	p.shows([]string{"doctor"}, -1, `warn +machines +stand-ins are off.*n1.*n2.*n3.*n4`)
+
+	node, mark = owner(t, o), time.Now()
+	terminate(t, node)
+	if next := single(t, o, time.Now(), healBound); next == node || len(unanswered(o, mark)) > 0 {
+		t.Errorf("at the next restart of %s, want a hand-over without loss\n%s", node, o)
+	}
+	revive(t)(node)
+	whole(t)
+}
+
+// Addresses are announced on a second link of each node, which has no address. Gossip stays
+// on the first.
+func (p *plugin) testSecondLAN(text string) {
+	t := p.t
+	ipOn(t, lab.Router, "link add second up type bridge", "address add 192.0.2.1/24 dev second")
+	t.Cleanup(func() { ipOn(t, lab.Router, "link delete second") })
+	filter := func(host, link string, mode int) {
+		_, err := cluster.Run(bounded(t), host, "sh", "-c", fmt.Sprintf("cd /proc/sys/net/ipv4/conf; echo 0 >all/rp_filter; echo %d >%s/rp_filter", mode, link))
+		must(t, err)
+	}
+	filter(lab.Router, "eth0", 0) // replies come back by the first LAN
+	for _, n := range names() {
+		ipOn(t, lab.Router, fmt.Sprintf("link add to-%[1]s up master second type veth peer name eth1 netns @%[1]s", n))
+		t.Cleanup(func() { ipOn(t, lab.Router, "link delete to-"+n) })
+		ipOn(t, n, "link set eth1 up")
+		filter(n, "eth1", 2)
+	}
+	enforce(t, text+"- {name: second, autoAssign: false, addresses: [192.0.2.100-192.0.2.109]}\n"+
+		"advertisements: [{name: lan, pools: [lan], layer2: {}}, {name: second, pools: [second], layer2: {interfaces: [eth1]}}]\n")
+	s := lab.LoadBalancer("dark", "second", "web")
+	s.Annotations = map[string]string{"ccm-baremetal.io/pool": "second"}
+	a := address(t, create(t, s))
+
+	saysAnnounced(t, s, metav1.ConditionFalse, "ReversePathFilter", "net/ipv4/conf/eth1/rp_filter to 0")
+	p.shows([]string{"doctor"}, 1, `fail +rp_filter +all IPv4 is dropped`, `unknown +replies .*\(eth1\)`)
+	for _, n := range names() {
+		filter(n, "eth1", 0)
+	}
+	reachable(t, a)
+	p.shows([]string{"check", a.String()}, 0, `ok +arp +the answer on eth1`, `ok +tcp/80`)
+
+	var trace struct {
+		Addresses []struct{ Steps []struct{ Seen string } }
+	}
+	p.decode(&trace, "check", a.String())
+	node, _, _ := strings.Cut(trace.Addresses[0].Steps[0].Seen, " ")
+	requests := cluster.Connects(lab.Client, pageOf(a), 100*time.Millisecond, 900*time.Millisecond)
+	ipOn(t, lab.Router, "link set to-"+node+" nomaster") // the port leaves the VLAN
+	reachable(t, a)
+	dark := outage(requests)
+	if t.Logf("requests failed for %s after %s left the VLAN", dark.Round(100*time.Millisecond), node); dark < time.Second || dark > 4*darkWithin {
+		t.Error("want about 6 s")
+	}
+}
