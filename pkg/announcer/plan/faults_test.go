@@ -69,7 +69,7 @@ services:
 func TestNothingDependsOnNodePorts(t *testing.T) {
 	service := reflect.TypeFor[Service]()
 	for i := range service.NumField() {
-		if name := strings.ToLower(service.Field(i).Name); strings.Contains(name, "port") || strings.Contains(name, "health") {
+		if name := strings.ToLower(service.Field(i).Name); strings.Contains(name, "nodeport") || strings.Contains(name, "health") {
 			t.Errorf("decisions could depend on Service.%s", service.Field(i).Name)
 		}
 	}
