@@ -9,32 +9,15 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/vishvananda/netns"
-
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
-
-// dial connects from a host. Unlike Host.Do, it holds up no other caller.
-func dial(h *wire.Host, network, address string) (conn net.Conn, err error) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		runtime.LockOSThread() // the thread ends with the goroutine
-		if err = netns.Set(h.Space); err == nil {
-			conn, err = net.DialTimeout(network, address, 5*time.Second)
-		}
-	}()
-	<-done
-	return conn, err
-}
 
 // get makes one request over a new connection, and never repeats it.
 func get(h *wire.Host, url string) (string, error) {

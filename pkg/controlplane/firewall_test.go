@@ -2,19 +2,9 @@ package controlplane
 
 import (
 	"errors"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
-
-// firewalld is where scripts/need unpacks Debian's package.
-const firewalld = "/opt/firewalld"
 
 // Port 443 is open for an ingress, and the API server for the client alone.
 const zone = `<zone><port port="443" protocol="tcp"/>
@@ -22,41 +12,11 @@ const zone = `<zone><port port="443" protocol="tcp"/>
 <rule family="ipv6"><source address="2001:db8::1"/><port port="6443" protocol="tcp"/><accept/></rule>
 </zone>`
 
-const privateBus = `<busconfig><listen>%s</listen><auth>EXTERNAL</auth>
-<policy context="default"><allow own="*"/><allow send_destination="*"/><allow receive_sender="*"/></policy></busconfig>`
-
-// startFirewalld runs firewalld in a machine's namespace, with a bus and a configuration of its own.
-func (l *lan) startFirewalld(m *machine) {
-	program := firewalld + "/usr/sbin/firewalld"
-	wire.Need(l.t, "dbus-daemon", program)
-	const bus = "unix:abstract=firewalld" // such names belong to the network namespace
-	spawn(m.Host, exec.Command("dbus-daemon", "--nofork", "--config-file", l.file("bus.conf", fmt.Sprintf(privateBus, bus))))
-	l.eventually(func() error {
-		conn, err := dial(m.Host, "unix", "@firewalld")
-		if err == nil {
-			conn.Close()
-		}
-		return err
-	})
-	etc := filepath.Dir(filepath.Dir(l.file("zones/public.xml", zone)))
-	m.Must(os.WriteFile(etc+"/firewalld.conf", []byte("DefaultZone=public\nFirewallBackend=nftables\n"), 0o600))
-	cmd := exec.Command(program, "--nofork", "--nopid", "--log-target", "console", "--system-config", etc, "--default-config", firewalld+"/usr/lib/firewalld")
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "DBUS_SYSTEM_BUS_ADDRESS="+bus), &m.log, &m.log
-	spawn(m.Host, cmd)
-	l.eventually(func() error {
-		rules := sh(m.Host, "nft list ruleset")
-		if !strings.Contains(rules, "2001:db8::1 tcp dport 6443") || strings.Contains(rules, "policy_drop") {
-			return errors.New("firewalld has not loaded the zone")
-		}
-		return nil
-	})
-}
-
 func TestFirewalldRefusesAtTheSharedAddressWhatItRefusesAtTheOwn(t *testing.T) {
 	l, a, _, _ := newLAN(t)
 	l.only(a)
 	stranger := l.host("stranger", 2)
-	l.startFirewalld(a)
+	a.StartFirewalld(zone, "2001:db8::1 tcp dport 6443")
 	for _, c := range []struct {
 		bind        string
 		port, extra uint16

@@ -214,14 +214,7 @@ func (m *machine) start() {
 	spawn(m.Host, m.process)
 }
 
-// spawn runs a program on a host until the test ends.
-func spawn(h *wire.Host, cmd *exec.Cmd) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	var err error
-	h.Do(func() { err = cmd.Start() })
-	h.Must(err)
-	h.T.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
-}
+var spawn, sh, dial = (*wire.Host).Spawn, (*wire.Host).Sh, (*wire.Host).Dial
 
 func (m *machine) signal(s syscall.Signal) { m.Must(m.process.Process.Signal(s)) }
 
@@ -233,19 +226,4 @@ func (m *machine) stop() {
 func (m *machine) crash() {
 	m.signal(syscall.SIGKILL)
 	m.process.Wait()
-}
-
-// sh runs a script on a host, and returns its standard output.
-func sh(h *wire.Host, script string) string {
-	h.T.Helper()
-	var complaints strings.Builder
-	var out []byte
-	var err error
-	cmd := exec.Command("sh", "-ec", script)
-	cmd.Stderr = &complaints
-	h.Do(func() { out, err = cmd.Output() })
-	if err != nil {
-		h.T.Fatalf("%s: %s: %v: %s", h.Name, script, err, &complaints)
-	}
-	return string(out)
 }
