@@ -1,0 +1,83 @@
+package nft
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+)
+
+// Elements are the contents of sets, by their names.
+type Elements map[string]Contents
+
+// Contents are the elements of one set, by the bytes of their keys.
+type Contents map[string]Element
+
+// Element is what a set has under a key.
+type Element struct {
+	Value   string        // its bytes; only in a map
+	Timeout time.Duration // counts from when it is written. Another Timeout alone causes no write.
+}
+
+// Add adds an element to a set.
+func (e Elements) Add(set string, key, value []byte, timeout time.Duration) {
+	if e[set] == nil {
+		e[set] = Contents{}
+	}
+	e[set][string(key)] = Element{string(value), max(timeout, time.Millisecond)} // zero would be for ever
+}
+
+// without returns the elements that other lacks, or has with another value.
+func (c Contents) without(other Contents) []nftables.SetElement {
+	var out []nftables.SetElement
+	for key, e := range c {
+		if o, ok := other[key]; !ok || o.Value != e.Value {
+			out = append(out, nftables.SetElement{Key: []byte(key), Val: []byte(e.Value), Timeout: e.Timeout})
+		}
+	}
+	return out
+}
+
+// update writes the elements that differ, or all. Before Linux 6.12 adding an element
+// again does not change its timeout.
+func (t *Table) update(want Elements, all bool) error {
+	for i, s := range t.layout.Sets {
+		set, had := t.describe(i, s), t.elements[s.Name]
+		if all && len(had) > 0 {
+			t.conn.FlushSet(set)
+			had = nil
+		}
+		gone := had.without(want[s.Name])
+		for i := range gone {
+			gone[i] = nftables.SetElement{Key: gone[i].Key}
+		}
+		if err := errors.Join(inParts(t.conn.SetDeleteElements, set, gone), inParts(t.conn.SetAddElements, set, want[s.Name].without(had))); err != nil {
+			return err
+		}
+	}
+	return t.conn.Flush()
+}
+
+func inParts(do func(*nftables.Set, []nftables.SetElement) error, set *nftables.Set, elements []nftables.SetElement) error {
+	for part := range slices.Chunk(elements, perMessage) {
+		if err := do(set, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Read returns what the kernel has in a set, each element with the time that it has
+// left. It is an error if there is no such set.
+func (t *Table) Read(set string) (Contents, error) {
+	if err := t.open(); err != nil {
+		return nil, err
+	}
+	elements, err := t.conn.GetSetElements(&nftables.Set{Table: &t.table, Name: set})
+	out := Contents{}
+	for _, e := range elements {
+		out[string(e.Key)] = Element{string(e.Val), e.Expires}
+	}
+	return out, t.closeAfter(err)
+}
