@@ -41,9 +41,10 @@ func (d *decoder) assemble(doc documentDoc) Config {
 	c.Nodes = d.nodes(doc.nodes, c.Pools)
 	d.communities(doc.advertisements, c.Advertisements)
 	d.preferences(doc.advertisements, c)
+	c.Datapath = d.datapath(doc.datapath, doc.advertisements)
 	if len(c.Advertisements) == 0 {
 		layer2 := defaultLayer2()
-		c.Advertisements = []Advertisement{{Name: defaultName, Layer2: &layer2}}
+		c.Advertisements = []Advertisement{{Name: defaultName, Layer2: &layer2, Linger: defaultLinger}}
 	}
 	return c
 }

@@ -32,6 +32,7 @@ type Config struct {
 	ExcludeLabel   ExcludeLabel
 	DataPathCheck  DataPathCheck
 	SYNCheck       DataPathCheck
+	Datapath       Datapath
 	Nodes          Nodes
 
 	// Hash identifies the document that this Config was read from: the first
@@ -78,6 +79,7 @@ type Pool struct {
 	MaxPerNamespace   int // 0: no limit
 	Reservations      []Reservation
 	OnMismatch        OnMismatch
+	Egress            bool // pods may leave the cluster with its addresses
 }
 
 // PoolState says whether a pool gives out addresses.
@@ -124,6 +126,7 @@ type Advertisement struct {
 	NodeSelector    Selector
 	Layer2          *Layer2           // nil: not by layer 2
 	BGP             *BGPAdvertisement // nil: not by BGP; one of the two is there
+	Linger          time.Duration     // how long a node that gives an address up finishes its connections
 }
 
 // Layer2 is how an advertisement is announced by ARP and NDP.
@@ -132,6 +135,7 @@ type Layer2 struct {
 	GratuitousRefresh time.Duration
 	ConflictDetection ConflictDetection
 	Prefer            []Preference `json:"-"` // empty: all nodes are equally good
+	Gateways          []Gateway    `json:"-"` // at most one of each family
 }
 
 // ConflictDetection says what to do about a foreign MAC that answers for an address of ours.

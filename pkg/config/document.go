@@ -25,6 +25,7 @@ type documentDoc struct {
 	excludeLabel   ExcludeLabel
 	dataPathCheck  DataPathCheck
 	synCheck       DataPathCheck
+	datapath       datapathDoc
 	nodes          nodesDoc
 }
 
@@ -98,6 +99,8 @@ var documentShape = object(
 		"Whether an unhealthy kube-proxy (port 10256) stops a node from announcing. No answer has no effect."),
 	field("synCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.synCheck },
 		"Whether announcers send TCP SYNs to Services, to see [whether a node forwards](../layer2.md#checks-between-nodes)."),
+	field("datapath", datapathShape, func(d *documentDoc) *datapathDoc { return &d.datapath },
+		"Settings of the optional [nftables table](../datapath.md)."),
 	field("nodes", nodesShape, func(d *documentDoc) *nodesDoc { return &d.nodes },
 		"The machines behind Nodes."),
 )
@@ -164,6 +167,8 @@ var poolShape = object(
 		"Addresses kept for one Service."),
 	field("onMismatch", oneOf(Keep, Reassign), func(p *poolDoc) *OnMismatch { return &p.OnMismatch },
 		"Whether to replace an address that no longer fits the pool's rules."),
+	field("egress", boolean(), func(p *poolDoc) *bool { return &p.Egress },
+		"Let Services ask that their pods [leave the cluster with their address](../datapath.md#egress)."),
 )
 
 var reservationShape = object(
@@ -178,7 +183,7 @@ var reservationShape = object(
 
 var advertisementShape = anyOf(object(
 	"a mapping with layer2, bgp or both", "{name: lan, pools: [public], layer2: {}}",
-	func() advertisementDoc { return advertisementDoc{} },
+	func() advertisementDoc { return advertisementDoc{Advertisement: Advertisement{Linger: defaultLinger}} },
 	field("name", withPlace(name("lan")), func(a *advertisementDoc) *placed[string] { return &a.name },
 		"Unique. Default: `default`."),
 	field("pools", list("a list of names of pools", "[public]", withPlace(reference("public")), listRules{empty: "remove the key to announce all pools", distinct: true}),
@@ -192,6 +197,8 @@ var advertisementShape = anyOf(object(
 		"Announce by ARP and NDP. `{}` takes the defaults."),
 	field("bgp", withPlace(pointer(bgpAdvertisementShape)), func(a *advertisementDoc) *placed[*bgpAdvertisementDoc] { return &a.bgp },
 		"Announce by BGP. `{}` takes the defaults."),
+	field("linger", duration(0, 24*time.Hour, "5m"), func(a *advertisementDoc) *time.Duration { return &a.Linger },
+		"How long a node [finishes its connections](../datapath.md#connections-linger) after a planned move. `0s` turns it off. Of several, the shortest counts."),
 ), "layer2", "bgp")
 
 func defaultLayer2() Layer2 {
@@ -210,6 +217,8 @@ var layer2Shape = object(
 		"How often an owner repeats its announcement."),
 	field("conflictDetection", oneOf(ConflictOff, ConflictWarn, ConflictRefuse), func(l *Layer2) *ConflictDetection { return &l.ConflictDetection },
 		"What to do if a foreign MAC answers for an address. `refuse` does not announce it."),
+	field("gateways", gateways(), func(l *Layer2) *[]Gateway { return &l.Gateways },
+		"The router for [replies](../datapath.md#replies-by-the-link-of-the-request), one per family. A prefix length names the subnet of a link without addresses."),
 )
 
 func defaultMembership() Membership {

@@ -48,3 +48,9 @@ const (
 	ReasonNodeDead = "NodeDead"             // the machine is dead, and these pods were marked not ready
 	DeadPodReason  = "CCMBaremetalNodeDead" // of a marked pod's Ready condition; the admission policy names it
 )
+
+// Annotations of a Service that announcers read. Changing one is an API change.
+const (
+	AnnotationEgress      = "ccm-baremetal.io/egress"        // "true": its pods [leave the cluster with its address](../datapath.md#egress)
+	AnnotationStayWithPod = "ccm-baremetal.io/stay-with-pod" // "true": with policy Local, its layer 2 address stays with a terminating pod while that serves
+)

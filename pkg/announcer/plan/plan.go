@@ -79,8 +79,12 @@ type Service struct {
 	Homes           config.Homes `json:",omitempty"` // by the condition ccm-baremetal.io/Placed
 
 	// These decide nothing. They say whether a SYN from another node can test the Service.
-	TCPPorts   []uint16 `json:",omitempty"`
-	Restricted bool     `json:",omitempty"` // it has source ranges
+	TCPPorts    []uint16 `json:",omitempty"`
+	Restricted  bool     `json:",omitempty"` // it has source ranges
+	Ports       []Port   `json:",omitempty"`
+	StayWithPod bool     `json:",omitempty"` // see config.AnnotationStayWithPod
+	Egress      bool     `json:",omitempty"` // see config.AnnotationEgress
+	Pods        []Pod    `json:",omitempty"` // only with Egress; sorted by address
 }
 
 // Endpoints says on which nodes a Service has endpoints, each list sorted and

@@ -179,6 +179,7 @@ type (
 		Homes       []string // of the addresses, in their order
 		Age         int      // minutes
 		Local       bool
+		StayWithPod bool
 		Ready       []string
 		Terminating []string
 		Nodeless    bool
@@ -296,7 +297,7 @@ func (d serviceDoc) service(key string) Service {
 	return Service{
 		Namespace: namespace, Name: name, Labels: d.Labels, Addresses: d.Addresses, Homes: homes,
 		Created:   time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).Add(-time.Duration(d.Age) * time.Minute),
-		Allocated: !d.Unallocated, Deleting: d.Deleting, Local: d.Local,
+		Allocated: !d.Unallocated, Deleting: d.Deleting, Local: d.Local, StayWithPod: d.StayWithPod,
 		Endpoints: Endpoints{Ready: d.Ready, Terminating: d.Terminating, Nodeless: d.Nodeless},
 	}
 }

@@ -13,7 +13,7 @@ import (
 // apiService is the Service of the API server, whose addresses are reserved.
 const apiService = "default/kubernetes"
 
-// slice is an EndpointSlice as far as announcing is concerned: not which
+// slice is an EndpointSlice as far as announcing is concerned: mostly not which
 // endpoints there are, only where.
 type slice struct {
 	service     string // namespace/name of the Service
@@ -23,6 +23,7 @@ type slice struct {
 	nodelessReady, nodelessTerminating bool
 
 	reserved []netip.Addr // the endpoints themselves, of the API server only
+	pods     []plan.Pod   // for egress; see podsOf
 }
 
 // convertSlice drops slices that belong to no Service, and those of host
@@ -33,7 +34,7 @@ func convertSlice(o *discoveryv1.EndpointSlice) (slice, bool) {
 	if name == "" || o.AddressType == discoveryv1.AddressTypeFQDN {
 		return slice{}, false
 	}
-	s := slice{service: o.Namespace + "/" + name}
+	s := slice{service: o.Namespace + "/" + name, pods: podsOf(o)}
 	for _, endpoint := range o.Endpoints {
 		s.add(endpoint)
 		if s.service == apiService {

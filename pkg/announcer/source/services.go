@@ -26,6 +26,8 @@ type service struct {
 	ignored      bool
 	judged       bool // a CCM has said something of its addresses
 	announced    Announced
+	egress       egressWish
+	selects      bool // it has a selector
 }
 
 // convertService drops Services of other types: they can hold no address of ours.
@@ -48,6 +50,8 @@ func convertService(o *corev1.Service) (service, bool) {
 	}
 	s.TCPPorts = tcpPorts(o.Spec.Ports)
 	s.Restricted = len(o.Spec.LoadBalancerSourceRanges) > 0
+	s.Ports, s.egress, s.selects = ports(o), egressWishOf(o), len(o.Spec.Selector) > 0
+	s.StayWithPod = isTrue(o.Annotations[config.AnnotationStayWithPod])
 	for _, c := range o.Status.Conditions {
 		switch c.Type {
 		case config.ConditionAnnounced:
@@ -158,4 +162,20 @@ func parseAddr(text string) (netip.Addr, bool) {
 		return netip.Addr{}, false
 	}
 	return address.Unmap().WithZone(""), true
+}
+
+// ports returns what a Service declares. Without a protocol it is TCP.
+func ports(o *corev1.Service) []plan.Port {
+	var out []plan.Port
+	for _, p := range o.Spec.Ports {
+		port := plan.Port{Protocol: plan.TCP, Number: uint16(p.Port)}
+		switch p.Protocol {
+		case corev1.ProtocolUDP:
+			port.Protocol = plan.UDP
+		case corev1.ProtocolSCTP:
+			port.Protocol = plan.SCTP
+		}
+		out = append(out, port)
+	}
+	return out
 }

@@ -165,6 +165,9 @@ func (w *World) service(key string, c config.Config) (plan.Service, bool) {
 		w.views.endpoints[key] = endpoints
 	}
 	s.Endpoints = endpoints
+	if s.Egress = s.egress.asked(c.Services); s.Egress && s.selects {
+		s.Pods = mergePods(w.slicesFor(key))
+	}
 	if w.o.Rehearse && !s.judged {
 		s.Allocated = s.adoptable(c)
 	}
@@ -266,6 +269,9 @@ func (w *World) concerns(s *service) bool {
 }
 
 func (w *World) sliceChanged(key string, before, after *slice) bool {
+	if before != nil && after != nil && w.onlyUnusedPodsDiffer(*before, *after) {
+		return false
+	}
 	kick := false
 	if before != nil {
 		w.disown(before.service, key)

@@ -151,8 +151,10 @@ func announced(svc *v1.Service) *metav1.Condition {
 // nothing, sorted: most likely somebody mistyped a name, or a choice's value.
 func unknownAnnotations(svc *v1.Service) []string {
 	known := append(wish.Words(nil), config.AnnotationIgnore)
-	if value := svc.Annotations[config.AnnotationMarkDeadPods]; value == "true" || value == "false" {
-		known = append(known, config.AnnotationMarkDeadPods)
+	for _, name := range []string{config.AnnotationMarkDeadPods, config.AnnotationEgress, config.AnnotationStayWithPod} {
+		if value := svc.Annotations[name]; value == "true" || value == "false" {
+			known = append(known, name)
+		}
 	}
 	var out []string
 	for name := range svc.Annotations {

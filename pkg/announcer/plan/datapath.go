@@ -1,0 +1,95 @@
+package plan
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// Port is a port that a Service declares.
+type Port struct {
+	Protocol uint8 // as in an IP header
+	Number   uint16
+}
+
+// The protocols that a Port can have.
+const (
+	TCP  uint8 = 6
+	UDP  uint8 = 17
+	SCTP uint8 = 132
+)
+
+// Pod is one address of a pod that a Service selects, ready or not.
+type Pod struct {
+	Address netip.Addr
+	Node    string
+}
+
+// layer2Eligible returns the nodes whose endpoints count in an election.
+func (h holder) layer2Eligible() []int {
+	if h.StayWithPod {
+		return h.serving
+	}
+	return h.eligible
+}
+
+// Serving returns the nodes at which clients' packets arrive, for each of the verdicts
+// that were decided from s: the owner, and those that tell routers of the address. Each
+// list is sorted, and lists may share memory.
+func Serving(s Snapshot, verdicts []Verdict) [][]string {
+	out := make([][]string, len(verdicts))
+	var v *view
+	var last []string
+	for i := range verdicts {
+		d := &verdicts[i]
+		var nodes []string
+		if d.Owner != "" {
+			nodes = append(nodes, d.Owner)
+		}
+		if d.Routed != nil {
+			if v == nil {
+				v = newView(s, 0)
+			}
+			nodes = sortedOnce(append(nodes, v.routingNodes(d)...))
+		}
+		if !slices.Equal(nodes, last) {
+			last = nodes
+		}
+		out[i] = last
+	}
+	return out
+}
+
+// routingNodes returns the nodes that advertise an address for any of its Services. If
+// those share it with policy Local, there may be some too many.
+func (v *view) routingNodes(d *Verdict) []string {
+	pool, _ := v.config.PoolOf(d.Address)
+	var out []string
+	for _, h := range v.held[d.Address].by {
+		if d.Routed[h.key] == 0 {
+			continue
+		}
+		places, _ := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(d.Address))
+		for _, place := range v.inBestTier(places) {
+			out = append(out, v.names[place])
+		}
+	}
+	return out
+}
+
+// Selects tells whether an advertisement is for a Service's address in a pool. An empty
+// name stands for an address in no pool.
+func Selects(a config.Advertisement, s *Service, pool string) bool {
+	return forPool(a, pool) && a.ServiceSelector.Matches(s.Labels)
+}
+
+// GatewayLink returns the one among a node's links on which an advertisement's gateway is:
+// the link in its subnet, or else the first that the advertisement would announce on.
+func GatewayLink(links []Link, how config.Layer2, gateway netip.Addr) (Link, bool) {
+	chosen := chooseLinks(links, gateway, []config.Layer2{how})
+	if len(chosen) == 0 {
+		return Link{}, false
+	}
+	return slices.MinFunc(chosen, preference(gateway)), true
+}
