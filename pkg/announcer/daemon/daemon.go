@@ -27,6 +27,7 @@ type Options struct {
 	Record             string // the file with this node's starts and deaths; empty: none
 	InsecureMembership bool   // gossip in clear text
 	ObserveOnly        bool   // decide, but announce and write nothing
+	Datapath           bool   // keep the nftables table
 	FRRDir             string // shared with FRR
 	FRRK8sNamespace    string
 
@@ -93,8 +94,9 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Links: watcher.Table, ReversePath: source.ReversePath, Kubelet: world.Kubelet,
 		Answering: speaker.Answering, Release: gossip.release, Kick: kick.notify,
 	})
-	events, conditions := newReporters(o.Node, api, world, log)
-	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened, probes})
+	table := newTable(h, kick.notify, log)
+	events, conditions := newReporters(o.Node, api, world, table, log)
+	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened, probes, table})
 	snapshots, await := newSource(o, world.With(gossip), &awaiting{
 		host: h, kubelet: world.Kubelet, announced: world.Announced, isNew: len(history) == 0, kick: kick.notify,
 	})
@@ -109,6 +111,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Observe: func(p announcer.Pass) {
 			world.NoteMembers(p.Snapshot.Members)
 			probes.observe(p)
+			table.observe(p)
 			observe(p)
 		},
 		History:  history,
@@ -118,7 +121,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
 		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, await,
-		probes.Run, probes.gate.Run,
+		probes.Run, probes.gate.Run, table.run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)
 }
@@ -134,13 +137,13 @@ func keys(o Options, world *source.World, rekey notifier) (*source.Secret, func(
 }
 
 // newReporters makes what tells of this node's announcements on the Services.
-func newReporters(node string, api *source.API, world *source.World, log *slog.Logger) (*status.Events, *status.Conditions) {
+func newReporters(node string, api *source.API, world *source.World, table table, log *slog.Logger) (*status.Events, *status.Conditions) {
 	sink := conditionSink{api, world}
 	events := status.NewEvents(status.EventOptions{
 		Node: node, Sink: eventSink{api}, UID: world.UID, Observed: sink.observed, Log: log,
 	})
 	return events, status.NewConditions(status.ConditionOptions{
-		Observed: sink.observed, Write: sink.write, Warn: events.Warn, Log: log,
+		Observed: sink.observed, Write: sink.write, Warn: events.Warn, Datapath: table.works, Log: log,
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/echo"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
@@ -23,6 +24,10 @@ type Host struct {
 	Gossip  membership.Network // nil: the kernel's
 	Sockets l2.Sockets         // nil: the kernel's
 	Echo    membership.Echo    // nil: machines are not watched
+
+	// Datapath has the nftables table, and DatapathEcho watches nodes that linger. Nil: there is none.
+	Datapath     datapath.Host
+	DatapathEcho datapath.Echo
 
 	// Dial connects to this node's kube-proxy, to kubelets and to new Services. Nil: the kernel's.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -58,6 +63,13 @@ func Serve(ctx context.Context, o Options, e Endpoints) error {
 		return err
 	}
 	h.Echo = openEcho(o)
+	if o.Datapath && !o.ObserveOnly {
+		kernel := datapath.NewKernel()
+		defer kernel.Close()
+		if h.Datapath = kernel; h.Echo != nil {
+			h.DatapathEcho = openEcho(o)
+		}
+	}
 	BridgeKlog(o.Log)
 	return Run(ctx, o, h)
 }

@@ -28,6 +28,7 @@ type parts struct {
 	membersChanged *witness.Signal
 	journal        *journal.Journal
 	probes         probes
+	table          table
 }
 
 // newStatus returns the status, and what reports each pass to it and on the Services.
@@ -52,6 +53,7 @@ func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 		Version:      version.String(),
 		Outages:      p.journal.Outages,
 		History:      p.journal,
+		Datapath:     p.table.report,
 		Log:          p.log,
 	})
 	lookout := conflictLookout{observed: conditionSink{world: p.world}.observed}

@@ -39,6 +39,8 @@ type Plan struct {
 
 	NeedsRestart []string // the changes that take effect only after a restart
 
+	Datapath *Datapath // nil: this announcer keeps no nftables table
+
 	Version string   // of the announcer; empty before v0.2.0
 	Outages []Outage // the nodes whose announcer was there and is not, by name
 }

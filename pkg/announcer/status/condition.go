@@ -45,6 +45,7 @@ type facts struct {
 	confidence plan.Confidence
 	answering  []plan.Announcement // sorted by address
 	conflicts  map[netip.Addr]Conflict
+	egress     map[string]egressNote // by Service
 }
 
 func newFacts(p Pass, answering []plan.Announcement, conflicts []Conflict) facts {
@@ -129,6 +130,9 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		states = append(states, state)
 	}
 	c := summary(states)
+	if note, asked := f.egress[svc.Namespace+"/"+svc.Name]; asked {
+		c.Message += "; " + note.text
+	}
 	if f.confidence.HearsNobody() && config.SameButStandIns(c.Message, observed.Message) {
 		return proposal{}, false // it is more likely this announcer that is away
 	}

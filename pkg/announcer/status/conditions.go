@@ -59,7 +59,7 @@ const (
 	writeWithin    = 10 * time.Second
 )
 
-// ConditionOptions are what Conditions need. All fields are required.
+// ConditionOptions are what Conditions need. All fields but Datapath are required.
 type ConditionOptions struct {
 	// Observed returns the condition that a Service has, by namespace/name, as
 	// far as is known here; the zero Condition if it has none.
@@ -71,6 +71,9 @@ type ConditionOptions struct {
 	// Warn tells of an address that is not announced as it should be, once it
 	// has been written and then about hourly. It must not block.
 	Warn func(service, reason, message string)
+
+	// Datapath tells whether the nftables table is in place. Nil: the announcer keeps none.
+	Datapath func() bool
 
 	Log *slog.Logger
 }
@@ -128,6 +131,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	c.pending, c.warned = map[string]pendingChange{}, map[string]time.Time{}
 	ours := map[string]writtenChange{}
 	f := newFacts(p, answering, conflicts)
+	f.egress = egressNotes(p, c.o.Datapath)
 	for i := range p.Snapshot.Services {
 		svc := &p.Snapshot.Services[i]
 		key := svc.Namespace + "/" + svc.Name
@@ -141,6 +145,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		}
 		c.remind(key, observed, cmp.Or(warned[key], c.firstWarned(key, observed, now)), now)
 		if observed == want.Condition {
+			c.warnOfEgress(key, f.egress[key], warned, now)
 			continue
 		}
 		p := newPendingChange(now, observed, want)

@@ -40,6 +40,7 @@ func (s *Status) Plan() Plan {
 		Host:        s.o.Host(),
 
 		NeedsRestart: s.o.NeedsRestart(),
+		Datapath:     s.datapath(),
 		Version:      s.o.Version,
 		Outages:      s.o.Outages(),
 	}

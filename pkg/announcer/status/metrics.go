@@ -89,6 +89,7 @@ func (s state) Collect(ch chan<- prometheus.Metric) {
 	s.collectGossip(ch, p)
 	s.collectLayer2(ch)
 	s.collectBGP(ch)
+	s.collectDatapath(ch)
 }
 
 // emit sends samples of one metric.

@@ -45,6 +45,9 @@ type Options struct {
 	ObserveOnly  bool          // nothing of what is decided is done
 	Reloads      func() uint64 // how often FRR has been given another configuration
 
+	// Datapath is nil if the announcer keeps no nftables table.
+	Datapath func() *debugpage.Datapath
+
 	// Routes are served beside health and metrics, and DebugRoutes beside the plan, by pattern.
 	Routes, DebugRoutes map[string]http.Handler
 

@@ -1,0 +1,143 @@
+package datapath
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+)
+
+// flow is an entry of conntrack, in the kernel's encoding. A node may have millions, so
+// they are read one by one. Package netlink would make a list of all.
+type flow struct {
+	family     byte
+	attributes []byte
+}
+
+// at returns the value of a nested attribute, nil if there is none.
+func (f flow) at(path ...uint16) []byte {
+	b := f.attributes
+	for len(path) > 0 {
+		if len(b) < unix.NLA_HDRLEN {
+			return nil
+		}
+		length := int(binary.NativeEndian.Uint16(b))
+		switch {
+		case length < unix.NLA_HDRLEN || length > len(b):
+			return nil
+		case binary.NativeEndian.Uint16(b[2:])&nl.NLA_TYPE_MASK == path[0]:
+			b, path = b[unix.NLA_HDRLEN:length], path[1:]
+		default:
+			b = b[min(len(b), (length+unix.NLA_ALIGNTO-1)&^(unix.NLA_ALIGNTO-1)):]
+		}
+	}
+	return b
+}
+
+// ends returns the addresses of one direction.
+func (f flow) ends(tuple uint16) (source, destination netip.Addr) {
+	from, to := uint16(nl.CTA_IP_V4_SRC), uint16(nl.CTA_IP_V4_DST)
+	if f.family == unix.AF_INET6 {
+		from, to = nl.CTA_IP_V6_SRC, nl.CTA_IP_V6_DST
+	}
+	source, _ = netip.AddrFromSlice(f.at(tuple, nl.CTA_TUPLE_IP, from))
+	destination, _ = netip.AddrFromSlice(f.at(tuple, nl.CTA_TUPLE_IP, to))
+	return source, destination
+}
+
+func conntrackRequest(kind, flags int, family byte) *nl.NetlinkRequest {
+	request := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|kind, flags)
+	request.AddData(&nl.Nfgenmsg{NfgenFamily: family, Version: unix.NFNETLINK_V0})
+	return request
+}
+
+func eachFlow(do func(flow)) error {
+	return conntrackRequest(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP, unix.AF_UNSPEC).ExecuteIter(unix.NETLINK_NETFILTER, 0, func(m []byte) bool {
+		if len(m) > nl.SizeofNfgenmsg {
+			do(flow{m[0], m[nl.SizeofNfgenmsg:]})
+		}
+		return true
+	})
+}
+
+// Connections counts the established TCP connections of some addresses that pass this node:
+// those that came by one of the links, and those that pods have made with egress.
+func (*Kernel) Connections(addresses []netip.Addr, links []string) (map[netip.Addr]int, error) {
+	inside, err := behindOtherLinks(links)
+	if err != nil {
+		return nil, fmt.Errorf("count connections: %w", err)
+	}
+	counts := map[netip.Addr]int{}
+	for _, a := range addresses {
+		counts[a] = 0
+	}
+	err = eachFlow(func(f flow) {
+		if !slices.Equal(f.at(nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE), []byte{nl.TCP_CONNTRACK_ESTABLISHED}) {
+			return
+		}
+		client, address := f.ends(nl.CTA_TUPLE_ORIG)
+		if _, ours := counts[address]; !ours || inside.Contains(client) {
+			_, address = f.ends(nl.CTA_TUPLE_REPLY)
+		}
+		if _, ours := counts[address]; ours {
+			counts[address]++
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("count connections: %w", err)
+	}
+	return counts, nil
+}
+
+// behindOtherLinks returns the addresses of this node and its pods. kube-proxy translates
+// their connections to an address wherever that is announced.
+func behindOtherLinks(names []string) (*netipx.IPSet, error) {
+	links, err := netlink.LinkList()
+	if err != nil {
+		return nil, err
+	}
+	outer := map[int]bool{0: true} // a route without one link leads to no pod
+	for _, l := range links {
+		outer[l.Attrs().Index] = slices.Contains(names, l.Attrs().Name)
+	}
+	var inside netipx.IPSetBuilder
+	err = netlink.RouteListFilteredIter(netlink.FAMILY_ALL, &netlink.Route{}, netlink.RT_FILTER_TABLE, func(r netlink.Route) bool {
+		if r.Dst == nil {
+			return true
+		}
+		if p, ok := netipx.FromStdIPNet(r.Dst); ok && p.Bits() > 0 && (r.Type == unix.RTN_LOCAL || !outer[r.LinkIndex] && r.Gw == nil) {
+			inside.AddPrefix(p)
+		}
+		return true
+	})
+	set, invalid := inside.IPSet()
+	return set, errors.Join(err, invalid)
+}
+
+// deleteUDPFlows deletes those that some pods have begun, unless they lead to a Service.
+func deleteUDPFlows(pods map[netip.Addr]bool) error {
+	var requests []*nl.NetlinkRequest
+	errs := []error{eachFlow(func(f flow) {
+		pod, asked := f.ends(nl.CTA_TUPLE_ORIG)
+		if !pods[pod] || !slices.Equal(f.at(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM), []byte{unix.IPPROTO_UDP}) {
+			return
+		}
+		if answers, _ := f.ends(nl.CTA_TUPLE_REPLY); answers == asked {
+			request := conntrackRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, f.family)
+			request.AddRawData(slices.Clone(f.attributes))
+			requests = append(requests, request)
+		}
+	})}
+	for _, request := range requests {
+		if _, err := request.Execute(unix.NETLINK_NETFILTER, 0); !errors.Is(err, unix.ENOENT) {
+			errs = append(errs, err)
+		}
+	}
+	return joinDistinct(errs)
+}

@@ -1,0 +1,73 @@
+// Package decide computes what a node's nftables table is to contain. It is pure.
+//
+// Every node has entries for every announced address, also for those that it does not
+// serve. So an entry is there before the address arrives, and no announcement waits.
+package decide
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// Plan is the outcome of a pass, with what the table needs of each address.
+type Plan struct {
+	snapshot  plan.Snapshot
+	verdicts  []plan.Verdict
+	addresses []address // one for each verdict
+}
+
+// address is what the plan and the configuration say of one address.
+type address struct {
+	*plan.Verdict
+	Ports   []plan.Port   // of all Services on it; may repeat
+	Serving []string      // see plan.Serving
+	Linger  time.Duration // the shortest of its advertisements
+	Gateway int           // the Number of the first of their gateways in its family; 0: none
+}
+
+// NewPlan takes verdicts that were decided from s.
+func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
+	out := make([]address, len(verdicts))
+	for i, nodes := range plan.Serving(s, verdicts) {
+		out[i] = address{Verdict: &verdicts[i], Serving: nodes, Linger: -1}
+	}
+	numbers := gatewayNumbers(s.Config)
+	for i := range s.Services {
+		for _, address := range s.Services[i].Addresses {
+			if at, found := find(verdicts, address); found {
+				out[at].add(&s.Services[i], s.Config, numbers)
+			}
+		}
+	}
+	for i := range out {
+		out[i].Linger = max(out[i].Linger, 0) // no advertisement selects it
+	}
+	return Plan{s, verdicts, out}
+}
+
+func find(verdicts []plan.Verdict, address netip.Addr) (int, bool) {
+	return slices.BinarySearchFunc(verdicts, address, func(v plan.Verdict, a netip.Addr) int { return v.Address.Compare(a) })
+}
+
+// add takes in one of the Services on the address.
+func (a *address) add(svc *plan.Service, c config.Config, numbers []int) {
+	a.Ports = append(a.Ports, svc.Ports...)
+	pool, _ := c.PoolOf(a.Address)
+	ofFamily := func(g config.Gateway) bool { return g.Address.Is4() == a.Address.Is4() }
+	for i, ad := range c.Advertisements {
+		if !plan.Selects(ad, svc, pool.Name) {
+			continue
+		}
+		if a.Linger < 0 || ad.Linger < a.Linger {
+			a.Linger = ad.Linger
+		}
+		if numbers[i] > 0 && slices.ContainsFunc(ad.Layer2.Gateways, ofFamily) {
+			a.Gateway = min(cmp.Or(a.Gateway, numbers[i]), numbers[i])
+		}
+	}
+}

@@ -1,0 +1,205 @@
+package decide
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+var (
+	web   = netip.MustParseAddr("192.0.2.100")
+	start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+)
+
+const byBGP = "bgp: {localASN: 64512, peers: [{name: tor, address: 192.0.2.254, asn: 64513}]}\nadvertisements: [{bgp: {}}]\n"
+
+func nodeAddress(i int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}) }
+
+// cluster has the nodes n1, n2 and so on, and a Service with policy Local, as n1 sees them.
+func cluster(t *testing.T, nodes int, document string) plan.Snapshot {
+	t.Helper()
+	c, err := config.Load([]byte("apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n" +
+		"pools: [{name: open, addresses: [192.0.2.100-192.0.2.109], egress: true}, {name: closed, addresses: [192.0.2.110]}]\n" + document))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := plan.Snapshot{
+		Node: "n1", Config: c,
+		Links:    []plan.Link{{Name: "eth0", Up: true, Default: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}},
+		Services: []plan.Service{{Namespace: "shop", Name: "web", Addresses: []netip.Addr{web}, Allocated: true, Local: true}},
+	}
+	for i := 1; i <= nodes; i++ {
+		s.Nodes = append(s.Nodes, plan.Node{Name: fmt.Sprint("n", i), Addresses: []netip.Addr{nodeAddress(i)}, Ready: true})
+		s.Members = append(s.Members, plan.Member{Name: fmt.Sprint("n", i), Links: s.Links})
+	}
+	return s
+}
+
+func planOf(s plan.Snapshot) Plan { return NewPlan(s, plan.Decide(s)) }
+
+func TestWhoLingers(t *testing.T) {
+	gone := func(s *plan.Snapshot) { s.Members = slices.Delete(s.Members, 1, 2) }
+	for name, c := range map[string]struct {
+		document      string
+		before, after func(*plan.Snapshot) // the move from n2 to n3
+		later         time.Duration
+		silent, want  bool
+	}{
+		"a planned move":                   {want: true, later: 5*time.Minute - 1},
+		"the time is up":                   {later: 5 * time.Minute},
+		"the shortest linger counts":       {document: "advertisements: [{layer2: {}}, {name: b, layer2: {}, linger: 1m}]", later: time.Minute},
+		"that of another pool does not":    {document: "advertisements: [{layer2: {}}, {name: b, pools: [closed], layer2: {}, linger: 0s}]", want: true},
+		"a route is withdrawn":             {document: byBGP, want: true},
+		"the owner has died":               {before: gone},
+		"the owner has said good-bye":      {before: func(s *plan.Snapshot) { gone(s); s.Left = []string{"n2"} }, want: true},
+		"its announcer ends afterwards":    {after: gone, want: true},
+		"its machine dies afterwards":      {after: gone, silent: true},
+		"a member answers no echo request": {silent: true, want: true},
+		"the address comes back":           {after: func(s *plan.Snapshot) { s.Services[0].Endpoints.Ready = []string{"n2"} }},
+		"no pod is ready any more":         {after: func(s *plan.Snapshot) { s.Services[0].Endpoints.Ready = nil }, want: true},
+		"the Service is deleted":           {after: func(s *plan.Snapshot) { s.Services = nil }},
+	} {
+		s := cluster(t, 3, c.document)
+		s.Services[0].Endpoints.Ready = []string{"n2"}
+		h := History{}.Step(start, planOf(s), nil)
+		if s.Services[0].Endpoints.Ready = []string{"n3"}; c.before != nil {
+			c.before(&s)
+		}
+		if h = h.Step(start, planOf(s), nil); c.after != nil {
+			c.after(&s)
+		}
+		h = h.Step(start.Add(c.later), planOf(s), map[string]bool{"n2": c.silent})
+		if _, got := h[web].Former["n2"]; got != c.want {
+			t.Errorf("%s: n2 lingers: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// follow returns the nodes that an unknown packet passes.
+func follow(entries map[netip.Addr]Entry, at netip.Addr) []netip.Addr {
+	path := []netip.Addr{at}
+	for to := entries[at].First; to.IsValid() && len(path) < 100; to = entries[to].Next {
+		path = append(path, to)
+	}
+	return path
+}
+
+func TestPacketReachesAllHoldersAndNeverCircles(t *testing.T) {
+	const nodes = 6
+	random := rand.New(rand.NewPCG(1, 2))
+	s := cluster(t, nodes, byBGP)
+	s.Services[0].Endpoints.Ready = []string{"n1"}
+	someHolders := func() (h Holders, addresses []netip.Addr) {
+		h.Former = map[string]time.Time{}
+		for _, n := range s.Nodes {
+			switch random.IntN(3) {
+			case 0:
+				continue
+			case 1:
+				h.Serving = append(h.Serving, n.Name)
+			case 2:
+				h.Former[n.Name] = start
+			}
+			addresses = append(addresses, n.Addresses[0])
+		}
+		return h, addresses
+	}
+	for round := range 400 {
+		agree := round%2 == 0
+		h, holders := someHolders()
+		entries := map[netip.Addr]Entry{}
+		for _, n := range s.Nodes {
+			if s.Node = n.Name; !agree {
+				h, _ = someHolders()
+			}
+			entries[n.Addresses[0]] = Want(planOf(s), History{web: h}).Entries[0]
+		}
+		for at := range entries {
+			path := follow(entries, at)
+			missed := slices.ContainsFunc(holders, func(a netip.Addr) bool { return !slices.Contains(path, a) })
+			if len(path) > nodes+1 || agree && missed {
+				t.Fatalf("with the holders %v a packet passes %v", holders, path)
+			}
+		}
+	}
+}
+
+func TestChainIsShortAndStaysInTheSegment(t *testing.T) {
+	s := cluster(t, MaxChain+3, byBGP)
+	s.Nodes[3].Addresses = []netip.Addr{netip.MustParseAddr("198.51.100.4")}
+	for _, n := range s.Nodes {
+		s.Services[0].Endpoints.Ready = append(s.Services[0].Endpoints.Ready, n.Name)
+	}
+	h := History{}.Step(start, planOf(s), nil)
+	if e := Want(planOf(s), h).Entries[0]; e.First.IsValid() {
+		t.Errorf("so many nodes form a chain: %+v", e)
+	}
+	s.Services[0].Endpoints.Ready = slices.Delete(s.Services[0].Endpoints.Ready, 3, 5)
+	if e := Want(planOf(s), h.Step(start, planOf(s), nil)).Entries[0]; e.First != nodeAddress(5) || len(e.Former) != 1 {
+		t.Errorf("want only n5, because n4 is behind a router: %+v", e)
+	}
+}
+
+func TestRestartKeepsTheEndOfLingeringAndSeesAMissedMove(t *testing.T) {
+	s := cluster(t, 3, "")
+	var h History
+	for _, node := range []string{"n2", "n1"} {
+		s.Services[0].Endpoints.Ready = []string{node}
+		h = h.Step(start, planOf(s), nil)
+	}
+	left := Want(planOf(s), h).Entries
+	s.Services[0].Endpoints.Ready = []string{"n3"}
+	got := Recall(s, left).Step(start.Add(time.Minute), planOf(s), nil)[web].Former
+	if want := map[string]time.Time{"n1": start.Add(6 * time.Minute), "n2": start.Add(5 * time.Minute)}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestWhichPodsHaveEgress(t *testing.T) {
+	pod := func(i int) plan.Pod {
+		return plan.Pod{Address: netip.AddrFrom4([4]byte{10, 244, byte(i), 2}), Node: fmt.Sprint("n", i)}
+	}
+	for _, c := range []struct {
+		document string
+		change   func(*plan.Snapshot, *plan.Service)
+		want     string
+	}{
+		{"", func(*plan.Snapshot, *plan.Service) {}, "egress with 192.0.2.100 for 1 of 1 pods"},
+		{byBGP, func(*plan.Snapshot, *plan.Service) {}, "egress with 192.0.2.100 for 1 of 1 pods"},
+		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Pods = append(svc.Pods, pod(2)) }, "for 1 of 2 pods: the others are not on n1"},
+		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Pods[0].Address = nodeAddress(1) }, "for 0 of 1 pods"},
+		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Pods = nil }, "only pods that the Service's selector finds count"},
+		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Local = false }, "it needs externalTrafficPolicy: Local"},
+		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Endpoints.Ready = nil }, "the address is not announced"},
+		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Addresses = []netip.Addr{nodeAddress(110)} }, "its pool lacks egress: true"},
+		{byBGP, func(_ *plan.Snapshot, svc *plan.Service) { svc.Endpoints.Ready = []string{"n1", "n2"} }, "by BGP all ready pods must be on one node"},
+		{"", func(s *plan.Snapshot, svc *plan.Service) { // it only claims the address of another Service
+			other := *svc
+			other.Name, other.Egress, svc.Allocated = "zzz", false, false
+			s.Services = append(s.Services, other)
+		}, "the address is not announced"},
+	} {
+		s := cluster(t, 2, c.document)
+		svc := &s.Services[0]
+		svc.Egress, svc.Pods, svc.Endpoints.Ready = true, []plan.Pod{pod(1)}, []string{"n1"}
+		c.change(&s, svc)
+		if got := Egresses(s, plan.Decide(s))["shop/web"][0].String(); !strings.Contains(got, c.want) {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+		want := map[netip.Addr]netip.Addr{}
+		if strings.Contains(c.want, "for 1 of") {
+			want[pod(1).Address] = web
+		}
+		if got := Want(planOf(s), nil).Egress; !maps.Equal(got, want) {
+			t.Errorf("%s: the table has %v", c.want, got)
+		}
+	}
+}

@@ -1,0 +1,57 @@
+package decide
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// Gateway is a router of an advertisement, as one node reaches it.
+type Gateway struct {
+	Number        int // counts the advertisements that have gateways, from 1
+	Advertisement string
+	Address       netip.Addr
+	Link          plan.Link
+	Subnets       []netip.Prefix // reached on that link without the router
+	Unnumbered    bool           // the link has no address of the family
+}
+
+// gatewayNumbers returns the number of each advertisement, 0 for those without gateways.
+func gatewayNumbers(c config.Config) []int {
+	numbers, last := make([]int, len(c.Advertisements)), 0
+	for i, ad := range c.Advertisements {
+		if ad.Layer2 != nil && len(ad.Layer2.Gateways) > 0 {
+			last++
+			numbers[i] = last
+		}
+	}
+	return numbers
+}
+
+// gateways returns those for which this node has a link that is up, and the highest
+// number of all. A node keeps a gateway when it is no longer selected, because its
+// connections linger.
+func gateways(s plan.Snapshot) (out []Gateway, numbers int) {
+	for i, number := range gatewayNumbers(s.Config) {
+		if number == 0 {
+			continue
+		}
+		numbers = number
+		ad := s.Config.Advertisements[i]
+		for _, g := range ad.Layer2.Gateways {
+			link, ok := plan.GatewayLink(s.Links, *ad.Layer2, g.Address)
+			if !ok || !link.Up {
+				continue
+			}
+			subnets := slices.DeleteFunc(slices.Clone(link.Prefixes), func(p netip.Prefix) bool { return p.Addr().Is4() != g.Address.Is4() })
+			unnumbered := len(subnets) == 0 || !link.Address.IsValid()
+			if g.Subnet.IsValid() && !slices.Contains(subnets, g.Subnet) {
+				subnets = append(subnets, g.Subnet)
+			}
+			out = append(out, Gateway{number, ad.Name, g.Address, link, subnets, unnumbered})
+		}
+	}
+	return out, numbers
+}

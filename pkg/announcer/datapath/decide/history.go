@@ -1,0 +1,132 @@
+package decide
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// History says which nodes may have connections of an address. Each node keeps its own,
+// from the moves that it sees. The zero value knows of none.
+type History map[netip.Addr]Holders
+
+// Holders are the nodes that may have connections of one address.
+type Holders struct {
+	Serving []string             // sorted
+	Former  map[string]time.Time // those that have given it up, and until when they linger
+}
+
+// Step returns the next History, and leaves h as it is. silent names those of
+// Unwatched that answer no echo requests.
+//
+//	a node        when                                          becomes
+//	any           the plan lets it serve                        serving
+//	serving       it stops, as a member or with a good-bye      former
+//	serving       it stops otherwise: it has died               forgotten
+//	former        linger has passed, or its link is down        forgotten
+//	former        it is no member, and its machine is silent    forgotten
+func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
+	members := memberNames(p.snapshot)
+	next := make(History, len(p.addresses))
+	for _, a := range p.addresses {
+		end := now.Add(a.Linger)
+		former := map[string]time.Time{}
+		for _, node := range h[a.Address].Serving {
+			if !slices.Contains(a.Serving, node) && (members[node] || slices.Contains(p.snapshot.Left, node)) {
+				former[node] = end
+			}
+		}
+		for node, until := range h[a.Address].Former {
+			former[node] = earlier(until, end) // linger may have been shortened
+		}
+		maps.DeleteFunc(former, func(node string, until time.Time) bool {
+			dead := !members[node] && silent[node] || a.Behind[node] == plan.LinkDown
+			return dead || !until.After(now) || slices.Contains(a.Serving, node)
+		})
+		if len(former) == 0 {
+			former = nil
+		}
+		if len(a.Serving)+len(former) > 0 {
+			next[a.Address] = Holders{a.Serving, former}
+		}
+	}
+	return next
+}
+
+// Next returns when the first node ends to linger, and the zero time if none lingers.
+func (h History) Next() (first time.Time) {
+	for _, holders := range h {
+		for _, until := range holders.Former {
+			if first.IsZero() || until.Before(first) {
+				first = until
+			}
+		}
+	}
+	return first
+}
+
+// Unwatched returns the nodes that linger without being members, each with an address for
+// echo requests. That is invalid if the Node has none. The announcer of a drained node may
+// restart or stop while its machine finishes connections.
+func (h History) Unwatched(s plan.Snapshot) map[string]netip.Addr {
+	members, out := memberNames(s), map[string]netip.Addr{}
+	for _, holders := range h {
+		for node := range holders.Former {
+			if !members[node] {
+				out[node] = netip.Addr{}
+			}
+		}
+	}
+	for _, n := range s.Nodes {
+		if _, ok := out[n.Name]; ok && len(n.Addresses) > 0 {
+			out[n.Name] = n.Addresses[0]
+		}
+	}
+	return out
+}
+
+// Recall returns the History that an earlier process had, from the entries that it has
+// left in the kernel. Only their Address, Served, First, Next and Former count, and of
+// each Former only Address and Until.
+func Recall(s plan.Snapshot, left []Entry) History {
+	names := map[netip.Addr]string{}
+	for _, n := range s.Nodes {
+		for _, address := range n.Addresses {
+			names[address] = n.Name
+		}
+	}
+	h := History{}
+	for _, e := range left {
+		holders := Holders{Serving: []string{names[e.First], names[e.Next]}, Former: map[string]time.Time{}}
+		if e.Served {
+			holders.Serving = append(holders.Serving, s.Node)
+		}
+		for _, former := range e.Former {
+			holders.Former[names[former.Address]] = former.Until
+		}
+		delete(holders.Former, "")
+		holders.Serving = slices.DeleteFunc(holders.Serving, func(node string) bool { return node == "" || !holders.Former[node].IsZero() })
+		slices.Sort(holders.Serving)
+		holders.Serving = slices.Compact(holders.Serving)
+		h[e.Address] = holders
+	}
+	return h
+}
+
+func memberNames(s plan.Snapshot) map[string]bool {
+	out := make(map[string]bool, len(s.Members))
+	for i := range s.Members {
+		out[s.Members[i].Name] = true
+	}
+	return out
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}

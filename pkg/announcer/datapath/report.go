@@ -1,0 +1,91 @@
+package datapath
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+)
+
+// Connections are counted only while this node lingers, once a second. Where conntrack's
+// table is large, counting takes no more than a twentieth of the time.
+const (
+	countEvery = time.Second
+	countShare = 20
+)
+
+// count keeps the counts up to date until ctx ends.
+func (k *Keeper) count(ctx context.Context) {
+	failed := false
+	for {
+		began := time.Now()
+		addresses, links := k.lingering()
+		var counts map[netip.Addr]int
+		var again <-chan time.Time
+		wake := k.recount
+		if len(addresses) > 0 {
+			var err error
+			if counts, err = k.o.Host.Connections(addresses, links); err != nil && !failed {
+				k.o.Log.Warn("lingering connections are unknown, will retry", "err", err)
+			}
+			failed, wake, again = err != nil, nil, time.After(max(countEvery, countShare*time.Since(began)))
+		}
+		k.mu.Lock()
+		k.counts = counts
+		k.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return
+		case <-wake:
+		case <-again:
+		}
+	}
+}
+
+// lingering returns the addresses whose connections this node finishes, and its links.
+func (k *Keeper) lingering() (addresses []netip.Addr, links []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, e := range k.table.Entries {
+		if slices.ContainsFunc(e.Former, func(f decide.Former) bool { return f.Node == k.node }) {
+			addresses = append(addresses, e.Address)
+		}
+	}
+	return addresses, k.table.Links
+}
+
+// Works tells whether the last write has succeeded, or there was none yet.
+func (k *Keeper) Works() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.err == nil
+}
+
+// Report returns what holds now.
+func (k *Keeper) Report() *debugpage.Datapath {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r := &debugpage.Datapath{Starting: k.node == ""}
+	if k.err != nil {
+		r.Error = k.err.Error()
+	}
+	for _, e := range k.table.Entries {
+		if e.Served {
+			r.Served++
+		}
+		for _, f := range e.Former {
+			l := debugpage.Lingering{Address: e.Address, Node: f.Node, Until: f.Until}
+			if n, counted := k.counts[e.Address]; counted && f.Node == k.node {
+				l.Connections = &n
+			}
+			r.Lingering = append(r.Lingering, l)
+		}
+	}
+	for _, g := range k.table.Gateways {
+		r.Gateways = append(r.Gateways, debugpage.Gateway{Advertisement: g.Advertisement, Address: g.Address, Link: g.Link.Name, Unnumbered: g.Unnumbered})
+	}
+	return r
+}

@@ -1,0 +1,75 @@
+package status
+
+import (
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+)
+
+// The reason of a Warning. Changing it is an API change.
+const reasonEgressIncomplete = "EgressIncomplete" // some or all pods of a Service that asks for egress leave with another address
+
+func (s *Status) datapath() *debugpage.Datapath {
+	if s.o.Datapath == nil {
+		return nil
+	}
+	return s.o.Datapath()
+}
+
+func (s state) collectDatapath(ch chan<- prometheus.Metric) {
+	d := s.datapath()
+	if d == nil {
+		return
+	}
+	var lingering []sample
+	for _, l := range d.Lingering {
+		if l.Connections != nil {
+			lingering = append(lingering, value(*l.Connections, l.Address.String()))
+		}
+	}
+	emit(ch, prometheus.GaugeValue, "datapath_ok", "Whether the nftables table is in place. Only with --datapath.", nil, truth(!d.Starting && d.Error == ""))
+	emit(ch, prometheus.GaugeValue, "lingering_connections", "TCP connections left of an address that this node has given up.", []string{"address"}, lingering...)
+}
+
+// egressNote is what the condition says of a Service's request for egress.
+type egressNote struct {
+	text     string
+	complete bool
+}
+
+// egressNotes returns one for each Service that asks. works is ConditionOptions.Datapath.
+func egressNotes(p Pass, works func() bool) map[string]egressNote {
+	notes := map[string]egressNote{}
+	for service, families := range decide.Egresses(p.Snapshot, p.Verdicts) {
+		var parts []string
+		complete := true
+		for _, e := range families {
+			switch {
+			case works == nil:
+				e.Refusal = "it needs manifests/datapath"
+			case e.Refusal == "" && !works():
+				e.Refusal = "the announcer on " + p.Snapshot.Node + " cannot set its nftables table"
+			}
+			parts, complete = append(parts, e.String()), complete && e.Complete()
+		}
+		notes[service] = egressNote{strings.Join(parts, "; "), complete}
+	}
+	return notes
+}
+
+// warnOfEgress warns of a note that the condition has, and then about hourly. A rollout
+// is mostly over before its note is written. warned is c.warned of the pass before.
+func (c *Conditions) warnOfEgress(service string, note egressNote, warned map[string]time.Time, now time.Time) {
+	if note.text == "" || note.complete {
+		return
+	}
+	key := service + " " + note.text
+	if c.warned[key] = warned[key]; now.Sub(warned[key]) >= remindAfter {
+		c.o.Warn(service, reasonEgressIncomplete, note.text)
+		c.warned[key] = now
+	}
+}
