@@ -27,6 +27,7 @@ const drainPoll = 500 * time.Millisecond
 type drainOptions struct {
 	dryRun, wait bool
 	timeout      time.Duration
+	connections  time.Duration
 }
 
 func newDrainCommand(c *cluster) *cobra.Command {
@@ -57,6 +58,7 @@ func newDrainCommand(c *cluster) *cobra.Command {
 	fs.BoolVar(&o.dryRun, "dry-run", false, "only show which addresses would move where")
 	fs.BoolVar(&o.wait, "wait", true, "wait until the node announces nothing")
 	fs.DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait")
+	fs.DurationVar(&o.connections, "wait-connections", 0, "then wait up to this long for its TCP connections to finish; needs manifests/datapath")
 	return cmd
 }
 
@@ -114,13 +116,16 @@ func (o drainOptions) drain(ctx context.Context, c *cluster, client kubernetes.I
 	if !o.wait {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, o.timeout)
+	moving, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
-	a, err := c.announcers(ctx)
+	a, err := c.announcers(moving)
 	if err != nil {
 		return fmt.Errorf("the node is draining, but its progress is unknown: %w", err)
 	}
-	return watchDrain(ctx, a, node, w)
+	if err := watchDrain(moving, a, node, w); err != nil {
+		return err
+	}
+	return watchConnections(ctx, a, node, o.connections, w)
 }
 
 // watchDrain returns when the node has given away all that another node can take.

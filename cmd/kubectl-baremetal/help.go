@@ -83,7 +83,9 @@ address that no other node can serve stays, and the drain fails. --dry-run lists
 
 It does not evict Pods. kubectl drain does that, and moves no address unless
 the configuration says drainOnCordon: true.
-A move resets existing connections, because connection tracking is per node.
+With manifests/datapath the node finishes its TCP connections: the command says
+how many are left, and --wait-connections waits for them. Without it a move
+resets them, because connection tracking is per node.
 
 To undo: kubectl baremetal undrain NODE
 
@@ -137,6 +139,7 @@ check says how to find out.
   versions            do all run the same
   drained, spread     is an undrain or a rebalance due
   session-affinity    Services with ClientIP affinity that are advertised by BGP
+  datapath            where the nftables table is used or needed: does it work
   metal3              where it is the source of Nodes: can the controller read the hosts
   control-plane       where static pods keep its address: who owns it, can a Service get it
 

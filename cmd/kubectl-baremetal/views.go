@@ -34,7 +34,7 @@ func view(h pageResult) diagnose.View {
 	v.ReversePath, v.MTU = settings(h.plan)
 	addFindings(&v, h.plan)
 	v.OutsideSubnets = outsideSubnets(h.plan)
-	v.NeedsRestart = h.plan.NeedsRestart
+	v.NeedsRestart, v.Datapath = h.plan.NeedsRestart, datapathOf(h.plan)
 	if s, err := h.plan.Snapshot(); err == nil && s.Minority() {
 		v.Missing = s.Missing()
 	}

@@ -60,13 +60,14 @@ type Keeper struct {
 	unwatched map[string]netip.Addr
 	misses    map[string]int
 
-	mu       sync.Mutex
-	pending  *pass         // not followed yet
-	verdicts *plan.Verdict // the first of the last pass; the loop reuses the list while nothing changes
-	table    decide.Table
-	node     string
-	err      error
-	counts   map[netip.Addr]int
+	mu        sync.Mutex
+	pending   *pass         // not followed yet
+	following bool          // one was taken, and is not in the table yet
+	verdicts  *plan.Verdict // the first of the last pass; the loop reuses the list while nothing changes
+	table     decide.Table
+	node      string
+	err       error
+	counts    map[netip.Addr]int
 }
 
 type pass struct {
@@ -139,7 +140,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 func (k *Keeper) takePass() bool {
 	k.mu.Lock()
 	p := k.pending
-	k.pending = nil
+	k.pending, k.following = nil, p != nil
 	k.mu.Unlock()
 	if p == nil {
 		return false
@@ -171,7 +172,7 @@ func (k *Keeper) step() <-chan time.Time {
 	table := decide.Want(k.plan, k.history)
 	err := k.o.Host.Set(now, table)
 	k.mu.Lock()
-	k.table, k.node = table, k.snapshot.Node
+	k.table, k.node, k.following = table, k.snapshot.Node, false
 	k.mu.Unlock()
 	k.note(err)
 	signal(k.recount)

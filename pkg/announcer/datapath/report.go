@@ -68,14 +68,11 @@ func (k *Keeper) Works() bool {
 func (k *Keeper) Report() *debugpage.Datapath {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r := &debugpage.Datapath{Starting: k.node == ""}
+	r := &debugpage.Datapath{Starting: k.node == "", Behind: k.pending != nil || k.following}
 	if k.err != nil {
 		r.Error = k.err.Error()
 	}
 	for _, e := range k.table.Entries {
-		if e.Served {
-			r.Served++
-		}
 		for _, f := range e.Former {
 			l := debugpage.Lingering{Address: e.Address, Node: f.Node, Until: f.Until}
 			if n, counted := k.counts[e.Address]; counted && f.Node == k.node {

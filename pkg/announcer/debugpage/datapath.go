@@ -9,7 +9,7 @@ import (
 type Datapath struct {
 	Starting  bool        // it has not followed a pass yet, so nothing below is known
 	Error     string      // why the kernel does not have all of it; empty: it has
-	Served    int         // how many addresses it has this node serve
+	Behind    bool        // it has not followed the last pass yet
 	Lingering []Lingering // in this node's segment, by address and node
 	Gateways  []Gateway   // that this node has a link for
 }

@@ -45,7 +45,8 @@ type Explanation struct {
 
 	Conflicts []string `json:"conflicts,omitempty"` // who else claims the address
 
-	LastMove *debugpage.Entry `json:"lastMove,omitempty"` // nil: none is known
+	LastMove  *debugpage.Entry `json:"lastMove,omitempty"` // nil: none is known
+	Lingering []Lingering      `json:"lingering,omitempty"`
 }
 
 // Advertiser is a node, the routers that it tells of an address, and why it tells none.
@@ -166,7 +167,7 @@ func Explain(p debugpage.Plan, what string) (Answer, error) {
 		e := newExplanation(s, v)
 		e.Advertisements = advertisements(s, v)
 		e.addAnswering(p.Answering)
-		e.ObserveOnly = p.ObserveOnly
+		e.ObserveOnly, e.Lingering = p.ObserveOnly, lingering(p, address)
 		if i := slices.IndexFunc(p.Moves, func(m debugpage.Move) bool { return m.Address == address }); i >= 0 {
 			m := p.Moves[i]
 			e.LastMove = &debugpage.Entry{Time: m.Time, Kind: debugpage.Moved, From: m.From, To: m.To, Cause: cmp.Or(m.Why, plan.Cause(m.Cause))}

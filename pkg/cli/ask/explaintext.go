@@ -44,6 +44,9 @@ func (e Explanation) print(w io.Writer, node string) {
 		e.printStandIn(w)
 		line(w, "here, on "+node, e.here())
 	}
+	for i, l := range e.Lingering {
+		line(w, title(i, "lingering"), l.String())
+	}
 	for i, p := range e.Endpoints {
 		line(w, title(i, "endpoints"), p.String())
 		for _, pod := range p.Marked {

@@ -162,6 +162,8 @@ type View struct {
 	Sessions    []Session
 	Conflicts   map[netip.Addr]string // who else claims its addresses
 
+	Datapath Datapath
+
 	// OutsideSubnets has a sentence for each pool with addresses in no member's subnet.
 	OutsideSubnets Known[[]string]
 }
@@ -182,7 +184,7 @@ func Run(f Facts) []Check {
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 		clients(f.Traces),
-	}, replies(f), upkeep(f), affinity(f), metal3(f), controlPlane(f))
+	}, replies(f), upkeep(f), affinity(f), datapath(f), metal3(f), controlPlane(f))
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.
