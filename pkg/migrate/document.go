@@ -46,6 +46,7 @@ type pool struct {
 	NamespaceSelector []string `yaml:"namespaceSelector,omitempty,flow"`
 	ServiceSelector   []string `yaml:"serviceSelector,omitempty,flow"`
 	EnforceNamespaces bool     `yaml:"enforceNamespaces,omitempty"`
+	Egress            bool     `yaml:"egress,omitempty"`
 
 	product config.Dialect    // of whom it comes
 	old     string            // what it was called there

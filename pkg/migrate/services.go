@@ -47,6 +47,7 @@ func (im *importer) services() {
 			o.note("label "+s.Where, "has no effect as a label, even in the source: it must be an annotation")
 		}
 		im.holds(o)
+		im.allowEgress(o)
 	}
 }
 
@@ -58,6 +59,29 @@ func (im *importer) holds(o *object) {
 			o.lose("status", "has the address %s, which is in no pool of the configuration: it will be left alone and not announced", address)
 		}
 	}
+}
+
+// allowEgress lets the pools of a Service give it the egress that it has by kube-vip: those
+// with its addresses, or before it has any, those of its namespace.
+func (im *importer) allowEgress(o *object) {
+	if asked := o.object("metadata").object("annotations").get(config.KubeVIPEgress); asked == nil || asked.Value != "true" {
+		return
+	}
+	held := wish.Addresses(o.wishes(), "", config.Dialects()).Value
+	for _, i := range o.object("status").object("loadBalancer").items("ingress") {
+		if address, err := netip.ParseAddr(i.text("ip")); err == nil {
+			held = append(held, address)
+		}
+	}
+	named := func(p pool) bool { return slices.Contains(p.Namespaces, o.namespace) }
+	hasOwn := slices.ContainsFunc(im.pools, named)
+	for i, p := range im.pools {
+		serves := p.product == config.KubeVIP && (named(p) || !hasOwn && len(p.Namespaces) == 0)
+		if slices.ContainsFunc(held, p.has) || len(held) == 0 && serves {
+			im.pools[i].Egress = true
+		}
+	}
+	o.note("annotation "+config.KubeVIPEgress, "install with manifests/datapath; egress also needs externalTrafficPolicy: Local")
 }
 
 // has tells whether an address is one of the pool's.
