@@ -8,6 +8,7 @@ image:
   pullSecrets: []
 config: null
 observeOnly: false
+datapath: false
 ccm:
   replicas: 2
   port: 7959

@@ -82,6 +82,8 @@ var equivalents = []struct {
 	{"bgp: {passwordSecrets: [bgp-tor]}", []string{"bgp"}},
 	{"bgp: {frrK8s: {enabled: true, passwordSecrets: [bgp-tor]}}", []string{"bgp-frr-k8s"}},
 	{"bgp: {backend: frr}", []string{"bgp-frr"}},
+	{"datapath: true", []string{"datapath"}},
+	{"observeOnly: true\ndatapath: true", []string{"example/observe"}},
 	{"nodes: {manage: false}\nccm: {hostNetwork: false}", []string{"lb-only"}},
 	{"nodes: {metal3: {enabled: true}}", []string{"base", "metal3"}},
 	{"nodes: {delete: true}", []string{"base", "delete-nodes"}},

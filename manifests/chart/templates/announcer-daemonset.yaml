@@ -1,4 +1,5 @@
 {{- $frr := and (eq .Values.bgp.backend "frr") (not .Values.observeOnly) }}{{/* a rehearsal has no sessions */}}
+{{- $datapath := and .Values.datapath (not .Values.observeOnly) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -60,6 +61,9 @@ spec:
         {{- if and .Values.bgp.frrK8s.enabled (ne .Values.bgp.frrK8s.namespace "frr-k8s-system") }}
         - --frr-k8s-namespace={{ .Values.bgp.frrK8s.namespace }}
         {{- end }}
+        {{- if $datapath }}
+        - --datapath
+        {{- end }}
         {{- if .Values.observeOnly }}
         - --observe-only
         - --cloud-config=/etc/ccm-baremetal/config.yaml
@@ -89,7 +93,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            add: [NET_RAW] # raw sockets for ARP and NDP, nothing else
+            add: [NET_RAW{{ if $datapath }}, NET_ADMIN{{ end }}] # raw sockets for ARP and NDP{{ if $datapath }}, and nftables{{ end }}
         resources:
           {{- toYaml .Values.announcer.resources | nindent 10 }}
         volumeMounts:
