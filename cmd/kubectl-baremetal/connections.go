@@ -11,6 +11,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
@@ -49,9 +50,9 @@ func (l lingering) String() string {
 	case l.connections == 0:
 		return "no connection is left"
 	case l.connections == 1:
-		return "1 connection is left, and may last until " + l.until.Format(time.TimeOnly)
+		return "1 connection is left, and may last until " + ask.Clock(l.until, time.Now())
 	}
-	return fmt.Sprintf("%d connections are left, and may last until %s", l.connections, l.until.Format(time.TimeOnly))
+	return fmt.Sprintf("%d connections are left, and may last until %s", l.connections, ask.Clock(l.until, time.Now()))
 }
 
 // watchConnections says how many connections a drained node has left, and waits for their

@@ -28,7 +28,7 @@ func lingering(p debugpage.Plan, address netip.Addr) (out []Lingering) {
 }
 
 func (l Lingering) String() string {
-	text := fmt.Sprintf("%s finishes its connections until %s", l.Node, l.Until.Format(time.TimeOnly))
+	text := fmt.Sprintf("%s finishes its connections until %s", l.Node, Clock(l.Until, time.Now()))
 	if l.Connections == nil {
 		return text + "; ask that node for their number"
 	}
