@@ -81,12 +81,12 @@ func Ports(s plan.Snapshot, verdicts []plan.Verdict) []uint16 {
 	}
 	for i := range s.Services {
 		svc := &s.Services[i]
-		if svc.Restricted || len(svc.TCPPorts) == 0 {
+		if svc.Restricted || len(svc.TCPPorts()) == 0 {
 			continue
 		}
 		for _, address := range svc.Addresses {
 			if at, found := Find(verdicts, address); found && ports[at] == 0 && honours(&verdicts[at], svc) {
-				ports[at] = svc.TCPPorts[0]
+				ports[at] = svc.TCPPorts()[0]
 			}
 		}
 	}

@@ -119,10 +119,10 @@ func TestNoSYNWhereItCannotTell(t *testing.T) {
 		check   config.DataPathCheck
 		want    uint16
 	}{
-		"TCP":           {plan.Service{TCPPorts: []uint16{443, 80}}, config.DataPathAuto, 443},
-		"only UDP":      {plan.Service{}, config.DataPathAuto, 0},
-		"source ranges": {plan.Service{TCPPorts: []uint16{443}, Restricted: true}, config.DataPathAuto, 0},
-		"synCheck: off": {plan.Service{TCPPorts: []uint16{443}}, config.DataPathOff, 0},
+		"TCP":           {plan.Service{Ports: []plan.Port{{Protocol: plan.TCP, Number: 443}, {Protocol: plan.TCP, Number: 80}}}, config.DataPathAuto, 443},
+		"only UDP":      {plan.Service{Ports: []plan.Port{{Protocol: plan.UDP, Number: 53}}}, config.DataPathAuto, 0},
+		"source ranges": {plan.Service{Ports: []plan.Port{{Protocol: plan.TCP, Number: 443}}, Restricted: true}, config.DataPathAuto, 0},
+		"synCheck: off": {plan.Service{Ports: []plan.Port{{Protocol: plan.TCP, Number: 443}}}, config.DataPathOff, 0},
 	} {
 		test.service.Addresses = []netip.Addr{address(1)}
 		s := plan.Snapshot{Config: config.Config{SYNCheck: test.check}, Services: []plan.Service{test.service}}

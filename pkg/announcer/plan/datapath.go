@@ -20,6 +20,17 @@ const (
 	SCTP uint8 = 132
 )
 
+// TCPPorts returns the numbers of the Service's TCP ports, in their order.
+func (s *Service) TCPPorts() []uint16 {
+	var out []uint16
+	for _, p := range s.Ports {
+		if p.Protocol == TCP {
+			out = append(out, p.Number)
+		}
+	}
+	return out
+}
+
 // Pod is one address of a pod that a Service selects, ready or not.
 type Pod struct {
 	Address netip.Addr

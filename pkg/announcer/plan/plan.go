@@ -78,13 +78,13 @@ type Service struct {
 	Endpoints       Endpoints
 	Homes           config.Homes `json:",omitempty"` // by the condition ccm-baremetal.io/Placed
 
-	// These decide nothing. They say whether a SYN from another node can test the Service.
-	TCPPorts    []uint16 `json:",omitempty"`
-	Restricted  bool     `json:",omitempty"` // it has source ranges
-	Ports       []Port   `json:",omitempty"`
-	StayWithPod bool     `json:",omitempty"` // see config.AnnotationStayWithPod
-	Egress      bool     `json:",omitempty"` // see config.AnnotationEgress
-	Pods        []Pod    `json:",omitempty"` // only with Egress; sorted by address
+	// These decide nothing. They say what the table refuses, and whether a SYN can test the Service.
+	Ports      []Port `json:",omitempty"`
+	Restricted bool   `json:",omitempty"` // it has source ranges
+
+	StayWithPod bool  `json:",omitempty"` // see config.AnnotationStayWithPod
+	Egress      bool  `json:",omitempty"` // see config.AnnotationEgress
+	Pods        []Pod `json:",omitempty"` // only with Egress; sorted by address
 }
 
 // Endpoints says on which nodes a Service has endpoints, each list sorted and

@@ -115,12 +115,12 @@ func portsOf(d *decision, v *plan.Verdict) []debugpage.CheckedPort {
 		switch {
 		case d.Config.SYNCheck == config.DataPathOff:
 			p.Why = "synCheck is off"
-		case len(svc.TCPPorts) == 0:
+		case len(svc.TCPPorts()) == 0:
 			p.Why = "it has no TCP port"
 		case svc.Restricted:
 			p.Why = "it has loadBalancerSourceRanges"
 		default:
-			for _, p.Port = range svc.TCPPorts {
+			for _, p.Port = range svc.TCPPorts() {
 				out = append(out, p)
 			}
 			continue

@@ -48,7 +48,6 @@ func convertService(o *corev1.Service) (service, bool) {
 		uid:     string(o.UID),
 		ignored: isTrue(o.Annotations[config.AnnotationIgnore]),
 	}
-	s.TCPPorts = tcpPorts(o.Spec.Ports)
 	s.Restricted = len(o.Spec.LoadBalancerSourceRanges) > 0
 	s.Ports, s.egress, s.selects = ports(o), egressWishOf(o), len(o.Spec.Selector) > 0
 	s.StayWithPod = isTrue(o.Annotations[config.AnnotationStayWithPod])
@@ -67,16 +66,6 @@ func convertService(o *corev1.Service) (service, bool) {
 		s.class = *o.Spec.LoadBalancerClass
 	}
 	return s, true
-}
-
-func tcpPorts(ports []corev1.ServicePort) []uint16 {
-	var out []uint16
-	for _, p := range ports {
-		if p.Protocol == corev1.ProtocolTCP || p.Protocol == "" {
-			out = append(out, uint16(p.Port))
-		}
-	}
-	return out
 }
 
 // ours tells whether the configuration makes the Service ours. The API server
