@@ -100,7 +100,7 @@ var ours = map[string][]string{
 	"pkg/announcer/bgp/frr":      {"pkg/config", "pkg/announcer/plan"},
 	"pkg/announcer/bgp/frrhost":  {"pkg/config", "pkg/input", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frr", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},
 	"pkg/announcer/debugpage":    {"pkg/config", "pkg/announcer/plan"},
-	"pkg/announcer/status":       {"pkg/announcer/datapath/decide", "pkg/config", "pkg/announcer/debugpage", "pkg/announcer", "pkg/announcer/plan"},
+	"pkg/announcer/status":       {"pkg/announcer/datapath/decide", "pkg/config", "pkg/printable", "pkg/announcer/debugpage", "pkg/announcer", "pkg/announcer/plan"},
 	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/cloudprovider/homes", "pkg/cli/replay", "pkg/cli/timeline", "pkg/announcer/debugpage"},
 
 	"pkg/announcer/evidence": {"pkg/config", "pkg/announcer/liveness", "pkg/announcer/plan"},

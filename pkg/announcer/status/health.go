@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // passAtLeast is how long the loop may be silent before it counts as dead. It
@@ -70,10 +70,10 @@ func incomplete(s plan.Snapshot) error {
 	missing := s.Missing()
 	switch {
 	case len(missing) > 0 && !hasPeers(s):
-		return fmt.Errorf("%s: has met no other announcer, but expects one on %s", MembershipIncomplete, few(missing))
+		return fmt.Errorf("%s: has met no other announcer, but expects one on %s", MembershipIncomplete, printable.Few(missing))
 	case s.LacksQuorum():
 		return fmt.Errorf("%s: has no quorum without the announcers on %s; if none runs there, leave those Nodes out of "+
-			"the advertisements' nodeSelector", MembershipIncomplete, few(missing))
+			"the advertisements' nodeSelector", MembershipIncomplete, printable.Few(missing))
 	}
 	return nil
 }
@@ -81,15 +81,6 @@ func incomplete(s plan.Snapshot) error {
 // hasPeers tells whether there is another announcer.
 func hasPeers(s plan.Snapshot) bool {
 	return slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node && !m.Away })
-}
-
-// few names at most three of a list.
-func few(names []string) string {
-	const most = 3
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
 // answer writes ok, or the error with 503.

@@ -255,9 +255,9 @@ func TestReady(t *testing.T) {
 		{"nothing known yet", &Pass{Err: errors.New("waiting for Nodes"), Started: time.Now()}, "NotSynced: waiting for Nodes"},
 		{"all well", ptr(pass(world(t), nil)), ""},
 		{"a speaker fails, which no restart would mend", &failing, ""},
-		{"has met nobody", ptr(pass(alone, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2, n3"},
-		{"has met nobody of many", ptr(pass(many, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2, n3, n4 and 1 more"},
-		{"has met too few for the quorum", ptr(pass(outvoted, nil)), "MembershipIncomplete: has no quorum without the announcers on n3, n4, n5; " +
+		{"has met nobody", ptr(pass(alone, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2 and n3"},
+		{"has met nobody of many", ptr(pass(many, nil)), "MembershipIncomplete: has met no other announcer, but expects one on n2, n3, n4 and n5"},
+		{"has met too few for the quorum", ptr(pass(outvoted, nil)), "MembershipIncomplete: has no quorum without the announcers on n3, n4 and n5; " +
 			"if none runs there, leave those Nodes out of the advertisements' nodeSelector"},
 		{"there is nobody to meet", ptr(pass(single, nil)), ""},
 		{"there is nobody to meet who could announce", ptr(pass(elsewhere, nil)), ""},

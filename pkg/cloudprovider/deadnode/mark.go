@@ -90,20 +90,11 @@ func (m *Marker) tell(node string, marked, spared []string, last bool) {
 	if m.counts.addMarked(len(marked)); len(marked) == 0 || i < 0 {
 		return
 	}
-	message := "The machine is dead. Pods marked not ready: " + few(marked) + "."
+	message := "The machine is dead. Pods marked not ready: " + printable.Few(marked) + "."
 	if len(spared) > 0 {
-		message += " Left ready: " + few(spared) + "."
+		message += " Left ready: " + printable.Few(spared) + "."
 	}
 	m.o.Events.Event(nodes[i], v1.EventTypeWarning, config.ReasonNodeDead, printable.Event(message))
 }
 
 func nameOf(p *v1.Pod) string { return p.Namespace + "/" + p.Name }
-
-// few names the first five of a list.
-func few(names []string) string {
-	const most = 5
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}
