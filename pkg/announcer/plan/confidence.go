@@ -73,21 +73,12 @@ func (s Snapshot) LacksQuorum() bool {
 	return s.Config.Membership.Quorum == config.QuorumMajority && s.Minority()
 }
 
-// Expected returns the Nodes that should have an announcer, in the order of Nodes:
-// an advertisement selects them, they do not run Windows, and Kubernetes neither takes
-// them for dead nor removes them. A drain or the exclude label changes a node's rank,
-// not whether it is expected.
-func (s Snapshot) Expected() []string {
-	var names []string
-	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.mayRunAnnouncer() && s.selects(n) {
-			names = append(names, n.Name)
-		}
-	}
-	return names
-}
+// expects tells whether a Node should have an announcer: an advertisement selects it, it
+// does not run Windows, and Kubernetes neither takes it for dead nor removes it. A drain
+// or the exclude label changes a node's rank, not whether it is expected.
+func (s Snapshot) expects(n *Node) bool { return n.mayRunAnnouncer() && s.selects(n) }
 
-// Missing returns the Expected Nodes whose announcer is no member and has not said
+// Missing returns the expected Nodes whose announcer is no member and has not said
 // good-bye. Such an announcer may be alive behind a partition.
 func (s Snapshot) Missing() []string { return s.census().missing }
 
@@ -131,11 +122,11 @@ func (s Snapshot) census() census {
 		switch n := &s.Nodes[i]; {
 		case member[n.Name]:
 			c.seen += one(s.selects(n))
-		case left[n.Name] || !n.mayRunAnnouncer():
-		case s.selects(n):
+		case left[n.Name]:
+		case s.expects(n):
 			c.missing = append(c.missing, n.Name)
 			c.unseen += one(n.Ready)
-		default:
+		case n.mayRunAnnouncer():
 			c.unselected += one(n.Ready)
 		}
 	}

@@ -86,11 +86,8 @@ func TestConfidence(t *testing.T) {
 	}
 }
 
-func TestExpectedAndMissing(t *testing.T) {
+func TestMissingAreTheExpectedWithoutAnAnnouncer(t *testing.T) {
 	s := censusOf(t, "m d - l n u w o mo")
-	if got, want := s.Expected(), []string{"n1", "n2", "n3", "n4", "n5"}; !slices.Equal(got, want) {
-		t.Errorf("expected are %v, want %v", got, want)
-	}
 	if got, want := s.Missing(), []string{"n3", "n5"}; !slices.Equal(got, want) {
 		t.Errorf("missing are %v, want %v", got, want)
 	}
