@@ -216,7 +216,7 @@ func (k *checker) checkSegment(s *service, c *client, wrong report) {
 	where := fmt.Sprintf("%s on side %d", s.address, c.side)
 	switch {
 	case len(answers) > 1:
-		wrong(bound, "%s has two MACs: %v", where, answers)
+		wrong(bound+k.unnoticed(), "%s has two MACs: %v", where, answers)
 	case len(answers) == 1 && cached.owner != answers[0]:
 		wrong(max(bound, k.cacheBound(cached)), "%s has two MACs: %v answers, and the client's cache has %v", where, answers[0], cached.owner)
 	}
@@ -229,6 +229,15 @@ func (k *checker) checkSegment(s *service, c *client, wrong report) {
 	default:
 		wrong(bound, "%s is dark while %s is well: the answers are %v", where, well, answers)
 	}
+}
+
+// unnoticed returns how long two owners may not know of each other. If a partition heals
+// and their gossip stays cut, only a periodic announcement tells them.
+func (k *checker) unnoticed() time.Duration {
+	if time.Since(k.healed) < refreshWithin+disputeWithin && slices.ContainsFunc(k.nodes, k.filtered) {
+		return refreshWithin
+	}
+	return 0
 }
 
 // cacheBound returns how long an entry of a client's cache may be wrong, if that is longer than usual.
@@ -346,7 +355,7 @@ func (k *checker) excuse(nodes []*node) {
 
 // excuseReturn lets a node take addresses back until it has settled.
 func (k *checker) excuseReturn(n *node) {
-	settling := 3 * k.config.Membership.Settle
+	settling := 3*k.config.Membership.Settle + leaveWithin // it may take that long to shorten its wait
 	if !k.standsIn() {
 		settling = time.Hour
 	}
