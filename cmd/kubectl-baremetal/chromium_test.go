@@ -68,7 +68,7 @@ func (b *browser) askedFor(host string) []string {
 
 // open shows the page at a URL, and returns the document that became of it and
 // a picture of the window, which -artifacts keeps for people.
-func (b *browser) open(t *testing.T, url string) (*html.Node, image.Image) {
+func (b *browser) open(t *testing.T, url string, flags ...string) (*html.Node, image.Image) {
 	t.Helper()
 	dir := profile(t)
 	picture := filepath.Join(t.ArtifactDir(), "screenshot.png")
@@ -80,6 +80,7 @@ func (b *browser) open(t *testing.T, url string) (*html.Node, image.Image) {
 		"--proxy-server="+b.proxy.URL, "--proxy-bypass-list=<-loopback>;"+strings.Trim(strings.TrimPrefix(url, "http:"), "/"),
 		fmt.Sprintf("--window-size=%d,%d", windowWidth, windowHeight), "--force-device-scale-factor=1", "--hide-scrollbars",
 		"--screenshot="+picture, "--dump-dom", url)
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = append(os.Environ(), "HOME="+dir, "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -146,9 +147,9 @@ func colours(picture image.Image) int {
 }
 
 // bars returns the lengths, from top to bottom, of the areas of one colour that
-// are high enough to be no letters: for each the longest of its lines of pixels.
+// are large enough to be no letters or dots: for each the longest of its lines of pixels.
 func bars(picture image.Image, of color.RGBA) []int {
-	const high = 5 // pixels
+	const high, long = 5, 20 // pixels
 	var lengths []int
 	longest, lines := 0, 0
 	for y := range picture.Bounds().Dy() + 1 {
@@ -157,7 +158,7 @@ func bars(picture image.Image, of color.RGBA) []int {
 			longest, lines = max(longest, run), lines+1
 			continue
 		}
-		if lines >= high {
+		if lines >= high && longest >= long {
 			lengths = append(lengths, longest)
 		}
 		longest, lines = 0, 0

@@ -303,7 +303,7 @@ func examine(ctx context.Context, c *cluster, see func(pageResult)) (diagnosis, 
 		func() { plane = g.controlPlane(ctx, c) },
 		func() { traces = known(c.trace(ctx, sample())) },
 	)
-	facts.Views, facts.ControlPlane, facts.Fleet, facts.Traces = views, plane, best.fleet(), traces
+	facts.Views, facts.ControlPlane, facts.Fleet, facts.Traces = views, plane, g.fleet(ctx, best), traces
 	checks := diagnose.Run(facts)
 	return diagnosis{diagnose.Worst(checks), checks}, interrupted(ctx)
 }

@@ -186,6 +186,11 @@ func TestStatusSaysWhatIsAmiss(t *testing.T) {
 			}
 			a.objects["/api/v1/namespaces/kube-system/pods"] = v1.PodList{Items: pods}
 		}},
+		{"services", "from n2, eth0; 192.0.2.101 has just moved to n3", func(_ *api, p *debugpage.Plan) { *p = planWithHomes(t, 0) }},
+		{"status", "its kubelet is back, so check its announcer", func(a *api, p *debugpage.Plan) {
+			a.objects["/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/n3"] = coordination.Lease{Spec: coordination.LeaseSpec{RenewTime: new(metav1.NowMicro())}}
+			p.Outages = []debugpage.Outage{{Node: "n3", Cause: plan.CauseMachineSilent, Since: time.Now().Add(-time.Hour)}}
+		}},
 		{"members", "n3: LinkDown (its link for the address is down)", func(_ *api, p *debugpage.Plan) {
 			p.World.Members[2].Links[0].Up = false
 			redecide(t, p)

@@ -117,6 +117,7 @@ func newPage(now time.Time, state summary, services []service, seen sight, histo
 		owners[v.Address.String()] = cmp.Or(v.Owner, string(v.Reason))
 	}
 	noteMoves(services, history)
+	noteOwners(services, p)
 	idle := keysOf(state.Idle)
 	for _, s := range services {
 		u := uiService{service: s, idle: slices.Contains(idle, s.Service)}
@@ -150,6 +151,9 @@ func headline(s summary) (text string, well bool) {
 	first, _, _ := strings.Cut(nodes.Seen, "\n")
 	switch {
 	case nodes.Verdict == diagnose.Warn || nodes.Verdict == diagnose.Fail:
+		if len(s.Trouble) > 0 {
+			first += "; " + printable.Count(len(s.Trouble), "Service is", "Services are") + " not served"
+		}
 		return first, false
 	case len(s.Trouble) == 1:
 		return fmt.Sprintf("1 of %d Services is not served", s.Services), false

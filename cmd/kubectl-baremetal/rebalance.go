@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
@@ -148,12 +147,6 @@ func arriving(ctx context.Context, client kubernetes.Interface, p debugpage.Plan
 		}
 	}
 	return out
-}
-
-// kubeletRunsSince tells whether a node's kubelet has renewed its Lease after a time, and lately.
-func kubeletRunsSince(ctx context.Context, client kubernetes.Interface, node string, since time.Time) bool {
-	l, err := client.CoordinationV1().Leases(v1.NamespaceNodeLease).Get(ctx, node, metav1.GetOptions{})
-	return err == nil && l.Spec.RenewTime != nil && l.Spec.RenewTime.After(since) && time.Since(l.Spec.RenewTime.Time) < time.Minute
 }
 
 // rebalanceSteps plans with what an announcer knows.

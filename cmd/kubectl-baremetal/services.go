@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -33,6 +34,7 @@ type service struct {
 
 	pools  []string  // of its addresses, or those that it waits for
 	moved  time.Time // when an address last came to its owner; zero: not known
+	news   []string  // where addresses are that the condition still shows elsewhere
 	sticky bool      // it has sessionAffinity: ClientIP
 }
 
@@ -87,6 +89,7 @@ func newServicesCommand(c *cluster) *cobra.Command {
 		var l serviceList
 		var seen sight
 		together(func() { l, err = g.services(ctx, namespace, a) }, func() { seen = c.look(ctx) })
+		noteOwners(l.Services, seen.plan)
 		if l.troubles = seen.troubles(); cmd.Flag("output").Value.String() == "wide" {
 			noteMoves(l.Services, c.recent(ctx, seen.plan))
 		}
@@ -132,6 +135,22 @@ func (g gatherer) services(ctx context.Context, namespace string, known inspect.
 func (g gatherer) announcersDown(ctx context.Context) bool {
 	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	return apierrors.IsNotFound(err) && len(g.elsewhere(ctx)) == 0 || err == nil && d.Status.NumberReady == 0
+}
+
+// noteOwners tells Services of the moves that their conditions will show only in some seconds.
+func noteOwners(services []service, p debugpage.Plan) {
+	if p.ObserveOnly {
+		return
+	}
+	for i := range services {
+		s := &services[i]
+		for address, report := range config.ParseOwnerReports(s.Announced.Message) {
+			if owner := (plan.Outcome{Verdicts: p.Verdicts}).Verdict(address).Owner; owner != "" && owner != report.Owner {
+				s.news = append(s.news, fmt.Sprintf("%s has just moved to %s", address, owner))
+			}
+		}
+		slices.Sort(s.news)
+	}
 }
 
 // conflictsOf returns the address conflicts that the conditions report.
@@ -245,5 +264,5 @@ func (s service) why() string {
 	remarks := slices.DeleteFunc(config.VerdictParts(s.Allocated.Message), func(part string) bool {
 		return part == "" || len(config.Confirmed(part)) > 0
 	})
-	return strings.Join(append([]string{s.Announced.Message}, remarks...), "; ")
+	return strings.Join(slices.Concat([]string{s.Announced.Message}, s.news, remarks), "; ")
 }

@@ -9,6 +9,7 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -17,6 +18,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
+
+// clockSlack is how far the clocks of two nodes may differ.
+const clockSlack = 5 * time.Second
 
 // sight is the cluster as one announcer sees it, or why none could be asked.
 type sight struct {
@@ -49,20 +53,25 @@ func (s sight) troubles() []ask.Trouble { return ask.Troubles(s.plan, time.Now()
 // silent tells whether announcers were asked and none has answered.
 func (s sight) silent() bool { return errors.As(s.err, new(silence)) }
 
-func (s sight) fleet() diagnose.Known[diagnose.Fleet] {
+// fleet returns what an announcer says of the nodes, checked against their kubelets.
+func (g gatherer) fleet(ctx context.Context, s sight) diagnose.Known[diagnose.Fleet] {
 	if s.err != nil {
 		why, _, _ := strings.Cut(s.err.Error(), "\n") // the first stands for all
 		return diagnose.Known[diagnose.Fleet]{Why: why}
 	}
 	var f diagnose.Fleet
 	for _, t := range s.troubles() {
-		f.Troubles, f.Dark = append(f.Troubles, t.Text), f.Dark || t.Dark
 		if t.Gone {
 			f.Gone = append(f.Gone, t.Node)
 		}
-		if t.Cause == plan.CauseMachineSilent {
+		switch {
+		case t.Cause != plan.CauseMachineSilent:
+		case kubeletRunsSince(ctx, g.client, t.Node, t.Since.Add(clockSlack)):
+			t.Text += "; its kubelet is back, so check its announcer and the network between the nodes"
+		default:
 			f.Silent = append(f.Silent, t.Node)
 		}
+		f.Troubles, f.Dark = append(f.Troubles, t.Text), f.Dark || t.Dark
 	}
 	for _, m := range s.plan.World.Members {
 		if !m.Away {
@@ -73,6 +82,12 @@ func (s sight) fleet() diagnose.Known[diagnose.Fleet] {
 		f.Load, f.Uneven = unevenness(s.plan)
 	}
 	return known(f, nil)
+}
+
+// kubeletRunsSince tells whether a node's kubelet has renewed its Lease after a time, and lately.
+func kubeletRunsSince(ctx context.Context, client kubernetes.Interface, node string, since time.Time) bool {
+	l, err := client.CoordinationV1().Leases(v1.NamespaceNodeLease).Get(ctx, node, metav1.GetOptions{})
+	return err == nil && l.Spec.RenewTime != nil && l.Spec.RenewTime.After(since) && time.Since(l.Spec.RenewTime.Time) < time.Minute
 }
 
 // unevenness returns how many addresses a rebalance would move, and how many each of the

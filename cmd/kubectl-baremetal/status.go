@@ -59,7 +59,7 @@ func (g gatherer) summary(ctx context.Context, c *cluster) (s summary, services 
 		func() { s, services, err = g.serving(ctx) },
 		func() { facts = g.installed(ctx) },
 	)
-	facts.Conflicts, facts.ControlPlane, facts.Fleet = known(conflictsOf(services), nil), plane, seen.fleet()
+	facts.Conflicts, facts.ControlPlane, facts.Fleet = known(conflictsOf(services), nil), plane, g.fleet(ctx, seen)
 	s.Checks, s.absent, s.unsure = diagnose.Installed(facts), facts.Absent, seen.silent()
 	return s, services, seen, err
 }

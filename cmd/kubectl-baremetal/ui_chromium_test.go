@@ -138,18 +138,28 @@ func scenePlan(t *testing.T) debugpage.Plan {
 			{Peer: "tor-a", Address: "192.0.2.1", Port: 179, ASN: 64501, State: "Established", Wanted: 0},
 			{Peer: hostile["peer"], Address: "192.0.2.2", Port: 179, ASN: 64502, State: "Idle", Why: hostile["why"], Wanted: 3},
 		},
-		Moves: []debugpage.Move{
-			{Time: sceneTime, Address: netip.MustParseAddr("192.0.2.201"), From: "n4", To: "n2", Cause: plan.Draining, Services: []string{"media/radio"}},
-			{Time: sceneTime.Add(-time.Minute), Address: netip.MustParseAddr("192.0.2.101"), From: hostile["from"], To: "n3", Cause: plan.ExcludeLabel, Services: []string{"shop/" + hostile["Service"]}},
-			{Time: sceneTime.Add(-time.Hour), Address: netip.MustParseAddr("192.0.2.203"), From: "n3", Cause: plan.NoEndpoints, Services: []string{"media/tv"}},
-		},
+	}
+}
+
+// sceneHistory is the last hours of the scene.
+func sceneHistory() []debugpage.Entry {
+	move := func(ago time.Duration, from, to string, cause plan.Cause, address, service string) debugpage.Entry {
+		held := debugpage.Held{Address: netip.MustParseAddr(address), Services: []string{service}}
+		return debugpage.Entry{Time: time.Now().Add(-ago), Kind: debugpage.Moved, From: from, To: to, Cause: cause, Addresses: []debugpage.Held{held}}
+	}
+	return []debugpage.Entry{
+		move(3*time.Hour, "n3", "", plan.CauseNoEndpoints, "192.0.2.203", "media/tv"),
+		move(2*time.Hour, hostile["from"], "n3", plan.CauseDrained, "192.0.2.101", "shop/"+hostile["Service"]),
+		move(time.Hour, "n4", "n2", plan.CauseDrained, "192.0.2.201", "media/radio"),
 	}
 }
 
 // startUI runs the command until the test ends, and returns the URL that it prints.
-func startUI(t *testing.T, a *api, p debugpage.Plan) string {
+func startUI(t *testing.T, a *api, p debugpage.Plan, history []debugpage.Entry) string {
 	t.Helper()
-	args := []string{"ui", "--listen", "127.0.0.1:0", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p })}
+	pages := httptest.NewServer(pagesOf(p, history))
+	t.Cleanup(pages.Close)
+	args := []string{"ui", "--listen", "127.0.0.1:0", "--kubeconfig", a.serve(t), "--announcer-url", pages.URL}
 	ctx, cancel := context.WithCancel(t.Context())
 	reader, writer := io.Pipe()
 	ended := make(chan error, 1)
@@ -176,10 +186,11 @@ func startUI(t *testing.T, a *api, p debugpage.Plan) string {
 func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 	b := newBrowser(t)
 	a, p := scene(t)
-	document, picture := b.open(t, startUI(t, a, p))
+	document, picture := b.open(t, startUI(t, a, p, sceneHistory()))
 	shown := outline(t, document)
 	shown = regexp.MustCompile(`\d\w+ ago`).ReplaceAllString(shown, "AGE")
-	golden.Check(t, filepath.Join("testdata", "ui.txt"), regexp.MustCompile(`[\d-]{10} [\d:]{8} UTC`).ReplaceAllString(shown, "NOW UTC"))
+	shown = regexp.MustCompile(`[\d-]{10}[ T][\d:]{8}(Z| [A-Z]+)?`).ReplaceAllString(shown, "TIME")
+	golden.Check(t, filepath.Join("testdata", "ui.txt"), regexp.MustCompile(`plugin .*`).ReplaceAllString(shown, "plugin VERSION"))
 	for where, text := range hostile {
 		if !strings.Contains(shown, text) {
 			t.Errorf("the page does not show as it is the hostile string in %s: %s", where, text)
@@ -189,6 +200,51 @@ func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 		t.Errorf("the browser asked for %q", asked)
 	}
 	checkPicture(t, picture)
+}
+
+// With a thousand Services, the dead node and the drawing are on the first screen, light or dark.
+func TestChromiumShowsADeadNodeAmongAThousandServices(t *testing.T) {
+	a, p, history := newAPI(t), newPlan(t), night(time.Now())
+	p.Document = strings.Replace(documentText, "192.0.2.100-192.0.2.103", "10.1.0.0/21", 1)
+	a.objects[userPath] = v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: p.Document}}
+	a.objects[acceptedPath] = a.objects[userPath]
+	death := &history[len(history)-1]
+	death.Addresses, p.World.Services, p.World.Members = nil, nil, p.World.Members[:2]
+	p.Outages = []debugpage.Outage{{Node: "n3", Cause: death.Cause, Since: death.Time}}
+	var services v1.ServiceList
+	for i, address := 0, netip.MustParseAddr("10.1.0.1"); i < 1000; i, address = i+1, address.Next() {
+		name := fmt.Sprintf("s%03d", i)
+		services.Items = append(services.Items, served("shop", name, "lan", address.String(), "announcing "+address.String()+" from n2, eth0"))
+		p.World.Services = append(p.World.Services, plan.Service{Namespace: "shop", Name: name, Allocated: true, Addresses: []netip.Addr{address}, Endpoints: plan.Endpoints{Ready: []string{"n2"}}})
+		if i%2 == 0 {
+			death.Addresses = append(death.Addresses, debugpage.Held{Address: address, Services: []string{"shop/" + name}})
+			p.Outages[0].Addresses = append(p.Outages[0].Addresses, address)
+		}
+	}
+	a.objects["/api/v1/services"] = services
+	redecide(t, &p)
+	url := startUI(t, a, p, history)
+	for name, c := range map[string]struct {
+		flag        string
+		paper, mark color.RGBA
+	}{
+		"light": {"--blink-settings=preferredColorScheme=1", color.RGBA{0xff, 0xff, 0xff, 0xff}, color.RGBA{0x2f, 0x6f, 0xb4, 0xff}},
+		"dark":  {"--blink-settings=preferredColorScheme=0", color.RGBA{0x14, 0x18, 0x1d, 0xff}, color.RGBA{0x74, 0xae, 0xf0, 0xff}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			document, picture := newBrowser(t).open(t, url, c.flag)
+			if h1 := textOf(find(document, "h1")); !strings.HasPrefix(h1, "n3: machine silent since") || !strings.HasSuffix(h1, "its 500 addresses are on n2") {
+				t.Errorf("the headline is %q", h1)
+			}
+			widest := 0
+			for y := range 600 {
+				widest = max(widest, longestRun(picture, y, c.mark))
+			}
+			if paper := at(picture, 1, 1); paper != c.paper || widest < 12 || widest > 20 {
+				t.Errorf("the paper is %v, the largest mark has %d pixels", paper, widest)
+			}
+		})
+	}
 }
 
 // checkPicture looks for what catches the eye: the bars of the pools, and the red
@@ -255,8 +311,8 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 // them makes a browser ask for or run anything. (Its style is in the golden file of
 // TestUIPage.)
 var (
-	elements   = strings.Fields("html head meta title style body h1 h2 p table tbody tr th td progress br time")
-	attributes = strings.Fields("lang charset name content class colspan max value datetime title")
+	elements   = strings.Fields("html head meta title style body h1 h2 p table tbody tr th td progress br time svg g line circle rect text")
+	attributes = strings.Fields("lang charset name content class colspan max value datetime title width height role aria-label x y dy x1 x2 y1 y2 cx cy r")
 )
 
 // outline returns the text of a page, a line for each heading, paragraph and row

@@ -100,6 +100,13 @@ func TestChartMakesTheObjectsOfTheOverlays(t *testing.T) {
 	}
 }
 
+func TestChartTakesTheConfigurationAsAnObject(t *testing.T) {
+	got := charted(t, "kube-system", "config: {bgp: {localASN: 4200000000}}")["ConfigMap kube-system/ccm-baremetal"]
+	if d := diff.Diff(map[string]any{"config.yaml": "bgp:\n  localASN: 4200000000\n"}, got["data"]); d != "" {
+		t.Error(d)
+	}
+}
+
 func TestChartTakesTheConfigurationOfTheExample(t *testing.T) {
 	document := must[[]byte](t)(os.ReadFile(filepath.Join(manifests, "example", "config.yaml")))
 	values := must[[]byte](t)(json.Marshal(map[string]string{"config": string(document)}))

@@ -103,7 +103,7 @@ func (m move) cause(c Change) Cause {
 // ofArrival says why an address that nobody announced has an owner now.
 func (m move) ofArrival(was Reason) Cause {
 	switch {
-	case m.before.Node == "":
+	case m.before.Node == "", slices.ContainsFunc(m.before.Members, func(o Member) bool { return o.Name == m.is.Owner && o.Passive }):
 		return CauseAnnouncerStarted
 	case was == NoEndpoints:
 		return CauseEndpointsReady

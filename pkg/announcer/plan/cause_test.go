@@ -87,6 +87,14 @@ func TestChangesOfSiblingsAreASpread(t *testing.T) {
 	}
 }
 
+func TestChangesOfAnAnnouncerThatStartsAlone(t *testing.T) {
+	before, after := twoNodes(t), twoNodes(t)
+	before.Members[0].Passive, before.Members[1].Passive = true, true
+	if got := Changes(Outcome{before, Decide(before)}, Outcome{after, Decide(after)}); len(got) != 1 || got[0].Why != CauseAnnouncerStarted {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestEveryReasonAgainstANodeHasACause(t *testing.T) {
 	all := slices.Clone(reasons[1:])
 	for _, f := range flaws {

@@ -111,7 +111,7 @@ func drained(f Facts) []Check {
 
 func spread(f Facts) []Check {
 	fleet := f.Fleet.Value
-	if fleet.Uneven == 0 {
+	if fleet.Uneven == 0 || drained(f) != nil { // a rebalance comes after the last undrain
 		return nil
 	}
 	nodes := slices.Sorted(maps.Keys(fleet.Load))

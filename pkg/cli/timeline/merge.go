@@ -220,6 +220,11 @@ type states map[identity]string
 func (s states) changedBy(r report) bool {
 	subject, state := identity{kind: r.Kind, node: r.Node}, ""
 	switch r.Kind {
+	case debugpage.Moved:
+		subject = identity{kind: r.Kind, address: r.held.Address}
+		stays := s[subject] == r.To && (r.Cause == plan.CauseAnnouncerStarted || r.Cause == plan.CauseNodeAvailable)
+		s[subject] = r.To
+		return !stays // a new process wins what its machine had all along
 	case debugpage.Configured:
 		state = r.Detail
 	case debugpage.Down:

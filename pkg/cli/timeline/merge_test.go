@@ -75,6 +75,9 @@ func TestMerge(t *testing.T) {
 		"a restart is one stop and one start": {[]Journal{
 			journal("n1", down(11, "n1", stopped), of(12, up, "n1")), journal("n2", down(10, "n1", stopped), of(13, up, "n1")),
 		}, "10 n1: announcer stopped | 12 n1: announcer back"},
+		"a new process that wins its own address moves nothing": {[]Journal{
+			journal("n1", move(1, "n2", "n1", "x"), of(9, up, "n1"), move(10, "", "n1", plan.CauseAnnouncerStarted)),
+		}, "1 n2 -> n1, x | 9 n1: announcer back"},
 		"the watcher knows why a hold ended": {[]Journal{
 			journal("n2", down(10, "n1", plan.CauseStandInEnded)), journal("n3", down(10.1, "n1", plan.CauseNotForwarding)),
 		}, "10 n1: not forwarding"},

@@ -211,6 +211,7 @@ func (p *plugin) testConflict() {
 	p.prints("explain "+a.String()+" --node "+first, 0, "conflict "+want)
 	p.prints("doctor", 1, "fail conflicts "+want)
 	p.prints("ui --once", 0, "conflicts: "+want)
+	p.prints("history "+a.String(), 0, "conflict: "+want, first+" -> "+second+", drained")
 	metrics, err := layer2Metrics(bounded(t), second)
 	if err != nil || !strings.Contains(metrics, fmt.Sprintf(`announcer_layer2_conflict{address="%s"`, a)) {
 		t.Errorf("%s has no metric of it (%v)", second, err)

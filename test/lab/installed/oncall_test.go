@@ -183,16 +183,16 @@ func (term terminal) checkMovesChain(t *testing.T) {
 	}
 	said, err := term.Output(t.Context(), lab.ControlPlane, filepath.Join(term.bin, "kubectl-baremetal"), "history", "-o", "json")
 	expect.Must(t, errors.Join(err, json.Unmarshal([]byte(said), &h)))
-	owners, last := map[string]string{}, map[string]string{}
+	owners := map[string]string{}
 	for _, e := range h.Entries {
 		for _, a := range e.Addresses {
 			if e.Kind != "move" {
 				continue
 			}
-			if move := e.From + " -> " + e.To; last[a.Address] == move {
-				t.Errorf("%s: %s is told twice", a.Address, move)
+			if owners[a.Address] == e.To {
+				t.Errorf("the move of %s to %q is told twice", a.Address, e.To)
 			}
-			owners[a.Address], last[a.Address] = e.To, e.From+" -> "+e.To
+			owners[a.Address] = e.To
 		}
 	}
 	for address, owner := range owners {
