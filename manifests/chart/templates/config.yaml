@@ -1,4 +1,4 @@
-{{- with .Values.config }}
+{{- with get .Values "config" }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
