@@ -1,6 +1,10 @@
 package liveness
 
-import "github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+import (
+	"cmp"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
 
 // absence says why a former member is Absent.
 func (m *member) absence() plan.Absence {
@@ -14,10 +18,10 @@ func (m *member) absence() plan.Absence {
 	case c == nil:
 	case c.ended == machineSilent, c.state == Suspect, c.state == Silent:
 		a.Cause, a.Since = plan.CauseMachineSilent, c.suspected
-	case c.ended == peerReleased && c.reported.After(c.holdSince): // a watcher had missed it
-		a.Cause, a.Since = plan.CauseMachineSilent, c.reported
-	case c.allowed && holdEnds[c.ended] != "":
-		a.Cause = holdEnds[c.ended]
+	case c.told == machineSilent:
+		a.Cause, a.Since = plan.CauseMachineSilent, cmp.Or(c.reported, m.since)
+	case c.allowed:
+		a.Cause = cmp.Or(holdEnds[cmp.Or(c.told, c.ended)], a.Cause)
 	}
 	return a
 }

@@ -23,6 +23,7 @@ type machine struct {
 	holdSince time.Time // when it became Exited or Away
 	allowed   bool      // the last Review had a limit for it
 	ended     cause     // why it is Dead or Released
+	told      cause     // what the member that released it said of that
 
 	// Echo requests.
 	address     netip.Addr
@@ -62,6 +63,13 @@ func (c *machine) release(why cause) bool {
 
 func (c *machine) message(k kind) message {
 	return message{kind: k, name: c.peer.Name, life: c.said.life}
+}
+
+// released returns the message that ends the machine's hold on other members.
+func (c *machine) released(why cause) message {
+	m := c.message(kindReleased)
+	m.why = why
+	return m
 }
 
 // machines yields the machines of all members that have one.
@@ -165,7 +173,9 @@ func (s *step) noteMachine(msg message) *machine {
 			c.holdSince, s.Changed = s.now, true
 		}
 	case kindReleased:
-		s.Changed = c.release(peerReleased)
+		if s.Changed = c.release(peerReleased); s.Changed {
+			c.told = msg.why
+		}
 	}
 	return c
 }
@@ -182,7 +192,7 @@ func (s *step) noteExit(w Watched) {
 // connection too.
 func (s *step) release(e Release) {
 	if m := s.find(e.Name); m != nil && s.holds(m.machine) && m.machine.release(cause(e.Why)) {
-		s.sendAll(m.machine.message(kindReleased), true)
+		s.sendAll(m.machine.released(cause(e.Why)), true)
 		s.drop(m.machine, cause(e.Why))
 	}
 }

@@ -3,6 +3,7 @@ package liveness
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 )
 
 // kind says what a direct message is. Changing a value is a change of the format.
@@ -22,6 +23,10 @@ const (
 	kindDead     kind = 8 // a watcher has found it dead
 )
 
+// toldEnds are the ends of a hold that a release names, by their place here. They decide
+// nothing. New ones go at the end.
+var toldEnds = []cause{machineSilent, nodeForbids, cause(NotForwarding), cause(NoSign)}
+
 // message is what one member sends to another directly. Only the fields of
 // its kind are set.
 type message struct {
@@ -31,6 +36,7 @@ type message struct {
 	table   linkTable
 	life    uint64
 	counter uint64
+	why     cause // of a release; empty: not told
 }
 
 func (m message) encode() []byte {
@@ -45,6 +51,9 @@ func (m message) encode() []byte {
 		b = appendChunk(b, m.name)
 	case kindSuspect, kindExited, kindReleased, kindDead:
 		b = binary.BigEndian.AppendUint64(appendChunk(b, m.name), m.life)
+		if i := slices.Index(toldEnds, m.why); i >= 0 {
+			b = append(b, byte(i))
+		}
 	case kindReturned:
 		b = binary.BigEndian.AppendUint64(b, m.life)
 		b = binary.AppendUvarint(b, m.counter)
@@ -69,6 +78,9 @@ func decodeMessage(b []byte) (message, error) {
 		m.name = r.text(MaxName)
 	case kindSuspect, kindExited, kindReleased, kindDead:
 		m.name, m.life = r.text(MaxName), r.uint64()
+		if len(r.buf) > 0 && int(r.buf[0]) < len(toldEnds) {
+			m.why = toldEnds[r.buf[0]]
+		}
 	case kindReturned:
 		m.life = r.uint64()
 		if len(r.buf) > 0 {

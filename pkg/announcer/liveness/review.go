@@ -79,7 +79,7 @@ func (s *step) overdue(found time.Time) bool {
 // agree: one wrong release costs a move, but two views cost two owners.
 func (s *step) endHold(c *machine, why cause) {
 	if c.watched {
-		s.sendAll(c.message(kindReleased), false)
+		s.sendAll(c.released(why), false)
 	}
 	if s.holds(c) {
 		s.drop(c, why)

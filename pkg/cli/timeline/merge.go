@@ -136,7 +136,7 @@ func (r report) refuted(lives map[string]life) bool {
 	if r.Kind == debugpage.Moved {
 		blamed = r.From
 	}
-	unseen := r.Kind == debugpage.StandIn || r.Cause != plan.CauseAnnouncerStopped && slices.Contains(absences, r.Cause)
+	unseen := r.Kind == debugpage.StandIn || slices.Contains(suspicions, r.Cause)
 	return unseen && blamed != r.by && lives[blamed].attests(r.Time) && !lives[blamed].missed(r.Time)
 }
 
@@ -145,11 +145,8 @@ func (l life) missed(at time.Time) bool {
 	return slices.ContainsFunc(l, func(m moment) bool { return m.cutOff && m.at.After(at) && m.at.Sub(at) < sameWithin })
 }
 
-// absences are the causes for a missing announcer. One that ends a hold may reach some
-// nodes as the first alone.
-var absences = []plan.Cause{
-	plan.CauseStandInEnded, plan.CauseNotForwarding, plan.CauseMachineSilent, plan.CauseAnnouncerLost, plan.CauseAnnouncerStopped,
-}
+// suspicions are the causes that a node may give because it does not hear another.
+var suspicions = []plan.Cause{plan.CauseMachineSilent, plan.CauseAnnouncerLost, plan.CauseStandInEnded, plan.CauseNotForwarding}
 
 // identity is what like reports have in common.
 type identity struct {
@@ -160,10 +157,10 @@ type identity struct {
 
 func (r report) identity() identity {
 	id := identity{kind: r.Kind, node: r.Node, to: r.To, address: r.held.Address}
-	switch {
-	case r.Kind == debugpage.Configured:
+	switch r.Kind {
+	case debugpage.Configured:
 		id.detail = r.Detail
-	case r.Kind == debugpage.Down && r.Cause != plan.CauseStandInEnded && r.Cause != plan.CauseNotForwarding:
+	case debugpage.Down:
 		id.detail = string(r.Cause)
 	}
 	return id
@@ -203,11 +200,6 @@ func believe(same []report, lives map[string]life) (report, bool) {
 		r = same[own]
 	case lives[r.author()].attests(r.Time):
 		return r, false
-	}
-	for _, o := range same {
-		if r.Cause == plan.CauseStandInEnded && slices.Contains(absences[1:3], o.Cause) {
-			r.Cause = o.Cause
-		}
 	}
 	return r, true
 }

@@ -78,9 +78,6 @@ func TestMerge(t *testing.T) {
 		"a new process that wins its own address moves nothing": {[]Journal{
 			journal("n1", move(1, "n2", "n1", "x"), of(9, up, "n1"), move(10, "", "n1", plan.CauseAnnouncerStarted)),
 		}, "1 n2 -> n1, x | 9 n1: announcer back"},
-		"the watcher knows why a hold ended": {[]Journal{
-			journal("n2", down(10, "n1", plan.CauseStandInEnded)), journal("n3", down(10.1, "n1", plan.CauseNotForwarding)),
-		}, "10 n1: not forwarding"},
 		"a wrong clock is corrected":    {[]Journal{journal("n2", down(10, "n1", silent)), fast}, "10 n1: machine silent"},
 		"what is noted late is no news": {[]Journal{journal("n2", of(1, debugpage.Drained, "n1")), journal("n3", of(99, debugpage.Drained, "n1"))}, "1 n1: drain requested"},
 		"a later release's kind":        {[]Journal{journal("n2", of(1, "eclipse", "n1"))}, ""},
