@@ -17,6 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
@@ -57,7 +58,13 @@ func newCheckCommand(c *cluster) *cobra.Command {
 			if len(args) > 0 {
 				wanted = byName(c.names(args[0]))
 			}
-			traces, err := c.trace(cmd.Context(), wanted)
+			var traces []diagnose.Trace
+			var seen sight
+			var err error
+			together(func() { traces, err = c.trace(cmd.Context(), wanted) }, func() { seen = c.look(cmd.Context()) })
+			if err == nil && ask.IsText(output) {
+				err = ask.PrintTroubles(cmd.OutOrStdout(), seen.troubles())
+			}
 			if err != nil {
 				return err
 			}

@@ -101,6 +101,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 		"doctor":                         {"warn nodes " + first, "silent: n3", "!NTP", "!3 of 3"},
 		"members":                        {first},
 		"pools":                          {first},
+		"check 192.0.2.101":              {first},
 		"bgp":                            {first},
 		"rebalance":                      {first, "!waiting"},
 		"drain n2 --dry-run":             {first},

@@ -151,7 +151,7 @@ func (term terminal) everyCommandNames(t *testing.T, trouble string) {
 	var wg sync.WaitGroup
 	for line, first := range map[string]string{
 		"status": `nodes +\w+ +` + trouble, "doctor": `\w+ +nodes +` + trouble, "explain web0 -n shop": trouble, "members": trouble,
-		"history": trouble, "services -o wide": trouble, "pools": trouble, "rebalance --dry-run": trouble,
+		"check": trouble, "history": trouble, "services -o wide": trouble, "pools": trouble, "rebalance --dry-run": trouble,
 		"ui --once": `(?s).*<h1 class="bad">` + trouble, "dump -f " + filepath.Join(t.TempDir(), "dump"): `\S+ \d+ files`,
 	} {
 		wg.Go(func() {
