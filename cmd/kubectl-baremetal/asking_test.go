@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -84,5 +85,23 @@ func TestPortForwardToAFrozenKubeletEnds(t *testing.T) {
 	_, err := command(t, "members", "--request-timeout", "2s", "--kubeconfig", a.serve(t))
 	if err == nil || !strings.Contains(err.Error(), "the announcer on n2: no answer within 2s") {
 		t.Error(err)
+	}
+}
+
+func TestAPIServerHasLongerOnceItHasAnswered(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) }))
+	defer server.Close()
+	var c cluster
+	client := http.Client{Transport: firstAnswer{http.DefaultTransport, 100 * time.Millisecond, &c.answered}}
+	if _, err := client.Get(server.URL); !errors.As(err, new(silence)) {
+		t.Errorf("at first: %v", err)
+	}
+	c.answered.Store(new(time.Now().Add(time.Hour)))
+	response, err := client.Get(server.URL)
+	if err == nil {
+		err = response.Body.Close()
+	}
+	if err != nil {
+		t.Errorf("after an answer: %v", err)
 	}
 }

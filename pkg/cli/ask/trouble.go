@@ -72,11 +72,13 @@ func outage(p debugpage.Plan, o debugpage.Outage, now time.Time) Trouble {
 	if held > 0 {
 		t.Text += fmt.Sprintf("; its machine keeps %s (stand-in: %s)", printable.Addresses(held), names(standIns))
 	}
-	if moved > 0 {
+	switch t.Dark = dark > 0; {
+	case t.Dark && moved > 0:
+		t.Text += fmt.Sprintf("; of its %d addresses nobody announces %d, and %s on %s", dark+moved, dark, printable.Count(moved, "is", "are"), names(owners))
+	case t.Dark:
+		t.Text += "; nobody announces its " + printable.Addresses(dark)
+	case moved > 0:
 		t.Text += fmt.Sprintf("; its %s on %s", printable.Count(moved, "address is", "addresses are"), names(owners))
-	}
-	if t.Dark = dark > 0; t.Dark {
-		t.Text += fmt.Sprintf("; nobody announces %s that it had", printable.Addresses(dark))
 	}
 	return t
 }

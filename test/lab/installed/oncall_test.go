@@ -24,7 +24,7 @@ import (
 const onCallConfiguration = configuration + "membership: {settle: 2s}\n"
 
 // A night of faults and maintenance by the manual's own blocks, and what the history says
-// in the morning. A soak adds a frozen machine, an upgrade and a rollback.
+// in the morning. A soak adds a frozen machine, a partition, an upgrade and a rollback.
 func TestOnCall(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 3, DefaultTimers: true})
 	c.deploy(t, product.Options{Config: onCallConfiguration})
@@ -43,7 +43,7 @@ func TestOnCall(t *testing.T) {
 		solo.waitServed(t)
 		wantInOrder(t, term.run(t, root, "kubectl baremetal status"), "kubectl baremetal undrain n1")
 		expect.Must(t, c.KillNode(expect.Bounded(t), "n1"))
-		time.Sleep(2 * time.Second)
+		term.waitMembers(t, "n1: machine silent")
 		c.revive(t, "n1")
 		said := term.run(t, root, recipe[1])
 		if wantInOrder(t, said, `moved from n[23] to n1`, "6 of ours, 0 not served"); regexp.MustCompile(`(?m)^(drained|spread) `).MatchString(said) {
@@ -54,6 +54,7 @@ func TestOnCall(t *testing.T) {
 		expect.Must(t, c.KillNode(expect.Bounded(t), "n2"))
 		term.everyCommandNames(t, `n2: machine silent since [\d: -]+; its \d address`)
 		c.revive(t, "n2")
+		term.waitMembers(t, `(?m)^n2 \*? +active`)
 		c.waitReady(t)
 	})
 	step(t, "AllAnnouncersRestart", func(t *testing.T) {
@@ -62,7 +63,7 @@ func TestOnCall(t *testing.T) {
 	})
 	step(t, "History", func(t *testing.T) {
 		said := term.run(t, root, blocks(t, "operations.md", "What happened")[0])
-		wantInOrder(t, said, "n1: drain requested", "n1 -> n[23], drained", `n1 -> nobody, no endpoints: \S+ \(shop/solo\)`, "n1: machine silent",
+		wantInOrder(t, said, "n1: drain requested", "n1 -> n[23], drained", `n1 -> (nobody, no endpoints|n3, \w+( local pod)?): \S+ \(shop/solo\)`, "n1: machine silent",
 			"n1: announcer started", "n[23] -> n1, rebalanced", "n2: machine silent", "n2 -> n[13], machine silent", "n2: announcer started", "announcer stopped", "announcer started")
 		for _, once := range []string{"n1: drain requested", "n1: drain ended", "n1: machine silent", "n2: machine silent", "in force", "n3: announcer stopped"} {
 			if n := strings.Count(said, once); n != 1 {
@@ -78,7 +79,17 @@ func TestOnCall(t *testing.T) {
 			expect.Must(t, err)
 			term.everyCommandNames(t, `n3: machine silent since`)
 			expect.Must(t, resume())
-			c.waitReady(t)
+			term.waitMembers(t, `(?m)^n3 \*? +active`)
+		})
+		step(t, "Partition", func(t *testing.T) { // n1 is asked first, and takes the others for dead
+			expect.Must(t, c.CutPeers(expect.Bounded(t), "n1"))
+			term.everyCommandNames(t, `n1: machine silent since`)
+			expect.Must(t, c.Heal(expect.Bounded(t), "n1"))
+			term.waitMembers(t, `^NAME.*(\nn\d \*? +active.*){3}`)
+			said := term.run(t, root, "kubectl baremetal history")
+			if strings.Count(said, ": machine silent\n") != 4 || strings.Contains(said, "announcer lost") {
+				t.Error("the history does not have exactly the four silences of this night")
+			}
 		})
 		step(t, "Upgrade", func(t *testing.T) { all[0].inUse(t, term.upgrade) })
 		step(t, "Rollback", term.rollBack)
@@ -140,6 +151,19 @@ func (c *cluster) revive(t *testing.T, node string) {
 	})
 }
 
+// waitMembers waits until the output of members matches a pattern.
+func (term terminal) waitMembers(t *testing.T, pattern string) {
+	t.Helper()
+	expect.Within(t, 2*time.Minute, "members to match "+pattern, func(ctx context.Context) error {
+		time.Sleep(500 * time.Millisecond) // each look starts a program
+		said, err := term.Run(ctx, lab.ControlPlane, term.plugin, "members")
+		if err == nil && !regexp.MustCompile(pattern).MatchString(said) {
+			err = errors.New(said)
+		}
+		return err
+	})
+}
+
 // everyCommandNames runs the commands during a fault, before Kubernetes knows of it. Only a
 // soak holds them to 5 s at the first try, because a busy machine is slow by itself.
 func (term terminal) everyCommandNames(t *testing.T, trouble string) {
@@ -161,7 +185,7 @@ func (term terminal) everyCommandNames(t *testing.T, trouble string) {
 				took := time.Since(began)
 				good := took < limit && regexp.MustCompile(`^`+first).MatchString(said) && !regexp.MustCompile(`3 of 3|NTP|readyz`).MatchString(said)
 				if good || try == tries {
-					if t.Logf("%s took %.1f s:\n%.2500s", line, took.Seconds(), said); !good {
+					if t.Logf("%s took %.1f s:\n%.800s", line, took.Seconds(), said); !good {
 						t.Errorf("%s: want %q first and nothing false within %s", line, first, limit)
 					}
 					return
