@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -50,8 +51,8 @@ type wire struct {
 	mac      net.HardwareAddr
 	sockets  l2.Sockets
 	standsIn func(note) bool
-	conns    []l2.Conn
-	broken   atomic.Bool // a socket cannot be read: the link was down, or is gone
+	conns    map[int]l2.Conn // by EtherType
+	broken   atomic.Bool     // a socket cannot be read: the link was down, or is gone
 
 	mu        sync.Mutex
 	listeners map[chan answer]func(answer) bool
@@ -59,7 +60,8 @@ type wire struct {
 
 // openWire opens the sockets of a link. The caller closes the wire.
 func openWire(sockets l2.Sockets, link links.Link, standsIn func(note) bool) (*wire, error) {
-	w := &wire{link: link, mac: parseMAC(link.MAC), sockets: sockets, standsIn: standsIn, listeners: map[chan answer]func(answer) bool{}}
+	w := &wire{link: link, mac: parseMAC(link.MAC), sockets: sockets, standsIn: standsIn}
+	w.conns, w.listeners = map[int]l2.Conn{}, map[chan answer]func(answer) bool{}
 	if w.mac == nil {
 		return nil, fmt.Errorf("%q is no Ethernet address", link.MAC)
 	}
@@ -68,7 +70,7 @@ func openWire(sockets l2.Sockets, link links.Link, standsIn func(note) bool) (*w
 		if err != nil {
 			return nil, errors.Join(err, w.close())
 		}
-		w.conns = append(w.conns, c)
+		w.conns[etherType] = c
 	}
 	for _, c := range w.conns {
 		go w.read(c)
@@ -96,6 +98,16 @@ func (w *wire) open(link plan.Link, etherType int, filter []bpf.Instruction) (l2
 	return c, nil
 }
 
+// openUntil opens a socket that is closed when ctx ends. One that stays would cost each IP
+// packet of the node a copy.
+func (w *wire) openUntil(ctx context.Context, link plan.Link, etherType int, filter []bpf.Instruction) (l2.Conn, error) {
+	c, err := w.open(link, etherType, filter)
+	if err == nil {
+		context.AfterFunc(ctx, func() { _ = c.Close() }) // nothing waits to be sent
+	}
+	return c, err
+}
+
 func (w *wire) close() error {
 	var errs []error
 	for _, c := range w.conns {
@@ -104,8 +116,11 @@ func (w *wire) close() error {
 	return errors.Join(errs...)
 }
 
-// send sends a frame of any EtherType. One that cannot be sent is as good as lost.
-func (w *wire) send(frame []byte) { _ = w.conns[0].Sender()(frame) }
+// send sends ARP or NDP, by the socket of its EtherType: bonds go by that, and not by the frame.
+func (w *wire) send(frame []byte) { send(w.conns[int(binary.BigEndian.Uint16(frame[12:]))], frame) }
+
+// send sends a frame. One that cannot be sent is as good as lost.
+func send(c l2.Conn, frame []byte) { _ = c.Sender()(frame) }
 
 func (w *wire) read(c l2.Conn) {
 	defer w.broken.Store(true)
@@ -193,16 +208,18 @@ func (w *wire) syn(ctx context.Context, mac string, to netip.AddrPort, node []ne
 		return evidence.Silent, fmt.Errorf("%q is no Ethernet address", mac)
 	}
 	syn := segment{from: netip.AddrPortFrom(source, firstPort+rand.N[uint16](ports)), to: to, seq: rand.Uint32(), flags: flagSYN}
-	// The reply is routed, so it may come by any link.
-	c, err := w.open(plan.Link{}, etherType(source), replyFilter(source, syn.seq))
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	out, err := w.openUntil(ctx, w.link.Link, etherType(source), []bpf.Instruction{bpf.RetConstant{}})
 	if err != nil {
 		return evidence.Silent, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	context.AfterFunc(ctx, func() { _ = c.Close() }) // only reading could have failed
-	w.send(syn.frame(w.mac, station))
-	read, frame := c.Reader(), make([]byte, frameRoom)
+	in, err := w.openUntil(ctx, plan.Link{}, etherType(source), replyFilter(source, syn.seq)) // the reply may come by any link
+	if err != nil {
+		return evidence.Silent, err
+	}
+	send(out, syn.frame(w.mac, station))
+	read, frame := in.Reader(), make([]byte, frameRoom)
 	for {
 		n, err := read(frame)
 		if err != nil {
@@ -213,7 +230,7 @@ func (w *wire) syn(ctx context.Context, mac string, to netip.AddrPort, node []ne
 		case reply.flags&flagRST != 0:
 			return evidence.Closed, nil
 		case reply.flags&flagSYN != 0:
-			w.send(segment{from: syn.from, to: to, seq: syn.seq + 1, flags: flagRST}.frame(w.mac, station))
+			send(out, segment{from: syn.from, to: to, seq: syn.seq + 1, flags: flagRST}.frame(w.mac, station))
 			return evidence.Open, nil
 		}
 	}
