@@ -24,7 +24,8 @@ func Load(document []byte) (Config, error) {
 
 // LoadAccepted is Load for a document that a controller has accepted. A key that is
 // unknown there is no typing error but one of a later release, as after a rollback.
-// It is skipped, and its path is returned in ignored.
+// It is skipped, and its path is returned in ignored. So is a key that only tunes, if its
+// value is unknown.
 func LoadAccepted(document []byte) (c Config, ignored []string, err error) {
 	d := &decoder{root: &documentShape.spec, lenient: true}
 	c, err = d.load(document)

@@ -359,7 +359,7 @@ func TestErrorsAreOneLineEach(t *testing.T) {
 	}
 }
 
-func TestLoadAcceptedSkipsOnlyUnknownKeys(t *testing.T) {
+func TestLoadAcceptedSkipsWhatALaterReleaseAdds(t *testing.T) {
 	const later = "apiVersion: " + config.APIVersion + "\nkind: CloudConfig\nmagic: {on: 1}\npools: [{name: lan, addresses: [192.0.2.0/29], colour: red}]\n"
 	if _, err := config.Load([]byte(later)); err == nil {
 		t.Error("Load takes unknown keys")
@@ -367,7 +367,10 @@ func TestLoadAcceptedSkipsOnlyUnknownKeys(t *testing.T) {
 	if c, ignored, err := config.LoadAccepted([]byte(later)); err != nil || len(c.Pools) != 1 || len(ignored) != 2 || ignored[0] != "magic" {
 		t.Errorf("%+v, ignored %q, %v", c.Pools, ignored, err)
 	}
-	if _, _, err := config.LoadAccepted([]byte(later + "placement: magic\n")); err == nil {
-		t.Error("LoadAccepted takes an unknown value")
+	if _, _, err := config.LoadAccepted([]byte(later + "nodes: {source: magic}\n")); err == nil {
+		t.Error("LoadAccepted guesses the source of Nodes")
+	}
+	if c, ignored, err := config.LoadAccepted([]byte(later + "membership: {detection: magic}\n")); err != nil || len(ignored) != 3 || c.Membership.Detection != config.Fast {
+		t.Errorf("detection %q, ignored %q, %v", c.Membership.Detection, ignored, err)
 	}
 }

@@ -130,11 +130,19 @@ func oneOf[T ~string](values ...T) shape[T] {
 					return value, true
 				}
 			}
-			d.mismatch(n, s.nearest(n, words))
+			if d.lenient && slices.Contains(tunings, n.name) {
+				d.ignored = append(d.ignored, n.path)
+			} else {
+				d.mismatch(n, s.nearest(n, words))
+			}
 			return "", false
 		},
 	}
 }
+
+// tunings are the keys whose default may stand for a value of a later release. For others
+// that could give out addresses or delete Nodes against the user's will.
+var tunings = []string{"placement", "order", "detection", "conflictDetection", "dataPathCheck", "synCheck"}
 
 // nearest makes the example of s the word that was most likely meant by n. An
 // unquoted off is turned into false by tools that write an older YAML.
