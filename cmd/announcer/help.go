@@ -42,7 +42,8 @@ A second signal ends it at once.
 
 On port 7957: /healthz (is the loop alive), /readyz (does it take part, else why
 not), /metrics (announcer_*). On 127.0.0.1:7958: /debug/plan (all decisions and
-what they were made from; ?format=text for people), /debug/pprof.`
+what they were made from; ?format=text for people), /debug/history (the
+journal), /debug/pprof.`
 
 const examples = `  # as the container of a DaemonSet with hostNetwork, NODE_NAME from spec.nodeName
   announcer

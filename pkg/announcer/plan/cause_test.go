@@ -120,11 +120,11 @@ func TestEveryCauseIsDocumented(t *testing.T) {
 	}
 	page, declared := read("../../../docs/reference/causes.md"), regexp.MustCompile(`Cause = "(.+?)"`).FindAllStringSubmatch(read("cause.go"), -1)
 	for _, match := range declared {
-		if !strings.Contains(page, "| `"+match[1]+"` |") {
+		if !strings.Contains(page, "| **"+match[1]+"** |") {
 			t.Errorf("docs/reference/causes.md lacks %q", match[1])
 		}
 	}
-	if rows := strings.Count(page, "\n| `"); rows != len(declared) {
+	if rows := strings.Count(page, "\n| **"); rows != len(declared) {
 		t.Errorf("%d causes are documented, %d declared", rows, len(declared))
 	}
 }
