@@ -122,46 +122,55 @@ func (o drainOptions) drain(ctx context.Context, c *cluster, client kubernetes.I
 	if err != nil {
 		return fmt.Errorf("the node is draining, but its progress is unknown: %w", err)
 	}
-	if err := watchDrain(moving, a, node, w); err != nil {
+	if stage, err := watchDrain(moving, a, node, w); err != nil || stage == gone {
 		return err
 	}
 	return watchConnections(ctx, a, node, o.connections, w)
 }
 
+// drainStage is how far a drain is.
+type drainStage int
+
+const (
+	underWay drainStage = iota
+	drained
+	gone // the node has no announcer, and so no address
+)
+
 // watchDrain returns when the node has given away all that another node can take.
 // Progress is told when it changes.
-func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) error {
+func watchDrain(ctx context.Context, a *announcers, node string, w io.Writer) (drainStage, error) {
 	last := "has not answered"
 	for {
-		state, done := drainState(ctx, a, node)
-		if done || state != last && ctx.Err() == nil {
+		state, stage := drainState(ctx, a, node)
+		if stage != underWay || state != last && ctx.Err() == nil {
 			fmt.Fprintf(w, "node %s: %s\n", node, printable.Line(state))
 			last = state
 		}
-		if done {
-			return nil
+		if stage != underWay {
+			return stage, nil
 		}
 		select {
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return fmt.Errorf("node %s is not drained yet: %s; the annotation stays (undrain removes it)", node, last)
+				return stage, fmt.Errorf("node %s is not drained yet: %s; the annotation stays (undrain removes it)", node, last)
 			}
-			return ctx.Err()
+			return stage, ctx.Err()
 		case <-time.After(drainPoll):
 		}
 	}
 }
 
 // drainState asks the node how far it is. If it cannot say, the others may know that it is gone.
-func drainState(ctx context.Context, a *announcers, node string) (state string, done bool) {
+func drainState(ctx context.Context, a *announcers, node string) (state string, stage drainStage) {
 	p, err := a.plan(ctx, node)
 	if err == nil {
 		return progress(p, node)
 	}
 	if p, _ = a.plan(ctx, ""); !isMember(p, node) && slices.ContainsFunc(p.Outages, func(o debugpage.Outage) bool { return o.Node == node }) {
-		return "drained, its announcer is gone", true
+		return "drained, its announcer is gone", gone
 	}
-	return "cannot be asked: " + err.Error(), false
+	return "cannot be asked: " + err.Error(), underWay
 }
 
 func isMember(p debugpage.Plan, node string) bool {
@@ -170,15 +179,15 @@ func isMember(p debugpage.Plan, node string) bool {
 
 // progress says what a draining node still has to do, or that it is done. An address whose
 // only pods are on the node does not hold it up: it can move only after they have.
-func progress(p debugpage.Plan, node string) (state string, done bool) {
+func progress(p debugpage.Plan, node string) (state string, stage drainStage) {
 	if p.World.Node != node {
-		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node), false
+		return fmt.Sprintf("cannot be asked: the announcer on %s answered instead", p.World.Node), underWay
 	}
 	if !slices.ContainsFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node && m.Draining }) {
 		if slices.ContainsFunc(p.World.Nodes, func(n plan.Node) bool { return n.Name == node && n.Drain }) {
-			return "hands its addresses over", false
+			return "hands its addresses over", underWay
 		}
-		return "has not noticed yet", false
+		return "has not noticed yet", underWay
 	}
 	var withPods, stuck, left, routers []string
 	for _, a := range p.Answering {
@@ -206,11 +215,11 @@ func progress(p debugpage.Plan, node string) (state string, done bool) {
 	}
 	switch {
 	case len(left) > 0:
-		return "still " + strings.Join(left, ", "), false
+		return "still " + strings.Join(left, ", "), underWay
 	case len(withPods) > 0:
-		return "drained, except for " + printable.Few(withPods) + ": externalTrafficPolicy is Local and no other node has a pod. Evict the pods next: the addresses follow them", true
+		return "drained, except for " + printable.Few(withPods) + ": externalTrafficPolicy is Local and no other node has a pod. Evict the pods next: the addresses follow them", drained
 	}
-	return "drained, it announces nothing", true
+	return "drained, it announces nothing", drained
 }
 
 func newUndrainCommand(c *cluster) *cobra.Command {

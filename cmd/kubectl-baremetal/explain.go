@@ -26,8 +26,8 @@ func (c *cluster) extendExplain(cmd *cobra.Command) {
 	cmd.ValidArgsFunction = onlyFirst(c.complete(c.serviceNames))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := explain(cmd, args)
-		if err == nil || cmd.Flags().Changed("file") || errors.Is(err, context.DeadlineExceeded) {
-			return err
+		if err == nil || cmd.Flags().Changed("file") || errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(silence)) && c.answered.Load() == nil {
+			return err // the API server would be as silent again
 		}
 		for _, name := range c.names(args[0]) {
 			switch s := c.lookUp(cmd.Context(), name); {
