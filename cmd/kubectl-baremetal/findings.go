@@ -1,11 +1,13 @@
 package main
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // addFindings adds to a view what may leave the node's links dark.
@@ -30,19 +32,39 @@ func addFindings(v *diagnose.View, p debugpage.Plan) {
 	}
 }
 
-// detours names the links on which a node announces addresses while its default route is elsewhere.
+// detours names the links on which a node announces addresses while its default route is
+// elsewhere, and no gateway takes the replies.
 func detours(p debugpage.Plan) []string {
 	if !slices.ContainsFunc(p.World.Links, func(l plan.Link) bool { return l.Default }) {
 		return nil
 	}
+	gateways := gatewaysByLink(p)
 	var out []string
 	for _, a := range p.Answering {
 		for _, l := range a.Links {
-			if a.Owns() && !l.Default {
+			sameFamily := func(g netip.Addr) bool { return g.Is4() == a.Address.Is4() }
+			if a.Owns() && !l.Default && !slices.ContainsFunc(gateways[l.Name], sameFamily) {
 				out = append(out, l.Name)
 			}
 		}
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// gatewaysByLink returns those of the advertisements, by the name of the node's link.
+func gatewaysByLink(p debugpage.Plan) map[string][]netip.Addr {
+	c, _ := config.Load([]byte(p.Document)) // other checks report a faulty one
+	out := map[string][]netip.Addr{}
+	for _, ad := range c.Advertisements {
+		if ad.Layer2 == nil {
+			continue
+		}
+		for _, g := range ad.Layer2.Gateways {
+			if l, ok := plan.GatewayLink(p.World.Links, *ad.Layer2, g.Address); ok {
+				out[l.Name] = append(out[l.Name], g.Address)
+			}
+		}
+	}
+	return out
 }

@@ -186,5 +186,5 @@ func replies(f Facts) []Check {
 		return nil
 	}
 	return []Check{unknown("replies", "replies to clients behind a router leave by the default route, and not by the link of the address, on "+strings.Join(aside, ", "),
-		"try it from such a client: a router or firewall that checks sources drops them; then route the replies by that link")}
+		"try it from such a client: a router or firewall that checks sources drops them; then name the router of that link in layer2.gateways (docs/datapath.md)")}
 }
