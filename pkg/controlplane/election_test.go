@@ -204,7 +204,8 @@ func TestReplacingTheOwnerLosesNoRequest(t *testing.T) {
 		next := l.agree(nil, b, c)
 		a.start()
 		l.agree(next, a, b, c)
-
+	})
+	l.losesNoRequest(a, hosts, func() { // apart, or a SYN that is sent again meets the second pause
 		l.each(func(m *machine) { m.set(func(s *server) { s.cordoned = m != a }) })
 		l.agree(a, a, b, c)
 	})
