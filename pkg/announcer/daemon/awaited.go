@@ -183,8 +183,8 @@ func linkTo(own []plan.Link, neighbour netip.Addr, macs []string) []plan.Link {
 	return nil
 }
 
-// toAwait returns the Ready Nodes without an announcer that clients may still send to:
-// those that a Service names as an owner, or all if no announcer has spoken for one.
+// toAwait returns the Ready, selected Nodes without an announcer that clients may still send
+// to: those that a Service names as an owner, or all if no announcer has spoken for one.
 func toAwait(s plan.Snapshot, announced func(service string) source.Announced) []plan.Member {
 	owners, all := map[string]bool{}, false
 	for i := range s.Services {
@@ -196,8 +196,12 @@ func toAwait(s plan.Snapshot, announced func(service string) source.Announced) [
 		}
 	}
 	var out []plan.Member
+	expected := s.Missing()
+	for i := range s.Members {
+		expected = append(expected, s.Members[i].Name) // of which those count that are passive
+	}
 	for _, n := range s.Nodes {
-		if n.Ready && (all || owners[n.Name]) && n.Name != s.Node && !hasMet(s, n.Name) {
+		if n.Ready && (all || owners[n.Name]) && slices.Contains(expected, n.Name) && n.Name != s.Node && !hasMet(s, n.Name) {
 			out = append(out, plan.Member{Name: n.Name})
 		}
 	}

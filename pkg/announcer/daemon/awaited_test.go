@@ -62,6 +62,7 @@ func TestWhoIsAwaited(t *testing.T) {
 		"one has not synced":     {nothing, func(c *coldStart) { c.meets("n2", true) }, time.Second, both},
 		"a machine dies":         {nothing, func(c *coldStart) { c.dead = "192.0.2.2" }, 2 * time.Second, "n2, n3 mac3"},
 		"a Node is not Ready":    {func(c *coldStart) { c.state.Nodes[1].Ready = false }, nothing, time.Second, "n3 mac3"},
+		"a Node expects none":    {func(c *coldStart) { c.state.Nodes[1].Deleting = true }, nothing, time.Second, "n3 mac3"},
 		"stand-ins are off":      {func(c *coldStart) { c.state.Config.Membership.StandIn = 0 }, nothing, time.Second, "n2, n3"},
 		"behind a router":        {func(c *coldStart) { c.state.Links[0].Prefixes = nil }, nothing, time.Second, "n2, n3"},
 		"only one has addresses": {func(c *coldStart) { c.announced = byN2 }, nothing, time.Second, "n2 mac2"},
@@ -97,7 +98,7 @@ func newColdStart() *coldStart {
 		Nodes: []plan.Node{{Name: "n1", Ready: true}, {Name: "n2", Ready: true}, {Name: "n3", Ready: true}},
 		Links: []plan.Link{{Name: "eth0", Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}},
 	}}
-	c.state.Config.Membership.StandIn = time.Minute
+	c.state.Config.Membership.StandIn, c.state.Config.Advertisements = time.Minute, []config.Advertisement{{}}
 	return c
 }
 
