@@ -18,12 +18,11 @@ type node struct {
 	notReady bool         // condition Ready is False, which Unknown is not
 
 	kubeletPort uint16 // zero: not told
-	cordoned    bool
 }
 
 // convertNode keeps every Node, and of it nothing that a heartbeat changes.
 func convertNode(o *corev1.Node) (node, bool) {
-	n := node{cordoned: o.Spec.Unschedulable, Node: plan.Node{
+	n := node{Node: plan.Node{
 		Name:     o.Name,
 		Labels:   o.Labels,
 		Taints:   taints(o.Spec.Taints),

@@ -18,7 +18,7 @@ func (w *World) StandIn() map[string]time.Duration {
 	limits := make(map[string]time.Duration, len(w.nodes.rows))
 	for name, n := range w.nodes.rows {
 		limits[name] = c.Membership.StandIn
-		if !n.Ready || n.cordoned || n.Drain || n.Deleting || slices.ContainsFunc(n.Taints, plan.IsAway) {
+		if !n.Ready || n.Cordoned || n.Drain || n.Deleting || slices.ContainsFunc(n.Taints, plan.IsAway) {
 			limits[name] = 0
 		}
 	}
