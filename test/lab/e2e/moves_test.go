@@ -38,6 +38,7 @@ func testReplacedPod(t *testing.T) {
 	s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	a := address(t, create(t, s))
 	o := watch(t, a)
+	time.Sleep(time.Second) // a shorter run of answers would not count as one of an owner
 	first := owner(t, o)
 	atHome(t, s, first)
 	pod, mark := pods[slices.Index([]string{"n1", "n2"}, first)], time.Now()
