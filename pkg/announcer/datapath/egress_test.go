@@ -3,6 +3,7 @@ package datapath
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +47,16 @@ func sees(t *testing.T, from *wire.Host, network string, to, want netip.Addr) *t
 	return talk
 }
 
+// removal returns the commands with which the manual ends, and ignores their complaints as a user would.
+func removal(t *testing.T) string {
+	page, err := os.ReadFile("../../../docs/datapath.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := strings.Split(string(page), "```sh\n")
+	return "set +e\n" + strings.TrimSuffix(blocks[len(blocks)-1], "```\n") + "true"
+}
+
 func TestRepliesLeaveByTheLinkOfTheRequest(t *testing.T) {
 	for _, numbered := range []bool{false, true} {
 		t.Run(fmt.Sprint("with addresses: ", numbered), func(t *testing.T) {
@@ -78,6 +89,10 @@ func TestRepliesLeaveByTheLinkOfTheRequest(t *testing.T) {
 			l.restart()
 			l.alive("after a move", append(talks, l.open(1)...))
 
+			n2.Sh(removal(t))
+			if now := n2.Sh("ip rule; ip -6 rule; ip route show table all proto 79; ip -6 route show table all proto 79; nft list tables"); now != before+"table inet proxy\n" {
+				t.Errorf("the manual's commands leave:\n%s", now)
+			}
 			l.configure("")
 			l.apply(time.Now(), n1)
 			if now := n1.Sh("ip rule; ip -6 rule"); now != before {

@@ -15,6 +15,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -233,6 +234,20 @@ func TestTableIsRestoredAndCanBeSavedAndLoaded(t *testing.T) {
 	}
 	if len(elements) < 16 {
 		t.Errorf("only %d sets have elements:\n%s", len(elements), saved)
+	}
+}
+
+func TestMissingCapabilityIsNamed(t *testing.T) {
+	h, k := wire.NewHost(t, "node"), NewKernel()
+	defer k.Close()
+	var err error
+	h.Do(func() { // capabilities belong to the host's thread
+		if err = unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &new([2]unix.CapUserData)[0]); err == nil {
+			err = k.Set(time.Now(), decide.Table{Entries: []decide.Entry{{Address: service[0]}}})
+		}
+	})
+	if err == nil || strings.Count(err.Error(), "add the capability NET_ADMIN") != 1 {
+		t.Errorf("got %v", err)
 	}
 }
 
