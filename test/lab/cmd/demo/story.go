@@ -62,7 +62,7 @@ func (s *story) tell(ctx context.Context) error {
 		title string
 		do    func(context.Context) error
 	}{
-		{"ccm-baremetal was installed by `kubectl apply -k manifests/base` and a configuration", s.install},
+		{"ccm-baremetal was installed by `kubectl apply -k manifests/datapath` and a configuration", s.install},
 		{"three pods, and an ordinary Service of type LoadBalancer", s.create},
 		{"a client in the same network uses the address", s.use},
 		{"the announcer that answers is killed during a download", s.crash},
@@ -132,6 +132,11 @@ func (s *story) use(ctx context.Context) error {
 			s.showCurl(out)
 		}
 	}
+	took, err := s.lab.Ping(ctx, lab.Client, s.address)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("the address answers ping in %.2f ms\n", took.Seconds()*1000)
 	return s.explain(ctx)
 }
 
@@ -201,6 +206,10 @@ func (s *story) drain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	download, err := s.lab.Download(ctx, lab.Client, s.address)
+	if err != nil {
+		return err
+	}
 	requests := s.lab.Connects(lab.Client, s.url(), 50*time.Millisecond, 5*time.Second)
 	mark := time.Now()
 	if err := s.kubectl(ctx, "annotate", "node", owner, "ccm-baremetal.io/drain=true"); err != nil {
@@ -218,10 +227,13 @@ func (s *story) drain(ctx context.Context) error {
 	lost, asked := s.seen.Unanswered(mark, end), s.seen.Questions(mark, end)
 	fmt.Printf("%s has handed over to %s; of %d HTTP requests %d failed, of %d ARP requests %d were lost\n",
 		owner, next, len(done), len(done.Failed()), len(asked), len(lost))
-	// A connection that is open at the very moment is reset, as by any move.
-	if failed := done.Failed(); len(lost) > 0 || len(failed) > 1 {
-		return fmt.Errorf("want none lost, but for a request that was on its way: %v", failed)
+	if failed := done.Failed(); len(lost) > 0 || len(failed) > 0 {
+		return fmt.Errorf("want none lost: %v", failed)
 	}
+	if _, err := download.Stop(); err != nil {
+		return err
+	}
+	fmt.Printf("a download from before the move goes on: %s passes its packets to %s\n", next, owner)
 	return nil
 }
 
