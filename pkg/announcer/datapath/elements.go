@@ -34,8 +34,8 @@ func (r rules) elements(now time.Time) nft.Elements {
 		out.Add(mapEgress, pod.AsSlice(), address.AsSlice(), lapse)
 		out.Add(setLeaving, pod.AsSlice(), nil, lapse)
 		at, found := slices.BinarySearchFunc(r.want.Entries, address, func(e decide.Entry, a netip.Addr) int { return e.Address.Compare(a) })
-		if found && r.want.Entries[at].Gateway > 0 {
-			out.Add(setPodsVia(r.want.Entries[at].Gateway), pod.AsSlice(), nil, lapse)
+		if found && len(r.want.Entries[at].Gateways) > 0 {
+			out.Add(setPodsVia(r.want.Entries[at].Gateways[0]), pod.AsSlice(), nil, lapse)
 		}
 	}
 	return out
@@ -59,8 +59,8 @@ func (r rules) addEntry(out nft.Elements, e decide.Entry, now time.Time) {
 	for _, former := range e.Former {
 		out.Add(setFormer, slices.Concat(address, former.Address.AsSlice()), nil, former.Until.Sub(now))
 	}
-	if e.Gateway > 0 {
-		out.Add(setVia(e.Gateway), address, nil, lapse+r.want.Hold)
+	for _, number := range e.Gateways {
+		out.Add(setVia(number), address, nil, lapse+r.want.Hold)
 	}
 }
 

@@ -5,7 +5,6 @@
 package decide
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -24,10 +23,10 @@ type Plan struct {
 // address is what the plan and the configuration say of one address.
 type address struct {
 	*plan.Verdict
-	Ports   []plan.Port   // of all Services on it; may repeat
-	Serving []string      // see plan.Serving
-	Linger  time.Duration // the shortest of its advertisements
-	Gateway int           // the Number of the first of their gateways in its family; 0: none
+	Ports    []plan.Port   // of all Services on it; may repeat
+	Serving  []string      // see plan.Serving
+	Linger   time.Duration // the shortest of its advertisements
+	Gateways []int         // the numbers of those that select this node, and have a gateway in its family
 }
 
 // NewPlan takes verdicts that were decided from s.
@@ -36,7 +35,7 @@ func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 	for i, nodes := range plan.Serving(s, verdicts) {
 		out[i] = address{Verdict: &verdicts[i], Serving: nodes, Linger: -1}
 	}
-	numbers := gatewayNumbers(s.Config)
+	numbers := numbersHere(s)
 	for i := range s.Services {
 		for _, address := range s.Services[i].Addresses {
 			if at, found := find(verdicts, address); found {
@@ -67,7 +66,7 @@ func (a *address) add(svc *plan.Service, c config.Config, numbers []int) {
 			a.Linger = ad.Linger
 		}
 		if numbers[i] > 0 && slices.ContainsFunc(ad.Layer2.Gateways, ofFamily) {
-			a.Gateway = min(cmp.Or(a.Gateway, numbers[i]), numbers[i])
+			a.Gateways = append(a.Gateways, numbers[i])
 		}
 	}
 }

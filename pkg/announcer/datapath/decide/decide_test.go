@@ -163,6 +163,18 @@ func TestRestartKeepsTheEndOfLingeringAndSeesAMissedMove(t *testing.T) {
 	}
 }
 
+func TestNodeUsesTheGatewaysOfItsOwnAdvertisements(t *testing.T) {
+	s := cluster(t, 1, `advertisements:
+- {name: a, nodeSelector: rack=a, layer2: {gateways: [192.0.2.251]}}
+- {name: b, nodeSelector: rack=b, layer2: {gateways: [192.0.2.252]}}
+- {name: six, layer2: {gateways: ["fe80::1"]}}
+- {name: other, pools: [closed], layer2: {gateways: [192.0.2.253]}}`)
+	s.Nodes[0].Labels, s.Services[0].Endpoints.Ready = map[string]string{"rack": "b"}, []string{"n1"}
+	if got := Want(planOf(s), History{}.Step(start, planOf(s), nil)).Entries[0].Gateways; !slices.Equal(got, []int{2}) {
+		t.Errorf("got the gateways %v, want only the second", got)
+	}
+}
+
 func TestWhichPodsHaveEgress(t *testing.T) {
 	pod := func(i int) plan.Pod {
 		return plan.Pod{Address: netip.AddrFrom4([4]byte{10, 244, byte(i), 2}), Node: fmt.Sprint("n", i)}

@@ -37,10 +37,10 @@ type Table struct {
 // and one that was passed on goes to Next. Next always has a greater name than this node,
 // so no packet can circle, even if nodes disagree about the holders.
 type Entry struct {
-	Address netip.Addr
-	Ports   []plan.Port
-	Gateway int  // the Number of its gateway; 0: none
-	Served  bool // by this node
+	Address  netip.Addr
+	Ports    []plan.Port
+	Gateways []int // by number; egress takes the first
+	Served   bool  // by this node
 
 	First, Next netip.Addr // of other nodes in this segment; invalid: none
 	Former      []Former   // sorted by node, this one included
@@ -112,7 +112,7 @@ func (s segment) address(node string, family netip.Addr) netip.Addr {
 }
 
 func (s segment) entry(a address, h Holders) Entry {
-	e := Entry{Address: a.Address, Ports: a.Ports, Gateway: a.Gateway, Served: slices.Contains(h.Serving, s.self)}
+	e := Entry{Address: a.Address, Ports: a.Ports, Gateways: a.Gateways, Served: slices.Contains(h.Serving, s.self)}
 	if a.Linger == 0 {
 		return e
 	}

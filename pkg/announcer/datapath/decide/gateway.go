@@ -30,6 +30,18 @@ func gatewayNumbers(c config.Config) []int {
 	return numbers
 }
 
+// numbersHere is gatewayNumbers, with 0 also for those that do not select this node.
+func numbersHere(s plan.Snapshot) []int {
+	numbers := gatewayNumbers(s.Config)
+	self := slices.IndexFunc(s.Nodes, func(n plan.Node) bool { return n.Name == s.Node })
+	for i, ad := range s.Config.Advertisements {
+		if self < 0 || !ad.NodeSelector.Matches(s.Nodes[self].Labels) {
+			numbers[i] = 0
+		}
+	}
+	return numbers
+}
+
 // gateways returns those for which this node has a link that is up, and the highest
 // number of all. A node keeps a gateway when it is no longer selected, because its
 // connections linger.
