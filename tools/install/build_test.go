@@ -107,6 +107,24 @@ func TestChartTakesTheConfigurationAsAnObject(t *testing.T) {
 	}
 }
 
+func TestDatapathCombinesWithTheBGPOverlays(t *testing.T) {
+	dir := t.TempDir()
+	ours := must[string](t)(filepath.Rel(dir, must[string](t)(filepath.Abs(manifests))))
+	for _, e := range equivalents {
+		if !strings.HasPrefix(e.overlays[0], "bgp") {
+			continue
+		}
+		text := "resources: [" + filepath.Join(ours, e.overlays[0]) + "]\ncomponents: [" + filepath.Join(ours, "datapath", "component") + "]"
+		if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		want, got := objects(t, must[[]byte](t)(overlay(dir, release{}))), charted(t, "kube-system", e.values+"\ndatapath: true")
+		if d := diff.Diff(want, got); d != "" {
+			t.Errorf("%s with the component and the chart differ:\n%s", e.overlays[0], d)
+		}
+	}
+}
+
 func TestChartTakesTheConfigurationOfTheExample(t *testing.T) {
 	document := must[[]byte](t)(os.ReadFile(filepath.Join(manifests, "example", "config.yaml")))
 	values := must[[]byte](t)(json.Marshal(map[string]string{"config": string(document)}))
