@@ -46,10 +46,12 @@ func runEmulated(t *testing.T) {
 	console, ran := cmd.CombinedOutput()
 	output, noOutput := os.ReadFile(filepath.Join(job, "output"))
 	status, noStatus := os.ReadFile(filepath.Join(job, "status"))
+	if used := cmd.ProcessState; used != nil {
+		t.Logf("the machine took %.0f s of CPU:\n%s", (used.UserTime() + used.SystemTime()).Seconds(), output)
+	}
 	if err := errors.Join(ran, noOutput, noStatus); err != nil {
 		t.Fatalf("the machine did not finish the test: %v\n%s", err, console)
 	}
-	t.Logf("the machine took %.0f s of CPU:\n%s", (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), output)
 	if err := judge(t.Name(), string(output), strings.TrimSpace(string(status))); err != nil {
 		t.Errorf("in the emulated machine: %v\n%s", err, console)
 	}

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -35,10 +37,13 @@ func StartOpenVSwitch(h *wire.Host) (vsctl func(args ...string)) {
 		}
 	}
 	serve := func(program string, args ...string) {
-		cmd, _ := start(program, args...)
+		cmd, said := start(program, args...)
 		h.T.Cleanup(func() {
 			_ = cmd.Process.Kill()
 			_ = cmd.Wait()
+			if h.T.Failed() {
+				h.T.Logf("%s said:\n%s", filepath.Base(program), said)
+			}
 		})
 	}
 	socket := filepath.Join(dir, "db.sock")
@@ -49,6 +54,10 @@ func StartOpenVSwitch(h *wire.Host) (vsctl func(args ...string)) {
 		return err
 	})
 	run(root+"bin/ovs-vsctl", "--retry", "--no-wait", "init")
+	// In the first ten seconds after a boot, Open vSwitch 3.1 counts no CPU and forwards nothing.
+	var uptime unix.Timespec
+	h.Must(unix.ClockGettime(unix.CLOCK_MONOTONIC, &uptime))
+	time.Sleep(10*time.Second - time.Duration(uptime.Nano()))
 	serve(root + "lib/openvswitch-switch/ovs-vswitchd")
 	return func(args ...string) {
 		h.T.Helper()

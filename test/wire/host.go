@@ -4,6 +4,7 @@
 package wire
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"runtime"
@@ -90,6 +91,20 @@ func (h *Host) Do(f func()) {
 	done := make(chan struct{})
 	h.jobs <- func() { defer close(done); f() }
 	<-done
+}
+
+// Go runs f on another thread in the namespace, until the test ends.
+func (h *Host) Go(f func(context.Context) error) {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // for good, as in live
+		err := netns.Set(h.Space)
+		if err == nil {
+			err = f(h.T.Context())
+		}
+		done <- err
+	}()
+	h.T.Cleanup(func() { h.Must(<-done) })
 }
 
 // Must fails the test if err is one.
