@@ -131,6 +131,9 @@ func (g *gossip) macs() map[string]string {
 	for name, a := range g.met {
 		for _, l := range a.links {
 			out[l.MAC] = name
+			for _, port := range l.PortMACs {
+				out[port] = name
+			}
 		}
 	}
 	return out

@@ -89,8 +89,9 @@ func (l *loop) observeLinks(f *facts) {
 	}
 	for _, link := range table.Links {
 		f.numbered = append(f.numbered, link.Link)
-		link.Prefixes = slices.Concat(link.Prefixes, link.OnLink)
-		f.links = append(f.links, link.Link)
+		if !link.Virtual || len(l.flags.Interfaces) > 0 {
+			f.links = append(f.links, link.WithRoutes())
+		}
 	}
 }
 

@@ -25,6 +25,10 @@ const readAtMost = 1024
 // wakes nobody: it stays in the socket until Replies is called. A Conn is for
 // one goroutine.
 type Conn struct {
+	// Link returns the index of the link by which to reach an address, or 0 to leave that
+	// to the main routing table. It may be nil.
+	Link func(to netip.Addr) int
+
 	v4, v6 int      // raw sockets; -1 on a host without that family
 	token  [16]byte // the payload: only who has seen a request can reply
 	seq    uint16
@@ -86,7 +90,22 @@ func (c *Conn) Request(to netip.Addr) {
 		m.Type, fd, address = ipv4.ICMPTypeEcho, c.v4, &unix.SockaddrInet4{Addr: to.As4()}
 	}
 	if b, err := m.Marshal(nil); err == nil { // the kernel sums up ICMPv6
-		_ = unix.Sendto(fd, b, 0, address)
+		_ = unix.Sendmsg(fd, b, c.control(to), address, 0)
+	}
+}
+
+// control returns the control message that chooses the link for a request, or nil.
+func (c *Conn) control(to netip.Addr) []byte {
+	if c.Link == nil {
+		return nil
+	}
+	switch index := c.Link(to); {
+	case index == 0:
+		return nil
+	case to.Is4():
+		return unix.PktInfo4(&unix.Inet4Pktinfo{Ifindex: int32(index)})
+	default:
+		return unix.PktInfo6(&unix.Inet6Pktinfo{Ifindex: uint32(index)})
 	}
 }
 

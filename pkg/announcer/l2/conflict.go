@@ -166,6 +166,19 @@ func (s *Speaker) expireClaimants(now time.Time, c *claim) {
 	}
 }
 
+// recognize forgets the claimants that were taken for foreign stations, and turn out to be
+// members or this node. Announcers that start together hear each other before they gossip.
+func (s *Speaker) recognize(now time.Time) {
+	for c := range s.contested {
+		for by, v := range c.claimants {
+			if v.node == "" && (s.members[by.String()].node != "" || slices.Contains(s.owns, by)) {
+				v.last, s.expireAt = time.Time{}, now
+			}
+		}
+	}
+	s.forget(now)
+}
+
 // quiet is for how long a claimant must not be heard to be forgotten: two of our
 // probes must have stayed unanswered.
 func (c *claim) quiet() time.Duration { return 2*c.refreshAfter() + time.Second }

@@ -79,6 +79,10 @@ const receiveBuffer = 1 << 20
 
 // Packet implements Sockets.
 func (systemSockets) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (Conn, error) {
+	f, err := onLink(l.Index, f)
+	if err != nil {
+		return nil, err
+	}
 	c, err := packet.Listen(&net.Interface{Index: l.Index}, packet.Raw, etherType, &packet.Config{Filter: f})
 	if err != nil {
 		return nil, err
@@ -91,7 +95,7 @@ func (systemSockets) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) 
 		c.Close()
 		return nil, err
 	}
-	return &packetConn{Conn: c, raw: raw}, nil
+	return &packetConn{Conn: c, raw: raw, index: l.Index}, nil
 }
 
 // prepare fails with what went wrong when the socket was bound: that the link
@@ -117,7 +121,8 @@ func prepare(raw syscall.RawConn) error {
 
 type packetConn struct {
 	*packet.Conn
-	raw syscall.RawConn
+	raw   syscall.RawConn
+	index int // of the link
 }
 
 // Reader implements Conn. The closure is made once, so that a read makes none.
@@ -165,7 +170,13 @@ func (c *packetConn) Sender() func([]byte) error {
 	}
 }
 
-func (c *packetConn) SetFilter(f []bpf.RawInstruction) error { return c.SetBPF(f) }
+func (c *packetConn) SetFilter(f []bpf.RawInstruction) error {
+	f, err := onLink(c.index, f)
+	if err != nil {
+		return err
+	}
+	return c.SetBPF(f)
+}
 
 func (c *packetConn) Join(group [6]byte) error { return c.JoinGroup(group[:]) }
 

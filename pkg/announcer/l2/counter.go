@@ -33,6 +33,10 @@ func (systemSockets) Counter(l plan.Link, etherType int, f []bpf.RawInstruction)
 }
 
 func (c packetCounter) prepare(index, etherType int, f []bpf.RawInstruction) error {
+	f, err := onLink(index, f)
+	if err != nil {
+		return err
+	}
 	filter := make([]unix.SockFilter, len(f))
 	for i, ins := range f {
 		filter[i] = unix.SockFilter{Code: ins.Op, Jt: ins.Jt, Jf: ins.Jf, K: ins.K}

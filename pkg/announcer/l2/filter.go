@@ -29,6 +29,17 @@ const (
 // here without its tag, and only its kind (for another host) tells.
 var toThisStation = dropUnless(bpf.LoadExtension{Num: bpf.ExtType}, toUs, toAll, toMulticast)
 
+// onLink makes a filter drop the frames of other links first. The kernel also gives a
+// socket those of the VLANs and MACVLANs on its link, as if they were the link's own.
+// Index 0 is a socket for all links.
+func onLink(index int, f []bpf.RawInstruction) ([]bpf.RawInstruction, error) {
+	if index == 0 {
+		return f, nil
+	}
+	first, err := bpf.Assemble(dropUnless(bpf.LoadExtension{Num: bpf.ExtInterfaceIndex}, uint32(index)))
+	return append(first, f...), err
+}
+
 // program assembles the filter of a socket. A frame that it refuses costs no
 // wake-up.
 func program(p protocol, own mac, prefixes []netip.Prefix) ([]bpf.RawInstruction, error) {

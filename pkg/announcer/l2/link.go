@@ -53,10 +53,10 @@ func (l *link) responder(a netip.Addr) *responder {
 	return l.ndp
 }
 
-// follow takes over what a link has become. A link that came up, or has
-// another address, may have neighbours who know nothing of it.
+// follow takes over what a link has become. A link that came up, failed over or has
+// another address may have neighbours who know nothing of it.
 func (l *link) follow(now time.Time, to plan.Link, address mac) {
-	up, moved := to.Up && !l.Up, address != l.mac
+	up, moved := to.Up && (!l.Up || to.Failovers != l.Failovers), address != l.mac
 	l.Link, l.mac = to, address
 	for _, r := range l.responders() {
 		if up || moved {

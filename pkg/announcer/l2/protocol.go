@@ -32,7 +32,7 @@ type protocol interface {
 // table is what a reader knows. It is immutable but for the states of the claims.
 type table struct {
 	mac    mac   // of the link
-	owns   []mac // of all links that the speaker uses, this one included
+	owns   []mac // of all links that the speaker uses and of their ports, this one included
 	claims map[netip.Addr]*claim
 }
 

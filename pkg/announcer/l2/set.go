@@ -57,6 +57,7 @@ func (s *Speaker) set(now time.Time, want []plan.Announcement) error {
 	}
 	s.withdraw(now, targets)
 	s.adopt(now, targets)
+	s.recognize(now)
 	for _, index := range slices.Sorted(maps.Keys(s.links)) {
 		l := s.links[index]
 		for _, r := range l.responders() {
@@ -137,6 +138,11 @@ func ownMACs(targets map[int]*wanted) []mac {
 	var out []mac
 	for _, w := range targets {
 		out = append(out, w.mac)
+		for _, text := range w.link.PortMACs {
+			if port, err := parseMAC(text); err == nil {
+				out = append(out, port)
+			}
+		}
 	}
 	slices.SortFunc(out, func(a, b mac) int { return slices.Compare(a[:], b[:]) })
 	return slices.Compact(out)

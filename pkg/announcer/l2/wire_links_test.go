@@ -207,6 +207,28 @@ func TestBridgeAndMACVLAN(t *testing.T) {
 	}
 }
 
+// The kernel also gives a link's sockets the frames for a MACVLAN on it.
+func TestParentIgnoresItsMACVLAN(t *testing.T) {
+	eachFamily(t, func(t *testing.T, f family) {
+		p := newPair(t, f)
+		p.node.Must(p.node.Net.LinkAdd(&netlink.Macvlan{Mode: netlink.MACVLAN_MODE_BRIDGE, LinkAttrs: netlink.LinkAttrs{
+			Name: "mv0", ParentIndex: p.node.Link("eth0").Attrs().Index,
+		}}))
+		p.node.raise("mv0")
+		set(t, p.speaker, p.own(f.vip))
+		p.station.resolve(f.vip)
+		set(t, p.speaker, p.own(f.vip), p.own(f.vip2)) // replaces the filter
+		upper := p.node.mac("mv0")
+		claim := f.protocol.frame(request, p.station.mac, f.vip)
+		copy(claim, upper[:])
+		p.station.send(claim)
+		p.station.resolve(f.vip2) // through the same socket
+		if st := p.speaker.Stats(); st.ARP.Foreign+st.NDP.Foreign+st.ARP.Dropped[OtherStation]+st.NDP.Dropped[OtherStation] > 0 {
+			t.Errorf("the parent has read a frame for the MACVLAN: %+v", st)
+		}
+	})
+}
+
 // answersOn announces on a link that others make up, and checks that it answers
 // with its MAC, once for each request, and that the links below are silent.
 func (p pair) answersOn(f family, name string, below ...string) {

@@ -39,6 +39,37 @@ type Link struct {
 	Addresses []netip.Addr
 	Gateway   netip.Addr     // of its first default route; invalid without one
 	OnLink    []netip.Prefix // reached by a route without a gateway, and not among Prefixes
+
+	// Virtual: it is a bridge, or on one, that has neither a default route nor a port
+	// that leads to another machine.
+	Virtual bool
+	VRF     bool // it is a member of one
+
+	bonds []int // the indices of the bonds that it is, or is made of
+}
+
+// WithRoutes returns the link as the plan sees it: with OnLink among its Prefixes.
+func (l Link) WithRoutes() plan.Link {
+	if len(l.OnLink) > 0 {
+		l.Prefixes = slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(l.Prefixes, l.OnLink)), netip.Prefix.Compare))
+	}
+	return l.Link
+}
+
+// VRFLink returns the index of the link by which a neighbour is reached, if that is in
+// a VRF, where the main routing table does not lead. Otherwise it returns 0.
+func (t *Table) VRFLink(neighbour netip.Addr) int {
+	index := 0
+	for _, l := range t.Links {
+		switch {
+		case l.Virtual || !slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(neighbour) }):
+		case !l.VRF:
+			return 0
+		case index == 0 && l.Up:
+			index = l.Index
+		}
+	}
+	return index
 }
 
 // readLinks asks the kernel for all links, with their addresses and routes.
@@ -64,13 +95,10 @@ func readLinks() (*Table, error) {
 
 func newTable(links []netlink.Link, addresses []netlink.Addr, routes []netlink.Route) *Table {
 	t := &Table{LeftOut: map[string]Cause{}}
-	kinds := map[int]string{}
-	for _, l := range links {
-		kinds[l.Attrs().Index] = l.Type()
-	}
+	stack := newStack(links)
 	for _, l := range links {
 		attrs := l.Attrs()
-		if cause := leaveOut(attrs, kinds[attrs.MasterIndex]); cause != "" {
+		if cause := leaveOut(attrs, stack.kind(attrs.MasterIndex)); cause != "" {
 			t.LeftOut[attrs.Name] = cause
 			continue
 		}
@@ -84,6 +112,7 @@ func newTable(links []netlink.Link, addresses []netlink.Addr, routes []netlink.R
 	for i := range t.Links {
 		t.Links[i].addAddresses(addresses)
 		t.Links[i].addRoutes(routes)
+		stack.describe(&t.Links[i])
 	}
 	slices.SortFunc(t.Links, func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
 	return t
@@ -156,7 +185,7 @@ func (l *Link) addRoutes(all []netlink.Route) {
 		if gateway, ok := netip.AddrFromSlice(r.Gw); ok && isDefault && !l.Gateway.IsValid() {
 			l.Gateway = gateway.Unmap()
 		}
-		if !isDefault && r.Gw == nil && len(r.MultiPath) == 0 && !slices.Contains(l.Prefixes, prefix) {
+		if !isDefault && r.Gw == nil && len(r.MultiPath) == 0 && !prefix.Addr().IsMulticast() && !slices.Contains(l.Prefixes, prefix) {
 			l.OnLink = append(l.OnLink, prefix)
 		}
 		if first || r.Priority < l.Metric {

@@ -50,6 +50,7 @@ type Watcher struct {
 	read      func() (*Table, error)
 	carriers  carriers // Run's own
 	downs     linkDowns
+	failovers failovers
 
 	mu    sync.Mutex
 	table *Table // replaced, never changed
@@ -161,6 +162,7 @@ func (w *Watcher) refresh() (<-chan time.Time, error) {
 		return nil, fmt.Errorf("read links: %w", err)
 	}
 	due := w.carriers.settle(table, w.downs.take(), time.Now())
+	w.failovers.fill(table)
 	w.set(table)
 	if due.IsZero() {
 		return nil, nil
@@ -169,7 +171,7 @@ func (w *Watcher) refresh() (<-chan time.Time, error) {
 }
 
 // receive tells of messages until the socket fails or is closed. What they say
-// does not matter, but that a link was down; those about foreign routes are none.
+// does not matter, but that a link was down or failed over. Foreign routes are no news.
 func (w *Watcher) receive(socket receiver, news chan<- struct{}, broken chan<- error) {
 	for {
 		messages, _, err := socket.Receive()
@@ -178,6 +180,7 @@ func (w *Watcher) receive(socket receiver, news chan<- struct{}, broken chan<- e
 			return
 		}
 		w.downs.note(messages)
+		w.failovers.note(messages)
 		if len(messages) > 0 && !slices.ContainsFunc(messages, matters) {
 			continue
 		}

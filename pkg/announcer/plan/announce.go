@@ -59,8 +59,12 @@ func peerMACs(s Snapshot) map[string]string {
 	for _, members := range [][]Member{s.Departed, s.Members} {
 		for _, m := range members {
 			for _, l := range m.Links {
-				if m.Name != s.Node && l.MAC != "" {
-					out[l.MAC] = m.Name
+				if m.Name == s.Node || l.MAC == "" {
+					continue
+				}
+				out[l.MAC] = m.Name
+				for _, port := range l.PortMACs {
+					out[port] = m.Name
 				}
 			}
 		}

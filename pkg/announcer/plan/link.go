@@ -47,13 +47,13 @@ func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2) []L
 	return chosen
 }
 
-// preference sorts links that are up first, then those whose subnet holds
-// address, the one with the Node's address, the lowest metric, the lowest index.
+// preference sorts links that are up first, then those with the narrowest subnet that
+// holds address, the one with the Node's address, the lowest metric, the lowest index.
 func preference(address netip.Addr) func(a, b Link) int {
 	return func(a, b Link) int {
 		return cmp.Or(
 			trueFirst(a.Up, b.Up),
-			trueFirst(a.holds(address), b.holds(address)),
+			cmp.Compare(b.subnetBits(address), a.subnetBits(address)),
 			trueFirst(a.NodeIP, b.NodeIP),
 			cmp.Compare(a.Metric, b.Metric),
 			cmp.Compare(a.Index, b.Index),
@@ -76,7 +76,7 @@ func trueFirst(a, b bool) int {
 // -1 if there is none. If all links in the address's subnet are down, another
 // LAN is no place for it.
 func defaultLink(best []Link, address netip.Addr) int {
-	real := func(l Link) bool { return !isVirtual(l.Name) }
+	real := func(l Link) bool { return !IsVirtual(l.Name) }
 	i := slices.IndexFunc(best, func(l Link) bool { return real(l) && l.holds(address) })
 	if i >= 0 {
 		return i
@@ -84,8 +84,28 @@ func defaultLink(best []Link, address netip.Addr) int {
 	return slices.IndexFunc(best, func(l Link) bool { return real(l) && l.Default })
 }
 
-func (l Link) holds(address netip.Addr) bool {
-	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(address) })
+func (l Link) holds(address netip.Addr) bool { return l.subnetBits(address) >= 0 }
+
+// subnetBits returns the length of the link's narrowest subnet that holds address, or -1.
+func (l Link) subnetBits(address netip.Addr) int {
+	bits := -1
+	for _, p := range l.Prefixes {
+		if p.Contains(address) {
+			bits = max(bits, p.Bits())
+		}
+	}
+	return bits
+}
+
+// narrowerIsDown tells whether the subnet rule has chosen a link only because one with a
+// narrower subnet is down. The wider subnet is probably another LAN.
+func narrowerIsDown(all []Link, chosen Link, address netip.Addr, settings []config.Layer2) bool {
+	if slices.ContainsFunc(settings, func(w config.Layer2) bool { return len(w.Interfaces) > 0 }) {
+		return false
+	}
+	return slices.ContainsFunc(all, func(l Link) bool {
+		return !IsVirtual(l.Name) && l.subnetBits(address) > chosen.subnetBits(address)
+	})
 }
 
 // sameLAN tells whether two links share a subnet. A link-local prefix is on
@@ -106,8 +126,12 @@ func (l Link) sameLAN(other Link) bool {
 // matches tells whether any pattern matches the name of a link. A virtual link
 // must be meant: by its name, or by a pattern that begins with a part of it.
 func matches(patterns []string, name string) bool {
+	return match(patterns, name, IsVirtual(name))
+}
+
+func match(patterns []string, name string, virtual bool) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		if isVirtual(name) && (pattern == "" || strings.ContainsRune(`*?[\`, rune(pattern[0]))) {
+		if virtual && (pattern == "" || strings.ContainsRune(`*?[\`, rune(pattern[0]))) {
 			return false
 		}
 		matched, err := path.Match(pattern, name)
@@ -119,12 +143,18 @@ func matches(patterns []string, name string) bool {
 // that name. Whoever tells links to others leaves the rest out: on a busy node
 // hundreds of virtual links come and go with its pods.
 func MayUse(c config.Config, name string) bool {
-	return !isVirtual(name) || slices.ContainsFunc(c.Advertisements, func(ad config.Advertisement) bool {
-		return ad.Layer2 != nil && matches(ad.Layer2.Interfaces, name)
+	return !IsVirtual(name) || Names(c, name)
+}
+
+// Names tells whether an advertisement of c means a link, as it must for a virtual one.
+func Names(c config.Config, link string) bool {
+	return slices.ContainsFunc(c.Advertisements, func(ad config.Advertisement) bool {
+		return ad.Layer2 != nil && match(ad.Layer2.Interfaces, link, true)
 	})
 }
 
-func isVirtual(name string) bool {
+// IsVirtual tells whether container networks, hypervisors or tunnels give links such a name.
+func IsVirtual(name string) bool {
 	return slices.ContainsFunc(virtual[:], func(pattern string) bool {
 		start, open := strings.CutSuffix(pattern, "*")
 		return name == start || open && strings.HasPrefix(name, start)

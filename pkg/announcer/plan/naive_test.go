@@ -263,7 +263,7 @@ func naiveLinksDown(s Snapshot, a netip.Addr, m Member, svc Service) bool {
 		}
 	}
 	links := chooseLinks(m.Links, a, wishes)
-	return len(links) > 0 && !links[0].Up
+	return len(links) > 0 && (!links[0].Up || naiveRules(s) >= 4 && narrowerIsDown(m.Links, links[0], a, wishes))
 }
 
 func naiveNodes(s Snapshot) []string {
@@ -341,7 +341,7 @@ func naiveAstray(s Snapshot, a netip.Addr, name string, svc Service) bool {
 		return false
 	}
 	for _, l := range naiveMember(s, name).Links {
-		if l.holds(a) && !isVirtual(l.Name) {
+		if l.holds(a) && !IsVirtual(l.Name) {
 			return false
 		}
 	}

@@ -138,6 +138,9 @@ type Member struct {
 	// Links are the member's links, nil if it has not told them yet: then it
 	// is taken to have a suitable one.
 	Links []Link
+
+	// Silence is how much longer than others it may be silent, because of its bond.
+	Silence time.Duration `json:",omitzero"`
 }
 
 // Standing is how fit a node takes itself to be. It depends on timers, on the
@@ -165,12 +168,20 @@ type Standing struct {
 type Link struct {
 	Name     string
 	Index    int
-	MAC      string // as net.HardwareAddr prints it
-	Up       bool   // administratively up and with a carrier, for 5 s if it had lost that
-	Prefixes []netip.Prefix
-	NodeIP   bool // holds the Node's first InternalIP
-	Default  bool // has a default route
-	Metric   int  // the lowest metric of its routes
+	MAC      string         // as net.HardwareAddr prints it
+	Up       bool           // administratively up and with a carrier, for 5 s if it had lost that
+	Prefixes []netip.Prefix // its subnets: of its addresses, and of its routes without a gateway
+	NodeIP   bool           // holds the Node's first InternalIP
+	Default  bool           // has a default route
+	Metric   int            // the lowest metric of its routes
+
+	// PortMACs are the other MACs of its bond's ports. In some modes they send for it.
+	PortMACs []string `json:",omitempty"`
+
+	// Silence is how long its bond may go on using a dead port. Failovers changes whenever
+	// switches must learn its MAC anew. Both are zero on the links of other nodes.
+	Silence   time.Duration `json:",omitzero"`
+	Failovers int           `json:",omitzero"`
 
 	// Address is the machine's own on the link, for echo requests. It is invalid if
 	// there is none, and on the links of other nodes.

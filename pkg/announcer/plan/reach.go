@@ -47,7 +47,7 @@ func (v *view) linkFault(node int, address netip.Addr, settings []config.Layer2)
 	switch {
 	case len(links) == 0 || !links[0].Up && v.rules < 2:
 		return NoInterface
-	case !links[0].Up:
+	case !links[0].Up, v.rules >= 4 && narrowerIsDown(v.nodes[node].member.Links, links[0], address, settings):
 		return LinkDown
 	case v.rules >= HearingRules && slices.ContainsFunc(links, func(l Link) bool { return l.Unheard }):
 		return Unheard
@@ -180,7 +180,7 @@ func Subnets(members []Member) []netip.Prefix {
 	var all []netip.Prefix
 	for i := range members {
 		for _, link := range members[i].Links {
-			if !isVirtual(link.Name) {
+			if !IsVirtual(link.Name) {
 				all = append(all, link.Prefixes...)
 			}
 		}

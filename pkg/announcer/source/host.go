@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 // HostLink is how this node has set up a link that may carry announcements.
@@ -31,7 +29,7 @@ func (w *World) Host() []HostLink {
 	c, configErr := w.Config()
 	var out []HostLink
 	for _, l := range from.Links {
-		if configErr == nil && plan.MayUse(c, l.Name) {
+		if configErr == nil && mayUse(c, l) {
 			out = append(out, HostLink{l.Name, l.MTU, ReversePath(l.Name), !slices.ContainsFunc(l.Addresses, netip.Addr.Is4)})
 		}
 	}

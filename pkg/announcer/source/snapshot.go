@@ -212,16 +212,21 @@ func (w *World) linksView(from *links.Table, c config.Config) []plan.Link {
 	usable := make([]plan.Link, 0, len(from.Links))
 	internal := w.nodes.rows[w.o.Node].internal
 	for _, l := range from.Links {
-		if plan.MayUse(c, l.Name) {
+		if mayUse(c, l) {
 			l.NodeIP = len(internal) > 0 && slices.Contains(l.Addresses, internal[0])
 			if l.NodeIP {
 				l.Address = internal[0]
 			}
-			usable = append(usable, l.Link)
+			usable = append(usable, l.WithRoutes())
 		}
 	}
 	v.links, v.linksFrom, v.linksHash = usable, from, c.Hash
 	return usable
+}
+
+// mayUse tells whether a link is real, or named by an advertisement.
+func mayUse(c config.Config, l links.Link) bool {
+	return plan.MayUse(c, l.Name) && (!l.Virtual || plan.Names(c, l.Name))
 }
 
 // LeftOut returns the links of this node that carry no announcement whatever
@@ -234,7 +239,7 @@ func (w *World) LeftOut() map[string]links.Cause {
 	out := maps.Clone(from.LeftOut)
 	if c, err := w.Config(); err == nil {
 		for _, l := range from.Links {
-			if !plan.MayUse(c, l.Name) {
+			if !mayUse(c, l) {
 				out[l.Name] = links.Virtual
 			}
 		}

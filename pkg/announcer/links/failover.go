@@ -1,0 +1,73 @@
+package links
+
+import (
+	"encoding/binary"
+	"maps"
+	"sync"
+	"syscall"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// Values of IFLA_EVENT (linux/if_link.h). A virtual machine's link reports the second
+// after a live migration.
+const (
+	eventBondingFailover = 3
+	eventNotifyPeers     = 4
+)
+
+// failovers counts how often the kernel has said of each link that switches must learn
+// its place anew. No reading of the links shows that.
+type failovers struct {
+	mu     sync.Mutex
+	counts map[int]int // by index
+}
+
+func (f *failovers) note(messages []syscall.NetlinkMessage) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, m := range messages {
+		if index, ok := failedOver(m); ok {
+			if f.counts == nil {
+				f.counts = map[int]int{}
+			}
+			f.counts[index]++
+		}
+	}
+}
+
+// fill gives each link of a reading its own count and those of its bonds, and forgets the
+// links that are gone.
+func (f *failovers) fill(t *Table) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	used := map[int]bool{}
+	for i := range t.Links {
+		l := &t.Links[i]
+		for _, index := range append([]int{l.Index}, l.bonds...) {
+			l.Failovers += f.counts[index]
+			used[index] = true
+		}
+	}
+	maps.DeleteFunc(f.counts, func(index, _ int) bool { return !used[index] })
+}
+
+// failedOver tells whether a message says that a link is now behind another port of the
+// network, and which link.
+func failedOver(m syscall.NetlinkMessage) (index int, ok bool) {
+	if m.Header.Type != unix.RTM_NEWLINK || len(m.Data) < unix.SizeofIfInfomsg {
+		return 0, false
+	}
+	attributes, err := nl.ParseRouteAttr(m.Data[unix.SizeofIfInfomsg:])
+	if err != nil {
+		return 0, false
+	}
+	for _, a := range attributes {
+		if a.Attr.Type == unix.IFLA_EVENT && len(a.Value) >= 4 {
+			event := binary.NativeEndian.Uint32(a.Value)
+			return int(nl.DeserializeIfInfomsg(m.Data).Index), event == eventBondingFailover || event == eventNotifyPeers
+		}
+	}
+	return 0, false
+}
