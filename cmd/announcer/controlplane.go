@@ -64,7 +64,7 @@ func (o *controlPlaneOptions) add() {
 	fs.StringVar(&o.APIServer, "api-server", "", "`address:port` of this machine's own API server; default: as in --kubeconfig")
 	fs.StringVar(&o.KeyFile, "key-file", "/etc/kubernetes/pki/sa.key", "secret `file` that is equal on all machines; the gossip key is derived from it")
 	fs.Uint16Var(&o.GossipPort, "gossip-port", 7960, "TCP and UDP `port` between the machines")
-	fs.StringVar(&o.Detection, "detection", string(config.Fast), "`preset` for noticing a dead machine: rapid, fast, lan or wan, as in membership.detection")
+	fs.StringVar(&o.Detection, "detection", string(config.Fast), "`preset` for noticing a dead machine: rapid, fast, vm, lan or wan, as in membership.detection")
 	fs.BoolVar(&o.TakeOverSilent, "take-over-silent", false, "let a machine without a majority take the address from a host that answers only ARP or NDP, as a switch with ARP suppression does")
 	fs.StringVar(&o.node, "node-name", os.Getenv("NODE_NAME"), "`name` of this machine's Node; default: NODE_NAME, or the host name")
 }

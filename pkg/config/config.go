@@ -191,6 +191,7 @@ type Detection string
 const (
 	Rapid Detection = "rapid" // probe every 100ms, time-out 50ms, suspicion multiplier 3
 	Fast  Detection = "fast"  // 200ms, 100ms, 3
+	VM    Detection = "vm"    // 400ms, 200ms, 3
 	LAN   Detection = "lan"   // 1s, 500ms, 4
 	WAN   Detection = "wan"   // 5s, 3s, 6
 )

@@ -231,7 +231,7 @@ var membershipShape = object(
 		"Gossip port, UDP and TCP. Restart announcers after a change."),
 	field("advertise", gossipNetwork(), func(m *Membership) *string { return &m.Advertise },
 		"Picks a Node's gossip address. Restart announcers after a change. Default: its first InternalIP."),
-	field("detection", oneOf(Rapid, Fast, LAN, WAN), func(m *Membership) *Detection { return &m.Detection },
+	field("detection", oneOf(Rapid, Fast, VM, LAN, WAN), func(m *Membership) *Detection { return &m.Detection },
 		"How soon a silent node [counts as dead](../membership.md#failure-detection). Restart announcers after a change."),
 	field("settle", duration(0, 10*time.Minute, "30s"), func(m *Membership) *time.Duration { return &m.Settle },
 		"How long a returning node [leaves addresses to others](../membership.md#settling). `0s` turns it off."),

@@ -119,6 +119,8 @@ func (l *loop) lifetime() time.Duration {
 		return time.Minute
 	case l.layer2 != nil && (detection == config.Rapid || detection == config.Fast):
 		return 2 * time.Second
+	case l.layer2 != nil && detection == config.VM:
+		return 4 * time.Second
 	}
 	return 8 * time.Second
 }

@@ -47,7 +47,7 @@ func Survey(s plan.Snapshot, own plan.Link) LAN {
 		distance uint32
 	}
 	var ring []place
-	members, missedBy := 1, map[string]int{}
+	members, missedBy, silence := 1, map[string]int{}, own.Silence
 	for _, mac := range own.Misses {
 		missedBy[mac]++
 	}
@@ -57,7 +57,7 @@ func Survey(s plan.Snapshot, own plan.Link) LAN {
 		if m.Name == s.Node || m.Rules < plan.HearingRules || facing == nil {
 			continue
 		}
-		members++
+		members, silence = members+1, max(silence, m.Silence)
 		for _, l := range facing {
 			lan.NoStandIn = lan.NoStandIn || l.NoStandIn && m.Config == lan.Config
 			if !l.Up {
@@ -71,6 +71,7 @@ func Survey(s plan.Snapshot, own plan.Link) LAN {
 			}
 		}
 	}
+	lan.Patience += int(silence / Round) // a bond may be changing its port
 	accused := 0
 	for _, n := range missedBy {
 		if n >= accusers {
@@ -90,6 +91,8 @@ func hash(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
 // patience outlasts the time in which gossip finds a stalled announcer, which answers no hello.
 func patience(d config.Detection) int {
 	switch d {
+	case config.VM:
+		return 20
 	case config.LAN:
 		return 40
 	case config.WAN:

@@ -42,7 +42,7 @@ func (t *Table) Isolated(now time.Time) bool {
 }
 
 func (t *Table) hearsNobody(now time.Time) bool {
-	return now.Sub(t.hearing.last) >= t.settings.Quiet &&
+	return now.Sub(t.hearing.last) >= t.settings.Quiet+t.self.silence &&
 		slices.ContainsFunc(t.members, func(m *member) bool { return m.process != Unknown && m.process != Left })
 }
 

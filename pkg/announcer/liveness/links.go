@@ -60,7 +60,7 @@ func newLinkTable(name string, life, seq uint64, links []plan.Link) linkTable {
 	for _, l := range links {
 		b = appendChunk(b, encodeLink(l))
 	}
-	t, err := decodeLinkTable(b)
+	t, err := decodeLinkTable(appendPortMACs(b, links))
 	if err != nil {
 		panic("liveness: decode own links: " + err.Error())
 	}
@@ -84,6 +84,7 @@ func decodeLinkTable(b []byte) (linkTable, error) {
 		}
 		t.links = append(t.links, l)
 	}
+	r.portMACs(t.links)
 	if r.bad || t.name == "" {
 		return linkTable{}, ErrGarbled
 	}

@@ -29,6 +29,9 @@ type Settings struct {
 	Rules   int    // the newest election rules that it knows
 	Watches bool   // it sends echo requests
 
+	Address   netip.Addr    // of its gossip
+	EchoRetry time.Duration // the least time between two echo requests to a machine
+
 	// Grace is how long a packet proves that its sender is alive, whatever others report.
 	// It is a little less than the time that gossip takes to find a death.
 	Grace time.Duration

@@ -27,6 +27,7 @@ type machine struct {
 
 	// Echo requests.
 	address     netip.Addr
+	unreachable netip.Addr // an address that has never replied
 	misses      misses
 	watched     bool      // it gets one in every round
 	check       bool      // it gets one in the next round
@@ -112,6 +113,9 @@ func (s *step) attend(m *member) {
 	if c.away() || c.said.life != m.said.life {
 		c.moveHold(announcerBack)
 	}
+	if c.said.linksSeq != m.said.linksSeq {
+		c.unreachable = netip.Addr{} // the cause may be mended
+	}
 	c.peer, c.said = m.peer(), m.said
 	if links, ok := m.toldLinks(); ok {
 		c.links = links
@@ -136,10 +140,10 @@ func (s *step) abandon(m *member) {
 }
 
 // aim chooses where a machine gets its echo requests: on the link of its addresses if this
-// node is there too, else where it gossips.
+// node is there too, unless it has never replied there. Otherwise where it gossips.
 func (t *Table) aim(c *machine) {
 	address := c.peer.Address.Addr()
-	if slices.ContainsFunc(t.self.links.links, func(l plan.Link) bool {
+	if c.said.echoAddress != c.unreachable && slices.ContainsFunc(t.self.links.links, func(l plan.Link) bool {
 		return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(c.said.echoAddress) })
 	}) {
 		address = c.said.echoAddress

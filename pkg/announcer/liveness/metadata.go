@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"net/netip"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -38,6 +39,7 @@ const (
 // These are in a second byte of flags, which follows the keys.
 const (
 	flagWatches byte = 1
+	flagSilence byte = 1 << 1 // that field follows the address for echo requests
 	flagKeeping byte = 1 << 4
 	flagEnding  byte = 1 << 7
 )
@@ -73,6 +75,8 @@ type metadata struct {
 	ending      bool       // it drains because it ends
 	restarting  bool       // it ends, and wants its machine to be held
 	echoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
+
+	silence time.Duration // how long its bond may take to fail over, in whole milliseconds
 }
 
 // encode returns the metadata as it travels.
@@ -88,8 +92,12 @@ func (d metadata) encode() []byte {
 	b = appendChunk(b, d.config)
 	b = appendChunk(b, d.unfit)
 	b = appendChunk(b, d.keys)
-	b = append(b, flag(d.watches, flagWatches)|flag(d.keeping, flagKeeping)|flag(d.ending, flagEnding))
-	return appendChunk(b, d.echoAddress.AsSlice())
+	b = append(b, flag(d.watches, flagWatches)|flag(d.keeping, flagKeeping)|flag(d.ending, flagEnding)|flag(d.silence > 0, flagSilence))
+	b = appendChunk(b, d.echoAddress.AsSlice())
+	if d.silence > 0 {
+		b = binary.AppendUvarint(b, uint64(d.silence.Milliseconds()))
+	}
+	return b
 }
 
 func (d metadata) flags() byte {
@@ -140,6 +148,9 @@ func decodeMetadata(b []byte) (metadata, error) {
 		more := r.byte()
 		d.watches, d.keeping, d.ending = more&flagWatches != 0, more&flagKeeping != 0, more&flagEnding != 0
 		d.echoAddress, _ = netip.AddrFromSlice(r.chunk(maxAddress))
+		if more&flagSilence != 0 {
+			d.silence = time.Duration(min(r.uvarint(), uint64(maxSilence.Milliseconds()))) * time.Millisecond
+		}
 	}
 	if err := r.err(); err != nil {
 		return metadata{}, err
@@ -168,6 +179,6 @@ func (d metadata) standing() plan.Standing {
 func (d metadata) member(name string, links []plan.Link) plan.Member {
 	return plan.Member{
 		Name: name, Rules: d.rules, Passive: d.passive, Draining: d.draining, Stopped: d.restarting, Ending: d.ending,
-		Standing: d.standing(), Config: d.config, Links: links,
+		Standing: d.standing(), Config: d.config, Links: links, Silence: d.silence,
 	}
 }

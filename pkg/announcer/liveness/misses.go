@@ -12,6 +12,7 @@ const (
 // value has never been asked.
 type misses struct {
 	count   int
+	excused int  // how many more than silentAfter it may miss
 	pending bool // the last request has no reply yet
 }
 
@@ -37,4 +38,4 @@ func (m misses) undecided() bool { return m.count > 0 && !m.silent() }
 func (m misses) suspect() bool { return m.count >= suspectAfter }
 
 // silent tells whether the machine, or the way to it, is dead.
-func (m misses) silent() bool { return m.count >= silentAfter }
+func (m misses) silent() bool { return m.count >= silentAfter+m.excused }

@@ -130,7 +130,7 @@ func (s *step) reportedDead(name string) {
 	if m == nil || !m.live() {
 		return
 	}
-	graceEnd := s.hearing.from[m.address.Addr()].Add(s.settings.Grace)
+	graceEnd := s.hearing.from[m.address.Addr()].Add(s.settings.Grace + s.excusedSilence(m.said))
 	if m.said.leaving || !s.now.Before(graceEnd) {
 		s.depart(m)
 		return
@@ -143,8 +143,12 @@ func (s *step) reportedDead(name string) {
 // expireSuspicions ends the grace of the members that have not refuted their death.
 func (s *step) expireSuspicions() {
 	for _, m := range s.members {
-		if m.process == Suspected && !s.now.Before(m.graceEnd) {
+		switch {
+		case m.process != Suspected:
+		case s.graceOver(m):
 			s.depart(m)
+		case m.said.silence > 0:
+			s.Ping = append(s.Ping, m.peer())
 		}
 	}
 }

@@ -59,6 +59,11 @@ func (s *step) countReply(c *machine, reply bool) {
 		c.move(replied)
 	}
 	c.misses.expire()
+	c.misses.excused = s.excusedMisses(c.said)
+	if c.state == Unverified && c.misses.silent() {
+		c.unreachable = c.address
+		s.aim(c)
+	}
 	s.Changed = s.Changed || c.mute() != mute || c.hold != Attended && c.verified() != verified
 }
 
@@ -80,7 +85,7 @@ func (s *step) judge(m *member) {
 		s.filter(c)
 	case s.allWatch && s.mayAccuse() && s.now.Sub(c.reported) < s.settings.Grace:
 		s.declareDead(m)
-	case !c.away() || s.now.Sub(c.suspected) < s.settings.Grace: // without a witness, wait as long as gossip would
+	case !c.away() || s.now.Sub(c.suspected) < s.settings.Grace+s.excusedSilence(c.said): // without a witness, wait as long as gossip would
 	case s.mayAccuse():
 		s.endHold(c, machineSilent)
 	default:

@@ -81,6 +81,9 @@ func (s *step) publish(state State) {
 		next.keeping = s.self.keeping && (next.keeping || !next.settling)
 		next.settling, next.stale = next.settling || s.self.settling, next.stale || s.self.stale
 	}
+	if state.Links != nil {
+		next.silence = silenceOf(state.Links, s.settings.Address, state.EchoAddress)
+	}
 	if s.linksDiffer(state.Links) {
 		next.linksSeq++
 		s.self.links = newLinkTable(s.settings.Name, next.life, next.linksSeq, state.Links)

@@ -114,18 +114,19 @@ func (t *Table) Metadata(padding int) []byte {
 // Live tells whether gossip has an announcer.
 func (t *Table) Live(name string) bool {
 	m := t.find(name)
-	return m != nil && m.live()
+	return m != nil && m.live() && !t.mayRefute(m)
 }
 
 // Staying returns how many other announcers are live and have not said good-bye.
 func (t *Table) Staying() int { return t.count((*member).staying) }
 
-// ToJoin returns the peers that are not live and did not just leave, sorted by name.
+// ToJoin returns the peers that are not live and did not just leave, and those that may
+// have a death to refute, sorted by name.
 func (t *Table) ToJoin(now time.Time, peers map[string]netip.Addr, port uint16) []Peer {
 	var out []Peer
 	for name, address := range peers {
 		m := t.find(name)
-		wanted := m == nil || !m.live() && (m.process != Left || now.Sub(m.since) >= leftFor)
+		wanted := m == nil || t.mayRefute(m) || !m.live() && (m.process != Left || now.Sub(m.since) >= leftFor)
 		if wanted && name != t.settings.Name && Usable(address) {
 			out = append(out, Peer{name, netip.AddrPortFrom(address.Unmap(), port)})
 		}

@@ -53,7 +53,7 @@ func TestOptionsAreChecked(t *testing.T) {
 
 func TestEachDetectionHasSettings(t *testing.T) {
 	o := newCluster(t).options("a")
-	for _, d := range []config.Detection{config.Rapid, config.Fast, config.LAN, config.WAN} {
+	for _, d := range []config.Detection{config.Rapid, config.Fast, config.VM, config.LAN, config.WAN} {
 		o.Detection = d
 		s, err := settings(o)
 		if err != nil {

@@ -35,6 +35,8 @@ func timingOf(d config.Detection) (timing, error) {
 		return timing{100 * ms, 50 * ms, 3, 50 * ms, 30 * ms, 10 * ms}, nil
 	case config.Fast:
 		return timing{200 * ms, 100 * ms, 3, 100 * ms, 50 * ms, 15 * ms}, nil
+	case config.VM:
+		return timing{400 * ms, 200 * ms, 3, 100 * ms, 100 * ms, 100 * ms}, nil
 	case config.LAN:
 		return timing{1000 * ms, 500 * ms, 4, 100 * ms, 500 * ms, 400 * ms}, nil
 	case config.WAN:
@@ -91,8 +93,10 @@ func settings(o Options) (*memberlist.Config, error) {
 
 // tableSettings are those of package liveness that go with memberlist's.
 func tableSettings(o Options, c *memberlist.Config) liveness.Settings {
+	t, _ := timingOf(o.Detection) // c was made of it
 	return liveness.Settings{
 		Name: o.Name, Life: rand.Uint64(), Rules: cmp.Or(o.Rules, election.Rules), Watches: o.Machines != nil,
+		Address: o.Address, EchoRetry: t.echoRetry,
 
 		// A little less than the silence that gossip takes for a death, because a busy
 		// machine notes its packets late.

@@ -43,6 +43,9 @@ func (m *Members) step(e liveness.Event) liveness.Effects {
 		m.o.Kick()
 	}
 	m.send(effects.Send)
+	for _, p := range effects.Ping {
+		m.tasks.run(func() { m.ping(p) }) // the transport reports the answer
+	}
 	return effects
 }
 

@@ -17,7 +17,7 @@ import (
 
 // The grace is over before gossip can find a real death, so that it delays none.
 func TestGraceIsShorterThanADetection(t *testing.T) {
-	for _, detection := range []config.Detection{config.Rapid, config.Fast, config.LAN, config.WAN} {
+	for _, detection := range []config.Detection{config.Rapid, config.Fast, config.VM, config.LAN, config.WAN} {
 		o := Options{Detection: detection}
 		c, err := settings(o)
 		if err != nil {

@@ -47,7 +47,9 @@ func (m *Members) watch(ctx context.Context, t timing) {
 			w.review(ctx)
 		}
 		round := m.step(liveness.Round{Replies: m.o.Machines.Echo.Replies()})
-		w.probe(round)
+		for _, to := range round.Echo {
+			m.o.Machines.Echo.Request(to)
+		}
 		sent := time.Now()
 		switch {
 		case round.Hurry:
@@ -68,16 +70,6 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 		case <-wake:
 		case <-time.After(d):
 		}
-	}
-}
-
-// probe sends the echo requests and pings of a round.
-func (w *watcher) probe(round liveness.Effects) {
-	for _, to := range round.Echo {
-		w.o.Machines.Echo.Request(to)
-	}
-	for _, p := range round.Ping {
-		w.tasks.run(func() { w.ping(p) }) // the transport reports the answer
 	}
 }
 

@@ -58,6 +58,8 @@ func Silence(d config.Detection) (announcer, machine time.Duration) {
 	switch d {
 	case config.Rapid:
 		return 450 * time.Millisecond, 150 * time.Millisecond
+	case config.VM:
+		return 1600 * time.Millisecond, 1100 * time.Millisecond
 	case config.LAN:
 		return 5 * time.Second, 5 * time.Second
 	case config.WAN:
