@@ -5,11 +5,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // view takes out of a page what is to be compared.
@@ -35,6 +37,8 @@ func view(h pageResult) diagnose.View {
 	addFindings(&v, h.plan)
 	v.OutsideSubnets = outsideSubnets(h.plan)
 	v.NeedsRestart, v.Datapath = h.plan.NeedsRestart, datapathOf(h.plan)
+	v.Detection, v.Silence = detection(h.plan)
+	v.VirtualMachine = h.plan.VirtualMachine
 	if s, err := h.plan.Snapshot(); err == nil && s.Minority() {
 		v.Missing = s.Missing()
 	}
@@ -112,4 +116,14 @@ func settings(p debugpage.Plan) (reversePath map[string]int, mtu int) {
 		}
 	}
 	return reversePath, mtu
+}
+
+// detection returns an announcer's preset, and the time that it asks for because of its bond.
+func detection(p debugpage.Plan) (config.Detection, time.Duration) {
+	s, err := p.Snapshot()
+	i := slices.IndexFunc(s.Members, func(m plan.Member) bool { return m.Name == s.Node })
+	if err != nil || i < 0 {
+		return "", 0
+	}
+	return s.Config.Membership.Detection, s.Members[i].Silence
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath"
@@ -35,6 +36,8 @@ type Host struct {
 	WatchLinks func(changed func()) LinkWatcher
 	Addresses  func() ([]net.Addr, error)              // of all links
 	Neighbours func() (map[netip.Addr][]string, error) // the MACs in the neighbour table, by address
+
+	VirtualMachine bool // it runs under a hypervisor
 }
 
 // LinkWatcher follows the host's links while Run runs.
@@ -54,7 +57,12 @@ type Endpoints struct {
 func Serve(ctx context.Context, o Options, e Endpoints) error {
 	tuneRuntime(ctx)
 	h := Host{Addresses: net.InterfaceAddrs, Neighbours: kernelNeighbours}
-	h.WatchLinks = func(changed func()) LinkWatcher { return links.NewWatcher(changed, o.Log) }
+	h.VirtualMachine = virtualMachine(os.DirFS("/"))
+	var watcher *links.Watcher // Run makes it before it starts anything
+	h.WatchLinks = func(changed func()) LinkWatcher {
+		watcher = links.NewWatcher(changed, o.Log)
+		return watcher
+	}
 	var err error
 	if h.API, err = newClient(e.Kubeconfig, o.ObserveOnly, o.Log); err != nil {
 		return err
@@ -62,12 +70,18 @@ func Serve(ctx context.Context, o Options, e Endpoints) error {
 	if h.Public, h.Debug, err = listen(e); err != nil {
 		return err
 	}
-	h.Echo = openEcho(o)
+	link := func(to netip.Addr) int {
+		if table, err := watcher.Table(); err == nil {
+			return table.VRFLink(to)
+		}
+		return 0
+	}
+	h.Echo = openEcho(o, link)
 	if o.Datapath && !o.ObserveOnly {
 		kernel := datapath.NewKernel()
 		defer kernel.Close()
 		if h.Datapath = kernel; h.Echo != nil {
-			h.DatapathEcho = openEcho(o)
+			h.DatapathEcho = openEcho(o, link)
 		}
 	}
 	BridgeKlog(o.Log)
@@ -89,7 +103,7 @@ func listen(e Endpoints) (public, debug net.Listener, err error) {
 
 // openEcho returns nil for an observer, and without the capability. The sockets
 // last as long as the process.
-func openEcho(o Options) membership.Echo {
+func openEcho(o Options, link func(netip.Addr) int) membership.Echo {
 	if o.ObserveOnly {
 		return nil
 	}
@@ -98,6 +112,7 @@ func openEcho(o Options) membership.Echo {
 		o.Log.Warn("cannot send echo requests, so no node stands in and failover is slower; add the capability NET_RAW", "err", err)
 		return nil
 	}
+	conn.Link = link
 	return conn
 }
 

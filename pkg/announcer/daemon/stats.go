@@ -55,6 +55,8 @@ func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 		History:      p.journal,
 		Datapath:     p.table.report,
 		Log:          p.log,
+
+		VirtualMachine: p.gossip.o.host.VirtualMachine,
 	})
 	lookout := conflictLookout{observed: conditionSink{world: p.world}.observed}
 	return page, func(pass announcer.Pass) {

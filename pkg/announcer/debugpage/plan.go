@@ -43,6 +43,8 @@ type Plan struct {
 
 	Version string   // of the announcer; empty before v0.2.0
 	Outages []Outage // the nodes whose announcer was there and is not, by name
+
+	VirtualMachine bool `json:",omitzero"` // the node runs under a hypervisor
 }
 
 // Move is a change of the node that announces an address, or of whether any does.

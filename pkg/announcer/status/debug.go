@@ -43,6 +43,8 @@ func (s *Status) Plan() Plan {
 		Datapath:     s.datapath(),
 		Version:      s.o.Version,
 		Outages:      s.o.Outages(),
+
+		VirtualMachine: s.o.VirtualMachine,
 	}
 	p.World.Node = s.o.Node // also before the first snapshot
 	for _, a := range s.o.Answering() {

@@ -48,6 +48,8 @@ type Options struct {
 	// Datapath is nil if the announcer keeps no nftables table.
 	Datapath func() *debugpage.Datapath
 
+	VirtualMachine bool // the node runs under a hypervisor
+
 	// Routes are served beside health and metrics, and DebugRoutes beside the plan, by pattern.
 	Routes, DebugRoutes map[string]http.Handler
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
@@ -153,6 +154,10 @@ type View struct {
 	Unaddressed map[string]bool
 	Detours     []string // links that it announces on while its default route is elsewhere
 
+	Detection      config.Detection // in its configuration; empty: not known
+	Silence        time.Duration    // that it asks for because of its bond
+	VirtualMachine bool
+
 	// ReversePath is the rp_filter that counts for each of its links that may
 	// carry announcements; a link that is missing is not known.
 	ReversePath map[string]int
@@ -181,7 +186,7 @@ func Run(f Facts) []Check {
 		return append([]Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}, controlPlane(f)...)
 	}
 	return slices.Concat(nodes(f), []Check{
-		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), marking(f), sameConfig(f),
+		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), detection(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 		clients(f.Traces),
 	}, replies(f), upkeep(f), affinity(f), datapath(f), metal3(f), controlPlane(f))

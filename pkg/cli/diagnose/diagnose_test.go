@@ -25,7 +25,7 @@ func sound() Facts {
 	}
 	for _, name := range []string{"n1", "n2"} {
 		f.Nodes.Value = append(f.Nodes.Value, Node{Name: name, Ready: true, Heartbeat: Known[time.Duration]{Value: 4 * time.Second}})
-		f.Views = append(f.Views, View{Node: name, Members: []string{"n1", "n2"}, Config: map[string]string{"n1": "aa", "n2": "aa"}, MTU: 1500})
+		f.Views = append(f.Views, View{Node: name, Members: []string{"n1", "n2"}, Config: map[string]string{"n1": "aa", "n2": "aa"}, MTU: 1500, Detection: "fast"})
 	}
 	return f
 }
