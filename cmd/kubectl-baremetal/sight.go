@@ -75,7 +75,7 @@ func (g gatherer) fleet(ctx context.Context, s sight) diagnose.Known[diagnose.Fl
 	}
 	for _, m := range s.plan.World.Members {
 		if !m.Away {
-			f.Live++
+			f.Live = append(f.Live, m.Name)
 		}
 	}
 	if len(f.Troubles) == 0 { // no time for a rebalance otherwise

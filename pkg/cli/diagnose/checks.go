@@ -50,7 +50,7 @@ func announcers(f Facts) Check {
 	const endsFor = "to end the rehearsal, remove --observe-only from the DaemonSet announcer"
 	gone := f.Fleet.Value.Gone
 	if len(gone) > 0 {
-		d.Ready = min(d.Ready, f.Fleet.Value.Live) // the DaemonSet learns of a dead node late
+		d.Ready = min(d.Ready, len(f.Fleet.Value.Live)) // the DaemonSet learns of a dead node late
 	}
 	seen := fmt.Sprintf("%d of %d ready", d.Ready, d.Wanted)
 	var observers, active []string

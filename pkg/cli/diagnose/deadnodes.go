@@ -41,6 +41,10 @@ const deadNodesCheck = "dead-nodes"
 func deadNodes(f Facts) []Check {
 	var seen []string
 	for _, n := range f.DeadNodes {
+		if slices.Contains(f.Fleet.Value.Live, n.Name) {
+			seen = append(seen, fmt.Sprintf("%s: machine is back, pods still marked not ready: %d", n.Name, n.Pods))
+			continue
+		}
 		seen = append(seen, fmt.Sprintf("%s: machine dead since %s, pods marked not ready: %d", n.Name, n.Since.Format("2006-01-02 15:04:05 MST"), n.Pods))
 	}
 	if len(seen) == 0 {

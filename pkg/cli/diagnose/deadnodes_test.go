@@ -51,3 +51,11 @@ func TestMarkingRightsAreThoseOfTheRoles(t *testing.T) {
 		t.Errorf("doctor asks for\n%v\nand the roles give\n%v", asked, granted)
 	}
 }
+
+func TestDeadNodeThatIsBackIsNotCalledDead(t *testing.T) {
+	f := sound()
+	f.DeadNodes, f.Fleet.Value.Live = []DeadNode{{Name: "n1", Pods: 2}}, []string{"n1", "n2"}
+	if c := find(t, Installed(f), deadNodesCheck); c.Seen != "n1: machine is back, pods still marked not ready: 2" {
+		t.Errorf("%+v", c)
+	}
+}

@@ -20,7 +20,7 @@ type Fleet struct {
 	Dark     bool     // one of them has left an address unannounced
 	Gone     []string // the nodes whose announcer is missing
 	Silent   []string // those of them whose machine is silent too
-	Live     int      // announcers
+	Live     []string // the nodes whose announcer is there
 
 	Load   map[string]int // layer 2 addresses by node, for those that a rebalance concerns
 	Uneven int            // how many addresses it would move
