@@ -60,7 +60,7 @@ func (s *step) countReply(c *machine, reply bool) {
 	}
 	c.misses.expire()
 	c.misses.excused = s.excusedMisses(c.said)
-	if c.state == Unverified && c.misses.silent() {
+	if c.state == Unverified && c.misses.silent() && c.address == c.said.echoAddress {
 		c.unreachable = c.address
 		s.aim(c)
 	}

@@ -130,17 +130,20 @@ func TestPortMACsAreTold(t *testing.T) {
 }
 
 func TestEchoFallsBackToTheGossipAddress(t *testing.T) {
-	inLAN(t, 4, func(l *simLAN) {
-		links := []plan.Link{{Name: "eth1", Up: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")}}}
-		l.hosts[3].off = true // the address leads to it
-		l.run(time.Second)
-		for _, h := range l.hosts[:3] {
-			h.publish(State{Links: links})
-		}
-		l.hosts[0].publish(State{EchoAddress: netip.MustParseAddr("198.51.100.4")})
-		l.act(l.hosts[0], l.hosts[0].do(Flush{}))
-		l.want(3*time.Second, "A B C")
-		l.lose(l.hosts[0])
-		l.want(time.Second, "(A) B C")
-	})
+	for firewall, want := range map[bool][2]string{false: {"A B C", "(A) B C"}, true: {"A? B C", "B C"}} {
+		inLAN(t, 4, func(l *simLAN) {
+			a := l.hosts[0]
+			l.hosts[3].off = true // the address leads to it
+			l.run(time.Second)
+			for _, h := range l.hosts[:3] {
+				h.publish(State{Links: []plan.Link{{Name: "eth1", Up: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")}}}})
+			}
+			a.firewall = firewall
+			a.publish(State{EchoAddress: netip.MustParseAddr("198.51.100.4")})
+			l.act(a, a.do(Flush{}))
+			l.want(3*time.Second, want[0], a)
+			l.lose(a)
+			l.want(time.Second, want[1])
+		})
+	}
 }
