@@ -28,9 +28,9 @@ First it waits for nodes that are about to take part: those that start, settle o
 have just been undrained. Otherwise it would move addresses twice.
 
 It gives one address after the other a new home, and waits until that node
-answers for it. No ARP or NDP request is lost, but each move resets the
-connections through the address. Addresses move only to Ready nodes that are as
-good as their owner, and those of one Service stay apart.
+answers for it. No ARP or NDP request is lost, but without manifests/datapath
+each move resets the connections through the address. Addresses move only to
+Ready nodes that are as good as their owner, and those of one Service stay apart.
 
 You need the rights to get Services and to patch services/status, and
 port-forward to the announcers.

@@ -117,9 +117,13 @@ func spread(f Facts) []Check {
 	nodes := slices.Sorted(maps.Keys(fleet.Load))
 	byLoad := func(a, b string) int { return fleet.Load[a] - fleet.Load[b] }
 	most, least := slices.MaxFunc(nodes, byLoad), slices.MinFunc(nodes, byLoad)
+	price := "; each move resets connections"
+	if len(f.Views) > 0 && !slices.ContainsFunc(f.Views, func(v View) bool { return !v.Datapath.On }) {
+		price = ""
+	}
 	return []Check{{
 		"spread", Warn, fmt.Sprintf("uneven: %s has %s, %s has %d", most, printable.Addresses(fleet.Load[most]), least, fleet.Load[least]),
-		"kubectl baremetal rebalance moves " + printable.Addresses(fleet.Uneven) + "; each move resets connections",
+		"kubectl baremetal rebalance moves " + printable.Addresses(fleet.Uneven) + price,
 	}}
 }
 

@@ -116,7 +116,7 @@ func (i impact) write(w io.Writer, file string) {
 	}
 	moving := ""
 	if len(i.Moves) > 0 {
-		moving = fmt.Sprintf(", and %d would move to another node, which resets connections", len(i.Moves))
+		moving = fmt.Sprintf(", and %d would move to another node, which resets connections unless they linger", len(i.Moves))
 		printable.Table(w, "  SERVICE\tADDRESS\tFROM\tTO\tCAUSE", i.Moves, func(m ownerMove) string {
 			return fmt.Sprintf("  %s\t%s\t%s\t%s\t%s", strings.Join(m.Services, ", "), m.Address, m.From, m.To, m.Cause)
 		})

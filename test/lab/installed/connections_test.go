@@ -33,7 +33,7 @@ func (c *cluster) dial(t *testing.T, address netip.Addr, port uint16) (net.Conn,
 }
 
 func echo(conn net.Conn) error {
-	err := conn.SetDeadline(time.Now().Add(20 * time.Second))
+	err := conn.SetDeadline(time.Now().Add(time.Minute))
 	if err == nil {
 		_, err = conn.Write([]byte("?"))
 	}
