@@ -88,6 +88,7 @@ soak: ## Run the tests of membership, of FRR and of the lab longer and more ofte
 	@CCM_FRR=/opt/frr-trixie CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./pkg/announcer/bgp/frrhost
 	@CCM_FRR=/opt/frr-trixie CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -run TestBFD -skip InAnHour ./pkg/announcer/bgp
 	@CCM_LOAD=20 CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 90m -run TestBFD ./pkg/announcer/bgp
+	@CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./test/ipvs
 	@CCM_SOAK=1 scripts/test lab
 
 .PHONY: clean

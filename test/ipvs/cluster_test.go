@@ -1,0 +1,175 @@
+package ipvs
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
+)
+
+const (
+	nodes          = 3
+	backendAddress = "192.0.2.50"
+	serviceAddress = "192.0.2.100"
+
+	// Without stand-ins, every wrong verdict on a node moves its address.
+	configuration = fakeapi.Head + `membership: {settle: 0s, standIn: 0s}
+pools: [{name: lan, addresses: [` + serviceAddress + `]}]
+`
+)
+
+// cluster is nodes with a bond each, a client and a backend, on one switch.
+type cluster struct {
+	t          *testing.T
+	sw, client *wire.Host
+	nodes      []*node
+}
+
+type node struct {
+	*wire.Host
+	log     *wire.Log // of its announcer
+	started int       // the length of log when the cluster was whole
+}
+
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{t: t, sw: wire.NewHost(t, "switch")}
+	ip(c.sw, "link add name br type bridge", "link set dev br up")
+	c.client = c.plug("client", "eth0")
+	ip(c.client, "address add 192.0.2.200/24 dev eth0", "link set eth0 up")
+	backend := c.plug("backend", "eth0")
+	ip(backend, "address add "+backendAddress+"/24 dev eth0", "link set eth0 up")
+	go echo(listen(backend, ":8080"))
+
+	for i := range nodes {
+		n := &node{Host: c.plug(nodeObject(i).Name, "eth0", "eth1")}
+		ip(n.Host, "link add bond0 type bond mode active-backup miimon 100", "link set eth0 master bond0", "link set eth1 master bond0",
+			"link set bond0 up", "address add "+nodeObject(i).Status.Addresses[0].Address+"/24 dev bond0", "route add default via 192.0.2.254")
+		// The stub knows no selectors, and kube-proxy expects only its own Node.
+		n.start(proxyEnv, api(i), "--hostname-override", n.Name, "--proxy-mode", "ipvs", "--ipvs-strict-arp", "--masquerade-all",
+			"--conntrack-max-per-core", "0", "--conntrack-tcp-timeout-established", "0", "--conntrack-tcp-timeout-close-wait", "0")
+		n.awaitProxy()
+		c.nodes = append(c.nodes, n)
+	}
+	for _, n := range c.nodes {
+		n.log = n.start(announcerEnv, api(0, 1, 2), "--node-name", n.Name)
+	}
+	for _, n := range c.nodes {
+		n.awaitMembers()
+	}
+	time.Sleep(5 * time.Second) // the address finds its owner
+	for _, n := range c.nodes {
+		n.started = len(n.log.String())
+	}
+	return c
+}
+
+// plug makes a host with links to the switch. The switch's ports are called HOST-LINK.
+func (c *cluster) plug(name string, links ...string) *wire.Host {
+	h := wire.NewHost(c.t, name)
+	for _, link := range links {
+		port := name + "-" + link
+		h.Must(h.Net.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: link}, PeerName: port, PeerNamespace: netlink.NsFd(c.sw.Space)}))
+		c.sw.Must(c.sw.Net.LinkSetMaster(c.sw.Link(port), c.sw.Link("br")))
+		c.sw.Up(port)
+	}
+	return h
+}
+
+// activePort returns the switch's port for the link that the node's bond uses.
+func (n *node) activePort() string {
+	active, err := n.Net.LinkByIndex(n.Link("bond0").(*netlink.Bond).ActiveSlave)
+	n.Must(err)
+	return n.Name + "-" + active.Attrs().Name
+}
+
+// start runs the program that a variable names until the test ends, with an API server of its own.
+func (n *node) start(env string, api http.Handler, args ...string) *wire.Log {
+	listener := listen(n.Host, "127.0.0.1:0")
+	go func() { _ = http.Serve(listener, api) }() // until the listener is closed
+	kubeconfig := filepath.Join(n.T.TempDir(), "kubeconfig")
+	n.Must(os.WriteFile(kubeconfig, fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "x",
+		"clusters": [{"name": "x", "cluster": {"server": "http://%s"}}], "contexts": [{"name": "x", "context": {"cluster": "x"}}]}`, listener.Addr()), 0o600))
+
+	cmd, log := exec.Command(os.Getenv(env), append(args, "--kubeconfig", kubeconfig)...), &wire.Log{}
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	var err error
+	n.Do(func() { err = cmd.Start() })
+	n.Must(err)
+	n.T.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+		if said := log.String(); n.T.Failed() {
+			n.T.Logf("%s on %s said last:\n%s", filepath.Base(cmd.Path), n.Name, said[max(0, len(said)-4000):])
+		}
+	})
+	return log
+}
+
+// awaitProxy waits until kube-proxy has given the node the Service's address.
+func (n *node) awaitProxy() {
+	n.T.Helper()
+	wire.Eventually(n.T, patience, 100*time.Millisecond, func() error {
+		addresses, err := n.Net.AddrList(nil, netlink.FAMILY_V4)
+		if err == nil && !slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.IP.String() == serviceAddress }) {
+			err = fmt.Errorf("%s has only %v", n.Name, addresses)
+		}
+		return err
+	})
+}
+
+// awaitMembers waits until the node's announcer has met all others.
+func (n *node) awaitMembers() {
+	n.T.Helper()
+	wire.Eventually(n.T, patience, 100*time.Millisecond, func() error {
+		if met := strings.Count(n.log.String(), "member joined"); met < nodes-1 {
+			return fmt.Errorf("%s has met %d members", n.Name, met)
+		}
+		return nil
+	})
+}
+
+func ip(h *wire.Host, commands ...string) {
+	h.T.Helper()
+	cmd := exec.Command("ip", "-batch", "-")
+	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
+	var said []byte
+	var err error
+	if h.Do(func() { said, err = cmd.CombinedOutput() }); err != nil {
+		h.T.Fatalf("%s: ip %q: %v: %s", h.Name, commands, err, said)
+	}
+}
+
+func listen(h *wire.Host, address string) (l net.Listener) {
+	var err error
+	h.Do(func() { l, err = net.Listen("tcp4", address) })
+	h.Must(err)
+	h.T.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// echo sends back what each connection brings, until the listener is closed.
+func echo(l net.Listener) {
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			_, _ = io.Copy(conn, conn)
+			_ = conn.Close()
+		}()
+	}
+}
