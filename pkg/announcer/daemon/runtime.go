@@ -11,7 +11,7 @@ import (
 const (
 	// leastGCPercent is how much garbage a large heap may have before it is
 	// collected, in percent of what is in use. Go's own figure is 100.
-	leastGCPercent = 35
+	leastGCPercent = 20
 
 	// leastGarbage is how much any heap may have. With a percentage alone, a small
 	// one is collected in the middle of each failover.
