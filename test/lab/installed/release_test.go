@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	releaseVersion = "7.8.9"
+	releaseVersion = "v7.8.9"
 	helmVersion    = "4.2"
 )
 
@@ -48,7 +48,7 @@ func TestInstallFromARelease(t *testing.T) {
 	}
 	t.Run("Helm", func(t *testing.T) {
 		helm := c.helm(t)
-		helm("install", "ccm-baremetal", "oci://"+from+"/charts/ccm-baremetal", "--version", releaseVersion, "--plain-http")
+		helm("install", "ccm-baremetal", "oci://"+from+"/charts/ccm-baremetal", "--set", "datapath=true", "--plain-http")
 		serves(t, "by-helm")
 		helm("uninstall", "ccm-baremetal", "--cascade", "foreground", "--wait")
 	})
@@ -85,7 +85,7 @@ func makeRelease(t *testing.T, registry string) string {
 	root, err := lab.Root(t.Context())
 	expect.Must(t, err)
 	dist := t.TempDir()
-	args := []string{"release", "VERSION=v" + releaseVersion, "REGISTRY=" + registry, "DIST=" + dist}
+	args := []string{"release", "VERSION=" + releaseVersion, "REGISTRY=" + registry, "DIST=" + dist}
 	if os.Getenv("CCM_SOAK") == "" {
 		args = append(args, "ARCHITECTURES="+runtime.GOARCH, "PLUGINS=linux-"+runtime.GOARCH)
 	}

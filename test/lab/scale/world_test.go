@@ -116,7 +116,7 @@ func service(i int) *corev1.Service {
 func slice(i int) *discoveryv1.EndpointSlice {
 	namespace, name := names(i)
 	o := &discoveryv1.EndpointSlice{ObjectMeta: meta(namespace, name+"-abcde", 1500), AddressType: discoveryv1.AddressTypeIPv4}
-	o.Labels[discoveryv1.LabelServiceName] = name
+	o.Labels[discoveryv1.LabelServiceName], o.Labels[discoveryv1.LabelManagedBy] = name, "endpointslice-controller.k8s.io"
 	for e := range endpointsEach {
 		on, yes := nodeName((i*7+e*13)%nodes), true
 		o.Endpoints = append(o.Endpoints, discoveryv1.Endpoint{
