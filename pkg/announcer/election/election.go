@@ -30,6 +30,7 @@ import (
 // itself when that makes it unfit. A settling node may keep the homes that it serves.
 // A node ranks last on a link where two others no longer hear it.
 // A link with a wider subnet is no substitute for one that is down.
+// A Service may ask that a terminating pod counts like a ready one.
 const Rules = 4
 
 // Owner returns the candidate that announces address, and whether there is

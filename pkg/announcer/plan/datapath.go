@@ -37,9 +37,9 @@ type Pod struct {
 	Node    string
 }
 
-// layer2Eligible returns the nodes whose endpoints count in an election.
-func (h holder) layer2Eligible() []int {
-	if h.StayWithPod {
+// layer2Eligible returns the nodes whose endpoints count in an election by some rules.
+func (h holder) layer2Eligible(rules int) []int {
+	if h.StayWithPod && rules >= 4 {
 		return h.serving
 	}
 	return h.eligible

@@ -32,7 +32,7 @@ func (v *view) demands(address netip.Addr, holders []holder, reasons []Holder) [
 		}
 		reasons[i] = Holder{Service: h.key, Reason: reason}
 		if reason == Honoured {
-			out = append(out, demand{i, matching, v.reach(address, matching), h.Local, h.layer2Eligible(), h.serving, keeper})
+			out = append(out, demand{i, matching, v.reach(address, matching), h.Local, h.layer2Eligible(v.rules), h.serving, keeper})
 		}
 	}
 	v.demandBuffer = out
