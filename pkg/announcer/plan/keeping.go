@@ -9,7 +9,8 @@ import (
 // settles, owns addresses all the same, and none waits to come home to it.
 func MayKeep(s Snapshot, verdicts []Verdict) bool {
 	settles := slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == s.Node && m.Settling })
-	if !settles || s.Confidence() != Sure {
+	// The first announcer is in a minority, and settles, only until the awaited ones start.
+	if !settles || s.Confidence() != Sure && len(s.presumed()) == 0 {
 		return false
 	}
 	owns := false

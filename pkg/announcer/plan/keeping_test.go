@@ -25,3 +25,17 @@ func TestKeepingMovesNoAddress(t *testing.T) {
 		t.Errorf("only %d nodes could keep anything", kept)
 	}
 }
+
+// The next announcer may decide before this one has noticed that it is no longer alone.
+func TestAnnouncerInAMinorityKeepsItsHomesOnlyAsTheFirst(t *testing.T) {
+	s := censusOf(t, "m - - -")
+	s.Members[0].Settling = true
+	verdicts := []Verdict{{Owner: s.Node, Home: s.Node}}
+	if MayKeep(s, verdicts) {
+		t.Error("it keeps its homes, though it may be cut off")
+	}
+	s.Awaited = []Member{{Name: "n2", Links: []Link{{Name: "eth0"}}}}
+	if !MayKeep(s, verdicts) {
+		t.Error("it does not keep its homes while it awaits the others")
+	}
+}
