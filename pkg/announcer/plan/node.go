@@ -30,6 +30,9 @@ type node struct {
 	// asked: its Node is drained, whether or not its announcer says so yet.
 	asked bool
 
+	// presumed: it is one of Snapshot.Awaited, so only one of its links is known.
+	presumed bool
+
 	// excluded is the first filter that the node fails whatever the address and
 	// whoever else is there, empty if none; fault is the same by the rules in force.
 	excluded, fault Reason
@@ -100,9 +103,9 @@ func newNodes(s Snapshot) []node {
 	for i := range s.Nodes {
 		known[s.Nodes[i].Name] = node{name: s.Nodes[i].Name, object: &s.Nodes[i], asked: s.Nodes[i].Drains(s.Config)}
 	}
-	for _, m := range slices.Concat(s.Members, s.presumed()) {
+	for i, m := range slices.Concat(s.Members, s.presumed()) {
 		n := known[m.Name]
-		n.name, n.member = m.Name, &m
+		n.name, n.member, n.presumed = m.Name, &m, i >= len(s.Members)
 		if m.Name == s.Node {
 			m.Links = append([]Link{}, s.Links...)
 		}

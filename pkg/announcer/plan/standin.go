@@ -14,7 +14,7 @@ func (v *view) fillStandIn(d *Verdict, owner linkChoice) {
 	if !v.nodes[v.index(d.Owner)].away() {
 		return
 	}
-	if d.StandIn = v.standIn(d, owner.links); d.StandIn == "" {
+	if d.StandIn = v.standIn(d, owner.links); d.StandIn == "" || v.leavesLinksDark(d, owner.links) {
 		v.passOverAway(d)
 		return
 	}
@@ -24,6 +24,12 @@ func (v *view) fillStandIn(d *Verdict, owner linkChoice) {
 	own := d.selection.own.up()
 	d.ownerMACs = pairLinks(own, owner.links)
 	d.Links = slices.DeleteFunc(slices.Clone(own), func(l Link) bool { return d.ownerMACs[l.Name] == "" })
+}
+
+// leavesLinksDark tells whether the stand-in of a presumed owner would announce on more links
+// than it knows the owner's MAC for.
+func (v *view) leavesLinksDark(d *Verdict, owner []Link) bool {
+	return v.nodes[v.index(d.Owner)].presumed && len(v.ownerLinkChoice(d.StandIn, d.Address, d.selection).up()) > len(owner)
 }
 
 // passOverAway decides about an address again, as if no machine were held.
