@@ -52,6 +52,17 @@ func (v *Verdict) OwnersLinks() []Link {
 	return v.selection.owners[v.Owner].links
 }
 
+// DroppingLink returns a link of the owner that drops the packets for the address, and whether
+// there is one. It is of no concern beside a link in the address's subnet, where clients are.
+func (v *Verdict) DroppingLink() (Link, bool) {
+	links := v.OwnersLinks()
+	i := slices.IndexFunc(links, func(l Link) bool { return l.DropsIPv4 })
+	if i < 0 || !v.Address.Is4() || slices.ContainsFunc(links, func(l Link) bool { return l.holds(v.Address) }) {
+		return Link{}, false
+	}
+	return links[i], true
+}
+
 // UsedLinks returns the links of this node that are up and could carry an address.
 func UsedLinks(verdicts []Verdict) []Link {
 	var used []Link

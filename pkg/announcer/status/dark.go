@@ -14,14 +14,14 @@ const ReversePathFilter = "ReversePathFilter"
 // served, and whether that is so.
 func darkLink(v *plan.Verdict) (addressState, bool) {
 	for _, l := range v.OwnersLinks() {
-		switch {
-		case l.Unheard && v.Behind[v.Owner] == plan.Unheard:
+		if l.Unheard && v.Behind[v.Owner] == plan.Unheard {
 			return silent(plan.Unheard, fmt.Sprintf("%s answers for %s, but other nodes no longer hear it on %s, and no node is better: "+
 				"check its cable, switch port and VLAN", v.Owner, v.Address, l.Name)), true
-		case l.DropsIPv4 && v.Address.Is4():
-			return silent(ReversePathFilter, fmt.Sprintf("%s answers for %s, but drops all IPv4 on %s: the link has no IPv4 address, and rp_filter is on; "+
-				"give it an address, or set net.ipv4.conf.all.rp_filter and net/ipv4/conf/%[3]s/rp_filter to 0", v.Owner, v.Address, l.Name)), true
 		}
+	}
+	if l, drops := v.DroppingLink(); drops {
+		return silent(ReversePathFilter, fmt.Sprintf("%s answers for %s, but drops all IPv4 on %s: the link has no IPv4 address, and rp_filter is on; "+
+			"give it an address, or set net.ipv4.conf.all.rp_filter and net/ipv4/conf/%[3]s/rp_filter to 0", v.Owner, v.Address, l.Name)), true
 	}
 	return addressState{}, false
 }

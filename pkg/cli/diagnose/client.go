@@ -70,10 +70,8 @@ func ownerStep(v *plan.Verdict) Check {
 	if why := v.Behind[v.Owner]; why == plan.LinkDown || why == plan.Unheard {
 		return Check{name, Fail, seen + "; " + why.Meaning(), "check its cable, switch port and VLAN"}
 	}
-	for _, l := range v.OwnersLinks() {
-		if l.DropsIPv4 && v.Address.Is4() {
-			return Check{name, Fail, seen + "; " + l.Name + " has no IPv4 address, so rp_filter drops all IPv4 there", openLink(l.Name)}
-		}
+	if l, drops := v.DroppingLink(); drops {
+		return Check{name, Fail, seen + "; " + l.Name + " has no IPv4 address, so rp_filter drops all IPv4 there", openLink(l.Name)}
 	}
 	return Check{name, OK, seen, ""}
 }
