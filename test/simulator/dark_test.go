@@ -274,6 +274,26 @@ func TestChecksMoveNothingWithoutACause(t *testing.T) {
 	}
 }
 
+// Its neighbours miss the node for good, and only its gateway says that the link works.
+func TestRestartBehindAnIsolatedPortMovesNothing(t *testing.T) {
+	atRest(t, "one port", layout{workers: 4, gateway: true, hash: true}, func(t *testing.T, s *scene) {
+		var n *node
+		s.change(func() {
+			n = s.nodeOf(s.clients[0].cache[s.addresses[0]].owner)
+			s.wiring.drops = func(from, to *machine, _ []byte) bool {
+				return (from == n.machine || to == n.machine) && slices.Contains(s.machines, from) && slices.Contains(s.machines, to)
+			}
+		})
+		time.Sleep(25 * time.Second)
+		f := restart(s.cluster, n, nil)
+		s.change(f.begin)
+		time.Sleep(time.Second)
+		s.change(f.end)
+		time.Sleep(10 * time.Second)
+		s.movesOnlyFrom(t)
+	})
+}
+
 // Each announcer in turn is away for half a minute, again and again.
 func TestLossEndsNoHold(t *testing.T) {
 	long := 4 * time.Minute

@@ -86,6 +86,13 @@ func Survey(s plan.Snapshot, own plan.Link) LAN {
 	return lan
 }
 
+// Refuted tells whether the process before this one, whose machine was held, did not take a
+// link for unheard. If it is accused all the same, its gateway has answered.
+func Refuted(s plan.Snapshot, own plan.Link) bool {
+	former := member(s, s.Node)
+	return former.Away && slices.ContainsFunc(former.Links, func(l plan.Link) bool { return l.Name == own.Name && !l.Unheard })
+}
+
 func hash(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
 
 // patience outlasts the time in which gossip finds a stalled announcer, which answers no hello.

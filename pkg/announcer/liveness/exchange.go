@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -74,6 +75,9 @@ func (s *step) mergeHold(h heldMachine, tables []linkTable) {
 		s.self.covered = true
 		if s.self.passive {
 			s.self.predecessor = &h.said
+			if i := slices.IndexFunc(tables, func(t linkTable) bool { return t.name == h.name }); i >= 0 && h.away > 0 {
+				s.self.formerLinks = tables[i].links
+			}
 		}
 		return
 	}

@@ -55,10 +55,11 @@ type self struct {
 	promotion    time.Time // since when a promotion waits; zero: none does
 	lastAnswered time.Time // when the last ping was sent that a member answered
 
-	deaths      int       // how often peers have declared this process dead
-	preceded    bool      // a member was established when this process first met it
-	covered     bool      // the others would hold this machine
-	predecessor *metadata // the process before this one, if the others held its machine
+	deaths      int         // how often peers have declared this process dead
+	preceded    bool        // a member was established when this process first met it
+	covered     bool        // the others would hold this machine
+	predecessor *metadata   // the process before this one, if the others held its machine
+	formerLinks []plan.Link // those that it had told
 }
 
 // say replaces this announcer's metadata, if it differs.

@@ -65,7 +65,7 @@ func (t *Table) View(now time.Time) View {
 	}
 	self := t.self.member(t.settings.Name, t.self.links.links)
 	if t.self.passive && t.self.predecessor != nil {
-		self = t.self.predecessor.held(t.settings.Name, nil)
+		self = t.self.predecessor.held(t.settings.Name, t.self.formerLinks)
 	}
 	at, _ := slices.BinarySearchFunc(v.Members, self, func(a, b plan.Member) int { return cmp.Compare(a.Name, b.Name) })
 	v.Members = slices.Insert(v.Members, at, self)

@@ -94,7 +94,7 @@ func (p *Prober) Annotate(s plan.Snapshot) plan.Snapshot {
 	for i, l := range s.Links {
 		if starting {
 			lan := evidence.Survey(s, l)
-			p.findings[l.Index] = plan.Findings{Unheard: lan.Accused, NoStandIn: lan.NoStandIn}
+			p.findings[l.Index] = plan.Findings{Unheard: lan.Accused && !evidence.Refuted(s, l), NoStandIn: lan.NoStandIn}
 		}
 		s.Links[i].Findings = p.findings[l.Index]
 	}
