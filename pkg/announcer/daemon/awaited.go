@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,6 +30,9 @@ const (
 	knockEvery  = time.Second
 	knockWithin = 500 * time.Millisecond
 	mostKnocks  = 100
+
+	// knockTries is how often a machine that has answered before may be silent in a row.
+	knockTries = 3
 )
 
 var errKnocking = errors.New("waiting for the machines whose announcers have not started")
@@ -123,6 +127,10 @@ func (a *awaiting) Run(ctx context.Context) error {
 func (a *awaiting) knockAll(ctx context.Context, first plan.Snapshot) map[string][]plan.Link {
 	a.mu.Lock()
 	asked := slices.DeleteFunc(slices.Clone(a.awaited), func(m plan.Member) bool { return a.knocked && m.Links == nil })
+	tries := 1
+	if a.knocked {
+		tries = knockTries
+	}
 	a.mu.Unlock()
 	if len(asked) == 0 || first.Config.Membership.StandIn == 0 {
 		return nil
@@ -130,7 +138,7 @@ func (a *awaiting) knockAll(ctx context.Context, first plan.Snapshot) map[string
 	var knocks sync.WaitGroup
 	open := make([]netip.Addr, min(len(asked), mostKnocks))
 	for i := range open {
-		knocks.Go(func() { open[i] = a.knock(ctx, asked[i].Name) })
+		knocks.Go(func() { open[i] = a.knock(ctx, asked[i].Name, tries) })
 	}
 	knocks.Wait()
 	macs, _ := a.host.Neighbours() // without a MAC, a machine keeps only its homes
@@ -157,19 +165,24 @@ func (a *awaiting) setLinks(links map[string][]plan.Link) {
 
 // knock returns the address at which a node's kubelet accepts a connection, if it does.
 // The kernel knows the machine's MAC afterwards.
-func (a *awaiting) knock(ctx context.Context, node string) netip.Addr {
+func (a *awaiting) knock(ctx context.Context, node string, tries int) netip.Addr {
 	dial, kubelet := a.host.Dial, a.kubelet(node)
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
-	ctx, cancel := context.WithTimeout(ctx, knockWithin)
-	defer cancel()
-	conn, err := dial(ctx, "tcp", kubelet.String())
-	if err != nil {
-		return netip.Addr{}
+	for range tries {
+		try, cancel := context.WithTimeout(ctx, knockWithin)
+		conn, err := dial(try, "tcp", kubelet.String())
+		cancel()
+		if err == nil {
+			_ = conn.Close() // nothing was written
+			return kubelet.Addr()
+		}
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			break
+		}
 	}
-	_ = conn.Close() // nothing was written
-	return kubelet.Addr()
+	return netip.Addr{}
 }
 
 // linkTo returns the one link that a neighbour is known to have: in the LAN of an own link.

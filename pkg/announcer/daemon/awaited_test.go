@@ -25,6 +25,7 @@ type coldStart struct {
 	announced source.Announced
 	isNew     bool
 	dead      string // the address of a machine without a kubelet
+	lost      int    // how many of the next SYNs to n2 are lost
 }
 
 func (c *coldStart) Snapshot() (plan.Snapshot, error) {
@@ -38,6 +39,10 @@ func (c *coldStart) dial(_ context.Context, _, address string) (net.Conn, error)
 	defer c.mu.Unlock()
 	if address == c.dead+":10250" {
 		return nil, syscall.ECONNREFUSED
+	}
+	if address == "192.0.2.2:10250" && c.lost > 0 {
+		c.lost--
+		return nil, context.DeadlineExceeded
 	}
 	ours, theirs := net.Pipe()
 	return ours, theirs.Close()
@@ -61,6 +66,8 @@ func TestWhoIsAwaited(t *testing.T) {
 		"one has arrived":        {nothing, func(c *coldStart) { c.meets("n2", false) }, time.Second, "n3 mac3"},
 		"one has not synced":     {nothing, func(c *coldStart) { c.meets("n2", true) }, time.Second, both},
 		"a machine dies":         {nothing, func(c *coldStart) { c.dead = "192.0.2.2" }, 2 * time.Second, "n2, n3 mac3"},
+		"two SYNs are lost":      {nothing, func(c *coldStart) { c.lost = 2 }, 3 * time.Second, both},
+		"a machine is silent":    {nothing, func(c *coldStart) { c.lost = 3 }, 3 * time.Second, "n2, n3 mac3"},
 		"a Node is not Ready":    {func(c *coldStart) { c.state.Nodes[1].Ready = false }, nothing, time.Second, "n3 mac3"},
 		"a Node expects none":    {func(c *coldStart) { c.state.Nodes[1].Deleting = true }, nothing, time.Second, "n3 mac3"},
 		"stand-ins are off":      {func(c *coldStart) { c.state.Config.Membership.StandIn = 0 }, nothing, time.Second, "n2, n3"},
