@@ -42,9 +42,10 @@ func (w egressWish) asked(c config.Services) bool {
 }
 
 // podsOf returns the endpoints that Kubernetes has found by a selector, in the slice's own
-// namespace. Whoever writes endpoints by hand could name the pods of others.
+// namespace. Whoever writes endpoints by hand could name the pods of others. Kubernetes
+// corrects a slice that only claims to be its own, unless that is being deleted.
 func podsOf(o *discoveryv1.EndpointSlice) []plan.Pod {
-	if o.Labels[discoveryv1.LabelManagedBy] != sliceController {
+	if o.Labels[discoveryv1.LabelManagedBy] != sliceController || o.DeletionTimestamp != nil {
 		return nil
 	}
 	pods := make([]plan.Pod, 0, len(o.Endpoints))

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -20,6 +21,9 @@ func TestOnlyPodsThatKubernetesSelectsHaveEgress(t *testing.T) {
 	put := func(name, manager string, namespaces ...string) {
 		o := endpointSlice("z", "mail", name)
 		o.Labels[discoveryv1.LabelManagedBy] = manager
+		if name == "deleted" {
+			o.DeletionTimestamp = new(metav1.Now())
+		}
 		for i, namespace := range namespaces {
 			e := endpoint("n1", isUnready)
 			e.Addresses, e.TargetRef = []string{fmt.Sprintf("10.244.%d.%d", len(name), i)}, &corev1.ObjectReference{Kind: "Pod", Namespace: namespace}
@@ -34,6 +38,7 @@ func TestOnlyPodsThatKubernetesSelectsHaveEgress(t *testing.T) {
 	}
 	selector := map[string]string{"app": "mail"}
 	put("by-hand", "somebody", "z")
+	put("deleted", sliceController, "z")
 	put("a", sliceController, "z", "other")
 	annotate(selector, map[string]string{config.KubeVIPEgress: "true"})
 	r.has(t, "true [{10.244.1.0 n1}]", egress)
