@@ -122,3 +122,8 @@ func LinkName(name string) []byte {
 	copy(padded, name)
 	return padded
 }
+
+// ToLocal is "fib daddr type local".
+func ToLocal() Expr {
+	return All(Expr{&expr.Fib{Register: Register, ResultADDRTYPE: true, FlagDADDR: true}}, Equals(Native(unix.RTN_LOCAL)...))
+}

@@ -69,7 +69,11 @@ func TestRealKernelIPVS(t *testing.T) {
 	l.askForEgress()
 	l.moveTo(n1)
 	l.checkPingAndClosedPorts()
+	ports := l.snapshot.Services[0].Ports
+	l.snapshot.Services[0].Ports = nil // as for an external IP of another Service
+	l.moveTo(n1)
 	talks := l.open(1)
+	l.snapshot.Services[0].Ports = ports
 	for family, address := range service {
 		talks = append(talks, sees(t, n1.pod, "tcp", outside[family], address))
 	}

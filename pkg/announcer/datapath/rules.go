@@ -117,7 +117,9 @@ func (r rules) relay() nft.Chain {
 }
 
 // requests gets what no NAT has taken. A declared port goes on: IPVS and transparent
-// proxies take it later.
+// proxies take it later. So does any port of a local address: IPVS may have it for a Service
+// that is not ours, and the kernel refuses the others. Only the node that a client has
+// reached refuses, because a pod may mean a foreign host that has the address too.
 func (r rules) requests() nft.Chain {
 	c := nft.Chain{Name: "requests"}
 	c.Add(r.ICMPType(r.EchoRequest), nft.Jump("ping"))
@@ -125,6 +127,8 @@ func (r rules) requests() nft.Chain {
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r.behindAddress()},
 		&expr.Payload{DestRegister: r.behindAddress() + 1, Base: nft.Transport, Offset: 2, Len: 2},
 	}, in(setPorts), nft.Accept())
+	c.Add(nft.ToLocal(), nft.Accept())
+	c.Add(nft.Meta(expr.MetaKeyIIFNAME), notIn(setLinks), nft.Accept())
 	c.Add(nft.Protocol(unix.IPPROTO_TCP), nft.Reset())
 	c.Add(nft.Unreachable(r.PortUnreachable))
 	return c

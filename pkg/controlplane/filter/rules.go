@@ -51,8 +51,8 @@ func ipChains(address netip.Addr, ports []Port) []nft.Chain {
 			after.Add(to, tcpPort(tcpDestination, p.Judged), hasPriority(p.Socket), setTCPPort(tcpDestination, p.Socket))
 		}
 	}
-	prerouting.Add(to, nft.Meta(expr.MetaKeyIIFNAME), nft.Differs(nft.LinkName("lo")...), isLocal(), nft.Jump(requests.Name))
-	output.Add(to, isLocal(), nft.Jump(requests.Name))
+	prerouting.Add(to, nft.Meta(expr.MetaKeyIIFNAME), nft.Differs(nft.LinkName("lo")...), nft.ToLocal(), nft.Jump(requests.Name))
+	output.Add(to, nft.ToLocal(), nft.Jump(requests.Name))
 	return slices.DeleteFunc([]nft.Chain{requests, prerouting, output, before, after, replies}, func(c nft.Chain) bool { return c.Rules == nil })
 }
 
@@ -113,11 +113,6 @@ func hasPriority(p uint16) nft.Expr {
 
 func setPriority(p uint16) nft.Expr {
 	return nft.All(nft.Value(nft.Native(uint32(p))...), nft.SetMeta(expr.MetaKeyPRIORITY))
-}
-
-// isLocal is "fib daddr type local".
-func isLocal() nft.Expr {
-	return nft.All(nft.Expr{&expr.Fib{Register: nft.Register, ResultADDRTYPE: true, FlagDADDR: true}}, nft.Equals(nft.Native(unix.RTN_LOCAL)...))
 }
 
 // arpChains silences the kernel, which answers for a local address on every link.
