@@ -68,6 +68,8 @@ func watchConnections(ctx context.Context, a *announcers, node string, patience 
 			return nil
 		case d == nil:
 			return errors.New("the node is drained, but its connections were reset: --wait-connections needs manifests/datapath")
+		case d.Error != "" && patience > 0:
+			return fmt.Errorf("node %s is drained, but its connections may be reset: %s", node, printable.Line(d.Error))
 		case d.Error != "":
 			fmt.Fprintf(w, "node %s: its connections may be reset: %s\n", node, printable.Line(d.Error))
 			return nil

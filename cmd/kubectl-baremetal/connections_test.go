@@ -27,10 +27,10 @@ func TestDrainSaysAndAwaitsWhatLingers(t *testing.T) {
 		"nothing to await": {[]*debugpage.Datapath{nil}, time.Minute, "needs manifests/datapath"},
 		"the number":       {[]*debugpage.Datapath{{Behind: true}, left(new(2), nil), left(new(2), new(3))}, 0, "node n2: 5 connections are left"},
 		"their end":        {[]*debugpage.Datapath{left(new(1)), left(new(0))}, time.Minute, "node n2: no connection is left"},
+		"a broken table":   {[]*debugpage.Datapath{{Error: "no room"}}, time.Minute, "node n2 is drained, but its connections may be reset: no room"},
 		"too long":         {[]*debugpage.Datapath{left(new(1))}, time.Second, "node n2 is drained, but 1 connection is left"},
 	} {
 		t.Run(name, func(t *testing.T) {
-
 			url := announcer(t, func(asked int) debugpage.Plan {
 				p := newPlan(t)
 				p.Datapath = c.pages[min(asked, len(c.pages))-1]

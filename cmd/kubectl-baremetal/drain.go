@@ -41,6 +41,9 @@ func newDrainCommand(c *cluster) *cobra.Command {
 
 		ValidArgsFunction: onlyFirst(c.complete(nodeNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if !o.wait && o.connections > 0 {
+				return errors.New("--wait-connections cannot be combined with --wait=false")
+			}
 			client, err := c.Client()
 			if err != nil {
 				return err

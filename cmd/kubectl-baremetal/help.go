@@ -98,7 +98,8 @@ const drainExamples = `  # which addresses would move where?
   kubectl baremetal drain n1 --dry-run
 
   # do it, and reboot
-  kubectl baremetal drain n1 && ssh n1 reboot
+  kubectl baremetal drain n1 && kubectl drain n1 --ignore-daemonsets && ssh n1 reboot
+  kubectl uncordon n1
   kubectl baremetal undrain n1`
 
 const undrainHelp = `Let a drained node announce again: it removes the annotation ccm-baremetal.io/drain
