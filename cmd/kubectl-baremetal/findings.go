@@ -54,7 +54,7 @@ func detours(p debugpage.Plan) []string {
 
 // gatewaysByLink returns those of the advertisements, by the name of the node's link.
 func gatewaysByLink(p debugpage.Plan) map[string][]netip.Addr {
-	c, _ := config.Load([]byte(p.Document)) // other checks report a faulty one
+	c, _, _ := config.LoadAccepted([]byte(p.Document)) // other checks report a faulty one
 	out := map[string][]netip.Addr{}
 	for _, ad := range c.Advertisements {
 		if ad.Layer2 == nil {
