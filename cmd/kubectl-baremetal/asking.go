@@ -53,8 +53,15 @@ func readAll(page io.ReadCloser, err error) ([]byte, error) {
 	return input.Limited(page, "the page", ask.PageAtMost)
 }
 
+// reply is a page of one announcer, or why there is none.
+type reply struct {
+	page  []byte
+	err   error
+	began time.Time // when its first bytes came; it may have waited to be read
+}
+
 // each gets a page of some announcers at once. It calls see for one at a time.
-func (a *announcers) each(ctx context.Context, targets []target, path string, see func(target, []byte, error)) {
+func (a *announcers) each(ctx context.Context, targets []target, path string, see func(target, reply)) {
 	var mu sync.Mutex
 	reading := make(chan struct{}, readTogether)
 	var g errgroup.Group
@@ -62,12 +69,13 @@ func (a *announcers) each(ctx context.Context, targets []target, path string, se
 	for _, t := range targets {
 		g.Go(func() error {
 			body, err := a.open(ctx, t, path)
+			r := reply{began: time.Now()}
 			reading <- struct{}{}
 			defer func() { <-reading }()
-			page, err := readAll(body, err)
+			r.page, r.err = readAll(body, err)
 			mu.Lock()
 			defer mu.Unlock()
-			see(t, page, err)
+			see(t, r)
 			return nil
 		})
 	}
@@ -97,7 +105,7 @@ func newPageResult(t target, page []byte, err error) pageResult {
 // all gives the plan of every announcer to see, one at a time: the pages of a
 // whole cluster are too much to be kept.
 func (a *announcers) all(ctx context.Context, see func(pageResult)) {
-	a.each(ctx, a.targets, debugpage.PlanPath, func(t target, page []byte, err error) { see(newPageResult(t, page, err)) })
+	a.each(ctx, a.targets, debugpage.PlanPath, func(t target, r reply) { see(newPageResult(t, r.page, r.err)) })
 }
 
 // plan returns the plan of the announcer on a node, of any if that is empty.

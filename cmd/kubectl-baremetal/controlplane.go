@@ -30,10 +30,11 @@ func (g gatherer) controlPlane(ctx context.Context, c *cluster) diagnose.Control
 		keepers.targets = append(keepers.targets, target{node: pod.Spec.NodeName, pod: pod.Name})
 	}
 	out.Machines = make([]diagnose.Machine, len(keepers.targets))
-	keepers.each(ctx, keepers.targets, report.Path, func(t target, page []byte, err error) {
+	keepers.each(ctx, keepers.targets, report.Path, func(t target, got reply) {
 		var r report.Report
+		err := got.err
 		if err == nil {
-			err = json.Unmarshal(page, &r)
+			err = json.Unmarshal(got.page, &r)
 		}
 		out.Machines[slices.Index(keepers.targets, t)] = diagnose.Machine{
 			Node: t.node, Why: known(r, err).Why, Owner: r.Owner, Sees: len(r.Machines), Problems: r.Problems,

@@ -119,10 +119,10 @@ func (a *announcers) history(ctx context.Context, targets []target, since time.D
 	h := history{Unread: []unread{}}
 	var journals []timeline.Journal
 	var failure error
-	a.each(ctx, targets, path, func(t target, page []byte, err error) {
-		j := timeline.Journal{Received: time.Now()}
+	a.each(ctx, targets, path, func(t target, r reply) {
+		j, err := timeline.Journal{Received: r.began}, r.err
 		if err == nil {
-			err = json.Unmarshal(page, &j.History)
+			err = json.Unmarshal(r.page, &j.History)
 		}
 		if err != nil {
 			h.Unread, failure = append(h.Unread, unread{t.node, err.Error()}), t.blame(err)
