@@ -125,7 +125,8 @@ func (f *fleet) testRollingUpdate(t *testing.T) {
 
 // The announcers of the release before are replaced by today's, one after the other.
 // As long as one of them is left, all obey its election rules, so each address has one
-// owner all the time. A node that comes back settles before it takes its addresses.
+// owner all the time. By those, a node takes its addresses back once it has settled. The
+// last one comes back under today's rules, and takes nothing.
 func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	const settle = 8 * time.Second
 	defer restarted(t, document)
@@ -156,13 +157,16 @@ func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	whole(t) // they have settled
 	var mark time.Time
 	replace(last, func() { mark = time.Now() })
-	if mine := owned(f.settled(t, mark, healBound), last); len(mine) > 0 {
-		t.Errorf("%s, the last one replaced, has taken %v before it had settled", last, mine)
+	returned := f.settled(t, mark, healBound)
+	for a, owner := range returned {
+		if owner == last || owner != owners[a] && owners[a] != last {
+			t.Errorf("%s was on %s before the update, and is on %s", a, owners[a], owner)
+		}
 	}
 	whole(t)
-	f.owns(t, last, owned(owners, last))
-	if after := f.settled(t, time.Now(), healBound); !maps.Equal(after, owners) {
-		t.Errorf("before the update the owners were\n%v\nafter it they are\n%v", owners, after)
+	nobodySettles(t)
+	if after := f.settled(t, time.Now(), healBound); !maps.Equal(after, returned) {
+		t.Errorf("when %s returned the owners were\n%v\nnow they are\n%v", last, returned, after)
 	}
 	f.judgeMove(t, mark, 2, f.watcher.Of)
 }
