@@ -335,7 +335,7 @@ func (k *checker) excuseFaults() {
 		}
 	}
 	for f := range k.active {
-		if f.cost == moves || f.cost == standIn && !(k.standsIn() && k.alone == f) {
+		if f.cost == moves || f.cost == standIn && !(k.standsIn() && k.alone == f) || k.outlastsHold(f) {
 			k.excuse(f.hits)
 			for _, n := range f.hits {
 				if !f.inOneView {
@@ -344,6 +344,12 @@ func (k *checker) excuseFaults() {
 			}
 		}
 	}
+}
+
+// outlastsHold tells whether a fault has lasted so long that membership.standIn may pass
+// before the announcer is back.
+func (k *checker) outlastsHold(f *fault) bool {
+	return f.cost == standIn && time.Since(k.lastEvent) > k.config.Membership.StandIn-agreeWithin
 }
 
 func (k *checker) excuse(nodes []*node) {
