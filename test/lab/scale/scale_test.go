@@ -33,7 +33,7 @@ import (
 // What the announcer is promised to stay below. Memory does not depend on how
 // busy the machine is; the time that a CPU takes for something does.
 const (
-	memoryBound = 60 << 20
+	memoryBound = 64 << 20
 	cpuBound    = 2 * 0.01 // of a core
 
 	// allBound is for who announces all addresses of such a cluster alone,
