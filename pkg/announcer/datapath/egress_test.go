@@ -77,7 +77,7 @@ func TestRepliesLeaveByTheLinkOfTheRequest(t *testing.T) {
 			l.configure(byGateway + "datapath: {markBit: 4}")
 			l.askForEgress()
 			l.announceOnSecondLink(n1)
-			l.checkPingAndClosedPorts()
+			l.checkPingAndClosedPort(8080)
 			for family, address := range service {
 				sees(t, n1.pod, "tcp", outside[family], address)
 				sees(t, n1.pod, "tcp", n2.pods[family], n1.pods[family])

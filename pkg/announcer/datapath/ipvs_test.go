@@ -62,13 +62,14 @@ func TestRealKernelIPVS(t *testing.T) {
 	if kernel.Emulate(t, kernel.IPVS, kernel.Dummy) {
 		return
 	}
+	const unused = 8081 // IPVS makes the address local, so the node's own 8080 answers at it
 	l := newLAN(t, 2, "")
 	n1, n2 := l.nodes[0], l.nodes[1]
 	n1.useIPVS()
 	n2.useIPVS()
 	l.askForEgress()
 	l.moveTo(n1)
-	l.checkPingAndClosedPorts()
+	l.checkPingAndClosedPort(unused)
 	ports := l.snapshot.Services[0].Ports
 	l.snapshot.Services[0].Ports = nil // as for an external IP of another Service
 	l.moveTo(n1)
@@ -86,5 +87,5 @@ func TestRealKernelIPVS(t *testing.T) {
 		ip(l.router, "route del "+address.String())
 	}
 	l.announceOnSecondLink(n1)
-	l.checkPingAndClosedPorts()
+	l.checkPingAndClosedPort(unused)
 }

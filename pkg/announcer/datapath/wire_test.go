@@ -136,14 +136,14 @@ func TestPathMTUIsFoundThroughTheRelay(t *testing.T) {
 	l.alive("behind a small MTU", talks)
 }
 
-func (l *lan) checkPingAndClosedPorts() {
+func (l *lan) checkPingAndClosedPort(closed uint16) {
 	l.t.Helper()
 	for _, address := range service {
 		if !pings(l.client, address) {
 			l.t.Errorf("%s answers no ping", address)
 		}
 		for _, network := range []string{"tcp", "udp"} {
-			if _, err := connect(l.client, network, address, 8080); !errors.Is(err, syscall.ECONNREFUSED) {
+			if _, err := connect(l.client, network, address, closed); !errors.Is(err, syscall.ECONNREFUSED) {
 				l.t.Errorf("%s to a closed port of %s: %v, want a refusal", network, address, err)
 			}
 			if _, err := connect(l.client, network, address, 80); err != nil {
@@ -157,7 +157,7 @@ func TestAddressAnswersPingAndRefusesClosedPorts(t *testing.T) {
 	l := newLAN(t, 1, "")
 	n := l.nodes[0]
 	l.moveTo(n)
-	l.checkPingAndClosedPorts()
+	l.checkPingAndClosedPort(8080)
 	for family, address := range service {
 		for _, from := range []*wire.Host{n.Host, n.pod} {
 			if !pings(from, address) {
