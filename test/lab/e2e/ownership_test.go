@@ -144,19 +144,21 @@ func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	time.Sleep(settle + 2*time.Second) // until then whoever comes is a founder
 
 	owners := f.settled(t, time.Now(), healBound)
-	replace := func(node string, back func()) {
+	replace := func(node string, away, back func()) {
 		mark := time.Now()
 		f.planned(t, node, func() { terminate(t, node) })
+		away()
 		f.planned(t, node, func() { revive(t)(node); back() })
 		f.undisturbed(t, loss{at: mark, victims: []string{node}, owners: owners})
 	}
 	last := names()[len(names())-1]
 	for _, n := range names()[:len(names())-1] {
-		replace(n, func() { f.owns(t, n, owned(owners, n)) })
+		replace(n, func() {}, func() { f.owns(t, n, owned(owners, n)) })
 	}
 	whole(t) // they have settled
 	var mark time.Time
-	replace(last, func() { mark = time.Now() })
+	rehomed := func() { allAtHome(t, "ownership", f.settled(t, time.Now(), healBound)) } // it may take longer than this settle
+	replace(last, rehomed, func() { mark = time.Now() })
 	returned := f.settled(t, mark, healBound)
 	for a, owner := range returned {
 		if owner == last || owner != owners[a] && owners[a] != last {
