@@ -95,9 +95,7 @@ func has(changes []plan.Change, address netip.Addr) bool {
 }
 
 func isReporter(p Pass, c plan.Change) bool {
-	i, _ := slices.BinarySearchFunc(p.Verdicts, c.Address, func(v plan.Verdict, address netip.Addr) int {
-		return v.Address.Compare(address)
-	})
+	i, _ := plan.FindVerdict(p.Verdicts, c.Address)
 	return plan.Reporter(p.Verdicts[i], p.Snapshot.Members) == p.Snapshot.Node
 }
 

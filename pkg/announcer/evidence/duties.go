@@ -85,7 +85,7 @@ func Ports(s plan.Snapshot, verdicts []plan.Verdict) []uint16 {
 			continue
 		}
 		for _, address := range svc.Addresses {
-			if at, found := Find(verdicts, address); found && ports[at] == 0 && honours(&verdicts[at], svc) {
+			if at, found := plan.FindVerdict(verdicts, address); found && ports[at] == 0 && honours(&verdicts[at], svc) {
 				ports[at] = svc.TCPPorts()[0]
 			}
 		}
@@ -97,11 +97,6 @@ func Ports(s plan.Snapshot, verdicts []plan.Verdict) []uint16 {
 func honours(v *plan.Verdict, svc *plan.Service) bool {
 	return v.Owner != "" && (len(v.Holders) == 1 ||
 		slices.Contains(v.Holders, plan.Holder{Service: svc.Namespace + "/" + svc.Name, Reason: plan.Honoured}))
-}
-
-// Find returns the place of the verdict about an address.
-func Find(verdicts []plan.Verdict, address netip.Addr) (int, bool) {
-	return slices.BinarySearchFunc(verdicts, address, func(v plan.Verdict, a netip.Addr) int { return v.Address.Compare(a) })
 }
 
 // member returns the member of a name, the zero one if there is none.

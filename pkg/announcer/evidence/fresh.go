@@ -47,7 +47,7 @@ func (f *Fresh) Note(now time.Time, s plan.Snapshot, verdicts []plan.Verdict) ma
 	}
 	ports, out := Ports(s, verdicts), map[netip.Addr]bool{}
 	for address, w := range f.waiting {
-		i, found := Find(verdicts, address)
+		i, found := plan.FindVerdict(verdicts, address)
 		if w.ours = found && verdicts[i].Answerer() == s.Node; w.ours {
 			w.port = ports[i]
 		}

@@ -75,7 +75,7 @@ func Changes(before, after Outcome) []Change {
 
 // Verdict returns the one about an address, an empty one if there is none.
 func (o Outcome) Verdict(address netip.Addr) *Verdict {
-	i, found := slices.BinarySearchFunc(o.Verdicts, address, func(v Verdict, a netip.Addr) int { return v.Address.Compare(a) })
+	i, found := FindVerdict(o.Verdicts, address)
 	if !found {
 		return &Verdict{}
 	}

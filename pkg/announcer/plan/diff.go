@@ -106,3 +106,9 @@ func linkNames(links []Link) []string {
 	}
 	return out
 }
+
+// FindVerdict returns the place of the verdict about an address, and whether there is one.
+// The verdicts are sorted by address, as Decide returns them.
+func FindVerdict(verdicts []Verdict, address netip.Addr) (int, bool) {
+	return slices.BinarySearchFunc(verdicts, address, func(v Verdict, a netip.Addr) int { return v.Address.Compare(a) })
+}

@@ -69,7 +69,7 @@ func parseAddresses(texts []string) ([]netip.Addr, error) {
 
 func (p *Prober) check(ctx context.Context, d *decision, address netip.Addr) debugpage.Check {
 	c := debugpage.Check{Address: address}
-	i, found := evidence.Find(d.verdicts, address)
+	i, found := plan.FindVerdict(d.verdicts, address)
 	if !found || d.verdicts[i].Owner == "" {
 		c.Skipped = "it knows of no node that announces the address by layer 2"
 		return c

@@ -60,7 +60,7 @@ func newFacts(p Pass, answering []plan.Announcement, conflicts []Conflict) facts
 
 // verdict returns that about an address which a Service holds.
 func (f facts) verdict(address netip.Addr) *plan.Verdict {
-	i, _ := slices.BinarySearchFunc(f.plan.Verdicts, address, func(v plan.Verdict, a netip.Addr) int { return v.Address.Compare(a) })
+	i, _ := plan.FindVerdict(f.plan.Verdicts, address)
 	return &f.plan.Verdicts[i]
 }
 

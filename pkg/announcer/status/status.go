@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -116,9 +115,7 @@ func (s *Status) publishMoves(p Pass) {
 
 // holders returns the Services of an address; the verdicts are sorted by it.
 func holders(verdicts []plan.Verdict, address netip.Addr) []string {
-	i, found := slices.BinarySearchFunc(verdicts, address, func(v plan.Verdict, a netip.Addr) int {
-		return v.Address.Compare(a)
-	})
+	i, found := plan.FindVerdict(verdicts, address)
 	if !found {
 		return nil
 	}

@@ -5,7 +5,6 @@
 package decide
 
 import (
-	"net/netip"
 	"slices"
 	"time"
 
@@ -38,7 +37,7 @@ func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 	numbers := numbersHere(s)
 	for i := range s.Services {
 		for _, address := range s.Services[i].Addresses {
-			if at, found := find(verdicts, address); found {
+			if at, found := plan.FindVerdict(verdicts, address); found {
 				out[at].add(&s.Services[i], s.Config, numbers)
 			}
 		}
@@ -47,10 +46,6 @@ func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 		out[i].Linger = max(out[i].Linger, 0) // no advertisement selects it
 	}
 	return Plan{s, verdicts, out}
-}
-
-func find(verdicts []plan.Verdict, address netip.Addr) (int, bool) {
-	return slices.BinarySearchFunc(verdicts, address, func(v plan.Verdict, a netip.Addr) int { return v.Address.Compare(a) })
 }
 
 // add takes in one of the Services on the address.

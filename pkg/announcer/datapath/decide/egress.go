@@ -51,7 +51,7 @@ func Egresses(s plan.Snapshot, verdicts []plan.Verdict) map[string][]Egress {
 				continue
 			}
 			e := Egress{Address: svc.Addresses[at]}
-			verdict, _ := find(verdicts, e.Address)
+			verdict, _ := plan.FindVerdict(verdicts, e.Address)
 			e.Node, e.Refusal = egressNode(s.Config, svc, &verdicts[verdict])
 			e.take(svc.Pods, taken)
 			out[keyOf(svc)] = append(out[keyOf(svc)], e)
