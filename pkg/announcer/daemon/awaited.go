@@ -3,16 +3,15 @@ package daemon
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -166,20 +165,16 @@ func (a *awaiting) setLinks(links map[string][]plan.Link) {
 // knock returns the address at which a node's kubelet accepts a connection, if it does.
 // The kernel knows the machine's MAC afterwards.
 func (a *awaiting) knock(ctx context.Context, node string, tries int) netip.Addr {
-	dial, kubelet := a.host.Dial, a.kubelet(node)
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
+	kubelet := a.kubelet(node)
 	for range tries {
 		try, cancel := context.WithTimeout(ctx, knockWithin)
-		conn, err := dial(try, "tcp", kubelet.String())
+		port := a.host.dial().Knock(try, kubelet)
 		cancel()
-		if err == nil {
-			_ = conn.Close() // nothing was written
+		switch port {
+		case evidence.Open:
 			return kubelet.Addr()
-		}
-		if errors.Is(err, syscall.ECONNREFUSED) {
-			break
+		case evidence.Closed:
+			return netip.Addr{}
 		}
 	}
 	return netip.Addr{}

@@ -25,14 +25,19 @@ type probes struct {
 
 // newProbes completes the options with the host's sockets.
 func newProbes(o Options, h Host, with probe.Options) probes {
-	with.Sockets, with.Dial, with.Log = h.Sockets, h.Dial, o.Log
+	with.Sockets, with.Dial, with.Log = h.Sockets, h.dial(), o.Log
 	if with.Sockets == nil {
 		with.Sockets = l2.KernelSockets()
 	}
-	if with.Dial == nil {
-		with.Dial = new(net.Dialer).DialContext
-	}
 	return probes{probe.New(with), probe.NewGate(with.Dial, with.Kick), o.ObserveOnly}
+}
+
+// dial returns Dial, or the kernel's.
+func (h Host) dial() probe.Dial {
+	if h.Dial == nil {
+		return new(net.Dialer).DialContext
+	}
+	return h.Dial
 }
 
 func (p probes) observe(pass announcer.Pass) {

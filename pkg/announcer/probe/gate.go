@@ -74,7 +74,7 @@ func (g *Gate) round(ctx context.Context) bool {
 	var knocking sync.WaitGroup
 	for _, to := range try {
 		knocking.Go(func() {
-			if g.dial.knock(ctx, to) == evidence.Open {
+			if g.dial.Knock(ctx, to) == evidence.Open {
 				g.mu.Lock()
 				defer g.mu.Unlock()
 				g.fresh.Forwards(to.Addr())

@@ -127,7 +127,7 @@ func (p *Prober) try(ctx context.Context, t evidence.Trial, node string, own []n
 		}
 	}
 	if t.Kubelet {
-		signs.Kubelet = p.o.Dial.knock(ctx, p.o.Kubelet(node))
+		signs.Kubelet = p.o.Dial.Knock(ctx, p.o.Kubelet(node))
 	}
 	asking.Wait()
 	if i := slices.Index(outcomes, evidence.Open); i >= 0 {
@@ -136,8 +136,8 @@ func (p *Prober) try(ctx context.Context, t evidence.Trial, node string, own []n
 	return signs
 }
 
-// knock connects to a port, and hangs up.
-func (dial Dial) knock(ctx context.Context, to netip.AddrPort) evidence.Port {
+// Knock connects to a port, and hangs up.
+func (dial Dial) Knock(ctx context.Context, to netip.AddrPort) evidence.Port {
 	if !to.IsValid() {
 		return evidence.Silent
 	}
