@@ -75,10 +75,19 @@ func (l *loop) observe() *facts {
 	l.self.Cordoned = node.Cordoned
 	l.self.CheckedTerm = max(l.self.Term, l.view.Term())
 	for _, e := range l.endpoints {
-		l.self.Check[e.family] = e.checker.Of(check.Subject{Term: l.self.CheckedTerm, MAC: f.leftTo(e.address)})
+		l.self.Check[e.family] = e.checker.Of(l.subject(f, e))
 		l.self.Reach[e.family] = l.reach(f, e)
 	}
 	return f
+}
+
+// subject says whom to check at an address. A former holder waits until it has released
+// it: it would connect to itself, and take that for proof that its link works.
+func (l *loop) subject(f *facts, e *endpoint) check.Subject {
+	if e.custody == held && len(l.peerings) == 0 && !l.view.Leads(l.self) {
+		return check.Subject{}
+	}
+	return check.Subject{Term: l.self.CheckedTerm, MAC: f.leftTo(e.address)}
 }
 
 func (l *loop) observeLinks(f *facts) {
@@ -173,14 +182,15 @@ func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
 	})
 	e.hadSubnet = e.hadSubnet || inSubnet || len(l.peerings) == 0 && len(l.flags.Interfaces) == 0 && // a named link needs no address
 		slices.ContainsFunc(l.view.Others, func(m owner.Machine) bool { return m.Reach[e.family] == owner.Direct })
+	if e.hadSubnet && !inSubnet {
+		f.problem("no link is in the subnet of %s, so it would be announced on %s", e.address, links[0].Name)
+	}
 	switch {
 	case e.cutoff.Step(f.now, l.self, l.view, func() bool { return local.HasClients(e.address, clientsWithin) }):
 		f.problem("%s is cut off from the network of %s: check its switch port and VLAN", links[0].Name, e.address)
 		return owner.NoReach
 	case inSubnet:
 		return owner.Direct
-	case e.hadSubnet:
-		f.problem("no link is in the subnet of %s, so it would be announced on %s", e.address, links[0].Name)
 	}
 	return owner.Indirect
 }

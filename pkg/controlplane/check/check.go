@@ -21,7 +21,6 @@ import (
 )
 
 const (
-	every         = 2 * time.Second
 	connectWithin = 700 * time.Millisecond // also the time between attempts that fail
 	attempts      = 3                      // fail in a row before that counts
 )
@@ -71,24 +70,31 @@ func (c *Checker) Run(ctx context.Context) error {
 		return fmt.Errorf("%w; this needs NET_RAW", err)
 	}
 	defer func() { _ = pings.Close() }()
+	c.repeat(ctx, func() owner.Check { return c.attempt(ctx, pings) })
+	return nil
+}
+
+// repeat counts its pause from the start of an attempt. A handshake that an outage
+// interrupts would otherwise vouch for the address for twice as long.
+func (c *Checker) repeat(ctx context.Context, attempt func() owner.Check) {
 	worked := false
 	for {
-		pause := every
+		next := time.Now().Add(owner.CheckEvery)
 		if subject := c.current(); subject != (Subject{}) {
-			result := c.attempt(ctx, pings)
+			result := attempt()
 			worked = worked || result == owner.Works
 			if result == owner.Silent && (worked || unresolved(c.target.Addr())) {
 				result = owner.Dark
 			}
 			if c.record(subject, result); result != owner.Works {
-				pause = 0
+				next = time.Now()
 			}
 		}
 		select {
 		case <-c.changed:
-		case <-time.After(pause):
+		case <-time.After(time.Until(next)):
 		case <-ctx.Done():
-			return nil
+			return
 		}
 	}
 }
@@ -128,7 +134,7 @@ func (c *Checker) attempt(ctx context.Context, pings *echo.Conn) owner.Check {
 		// An API server logs each connection that ends before the handshake. Nothing
 		// is sent or read after it, so the certificate does not matter.
 		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		_ = secure.SetDeadline(time.Now().Add(every))
+		_ = secure.SetDeadline(time.Now().Add(owner.CheckEvery))
 		_, _ = secure.HandshakeContext(ctx), secure.Close()
 		return owner.Works
 	}

@@ -19,8 +19,11 @@ const (
 	// can tell whether the witness or the holder is cut off.
 	witnesses = 2
 
+	// CheckEvery is the longest time between the starts of two checks.
+	CheckEvery = 2 * time.Second
+
 	// confirmAfter gives every machine time for another check.
-	confirmAfter = 2500 * time.Millisecond
+	confirmAfter = CheckEvery + 500*time.Millisecond
 )
 
 // Cutoff decides whether this machine is cut off from the network of one address
@@ -36,7 +39,7 @@ type Cutoff struct {
 // has moved. hasClients tells whether a remote client was just heard at the
 // address, which refutes all witnesses.
 func (c *Cutoff) Step(now time.Time, self Machine, v View, hasClients func() bool) bool {
-	holder, own := self.Term > 0, self.Check[c.Family]
+	holder, own := v.Leads(self), self.Check[c.Family]
 	answered, dark := c.count(v, max(self.Term, v.Term()))
 	switch suspect := holder && answered == 0 && dark >= witnesses || !holder && answered > 0 && own == Dark; {
 	case holder && answered > 0, !holder && (own == Works || own == Refused):

@@ -111,6 +111,9 @@ func TestCutoff(t *testing.T) {
 		if got := step(2500, c.self, c.others...); got != c.want || step(3000, at(Ready), at(Ready, term(3))) != c.want {
 			t.Errorf("%s: %v, want %v, also after a move", name, got, c.want)
 		}
+		if step(3500, holder, at(Ready, term(3)), finds(Works, 3)) != c.want {
+			t.Errorf("%s: while it yields, a check of its successor changes the verdict", name)
+		}
 		if step(4000, works, holder) {
 			t.Errorf("%s: the verdict outlasts a successful check", name)
 		}

@@ -20,6 +20,10 @@ func (v View) Term() (term uint32) {
 	return term
 }
 
+// Leads tells whether self holds the address and has no successor yet. One that has
+// keeps its term and the address while it yields: for 2 s if it cannot hear the link.
+func (v View) Leads(self Machine) bool { return self.Term > 0 && self.Term >= v.Term() }
+
 // with returns self and the others on equal terms.
 func (v View) with(self Machine) (Machine, []Machine) {
 	all := onEqualTerms(append([]Machine{self}, v.Others...))
