@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -184,13 +185,19 @@ func (l *lan) complains(m *machine, text string) {
 func (l *lan) content(machines ...*machine) {
 	l.t.Helper()
 	for _, m := range machines {
-		l.eventually(func() error {
-			if r, err := m.report(); err != nil || len(r.Problems) > 0 {
-				return fmt.Errorf("%s reports %q: %v", m.Name, r.Problems, err)
-			}
-			return nil
-		})
+		l.reportsExactly(m)
 	}
+}
+
+// reportsExactly waits until a machine has these problems and no other.
+func (l *lan) reportsExactly(m *machine, problems ...string) {
+	l.t.Helper()
+	l.eventually(func() error {
+		if r, err := m.report(); err != nil || !slices.Equal(r.Problems, problems) {
+			return fmt.Errorf("%s reports %q, want %q: %v", m.Name, r.Problems, problems, err)
+		}
+		return nil
+	})
 }
 
 // neverMoved fails if a machine has ever seen a second owner.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -29,18 +30,20 @@ func TestAddressFollowsHealth(t *testing.T) {
 
 func TestFaultsOfTheOwnerMoveTheAddress(t *testing.T) {
 	script := func(s string) func(*lan, *machine) { return func(_ *lan, m *machine) { sh(m.Host, s) } }
+	both, only4, only6 := []string{other4, other6}, []string{other4}, []string{other6}
 	for name, c := range map[string]struct {
 		quick   bool
 		fault   func(*lan, *machine)
 		problem string
+		lost    []string // to which the former owner can no longer connect
 	}{
-		"link deleted":  {true, script("ip link del eth1"), "no link is in the subnet of " + other4},
-		"IPv4 lease":    {false, script("ip -4 address flush eth1"), "no link is in the subnet of " + other4},
-		"IPv6 subnet":   {false, script("ip -6 address flush eth1 scope global"), "no link is in the subnet of " + other6},
-		"all of IPv6":   {true, script("ip -6 address flush scope global permanent"), other6 + " cannot be served here"},
-		"carrier":       {false, func(l *lan, _ *machine) { l.hub.Down("m11-eth1") }, "no link for " + other4 + " is up"},
-		"wrong VLAN":    {true, func(l *lan, m *machine) { l.unplug(m.Host, "eth1") }, "eth1 is cut off"},
-		"/readyz hangs": {false, func(_ *lan, m *machine) { m.set(func(s *server) { s.hangs = true }) }, "not ready"},
+		"link deleted":  {true, script("ip link del eth1"), "no link is in the subnet of " + other4, both},
+		"IPv4 lease":    {false, script("ip -4 address flush eth1"), "no link is in the subnet of " + other4, only4},
+		"IPv6 subnet":   {false, script("ip -6 address flush eth1 scope global"), "no link is in the subnet of " + other6, only6},
+		"all of IPv6":   {true, script("ip -6 address flush scope global permanent"), other6 + " cannot be served here", only6},
+		"carrier":       {false, func(l *lan, _ *machine) { l.hub.Down("m11-eth1") }, "no link for " + other4 + " is up", both},
+		"wrong VLAN":    {true, func(l *lan, m *machine) { l.unplug(m.Host, "eth1") }, "eth1 is cut off", both},
+		"/readyz hangs": {false, func(_ *lan, m *machine) { m.set(func(s *server) { s.hangs = true }) }, "not ready", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !c.quick {
@@ -53,7 +56,35 @@ func TestFaultsOfTheOwnerMoveTheAddress(t *testing.T) {
 			c.fault(l, a)
 			l.complains(a, c.problem)
 			next := l.reaches(l.client, b, d)
-			l.content(next)
+			var remaining []string
+			for _, address := range c.lost {
+				remaining = append(remaining, "m11 cannot connect to "+hostPort(address, 443))
+			}
+			l.reportsExactly(next, remaining...)
+			l.complains(a, c.problem)
+		})
+	}
+}
+
+// Each owner in turn finds itself cut off, while the gossip goes on by eth0.
+func TestAddressComesToRestDuringAnOutageOfItsWholeNetwork(t *testing.T) {
+	for name, addresses := range map[string][]string{"one family": {other4}, "both": {other4, other6}} {
+		t.Run(name, func(t *testing.T) {
+			slow(t)
+			l, a, b, c := newLAN(t)
+			l.secondLAN()
+			l.each(func(m *machine) { m.flags.Addresses = addresses })
+			l.boot()
+			l.each(func(m *machine) { l.unplug(m.Host, "eth1") })
+			moves := func() int { return strings.Count(a.log.String(), `"owner changed"`) }
+			time.Sleep(time.Minute)
+			before := moves()
+			if time.Sleep(20 * time.Second); moves() != before {
+				t.Error("the address still moves")
+			}
+			l.each(func(m *machine) { l.plug(m.Host, "eth1") })
+			l.content(a, b, c)
+			l.reaches(l.client, a, b, c)
 		})
 	}
 }

@@ -119,6 +119,7 @@ func (l *lan) link(h *wire.Host, name string, addresses ...string) {
 func (l *lan) secondLAN() {
 	l.link(l.client, "eth1", "198.51.100.1/24", "2001:db8:1::1/64")
 	l.client.Sysctl("net/ipv4/conf/all/arp_ignore", "1")
+	l.client.Sysctl("net/ipv4/ip_forward", "0") // a new namespace inherits it
 	for _, m := range l.machines {
 		l.link(m.Host, "eth1", fmt.Sprintf("198.51.100.%d/24", m.number), fmt.Sprintf("2001:db8:1::%d/64", m.number))
 		m.defaultRoutes()
