@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -94,7 +95,11 @@ func TestCommandsNameADeadNode(t *testing.T) {
 	}}
 	a.objects["/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"].(coordination.LeaseList).Items[2].Spec.RenewTime = &metav1.MicroTime{Time: died.Time}
 	way := fleet(t, 0, frozen(t), pagesOf(p, entries), frozen(t)).way
-	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", string(way.(direct))}
+	// A stall of this process counts as silence of n2, so the timeout is long. All
+	// commands wait for it together: t.Parallel would run only a few at a time.
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", string(way.(direct)), "--request-timeout", "12s"}
+	var commands sync.WaitGroup
+	defer commands.Wait()
 	first := "n3: machine silent since " + ask.Clock(died.Time, now) + "; its 1 address is on n2"
 	for line, parts := range map[string][]string{
 		"status":                         {"nodes warn " + first, "2 of 3 ready; missing on n3", "the leader was on n3", "!readyz"},
@@ -108,7 +113,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 		"drain n3":                       {first, "node n3: drained, its announcer is gone error: <nil>"},
 		"services -o wide":               {first, "!d announcing"}, // since the move, not for days
 		"explain 192.0.2.101":            {first, "last move " + ask.Clock(died.Time, now) + ", n3 -> n2, machine silent error: <nil>"},
-		"history":                        {first, "n1 -> n3, drained: 192.0.2.101 (shop/s1)", "Without the journal of n3: no answer within 3s"},
+		"history":                        {first, "n1 -> n3, drained: 192.0.2.101 (shop/s1)", "Without the journal of n3: no answer within 12s"},
 		"history s2 -n shop":             {first, "n2 -> nobody, no endpoints", "!drained"},
 		"history --node n1":              {first, "n1: drain requested", "!no endpoints"},
 		"history 192.0.2.101 --since 1h": {first, "n3 -> n2", "!drained"},
@@ -116,8 +121,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 		"ui --once":                      {"<!doctype", `<h1 class="bad">` + first, "<circle", "!readyz"},
 		"dump -f " + filepath.Join(t.TempDir(), "dump"): {"", "error: <nil>"},
 	} {
-		t.Run(strings.Fields(line)[0], func(t *testing.T) {
-			t.Parallel()
+		commands.Go(func() {
 			if out := says(t, flags, line, parts...); !strings.HasPrefix(out, parts[0]) {
 				t.Errorf("%s does not begin with %q:\n%s", line, parts[0], out)
 			}
@@ -130,7 +134,7 @@ func TestStatusDoesNotVouchForFrozenAnnouncers(t *testing.T) {
 	services := a.objects["/api/v1/services"].(v1.ServiceList)
 	a.objects["/api/v1/services"] = v1.ServiceList{Items: services.Items[:1]}
 	way := fleet(t, 0, frozen(t), frozen(t), frozen(t)).way
-	says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", string(way.(direct))}, "status", "nodes unknown", "services unknown")
+	says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", string(way.(direct))}, "status", "nodes unknown", "no answer within 3s", "services unknown")
 }
 
 func TestStatusSaysWhatIsAmiss(t *testing.T) {
