@@ -9,13 +9,8 @@ import (
 // This file has all evidence that the fault may be this node's own. Each piece keeps it
 // from accusing others. Only Isolated leaves the package: plan.Confidence weighs it.
 
-const (
-	// gatherFor is how long after a cut not all members may be back.
-	gatherFor = 2 * time.Second
-
-	// massLossWindow is the time within which losses are one event.
-	massLossWindow = time.Second
-)
+// gatherFor is how long after a cut not all members may be back.
+const gatherFor = 2 * time.Second
 
 // hearing is when this node last heard whom.
 type hearing struct {
@@ -65,18 +60,15 @@ func (s *step) excuses(m *member) bool {
 	return !s.mayAccuse() && (m.machine == nil || m.machine.state != Dead)
 }
 
-// excuseMassLoss blames this node if it has just lost more than half of all members.
+// excuseMassLoss blames this node if it has lost more than half of all members. That holds
+// for earlier losses too: the majority may take them back, unseen from here.
 func (s *step) excuseMassLoss() {
-	recent := func(m *member) bool {
-		return (m.process == Lost || m.process == Missed) && s.now.Sub(m.since) <= massLossWindow
-	}
-	if s.count(recent) <= s.count((*member).live)+1 {
+	gone := func(m *member) bool { return m.process == Lost || m.process == Missed }
+	if s.count(gone) <= s.count((*member).live)+1 {
 		return
 	}
 	for _, m := range s.members {
-		if recent(m) {
-			m.move(maybeOurFault)
-		}
+		m.move(maybeOurFault)
 	}
 }
 

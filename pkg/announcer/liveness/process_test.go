@@ -53,7 +53,7 @@ func TestNodeThatWasCutOffEndsNoLife(t *testing.T) {
 		{"one of five", []time.Duration{0}, false, "b"},
 		{"two of five", []time.Duration{0, 100 * ms}, false, "bc"},
 		{"three of five", []time.Duration{0, 300 * ms, 300 * ms}, false, ""},
-		{"three of five, one after the other", []time.Duration{0, 2000 * ms, 2000 * ms}, false, "bcd"},
+		{"three of five, one after the other", []time.Duration{0, 2000 * ms, 2000 * ms}, false, ""},
 		{"all within a moment", []time.Duration{0, 300 * ms, 300 * ms, 300 * ms}, false, ""},
 		{"one of five, while nothing is heard", []time.Duration{quiet}, true, ""},
 	} {
