@@ -413,7 +413,7 @@ func (k *checker) noteRoot(address netip.Addr) {
 	case on == nil || k.hash || slices.ContainsFunc(k.nodes, func(n *node) bool { return n.rules != 0 }):
 		r = root{}
 	case r.on == on && r.firm:
-	case r.on != on || !k.reports(k.nodeOf(on)):
+	case r.on != on || !k.reports(k.nodeOf(on)) || !slices.Contains(k.clients[0].answers[address], on):
 		r = root{on: on, since: time.Now()}
 	default:
 		r.firm = time.Since(r.since) > rootWithin
