@@ -173,7 +173,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 		if !a.pass(lasting) {
 			wait = retryAfter
 		}
-		for _, next := range []time.Time{a.settled.Next, a.tracker.next(a.last.Started)} {
+		for _, next := range append(a.tracker.next(a.last.Started), a.settled.Next) {
 			if next.After(a.last.Started) {
 				wait = min(wait, time.Until(next))
 			}

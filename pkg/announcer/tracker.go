@@ -26,11 +26,13 @@ type tracker struct {
 	keeping  bool // see plan.Standing
 	drain    drain
 	network  podNetwork
+	stale    staleness
 	members  []plan.Member            // of the last pass; nil before the first
 	departed []plan.Member            // see plan.Snapshot
 	merges   int                      // how often two parts of the network have met
 	returns  int                      // Snapshot.Returns of the last pass
-	joined   time.Time                // when that last changed, or the first pass was
+	started  time.Time                // when the first pass was
+	merged   time.Time                // when Snapshot.Returns last changed
 	gained   map[netip.Addr]Gain      // won, and not answered yet
 	moved    map[netip.Addr]time.Time // when the owner changed, within knownAfter
 }
@@ -44,11 +46,15 @@ func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
 	if t.members != nil && partitionMerged(t.members, s.Members) {
 		t.merges++
 	}
-	if s.Returns += t.merges; s.Returns != t.returns || t.members == nil {
-		t.returns, t.joined = s.Returns, now
+	if s.Returns += t.merges; t.members == nil {
+		t.started = now
+	} else if s.Returns != t.returns {
+		t.merged = now
 	}
+	t.returns = s.Returns
 	t.departed, t.members = departed(slices.Concat(t.departed, t.members), *s), s.Members
 	s.Departed = t.departed
+	s.Self.Stale = t.stale.step(now, *s, t.merged)
 	result := t.settling.Step(now, settlingFacts(*s))
 	s.Self.Settling = result.Settling
 	t.keeping = t.keeping && result.Settling && !result.Began
@@ -70,12 +76,14 @@ func (t *tracker) keeps(s plan.Snapshot, verdicts []plan.Verdict) bool {
 	return t.keeping
 }
 
-// next returns when time alone may change what judge finds. A time up to now means never.
-func (t *tracker) next(now time.Time) time.Time {
+// next returns the times at which time alone may change what the tracker finds. A time up
+// to now means never.
+func (t *tracker) next(now time.Time) []time.Time {
+	times := []time.Time{t.network.unfitAt, t.stale.due()}
 	if t.drain.phase == rehoming {
-		return now.Add(rehomePoll)
+		times = append(times, now.Add(rehomePoll))
 	}
-	return t.network.unfitAt
+	return times
 }
 
 // stop notes an end in the orderly way.
@@ -177,7 +185,7 @@ func (t *tracker) want(p Pass) []plan.Announcement {
 	}
 	want := plan.Announcements(p.Verdicts, p.Snapshot)
 	// Members that were apart, this one included, may have announced other owners.
-	undisturbed := p.Started.Sub(t.joined) > knownAfter
+	undisturbed := p.Started.Sub(t.started) > knownAfter && p.Started.Sub(t.merged) > knownAfter
 	for i := range want {
 		was, changed := from[want[i].Address]
 		want[i].First = changed && was == "" && !want[i].Yield

@@ -158,3 +158,29 @@ func TestSettlingOwnerKeepsItsAddress(t *testing.T) {
 		s.movesOnce(func() { set(first, second); time.Sleep(time.Minute) })
 	})
 }
+
+// The homes have changed while the node was cut off, and its watches recover last.
+func TestNodeThatRejoinsWithoutAPIServerTakesNothing(t *testing.T) {
+	for _, workers := range []int{2, 3} {
+		tell(t, layout{workers: workers}, func(s *story) {
+			far := s.nodes[0]
+			cut, blind := s.partition([]*node{far}, true), cutAPI(s.cluster, far, nil)
+			s.change(func() { cut.begin(); blind.begin() })
+			time.Sleep(nodeMonitorGrace + 10*time.Second)
+			before := s.owners()
+			s.change(cut.end)
+			time.Sleep(agreeWithin)
+			if after := s.owners(); !maps.Equal(after, before) {
+				t.Errorf("of %d nodes %v were the owners, and %v are now", workers, before, after)
+			}
+			s.movesOnce(s.during(time.Minute, blind))
+		})
+	}
+}
+
+func TestStaleNodeStaysBehindWhenAnotherDies(t *testing.T) {
+	tell(t, layout{workers: 3}, func(s *story) {
+		s.movesOnce(func() { s.change(cutAPI(s.cluster, s.nodes[0], nil).begin); time.Sleep(time.Minute) }, s.nodes[0])
+		s.movesOnce(func() { s.change(powerOff(s.cluster, s.nodes[2], nil).begin); time.Sleep(10 * time.Second) }, s.nodes[2])
+	})
+}

@@ -109,7 +109,6 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Stays:    gossip.Stays,
 		Waiting:  probes.waiting,
 		Observe: func(p announcer.Pass) {
-			world.NoteMembers(p.Snapshot.Members)
 			probes.observe(p)
 			table.observe(p)
 			observe(p)

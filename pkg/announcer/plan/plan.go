@@ -143,19 +143,23 @@ type Member struct {
 	Silence time.Duration `json:",omitzero"`
 }
 
+// NoAPIAfter is how long the API server must be away before a node says so. A watch that
+// has to begin anew is no outage.
+const NoAPIAfter = 5 * time.Second
+
 // Standing is how fit a node takes itself to be. It depends on timers, on the
 // node's own view and on its past, so only the node itself can know, and tells
 // the others.
 type Standing struct {
 	Settling bool // it returned recently, so other nodes are preferred
-	Stale    bool // it cannot reach the API server while most others can
+	Stale    bool // it cannot reach the API server, and most others have been able to
 
 	// Keeping: it settles, but already serves all addresses whose home it is, because
 	// nobody was better. For those it ranks as if it had settled.
 	Keeping bool `json:",omitempty"`
 
-	// NoAPI: it has no API server at the moment. By itself that decides nothing,
-	// but a node is stale only while most of the others have one.
+	// NoAPI: it has had no API server for NoAPIAfter. By itself that decides nothing,
+	// but a node becomes stale only while most of the others have one.
 	NoAPI bool
 
 	// Unfit is why it cannot serve: NodeNotReady, NetworkUnavailable, DataPathDown

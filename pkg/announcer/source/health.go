@@ -9,14 +9,6 @@ import (
 )
 
 const (
-	// noAPIAfter is for how long the API server must be away before the others
-	// are told. A reflector that has to begin anew is no outage.
-	noAPIAfter = 5 * time.Second
-
-	// staleAfter is for how long this node must have been without API server,
-	// and most others not, before it holds its own view for old.
-	staleAfter = 30 * time.Second
-
 	// notReadyAfter is for how long the own Node must have been NotReady.
 	notReadyAfter = time.Minute
 
@@ -41,7 +33,6 @@ const (
 // so. All of it is judged by this node alone, and told to the others.
 type nodeHealth struct {
 	mu        sync.Mutex
-	served    time.Time // more than half of the members have had one since then; zero: they have not
 	notReady  time.Time // the own Node is NotReady since then; zero: it is not, or nobody knows
 	unhealthy time.Time // the data path is down since then; zero: it is not
 	healthy   time.Time // nothing was wrong with it since then; zero: something was
@@ -53,23 +44,6 @@ func (v *nodeHealth) noteReady(ready bool, now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.notReady = begin(v.notReady, !ready, now)
-}
-
-// noteMembers takes in what the members, this one included, say of their API server.
-func (v *nodeHealth) noteMembers(members []plan.Member, now time.Time) {
-	have, live := 0, 0
-	for _, m := range members {
-		if m.Away {
-			continue // it has not said since
-		}
-		live++
-		if !m.NoAPI {
-			have++
-		}
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.served = begin(v.served, 2*have > live, now)
 }
 
 // noteDataPath takes in a look at the data path.
@@ -105,15 +79,12 @@ func begin(since time.Time, is bool, now time.Time) time.Time {
 	return since
 }
 
-// standing returns how fit this node is, settling aside. lost is since when it has no API
-// server, zero if it has one.
+// standing returns how fit this node is, as far as that does not depend on the members.
+// lost is since when it has no API server, zero if it has one.
 func (v *nodeHealth) standing(lost, now time.Time) plan.Standing {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	s := plan.Standing{
-		NoAPI: longer(lost, now, noAPIAfter),
-		Stale: longer(lost, now, staleAfter) && longer(v.served, now, staleAfter),
-	}
+	s := plan.Standing{NoAPI: longer(lost, now, plan.NoAPIAfter)}
 	switch {
 	case longer(v.notReady, now, notReadyAfter):
 		s.Unfit = plan.NodeNotReady
@@ -127,10 +98,6 @@ func (v *nodeHealth) standing(lost, now time.Time) plan.Standing {
 func longer(since, now time.Time, long time.Duration) bool {
 	return !since.IsZero() && now.Sub(since) >= long
 }
-
-// NoteMembers takes in the members of a pass: this node is stale only while most of them
-// have an API server.
-func (w *World) NoteMembers(members []plan.Member) { w.health.noteMembers(members, time.Now()) }
 
 func (w *World) standing(now time.Time) plan.Standing { return w.health.standing(w.apiLost(now), now) }
 

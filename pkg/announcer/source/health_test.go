@@ -15,45 +15,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// of returns members of which some have no API server.
-func of(have, haveNot int) []plan.Member {
-	var out []plan.Member
-	for i := range have + haveNot {
-		out = append(out, plan.Member{Name: fmt.Sprint("n", i), Standing: plan.Standing{NoAPI: i >= have}})
-	}
-	return out
-}
-
-func TestStaleOnlyWhileMostOthersHaveAnAPIServer(t *testing.T) {
-	begin := time.Now()
-	for _, c := range []struct {
-		what          string
-		have, haveNot int
-		since         time.Duration // that they have
-		lost          time.Duration // since then; negative: not at all
-		at            time.Duration
-		noAPI, stale  bool
-	}{
-		{"nobody has lost it", 5, 0, 0, -1, time.Hour, false, false},
-		{"lost a moment ago", 4, 1, 0, time.Minute, time.Minute + 4*time.Second, false, false},
-		{"lost", 4, 1, 0, time.Minute, time.Minute + 29*time.Second, true, false},
-		{"lost for long, by one of five", 4, 1, 0, time.Minute, time.Minute + 30*time.Second, true, true},
-		{"lost by three of five", 2, 3, 0, time.Minute, time.Hour, true, false},
-		{"lost by one of two", 1, 1, 0, time.Minute, time.Hour, true, false},
-		{"lost by all, and just back for the others", 4, 1, 10 * time.Minute, time.Minute, 10*time.Minute + 20*time.Second, true, false},
-		{"lost by all, and back for the others for long", 4, 1, 10 * time.Minute, time.Minute, 10*time.Minute + 30*time.Second, true, true},
-	} {
-		v := &nodeHealth{}
-		var lost time.Time
-		if c.lost >= 0 {
-			lost = begin.Add(c.lost)
-		}
-		v.noteMembers(of(0, 3), begin) // nobody has
-		v.noteMembers(of(c.have, c.haveNot), begin.Add(c.since))
-		s := v.standing(lost, begin.Add(c.at))
-		if s.NoAPI != c.noAPI || s.Stale != c.stale {
-			t.Errorf("%s: %+v", c.what, s)
-		}
+func TestShortLossOfTheAPIServerIsNotTold(t *testing.T) {
+	v, lost := &nodeHealth{}, time.Now()
+	early, late := v.standing(lost, lost.Add(plan.NoAPIAfter-1)), v.standing(lost, lost.Add(plan.NoAPIAfter))
+	if back := v.standing(time.Time{}, lost.Add(time.Hour)); early.NoAPI || !late.NoAPI || back.NoAPI {
+		t.Errorf("NoAPI is %t at first, then %t, and %t when it is back", early.NoAPI, late.NoAPI, back.NoAPI)
 	}
 }
 
@@ -254,16 +220,5 @@ func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	defer r.health.mu.Unlock()
 	if !r.health.unhealthy.IsZero() || len(looks) > 0 {
 		t.Error("it was looked at though that is switched off")
-	}
-}
-
-// With gossip and API server behind one dead switch, a node that took itself for
-// stale would answer with the MACs of those that answer with its own.
-func TestMembersThatAreAwayMakeNobodyStale(t *testing.T) {
-	var h nodeHealth
-	now := time.Now()
-	h.noteMembers([]plan.Member{{Standing: plan.Standing{NoAPI: true}}, {Away: true}, {Away: true}}, now)
-	if h.standing(now, now.Add(time.Hour)).Stale {
-		t.Error("it is stale")
 	}
 }

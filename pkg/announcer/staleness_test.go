@@ -1,0 +1,64 @@
+package announcer
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// clusterOf returns the view of the first node. It has a letter per node: y has an API
+// server, n has none, a is away, and a dash is no member.
+func clusterOf(nodes string) plan.Snapshot {
+	s := plan.Snapshot{Node: "n0", Self: plan.Standing{NoAPI: nodes[0] == 'n'}}
+	s.Config.Advertisements = []config.Advertisement{{}}
+	for i, letter := range nodes {
+		name := fmt.Sprint("n", i)
+		s.Nodes = append(s.Nodes, plan.Node{Name: name, Ready: true})
+		if letter != '-' {
+			s.Members = append(s.Members, plan.Member{Name: name, Away: letter == 'a', Standing: plan.Standing{NoAPI: letter == 'n'}})
+		}
+	}
+	return s
+}
+
+func TestStaleness(t *testing.T) {
+	type step struct {
+		second int
+		nodes  string
+		merges bool
+		stale  bool
+	}
+	for what, steps := range map[string][]step{
+		"one of five loses it":  {{0, "yyyyy", false, false}, {60, "nyyyy", false, false}, {84, "nyyyy", false, false}, {85, "nyyyy", false, true}, {86, "yyyyy", false, false}},
+		"three of five lose it": {{0, "nnnyy", false, false}, {3600, "nnnyy", false, false}},
+		"one of two loses it":   {{0, "ny", false, false}, {3600, "ny", false, false}},
+		"it is the last one back after an outage": {
+			{0, "nnn", false, false}, {600, "nyy", false, false}, {629, "nyy", false, false}, {630, "nyy", false, true},
+		},
+		// It would answer with the MACs of those that answer with its own.
+		"gossip and API server are behind one dead switch": {{0, "naa", false, false}, {3600, "naa", false, false}},
+		"another member dies while it is stale":            {{0, "nyy", false, false}, {30, "nyy", false, true}, {40, "ny-", false, true}, {50, "nn-", false, true}},
+		"it rejoins a majority, one after the other":       {{0, "n--", false, false}, {1, "ny-", true, false}, {2, "nyy", true, true}, {60, "nyy", false, true}},
+		"it rejoins a majority that has none either":       {{0, "n--", false, false}, {60, "nnn", true, false}, {71, "nyy", false, false}},
+		"it rejoins the only other after a short cut":      {{0, "n-", false, false}, {10, "ny", true, false}, {60, "ny", false, false}},
+		"it rejoins the only other after a long cut":       {{0, "n-", false, false}, {60, "ny", true, true}},
+		"the others reboot, and bring the API server back": {{0, "n--", false, false}, {60, "nyy", false, false}},
+		"a third member rejoins it":                        {{0, "ny-", false, false}, {60, "nyy", true, false}},
+	} {
+		var st staleness
+		var merged time.Time
+		began := time.Now()
+		for _, s := range steps {
+			now := began.Add(time.Duration(s.second) * time.Second)
+			if s.merges {
+				merged = now
+			}
+			if got := st.step(now, clusterOf(s.nodes), merged); got != s.stale {
+				t.Errorf("%s: after %d s with %s it is stale: %t", what, s.second, s.nodes, got)
+			}
+		}
+	}
+}
