@@ -21,6 +21,9 @@ const (
 	// perLostPeer is added for each announcer that is out of reach: gossip finds them one by one.
 	perLostPeer = 500 * time.Millisecond
 
+	// deferWithin replaces it in a minority: that asks every 5 s whether a holder still answers.
+	deferWithin = 6 * time.Second
+
 	// disputeWithin replaces it while announcers that share a LAN cannot gossip,
 	// and settle their dispute by ARP.
 	disputeWithin = 25 * time.Second
@@ -185,6 +188,9 @@ type report func(bound time.Duration, format string, args ...any)
 // bound returns how long the announcers on one side may take to agree.
 func (k *checker) bound(side int) time.Duration {
 	bound, lost := agreeWithin, time.Duration(0)
+	if !k.hasMajority(side) {
+		bound = deferWithin
+	}
 	for _, n := range k.nodes {
 		switch {
 		case n.role == bystander:
@@ -329,6 +335,11 @@ func (k *checker) excuseFaults() {
 	if k.majority && k.wellCandidate(k.services[0], 0) == nil {
 		k.excuse(k.nodes) // without a quorum, all give up everything
 	}
+	for n, until := range k.mayLose {
+		if time.Now().Before(until) && n.runs() && n.announcer.behind() {
+			k.excuse([]*node{n}) // its watches have not recovered yet
+		}
+	}
 	for n, until := range k.mayGain {
 		if time.Now().Before(until) && !n.runs() {
 			k.excuseReturn(n) // it begins to settle only when it has synced
@@ -392,6 +403,7 @@ func (k *checker) checkMove(address netip.Addr, from, to *machine) {
 	delete(k.rooted, address)
 	switch {
 	case from == nil, from == to, !now.After(k.mayLose[k.nodeOf(from)]):
+	case !r.firm && now.Sub(k.rehomed[address]) < leaveWithin: // its home was drained before it took root
 	case now.After(k.mayGain[k.nodeOf(to)]):
 		k.fail("%s moves from %s to %s without a cause", address, from, to)
 	case r.on == from && r.firm && now.After(k.apart[k.nodeOf(to)]):
@@ -423,12 +435,16 @@ func (k *checker) noteRoot(address netip.Addr) {
 
 // reports tells whether a node's announcer can tell the controller of a move, and sees a majority.
 func (k *checker) reports(n *node) bool {
+	return n.runs() && n.on(0) && !n.drained && k.api.reaches(n.machine) && !n.announcer.behind() && !k.filtered(n) && k.hasMajority(0)
+}
+
+// hasMajority tells whether most announcers run on one side.
+func (k *checker) hasMajority(side int) bool {
 	running := 0
-	for _, other := range k.nodes {
-		if other.runs() && other.on(n.side) {
+	for _, n := range k.nodes {
+		if n.runs() && n.on(side) {
 			running++
 		}
 	}
-	return n.runs() && n.on(0) && !n.drained && k.api.reaches(n.machine) && !n.announcer.behind() && !k.filtered(n) &&
-		2*running > k.workers+k.controlPlanes
+	return 2*running > k.workers+k.controlPlanes
 }

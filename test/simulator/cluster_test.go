@@ -36,9 +36,10 @@ type cluster struct {
 
 	nodes     []*node // workers first; in the order of the machines
 	services  []*service
-	addresses []netip.Addr // of the Services
-	healed    time.Time    // when a partition last ended
-	lastEvent time.Time    // when a fault began or ended, or a Node's readiness changed
+	addresses []netip.Addr             // of the Services
+	rehomed   map[netip.Addr]time.Time // when an address last left a home that was drained
+	healed    time.Time                // when a partition last ended
+	lastEvent time.Time                // when a fault began or ended, or a Node's readiness changed
 }
 
 type role int
@@ -77,7 +78,7 @@ type announcer struct {
 // newCluster starts a cluster, which ends with the test.
 func newCluster(t *testing.T, l layout, services int) *cluster {
 	c := &cluster{network: newNetwork(), layout: l, t: t, dir: t.TempDir(), homes: homes.New(), timeline: &timeline{began: time.Now()}}
-	c.wiring.forwards = c.forwards
+	c.wiring.forwards, c.rehomed = c.forwards, map[netip.Addr]time.Time{}
 	var err error
 	if c.config, err = config.Load([]byte(l.document())); err != nil {
 		t.Fatal(err)

@@ -164,6 +164,9 @@ func (c *cluster) placeHomes() {
 			in.Held = in.Addresses
 		}
 		if all, _ := c.homes.Place(in); all.String() != placed {
+			if slices.ContainsFunc(nodes, func(n homes.Node) bool { return n.Drained && n.Name == in.Stored.Of(s.address) }) {
+				c.rehomed[s.address] = time.Now()
+			}
 			o := c.api.services[s.name]
 			meta.SetStatusCondition(&o.Status.Conditions, metav1.Condition{
 				Type: config.ConditionPlaced, Status: metav1.ConditionTrue, Reason: config.HasHome, Message: all.String(),
