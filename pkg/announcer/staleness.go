@@ -20,7 +20,7 @@ type staleness struct {
 	served   time.Time // since when most members have had an API server; zero: they have none
 	lacking  time.Time // since when this node has had none; zero: it has one
 	minority bool      // as of the last step
-	rejoined time.Time // when it last ceased to be a minority
+	rejoined time.Time // when it last ceased to be a minority, without an API server
 }
 
 // step tells whether the node is stale. That lasts until it has an API server again,
@@ -28,7 +28,7 @@ type staleness struct {
 // active elsewhere.
 func (st *staleness) step(now time.Time, s plan.Snapshot, merged time.Time) bool {
 	minority, lead := s.Minority(), apiLead(s)
-	if st.minority && !minority {
+	if st.minority && !minority && s.Self.NoAPI {
 		st.rejoined = now
 	}
 	st.minority = minority

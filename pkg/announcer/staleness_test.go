@@ -46,6 +46,7 @@ func TestStaleness(t *testing.T) {
 		"it rejoins the only other after a short cut":      {{0, "n-", false, false}, {10, "ny", true, false}, {60, "ny", false, false}},
 		"it rejoins the only other after a long cut":       {{0, "n-", false, false}, {60, "ny", true, true}},
 		"the others reboot, and bring the API server back": {{0, "n--", false, false}, {60, "nyy", false, false}},
+		"all lose it just after it has rejoined":           {{0, "y--", false, false}, {1, "yyy", true, false}, {10, "nyy", false, false}},
 		"a third member rejoins it":                        {{0, "ny-", false, false}, {60, "nyy", true, false}},
 	} {
 		var st staleness
