@@ -160,7 +160,7 @@ type NewsKind uint8
 const (
 	MemberJoined    NewsKind = iota
 	MemberReturned           // the same process joined again after it was lost
-	MemberSuspected          // it is reported dead, but was heard a moment ago
+	MemberSuspected          // it is reported dead, but something speaks against that
 	MemberLeft
 	MemberLost
 	Dropped  // a machine loses its addresses: it is dead, or its hold has ended

@@ -81,14 +81,23 @@ func (h *simHost) meet(other *simHost) {
 	h.links(other.self.links)
 }
 
-// lose has gossip report an announcer dead.
+// lose has gossip report an announcer dead, which answers no ping either.
 func (l *simLAN) lose(h *simHost) {
 	h.stopped = true
+	l.reportDead(h)
 	for _, other := range l.hosts {
-		delete(other.hearing.from, h.address) // gossip takes longer than the grace
-		other.lose(h.name)
+		other.do(Tick{})
 		other.reviewed = time.Time{}
 	}
+}
+
+// reportDead has gossip report an announcer dead, and lets the time for a ping pass.
+func (l *simLAN) reportDead(h *simHost) {
+	for _, other := range l.hosts {
+		delete(other.hearing.from, h.address) // gossip takes longer than the grace
+		l.act(other, other.lose(h.name))
+	}
+	l.now = l.now.Add(grace / 4)
 }
 
 func (l *simLAN) arrives(from, to *simHost) bool {

@@ -50,6 +50,7 @@ type Table struct {
 
 	allWatch  bool      // every live member watches machines; else no machine is held or dead
 	returns   int       // see View
+	returned  time.Time // when that last grew
 	lastJoin  time.Time // when a member last joined; at first, when this process started
 	linkBytes int       // of all members' encoded links
 
@@ -67,10 +68,12 @@ type member struct {
 	said     metadata       // the newest, or the last before it departed
 	answered time.Time      // when it last answered a ping of this announcer
 	graceEnd time.Time      // while it is Suspected
+	doubted  bool           // likewise: its machine showed nothing wrong when its death was reported
 	links    linkTable      // seq 0: none; they may arrive before the member does
 
 	// What this announcer owes it.
 	wantsLinks bool
+	wasMissed  bool // it is back, and does not know that it was gone
 	notice     *deathNotice
 
 	machine *machine // nil unless it was active and watches machines too

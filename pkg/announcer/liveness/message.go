@@ -21,6 +21,9 @@ const (
 	kindExited   kind = 6 // its announcer's lifeline has broken
 	kindReleased kind = 7 // it is held no more
 	kindDead     kind = 8 // a watcher has found it dead
+
+	// The sender took the receiver for gone, and may have announced its addresses unheard.
+	kindMissed kind = 9
 )
 
 // toldEnds are the ends of a hold that a release names, by their place here. They decide

@@ -62,13 +62,18 @@ func (s *step) tick() {
 	s.watchIsolation()
 }
 
-// flush sends this announcer's changes, the links that were asked for, and death notices.
+// flush sends this announcer's changes, the links that were asked for, and what members
+// have to learn of their own absence.
 func (s *step) flush() {
 	s.sendChanges()
 	for _, m := range s.members {
 		if m.wantsLinks {
 			m.wantsLinks = false
 			s.send(m.peer(), message{kind: kindTable, table: s.self.links}, false)
+		}
+		if m.wasMissed {
+			m.wasMissed = false
+			s.send(m.peer(), message{kind: kindMissed}, true)
 		}
 		if m.notice != nil {
 			s.sendDeathNotice(m)

@@ -12,6 +12,9 @@ import (
 // was only stalled or cut off learns that its addresses have moved, and settles like one
 // that has crashed.
 
+// missedOnce is the time within which all news that this node was missed is of one cut.
+const missedOnce = time.Second
+
 var (
 	errLeft = errors.New("it has left")
 	errDied = errors.New("it was declared dead and has not begun a new life")
@@ -78,7 +81,10 @@ func (s *step) join(e Joined) {
 	news := MemberJoined
 	if known && m.process != Left {
 		news = MemberReturned
-		s.returns++
+		s.noteReturn()
+	}
+	if known && m.process == Missed {
+		m.wasMissed, s.Flush = true, true
 	}
 	s.self.preceded = s.self.preceded || said.established && !known
 	s.begin(m, e.Peer, said)
@@ -86,6 +92,9 @@ func (s *step) join(e Joined) {
 	s.tell(news, m)
 	s.followGossip()
 }
+
+// noteReturn counts a meeting of members that were apart.
+func (s *step) noteReturn() { s.returns, s.returned, s.Changed = s.returns+1, s.now, true }
 
 // begin takes in the first word of a process, or its first after it was gone.
 func (s *step) begin(m *member, p Peer, said metadata) {
@@ -124,13 +133,18 @@ func (s *step) takeNewer(m *member, said metadata) {
 
 // reportedDead takes in that gossip has dropped a member. memberlist believes a death at
 // once, also old news from a member that was cut off itself. The living refute that in a
-// moment, so a member that was just heard stays for that moment.
+// moment, so a member that was just heard stays for that moment. One whose machine shows
+// nothing wrong stays until it has had the time to answer a ping.
 func (s *step) reportedDead(name string) {
 	m := s.find(name)
 	if m == nil || !m.live() {
 		return
 	}
 	graceEnd := s.hearing.from[m.address.Addr()].Add(s.settings.Grace + s.excusedSilence(m.said))
+	m.doubted = m.machine != nil && m.machine.state == Replying && m.machine.hold == Attended
+	if answerBy := s.now.Add(s.settings.Grace / 4); m.doubted && answerBy.After(graceEnd) {
+		graceEnd = answerBy
+	}
 	if m.said.leaving || !s.now.Before(graceEnd) {
 		s.depart(m)
 		return
@@ -138,6 +152,9 @@ func (s *step) reportedDead(name string) {
 	m.move(justHeard)
 	m.since, m.graceEnd = s.now, graceEnd
 	s.tell(MemberSuspected, m)
+	if m.doubted {
+		s.Ping = append(s.Ping, m.peer())
+	}
 }
 
 // expireSuspicions ends the grace of the members that have not refuted their death.
@@ -147,7 +164,7 @@ func (s *step) expireSuspicions() {
 		case m.process != Suspected:
 		case s.graceOver(m):
 			s.depart(m)
-		case m.said.silence > 0:
+		case m.said.silence > 0 || m.doubted:
 			s.Ping = append(s.Ping, m.peer())
 		}
 	}
@@ -203,6 +220,10 @@ func (s *step) receive(b []byte) {
 		}
 	case kindReturned:
 		s.declaredDead(msg)
+	case kindMissed:
+		if s.now.Sub(s.returned) >= missedOnce {
+			s.noteReturn()
+		}
 	case kindSuspect, kindDead, kindExited, kindReleased:
 		s.noteMachine(msg)
 	}

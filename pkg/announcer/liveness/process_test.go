@@ -195,3 +195,42 @@ func TestIsolationEndsWhenTheDeadNodeIsDeleted(t *testing.T) {
 		t.Errorf("%d records are left", len(r.members))
 	}
 }
+
+// A member that was cut off for a moment brings such news.
+func TestReportedDeathOfAMemberThatAnswersIsNoLoss(t *testing.T) {
+	inLAN(t, 5, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		l.reportDead(a)
+		l.now = l.now.Add(time.Second)
+		b.do(Tick{})
+		toJoin := b.ToJoin(l.now, map[string]netip.Addr{a.name: a.address}, 7956)
+		if b.sees() != "A B C D E" || len(toJoin) != 1 {
+			t.Errorf("B sees %s, and would join %v", b.sees(), toJoin)
+		}
+		b.meet(a)
+		l.now = l.now.Add(time.Minute)
+		if b.do(Tick{}); b.sees() != "A B C D E" || b.view().Returns != 0 {
+			t.Errorf("after the refutation B sees %s, with %d returns", b.sees(), b.view().Returns)
+		}
+	})
+}
+
+// It has seen nobody leave, so it would not correct what clients have learnt meanwhile.
+func TestMemberThatWasMissedIsTold(t *testing.T) {
+	a, b := newRig("a"), newRig("b")
+	a.joinAll("b")
+	b.joinAll("a")
+	a.deaf = true
+	a.sleep(quiet)
+	a.lose("b")
+	a.joinAll("b")
+	to, told := a.sent(Flush{}, kindMissed)
+	if again, _ := a.sent(Tick{}, kindMissed); strings.Join(to, " ") != "b" || len(again) > 0 {
+		t.Fatalf("%v are told, and %v again", to, again)
+	}
+	first := b.receive(told[0])
+	b.receive(told[0]) // it comes by a packet and by a connection
+	if v := b.view(); !first.Changed || v.Returns != 1 || v.Arrival.Deaths != 0 {
+		t.Errorf("changed %t, %+v", first.Changed, v)
+	}
+}

@@ -133,7 +133,7 @@ func (s *step) declaredDead(notice message) {
 	}
 	next.counter, next.settling, next.keeping = notice.counter+1, true, false
 	s.say(next)
-	s.returns++
+	s.noteReturn()
 	s.self.deaths++
 	s.News = append(s.News, News{Kind: Rejoined})
 }

@@ -15,7 +15,7 @@ const (
 	// maxSilence bounds what a member may ask for.
 	maxSilence = 30 * time.Second
 
-	// rejoinWithin is the time to refute a death that gossip has found during such a silence.
+	// rejoinWithin is the time to refute a death by a full exchange.
 	rejoinWithin = 3 * time.Second
 )
 
@@ -47,14 +47,14 @@ func (t *Table) excusedMisses(said metadata) int {
 	return int(said.silence / t.settings.EchoRetry)
 }
 
-// mayRefute tells whether gossip may have dropped a member only because of a bond. Gossip
-// then sends it nothing, so it is pinged and joined.
+// mayRefute tells whether gossip may have dropped a member only because of a bond, or of old
+// news. Gossip then sends it nothing, so it is pinged and joined.
 func (t *Table) mayRefute(m *member) bool {
-	return m.process == Suspected && t.excusedSilence(m.said) > 0
+	return m.process == Suspected && (m.doubted || t.excusedSilence(m.said) > 0)
 }
 
-// graceOver tells whether a Suspected member has had its time. One that is heard again
-// after the failover of a bond gets the time to rejoin.
+// graceOver tells whether a Suspected member has had its time. One that may refute its death,
+// and is heard again, gets the time to rejoin.
 func (s *step) graceOver(m *member) bool {
 	end := m.graceEnd
 	if s.mayRefute(m) && s.hearing.from[m.address.Addr()].After(m.since) {

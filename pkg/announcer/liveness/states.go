@@ -9,7 +9,7 @@ type Process uint8
 const (
 	Unknown   Process = iota // never met
 	Alive                    // it may be passive, active or stopping: its metadata says
-	Suspected                // reported dead, but heard too lately for that to be true
+	Suspected                // reported dead, but something speaks against that
 	Left                     // gone after a good-bye
 	Lost                     // gone; it has to begin a new life, and settle, to come back
 	Missed                   // gone while this node may have been the one cut off; it may come back as it is
@@ -73,8 +73,8 @@ func follow[S comparable](table []transition[S], state *S, on cause) bool {
 
 const (
 	gossipHasIt   cause = "gossip reports it alive"
-	justHeard     cause = "it is reported dead, but was just heard"
-	gossipLostIt  cause = "it is reported dead, and was not heard lately"
+	justHeard     cause = "it is reported dead, but was just heard, or its machine shows nothing wrong"
+	gossipLostIt  cause = "it is reported dead otherwise, or does not refute that"
 	maybeOurFault cause = "it had just answered, or this node misses half of the others"
 	saidGoodBye   cause = "it is gone, and has said good-bye"
 	nodeDeleted   cause = "its Node is deleted"

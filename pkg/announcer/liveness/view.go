@@ -30,7 +30,7 @@ type View struct {
 	// Left names the announcers that have said good-bye and have not come back, sorted.
 	Left []string
 
-	// Returns counts how often a process came back that had been declared dead, this one included.
+	// Returns counts how often a process came back that had been taken for dead, this one included.
 	Returns int
 
 	Isolated bool // see Table.Isolated

@@ -70,7 +70,7 @@ func (m *Members) report(n liveness.News) {
 	case liveness.MemberJoined, liveness.MemberReturned:
 		log.Info("member joined", "member", name, "address", address, "returned", n.Kind == liveness.MemberReturned)
 	case liveness.MemberSuspected:
-		log.Debug("member reported dead, but heard a moment ago", "member", name)
+		log.Debug("member reported dead, but it may refute that", "member", name)
 	case liveness.MemberLeft:
 		log.Info("member left", "member", name)
 	case liveness.MemberLost:
