@@ -148,8 +148,8 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 			c.warnOfEgress(key, f.egress[key], warned, now)
 			continue
 		}
-		p := newPendingChange(now, observed, want)
-		if f.missesHome(svc) {
+		p := f.pendingChange(now, observed, want)
+		if f.missesHome(svc) || config.PassesOverHome(observed.Message) {
 			p.notBefore = c.members.since.Add(absentAfter)
 		}
 		if was, waits := before[key]; waits && was.continues(p) {

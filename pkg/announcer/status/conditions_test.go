@@ -634,3 +634,30 @@ func TestAbsentHomeIsReportedOnceTheMembersAreSteady(t *testing.T) {
 		})
 	})
 }
+
+// The majority has taken an address of this node, which misses the others one by one.
+func TestNodeThatIsCutOffLeavesTheMajoritysReportToTheController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withConditions(t, newBoard(), func(w *writer) {
+			s := world(t)
+			s.Services = s.Services[:1]
+			s.Services[0].Homes = config.Homes{{Address: s.Services[0].Addresses[0], Node: "n1"}}
+			for i := range s.Nodes {
+				s.Nodes[i].Ready = true
+			}
+			w.set("web/s101", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from n1, eth0"})
+			w.passes(s)
+			time.Sleep(time.Minute)
+			w.set("web/s101", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from n2, eth0 (not from its home n1: NoAnnouncer)"})
+			for _, lost := range []string{"n2", "n3"} {
+				s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m plan.Member) bool { return m.Name == lost })
+				w.passes(s)
+				time.Sleep(time.Second)
+			}
+			time.Sleep(settledAfter - 2*time.Second - time.Millisecond)
+			w.wantWritten(t)
+			time.Sleep(time.Millisecond)
+			w.wantWritten(t, "web/s101 True Layer2: announcing 192.0.2.101 from n1, eth0")
+		})
+	})
+}

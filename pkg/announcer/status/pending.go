@@ -17,9 +17,9 @@ const (
 	passedOverAfter = 250 * time.Millisecond
 
 	// absentAfter is how long the members must not have changed before a home is said to be
-	// absent. Nodes that are cut off miss the others one by one, and feel sure meanwhile.
-	// They would take the homes of nodes that serve the majority. When a partition heals,
-	// the nodes begin to settle one by one, and the last would get all homes.
+	// absent, or such a report is overwritten. Nodes that are cut off miss the others one by one,
+	// and feel sure meanwhile. They would take the homes of nodes that serve the majority. When a
+	// partition heals, the nodes begin to settle one by one, and the last would get all homes.
 	absentAfter = 2 * time.Second
 )
 
@@ -34,11 +34,14 @@ type pendingChange struct {
 	notBefore time.Time // see absentAfter
 }
 
-func newPendingChange(now time.Time, observed Condition, want proposal) pendingChange {
+// pendingChange returns the change from one condition of a Service to another.
+func (f facts) pendingChange(now time.Time, observed Condition, want proposal) pendingChange {
 	p := pendingChange{want: want.Condition, holdFor: want.holdFor, since: now}
 	if p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason; p.moved {
 		p.holdFor = settledAfter
-		if p.rehomes = config.PassesOverHome(want.Message) || config.PassesOverHome(observed.Message); p.rehomes {
+		// A minority leaves the controller the time to read what the majority has reported.
+		retracts := config.PassesOverHome(observed.Message) && !f.confidence.InMinority()
+		if p.rehomes = config.PassesOverHome(want.Message) || retracts; p.rehomes {
 			p.holdFor = passedOverAfter
 		}
 	}
