@@ -31,8 +31,8 @@ const (
 	// staleWithin replaces it while an announcer has missed a change in the API server.
 	staleWithin = 50 * time.Second
 
-	// refreshWithin replaces it for a client's cache after a partition has healed, if
-	// the other owner's announcer has ended or stalls: nobody can know of the healing.
+	// refreshWithin replaces it for a client's cache after a partition or blocked gossip, if
+	// the announcer that fed it has ended or stalls: nobody can know what that has told.
 	refreshWithin = time.Minute + agreeWithin
 
 	// reportWithin bounds a wrong condition: 30 s until the next pass, and up to 15 s
@@ -224,7 +224,7 @@ func (k *checker) checkSegment(s *service, c *client, wrong report) {
 	case len(answers) > 1:
 		wrong(bound+k.unnoticed(), "%s has two MACs: %v", where, answers)
 	case len(answers) == 1 && cached.owner != answers[0]:
-		wrong(max(bound, k.cacheBound(cached)), "%s has two MACs: %v answers, and the client's cache has %v", where, answers[0], cached.owner)
+		wrong(max(bound, k.cacheBound(cached, c.side)), "%s has two MACs: %v answers, and the client's cache has %v", where, answers[0], cached.owner)
 	}
 	serves := func(m *machine) bool { return m.on(c.side) && k.nodeOf(m).role == worker && s.accepts(k.nodeOf(m)) }
 	well := k.wellCandidate(s, c.side)
@@ -247,8 +247,9 @@ func (k *checker) unnoticed() time.Duration {
 }
 
 // cacheBound returns how long an entry of a client's cache may be wrong, if that is longer than usual.
-func (k *checker) cacheBound(e neighbour) time.Duration {
-	if e.owner != nil && e.learnt.Before(k.healed) && (e.process == nil || e.process.dead || e.process.stalled || !e.owner.on(0)) {
+func (k *checker) cacheBound(e neighbour, side int) time.Duration {
+	ended := e.process == nil || e.process.dead || e.process.stalled || !e.process.machine.on(side)
+	if e.owner != nil && ended && (e.unheard || e.learnt.Before(k.healed)) {
 		return refreshWithin
 	}
 	return 0

@@ -102,7 +102,9 @@ func (n *network) transmit(side, lan int, frame []byte, arrives time.Time) {
 	}
 	for _, c := range n.clients {
 		if lan == clientLAN && c.side == side && isFor(c.mac) && src[4] == clientLAN && n.carries(lan, n.sender(frame), nil, frame) { // not from the other client
-			c.receive(frame, n.machines[frame[27]-1])
+			from := n.sender(frame)
+			unheard := slices.ContainsFunc(n.machines, func(m *machine) bool { return m.on(side) && !n.connects(from, m, gossip) })
+			c.receive(frame, neighbour{n.machines[frame[27]-1], from.process, unheard, time.Now()})
 		}
 	}
 }
@@ -121,7 +123,8 @@ type client struct {
 // neighbour is an entry of a client's cache.
 type neighbour struct {
 	owner   *machine
-	process *process // that ran there
+	process *process // that told it
+	unheard bool     // a firewall cut that off from other nodes
 	learnt  time.Time
 }
 
@@ -139,18 +142,18 @@ func (c *client) ask(n *network, addresses []netip.Addr) {
 	}
 }
 
-// receive takes in an ARP frame that names a machine as the sender.
-func (c *client) receive(frame []byte, sender *machine) {
+// receive takes in an ARP frame, and the entry that it offers.
+func (c *client) receive(frame []byte, e neighbour) {
 	address := netip.AddrFrom4([4]byte(frame[28:]))
 	switch was := c.cache[address].owner; {
 	case [6]byte(frame) == c.mac:
-		if !slices.Contains(c.answers[address], sender) {
-			c.answers[address] = append(c.answers[address], sender)
+		if !slices.Contains(c.answers[address], e.owner) {
+			c.answers[address] = append(c.answers[address], e.owner)
 		}
 	case address == netip.AddrFrom4([4]byte(frame[38:])):
-		c.cache[address] = neighbour{sender, sender.process, time.Now()}
-		if c.moved != nil && was != sender {
-			c.moved(address, was, sender)
+		c.cache[address] = e
+		if c.moved != nil && was != e.owner {
+			c.moved(address, was, e.owner)
 		}
 	}
 }
