@@ -57,12 +57,7 @@ type Options struct {
 func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	log := newLogger()
 	unfenced := rest.AddUserAgent(rest.CopyConfig(c.Kubeconfig), component)
-	var lead *leadership
-	if e := c.ComponentConfig.Generic.LeaderElection; e.LeaderElect {
-		leases := kubernetes.NewForConfigOrDie(unfenced).CoordinationV1().Leases(e.ResourceNamespace) // the framework has made a client of it already
-		lead = &leadership{fence.New(e.RenewDeadline.Duration), leases, e.ResourceName}
-		c.Kubeconfig.Wrap(lead.fence.Wrap)
-	}
+	lead := fenceWrites(c, unfenced)
 	if o.ObserveOnly {
 		observe(c, log)
 	}
@@ -106,6 +101,19 @@ func New(c *appconfig.CompletedConfig, o Options) *Provider {
 	legacyregistry.CustomMustRegister(p.service.Collector(), p.instances.Collector(), p.keeper.Collector())
 	legacyregistry.MustRegister(p.service.Latency())
 	return p
+}
+
+// fenceWrites makes all later clients of c write only while this process leads. It
+// returns nil if there is no election.
+func fenceWrites(c *appconfig.CompletedConfig, unfenced *rest.Config) *leadership {
+	e := c.ComponentConfig.Generic.LeaderElection
+	if !e.LeaderElect {
+		return nil
+	}
+	leases := kubernetes.NewForConfigOrDie(unfenced).CoordinationV1().Leases(e.ResourceNamespace) // the framework has made a client of it already
+	lead := &leadership{fence.New(e.RenewDeadline.Duration), leases, e.ResourceName}
+	c.Kubeconfig.Wrap(lead.fence.Wrap)
+	return lead
 }
 
 func newLogger() *slog.Logger { return slog.New(logr.ToSlogHandler(klog.Background())) }

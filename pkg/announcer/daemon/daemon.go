@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/probe"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/record"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
@@ -68,8 +67,7 @@ func (b notifier) notify() {
 func Run(ctx context.Context, o Options, h Host) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	api, log := h.API, o.Log
-	kick := make(notifier, 1)
+	api, log, kick := h.API, o.Log, make(notifier, 1)
 	watcher := h.WatchLinks(kick.notify)
 	world := source.New(source.Options{
 		Node: o.Node, API: api, Namespace: o.Namespace, File: o.ConfigFile, Links: watcher, Kick: kick.notify, Log: log,
@@ -77,17 +75,9 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 	past, history := record.Open(o.recordFile(), log)
 	happened := openJournal(o)
-	rekey, membersChanged := make(notifier, 1), new(witness.Signal)
-	secret, follow := keys(o, world, rekey)
-	gossip := newGossip(gossipOptions{
-		node: o.Node, api: api, world: world, secret: secret, rekey: rekey, end: end, log: log,
-		kick:  func() { kick.notify(); membersChanged.Notify() },
-		label: o.gossipLabel(), rules: o.Rules, host: h,
-	})
-	speaker, router := speak(o, api, l2.Options{
-		Node: o.Node, Log: log, Kick: kick.notify, Sockets: h.Sockets,
-		NodeOf: (&neighbours{nodes: world.Peers, list: h.Neighbours}).node,
-	})
+	membersChanged := new(witness.Signal)
+	gossip, followKeys := newMembership(o, h, gossipOptions{world: world, end: end, kick: func() { kick.notify(); membersChanged.Notify() }})
+	speaker, router := speak(o, h, world, kick.notify)
 	defer speaker.Close()
 	defer router.Close()
 	probes := newProbes(o, h, probe.Options{
@@ -119,20 +109,23 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
-		watcher.Run, world.Run, follow, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, await,
+		watcher.Run, world.Run, followKeys, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, await,
 		probes.Run, probes.gate.Run, table.run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)
 }
 
-// keys returns the Secret of the gossip keys and what follows it, which is
-// nothing where gossip is in clear text.
-func keys(o Options, world *source.World, rekey notifier) (*source.Secret, func(context.Context) error) {
+// newMembership completes the options of the gossip. It also returns what follows the
+// Secret of the keys, which is nothing where gossip is in clear text.
+func newMembership(o Options, h Host, g gossipOptions) (*gossip, func(context.Context) error) {
+	rekey := make(notifier, 1)
+	g.node, g.label, g.rules, g.log = o.Node, o.gossipLabel(), o.Rules, o.Log
+	g.host, g.api, g.rekey = h, h.API, rekey
 	if o.InsecureMembership {
-		return nil, func(context.Context) error { return nil }
+		return newGossip(g), func(context.Context) error { return nil }
 	}
-	secret := world.NewSecret(config.GossipSecret, rekey.notify)
-	return secret, secret.Run
+	g.secret = g.world.NewSecret(config.GossipSecret, rekey.notify)
+	return newGossip(g), g.secret.Run
 }
 
 // newReporters makes what tells of this node's announcements on the Services.

@@ -161,8 +161,8 @@ func (r *silentRouter) Leave(context.Context) {}
 func (r *silentRouter) Close() {}
 
 // speak builds the layer 2 speaker and the BGP backends. An observer gets silent ones.
-func speak(o Options, api *source.API, layer2 l2.Options) (layer2Speaker, routers) {
-	log := layer2.Log
+func speak(o Options, h Host, world *source.World, kick func()) (layer2Speaker, routers) {
+	api, log := h.API, o.Log
 	if o.ObserveOnly {
 		silent := routers{}
 		for _, name := range []config.Backend{config.Embedded, config.FRR, config.FRRK8s} {
@@ -170,7 +170,8 @@ func speak(o Options, api *source.API, layer2 l2.Options) (layer2Speaker, router
 		}
 		return &silentSpeaker{log: log}, silent
 	}
-	return l2.New(layer2), routers{
+	nodeOf := (&neighbours{nodes: world.Peers, list: h.Neighbours}).node
+	return l2.New(l2.Options{Node: o.Node, Log: log, Kick: kick, Sockets: h.Sockets, NodeOf: nodeOf}), routers{
 		config.Embedded: bgp.New(bgp.Options{
 			Node: o.Node, Password: secrets{api, o.Namespace}.password, Dial: bgp.Dial, Log: log,
 		}),
