@@ -228,6 +228,7 @@ func TestMachineThatReturnsDisplacesNobody(t *testing.T) {
 
 func TestReplacingTheOwnerLosesNoRequest(t *testing.T) {
 	l, a, b, c := newLAN(t)
+	l.each(func(m *machine) { m.flags.Detection = "fast" }) // scripts/test runs it alone
 	l.boot()
 	hosts := []*wire.Host{l.client, a.Host, b.Host, c.Host}
 	l.losesNoRequest(a, hosts, func() {

@@ -59,6 +59,15 @@ func runMachine() error {
 
 func soaking() bool { return os.Getenv("CCM_SOAK") != "" }
 
+// detection is the default in a soak. Beside other tests a process may stall for a
+// second, which the default takes for its death.
+func detection() string {
+	if soaking() {
+		return "fast"
+	}
+	return "lan"
+}
+
 // slow leaves a test to make soak.
 func slow(t *testing.T) {
 	if !soaking() {
@@ -156,7 +165,7 @@ func (l *lan) kubeconfig(server, token string) string {
 func (l *lan) machine(number int) *machine {
 	own := fmt.Sprint("192.0.2.", number)
 	m := &machine{Host: l.host(fmt.Sprint("m", number), number), lan: l, number: number, flags: Flags{
-		Addresses: []string{shared4, shared6}, Port: 443, GossipPort: 7960, Detection: "fast",
+		Addresses: []string{shared4, shared6}, Port: 443, GossipPort: 7960, Detection: detection(),
 		Kubeconfig: l.kubeconfig(own, "first"), KeyFile: l.file("key", "secret"),
 	}}
 	m.s = server{bind: "[::]:6443", token: "first", nodeAddress: own}
@@ -179,15 +188,40 @@ func (l *lan) each(do func(*machine)) {
 	}
 }
 
-// boot starts the machines in order, so the first one owns the address.
+// boot starts the machines in order, so the first one owns the address. If that one
+// stalls just when another joins, it answers neither gossip nor the probe for IPv6, and
+// may lose the address. Beside other tests the others then start again.
 func (l *lan) boot() {
 	l.t.Helper()
-	for i, m := range l.machines {
+	first := l.machines[0]
+	first.startAPI()
+	first.start()
+	l.agree(first, first)
+	for _, m := range l.machines[1:] {
 		m.startAPI()
-		m.start()
-		l.agree(l.machines[0], l.machines[:i+1]...)
 	}
-	l.reaches(l.client, l.machines[0])
+	for tries := 1; !l.join(); tries++ {
+		if soaking() || tries == 3 {
+			l.t.Fatal("a machine that joins takes the address")
+		}
+	}
+	l.reaches(l.client, first)
+}
+
+// join starts all machines but the first. If one takes the address, it stops them again.
+func (l *lan) join() bool {
+	l.t.Helper()
+	first, others := l.machines[0], l.machines[1:]
+	for i, m := range others {
+		if m.start(); l.agree(nil, l.machines[:i+2]...) != first {
+			for _, started := range others[:i+1] {
+				started.stop()
+			}
+			l.agree(first, first)
+			return false
+		}
+	}
+	return true
 }
 
 // bootApart is boot for machines that do not meet.

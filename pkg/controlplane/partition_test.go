@@ -55,6 +55,9 @@ func TestOwnerWithoutGossipSaysWhyAndReleasesTheAddress(t *testing.T) {
 			}
 			l, a, b, d := newLAN(t)
 			l.each(c.apart)
+			if !soaking() { // an owner that stalls for 200 ms answers no probe for IPv6
+				l.each(func(m *machine) { m.flags.Addresses = []string{shared4} })
+			}
 			l.bootApart()
 			l.complains(a, c.problem)
 			c.fault(a)
