@@ -20,10 +20,27 @@ import (
 type fault struct {
 	name        string
 	begin, mend func(hosts ...string)
+	effect      effect
+}
 
-	// silences: requests may stay unanswered until the others notice. A stalled
-	// announcer answers none either, but its machine forwards.
-	silences bool
+// An effect is what a fault does to the answers for its node's addresses.
+type effect int
+
+const (
+	harmless effect = iota
+	silences        // they may stop before anybody can know, and wait for a takeover
+	ends            // its announcer ends, and the next candidate stands in at once
+	deafens         // the node hears no gossip, so it may not know that it is that candidate
+)
+
+// longestGap returns for how long an address may be unanswered during two faults. Beside
+// other labs, an announcer may itself have to wait a second or two for a processor.
+func longestGap(pair []fault) time.Duration {
+	has := func(e effect) bool { return slices.ContainsFunc(pair, func(f fault) bool { return f.effect == e }) }
+	if has(silences) || has(ends) && has(deafens) {
+		return 2 * byGossip.worst
+	}
+	return time.Duration(times(3, 1)) * time.Second
 }
 
 // dropGossip drops what goes to a host's gossip port (daddr), or from the host to that
@@ -40,13 +57,13 @@ func dropGossip(t *testing.T, direction string) func(...string) {
 // faults returns all kinds. Only the first makes a machine unreachable, and cuts notes when.
 func faults(t *testing.T, cuts cutLog) []fault {
 	return []fault{
-		{"plug", func(h ...string) { cuts.begin(h[0]); cut(t)(h...) }, func(h ...string) { plug(t)(h...); cuts.end(h[0]) }, true},
-		{"kill", kill(t), revive(t), false},
-		{"rollout", func(h ...string) { terminate(t, h[0]) }, revive(t), false},
-		{"stall", func(h ...string) { must(t, installed.Announcer(h[0]).Pause()) }, func(h ...string) { must(t, installed.Announcer(h[0]).Resume()) }, true},
-		{"no gossip to", dropGossip(t, "daddr"), plug(t), false},
-		{"no gossip from", dropGossip(t, "saddr"), plug(t), false},
-		{"no API server for", func(h ...string) { must(t, cluster.CutAPI(t.Context(), h...)) }, plug(t), false},
+		{"plug", func(h ...string) { cuts.begin(h[0]); cut(t)(h...) }, func(h ...string) { plug(t)(h...); cuts.end(h[0]) }, silences},
+		{"kill", kill(t), revive(t), ends},
+		{"rollout", func(h ...string) { terminate(t, h[0]) }, revive(t), ends},
+		{"stall", func(h ...string) { must(t, installed.Announcer(h[0]).Pause()) }, func(h ...string) { must(t, installed.Announcer(h[0]).Resume()) }, silences},
+		{"no gossip to", dropGossip(t, "daddr"), plug(t), deafens},
+		{"no gossip from", dropGossip(t, "saddr"), plug(t), harmless},
+		{"no API server for", func(h ...string) { must(t, cluster.CutAPI(t.Context(), h...)) }, plug(t), harmless},
 	}
 }
 
@@ -119,16 +136,13 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) 
 	}
 	allSeeAll(t)
 
-	longest := time.Second
-	if slices.ContainsFunc(pair, func(f fault) bool { return f.silences }) {
-		longest = 2 * byGossip.worst
-	}
+	longest := longestGap(pair)
 	for _, a := range f.addresses {
 		o := f.watcher.Of(a)
 		for _, gap := range o.Gaps(longest) {
 			asking := time.Duration(len(o.Questions(gap.From, gap.To))) * fleetEvery // less if the client got no CPU
 			if gap.To.After(mark) && asking >= longest {
-				t.Errorf("%s was not answered for %s from %s on", a, gap.Length(), gap.From.Format("15:04:05.000"))
+				t.Errorf("%s was not answered for %s from %s on, want %s at most", a, gap.Length(), gap.From.Format("15:04:05.000"), longest)
 			}
 		}
 	}

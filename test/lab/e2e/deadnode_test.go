@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,15 +45,19 @@ func (c cutLog) begin(node string) {
 }
 func (c cutLog) end(node string) { c[node][len(c[node])-1].to = time.Now() }
 
+// markLag is a second until the next ARP request, one for which a missed probe counts,
+// and beside other labs three for the write.
+var markLag = time.Duration(times(5, 2)) * time.Second
+
 // checkMarks fails the test for each mark of a pod whose machine was reachable. A mark
-// may follow the last probe by two seconds.
+// may come up to markLag after its return.
 func (c cutLog) checkMarks(t *testing.T, since time.Time, pods []lab.Pod) {
 	t.Helper()
 	all := marks(t, since)
 	for _, e := range all {
 		i := slices.IndexFunc(pods, func(p lab.Pod) bool { return p.Namespace == e.Namespace && p.Name == e.Name })
 		if i < 0 || !slices.ContainsFunc(c[pods[i].Node], func(cut struct{ from, to time.Time }) bool {
-			return e.Time.After(cut.from) && e.Time.Before(cut.to.Add(2*time.Second))
+			return e.Time.After(cut.from) && e.Time.Before(cut.to.Add(markLag))
 		}) {
 			t.Errorf("%s/%s was marked at %s, on a reachable machine", e.Namespace, e.Name, e.Time.Local().Format("15:04:05.000"))
 		}
@@ -82,9 +87,12 @@ func TestOnlyThePodsOfADeadMachineAreMarked(t *testing.T) {
 
 	cut(t)(node)
 	waitEvent(t, metav1.NamespaceDefault, node, "Warning NodeDead", pod.Name)
-	if done := marks(t, begin).Succeeded(); len(done) != 1 || done[0].Name != pod.Name {
-		t.Errorf("want one mark of %s:\n%s", pod.Name, done)
-	}
+	eventually(t, "one mark of "+pod.Name+" in the audit log", func(context.Context) error {
+		if done := marks(t, begin).Succeeded(); len(done) != 1 || done[0].Name != pod.Name {
+			return fmt.Errorf("it has:\n%s", done)
+		}
+		return nil
+	})
 	p.says([]string{"status"}, node+": machine dead since ", "pods marked not ready: 1")
 	p.says([]string{"explain", namespace + "/web", "--node", "n1"}, "marked not ready: "+pod.Name+" on "+node)
 
