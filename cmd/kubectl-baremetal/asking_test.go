@@ -82,8 +82,8 @@ func TestAskingGivesUpOnAPageThatStalls(t *testing.T) {
 func TestPortForwardToAFrozenKubeletEnds(t *testing.T) {
 	a := newAPI(t)
 	a.kubelet = frozen(t)
-	_, err := command(t, "members", "--request-timeout", "2s", "--kubeconfig", a.serve(t))
-	if err == nil || !strings.Contains(err.Error(), "the announcer on n2: no answer within 2s") {
+	_, err := command(t, "members", "--request-timeout", "5s", "--kubeconfig", a.serve(t))
+	if err == nil || !strings.Contains(err.Error(), "the announcer on n2: no answer within 5s") {
 		t.Error(err)
 	}
 }

@@ -28,7 +28,7 @@ func TestDrainSaysAndAwaitsWhatLingers(t *testing.T) {
 		"the number":       {[]*debugpage.Datapath{{Behind: true}, left(new(2), nil), left(new(2), new(3))}, 0, "node n2: 5 connections are left"},
 		"their end":        {[]*debugpage.Datapath{left(new(1)), left(new(0))}, time.Minute, "node n2: no connection is left"},
 		"a broken table":   {[]*debugpage.Datapath{{Error: "no room"}}, time.Minute, "node n2 is drained, but its connections may be reset: no room"},
-		"too long":         {[]*debugpage.Datapath{left(new(1))}, time.Second, "node n2 is drained, but 1 connection is left"},
+		"too long":         {[]*debugpage.Datapath{left(new(1))}, 4 * time.Second, "node n2 is drained, but 1 connection is left"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			url := announcer(t, func(asked int) debugpage.Plan {

@@ -71,7 +71,7 @@ func TestRepliesLeaveByTheLinkOfTheRequest(t *testing.T) {
 			n1, n2 := l.nodes[0], l.nodes[1]
 			before := n1.Sh("ip rule; ip -6 rule")
 			l.announceOnSecondLink(n1)
-			if pings(l.client, service[0]) || pings(l.client, service[1]) {
+			if !dropsPings(l.client, service[0]) || !dropsPings(l.client, service[1]) {
 				t.Fatal("the router lets replies pass by the wrong link")
 			}
 			l.configure(byGateway + "datapath: {markBit: 4}")

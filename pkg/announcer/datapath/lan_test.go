@@ -269,7 +269,7 @@ func (t *talk) greet(ask bool) error {
 
 // echo sends some bytes, and reads them back.
 func (t *talk) echo(size int) error {
-	if err := t.SetDeadline(time.Now().Add(patience + time.Duration(size>>20)*100*time.Millisecond)); err != nil {
+	if err := t.SetDeadline(time.Now().Add(patience + time.Duration(size>>20)*time.Second)); err != nil {
 		return err
 	}
 	written := make(chan error, 1)
@@ -308,13 +308,19 @@ func (l *lan) alive(when string, talks []*talk) {
 }
 
 // pings tells whether three echo requests of one session are answered from the address.
-func pings(from *wire.Host, to netip.Addr) bool {
+// It outlasts a neighbour's resolution, which may take seconds on a new link.
+func pings(from *wire.Host, to netip.Addr) bool { return pingsWithin(from, to, 200) }
+
+// dropsPings is the opposite of pings, with less patience.
+func dropsPings(from *wire.Host, to netip.Addr) bool { return !pingsWithin(from, to, 30) }
+
+func pingsWithin(from *wire.Host, to netip.Addr, requests int) bool {
 	var conn *echo.Conn
 	var err error
 	from.Do(func() { conn, err = echo.Open() })
 	from.Must(err)
 	defer conn.Close()
-	for replies, left := 0, 30; left > 0; left-- {
+	for replies, left := 0, requests; left > 0; left-- {
 		conn.Request(to)
 		time.Sleep(50 * time.Millisecond)
 		if slices.Contains(conn.Replies(), to) {

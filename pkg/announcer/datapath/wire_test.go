@@ -186,7 +186,7 @@ func TestFirewalldJudgesPingAndNothingIsOpened(t *testing.T) {
 	l.moveTo(l.nodes[1])
 	l.alive("after a move", talks)
 	for family, address := range service {
-		if pings(l.client, address) || pings(l.client, l.nodes[1].own[family]) {
+		if !dropsPings(l.client, address) || !dropsPings(l.client, l.nodes[1].own[family]) {
 			t.Errorf("a ping that the firewall forbids gets through to %s or its node", address)
 		}
 		if !pings(l.router, address) {

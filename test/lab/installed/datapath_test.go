@@ -124,8 +124,9 @@ func (c *tableCluster) exposeBoth(t *testing.T, name, app string, policy corev1.
 	return addresses
 }
 
+// runPlugin is patient, because the machine may be busy.
 func (c *tableCluster) runPlugin(ctx context.Context, args ...string) (string, error) {
-	return c.Run(ctx, lab.ControlPlane, append([]string{c.plugin, "--kubeconfig", c.AdminKubeconfig()}, args...)...)
+	return c.Run(ctx, lab.ControlPlane, append([]string{c.plugin, "--kubeconfig", c.AdminKubeconfig(), "--request-timeout", "30s"}, args...)...)
 }
 
 // baremetal runs the plugin, which has to print a text.

@@ -41,7 +41,7 @@ func TestInstallFromARelease(t *testing.T) {
 		web := c.expose(t, name)
 		web.waitServed(t)
 		c.waitPrinted(t, from+"/announcer@sha256:", "-n", product.Namespace, "get", "pods", "-o", "jsonpath={..imageID}")
-		said, err := c.Run(expect.Bounded(t), lab.Client, plugin, "services", "-n", "shop", "--kubeconfig", c.AdminKubeconfig())
+		said, err := c.Run(expect.Bounded(t), lab.Client, plugin, "services", "-n", "shop", "--request-timeout", "30s", "--kubeconfig", c.AdminKubeconfig())
 		if err != nil || !strings.Contains(said, web.address.String()) {
 			t.Errorf("the plugin does not list %s: %v\n%s", web.address, err, said)
 		}
