@@ -71,7 +71,8 @@ type Pass struct {
 	Lost    []plan.Change // those of them by which this node lost an address that it answered for
 	Gained  []Gain        // what this node has won, and began to answer for in this pass
 
-	ReadyAt time.Time // see settling.Result
+	ReadyAt time.Time           // see settling.Result
+	Waiting map[netip.Addr]bool // see Options.Waiting
 
 	Err     error // of the source or of speakers
 	Started time.Time
@@ -101,8 +102,8 @@ type Options struct {
 	// keep its addresses, with others standing in. Nil: they are handed over.
 	Stays func() bool
 
-	// Waiting gets each decision, and returns the addresses that are not to be answered
-	// for yet. It must not block.
+	// Waiting gets each decision, and returns the addresses that are not to be announced
+	// yet, by layer 2 or BGP. It must not block.
 	Waiting func(plan.Snapshot, []plan.Verdict) map[netip.Addr]bool
 
 	// History is this node's past, and Remember is called with each new one. It must not block.
@@ -193,9 +194,12 @@ func (a *Announcer) pass(ctx context.Context) bool {
 	p.Err = a.decide(&p)
 	if p.Err == nil {
 		p.Lost = a.tracker.noteChanges(p)
+		if a.o.Waiting != nil {
+			p.Waiting = a.o.Waiting(p.Snapshot, p.Verdicts)
+		}
 		p.Err = a.set(ctx, a.want(p))
 		a.publish(p.Snapshot, p.Verdicts) // only now may a stand-in fall silent
-		a.route()
+		a.route(p.Waiting)
 	}
 	p.Gained, p.ReadyAt = a.tracker.confirm(a.answering), a.settled.ReadyAt
 	p.Took = time.Since(p.Started)
@@ -207,12 +211,7 @@ func (a *Announcer) pass(ctx context.Context) bool {
 
 // want returns what the speakers are to do after a pass.
 func (a *Announcer) want(p Pass) []plan.Announcement {
-	want := a.tracker.want(p)
-	if a.o.Waiting == nil {
-		return want
-	}
-	waiting := a.o.Waiting(p.Snapshot, p.Verdicts)
-	return slices.DeleteFunc(want, func(an plan.Announcement) bool { return waiting[an.Address] })
+	return slices.DeleteFunc(a.tracker.want(p), func(an plan.Announcement) bool { return p.Waiting[an.Address] })
 }
 
 // decide fills in what is in force now, or leaves what was.
@@ -287,9 +286,9 @@ func withSelf(members []plan.Member, node string, drains, ends bool) []plan.Memb
 
 // route gives the routers what they are to be told. They have their own way of
 // taking leave of an announcer that ends.
-func (a *Announcer) route() {
+func (a *Announcer) route(waiting map[netip.Addr]bool) {
 	if a.phase != handingOver {
-		a.o.Router.Set(a.planner.Peerings())
+		a.o.Router.Set(plan.WithoutHostRoutes(a.planner.Peerings(), waiting))
 	}
 }
 

@@ -159,6 +159,8 @@ type rig struct {
 	done  chan error
 	kicks chan struct{}
 
+	waiting func(plan.Snapshot, []plan.Verdict) map[netip.Addr]bool // optional
+
 	mu      sync.Mutex
 	log     bytes.Buffer
 	said    []State
@@ -238,7 +240,7 @@ func (r *rig) start(t *testing.T, more ...Speaker) {
 		router = r.route
 	}
 	r.Announcer = New(Options{
-		Source: r.world, Speakers: append(more, r.wire), Router: router, Kicks: r.kicks, Publish: r.publish, Observe: r.observe,
+		Source: r.world, Speakers: append(more, r.wire), Router: router, Kicks: r.kicks, Publish: r.publish, Observe: r.observe, Waiting: r.waiting,
 		Log: slog.New(slog.NewTextHandler(lockedWriter{r}, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 	})
 	go func() { r.done <- r.Run(ctx) }()

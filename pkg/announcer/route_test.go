@@ -1,12 +1,15 @@
 package announcer
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/probe"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -42,6 +45,37 @@ func TestRoutersAreToldWhatThisNodeServes(t *testing.T) {
 		}
 		r.end()
 		<-r.done
+	})
+}
+
+func TestRouteOfANewAddressWaitsForTheDataPath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRoutedRig(t, "192.0.2.10", "192.0.2.11")
+		var all []plan.Service
+		r.world.change(func(s *plan.Snapshot) { all, s.Services = s.Services, s.Services[:1] })
+		gate := probe.NewGate(nil, r.kick) // it must not dial
+		r.waiting = gate.Waiting
+		r.start(t)
+		done := make(chan error)
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { done <- gate.Run(ctx) }()
+		wantTold := func(when, want string) {
+			t.Helper()
+			if got := r.route.told(); got != want {
+				t.Errorf("%s: told %q, want %q", when, got, want)
+			}
+		}
+		wantTold("at the start, when routers may have kept it", "r1 192.0.2.10/32")
+		r.world.change(func(s *plan.Snapshot) { s.Services = all })
+		r.kickAndWait()
+		time.Sleep(evidence.FreshFor - time.Millisecond)
+		wantTold("during the wait", "r1 192.0.2.10/32")
+		time.Sleep(100 * time.Millisecond)
+		wantTold("after the wait", "r1 192.0.2.10/32, r1 192.0.2.11/32")
+		cancel()
+		if err := errors.Join(<-done, r.finish()); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

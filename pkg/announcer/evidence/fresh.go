@@ -18,6 +18,9 @@ const FreshFor = 1500 * time.Millisecond
 // A SYN that comes before kube-proxy's rule leaves an untranslated conntrack entry, and its
 // retransmissions follow that entry. A client whose ARP request waits loses nothing.
 //
+// A node that only advertises the address to routers waits for all of FreshFor. Its SYN
+// would prove nothing: a router may take it to a node that is further on.
+//
 // Only an address that appears in a Service's status is fresh: not one that changes its
 // owner or gets endpoints, and none at the start of the process. The zero value is ready.
 type Fresh struct {
@@ -26,13 +29,14 @@ type Fresh struct {
 }
 
 type fresh struct {
-	until time.Time
-	ours  bool   // this node is to answer for it
-	port  uint16 // zero: no SYN can tell
-	tried time.Time
+	until  time.Time
+	ours   bool   // this node is to answer for it
+	routed bool   // some node is to advertise it
+	port   uint16 // zero: no SYN can tell
+	tried  time.Time
 }
 
-// Note takes in a decision, and returns the addresses that nobody is to answer for yet.
+// Note takes in a decision, and returns the addresses that this node is not to announce yet.
 func (f *Fresh) Note(now time.Time, s plan.Snapshot, verdicts []plan.Verdict) map[netip.Addr]bool {
 	if f.known == nil {
 		f.waiting = map[netip.Addr]fresh{}
@@ -51,6 +55,7 @@ func (f *Fresh) Note(now time.Time, s plan.Snapshot, verdicts []plan.Verdict) ma
 		if w.ours = found && verdicts[i].Answerer() == s.Node; w.ours {
 			w.port = ports[i]
 		}
+		w.routed = found && len(verdicts[i].Routed) > 0
 		f.waiting[address], out[address] = w, true
 	}
 	return out
@@ -70,12 +75,12 @@ func (f *Fresh) addNew(now time.Time, verdicts []plan.Verdict) {
 	}
 }
 
-// Expire ends the waits whose time is up, and tells whether this node is to answer for more now.
+// Expire ends the waits whose time is up, and tells whether this node may have more to announce now.
 func (f *Fresh) Expire(now time.Time) (ours bool) {
 	had := len(f.waiting)
 	maps.DeleteFunc(f.waiting, func(_ netip.Addr, w fresh) bool {
 		over := !now.Before(w.until)
-		ours = ours || over && w.ours
+		ours = ours || over && (w.ours || w.routed)
 		return over
 	})
 	if had > 0 && len(f.waiting) == 0 {

@@ -69,6 +69,19 @@ func Peerings(s Snapshot) []Peering {
 	return newView(s, 0).peerings(s)
 }
 
+// WithoutHostRoutes returns peerings that lack the host routes to some addresses. An
+// aggregate stays, because other addresses may need it.
+func WithoutHostRoutes(peerings []Peering, to map[netip.Addr]bool) []Peering {
+	if len(to) == 0 {
+		return peerings
+	}
+	out := slices.Clone(peerings)
+	for i := range out {
+		out[i].Routes = slices.DeleteFunc(slices.Clone(out[i].Routes), func(r Route) bool { return r.Prefix.IsSingleIP() && to[r.Prefix.Addr()] })
+	}
+	return out
+}
+
 // peerings is Peerings of the snapshot that the view was made of.
 func (v *view) peerings(s Snapshot) []Peering {
 	if len(s.Config.BGP.Peers) == 0 || v.self < 0 || v.nodes[v.self].object == nil {

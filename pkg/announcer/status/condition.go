@@ -219,7 +219,7 @@ func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string)
 	switch {
 	case nodes == 0 || !known || local.reason == AddressConflict:
 		return local, known
-	case local.reason == NotAnswered: // it is about to be announced in both ways
+	case local.reason == NotAnswered || f.plan.Waiting[v.Address]: // it is about to be announced
 		return addressState{}, false
 	}
 	return local.toRouters(v.Address, nodes), true

@@ -614,6 +614,25 @@ func TestAwaitedOwnerIsNotSaidToServe(t *testing.T) {
 	})
 }
 
+func TestRouteThatWaitsIsNotSaidToBeAdvertised(t *testing.T) {
+	s := world(t)
+	c, err := config.Load([]byte(config.Smallest + `advertisements: [{bgp: {}}]
+bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Config = c
+	svc, p := &s.Services[0], pass(s, nil)
+	for _, waits := range []bool{false, true} {
+		p.Waiting = map[netip.Addr]bool{svc.Addresses[0]: waits}
+		f := newFacts(p, nil, nil)
+		if state, known := f.addressState(f.verdict(svc.Addresses[0]), svc, ""); known == waits || state.routers == waits {
+			t.Errorf("waits %t: known %t, %+v", waits, known, state)
+		}
+	}
+}
+
 func TestAbsentHomeIsReportedOnceTheMembersAreSteady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newBoard(), func(w *writer) {

@@ -70,6 +70,7 @@ func TestRoutedService(t *testing.T) {
 	t.Run("LocalPolicyFollowsEndpoints", func(t *testing.T) { localPolicyFollowsEndpoints(t, router, s, vip, pods) })
 	t.Run("ZeroEndpointsWithdraw", func(t *testing.T) { zeroEndpointsWithdraw(t, router, vip, pods) })
 	t.Run("OneServiceIsOneUpdate", func(t *testing.T) { oneServiceIsOneUpdate(t, router) })
+	t.Run("NewRouteWaitsForKubeProxy", func(t *testing.T) { newRouteWaitsForKubeProxy(t, router) })
 	t.Run("BothFamiliesOfANodeFollowItsLabel", func(t *testing.T) { routesFollowALabel(t, router, vip) })
 	t.Run("Layer2ComesAndGoesBeside", func(t *testing.T) { layer2ComesAndGoes(t, router, vip) })
 	t.Run("DrainLosesNothing", func(t *testing.T) { routedDrainLosesNothing(t, router, vip) })
