@@ -17,6 +17,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
@@ -38,14 +39,14 @@ func TestOnCall(t *testing.T) {
 	solo := c.exposeSolo(t)
 
 	step(t, "Reboot", func(t *testing.T) {
-		recipe := blocks(t, "operations.md", "Reboot a node")
-		wantInOrder(t, term.run(t, root, recipe[0]), `node n1: drained, except for \S+ \(shop/solo\)`, "node/n1 drained")
+		recipe := manual.Blocks(t, "operations.md", "Reboot a node")
+		wantInOrder(t, term.Enter(t, root, recipe[0]), `node n1: drained, except for \S+ \(shop/solo\)`, "node/n1 drained")
 		solo.waitServed(t)
-		wantInOrder(t, term.run(t, root, "kubectl baremetal status"), "kubectl baremetal undrain n1")
+		wantInOrder(t, term.Enter(t, root, "kubectl baremetal status"), "kubectl baremetal undrain n1")
 		expect.Must(t, c.KillNode(expect.Bounded(t), "n1"))
 		term.waitMembers(t, "n1: machine silent")
 		c.revive(t, "n1")
-		said := term.run(t, root, recipe[1])
+		said := term.Enter(t, root, recipe[1])
 		if wantInOrder(t, said, `moved from n[23] to n1`, "6 of ours, 0 not served"); regexp.MustCompile(`(?m)^(drained|spread) `).MatchString(said) {
 			t.Error("status still warns")
 		}
@@ -62,7 +63,7 @@ func TestOnCall(t *testing.T) {
 		c.waitReady(t)
 	})
 	step(t, "History", func(t *testing.T) {
-		said := term.run(t, root, blocks(t, "operations.md", "What happened")[0])
+		said := term.Enter(t, root, manual.Blocks(t, "operations.md", "What happened")[0])
 		wantInOrder(t, said, "n1: drain requested", "n1 -> n[23], drained", `n1 -> (nobody, no endpoints|n3, \w+( local pod)?): \S+ \(shop/solo\)`, "n1: machine silent",
 			"n1: announcer started", "n[23] -> n1, rebalanced", "n2: machine silent", "n2 -> n[13], machine silent", "n2: announcer started", "announcer stopped", "announcer started")
 		for _, once := range []string{"n1: drain requested", "n1: drain ended", "n1: machine silent", "n2: machine silent", "in force", "n3: announcer stopped"} {
@@ -71,7 +72,7 @@ func TestOnCall(t *testing.T) {
 			}
 		}
 		term.checkMovesChain(t)
-		wantInOrder(t, term.run(t, root, "kubectl baremetal explain solo -n shop"), "last move")
+		wantInOrder(t, term.Enter(t, root, "kubectl baremetal explain solo -n shop"), "last move")
 	})
 	if os.Getenv("CCM_SOAK") != "" {
 		step(t, "Freeze", func(t *testing.T) {
@@ -86,7 +87,7 @@ func TestOnCall(t *testing.T) {
 			term.everyCommandNames(t, `n1: machine silent since`)
 			expect.Must(t, c.Heal(expect.Bounded(t), "n1"))
 			term.waitMembers(t, `^NAME.*(\nn\d \*? +active.*){3}`)
-			said := term.run(t, root, "kubectl baremetal history")
+			said := term.Enter(t, root, "kubectl baremetal history")
 			if strings.Count(said, ": machine silent\n") != 4 || strings.Contains(said, "announcer lost") {
 				t.Error("the history does not have exactly the four silences of this night")
 			}
@@ -98,8 +99,8 @@ func TestOnCall(t *testing.T) {
 		for _, s := range append(all, solo) {
 			s.waitServed(t)
 		}
-		term.run(t, root, "kubectl baremetal history --since 10m")
-		wantInOrder(t, term.run(t, root, blocks(t, "install.md", "Remove")[0]), "Processed: ", `configmap "ccm-baremetal" deleted`)
+		term.Enter(t, root, "kubectl baremetal history --since 10m")
+		wantInOrder(t, term.Enter(t, root, manual.Blocks(t, "install.md", "Remove")[0]), "Processed: ", `configmap "ccm-baremetal" deleted`)
 	})
 }
 
@@ -156,7 +157,7 @@ func (term terminal) waitMembers(t *testing.T, pattern string) {
 	t.Helper()
 	expect.Within(t, 2*time.Minute, "members to match "+pattern, func(ctx context.Context) error {
 		time.Sleep(500 * time.Millisecond) // each look starts a program
-		said, err := term.Run(ctx, lab.ControlPlane, term.plugin, "members")
+		said, err := term.Run(ctx, lab.ControlPlane, term.Plugin, "members")
 		if err == nil && !regexp.MustCompile(pattern).MatchString(said) {
 			err = errors.New(said)
 		}
@@ -181,7 +182,7 @@ func (term terminal) everyCommandNames(t *testing.T, trouble string) {
 		wg.Go(func() {
 			for try := 1; ; try++ {
 				began := time.Now()
-				said, _ := term.Run(t.Context(), lab.ControlPlane, append([]string{term.plugin}, strings.Fields(line)...)...) // doctor may fail
+				said, _ := term.Run(t.Context(), lab.ControlPlane, append([]string{term.Plugin}, strings.Fields(line)...)...) // doctor may fail
 				took := time.Since(began)
 				good := took < limit && regexp.MustCompile(`^`+first).MatchString(said) && !regexp.MustCompile(`3 of 3|NTP|readyz`).MatchString(said)
 				if good || try == tries {
@@ -205,7 +206,7 @@ func (term terminal) checkMovesChain(t *testing.T) {
 			Addresses      []struct{ Address string }
 		}
 	}
-	said, err := term.Output(t.Context(), lab.ControlPlane, filepath.Join(term.bin, "kubectl-baremetal"), "history", "-o", "json")
+	said, err := term.Output(t.Context(), lab.ControlPlane, filepath.Join(term.Bin, "kubectl-baremetal"), "history", "-o", "json")
 	expect.Must(t, errors.Join(err, json.Unmarshal([]byte(said), &h)))
 	owners := map[string]string{}
 	for _, e := range h.Entries {
@@ -230,8 +231,8 @@ func (term terminal) upgrade(t *testing.T) {
 	release := t.TempDir()
 	base := filepath.Join(release, "manifests", "base")
 	expect.Must(t, os.CopyFS(base, os.DirFS(manifests(t, "base"))))
-	term.run(t, base, `sed -i -E 's/(image: (announcer|ccm-baremetal)):.*/\1:next/' *.yaml`)
-	wantInOrder(t, term.run(t, release, blocks(t, "install.md", "Upgrade")[0]), `versions +ok +controller next; announcers next`)
+	term.Enter(t, base, `sed -i -E 's/(image: (announcer|ccm-baremetal)):.*/\1:next/' *.yaml`)
+	wantInOrder(t, term.Enter(t, release, manual.Blocks(t, "install.md", "Upgrade")[0]), `versions +ok +controller next; announcers next`)
 }
 
 // rollBack follows the manual after the later release has accepted a key of its own.
@@ -246,7 +247,7 @@ func (term terminal) rollBack(t *testing.T) {
 	}
 	kube("patch", "configmap", product.CCM, "-p", string(patch))
 	kube("patch", "configmap", product.Accepted, "-p", string(patch))
-	said := term.run(t, checkout(t), blocks(t, "install.md", "Upgrade")[0])
+	said := term.Enter(t, checkout(t), manual.Blocks(t, "install.md", "Upgrade")[0])
 	wantInOrder(t, said, `configuration +warn .* keys of a later release: magic`, `versions +ok +controller v`)
 	term.expose(t, "after").waitServed(t)
 }

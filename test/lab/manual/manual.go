@@ -1,0 +1,75 @@
+// Package manual runs the commands of the manual in a lab, as they are written there.
+package manual
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+// patience bounds a block of commands, which may wait for a rollout.
+const patience = 8 * time.Minute
+
+// A Terminal is an administrator's shell, with the programs that the manual names.
+type Terminal struct {
+	Bin    string // its PATH begins with that
+	Plugin string // without the patience of the one in Bin
+
+	lab *lab.Lab
+}
+
+// NewTerminal needs the product's programs in the directory "product" of the lab, where
+// product.Deploy builds them. Its ssh does nothing.
+func NewTerminal(t *testing.T, l *lab.Lab) Terminal {
+	t.Helper()
+	term := Terminal{lab: l, Bin: t.TempDir(), Plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}
+	expect.Must(t, product.BuildPlugin(t.Context(), term.Plugin))
+	for name, script := range map[string]string{
+		"kubectl":           `exec ` + l.KubectlPath() + ` "$@"`,
+		"kubectl-baremetal": `exec ` + term.Plugin + ` --request-timeout 30s "$@"`, // the machine may be busy
+		product.CCM:         `exec ` + filepath.Join(l.Dir(), "product", product.CCM) + ` "$@"`,
+		"ssh":               "true",
+	} {
+		expect.Must(t, os.WriteFile(filepath.Join(term.Bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
+	}
+	return term
+}
+
+// Enter runs commands in a directory and returns what they print. The first that fails
+// ends the test.
+func (term Terminal) Enter(t *testing.T, dir, commands string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	said, err := term.lab.Run(ctx, lab.ControlPlane, "sh", "-ec", fmt.Sprintf("cd %s; PATH=%s:$PATH\n%s", dir, term.Bin, commands))
+	expect.Must(t, err)
+	t.Logf("$ %s\n%s", commands, said)
+	return said
+}
+
+// Blocks returns the shell blocks of a section of a page in docs. There is at least one.
+func Blocks(t *testing.T, page, heading string) (found []string) {
+	t.Helper()
+	root, err := lab.Root(t.Context())
+	expect.Must(t, err)
+	text, err := os.ReadFile(filepath.Join(root, "docs", page))
+	expect.Must(t, err)
+	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		found = append(found, match[1])
+	}
+	if len(found) == 0 {
+		t.Fatalf("%s has no commands under %q", page, heading)
+	}
+	return found
+}
