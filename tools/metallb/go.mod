@@ -1,10 +1,13 @@
-// MetalLB's speaker, which make soak measures beside the announcer. Libraries have the
+// MetalLB, which make soak measures beside the product and migrates from. Libraries have the
 // product's versions, so that they are compiled once. Those for gossip, ARP and NDP keep MetalLB's.
 module github.com/ccm-baremetal/ccm-baremetal/tools/metallb
 
 go 1.26.0
 
-tool go.universe.tf/metallb/speaker
+tool (
+	go.universe.tf/metallb/controller
+	go.universe.tf/metallb/speaker
+)
 
 require (
 	cel.dev/expr v0.25.1 // indirect

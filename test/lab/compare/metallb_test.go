@@ -1,11 +1,13 @@
 package compare
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -25,7 +27,7 @@ const (
 // test assigns the addresses.
 func serveByMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses []netip.Addr) {
 	t.Helper()
-	speaker := buildSpeaker(t)
+	speaker := filepath.Join(buildMetalLB(t, "speaker"), "speaker")
 	configureMetalLB(t, l)
 	for _, n := range l.Nodes() {
 		_, err := l.Start(n.Name, "speaker", []string{
@@ -44,39 +46,84 @@ func serveByMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses 
 	return addresses
 }
 
-func buildSpeaker(t *testing.T) string {
+// buildMetalLB returns a directory with some of its programs.
+func buildMetalLB(t *testing.T, programs ...string) string {
 	t.Helper()
 	root, err := lab.Root(t.Context())
 	expect.Must(t, err)
-	path := filepath.Join(t.TempDir(), "speaker")
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", path, metalLBModule+"/speaker")
+	dir := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", dir+"/")
+	for _, program := range programs {
+		cmd.Args = append(cmd.Args, metalLBModule+"/"+program)
+	}
 	cmd.Dir = filepath.Join(root, "tools", "metallb")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	cmd.Stderr = t.Output()
 	expect.Must(t, cmd.Run())
-	return path
+	return dir
+}
+
+// installMetalLB installs it by its own manifest, with the webhooks and a layer 2 pool.
+// Only the images differ: they are built here. It returns the manifest's path.
+func installMetalLB(t *testing.T, l *lab.Lab) string {
+	t.Helper()
+	const version = "lab"
+	built, images := buildMetalLB(t, "controller", "speaker"), t.TempDir()
+	for _, program := range []string{"controller", "speaker"} {
+		expect.Must(t, lab.PackImages(t.Context(), images, built, version, program))
+		expect.Must(t, l.LoadImages(t.Context(), lab.Archive(images, program)))
+	}
+	source, err := lab.ModuleDir(t.Context(), "metallb", metalLBModule)
+	expect.Must(t, err)
+	objects, err := os.ReadFile(filepath.Join(source, "config", "manifests", "metallb-native.yaml"))
+	expect.Must(t, err)
+	objects = regexp.MustCompile(`image: \S+/(controller|speaker):\S+`).ReplaceAll(objects, []byte("image: $1:"+version))
+	manifest := filepath.Join(t.TempDir(), "metallb.yaml")
+	expect.Must(t, os.WriteFile(manifest, objects, 0o600))
+	kubectl(t, l, "apply", "-f", manifest)
+
+	// The API server's host has no kube-proxy, so it reaches the webhooks through a node.
+	webhooks := kubectl(t, l, "get", "service", "metallb-webhook-service", "-o", "jsonpath={.spec.clusterIP}")
+	_, err = l.Run(t.Context(), lab.ControlPlane, "ip", "route", "add", webhooks, "via", l.Nodes()[0].IPv4.String())
+	expect.Must(t, err)
+	waitMetalLB(t, l)
+	expect.Eventually(t, "MetalLB's webhooks to accept a pool", func(ctx context.Context) error {
+		_, err := l.Kubectl(ctx, "apply", "--namespace", metalLBNamespace, "-f", "testdata/metallb.yaml")
+		return err
+	})
+	return manifest
+}
+
+// waitMetalLB waits until its pods are ready.
+func waitMetalLB(t *testing.T, l *lab.Lab) {
+	t.Helper()
+	kubectl(t, l, "rollout", "status", "deployment/controller")
+	kubectl(t, l, "rollout", "status", "daemonset/speaker")
+}
+
+// kubectl runs in MetalLB's namespace, and returns what it prints.
+func kubectl(t *testing.T, l *lab.Lab, args ...string) string {
+	t.Helper()
+	said, err := l.Kubectl(expect.Bounded(t), append(args, "--namespace", metalLBNamespace)...)
+	expect.Must(t, err)
+	return said
 }
 
 // configureMetalLB creates its types, a layer 2 pool, and the Pod objects by which
 // speakers find each other.
 func configureMetalLB(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	kubectl := func(args ...string) {
-		t.Helper()
-		_, err := l.Kubectl(expect.Bounded(t), append(args, "--namespace", metalLBNamespace)...)
-		expect.Must(t, err)
-	}
 	source, err := lab.ModuleDir(t.Context(), "metallb", metalLBModule)
 	expect.Must(t, err)
 	types := filepath.Join(source, "config", "crd", "bases")
 	objects, err := filepath.Abs("testdata/metallb.yaml")
 	expect.Must(t, err)
-	kubectl("create", "namespace", metalLBNamespace)
-	kubectl("create", "-f", types)
-	kubectl("wait", "--for=condition=Established", "--timeout=60s", "-f", types)
-	kubectl("create", "-f", objects)
+	kubectl(t, l, "create", "namespace", metalLBNamespace)
+	kubectl(t, l, "create", "-f", types)
+	kubectl(t, l, "wait", "--for=condition=Established", "--timeout=60s", "-f", types)
+	kubectl(t, l, "create", "-f", objects)
 	for _, n := range l.Nodes() {
-		kubectl("run", n.Name, "--image=speaker", "--labels=component=speaker")
-		kubectl("patch", "pod", n.Name, "--subresource=status", "-p", fmt.Sprintf(`{"status": {"podIP": %q}}`, n.IPv4))
+		kubectl(t, l, "run", n.Name, "--image=speaker", "--labels=component=speaker")
+		kubectl(t, l, "patch", "pod", n.Name, "--subresource=status", "-p", fmt.Sprintf(`{"status": {"podIP": %q}}`, n.IPv4))
 	}
 }

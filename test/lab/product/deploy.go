@@ -33,21 +33,7 @@ type Deployment struct {
 // applies the manifests. Of the options, CCMs and Nodes do not count: the manifests
 // say them. Deploy does not wait for anything to be ready; RolledOut does.
 func Deploy(ctx context.Context, l *lab.Lab, o Options) (*Deployment, error) {
-	d := &Deployment{Lab: l, programs: o.Programs, namespace: cmp.Or(o.Namespace, Namespace), out: o.Out}
-	if d.out == nil {
-		d.out = io.Discard
-	}
-	root, err := lab.Root(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if d.programs == "" {
-		d.programs = filepath.Join(l.Dir(), "product")
-		if err := Build(ctx, root, d.programs, d.out); err != nil {
-			return nil, err
-		}
-	}
-	objects, err := o.objects(ctx, l, root)
+	d, objects, err := build(ctx, l, o)
 	if err != nil {
 		return nil, err
 	}
@@ -59,14 +45,48 @@ func Deploy(ctx context.Context, l *lab.Lab, o Options) (*Deployment, error) {
 	return d, d.install(ctx, objects)
 }
 
-// install gives the nodes the images that objects name, before the objects are there:
-// a kubelet that misses one looks again only after a while.
-func (d *Deployment) install(ctx context.Context, objects string) error {
+// Prepare gives the nodes the images that manifests/base names, and applies nothing.
+func Prepare(ctx context.Context, l *lab.Lab) error {
+	d, objects, err := build(ctx, l, Options{})
+	if err != nil {
+		return err
+	}
+	return d.loadFor(ctx, objects)
+}
+
+// build returns a Deployment that has its programs, and the objects to apply.
+func build(ctx context.Context, l *lab.Lab, o Options) (*Deployment, string, error) {
+	d := &Deployment{Lab: l, programs: o.Programs, namespace: cmp.Or(o.Namespace, Namespace), out: o.Out}
+	if d.out == nil {
+		d.out = io.Discard
+	}
+	root, err := lab.Root(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	if d.programs == "" {
+		d.programs = filepath.Join(l.Dir(), "product")
+		if err := Build(ctx, root, d.programs, d.out); err != nil {
+			return nil, "", err
+		}
+	}
+	objects, err := o.objects(ctx, l, root)
+	return d, objects, err
+}
+
+// loadFor gives the nodes the images that objects name.
+func (d *Deployment) loadFor(ctx context.Context, objects string) error {
 	match := ourImage.FindStringSubmatch(objects)
 	if match == nil {
 		return errors.New("the objects name no image of the product")
 	}
-	if err := d.Load(ctx, match[2]); err != nil {
+	return d.Load(ctx, match[2])
+}
+
+// install loads the images before the objects are there: a kubelet that misses one looks
+// again only after a while.
+func (d *Deployment) install(ctx context.Context, objects string) error {
+	if err := d.loadFor(ctx, objects); err != nil {
 		return err
 	}
 	d.objects = objects
