@@ -29,7 +29,7 @@ import (
 // With the fourth the condition NetworkUnavailable bars no node: the node says
 // itself when that makes it unfit. A settling node may keep the homes that it serves.
 // A node ranks last on a link where two others no longer hear it.
-// A link with a wider subnet is no substitute for one that is down.
+// The link with the narrowest subnet wins, and one with a wider subnet is no substitute.
 // A Service may ask that a terminating pod counts like a ready one.
 const Rules = 4
 

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -98,9 +99,9 @@ func Selects(a config.Advertisement, s *Service, pool string) bool {
 // GatewayLink returns the one among a node's links on which an advertisement's gateway is:
 // the link in its subnet, or else the first that the advertisement would announce on.
 func GatewayLink(links []Link, how config.Layer2, gateway netip.Addr) (Link, bool) {
-	chosen := chooseLinks(links, gateway, []config.Layer2{how})
+	chosen := chooseLinks(links, gateway, []config.Layer2{how}, election.Rules)
 	if len(chosen) == 0 {
 		return Link{}, false
 	}
-	return slices.MinFunc(chosen, preference(gateway)), true
+	return slices.MinFunc(chosen, preference(gateway, election.Rules)), true
 }

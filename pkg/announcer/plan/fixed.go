@@ -3,13 +3,14 @@ package plan
 import (
 	"net/netip"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // FixedLinks returns the links for an address that belongs to no Service, by the
 // same rule as for one that does. They are down only if none that fits is up.
 func FixedLinks(links []Link, address netip.Addr, how config.Layer2) []Link {
-	return chooseLinks(links, address, []config.Layer2{how})
+	return chooseLinks(links, address, []config.Layer2{how}, election.Rules)
 }
 
 // FixedPeerings returns the peerings of a node without labels that serves

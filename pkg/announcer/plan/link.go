@@ -22,8 +22,8 @@ var virtual = [...]string{
 // one without the link that the address belongs to. Of several links in one
 // LAN only the best is left, so that a LAN sees one MAC per address. Links
 // that are down are left out, unless none of those wanted is up.
-func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2) []Link {
-	best := slices.SortedFunc(slices.Values(links), preference(address))
+func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2, rules int) []Link {
+	best := slices.SortedFunc(slices.Values(links), preference(address, rules))
 	wanted := make([]bool, len(best))
 	for _, w := range settings {
 		if len(w.Interfaces) == 0 {
@@ -49,11 +49,18 @@ func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2) []L
 
 // preference sorts links that are up first, then those with the narrowest subnet that
 // holds address, the one with the Node's address, the lowest metric, the lowest index.
-func preference(address netip.Addr) func(a, b Link) int {
+// Rules before the fourth take all subnets that hold it as equal.
+func preference(address netip.Addr, rules int) func(a, b Link) int {
+	fit := func(l Link) int {
+		if rules < 4 {
+			return min(l.subnetBits(address), 0)
+		}
+		return l.subnetBits(address)
+	}
 	return func(a, b Link) int {
 		return cmp.Or(
 			trueFirst(a.Up, b.Up),
-			cmp.Compare(b.subnetBits(address), a.subnetBits(address)),
+			cmp.Compare(fit(b), fit(a)),
 			trueFirst(a.NodeIP, b.NodeIP),
 			cmp.Compare(a.Metric, b.Metric),
 			cmp.Compare(a.Index, b.Index),

@@ -262,7 +262,7 @@ func naiveLinksDown(s Snapshot, a netip.Addr, m Member, svc Service) bool {
 			wishes = append(wishes, *ad.Layer2)
 		}
 	}
-	links := chooseLinks(m.Links, a, wishes)
+	links := chooseLinks(m.Links, a, wishes, naiveRules(s))
 	return len(links) > 0 && (!links[0].Up || naiveRules(s) >= 4 && narrowerIsDown(m.Links, links[0], a, wishes))
 }
 
@@ -376,9 +376,9 @@ func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Servi
 	switch {
 	case len(wishes) == 0:
 		return NotSelected
-	case links != nil && len(chooseLinks(links, a, wishes)) == 0:
+	case links != nil && len(chooseLinks(links, a, wishes, rules)) == 0:
 		return NoInterface
-	case links != nil && rules == 1 && !chooseLinks(links, a, wishes)[0].Up:
+	case links != nil && rules == 1 && !chooseLinks(links, a, wishes, rules)[0].Up:
 		return NoInterface
 	case svc.Local && !slices.Contains(local, n.Name):
 		return NoLocalEndpoint

@@ -43,7 +43,7 @@ func (v *view) linkFault(node int, address netip.Addr, settings []config.Layer2)
 	case !v.nodes[node].linksKnown():
 		return ""
 	}
-	links := chooseLinks(v.nodes[node].member.Links, address, settings)
+	links := chooseLinks(v.nodes[node].member.Links, address, settings, v.rules)
 	switch {
 	case len(links) == 0 || !links[0].Up && v.rules < 2:
 		return NoInterface
@@ -119,7 +119,7 @@ func (v *view) linkChoice(node int, address netip.Addr, advertisements []int) li
 	}
 	p.layer2 = merge(settings)
 	if told {
-		p.links = chooseLinks(v.nodes[node].member.Links, address, settings)
+		p.links = chooseLinks(v.nodes[node].member.Links, address, settings, v.rules)
 	}
 	p.names = linkNames(p.links)
 	holds := func(l Link) bool { return l.holds(address) }
