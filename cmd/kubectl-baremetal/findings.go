@@ -3,6 +3,7 @@ package main
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -13,6 +14,7 @@ import (
 // addFindings adds to a view what may leave the node's links dark.
 func addFindings(v *diagnose.View, p debugpage.Plan) {
 	v.Unaddressed, v.Detours = map[string]bool{}, detours(p)
+	v.HeldLong, v.WereHeldLong = heldLong(p, time.Now())
 	for _, l := range p.Host {
 		if l.NoIPv4 {
 			v.Unaddressed[l.Name] = false
@@ -67,4 +69,29 @@ func gatewaysByLink(p debugpage.Plan) map[string][]netip.Addr {
 		}
 	}
 	return out
+}
+
+// heldLong returns the owners whose stand-in has lasted long by now, and those that lost their
+// addresses within the last hour because a long one ran out.
+func heldLong(p debugpage.Plan, now time.Time) (lasting, ended []string) {
+	s, err := p.Snapshot()
+	if err != nil || s.Config.Membership.StandIn <= diagnose.LongStandIn {
+		return nil, nil
+	}
+	standsIn := plan.StandsInFor(p.Verdicts, s.Node)
+	for _, o := range p.Outages {
+		if standsIn[o.Node] > 0 && now.Sub(o.Since) > diagnose.LongStandIn {
+			lasting = append(lasting, o.Node)
+		}
+	}
+	// A stand-in that is not heard ends at once, with the same cause.
+	unheard := slices.ContainsFunc(s.Members, func(m plan.Member) bool {
+		return slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NoStandIn })
+	})
+	for _, m := range p.Moves {
+		if m.Why == plan.CauseStandInEnded && now.Sub(m.Time) < time.Hour && !unheard {
+			ended = append(ended, m.From)
+		}
+	}
+	return lasting, ended
 }

@@ -3,7 +3,9 @@ package main
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -19,6 +21,43 @@ func TestGatewayEndsTheDetourOfItsFamily(t *testing.T) {
 		p.Answering = []plan.Announcement{{Address: p.Verdicts[0].Address, Links: []plan.Link{second}}}
 		if got := detours(p); !slices.Equal(got, want) {
 			t.Errorf("%q: got %v, want %v", gateways, got, want)
+		}
+	}
+}
+
+func TestOnlyALongStandInIsReported(t *testing.T) {
+	now := time.Now()
+	holds := func(long time.Duration) func(*debugpage.Plan) {
+		return func(p *debugpage.Plan) {
+			p.Verdicts[0].Owner, p.Verdicts[0].StandIn = "n3", p.World.Node
+			p.Outages = []debugpage.Outage{{Node: "n3", Since: now.Add(-long)}}
+		}
+	}
+	moved := func(why plan.Cause, ago time.Duration) func(*debugpage.Plan) {
+		return func(p *debugpage.Plan) { p.Moves = []debugpage.Move{{From: "n3", Why: why, Time: now.Add(-ago)}} }
+	}
+	ranOut := moved(plan.CauseStandInEnded, time.Minute)
+	for name, test := range map[string]struct {
+		edit           func(*debugpage.Plan)
+		lasting, ended []string
+	}{
+		"at rest":       {edit: func(*debugpage.Plan) {}},
+		"a restart":     {edit: holds(5 * time.Second)},
+		"a slow pull":   {edit: holds(40 * time.Second), lasting: []string{"n3"}},
+		"a dead node":   {edit: func(p *debugpage.Plan) { holds(time.Minute)(p); p.Verdicts[0].StandIn = "" }},
+		"it ran out":    {edit: ranOut, ended: []string{"n3"}},
+		"long ago":      {edit: moved(plan.CauseStandInEnded, 2*time.Hour)},
+		"another cause": {edit: moved(plan.CauseMachineSilent, time.Minute)},
+		"it was unheard": {edit: func(p *debugpage.Plan) {
+			ranOut(p)
+			p.World.Members[0].Links = []plan.Link{{Findings: plan.Findings{NoStandIn: true}}}
+		}},
+		"the remedy": {edit: func(p *debugpage.Plan) { ranOut(p); p.Document += "membership: {standIn: 30s}\n" }},
+	} {
+		p := newPlan(t)
+		test.edit(&p)
+		if v := view(pageResult{plan: p}); !slices.Equal(v.HeldLong, test.lasting) || !slices.Equal(v.WereHeldLong, test.ended) {
+			t.Errorf("%s: %v last and %v have ended, want %v and %v", name, v.HeldLong, v.WereHeldLong, test.lasting, test.ended)
 		}
 	}
 }

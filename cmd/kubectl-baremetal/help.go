@@ -133,6 +133,7 @@ check says how to find out.
   rp_filter, mtu      of the links, as announcers see them
   clients             what check finds for a sample of addresses
   replies             only where they leave by another link than requests come in
+  stand-ins           only during and after a long one: what it does with EVPN
   subnets             layer 2 pools with addresses in no node's subnet
   bgp                 sessions with routers that are down, and why
   hold-time           BGP peers with a long hold time and no BFD

@@ -148,6 +148,10 @@ type View struct {
 	StandsInFor []string // the owners that it answers for
 	NoEcho      []string // the members that answer none of its echo requests
 
+	// HeldLong are those of StandsInFor that have been away for over LongStandIn. WereHeldLong
+	// have lately lost their addresses at the end of so long a stand-in.
+	HeldLong, WereHeldLong []string
+
 	Unheard, NoStandIn []string // its links with that finding, each as NODE (LINK)
 
 	// Unaddressed has its links without an IPv4 address, and whether each drops all IPv4.
@@ -189,7 +193,7 @@ func Run(f Facts) []Check {
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), detection(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 		clients(f.Traces),
-	}, replies(f), upkeep(f), affinity(f), datapath(f), metal3(f), controlPlane(f))
+	}, replies(f), longStandIns(f), upkeep(f), affinity(f), datapath(f), metal3(f), controlPlane(f))
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.
