@@ -47,7 +47,7 @@ func (n *network) sender(frame []byte) *machine {
 }
 
 // answerForHosts replies to a SYN as the data path of a machine does, and to ARP as the
-// gateway does. It tells whether the frame needs no other delivery.
+// gateway and kernels do. It tells whether the frame needs no other delivery.
 func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done bool) {
 	if n.wiring.frames != nil {
 		n.wiring.frames[from]++
@@ -57,7 +57,7 @@ func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done boo
 		return true
 	}
 	if frame[21] != 1 || netip.AddrFrom4([4]byte(frame[38:])) != gatewayAddress {
-		return false
+		return n.answerForKernel(from, lan, frame)
 	}
 	if from.side == 0 && n.carries(lan, from, nil, frame) {
 		n.transmit(0, lan, slices.Concat(frame[6:12], gatewayMAC[:], frame[12:21], []byte{2}, gatewayMAC[:], frame[38:42], frame[22:32]), arrival())

@@ -6,6 +6,7 @@
 //
 //	Hearing  Do other nodes still hear this one on a link?
 //	Hold     Does a machine without its announcer still forward?
+//	Unicast  Does it still have the MAC that its stand-in gives to clients?
 //	Audit    Do the answers of a stand-in arrive?
 //
 // All of them count questions and not time, so a node that stalls accuses nobody. A question

@@ -25,6 +25,8 @@ type Owner struct {
 	Away    bool     // it is held, and this node judges that. Otherwise this node probably would.
 	Stopped bool     // its announcer said that it ends
 	Targets []Target // none if no SYN can tell
+
+	Stations []Station
 }
 
 // Owners returns those that s.Node has to check, by name.
@@ -55,7 +57,7 @@ func Owners(s plan.Snapshot, verdicts []plan.Verdict) []Owner {
 		lead := &verdicts[leads[name]]
 		next := lead.StandIn == "" && slices.Contains(lead.Candidates[1:min(len(lead.Candidates), 3)], s.Node)
 		if next || lead.StandIn == s.Node {
-			owners = append(owners, Owner{name, !next, member(s, name).Stopped, targets(name, verdicts, ports)})
+			owners = append(owners, Owner{name, !next, member(s, name).Stopped, targets(name, verdicts, ports), stations(s, name, verdicts)})
 		}
 	}
 	return owners

@@ -30,9 +30,11 @@ const (
 	// check has ever worked.
 	restartWithin = 20
 
-	// A stand-in is unheard after so many trials in a row with AuditQuestions each.
+	// A stand-in is unheard after so many trials in a row.
 	silencesAtMost = 3
-	AuditQuestions = 3
+
+	// QuestionsAtOnce is how often one trial asks by ARP or NDP.
+	QuestionsAtOnce = 3
 )
 
 // Port is what came of an attempt to connect.
@@ -139,8 +141,13 @@ func (h *Hold) noteBaseline(now time.Time, o Owner) {
 	case h.failures == 0:
 		h.due = now.Add(baselineEvery)
 	case !o.Away: // or the SYN met the very fault that it is to find
-		h.proven, h.due = netip.AddrPort{}, now.Add(min(baselineFirst<<min(h.failures-1, 16), baselineEvery))
+		h.proven, h.due = netip.AddrPort{}, now.Add(retryBaseline(h.failures))
 	}
+}
+
+// retryBaseline returns how long to wait after so many failures in a row.
+func retryBaseline(failures int) time.Duration {
+	return min(baselineFirst<<min(failures-1, 16), baselineEvery)
 }
 
 // Audit listens to one stand-in. The zero value is ready.

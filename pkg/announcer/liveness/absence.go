@@ -30,4 +30,5 @@ func (m *member) absence() plan.Absence {
 var holdEnds = map[cause]plan.Cause{
 	timeIsUp: plan.CauseStandInEnded, peerReleased: plan.CauseStandInEnded,
 	cause(NotForwarding): plan.CauseNotForwarding, cause(NoSign): plan.CauseNotForwarding, cause(StandInUnheard): plan.CauseStandInEnded,
+	cause(MACUnanswered): plan.CauseNotForwarding,
 }

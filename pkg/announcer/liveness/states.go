@@ -128,6 +128,7 @@ type Ending string
 const (
 	NotForwarding  Ending = "it no longer answers a SYN"
 	NoSign         Ending = "neither a Service nor its kubelet answers"
+	MACUnanswered  Ending = "it no longer answers at its MAC"
 	StandInUnheard Ending = "a third node does not hear its stand-in"
 )
 
@@ -142,6 +143,7 @@ var holdTable = []transition[Hold]{
 	{[]Hold{Away}, machineSilent, Released},
 	{[]Hold{Away}, cause(NotForwarding), Released},
 	{[]Hold{Away}, cause(NoSign), Released},
+	{[]Hold{Away}, cause(MACUnanswered), Released},
 	{[]Hold{Away}, cause(StandInUnheard), Released},
 	{[]Hold{Away}, peerReleased, Released},
 }

@@ -22,6 +22,7 @@ const trialsAtMost = 8
 // in a goroutine of its own, and leaves the rest to Run.
 type trials struct {
 	holds    []*hold
+	unicasts []*unicast
 	audits   []*audit
 	standsIn bool // this node does, for some address
 	turn     int
@@ -47,9 +48,11 @@ func newTrials() *trials { return &trials{done: make(chan func())} }
 // follow takes over the duties of a decision, and keeps what is known of those that go on.
 func (t *trials) follow(d *decision) {
 	var holds []*hold
+	var unicasts []*unicast
 	for _, o := range evidence.Owners(d.Snapshot, d.verdicts) {
 		h := findOrNew(t.holds, func(h *hold) bool { return h.owner.Name == o.Name })
 		h.owner, holds = o, append(holds, h)
+		unicasts = append(unicasts, t.unicastsOf(o)...)
 	}
 	var audits []*audit
 	for _, s := range evidence.StandIns(d.Snapshot, d.verdicts) {
@@ -58,7 +61,7 @@ func (t *trials) follow(d *decision) {
 		})
 		a.of, audits = s, append(audits, a)
 	}
-	t.holds, t.audits = holds, audits
+	t.holds, t.unicasts, t.audits = holds, unicasts, audits
 	t.standsIn = len(plan.StandsInFor(d.verdicts, d.Node)) > 0
 }
 
@@ -72,14 +75,24 @@ func findOrNew[T any](known []*T, is func(*T) bool) *T {
 // startTrials starts those that are due. Each round goes on where the one before stopped.
 func (r *rounds) startTrials(ctx context.Context, now time.Time) {
 	t, started := r.trials, 0
-	all := len(t.holds) + len(t.audits)
+	all := len(t.holds) + len(t.unicasts) + len(t.audits)
 	for left := all; left > 0 && started < trialsAtMost; left-- {
-		t.turn = (t.turn + 1) % all
-		if t.turn < len(t.holds) && r.startHold(ctx, now, t.holds[t.turn]) ||
-			t.turn >= len(t.holds) && r.startAudit(ctx, now, t.audits[t.turn-len(t.holds)]) {
+		if t.turn = (t.turn + 1) % all; r.startTrial(ctx, now, t.turn) {
 			started++
 		}
 	}
+}
+
+// startTrial starts a trial, by its place among all, if it is due.
+func (r *rounds) startTrial(ctx context.Context, now time.Time, i int) bool {
+	t := r.trials
+	if i < len(t.holds) {
+		return r.startHold(ctx, now, t.holds[i])
+	}
+	if i -= len(t.holds); i < len(t.unicasts) {
+		return r.startUnicast(ctx, now, t.unicasts[i])
+	}
+	return r.startAudit(ctx, now, t.audits[i-len(t.unicasts)])
 }
 
 // start runs ask, and then in Run's goroutine what that returns.
@@ -174,7 +187,7 @@ func (w *wire) listenTo(ctx context.Context, s evidence.StandIn) (heard, confirm
 	confirmation := answer{mac: s.MAC, note: noteOf(s.Address)}
 	answers, stop := w.listen(func(a answer) bool { return a.address == s.Address || a == confirmation })
 	defer stop()
-	for range evidence.AuditQuestions {
+	for range evidence.QuestionsAtOnce {
 		w.ask(s.MAC, s.Address)
 	}
 	w.hello(s.MAC, confirmation.note)

@@ -1,0 +1,61 @@
+package probe
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
+)
+
+// unicast is the check of one MAC of an owner.
+type unicast struct {
+	evidence.Unicast
+	owner evidence.Owner
+	to    evidence.Station
+	busy  bool
+}
+
+// unicastsOf returns the checks of an owner, and keeps what is known of those that go on.
+func (t *trials) unicastsOf(o evidence.Owner) (out []*unicast) {
+	for _, s := range o.Stations {
+		u := findOrNew(t.unicasts, func(u *unicast) bool {
+			return u.to.Address == s.Address && u.to.MAC == s.MAC && u.to.Link.Index == s.Link.Index
+		})
+		u.owner, u.to, out = o, s, append(out, u)
+	}
+	return out
+}
+
+func (r *rounds) startUnicast(ctx context.Context, now time.Time, u *unicast) bool {
+	to, w := u.to, r.wire(u.to.Link)
+	if u.busy || w == nil || !u.Due(now, u.owner.Away) {
+		return false
+	}
+	r.trials.start(ctx, &u.busy, func(ctx context.Context) func() {
+		answered := w.reaches(ctx, to)
+		return func() {
+			if u.Note(time.Now(), answered) && slices.Contains(r.trials.unicasts, u) {
+				r.o.Release(u.owner.Name, liveness.MACUnanswered)
+			}
+		}
+	})
+	return true
+}
+
+// reaches asks a station alone for its address. The MAC in the answer does not matter: a
+// balancing bond names that of any port.
+func (w *wire) reaches(ctx context.Context, s evidence.Station) bool {
+	answers, stop := w.listen(func(a answer) bool { return a.address == s.Address })
+	defer stop()
+	for range evidence.QuestionsAtOnce {
+		w.ask(s.MAC, s.Address)
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-answers:
+		return true
+	}
+}

@@ -1,0 +1,47 @@
+package simulator
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+)
+
+// answerForKernel replies to an ARP request for a machine's own address that is sent to one of
+// its MACs. It tells whether the frame was such a request. The network's mutex is held.
+func (n *network) answerForKernel(from *machine, lan int, frame []byte) bool {
+	to := n.at(netip.AddrFrom4([4]byte(frame[38:])))
+	if to == nil || frame[21] != 1 || [6]byte(frame) == broadcast {
+		return false
+	}
+	if n.machines[frame[5]-1] == to && int(frame[4]) == lan && to.on(from.side) && n.carries(lan, from, to, frame) {
+		n.transmit(from.side, lan, slices.Concat(frame[6:12], frame[:6], frame[12:21], []byte{2}, frame[:6], frame[38:42], frame[22:32]), arrival())
+	}
+	return true
+}
+
+// The machine still answers echo requests, and its kubelet's port is open.
+func TestHoldEndsWhenTheOwnersMACTakesNoFrames(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		layout layout
+		after  time.Duration
+	}{
+		{"during the hold", layout{workers: 3, onlyUDP: true}, 10 * time.Second},
+		{"as it begins", layout{workers: 3, onlyUDP: true}, 0},
+		{"links without addresses", layout{workers: 4, onlyUDP: true, bareLinks: true}, 10 * time.Second},
+	} {
+		atRest(t, test.name, test.layout, func(t *testing.T, s *scene) {
+			owner, before := s.nodes[2].machine, s.served() // its links have twins, so it can be held
+			address := s.addresses[slices.IndexFunc(s.addresses, func(a netip.Addr) bool { return before[a] == owner })]
+			s.change(crash(s.cluster, s.nodeOf(owner), nil).begin)
+			time.Sleep(test.after)
+			s.movesOnlyFrom(t)
+			s.change(func() { s.wiring.drops = func(_, to *machine, _ []byte) bool { return to == owner } })
+			if took := until(t, func() bool { m := s.served()[address]; return m != nil && m != owner }); took > darkWithin {
+				t.Errorf("dark for %s, want at most %s", took, darkWithin)
+			}
+			s.movesOnlyFrom(t, s.nodeOf(owner))
+		})
+	}
+}
