@@ -20,11 +20,11 @@ import (
 type stub map[string][]any
 
 // api returns a stub with some of the Nodes, and one Service that has its address.
-func api(nodes ...int) stub {
+func api(configuration string, protocol corev1.Protocol, nodes ...int) stub {
 	web := fakeapi.Held("web", serviceAddress)
 	web.Spec.ClusterIP, web.Spec.ClusterIPs = "172.20.0.2", []string{"172.20.0.2"}
 	web.Spec.IPFamilies = []corev1.IPFamily{corev1.IPv4Protocol}
-	web.Spec.Ports = []corev1.ServicePort{{Port: 80, Protocol: corev1.ProtocolTCP}}
+	web.Spec.Ports = []corev1.ServicePort{{Port: 80, Protocol: protocol}}
 	s := stub{
 		"configmaps": {fakeapi.Accepted(configuration)},
 		"secrets":    {corev1.Secret{ObjectMeta: fakeapi.Ours(config.GossipSecret), Data: map[string][]byte{config.GossipSecretKey: []byte(strings.Repeat("k", 32))}}},
@@ -33,7 +33,7 @@ func api(nodes ...int) stub {
 			ObjectMeta:  metav1.ObjectMeta{Namespace: web.Namespace, Name: web.Name, Labels: map[string]string{discoveryv1.LabelServiceName: web.Name}},
 			AddressType: discoveryv1.AddressTypeIPv4,
 			Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{backendAddress}, NodeName: new("n1")}},
-			Ports:       []discoveryv1.EndpointPort{{Name: new(""), Port: new(int32(8080)), Protocol: new(corev1.ProtocolTCP)}},
+			Ports:       []discoveryv1.EndpointPort{{Name: new(""), Port: new(int32(8080)), Protocol: &protocol}},
 		}},
 	}
 	for _, i := range nodes {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
@@ -25,13 +26,13 @@ const (
 	backendAddress = "192.0.2.50"
 	serviceAddress = "192.0.2.100"
 
+	pools = "pools: [{name: lan, addresses: [" + serviceAddress + "]}]\n"
+
 	// Without stand-ins, every wrong verdict on a node moves its address.
-	configuration = fakeapi.Head + `membership: {settle: 0s, standIn: 0s}
-pools: [{name: lan, addresses: [` + serviceAddress + `]}]
-`
+	withoutStandIns = fakeapi.Head + "membership: {settle: 0s, standIn: 0s}\n" + pools
 )
 
-// cluster is nodes with a bond each, a client and a backend, on one switch.
+// cluster is nodes and a client on one switch.
 type cluster struct {
 	t          *testing.T
 	sw, client *wire.Host
@@ -40,31 +41,47 @@ type cluster struct {
 
 type node struct {
 	*wire.Host
-	log     *wire.Log // of its announcer
-	started int       // the length of log when the cluster was whole
+	announcer *os.Process
+	log       *wire.Log // of its announcer
+	started   int       // the length of log when the cluster was whole
 }
 
-func newCluster(t *testing.T) *cluster {
+// newSwitch returns a cluster without nodes, whose client has no address.
+func newSwitch(t *testing.T) *cluster {
 	c := &cluster{t: t, sw: wire.NewHost(t, "switch")}
 	ip(c.sw, "link add name br type bridge", "link set dev br up")
 	c.client = c.plug("client", "eth0")
-	ip(c.client, "address add 192.0.2.200/24 dev eth0", "link set eth0 up")
+	c.client.Up("eth0")
+	return c
+}
+
+// newCluster returns one with a backend, whose nodes have a bond and kube-proxy each.
+func newCluster(t *testing.T) *cluster {
+	c := newSwitch(t)
+	ip(c.client, "address add 192.0.2.200/24 dev eth0")
 	backend := c.plug("backend", "eth0")
 	ip(backend, "address add "+backendAddress+"/24 dev eth0", "link set eth0 up")
 	go echo(listen(backend, ":8080"))
 
 	for i := range nodes {
 		n := &node{Host: c.plug(nodeObject(i).Name, "eth0", "eth1")}
-		ip(n.Host, "link add bond0 type bond mode active-backup miimon 100", "link set eth0 master bond0", "link set eth1 master bond0",
-			"link set bond0 up", "address add "+nodeObject(i).Status.Addresses[0].Address+"/24 dev bond0", "route add default via 192.0.2.254")
+		n.bond("active-backup", nodeObject(i).Status.Addresses[0].Address+"/24")
+		ip(n.Host, "route add default via 192.0.2.254")
 		// The stub knows no selectors, and kube-proxy expects only its own Node.
-		n.start(proxyEnv, api(i), "--hostname-override", n.Name, "--proxy-mode", "ipvs", "--ipvs-strict-arp", "--masquerade-all",
+		n.start(proxyEnv, api(withoutStandIns, corev1.ProtocolTCP, i),
+			"--hostname-override", n.Name, "--proxy-mode", "ipvs", "--ipvs-strict-arp", "--masquerade-all",
 			"--conntrack-max-per-core", "0", "--conntrack-tcp-timeout-established", "0", "--conntrack-tcp-timeout-close-wait", "0")
 		n.awaitProxy()
 		c.nodes = append(c.nodes, n)
 	}
+	c.startAnnouncers(api(withoutStandIns, corev1.ProtocolTCP, 0, 1, 2))
+	return c
+}
+
+// startAnnouncers returns when they have met, and the address has an owner.
+func (c *cluster) startAnnouncers(api stub) {
 	for _, n := range c.nodes {
-		n.log = n.start(announcerEnv, api(0, 1, 2), "--node-name", n.Name)
+		n.announcer, n.log = n.start(announcerEnv, api, "--node-name", n.Name)
 	}
 	for _, n := range c.nodes {
 		n.awaitMembers()
@@ -73,7 +90,6 @@ func newCluster(t *testing.T) *cluster {
 	for _, n := range c.nodes {
 		n.started = len(n.log.String())
 	}
-	return c
 }
 
 // plug makes a host with links to the switch. The switch's ports are called HOST-LINK.
@@ -88,6 +104,12 @@ func (c *cluster) plug(name string, links ...string) *wire.Host {
 	return h
 }
 
+// bond makes bond0 of the node's two links, with an address. More options may follow the mode.
+func (n *node) bond(mode, address string) {
+	ip(n.Host, "link add bond0 type bond miimon 100 mode "+mode, "link set eth0 master bond0", "link set eth1 master bond0",
+		"link set bond0 up", "address add "+address+" dev bond0")
+}
+
 // activePort returns the switch's port for the link that the node's bond uses.
 func (n *node) activePort() string {
 	active, err := n.Net.LinkByIndex(n.Link("bond0").(*netlink.Bond).ActiveSlave)
@@ -96,7 +118,7 @@ func (n *node) activePort() string {
 }
 
 // start runs the program that a variable names until the test ends, with an API server of its own.
-func (n *node) start(env string, api http.Handler, args ...string) *wire.Log {
+func (n *node) start(env string, api http.Handler, args ...string) (*os.Process, *wire.Log) {
 	listener := listen(n.Host, "127.0.0.1:0")
 	go func() { _ = http.Serve(listener, api) }() // until the listener is closed
 	kubeconfig := filepath.Join(n.T.TempDir(), "kubeconfig")
@@ -115,7 +137,7 @@ func (n *node) start(env string, api http.Handler, args ...string) *wire.Log {
 			n.T.Logf("%s on %s said last:\n%s", filepath.Base(cmd.Path), n.Name, said[max(0, len(said)-4000):])
 		}
 	})
-	return log
+	return cmd.Process, log
 }
 
 // awaitProxy waits until kube-proxy has given the node the Service's address.

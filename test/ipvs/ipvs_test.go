@@ -1,5 +1,6 @@
-// Package ipvs runs whole announcers on bonded nodes, beside kube-proxy in IPVS mode. The
-// API server is a stub, so that all of it fits into the emulated machine of test/kernel.
+// Package ipvs runs whole announcers on bonds, VLANs and VRFs, and beside kube-proxy in IPVS
+// mode. The API server is a stub, so that all of it fits into the emulated machine of
+// test/kernel.
 package ipvs
 
 import (
@@ -29,7 +30,8 @@ func TestRealKernelBondedNodesWithIPVS(t *testing.T) {
 	}
 	wire.Need(t, "ip", "ipset", "iptables")
 	if os.Getenv(announcerEnv) == "" {
-		build(t)
+		buildAnnouncer(t)
+		findProxy(t)
 	}
 	if kernel.Emulate(t, kernel.Bond, kernel.IPVS, kernel.Dummy) {
 		return
@@ -68,21 +70,26 @@ func TestRealKernelBondedNodesWithIPVS(t *testing.T) {
 	t.Logf("%s is cut off, and %s serves after %s", owner.Name, c.owner().Name, time.Since(began).Round(time.Millisecond))
 }
 
-// build builds the announcer, and takes kube-proxy from the lab.
-func build(t *testing.T) {
-	run := func(args ...string) []string {
-		cmd := exec.Command("go", args...)
-		cmd.Env, cmd.Stderr = append(os.Environ(), "CGO_ENABLED=0"), t.Output()
-		printed, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("%s: %v", cmd, err)
-		}
-		return strings.Fields(string(printed))
+// runGo runs the go command, and returns the words that it prints.
+func runGo(t *testing.T, args ...string) []string {
+	cmd := exec.Command("go", args...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), "CGO_ENABLED=0"), t.Output()
+	printed, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v", cmd, err)
 	}
+	return strings.Fields(string(printed))
+}
+
+func buildAnnouncer(t *testing.T) {
 	announcer := filepath.Join(t.TempDir(), "announcer")
-	run("build", "-ldflags=-s -w", "-o", announcer, "../../cmd/announcer")
+	runGo(t, "build", "-ldflags=-s -w", "-o", announcer, "../../cmd/announcer")
 	t.Setenv(announcerEnv, announcer)
-	for _, path := range run("-C", "../lab", "run", "./cmd/lab", "build") {
+}
+
+// findProxy takes kube-proxy from the lab.
+func findProxy(t *testing.T) {
+	for _, path := range runGo(t, "-C", "../lab", "run", "./cmd/lab", "build") {
 		if filepath.Base(path) == "kube-proxy" {
 			t.Setenv(proxyEnv, path)
 		}

@@ -1,0 +1,257 @@
+package ipvs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
+	"github.com/ccm-baremetal/ccm-baremetal/test/kernel"
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
+)
+
+// darkWithin is how long requests may fail while the owner's kernel lives.
+const darkWithin = 5 * time.Second
+
+// TestRealKernelRequestsByEachKindOfLink judges by a client's requests. To spare the emulated
+// machine, the nodes have no kube-proxy: each has the address as under IPVS, and answers itself.
+func TestRealKernelRequestsByEachKindOfLink(t *testing.T) {
+	if os.Getenv("CCM_SOAK") == "" {
+		t.Skip("takes minutes of a core: make soak runs it")
+	}
+	wire.Need(t, "ip", "bridge")
+	if os.Getenv(announcerEnv) == "" {
+		buildAnnouncer(t)
+	}
+	if kernel.Emulate(t, kernel.Bond, kernel.VLAN, kernel.VRF, kernel.Dummy) {
+		return
+	}
+	for _, protocol := range []corev1.Protocol{corev1.ProtocolTCP, corev1.ProtocolUDP} {
+		t.Run("BondChangesItsMAC"+string(protocol), func(t *testing.T) { bondChangesItsMAC(t, protocol) })
+	}
+	t.Run("BondFailsOverBelowAVLAN", bondFailsOverBelowAVLAN)
+	t.Run("SameAddressInAVLAN", sameAddressInAVLAN)
+	t.Run("BalancingBond", balancingBond)
+	t.Run("StandInInAVRF", standInInAVRF)
+}
+
+// The stand-in knows only the former MAC. With UDP no SYN can tell, and the kubelet answers on.
+func bondChangesItsMAC(t *testing.T, protocol corev1.Protocol) {
+	s := newSite(t, protocol, "", func(n *node, address string) { n.bond("active-backup fail_over_mac active", address) })
+	ip(s.client, "address add 192.0.2.200/24 dev eth0")
+	owner := s.hold()
+	before := owner.Link("bond0").Attrs().HardwareAddr.String()
+	ip(s.sw, "link set dev "+owner.activePort()+" down")
+	next := s.served()
+	if now := owner.Link("bond0").Attrs().HardwareAddr.String(); now == before || next == owner {
+		t.Errorf("%s serves, and the MAC of %s went from %s to %s", next.Name, owner.Name, before, now)
+	}
+	if why := "it no longer answers at its MAC"; protocol == corev1.ProtocolUDP && !s.logged(why) {
+		t.Errorf("no announcer says %q", why)
+	}
+}
+
+// The former port stays up, so the switch forgets nothing. The kernel announces the change
+// only on links that have an address.
+func bondFailsOverBelowAVLAN(t *testing.T) {
+	s := newSite(t, corev1.ProtocolTCP, "advertisements: [{layer2: {interfaces: [vlan20]}}]", func(n *node, address string) {
+		n.bond("active-backup", address)
+		ip(n.Host, "link add vlan20 link bond0 up type vlan id 20", "route add 198.51.100.0/24 dev vlan20")
+	})
+	s.trunk()
+	ip(s.client, "link add vlan20 link eth0 up type vlan id 20", "address add 198.51.100.200/24 dev vlan20", "route add "+serviceAddress+" dev vlan20")
+	owner := s.served()
+	for range 2 {
+		time.Sleep(6 * time.Second) // the rounds of announcements are over
+		spare := map[string]string{owner.Name + "-eth0": "eth1", owner.Name + "-eth1": "eth0"}[owner.activePort()]
+		ip(owner.Host, "link set bond0 type bond active_slave "+spare)
+		if next := s.served(); next != owner {
+			t.Errorf("the address went from %s to %s", owner.Name, next.Name)
+		}
+	}
+}
+
+// The nodes announce on the parent of a VLAN, in which another station has the address.
+func sameAddressInAVLAN(t *testing.T) {
+	s := newSite(t, corev1.ProtocolTCP, "", func(n *node, address string) {
+		ip(n.Host, "link set eth0 up", "address add "+address+" dev eth0", "link add vlan20 link eth0 up type vlan id 20")
+	})
+	ip(s.client, "address add 192.0.2.200/24 dev eth0")
+	station, visitor := s.plug("station", "eth0"), s.plug("visitor", "eth0")
+	s.trunk()
+	for h, address := range map[*wire.Host]string{station: serviceAddress, visitor: "192.0.2.201"} {
+		h.Sysctl("net/ipv4/conf/all/arp_ignore", "1")
+		ip(h, "link set eth0 up", "link add vlan20 link eth0 up type vlan id 20", "address add "+address+"/24 dev vlan20")
+	}
+	answerWithName(station, s.network)
+	for range 3 {
+		s.served()
+		station.Sh("ip neighbour flush all; echo 1 >/proc/sys/net/ipv4/conf/vlan20/arp_notify; ip link set vlan20 down; ip link set vlan20 up")
+		ip(visitor, "neighbour flush all")
+		time.Sleep(time.Second)
+		if name, err := request(visitor, s.network); name != station.Name {
+			t.Errorf("in the VLAN %q answers: %v", name, err)
+		}
+	}
+	s.noConflict()
+}
+
+// Such a bond sends with the MACs of its ports, and hears itself through the switch.
+func balancingBond(t *testing.T) {
+	s := newSite(t, corev1.ProtocolTCP, "", func(n *node, address string) { n.bond("balance-alb", address) })
+	ip(s.client, "address add 192.0.2.200/24 dev eth0")
+	if owner := s.hold(); s.served() != owner {
+		t.Errorf("%s has lost the address", owner.Name)
+	}
+	s.noConflict()
+}
+
+// Gossip has the first link, and the main routing table does not lead to the second.
+func standInInAVRF(t *testing.T) {
+	s := newSite(t, corev1.ProtocolTCP, "advertisements: [{layer2: {interfaces: [eth1]}}]", func(n *node, address string) {
+		n.Sysctl("net/ipv4/tcp_l3mdev_accept", "1")
+		ip(n.Host, "link set eth0 up", "address add "+address+" dev eth0", "link add red up type vrf table 10", "link set services master red",
+			"link set eth1 master red up", "address add "+strings.Replace(address, "192.0.2.", "198.51.100.", 1)+" dev eth1")
+	})
+	ip(s.client, "address add 198.51.100.200/24 dev eth0", "route add "+serviceAddress+" dev eth0")
+	s.hold()
+}
+
+// site is a cluster whose nodes answer requests with their names.
+type site struct {
+	*cluster
+	network string // of the Service
+}
+
+// newSite starts announcers with more keys in their configuration. connect sets up the two
+// links of a node, and gives it an address with its prefix length. The client has none yet.
+func newSite(t *testing.T, protocol corev1.Protocol, keys string, connect func(n *node, address string)) site {
+	s := site{newSwitch(t), strings.ToLower(string(protocol))}
+	for i := range nodes {
+		n := &node{Host: s.plug(nodeObject(i).Name, "eth0", "eth1")}
+		for key, value := range map[string]string{
+			"ipv4/conf/all/arp_ignore": "1", "ipv4/conf/all/arp_announce": "2", "ipv4/conf/all/rp_filter": "0",
+			"ipv4/conf/default/rp_filter": "0", "ipv6/conf/default/disable_ipv6": "1",
+		} {
+			n.Sysctl("net/"+key, value)
+		}
+		ip(n.Host, "link add services up type dummy")
+		connect(n, nodeObject(i).Status.Addresses[0].Address+"/24")
+		ip(n.Host, "address add "+serviceAddress+" dev services")
+		answerWithName(n.Host, s.network)
+		go echo(listen(n.Host, ":10250")) // the kubelet
+		s.nodes = append(s.nodes, n)
+	}
+	s.client.Sysctl("net/ipv4/conf/all/rp_filter", "0")
+	s.client.Sysctl("net/ipv4/conf/default/rp_filter", "0")
+	s.startAnnouncers(api(fakeapi.Head+"membership: {settle: 0s}\n"+pools+keys, protocol, 0, 1, 2))
+	return s
+}
+
+// trunk makes the switch learn for each VLAN apart, with VLAN 20 on all ports.
+func (s site) trunk() {
+	s.sw.Sh(`ip link set dev br type bridge vlan_filtering 1
+		for port in $(ip -brief link show master br | cut -d @ -f 1); do bridge vlan add vid 20 dev $port; done`)
+}
+
+// served returns the node that answers a request of the client, which has to happen soon.
+func (s site) served() (by *node) {
+	s.t.Helper()
+	began, failed := time.Now(), -1
+	wire.Eventually(s.t, 3*patience, 10*time.Millisecond, func() error {
+		failed++
+		name, err := request(s.client, s.network)
+		for _, by = range s.nodes {
+			if by.Name == name {
+				return nil
+			}
+		}
+		return errors.Join(fmt.Errorf("%q answers", name), err)
+	})
+	dark := time.Since(began).Round(10 * time.Millisecond)
+	if s.t.Logf("%s serves after %s and %d failed requests", by.Name, dark, failed); dark > darkWithin {
+		s.t.Errorf("want at most %s", darkWithin)
+	}
+	return by
+}
+
+// hold kills the announcer of the owner, and returns that node. New clients still have to reach it.
+func (s site) hold() *node {
+	s.t.Helper()
+	owner := s.served()
+	owner.Must(owner.announcer.Kill())
+	time.Sleep(darkWithin + time.Second) // longer than a hold without a sign
+	ip(s.client, "neighbour flush all")
+	if next := s.served(); next != owner {
+		s.t.Fatalf("without its announcer, %s has lost the address to %s", owner.Name, next.Name)
+	}
+	return owner
+}
+
+// logged tells whether any announcer has said something since the cluster was whole.
+func (s site) logged(text string) bool {
+	for _, n := range s.nodes {
+		if strings.Contains(n.log.String()[n.started:], text) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s site) noConflict() {
+	if s.t.Helper(); s.logged("address conflict") {
+		s.t.Error("an announcer reports a conflict")
+	}
+}
+
+// answerWithName answers each connection or datagram for the Service, until the test ends.
+func answerWithName(h *wire.Host, network string) {
+	if network == "tcp" {
+		l := listen(h, ":80")
+		go func() {
+			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+				_, _ = io.WriteString(conn, h.Name) // the client will tell
+				_ = conn.Close()
+			}
+		}()
+		return
+	}
+	var conn net.PacketConn
+	var err error
+	h.Do(func() { conn, err = net.ListenPacket(network, serviceAddress+":80") })
+	h.Must(err)
+	h.T.Cleanup(func() { _ = conn.Close() })
+	go func() {
+		b := make([]byte, 1)
+		for _, from, err := conn.ReadFrom(b); err == nil; _, from, err = conn.ReadFrom(b) {
+			_, _ = conn.WriteTo([]byte(h.Name), from) // the client will tell
+		}
+	}()
+}
+
+// request returns the answer to one request for the Service.
+func request(from *wire.Host, network string) (string, error) {
+	const within = 200 * time.Millisecond
+	var conn net.Conn
+	var err error
+	if from.Do(func() { conn, err = net.DialTimeout(network, serviceAddress+":80", within) }); err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	if err = conn.SetDeadline(time.Now().Add(within)); err == nil && network == "udp" {
+		_, err = conn.Write([]byte{0})
+	}
+	if err != nil {
+		return "", err
+	}
+	answer := make([]byte, 16)
+	n, err := conn.Read(answer)
+	return string(answer[:n]), err
+}
