@@ -198,21 +198,11 @@ func (p *plugin) testStandInUnheard(a netip.Addr) {
 // on the first.
 func (p *plugin) testSecondLAN(text string) {
 	t := p.t
-	ipOn(t, lab.Router, "link add second up type bridge", "address add 192.0.2.1/24 dev second")
-	t.Cleanup(func() { ipOn(t, lab.Router, "link delete second") })
-	filter := func(host, link string, mode int) {
-		_, err := cluster.Run(bounded(t), host, "sh", "-c", fmt.Sprintf("cd /proc/sys/net/ipv4/conf; echo 0 >all/rp_filter; echo %d >%s/rp_filter", mode, link))
-		must(t, err)
-	}
-	filter(lab.Router, "eth0", 0) // replies come back by the first LAN
+	addSecondLAN(t)
 	for _, n := range names() {
-		ipOn(t, lab.Router, fmt.Sprintf("link add to-%[1]s up master second type veth peer name eth1 netns @%[1]s", n))
-		t.Cleanup(func() { ipOn(t, lab.Router, "link delete to-"+n) })
-		ipOn(t, n, "link set eth1 up")
-		filter(n, "eth1", 2)
+		reversePath(t, n, "eth1", 2)
 	}
-	enforce(t, text+"- {name: second, autoAssign: false, addresses: [192.0.2.100-192.0.2.109]}\n"+
-		"advertisements: [{name: lan, pools: [lan], layer2: {}}, {name: second, pools: [second], layer2: {interfaces: [eth1]}}]\n")
+	enforce(t, text+secondPool+namedLinks("eth1"))
 	s := lab.LoadBalancer("dark", "second", "web")
 	s.Annotations = map[string]string{"ccm-baremetal.io/pool": "second"}
 	a := address(t, create(t, s))
@@ -220,7 +210,7 @@ func (p *plugin) testSecondLAN(text string) {
 	saysAnnounced(t, s, metav1.ConditionFalse, "ReversePathFilter", "net/ipv4/conf/eth1/rp_filter to 0")
 	p.shows([]string{"doctor"}, 1, `fail +rp_filter +all IPv4 is dropped`, `unknown +replies .*\(eth1\)`)
 	for _, n := range names() {
-		filter(n, "eth1", 0)
+		reversePath(t, n, "eth1", 0)
 	}
 	reachable(t, a)
 	p.shows([]string{"check", a.String()}, 0, `ok +arp +the answer on eth1`, `ok +tcp/80`)

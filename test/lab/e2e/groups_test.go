@@ -92,9 +92,15 @@ var groups = map[string][]string{
 		"TestOwnership",
 		"TestServiceByFRR",
 	},
-	"machines": {"TestAddressesAreNotLeftDark", "TestAddressesMoveOnlyForACause", "TestAddressesStayWithTheirMachines"},
-	"chaos":    {"TestRandomFaults"},
-	takeovers:  nil,
+	"machines": {
+		"TestAddressesAreNotLeftDark",
+		"TestAddressesMoveOnlyForACause",
+		"TestAddressesStayWithTheirMachines",
+		"TestDetectionForVirtualMachines",
+		"TestRequestsOnUnusualNetworks",
+	},
+	"chaos":   {"TestRandomFaults"},
+	takeovers: nil,
 }
 
 const takeovers = "takeovers"
