@@ -16,22 +16,22 @@ const rejoinWithin = 10 * time.Second
 // staleness decides when this node knows less of the cluster than the others do. It would
 // act on homes and endpoints that have changed.
 type staleness struct {
-	stale    bool
-	served   time.Time // since when most members have had an API server; zero: they have none
-	lacking  time.Time // since when this node has had none; zero: it has one
-	minority bool      // as of the last step
-	rejoined time.Time // when it last ceased to be a minority, without an API server
+	stale   bool
+	served  time.Time // since when most members have had an API server; zero: they have none
+	lacking time.Time // since when this node has had none; zero: it has one
+	cutOff  bool      // in a minority or isolated, as of the last step
+	blind   time.Time // when it was last both cut off and without an API server
 }
 
 // step tells whether the node is stale. That lasts until it has an API server again,
 // whatever becomes of the others. Merged is when a member last came back that had been
 // active elsewhere.
 func (st *staleness) step(now time.Time, s plan.Snapshot, merged time.Time) bool {
-	minority, lead := s.Minority(), apiLead(s)
-	if st.minority && !minority && s.Self.NoAPI {
-		st.rejoined = now
+	cutOff, lead := s.Minority() || s.Isolated, apiLead(s)
+	if (st.cutOff || cutOff) && s.Self.NoAPI {
+		st.blind = now
 	}
-	st.minority = minority
+	st.cutOff = cutOff
 	st.served = since(st.served, lead > 0, now)
 	st.lacking = since(st.lacking, s.Self.NoAPI, now.Add(-plan.NoAPIAfter))
 	switch due := st.due(); {
@@ -39,7 +39,7 @@ func (st *staleness) step(now time.Time, s plan.Snapshot, merged time.Time) bool
 		st.stale = false
 	case !due.IsZero() && !now.Before(due):
 		st.stale = true
-	case now.Sub(st.rejoined) < rejoinWithin && now.Sub(merged) < rejoinWithin:
+	case now.Sub(st.blind) < rejoinWithin && now.Sub(merged) < rejoinWithin:
 		// It cannot know what was written while it was cut off. A majority changes homes
 		// within seconds, a half only once Kubernetes has given this node up.
 		st.stale = st.stale || lead > 0 || lead == 0 && now.Sub(st.lacking) >= staleAfter

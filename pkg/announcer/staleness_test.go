@@ -2,6 +2,7 @@ package announcer
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,14 +11,15 @@ import (
 )
 
 // clusterOf returns the view of the first node. It has a letter per node: y has an API
-// server, n has none, a is away, and a dash is no member.
+// server, n has none, a is away, a dash is no member, and x is none and not Ready.
 func clusterOf(nodes string) plan.Snapshot {
 	s := plan.Snapshot{Node: "n0", Self: plan.Standing{NoAPI: nodes[0] == 'n'}}
+	s.Isolated = !strings.ContainsAny(nodes[1:], "yn")
 	s.Config.Advertisements = []config.Advertisement{{}}
 	for i, letter := range nodes {
 		name := fmt.Sprint("n", i)
-		s.Nodes = append(s.Nodes, plan.Node{Name: name, Ready: true})
-		if letter != '-' {
+		s.Nodes = append(s.Nodes, plan.Node{Name: name, Ready: letter != 'x'})
+		if letter != '-' && letter != 'x' {
 			s.Members = append(s.Members, plan.Member{Name: name, Away: letter == 'a', Standing: plan.Standing{NoAPI: letter == 'n'}})
 		}
 	}
@@ -47,6 +49,7 @@ func TestStaleness(t *testing.T) {
 		"it rejoins the only other after a long cut":       {{0, "n-", false, false}, {60, "ny", true, true}},
 		"the others reboot, and bring the API server back": {{0, "n--", false, false}, {60, "nyy", false, false}},
 		"all lose it just after it has rejoined":           {{0, "y--", false, false}, {1, "yyy", true, false}, {10, "nyy", false, false}},
+		"it rejoins those that it took for dead":           {{0, "nxx", false, false}, {10, "nyy", true, true}},
 		"a third member rejoins it":                        {{0, "ny-", false, false}, {60, "nyy", true, false}},
 	} {
 		var st staleness
