@@ -64,7 +64,7 @@ type checker struct {
 	*cluster
 	active  map[*fault]bool
 	alone   *fault                  // the only fault since the cluster was at rest; nil: none, or several
-	since   map[string]time.Time    // when each thing that is wrong began
+	since   map[string]onset        // when each thing that is wrong began
 	mayLose map[*node]time.Time     // until when it may lose addresses
 	mayGain map[*node]time.Time     // until when it may take addresses back
 	strayed map[netip.Addr]*machine // where an address was before it moved during a rejoin
@@ -151,21 +151,28 @@ func (k *checker) fail(format string, args ...any) {
 // segments returns one client of each connected segment.
 func (k *checker) segments() []*client { return k.clients[:1+k.clients[1].side] }
 
+// onset is when something began to be wrong. The time counts anew when its bound shrinks,
+// as when an announcer has caught up with the API server.
+type onset struct {
+	at    time.Time
+	bound time.Duration
+}
+
 // check fails for what has been wrong for longer than its bound.
 func (k *checker) check() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.excuseFaults()
 	now, before := time.Now(), k.since
-	k.since = map[string]time.Time{}
+	k.since = map[string]onset{}
 	wrong := func(bound time.Duration, format string, args ...any) {
-		what := fmt.Sprintf(format, args...)
 		key := fmt.Sprint(format, args[0])
-		if k.since[key] = now; before[key].After(k.lastEvent) {
-			k.since[key] = before[key]
+		o := onset{now, bound}
+		if was := before[key]; was.at.After(k.lastEvent) && was.bound <= bound {
+			o.at = was.at
 		}
-		if now.Sub(k.since[key]) >= bound {
-			k.fail("%s, for %s", what, bound)
+		if k.since[key] = o; now.Sub(o.at) >= bound {
+			k.fail("%s, for %s", fmt.Sprintf(format, args...), bound)
 		}
 	}
 	for _, s := range k.services {
