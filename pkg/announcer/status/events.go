@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/record"
@@ -210,6 +211,9 @@ func (s *reportingSink) Patch(old *corev1.Event, data []byte) (*corev1.Event, er
 }
 
 func (s *reportingSink) note(event *corev1.Event, err error) (*corev1.Event, error) {
+	if apierrors.IsNotFound(err) || apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
+		return event, err // its namespace is deleted, or the event to count has expired
+	}
 	switch was := s.down.Swap(err != nil); {
 	case err != nil && !was:
 		s.log.Warn("cannot write events", "err", err)

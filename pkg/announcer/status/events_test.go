@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -156,6 +158,25 @@ func TestEventsArePacedAndOfEachAddressOnlyTheNewestIsWritten(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestEventsInADeletedNamespaceAreNoOutage(t *testing.T) {
+	terminating := apierrors.NewForbidden(corev1.Resource("events"), "a", errors.New("the namespace is being terminated"))
+	terminating.ErrStatus.Details.Causes = []metav1.StatusCause{{Type: corev1.NamespaceTerminatingCause}}
+	for err, warns := range map[error]bool{
+		terminating: false,
+		apierrors.NewNotFound(corev1.Resource("namespaces"), "web"):                    false,
+		apierrors.NewForbidden(corev1.Resource("events"), "a", errors.New("no right")): true,
+	} {
+		withEvents(t, nil, func(t *testing.T, e *Events, s *sink, log *bytes.Buffer) {
+			s.fails(err)
+			e.Note(note("n1", 1, "web/a"))
+			time.Sleep(time.Minute)
+			if strings.Contains(log.String(), "cannot write events") != warns {
+				t.Errorf("after %q the log has %q", err, log)
+			}
+		})
+	}
 }
 
 func TestEventsThatCannotBeWrittenBlockNothingAndAreLoggedOnce(t *testing.T) {
