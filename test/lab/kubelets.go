@@ -107,13 +107,20 @@ func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	addresses := h.IPv4.String()
+	if !l.state.IPv4Nodes {
+		addresses += "," + h.IPv6.String()
+	}
 	kubelet := []string{
 		l.state.Binaries["kubelet"], "--v=2",
 		"--config", filepath.Join(dir, kubeletFile),
 		"--kubeconfig", l.pki(h.Name + ".kubeconfig"),
 		"--housekeeping-interval=1m", // nobody reads the statistics of containers
 		"--hostname-override", h.Name,
-		"--node-ip", h.IPv4.String() + "," + h.IPv6.String(),
+		"--node-ip", addresses,
+	}
+	if l.state.ClusterDNS {
+		kubelet = append(kubelet, "--cluster-dns", l.controlPlane().IPv4.String(), "--cluster-domain", ClusterDomain)
 	}
 	if l.state.Uninitialized {
 		kubelet = append(kubelet, "--cloud-provider=external")

@@ -49,9 +49,19 @@ type Options struct {
 	// Uninitialized starts the kubelets with --cloud-provider=external.
 	Uninitialized bool
 
+	// IPv4Nodes gives each Node only its IPv4 address. Pods keep both families.
+	IPv4Nodes bool
+
+	// ClusterDNS has pods ask the host ControlPlane for names, which end in ClusterDomain.
+	// The caller answers there.
+	ClusterDNS bool
+
 	// ProxyMode is the mode of kube-proxy; default NFTables.
 	ProxyMode string
 }
+
+// ClusterDomain ends the names of Services, in a lab with ClusterDNS.
+const ClusterDomain = "cluster.local"
 
 // The modes of kube-proxy.
 const (
@@ -223,6 +233,7 @@ func create(o Options, programs Programs) (*Lab, error) {
 	l := newLab(state{
 		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs, ProxyMode: o.ProxyMode,
 		Kubeadm: o.Kubeadm, NodeLifecycle: o.NodeLifecycle, DefaultTimers: o.DefaultTimers, Uninitialized: o.Uninitialized,
+		IPv4Nodes: o.IPv4Nodes, ClusterDNS: o.ClusterDNS,
 	}, o.Out)
 	if err := l.checkNamespaces(); err != nil {
 		return nil, err

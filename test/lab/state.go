@@ -35,6 +35,8 @@ type state struct {
 	NodeLifecycle bool `json:"nodeLifecycle,omitempty"`
 	DefaultTimers bool `json:"defaultTimers,omitempty"`
 	Uninitialized bool `json:"uninitialized,omitempty"`
+	IPv4Nodes     bool `json:"ipv4Nodes,omitempty"`
+	ClusterDNS    bool `json:"clusterDNS,omitempty"`
 }
 
 // readState returns the state of the lab called name. Without such a lab the
