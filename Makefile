@@ -80,6 +80,13 @@ update: ## Rewrite golden files and generated references
 bench: ## Run the benchmarks, each beside what it is compared with
 	go test -run '^$$' -bench . -benchmem ./pkg/...
 
+.PHONY: conformance
+conformance: ## Run Kubernetes' own tests for load balancers in a lab (root; ARGS=-h lists the options)
+	@scripts/need conformance
+	@echo "==> building Kubernetes' tests (the first time, a quarter of an hour on two cores)"
+	@cd test/lab && export CGO_ENABLED=0 GOFLAGS="$$GOFLAGS -trimpath" && \
+		go build -ldflags='-s -w' -o ../../bin/conformance/ ./conformance/... && exec ../../bin/conformance/conformance $(ARGS)
+
 .PHONY: soak
 soak: ## Run the tests of membership, of FRR and of the lab longer and more often, and judge times (several hours)
 	@scripts/need
@@ -89,6 +96,8 @@ soak: ## Run the tests of membership, of FRR and of the lab longer and more ofte
 	@CCM_FRR=/opt/frr-trixie CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -run TestBFD -skip InAnHour ./pkg/announcer/bgp
 	@CCM_LOAD=20 CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 90m -run TestBFD ./pkg/announcer/bgp
 	@CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./test/ipvs
+	@$(MAKE) --no-print-directory conformance ARGS=-all
+	@$(MAKE) --no-print-directory conformance ARGS='-manifests datapath -proxy-mode iptables'
 	@CCM_SOAK=1 scripts/test lab
 
 .PHONY: clean

@@ -1,0 +1,20 @@
+// Command agnhost is the program in the pods of Kubernetes' tests, with only the
+// subcommands that the specs for load balancers call.
+package main
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+	"k8s.io/kubernetes/test/images/agnhost/netexec"
+	"k8s.io/kubernetes/test/images/agnhost/pause"
+	servehostname "k8s.io/kubernetes/test/images/agnhost/serve-hostname"
+)
+
+func main() {
+	root := &cobra.Command{Use: "agnhost"}
+	root.AddCommand(netexec.CmdNetexec, pause.CmdPause, servehostname.CmdServeHostname)
+	if err := root.Execute(); err != nil {
+		os.Exit(1)
+	}
+}
