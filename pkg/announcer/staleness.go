@@ -19,7 +19,7 @@ type staleness struct {
 	stale   bool
 	served  time.Time // since when most members have had an API server; zero: they have none
 	lacking time.Time // since when this node has had none; zero: it has one
-	cutOff  bool      // in a minority or isolated, as of the last step
+	apart   bool      // cut off, as of the last step
 	blind   time.Time // when it was last both cut off and without an API server
 }
 
@@ -27,11 +27,11 @@ type staleness struct {
 // whatever becomes of the others. Merged is when a member last came back that had been
 // active elsewhere.
 func (st *staleness) step(now time.Time, s plan.Snapshot, merged time.Time) bool {
-	cutOff, lead := s.Minority() || s.Isolated, apiLead(s)
-	if (st.cutOff || cutOff) && s.Self.NoAPI {
+	apart, lead := cutOff(s), apiLead(s)
+	if (st.apart || apart) && s.Self.NoAPI {
 		st.blind = now
 	}
-	st.cutOff = cutOff
+	st.apart = apart
 	st.served = since(st.served, lead > 0, now)
 	st.lacking = since(st.lacking, s.Self.NoAPI, now.Add(-plan.NoAPIAfter))
 	switch due := st.due(); {

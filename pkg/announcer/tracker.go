@@ -30,9 +30,11 @@ type tracker struct {
 	members  []plan.Member            // of the last pass; nil before the first
 	departed []plan.Member            // see plan.Snapshot
 	merges   int                      // how often two parts of the network have met
-	returns  int                      // Snapshot.Returns of the last pass
+	returns  int                      // Snapshot.Returns of the last pass, and merges
+	reunions int                      // how often a departed member has restarted while this node was cut off
+	cutOff   bool                     // in a minority or isolated, as of the last pass
 	started  time.Time                // when the first pass was
-	merged   time.Time                // when Snapshot.Returns last changed
+	merged   time.Time                // when returns last changed
 	gained   map[netip.Addr]Gain      // won, and not answered yet
 	moved    map[netip.Addr]time.Time // when the owner changed, within knownAfter
 }
@@ -43,15 +45,7 @@ func newTracker(now time.Time, h settling.History) *tracker {
 
 // complete adds to a snapshot what only the past can tell.
 func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
-	if t.members != nil && partitionMerged(t.members, s.Members) {
-		t.merges++
-	}
-	if s.Returns += t.merges; t.members == nil {
-		t.started = now
-	} else if s.Returns != t.returns {
-		t.merged = now
-	}
-	t.returns = s.Returns
+	t.noteMeetings(now, s)
 	t.departed, t.members = departed(slices.Concat(t.departed, t.members), *s), s.Members
 	s.Departed = t.departed
 	s.Self.Stale = t.stale.step(now, *s, t.merged)
@@ -60,6 +54,24 @@ func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
 	t.keeping = t.keeping && result.Settling && !result.Began
 	return result
 }
+
+// noteMeetings adds to s.Returns the ends of partitions that membership cannot know of.
+func (t *tracker) noteMeetings(now time.Time, s *plan.Snapshot) {
+	if t.members == nil {
+		t.started, t.returns = now, s.Returns
+	} else if partitionMerged(t.members, s.Members) {
+		t.merges++
+	}
+	if s.Returns += t.merges; s.Returns != t.returns {
+		t.returns, t.merged = s.Returns, now
+	} else if t.cutOff && slices.ContainsFunc(t.departed, func(m plan.Member) bool { return isMember(*s, m.Name) }) {
+		t.reunions++ // its clients may not have heard who took its addresses
+	}
+	s.Returns, t.cutOff = s.Returns+t.reunions, cutOff(*s)
+}
+
+// cutOff tells whether others may be deciding without this node.
+func cutOff(s plan.Snapshot) bool { return s.Isolated || s.Minority() }
 
 // judge follows what this node's own Node object says, given the last decision.
 func (t *tracker) judge(now time.Time, s *plan.Snapshot, verdicts []plan.Verdict, peerings []plan.Peering) {

@@ -184,3 +184,19 @@ func TestStaleNodeStaysBehindWhenAnotherDies(t *testing.T) {
 		s.movesOnce(func() { s.change(powerOff(s.cluster, s.nodes[2], nil).begin); time.Sleep(10 * time.Second) }, s.nodes[2])
 	})
 }
+
+// The survivor took the addresses where the client could not hear it, and meets only new processes.
+func TestClientLearnsTheOwnerWhenItsSideOfAPartitionReboots(t *testing.T) {
+	tell(t, layout{workers: 2}, func(s *story) {
+		cut, off := s.partition(s.nodes[1:], false), powerOff(s.cluster, s.nodes[0], nil)
+		for _, step := range []func(){cut.begin, off.begin, cut.end, off.end} {
+			s.change(step)
+			time.Sleep(agreeWithin)
+		}
+		for a, owner := range s.owners() {
+			if owner != s.nodes[1].machine {
+				t.Errorf("the client has %s for %s", owner, a)
+			}
+		}
+	})
+}
