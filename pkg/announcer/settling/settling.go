@@ -203,6 +203,9 @@ func (s *step) resume() {
 		s.history = s.history[:last]
 		s.result.History = s.history
 	}
+	if len(s.history) == 0 {
+		s.note(Start) // or the next process would take the node for a new one
+	}
 }
 
 func (s *step) noteDeath() {

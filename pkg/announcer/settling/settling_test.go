@@ -174,6 +174,12 @@ func TestResumingIsNoDeparture(t *testing.T) {
 	n.die().want(t, Settling, settle, settle)
 }
 
+func TestFirstProcessLeavesARecordAlsoIfItResumes(t *testing.T) {
+	if r := New(noon, nil).Step(noon, Facts{Settle: settle, Resumed: true}); len(r.History) != 1 || r.History[0].Kind != Start {
+		t.Errorf("the history is %v", r.History)
+	}
+}
+
 func TestTroubleBecomesChronicAndIsForgotten(t *testing.T) {
 	h := History{{noon, Start}, {noon, Death}}
 	for hours, want := range []bool{false, false, true, true, true, true, false} {
