@@ -19,19 +19,19 @@ type staleness struct {
 	stale   bool
 	served  time.Time // since when most members have had an API server; zero: they have none
 	lacking time.Time // since when this node has had none; zero: it has one
-	apart   bool      // cut off, as of the last step
-	blind   time.Time // when it was last both cut off and without an API server
+	apart   time.Time // since when it has been cut off; zero: it is not
+	blind   time.Time // when it had last been both cut off and without an API server for a while
 }
 
 // step tells whether the node is stale. That lasts until it has an API server again,
 // whatever becomes of the others. Merged is when a member last came back that had been
 // active elsewhere.
 func (st *staleness) step(now time.Time, s plan.Snapshot, merged time.Time) bool {
-	apart, lead := cutOff(s), apiLead(s)
-	if (st.apart || apart) && s.Self.NoAPI {
+	if s.Self.NoAPI && !st.apart.IsZero() && now.Sub(st.apart) >= plan.NoAPIAfter {
 		st.blind = now
 	}
-	st.apart = apart
+	lead := apiLead(s)
+	st.apart = since(st.apart, cutOff(s), now)
 	st.served = since(st.served, lead > 0, now)
 	st.lacking = since(st.lacking, s.Self.NoAPI, now.Add(-plan.NoAPIAfter))
 	switch due := st.due(); {

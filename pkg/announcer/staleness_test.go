@@ -43,13 +43,14 @@ func TestStaleness(t *testing.T) {
 		// It would answer with the MACs of those that answer with its own.
 		"gossip and API server are behind one dead switch": {{0, "naa", false, false}, {3600, "naa", false, false}},
 		"another member dies while it is stale":            {{0, "nyy", false, false}, {30, "nyy", false, true}, {40, "ny-", false, true}, {50, "nn-", false, true}},
-		"it rejoins a majority, one after the other":       {{0, "n--", false, false}, {1, "ny-", true, false}, {2, "nyy", true, true}, {60, "nyy", false, true}},
+		"it rejoins a majority, one after the other":       {{0, "n--", false, false}, {11, "ny-", true, false}, {12, "nyy", true, true}, {60, "nyy", false, true}},
 		"it rejoins a majority that has none either":       {{0, "n--", false, false}, {60, "nnn", true, false}, {71, "nyy", false, false}},
 		"it rejoins the only other after a short cut":      {{0, "n-", false, false}, {10, "ny", true, false}, {60, "ny", false, false}},
 		"it rejoins the only other after a long cut":       {{0, "n-", false, false}, {60, "ny", true, true}},
 		"the others reboot, and bring the API server back": {{0, "n--", false, false}, {60, "nyy", false, false}},
 		"all lose it just after it has rejoined":           {{0, "y--", false, false}, {1, "yyy", true, false}, {10, "nyy", false, false}},
 		"it rejoins those that it took for dead":           {{0, "nxx", false, false}, {10, "nyy", true, true}},
+		"it is cut off for a moment as an outage ends":     {{0, "nnn", false, false}, {10, "n--", false, false}, {14, "nyy", true, false}},
 		"a third member rejoins it":                        {{0, "ny-", false, false}, {60, "nyy", true, false}},
 	} {
 		var st staleness
