@@ -20,6 +20,9 @@ type (
 		Sent time.Time
 	}
 
+	// Reached is the answer of a member to one of Effects.Ping.
+	Reached struct{ Name string }
+
 	// Offered asks whether an announcer may become or stay a member. Effects.Err refuses it.
 	Offered Gossip
 
@@ -84,6 +87,7 @@ type (
 
 func (Heard) event()         {}
 func (Answered) event()      {}
+func (Reached) event()       {}
 func (Offered) event()       {}
 func (Joined) event()        {}
 func (Updated) event()       {}
@@ -132,7 +136,7 @@ type Effects struct {
 	Hurry   bool // a verdict on a machine is open: the next Round comes soon
 
 	Send    []Message    // to send now
-	Ping    []Peer       // whose answers come as Heard
+	Ping    []Peer       // whose answers come as Heard and Reached
 	Echo    []netip.Addr // to send echo requests to
 	Watched []Watched    // all of them, after a Review
 

@@ -9,8 +9,14 @@ import (
 // This file has all evidence that the fault may be this node's own. Each piece keeps it
 // from accusing others. Only Isolated leaves the package: plan.Confidence weighs it.
 
-// gatherFor is how long after a cut not all members may be back.
-const gatherFor = 2 * time.Second
+const (
+	// gatherFor is how long after a cut not all members may be back.
+	gatherFor = 2 * time.Second
+
+	// lossCountsFor is how long a lost member may be alive behind a cut. Later it is
+	// more likely switched off.
+	lossCountsFor = time.Minute
+)
 
 // hearing is when this node last heard whom.
 type hearing struct {
@@ -60,10 +66,12 @@ func (s *step) excuses(m *member) bool {
 	return !s.mayAccuse() && (m.machine == nil || m.machine.state != Dead)
 }
 
-// excuseMassLoss blames this node if it has lost more than half of all members. That holds
-// for earlier losses too: the majority may take them back, unseen from here.
+// excuseMassLoss blames this node if it has lately lost more than half of all members. That
+// excuses earlier losses too: the majority may take those members back, unseen from here.
 func (s *step) excuseMassLoss() {
-	gone := func(m *member) bool { return m.process == Lost || m.process == Missed }
+	gone := func(m *member) bool {
+		return (m.process == Lost || m.process == Missed) && s.now.Sub(m.since) <= lossCountsFor
+	}
 	if s.count(gone) <= s.count((*member).live)+1 {
 		return
 	}

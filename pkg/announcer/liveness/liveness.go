@@ -50,7 +50,6 @@ type Table struct {
 
 	allWatch  bool      // every live member watches machines; else no machine is held or dead
 	returns   int       // see View
-	returned  time.Time // when that last grew
 	lastJoin  time.Time // when a member last joined; at first, when this process started
 	linkBytes int       // of all members' encoded links
 
@@ -69,6 +68,7 @@ type member struct {
 	answered time.Time      // when it last answered a ping of this announcer
 	graceEnd time.Time      // while it is Suspected
 	doubted  bool           // likewise: its machine showed nothing wrong when its death was reported
+	reached  bool           // likewise: it has answered a ping since
 	links    linkTable      // seq 0: none; they may arrive before the member does
 
 	// What this announcer owes it.
@@ -101,6 +101,8 @@ func (t *Table) Step(now time.Time, e Event) Effects {
 		t.hearing.note(e.From, now)
 	case Answered:
 		s.answered(e)
+	case Reached:
+		s.noteReached(e.Name)
 	case Offered:
 		s.Err = s.admit(e)
 	case Joined:

@@ -12,9 +12,6 @@ import (
 // was only stalled or cut off learns that its addresses have moved, and settles like one
 // that has crashed.
 
-// missedOnce is the time within which all news that this node was missed is of one cut.
-const missedOnce = time.Second
-
 var (
 	errLeft = errors.New("it has left")
 	errDied = errors.New("it was declared dead and has not begun a new life")
@@ -94,7 +91,7 @@ func (s *step) join(e Joined) {
 }
 
 // noteReturn counts a meeting of members that were apart.
-func (s *step) noteReturn() { s.returns, s.returned, s.Changed = s.returns+1, s.now, true }
+func (s *step) noteReturn() { s.returns, s.Changed = s.returns+1, true }
 
 // begin takes in the first word of a process, or its first after it was gone.
 func (s *step) begin(m *member, p Peer, said metadata) {
@@ -150,10 +147,17 @@ func (s *step) reportedDead(name string) {
 		return
 	}
 	m.move(justHeard)
-	m.since, m.graceEnd = s.now, graceEnd
+	m.since, m.graceEnd, m.reached = s.now, graceEnd, false
 	s.tell(MemberSuspected, m)
 	if m.doubted {
 		s.Ping = append(s.Ping, m.peer())
+	}
+}
+
+// noteReached takes in that a member hears this node, so it can refute a death.
+func (s *step) noteReached(name string) {
+	if m := s.find(name); m != nil && m.doubted {
+		m.reached = true
 	}
 }
 
@@ -164,7 +168,7 @@ func (s *step) expireSuspicions() {
 		case m.process != Suspected:
 		case s.graceOver(m):
 			s.depart(m)
-		case m.said.silence > 0 || m.doubted:
+		case m.said.silence > 0 || m.doubted && !m.reached:
 			s.Ping = append(s.Ping, m.peer())
 		}
 	}
@@ -221,9 +225,7 @@ func (s *step) receive(b []byte) {
 	case kindReturned:
 		s.declaredDead(msg)
 	case kindMissed:
-		if s.now.Sub(s.returned) >= missedOnce {
-			s.noteReturn()
-		}
+		s.noteReturn()
 	case kindSuspect, kindDead, kindExited, kindReleased:
 		s.noteMachine(msg)
 	}

@@ -54,6 +54,7 @@ func TestNodeThatWasCutOffEndsNoLife(t *testing.T) {
 		{"two of five", []time.Duration{0, 100 * ms}, false, "bc"},
 		{"three of five", []time.Duration{0, 300 * ms, 300 * ms}, false, ""},
 		{"three of five, one after the other", []time.Duration{0, 2000 * ms, 2000 * ms}, false, ""},
+		{"the third of five, long after two", []time.Duration{0, 0, lossCountsFor + 1}, false, "bcd"},
 		{"all within a moment", []time.Duration{0, 300 * ms, 300 * ms, 300 * ms}, false, ""},
 		{"one of five, while nothing is heard", []time.Duration{quiet}, true, ""},
 	} {
@@ -215,6 +216,19 @@ func TestReportedDeathOfAMemberThatAnswersIsNoLoss(t *testing.T) {
 	})
 }
 
+// Its gossip port is blocked in one direction, so it can never refute.
+func TestReportedDeathOfAMemberThatIsOnlyHeardIsALoss(t *testing.T) {
+	inLAN(t, 5, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		a.stopped = true
+		l.reportDead(a)
+		b.do(Heard{a.address})
+		if b.do(Tick{}); b.sees() != "(A) B C D E" {
+			t.Errorf("B sees %s", b.sees())
+		}
+	})
+}
+
 // It has seen nobody leave, so it would not correct what clients have learnt meanwhile.
 func TestMemberThatWasMissedIsTold(t *testing.T) {
 	a, b := newRig("a"), newRig("b")
@@ -229,7 +243,6 @@ func TestMemberThatWasMissedIsTold(t *testing.T) {
 		t.Fatalf("%v are told, and %v again", to, again)
 	}
 	first := b.receive(told[0])
-	b.receive(told[0]) // it comes by a packet and by a connection
 	if v := b.view(); !first.Changed || v.Returns != 1 || v.Arrival.Deaths != 0 {
 		t.Errorf("changed %t, %+v", first.Changed, v)
 	}

@@ -53,11 +53,11 @@ func (t *Table) mayRefute(m *member) bool {
 	return m.process == Suspected && (m.doubted || t.excusedSilence(m.said) > 0)
 }
 
-// graceOver tells whether a Suspected member has had its time. One that may refute its death,
-// and is heard again, gets the time to rejoin.
+// graceOver tells whether a Suspected member has had its time. One that has answered a ping,
+// or is heard again after the failover of a bond, gets the time to rejoin.
 func (s *step) graceOver(m *member) bool {
 	end := m.graceEnd
-	if s.mayRefute(m) && s.hearing.from[m.address.Addr()].After(m.since) {
+	if m.reached || s.excusedSilence(m.said) > 0 && s.hearing.from[m.address.Addr()].After(m.since) {
 		end = end.Add(rejoinWithin)
 	}
 	return !s.now.Before(end)

@@ -44,7 +44,11 @@ func (m *Members) step(e liveness.Event) liveness.Effects {
 	}
 	m.send(effects.Send)
 	for _, p := range effects.Ping {
-		m.tasks.run(func() { m.ping(p) }) // the transport reports the answer
+		m.tasks.run(func() {
+			if m.ping(p) {
+				m.step(liveness.Reached{Name: p.Name})
+			}
+		})
 	}
 	return effects
 }
