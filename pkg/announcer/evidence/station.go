@@ -18,7 +18,7 @@ type Station struct {
 	Address netip.Addr
 }
 
-// stations returns those of an owner that s.Node can reach.
+// stations returns those of an owner that s.Node can reach by a link that others hear.
 func stations(s plan.Snapshot, owner string, verdicts []plan.Verdict) []Station {
 	node := slices.IndexFunc(s.Nodes, func(n plan.Node) bool { return n.Name == owner })
 	if node < 0 {
@@ -34,7 +34,7 @@ func stations(s plan.Snapshot, owner string, verdicts []plan.Verdict) []Station 
 		last = v.OwnerLinks
 		for _, path := range v.Paths() {
 			known := slices.ContainsFunc(out, func(o Station) bool { return o.MAC == path.MAC && o.Link.Index == path.Link.Index })
-			if address := addressOn(path.Link, s.Nodes[node].Addresses); address.IsValid() && !known && len(out) < stationsAtMost {
+			if address := addressOn(path.Link, s.Nodes[node].Addresses); address.IsValid() && !known && !path.Link.Unheard && len(out) < stationsAtMost {
 				out = append(out, Station{path, address})
 			}
 		}
@@ -54,6 +54,13 @@ func addressOn(l plan.Link, addresses []netip.Addr) netip.Addr {
 		}
 	}
 	return netip.Addr{}
+}
+
+// Vouches tells whether the last trial of a hold had an answer to a SYN by a Station. That
+// outweighs an unanswered question: the owner may have begun to ignore those, as with strictARP.
+func (h *Hold) Vouches(o Owner, s Station) bool {
+	i := h.find(o)
+	return h.failures == 0 && i >= 0 && o.Targets[i].MAC == s.MAC && o.Targets[i].Link.Index == s.Link.Index
 }
 
 // Unicast finds out whether a held machine still takes frames at one Station. Without its

@@ -59,3 +59,22 @@ func TestStationIsAskedForAnAddressThatItHasThere(t *testing.T) {
 		t.Errorf("on a link without addresses: %s, but NDP is answered only on the address's own link", got)
 	}
 }
+
+func TestAnsweredSYNVouchesOnlyForItsOwnPath(t *testing.T) {
+	path := func(link int, mac string) plan.Path { return plan.Path{Link: plan.Link{Index: link}, MAC: mac} }
+	to, now := netip.AddrPortFrom(address(100), 80), time.Unix(0, 0)
+	o := Owner{Away: true, Targets: []Target{{path(1, "a"), to}}}
+	var h Hold
+	vouches := func(p plan.Path) bool { return h.Vouches(o, Station{Path: p}) }
+	h.Next(now, o)
+	if vouches(path(1, "a")) {
+		t.Error("before any answer")
+	}
+	h.Note(now, o, Signs{Forwarded: to})
+	if own, mac, link := vouches(path(1, "a")), vouches(path(1, "b")), vouches(path(2, "a")); !own || mac || link {
+		t.Errorf("for its own path: %t, for another MAC: %t, for another link: %t", own, mac, link)
+	}
+	if h.Note(now, o, Signs{}); vouches(path(1, "a")) {
+		t.Error("after a SYN without an answer")
+	}
+}

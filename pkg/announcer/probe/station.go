@@ -12,32 +12,33 @@ import (
 // unicast is the check of one MAC of an owner.
 type unicast struct {
 	evidence.Unicast
-	owner evidence.Owner
-	to    evidence.Station
-	busy  bool
+	hold *hold // of the same owner
+	to   evidence.Station
+	busy bool
 }
 
 // unicastsOf returns the checks of an owner, and keeps what is known of those that go on.
-func (t *trials) unicastsOf(o evidence.Owner) (out []*unicast) {
-	for _, s := range o.Stations {
+func (t *trials) unicastsOf(h *hold) (out []*unicast) {
+	for _, s := range h.owner.Stations {
 		u := findOrNew(t.unicasts, func(u *unicast) bool {
 			return u.to.Address == s.Address && u.to.MAC == s.MAC && u.to.Link.Index == s.Link.Index
 		})
-		u.owner, u.to, out = o, s, append(out, u)
+		u.hold, u.to, out = h, s, append(out, u)
 	}
 	return out
 }
 
 func (r *rounds) startUnicast(ctx context.Context, now time.Time, u *unicast) bool {
 	to, w := u.to, r.wire(u.to.Link)
-	if u.busy || w == nil || !u.Due(now, u.owner.Away) {
+	if u.busy || w == nil || !u.Due(now, u.hold.owner.Away) {
 		return false
 	}
 	r.trials.start(ctx, &u.busy, func(ctx context.Context) func() {
 		answered := w.reaches(ctx, to)
 		return func() {
-			if u.Note(time.Now(), answered) && slices.Contains(r.trials.unicasts, u) {
-				r.o.Release(u.owner.Name, liveness.MACUnanswered)
+			h := u.hold
+			if u.Note(time.Now(), answered) && slices.Contains(r.trials.unicasts, u) && !h.Vouches(h.owner, u.to) {
+				r.o.Release(h.owner.Name, liveness.MACUnanswered)
 			}
 		}
 	})

@@ -52,7 +52,7 @@ func (t *trials) follow(d *decision) {
 	for _, o := range evidence.Owners(d.Snapshot, d.verdicts) {
 		h := findOrNew(t.holds, func(h *hold) bool { return h.owner.Name == o.Name })
 		h.owner, holds = o, append(holds, h)
-		unicasts = append(unicasts, t.unicastsOf(o)...)
+		unicasts = append(unicasts, t.unicastsOf(h)...)
 	}
 	var audits []*audit
 	for _, s := range evidence.StandIns(d.Snapshot, d.verdicts) {
