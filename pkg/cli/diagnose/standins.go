@@ -29,7 +29,7 @@ func longStandIns(f Facts) []Check {
 		return []Check{{name, Warn, "the stand-in for " + nodes(lasting) + " has lasted over 30s; " + harm,
 			remedy + ", which also ends this one"}}
 	case len(ended) > 0:
-		return []Check{unknown(name, "within the last hour, the stand-in for "+nodes(ended)+" lasted over 30s; "+harm, remedy)}
+		return []Check{unknown(name, "within the last hour, the stand-in for "+nodes(ended)+" ended, and may have lasted over 30s; "+harm, remedy)}
 	}
 	return nil
 }

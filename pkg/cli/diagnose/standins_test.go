@@ -15,7 +15,7 @@ func TestLongStandInNamesEVPNAndTheRemedy(t *testing.T) {
 		{View{}, "", ""},
 		{View{StandsInFor: []string{"n3"}}, "", ""},
 		{View{HeldLong: []string{"n3"}, WereHeldLong: []string{"n4"}}, Warn, "for n3 has lasted over " + LongStandIn.String()},
-		{View{WereHeldLong: []string{"n4", "n4"}}, Unknown, "for n4 lasted over " + LongStandIn.String()},
+		{View{WereHeldLong: []string{"n4", "n4"}}, Unknown, "for n4 ended, and may have lasted over " + LongStandIn.String()},
 	} {
 		checks, got := Run(Facts{Views: []View{c.view, c.view}}), Check{}
 		if i := slices.IndexFunc(checks, func(c Check) bool { return c.Name == "stand-ins" }); i >= 0 {
