@@ -10,8 +10,8 @@ import (
 // After an outage for all, each comes back by its own backoff, and that must move nothing.
 const staleAfter = 30 * time.Second
 
-// rejoinWithin is how long members take to meet each other after a partition.
-const rejoinWithin = 10 * time.Second
+// reuniteWithin is how long members take to meet each other after a partition.
+const reuniteWithin = 10 * time.Second
 
 // staleness decides when this node knows less of the cluster than the others do. It would
 // act on homes and endpoints that have changed.
@@ -39,7 +39,7 @@ func (st *staleness) step(now time.Time, s plan.Snapshot, merged time.Time) bool
 		st.stale = false
 	case !due.IsZero() && !now.Before(due):
 		st.stale = true
-	case now.Sub(st.blind) < rejoinWithin && now.Sub(merged) < rejoinWithin:
+	case now.Sub(st.blind) < reuniteWithin && now.Sub(merged) < reuniteWithin:
 		// It cannot know what was written while it was cut off. A majority changes homes
 		// within seconds, a half only once Kubernetes has given this node up.
 		st.stale = st.stale || lead > 0 || lead == 0 && now.Sub(st.lacking) >= staleAfter

@@ -53,7 +53,7 @@ func (r Reason) ofNode() string {
 	case Settling:
 		return "it returned recently, so other nodes are preferred"
 	case Stale:
-		return "it cannot reach the API server while most others can"
+		return "it cannot reach the API server, and others know better"
 	case Unheard:
 		return "two other nodes no longer hear its link for the address"
 	case LinkDown:

@@ -152,7 +152,7 @@ const NoAPIAfter = 5 * time.Second
 // the others.
 type Standing struct {
 	Settling bool // it returned recently, so other nodes are preferred
-	Stale    bool // it cannot reach the API server, and most others have been able to
+	Stale    bool // it cannot reach the API server, and others know better
 
 	// Keeping: it settles, but already serves all addresses whose home it is, because
 	// nobody was better. For those it ranks as if it had settled.
@@ -344,7 +344,7 @@ const (
 // else could serve. The best comes first.
 const (
 	Settling Reason = "Settling" // it returned recently
-	Stale    Reason = "Stale"    // it cannot reach the API server while most others can
+	Stale    Reason = "Stale"    // it cannot reach the API server, and others know better
 	Unheard  Reason = "Unheard"  // two other nodes no longer hear its link for the address
 	LinkDown Reason = "LinkDown" // its link for the address is down
 )
