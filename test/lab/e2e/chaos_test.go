@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
@@ -31,16 +33,21 @@ const (
 	silences        // they may stop before anybody can know, and wait for a takeover
 	ends            // its announcer ends, and the next candidate stands in at once
 	deafens         // the node hears no gossip, so it may not know that it is that candidate
+	blinds          // the node does not learn of new homes
 )
 
-// longestGap returns for how long an address may be unanswered during two faults. Beside
-// other labs, an announcer may itself have to wait a second or two for a processor.
-func longestGap(pair []fault) time.Duration {
+// bounds returns for how long an address may be unanswered during two faults, and for how
+// long two MACs may answer. Beside other labs, an announcer may itself have to wait a second
+// or two for a processor.
+func bounds(pair []fault) (gap, overlap time.Duration) {
 	has := func(e effect) bool { return slices.ContainsFunc(pair, func(f fault) bool { return f.effect == e }) }
-	if has(silences) || has(ends) && has(deafens) {
-		return 2 * byGossip.worst
+	switch {
+	case has(silences) && has(blinds): // it may name another owner until its watch is back
+		return time.Minute, time.Minute
+	case has(silences), has(ends) && has(deafens):
+		return 2 * byGossip.worst, time.Second
 	}
-	return time.Duration(times(3, 1)) * time.Second
+	return time.Duration(times(3, 1)) * time.Second, time.Second
 }
 
 // dropGossip drops what goes to a host's gossip port (daddr), or from the host to that
@@ -63,7 +70,7 @@ func faults(t *testing.T, cuts cutLog) []fault {
 		{"stall", func(h ...string) { must(t, installed.Announcer(h[0]).Pause()) }, func(h ...string) { must(t, installed.Announcer(h[0]).Resume()) }, silences},
 		{"no gossip to", dropGossip(t, "daddr"), plug(t), deafens},
 		{"no gossip from", dropGossip(t, "saddr"), plug(t), harmless},
-		{"no API server for", func(h ...string) { must(t, cluster.CutAPI(t.Context(), h...)) }, plug(t), harmless},
+		{"no API server for", func(h ...string) { must(t, cluster.CutAPI(t.Context(), h...)) }, plug(t), blinds},
 	}
 }
 
@@ -91,11 +98,31 @@ func TestRandomFaults(t *testing.T) {
 		keepCCMs(t)
 		address(t, passing)
 		distinct(t, held(t, "chaos"), fleetSize+1)
+		allKnow(t, passing, true)
 		remove(t, passing)
+		allKnow(t, passing, false) // a watch that is still away would be a third fault in the next round
+		f.settled(t, time.Now(), patience)
 	}
 	if !t.Failed() {
 		f.endsAtHome(t, settledWithin)
 	}
+}
+
+// allKnow waits until each announcer knows a Service, or none does.
+func allKnow(t *testing.T, s *corev1.Service, want bool) {
+	t.Helper()
+	eventually(t, "the announcers to catch up with "+s.Name, func(ctx context.Context) error {
+		for _, n := range names() {
+			page, err := debug(ctx, n)
+			if err != nil {
+				return err
+			}
+			if slices.Contains(page.World.Services, struct{ Namespace, Name string }{s.Namespace, s.Name}) != want {
+				return fmt.Errorf("%s has not", n)
+			}
+		}
+		return nil
+	})
 }
 
 // endsAtHome waits until no node settles any more. Each address must then be where the
@@ -136,7 +163,7 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) 
 	}
 	allSeeAll(t)
 
-	longest := longestGap(pair)
+	longest, longestOverlap := bounds(pair)
 	for _, a := range f.addresses {
 		o := f.watcher.Of(a)
 		for _, gap := range o.Gaps(longest) {
@@ -146,16 +173,16 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) 
 			}
 		}
 	}
-	f.oneMAC(t, mark)
+	f.oneMAC(t, mark, longestOverlap)
 }
 
-// oneMAC fails the test if two MACs have answered for an address for over a second.
-func (f *fleet) oneMAC(t *testing.T, since time.Time) {
+// oneMAC fails the test if two MACs have answered for an address for longer than a bound.
+func (f *fleet) oneMAC(t *testing.T, since time.Time, bound time.Duration) {
 	t.Helper()
 	for _, a := range f.addresses {
 		o := f.watcher.Of(a)
-		if from, long := twoMACs(o.Replies(since, time.Time{})); long > time.Second {
-			t.Errorf("%v answered for %s for %s from %s on, want a second at most", o.MACs(from, from.Add(long)), a, long, from.Format("15:04:05.000"))
+		if from, long := twoMACs(o.Replies(since, time.Time{})); long > bound {
+			t.Errorf("%v answered for %s for %s from %s on, want %s at most", o.MACs(from, from.Add(long)), a, long, from.Format("15:04:05.000"), bound)
 		}
 	}
 }

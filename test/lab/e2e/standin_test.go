@@ -266,5 +266,5 @@ func (f *fleet) testSettlingEndsUnheard(t *testing.T) {
 	time.Sleep(4 * time.Second)
 	heal(t, node)
 	f.owns(t, node, owned(l.owners, node))
-	f.oneMAC(t, mark)
+	f.oneMAC(t, mark, time.Second)
 }
