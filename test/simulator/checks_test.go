@@ -219,8 +219,8 @@ func (n *node) runs() bool {
 }
 
 // filtered tells whether a firewall cuts the gossip between a node and another in its segment.
-func (k *checker) filtered(n *node) bool {
-	return slices.ContainsFunc(k.machines, func(m *machine) bool { return m.on(n.side) && !k.connects(n.machine, m, gossip) })
+func (c *cluster) filtered(n *node) bool {
+	return slices.ContainsFunc(c.machines, func(m *machine) bool { return m.on(n.side) && !c.connects(n.machine, m, gossip) })
 }
 
 // checkSegment checks that one MAC answers, that the client's cache has it, and that it serves.
@@ -228,6 +228,7 @@ func (k *checker) checkSegment(s *service, c *client, wrong report) {
 	answers, cached, bound := c.answers[s.address], c.cache[s.address], k.bound(c.side)
 	where := fmt.Sprintf("%s on side %d", s.address, c.side)
 	switch {
+	case k.strangers():
 	case len(answers) > 1:
 		wrong(bound+k.unnoticed(), "%s has two MACs: %v", where, answers)
 	case len(answers) == 1 && cached.owner != answers[0]:
@@ -251,6 +252,12 @@ func (k *checker) unnoticed() time.Duration {
 		return refreshWithin
 	}
 	return 0
+}
+
+// strangers tells whether an announcer has started behind a firewall that still cuts its gossip.
+// On links without addresses it takes other owners for foreign stations, and yields to none.
+func (k *checker) strangers() bool {
+	return k.bareLinks && slices.ContainsFunc(k.nodes, func(n *node) bool { return n.runs() && n.announcer.unmet && k.filtered(n) })
 }
 
 // cacheBound returns how long an entry of a client's cache may be wrong, if that is longer than usual.

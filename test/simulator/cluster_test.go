@@ -70,6 +70,7 @@ type announcer struct {
 	*apiClient
 	record      string
 	rules       int
+	unmet       bool // a firewall cut its gossip with some machine when it started
 	terminating bool
 	terminate   context.CancelFunc
 	mute        context.CancelFunc
@@ -138,7 +139,7 @@ func (c *cluster) start(n *node) {
 	n.starts++
 	a := &announcer{
 		apiClient: &apiClient{process: c.spawn(n.machine), api: c.api, seen: map[string]int{}},
-		record:    filepath.Join(c.dir, fmt.Sprint(n.name, "-", n.starts)), rules: n.rules,
+		record:    filepath.Join(c.dir, fmt.Sprint(n.name, "-", n.starts)), rules: n.rules, unmet: c.filtered(n),
 	}
 	if n.record != nil {
 		c.must(os.WriteFile(a.record, n.record, 0o600))

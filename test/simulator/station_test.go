@@ -45,3 +45,28 @@ func TestHoldEndsWhenTheOwnersMACTakesNoFrames(t *testing.T) {
 		})
 	}
 }
+
+// Only the last three nodes have links of the same names, so the stand-in is not the next candidate.
+func TestHoldEndsWhenItsStandInHoldsNothing(t *testing.T) {
+	for name, blockedFirst := range map[string]bool{"from the start": true, "during the hold": false} {
+		atRest(t, name, layout{workers: 5, bareLinks: true}, func(t *testing.T, s *scene) {
+			next, owner, standIn, local := s.nodes[0], s.nodes[2], s.nodes[3], s.services[len(s.services)-1]
+			for _, endpoints := range [][]*node{{owner}, {next, owner}} {
+				s.change(func() { local.endpoints = endpoints; s.putEndpoints(local) })
+				time.Sleep(5 * time.Second)
+			}
+			if by := s.served()[local.address]; by != owner.machine {
+				t.Fatalf("%s is served by %v", local.address, by)
+			}
+			steps := []func(){crash(s.cluster, owner, nil).begin, blockEcho(s.cluster, standIn, nil).begin}
+			if blockedFirst {
+				slices.Reverse(steps)
+			}
+			s.change(steps[0])
+			time.Sleep(10 * time.Second)
+			s.change(steps[1])
+			time.Sleep(time.Second)
+			s.recovers(t, darkWithin-time.Second)
+		})
+	}
+}

@@ -150,26 +150,39 @@ func retryBaseline(failures int) time.Duration {
 	return min(baselineFirst<<min(failures-1, 16), baselineEvery)
 }
 
+// Reply is what a stand-in says to a hello that asks whether it answers for an address.
+type Reply uint8
+
+// The replies.
+const (
+	NoReply Reply = iota // as with isolated ports
+	Confirms
+	Denies // it has another view
+)
+
 // Audit listens to one stand-in. The zero value is ready.
 type Audit struct {
-	silences int // in a row
-	due      time.Time
+	silences, denials int // since it was last heard
+	due               time.Time
 }
 
 // Due tells whether it is time to ask.
 func (a *Audit) Due(now time.Time) bool { return !now.Before(a.due) }
 
-// Note takes in whether an answer for the address arrived, and whether the stand-in has said
-// on the same link that it gives one. Only that makes silence a proof: it rules out isolated
-// ports, and a stand-in with another view. Note tells whether the stand-in is unheard.
-func (a *Audit) Note(now time.Time, heard, confirmed bool) (unheard bool) {
+// Note takes in whether an answer for the address arrived, and the stand-in's reply on the same
+// link. Only a reply makes silence a proof. Note tells whether the hold is to end, and whether
+// that is because the network drops the answers of stand-ins.
+func (a *Audit) Note(now time.Time, heard bool, reply Reply) (ends, dropped bool) {
 	switch {
 	case heard:
-		a.silences, a.due = 0, now.Add(auditEvery)
-	case confirmed:
+		a.silences, a.denials, a.due = 0, 0, now.Add(auditEvery)
+	case reply == Confirms:
 		a.silences++
+	case reply == Denies:
+		a.denials++
 	default:
 		a.due = now.Add(AnswerWithin)
 	}
-	return a.silences >= silencesAtMost
+	dropped = a.silences >= silencesAtMost
+	return dropped || a.denials >= failuresAtMost, dropped
 }

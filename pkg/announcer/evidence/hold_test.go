@@ -100,15 +100,18 @@ func TestBaselineIsRareAndForgetsWhatNoLongerWorks(t *testing.T) {
 	}
 }
 
-func TestAuditCountsOnlyConfirmedSilence(t *testing.T) {
-	var a Audit
-	for i, step := range []struct{ heard, confirmed, unheard bool }{
-		{false, true, false}, {false, true, false}, {true, true, false},
-		{false, false, false}, {false, false, false}, {false, false, false},
-		{false, true, false}, {false, true, false}, {false, true, true},
+func TestAuditCountsOnlySilenceWithAReply(t *testing.T) {
+	// A letter per trial: heard, or unheard with no reply, a confirmation or a denial.
+	for trials, want := range map[string]struct{ ends, dropped bool }{
+		"cchnnncc": {}, "cchnnnccc": {true, true}, "nnnnnnnnnn": {}, "dddddhddddd": {}, "ddddcdd": {true, false},
 	} {
-		if got := a.Note(time.Time{}, step.heard, step.confirmed); got != step.unheard {
-			t.Errorf("step %d, %+v: unheard is %t", i, step, got)
+		var a Audit
+		var ends, dropped bool
+		for _, letter := range trials {
+			ends, dropped = a.Note(time.Time{}, letter == 'h', map[rune]Reply{'c': Confirms, 'd': Denies}[letter])
+		}
+		if ends != want.ends || dropped != want.dropped {
+			t.Errorf("%s: ends %t, dropped %t", trials, ends, dropped)
 		}
 	}
 }

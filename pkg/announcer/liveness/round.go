@@ -89,6 +89,9 @@ func (s *step) judge(m *member) {
 	case s.mayAccuse():
 		s.endHold(c, machineSilent)
 	default:
+		if !s.Isolated(s.now) {
+			s.sendAll(c.released(machineSilent), false) // or they would count on this node to stand in
+		}
 		m.machine, m.silentSince = nil, c.suspected // others may still hold it, and will say so
 		s.drop(c, machineSilent)
 	}

@@ -171,10 +171,13 @@ func (r *rounds) startAudit(ctx context.Context, now time.Time, a *audit) bool {
 	}
 	w := l.wire
 	r.trials.start(ctx, &a.busy, func(ctx context.Context) func() {
-		heard, confirmed := w.listenTo(ctx, of)
+		heard, reply := w.listenTo(ctx, of)
 		return func() {
-			if a.Note(time.Now(), heard, confirmed) {
+			ends, dropped := a.Note(time.Now(), heard, reply)
+			if dropped {
 				l.hearing.StandInUnheard()
+			}
+			if ends {
 				r.o.Release(of.Owner, liveness.StandInUnheard)
 			}
 		}
@@ -182,10 +185,11 @@ func (r *rounds) startAudit(ctx context.Context, now time.Time, a *audit) bool {
 	return true
 }
 
-// listenTo asks a stand-in for an address, and by a hello whether it answers for it.
-func (w *wire) listenTo(ctx context.Context, s evidence.StandIn) (heard, confirmed bool) {
-	confirmation := answer{mac: s.MAC, note: noteOf(s.Address)}
-	answers, stop := w.listen(func(a answer) bool { return a.address == s.Address || a == confirmation })
+// listenTo asks a stand-in for an address, and by a hello whether it answers for it. If it
+// does not, another node may, so everybody is asked.
+func (w *wire) listenTo(ctx context.Context, s evidence.StandIn) (heard bool, reply evidence.Reply) {
+	confirmation, denial := answer{mac: s.MAC, note: noteOf(s.Address)}, answer{mac: s.MAC}
+	answers, stop := w.listen(func(a answer) bool { return a.address == s.Address || a == confirmation || a == denial })
 	defer stop()
 	for range evidence.QuestionsAtOnce {
 		w.ask(s.MAC, s.Address)
@@ -194,12 +198,17 @@ func (w *wire) listenTo(ctx context.Context, s evidence.StandIn) (heard, confirm
 	for {
 		select {
 		case <-ctx.Done():
-			return false, confirmed
+			return false, reply
 		case a := <-answers:
-			if a != confirmation {
-				return true, confirmed
+			switch {
+			case a == confirmation:
+				reply = evidence.Confirms
+			case a != denial:
+				return true, reply
+			case reply == evidence.NoReply: // the reply to another hello looks the same
+				reply = evidence.Denies
+				w.ask("", s.Address)
 			}
-			confirmed = true
 		}
 	}
 }
