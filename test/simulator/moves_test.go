@@ -200,3 +200,18 @@ func TestClientLearnsTheOwnerWhenItsSideOfAPartitionReboots(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeThatRejoinsReadsTheAPIServerAtOnce(t *testing.T) {
+	tell(t, layout{workers: 3}, func(s *story) {
+		cut := s.partition(s.nodes[:1], true)
+		s.change(cut.begin)
+		time.Sleep(time.Minute)
+		s.change(cut.end)
+		time.Sleep(1500 * ms) // members look for each other once a second
+		s.change(func() {
+			if s.nodes[0].announcer.behind() {
+				t.Error("it still waits for its next attempt")
+			}
+		})
+	})
+}

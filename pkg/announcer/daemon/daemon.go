@@ -99,6 +99,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Stays:    gossip.Stays,
 		Waiting:  probes.waiting,
 		Observe: func(p announcer.Pass) {
+			world.NoteReturns(p.Snapshot.Returns)
 			probes.observe(p)
 			table.observe(p)
 			observe(p)

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/clock"
 )
 
 // lister lists and watches objects.
@@ -40,12 +41,24 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 			return w, err
 		},
 	}
-	cache.NewReflectorWithOptions(lw, example, store, cache.ReflectorOptions{
-		Name: o.what,
-		// The default waits up to a minute. New Services wait as long when the
-		// API server comes back, which is too long for an outage of an hour.
-		Backoff: &wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 1, Steps: 10, Cap: 8 * time.Second},
-	}).RunWithContext(ctx)
+	// The default waits up to a minute. New Services wait as long when the
+	// API server comes back, which is too long for an outage of an hour.
+	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 1, Steps: 10, Cap: 8 * time.Second}
+	reflector := cache.NewReflectorWithOptions(lw, example, store, cache.ReflectorOptions{Name: o.what, Backoff: &backoff})
+	for delay := backoff.DelayWithReset(clock.RealClock{}, 2*time.Minute); ctx.Err() == nil; {
+		var reconnected <-chan struct{}
+		if o.reconnected != nil {
+			reconnected = o.reconnected()
+		}
+		if err := reflector.ListAndWatchWithContext(ctx); err != nil {
+			cache.DefaultWatchErrorHandler(ctx, reflector, err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-reconnected:
+		case <-time.After(delay()):
+		}
+	}
 }
 
 // narrowed asks for the objects that the selectors choose. A server that does not
@@ -65,6 +78,9 @@ type followOptions struct {
 	fields, labels string      // selectors
 	fieldsOptional bool        // the store itself drops what fields would keep away
 	report         func(error) // hears how each attempt to read went
+
+	// reconnected returns a channel that is closed when another attempt need not wait. It may be nil.
+	reconnected func() <-chan struct{}
 }
 
 // note tells how an attempt went, unless that is no news of the API server's

@@ -60,6 +60,8 @@ type World struct {
 	api      table[*corev1.Service, []netip.Addr] // default/kubernetes only
 	owned    map[string][]string                  // the keys of a Service's slices
 	views    views
+	returns  int           // see NoteReturns
+	healed   chan struct{} // closed and replaced when that changes
 }
 
 // New returns a World that knows nothing until Run is called.
@@ -68,6 +70,7 @@ func New(o Options) *World {
 		o:          o,
 		readErrors: &readErrors{log: o.Log, down: map[string]error{}},
 		document:   &document{log: o.Log, changed: o.Kick, accepted: o.File == ""},
+		healed:     make(chan struct{}),
 		owned:      map[string][]string{},
 		views:      views{endpoints: map[string]plan.Endpoints{}, outdated: map[string]bool{}},
 	}
@@ -125,7 +128,24 @@ func (w *World) followDocument(ctx context.Context) {
 }
 
 func (w *World) follow(what string) followOptions {
-	return followOptions{what: what, report: func(err error) { w.readErrors.note(what, err) }}
+	return followOptions{what: what, report: func(err error) { w.readErrors.note(what, err) }, reconnected: w.reconnected}
+}
+
+// NoteReturns takes in Snapshot.Returns. When that changes a partition has healed, so what
+// cannot be read is tried again at once: the other side may have changed homes.
+func (w *World) NoteReturns(returns int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if returns != w.returns {
+		close(w.healed)
+		w.returns, w.healed = returns, make(chan struct{})
+	}
+}
+
+func (w *World) reconnected() <-chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.healed
 }
 
 // where the configuration is expected.
