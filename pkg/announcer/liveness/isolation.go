@@ -60,10 +60,16 @@ func (s *step) watchIsolation() {
 // excuses tells whether the loss of a live member may be this node's fault. A wrong death
 // notice moves the addresses of a sound node, while a missing one only saves it a settling.
 func (s *step) excuses(m *member) bool {
-	if m.process == Suspected && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) {
+	if m.process == Suspected && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) || s.unanswered() {
 		return true
 	}
 	return !s.mayAccuse() && (m.machine == nil || m.machine.state != Dead)
+}
+
+// unanswered tells whether the members have ceased to answer this node's pings, so that they
+// may not hear it. Where only TCP passes they never did.
+func (s *step) unanswered() bool {
+	return !s.self.lastAnswered.IsZero() && s.now.Sub(s.self.lastAnswered) > 2*s.settings.Grace
 }
 
 // excuseMassLoss blames this node if it has lately lost more than half of all members. That

@@ -82,6 +82,9 @@ func (s *step) join(e Joined) {
 	}
 	if known && m.process == Missed {
 		m.wasMissed, s.Flush = true, true
+		if m.machine != nil && m.machine.state == Dead {
+			m.machine = nil // it gets no death notice, and would stay Absent
+		}
 	}
 	s.self.preceded = s.self.preceded || said.established && !known
 	s.begin(m, e.Peer, said)

@@ -247,3 +247,30 @@ func TestMemberThatWasMissedIsTold(t *testing.T) {
 		t.Errorf("changed %t, %+v", first.Changed, v)
 	}
 }
+
+// Its packets may be the ones that get lost.
+func TestNodeWhosePingsGoUnansweredEndsNoLife(t *testing.T) {
+	for silence, want := range map[time.Duration]Process{2 * grace: Lost, 2*grace + 1: Missed} {
+		r := newRig("a")
+		r.joinAll("b", "c", "d", "e")
+		r.do(Answered{"c", *r.now})
+		r.sleep(silence)
+		if r.lose("b"); r.find("b").process != want {
+			t.Errorf("after %s without an answer it is %s, want %s", silence, r.find("b").process, want)
+		}
+	}
+}
+
+func TestMissedMemberWhoseMachineWasDeadIsAMemberAtOnce(t *testing.T) {
+	inLAN(t, 4, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		a.off = true
+		l.run(time.Second)
+		l.lose(a)
+		b.find(a.name).move(maybeOurFault)
+		b.meet(a)
+		if to, _ := b.rig.sent(Flush{}, kindReturned); len(to) > 0 || b.sees() != "A B C D" {
+			t.Errorf("B sees %s, and sends death notices to %v", b.sees(), to)
+		}
+	})
+}
