@@ -215,3 +215,28 @@ func TestNodeThatRejoinsReadsTheAPIServerAtOnce(t *testing.T) {
 		})
 	})
 }
+
+// Its last watch would otherwise recover so late that the node has become stale.
+func TestWatchesRecoverTogether(t *testing.T) {
+	tell(t, layout{workers: 3}, func(s *story) {
+		n, cut := s.nodes[0], cutAPI(s.cluster, s.nodes[0], nil)
+		s.change(cut.begin)
+		time.Sleep(time.Minute)
+		s.change(func() { s.putNode(n); s.putService(s.services[0]); s.putEndpoints(s.services[0]); cut.end() })
+		caughtUp := func(resources ...string) (count int) {
+			s.change(func() {
+				for _, r := range resources {
+					if n.announcer.seen[r] == len(s.api.history[r]) {
+						count++
+					}
+				}
+			})
+			return count
+		}
+		changed := []string{"nodes", "services", "endpointslices"}
+		until(t, func() bool { return caughtUp(changed...) > 0 })
+		if time.Sleep(time.Second); caughtUp(changed...) != len(changed) {
+			t.Error("a second after the first watch, another one is still away")
+		}
+	})
+}

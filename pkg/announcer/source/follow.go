@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -46,12 +47,13 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 	backoff := wait.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Jitter: 1, Steps: 10, Cap: 8 * time.Second}
 	reflector := cache.NewReflectorWithOptions(lw, example, store, cache.ReflectorOptions{Name: o.what, Backoff: &backoff})
 	for delay := backoff.DelayWithReset(clock.RealClock{}, 2*time.Minute); ctx.Err() == nil; {
-		var reconnected <-chan struct{}
-		if o.reconnected != nil {
-			reconnected = o.reconnected()
-		}
-		if err := reflector.ListAndWatchWithContext(ctx); err != nil {
+		err := reflector.ListAndWatchWithContext(ctx)
+		if err != nil {
 			cache.DefaultWatchErrorHandler(ctx, reflector, err)
+		}
+		var reconnected <-chan struct{}
+		if refusal := apierrors.APIStatus(nil); o.reconnected != nil && !errors.As(err, &refusal) { // a server that refuses is not hurried
+			reconnected = o.reconnected()
 		}
 		select {
 		case <-ctx.Done():
@@ -134,7 +136,28 @@ type readErrors struct {
 
 	mu    sync.Mutex
 	down  map[string]error
-	since time.Time // when the first of what is down now went down; zero: nothing is
+	since time.Time     // when the first of what is down now went down; zero: nothing is
+	again chan struct{} // see reconnected; nil while nobody waits
+}
+
+// reconnected returns a channel that the next retry closes.
+func (r *readErrors) reconnected() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.again == nil {
+		r.again = make(chan struct{})
+	}
+	return r.again
+}
+
+// retry ends the backoff of all readers.
+func (r *readErrors) retry() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.again != nil {
+		close(r.again)
+		r.again = nil
+	}
 }
 
 func (r *readErrors) note(what string, err error) {
@@ -151,6 +174,7 @@ func (r *readErrors) note(what string, err error) {
 		r.log.Warn("cannot read, keeping what is known", "what", what, "err", err)
 	case err == nil && was != nil:
 		r.log.Info("can read again", "what", what)
+		r.retry() // so can the others, most likely
 	}
 }
 

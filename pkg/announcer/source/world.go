@@ -60,8 +60,7 @@ type World struct {
 	api      table[*corev1.Service, []netip.Addr] // default/kubernetes only
 	owned    map[string][]string                  // the keys of a Service's slices
 	views    views
-	returns  int           // see NoteReturns
-	healed   chan struct{} // closed and replaced when that changes
+	returns  int // see NoteReturns
 }
 
 // New returns a World that knows nothing until Run is called.
@@ -70,7 +69,6 @@ func New(o Options) *World {
 		o:          o,
 		readErrors: &readErrors{log: o.Log, down: map[string]error{}},
 		document:   &document{log: o.Log, changed: o.Kick, accepted: o.File == ""},
-		healed:     make(chan struct{}),
 		owned:      map[string][]string{},
 		views:      views{endpoints: map[string]plan.Endpoints{}, outdated: map[string]bool{}},
 	}
@@ -128,7 +126,7 @@ func (w *World) followDocument(ctx context.Context) {
 }
 
 func (w *World) follow(what string) followOptions {
-	return followOptions{what: what, report: func(err error) { w.readErrors.note(what, err) }, reconnected: w.reconnected}
+	return followOptions{what: what, report: func(err error) { w.readErrors.note(what, err) }, reconnected: w.readErrors.reconnected}
 }
 
 // NoteReturns takes in Snapshot.Returns. When that changes a partition has healed, so what
@@ -137,15 +135,9 @@ func (w *World) NoteReturns(returns int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if returns != w.returns {
-		close(w.healed)
-		w.returns, w.healed = returns, make(chan struct{})
+		w.returns = returns
+		w.readErrors.retry()
 	}
-}
-
-func (w *World) reconnected() <-chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.healed
 }
 
 // where the configuration is expected.
