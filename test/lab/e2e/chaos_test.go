@@ -220,14 +220,17 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 		must(t, err)
 		defer func() { must(t, p.Kill()) }()
 	}
-	// It ends with the first move, so that the logs still show the cause.
-	for i, until := 0, mark.Add(time.Duration(times(25, 3600))*time.Second); time.Now().Before(until) && !t.Failed(); i++ {
-		stall(t, names()[i%nodes], 10*time.Second>>(i%5))
-		time.Sleep(2 * time.Second)
+	stayed := func(since time.Time) {
 		for a, who := range owners {
-			if macs := f.watcher.Of(a).MACs(mark, time.Now()); !slices.Equal(macs, []string{macOf(who)}) {
-				t.Errorf("%v answered for %s, which %s owns", macs, a, who)
+			if macs := f.watcher.Of(a).MACs(since, time.Now()); !slices.Equal(macs, []string{macOf(who)}) {
+				t.Fatalf("%v answered for %s, which %s owns", macs, a, who)
 			}
 		}
 	}
+	for i := 0; time.Since(mark) < time.Duration(times(25, 3600))*time.Second; i++ {
+		stall(t, names()[i%nodes], 10*time.Second>>(i%5))
+		time.Sleep(2 * time.Second)
+		stayed(mark.Add(max(0, time.Since(mark)-time.Minute))) // while the logs still show the cause
+	}
+	stayed(mark)
 }
