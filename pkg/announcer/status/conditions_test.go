@@ -680,3 +680,24 @@ func TestNodeThatIsCutOffLeavesTheMajoritysReportToTheController(t *testing.T) {
 		})
 	})
 }
+
+// This node may be about to find that it is on the same side.
+func TestHomeWithoutQuorumIsReportedOnceTheMembersAreSteady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withConditions(t, newBoard(), func(w *writer) {
+			s := world(t)
+			s.Services = s.Services[:1]
+			s.Services[0].Homes = config.Homes{{Address: s.Services[0].Addresses[0], Node: "n2"}}
+			w.set("web/s101", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from n2, eth0"})
+			w.passes(s)
+			time.Sleep(time.Minute)
+			s = plan.Lose(s, "n3")
+			s.Members[1].Unfit = plan.NoQuorum
+			w.passes(s)
+			time.Sleep(absentAfter - time.Millisecond)
+			w.wantWritten(t)
+			time.Sleep(time.Millisecond)
+			w.wantWritten(t, "web/s101 True Layer2: announcing 192.0.2.101 from n1, eth0 (not from its home n2: NoQuorum)")
+		})
+	})
+}

@@ -54,11 +54,11 @@ func (p pendingChange) continues(next pendingChange) bool {
 }
 
 // missesHome tells whether an address of a Service is reported away from a home that has
-// left or has just returned.
+// left, is cut off or has just returned.
 func (f facts) missesHome(svc *plan.Service) bool {
 	return slices.ContainsFunc(svc.Addresses, func(a netip.Addr) bool {
 		why := f.verdict(a).HomeUnsuitable
-		return why == plan.NoAnnouncer || why == plan.Passive || why == plan.Settling
+		return why == plan.NoAnnouncer || why == plan.Passive || why == plan.Settling || why == plan.NoQuorum
 	})
 }
 
