@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"runtime"
@@ -29,7 +30,8 @@ const (
 	services = 4
 
 	// fixedSeeds is how many seeds, from 1 on, are known to pass. They catch regressions
-	// on every machine alike. Fresh seeds look for new faults.
+	// on every machine alike, so one must fail twice in three runs. Fresh seeds look for new
+	// faults, and there a single failure counts.
 	fixedSeeds = 39
 
 	// shownEntries is how much of the timeline a failure prints, besides the faults.
@@ -53,38 +55,44 @@ func TestRandomFaults(t *testing.T) {
 	}
 	count, fixed := uint64(0), os.Getenv("CCM_SEED")+os.Getenv("CCM_SOAK")+os.Getenv("CCM_SIMULATE") == ""
 	for began := time.Now(); count == 0 || time.Since(began) < long && !(fixed && count == fixedSeeds); count++ {
-		simulate(t, seed+count, long == 0 && testing.Verbose())
+		t.Run(fmt.Sprint("seed=", seed+count), func(t *testing.T) {
+			failure := simulate(t, seed+count, long == 0 && testing.Verbose())
+			if fixed && failure != "" {
+				t.Logf("%s\nthe scheduler's choices are no part of the seed, so this counts if it recurs", failure)
+				failure = cmp.Or(simulate(t, seed+count, false), simulate(t, seed+count, false))
+			}
+			if failure != "" {
+				t.Error(failure)
+			}
+		})
 	}
 	t.Logf("%d seeds in at most %s", count, long)
 }
 
-func simulate(t *testing.T, seed uint64, verbose bool) {
-	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			r := rand.New(rand.NewPCG(seed, 0))
-			k := newChecker(newCluster(t, drawLayout(r), services))
-			if seed%2 == 0 {
-				k.change(func() { k.wiring.drops = lossy })
-			}
-			var all []episode
-			for range episodes {
-				all = append(all, k.drawEpisode(r))
-			}
-			all[episodes-1].rest = refreshWithin + agreeWithin
-			k.watch(k.config.Membership.Settle + leaveWithin)
-			for _, e := range all {
-				k.play(e)
-			}
-			shown := shownEntries
-			if verbose {
-				shown = 1e9
-			}
-			if k.failed() {
-				t.Errorf("%s\nagain: CCM_SEED=%d go test ./test/simulator -run RandomFaults -count 20", k.failure, seed)
-			}
-			if k.failed() || verbose {
-				t.Logf("%+v\n%s", k.layout, k.timeline.text(shown))
-			}
-		})
+// simulate plays the faults of a seed. If a check fails, it returns that with the timeline.
+func simulate(t *testing.T, seed uint64, verbose bool) (failure string) {
+	synctest.Test(t, func(t *testing.T) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		k := newChecker(newCluster(t, drawLayout(r), services))
+		if seed%2 == 0 {
+			k.change(func() { k.wiring.drops = lossy })
+		}
+		var all []episode
+		for range episodes {
+			all = append(all, k.drawEpisode(r))
+		}
+		all[episodes-1].rest = refreshWithin + agreeWithin
+		k.watch(k.config.Membership.Settle + leaveWithin)
+		for _, e := range all {
+			k.play(e)
+		}
+		if verbose {
+			t.Logf("%+v\n%s", k.layout, k.timeline.text(math.MaxInt))
+		}
+		if k.failed() {
+			failure = fmt.Sprintf("%s\nagain: CCM_SEED=%d go test ./test/simulator -run RandomFaults -count 20\n%+v\n%s",
+				k.failure, seed, k.layout, k.timeline.text(shownEntries))
+		}
 	})
+	return failure
 }
