@@ -95,12 +95,18 @@ func (s *step) followGossip() {
 		switch {
 		case m.live() && !m.said.watches:
 			m.machine, s.allWatch = nil, s.allWatch && m.said.leaving
-		case m.live() && m.said.active():
+		case m.live() && m.said.active() && !m.awaitsQuorum():
 			s.attend(m)
 		case m.machine != nil:
 			s.abandon(m)
 		}
 	}
+}
+
+// awaitsQuorum tells whether a held member is back, but has not met enough of the others yet.
+// It would rank last for that moment, and lose the addresses that were kept for it.
+func (m *member) awaitsQuorum() bool {
+	return m.machine != nil && m.machine.hold == Away && m.said.unfit == string(plan.NoQuorum)
 }
 
 // attend follows an active announcer.

@@ -275,3 +275,18 @@ func TestSmallerSideOfAShortPartitionEndsNoLife(t *testing.T) {
 		}
 	})
 }
+
+func TestHoldLastsUntilTheMemberHasAQuorumAgain(t *testing.T) {
+	inLAN(t, 4, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		l.lose(a)
+		a.publish(State{Standing: plan.Standing{Unfit: plan.NoQuorum}})
+		if b.meet(a); b.sees() != "(A) B C D" || b.member(t, "A").Unfit != "" {
+			t.Errorf("without a quorum B sees %s, and A as %+v", b.sees(), b.member(t, "A"))
+		}
+		a.publish(State{})
+		if b.state("A", a.self.metadata); b.sees() != "A B C D" {
+			t.Errorf("with a quorum B sees %s", b.sees())
+		}
+	})
+}
