@@ -113,8 +113,11 @@ func (f *fleet) testColdStart(t *testing.T) {
 }
 
 // All announcers are replaced one after the other, as a DaemonSet does it, and hand over.
+// That needs no detection. A quick one would take a stall of the busy machine for a death.
 func (f *fleet) testRollingUpdate(t *testing.T) {
-	withoutStandIns(t)
+	defer restarted(t, document)
+	restarted(t, withMembership("settle: 0s, standIn: 0s, detection: lan"))
+	f.settled(t, time.Now(), healBound)
 	for range times(1, 5) {
 		for _, n := range names() {
 			f.planned(t, n, func() { terminate(t, n) })
