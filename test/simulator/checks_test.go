@@ -62,21 +62,22 @@ const askEvery = 100 * time.Millisecond
 // faults, but nothing of what the announcers think.
 type checker struct {
 	*cluster
-	active  map[*fault]bool
-	alone   *fault                  // the only fault since the cluster was at rest; nil: none, or several
-	since   map[string]onset        // when each thing that is wrong began
-	mayLose map[*node]time.Time     // until when it may lose addresses
-	mayGain map[*node]time.Time     // until when it may take addresses back
-	strayed map[netip.Addr]*machine // where an address was before it moved during a rejoin
-	apart   map[*node]time.Time     // until when it may act on a view that the others have left behind
-	rooted  map[netip.Addr]root
-	failure string // the first
+	active   map[*fault]bool
+	alone    *fault                  // the only fault since the cluster was at rest; nil: none, or several
+	since    map[string]onset        // when each thing that is wrong began
+	mayLose  map[*node]time.Time     // until when it may lose addresses
+	mayGain  map[*node]time.Time     // until when it may take addresses back
+	strayed  map[netip.Addr]*machine // where an address was before it moved during a rejoin
+	apart    map[*node]time.Time     // until when it may act on a view that the others have left behind
+	attended map[*node]time.Time     // when its announcer last ran without a fault
+	rooted   map[netip.Addr]root
+	failure  string // the first
 }
 
 func newChecker(c *cluster) *checker {
 	k := &checker{cluster: c, active: map[*fault]bool{}, mayLose: map[*node]time.Time{}, mayGain: map[*node]time.Time{}}
 	k.strayed, k.rooted = map[netip.Addr]*machine{}, map[netip.Addr]root{}
-	k.apart = map[*node]time.Time{}
+	k.apart, k.attended = map[*node]time.Time{}, map[*node]time.Time{}
 	c.change(func() {
 		k.excuse(c.nodes) // the first announcer takes everything
 		for n := range k.mayGain {
@@ -350,6 +351,7 @@ func (k *checker) excuseFaults() {
 	if k.majority && k.wellCandidate(k.services[0], 0) == nil {
 		k.excuse(k.nodes) // without a quorum, all give up everything
 	}
+	k.excuseExpiredHolds()
 	for n, until := range k.mayLose {
 		if time.Now().Before(until) && n.runs() && n.announcer.behind() {
 			k.excuse([]*node{n}) // its watches have not recovered yet
@@ -361,7 +363,7 @@ func (k *checker) excuseFaults() {
 		}
 	}
 	for f := range k.active {
-		if f.cost == moves || f.cost == standIn && !(k.standsIn() && k.alone == f) || k.outlastsHold(f) {
+		if f.cost == moves || f.cost == standIn && !(k.standsIn() && k.alone == f) {
 			k.excuse(f.hits)
 			for _, n := range f.hits {
 				if !f.inOneView {
@@ -372,10 +374,18 @@ func (k *checker) excuseFaults() {
 	}
 }
 
-// outlastsHold tells whether a fault has lasted so long that membership.standIn may pass
-// before the announcer is back.
-func (k *checker) outlastsHold(f *fault) bool {
-	return f.cost == standIn && time.Since(k.lastEvent) > k.config.Membership.StandIn-agreeWithin
+// excuseExpiredHolds lets addresses leave a node whose announcer has been away, or has waited
+// for the API server, so long that membership.standIn may pass.
+func (k *checker) excuseExpiredHolds() {
+	for _, n := range k.nodes {
+		switch {
+		case n.runs() && !k.hit(n) || k.attended[n].IsZero():
+			k.attended[n] = time.Now()
+		case time.Since(k.attended[n]) > k.config.Membership.StandIn-agreeWithin && n.role != bystander:
+			k.excuse([]*node{n})
+			k.apart[n] = time.Now().Add(agreeWithin)
+		}
+	}
 }
 
 func (k *checker) excuse(nodes []*node) {
