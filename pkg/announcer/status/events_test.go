@@ -172,6 +172,7 @@ func TestEventsInADeletedNamespaceAreNoOutage(t *testing.T) {
 			s.fails(err)
 			e.Note(note("n1", 1, "web/a"))
 			time.Sleep(time.Minute)
+			synctest.Wait()
 			if strings.Contains(log.String(), "cannot write events") != warns {
 				t.Errorf("after %q the log has %q", err, log)
 			}
