@@ -281,8 +281,12 @@ func (a announcer) idles(t *testing.T, api *apistub.Server) {
 	}
 	share := float64(a.cpu(t)-before) / float64(time.Since(begin))
 	t.Logf("idle: %.2f %% of a core; %s", 100*share, a.memory(t))
-	if share > cpuBound {
-		t.Errorf("want at most %.0f %%", 100*cpuBound)
+	bound := cpuBound
+	if os.Getenv("CCM_SOAK") == "" {
+		bound = 0.05 // beside other tests, the same work takes two or three times as long
+	}
+	if share > bound {
+		t.Errorf("want at most %.0f %%", 100*bound)
 	}
 }
 
