@@ -633,15 +633,20 @@ bgp: {localASN: 64500, peers: [{name: r1, address: 203.0.113.1, asn: 64501}]}
 	}
 }
 
+// restsAt keeps only the first Service, and lets its home announce it for a minute.
+func (w *writer) restsAt(home string, s plan.Snapshot) plan.Snapshot {
+	s.Services = s.Services[:1]
+	s.Services[0].Homes = config.Homes{{Address: s.Services[0].Addresses[0], Node: home}}
+	w.set("web/s101", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from " + home + ", eth0"})
+	w.passes(s)
+	time.Sleep(time.Minute)
+	return s
+}
+
 func TestAbsentHomeIsReportedOnceTheMembersAreSteady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newBoard(), func(w *writer) {
-			s := world(t)
-			s.Services = s.Services[:1]
-			s.Services[0].Homes = config.Homes{{Address: s.Services[0].Addresses[0], Node: "n2"}}
-			w.set("web/s101", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from n2, eth0"})
-			w.passes(s)
-			time.Sleep(time.Minute)
+			s := w.restsAt("n2", world(t))
 			for _, lost := range []string{"n2", "n3"} {
 				s = plan.Lose(s, lost)
 				w.passes(s)
@@ -659,14 +664,10 @@ func TestNodeThatIsCutOffLeavesTheMajoritysReportToTheController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newBoard(), func(w *writer) {
 			s := world(t)
-			s.Services = s.Services[:1]
-			s.Services[0].Homes = config.Homes{{Address: s.Services[0].Addresses[0], Node: "n1"}}
 			for i := range s.Nodes {
 				s.Nodes[i].Ready = true
 			}
-			w.set("web/s101", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from n1, eth0"})
-			w.passes(s)
-			time.Sleep(time.Minute)
+			s = w.restsAt("n1", s)
 			w.set("web/s101", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from n2, eth0 (not from its home n1: NoAnnouncer)"})
 			for _, lost := range []string{"n2", "n3"} {
 				s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m plan.Member) bool { return m.Name == lost })
@@ -685,12 +686,7 @@ func TestNodeThatIsCutOffLeavesTheMajoritysReportToTheController(t *testing.T) {
 func TestHomeWithoutQuorumIsReportedOnceTheMembersAreSteady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withConditions(t, newBoard(), func(w *writer) {
-			s := world(t)
-			s.Services = s.Services[:1]
-			s.Services[0].Homes = config.Homes{{Address: s.Services[0].Addresses[0], Node: "n2"}}
-			w.set("web/s101", Condition{metav1.ConditionTrue, AnnouncedByLayer2, "announcing 192.0.2.101 from n2, eth0"})
-			w.passes(s)
-			time.Sleep(time.Minute)
+			s := w.restsAt("n2", world(t))
 			s = plan.Lose(s, "n3")
 			s.Members[1].Unfit = plan.NoQuorum
 			w.passes(s)
