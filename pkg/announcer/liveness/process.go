@@ -149,7 +149,7 @@ func (s *step) reportedDead(name string) {
 		s.depart(m)
 		return
 	}
-	m.move(justHeard)
+	m.move(mayBeAlive)
 	m.since, m.graceEnd, m.reached = s.now, graceEnd, false
 	s.tell(MemberSuspected, m)
 	if m.doubted {

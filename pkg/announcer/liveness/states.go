@@ -73,7 +73,7 @@ func follow[S comparable](table []transition[S], state *S, on cause) bool {
 
 const (
 	gossipHasIt   cause = "gossip reports it alive"
-	justHeard     cause = "it is reported dead, but was just heard, or its machine shows nothing wrong"
+	mayBeAlive    cause = "it is reported dead, but was just heard, or its machine shows nothing wrong"
 	gossipLostIt  cause = "it is reported dead otherwise, or does not refute that"
 	maybeOurFault cause = "it had just answered, or this node misses half of the others"
 	saidGoodBye   cause = "it is gone, and has said good-bye"
@@ -82,7 +82,7 @@ const (
 
 var processTable = []transition[Process]{
 	{[]Process{Unknown, Alive, Suspected, Left, Lost, Missed}, gossipHasIt, Alive},
-	{[]Process{Alive, Suspected}, justHeard, Suspected},
+	{[]Process{Alive, Suspected}, mayBeAlive, Suspected},
 	{[]Process{Alive, Suspected}, gossipLostIt, Lost},
 	{[]Process{Lost}, maybeOurFault, Missed},
 	{[]Process{Alive, Suspected, Lost, Missed}, saidGoodBye, Left},
