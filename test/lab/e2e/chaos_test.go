@@ -74,15 +74,20 @@ func faults(t *testing.T, cuts cutLog) []fault {
 	}
 }
 
+// seeded returns the source of a test's faults, from CCM_SEED if that is set.
+func seeded(t *testing.T) *rand.Rand {
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CCM_SEED"), fmt.Sprint(rand.Uint32())), 10, 64)
+	must(t, err)
+	t.Logf("CCM_SEED=%d repeats these faults", seed)
+	return rand.New(rand.NewPCG(seed, 0))
+}
+
 // TestRandomFaults has two faults at a time befall 50 addresses, while Services come
 // and go and the API server fails. CCM_SEED repeats the faults of a run. Slow: it takes
 // ten minutes, and an hour in a soak.
 func TestRandomFaults(t *testing.T) {
 	const settledWithin = 2 * time.Minute
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CCM_SEED"), fmt.Sprint(rand.Uint32())), 10, 64)
-	must(t, err)
-	t.Logf("CCM_SEED=%d repeats these faults", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
+	r := seeded(t)
 	atRest(t)
 	t.Cleanup(func() { restarted(t, document); keepCCMs(t) })
 	enforce(t, withMembership(settling))
@@ -204,16 +209,21 @@ func twoMACs(replies []observe.Reply) (from time.Time, long time.Duration) {
 	return from, long
 }
 
-// A busy machine, 5 % loss between the nodes and announcers that stall for up to 10 s are
-// no reason for any move. A soak takes an hour, with twenty busy loops in the place of
-// the other labs.
+// A busy machine, 5 % loss between the nodes and faults of up to 10 s that spare the owner's
+// machine are no reason for any move. A soak takes an hour, with twenty busy loops in the
+// place of the other labs.
 func TestBusyMachineMovesNoAddress(t *testing.T) {
+	r := seeded(t)
 	atRest(t)
 	f := launch(t, "busy")
 	owners, mark := f.settled(t, time.Now(), patience), time.Now()
 	defer heal(t, names()...)
-	for _, n := range cluster.Nodes() {
-		must(t, cluster.Drop(t.Context(), "ether saddr "+n.MAC+" numgen random mod 100 < 5", n.Name))
+	lossy := func(node string) {
+		plug(t)(node)
+		must(t, cluster.Drop(t.Context(), "ether saddr "+macOf(node)+" numgen random mod 100 < 5", node))
+	}
+	for _, n := range names() {
+		lossy(n)
 	}
 	for i := range times(2, 20) {
 		p, err := cluster.Start(lab.Client, fmt.Sprintf("busy-%d", i), []string{"sh", "-c", "while :; do :; done"}, nil)
@@ -227,9 +237,20 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 			}
 		}
 	}
+	sparing := faults(t, nil)[1:]
+	stalls := sparing[slices.IndexFunc(sparing, func(f fault) bool { return f.name == "stall" })]
 	for i := 0; time.Since(mark) < time.Duration(times(25, 3600))*time.Second; i++ {
-		stall(t, names()[i%nodes], 10*time.Second>>(i%5))
-		time.Sleep(2 * time.Second)
+		fault, node, long := sparing[r.IntN(len(sparing))], names()[r.IntN(nodes)], 10*time.Second>>(i%5)
+		if !soak() { // a few rounds of the hardest kind
+			fault = stalls
+		}
+		t.Logf("%s %s %s for %s", time.Now().Format("15:04:05.000"), fault.name, node, long)
+		fault.begin(node)
+		time.Sleep(long)
+		fault.mend(node)
+		lossy(node)
+		allSeeAll(t)
+		time.Sleep(time.Duration(r.IntN(2000)) * time.Millisecond)
 		stayed(mark.Add(max(0, time.Since(mark)-time.Minute))) // while the logs still show the cause
 	}
 	stayed(mark)
