@@ -21,7 +21,7 @@ type (
 	}
 
 	// Reached is the answer of a member to one of Effects.Ping.
-	Reached struct{ Name string }
+	Reached Answered
 
 	// Offered asks whether an announcer may become or stay a member. Effects.Err refuses it.
 	Offered Gossip

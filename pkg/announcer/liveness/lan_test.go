@@ -140,7 +140,7 @@ func (l *simLAN) act(h *simHost, e Effects) {
 	for _, p := range e.Ping {
 		if to := l.host(p.Address.Addr()); !to.stopped && l.arrives(h, to) && l.arrives(to, h) {
 			h.Step(l.now.Add(time.Millisecond), Heard{to.address})
-			h.Step(l.now.Add(time.Millisecond), Reached{to.name})
+			h.Step(l.now.Add(time.Millisecond), Reached{to.name, l.now})
 		}
 	}
 	for _, m := range e.Send {

@@ -103,6 +103,7 @@ func (t *Table) Step(now time.Time, e Event) Effects {
 		s.answered(e)
 	case Reached:
 		s.noteReached(e.Name)
+		s.noteHeard(e.Sent)
 	case Offered:
 		s.Err = s.admit(e)
 	case Joined:

@@ -107,6 +107,7 @@ func (s *step) deferPromotion(next metadata) bool {
 	if promoted && !self.passive && slices.ContainsFunc(s.members, func(m *member) bool { return m.process != Unknown }) {
 		if self.promotion.IsZero() {
 			self.promotion = s.now
+			s.pingAny() // gossip's next probe may come too late for a member that is about to decide
 		}
 		if self.lastAnswered.Before(self.promotion) && s.now.Sub(self.promotion) < promoteWithin {
 			return true
@@ -116,12 +117,28 @@ func (s *step) deferPromotion(next metadata) bool {
 	return false
 }
 
-// answered notes the answer to a ping. If a promotion waits for it, the caller is to publish again.
+// pingAny pings one live member, if there is one.
+func (s *step) pingAny() {
+	if i := slices.IndexFunc(s.members, (*member).staying); i >= 0 {
+		s.Ping = append(s.Ping, s.members[i].peer())
+	}
+}
+
+// answered notes the answer to one of gossip's probes.
 func (s *step) answered(e Answered) {
 	if m := s.find(e.Name); m != nil && m.process == Alive {
 		m.answered = e.Sent
 	}
-	s.self.lastAnswered, s.Changed = e.Sent, !s.self.promotion.IsZero()
+	s.noteHeard(e.Sent)
+}
+
+// noteHeard takes in that a member has answered a ping. If a promotion waits for that, the
+// caller is to publish again.
+func (s *step) noteHeard(sent time.Time) {
+	if sent.After(s.self.lastAnswered) { // answers overtake each other
+		s.self.lastAnswered = sent
+	}
+	s.Changed = !s.self.promotion.IsZero()
 }
 
 // declaredDead takes in a death notice. If it is about this life, a new one begins. That

@@ -82,6 +82,26 @@ func TestPromotionWaitsUntilTheNodeIsHeard(t *testing.T) {
 	}
 }
 
+// A member that has just joined decides sooner than gossip probes it.
+func TestPromotionPingsAMemberAtOnce(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b")
+	r.publish(State{Standing: plan.Standing{Settling: true}})
+	r.sleep(time.Second)
+	for i, want := range []int{1, 0} {
+		if got := r.publish(State{}).Ping; len(got) != want {
+			t.Errorf("attempt %d pings %v, want %d members", i, got, want)
+		}
+	}
+	if !r.do(Reached{"b", *r.now}).Changed {
+		t.Error("the answer causes no kick")
+	}
+	r.do(Answered{"b", r.now.Add(-time.Second)})
+	if r.publish(State{}); r.member(t, "a").Settling {
+		t.Error("it still settles")
+	}
+}
+
 // Several members tell of the same end, and an end that is over is none.
 func TestDeathNoticeBeginsANewLifeOnce(t *testing.T) {
 	r := newRig("a")

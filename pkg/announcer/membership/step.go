@@ -45,8 +45,8 @@ func (m *Members) step(e liveness.Event) liveness.Effects {
 	m.send(effects.Send)
 	for _, p := range effects.Ping {
 		m.tasks.run(func() {
-			if m.ping(p) {
-				m.step(liveness.Reached{Name: p.Name})
+			if sent := time.Now(); m.ping(p) {
+				m.step(liveness.Reached{Name: p.Name, Sent: sent})
 			}
 		})
 	}
