@@ -53,10 +53,6 @@ func (w *wire) reaches(ctx context.Context, s evidence.Station) bool {
 	for range evidence.QuestionsAtOnce {
 		w.ask(s.MAC, s.Address)
 	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-answers:
-		return true
-	}
+	_, answered := nextAnswer(ctx, answers)
+	return answered
 }

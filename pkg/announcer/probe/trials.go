@@ -196,19 +196,16 @@ func (w *wire) listenTo(ctx context.Context, s evidence.StandIn) (heard bool, re
 	}
 	w.hello(s.MAC, confirmation.note)
 	for {
-		select {
-		case <-ctx.Done():
+		switch a, ok := nextAnswer(ctx, answers); {
+		case !ok:
 			return false, reply
-		case a := <-answers:
-			switch {
-			case a == confirmation:
-				reply = evidence.Confirms
-			case a != denial:
-				return true, reply
-			case reply == evidence.NoReply: // the reply to another hello looks the same
-				reply = evidence.Denies
-				w.ask("", s.Address)
-			}
+		case a == confirmation:
+			reply = evidence.Confirms
+		case a != denial:
+			return true, reply
+		case reply == evidence.NoReply: // the reply to another hello looks the same
+			reply = evidence.Denies
+			w.ask("", s.Address)
 		}
 	}
 }

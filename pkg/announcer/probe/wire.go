@@ -173,6 +173,20 @@ func (w *wire) listen(wants func(answer) bool) (answers chan answer, stop func()
 	}
 }
 
+// nextAnswer waits for an answer until ctx ends. One that has arrived counts even then: this
+// process may have had no processor meanwhile.
+func nextAnswer(ctx context.Context, answers chan answer) (answer, bool) {
+	select {
+	case a := <-answers:
+		return a, true
+	case <-ctx.Done():
+	}
+	if len(answers) == 0 {
+		return answer{}, false
+	}
+	return <-answers, true
+}
+
 func (w *wire) hello(to string, n note) {
 	if mac := parseMAC(to); mac != nil {
 		w.send(l2.Hello{From: w.mac, To: mac, Note: n}.Frame())

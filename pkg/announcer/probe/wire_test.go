@@ -151,3 +151,17 @@ func FuzzParseSegment(f *testing.F) {
 		}
 	})
 }
+
+func TestAnswersThatArrivedInTimeCountAfterTheDeadline(t *testing.T) {
+	late, cancel := context.WithCancel(t.Context())
+	cancel()
+	answers := make(chan answer, answersRoom)
+	for range answersRoom {
+		answers <- answer{}
+	}
+	for i := range answersRoom + 1 {
+		if _, ok := nextAnswer(late, answers); ok != (i < answersRoom) {
+			t.Fatalf("of %d answers, number %d counts: %t", answersRoom, i+1, ok)
+		}
+	}
+}
