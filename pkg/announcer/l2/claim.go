@@ -97,14 +97,20 @@ func (c *claim) follow(to plan.Announcement) {
 	c.peers.Store(&to.Peers)
 }
 
-// yield starts a hand-over that lasts until by at most. It ends at once if the
-// winner's announcement was faster than the gossip. An announcement from before
-// our own last one does not count: it may be the former owner's.
+// yield starts a hand-over that lasts until by, or longer after a dispute. It ends at
+// once if the winner's announcement was faster than the gossip. An announcement from
+// before our own last one does not count: it may be the former owner's.
 func (c *claim) yield(now, by time.Time) {
 	c.yieldBy = by
 	c.step(now, lost)
-	if heard := c.dispute.heard; heard.After(later(c.taken, c.spoke)) && now.Sub(heard) < handOverTime {
+	switch heard := c.dispute.heard; {
+	case heard.After(later(c.taken, c.spoke)) && now.Sub(heard) < handOverTime:
 		c.step(now, winnerHeard)
+	case heard.Sub(c.taken) > gossipDelay:
+		// The winner may have given way, and then comes back with its next probe. If it
+		// has not, it answers this one.
+		c.yieldBy = by.Add(reprobeAfter)
+		c.link.sendUnscheduled(now, c, probe)
 	}
 }
 

@@ -54,8 +54,10 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 		return
 	}
 	by := holder{mac: g.by, node: s.node(now, c, g.by)}
+	if by.node != "" {
+		c.step(now, winnerHeard) // it answers a probe, or the reader did not know its MAC
+	}
 	if g.announced && by.node != "" {
-		c.step(now, winnerHeard) // the reader may not have known the MAC
 		if c.contend(now, s.ahead(c, by.node)) {
 			c.step(now, disputeLost)
 			return
@@ -122,13 +124,8 @@ func (s *Speaker) recordConflict(now time.Time, c *claim, by holder, announced b
 
 // defend announces an address that is disputed, once in a while.
 func (s *Speaker) defend(now time.Time, c *claim) {
-	l := c.link
-	if !c.in(announcing) || now.Sub(c.dispute.defended) < defendInterval || !l.limiter.AllowN(now, 1) {
-		return
-	}
-	c.dispute.defended = now
-	if err := l.send(c, request); err != nil {
-		l.errors++
+	if c.in(announcing) && now.Sub(c.dispute.defended) >= defendInterval && c.link.sendUnscheduled(now, c, request) {
+		c.dispute.defended = now
 	}
 }
 

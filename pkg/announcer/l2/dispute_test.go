@@ -225,6 +225,50 @@ func TestLoserOfADisputeTakesTheAddressBack(t *testing.T) {
 	}
 }
 
+// The loser probes only every few seconds, and must find the address free while it is still served.
+func TestAddressStaysAnsweredWhenTheWinnerOfADisputeHandsItOver(t *testing.T) {
+	for offset := time.Duration(0); offset < reprobeAfter; offset += 700 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			d := newRivals(2)
+			defer d.close()
+			first, second := d.ranked()
+			second.claims(t, false)
+			first.claims(t, false)
+			d.pass(30*time.Second + offset)
+			first.want.Yield = true
+			first.claims(t, false)
+			for range (reprobeAfter + time.Second) / (50 * time.Millisecond) {
+				if d.pass(50 * time.Millisecond); d.owners() == "" {
+					t.Fatalf("offset %s: nobody answers", offset)
+				}
+			}
+			if got := d.owners(); got != second.name+" " {
+				t.Errorf("offset %s: answered by %s", offset, got)
+			}
+		})
+	}
+}
+
+// The winner's rounds are long over when the news reaches the former owner.
+func TestLateHandOverEndsWhenTheWinnerAnswersAProbe(t *testing.T) {
+	for lag := 6 * time.Second; lag < 15*time.Second; lag += time.Second {
+		synctest.Test(t, func(t *testing.T) {
+			d := newRivals(2)
+			defer d.close()
+			winner, former := d.ranked()
+			former.claims(t, false)
+			d.pass(time.Minute)
+			winner.claims(t, false)
+			d.pass(lag)
+			former.want.Yield = true
+			former.claims(t, false)
+			if d.pass(50 * time.Millisecond); d.owners() != winner.name+" " {
+				t.Errorf("after a lag of %s it is answered by %s", lag, d.owners())
+			}
+		})
+	}
+}
+
 // An owner that was cut off stays in doubt for as long as a hand-over lasts. It must
 // not wait that out once its successor is a member again, and must wait until then.
 func TestOwnerInDoubtTakesOverFromASuccessorThatReturns(t *testing.T) {

@@ -149,6 +149,17 @@ func (l *link) send(c *claim, k kind) error {
 	return nil
 }
 
+// sendUnscheduled sends a frame at once, and reports whether the link's pace allowed that.
+func (l *link) sendUnscheduled(now time.Time, c *claim, k kind) bool {
+	if !l.limiter.AllowN(now, 1) {
+		return false
+	}
+	if err := l.send(c, k); err != nil {
+		l.errors++
+	}
+	return true
+}
+
 // yield starts the hand-over of claims that another node owns now.
 func (l *link) yield(now time.Time, claims []*claim) {
 	by := now.Add(handOverTime + time.Duration(len(claims))*handOverPerClaim)

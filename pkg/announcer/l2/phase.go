@@ -33,7 +33,7 @@ const (
 	doubtEnded                // the reason to probe or to defer is gone
 	disputeLost               // another member announces too, and this node gives way
 	lost                      // the plan names another owner
-	winnerHeard               // a member has announced the address
+	winnerHeard               // a member has announced the address, or answered for it
 	regained                  // the plan names this node again
 	removed                   // the address is not wanted, or its hand-over is finished
 )
@@ -112,6 +112,10 @@ func (c *claim) answers() bool {
 	p := c.phase()
 	return p == announcing || p == yielding
 }
+
+// answersProbes tells a reader whether to reply to a probe. A claim that yields does not, or a
+// winner in doubt would defer to it.
+func (c *claim) answersProbes() bool { return c.in(announcing) }
 
 // withheld reports whether the claim is silent because another station has, or may
 // have, the address.

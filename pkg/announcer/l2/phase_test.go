@@ -23,7 +23,7 @@ var (
 		doubtEnded:   "Doubt ends",
 		disputeLost:  "Another member wins a dispute",
 		lost:         "Plan names another owner",
-		winnerHeard:  "A member announces",
+		winnerHeard:  "A member announces, or answers a probe",
 		regained:     "Plan names this node again",
 		removed:      "Unwanted, or hand-over ends",
 	}

@@ -21,10 +21,6 @@ func (c *claim) target(own mac) mac {
 	return own
 }
 
-// answersProbes reports whether a station that probes for the address gets an answer.
-// A stand-in that yields gives none: its owner may have died.
-func (c *claim) answersProbes() bool { return !c.standsIn() || c.in(announcing) }
-
 // wantedOwner returns the MAC of the owner that the announcement asks this node to
 // stand in for, or nil.
 func (c *claim) wantedOwner() *mac {
