@@ -45,11 +45,12 @@ func newTracker(now time.Time, h settling.History) *tracker {
 
 // complete adds to a snapshot what only the past can tell.
 func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
+	inMajority := !t.cutOff
 	t.noteMeetings(now, s)
 	t.departed, t.members = departed(slices.Concat(t.departed, t.members), *s), s.Members
 	s.Departed = t.departed
 	s.Self.Stale = t.stale.step(now, *s, t.merged)
-	result := t.settling.Step(now, settlingFacts(*s))
+	result := t.settling.Step(now, settlingFacts(*s, inMajority))
 	s.Self.Settling = result.Settling
 	t.keeping = t.keeping && result.Settling && !result.Began
 	return result
@@ -103,9 +104,9 @@ func (t *tracker) stop(now time.Time) settling.Result {
 	return t.settling.Step(now, settling.Facts{Stopping: true})
 }
 
-func settlingFacts(s plan.Snapshot) settling.Facts {
+func settlingFacts(s plan.Snapshot, inMajority bool) settling.Facts {
 	f := settling.Facts{
-		Settle: s.Config.Membership.Settle, Members: len(s.Members),
+		Settle: s.Config.Membership.Settle, Members: len(s.Members), InMajority: inMajority,
 		Preceded: s.Arrival.Preceded, Resumed: s.Arrival.Resumed, Covered: s.Arrival.Covered, Deaths: s.Arrival.Deaths,
 		Alone: len(s.Members) == 1 && len(s.Departed) == 0 && len(s.Missing()) > 0,
 	}

@@ -83,6 +83,13 @@ func TestFounderSettlesWhenItMeetsAnEstablishedMember(t *testing.T) {
 	n.after(settle).want(t, Established, 0, 0)
 }
 
+func TestFounderInAMajorityDoesNotSettleForALatecomer(t *testing.T) {
+	n := newNode(Facts{})
+	n.facts.InMajority, n.facts.Preceded = true, true
+	n.after(time.Second).want(t, Founding, settle-time.Second, 0)
+	n.after(settle).want(t, Established, 0, 0)
+}
+
 func TestSettleOfZeroTurnsItOff(t *testing.T) {
 	s := New(noon, nil)
 	for deaths := range 3 {
