@@ -134,7 +134,7 @@ func arriving(ctx context.Context, client kubernetes.Interface, p debugpage.Plan
 	}
 	for _, m := range s.Members {
 		switch s.Node = m.Name; {
-		case plan.Leaving(s):
+		case plan.Leaving(s), m.NoAPI: // rebalanceSteps reports the latter
 		case m.Settling:
 			out = append(out, "node "+m.Name+" is still settling")
 		case m.Passive || m.Away || m.Draining:

@@ -67,10 +67,14 @@ func TestRebalance(t *testing.T) {
 }
 
 func TestRebalanceNamesMembersInTheWay(t *testing.T) {
-	for want, standing := range map[string]plan.Standing{"n2 has no API server": {NoAPI: true}, "n2 is still settling": {Settling: true}} {
+	for want, standing := range map[string]plan.Standing{"n2 has no API server": {NoAPI: true, Settling: true}, "n2 is still settling": {Settling: true}} {
 		a, p := newAPI(t), planWithHomes(t, 0)
 		p.World.Members[1].Standing = standing
-		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }), "rebalance", "--settle-timeout=0")
+		wait := "--settle-timeout=0"
+		if standing.NoAPI {
+			wait = "--settle-timeout=5s" // waiting cannot help
+		}
+		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }), "rebalance", wait)
 		if err != nil {
 			out = err.Error()
 		}

@@ -58,6 +58,10 @@ func (st *staleness) due() time.Time {
 	return st.lacking.Add(staleAfter)
 }
 
+// missesChanges tells whether this node lacks an API server that half of the members have. It
+// must not end settling then: it would take addresses whose homes have changed.
+func missesChanges(s plan.Snapshot) bool { return s.Self.NoAPI && apiLead(s) >= 0 }
+
 // apiLead returns how many more members have an API server than lack one. Those that are
 // away do not count: they have not said so since.
 func apiLead(s plan.Snapshot) int {

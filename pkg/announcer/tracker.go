@@ -23,6 +23,7 @@ type Gain struct {
 // no clock. Logs and status get its findings with the Pass.
 type tracker struct {
 	settling *settling.State
+	settles  bool // as of the last pass
 	keeping  bool // see plan.Standing
 	drain    drain
 	network  podNetwork
@@ -51,8 +52,9 @@ func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
 	s.Departed = t.departed
 	s.Self.Stale = t.stale.step(now, *s, t.merged)
 	result := t.settling.Step(now, settlingFacts(*s, inMajority))
-	s.Self.Settling = result.Settling
-	t.keeping = t.keeping && result.Settling && !result.Began
+	t.settles = result.Settling || t.settles && missesChanges(*s)
+	s.Self.Settling = t.settles
+	t.keeping = t.keeping && t.settles && !result.Began
 	return result
 }
 

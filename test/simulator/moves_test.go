@@ -240,3 +240,17 @@ func TestWatchesRecoverTogether(t *testing.T) {
 		}
 	})
 }
+
+// Its wait ends while it still has the former homes.
+func TestNodeWithoutAPIServerGoesOnSettling(t *testing.T) {
+	tell(t, layout{workers: 3, noStandIns: true}, func(s *story) {
+		blind, restarts := s.nodes[2], s.nodes[1]
+		off := powerOff(s.cluster, blind, nil)
+		s.change(off.begin)
+		time.Sleep(10 * time.Second)
+		s.change(off.end)
+		time.Sleep(10 * time.Second)
+		s.change(cutAPI(s.cluster, blind, nil).begin)
+		s.movesOnce(s.during(5*time.Second, powerOff(s.cluster, restarts, nil)), restarts)
+	})
+}
