@@ -33,7 +33,7 @@ type tracker struct {
 	merges   int                      // how often two parts of the network have met
 	returns  int                      // Snapshot.Returns of the last pass, and merges
 	reunions int                      // how often a departed member has restarted while this node was cut off
-	cutOff   bool                     // in a minority or isolated, as of the last pass
+	majority time.Time                // since when it has not been cut off; zero: it was in the last pass
 	started  time.Time                // when the first pass was
 	merged   time.Time                // when returns last changed
 	gained   map[netip.Addr]Gain      // won, and not answered yet
@@ -46,12 +46,11 @@ func newTracker(now time.Time, h settling.History) *tracker {
 
 // complete adds to a snapshot what only the past can tell.
 func (t *tracker) complete(now time.Time, s *plan.Snapshot) settling.Result {
-	inMajority := !t.cutOff
 	t.noteMeetings(now, s)
 	t.departed, t.members = departed(slices.Concat(t.departed, t.members), *s), s.Members
 	s.Departed = t.departed
 	s.Self.Stale = t.stale.step(now, *s, t.merged)
-	result := t.settling.Step(now, settlingFacts(*s, inMajority))
+	result := t.settling.Step(now, t.settlingFacts(now, *s))
 	t.settles = result.Settling || t.settles && missesChanges(*s)
 	s.Self.Settling = t.settles
 	t.keeping = t.keeping && t.settles && !result.Began
@@ -67,10 +66,10 @@ func (t *tracker) noteMeetings(now time.Time, s *plan.Snapshot) {
 	}
 	if s.Returns += t.merges; s.Returns != t.returns {
 		t.returns, t.merged = s.Returns, now
-	} else if t.cutOff && slices.ContainsFunc(t.departed, func(m plan.Member) bool { return isMember(*s, m.Name) }) {
+	} else if t.majority.IsZero() && slices.ContainsFunc(t.departed, func(m plan.Member) bool { return isMember(*s, m.Name) }) {
 		t.reunions++ // its clients may not have heard who took its addresses
 	}
-	s.Returns, t.cutOff = s.Returns+t.reunions, cutOff(*s)
+	s.Returns, t.majority = s.Returns+t.reunions, since(t.majority, !cutOff(*s), now)
 }
 
 // cutOff tells whether others may be deciding without this node.
@@ -106,11 +105,14 @@ func (t *tracker) stop(now time.Time) settling.Result {
 	return t.settling.Step(now, settling.Facts{Stopping: true})
 }
 
-func settlingFacts(s plan.Snapshot, inMajority bool) settling.Facts {
+func (t *tracker) settlingFacts(now time.Time, s plan.Snapshot) settling.Facts {
 	f := settling.Facts{
-		Settle: s.Config.Membership.Settle, Members: len(s.Members), InMajority: inMajority,
+		Settle: s.Config.Membership.Settle, Members: len(s.Members),
 		Preceded: s.Arrival.Preceded, Resumed: s.Arrival.Resumed, Covered: s.Arrival.Covered, Deaths: s.Arrival.Deaths,
 		Alone: len(s.Members) == 1 && len(s.Departed) == 0 && len(s.Missing()) > 0,
+	}
+	if !t.majority.IsZero() {
+		f.InMajority = now.Sub(t.majority)
 	}
 	for i := range s.Members {
 		if s.Members[i].Settling {

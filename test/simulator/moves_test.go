@@ -254,3 +254,22 @@ func TestNodeWithoutAPIServerGoesOnSettling(t *testing.T) {
 		s.movesOnce(s.during(5*time.Second, powerOff(s.cluster, restarts, nil)), restarts)
 	})
 }
+
+func TestFoundersKeepTheirAddressesWhenTheyMeetAnEstablishedNodeLate(t *testing.T) {
+	tell(t, layout{workers: 3}, func(s *story) {
+		blocked := blockGossip(s.cluster, s.nodes[2], nil)
+		first, second := powerOff(s.cluster, s.nodes[0], nil), powerOff(s.cluster, s.nodes[1], nil)
+		s.change(func() { blocked.begin(); first.begin(); second.begin() })
+		time.Sleep(100 * ms)
+		s.change(func() { first.end(); second.end() })
+		time.Sleep(15 * time.Second)
+		before := s.owners()
+		s.change(blocked.end)
+		time.Sleep(agreeWithin)
+		for a, owner := range s.owners() {
+			if owner != before[a] {
+				s.t.Errorf("%s went from %s to %s", a, before[a], owner)
+			}
+		}
+	})
+}

@@ -32,6 +32,10 @@ func (p Phase) String() string {
 // comes back again and again is damped in a new cluster too.
 const forgiven = 1
 
+// servesAfter is when a founder in a majority has taken its addresses, so that settling would
+// move them again. Before that it may only be meeting the members one after the other.
+const servesAfter = 2 * time.Second
+
 // Facts are what an announcer knows at one moment.
 type Facts struct {
 	Settle time.Duration // membership.settle
@@ -45,11 +49,8 @@ type Facts struct {
 	// so it has to be settling already when they first hear of it.
 	Alone bool
 
-	// InMajority: it has decided with a majority so far, and has taken its addresses. To
-	// settle now would move them again.
-	InMajority bool
-
-	Members, Settling int // how many there are, and how many of them settle
+	InMajority        time.Duration // for how long it has decided with one
+	Members, Settling int           // how many there are, and how many of them settle
 
 	Stopping bool // it ends in the orderly way
 }
@@ -106,7 +107,8 @@ var table = []transition{
 	{[]Phase{Starting}, "it syncs otherwise", (*step).runs, Settling, (*step).joinLate},
 	{takingPart, "peers have declared it dead", (*step).died, Settling, (*step).noteDeath},
 	{[]Phase{Founding, Resuming}, "`settle` has passed", (*step).seasoned, Established, func(*step) {}},
-	{[]Phase{Founding}, "it was cut off, and meets an established member", (*step).overruled, Settling, (*step).wait},
+	{[]Phase{Founding}, "it meets an established member after 2 s in a majority", (*step).outnumbers, Established, func(*step) {}},
+	{[]Phase{Founding}, "it meets one sooner", (*step).preceded, Settling, (*step).wait},
 	{[]Phase{Settling}, "half the members settle, or it has stand-ins and its trouble is recent: the wait shrinks to three times `settle`", (*step).waitsTooLong, Settling, (*step).shorten},
 	{[]Phase{Settling}, "the wait is over", (*step).waited, Established, func(*step) {}},
 }
@@ -159,7 +161,7 @@ func (s *step) died() bool     { return s.deaths < s.facts.Deaths }
 func (s *step) seasoned() bool { return s.now.Sub(s.joined) >= s.facts.Settle }
 func (s *step) waited() bool   { return !s.now.Before(s.until) }
 
-func (s *step) overruled() bool { return s.preceded() && !s.facts.InMajority }
+func (s *step) outnumbers() bool { return s.preceded() && s.facts.InMajority >= servesAfter }
 
 func (s *step) founds() bool {
 	return s.runs() && !s.preceded() && s.history.With(Event{s.now, Start}).Departures(s.now) <= forgiven

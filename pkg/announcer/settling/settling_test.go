@@ -83,11 +83,14 @@ func TestFounderSettlesWhenItMeetsAnEstablishedMember(t *testing.T) {
 	n.after(settle).want(t, Established, 0, 0)
 }
 
-func TestFounderInAMajorityDoesNotSettleForALatecomer(t *testing.T) {
+func TestFounderThatServesWithAMajorityDoesNotSettle(t *testing.T) {
 	n := newNode(Facts{})
-	n.facts.InMajority, n.facts.Preceded = true, true
-	n.after(time.Second).want(t, Founding, settle-time.Second, 0)
-	n.after(settle).want(t, Established, 0, 0)
+	n.facts.InMajority, n.facts.Preceded = servesAfter-1, true
+	n.after(0).want(t, Settling, settle, 0)
+
+	n = newNode(Facts{})
+	n.facts.InMajority, n.facts.Preceded = servesAfter, true
+	n.after(0).want(t, Established, 0, 0)
 }
 
 func TestSettleOfZeroTurnsItOff(t *testing.T) {
