@@ -273,3 +273,25 @@ func TestFoundersKeepTheirAddressesWhenTheyMeetAnEstablishedNodeLate(t *testing.
 		}
 	})
 }
+
+// The other node has rebooted and taken everything. Its new process cannot tell the owner that it was gone.
+func TestClientLearnsTheOwnerWhenItsStallEnds(t *testing.T) {
+	tell(t, layout{workers: 2}, func(s *story) {
+		stalled, off := stall(s.cluster, s.nodes[0], nil), powerOff(s.cluster, s.nodes[1], nil)
+		for _, step := range []func(){stalled.begin, off.begin, off.end, stalled.end} {
+			for range 10 * time.Second / askEvery { // the questions fill the stalled socket
+				s.change(func() { s.clients[0].ask(s.network, s.addresses) })
+				time.Sleep(askEvery)
+			}
+			s.change(step)
+		}
+		time.Sleep(agreeWithin)
+		s.change(func() {
+			for a, entry := range s.clients[0].cache {
+				if entry.owner != s.nodes[0].machine {
+					s.t.Errorf("the client has %s for %s", entry.owner, a)
+				}
+			}
+		})
+	})
+}

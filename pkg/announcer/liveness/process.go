@@ -112,7 +112,10 @@ func (s *step) update(e Updated) {
 	}
 	m.address = e.Address
 	if said.life != m.said.life {
-		s.begin(m, e.Peer, said) // it restarted too quickly to be missed
+		s.begin(m, e.Peer, said) // it restarted too quickly to be missed, or this process stalled
+		if !said.passive {
+			s.noteReturn() // it may have decided without this node
+		}
 	}
 	s.takeNewer(m, said)
 }
