@@ -103,7 +103,7 @@ func (t *Table) Step(now time.Time, e Event) Effects {
 		s.answered(e)
 	case Reached:
 		s.noteReached(e.Name)
-		s.noteHeard(e.Sent)
+		s.noteAnswer(e.Sent)
 	case Offered:
 		s.Err = s.admit(e)
 	case Joined:

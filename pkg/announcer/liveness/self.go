@@ -129,12 +129,12 @@ func (s *step) answered(e Answered) {
 	if m := s.find(e.Name); m != nil && m.process == Alive {
 		m.answered = e.Sent
 	}
-	s.noteHeard(e.Sent)
+	s.noteAnswer(e.Sent)
 }
 
-// noteHeard takes in that a member has answered a ping. If a promotion waits for that, the
+// noteAnswer takes in that a member has answered a ping. If a promotion waits for that, the
 // caller is to publish again.
-func (s *step) noteHeard(sent time.Time) {
+func (s *step) noteAnswer(sent time.Time) {
 	if sent.After(s.self.lastAnswered) { // answers overtake each other
 		s.self.lastAnswered = sent
 	}

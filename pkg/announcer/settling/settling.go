@@ -49,7 +49,7 @@ type Facts struct {
 	// so it has to be settling already when they first hear of it.
 	Alone bool
 
-	InMajority        time.Duration // for how long it has decided with one
+	InMajority        time.Duration // for how long it has not been cut off
 	Members, Settling int           // how many there are, and how many of them settle
 
 	Stopping bool // it ends in the orderly way
@@ -107,7 +107,7 @@ var table = []transition{
 	{[]Phase{Starting}, "it syncs otherwise", (*step).runs, Settling, (*step).joinLate},
 	{takingPart, "peers have declared it dead", (*step).died, Settling, (*step).noteDeath},
 	{[]Phase{Founding, Resuming}, "`settle` has passed", (*step).seasoned, Established, func(*step) {}},
-	{[]Phase{Founding}, "it meets an established member after 2 s in a majority", (*step).outnumbers, Established, func(*step) {}},
+	{[]Phase{Founding}, "it meets an established member after 2 s in a majority", (*step).precededLate, Established, func(*step) {}},
 	{[]Phase{Founding}, "it meets one sooner", (*step).preceded, Settling, (*step).wait},
 	{[]Phase{Settling}, "half the members settle, or it has stand-ins and its trouble is recent: the wait shrinks to three times `settle`", (*step).waitsTooLong, Settling, (*step).shorten},
 	{[]Phase{Settling}, "the wait is over", (*step).waited, Established, func(*step) {}},
@@ -161,7 +161,7 @@ func (s *step) died() bool     { return s.deaths < s.facts.Deaths }
 func (s *step) seasoned() bool { return s.now.Sub(s.joined) >= s.facts.Settle }
 func (s *step) waited() bool   { return !s.now.Before(s.until) }
 
-func (s *step) outnumbers() bool { return s.preceded() && s.facts.InMajority >= servesAfter }
+func (s *step) precededLate() bool { return s.preceded() && s.facts.InMajority >= servesAfter }
 
 func (s *step) founds() bool {
 	return s.runs() && !s.preceded() && s.history.With(Event{s.now, Start}).Departures(s.now) <= forgiven
