@@ -51,6 +51,23 @@ func (x *disputant) claims(t *testing.T, doubt bool) {
 	synctest.Wait()
 }
 
+// yields tells a node that another one owns the address.
+func (x *disputant) yields(t *testing.T) {
+	t.Helper()
+	x.want.Yield = true
+	x.claims(t, false)
+}
+
+// dispute has two nodes claim the address for a while, and returns them as ranked does.
+func (d rivals) dispute(t *testing.T, long time.Duration) (first, second *disputant) {
+	t.Helper()
+	first, second = d.ranked()
+	second.claims(t, false)
+	first.claims(t, false)
+	d.pass(long)
+	return first, second
+}
+
 // pass carries frames over the wire for a while, and returns how many.
 func (d rivals) pass(long time.Duration) (frames int) {
 	for end := time.Now().Add(long); time.Now().Before(end); {
@@ -202,10 +219,7 @@ func TestLoserOfADisputeTakesTheAddressBack(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			d := newRivals(2)
 			defer d.close()
-			first, second := d.ranked()
-			second.claims(t, false)
-			first.claims(t, false)
-			d.pass(20 * time.Second)
+			first, second := d.dispute(t, 20*time.Second)
 			if got := d.owners(); got != first.name+" " {
 				t.Fatalf("answered by %s", got)
 			}
@@ -231,12 +245,8 @@ func TestAddressStaysAnsweredWhenTheWinnerOfADisputeHandsItOver(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			d := newRivals(2)
 			defer d.close()
-			first, second := d.ranked()
-			second.claims(t, false)
-			first.claims(t, false)
-			d.pass(30*time.Second + offset)
-			first.want.Yield = true
-			first.claims(t, false)
+			first, second := d.dispute(t, 30*time.Second+offset)
+			first.yields(t)
 			for range (reprobeAfter + time.Second) / (50 * time.Millisecond) {
 				if d.pass(50 * time.Millisecond); d.owners() == "" {
 					t.Fatalf("offset %s: nobody answers", offset)
@@ -260,8 +270,7 @@ func TestLateHandOverEndsWhenTheWinnerAnswersAProbe(t *testing.T) {
 			d.pass(time.Minute)
 			winner.claims(t, false)
 			d.pass(lag)
-			former.want.Yield = true
-			former.claims(t, false)
+			former.yields(t)
 			if d.pass(50 * time.Millisecond); d.owners() != winner.name+" " {
 				t.Errorf("after a lag of %s it is answered by %s", lag, d.owners())
 			}
