@@ -263,14 +263,7 @@ func TestFoundersKeepTheirAddressesWhenTheyMeetAnEstablishedNodeLate(t *testing.
 		time.Sleep(100 * ms)
 		s.change(func() { first.end(); second.end() })
 		time.Sleep(15 * time.Second)
-		before := s.owners()
-		s.change(blocked.end)
-		time.Sleep(agreeWithin)
-		for a, owner := range s.owners() {
-			if owner != before[a] {
-				s.t.Errorf("%s went from %s to %s", a, before[a], owner)
-			}
-		}
+		s.movesOnce(func() { s.change(blocked.end); time.Sleep(agreeWithin) })
 	})
 }
 
