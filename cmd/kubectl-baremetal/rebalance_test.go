@@ -67,19 +67,22 @@ func TestRebalance(t *testing.T) {
 }
 
 func TestRebalanceNamesMembersInTheWay(t *testing.T) {
-	for want, standing := range map[string]plan.Standing{"n2 has no API server": {NoAPI: true, Settling: true}, "n2 is still settling": {Settling: true}} {
+	for _, c := range []struct {
+		standing      plan.Standing
+		timeout, want string
+	}{
+		{plan.Standing{NoAPI: true}, "0", "n2 has no API server"},
+		{plan.Standing{NoAPI: true, Settling: true}, "5s", "n2 has no API server"}, // waiting cannot help
+		{plan.Standing{Settling: true}, "0", "n2 is still settling"},
+	} {
 		a, p := newAPI(t), planWithHomes(t, 0)
-		p.World.Members[1].Standing = standing
-		wait := "--settle-timeout=0"
-		if standing.NoAPI {
-			wait = "--settle-timeout=5s" // waiting cannot help
-		}
-		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }), "rebalance", wait)
+		p.World.Members[1].Standing = c.standing
+		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }), "rebalance", "--settle-timeout="+c.timeout)
 		if err != nil {
 			out = err.Error()
 		}
-		if !strings.Contains(out, want) || (err != nil) != standing.NoAPI {
-			t.Errorf("want %q: %s", want, out)
+		if !strings.Contains(out, c.want) || (err != nil) != c.standing.NoAPI {
+			t.Errorf("want %q: %s", c.want, out)
 		}
 	}
 }
