@@ -1,0 +1,4 @@
+package promises
+
+// simulatorFaults are the known faults that test/simulator meets.
+var simulatorFaults = []Fault{}

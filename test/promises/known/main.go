@@ -1,0 +1,24 @@
+// Known prints the list of known faults. Its arguments are the logs of a run of the tests,
+// in which it counts how often each fault was met.
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+func main() {
+	var log strings.Builder
+	for _, path := range os.Args[1:] {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "known:", err)
+			os.Exit(1)
+		}
+		log.Write(text)
+	}
+	fmt.Print(promises.Report(promises.Faults(), log.String()))
+}

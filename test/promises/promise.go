@@ -1,0 +1,58 @@
+// Package promises lists what the README and the manual promise, and the known faults by
+// which the product still breaks a promise. Tests take their bounds from here.
+//
+// It imports only the standard library, so that the tests of every module can use it.
+// test/docs checks that each promise is on the page that it cites, and that its tests exist.
+package promises
+
+import (
+	"fmt"
+	"os"
+	"time"
+)
+
+// A Claim is one thing that users are told, and the tests that hold the product to it.
+type Claim struct {
+	Says       string   // the promise in one sentence
+	Page       string   // the page that makes it, from the root of the repository
+	Words      string   // a few words of that page, which include the figure if there is one
+	Conditions string   // when it applies
+	Tests      []string // each as "directory TestName"
+}
+
+// A Promise is a claim with a figure: a time or a count that the product does not exceed.
+type Promise[T time.Duration | int] struct {
+	Claim
+	Figure T
+
+	// Multiple is how many times the figure a test allows on a shared machine.
+	Multiple float64
+
+	// Without is what the product gives without the feature. The bound of a shared machine
+	// stays below it, so that a test can tell the two apart. Evidence says how it is known.
+	Without  T
+	Evidence string
+}
+
+// Soak reports whether the tests have the machine to themselves, as in make soak.
+func Soak() bool { return os.Getenv("CCM_SOAK") != "" }
+
+// Bound returns the most that a test in real time accepts: the figure in a soak, and else
+// its multiple. A test in simulated time always uses Figure.
+func (p Promise[T]) Bound() T {
+	if Soak() {
+		return p.Figure
+	}
+	return p.Shared()
+}
+
+// Shared returns the bound on a shared machine.
+func (p Promise[T]) Shared() T { return T(float64(p.Figure) * p.Multiple) }
+
+// Check returns an error if a measurement exceeds Bound.
+func (p Promise[T]) Check(got T) error {
+	if got <= p.Bound() {
+		return nil
+	}
+	return fmt.Errorf("got %v, want %v at most. %s promises: %s", got, p.Bound(), p.Page, p.Says)
+}
