@@ -3,6 +3,7 @@ module github.com/ccm-baremetal/ccm-baremetal/test/lab
 go 1.26.0
 
 require (
+	github.com/ccm-baremetal/ccm-baremetal v0.0.0-00010101000000-000000000000
 	github.com/onsi/ginkgo/v2 v2.32.0
 	github.com/onsi/gomega v1.40.0
 	github.com/spf13/cobra v1.10.2
@@ -243,3 +244,6 @@ replace (
 	k8s.io/sample-controller => k8s.io/sample-controller v0.37.2
 	k8s.io/streaming => k8s.io/streaming v0.37.2
 )
+
+// For test/promises and test/canary. The programs that build.go embeds must not import them.
+replace github.com/ccm-baremetal/ccm-baremetal => ../..
