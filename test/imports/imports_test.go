@@ -21,7 +21,7 @@ const module = "github.com/ccm-baremetal/ccm-baremetal"
 var pure = []string{
 	"pkg/config",
 	"pkg/cloudprovider/ipam",
-	"pkg/cloudprovider/homes",
+	"pkg/homes",
 	"pkg/cloudprovider/deadnode/decide",
 	"pkg/cloudprovider/instances/decide",
 	"pkg/announcer/election",
@@ -71,8 +71,8 @@ var ours = map[string][]string{
 	"pkg/migrate":                {"pkg/config", "pkg/wish"},
 	"pkg/cloudprovider/ipam":     {"pkg/config", "pkg/printable"},
 	"pkg/cloudprovider/document": {"pkg/config", "pkg/printable", "pkg/cloudprovider/relay", "pkg/rehearse"},
-	"pkg/cloudprovider/service":  {"pkg/config", "pkg/wish", "pkg/announcer/plan", "pkg/cloudprovider/homes", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/printable", "pkg/rehearse"},
-	"pkg/cloudprovider/homes":    {"pkg/config", "pkg/announcer/election", "pkg/announcer/plan"},
+	"pkg/cloudprovider/service":  {"pkg/config", "pkg/wish", "pkg/announcer/plan", "pkg/homes", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/printable", "pkg/rehearse"},
+	"pkg/homes":                  {"pkg/config", "pkg/announcer/election", "pkg/announcer/plan"},
 	"pkg/cloudprovider/relay":    {},
 	"pkg/cloudprovider":          {"pkg/config", "pkg/cloudprovider/ipam", "pkg/cloudprovider/relay", "pkg/cloudprovider/document", "pkg/cloudprovider/service", "pkg/cloudprovider/watchdog", "pkg/cloudprovider/instances", "pkg/cloudprovider/fence", "pkg/cloudprovider/deadnode", "pkg/cloudprovider/spread", "pkg/rehearse"},
 	"pkg/cloudprovider/watchdog": {"pkg/config"},
@@ -101,7 +101,7 @@ var ours = map[string][]string{
 	"pkg/announcer/bgp/frrhost":  {"pkg/config", "pkg/input", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frr", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},
 	"pkg/announcer/debugpage":    {"pkg/config", "pkg/announcer/plan"},
 	"pkg/announcer/status":       {"pkg/announcer/datapath/decide", "pkg/config", "pkg/printable", "pkg/announcer/debugpage", "pkg/announcer", "pkg/announcer/plan"},
-	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/cloudprovider/homes", "pkg/cli/replay", "pkg/cli/timeline", "pkg/announcer/debugpage"},
+	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/homes", "pkg/cli/replay", "pkg/cli/timeline", "pkg/announcer/debugpage"},
 
 	"pkg/announcer/evidence": {"pkg/config", "pkg/announcer/liveness", "pkg/announcer/plan"},
 	"pkg/announcer/probe":    {"pkg/config", "pkg/announcer/debugpage", "pkg/announcer/evidence", "pkg/announcer/l2", "pkg/announcer/links", "pkg/announcer/liveness", "pkg/announcer/plan"},
@@ -110,7 +110,7 @@ var ours = map[string][]string{
 	"pkg/announcer/datapath":        {"pkg/config", "pkg/nft", "pkg/announcer/plan", "pkg/announcer/debugpage", "pkg/announcer/datapath/decide"},
 	"pkg/announcer/datapath/decide": {"pkg/config", "pkg/announcer/plan"},
 
-	"pkg/announcer/daemon": {"pkg/announcer/datapath", "pkg/witness", "pkg/announcer/evidence", "pkg/announcer/probe", "pkg/announcer/journal", "pkg/announcer/debugpage", "pkg/cloudprovider/homes",
+	"pkg/announcer/daemon": {"pkg/announcer/datapath", "pkg/witness", "pkg/announcer/evidence", "pkg/announcer/probe", "pkg/announcer/journal", "pkg/announcer/debugpage", "pkg/homes",
 		"pkg/config", "pkg/rehearse", "pkg/version", "pkg/announcer", "pkg/announcer/plan", "pkg/announcer/source", "pkg/announcer/status",
 		"pkg/announcer/membership", "pkg/announcer/echo", "pkg/announcer/record", "pkg/announcer/liveness", "pkg/announcer/l2", "pkg/announcer/links",
 		"pkg/announcer/bgp", "pkg/announcer/bgp/frrcluster", "pkg/announcer/bgp/frrhost", "pkg/announcer/bgp/frrk8s",
@@ -152,7 +152,7 @@ var foreign = map[string][]string{
 
 // linked is what a binary must not contain, however indirectly.
 var linked = map[string][]string{
-	"cmd/announcer":         {"k8s.io/cloud-provider", "k8s.io/apiserver", "github.com/osrg/gobgp/v4/pkg/server", "google.golang.org/grpc"},
+	"cmd/announcer":         {module + "/pkg/cloudprovider", "k8s.io/cloud-provider", "k8s.io/apiserver", "github.com/osrg/gobgp/v4/pkg/server", "google.golang.org/grpc"},
 	"cmd/kubectl-baremetal": {"github.com/osrg/gobgp/v4/pkg/server", "github.com/hashicorp/memberlist", "github.com/mdlayher/", "github.com/vishvananda/netlink"},
 	"cmd/ccm-baremetal":     {"github.com/osrg/gobgp", "github.com/hashicorp/memberlist", "github.com/mdlayher/", "github.com/vishvananda/netlink"},
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/homes"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/homes"
 )
 
 // cluster is a Kubernetes cluster with announcers. It lives in a synctest bubble.

@@ -25,10 +25,10 @@ import (
 	"k8s.io/cloud-provider/names"
 	"k8s.io/component-base/metrics"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/homes"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/relay"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/homes"
 )
 
 // resyncKey is the key, in the queue of Services, of everything that is not a

@@ -1,4 +1,5 @@
-// Package homes chooses the node on which each layer 2 address lives. It is pure.
+// Package homes chooses the node on which each layer 2 address lives. It is pure. The
+// controller stores its choices, and the announcer and the plugin predict them.
 //
 // A new address gets the emptiest node, and so does one whose home is drained. That
 // is the only move made here. Otherwise a home follows its address: when the announcers
