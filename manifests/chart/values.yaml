@@ -1,12 +1,15 @@
 # What can be set, and its default. The defaults make the objects of manifests/base.
 # Each key is explained in README.md, which is made from the schema
 # beside this file.
+enabled: true
+namespaceOverride: ""
 image:
   registry: ""
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 config: null
+checkConfig: true
 observeOnly: false
 datapath: false
 ccm:

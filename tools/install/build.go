@@ -13,6 +13,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 	"helm.sh/helm/v4/pkg/engine"
 	"sigs.k8s.io/kustomize/api/builtins"
 	"sigs.k8s.io/kustomize/api/krusty"
@@ -51,12 +52,31 @@ func setImages(objects resmap.ResMap, r release) error {
 	return nil
 }
 
-// chart returns the objects that the chart in dir makes of values in a
-// namespace, as YAML. Values that the chart's schema refuses are an error.
+// chart returns the objects that the chart in dir installs for values in a namespace, as
+// YAML and without hooks. Values that the chart's schema refuses are an error.
 func chart(dir, namespace string, values map[string]any) ([]byte, error) {
+	files, err := render(dir, namespace, values)
+	if err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		text := strings.TrimSpace(files[name])
+		if strings.HasSuffix(name, ".yaml") && text != "" && !strings.Contains(text, "helm.sh/hook:") {
+			fmt.Fprintf(&out, "---\n%s\n", strings.TrimPrefix(text, "---\n"))
+		}
+	}
+	return out.Bytes(), nil
+}
+
+// render returns the text of each template of the chart in dir and of its enabled dependencies.
+func render(dir, namespace string, values map[string]any) (map[string]string, error) {
 	c, err := loader.LoadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("load the chart %s: %w", dir, err)
+	}
+	if err := chartutil.ProcessDependencies(c, values); err != nil {
+		return nil, fmt.Errorf("choose the dependencies: %w", err)
 	}
 	release := common.ReleaseOptions{Name: "ccm-baremetal", Namespace: namespace, Revision: 1, IsInstall: true}
 	merged, err := util.ToRenderValues(c, values, release, common.DefaultCapabilities)
@@ -67,13 +87,7 @@ func chart(dir, namespace string, values map[string]any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("render the chart: %w", err)
 	}
-	var out bytes.Buffer
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if text := strings.TrimSpace(files[name]); strings.HasSuffix(name, ".yaml") && text != "" {
-			fmt.Fprintf(&out, "---\n%s\n", strings.TrimPrefix(text, "---\n"))
-		}
-	}
-	return out.Bytes(), nil
+	return files, nil
 }
 
 // readValues reads a file of values; "" stands for none.

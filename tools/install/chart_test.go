@@ -138,6 +138,7 @@ var effects = map[string]struct{ values, text string }{
 	"image.pullSecrets":             {"image: {pullSecrets: [pull]}", "- name: pull"},
 	"image.registry":                {"image: {registry: registry.test/a}", "image: registry.test/a/announcer:v0.2.0"},
 	"image.tag":                     {"image: {tag: v9}", "image: ccm-baremetal:v9"},
+	"namespaceOverride":             {"namespaceOverride: lb", "- --namespace=lb"},
 	"networkPolicy":                 {"networkPolicy: false", "not kind: NetworkPolicy"},
 	"nodes.delete":                  {"nodes: {delete: true}", "name: ccm-baremetal-delete-nodes"},
 	"nodes.manage":                  {"nodes: {manage: false}", "- --controllers=configuration-controller,"},
@@ -166,6 +167,9 @@ func print(t *testing.T, all map[string]map[string]any) string {
 func TestEveryValueHasItsEffect(t *testing.T) {
 	plain := print(t, charted(t, "kube-system", ""))
 	for path := range leaves(t) {
+		if path == "enabled" || path == "checkConfig" {
+			continue // they change no installed object: see TestChartAsADependency and TestChartChecksItsConfiguration
+		}
 		e, ok := effects[path]
 		if !ok {
 			t.Errorf("nobody tests %s", path)

@@ -1,16 +1,24 @@
-{{- define "image" -}}
+{{- /*
+A parent chart and all its dependencies share one set of template names, so ours have a prefix.
+After helm upgrade --reuse-values a newer value may be missing, so those are read by get or dig.
+*/ -}}
+{{- define "ccm-baremetal.namespace" -}}
+{{ get .Values "namespaceOverride" | default .Release.Namespace }}
+{{- end -}}
+
+{{- define "ccm-baremetal.image" -}}
 {{- $v := .root.Values.image -}}
 {{- if $v.registry }}{{ $v.registry }}/{{ end }}{{ .name }}:{{ $v.tag | default .root.Chart.AppVersion }}
 {{- end -}}
 
 {{- /* The two programs look into kube-system unless they are told otherwise. */ -}}
-{{- define "namespaceFlag" -}}
-{{- if ne .Release.Namespace "kube-system" }}
-- --namespace={{ .Release.Namespace }}
+{{- define "ccm-baremetal.namespaceFlag" -}}
+{{- if ne (include "ccm-baremetal.namespace" .) "kube-system" }}
+- --namespace={{ include "ccm-baremetal.namespace" $ }}
 {{- end }}
 {{- end -}}
 
-{{- define "pullSecrets" -}}
+{{- define "ccm-baremetal.pullSecrets" -}}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
 {{- range . }}
@@ -20,25 +28,58 @@ imagePullSecrets:
 {{- end -}}
 
 {{- /* Labels and annotations of a pod. Selectors rely on our own labels, so these win. */ -}}
-{{- define "podMetadata" -}}
+{{- define "ccm-baremetal.podMetadata" -}}
 labels: {{ merge .own (.values.podLabels | default dict) | toJson }}
 {{- with .values.podAnnotations }}
 annotations: {{ toJson . }}
 {{- end }}
 {{- end -}}
 
-{{- /* After helm upgrade --reuse-values a key may be missing. */ -}}
-{{- define "scheduling" -}}
+{{- define "ccm-baremetal.scheduling" -}}
 nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") (.nodeSelector | default dict) | toJson }}
 {{- with dig "priorityClassName" "system-node-critical" . }}
 priorityClassName: {{ quote . }}
 {{- end }}
 {{- end -}}
 
-{{- define "port" -}}
+{{- define "ccm-baremetal.port" -}}
 {{ .Values.ccm.port | default 7959 }}
 {{- end -}}
 
-{{- define "labels" -}}
+{{- define "ccm-baremetal.labels" -}}
 {{ merge (dict "app.kubernetes.io/part-of" "ccm-baremetal") (.labels | default dict) | toJson }}
+{{- end -}}
+
+{{- /* Where and how the controller's pods run. The check of the configuration runs the same way. */ -}}
+{{- define "ccm-baremetal.controllerPod" -}}
+{{ include "ccm-baremetal.scheduling" .Values.ccm }}
+{{- if .Values.ccm.hostNetwork }}
+hostNetwork: true # so that it runs before the CNI does
+dnsPolicy: Default
+{{- end }}
+{{- include "ccm-baremetal.pullSecrets" . }}
+tolerations: # what a new cluster has; never a dead node, or one that is drained
+- {key: node-role.kubernetes.io/control-plane, operator: Exists}
+- {key: CriticalAddonsOnly, operator: Exists}
+- {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
+- {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
+- {key: node.cilium.io/agent-not-ready, operator: Exists} # Cilium waits for the Node's address
+- {key: node.kubernetes.io/network-unavailable, operator: Exists, effect: NoSchedule}
+- {key: node.kubernetes.io/not-ready, operator: Exists}
+- {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+{{- with .Values.ccm.tolerations }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{- /*
+The text of the configuration. Helm reads values as YAML 1.1, where off means false. So this puts
+off back for the keys that take it.
+*/ -}}
+{{- define "ccm-baremetal.config" -}}
+{{- if kindIs "string" .Values.config -}}
+{{ .Values.config }}
+{{- else -}}
+{{ regexReplaceAll "(?m)^( *(conflictDetection|dataPathCheck|quorum|synCheck)): false$" (toYaml .Values.config) "${1}: \"off\"" }}
+{{- end -}}
 {{- end -}}

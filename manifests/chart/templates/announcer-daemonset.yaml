@@ -4,7 +4,7 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: announcer
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/name: announcer, app.kubernetes.io/part-of: ccm-baremetal}
 spec:
   selector: {matchLabels: {app.kubernetes.io/name: announcer}}
@@ -13,17 +13,17 @@ spec:
     rollingUpdate: {maxUnavailable: {{ if .Values.observeOnly }}100%{{ else }}{{ .Values.announcer.maxUnavailable }}{{ end }}} # a new announcer is Ready when it has settled; rounded up
   template:
     metadata:
-      {{- include "podMetadata" (dict "own" (dict "app.kubernetes.io/name" "announcer") "values" .Values.announcer) | nindent 6 }}
+      {{- include "ccm-baremetal.podMetadata" (dict "own" (dict "app.kubernetes.io/name" "announcer") "values" .Values.announcer) | nindent 6 }}
     spec:
       serviceAccountName: announcer
-      {{- include "scheduling" .Values.announcer | nindent 6 }}
+      {{- include "ccm-baremetal.scheduling" .Values.announcer | nindent 6 }}
       hostNetwork: true # it answers ARP on the host's links
       dnsPolicy: Default
       tolerations: {{ .Values.announcer.tolerations | default (list (dict "operator" "Exists")) | toJson }}
       {{- with .Values.announcer.affinity }}
       affinity: {{ toJson . }}
       {{- end }}
-      {{- include "pullSecrets" . | nindent 6 }}
+      {{- include "ccm-baremetal.pullSecrets" . | nindent 6 }}
       terminationGracePeriodSeconds: 30 # a hand-over takes up to 2 s, leaving routers up to 22 s
       securityContext:
         seccompProfile: {type: RuntimeDefault}
@@ -53,11 +53,11 @@ spec:
       {{- end }}
       containers:
       - name: announcer
-        image: {{ include "image" (dict "root" . "name" "announcer") }}
+        image: {{ include "ccm-baremetal.image" (dict "root" . "name" "announcer") }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args:
         - --record=/var/lib/ccm-baremetal/record
-        {{- include "namespaceFlag" . | nindent 8 }}
+        {{- include "ccm-baremetal.namespaceFlag" . | nindent 8 }}
         {{- if and .Values.bgp.frrK8s.enabled (ne .Values.bgp.frrK8s.namespace "frr-k8s-system") }}
         - --frr-k8s-namespace={{ .Values.bgp.frrK8s.namespace }}
         {{- end }}

@@ -17,7 +17,7 @@ spec:
       resources: [services, services/status]
   matchConditions:
   - name: is-announcer
-    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:announcer'
+    expression: request.userInfo.username == 'system:serviceaccount:{{ include "ccm-baremetal.namespace" $ }}:announcer'
   variables:
   - name: before
     expression: oldObject.?status.?conditions.orValue([]).filter(c, c.type != 'ccm-baremetal.io/Announced')

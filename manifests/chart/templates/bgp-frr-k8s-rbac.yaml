@@ -33,7 +33,7 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: announcer-frr-k8s}
 subjects:
-- {kind: ServiceAccount, name: announcer, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: announcer, namespace: {{ include "ccm-baremetal.namespace" $ }}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -52,5 +52,5 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: announcer-frr-k8s}
 subjects:
-- {kind: ServiceAccount, name: announcer, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: announcer, namespace: {{ include "ccm-baremetal.namespace" $ }}}
 {{- end }}

@@ -7,7 +7,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: announcer-bgp
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 rules:
 - apiGroups: [""]
@@ -19,9 +19,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: announcer-bgp
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: announcer-bgp}
 subjects:
-- {kind: ServiceAccount, name: announcer, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: announcer, namespace: {{ include "ccm-baremetal.namespace" $ }}}
 {{- end }}

@@ -27,13 +27,13 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ccm-baremetal-dead-nodes}
 subjects:
-- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ include "ccm-baremetal.namespace" $ }}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: ccm-baremetal-dead-nodes
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 rules:
 - apiGroups: [""]
@@ -48,11 +48,11 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: ccm-baremetal-dead-nodes
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ccm-baremetal-dead-nodes}
 subjects:
-- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ include "ccm-baremetal.namespace" $ }}}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -67,7 +67,7 @@ spec:
     - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction, secrets]}
   matchConditions:
   - name: is-controller
-    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:ccm-baremetal'
+    expression: request.userInfo.username == 'system:serviceaccount:{{ include "ccm-baremetal.namespace" $ }}:ccm-baremetal'
   variables: # dyn lets an expression compare all fields, also those of later releases
   - {name: kind, expression: request.kind.kind}
   - {name: old, expression: dyn(oldObject)}

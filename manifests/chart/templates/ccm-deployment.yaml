@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: ccm-baremetal
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/name: ccm-baremetal, app.kubernetes.io/part-of: ccm-baremetal}
 spec:
   replicas: {{ .Values.ccm.replicas }} # one leads, the other takes over within 15 s
@@ -11,27 +11,10 @@ spec:
   template:
     metadata:
       {{- $own := dict "app.kubernetes.io/name" "ccm-baremetal" "ccm-baremetal.io/shares-host" "true" }}
-      {{- include "podMetadata" (dict "own" $own "values" .Values.ccm) | nindent 6 }}
+      {{- include "ccm-baremetal.podMetadata" (dict "own" $own "values" .Values.ccm) | nindent 6 }}
     spec:
       serviceAccountName: ccm-baremetal
-      {{- include "scheduling" .Values.ccm | nindent 6 }}
-      {{- if .Values.ccm.hostNetwork }}
-      hostNetwork: true # so that it runs before the CNI does
-      dnsPolicy: Default
-      {{- end }}
-      {{- include "pullSecrets" . | nindent 6 }}
-      tolerations: # what a new cluster has; never a dead node, or one that is drained
-      - {key: node-role.kubernetes.io/control-plane, operator: Exists}
-      - {key: CriticalAddonsOnly, operator: Exists}
-      - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
-      - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
-      - {key: node.cilium.io/agent-not-ready, operator: Exists} # Cilium waits for the Node's address
-      - {key: node.kubernetes.io/network-unavailable, operator: Exists, effect: NoSchedule}
-      - {key: node.kubernetes.io/not-ready, operator: Exists}
-      - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
-      {{- with .Values.ccm.tolerations }}
-      {{- toYaml . | nindent 6 }}
-      {{- end }}
+      {{- include "ccm-baremetal.controllerPod" . | nindent 6 }}
       affinity:
         {{- $affinity := .Values.ccm.affinity | default dict }}
         {{- with $affinity }}
@@ -72,10 +55,10 @@ spec:
       # Names the port for monitoring. Named below, it would keep a second replica off the host.
       initContainers:
       - name: port
-        image: {{ include "image" (dict "root" . "name" "ccm-baremetal") }}
+        image: {{ include "ccm-baremetal.image" (dict "root" . "name" "ccm-baremetal") }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args: [--version]
-        ports: [{name: https, containerPort: {{ include "port" . }}}]
+        ports: [{name: https, containerPort: {{ include "ccm-baremetal.port" . }}}]
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -84,16 +67,16 @@ spec:
           {{- toYaml .Values.ccm.resources | nindent 10 }}
       containers:
       - name: ccm-baremetal
-        image: {{ include "image" (dict "root" . "name" "ccm-baremetal") }}
+        image: {{ include "ccm-baremetal.image" (dict "root" . "name" "ccm-baremetal") }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         args:
         - --leader-elect
-        - --secure-port={{ include "port" . }}
+        - --secure-port={{ include "ccm-baremetal.port" . }}
         - --permit-port-sharing
         {{- if not .Values.nodes.manage }}
         - --controllers=configuration-controller,gossip-key-controller,service-lb-controller
         {{- end }}
-        {{- include "namespaceFlag" . | nindent 8 }}
+        {{- include "ccm-baremetal.namespaceFlag" . | nindent 8 }}
         {{- if .Values.observeOnly }}
         - --observe-only
         {{- end }}
@@ -104,12 +87,12 @@ spec:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         livenessProbe: # a missing configuration is no reason for a restart
-          httpGet: {path: "/healthz?exclude=configuration-controller", port: {{ include "port" . }}, scheme: HTTPS}
+          httpGet: {path: "/healthz?exclude=configuration-controller", port: {{ include "ccm-baremetal.port" . }}, scheme: HTTPS}
           initialDelaySeconds: 20
           periodSeconds: 10
           timeoutSeconds: 5
         readinessProbe:
-          httpGet: {path: /healthz, port: {{ include "port" . }}, scheme: HTTPS}
+          httpGet: {path: /healthz, port: {{ include "ccm-baremetal.port" . }}, scheme: HTTPS}
           periodSeconds: 5
           timeoutSeconds: 5
         securityContext:

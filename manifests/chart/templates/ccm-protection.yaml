@@ -3,7 +3,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: ccm-baremetal
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 spec:
   maxUnavailable: 100% # holds up no drain, and lets the cluster autoscaler remove nodes that run one
@@ -15,11 +15,11 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: ccm-baremetal
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 spec:
   podSelector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   policyTypes: [Ingress]
   ingress:
-  - ports: [{protocol: TCP, port: {{ include "port" . }}}] # health and metrics; the latter to whom the API server lets see them
+  - ports: [{protocol: TCP, port: {{ include "ccm-baremetal.port" . }}}] # health and metrics; the latter to whom the API server lets see them
 {{- end }}

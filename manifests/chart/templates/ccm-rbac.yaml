@@ -3,7 +3,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: ccm-baremetal
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -50,13 +50,13 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ccm-baremetal}
 subjects:
-- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ include "ccm-baremetal.namespace" $ }}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: ccm-baremetal
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 rules:
 - apiGroups: [""]
@@ -86,8 +86,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: ccm-baremetal
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ccm-baremetal}
 subjects:
-- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ include "ccm-baremetal.namespace" $ }}}

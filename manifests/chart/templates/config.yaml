@@ -1,11 +1,11 @@
-{{- with get .Values "config" }}
+{{- if get .Values "config" }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: ccm-baremetal
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 data:
   config.yaml: |
-    {{- ternary . (toYaml .) (kindIs "string" .) | nindent 4 }}
+    {{- include "ccm-baremetal.config" . | nindent 4 }}
 {{- end }}

@@ -16,5 +16,5 @@ metadata:
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ccm-baremetal-delete-nodes}
 subjects:
-- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ include "ccm-baremetal.namespace" $ }}}
 {{- end }}

@@ -3,7 +3,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: ccm-baremetal-metal3
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 rules:
 - apiGroups: [""]
@@ -15,9 +15,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: ccm-baremetal-metal3
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ccm-baremetal-metal3}
 subjects:
-- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ include "ccm-baremetal.namespace" $ }}}
 {{- end }}

@@ -4,8 +4,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: announcer
-  namespace: {{ .Release.Namespace }}
-  labels: {{ include "labels" .Values.podMonitor }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
+  labels: {{ include "ccm-baremetal.labels" .Values.podMonitor }}
 spec:
   selector: {matchLabels: {app.kubernetes.io/name: announcer}}
   podMetricsEndpoints:
@@ -18,8 +18,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: ccm-baremetal
-  namespace: {{ .Release.Namespace }}
-  labels: {{ include "labels" .Values.podMonitor }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
+  labels: {{ include "ccm-baremetal.labels" .Values.podMonitor }}
 spec:
   selector: {matchLabels: {app.kubernetes.io/name: ccm-baremetal}}
   podMetricsEndpoints:
@@ -34,7 +34,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: ccm-baremetal-metrics
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
 automountServiceAccountToken: false
 ---
@@ -42,7 +42,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: ccm-baremetal-metrics
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {app.kubernetes.io/part-of: ccm-baremetal}
   annotations: {kubernetes.io/service-account.name: ccm-baremetal-metrics}
 type: kubernetes.io/service-account-token
@@ -64,5 +64,5 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ccm-bare
 subjects:
 - kind: ServiceAccount
   name: ccm-baremetal-metrics
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
 {{- end }}

@@ -3,8 +3,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: ccm-baremetal
-  namespace: {{ .Release.Namespace }}
-  labels: {{ include "labels" .Values.prometheusRule }}
+  namespace: {{ include "ccm-baremetal.namespace" $ }}
+  labels: {{ include "ccm-baremetal.labels" .Values.prometheusRule }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
 {{- end }}
