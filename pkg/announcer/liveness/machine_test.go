@@ -290,3 +290,24 @@ func TestHoldLastsUntilTheMemberHasAQuorumAgain(t *testing.T) {
 		}
 	})
 }
+
+// Neither half can know that the other is dead, although each watcher has a witness.
+func TestEvenPartitionDeclaresNoMachineDead(t *testing.T) {
+	inLAN(t, 4, func(l *simLAN) {
+		l.cut = func(a, b *simHost) bool { return a.name < "C" && b.name >= "C" }
+		l.want(time.Second, "A B C D")
+	})
+}
+
+// A drained node has given its addresses away, so nobody stands in for it.
+func TestDrainedMachineIsNotHeld(t *testing.T) {
+	inLAN(t, 4, func(l *simLAN) {
+		a := l.hosts[0]
+		a.publish(State{Draining: true})
+		for _, h := range l.hosts[1:] {
+			h.do(Updated(a.gossip()))
+		}
+		l.lose(a)
+		l.want(time.Second, "B C D")
+	})
+}

@@ -3,10 +3,12 @@ package plan
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -35,7 +37,7 @@ func censusOf(t *testing.T, words string) Snapshot {
 			n.Labels["other"] = "1"
 		}
 		s.Nodes = append(s.Nodes, n)
-		switch m := (Member{Name: n.Name, Away: has("hr"), Stopped: has("r"), Draining: has("dx")}); {
+		switch m := (Member{Name: n.Name, Rules: election.Rules, Away: has("hr"), Stopped: has("r"), Draining: has("dx")}); {
 		case has("mhrd"):
 			s.Members = append(s.Members, m)
 		case has("x"):
@@ -103,6 +105,33 @@ func TestConfidenceNeverMakesTwoMajorities(t *testing.T) {
 		}
 		if !censusOf(t, left).Minority() && !censusOf(t, right).Minority() {
 			t.Fatalf("both %q and %q are majorities", left, right)
+		}
+	}
+}
+
+// A node that may be cut off must not ask the controller to replace a home that it misses.
+func TestOnlyASureAnnouncerAsksForAnotherHome(t *testing.T) {
+	address := netip.MustParseAddr("192.0.2.10")
+	for _, c := range []struct {
+		nodes      string
+		isolated   bool
+		confidence Confidence
+		want       Reason
+	}{
+		{"m - m", false, Sure, NoAnnouncer},
+		{"m - m h h", false, Unsure, ""},
+		{"m - m", true, Isolated, ""},
+		{"m - -", false, Minority, ""},
+		{"m - -", true, CutOff, ""},
+	} {
+		s := censusOf(t, c.nodes)
+		s.Isolated, s.Links = c.isolated, []Link{{Name: "eth0", Up: true, Default: true}}
+		s.Services = []Service{{
+			Name: "web", Addresses: []netip.Addr{address}, Allocated: true,
+			Homes: config.Homes{{Address: address, Node: "n2"}}, Endpoints: Endpoints{Ready: []string{"n1"}},
+		}}
+		if got := Decide(s)[0].HomeUnsuitable; s.Confidence() != c.confidence || got != c.want {
+			t.Errorf("%s: the home is unsuitable for %q, want %s and %q", s.Confidence(), got, c.confidence, c.want)
 		}
 	}
 }

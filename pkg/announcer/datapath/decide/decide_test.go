@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -38,7 +39,7 @@ func cluster(t *testing.T, nodes int, document string) plan.Snapshot {
 	}
 	for i := 1; i <= nodes; i++ {
 		s.Nodes = append(s.Nodes, plan.Node{Name: fmt.Sprint("n", i), Addresses: []netip.Addr{nodeAddress(i)}, Ready: true})
-		s.Members = append(s.Members, plan.Member{Name: fmt.Sprint("n", i), Links: s.Links})
+		s.Members = append(s.Members, plan.Member{Name: fmt.Sprint("n", i), Links: s.Links, Rules: election.Rules})
 	}
 	return s
 }
@@ -47,6 +48,11 @@ func planOf(s plan.Snapshot) Plan { return NewPlan(s, plan.Decide(s)) }
 
 func TestWhoLingers(t *testing.T) {
 	gone := func(s *plan.Snapshot) { s.Members = slices.Delete(s.Members, 1, 2) }
+	linkDown := func(s *plan.Snapshot) { // n2 is a candidate again, but n3 keeps the address
+		s.Services[0].Endpoints.Ready = []string{"n2", "n3"}
+		s.Members[1].Links = slices.Clone(s.Links)
+		s.Members[1].Links[0].Up = false
+	}
 	for name, c := range map[string]struct {
 		document      string
 		before, after func(*plan.Snapshot) // the move from n2 to n3
@@ -63,6 +69,7 @@ func TestWhoLingers(t *testing.T) {
 		"its announcer ends afterwards":    {after: gone, want: true},
 		"its machine dies afterwards":      {after: gone, silent: true},
 		"a member answers no echo request": {silent: true, want: true},
+		"its link goes down afterwards":    {after: linkDown},
 		"the address comes back":           {after: func(s *plan.Snapshot) { s.Services[0].Endpoints.Ready = []string{"n2"} }},
 		"no pod is ready any more":         {after: func(s *plan.Snapshot) { s.Services[0].Endpoints.Ready = nil }, want: true},
 		"the Service is deleted":           {after: func(s *plan.Snapshot) { s.Services = nil }},
