@@ -22,6 +22,10 @@ const KubeVIPEgress = "kube-vip.io/egress"
 type Datapath struct {
 	MarkBit      int              // the lowest bit of the marks that select a gateway
 	EgressExcept []netipx.IPRange // destinations that egress leaves alone; disjoint, ascending
+
+	// EgressInterfaces are patterns of links on which egress applies, besides the links of
+	// the address and of the default route.
+	EgressInterfaces []string `json:",omitempty"`
 }
 
 // Gateway is a router on the link of an advertisement.
@@ -31,16 +35,21 @@ type Gateway struct {
 }
 
 type datapathDoc struct {
-	markBit      int
-	egressExcept itemList
+	markBit          int
+	egressExcept     itemList
+	egressInterfaces []string
 }
 
 var datapathShape = object(
 	"a mapping", "{markBit: 4}", func() datapathDoc { return datapathDoc{} },
 	field("markBit", integer(0, 24, "4"), func(d *datapathDoc) *int { return &d.markBit },
-		"The lowest bit of the packet and connection marks for `gateways`. One advertisement takes 2 bits, three take 3, and 127 take 8."),
+		"The lowest bit of the packet and connection marks for `gateways`. One advertisement takes 2 bits, three take 3, and 127 take 8. If they all lie below 0x1000, packets get that bit too."),
 	field("egressExcept", addresses("[10.244.0.0/16]", listRules{most: 16}), func(d *datapathDoc) *itemList { return &d.egressExcept },
 		"Destinations that egress leaves alone, such as pod networks behind a router."),
+	field("egressInterfaces", list("a list of interface names or globs", `["eth2", "vlan*"]`, interfacePattern(),
+		listRules{empty: "remove the key to use only the links of the address and of the default route", distinct: true}),
+		func(d *datapathDoc) *[]string { return &d.egressInterfaces },
+		"More links on which egress applies. It always does on those of the address and of the default route."),
 )
 
 func gateways() shape[[]Gateway] {
@@ -89,7 +98,7 @@ func (d *decoder) datapath(doc datapathDoc, advertisements []placed[advertisemen
 			d.fail(layer2.place, "has gateways, and at most %d advertisements may", MaxGateways)
 		}
 	}
-	out := Datapath{MarkBit: doc.markBit}
+	out := Datapath{MarkBit: doc.markBit, EgressInterfaces: doc.egressInterfaces}
 	if items := doc.egressExcept.items; len(items) > 0 {
 		out.EgressExcept = union(items).Ranges()
 	}
