@@ -5,126 +5,84 @@
 // trial that expected something else proves nothing. Such a trial is void. No other failure
 // is ever repeated.
 //
-// A canary is a thread on each CPU that asks to be woken many times a second, and notes how
-// late that was. It shares the session and the control group of its test, so the scheduler
-// treats it like the processes that the test starts. It knows nothing of the product, so a
-// fault of the product, or a process that a test stops on purpose, cannot make a trial void.
+// A canary is a small Go process beside the lab. It has a thread on each CPU that asks to be
+// woken fifty times a second, and notes how late that was. So it suffers what the lab's
+// processes suffer: a host that pauses the machine or takes one CPU away, and a long queue for
+// a CPU. Load alone is no stall. The canary knows nothing of the product, so neither a fault
+// of the product nor a process that a test stops on purpose can make a trial void.
 package canary
 
 import (
-	"runtime"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
 	"sync"
 	"time"
 )
 
-// Detection is the shortest silence that the product's default settings take for a death.
-const Detection = 250 * time.Millisecond
-
-const (
-	beat = 20 * time.Millisecond // how often each thread wakes up
-	runs = 3                     // how often a trial runs at most
-)
-
-// A Canary watches the machine from Start to Stop.
+// A Canary watches the machine from Start to Stop. One that cannot run says so on the
+// standard error and reports no stall, so every failure counts.
 type Canary struct {
-	threads sync.WaitGroup
-
-	mu      sync.Mutex
-	stopped bool
-	woken   []time.Time // when each thread last ran
-	stalls  []stall
+	mu        sync.Mutex
+	process   *exec.Cmd // nil if it does not run
+	questions io.WriteCloser
+	answers   io.Reader
 }
 
-// A stall is a time in which a thread did not run.
-type stall struct{ from, to time.Time }
-
-// Start starts a canary. The caller stops it.
+// Start runs the calling program again as a canary, and returns when that watches.
 func Start() *Canary {
-	all := cpus()
-	c := &Canary{woken: make([]time.Time, len(all))}
-	for thread := range all {
-		c.woken[thread] = time.Now()
+	c := &Canary{}
+	if err := c.start(); err != nil {
+		fmt.Fprintln(os.Stderr, "canary:", err)
 	}
-	for thread, cpu := range all {
-		c.threads.Go(func() {
-			runtime.LockOSThread() // never unlocked, so the pinned thread ends with the goroutine
-			pin(cpu)
-			for c.wake(thread) {
-				sleep(beat)
-			}
-		})
-	}
+	c.Longest(time.Now())
 	return c
 }
 
-// wake notes that a thread runs, and reports whether it should go on.
-func (c *Canary) wake(thread int) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	if due := c.woken[thread].Add(beat); now.Sub(due) > beat {
-		c.stalls = append(c.stalls, stall{due, now})
+func (c *Canary) start() error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
 	}
-	c.woken[thread] = now
-	return !c.stopped
-}
-
-// Stop ends the canary's threads.
-func (c *Canary) Stop() {
-	c.mu.Lock()
-	c.stopped = true
-	c.mu.Unlock()
-	c.threads.Wait()
+	cmd := exec.Command(program)
+	cmd.Env, cmd.Stderr = []string{roleVariable + "=1", "GORACE=atexit_sleep_ms=0"}, os.Stderr
+	if c.questions, err = cmd.StdinPipe(); err != nil {
+		return err
+	}
+	if c.answers, err = cmd.StdoutPipe(); err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	c.process = cmd
+	return nil
 }
 
 // Longest returns the longest stall that ended after a time, or that still lasts.
-func (c *Canary) Longest(since time.Time) time.Duration {
+func (c *Canary) Longest(since time.Time) (longest time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var longest time.Duration
-	for _, s := range c.stalls {
-		if s.to.After(since) {
-			longest = max(longest, s.to.Sub(s.from))
-		}
+	if c.process == nil {
+		return 0
 	}
-	if !c.stopped {
-		for _, woken := range c.woken {
-			longest = max(longest, time.Since(woken)-beat)
-		}
+	_, err := fmt.Fprintln(c.questions, since.UnixNano())
+	if err == nil {
+		_, err = fmt.Fscanln(c.answers, &longest)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "canary:", err)
 	}
 	return longest
 }
 
-// T is the part of testing.TB that a trial reports to.
-type T interface {
-	Helper()
-	Logf(format string, args ...any)
-}
-
-// Trial runs try, and returns its error. If try fails and the machine stood still for longer
-// than detection meanwhile, the trial is void: Trial logs that and runs try again, three times
-// in all. So try must leave things as it found them. The third result always counts, and so
-// does a success in spite of a stall.
-func Trial(t T, detection time.Duration, try func() error) error {
-	t.Helper()
-	c := Start()
-	defer c.Stop()
-	return trial(t, detection, c.Longest, try)
-}
-
-func trial(t T, detection time.Duration, longest func(since time.Time) time.Duration, try func() error) error {
-	t.Helper()
-	for run := 1; ; run++ {
-		began := time.Now()
-		err := try()
-		if err == nil {
-			return nil
-		}
-		stood := longest(began).Round(time.Millisecond)
-		if stood <= detection || run == runs {
-			t.Logf("run %d of the trial counts; the machine's longest stall in it was %s", run, stood)
-			return err
-		}
-		t.Logf("VOID TRIAL: the machine stood still for %s, and detection takes %s: %v", stood, detection, err)
+// Stop ends the canary. It also ends by itself with the program that started it.
+func (c *Canary) Stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.process != nil {
+		_, _ = c.questions.Close(), c.process.Wait()
+		c.process = nil
 	}
 }

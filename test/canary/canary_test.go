@@ -3,9 +3,9 @@ package canary
 import (
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -44,20 +44,46 @@ func TestTrialIsRepeatedOnlyAfterAStall(t *testing.T) {
 	}
 }
 
-// A child stops this process for a while, which is what a machine that stands still does.
+// To the canary, a signal that stops it is the same as a machine that stands still.
 func TestCanaryNoticesAStall(t *testing.T) {
 	c := Start()
 	defer c.Stop()
 	began := time.Now()
-	script := fmt.Sprintf("kill -STOP %[1]d; sleep 1; kill -CONT %[1]d", os.Getpid())
-	if out, err := exec.Command("sh", "-c", script).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
+		if err := c.process.Process.Signal(signal); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
 	}
 	if got := c.Longest(began); got < Detection || got > time.Since(began) {
 		t.Errorf("the longest stall is %s, want about a second", got)
 	}
-	c.Stop()
-	if got := c.Longest(time.Now()); got != 0 {
-		t.Errorf("a stall of %s is counted for a later time", got)
+}
+
+func TestOnlyStallsSinceATimeCount(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	w := watch{stalls: []stall{{at(1), at(4)}, {at(5), at(7)}}}
+	for since, want := range map[int64]time.Duration{0: 3 * time.Second, 3: 3 * time.Second, 4: 2 * time.Second, 7: 0} {
+		if got := w.longest(at(since)); got != want {
+			t.Errorf("since second %d: %s, want %s", since, got, want)
+		}
+	}
+	w.due = []time.Time{time.Now().Add(-time.Minute)}
+	if got := w.longest(time.Now()); got < time.Minute {
+		t.Errorf("a thread that is a minute late counts as %s", got)
+	}
+}
+
+func TestAttemptReturnsItsFailuresAndCleansUp(t *testing.T) {
+	var steps []string
+	err := attempt(t, func(t testing.TB) {
+		t.Cleanup(func() { steps = append(steps, fmt.Sprint("failed: ", t.Failed())) })
+		t.Cleanup(func() { steps = append(steps, fmt.Sprint(t.Context().Err())); t.Fatal("three") })
+		t.Errorf("%s", "one")
+		t.Fatalf("%s", "two")
+		steps = append(steps, "after Fatalf")
+	})
+	if fmt.Sprint(err) != "one\ntwo\nthree" || !slices.Equal(steps, []string{"context canceled", "failed: true"}) {
+		t.Errorf("got %q after %q", err, steps)
 	}
 }

@@ -2,7 +2,6 @@ package canary
 
 import (
 	"syscall"
-	"time"
 	"unsafe"
 )
 
@@ -37,10 +36,4 @@ func pin(cpu int) {
 	var m mask
 	m[cpu/64] = 1 << (cpu % 64)
 	_ = m.call(syscall.SYS_SCHED_SETAFFINITY)
-}
-
-// sleep waits in the kernel. Go's own timers would need another thread to run first.
-func sleep(d time.Duration) {
-	spec := syscall.NsecToTimespec(d.Nanoseconds())
-	_ = syscall.Nanosleep(&spec, nil) // a signal only makes this beat shorter
 }

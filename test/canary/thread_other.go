@@ -2,10 +2,7 @@
 
 package canary
 
-import "time"
-
 // Other systems get one thread, which runs on any CPU.
 
-func cpus() []int           { return []int{0} }
-func pin(int)               {}
-func sleep(d time.Duration) { time.Sleep(d) }
+func cpus() []int { return []int{0} }
+func pin(int)     {}
