@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 // checking returns the URL of announcers that have found the same on every link.
@@ -58,7 +59,7 @@ func TestCheckNamesTheStepAndTheCause(t *testing.T) {
 			l.Ports[0] = debugpage.CheckedPort{Service: "shop/s1", State: debugpage.PortNotTried, Why: "it has no TCP port"}
 		}, `unknown +tcp +shop/s1 is not tried: it has no TCP port`, "ok", false},
 	} {
-		flags := []string{"--kubeconfig", kubeconfig, "--announcer-url", checking(t, newPlan(t), test.found)}
+		flags := []string{"--kubeconfig", kubeconfig, "--announcer-url", checking(t, samples.Plan(t), test.found)}
 		out, err := command(t, append(flags, "check", "s1", "-n", "shop")...)
 		if !regexp.MustCompile(`^192.0.2.101  shop/s1\n(?s:.*)`+test.says).MatchString(out) || (err != nil) != test.fails {
 			t.Errorf("%s: %v\n%s", name, err, out)
@@ -70,7 +71,7 @@ func TestCheckNamesTheStepAndTheCause(t *testing.T) {
 }
 
 func TestCheckChoosesAddresses(t *testing.T) {
-	flags := []string{"check", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", checking(t, newPlan(t), func(*debugpage.CheckedLink) {})}
+	flags := []string{"check", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", checking(t, samples.Plan(t), func(*debugpage.CheckedLink) {})}
 	for _, test := range []struct {
 		args []string
 		want int // negative: an error
@@ -83,8 +84,8 @@ func TestCheckChoosesAddresses(t *testing.T) {
 }
 
 func TestCheckSaysWhenNobodyHasAsked(t *testing.T) {
-	p := newPlan(t)
-	out, err := command(t, "check", "shop/s1", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
+	p := samples.Plan(t)
+	out, err := command(t, "check", "shop/s1", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p }))
 	if !regexp.MustCompile(`unknown +ask +n\d has not asked`).MatchString(out) || err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

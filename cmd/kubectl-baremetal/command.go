@@ -5,24 +5,30 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/check"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cleanup"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/doctor"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/drain"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/dump"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/explain"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/history"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ui"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/version"
 )
 
-const program = "kubectl baremetal"
-
 // newCommand returns the whole command line.
 func newCommand() *cobra.Command {
-	c := newCluster()
+	c := cluster.New()
 	cmd := &cobra.Command{
 		Use:           "kubectl-baremetal",
 		Short:         "See what ccm-baremetal does, and take nodes out of service",
 		Long:          help,
 		Example:       examples,
 		Version:       version.String(),
-		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: program},
+		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: cluster.Program},
 		SilenceUsage:  true, // it would hide the error
 		SilenceErrors: true, // main prints it
 	}
@@ -30,27 +36,13 @@ func newCommand() *cobra.Command {
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})
 	cmd.CompletionOptions.DisableDefaultCmd = true
-	c.addFlags(cmd.PersistentFlags())
-	look := inspect.Options{Program: program, Cluster: func() inspect.Cluster { return c }}
-	cmd.AddCommand(newStatusCommand(c), newPoolsCommand(c), newServicesCommand(c))
-	questions := ask.Commands(ask.Options{
-		Program:   program,
-		Asked:     "the announcer on --node, or the first that answers, or a saved page (--file)",
-		Pages:     func() ask.Pages { return &pages{cluster: c} },
-		Names:     c.names,
-		Announced: c.announced,
-		Marked:    c.markedPods,
-		History:   c.recent,
-	})
-	for _, question := range questions {
-		if question.Name() == "explain" {
-			c.extendExplain(question)
-		}
-	}
-	cmd.AddCommand(questions...)
-	cmd.AddCommand(newCheckCommand(c), newHistoryCommand(c))
-	cmd.AddCommand(newDrainCommand(c), newUndrainCommand(c), newRebalanceCommand(c), newDoctorCommand(c), newDumpCommand(c), newUICommand(c))
+	c.AddGlobalFlags(cmd.PersistentFlags())
+	look := inspect.Options{Program: cluster.Program, Cluster: func() inspect.Cluster { return c }}
+	cmd.AddCommand(status.NewCommand(c), status.NewPoolsCommand(c), status.NewServicesCommand(c))
+	cmd.AddCommand(explain.Commands(c)...)
+	cmd.AddCommand(check.NewCommand(c), history.NewCommand(c))
+	cmd.AddCommand(drain.NewCommand(c), drain.NewUndrainCommand(c), drain.NewRebalanceCommand(c), doctor.NewCommand(c), dump.NewCommand(c), ui.NewCommand(c))
 	cmd.AddCommand(inspect.NewCheckConfigCommand(look), inspect.NewImportCommand(look), cleanup.NewCommand(look))
-	c.completeFlags(cmd)
+	c.CompleteFlags(cmd)
 	return cmd
 }

@@ -18,9 +18,9 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 func TestCommandsThatReadTheCluster(t *testing.T) {
@@ -57,8 +57,8 @@ func TestCommandsThatReadTheCluster(t *testing.T) {
 }
 
 func TestCommandsThatAskAnAnnouncer(t *testing.T) {
-	p := newPlan(t)
-	url := announcer(t, func(int) debugpage.Plan { return p })
+	p := samples.Plan(t)
+	url := samples.Announcer(t, func(int) debugpage.Plan { return p })
 	kubeconfig := newAPI(t).serve(t)
 	for want, args := range map[string][]string{
 		"label node.kubernetes.io/exclude-from-external-load-balancers is present and empty": {"explain", "192.0.2.101"},
@@ -78,9 +78,9 @@ func TestCommandsThatAskAnAnnouncer(t *testing.T) {
 func TestPageOfARehearsal(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
-	p := newPlan(t)
+	p := samples.Plan(t)
 	p.ObserveOnly = true
-	out, err := command(t, "ui", "--once", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
+	out, err := command(t, "ui", "--once", "--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,10 +98,10 @@ func TestARehearsalDoesNotLookBroken(t *testing.T) {
 	delete(a.objects, "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal")
 	a.deploy("--leader-elect", "--observe-only")
 	a.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Spec: appsv1.DaemonSetSpec{Template: runs("--observe-only")}}
-	p := newPlan(t)
+	p := samples.Plan(t)
 	p.ObserveOnly = true
 	kubeconfig := a.serve(t)
-	url := announcer(t, func(int) debugpage.Plan { return p })
+	url := samples.Announcer(t, func(int) debugpage.Plan { return p })
 	for _, args := range [][]string{{"status"}, {"doctor", "--announcer-url", url}} {
 		out, _ := command(t, append(args, "--kubeconfig", kubeconfig)...)
 		for check, want := range map[string]string{
@@ -119,38 +119,17 @@ func TestARehearsalDoesNotLookBroken(t *testing.T) {
 func TestDoctorSeesAnnouncementsOfAnnouncersThatAreNotReady(t *testing.T) {
 	a := newAPI(t)
 	a.objects["/apis/apps/v1/namespaces/kube-system/daemonsets/announcer"] = appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3}}
-	p := newPlan(t)
-	out, _ := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
+	p := samples.Plan(t)
+	out, _ := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p }))
 	if !strings.Contains(out, "0 of 3 ready; addresses are still announced by n2") {
 		t.Error(out)
 	}
 }
 
-func TestFlagOf(t *testing.T) {
-	for _, c := range []struct {
-		args     []string
-		value    string
-		given    bool
-		observes bool
-	}{
-		{nil, "", false, false},
-		{[]string{"--observe-only"}, "", true, true},
-		{[]string{"--observe-only", "--leader-elect"}, "", true, true},
-		{[]string{"--observe-only=true"}, "true", true, true},
-		{[]string{"--observe-only", "--observe-only=false"}, "false", true, false},
-		{[]string{"--observe-only-not"}, "", false, false},
-	} {
-		template := runs(c.args...)
-		if value, given := flagOf(template, "observe-only"); value != c.value || given != c.given || observes(template) != c.observes {
-			t.Errorf("%q: %q, %t, observes: %t", c.args, value, given, observes(template))
-		}
-	}
-}
-
 func TestDrainDryRunSaysWhatMovesAndWhatStays(t *testing.T) {
 	a := newAPI(t)
-	p := newPlan(t)
-	out, err := command(t, "drain", "n2", "--dry-run", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
+	p := samples.Plan(t)
+	out, err := command(t, "drain", "n2", "--dry-run", "--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p }))
 	moves := strings.Count(out, "  n2    n3")
 	owned := 0
 	for _, v := range p.Verdicts {
@@ -172,7 +151,7 @@ func TestDrainDryRunSaysWhatMovesAndWhatStays(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Verdicts = plan.Decide(s)
-	out, err = command(t, "drain", "n2", "--dry-run", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
+	out, err = command(t, "drain", "n2", "--dry-run", "--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p }))
 	if err != nil || !strings.Contains(out, "192.0.2.100, 192.0.2.101, 192.0.2.102, 192.0.2.103 would stay on n2") {
 		t.Errorf("%v:\n%s", err, out)
 	}
@@ -180,8 +159,8 @@ func TestDrainDryRunSaysWhatMovesAndWhatStays(t *testing.T) {
 
 func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 	a := newAPI(t)
-	url := announcer(t, func(asked int) debugpage.Plan {
-		p := newPlan(t)
+	url := samples.Announcer(t, func(asked int) debugpage.Plan {
+		p := samples.Plan(t)
 		p.World.Members[1].Draining = asked > 2
 		if asked > 4 {
 			p.Answering = nil
@@ -213,9 +192,9 @@ node n2: drained, it announces nothing
 }
 
 func TestDrainThatDoesNotEndSaysSo(t *testing.T) {
-	p := newPlan(t)
+	p := samples.Plan(t)
 	p.World.Members[1].Draining = true
-	url := announcer(t, func(int) debugpage.Plan { return p })
+	url := samples.Announcer(t, func(int) debugpage.Plan { return p })
 	kubeconfig := newAPI(t).serve(t)
 	_, err := command(t, "drain", "n2", "--timeout", "2s", "--kubeconfig", kubeconfig, "--announcer-url", url)
 	if err == nil || !strings.Contains(err.Error(), "not drained yet: still answers for") {
@@ -233,9 +212,9 @@ func TestDrainThatDoesNotEndSaysSo(t *testing.T) {
 func TestDoctor(t *testing.T) {
 	a := newAPI(t)
 	a.denied = "endpointslices"
-	p := newPlan(t)
+	p := samples.Plan(t)
 	p.Host = []debugpage.HostLink{{Name: "eth0", MTU: 1500, ReversePath: 1}}
-	url := announcer(t, func(int) debugpage.Plan { return p })
+	url := samples.Announcer(t, func(int) debugpage.Plan { return p })
 	out, err := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", url)
 	if inspect.ExitCode(err) != 1 {
 		t.Errorf("exit code of %v", err)
@@ -267,9 +246,9 @@ kind: CloudConfig
 pools: [{addresses: [192.0.2.100]}]
 bgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, passwordSecret: bgp-tor}]}
 `}}
-	p := newPlan(t)
+	p := samples.Plan(t)
 	p.BGP = []debugpage.BGPSession{{Peer: "tor", State: "Idle", Why: "the Secret kube-system/bgp-tor cannot be read"}}
-	out, err := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
+	out, err := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p }))
 	if inspect.ExitCode(err) != 1 {
 		t.Errorf("exit code of %v", err)
 	}
@@ -297,10 +276,10 @@ func TestDoctorWithoutAnnouncersReportsUnknown(t *testing.T) {
 }
 
 func TestDumpHasEverythingButSecrets(t *testing.T) {
-	p := newPlan(t)
+	p := samples.Plan(t)
 	p.Document += "# password: " + hidden + "\n"
 	file := filepath.Join(t.TempDir(), "dump.tar.gz")
-	out, err := command(t, "dump", "-f", file, "--kubeconfig", newAPI(t).serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }))
+	out, err := command(t, "dump", "-f", file, "--kubeconfig", newAPI(t).serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p }))
 	if err != nil || !strings.Contains(out, "Read it before you send it") {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -316,7 +295,7 @@ func TestDumpHasEverythingButSecrets(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"doctor.json": `"verdict": "fail"`, "history.json": `"entries"`, "plans/n2.json": `"Verdicts"`, "services.json": "192.0.2.101", "nodes.json": "n3",
-		"configmap-ccm-baremetal.json": "192.0.2.100-192.0.2.103", "secrets.json": "ccm-baremetal-gossip", "daemonset.json": maskedAs,
+		"configmap-ccm-baremetal.json": "192.0.2.100-192.0.2.103", "secrets.json": "ccm-baremetal-gossip", "daemonset.json": "MASKED",
 		"logs/a-n2-announcer.log": "msg=started", "logs/a-n2-frr.log": "msg=started", "errors.txt": "deployment.json",
 	} {
 		if !strings.Contains(files["ccm-baremetal/"+name], want) {
@@ -358,23 +337,5 @@ func TestHelpIsOfOneProgram(t *testing.T) {
 	}
 	if _, err := command(t, "status", "-o", "xml", "--kubeconfig", newAPI(t).serve(t)); err == nil || !strings.Contains(err.Error(), "json or yaml") {
 		t.Error(err)
-	}
-}
-
-func TestSessionsSayWhatIsWrong(t *testing.T) {
-	got := sessions(debugpage.Plan{BGP: []debugpage.BGPSession{
-		{Peer: "a", State: "Established"},
-		{Peer: "b", State: "Established", Why: "FRR could not apply its configuration", Mute: map[config.Family]string{config.IPv6: "no next hop"}},
-		{Peer: "c", State: "Idle"},
-		{Peer: "d", State: "Left", Why: "Draining"},
-	}})
-	want := []diagnose.Session{
-		{Peer: "a"},
-		{Peer: "b", Why: "FRR could not apply its configuration, IPv6: no next hop"},
-		{Peer: "c", Down: true, Why: "Idle"},
-		{Peer: "d"},
-	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
 	}
 }

@@ -15,13 +15,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 // What an announcer calls itself is no name of a file.
 func TestPageNamesNoFile(t *testing.T) {
-	p := newPlan(t)
+	p := samples.Plan(t)
 	p.World.Node = "../../../etc/cron.d/x"
-	url := announcer(t, func(int) debugpage.Plan { return p })
+	url := samples.Announcer(t, func(int) debugpage.Plan { return p })
 	for _, way := range []string{url, url + "/?{node}"} {
 		out, err := command(t, "dump", "-f", "-", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", way)
 		if err != nil {
@@ -62,7 +63,7 @@ func TestInterruptedCommandsReportNoSuccess(t *testing.T) {
 }
 
 func TestPageOfALargeClusterFits(t *testing.T) {
-	p := newPlan(t)
+	p := samples.Plan(t)
 	s, err := p.Snapshot()
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,17 +24,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	apiversion "k8s.io/apimachinery/pkg/version"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
-
-const documentText = `apiVersion: ccm-baremetal.io/v1alpha1
-kind: CloudConfig
-pools:
-- {name: lan, addresses: [192.0.2.100-192.0.2.103]}
-`
 
 // hidden is in every place where a secret could be.
 const hidden = "hunter2-in-clear"
@@ -99,8 +90,8 @@ func newAPI(t *testing.T) *api {
 		"/apis/apps/v1/namespaces/kube-system/daemonsets/announcer":                set,
 		"/apis/discovery.k8s.io/v1/endpointslices":                                 discovery.EndpointSliceList{},
 		"/apis/discovery.k8s.io/v1/namespaces/default/endpointslices":              discovery.EndpointSliceList{},
-		"/api/v1/namespaces/kube-system/configmaps/ccm-baremetal":                  v1.ConfigMap{ObjectMeta: meta("kube-system", "ccm-baremetal"), Data: map[string]string{"config.yaml": documentText + "# password: " + hidden + "\n"}},
-		"/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted":         v1.ConfigMap{ObjectMeta: meta("kube-system", "ccm-baremetal-accepted"), Data: map[string]string{"config.yaml": documentText}},
+		"/api/v1/namespaces/kube-system/configmaps/ccm-baremetal":                  v1.ConfigMap{ObjectMeta: meta("kube-system", "ccm-baremetal"), Data: map[string]string{"config.yaml": samples.Document + "# password: " + hidden + "\n"}},
+		"/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted":         v1.ConfigMap{ObjectMeta: meta("kube-system", "ccm-baremetal-accepted"), Data: map[string]string{"config.yaml": samples.Document}},
 		"/api/v1/namespaces/kube-system/configmaps/kube-proxy":                     v1.ConfigMap{ObjectMeta: meta("kube-system", "kube-proxy"), Data: map[string]string{"config.conf": "kind: KubeProxyConfiguration\nmode: ipvs\n"}},
 		"/api/v1/nodes":                                nodes,
 		"/api/v1/services":                             v1.ServiceList{Items: []v1.Service{web, db}},
@@ -202,50 +193,6 @@ users: [{name: me, user: {}}]
 		t.Fatal(err)
 	}
 	return path
-}
-
-// newPlan is what the announcer on n2 shows: n1 is left out, n2 announces all.
-func newPlan(t *testing.T) debugpage.Plan {
-	t.Helper()
-	c, err := config.Load([]byte(documentText))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := plan.Snapshot{Node: "n2", Config: c}
-	for _, name := range []string{"n1", "n2", "n3"} {
-		labels := map[string]string{"kubernetes.io/os": "linux"}
-		if name == "n1" {
-			labels[config.LabelExclude] = ""
-		}
-		link := plan.Link{Name: "eth0", Index: 2, MAC: "02:00:00:00:00:0" + name[1:], Up: true, NodeIP: true, Default: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}
-		s.Nodes = append(s.Nodes, plan.Node{Name: name, Labels: labels, Ready: true})
-		s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Config: c.Hash, Links: []plan.Link{link}})
-	}
-	s.Links = s.Members[1].Links
-	for i := range 4 {
-		s.Services = append(s.Services, plan.Service{Namespace: "shop", Name: fmt.Sprintf("s%d", i), Allocated: true, Created: time.Unix(int64(i), 0).UTC(),
-			Addresses: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)})}, Endpoints: plan.Endpoints{Ready: []string{"n2"}}})
-	}
-	verdicts := plan.Decide(s)
-	return debugpage.Plan{
-		Document: documentText, Verdicts: verdicts, Answering: plan.Announcements(verdicts, s),
-		World: debugpage.World{Node: s.Node, Services: s.Services, Nodes: s.Nodes, Members: s.Members, Links: s.Links},
-	}
-}
-
-// announcer serves a plan that changes with each question.
-func announcer(t *testing.T, page func(asked int) debugpage.Plan) string {
-	t.Helper()
-	var mu sync.Mutex
-	asked := 0
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		defer mu.Unlock()
-		asked++
-		_ = json.NewEncoder(w).Encode(page(asked))
-	}))
-	t.Cleanup(server.Close)
-	return server.URL
 }
 
 // command runs a command line.

@@ -14,6 +14,7 @@ import (
 	"k8s.io/streaming/pkg/httpstream/spdy"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 // kubelet forwards to an address whatever port it is asked for, in SPDY, as
@@ -71,8 +72,8 @@ func pipe(s httpstream.Stream, address string) {
 }
 
 func TestAnnouncersAreReachedThroughTheAPIServer(t *testing.T) {
-	p := newPlan(t)
-	page := announcer(t, func(int) debugpage.Plan { return p })
+	p := samples.Plan(t)
+	page := samples.Announcer(t, func(int) debugpage.Plan { return p })
 	a := newAPI(t)
 	a.kubelet = kubelet(t, strings.TrimPrefix(page, "http://"))
 	out, err := command(t, "members", "-o", "json", "--kubeconfig", a.serve(t))
@@ -92,6 +93,15 @@ func TestPortForwardErrorsAreReported(t *testing.T) {
 	}
 	_, err = command(t, "members", "--node", "n7", "--kubeconfig", newAPI(t).serve(t))
 	if err == nil || !strings.Contains(err.Error(), `no announcer runs on a node "n7"`) {
+		t.Error(err)
+	}
+}
+
+func TestPortForwardToAFrozenKubeletEnds(t *testing.T) {
+	a := newAPI(t)
+	a.kubelet = samples.Frozen(t)
+	_, err := command(t, "members", "--request-timeout", "5s", "--kubeconfig", a.serve(t))
+	if err == nil || !strings.Contains(err.Error(), "the announcer on n2: no answer within 5s") {
 		t.Error(err)
 	}
 }

@@ -2,9 +2,7 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,25 +12,23 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
-	"github.com/spf13/cobra"
 	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 func TestExplainTakesServicesAsKubectlDoes(t *testing.T) {
-	p := newPlan(t)
+	p := samples.Plan(t)
 	p.World.Services = append(p.World.Services, plan.Service{Namespace: "shop", Name: "db"})
 	a := newAPI(t)
 	a.objects["/api/v1/namespaces/shop/services/db"] = a.objects["/api/v1/services"].(v1.ServiceList).Items[1]
-	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p })}
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p })}
 	for _, question := range [][]string{{"shop/s1"}, {"s1", "-n", "shop"}, {"service/s1", "-n", "shop"}, {"svc/s1", "-n", "shop"}} {
 		out, err := command(t, append(append([]string{"explain"}, question...), flags...)...)
 		if err != nil || !strings.Contains(out, "192.0.2.101, held by shop/s1") {
@@ -51,7 +47,7 @@ func TestExplainTakesServicesAsKubectlDoes(t *testing.T) {
 func TestStatusShowsTheFaultsOfAFirstDocument(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
-	a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal"] = v1.ConfigMap{Data: map[string]string{"config.yaml": documentText + "pool: 1\nx: 2\n"}}
+	a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal"] = v1.ConfigMap{Data: map[string]string{"config.yaml": samples.Document + "pool: 1\nx: 2\n"}}
 	kubeconfig := a.serve(t)
 	for _, args := range [][]string{{"status"}, {"pools"}, {"services"}, {"ui", "--once"}} {
 		said := fmt.Sprint(command(t, append(args, "--kubeconfig", kubeconfig)...))
@@ -133,10 +129,10 @@ func contested(s v1.Service) v1.Service {
 
 // The announcer that is asked sees one conflict, and only a condition has the other.
 func TestConflictsAreShownEverywhere(t *testing.T) {
-	a, p := newAPI(t), newPlan(t)
+	a, p := newAPI(t), samples.Plan(t)
 	a.objects["/api/v1/namespaces/shop/services/s1"] = contested(a.objects["/api/v1/services"].(v1.ServiceList).Items[0])
 	p.Layer2.Conflicts = []debugpage.Conflict{{Address: "192.0.2.102", Link: "eth0", MAC: "02:00:00:00:00:98"}}
-	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p })}
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p })}
 	const reported, seen = "192.0.2.101 of n3: a foreign station, 02:00:00:00:00:99, claims it on eth0", "192.0.2.102 of n2: a foreign"
 	for args, want := range map[string]string{
 		"status":              "conflicts fail " + reported,
@@ -162,7 +158,7 @@ func TestCompletion(t *testing.T) {
 		"services -n ": "shop", "services -o ": "text wide json yaml name",
 	} {
 		var out bytes.Buffer
-		err := run(t.Context(), arguments(strings.Split("/bin/kubectl_complete-baremetal "+line, " ")), &out, io.Discard)
+		err := run(t.Context(), cluster.Arguments(strings.Split("/bin/kubectl_complete-baremetal "+line, " ")), &out, io.Discard)
 		if got := strings.Fields(out.String()); err != nil || !slices.Equal(got, strings.Fields(want+" :4")) {
 			t.Errorf("%q: %q, %v", line, got, err)
 		}
@@ -190,33 +186,4 @@ users: [{name: a, user: {auth-provider: {name: oidc, config: {idp-issuer-url: %[
 	if out, err := command(t, "services", "--kubeconfig", kubeconfig); err != nil || !strings.Contains(out, "shop/web") {
 		t.Errorf("%v\n%s", err, out)
 	}
-}
-
-func TestWatchPrintsChangesAndOutlastsAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, interrupt := context.WithCancel(t.Context())
-		defer interrupt()
-		var out bytes.Buffer
-		cmd := &cobra.Command{}
-		cmd.SetContext(ctx)
-		cmd.SetOut(&out)
-		cmd.SetErr(&out)
-		pool := func(name string) poolList { return poolList{Pools: []inspect.Pool{{Name: name}}} }
-		states := []string{"a", "b", "b", "down", "down", "b"}
-		err := watchChanges(cmd, "name", pool("a"), func() (ask.Printer, error) {
-			if len(states) == 0 {
-				interrupt()
-				return nil, ctx.Err()
-			}
-			state := states[0]
-			states = states[1:]
-			if state == "down" {
-				return nil, errors.New(state)
-			}
-			return pool(state), nil
-		})
-		if want := "b\nkubectl baremetal: down; trying again\nb\n"; err != nil || out.String() != want {
-			t.Errorf("%v\n%s", err, &out)
-		}
-	})
 }

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/input"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
@@ -18,7 +19,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal kills at once
-	err := run(ctx, arguments(os.Args), os.Stdout, os.Stderr)
+	err := run(ctx, cluster.Arguments(os.Args), os.Stdout, os.Stderr)
 	if err != nil {
 		fmt.Fprintln(printable.NewWriter(os.Stderr), "kubectl baremetal:", err)
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 func TestStatusAndDoctorShowTheMetal3Source(t *testing.T) {
@@ -22,7 +24,7 @@ func TestStatusAndDoctorShowTheMetal3Source(t *testing.T) {
 		{state: "Unauthorized"},
 	} {
 		a := newAPI(t)
-		accepted := v1.ConfigMap{ObjectMeta: meta("kube-system", "ccm-baremetal-accepted"), Data: map[string]string{"config.yaml": documentText + c.nodes}}
+		accepted := v1.ConfigMap{ObjectMeta: meta("kube-system", "ccm-baremetal-accepted"), Data: map[string]string{"config.yaml": samples.Document + c.nodes}}
 		accepted.Annotations = map[string]string{"ccm-baremetal.io/metal3": c.state}
 		a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted"] = accepted
 		if c.leaderless {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"net/http"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -22,52 +21,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/document"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 const (
 	userPath     = "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal"
 	acceptedPath = userPath + "-accepted"
 )
-
-// night is a history that ends with the death of n3, 77 s before now.
-func night(now time.Time) []debugpage.Entry {
-	held := func(i int) []debugpage.Held {
-		return []debugpage.Held{{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)}), Services: []string{fmt.Sprint("shop/s", i)}}}
-	}
-	ago := func(minutes time.Duration) time.Time { return now.Add(-minutes * time.Minute) }
-	return []debugpage.Entry{
-		{Time: ago(300), Kind: debugpage.Configured, Detail: "aa"},
-		{Time: ago(290), Kind: debugpage.Moved, To: "n1", Cause: plan.CauseAllocated, Addresses: held(1)},
-		{Time: ago(200), Kind: debugpage.Drained, Node: "n1"},
-		{Time: ago(200), Kind: debugpage.Moved, From: "n1", To: "n3", Cause: plan.CauseDrained, Addresses: held(1)},
-		{Time: ago(170), Kind: debugpage.Undrained, Node: "n1"},
-		{Time: ago(90), Kind: debugpage.Moved, From: "n2", Cause: plan.CauseNoEndpoints, Addresses: held(2)},
-		{Time: ago(80), Kind: debugpage.Moved, To: "n2", Cause: plan.CauseEndpointsReady, Addresses: held(2)},
-		{Time: now.Add(-77 * time.Second), Kind: debugpage.Down, Node: "n3", Cause: plan.CauseMachineSilent},
-		{Time: now.Add(-77 * time.Second), Kind: debugpage.Moved, From: "n3", To: "n2", Cause: plan.CauseMachineSilent, Addresses: held(1)},
-	}
-}
-
-// redecide makes the verdicts of a plan fit its world.
-func redecide(t *testing.T, p *debugpage.Plan) {
-	s, err := p.Snapshot()
-	if err != nil {
-		t.Error(err)
-	}
-	p.Verdicts = plan.Decide(s)
-	p.Answering = plan.Announcements(p.Verdicts, s)
-}
-
-// pagesOf serves a plan, and entries as the journal of the plan's node.
-func pagesOf(p debugpage.Plan, entries []debugpage.Entry) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, debugpage.HistoryPath) {
-			serving(debugpage.History{Node: p.World.Node, Now: time.Now(), Entries: entries})(w, r)
-			return
-		}
-		serving(p)(w, r)
-	}
-}
 
 // says runs a command line, and compares what it prints with single spaces.
 func says(t *testing.T, flags []string, line string, parts ...string) string {
@@ -84,20 +44,20 @@ func says(t *testing.T, flags []string, line string, parts ...string) string {
 
 // Kubernetes knows nothing yet: n3 is Ready, has a ready announcer and holds the Lease.
 func TestCommandsNameADeadNode(t *testing.T) {
-	now, a, p := time.Now(), newAPI(t), newPlan(t)
-	entries := night(now)
+	now, a, p := time.Now(), newAPI(t), samples.Plan(t)
+	entries := samples.Night(now)
 	died := entries[len(entries)-1]
 	p.World.Members = p.World.Members[:2]
 	p.Outages = []debugpage.Outage{{Node: "n3", Cause: died.Cause, Since: died.Time, Addresses: []netip.Addr{died.Addresses[0].Address}}}
-	redecide(t, &p)
+	samples.Redecide(t, &p)
 	a.objects["/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal"] = coordination.Lease{Spec: coordination.LeaseSpec{
 		HolderIdentity: new("n3_0a"), LeaseDurationSeconds: new(int32(3600)), RenewTime: new(metav1.NowMicro()),
 	}}
 	a.objects["/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"].(coordination.LeaseList).Items[2].Spec.RenewTime = &metav1.MicroTime{Time: died.Time}
-	way := fleet(t, 0, frozen(t), pagesOf(p, entries), frozen(t)).way
+	url := samples.ByNode(t, samples.Frozen(t), samples.PagesOf(p, entries), samples.Frozen(t))
 	// A stall of this process counts as silence of n2, so the timeout is long. All
 	// commands wait for it together: t.Parallel would run only a few at a time.
-	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", string(way.(direct)), "--request-timeout", "12s"}
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", url, "--request-timeout", "12s"}
 	var commands sync.WaitGroup
 	defer commands.Wait()
 	first := "n3: machine silent since " + ask.Clock(died.Time, now) + "; its 1 address is on n2"
@@ -133,8 +93,8 @@ func TestStatusDoesNotVouchForFrozenAnnouncers(t *testing.T) {
 	a := newAPI(t)
 	services := a.objects["/api/v1/services"].(v1.ServiceList)
 	a.objects["/api/v1/services"] = v1.ServiceList{Items: services.Items[:1]}
-	way := fleet(t, 0, frozen(t), frozen(t), frozen(t)).way
-	says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", string(way.(direct))}, "status", "nodes unknown", "no answer within 3s", "services unknown")
+	url := samples.ByNode(t, samples.Frozen(t), samples.Frozen(t), samples.Frozen(t))
+	says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", url}, "status", "nodes unknown", "no answer within 3s", "services unknown")
 }
 
 func TestStatusSaysWhatIsAmiss(t *testing.T) {
@@ -143,7 +103,7 @@ func TestStatusSaysWhatIsAmiss(t *testing.T) {
 	}
 	both := func(more string) func(*api, *debugpage.Plan) {
 		return func(a *api, _ *debugpage.Plan) {
-			a.objects[userPath], a.objects[acceptedPath] = text(documentText+more), text(documentText+more)
+			a.objects[userPath], a.objects[acceptedPath] = text(samples.Document+more), text(samples.Document+more)
 		}
 	}
 	web := func(a *api) *v1.Service { return &a.objects["/api/v1/services"].(v1.ServiceList).Items[0] }
@@ -161,13 +121,13 @@ func TestStatusSaysWhatIsAmiss(t *testing.T) {
 		edit       func(*api, *debugpage.Plan)
 	}{
 		{"status", "has no key config.yaml; its keys: my.yaml", func(a *api, _ *debugpage.Plan) {
-			a.objects[userPath] = v1.ConfigMap{Data: map[string]string{"my.yaml": documentText}}
+			a.objects[userPath] = v1.ConfigMap{Data: map[string]string{"my.yaml": samples.Document}}
 		}},
 		{"status", "was refused as a mass change", func(a *api, _ *debugpage.Plan) {
-			refused, _ := config.Load([]byte(documentText + "# more\n"))
-			accepted := text(documentText)
+			refused, _ := config.Load([]byte(samples.Document + "# more\n"))
+			accepted := text(samples.Document)
 			accepted.Annotations = map[string]string{document.AnnotationRefused: refused.Hash}
-			a.objects[userPath], a.objects[acceptedPath] = text(documentText+"# more\n"), accepted
+			a.objects[userPath], a.objects[acceptedPath] = text(samples.Document+"# more\n"), accepted
 		}},
 		{"status", "services.allowMassChange is on", both("services: {allowMassChange: true}\n")},
 		{"status", "without these keys of a later release: services.magic", both("services: {magic: true}\n")},
@@ -198,29 +158,29 @@ func TestStatusSaysWhatIsAmiss(t *testing.T) {
 		}},
 		{"members", "n3: LinkDown (its link for the address is down)", func(_ *api, p *debugpage.Plan) {
 			p.World.Members[2].Links[0].Up = false
-			redecide(t, p)
+			samples.Redecide(t, p)
 		}},
 		{"doctor", "does not hold by BGP if a router hashes on ports: shop/web", func(a *api, _ *debugpage.Plan) {
 			web(a).Spec.SessionAffinity, web(a).Status.Conditions[1].Reason = v1.ServiceAffinityClientIP, "BGP"
 		}},
 		{"drain n2", "node n2: drained, except for 192.0.2.101 (shop/s1)", func(_ *api, p *debugpage.Plan) {
 			p.World.Services[1].Local, p.World.Members[1].Draining = true, true
-			redecide(t, p)
+			samples.Redecide(t, p)
 			p.Answering = slices.DeleteFunc(p.Answering, func(a plan.Announcement) bool { return a.Yield })
 		}},
 		{"drain n2", "node n2: drained, it announces nothing", func(_ *api, p *debugpage.Plan) {
 			p.World.Members[1].Draining, p.Answering = true, nil
 		}},
 	} {
-		a, p := newAPI(t), newPlan(t)
+		a, p := newAPI(t), samples.Plan(t)
 		c.edit(a, &p)
-		says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p })}, c.line, c.want)
+		says(t, []string{"--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p })}, c.line, c.want)
 	}
 }
 
 func TestRebalanceWaitsForANodeThatSettles(t *testing.T) {
 	a := newAPI(t)
-	url := announcer(t, func(int) debugpage.Plan {
+	url := samples.Announcer(t, func(int) debugpage.Plan {
 		p := planWithHomes(t, 0)
 		p.World.Members[0].Settling, p.World.Nodes[0].Labels = true, nil
 		return p

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/netip"
 	"strings"
 	"testing"
 
@@ -11,11 +10,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 // planWithHomes has the first moved addresses at home on n2, and the others on n3.
 func planWithHomes(t *testing.T, moved int) debugpage.Plan {
-	p := newPlan(t)
+	p := samples.Plan(t)
 	for i := range p.World.Members {
 		p.World.Members[i].Rules = election.Rules
 	}
@@ -50,7 +50,7 @@ func TestRebalance(t *testing.T) {
 				path, svc := "/api/v1/namespaces/shop/services/"+name, v1.Service{ObjectMeta: meta("shop", name)}
 				a.objects[path], a.objects[path+"/status"] = svc, svc
 			}
-			url := announcer(t, func(int) debugpage.Plan { return planWithHomes(t, min(c.follows, len(a.writes()))) })
+			url := samples.Announcer(t, func(int) debugpage.Plan { return planWithHomes(t, min(c.follows, len(a.writes()))) })
 			out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", url, "rebalance", c.flag)
 			if err != nil {
 				out = err.Error()
@@ -77,26 +77,12 @@ func TestRebalanceNamesMembersInTheWay(t *testing.T) {
 	} {
 		a, p := newAPI(t), planWithHomes(t, 0)
 		p.World.Members[1].Standing = c.standing
-		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", announcer(t, func(int) debugpage.Plan { return p }), "rebalance", "--settle-timeout="+c.timeout)
+		out, err := command(t, "--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p }), "rebalance", "--settle-timeout="+c.timeout)
 		if err != nil {
 			out = err.Error()
 		}
 		if !strings.Contains(out, c.want) || (err != nil) != c.standing.NoAPI {
 			t.Errorf("want %q: %s", c.want, out)
-		}
-	}
-}
-
-func TestOnlyAnOwnerHasArrived(t *testing.T) {
-	step := plan.Step{Address: netip.MustParseAddr("192.0.2.10"), From: "n1", To: "n2"}
-	for role, a := range map[string]plan.Announcement{
-		"owner":    {Address: step.Address},
-		"yielding": {Address: step.Address, Yield: true},
-		"stand-in": {Address: step.Address, OwnerMACs: map[string]string{"eth0": "02:00:00:00:00:01"}},
-	} {
-		p := debugpage.Plan{World: debugpage.World{Node: step.To}, Answering: []plan.Announcement{a}}
-		if got := arrived(p, step); got != (role == "owner") {
-			t.Errorf("%s: arrived is %v", role, got)
 		}
 	}
 }

@@ -19,16 +19,17 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/net/html"
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"golang.org/x/net/html"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ui"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 // elsewhere is the host that hostile strings want a browser to ask.
@@ -157,7 +158,7 @@ func sceneHistory() []debugpage.Entry {
 // startUI runs the command until the test ends, and returns the URL that it prints.
 func startUI(t *testing.T, a *api, p debugpage.Plan, history []debugpage.Entry) string {
 	t.Helper()
-	pages := httptest.NewServer(pagesOf(p, history))
+	pages := httptest.NewServer(samples.PagesOf(p, history))
 	t.Cleanup(pages.Close)
 	args := []string{"ui", "--listen", "127.0.0.1:0", "--kubeconfig", a.serve(t), "--announcer-url", pages.URL}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -204,8 +205,8 @@ func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 
 // With a thousand Services, the dead node and the drawing are on the first screen, light or dark.
 func TestChromiumShowsADeadNodeAmongAThousandServices(t *testing.T) {
-	a, p, history := newAPI(t), newPlan(t), night(time.Now())
-	p.Document = strings.Replace(documentText, "192.0.2.100-192.0.2.103", "10.1.0.0/21", 1)
+	a, p, history := newAPI(t), samples.Plan(t), samples.Night(time.Now())
+	p.Document = strings.Replace(samples.Document, "192.0.2.100-192.0.2.103", "10.1.0.0/21", 1)
 	a.objects[userPath] = v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: p.Document}}
 	a.objects[acceptedPath] = a.objects[userPath]
 	death := &history[len(history)-1]
@@ -222,7 +223,7 @@ func TestChromiumShowsADeadNodeAmongAThousandServices(t *testing.T) {
 		}
 	}
 	a.objects["/api/v1/services"] = services
-	redecide(t, &p)
+	samples.Redecide(t, &p)
 	url := startUI(t, a, p, history)
 	for name, c := range map[string]struct {
 		flag        string
@@ -281,7 +282,7 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 		policy, title string
 		asked         int
 	}{
-		"with the policy":    {policy, "quiet", 0},
+		"with the policy":    {ui.Policy, "quiet", 0},
 		"without any policy": {"", "ran", 4},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -103,6 +103,19 @@ var ours = map[string][]string{
 	"pkg/announcer/status":       {"pkg/announcer/datapath/decide", "pkg/config", "pkg/printable", "pkg/announcer/debugpage", "pkg/announcer", "pkg/announcer/plan"},
 	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/homes", "pkg/cli/replay", "pkg/cli/timeline", "pkg/announcer/debugpage"},
 
+	// The plugin: cluster, gather and display are shared, and the others are commands.
+	"pkg/cli/check":   {"pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/display", "pkg/cli/gather", "pkg/printable"},
+	"pkg/cli/cluster": {"pkg/announcer/debugpage", "pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/inspect", "pkg/config", "pkg/input"},
+	"pkg/cli/display": {"pkg/cli/ask", "pkg/cli/diagnose", "pkg/printable"},
+	"pkg/cli/doctor":  {"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/display", "pkg/cli/gather", "pkg/printable"},
+	"pkg/cli/drain":   {"pkg/announcer/debugpage", "pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/gather", "pkg/cloudprovider/service", "pkg/config", "pkg/printable"},
+	"pkg/cli/dump":    {"pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/doctor", "pkg/cli/history", "pkg/config", "pkg/printable"},
+	"pkg/cli/explain": {"pkg/announcer/debugpage", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/gather", "pkg/cli/history", "pkg/printable"},
+	"pkg/cli/gather":  {"pkg/announcer/debugpage", "pkg/announcer/evidence", "pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/inspect", "pkg/cli/timeline", "pkg/cloudprovider/document", "pkg/cloudprovider/instances/decide", "pkg/config", "pkg/controlplane/report", "pkg/version"},
+	"pkg/cli/history": {"pkg/announcer/debugpage", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/display", "pkg/cli/timeline", "pkg/printable"},
+	"pkg/cli/status":  {"pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/display", "pkg/cli/gather", "pkg/cli/history", "pkg/cli/inspect", "pkg/printable"},
+	"pkg/cli/ui":      {"pkg/announcer/debugpage", "pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/display", "pkg/cli/gather", "pkg/cli/history", "pkg/cli/inspect", "pkg/cli/status", "pkg/cli/timeline", "pkg/config", "pkg/printable"},
+
 	"pkg/announcer/evidence": {"pkg/config", "pkg/announcer/liveness", "pkg/announcer/plan"},
 	"pkg/announcer/probe":    {"pkg/config", "pkg/announcer/debugpage", "pkg/announcer/evidence", "pkg/announcer/l2", "pkg/announcer/links", "pkg/announcer/liveness", "pkg/announcer/plan"},
 

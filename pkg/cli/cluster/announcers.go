@@ -1,0 +1,160 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+const (
+	// AnnouncerPods selects the pods of the DaemonSet.
+	AnnouncerPods = config.LabelName + "=" + config.AnnouncerName
+
+	debugPort = 7958
+)
+
+// Target is an announcer that can be asked.
+type Target struct{ Node, address, pod string }
+
+// A transport returns the URL of a target's pages. It is valid until ctx ends.
+type transport interface {
+	reach(ctx context.Context, t Target) (url string, err error)
+}
+
+// Announcers are all announcers of a cluster.
+type Announcers struct {
+	Targets  []Target // by node, those that are Ready first
+	way      transport
+	patience time.Duration // for how long one may be silent
+}
+
+// Announcers finds them by their Pods or, with --announcer-url, by the Nodes.
+func (c *Cluster) Announcers(ctx context.Context) (*Announcers, error) {
+	client, err := c.Client()
+	if err != nil {
+		return nil, err
+	}
+	a := &Announcers{patience: c.Patience(SilentAfter)}
+	if c.announcerURL != "" {
+		a.way = direct(c.announcerURL)
+		a.Targets, err = byNodes(ctx, client, c.announcerURL)
+		return a, err
+	}
+	config, err := c.RESTConfig()
+	if err != nil {
+		return nil, err
+	}
+	a.way = &forward{config: config, client: client, namespace: c.installed, port: debugPort}
+	a.Targets, err = byPods(ctx, client, c.installed)
+	return a, err
+}
+
+// AnnouncerAt returns the one announcer at a URL.
+func AnnouncerAt(url string, patience time.Duration) *Announcers {
+	return &Announcers{Targets: []Target{{}}, way: direct(url), patience: patience}
+}
+
+// OnPods returns other pods that serve pages on a loopback port, as the announcers do.
+func (c *Cluster) OnPods(pods []v1.Pod, namespace string, port int) (*Announcers, error) {
+	config, err := c.RESTConfig()
+	if err != nil {
+		return nil, err
+	}
+	client, err := c.Client()
+	if err != nil {
+		return nil, err
+	}
+	a := &Announcers{way: &forward{config: config, client: client, namespace: namespace, port: port}, patience: c.Patience(SilentAfter)}
+	for _, pod := range pods {
+		a.Targets = append(a.Targets, Target{Node: pod.Spec.NodeName, pod: pod.Name})
+	}
+	return a, nil
+}
+
+func byPods(ctx context.Context, client kubernetes.Interface, namespace string) ([]Target, error) {
+	pods, err := client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: AnnouncerPods})
+	if err != nil {
+		return nil, fmt.Errorf("list the pods of the announcers: %w", err)
+	}
+	slices.SortFunc(pods.Items, func(a, b v1.Pod) int {
+		return cmp.Or(readyFirst(a)-readyFirst(b), cmp.Compare(a.Spec.NodeName, b.Spec.NodeName))
+	})
+	var targets []Target
+	for _, p := range pods.Items {
+		if p.Status.Phase == v1.PodRunning {
+			targets = append(targets, Target{p.Spec.NodeName, p.Status.HostIP, p.Name})
+		}
+	}
+	if len(targets) == 0 {
+		return nil, fmt.Errorf("no announcer runs in namespace %s: there is no running Pod with the label %s; "+
+			"see --install-namespace and --announcer-url", namespace, AnnouncerPods)
+	}
+	return targets, nil
+}
+
+func readyFirst(p v1.Pod) int {
+	for _, c := range p.Status.Conditions {
+		if c.Type == v1.PodReady && c.Status == v1.ConditionTrue {
+			return 0
+		}
+	}
+	return 1
+}
+
+// byNodes returns a target for each Node. A URL that names none is that of one
+// announcer, which says itself where it is.
+func byNodes(ctx context.Context, client kubernetes.Interface, url string) ([]Target, error) {
+	if !strings.Contains(url, "{node}") && !strings.Contains(url, "{address}") {
+		return []Target{{}}, nil
+	}
+	nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("list Nodes: %w", err)
+	}
+	var targets []Target
+	for _, n := range nodes.Items {
+		t := Target{Node: n.Name}
+		for _, a := range n.Status.Addresses {
+			if a.Type == v1.NodeInternalIP && t.address == "" {
+				t.address = a.Address
+			}
+		}
+		targets = append(targets, t)
+	}
+	slices.SortFunc(targets, func(a, b Target) int { return cmp.Compare(a.Node, b.Node) })
+	return targets, nil
+}
+
+// direct reaches announcers by a URL of their own.
+type direct string
+
+func (d direct) reach(_ context.Context, t Target) (string, error) {
+	address := t.address
+	if strings.Contains(address, ":") {
+		address = "[" + address + "]"
+	}
+	return strings.NewReplacer("{node}", t.Node, "{address}", address).Replace(string(d)), nil
+}
+
+// On returns the announcer on a node. A URL that names no node stands for any.
+func (a *Announcers) On(node string) (Target, bool) {
+	i := slices.IndexFunc(a.Targets, func(t Target) bool { return t.Node == node || t == Target{} })
+	if i < 0 {
+		return Target{}, false
+	}
+	return a.Targets[i], true
+}
+
+// Blame says which announcer an error is about.
+func (t Target) Blame(err error) error {
+	return fmt.Errorf("the announcer on %s: %w", cmp.Or(t.Node, "that node"), err)
+}

@@ -1,0 +1,85 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
+)
+
+// fleet returns announcers n1, n2 and so on, which answer as the handlers do.
+func fleet(t *testing.T, patience time.Duration, handlers ...http.HandlerFunc) *Announcers {
+	a := &Announcers{patience: patience, way: direct(samples.ByNode(t, handlers...))}
+	for i := range handlers {
+		a.Targets = append(a.Targets, Target{Node: fmt.Sprint("n", i+1)})
+	}
+	return a
+}
+
+func TestAskingDoesNotWaitForFrozenAnnouncers(t *testing.T) {
+	a := fleet(t, time.Hour, samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Serving(samples.Plan(t)))
+	if h := a.best(t.Context()); h.Err != nil || h.Node != "n6" {
+		t.Errorf("%s: %v", h.Node, h.Err)
+	}
+}
+
+func TestAskingPrefersAnAnnouncerThatSeesAMajority(t *testing.T) {
+	alone := samples.Plan(t)
+	alone.World.Members = alone.World.Members[1:2]
+	if h := fleet(t, time.Minute, samples.Serving(alone), samples.Serving(samples.Plan(t))).best(t.Context()); h.Node != "n2" {
+		t.Errorf("%s: %v", h.Node, h.Err)
+	}
+	if h := fleet(t, time.Minute, samples.Serving(alone), http.NotFound).best(t.Context()); h.Node != "n1" || h.Err != nil {
+		t.Errorf("without a better one, %s: %v", h.Node, h.Err)
+	}
+}
+
+func TestAskingAllWaitsOnceForManyDeadNodes(t *testing.T) {
+	var handlers []http.HandlerFunc
+	for range 40 {
+		handlers = append(handlers, samples.Frozen(t))
+	}
+	began, silent := time.Now(), 0
+	fleet(t, time.Second, handlers...).All(t.Context(), func(h PageResult) {
+		silent += strings.Count(fmt.Sprint(h.Err), "no answer within 1s")
+	})
+	if took := time.Since(began); silent != 40 || took > 8*time.Second {
+		t.Errorf("%d are silent after %s", silent, took)
+	}
+}
+
+func TestAskingGivesUpOnAPageThatStalls(t *testing.T) {
+	a := fleet(t, 200*time.Millisecond, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, "{")
+		_ = http.NewResponseController(w).Flush()
+		samples.Frozen(t)(w, r)
+	})
+	if _, err := a.Get(t.Context(), a.Targets[0], debugpage.PlanPath); err == nil || !strings.Contains(err.Error(), "no answer within") {
+		t.Error(err)
+	}
+}
+
+func TestAPIServerHasLongerOnceItHasAnswered(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) }))
+	defer server.Close()
+	var c Cluster
+	client := http.Client{Transport: firstAnswer{http.DefaultTransport, 100 * time.Millisecond, &c.answered}}
+	if _, err := client.Get(server.URL); !errors.As(err, new(silence)) {
+		t.Errorf("at first: %v", err)
+	}
+	c.answered.Store(new(time.Now().Add(time.Hour)))
+	response, err := client.Get(server.URL)
+	if err == nil {
+		err = response.Body.Close()
+	}
+	if err != nil {
+		t.Errorf("after an answer: %v", err)
+	}
+}

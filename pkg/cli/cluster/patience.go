@@ -1,0 +1,130 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A dead or frozen machine refuses nothing: it is silent. These bounds keep a command
+// under five seconds. They are on silence, so a large answer may take longer.
+const (
+	SilentAfter    = 3 * time.Second // an announcer or a kubelet
+	apiSilentAfter = 4 * time.Second // the API server, until it has answered
+)
+
+// Patience returns --request-timeout, or else the usual bound.
+func (c *Cluster) Patience(usual time.Duration) time.Duration {
+	if config, err := c.flags.ToRESTConfig(); err == nil && config.Timeout > 0 {
+		return config.Timeout
+	}
+	return usual
+}
+
+// silence is the error of a request that got no answer for that long.
+type silence time.Duration
+
+func (s silence) Error() string {
+	return fmt.Sprintf("no answer within %s (see --request-timeout)", time.Duration(s))
+}
+
+// patientReader is an answer that fails when it stalls.
+type patientReader struct {
+	body     io.ReadCloser
+	patience time.Duration
+	cancel   context.CancelFunc
+}
+
+// OpenPatiently calls open, and returns what that has opened. It ends the context
+// of open if that call or a later Read takes longer than patience.
+func OpenPatiently(ctx context.Context, patience time.Duration, open func(context.Context) (io.ReadCloser, error)) (io.ReadCloser, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	r := &patientReader{patience: patience, cancel: cancel}
+	if err := r.await(func() (err error) { r.body, err = open(ctx); return err }); err != nil {
+		cancel()
+		return nil, err
+	}
+	return r, nil
+}
+
+func (r *patientReader) await(step func() error) error {
+	timer := time.AfterFunc(r.patience, r.cancel)
+	err := step()
+	if expired := !timer.Stop(); expired && err != nil {
+		return silence(r.patience)
+	}
+	return err
+}
+
+func (r *patientReader) Read(p []byte) (n int, err error) {
+	err = r.await(func() (err error) { n, err = r.body.Read(p); return err })
+	return n, err
+}
+
+func (r *patientReader) Close() error {
+	defer r.cancel()
+	return r.body.Close()
+}
+
+// firstAnswer gives up on an API server that is silent from the start, or after a
+// pause. A request that follows an answer has the client's whole timeout.
+type firstAnswer struct {
+	next     http.RoundTripper
+	patience time.Duration
+	answered *atomic.Pointer[time.Time] // when last, to any client of this process
+}
+
+// RoundTrip sends a request.
+func (f firstAnswer) RoundTrip(r *http.Request) (*http.Response, error) {
+	var response *http.Response
+	send := func(ctx context.Context) (_ io.ReadCloser, err error) {
+		if response, err = f.next.RoundTrip(r.WithContext(ctx)); err != nil {
+			return nil, err
+		}
+		f.answered.Store(new(time.Now()))
+		return response.Body, nil
+	}
+	if last := f.answered.Load(); last != nil && time.Since(*last) < f.patience {
+		_, err := send(r.Context())
+		return response, err
+	}
+	body, err := OpenPatiently(r.Context(), f.patience, send)
+	if err != nil {
+		return nil, err
+	}
+	response.Body = body
+	return response, nil
+}
+
+// WrappedRoundTripper lets client-go cancel a request without a warning.
+func (f firstAnswer) WrappedRoundTripper() http.RoundTripper { return f.next }
+
+// ApiIsSilent tells whether err comes from an API server that has never answered.
+func (c *Cluster) ApiIsSilent(err error) bool {
+	return errors.As(err, new(silence)) && c.answered.Load() == nil
+}
+
+// OptionalWithin bounds a request that a command can do without.
+const OptionalWithin = 3 * time.Second
+
+// Together runs tasks at once, so that the waits for a dead node overlap.
+func Together(tasks ...func()) {
+	var wg sync.WaitGroup
+	for _, task := range tasks {
+		wg.Go(task)
+	}
+	wg.Wait()
+}
+
+// Interrupted returns an error if nobody waits any more.
+func Interrupted(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("interrupted: %w", ctx.Err())
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+// Package doctor has the command doctor. Its checks are in package diagnose.
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/display"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/gather"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
+)
+
+const doctorHelp = `Check for problems that keep addresses from being announced, or will. It changes
+nothing. Run it before and after an installation, and when something is wrong.
+
+Each check has a verdict: ok; warn, if it works but may not be intended; fail, if
+something does not work; unknown, if it cannot be checked from here. An unknown
+check says how to find out.
+
+  installation        only where we are not installed: then without what follows from it
+  nodes               only where one is in trouble: since when, and where its addresses are
+  controller          does one lead
+  announcers          are all ready; if none is, do some announce all the same
+  configuration       is what was written in force
+  exclude-label       which Nodes carry it, also with an empty value
+  gossip              do all announcers see each other
+  machines            who stands in for whom, who answers no echo requests
+  dead-nodes          which machines are dead; would their pods leave Services
+  same-configuration  do all act on the configuration in force
+  kube-proxy          IPVS without strictARP answers for every address
+  ports               Pods on the host's network that have our ports
+  rights              what our accounts may not do, and need
+  other-products      MetalLB, kube-vip, PureLB, OpenELB, Cilium, k3s servicelb
+  clocks              of Nodes, by their heartbeats
+  rp_filter, mtu      of the links, as announcers see them
+  clients             what check finds for a sample of addresses
+  replies             only where they leave by another link than requests come in
+  stand-ins           only during and after a long one: what it does with EVPN
+  subnets             layer 2 pools with addresses in no node's subnet
+  bgp                 sessions with routers that are down, and why
+  hold-time           BGP peers with a long hold time and no BFD
+  conflicts           addresses that another machine claims too
+  versions            do all run the same
+  drained, spread     is an undrain or a rebalance due
+  session-affinity    Services with ClientIP affinity that are advertised by BGP
+  datapath            where the nftables table is used or needed: does it work
+  metal3              where it is the source of Nodes: can the controller read the hosts
+  control-plane       where static pods keep its address: who owns it, can a Service get it
+
+You need the rights to list Nodes, Pods, Services and Leases, to get ConfigMaps and
+the DaemonSet, to create SubjectAccessReviews, and port-forward to the announcers.
+A check for which a right is missing is unknown.
+
+With -o json: {"verdict": "warn", "checks": [{"name": "gossip", "verdict": "ok",
+"seen": "3 announcers see each other", "do": ""}]}
+
+Exit code: 0; 1 if a check failed or the API server cannot be reached.`
+
+const doctorExamples = `  kubectl baremetal doctor
+  kubectl baremetal doctor -o json | jq -r '.checks[] | select(.verdict == "fail")'`
+
+// NewCommand returns the command doctor.
+func NewCommand(c *cluster.Cluster) *cobra.Command {
+	var output string
+	return display.WithOutput(&cobra.Command{
+		Use:     "doctor",
+		Short:   "Check for problems that keep addresses from being announced",
+		Long:    doctorHelp,
+		Example: doctorExamples,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			d, err := Examine(cmd.Context(), c, func(cluster.PageResult) {})
+			if err != nil {
+				return err
+			}
+			if err := display.Show(cmd, output, d); err != nil {
+				return err
+			}
+			if d.Verdict == diagnose.Fail {
+				return errors.New("a check failed")
+			}
+			return nil
+		},
+	}, &output)
+}
+
+// Print shows each check with what to do about it.
+func (d Diagnosis) Print(w io.Writer) error {
+	var b strings.Builder
+	for _, c := range d.Checks {
+		fmt.Fprintf(&b, "%-7s  %-18s  %s\n", c.Verdict, c.Name, display.SeenLines(c.Seen, 29))
+		if c.Do != "" && c.Verdict != diagnose.OK {
+			fmt.Fprintf(&b, "%29s-> %s\n", "", printable.Line(c.Do))
+		}
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// Diagnosis is the output of doctor.
+type Diagnosis struct {
+	Verdict diagnose.Verdict `json:"verdict"` // the gravest
+	Checks  []diagnose.Check `json:"checks"`
+}
+
+// Examine makes all checks of a cluster. It gives what each announcer says to
+// see. One that was interrupted knows nothing, and is an error.
+func Examine(ctx context.Context, c *cluster.Cluster, see func(cluster.PageResult)) (Diagnosis, error) {
+	g, err := gather.New(c)
+	if err == nil {
+		err = g.Ping(ctx)
+	}
+	if err != nil {
+		return Diagnosis{}, err
+	}
+	checks := diagnose.Run(g.All(ctx, see))
+	return Diagnosis{diagnose.Worst(checks), checks}, cluster.Interrupted(ctx)
+}
+
+// Colours marks the verdicts of the checks.
+func (Diagnosis) Colours() display.Verdicts { return display.VerdictWords() }

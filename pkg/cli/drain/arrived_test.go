@@ -1,0 +1,23 @@
+package drain
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+func TestOnlyAnOwnerHasArrived(t *testing.T) {
+	step := plan.Step{Address: netip.MustParseAddr("192.0.2.10"), From: "n1", To: "n2"}
+	for role, a := range map[string]plan.Announcement{
+		"owner":    {Address: step.Address},
+		"yielding": {Address: step.Address, Yield: true},
+		"stand-in": {Address: step.Address, OwnerMACs: map[string]string{"eth0": "02:00:00:00:00:01"}},
+	} {
+		p := debugpage.Plan{World: debugpage.World{Node: step.To}, Answering: []plan.Announcement{a}}
+		if got := arrived(p, step); got != (role == "owner") {
+			t.Errorf("%s: arrived is %v", role, got)
+		}
+	}
+}

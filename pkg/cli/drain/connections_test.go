@@ -1,0 +1,51 @@
+package drain
+
+import (
+	"bytes"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
+)
+
+func TestDrainSaysAndAwaitsWhatLingers(t *testing.T) {
+	left := func(counts ...*int) *debugpage.Datapath {
+		d := &debugpage.Datapath{Lingering: []debugpage.Lingering{{Node: "other"}}}
+		for _, n := range counts {
+			d.Lingering = append(d.Lingering, debugpage.Lingering{Address: netip.MustParseAddr("192.0.2.100"), Node: "n2", Until: time.Now(), Connections: n})
+		}
+		return d
+	}
+	for name, c := range map[string]struct {
+		pages    []*debugpage.Datapath // the last one stays
+		patience time.Duration
+		says     string
+	}{
+		"no table":         {pages: []*debugpage.Datapath{nil}},
+		"nothing to await": {[]*debugpage.Datapath{nil}, time.Minute, "needs manifests/datapath"},
+		"the number":       {[]*debugpage.Datapath{{Behind: true}, left(new(2), nil), left(new(2), new(3))}, 0, "node n2: 5 connections are left"},
+		"their end":        {[]*debugpage.Datapath{left(new(1)), left(new(0))}, time.Minute, "node n2: no connection is left"},
+		"a broken table":   {[]*debugpage.Datapath{{Error: "no room"}}, time.Minute, "node n2 is drained, but its connections may be reset: no room"},
+		"too long":         {[]*debugpage.Datapath{left(new(1))}, 4 * time.Second, "node n2 is drained, but 1 connection is left"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			url := samples.Announcer(t, func(asked int) debugpage.Plan {
+				p := samples.Plan(t)
+				p.Datapath = c.pages[min(asked, len(c.pages))-1]
+				return p
+			})
+			a := cluster.AnnouncerAt(url, time.Minute)
+			var out bytes.Buffer
+			if err := watchConnections(t.Context(), a, "n2", c.patience, &out); err != nil {
+				out.WriteString(err.Error())
+			}
+			if !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 {
+				t.Errorf("it says %q, want %q", &out, c.says)
+			}
+		})
+	}
+}

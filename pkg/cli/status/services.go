@@ -1,0 +1,128 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/display"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/gather"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/history"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
+)
+
+const servicesHelp = `Show the Services of type LoadBalancer that are ours: their addresses, whether
+they were allocated and are announced, by which node and link, or why not.
+
+ALLOCATED and ANNOUNCED are the reasons of the conditions
+ccm-baremetal.io/Allocated and ccm-baremetal.io/Announced, WHY is the message of
+the first that is not True, else of the second. With -n only Services of that
+namespace are shown, else all. -o wide adds the pools, and the time since the
+last move or change of state. Load balancers that are not ours follow, with the reason.
+
+Exit code: 0, or 1 if the cluster cannot be read.`
+
+const servicesExamples = `  kubectl baremetal services -w
+  kubectl baremetal services -n shop -o json`
+
+// ServiceList is the output of services.
+type ServiceList struct {
+	Services []gather.Service `json:"services"`
+	Others   []gather.Other   `json:"others"`
+
+	troubles []ask.Trouble
+}
+
+// NewServicesCommand returns the command services.
+func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
+	var all bool
+	var cmd *cobra.Command
+	cmd = watchable(c, &cobra.Command{
+		Use:     "services",
+		Aliases: []string{"service", "svc"},
+		Short:   "Show where each Service is announced, or why it is not",
+		Long:    servicesHelp,
+		Example: servicesExamples,
+		Args:    cobra.NoArgs,
+	}, func(ctx context.Context, g gather.Gatherer) (ask.Printer, error) {
+		namespace := c.Selected()
+		if all {
+			namespace = ""
+		}
+		a, err := g.Allocations(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var l ServiceList
+		var seen cluster.Sight
+		cluster.Together(func() { l.Services, l.Others, err = g.Services(ctx, namespace, a) }, func() { seen = c.Look(ctx) })
+		gather.NoteOwners(l.Services, seen.Plan)
+		if l.troubles = seen.Troubles(); cmd.Flag("output").Value.String() == "wide" {
+			gather.NoteMoves(l.Services, history.Recent(ctx, c, seen.Plan))
+		}
+		return l, err
+	})
+	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "show the Services of all namespaces, as without -n")
+	return cmd
+}
+
+// Print shows a line for each Service: where it is announced, or what is wrong.
+func (l ServiceList) Print(w io.Writer) error {
+	return l.print(w, "WHY", gather.Service.Why)
+}
+
+// PrintWide adds the pools, and for how long each Service has been in its state.
+func (l ServiceList) PrintWide(w io.Writer) error {
+	return l.print(w, "POOLS\tSINCE\tWHY", func(s gather.Service) string {
+		return strings.Join([]string{inspect.OrNone(strings.Join(s.Pools, ",")), display.Age(s.Since(), time.Now()), s.Why()}, "\t")
+	})
+}
+
+// print shows the tables, with a choice of last columns.
+func (l ServiceList) print(w io.Writer, head string, rest func(gather.Service) string) error {
+	var b strings.Builder
+	if len(l.Services) == 0 {
+		fmt.Fprintln(&b, "No Service of ours.")
+	} else {
+		printable.Table(&b, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\t"+head, l.Services, func(s gather.Service) string {
+			return strings.Join([]string{s.Service, inspect.OrNone(strings.Join(s.Addresses, ",")), s.Allocated.Word(), s.Announced.Word(), rest(s)}, "\t")
+		})
+	}
+	if len(l.Others) > 0 {
+		printable.Table(&b, "\nNOT OURS\tADDRESSES\tWHY", l.Others, func(o gather.Other) string {
+			return strings.Join([]string{o.Service, inspect.OrNone(strings.Join(o.Addresses, ",")), o.Why}, "\t")
+		})
+	}
+	if err := ask.PrintTroubles(w, l.troubles); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// Names names the Services as kubectl does.
+func (l ServiceList) Names() []string {
+	var names []string
+	for _, s := range l.Services {
+		_, name, _ := strings.Cut(s.Service, "/")
+		names = append(names, "service/"+name)
+	}
+	return names
+}
+
+// Colours says which cells are good or bad.
+func (l ServiceList) Colours() display.Verdicts {
+	v, ofStatus := display.Verdicts{}, display.Verdicts{"True": diagnose.OK, "False": diagnose.Fail, "Unknown": diagnose.Unknown}
+	for _, s := range l.Services {
+		v[s.Allocated.Reason], v[s.Announced.Reason] = ofStatus[s.Allocated.Status], ofStatus[s.Announced.Status]
+	}
+	return v
+}

@@ -1,0 +1,79 @@
+// Package samples has the debug pages of a small cluster, for tests of the plugin.
+package samples
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// Document is the configuration of the cluster.
+const Document = `apiVersion: ccm-baremetal.io/v1alpha1
+kind: CloudConfig
+pools:
+- {name: lan, addresses: [192.0.2.100-192.0.2.103]}
+`
+
+// Plan is what the announcer on n2 shows: n1 is left out, n2 announces all.
+func Plan(t *testing.T) debugpage.Plan {
+	t.Helper()
+	c, err := config.Load([]byte(Document))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := plan.Snapshot{Node: "n2", Config: c}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		labels := map[string]string{"kubernetes.io/os": "linux"}
+		if name == "n1" {
+			labels[config.LabelExclude] = ""
+		}
+		link := plan.Link{Name: "eth0", Index: 2, MAC: "02:00:00:00:00:0" + name[1:], Up: true, NodeIP: true, Default: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}
+		s.Nodes = append(s.Nodes, plan.Node{Name: name, Labels: labels, Ready: true})
+		s.Members = append(s.Members, plan.Member{Name: name, Rules: election.Rules, Config: c.Hash, Links: []plan.Link{link}})
+	}
+	s.Links = s.Members[1].Links
+	for i := range 4 {
+		s.Services = append(s.Services, plan.Service{Namespace: "shop", Name: fmt.Sprintf("s%d", i), Allocated: true, Created: time.Unix(int64(i), 0).UTC(),
+			Addresses: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)})}, Endpoints: plan.Endpoints{Ready: []string{"n2"}}})
+	}
+	verdicts := plan.Decide(s)
+	return debugpage.Plan{
+		Document: Document, Verdicts: verdicts, Answering: plan.Announcements(verdicts, s),
+		World: debugpage.World{Node: s.Node, Services: s.Services, Nodes: s.Nodes, Members: s.Members, Links: s.Links},
+	}
+}
+
+// Night is a history that ends with the death of n3, 77 s before now.
+func Night(now time.Time) []debugpage.Entry {
+	held := func(i int) []debugpage.Held {
+		return []debugpage.Held{{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)}), Services: []string{fmt.Sprint("shop/s", i)}}}
+	}
+	ago := func(minutes time.Duration) time.Time { return now.Add(-minutes * time.Minute) }
+	return []debugpage.Entry{
+		{Time: ago(300), Kind: debugpage.Configured, Detail: "aa"},
+		{Time: ago(290), Kind: debugpage.Moved, To: "n1", Cause: plan.CauseAllocated, Addresses: held(1)},
+		{Time: ago(200), Kind: debugpage.Drained, Node: "n1"},
+		{Time: ago(200), Kind: debugpage.Moved, From: "n1", To: "n3", Cause: plan.CauseDrained, Addresses: held(1)},
+		{Time: ago(170), Kind: debugpage.Undrained, Node: "n1"},
+		{Time: ago(90), Kind: debugpage.Moved, From: "n2", Cause: plan.CauseNoEndpoints, Addresses: held(2)},
+		{Time: ago(80), Kind: debugpage.Moved, To: "n2", Cause: plan.CauseEndpointsReady, Addresses: held(2)},
+		{Time: now.Add(-77 * time.Second), Kind: debugpage.Down, Node: "n3", Cause: plan.CauseMachineSilent},
+		{Time: now.Add(-77 * time.Second), Kind: debugpage.Moved, From: "n3", To: "n2", Cause: plan.CauseMachineSilent, Addresses: held(1)},
+	}
+}
+
+// Redecide makes the verdicts of a plan fit its world.
+func Redecide(t *testing.T, p *debugpage.Plan) {
+	s, err := p.Snapshot()
+	if err != nil {
+		t.Error(err)
+	}
+	p.Verdicts = plan.Decide(s)
+	p.Answering = plan.Announcements(p.Verdicts, s)
+}

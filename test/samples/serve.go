@@ -1,0 +1,62 @@
+package samples
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+)
+
+// Frozen answers nothing until the test ends.
+func Frozen(t *testing.T) http.HandlerFunc {
+	return func(http.ResponseWriter, *http.Request) { <-t.Context().Done() }
+}
+
+// Serving answers every request with a value as JSON.
+func Serving(value any) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(value) }
+}
+
+// ByNode returns the URL, with {node} in it, of announcers n1, n2 and so on, which answer
+// as the handlers do.
+func ByNode(t *testing.T, handlers ...http.HandlerFunc) string {
+	mux := http.NewServeMux()
+	for i, h := range handlers {
+		mux.Handle(fmt.Sprintf("/n%d/", i+1), h)
+	}
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	return server.URL + "/{node}"
+}
+
+// Announcer serves a plan that changes with each question.
+func Announcer(t *testing.T, page func(asked int) debugpage.Plan) string {
+	t.Helper()
+	var mu sync.Mutex
+	asked := 0
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		asked++
+		_ = json.NewEncoder(w).Encode(page(asked))
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// PagesOf serves a plan, and entries as the journal of the plan's node.
+func PagesOf(p debugpage.Plan, entries []debugpage.Entry) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, debugpage.HistoryPath) {
+			Serving(debugpage.History{Node: p.World.Node, Now: time.Now(), Entries: entries})(w, r)
+			return
+		}
+		Serving(p)(w, r)
+	}
+}
