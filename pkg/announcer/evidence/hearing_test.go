@@ -71,3 +71,12 @@ func TestHearingTrustsALinkAgainAfterHalfAMinute(t *testing.T) {
 		t.Error("the link is still unheard after 33 s")
 	}
 }
+
+// Switch ports may be isolated from each other.
+func TestHearingNeverAccusesANeighbourThatNeverAnswered(t *testing.T) {
+	l := newListener("gateway")
+	l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{MAC: "d"})
+	if l.run(5*time.Minute, "a b c gateway"); len(l.Findings().Misses) > 0 {
+		t.Errorf("it accuses %v", l.Findings().Misses)
+	}
+}

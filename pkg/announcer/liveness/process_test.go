@@ -274,3 +274,31 @@ func TestMissedMemberWhoseMachineWasDeadIsAMemberAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// Gossip may report one death twice. A late packet of the dead member must not revive it.
+func TestSecondReportOfADeathChangesNothing(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b", "c", "d")
+	r.lose("b")
+	r.do(Heard{peerAddress.Addr()})
+	if e := r.lose("b"); e.Changed || len(e.News) > 0 || r.find("b").process != Lost {
+		t.Errorf("it is %s, with the effects %+v", r.find("b").process, e)
+	}
+}
+
+// The time for a ping only lengthens the grace of a member whose machine replies.
+func TestMemberThatWasJustHeardGetsItsWholeGrace(t *testing.T) {
+	inLAN(t, 5, func(l *simLAN) {
+		a, b := l.hosts[0], l.hosts[1]
+		b.do(Heard{a.address})
+		b.lose(a.name)
+		b.sleep(grace - 1)
+		if b.do(Tick{}); b.find(a.name).process != Suspected {
+			t.Errorf("within the grace it is %s", b.find(a.name).process)
+		}
+		b.sleep(1)
+		if b.do(Tick{}); b.find(a.name).live() {
+			t.Errorf("after the grace it is %s", b.find(a.name).process)
+		}
+	})
+}
