@@ -256,3 +256,37 @@ func BenchmarkPlanner2000ServicesWith4Routers(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkPlannerChangedEndpointByBGP has 1,000 Services, of which one gets another
+// endpoint in each pass.
+func BenchmarkPlannerChangedEndpointByBGP(b *testing.B) {
+	for _, nodes := range []int{10, 100, 1000} {
+		for _, policy := range []string{"Cluster", "Local"} {
+			b.Run(fmt.Sprintf("%dNodes/%s", nodes, policy), func(b *testing.B) {
+				pass := endpointChanger(b, nodes, policy == "Local")
+				b.ReportAllocs()
+				for b.Loop() {
+					pass()
+				}
+			})
+		}
+	}
+}
+
+// endpointChanger returns a function that moves one endpoint of 1,000 Services and decides.
+func endpointChanger(t testing.TB, nodes int, local bool) func() (Snapshot, []Verdict) {
+	s := routedCluster(t, 1000, nodes, local)
+	other := s
+	other.Services = slices.Clone(s.Services)
+	other.Services[0].Endpoints.Ready = []string{nodeName(1)}
+	var p Planner
+	p.Decide(s)
+	return func() (Snapshot, []Verdict) {
+		s, other = other, s
+		verdicts := p.Decide(s)
+		if len(verdicts[0].Routed) != 1 {
+			t.Fatalf("no node advertises %s", verdicts[0].Address)
+		}
+		return s, verdicts
+	}
+}
