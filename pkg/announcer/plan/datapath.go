@@ -63,9 +63,9 @@ func Serving(s Snapshot, verdicts []Verdict) [][]string {
 			if v == nil {
 				v = newView(s, 0)
 			}
-			nodes = sortedOnce(append(nodes, v.routingNodes(d)...))
+			nodes = union(nodes, v.routingNodes(d))
 		}
-		if !slices.Equal(nodes, last) {
+		if !sameList(nodes, last) && !slices.Equal(nodes, last) {
 			last = nodes
 		}
 		out[i] = last
@@ -73,7 +73,7 @@ func Serving(s Snapshot, verdicts []Verdict) [][]string {
 	return out
 }
 
-// routingNodes returns the nodes that advertise an address for any of its Services. If
+// routingNodes returns the nodes that advertise an address for any of its Services, sorted. If
 // those share it with policy Local, there may be some too many.
 func (v *view) routingNodes(d *Verdict) []string {
 	pool, _ := v.config.PoolOf(d.Address)
@@ -82,12 +82,27 @@ func (v *view) routingNodes(d *Verdict) []string {
 		if d.Routed[h.key] == 0 {
 			continue
 		}
-		places, _ := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(d.Address))
-		for _, place := range v.inBestTier(places) {
-			out = append(out, v.names[place])
+		c, _ := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(d.Address))
+		if c.names == nil {
+			for _, place := range c.best {
+				c.names = append(c.names, v.names[place])
+			}
 		}
+		out = union(out, c.names)
 	}
 	return out
+}
+
+// union returns the names of two sorted lists, sorted. It returns b itself if a adds nothing.
+func union(a, b []string) []string {
+	isNew := func(name string) bool {
+		_, found := slices.BinarySearch(b, name)
+		return !found
+	}
+	if sameList(a, b) || !slices.ContainsFunc(a, isNew) {
+		return b
+	}
+	return sortedOnce(slices.Concat(a, b))
 }
 
 // Selects tells whether an advertisement is for a Service's address in a pool. An empty

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -288,5 +289,21 @@ func endpointChanger(t testing.TB, nodes int, local bool) func() (Snapshot, []Ve
 			t.Fatalf("no node advertises %s", verdicts[0].Address)
 		}
 		return s, verdicts
+	}
+}
+
+// The work for each Service must not grow with the nodes. Allocated bytes measure it, because
+// the machine's load does not change them. A list of 1,000 nodes for each would be 8 MB.
+func TestChangedEndpointByBGPCostsNoListOfNodesPerService(t *testing.T) {
+	allocated := func(nodes int) int64 {
+		pass := endpointChanger(t, nodes, false)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		Serving(pass())
+		runtime.ReadMemStats(&after)
+		return int64(after.TotalAlloc - before.TotalAlloc)
+	}
+	if few, many := allocated(10), allocated(1000); many-few > 4<<20 {
+		t.Errorf("a pass allocates %d bytes with 10 nodes, and %d with 1,000", few, many)
 	}
 }

@@ -245,15 +245,18 @@ func (v *view) serves(claims []claim) bool {
 // it holds its peace for by the same rule.
 func (v *view) othersServe(address netip.Addr, claims []claim, t tier) bool {
 	pool, _ := v.config.PoolOf(address)
-	var places []int
-	for i, c := range claims {
+	var each [][]int
+	for _, c := range claims {
 		could, _ := v.possibleAdvertisers(c.holder, pool.Name, config.FamilyOf(address))
-		if i > 0 {
-			could = intersect(places, could)
-		}
-		places = could
+		each = append(each, could.tiers[t])
 	}
-	return slices.ContainsFunc(v.inTier(places, t), func(place int) bool { return place != v.self })
+	if len(each) == 0 {
+		return false
+	}
+	fewest := slices.MinFunc(each, func(a, b []int) int { return len(a) - len(b) })
+	return slices.ContainsFunc(fewest, func(place int) bool {
+		return place != v.self && !slices.ContainsFunc(each, func(places []int) bool { return !contains(places, place) })
+	})
 }
 
 // selecting returns the advertisements for a Service's address in a pool, in

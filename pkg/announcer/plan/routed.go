@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"encoding/binary"
 	"net/netip"
 	"slices"
 
@@ -58,44 +59,53 @@ func (v *view) bgpTiers() []tier {
 	return []tier{normal, draining, notReady, noNetwork, pathDown}
 }
 
-// inTier returns those of some nodes that advertise in a tier.
-func (v *view) inTier(places []int, t tier) []int {
-	var out []int
+// bgpCandidates are the nodes that could advertise an address for a Service. All Services
+// with policy Cluster and the same advertisements share one, so a pass looks at each node
+// once and not once per Service.
+type bgpCandidates struct {
+	all   []int // by place, ascending, as are the lists below
+	tiers [linkDown + 1][]int
+	best  []int    // the best tier that has any: these advertise
+	names []string // of best; nil until they are needed
+}
+
+func (v *view) newBGPCandidates(places []int) *bgpCandidates {
+	c := &bgpCandidates{all: places}
 	for _, place := range places {
-		if ownTier, ok := v.nodes[place].bgpTier(); ok && ownTier == t {
-			out = append(out, place)
-		}
+		t, _ := v.nodes[place].bgpTier()
+		c.tiers[t] = append(c.tiers[t], place)
 	}
-	return out
-}
-
-// inBestTier returns those of some nodes that advertise in the best tier that has any.
-func (v *view) inBestTier(places []int) []int {
 	for _, t := range v.bgpTiers() {
-		if out := v.inTier(places, t); len(out) > 0 {
-			return out
+		if c.best = c.tiers[t]; len(c.best) > 0 {
+			break
 		}
 	}
-	return nil
+	return c
 }
 
-// possibleAdvertisers returns the nodes that could tell routers of an address for a
-// Service that has it alone, ascending, and says whether any advertisement by
-// BGP selects it at all.
-func (v *view) possibleAdvertisers(h holder, pool string, family config.Family) (places []int, selected bool) {
+// possibleAdvertisers returns the nodes that could advertise an address for a Service that
+// has it alone, and says whether any advertisement by BGP selects it at all.
+func (v *view) possibleAdvertisers(h holder, pool string, family config.Family) (c *bgpCandidates, selected bool) {
+	var selecting []int
+	var buffer keyBuffer
+	key := append(buffer[:0], family...)
 	for i, of := range v.bgpNodes {
-		a := v.config.Advertisements[i]
-		if of == nil || !a.ServiceSelector.Matches(h.Labels) || !forPool(a, pool) {
-			continue
-		}
-		selected = true
-		for _, place := range of[family] {
-			if !h.Local || contains(h.eligible, place) {
-				places = append(places, place)
-			}
+		if of != nil && Selects(v.config.Advertisements[i], h.Service, pool) {
+			selecting, key = append(selecting, i), binary.AppendUvarint(key, uint64(i))
 		}
 	}
-	return distinctOrdered(places), selected
+	if c = v.bgpCandidates[string(key)]; c == nil {
+		var places []int
+		for _, i := range selecting {
+			places = append(places, v.bgpNodes[i][family]...)
+		}
+		c = v.newBGPCandidates(distinctOrdered(places))
+		v.bgpCandidates[string(key)] = c
+	}
+	if h.Local {
+		c = v.newBGPCandidates(intersect(h.eligible, c.all))
+	}
+	return c, len(selecting) > 0
 }
 
 // fillAdvertisers fills in who tells routers of an address. A Service that only
@@ -105,20 +115,20 @@ func (v *view) fillAdvertisers(d *Verdict, address netip.Addr, holders []holder)
 		return
 	}
 	pool, _ := v.config.PoolOf(address)
-	var together map[string]int
+	var together map[string][]int
 	local := func(h holder) bool { return h.Local }
 	if len(holders) > 1 && slices.ContainsFunc(holders, local) {
-		together = v.routedTogether(address)
+		together = v.routedTogether(address, holders)
 	}
 	for i, h := range holders {
 		reason := &d.Holders[i].Reason
 		if *reason != Honoured && *reason != NoAdvertisement {
 			continue
 		}
-		places, selected := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(address))
-		nodes := len(v.inBestTier(places))
+		c, selected := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(address))
+		nodes := len(c.best)
 		if together != nil {
-			nodes = together[h.key]
+			nodes = len(together[h.key])
 		}
 		switch {
 		case nodes > 0:
@@ -135,21 +145,24 @@ func (v *view) fillAdvertisers(d *Verdict, address netip.Addr, holders []holder)
 	}
 }
 
-// routedTogether counts, by Service, the nodes that tell routers of an address
-// that several Services share. A node that could tell of one of them alone may
-// not be able to serve the others.
-func (v *view) routedTogether(address netip.Addr) map[string]int {
-	out := map[string]int{}
+// routedTogether returns, by Service, the nodes that advertise an address that several
+// Services share. A node that could advertise it for one of them alone may not be able to
+// serve the others.
+func (v *view) routedTogether(address netip.Addr, holders []holder) map[string][]int {
+	pool, _ := v.config.PoolOf(address)
+	var places []int
+	for _, h := range holders {
+		c, _ := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(address))
+		places = append(places, c.all...)
+	}
+	out := map[string][]int{}
 	there := *v
-	for place := range v.nodes {
+	for _, place := range distinctOrdered(places) {
 		there.self = place
-		ownTier, ok := v.nodes[place].bgpTier()
-		if !ok {
-			continue
-		}
+		ownTier, _ := v.nodes[place].bgpTier()
 		for _, c := range there.served(address, there.claims(address, there.selectedHere()), ownTier) {
 			if len(there.receivingPeers(advertised{address: address, claims: []claim{c}})) > 0 {
-				out[c.key]++
+				out[c.key] = append(out[c.key], place)
 			}
 		}
 	}

@@ -36,8 +36,9 @@ type view struct {
 	eligibilities map[string]*eligibility
 	selections    map[string]*selection
 	linkChoices   map[string]linkChoice
-	present       *view    // see withoutAway; nil until it is needed
-	demandBuffer  []demand // memory for those of one address
+	bgpCandidates map[string]*bgpCandidates // by family and advertisements
+	present       *view                     // see withoutAway; nil until it is needed
+	demandBuffer  []demand                  // memory for those of one address
 }
 
 func newView(s Snapshot, shown int) *view {
@@ -62,6 +63,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 		eligibilities: map[string]*eligibility{},
 		selections:    map[string]*selection{},
 		linkChoices:   map[string]linkChoice{},
+		bgpCandidates: map[string]*bgpCandidates{},
 	}
 	v.names = make([]string, len(v.nodes))
 	for i := range v.nodes {
