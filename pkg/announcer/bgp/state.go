@@ -37,6 +37,10 @@ type Session struct {
 	Why   string // what ended the session before, or keeps it from coming up; empty: nothing
 	Local netip.Addr
 
+	// Unknown: the program that has the session cannot be asked, so it may be up whatever
+	// State says.
+	Unknown bool
+
 	// Families are those that both sides speak. Mute are those that are
 	// configured and not sent, each with the reason.
 	Families []config.Family

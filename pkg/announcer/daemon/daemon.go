@@ -90,10 +90,11 @@ func Run(ctx context.Context, o Options, h Host) error {
 	snapshots, await := newSource(o, world.With(gossip), &awaiting{
 		host: h, kubelet: world.Kubelet, announced: world.Announced, isNew: len(history) == 0, kick: kick.notify,
 	})
+	watched := &sessionWatch{Source: annotated{snapshots, probes.Prober}, routers: router, kick: kick.notify, log: log}
 	loop := announcer.New(announcer.Options{
-		Source:   annotated{snapshots, probes.Prober},
+		Source:   watched,
 		Speakers: []announcer.Speaker{speaker},
-		Router:   router,
+		Router:   watched,
 		Kicks:    kick,
 		Publish:  gossip.Publish,
 		Stays:    gossip.Stays,
@@ -111,7 +112,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
 		watcher.Run, world.Run, followKeys, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, await,
-		probes.Run, probes.gate.Run, table.run,
+		probes.Run, probes.gate.Run, table.run, watched.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)
 }

@@ -148,6 +148,7 @@ func (r *silentRouter) Sessions() []bgp.Session {
 		out = append(out, bgp.Session{
 			Peer: p.Peer.Name, Address: p.Peer.Address, Interface: p.Peer.Interface, Port: p.Peer.Port, LocalASN: p.Peer.LocalASN,
 			State: bgp.Idle, Since: r.since, Why: fmt.Sprintf("only observing: would advertise %d routes", len(p.Routes)), Wanted: len(p.Routes),
+			Unknown: true, // no outage is to be reported
 		})
 	}
 	slices.SortFunc(out, func(a, b bgp.Session) int { return strings.Compare(a.Peer, b.Peer) })

@@ -43,7 +43,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 		{passive: true, rules: 1, life: 0xfeedfacefeedface, counter: 3, seq: 12, linksSeq: 4},
 		{draining: true, leaving: true, rules: maxRules, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1},
 		{watches: true, restarting: true, echoAddress: netip.MustParseAddr("2001:db8::7")},
-		{settling: true, config: "0123456789ab", keys: "abcd"},
+		{settling: true, noSession: true, config: "0123456789ab", keys: "abcd"},
 		{
 			stale: true, noAPI: true, established: true, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1,
 			config: strings.Repeat("f", maxConfig), unfit: strings.Repeat("x", maxUnfit), keys: strings.Repeat("k", MaxKeyIDs),
@@ -78,6 +78,19 @@ func TestMetadataIsReadOneVersionBack(t *testing.T) {
 	withoutEcho := append(first, "\x0c0123456789ab\x00\x00"...)
 	if got, err := decodeMetadata(withoutEcho); err != nil || got.watches || got.config != want.config || !bytes.HasPrefix(want.encode(), withoutEcho) {
 		t.Errorf("of a release that watches no machines: read %+v, %v", got, err)
+	}
+}
+
+// Earlier releases ignore the bit, and never set it.
+func TestNoSessionIsOneSpareBit(t *testing.T) {
+	without := []byte{1, 0, 4, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0b1001_0001, 0}
+	with := []byte{1, 0, 4, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0b1001_0101, 0}
+	d, err := decodeMetadata(without)
+	if err != nil || d.standing().NoSession {
+		t.Fatalf("read %+v, %v", d, err)
+	}
+	if d.noSession = true; !bytes.Equal(d.encode(), with) {
+		t.Errorf("wrote %v, want %v", d.encode(), with)
 	}
 }
 

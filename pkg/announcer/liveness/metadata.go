@@ -38,10 +38,11 @@ const (
 
 // These are in a second byte of flags, which follows the keys.
 const (
-	flagWatches byte = 1
-	flagSilence byte = 1 << 1 // that field follows the address for echo requests
-	flagKeeping byte = 1 << 4
-	flagEnding  byte = 1 << 7
+	flagWatches   byte = 1
+	flagSilence   byte = 1 << 1 // that field follows the address for echo requests
+	flagNoSession byte = 1 << 2
+	flagKeeping   byte = 1 << 4
+	flagEnding    byte = 1 << 7
 )
 
 // metadata is what a member says of itself in its gossip. Encoded it has about
@@ -65,7 +66,7 @@ type metadata struct {
 	settling, stale, noAPI bool
 	established            bool // settled, and has taken part for the time of settling
 
-	keeping bool // see plan.Standing
+	keeping, noSession bool // see plan.Standing
 
 	config string // hash of the configuration
 	unfit  string // a plan.Reason
@@ -92,7 +93,7 @@ func (d metadata) encode() []byte {
 	b = appendChunk(b, d.config)
 	b = appendChunk(b, d.unfit)
 	b = appendChunk(b, d.keys)
-	b = append(b, flag(d.watches, flagWatches)|flag(d.keeping, flagKeeping)|flag(d.ending, flagEnding)|flag(d.silence > 0, flagSilence))
+	b = append(b, d.moreFlags())
 	b = appendChunk(b, d.echoAddress.AsSlice())
 	if d.silence > 0 {
 		b = binary.AppendUvarint(b, uint64(d.silence.Milliseconds()))
@@ -104,6 +105,11 @@ func (d metadata) flags() byte {
 	return flag(d.passive, flagPassive) | flag(d.draining, flagDraining) | flag(d.leaving, flagLeaving) |
 		flag(d.settling, flagSettling) | flag(d.stale, flagStale) | flag(d.noAPI, flagNoAPI) |
 		flag(d.established, flagEstablished) | flag(d.restarting, flagRestarting)
+}
+
+func (d metadata) moreFlags() byte {
+	return flag(d.watches, flagWatches) | flag(d.silence > 0, flagSilence) | flag(d.noSession, flagNoSession) |
+		flag(d.keeping, flagKeeping) | flag(d.ending, flagEnding)
 }
 
 // active tells whether the announcer answers for its addresses.
@@ -147,6 +153,7 @@ func decodeMetadata(b []byte) (metadata, error) {
 	if len(r.buf) > 0 {
 		more := r.byte()
 		d.watches, d.keeping, d.ending = more&flagWatches != 0, more&flagKeeping != 0, more&flagEnding != 0
+		d.noSession = more&flagNoSession != 0
 		d.echoAddress, _ = netip.AddrFromSlice(r.chunk(maxAddress))
 		if more&flagSilence != 0 {
 			d.silence = time.Duration(min(r.uvarint(), uint64(maxSilence.Milliseconds()))) * time.Millisecond
@@ -172,7 +179,9 @@ func (r *reader) word(most int) string {
 
 // standing returns how fit the member takes itself to be.
 func (d metadata) standing() plan.Standing {
-	return plan.Standing{Settling: d.settling, Keeping: d.keeping, Stale: d.stale, NoAPI: d.noAPI, Unfit: plan.Reason(d.unfit)}
+	return plan.Standing{
+		Settling: d.settling, Keeping: d.keeping, Stale: d.stale, NoAPI: d.noAPI, NoSession: d.noSession, Unfit: plan.Reason(d.unfit),
+	}
 }
 
 // member returns what View shows of a member.

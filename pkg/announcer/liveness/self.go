@@ -77,7 +77,7 @@ func (s *step) publish(state State) {
 	next.restarting, next.echoAddress = state.Restarting, state.EchoAddress
 	next.settling, next.stale, next.noAPI = state.Settling, state.Stale, state.NoAPI
 	next.established, next.config, next.unfit = state.Established, state.Config, string(state.Unfit)
-	next.keeping = state.Keeping
+	next.keeping, next.noSession = state.Keeping, state.NoSession
 	if s.deferPromotion(next) {
 		next.keeping = s.self.keeping && (next.keeping || !next.settling)
 		next.settling, next.stale = next.settling || s.self.settling, next.stale || s.self.stale

@@ -162,6 +162,10 @@ type Standing struct {
 	// but a node becomes stale only while most of the others have one.
 	NoAPI bool
 
+	// NoSession: it has BGP peers, and has had no session with any of them for a while.
+	// That feeds reports only. The node goes on trying, and no other node acts on it.
+	NoSession bool `json:",omitempty"`
+
 	// Unfit is why it cannot serve: NodeNotReady, NetworkUnavailable, DataPathDown
 	// or, by layer 2 only, NoQuorum. It is empty if it can.
 	Unfit Reason
@@ -259,9 +263,11 @@ type Verdict struct {
 	// whether the candidates are theirs.
 	Holders []Holder
 
-	// Routed says how many nodes tell routers of the address, by the Service that
-	// it is for; nil if none does. What becomes of it only they know.
-	Routed map[string]int
+	// Routed says how many nodes are to tell routers of the address, by the Service that
+	// it is for; nil if none is. WithoutSession says how many of them report that they
+	// have no BGP session; nil if none does.
+	Routed         map[string]int
+	WithoutSession map[string]int `json:",omitempty"`
 
 	selection *selection // where the reason of any node can be looked up; nil without candidates
 }

@@ -67,6 +67,8 @@ type bgpCandidates struct {
 	tiers [linkDown + 1][]int
 	best  []int    // the best tier that has any: these advertise
 	names []string // of best; nil until they are needed
+
+	withoutSession int // of best
 }
 
 func (v *view) newBGPCandidates(places []int) *bgpCandidates {
@@ -80,7 +82,19 @@ func (v *view) newBGPCandidates(places []int) *bgpCandidates {
 			break
 		}
 	}
+	c.withoutSession = v.withoutSession(c.best)
 	return c
+}
+
+// withoutSession counts those of some members that report no BGP session.
+func (v *view) withoutSession(places []int) int {
+	count := 0
+	for _, place := range places {
+		if v.nodes[place].member.NoSession {
+			count++
+		}
+	}
+	return count
 }
 
 // possibleAdvertisers returns the nodes that could advertise an address for a Service that
@@ -126,23 +140,37 @@ func (v *view) fillAdvertisers(d *Verdict, address netip.Addr, holders []holder)
 			continue
 		}
 		c, selected := v.possibleAdvertisers(h, pool.Name, config.FamilyOf(address))
-		nodes := len(c.best)
+		nodes, down := len(c.best), c.withoutSession
 		if together != nil {
-			nodes = len(together[h.key])
+			nodes, down = len(together[h.key]), v.withoutSession(together[h.key])
 		}
+		d.Routed, d.WithoutSession = withCount(d.Routed, h.key, nodes), withCount(d.WithoutSession, h.key, down)
 		switch {
+		case *reason != NoAdvertisement:
 		case nodes > 0:
-			if d.Routed == nil {
-				d.Routed = map[string]int{}
-			}
-			d.Routed[h.key] = nodes
-			if *reason == NoAdvertisement {
-				*reason = OnlyBGP
-			}
-		case selected && *reason == NoAdvertisement:
+			*reason = OnlyBGP
+		case selected:
 			*reason = NoEligibleNode
 		}
 	}
+}
+
+// withCount adds a Service's count to a map, which stays nil while all counts are zero.
+func withCount(counts map[string]int, service string, n int) map[string]int {
+	if n == 0 {
+		return counts
+	}
+	if counts == nil {
+		counts = map[string]int{}
+	}
+	counts[service] = n
+	return counts
+}
+
+// Advertising returns how many nodes advertise the address for a Service, by namespace/name,
+// and have a BGP session as far as is known.
+func (v *Verdict) Advertising(service string) int {
+	return v.Routed[service] - v.WithoutSession[service]
 }
 
 // routedTogether returns, by Service, the nodes that advertise an address that several

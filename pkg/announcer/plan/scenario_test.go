@@ -159,7 +159,7 @@ type (
 		NetworkUnavailable bool
 		Drain, Cordoned    bool
 		Announcer          string // none, away, awaited, passive, draining, departed; for the last the Node must be ready to be missed
-		Standing           string // settling, keeping, stale, or the reason why it is unfit
+		Standing           string // settling, keeping, stale, noSession, or the reason why it is unfit
 		Rules              int    // default: the newest
 		Ready              bool
 		Links              map[string]linkDoc
@@ -262,6 +262,8 @@ func (n nodeDoc) member(name string) Member {
 		m.Settling, m.Keeping = true, true
 	case "stale":
 		m.Stale = true
+	case "noSession":
+		m.NoSession = true
 	default:
 		m.Unfit = Reason(n.Standing)
 	}

@@ -55,7 +55,11 @@ func (v Verdict) write(b *strings.Builder) {
 	}
 	var told []string
 	for _, service := range slices.Sorted(maps.Keys(v.Routed)) {
-		told = append(told, fmt.Sprintf("for %s from %d", service, v.Routed[service]))
+		text := fmt.Sprintf("for %s from %d", service, v.Advertising(service))
+		if down := v.WithoutSession[service]; down > 0 {
+			text += fmt.Sprintf(" (%d without a BGP session)", down)
+		}
+		told = append(told, text)
 	}
 	writeLine(b, "to routers", told)
 	writeLine(b, "left out", out)

@@ -29,6 +29,7 @@ const (
 	PartlyAnnounced   = "PartlyAnnounced" // False: some are
 	AddressConflict   = "AddressConflict" // False: a foreign station claims one
 	NotAnswered       = "NotAnswered"     // False: the owner of one does not answer for it
+	NoBGPSession      = "NoBGPSession"    // False: no node that should advertise one has a BGP session
 )
 
 // Condition is a condition without its time.
@@ -46,10 +47,12 @@ type facts struct {
 	answering  []plan.Announcement // sorted by address
 	conflicts  map[netip.Addr]Conflict
 	egress     map[string]egressNote // by Service
+	restarting bool                  // see routesMayBeKept
 }
 
 func newFacts(p Pass, answering []plan.Announcement, conflicts []Conflict) facts {
 	f := facts{plan: p, confidence: p.Snapshot.Confidence(), answering: answering, conflicts: map[netip.Addr]Conflict{}}
+	f.restarting = routesMayBeKept(p.Snapshot)
 	for _, c := range conflicts {
 		if address, err := netip.ParseAddr(c.Address); err == nil {
 			f.conflicts[address] = c
@@ -78,20 +81,6 @@ type addressState struct {
 	reason    string // if it is not
 	text      string
 	holdFor   time.Duration // how long it has to stay like this to be said
-}
-
-// toRouters adds that some nodes tell routers of an address.
-func (f addressState) toRouters(address netip.Addr, nodes int) addressState {
-	told := fmt.Sprintf("%d nodes advertise %s to routers", nodes, address)
-	if nodes == 1 {
-		told = fmt.Sprintf("1 node advertises %s to routers", address)
-	}
-	f.layer2, f.announced, f.routers = f.announced, true, true
-	if f.layer2 {
-		told = f.text + "; " + told
-	}
-	f.text = told
-	return f
 }
 
 // proposal is what to say about a Service, and how long one has to have been
@@ -215,14 +204,16 @@ func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string)
 	if conflict != "" && local.announced && v.Answerer() != f.plan.Snapshot.Node {
 		local = silent(AddressConflict, conflict)
 	}
-	nodes := v.Routed[svc.Namespace+"/"+svc.Name]
+	key := svc.Namespace + "/" + svc.Name
 	switch {
-	case nodes == 0 || !known || local.reason == AddressConflict:
+	case v.Routed[key] == 0 || !known || local.reason == AddressConflict:
 		return local, known
 	case local.reason == NotAnswered || f.plan.Waiting[v.Address]: // it is about to be announced
 		return addressState{}, false
+	case v.Advertising(key) == 0:
+		return local.withoutSession(v.Address), !f.restarting || v.Owner != ""
 	}
-	return local.toRouters(v.Address, nodes), true
+	return local.toRouters(v.Address, v.Advertising(key)), true
 }
 
 // layer2 returns what becomes of an address of a Service, and whether that is

@@ -119,6 +119,7 @@ type reportedState struct {
 	sessions map[string]frrk8s.Session // by key of sessionKey
 	node     frrk8s.NodeState
 	fault    string // why that is not to be had; empty: it is
+	unknown  bool   // the sessions cannot be read, or have not been yet
 }
 
 func sessionKey(vrf, peer string) string { return vrf + "|" + peer }
@@ -127,6 +128,7 @@ func sessionKey(vrf, peer string) string { return vrf + "|" + peer }
 func (s *Speaker) readState() reportedState {
 	t := reportedState{sessions: map[string]frrk8s.Session{}}
 	states := s.states.state()
+	t.unknown = states.err != nil || !states.synced
 	for _, text := range states.items {
 		if x, err := frrk8s.ReadSession(text); err == nil {
 			t.sessions[sessionKey(x.VRF, x.Peer)] = x
@@ -164,7 +166,9 @@ func (s *Speaker) show(now time.Time, last outcome) {
 		case err != nil:
 			x.State, x.Why = bgp.Idle, err.Error()
 		case last.err != nil:
-			x.Why = last.err.Error()
+			x.Why, x.Unknown = last.err.Error(), heard.unknown && !errors.Is(last.err, errNotInstalled)
+		default:
+			x.Unknown = heard.unknown
 		}
 		old, known := before[x.Peer]
 		if up(x.State) && !(known && up(old.State)) {

@@ -82,7 +82,7 @@ func TestMissingFRRK8sIsReportedAndRetried(t *testing.T) {
 		s := newSpeaker(t, api)
 		s.Set([]plan.Peering{peering(nil, "198.51.100.1/32")})
 		time.Sleep(10 * time.Minute)
-		if all := s.Sessions(); len(all) != 1 || all[0].State != bgp.Idle || all[0].Why != "frr-k8s is not installed: the API server has no frrk8s.metallb.io/v1beta1" {
+		if all := s.Sessions(); len(all) != 1 || all[0].State != bgp.Idle || all[0].Unknown || all[0].Why != "frr-k8s is not installed: the API server has no frrk8s.metallb.io/v1beta1" {
 			t.Errorf("got %+v", all)
 		}
 		if w := api.written(); len(w) != 0 {
@@ -134,7 +134,9 @@ func TestSessionsShowTheStateOfFRRK8s(t *testing.T) {
 	api.put(statePath, state("success", ""))
 	waitSession(t, s, bgp.Idle, "frr-k8s has not reported this session yet")
 	api.put(sessionPath, session("Active", "N/A"))
-	waitSession(t, s, bgp.Connecting, "")
+	if x := waitSession(t, s, bgp.Connecting, ""); x.Unknown {
+		t.Errorf("got %+v", x)
+	}
 	api.put(sessionPath, session("Established", "Up"))
 	waitSession(t, s, bgp.Established, "frr-k8s has reported 0 of 2 prefixes so far")
 	api.put(statePath, state("success", "router bgp 64500\n address-family ipv4 unicast\n  network 198.51.100.1/32\n  network 198.51.100.2/32\n"))

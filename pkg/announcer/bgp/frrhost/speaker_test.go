@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -292,5 +293,24 @@ func TestOversizedStateOfFRRIsRefusedAndStopsNoRoute(t *testing.T) {
 		if !strings.Contains(d.conf(), "203.0.113.1/32") {
 			t.Errorf("the route is missing in\n%s", d.conf())
 		}
+	})
+}
+
+func TestSessionIsUnknownOnlyOnceFRRHasStoppedReporting(t *testing.T) {
+	bubble(t, func(t *testing.T, d *shared) {
+		s := d.speaker(given)
+		s.Set(bothFamilies())
+		wantUnknown := func(when string, after time.Duration, want bool) {
+			t.Helper()
+			if pass(after); session(s, "tor").Unknown != want {
+				t.Errorf("%s: got %+v", when, session(s, "tor"))
+			}
+		}
+		wantUnknown("without a sidecar", time.Minute, false)
+		if err := os.WriteFile(d.path("state.json"), fmt.Appendf(nil, `{"at": %d}`, time.Now().Unix()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		wantUnknown("after a report", 5*time.Second, false)
+		wantUnknown("long after it", time.Minute, true)
 	})
 }

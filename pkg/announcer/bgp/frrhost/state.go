@@ -72,7 +72,7 @@ func (s *Speaker) session(m roster.Member, now time.Time) bgp.Session {
 	}
 	n, why := s.neighbour(p, now)
 	if why != "" {
-		x.Why = why
+		x.Why, x.Unknown = why, s.report.outOfDate(now)
 		return x
 	}
 	x.ASN, x.State = n.RemoteAS, keeper.States[n.State]
@@ -139,6 +139,12 @@ func (s *Speaker) established(x *bgp.Session, m roster.Member, n neighbour) {
 	if sent != len(x.Advertised) {
 		x.Why = fmt.Sprintf("FRR has sent %d of %d prefixes so far", sent, len(x.Advertised))
 	}
+}
+
+// outOfDate tells whether FRR has run, and its state cannot be read now. Without any report
+// nothing has given FRR our configuration, so there is no session.
+func (r report) outOfDate(now time.Time) bool {
+	return r.At != 0 && (r.age(now) > staleAfter || r.Error != "")
 }
 
 // neighbour returns what FRR says of a peer, or why it says nothing.

@@ -1,0 +1,63 @@
+package bgp
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+const (
+	// outageAfter is how long a node must have had no session before it reports that. A
+	// session that is reset is usually back sooner.
+	outageAfter = 10 * time.Second
+
+	// frrK8sLag is how old the state of a session may be that frr-k8s reports.
+	frrK8sLag = 2 * time.Minute
+)
+
+// Outage decides when a node reports that it has no BGP session. Whatever is not known
+// counts as a session. It reads no clock, and the zero value is ready.
+type Outage struct {
+	from time.Time // when it begins, unless a session is up before; zero: no session is wanted
+}
+
+// Step takes in the sessions that are wanted and their states. It tells whether the node
+// has peers, and no router has had its routes for a while.
+func (o *Outage) Step(now time.Time, want []plan.Peering, sessions []Session) bool {
+	first, wanted := o.from.IsZero(), false
+	for _, w := range want {
+		if w.Leaving != "" {
+			continue
+		}
+		wanted = true
+		var s Session
+		if i := slices.IndexFunc(sessions, func(s Session) bool { return s.Peer == w.Peer.Name }); i >= 0 {
+			s = sessions[i]
+		}
+		switch {
+		case s.State == Established || s.State == Leaving:
+			o.postpone(now, w, s.Restarting)
+		case s.Unknown || first: // the router may keep the routes of the announcer before
+			o.postpone(now, w, true)
+		}
+	}
+	if !wanted {
+		o.from = time.Time{}
+	}
+	return wanted && !now.Before(o.from)
+}
+
+// postpone notes that a session may be up now, and whether it may have graceful restart.
+func (o *Outage) postpone(now time.Time, w plan.Peering, restarts bool) {
+	if restarts {
+		now = keptUntil(now, w.Peer.GracefulRestart, w.Peer.HoldTime)
+	}
+	if w.Backend == config.FRRK8s {
+		now = now.Add(frrK8sLag)
+	}
+	if from := now.Add(outageAfter); from.After(o.from) {
+		o.from = from
+	}
+}

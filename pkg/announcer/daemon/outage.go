@@ -1,0 +1,70 @@
+package daemon
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// watchSessionsEvery is how often the BGP sessions are looked at.
+const watchSessionsEvery = time.Second
+
+// sessionWatch finds out when this node has no BGP session. It is the loop's Router, to learn
+// which sessions are wanted, and its Source, to add the finding to the node's standing.
+type sessionWatch struct {
+	announcer.Source
+	routers
+	kick func()
+	log  *slog.Logger
+
+	want      atomic.Pointer[[]plan.Peering] // nil before the first Set
+	noSession atomic.Bool
+}
+
+// Set implements announcer.Router.
+func (w *sessionWatch) Set(want []plan.Peering) {
+	w.routers.Set(want)
+	w.want.Store(&want)
+}
+
+// Snapshot implements announcer.Source.
+func (w *sessionWatch) Snapshot() (plan.Snapshot, error) {
+	s, err := w.Source.Snapshot()
+	s.Self.NoSession = w.noSession.Load()
+	return s, err
+}
+
+// Run watches until ctx ends.
+func (w *sessionWatch) Run(ctx context.Context) error {
+	tick := time.NewTicker(watchSessionsEvery)
+	defer tick.Stop()
+	var outage bgp.Outage
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+			if want := w.want.Load(); want != nil {
+				w.report(outage.Step(time.Now(), *want, w.Sessions()))
+			}
+		}
+	}
+}
+
+// report passes a change on to the log and the loop.
+func (w *sessionWatch) report(noSession bool) {
+	if w.noSession.Swap(noSession) == noSession {
+		return
+	}
+	if noSession {
+		w.log.Warn("no BGP session is up, so this node no longer counts as advertising")
+	} else {
+		w.log.Info("no longer reporting that all BGP sessions are down")
+	}
+	w.kick()
+}

@@ -1,0 +1,99 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+const noSessionText = "not advertising 192.0.2.101 to routers: no node that should has a BGP session (kubectl baremetal bgp says why)"
+
+// routedWorld has one Service, and a member for each letter: it has a session (s), none (.),
+// drains (d), or is away (a).
+func routedWorld(t *testing.T, advertisement, members string) plan.Snapshot {
+	s := world(t)
+	s.Config, s.Services = routed(t, advertisement), s.Services[:1]
+	s.Nodes, s.Members = nil, nil
+	for i, letter := range members {
+		m := plan.Member{Name: fmt.Sprint("n", i+1), Links: s.Links, Draining: letter == 'd', Away: letter == 'a'}
+		m.NoSession = letter == '.'
+		s.Nodes, s.Members = append(s.Nodes, plan.Node{Name: m.Name}), append(s.Members, m)
+	}
+	return s
+}
+
+// reports lets the node that speaks for the Service see a world for some time.
+func (w *writer) reports(s plan.Snapshot, during time.Duration) {
+	w.passes(asSeenBy(s, plan.Reporter(plan.Decide(s)[0], s.Members)))
+	time.Sleep(during)
+}
+
+func TestAnnouncedFollowsTheBGPSessions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withConditions(t, newBoard(), func(w *writer) {
+			for _, step := range []struct{ members, want string }{
+				{"sss", "True BGP: 3 nodes advertise 192.0.2.101 to routers"},
+				{"s..", "True BGP: 1 node advertises 192.0.2.101 to routers"},
+				{"d..", "False NoBGPSession: " + noSessionText},
+				{"s.s", "True BGP: 2 nodes advertise 192.0.2.101 to routers"},
+			} {
+				w.reports(routedWorld(t, "{bgp: {}}", step.members), time.Minute)
+				w.wantWritten(t, "web/s101 "+step.want)
+			}
+			if want := []string{"web/s101 NoBGPSession"}; !slices.Equal(w.warnings, want) {
+				t.Errorf("warned of %q, want %q", w.warnings, want)
+			}
+		})
+	})
+}
+
+func TestLayer2KeepsAnnouncedTrueWithoutBGPSessions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withConditions(t, newBoard(), func(w *writer) {
+			w.reports(routedWorld(t, "{layer2: {}, bgp: {}}", "."), time.Minute)
+			w.wantWritten(t, "web/s101 True Layer2: announcing 192.0.2.101 from n1, eth0; "+noSessionText)
+		})
+	})
+}
+
+func TestDrainsAndFlappingSessionsRewriteNoService(t *testing.T) {
+	for _, tt := range []struct {
+		steady, disturbed string
+		during            time.Duration
+	}{
+		{"sssss", "dssss", time.Hour},
+		{"sssss", "ssss.", time.Hour},
+		{"ss", "s.", settledAfter - time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			withConditions(t, newBoard(), func(w *writer) {
+				w.reports(routedWorld(t, "{bgp: {}}", tt.steady), time.Minute)
+				if first := w.lines(); len(first) != 1 {
+					t.Fatalf("%s: wrote %q at first", tt.steady, first)
+				}
+				for range 3 {
+					w.reports(routedWorld(t, "{bgp: {}}", tt.disturbed), tt.during)
+					w.reports(routedWorld(t, "{bgp: {}}", tt.steady), time.Second)
+				}
+				w.wantWritten(t)
+			})
+		})
+	}
+}
+
+func TestGracefulRestartOfTheLastSessionRaisesNoWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withConditions(t, newBoard(), func(w *writer) {
+			s := routedWorld(t, "{bgp: {}}", "..a")
+			s.Config.BGP.Peers[0].GracefulRestart = time.Minute
+			w.reports(s, time.Minute)
+			w.wantWritten(t)
+			w.reports(routedWorld(t, "{bgp: {}}", "..a"), time.Minute)
+			w.wantWritten(t, "web/s101 False NoBGPSession: "+noSessionText)
+		})
+	})
+}
