@@ -97,12 +97,16 @@ func (v *view) peerings(s Snapshot) []Peering {
 		last = v.advertised(max(draining, own))
 	}
 	var out []Peering
+	var routes, needed []Route
 	for _, p := range s.Config.BGP.Peers {
 		if !p.NodeSelector.Matches(v.nodes[v.self].labels()) {
 			continue
 		}
-		peering := Peering{Backend: s.Config.BGP.Backend, ASN: s.Config.BGP.LocalASN, Peer: p, Pause: s.Config.BGP.LeavePause, Routes: v.routes(p, local)}
-		if needed := v.routes(p, last); len(needed) > 0 {
+		if len(out) == 0 || !v.toldAlike(out[len(out)-1].Peer, p) {
+			routes, needed = v.routes(p, local), v.routes(p, last)
+		}
+		peering := Peering{Backend: s.Config.BGP.Backend, ASN: s.Config.BGP.LocalASN, Peer: p, Pause: s.Config.BGP.LeavePause, Routes: routes}
+		if len(needed) > 0 {
 			peering.Routes = avoidOthers(peering.Routes, needed)
 		} else if leaving {
 			peering.Leaving = fault
@@ -112,8 +116,15 @@ func (v *view) peerings(s Snapshot) []Peering {
 	return out
 }
 
+// toldAlike tells whether two peers get the same routes, as a node's routers mostly do.
+func (v *view) toldAlike(p, q config.Peer) bool {
+	return slices.Equal(p.Families, q.Families) &&
+		!slices.ContainsFunc(v.config.Advertisements, func(a config.Advertisement) bool { return isFor(a, p) != isFor(a, q) })
+}
+
 // avoidOthers returns routes, of which routers are to avoid all but those needed.
 func avoidOthers(routes, needed []Route) []Route {
+	routes = slices.Clone(routes)
 	for i, r := range routes {
 		at, found := slices.BinarySearchFunc(needed, r, byPrefix)
 		if routes[i] = r.Avoided(); found {
@@ -281,7 +292,7 @@ func (v *view) routes(p config.Peer, local []advertised) []Route {
 	for i, a := range v.config.Advertisements {
 		told[i] = isFor(a, p)
 	}
-	builders := map[netip.Prefix]*routeBuilder{}
+	builders := make(map[netip.Prefix]*routeBuilder, len(local))
 	for _, a := range local {
 		if slices.Contains(p.Families, config.FamilyOf(a.address)) {
 			v.addRoutes(builders, a, told)
