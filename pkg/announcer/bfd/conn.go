@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 	"time"
 
@@ -35,11 +36,26 @@ type Conn interface {
 	// Send sends a packet.
 	Send(b []byte) error
 
-	// Receive blocks until it has a packet of the router, and returns its size and
-	// TTL. After Close it returns net.ErrClosed.
-	Receive(b []byte) (n, ttl int, err error)
+	// Receive blocks until it has a packet from the router's address, and returns its
+	// size and how it arrived. After Close it returns net.ErrClosed.
+	Receive(b []byte) (n int, via Arrival, err error)
 
 	Close() error
+}
+
+// Arrival is how a packet reached this host.
+type Arrival struct {
+	TTL  int
+	Link int // its index
+}
+
+// ErrPortInUse is the error of Dial if another BFD daemon has the port.
+var ErrPortInUse = errors.New("in use")
+
+// icmpErrors are what Linux makes of the ICMP errors that quote a connected UDP socket.
+var icmpErrors = []unix.Errno{
+	unix.ECONNREFUSED, unix.EHOSTUNREACH, unix.ENETUNREACH, unix.EHOSTDOWN, unix.ENONET,
+	unix.ENOPROTOOPT, unix.EOPNOTSUPP, unix.EPROTO, unix.EMSGSIZE, unix.EACCES,
 }
 
 // sockets is a Conn of two UDP sockets, as the two directions use different ports.
@@ -92,7 +108,7 @@ func open(local, remote netip.Addr) (*sockets, error) {
 	in, err := listen(local, remote)
 	switch {
 	case errors.Is(err, unix.EADDRINUSE):
-		return nil, fmt.Errorf("UDP port %d on %s is in use: stop the other BFD daemon, or use it as the backend", controlPort, local)
+		return nil, fmt.Errorf("UDP port %d on %s is %w: stop the other BFD daemon, or use it as the backend", controlPort, local, ErrPortInUse)
 	case err != nil:
 		return nil, fmt.Errorf("open UDP port %d: %w", controlPort, err)
 	}
@@ -123,12 +139,12 @@ func sourceFor(remote netip.Addr) (netip.Addr, error) {
 // listen opens the receiving socket. Linux matches any source port for a socket
 // that is connected to port 0.
 func listen(local, remote netip.Addr) (*net.UDPConn, error) {
-	ttl := option{unix.IPPROTO_IP, unix.IP_RECVTTL, 1}
+	ttl, link := option{unix.IPPROTO_IP, unix.IP_RECVTTL, 1}, option{unix.IPPROTO_IP, unix.IP_PKTINFO, 1}
 	if local.Is6() {
-		ttl = option{unix.IPPROTO_IPV6, unix.IPV6_RECVHOPLIMIT, 1}
+		ttl, link = option{unix.IPPROTO_IPV6, unix.IPV6_RECVHOPLIMIT, 1}, option{unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1}
 	}
 	d := net.Dialer{LocalAddr: udpAddress(local, controlPort), Control: func(_, _ string, c syscall.RawConn) error {
-		return setOptions(c, ttl, option{unix.SOL_SOCKET, unix.SO_REUSEPORT, 1})
+		return setOptions(c, ttl, link, option{unix.SOL_SOCKET, unix.SO_REUSEPORT, 1})
 	}}
 	c, err := d.Dial("udp", netip.AddrPortFrom(remote, 0).String())
 	if err != nil {
@@ -192,27 +208,45 @@ func (s *sockets) Send(b []byte) error {
 	return err
 }
 
-func (s *sockets) Receive(b []byte) (n, ttl int, err error) {
-	control := make([]byte, unix.CmsgSpace(4))
+// Receive ignores ICMP errors. This socket sends nothing, so none of them is true.
+func (s *sockets) Receive(b []byte) (int, Arrival, error) {
+	control := make([]byte, unix.CmsgSpace(4)+unix.CmsgSpace(unix.SizeofInet6Pktinfo))
 	for {
 		n, size, _, from, err := s.in.ReadMsgUDPAddrPort(b, control)
-		if err != nil {
-			return 0, 0, err
-		}
-		if from.Addr().WithZone("") == s.remote.WithZone("") { // others can arrive between bind and connect
-			return n, parseTTL(control[:size]), nil
+		var errno unix.Errno
+		switch {
+		case errors.As(err, &errno) && slices.Contains(icmpErrors, errno):
+		case err != nil:
+			return 0, Arrival{}, err
+		case from.Addr().WithZone("") == s.remote.WithZone(""): // others can arrive between bind and connect
+			return n, parseArrival(control[:size]), nil
 		}
 	}
 }
 
-// parseTTL reads the only control message that the socket asks for. It returns 0
-// if there is none.
-func parseTTL(control []byte) int {
+// parseArrival reads the control messages that the socket asks for. What is missing is 0.
+func parseArrival(control []byte) (via Arrival) {
 	messages, err := unix.ParseSocketControlMessage(control)
-	if err != nil || len(messages) != 1 || len(messages[0].Data) < 4 {
-		return 0
+	if err != nil {
+		return Arrival{}
 	}
-	return int(binary.NativeEndian.Uint32(messages[0].Data))
+	for _, m := range messages {
+		number := func(offset int) int {
+			if len(m.Data) < offset+4 {
+				return 0
+			}
+			return int(binary.NativeEndian.Uint32(m.Data[offset:]))
+		}
+		switch [2]int32{m.Header.Level, m.Header.Type} {
+		case [2]int32{unix.IPPROTO_IP, unix.IP_TTL}, [2]int32{unix.IPPROTO_IPV6, unix.IPV6_HOPLIMIT}:
+			via.TTL = number(0)
+		case [2]int32{unix.IPPROTO_IP, unix.IP_PKTINFO}:
+			via.Link = number(0)
+		case [2]int32{unix.IPPROTO_IPV6, unix.IPV6_PKTINFO}:
+			via.Link = number(net.IPv6len) // the address comes first
+		}
+	}
+	return via
 }
 
 func (s *sockets) Close() error { return errors.Join(s.in.Close(), s.out.Close(), s.lock.Close()) }

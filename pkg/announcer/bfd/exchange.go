@@ -25,6 +25,7 @@ var errNoPackets = errors.New("the router sends no single-hop BFD packets")
 // datagram is a received packet, or the reason to discard it.
 type datagram struct {
 	packet protocol.Packet
+	link   int // on which it arrived
 	err    error
 }
 
@@ -35,6 +36,7 @@ type exchange struct {
 	machine *protocol.Machine
 	packets chan datagram // closed when the reader ends
 	readErr error         // valid after that
+	link    int           // on which the packet arrived that brought the session up
 }
 
 func newExchange(s *Session, conn Conn, c Config) *exchange {
@@ -80,16 +82,16 @@ func (e *exchange) read() {
 	defer close(e.packets)
 	b := make([]byte, math.MaxUint8) // the length field has one byte
 	for {
-		n, ttl, err := e.conn.Receive(b)
+		n, via, err := e.conn.Receive(b)
 		if err != nil {
 			e.readErr = err
 			return
 		}
 		p, err := protocol.Parse(b[:n])
-		if ttl != singleHopTTL {
-			err = fmt.Errorf("its TTL is %d, not %d: the router must be on the link", ttl, singleHopTTL)
+		if via.TTL != singleHopTTL {
+			err = fmt.Errorf("its TTL is %d, not %d: the router must be on the link", via.TTL, singleHopTTL)
 		}
-		e.packets <- datagram{p, err}
+		e.packets <- datagram{p, via.Link, err}
 	}
 }
 
@@ -125,6 +127,9 @@ func (e *exchange) transmit() {
 }
 
 func (e *exchange) receive(d datagram) {
+	if e.isForeign(d) {
+		return
+	}
 	var t protocol.Transition
 	if d.err == nil {
 		t, d.err = e.machine.Receive(time.Now(), d.packet)
@@ -136,7 +141,17 @@ func (e *exchange) receive(d datagram) {
 	if t.Event == protocol.RemoteAdminDown {
 		e.explain(e.reason(t))
 	}
+	if t.From != protocol.Up && t.To == protocol.Up {
+		e.link = d.link
+	}
 	e.report(t)
+}
+
+// isForeign tells whether a packet from another link would disturb a session that is up (RFC
+// 5881, section 3). A pod can send with the router's address and TTL 255, and a Down needs no
+// discriminator. An Up needs ours, so it counts on any link: a router may have two ways here.
+func (e *exchange) isForeign(d datagram) bool {
+	return e.machine.State() == protocol.Up && d.link != e.link && d.packet.State != protocol.Up
 }
 
 func (e *exchange) expire() {

@@ -6,6 +6,7 @@ package bfd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"sync"
@@ -14,8 +15,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bfd/protocol"
 )
 
-// redialEvery is the pause after a socket error, such as a port that is in use.
-const redialEvery = time.Second
+const (
+	// redialEvery is the pause after a socket error, such as a port that is in use.
+	redialEvery = time.Second
+
+	// leavePortFor is how long a port that another daemon had must be free before it is
+	// taken. That daemon may only be restarting, and FRR's bfdd aborts without its port.
+	leavePortFor = time.Minute
+)
 
 // ErrSignaledDown is the failure of a session that the router itself took down.
 var ErrSignaledDown = errors.New("the router declared the session down")
@@ -50,6 +57,8 @@ type Status struct {
 type Session struct {
 	o    Options
 	kick chan struct{} // capacity 1
+
+	leftUntil time.Time // until when the port is left to another daemon; the goroutine's own
 
 	mu     sync.Mutex
 	want   Config
@@ -126,7 +135,7 @@ func (s *Session) next(ctx context.Context) (Config, bool) {
 func (s *Session) run(ctx context.Context) {
 	var logged string
 	for c, ok := s.next(ctx); ok; c, ok = s.next(ctx) {
-		conn, err := s.o.Dial(c.Local, s.o.Remote)
+		conn, err := s.dial(c.Local)
 		if err == nil {
 			err = newExchange(s, conn, c).run(ctx)
 		}
@@ -145,4 +154,17 @@ func (s *Session) run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// dial opens the sockets, unless another daemon has had the port lately.
+func (s *Session) dial(local netip.Addr) (Conn, error) {
+	conn, err := s.o.Dial(local, s.o.Remote)
+	switch {
+	case errors.Is(err, ErrPortInUse):
+		s.leftUntil = time.Now().Add(leavePortFor)
+	case err == nil && time.Now().Before(s.leftUntil):
+		_ = conn.Close() // nothing was sent
+		return nil, fmt.Errorf("UDP port %d is free again: BFD starts when it has been for a minute", controlPort)
+	}
+	return conn, err
 }

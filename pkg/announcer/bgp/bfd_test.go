@@ -43,12 +43,12 @@ func (c *fakeBFD) Send(b []byte) error {
 	return err
 }
 
-func (c *fakeBFD) Receive(b []byte) (n, ttl int, err error) {
+func (c *fakeBFD) Receive(b []byte) (int, bfd.Arrival, error) {
 	d, ok := <-c.in
 	if !ok {
-		return 0, 0, net.ErrClosed
+		return 0, bfd.Arrival{}, net.ErrClosed
 	}
-	return copy(b, d[1:]), int(d[0]), nil
+	return copy(b, d[1:]), bfd.Arrival{TTL: int(d[0])}, nil
 }
 
 func (c *fakeBFD) Close() error {

@@ -130,19 +130,31 @@ func TestBFDPortInUseIsReportedAndCostsNoRoute(t *testing.T) {
 			t.Parallel()
 			l := &bfdLAN{lan: newLAN(t, 1), t: t}
 			l.daemon = bfdRouters["BIRD"](l.router)
-			release := hold(l.nodes[0])
-			eventually(t, func() error {
-				if out := l.nodes[0].run("ss", "-Huan"); strings.Count(out, ":3784 ") < 2 {
-					return fmt.Errorf("the daemon does not hold both ports yet:\n%s", out)
-				}
-				return nil
-			})
+			holdPorts := func() (release func()) {
+				release = hold(l.nodes[0])
+				eventually(t, func() error {
+					if out := l.nodes[0].run("ss", "-Huan"); strings.Count(out, ":3784 ") < 2 {
+						return fmt.Errorf("the daemon does not hold both ports yet:\n%s", out)
+					}
+					return nil
+				})
+				return release
+			}
+			const inUse, free = "is in use: stop the other BFD daemon", "is free again"
+			release := holdPorts()
 			l.speaker = l.nodes[0].speaker(nil)
 			l.speaker.Set(bfdPeerings(nil))
-			waitBFD(t, l.speaker, "down", "is in use: stop the other BFD daemon")
+			waitBFD(t, l.speaker, "down", inUse)
 			l.waitRoutes(patience, 2)
+
 			release()
-			l.waitUp(bfdInterval)
+			waitBFD(t, l.speaker, "down", free)
+			release = holdPorts() // the daemon only restarted, and gets its port back
+			waitBFD(t, l.speaker, "down", inUse)
+			if soak() { // it takes a minute
+				release()
+				l.waitUp(bfdInterval)
+			}
 			l.wantNoReset()
 		})
 	}
