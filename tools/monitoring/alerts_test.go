@@ -148,7 +148,7 @@ func TestEveryAlertHasScenes(t *testing.T) {
 func load(t *testing.T, series string) *promqltest.LazyLoader {
 	t.Helper()
 	loader, err := promqltest.NewLazyLoader("load 1m\n"+strings.TrimLeft(series, "\n")+"\n", promqltest.LazyLoaderOpts{
-		EnableAtModifier: true, EnableNegativeOffset: true, Parser: parser.NewParser(parser.Options{}),
+		EnableAtModifier: true, EnableNegativeOffset: true,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -165,8 +165,8 @@ func groups(t *testing.T, loader *promqltest.LazyLoader) []*rules.Group {
 			t.Fatal(err)
 		}
 		m := rules.NewManager(&rules.ManagerOptions{
-			QueryFunc:    rules.EngineQueryFunc(loader.QueryEngine(), loader.Storage()),
-			AppendableV2: loader.Storage(), Context: context.Background(),
+			QueryFunc:  rules.EngineQueryFunc(loader.QueryEngine(), loader.Storage()),
+			Appendable: loader.Storage(), Context: context.Background(),
 			NotifyFunc: func(context.Context, string, ...*rules.Alert) {},
 			Logger:     slog.New(slog.DiscardHandler), Parser: parser.NewParser(parser.Options{}),
 		})
