@@ -130,7 +130,7 @@ func sessions(all []bgp.Session) []status.BGPSession {
 		if s.Local.IsValid() {
 			shown.Local = s.Local.String()
 		}
-		shown.Uncounted = s.Uncounted
+		shown.Uncounted, shown.Unknown = s.Uncounted, s.Unknown
 		out = append(out, shown)
 	}
 	return out

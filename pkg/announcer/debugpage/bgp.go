@@ -22,6 +22,9 @@ type BGPSession struct {
 	Since time.Time // when it came into this state
 	Why   string    // what keeps it from coming up, or ended it; empty: nothing
 
+	// Unknown: the program that has the session cannot be asked, so State may be wrong.
+	Unknown bool `json:",omitempty"`
+
 	Families   []config.Family          // that are sent
 	Mute       map[config.Family]string // that are configured and not sent, with the reason
 	Advertised []plan.Route             // what the router has been told, by prefix

@@ -43,7 +43,7 @@ func Advertisers(s Snapshot, address netip.Addr) []Advertiser {
 }
 
 // Routed returns which nodes tell routers of each address that any tells of,
-// sorted by name, as Advertisers does.
+// sorted by name, as Advertisers does. Nodes without a session are among them.
 func Routed(s Snapshot) map[netip.Addr][]string {
 	out := map[netip.Addr][]string{}
 	if len(s.Config.BGP.Peers) == 0 {
@@ -87,8 +87,13 @@ func (v *view) advertiser(address netip.Addr) Advertiser {
 		h.Reason = cmp.Or(self.member.Unfit, self.lingers(), NoLocalEndpoint)
 		return h
 	}
-	if h.Peers = v.receivingPeers(advertised{address: address, claims: claims}); len(h.Peers) == 0 {
+	switch peers := v.receivingPeers(advertised{address: address, claims: claims}); {
+	case len(peers) == 0:
 		h.Reason = NoPeer
+	case self.member.NoSession:
+		h.Reason = NoBGPSession
+	default:
+		h.Peers = peers
 	}
 	return h
 }

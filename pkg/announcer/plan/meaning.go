@@ -84,6 +84,8 @@ func (r Reason) ofNode() string {
 		return "externalTrafficPolicy is Local and it has no ready endpoint"
 	case NoPeer:
 		return "no BGP peer of this node gets this advertisement"
+	case NoBGPSession:
+		return "it has no session with any of its BGP peers"
 	default:
 		return ""
 	}

@@ -339,6 +339,7 @@ const (
 	NotInSubnet        Reason = "NotInSubnet"        // it has no link in the address's subnet, and another candidate has one
 	NoLocalEndpoint    Reason = "NoLocalEndpoint"    // externalTrafficPolicy: Local and no ready endpoint there
 	NoPeer             Reason = "NoPeer"             // no BGP peer of this node gets this advertisement
+	NoBGPSession       Reason = "NoBGPSession"       // it should advertise the address, but has no BGP session
 	NodeNotReady       Reason = "NodeNotReady"       // its Node has been NotReady for a minute
 	NetworkUnavailable Reason = "NetworkUnavailable" // its Node says so: for a minute, if it had addresses
 	DataPathDown       Reason = "DataPathDown"       // its kube-proxy is unhealthy

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"encoding/binary"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -171,6 +172,12 @@ func withCount(counts map[string]int, service string, n int) map[string]int {
 // and have a BGP session as far as is known.
 func (v *Verdict) Advertising(service string) int {
 	return v.Routed[service] - v.WithoutSession[service]
+}
+
+// LacksSessions tells whether clients have no way to the address because none of the nodes
+// that should advertise it has a BGP session.
+func (v *Verdict) LacksSessions() bool {
+	return v.Owner == "" && v.Routed != nil && maps.Equal(v.Routed, v.WithoutSession)
 }
 
 // routedTogether returns, by Service, the nodes that advertise an address that several

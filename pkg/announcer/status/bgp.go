@@ -15,7 +15,14 @@ const sessionUp = "Whether the session is established. Absent after a planned cl
 // has none, and nor has one that only observes.
 func (s state) due(b BGPSession) bool { return b.State != "Left" && !s.o.ObserveOnly }
 
-func (s state) collectBGP(ch chan<- prometheus.Metric) {
+func (s state) collectBGP(ch chan<- prometheus.Metric, p *Pass) {
+	dark := 0
+	for i := range p.Verdicts {
+		if p.Verdicts[i].LacksSessions() {
+			dark++
+		}
+	}
+	emit(ch, prometheus.GaugeValue, "bgp_unadvertised_addresses", "Addresses that only BGP announces, and none of whose nodes has a session.", nil, value(dark))
 	emit(ch, prometheus.CounterValue, "bgp_reloads_total", "FRR reconfigurations; 0 with other backends.", nil, value(s.o.Reloads()))
 	for _, b := range s.o.BGP() {
 		gauge := func(name, help string, labels []string, x sample) {

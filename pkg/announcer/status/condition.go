@@ -29,7 +29,6 @@ const (
 	PartlyAnnounced   = "PartlyAnnounced" // False: some are
 	AddressConflict   = "AddressConflict" // False: a foreign station claims one
 	NotAnswered       = "NotAnswered"     // False: the owner of one does not answer for it
-	NoBGPSession      = "NoBGPSession"    // False: no node that should advertise one has a BGP session
 )
 
 // Condition is a condition without its time.

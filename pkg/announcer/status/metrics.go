@@ -88,7 +88,7 @@ func (s state) Collect(ch chan<- prometheus.Metric) {
 	s.collectAnswering(ch)
 	s.collectGossip(ch, p)
 	s.collectLayer2(ch)
-	s.collectBGP(ch)
+	s.collectBGP(ch, p)
 	s.collectDatapath(ch)
 }
 
@@ -194,12 +194,12 @@ func (s state) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
 
 // states counts the members in each state that is not the normal one.
 func states(members []plan.Member) []sample {
-	counts := map[string]int{"passive": 0, "draining": 0, "settling": 0, "stale": 0, "unfit": 0, "away": 0, "no_echo": 0}
+	counts := map[string]int{"passive": 0, "draining": 0, "settling": 0, "stale": 0, "unfit": 0, "away": 0, "no_echo": 0, "no_bgp_session": 0}
 	for i := range members {
 		m := &members[i]
 		for state, is := range map[string]bool{
 			"passive": m.Passive, "draining": m.Draining, "settling": m.Settling, "stale": m.Stale, "unfit": m.Unfit != "",
-			"away": m.Away, "no_echo": m.NoEcho,
+			"away": m.Away, "no_echo": m.NoEcho, "no_bgp_session": m.NoSession,
 		} {
 			if is {
 				counts[state]++

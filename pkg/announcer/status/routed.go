@@ -36,7 +36,7 @@ func (f addressState) toRouters(address netip.Addr, nodes int) addressState {
 func (f addressState) withoutSession(address netip.Addr) addressState {
 	text := fmt.Sprintf("not advertising %s to routers: no node that should has a BGP session (kubectl baremetal bgp says why)", address)
 	if f.reason == string(plan.OnlyBGP) {
-		return silent(NoBGPSession, text)
+		return silent(plan.NoBGPSession, text)
 	}
 	f.text += "; " + text
 	return f

@@ -3,6 +3,7 @@ package ask
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,6 +31,8 @@ func (e Explanation) print(w io.Writer, node string) {
 		line(w, title(i, "conflict"), c)
 	}
 	switch {
+	case e.Reason == plan.OnlyBGP && !slices.ContainsFunc(e.Routers, func(a Advertiser) bool { return a.Reason == "" }):
+		line(w, "announced by", "nobody: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)")
 	case e.Reason == plan.OnlyBGP:
 		line(w, "announced by", "every node that can serve it: "+because(e.Reason))
 	case e.Owner == "":
