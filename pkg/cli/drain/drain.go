@@ -34,6 +34,9 @@ routes. The command waits until the node announces nothing, except for addresses
 policy Local whose only pods are there: those move when the pods have. Any other
 address that no other node can serve stays, and the drain fails. --dry-run lists both.
 
+It refuses, and changes nothing, if the node has the last BGP session for an
+address that layer 2 does not announce. --force drains it all the same.
+
 It does not evict Pods. kubectl drain does that, and moves no address unless
 the configuration says drainOnCordon: true.
 With manifests/datapath the node finishes its TCP connections: the command says
@@ -45,7 +48,7 @@ To undo: kubectl baremetal undrain NODE
 You need the rights to get and patch Nodes, and port-forward to watch.
 
 Exit code: 0 if the node is drained (or, with --dry-run or --wait=false, asked);
-1 if it is not within --timeout, and the annotation stays.`
+1 if it is refused; 1 if it is not within --timeout, and the annotation stays.`
 
 const drainExamples = `  # which addresses would move where?
   kubectl baremetal drain n1 --dry-run
@@ -65,6 +68,7 @@ const drainPoll = 500 * time.Millisecond
 
 type drainOptions struct {
 	dryRun, wait bool
+	force        bool
 	timeout      time.Duration
 	connections  time.Duration
 }
@@ -99,6 +103,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	fs.BoolVar(&o.dryRun, "dry-run", false, "only show which addresses would move where")
+	fs.BoolVar(&o.force, "force", false, "drain even if the node has the last BGP session for an address")
 	fs.BoolVar(&o.wait, "wait", true, "wait until the node announces nothing")
 	fs.DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait")
 	fs.DurationVar(&o.connections, "wait-connections", 0, "then wait up to this long for its TCP connections to finish; needs manifests/datapath")
@@ -125,6 +130,9 @@ func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writ
 	if err := s.Print(w); err != nil {
 		return err
 	}
+	if refusal := refuseLastSession(p, node); refusal != nil {
+		fmt.Fprintln(w, "drain would refuse:", printable.Line(refusal.Error()))
+	}
 	if stay := staying(p, s, node); len(stay) > 0 {
 		_, err = fmt.Fprintf(w, "%s would stay on %s: no other node can serve them (kubectl baremetal explain ADDRESS says why)\n", strings.Join(stay, ", "), node)
 	}
@@ -147,11 +155,15 @@ func staying(p debugpage.Plan, s ask.Simulation, node string) []string {
 
 // drain asks for it, and watches it happen.
 func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kubernetes.Interface, node string, w io.Writer) error {
+	seen := c.Look(ctx)
+	if err := refuseLastSession(seen.Plan, node); err != nil && !o.force {
+		return err
+	}
 	if err := annotate(ctx, client, node, "true"); err != nil {
 		return err
 	}
 	if o.wait {
-		if err := ask.PrintTroubles(w, c.Look(ctx).Troubles()); err != nil {
+		if err := ask.PrintTroubles(w, seen.Troubles()); err != nil {
 			return err
 		}
 	}
