@@ -61,7 +61,7 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "T
 // ours says which of our own packages a package may import.
 var ours = map[string][]string{
 	"pkg/cli/cleanup":            {"pkg/config", "pkg/printable", "pkg/cli/inspect", "pkg/cloudprovider/service"},
-	"pkg/cli/diagnose":           {"pkg/printable", "pkg/config", "pkg/announcer/debugpage", "pkg/announcer/plan"},
+	"pkg/cli/diagnose":           {"pkg/announcer/datapath/decide", "pkg/printable", "pkg/config", "pkg/announcer/debugpage", "pkg/announcer/plan"},
 	"pkg/rehearse":               {},
 	"pkg/version":                {},
 	"pkg/printable":              {},

@@ -29,6 +29,10 @@ For each address, the announcer of another node in the owner's network asks:
   arp, ndp  who does answer
   tcp/PORT  whether the port opens through the owner
 
+For an address that BGP advertises, some of the nodes that should do so are asked:
+
+  bgp       whether they have sent the route, and to which routers
+
 It sends a SYN to the owner's MAC, and resets the connection before a pod accepts
 it. UDP ports, Services with source ranges and addresses that only BGP advertises
 are not tried. Nor is the way through a router. synCheck: off allows no SYNs.
@@ -64,6 +68,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			traces = gather.WithRoutes(cmd.Context(), c, seen, traces)
 			if len(traces) == 0 && len(args) > 0 {
 				return fmt.Errorf("%q is no address or Service that the announcers know; see %s services", args[0], cluster.Program)
 			}

@@ -62,6 +62,8 @@ type Facts struct {
 	Sticky    []string // Services with sessionAffinity: ClientIP that are advertised to routers
 	Elsewhere []string // the namespaces that have an installation, if Absent
 
+	SessionOutage SessionOutage
+
 	Traces Known[[]Trace] // of a sample of addresses
 
 	DeadNodes []DeadNode
@@ -168,6 +170,7 @@ type View struct {
 	MTU         int  // of the link with the Node's address, in bytes; 0: not known
 	ObserveOnly bool // it announces nothing
 	Announces   bool // it answers for an address, or has told a router of one
+	Advertises  bool // it has told a router of one
 	Sessions    []Session
 	Conflicts   map[netip.Addr]string // who else claims its addresses
 
@@ -182,6 +185,8 @@ type Session struct {
 	Peer string
 	Down bool   // routes are not advertised, and should be
 	Why  string // it is down, or families are left out; empty: nothing is wrong
+
+	BFDDown bool // it is up, and its BFD is not
 }
 
 // Run makes all checks, in the order in which they are worth reading.
@@ -193,7 +198,7 @@ func Run(f Facts) []Check {
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), detection(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 		clients(f.Traces),
-	}, replies(f), longStandIns(f), upkeep(f), affinity(f), datapath(f), metal3(f), controlPlane(f))
+	}, replies(f), routedPaths(f), longStandIns(f), upkeep(f), affinity(f), datapath(f), metal3(f), controlPlane(f))
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.
@@ -215,7 +220,7 @@ func Installed(f Facts) []Check {
 	if f.Absent {
 		return append([]Check{absent(f)}, controlPlane(f)...)
 	}
-	checks := slices.Concat(nodes(f), []Check{controller(f), announcers(f), configuration(f)}, upkeep(f), deadNodes(f))
+	checks := slices.Concat(nodes(f), []Check{controller(f), announcers(f), configuration(f)}, sessionOutage(f), upkeep(f), deadNodes(f))
 	if c := conflicts(f); c.Verdict == Fail {
 		checks = append(checks, c)
 	}

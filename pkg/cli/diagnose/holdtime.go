@@ -25,15 +25,19 @@ func holdTimes(f Facts) Check {
 	}
 	var slow []string
 	for _, p := range f.Config.Value.Peers {
-		if !p.BFD && p.HoldTime > longHoldTime {
+		switch {
+		case p.HoldTime <= longHoldTime:
+		case !p.BFD:
 			slow = append(slow, fmt.Sprintf("%s (%.0fs)", p.Name, p.HoldTime.Seconds()))
+		case lacksBFD(f, p.Name):
+			slow = append(slow, fmt.Sprintf("%s (%.0fs, its BFD is down)", p.Name, p.HoldTime.Seconds()))
 		}
 	}
 	switch {
 	case len(slow) > 0:
 		return Check{
 			name, Warn, "without BFD, routers keep sending to a dead node for up to the hold time: " + strings.Join(slow, ", "),
-			"set holdTime: 9s or a bfdProfile on these peers; see docs/bgp.md",
+			"set holdTime: 9s on these peers, or a bfdProfile that the router answers; see docs/bgp.md",
 		}
 	case len(f.Config.Value.Peers) == 0:
 		return Check{name, OK, "there are no BGP peers", ""}

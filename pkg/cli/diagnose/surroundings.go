@@ -233,7 +233,7 @@ func mtu(f Facts) Check {
 // routers puts together what ails the sessions of several nodes alike.
 func routers(f Facts) Check {
 	const name = "bgp"
-	const do = "kubectl baremetal bgp --node NODE shows the whole session; docs/bgp.md explains the output"
+	do := "kubectl baremetal bgp --node NODE shows the whole session; docs/bgp.md explains the output"
 	var dark []string
 	sessions, down := 0, 0
 	ailing := map[string][]string{} // nodes by what they say
@@ -259,6 +259,9 @@ func routers(f Facts) Check {
 	}
 	if len(dark) > 0 && len(said) > 0 {
 		said = append(said, "unknown on "+strings.Join(dark, ", "))
+	}
+	if slices.ContainsFunc(f.Config.Value.Peers, func(p Peer) bool { return lacksBFD(f, p.Name) }) {
+		do = bfdRemedy + "; " + do
 	}
 	switch {
 	case sessions > 0 && down == sessions && len(dark) == 0:

@@ -45,6 +45,7 @@ check says how to find out.
   stand-ins           only during and after a long one: what it does with EVPN
   subnets             layer 2 pools with addresses in no node's subnet
   bgp                 sessions with routers that are down, and why
+  bgp-paths           what can break routed traffic where no node sees it
   hold-time           BGP peers with a long hold time and no BFD
   conflicts           addresses that another machine claims too
   versions            do all run the same

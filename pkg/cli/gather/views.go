@@ -45,7 +45,7 @@ func view(h cluster.PageResult) diagnose.View {
 		v.Missing = s.Missing()
 	}
 	v.Sessions = sessions(h.Plan)
-	v.Announces = announces(h.Plan)
+	v.Announces, v.Advertises = announces(h.Plan), advertises(h.Plan)
 	v.Conflicts = map[netip.Addr]string{}
 	for _, c := range h.Plan.Layer2.Conflicts {
 		if address, err := netip.ParseAddr(c.Address); err == nil {
@@ -58,8 +58,12 @@ func view(h cluster.PageResult) diagnose.View {
 // announces tells whether a node's announcer answers for any address, or has told
 // a router of one. What it is to announce, and does not, does not count.
 func announces(p debugpage.Plan) bool {
-	return !p.ObserveOnly && (len(p.Answering) > 0 ||
-		slices.ContainsFunc(p.BGP, func(b debugpage.BGPSession) bool { return len(b.Advertised) > 0 }))
+	return !p.ObserveOnly && (len(p.Answering) > 0 || advertises(p))
+}
+
+// advertises tells whether a node has told a router of any address.
+func advertises(p debugpage.Plan) bool {
+	return slices.ContainsFunc(p.BGP, func(b debugpage.BGPSession) bool { return len(b.Advertised) > 0 })
 }
 
 // sessions returns what is wrong with a node's sessions. One that has taken leave
@@ -77,6 +81,9 @@ func sessions(p debugpage.Plan) []diagnose.Session {
 				wrong = append(wrong, string(family)+": "+why)
 			}
 			slices.Sort(wrong)
+			if s.BFDDown = b.BFD == "down" || b.BFD == "init"; s.BFDDown {
+				b.Why = cmp.Or(b.Why, "BFD is not up") // FRR gives no reason
+			}
 			if b.Why != "" {
 				wrong = append([]string{b.Why}, wrong...)
 			}

@@ -83,6 +83,7 @@ func Read(ctx context.Context, c *cluster.Cluster, g gather.Gatherer) (s Summary
 		func() { facts = g.Installed(ctx) },
 	)
 	facts.Conflicts, facts.ControlPlane, facts.Fleet = diagnose.Known[map[netip.Addr]string]{Value: gather.ConflictsOf(services)}, plane, g.Fleet(ctx, seen)
+	facts.SessionOutage = gather.SessionOutage(ctx, c, seen)
 	s.Checks, s.absent, s.Unsure = diagnose.Installed(facts), facts.Absent, seen.Silent()
 	return s, services, seen, err
 }
