@@ -80,6 +80,7 @@ var groups = map[string][]string{
 		"TestMetricsAreServed",
 		"TestOnlyThePodsOfADeadMachineAreMarked",
 		"TestPlugin",
+		"TestReportsFollowTheBGPSessions",
 		"TestPolicyConfinesTheRightToMarkPods",
 		"TestPolicyLetsAControllerEvictOnlyItself",
 		"TestServiceByARunningFRRK8s",
