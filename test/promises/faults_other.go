@@ -1,4 +1,17 @@
 package promises
 
 // otherFaults are the known faults that the lab's random faults and the tests of pkg meet.
-var otherFaults = []Fault{}
+var otherFaults = []Fault{
+	{
+		Name: "failover-without-api-server",
+		What: "A node has lost the API server while another dies or stalls. It misses the new homes, so an address can be dark or have two MACs until its watch is back. 11 s were seen.",
+	},
+	{
+		Name: "idle-cpu",
+		What: "An idle announcer of a big cluster needs 1.7 % of a core, where 1 % is promised. Only make soak can tell.",
+	},
+	{
+		Name: "slowest-failover-among-fifty",
+		What: "With 50 announcers on two cores the slowest failover took 0.53 s, where 0.5 s are promised. Only make soak runs that many.",
+	},
+}

@@ -21,7 +21,7 @@ type Claim struct {
 }
 
 // A Promise is a claim with a figure: a time or a count that the product does not exceed.
-type Promise[T time.Duration | int] struct {
+type Promise[T time.Duration | int | float64] struct {
 	Claim
 	Figure T
 
@@ -30,8 +30,22 @@ type Promise[T time.Duration | int] struct {
 
 	// Without is what the product gives without the feature. The bound of a shared machine
 	// stays below it, so that a test can tell the two apart. Evidence says how it is known.
+	// A promise whose multiple is 1 needs neither.
 	Without  T
 	Evidence string
+}
+
+// A row is a Promise of any type.
+type row interface{ claim() Claim }
+
+func (c Claim) claim() Claim { return c }
+
+// Claims returns all that is promised, with a figure or without.
+func Claims() (all []Claim) {
+	for _, p := range figures {
+		all = append(all, p.claim())
+	}
+	return append(all, exact...)
 }
 
 // Soak reports whether the tests have the machine to themselves, as in make soak.

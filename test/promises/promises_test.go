@@ -3,6 +3,10 @@ package promises
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,5 +45,63 @@ func TestStoryOfAFaultMustFailAndIsCounted(t *testing.T) {
 	want := "Known faults, and how often this run met each:\n   0  dark: It is dark.\n   2  dark-for-long: It stays dark.\n"
 	if got := Report([]Fault{dark, darker}, r.log.String()); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestEachFigureIsListed(t *testing.T) {
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	declared := 0
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasSuffix(file, "_test.go") {
+			declared += strings.Count(string(text), "= Promise[")
+		}
+	}
+	if declared != len(figures) {
+		t.Errorf("%d promises are declared, and figures lists %d", declared, len(figures))
+	}
+}
+
+func TestFiguresAreQuotedAndTheirBoundsCanFail(t *testing.T) {
+	for _, p := range figures {
+		switch p := p.(type) {
+		case Promise[time.Duration]:
+			checkFigure(t, p, fmt.Sprint(p.Figure.Seconds(), " s"), fmt.Sprint(p.Figure.Milliseconds(), " ms"))
+		case Promise[int]:
+			checkFigure(t, p, fmt.Sprint(p.Figure))
+		case Promise[float64]:
+			checkFigure(t, p, fmt.Sprint(p.Figure))
+		default:
+			t.Errorf("no case for %T", p)
+		}
+	}
+}
+
+// inDigits rewrites the figures that the manual spells out.
+var inDigits = strings.NewReplacer("a second or two", "2 s", "three seconds", "3 s")
+
+func checkFigure[T time.Duration | int | float64](t *testing.T, p Promise[T], spellings ...string) {
+	t.Helper()
+	if !slices.ContainsFunc(spellings, func(s string) bool {
+		return regexp.MustCompile(`(^| )` + regexp.QuoteMeta(s) + `\b`).MatchString(inDigits.Replace(p.Words))
+	}) {
+		t.Errorf("%s: the words %q do not have the figure %v", p.Says, p.Words, p.Figure)
+	}
+	if p.Multiple < 1 || p.Multiple > 1 && (p.Shared() >= p.Without || p.Evidence == "") {
+		t.Errorf("%s: a shared machine may take %v. Show that the product without the feature gives more: %v, %q", p.Says, p.Shared(), p.Without, p.Evidence)
+	}
+}
+
+func TestKnownFaultsAreNamedOnce(t *testing.T) {
+	for _, f := range Faults() {
+		if !regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`).MatchString(f.Name) || f.What == "" || Known(f.Name) != f {
+			t.Errorf("%+v needs a description, and a name of its own in lower case with dashes", f)
+		}
 	}
 }

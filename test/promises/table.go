@@ -2,6 +2,15 @@ package promises
 
 import "time"
 
+// figures lists the promises of this file.
+var figures = []row{
+	Failover, SlowestFailover, FailoverByGossip, BFD,
+	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked,
+	ControlPlaneFailover, ControlPlaneHandOver,
+	PluginAnswers,
+	Allocation, AnnouncerMemory, AnnouncerCPU,
+}
+
 // Failover.
 var (
 	Failover = Promise[time.Duration]{
@@ -9,10 +18,10 @@ var (
 			Says: "An address moves in 0.3 s at the median when its node dies.",
 			Page: "docs/performance.md", Words: "0.3 s, 0.5 s at p99",
 			Conditions: "Layer 2, default settings, at least three nodes that can ping each other. The API server may be down.",
-			Tests:      []string{"test/lab/e2e TestOwnerCutFromTheSwitchIsReplaced"},
+			Tests:      []string{"test/simulator TestFailoverTime", "test/lab/e2e TestOwnerCutFromTheSwitchIsReplaced", "test/lab/scale TestFiftyMembers"},
 		},
 		Figure: 300 * time.Millisecond, Multiple: 2,
-		Without: time.Second, Evidence: "Gossip alone needs a second (docs/membership.md).",
+		Without: time.Second, Evidence: "By docs/membership.md: without echo, gossip needs a second.",
 	}
 	SlowestFailover = Promise[time.Duration]{
 		Claim: Claim{
@@ -22,7 +31,7 @@ var (
 			Tests:      []string{"test/lab/e2e TestOwnerCutFromTheSwitchIsReplaced", "test/lab/e2e TestAPIServerDownChangesNothing"},
 		},
 		Figure: 500 * time.Millisecond, Multiple: 6,
-		Without: 5800 * time.Millisecond, Evidence: "MetalLB's median, measured in the same lab (docs/performance.md).",
+		Without: 5800 * time.Millisecond, Evidence: "Measured in the same lab: MetalLB's median (docs/performance.md).",
 	}
 	FailoverByGossip = Promise[time.Duration]{
 		Claim: Claim{
@@ -32,17 +41,17 @@ var (
 			Tests:      []string{"test/lab/e2e TestHardFailureOfTheOwner"},
 		},
 		Figure: 2 * time.Second, Multiple: 1.5,
-		Without: 6 * time.Second, Evidence: "The preset lan has memberlist's own timers (docs/membership.md).",
+		Without: 6 * time.Second, Evidence: "By docs/membership.md: the preset lan, which has memberlist's own timers.",
 	}
 	BFD = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "A router drops the routes of a dead node within 1.2 s.",
 			Page: "docs/performance.md", Words: "1.2 s",
 			Conditions: "BGP with BFD at 3 × 300 ms.",
-			Tests:      []string{"pkg/announcer/bgp TestBFDWithdrawsTheRoutesOfADeadNode"},
+			Tests:      []string{"pkg/announcer/bgp TestBFDWithdrawsTheRoutesOfADeadNode", "pkg/announcer/bgp/frrhost TestRouterLeavesADeadNodeByBFD"},
 		},
-		Figure: 1200 * time.Millisecond, Multiple: 4,
-		Without: 60 * time.Second, Evidence: "The default hold time of 90 s, less one keepalive interval (docs/bgp.md).",
+		Figure: 1200 * time.Millisecond, Multiple: 3,
+		Without: 60 * time.Second, Evidence: "By docs/bgp.md: the default hold time of 90 s, less one keepalive interval.",
 	}
 )
 
@@ -56,7 +65,7 @@ var (
 			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
 		Figure: 3 * time.Second, Multiple: 5,
-		Without: 40 * time.Second, Evidence: "Kubernetes alone needs about 50 s; beside MetalLB 51 s were measured (docs/performance.md).",
+		Without: 40 * time.Second, Evidence: "Measured in the same lab: 51 s with MetalLB, which marks no pods (docs/performance.md).",
 	}
 	DeadNodeRequests = Promise[int]{
 		Claim: Claim{
@@ -66,17 +75,50 @@ var (
 			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
 		Figure: 60, Multiple: 4,
-		Without: 867, Evidence: "Measured beside MetalLB, which marks no pods (docs/performance.md).",
+		Without: 867, Evidence: "Measured in the same lab with MetalLB (docs/performance.md).",
+	}
+	DeadNodeStragglers = Promise[int]{
+		Claim: Claim{
+			Says: "After the outage that a dead node causes, 10 more requests fail at most.",
+			Page: "docs/performance.md", Words: "10 of them",
+			Conditions: DeadNodeRequests.Conditions,
+			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests"},
+		},
+		Figure: 10, Multiple: 5,
+		Without: 125, Evidence: "Calculated: a quarter of the 500 requests that make test sends after the outage.",
 	}
 	PodsMarked = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "The pods of a dead node are marked as not ready within 3 s.",
-			Page: "docs/performance.md", Words: "3 s",
+			Page: "docs/performance.md", Words: "| 3 s |",
 			Conditions: DeadNodeOutage.Conditions,
-			Tests:      []string{"test/lab/scale TestDeadNodeAmongManyServices"},
+			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests", "test/lab/scale TestDeadNodeAmongManyServices"},
 		},
 		Figure: 3 * time.Second, Multiple: 5,
 		Without: 40 * time.Second, Evidence: DeadNodeOutage.Evidence,
+	}
+)
+
+// The control plane's address.
+var (
+	ControlPlaneFailover = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "The API is away for 1 s at most when the owner or its API server dies.",
+			Page: "docs/control-plane.md", Words: "1 s at most",
+			Conditions: "Layer 2, default settings, three machines that can ping each other. The dead machine did not lead etcd.",
+			Tests:      []string{"test/lab/bootstrap TestKubeadmThroughTheAddress"},
+		},
+		Figure: time.Second, Multiple: 4,
+		Without: 5800 * time.Millisecond, Evidence: "Measured: kube-vip's best, which elects by a Lease of 5 s (docs/comparison.md).",
+	}
+	ControlPlaneHandOver = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "A planned move delays a request by 1.5 s at most.",
+			Page: "docs/control-plane.md", Words: "1.5 s at most",
+			Conditions: "Another machine is ready. Only make soak judges the delay.",
+			Tests:      []string{"pkg/controlplane TestReplacingTheOwnerLosesNoRequest", "test/lab/bootstrap TestKubeadmThroughTheAddress"},
+		},
+		Figure: 1500 * time.Millisecond, Multiple: 1,
 	}
 )
 
@@ -90,6 +132,38 @@ var (
 			Tests:      []string{"test/lab/installed TestOnCall"},
 		},
 		Figure: 5 * time.Second, Multiple: 3,
-		Without: 30 * time.Second, Evidence: "A request to a dead node waits for the API server's timeout of 30 s.",
+		Without: 30 * time.Second, Evidence: "Not measured: the API server tries to reach a dead node for 30 s.",
+	}
+)
+
+// Big clusters.
+var (
+	Allocation = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "A new Service gets its address in 300 ms at the median.",
+			Page: "docs/performance.md", Words: "300 ms median",
+			Conditions: "1,000 Services are created at once. Only make soak has that many, and judges the time.",
+			Tests:      []string{"test/lab/e2e TestStormOfServices"},
+		},
+		Figure: 300 * time.Millisecond, Multiple: 1,
+	}
+	AnnouncerMemory = Promise[int]{ // in MiB
+		Claim: Claim{
+			Says: "An announcer needs 64 MiB of memory at most.",
+			Page: "docs/performance.md", Words: "64 MiB",
+			Conditions: "5,000 Services, 500 Nodes, Kubernetes 1.32 or newer. It owns ten addresses.",
+			Tests:      []string{"test/lab/scale TestAnnouncerOfABigCluster"},
+		},
+		Figure: 64, Multiple: 1,
+	}
+	AnnouncerCPU = Promise[float64]{ // in percent of a core
+		Claim: Claim{
+			Says: "An idle announcer needs 1 % of a core at most.",
+			Page: "docs/performance.md", Words: "1 %",
+			Conditions: AnnouncerMemory.Conditions,
+			Tests:      []string{"test/lab/scale TestAnnouncerOfABigCluster"},
+		},
+		Figure: 1, Multiple: 5,
+		Without: 100, Evidence: "Not measured: no feature saves this time. The bound catches a loop that never rests.",
 	}
 )

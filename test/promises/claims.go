@@ -1,0 +1,95 @@
+package promises
+
+// exact are the promises without a figure. Their tests allow nothing on any machine.
+var exact = []Claim{
+	{
+		Says: "An outage of the API server stops neither announcements nor failover.",
+		Page: "docs/design.md", Words: "stops neither announcements nor failover",
+		Conditions: "The announcers were running when it began.",
+		Tests:      []string{"test/lab/e2e TestAPIServerDownChangesNothing"},
+	},
+	{
+		Says: "A restart or a crash of the announcer moves no address and resets no connection.",
+		Page: "README.md", Words: "resets no connection",
+		Conditions: "Layer 2. The announcer is back within membership.standIn, a minute by default.",
+		Tests:      []string{"test/lab/e2e TestAddressesStayWithTheirMachines", "test/lab/e2e TestBusyMachineMovesNoAddress"},
+	},
+	{
+		Says: "A hand-over loses no ARP or NDP request.",
+		Page: "docs/placement.md", Words: "loses no ARP or NDP request",
+		Conditions: "Another node can announce the address.",
+		Tests:      []string{"test/lab/e2e TestOwnership", "test/lab/e2e TestSIGTERMOfTheOwnerLosesNoRequest", "test/lab/e2e TestDrainAnnotationLosesNoAnswer"},
+	},
+	{
+		Says: "A drain, a rebalance and a Service's rollout reset no TCP connection.",
+		Page: "docs/placement.md", Words: "TCP connections survive",
+		Conditions: "The nftables table is on, the Node addresses share a subnet, and the connection ends within linger.",
+		Tests:      []string{"test/lab/installed TestDatapath", "pkg/announcer/datapath TestConnectionsSurviveChainsOfMovesAndRestarts"},
+	},
+	{
+		Says: "An address leaves a node on which Kubernetes has died, or whose link the others no longer hear.",
+		Page: "docs/placement.md", Words: "Kubernetes dies",
+		Conditions: "Layer 2, and another node can announce the address.",
+		Tests:      []string{"test/lab/e2e TestAddressesAreNotLeftDark"},
+	},
+	{
+		Says: "A node that leaves by BGP loses no packet.",
+		Page: "docs/bgp.md", Words: "graceful leave",
+		Conditions: "The routers give graceful-shutdown the lowest preference, and another node advertises the address.",
+		Tests:      []string{"pkg/announcer/bgp TestPlannedLeaveLosesNoDatagram"},
+	},
+	{
+		Says: "A Service without a working address says why.",
+		Page: "docs/design.md", Words: "says why",
+		Conditions: "The API server and the controller work.",
+		Tests: []string{
+			"test/lab/e2e TestAnnouncedConditionTellsTheTruth", "test/lab/e2e TestServicesSayThatNoAnnouncerIsLeft",
+			"pkg/cloudprovider/ipam TestScenariosShowEveryReason",
+		},
+	},
+	{
+		Says: "No configuration change takes an address by surprise.",
+		Page: "docs/design.md", Words: "by surprise",
+		Conditions: "docs/allocation.md lists the changes that move an address on purpose.",
+		Tests: []string{
+			"test/lab/e2e TestPoolGrownAtTheLowEndMovesNobody", "test/lab/e2e TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders",
+			"test/lab/e2e TestDoubledPoolNameKeepsTheLastGoodDocument",
+		},
+	},
+	{
+		Says: "No Service's address is configured on a host's link, and no Node's own address is announced.",
+		Page: "docs/design.md", Words: "no Node's own address is announced",
+		Conditions: "Always.",
+		Tests:      []string{"test/lab/e2e TestKilledAnnouncerLeavesNothingOnTheNode", "test/lab/e2e TestNodeAddressIsNeverAnnounced"},
+	},
+	{
+		Says: "No Node is deleted without consent and lasting evidence.",
+		Page: "docs/design.md", Words: "No Node is deleted without",
+		Conditions: "Always.",
+		Tests:      []string{"pkg/cloudprovider TestNothingUnknownIsDeleted", "pkg/cloudprovider/instances/decide TestBreakerBoundsMassDeletions"},
+	},
+	{
+		Says: "At rest, only the leader's Lease is written.",
+		Page: "docs/design.md", Words: "only the leader's Lease is written",
+		Conditions: "No Service, Node or configuration changes.",
+		Tests:      []string{"test/lab/e2e TestNoiseCausesNeitherEventsNorWrites", "test/lab/e2e TestAnnouncedConditionTellsTheTruth"},
+	},
+	{
+		Says: "It passes 14 of Kubernetes' 17 tests for load balancers.",
+		Page: "docs/conformance.md", Words: "14 pass",
+		Conditions: "make conformance runs the specs. This test checks that each has its expected verdict on the page.",
+		Tests:      []string{"test/lab/conformance TestReferenceListsEachSpec"},
+	},
+	{
+		Says: "The control plane's address bypasses no firewall.",
+		Page: "docs/control-plane.md", Words: "the host's firewall applies",
+		Conditions: "Always.",
+		Tests:      []string{"pkg/controlplane TestFirewalldRefusesAtTheSharedAddressWhatItRefusesAtTheOwn"},
+	},
+	{
+		Says: "The control plane's address stays when a machine joins or returns.",
+		Page: "docs/control-plane.md", Words: "Nothing moves",
+		Conditions: "The owner's process does not stall for longer than the detection time.",
+		Tests:      []string{"pkg/controlplane TestMachineThatReturnsDisplacesNobody", "pkg/controlplane TestJoinerLeavesTheAddressToAnOwnerThatStalls"},
+	},
+}
