@@ -17,6 +17,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -94,8 +95,8 @@ func (l *lan) losesNoRequest(m *machine, hosts []*wire.Host, change func()) {
 				_, err := get(from, "https://"+hostPort(address, m.flags.Port))
 				took := time.Since(begin)
 				reset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ECONNABORTED)
-				stalled := reset && took > owner.PauseFor // the test's machine is busy
-				if err != nil && !stalled || soaking() && took > 1500*time.Millisecond {
+				overdue := reset && took > owner.PauseFor // the manual gives a running request that long
+				if err != nil && !overdue || promises.Soak() && took > promises.ControlPlaneHandOver.Figure {
 					l.t.Errorf("from %s to %s after %v: %v", from.Name, address, took, err)
 				}
 			})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -226,9 +227,40 @@ func TestMachineThatReturnsDisplacesNobody(t *testing.T) {
 	l.hasNoAddress(a)
 }
 
+// A process that stalls answers neither gossip nor the probe for IPv6. The stall is shorter
+// than the detection time, and longer than a search and a probe would take without a reason
+// to wait.
+func TestJoinerLeavesTheAddressToAnOwnerThatStalls(t *testing.T) {
+	t.Parallel()
+	const stall, margin = 1200 * time.Millisecond, 500 * time.Millisecond
+	canary.Run(t, margin, func(t testing.TB) {
+		l, a, b, _ := buildLAN(t)
+		l.only(a, b)
+		l.each((*machine).startAPI)
+		a.start()
+		l.reaches(l.client, a)
+		conns := l.connect(l.client, a)
+		a.signal(syscall.SIGSTOP)
+		b.start()
+		l.complains(b, "looking for the machine that holds the address")
+		time.Sleep(stall)
+		a.signal(syscall.SIGCONT)
+		l.agree(nil, a, b)
+		if strings.Contains(b.log.String(), "to="+b.Name) {
+			t.Fatal("the joiner has taken the address")
+		}
+		l.agree(a, a, b)
+		l.alive(conns)
+	})
+}
+
+// Requests have half a second to finish, so no other test runs beside this one.
 func TestReplacingTheOwnerLosesNoRequest(t *testing.T) {
-	l, a, b, c := newLAN(t)
-	l.each(func(m *machine) { m.flags.Detection = "fast" }) // scripts/test runs it alone
+	canary.Run(t, canary.Detection, replaceTheOwner)
+}
+
+func replaceTheOwner(t testing.TB) {
+	l, a, b, c := buildLAN(t)
 	l.boot()
 	hosts := []*wire.Host{l.client, a.Host, b.Host, c.Host}
 	l.losesNoRequest(a, hosts, func() {

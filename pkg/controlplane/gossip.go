@@ -115,6 +115,7 @@ func (g *gossip) update(now time.Time, nodes map[string]apiserver.Node) owner.Vi
 		_, hasNode := nodes[name]
 		return !hasNode && now.Sub(a.seen) > rememberMember
 	})
+	v.Complete = len(nodes) > 0 && len(g.absent(v, nodes)) == 0
 	if v.LastTerm = v.Term(); v.LastTerm != g.term {
 		g.term, g.lastTerm, g.changed = v.LastTerm, g.term, now
 		g.changes++

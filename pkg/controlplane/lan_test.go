@@ -19,6 +19,8 @@ import (
 	"github.com/vishvananda/netlink"
 	kubenet "k8s.io/apimachinery/pkg/util/net"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -30,6 +32,8 @@ const (
 	kubeletVariable = "CCM_TEST_KUBELET"       // makes it print the address that a kubelet would choose
 )
 
+// The machines have the default settings, which take a stall of a second for a death. So
+// scripts/test runs this package when nothing else runs.
 func TestMain(m *testing.M) {
 	switch {
 	case os.Getenv(kubeletVariable) != "":
@@ -57,27 +61,16 @@ func runMachine() error {
 	return Run(ctx, os.Args[1], s, slog.New(slog.NewTextHandler(os.Stderr, nil)))
 }
 
-func soaking() bool { return os.Getenv("CCM_SOAK") != "" }
-
-// detection is the default in a soak. Beside other tests a process may stall for a
-// second, which the default takes for its death.
-func detection() string {
-	if soaking() {
-		return "fast"
-	}
-	return "lan"
-}
-
 // slow leaves a test to make soak.
 func slow(t *testing.T) {
-	if !soaking() {
+	if !promises.Soak() {
 		t.Skip("slow: set CCM_SOAK=1")
 	}
 }
 
 // lan is a switch with a client and three machines, on which nothing runs yet.
 type lan struct {
-	t           *testing.T
+	t           testing.TB
 	hub, client *wire.Host
 	machines    []*machine
 }
@@ -97,6 +90,11 @@ type machine struct {
 
 func newLAN(t *testing.T) (l *lan, a, b, c *machine) {
 	t.Parallel()
+	return buildLAN(t)
+}
+
+// buildLAN is newLAN for a trial, and for a test that runs before the parallel ones.
+func buildLAN(t testing.TB) (l *lan, a, b, c *machine) {
 	wire.Need(t, "ip", "nft")
 	l = &lan{t: t, hub: wire.NewHost(t, "switch")}
 	for _, name := range []string{"eth0", "eth1"} { // each bridge is named after the links that it joins
@@ -165,7 +163,7 @@ func (l *lan) kubeconfig(server, token string) string {
 func (l *lan) machine(number int) *machine {
 	own := fmt.Sprint("192.0.2.", number)
 	m := &machine{Host: l.host(fmt.Sprint("m", number), number), lan: l, number: number, flags: Flags{
-		Addresses: []string{shared4, shared6}, Port: 443, GossipPort: 7960, Detection: detection(),
+		Addresses: []string{shared4, shared6}, Port: 443, GossipPort: 7960, Detection: string(config.Fast),
 		Kubeconfig: l.kubeconfig(own, "first"), KeyFile: l.file("key", "secret"),
 	}}
 	m.s = server{bind: "[::]:6443", token: "first", nodeAddress: own}
@@ -188,40 +186,15 @@ func (l *lan) each(do func(*machine)) {
 	}
 }
 
-// boot starts the machines in order, so the first one owns the address. If that one
-// stalls just when another joins, it answers neither gossip nor the probe for IPv6, and
-// may lose the address. Beside other tests the others then start again.
+// boot starts the machines in order, so the first one owns the address.
 func (l *lan) boot() {
 	l.t.Helper()
-	first := l.machines[0]
-	first.startAPI()
-	first.start()
-	l.agree(first, first)
-	for _, m := range l.machines[1:] {
+	for i, m := range l.machines {
 		m.startAPI()
+		m.start()
+		l.agree(l.machines[0], l.machines[:i+1]...)
 	}
-	for tries := 1; !l.join(); tries++ {
-		if soaking() || tries == 3 {
-			l.t.Fatal("a machine that joins takes the address")
-		}
-	}
-	l.reaches(l.client, first)
-}
-
-// join starts all machines but the first. If one takes the address, it stops them again.
-func (l *lan) join() bool {
-	l.t.Helper()
-	first, others := l.machines[0], l.machines[1:]
-	for i, m := range others {
-		if m.start(); l.agree(nil, l.machines[:i+2]...) != first {
-			for _, started := range others[:i+1] {
-				started.stop()
-			}
-			l.agree(first, first)
-			return false
-		}
-	}
-	return true
+	l.reaches(l.client, l.machines[0])
 }
 
 // bootApart is boot for machines that do not meet.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -17,9 +18,6 @@ import (
 
 const (
 	passEvery = 100 * time.Millisecond
-
-	// MeetWithin is how long a new process looks for the others before it acts alone.
-	MeetWithin = 500 * time.Millisecond
 
 	routersWithin = 20 * time.Second
 
@@ -48,6 +46,7 @@ type loop struct {
 	handOver owner.HandOver
 
 	started  time.Time
+	searched bool // for the holder, which only a new process does
 	stopping bool
 	tookAt   time.Time // when this machine last became the holder
 	failure  error     // why the address could not be served
@@ -90,7 +89,10 @@ func (l *loop) pass(ctx context.Context) {
 	}
 	absent := l.gossip.absent(l.view, f.nodes)
 	l.gossip.publish(member{Machine: l.self, links: linksOf(f.want)}, absent, f.nodes)
-	if !l.starting(f) {
+	switch {
+	case !l.searched:
+		l.reportWaiting("looking for the machine that holds the address")
+	case !f.unprobed:
 		l.report(f, absent)
 	}
 }
@@ -105,6 +107,7 @@ func (l *loop) decide(f *facts) {
 		f.problem("this machine has released the address, because one that it cannot see may be ready")
 	}
 	noLink := l.layer2 != nil && len(f.want) == 0
+	l.searched = l.searched || !l.view.Searches(f.now.Sub(l.started), l.unnoticedStall())
 	l.self.Passive = l.starting(f) || noLink || retreats || l.failure != nil
 
 	s := owner.Situation{
@@ -123,8 +126,15 @@ func (l *loop) decide(f *facts) {
 	l.self.Leaving = l.handOver.Leaving()
 }
 
-func (l *loop) starting(f *facts) bool {
-	return f.unprobed || len(l.view.Others) == 0 && f.now.Sub(l.started) < MeetWithin
+func (l *loop) starting(f *facts) bool { return f.unprobed || !l.searched }
+
+// unnoticedStall is how long a living holder may leave a probe unanswered. Its kernel
+// answers ARP, but only its process answers NDP.
+func (l *loop) unnoticedStall() time.Duration {
+	if l.layer2 == nil || !slices.ContainsFunc(l.addresses, netip.Addr.Is6) {
+		return 0
+	}
+	return l.noticeWithin()
 }
 
 // machines returns the live machines, this one included, by name.

@@ -13,7 +13,12 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 )
+
+// probeFor is the detection time of machines without gossip: how long a probe waits.
+const probeFor = 200 * time.Millisecond
 
 func TestMachinesMeetThroughTheAddress(t *testing.T) {
 	l, a, b, c := newLAN(t)
@@ -53,16 +58,16 @@ func TestOwnerWithoutGossipSaysWhyAndReleasesTheAddress(t *testing.T) {
 			if !c.quick {
 				slow(t)
 			}
-			l, a, b, d := newLAN(t)
-			l.each(c.apart)
-			if !soaking() { // an owner that stalls for 200 ms answers no probe for IPv6
-				l.each(func(m *machine) { m.flags.Addresses = []string{shared4} })
-			}
-			l.bootApart()
-			l.complains(a, c.problem)
-			c.fault(a)
-			l.hasNoAddress(a)
-			l.reaches(l.client, b, d)
+			t.Parallel()
+			canary.Run(t, probeFor, func(t testing.TB) {
+				l, a, b, d := buildLAN(t)
+				l.each(c.apart)
+				l.bootApart()
+				l.complains(a, c.problem)
+				c.fault(a)
+				l.hasNoAddress(a)
+				l.reaches(l.client, b, d)
+			})
 		})
 	}
 }

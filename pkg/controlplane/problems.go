@@ -38,6 +38,11 @@ func (l *loop) report(f *facts, absent map[string]netip.Addr) {
 	}
 }
 
+// reportWaiting says why a new process takes no part yet. It also lets the liveness probe succeed.
+func (l *loop) reportWaiting(why string) {
+	l.status.swap(report.Report{Machine: l.self.Name, Addresses: l.addresses, Problems: []string{why}})
+}
+
 // ownerProblems repeats what the gossip says about the owner, so that any machine's page shows it.
 func (l *loop) ownerProblems(f *facts, r report.Report) {
 	i := slices.IndexFunc(l.view.Others, func(m owner.Machine) bool { return m.Name == r.Owner })

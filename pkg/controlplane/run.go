@@ -22,7 +22,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/apiserver"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/report"
 )
 
 // Run takes part as the machine called name until ctx ends, and then hands the
@@ -117,7 +116,7 @@ func (l *loop) awaitFiles(ctx context.Context) bool {
 			l.log.Info("waiting for a file", "path", path)
 		}
 		for missing(path) {
-			l.status.swap(report.Report{Machine: l.self.Name, Addresses: l.addresses, Problems: []string{"waiting for the file " + path}})
+			l.reportWaiting("waiting for the file " + path)
 			if !sleep(ctx, passEvery) {
 				return false
 			}

@@ -107,13 +107,18 @@ func (l *loop) release(e *endpoint, reset bool) {
 	}
 }
 
-// lifetime is how long the address outlasts a crash or a stall of this process.
-// That is about as long as the other machines or the routers need to notice, or a
-// minute if there is no other machine.
+// lifetime is how long the address outlasts a crash or a stall of this process: until
+// that is noticed, or a minute if there is no other machine.
 func (l *loop) lifetime() time.Duration {
 	if len(l.gossip.met) == 0 {
 		return time.Minute
 	}
+	return l.noticeWithin()
+}
+
+// noticeWithin is about how long the other machines or the routers need to notice that
+// a process has ended.
+func (l *loop) noticeWithin() time.Duration {
 	switch detection := config.Detection(l.flags.Detection); {
 	case detection == config.WAN:
 		return time.Minute

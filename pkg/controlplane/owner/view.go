@@ -1,12 +1,16 @@
 package owner
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // View is what one machine knows of the others.
 type View struct {
 	Others   []Machine
 	Nodes    int  // control-plane Nodes; 0: not known
 	Isolated bool // gossip has fallen silent
+	Complete bool // the Nodes are known, and each has a machine in the gossip
 
 	// LastTerm is the highest term that another machine has, or had a moment ago.
 	LastTerm uint32
@@ -65,6 +69,17 @@ func (v View) Minority() bool { return 2*(len(v.Others)+1) <= v.Nodes }
 
 // InDoubt tells whether a holder may be alive out of sight.
 func (v View) InDoubt() bool { return v.Term() == 0 && (v.Isolated || v.Minority()) }
+
+// meetWithin is how long a new process looks for the others before it acts alone.
+const meetWithin = 500 * time.Millisecond
+
+// Searches tells whether a process of this age still looks for the holder, and so takes
+// nothing yet. stall is how long a living holder may answer neither gossip nor probes.
+// The search is shorter if every machine has said that it holds nothing.
+func (v View) Searches(age, stall time.Duration) bool {
+	allHeard := v.Complete && !slices.ContainsFunc(v.Others, func(m Machine) bool { return !m.Known })
+	return len(v.Others) == 0 && age < meetWithin || v.LastTerm == 0 && !allHeard && age < stall
+}
 
 // MustProbe tells whether an elected machine leaves an address to whoever answers
 // for it on the link. It need not if it holds the address or follows a known holder.

@@ -1,6 +1,34 @@
 package owner
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
+
+func TestSearchForTheHolder(t *testing.T) {
+	const stall = 2 * time.Second
+	idle, unheard := at(Ready), Machine{}
+	for name, c := range map[string]struct {
+		view        View
+		stall, want time.Duration
+	}{
+		"alone":                           {View{}, stall, stall},
+		"alone, and a kernel would reply": {View{}, 0, meetWithin},
+		"the only Node":                   {View{Complete: true}, stall, meetWithin},
+		"with another that joins":         {View{Others: []Machine{idle}}, stall, stall},
+		"all are there":                   {View{Others: []Machine{idle}, Complete: true}, stall, 0},
+		"one has not told its state":      {View{Others: []Machine{unheard}, Complete: true}, stall, stall},
+		"the holder is there":             {View{Others: []Machine{at(Ready, holds)}, LastTerm: 2}, stall, 0},
+	} {
+		var age time.Duration
+		for age < time.Minute && c.view.Searches(age, c.stall) {
+			age += 100 * time.Millisecond
+		}
+		if age != c.want {
+			t.Errorf("%s: it searches for %s, want %s", name, age, c.want)
+		}
+	}
+}
 
 func TestTakingTheAddress(t *testing.T) {
 	for name, c := range map[string]struct {
