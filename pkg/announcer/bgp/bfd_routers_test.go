@@ -1,6 +1,7 @@
 package bgp_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -21,8 +22,8 @@ func soak() bool { return os.Getenv("CCM_SOAK") != "" }
 
 // bfdRouter is a real router with an IPv4 and an IPv6 session with n1, both with BFD.
 type bfdRouter interface {
-	// bfdUp returns nil if both BFD sessions are up and use our transmit interval.
-	bfdUp(interval time.Duration) error
+	// bfdUp returns nil if both BFD sessions are up and use our transmit interval and multiplier.
+	bfdUp(interval time.Duration, multiplier int) error
 }
 
 // bfdRouters start the routers. Their intervals are 300 ms.
@@ -73,16 +74,17 @@ protocol bgp four from node { neighbor 192.0.2.11 as 64500; ipv4 { import all; e
 protocol bgp six from node { neighbor 2001:db8::11 as 64500; ipv6 { import all; export none; }; }
 `
 
-func (f *frr) bfdUp(interval time.Duration) error {
+func (f *frr) bfdUp(interval time.Duration, multiplier int) error {
 	out := f.vtysh("show bfd peers json")
 	var peers []struct {
-		Status   string
-		Transmit int64 `json:"remote-transmit-interval"`
+		Status     string
+		Transmit   int64 `json:"remote-transmit-interval"`
+		Multiplier int   `json:"remote-detect-multiplier"`
 	}
 	f.Must(json.Unmarshal([]byte(out), &peers))
 	up := 0
 	for _, p := range peers {
-		if p.Status == "up" && p.Transmit == interval.Milliseconds() {
+		if p.Status == "up" && p.Transmit == interval.Milliseconds() && p.Multiplier == multiplier {
 			up++
 		}
 	}
@@ -92,12 +94,12 @@ func (f *frr) bfdUp(interval time.Duration) error {
 	return nil
 }
 
-func (b *bird) bfdUp(interval time.Duration) error {
+func (b *bird) bfdUp(interval time.Duration, multiplier int) error {
 	out, err := b.ask("show bfd sessions")
 	b.Must(err)
 	up := 0
 	for line := range strings.Lines(out) { // address, interface, state, since, interval, timeout
-		if f := strings.Fields(line); len(f) == 6 && f[2] == "Up" && f[5] == fmt.Sprintf("%.3f", float64(bfdMultiplier())*interval.Seconds()) {
+		if f := strings.Fields(line); len(f) == 6 && f[2] == "Up" && f[5] == fmt.Sprintf("%.3f", float64(multiplier)*interval.Seconds()) {
 			up++
 		}
 	}
@@ -109,7 +111,7 @@ func (b *bird) bfdUp(interval time.Duration) error {
 
 const bfdInterval = 300 * time.Millisecond
 
-// bfdMultiplier is 3 where times are judged. Elsewhere it leaves room for a busy machine.
+// bfdMultiplier is for the tests that judge no time. Beside other tests it leaves room for a stall.
 func bfdMultiplier() int {
 	if soak() {
 		return 3
@@ -141,6 +143,8 @@ type bfdLAN struct {
 	t       *testing.T
 	daemon  bfdRouter
 	speaker *bgp.Speaker
+
+	multiplier int // of the speaker, if startSpeaker has made it
 }
 
 // withEachRouter runs a test against FRR and BIRD.
@@ -164,7 +168,9 @@ func newBFDLAN(t *testing.T, start func(*host) bfdRouter, edit func(*config.Peer
 func (l *bfdLAN) startSpeaker(edit func(*config.Peer)) {
 	l.t.Helper()
 	l.speaker = l.nodes[0].speaker(nil)
-	l.speaker.Set(bfdPeerings(edit))
+	peerings := bfdPeerings(edit)
+	l.multiplier = peerings[0].Peer.BFD.DetectMultiplier
+	l.speaker.Set(peerings)
 	l.waitUp(bfdInterval)
 }
 
@@ -172,7 +178,7 @@ func (l *bfdLAN) startSpeaker(edit func(*config.Peer)) {
 func (l *bfdLAN) waitUp(interval time.Duration) {
 	l.t.Helper()
 	waitBFD(l.t, l.speaker, "up", "")
-	eventually(l.t, func() error { return l.daemon.bfdUp(interval) })
+	eventually(l.t, func() error { return l.daemon.bfdUp(interval, cmp.Or(l.multiplier, bfdMultiplier())) })
 	l.waitRoutes(patience, 2)
 }
 

@@ -36,7 +36,7 @@ func TestBFDHasNoFalseDownInAnHour(t *testing.T) {
 	}
 	for _, l := range lans {
 		l.wantNoReset()
-		if err := l.daemon.bfdUp(bfdInterval); err != nil {
+		if err := l.daemon.bfdUp(bfdInterval, l.multiplier); err != nil {
 			t.Error(err)
 		}
 	}

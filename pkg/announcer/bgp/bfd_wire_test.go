@@ -11,21 +11,27 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
+// This test has the manual's profile, so scripts/test runs it when nothing else runs.
 func TestBFDWithdrawsTheRoutesOfADeadNode(t *testing.T) {
-	for name, edit := range map[string]func(*config.Peer){"plain": nil, "graceful restart": keptFor(2 * time.Minute)} {
+	for name, restart := range map[string]func(*config.Peer){"plain": func(*config.Peer) {}, "graceful restart": keptFor(2 * time.Minute)} {
 		t.Run(name, func(t *testing.T) {
+			edit := func(p *config.Peer) {
+				restart(p)
+				p.BFD.ReceiveInterval, p.BFD.DetectMultiplier = bfdInterval, 3
+			}
 			withEachRouter(t, edit, func(t *testing.T, l *bfdLAN) {
 				l.keepsRoutes(time.Second) // until the Poll Sequences have ended
 				l.wantNoReset()
 				restore := l.isolate()
 				began := time.Now()
-				l.waitRoutes(30*time.Second, 0)
+				l.waitRoutes(patience, 0)
 				took := time.Since(began)
 				t.Logf("the routes were gone after %s", took)
-				if soak() && took > 1200*time.Millisecond {
-					t.Errorf("took %s, want 1.2s at most", took)
+				if err := promises.BFD.Check(took); err != nil {
+					t.Error(err)
 				}
 				eventually(t, func() error { return noneEstablished(l.speaker) })
 				restore()

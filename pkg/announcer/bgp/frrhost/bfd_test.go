@@ -14,6 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // mute drops all that a host sends, without its peers' links going down.
@@ -29,8 +30,7 @@ func (h *host) reaches(prefix string) bool {
 }
 
 // A node that dies takes no link of the router down. Without BFD its routes
-// would stay for the hold time. The 1.2 s that are promised are judged on a quiet
-// machine only.
+// would stay for the hold time. scripts/test runs this when nothing else runs.
 func TestRouterLeavesADeadNodeByBFD(t *testing.T) {
 	need(t, "nft")
 	node, tor := newHost(t, "n"), newHost(t, "t")
@@ -66,12 +66,8 @@ func TestRouterLeavesADeadNodeByBFD(t *testing.T) {
 	})
 	took := time.Since(began)
 	t.Logf("the router stopped using the node after %s", took)
-	within := 10 * time.Second
-	if os.Getenv("CCM_SOAK") == "1" {
-		within = 1200 * time.Millisecond
-	}
-	if took > within {
-		t.Errorf("took %s, want %s at most", took, within)
+	if err := promises.BFD.Check(took); err != nil {
+		t.Error(err)
 	}
 	if got := tor.vtysh("show bfd peers"); !strings.Contains(got, "Status: down") {
 		t.Errorf("not for BFD:\n%s", got)
