@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,11 +17,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // soak returns the first value on a shared machine, and the second in a soak.
 func soak[T any](usual, soaking T) T {
-	if os.Getenv("CCM_SOAK") != "" {
+	if promises.Soak() {
 		return soaking
 	}
 	return usual
@@ -91,15 +91,16 @@ func handedOver(t *testing.T, from, to string, attempts observe.Attempts) {
 	if len(lost) > 0 || from == to {
 		t.Error("want another owner and no lost request")
 	}
-	if slices.ContainsFunc(attempts, func(a observe.Attempt) bool { return soak(false, a.Took > 1500*time.Millisecond) }) {
-		t.Error("want no request to wait for more than 1.5 s")
+	delay := promises.ControlPlaneHandOver.Figure
+	if slices.ContainsFunc(attempts, func(a observe.Attempt) bool { return promises.Soak() && a.Took > delay }) {
+		t.Errorf("want no request to wait for more than %s", delay)
 	}
 }
 
 func (c *cluster) killAPIServer(t *testing.T) {
 	for range soak(1, 4) {
 		owner := c.owner(t, machines...)
-		c.outage(t, soak(4*time.Second, time.Second), func() error { return c.KillProgram(owner, "kube-apiserver") })
+		c.outage(t, promises.ControlPlaneFailover.Bound(), func() error { return c.KillProgram(owner, "kube-apiserver") })
 		if c.owner(t, machines...) == owner {
 			t.Errorf("the address is still on %s", owner)
 		}
@@ -117,7 +118,7 @@ func (c *cluster) pullPlug(t *testing.T) {
 	}
 	t.Run("of a follower in etcd", func(t *testing.T) {
 		for range soak(1, 20) {
-			pull(t, soak(4*time.Second, time.Second), func(owner string) string { return without(owner)[0] })
+			pull(t, promises.ControlPlaneFailover.Bound(), func(owner string) string { return without(owner)[0] })
 		}
 	})
 	t.Run("of the leader of etcd", func(t *testing.T) {

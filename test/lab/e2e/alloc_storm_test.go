@@ -15,17 +15,15 @@ import (
 	apiwatch "k8s.io/apimachinery/pkg/watch"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // stormPool has room for every storm. Nothing serves its Services, so that
 // nothing is announced and the machine has its time for the API.
 var stormPool = document + "- name: storm\n  autoAssign: false\n  addresses: [10.99.0.0/20]\n"
 
-// Bounds, twice what is promised.
-const (
-	lagBound   = 600 * time.Millisecond
-	crashBound = 40 * time.Second
-)
+// crashBound is how long a storm may take to end after its leader was killed.
+const crashBound = 40 * time.Second
 
 // A storm is a namespace in which many Services are created at once. It notes
 // when each was created and when it was seen with an address.
@@ -178,8 +176,8 @@ func TestStormOfServices(t *testing.T) {
 	lags := s.lags()
 	t.Logf("%d Services created in %.1f s; the last had its address %.1f s after the first was asked for; lag: median %.0f ms, p99 %.0f ms, worst %.0f ms", n,
 		created.Seconds(), last.Sub(mark).Seconds(), lags[n/2].Seconds()*1000, lags[n*99/100].Seconds()*1000, lags[n-1].Seconds()*1000)
-	if soak() && lags[n/2] > lagBound {
-		t.Errorf("the median of the lag is %s", lags[n/2])
+	if err := promises.Allocation.Check(lags[n/2]); soak() && err != nil {
+		t.Error(err)
 	}
 	log, err := cluster.Audit(mark)
 	must(t, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // A fault befalls a node until it is mended.
@@ -36,18 +37,32 @@ const (
 	blinds          // the node does not learn of new homes
 )
 
+// in tells whether one of the faults has the effect.
+func (e effect) in(pair []fault) bool {
+	return slices.ContainsFunc(pair, func(f fault) bool { return f.effect == e })
+}
+
 // bounds returns for how long an address may be unanswered during two faults, and for how
-// long two MACs may answer. Beside other labs, an announcer may itself have to wait a second
-// or two for a processor.
-func bounds(pair []fault) (gap, overlap time.Duration) {
-	has := func(e effect) bool { return slices.ContainsFunc(pair, func(f fault) bool { return f.effect == e }) }
-	switch {
-	case has(silences) && has(blinds): // it may name another owner until its watch is back
-		return time.Minute, time.Minute
-	case has(silences), has(ends) && has(deafens):
-		return 2 * byGossip.worst, time.Second
+// long two MACs may answer.
+func bounds(pair []fault) (dark, twice time.Duration) {
+	if silences.in(pair) || ends.in(pair) && deafens.in(pair) {
+		return 2 * promises.FailoverByGossip.Bound(), time.Second // one takeover for each fault
 	}
 	return time.Duration(times(3, 1)) * time.Second, time.Second
+}
+
+// watchBackWithin is how long the known fault failover-without-api-server can last. By then
+// the node's watch is back, or the node has found itself stale.
+const watchBackWithin = time.Minute
+
+// broken fails the test, unless the pair of faults brings a known fault about.
+func broken(t *testing.T, pair []fault, long time.Duration, how error) {
+	t.Helper()
+	if silences.in(pair) && blinds.in(pair) && long <= watchBackWithin {
+		promises.Known("failover-without-api-server").Seen(t, how)
+		return
+	}
+	t.Error(how)
 }
 
 // dropGossip drops what goes to a host's gossip port (daddr), or from the host to that
@@ -174,22 +189,33 @@ func (f *fleet) befall(t *testing.T, r *rand.Rand, cuts cutLog, apiOutage bool) 
 		for _, gap := range o.Gaps(longest) {
 			asking := time.Duration(len(o.Questions(gap.From, gap.To))) * fleetEvery // less if the client got no CPU
 			if gap.To.After(mark) && asking >= longest {
-				t.Errorf("%s was not answered for %s from %s on, want %s at most", a, gap.Length(), gap.From.Format("15:04:05.000"), longest)
+				broken(t, pair, gap.Length(), fmt.Errorf("%s was not answered for %s from %s on, want %s at most", a, gap.Length(), gap.From.Format("15:04:05.000"), longest))
 			}
 		}
+		if long, err := overlap(o, mark, longestOverlap); err != nil {
+			broken(t, pair, long, fmt.Errorf("%s: %w", a, err))
+		}
 	}
-	f.oneMAC(t, mark, longestOverlap)
 }
 
 // oneMAC fails the test if two MACs have answered for an address for longer than a bound.
 func (f *fleet) oneMAC(t *testing.T, since time.Time, bound time.Duration) {
 	t.Helper()
 	for _, a := range f.addresses {
-		o := f.watcher.Of(a)
-		if from, long := twoMACs(o.Replies(since, time.Time{})); long > bound {
-			t.Errorf("%v answered for %s for %s from %s on, want %s at most", o.MACs(from, from.Add(long)), a, long, from.Format("15:04:05.000"), bound)
+		if _, err := overlap(f.watcher.Of(a), since, bound); err != nil {
+			t.Errorf("%s: %v", a, err)
 		}
 	}
+}
+
+// overlap returns the longest time for which two MACs have answered, and an error if that
+// exceeds a bound.
+func overlap(o *observe.Observation, since time.Time, bound time.Duration) (time.Duration, error) {
+	from, long := twoMACs(o.Replies(since, time.Time{}))
+	if long <= bound {
+		return long, nil
+	}
+	return long, fmt.Errorf("%v answered for %s from %s on, want %s at most", o.MACs(from, from.Add(long)), long, from.Format("15:04:05.000"), bound)
 }
 
 // twoMACs returns the longest stretch in which the replies kept changing their MAC.

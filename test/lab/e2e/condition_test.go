@@ -147,7 +147,7 @@ func TestDrainAnnotationLosesNoAnswer(t *testing.T) {
 	drainNode(t, was, true)
 	reply, err := o.WaitOther(bounded(t), mark, macOf(was))
 	must(t, err)
-	next := single(t, o, reply.Time, worstBound)
+	next := single(t, o, reply.Time, byGossip.worst)
 	saysAnnounced(t, svc, metav1.ConditionTrue, "Layer2", fmt.Sprintf("announcing %s from %s, eth0", vip, next))
 	drainNode(t, was, false)
 	waitFor(t, o, was)

@@ -9,24 +9,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// The bounds of a takeover on a machine that runs five labs at once. test/simulator
-// holds the promises themselves.
-const (
-	medianBound = 2 * time.Second
-	worstBound  = 3 * time.Second
-	healBound   = 6 * time.Second
-)
+// healBound is how long an address may need to have one MAC again after a fault has ended.
+const healBound = 6 * time.Second
 
 // A dead machine is found by echo requests. Gossip finds a dead announcer, and a
-// machine that too few others can watch. A soak has the machine to itself, and
-// holds echo requests to twice the promise.
+// machine that too few others can watch.
 var (
-	byEcho   = takeover{600 * time.Millisecond, time.Duration(times(3, 1)) * time.Second}
-	byGossip = takeover{medianBound, worstBound}
+	byEcho   = takeover{promises.Failover.Bound(), promises.SlowestFailover.Bound()}
+	byGossip = takeover{promises.FailoverByGossip.Figure, promises.FailoverByGossip.Bound()}
 )
 
 // heal plugs hosts in again and waits until the installation is whole.
@@ -38,14 +34,14 @@ func heal(t *testing.T, hosts ...string) {
 
 // whole waits until every announcer sees all others, ready to announce, on links
 // that are up.
-func whole(t *testing.T) {
+func whole(t testing.TB) {
 	t.Helper()
 	must(t, installed.Ready(bounded(t)))
 	allSeeAll(t)
 }
 
 // allSeeAll is whole for announcers that need not be Ready yet.
-func allSeeAll(t *testing.T) {
+func allSeeAll(t testing.TB) {
 	t.Helper()
 	eventually(t, "every announcer to see all others", func(ctx context.Context) error {
 		for _, n := range names() {
@@ -65,7 +61,7 @@ func allSeeAll(t *testing.T) {
 }
 
 // startMissing starts the announcers that a failed test has left stopped.
-func startMissing(t *testing.T) {
+func startMissing(t testing.TB) {
 	for _, n := range names() {
 		if installed.Announcer(n).Running() {
 			continue
@@ -79,7 +75,7 @@ func startMissing(t *testing.T) {
 // single waits until exactly one MAC has answered for a whole second after a
 // time, and returns its host. It fails the test if that began later than bound
 // after it.
-func single(t *testing.T, o *observe.Observation, from time.Time, bound time.Duration) string {
+func single(t testing.TB, o *observe.Observation, from time.Time, bound time.Duration) string {
 	t.Helper()
 	mac, since, err := o.WaitAlone(bounded(t), from, time.Second)
 	must(t, err)
@@ -106,20 +102,29 @@ func TestOwnerCutFromTheSwitchIsReplaced(t *testing.T) {
 func pullPlugs(t *testing.T, o *observe.Observation, n int) []time.Duration {
 	var gaps []time.Duration
 	for range n {
-		who := owner(t, o)
-		must(t, cluster.Cut(t.Context(), who))
-		mark := time.Now()
-		reply, err := o.WaitOther(bounded(t), mark, macOf(who))
-		must(t, err)
-		gaps = append(gaps, reply.Time.Sub(mark))
+		var gap time.Duration
+		canary.Run(t, canary.Detection, func(t testing.TB) { gap = pullPlug(t, o) })
+		gaps = append(gaps, gap)
+	}
+	return gaps
+}
 
+// pullPlug cuts the owner off and plugs it in again. It returns how long the takeover took.
+func pullPlug(t testing.TB, o *observe.Observation) time.Duration {
+	who := owner(t, o)
+	must(t, cluster.Cut(t.Context(), who))
+	mark := time.Now()
+	t.Cleanup(func() {
 		healed := time.Now()
 		must(t, cluster.Heal(context.Background(), who))
 		single(t, o, healed, healBound)
 		allSeeAll(t)
 		time.Sleep(time.Second)
-	}
-	return gaps
+	})
+	reply, err := o.WaitOther(bounded(t), mark, macOf(who))
+	must(t, err)
+	must(t, promises.SlowestFailover.Check(reply.Time.Sub(mark)))
+	return reply.Time.Sub(mark)
 }
 
 // judge prints a distribution and holds it to the bounds of a takeover.

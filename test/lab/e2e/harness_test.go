@@ -32,22 +32,22 @@ const askEvery = 20 * time.Millisecond
 
 // The words of package expect, which every line of these tests is full of.
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	expect.Must(t, err)
 }
 
-func bounded(t *testing.T) context.Context {
+func bounded(t testing.TB) context.Context {
 	t.Helper()
 	return expect.Bounded(t)
 }
 
-func eventually(t *testing.T, what string, ok func(ctx context.Context) error) {
+func eventually(t testing.TB, what string, ok func(ctx context.Context) error) {
 	t.Helper()
 	expect.Eventually(t, what, ok)
 }
 
-func eventuallyWithin(t *testing.T, limit time.Duration, what string, ok func(ctx context.Context) error) {
+func eventuallyWithin(t testing.TB, limit time.Duration, what string, ok func(ctx context.Context) error) {
 	t.Helper()
 	expect.Within(t, limit, what, ok)
 }
@@ -170,7 +170,7 @@ func look(t *testing.T, a netip.Addr) *observe.Observation {
 
 // owner returns the host whose MAC answers. After a change it waits until one
 // alone has answered for a second.
-func owner(t *testing.T, o *observe.Observation) string {
+func owner(t testing.TB, o *observe.Observation) string {
 	t.Helper()
 	return single(t, o, time.Now().Add(-time.Second), healBound)
 }

@@ -74,7 +74,7 @@ func tellLogs(t *testing.T) {
 
 // settled waits until each address has one owner alone for a second after a
 // time, and returns them. One that took longer than bound fails the test.
-func (f *fleet) settled(t *testing.T, from time.Time, bound time.Duration) map[netip.Addr]string {
+func (f *fleet) settled(t testing.TB, from time.Time, bound time.Duration) map[netip.Addr]string {
 	t.Helper()
 	owners := map[netip.Addr]string{}
 	for _, a := range f.addresses {
@@ -123,7 +123,7 @@ type loss struct {
 
 // lose takes away the nodes with the most addresses by a fault, and waits until
 // each of their addresses has another MAC.
-func (f *fleet) lose(t *testing.T, n int, fault func(hosts ...string)) loss {
+func (f *fleet) lose(t testing.TB, n int, fault func(hosts ...string)) loss {
 	t.Helper()
 	l := loss{owners: f.settled(t, time.Now(), healBound)}
 	l.victims = busiest(l.owners, n)
@@ -139,7 +139,7 @@ func (f *fleet) lose(t *testing.T, n int, fault func(hosts ...string)) loss {
 
 // undisturbed fails the test if an address of another node than the victims
 // changed hands, or went unanswered.
-func (f *fleet) undisturbed(t *testing.T, l loss) {
+func (f *fleet) undisturbed(t testing.TB, l loss) {
 	t.Helper()
 	for a, who := range l.owners {
 		if slices.Contains(l.victims, who) {
@@ -153,7 +153,7 @@ func (f *fleet) undisturbed(t *testing.T, l loss) {
 }
 
 // mend brings the victims back and waits until all is whole.
-func (f *fleet) mend(t *testing.T, l loss, mend func(hosts ...string)) {
+func (f *fleet) mend(t testing.TB, l loss, mend func(hosts ...string)) {
 	t.Helper()
 	mend(l.victims...)
 	mended := time.Now()
@@ -163,7 +163,7 @@ func (f *fleet) mend(t *testing.T, l loss, mend func(hosts ...string)) {
 
 // unmoved fails the test unless the victims, which are back, have their addresses
 // again, and all others were undisturbed.
-func (f *fleet) unmoved(t *testing.T, l loss) {
+func (f *fleet) unmoved(t testing.TB, l loss) {
 	t.Helper()
 	f.undisturbed(t, l)
 	if owners := f.settled(t, time.Now(), healBound); !maps.Equal(owners, l.owners) {
@@ -172,7 +172,7 @@ func (f *fleet) unmoved(t *testing.T, l loss) {
 }
 
 // answered fails the test if questions for an address had no answer.
-func (f *fleet) answered(t *testing.T, a netip.Addr, since time.Time) {
+func (f *fleet) answered(t testing.TB, a netip.Addr, since time.Time) {
 	t.Helper()
 	o := f.watcher.Of(a)
 	if lost := unanswered(o, since); len(lost) > 0 {
@@ -183,13 +183,13 @@ func (f *fleet) answered(t *testing.T, a netip.Addr, since time.Time) {
 // planned makes a planned move and judges it: every question for every address
 // is answered, by at most two hosts, of which one is silent after two seconds;
 // and no datagram through an address that moves is lost.
-func (f *fleet) planned(t *testing.T, node string, move func()) {
+func (f *fleet) planned(t testing.TB, node string, move func()) {
 	t.Helper()
 	f.plannedBy(t, 2, node, move)
 }
 
 // plannedBy is planned where so many nodes may answer for one address.
-func (f *fleet) plannedBy(t *testing.T, most int, node string, move func()) {
+func (f *fleet) plannedBy(t testing.TB, most int, node string, move func()) {
 	t.Helper()
 	owners := f.settled(t, time.Now(), healBound)
 	probe := f.addresses[0]
@@ -217,7 +217,7 @@ func (f *fleet) plannedBy(t *testing.T, most int, node string, move func()) {
 // handOverBound is how long two may answer in a planned move.
 const handOverBound = 2 * time.Second
 
-func (f *fleet) judgeMove(t *testing.T, mark time.Time, most int, of func(netip.Addr) *observe.Observation) {
+func (f *fleet) judgeMove(t testing.TB, mark time.Time, most int, of func(netip.Addr) *observe.Observation) {
 	t.Helper()
 	end := time.Now().Add(-200 * time.Millisecond)
 	for _, a := range f.addresses {
@@ -244,7 +244,7 @@ func (f *fleet) moves(since time.Time) int {
 }
 
 // kill ends announcers at once; revive starts them again.
-func kill(t *testing.T) func(hosts ...string) {
+func kill(t testing.TB) func(hosts ...string) {
 	return func(hosts ...string) {
 		for _, h := range hosts {
 			must(t, installed.Announcer(h).Kill())
@@ -252,7 +252,7 @@ func kill(t *testing.T) func(hosts ...string) {
 	}
 }
 
-func revive(t *testing.T) func(hosts ...string) {
+func revive(t testing.TB) func(hosts ...string) {
 	return func(hosts ...string) {
 		for _, h := range hosts {
 			_, err := installed.StartAnnouncer(h)
@@ -261,11 +261,11 @@ func revive(t *testing.T) func(hosts ...string) {
 	}
 }
 
-func cut(t *testing.T) func(hosts ...string) {
+func cut(t testing.TB) func(hosts ...string) {
 	return func(hosts ...string) { must(t, cluster.Cut(t.Context(), hosts...)) }
 }
 
-func plug(t *testing.T) func(hosts ...string) {
+func plug(t testing.TB) func(hosts ...string) {
 	return func(hosts ...string) { must(t, cluster.Heal(context.Background(), hosts...)) }
 }
 
@@ -312,7 +312,7 @@ func forgetThePast(t *testing.T) {
 }
 
 // terminate ends an announcer in order and waits for its end.
-func terminate(t *testing.T, node string) {
+func terminate(t testing.TB, node string) {
 	t.Helper()
 	must(t, installed.Announcer(node).Stop(bounded(t)))
 }

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
@@ -35,7 +36,7 @@ func TestOwnership(t *testing.T) {
 		restarted(t, withMembership("settle: 0s, standIn: 0s, detection: rapid"))
 		// Who is that quick may take a stall of the busy machine for a death, so
 		// what happens to other addresses is not judged.
-		f.testFailures(t, 2, takeover{2 * 600 * time.Millisecond, 2 * time.Second}, func(*testing.T, loss) {})
+		f.testFailures(t, 2, takeover{2 * 600 * time.Millisecond, 2 * time.Second}, func(testing.TB, loss) {})
 	})
 	t.Run("ColdStart", f.testColdStart)
 	t.Run("RollingUpdate", f.testRollingUpdate)
@@ -51,19 +52,22 @@ func TestOwnership(t *testing.T) {
 // Owners die, and come back. Their addresses are answered by others in time, and
 // are theirs again afterwards; those of all other nodes, at which judge looks,
 // stay where they are.
-func (f *fleet) testFailures(t *testing.T, few int, bound takeover, judge func(*testing.T, loss)) {
+func (f *fleet) testFailures(t *testing.T, few int, bound takeover, judge func(testing.TB, loss)) {
 	for _, fault := range []struct {
 		name       string
-		take, mend func(hosts ...string)
+		take, mend func(testing.TB) func(hosts ...string)
 	}{
-		{"cut", cut(t), plug(t)},
-		{"killed", kill(t), revive(t)},
+		{"cut", cut, plug},
+		{"killed", kill, revive},
 	} {
 		var gaps []time.Duration
 		for range times(few, 20) {
-			l := f.lose(t, 1, fault.take)
-			f.mend(t, l, fault.mend)
-			judge(t, l)
+			var l loss
+			canary.Run(t, canary.Detection, func(t testing.TB) {
+				l = f.lose(t, 1, fault.take(t))
+				f.mend(t, l, fault.mend(t))
+				judge(t, l)
+			})
 			gaps = append(gaps, l.gaps...)
 		}
 		judgeBy(t, fmt.Sprintf("owners %s %d times, to the next answer for each of their addresses", fault.name, times(few, 20)), gaps, bound)
@@ -113,15 +117,18 @@ func (f *fleet) testColdStart(t *testing.T) {
 }
 
 // All announcers are replaced one after the other, as a DaemonSet does it, and hand over.
-// That needs no detection. A quick one would take a stall of the busy machine for a death.
+// Without stand-ins a stall counts as a death, so each replacement is a trial.
 func (f *fleet) testRollingUpdate(t *testing.T) {
 	defer restarted(t, document)
-	restarted(t, withMembership("settle: 0s, standIn: 0s, detection: lan"))
+	restarted(t, withMembership("settle: 0s, standIn: 0s"))
 	f.settled(t, time.Now(), healBound)
 	for range times(1, 5) {
 		for _, n := range names() {
-			f.planned(t, n, func() { terminate(t, n) })
-			f.planned(t, n, func() { revive(t)(n); whole(t) })
+			canary.Run(t, canary.Detection, func(t testing.TB) {
+				t.Cleanup(func() { startMissing(t); whole(t) })
+				f.planned(t, n, func() { terminate(t, n) })
+				f.planned(t, n, func() { revive(t)(n); whole(t) })
+			})
 		}
 	}
 }

@@ -24,10 +24,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
-// Its times allow for a busy machine, where a false failover would reset connections.
+// On a busy machine a rollout may replace an announcer more slowly than the default stand-in lasts.
 const datapathConfiguration = `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
-membership: {settle: 0s, detection: lan, standIn: 10m}
+membership: {settle: 0s, standIn: 10m}
 pools:
 - {name: lan, addresses: [198.51.100.100-198.51.100.159, "2001:db8:51::1000/120"], egress: true}
 - {name: dmz, addresses: [203.0.113.100, "2001:db8:113::100"], autoAssign: false}

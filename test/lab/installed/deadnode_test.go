@@ -2,22 +2,23 @@ package installed
 
 import (
 	"context"
-	"math"
-	"os"
+	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // What clients see when one of four nodes dies, with Kubernetes' own timers. A soak
-// kills each kind of node, counts until it is NotReady, and holds the manual's figures.
+// kills each kind of node, and counts until it is NotReady.
 func TestDeadNodeCostsFewRequests(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 4, DefaultTimers: true})
 	c.kubectl(t, "cordon", "n2", "n3", "n4")
@@ -32,21 +33,23 @@ func TestDeadNodeCostsFewRequests(t *testing.T) {
 		expect.Must(t, err)
 		return node
 	}
-	ownerOf := func(t *testing.T, s service) string { _, owner := s.watch(t); return owner.Name }
+	ownerOf := func(s service) func(*testing.T) string {
+		return func(t *testing.T) string { _, owner := s.watch(t); return owner.Name }
+	}
+	other := func(t *testing.T) string {
+		busy := []string{leader(t), ownerOf(web)(t), ownerOf(local)(t)}
+		return slices.DeleteFunc(c.Nodes(), func(h lab.Host) bool { return slices.Contains(busy, h.Name) })[0].Name
+	}
 
 	step(t, "Pause", func(t *testing.T) { c.pause(t, "n4") })
 	step(t, "ReplicasSpread", c.waitSpread)
-	step(t, "Leader", func(t *testing.T) { c.cutPower(t, leader(t), web, local) })
-	if os.Getenv("CCM_SOAK") == "" {
+	step(t, "Leader", func(t *testing.T) { c.cutPower(t, leader, web, local) })
+	if !promises.Soak() {
 		return
 	}
-	step(t, "Owner", func(t *testing.T) { c.cutPower(t, ownerOf(t, web), web, local) })
-	step(t, "OwnerOfLocal", func(t *testing.T) { c.cutPower(t, ownerOf(t, local), web, local) })
-	step(t, "Other", func(t *testing.T) {
-		busy := []string{leader(t), ownerOf(t, web), ownerOf(t, local)}
-		idle := slices.DeleteFunc(c.Nodes(), func(h lab.Host) bool { return slices.Contains(busy, h.Name) })
-		c.cutPower(t, idle[0].Name, web, local)
-	})
+	step(t, "Owner", func(t *testing.T) { c.cutPower(t, ownerOf(web), web, local) })
+	step(t, "OwnerOfLocal", func(t *testing.T) { c.cutPower(t, ownerOf(local), web, local) })
+	step(t, "Other", func(t *testing.T) { c.cutPower(t, other, web, local) })
 }
 
 func (c *cluster) exposeLocal(t *testing.T) service {
@@ -88,7 +91,7 @@ func (c *cluster) pause(t *testing.T, node string) {
 	_, err = c.WaitPodReady(expect.Bounded(t), "shop", "web", node, true)
 	expect.Must(t, err)
 	limit := time.Minute
-	if os.Getenv("CCM_SOAK") != "" {
+	if promises.Soak() {
 		limit = 15 * time.Second
 	}
 	if t.Logf("ready again %.1f s after the pause", time.Since(resumed).Seconds()); time.Since(resumed) > limit {
@@ -96,35 +99,57 @@ func (c *cluster) pause(t *testing.T, node string) {
 	}
 }
 
-// cutPower counts the requests that the death of a node costs. Only a soak bounds
-// them, because a busy machine loses some by itself. It also turns the node on again.
-func (c *cluster) cutPower(t *testing.T, node string, web, local service) {
+// cutPower holds the death of a node to the promises. A soak turns the node on again, and
+// so does a trial that follows a void one.
+func (c *cluster) cutPower(t *testing.T, victim func(*testing.T) string, web, local service) {
+	var dead string
+	err := canary.Trial(t, canary.Detection, func() error {
+		if dead != "" {
+			c.powerOn(t, dead)
+		}
+		dead = victim(t)
+		return c.countFailedRequests(t, dead, web, local)
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	expect.Must(t, c.WaitSteady(expect.Bounded(t), web.url()))
+	if promises.Soak() {
+		c.powerOn(t, dead)
+	}
+}
+
+// countFailedRequests kills a node, and returns the promises that this has broken.
+func (c *cluster) countFailedRequests(t *testing.T, node string, web, local service) error {
 	expect.Must(t, c.WaitSteady(expect.Bounded(t), web.url()))
 	expect.Must(t, c.WaitSteady(expect.Bounded(t), local.url()))
 	toWeb, toLocal := c.Visitors(web.url()), c.Visitors(local.url())
 	defer toWeb.Stop()
 	defer toLocal.Stop()
-	fault, most, mostLate := time.Now(), math.MaxInt, math.MaxInt
+	fault := time.Now()
 	expect.Must(t, c.KillNode(expect.Bounded(t), node))
 	c.waitMarked(t, node, fault)
-	time.Sleep(5 * time.Second)
-	soak := os.Getenv("CCM_SOAK") != ""
-	if soak {
-		most, mostLate = 60, 10
+	broken := []error{promises.PodsMarked.Check(time.Since(fault))}
+
+	over := fault.Add(promises.DeadNodeOutage.Bound())
+	time.Sleep(time.Until(over.Add(10 * time.Second))) // so long that without marks both counts would be too high
+	if promises.Soak() {
 		expect.Must(t, c.WaitNode(expect.Bounded(t), node, false))
 	}
 	for policy, requests := range map[string]*observe.Series{"Cluster": toWeb, "Local": toLocal} {
-		outage := requests.Stop().Outage(fault)
-		if t.Logf("policy %s: %s", policy, outage); outage.Failed > most || outage.Late > mostLate {
-			t.Errorf("want %d at most, and %d late", most, mostLate)
-		}
+		attempts := requests.Stop()
+		late := slices.DeleteFunc(attempts.Failed(), func(a observe.Attempt) bool { return a.Begin.Before(over) })
+		outage := attempts.Outage(fault)
+		t.Logf("policy %s: %s", policy, outage)
+		broken = append(broken, promises.DeadNodeRequests.Check(outage.Failed), promises.DeadNodeStragglers.Check(len(late)))
 	}
-	expect.Must(t, c.WaitSteady(expect.Bounded(t), web.url()))
-	if soak {
-		expect.Must(t, c.ReviveNode(expect.Bounded(t), node))
-		c.waitReady(t)
-		_, err := c.WaitPodReady(expect.Bounded(t), "shop", "web", node, true)
-		expect.Must(t, err)
-		c.waitSpread(t)
-	}
+	return errors.Join(broken...)
+}
+
+func (c *cluster) powerOn(t *testing.T, node string) {
+	expect.Must(t, c.ReviveNode(expect.Bounded(t), node))
+	c.waitReady(t)
+	_, err := c.WaitPodReady(expect.Bounded(t), "shop", "web", node, true)
+	expect.Must(t, err)
+	c.waitSpread(t)
 }

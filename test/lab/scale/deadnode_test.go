@@ -16,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/audit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 const (
@@ -58,8 +59,9 @@ func TestDeadNodeAmongManyServices(t *testing.T) {
 		t.Fatalf("%d pods are marked, want %d", len(marks), deadEndpoints)
 	}
 	first, last := marks[0].Time.Sub(fault), marks[len(marks)-1].Time.Sub(fault)
-	if t.Logf("marked from %.2f s to %.2f s after the fault", first.Seconds(), last.Seconds()); last > 3*time.Second {
-		t.Error("want 3 s at most")
+	t.Logf("marked from %.2f s to %.2f s after the fault", first.Seconds(), last.Seconds())
+	if err := promises.PodsMarked.Check(last); err != nil {
+		t.Error(err)
 	}
 }
 

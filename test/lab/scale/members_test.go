@@ -10,6 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // members is the most for which the time of a failover is promised.
@@ -47,8 +48,14 @@ func TestFiftyMembers(t *testing.T) {
 	}
 	slices.Sort(gaps)
 	t.Logf("from the pull to another machine's answer: median %s, worst %s", gaps[pulls/2], gaps[pulls-1])
-	if gaps[pulls/2] > 2*300*time.Millisecond {
-		t.Error("want a median of 0.3 s")
+	if err := promises.Failover.Check(gaps[pulls/2]); err != nil {
+		t.Error(err)
+	}
+	switch err := promises.SlowestFailover.Check(gaps[pulls-1]); {
+	case err != nil && gaps[pulls-1] <= promises.FailoverByGossip.Figure:
+		promises.Known("slowest-failover-among-fifty").Seen(t, err)
+	case err != nil:
+		t.Error(err)
 	}
 }
 
@@ -64,9 +71,7 @@ func allIdle(t *testing.T, all []announcer) {
 	time.Sleep(10 * time.Second)
 	share := float64(used()-before) / float64(time.Since(begin)) / members
 	t.Logf("idle: %.2f %% of a core each; the first has %s", 100*share, all[0].memory(t))
-	if share > cpuBound {
-		t.Errorf("want at most %.0f %%", 100*cpuBound)
-	}
+	judgeIdle(t, share)
 }
 
 // pullOwner unplugs the owner of an address until another machine answers for it, and

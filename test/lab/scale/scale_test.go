@@ -28,14 +28,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// What the announcer is promised to stay below. Memory does not depend on how
-// busy the machine is; the time that a CPU takes for something does.
+// Memory has no promise in these cases. The bounds are a little above what was measured.
 const (
-	memoryBound = 64 << 20
-	cpuBound    = 2 * 0.01 // of a core
-
 	// allBound is for who announces all addresses of such a cluster alone,
 	// which nothing is promised of.
 	allBound = 90 << 20
@@ -81,7 +78,7 @@ func TestAnnouncerOfABigCluster(t *testing.T) {
 	api, namespace := bigCluster(), network(t)
 	heard := listen(t, namespace)
 	a := start(t, namespace, api, 0)
-	t.Run("IsSmall", func(t *testing.T) { a.fits(t, share, memoryBound) })
+	t.Run("IsSmall", func(t *testing.T) { a.fits(t, share, promises.AnnouncerMemory.Bound()<<20) })
 	t.Run("IsIdle", func(t *testing.T) { a.idles(t, api) })
 	t.Run("AnnouncesAllSoonButPaced", func(t *testing.T) {
 		began := time.Now()
@@ -281,12 +278,18 @@ func (a announcer) idles(t *testing.T, api *apistub.Server) {
 	}
 	share := float64(a.cpu(t)-before) / float64(time.Since(begin))
 	t.Logf("idle: %.2f %% of a core; %s", 100*share, a.memory(t))
-	bound := cpuBound
-	if os.Getenv("CCM_SOAK") == "" {
-		bound = 0.05 // beside other tests, the same work takes two or three times as long
-	}
-	if share > bound {
-		t.Errorf("want at most %.0f %%", 100*bound)
+	judgeIdle(t, share)
+}
+
+// judgeIdle holds the share of a core that an idle announcer needs to the promise.
+func judgeIdle(t *testing.T, share float64) {
+	t.Helper()
+	const known = 2 // percent of a core that the known fault accounts for
+	switch err := promises.AnnouncerCPU.Check(100 * share); {
+	case err != nil && 100*share <= known:
+		promises.Known("idle-cpu").Seen(t, err)
+	case err != nil:
+		t.Error(err)
 	}
 }
 
