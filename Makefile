@@ -62,7 +62,8 @@ test: ## Run every test; without root, those that can do without
 
 .PHONY: unit
 unit: ## Run only the tests that need neither root nor the lab
-	go test -race -skip '^TestRealKernel' ./...
+	go test -race -skip '^TestRealKernel' $$(go list ./... | grep -v /pkg/controlplane$$)
+	go test -race ./pkg/controlplane # alone, because it has the default timers
 
 .PHONY: lint
 lint: ## Run only the linters
@@ -87,18 +88,33 @@ conformance: ## Run Kubernetes' own tests for load balancers in a lab (root; ARG
 	@cd test/lab && export CGO_ENABLED=0 GOFLAGS="$$GOFLAGS -trimpath" && \
 		go build -ldflags='-s -w' -o ../../bin/conformance/ ./conformance/... && exec ../../bin/conformance/conformance $(ARGS)
 
+SOAK = CCM_SOAK=1 CCM_REQUIRE_NETNS=1
+# The parts of scripts/test that soak-lab runs.
+PARTS ?= lab
+
 .PHONY: soak
-soak: ## Run the tests of membership, of FRR and of the lab longer and more often, and judge times (several hours)
-	@scripts/need
-	@CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -p 1 -timeout 1h ./pkg/announcer/membership ./pkg/announcer/bgp/frrhost
-	@CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./pkg/controlplane
-	@CCM_FRR=/opt/frr-trixie CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./pkg/announcer/bgp/frrhost
-	@CCM_FRR=/opt/frr-trixie CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -run TestBFD -skip InAnHour ./pkg/announcer/bgp
-	@CCM_LOAD=20 CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 90m -run TestBFD ./pkg/announcer/bgp
-	@CCM_SOAK=1 CCM_REQUIRE_NETNS=1 go test -count=1 -timeout 1h ./test/ipvs
+soak: soak-packages ## Run the tests longer and more often, and judge the exact figures (several hours)
+	@CCM_LOAD=20 $(SOAK) go test -count=1 -timeout 90m -run TestBFD ./pkg/announcer/bgp
 	@$(MAKE) --no-print-directory conformance ARGS=-all
 	@$(MAKE) --no-print-directory conformance ARGS='-manifests datapath -proxy-mode iptables'
 	@CCM_SOAK=1 scripts/test lab
+
+.PHONY: soak-short
+soak-short: soak-packages soak-lab ## Run the soak without conformance and the tests that take an hour
+
+.PHONY: soak-packages
+soak-packages:
+	@scripts/need
+	@$(SOAK) go test -count=1 -p 1 -timeout 1h ./pkg/announcer/membership ./pkg/announcer/bgp/frrhost
+	@$(SOAK) go test -count=1 -timeout 1h ./pkg/controlplane
+	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -timeout 1h ./pkg/announcer/bgp/frrhost
+	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -run TestBFD -skip InAnHour ./pkg/announcer/bgp
+	@$(SOAK) go test -count=1 -timeout 1h ./test/ipvs
+
+.PHONY: soak-lab
+soak-lab:
+	@scripts/need
+	@GOFLAGS="$$GOFLAGS -skip=TestRandomFaults|TestBusyMachineMovesNoAddress" CCM_SOAK=1 scripts/test $(PARTS)
 
 .PHONY: clean
 clean: ## Remove what the build left here (not the control plane in the cache)
