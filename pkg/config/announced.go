@@ -18,6 +18,9 @@ const (
 	announcing  = "announcing "
 	notFromHome = " (not from its home "
 	standsIn    = " stands in for its announcer)"
+
+	notAnnouncing = "not announcing "
+	isNextHop     = ": a node uses it as a next hop, so exclude it from its pool"
 )
 
 var (
@@ -91,4 +94,24 @@ func ParseOwnerReports(message string) map[netip.Addr]OwnerReport {
 // at most in their stand-ins.
 func SameButStandIns(a, b string) bool {
 	return standInNote.ReplaceAllString(a, "") == standInNote.ReplaceAllString(b, "")
+}
+
+// NextHopReport returns the part of the message that NextHopsIn reads. It names no
+// node, so that all announcers write the same.
+func NextHopReport(address netip.Addr) string { return notAnnouncing + address.String() + isNextHop }
+
+// NextHopsIn returns the addresses that a message of the condition Announced reports as
+// next hops of nodes.
+func NextHopsIn(message string) []netip.Addr {
+	var out []netip.Addr
+	for part := range strings.SplitSeq(message, partSeparator) {
+		text, reported := strings.CutSuffix(part, isNextHop)
+		if !reported {
+			continue
+		}
+		if address, err := netip.ParseAddr(strings.TrimPrefix(text, notAnnouncing)); err == nil {
+			out = append(out, address)
+		}
+	}
+	return out
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"net/netip"
 	"testing"
+	"time"
 )
 
 func TestOwnershipRoundTrip(t *testing.T) {
@@ -30,4 +31,26 @@ func TestOwnershipRoundTrip(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Announcers and former leaders write what the controller reads here.
+func FuzzConditionMessages(f *testing.F) {
+	router, at := netip.MustParseAddr("192.0.2.1"), time.Date(2026, time.March, 1, 8, 0, 31, 0, time.UTC)
+	f.Add(NextHopReport(router))
+	f.Add("x; " + SharingEnds(at.Add(time.Hour), "y"))
+	f.Add("announcing 192.0.2.1 from n1, eth0 (not from its home n2: Draining)")
+	f.Fuzz(func(t *testing.T, text string) {
+		for address, report := range ParseOwnerReports(text) {
+			if !address.IsValid() || report.Owner == "" {
+				t.Errorf("%q reports %v: %+v", text, address, report)
+			}
+		}
+		if got := NextHopsIn(NextHopReport(router) + "; " + text); len(got) == 0 || got[0] != router {
+			t.Errorf("beside %q, the next hops are %v", text, got)
+		}
+		given := []Confirmation{{Address: router, Note: text}}
+		if got := SharingEndsIn(Verdict(given, SharingEnds(at, text))); !got.Equal(at) {
+			t.Errorf("with %q, sharing ends at %v", text, got)
+		}
+	})
 }

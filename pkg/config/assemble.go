@@ -42,6 +42,7 @@ func (d *decoder) assemble(doc documentDoc) Config {
 	d.communities(doc.advertisements, c.Advertisements)
 	d.preferences(doc.advertisements, c)
 	c.Datapath = d.datapath(doc.datapath, doc.advertisements)
+	d.checkLeftToOthers(doc, c)
 	if len(c.Advertisements) == 0 {
 		layer2 := defaultLayer2()
 		c.Advertisements = []Advertisement{{Name: defaultName, Layer2: &layer2, Linger: defaultLinger}}

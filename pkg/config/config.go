@@ -80,6 +80,7 @@ type Pool struct {
 	Reservations      []Reservation
 	OnMismatch        OnMismatch
 	Egress            bool // pods may leave the cluster with its addresses
+	AnnouncedByOthers bool // another program announces its addresses, and we do not check that
 }
 
 // PoolState says whether a pool gives out addresses.

@@ -169,6 +169,8 @@ var poolShape = object(
 		"Whether to replace an address that no longer fits the pool's rules."),
 	field("egress", boolean(), func(p *poolDoc) *bool { return &p.Egress },
 		"Let Services ask that their pods [leave the cluster with their address](../datapath.md#egress)."),
+	field("announcedByOthers", boolean(), func(p *poolDoc) *bool { return &p.AnnouncedByOthers },
+		"[Another program announces the pool](../allocation.md#pools-that-others-announce). Needs advertisements that leave it out."),
 )
 
 var reservationShape = object(

@@ -93,6 +93,9 @@ func render(c config.Config) string {
 	for _, p := range c.Pools {
 		line("pool %s: %s, priority %d, auto-assign %t, order %s, avoid buggy %t, on mismatch %s",
 			p.Name, p.State, p.Priority, p.AutoAssign, p.Order, p.AvoidBuggyIPs, p.OnMismatch)
+		if p.AnnouncedByOthers {
+			line("  announced by others")
+		}
 		line("  sizes %d and %d, ranges %v", p.Size(config.IPv4), p.Size(config.IPv6), p.Ranges)
 		line("  namespaces %v or %v, enforced %t, at most %d each; services %v",
 			p.Namespaces, p.NamespaceSelector, p.EnforceNamespaces, p.MaxPerNamespace, p.ServiceSelector)

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"go4.org/netipx"
 )
@@ -13,7 +12,7 @@ import (
 func (c Config) ChoosesLinkBySubnet(pool string) bool {
 	found := false
 	for _, ad := range c.Advertisements {
-		if ad.Layer2 == nil || len(ad.Pools) > 0 && !slices.Contains(ad.Pools, pool) {
+		if ad.Layer2 == nil || !ad.covers(pool) {
 			continue
 		}
 		if len(ad.Layer2.Interfaces) > 0 {
@@ -36,7 +35,7 @@ func SubnetWarnings(c Config, subnets []netip.Prefix) []Error {
 	var out []Error
 	for i, p := range c.Pools {
 		for _, r := range p.Ranges {
-			if first, found := outside(covered, r); found && c.ChoosesLinkBySubnet(p.Name) {
+			if first, found := outside(covered, r); found && !p.AnnouncedByOthers && c.ChoosesLinkBySubnet(p.Name) {
 				out = append(out, Error{Path: fmt.Sprintf("pools[%d] (%s)", i, p.Name), Message: fmt.Sprintf(
 					"has addresses in no node's subnet, first %s: clients need a route to them", first)})
 				break

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 )
 
 // ConditionAllocated is the type of the condition in which a Service's status
@@ -31,6 +32,7 @@ const MaxAddressCount = 16
 const (
 	partSeparator = "; "
 	fromPool      = " from pool "
+	sharingEndsAt = "sharing ends at "
 )
 
 // A Confirmation is an address that a Service was given.
@@ -69,6 +71,25 @@ func Verdict(confirmed []Confirmation, remarks ...string) string {
 // WithRemark adds a remark to a message. It confirms nothing.
 func WithRemark(message, text string) string {
 	return message + partSeparator + remark(text)
+}
+
+// SharingEnds returns the remark on a Service that no longer fits those it shares an
+// address with. A new leader reads the time back with SharingEndsIn.
+func SharingEnds(at time.Time, why string) string {
+	return sharingEndsAt + at.UTC().Format(time.RFC3339) + " unless the Services match again: " + why
+}
+
+// SharingEndsIn returns the time of that remark, or the zero time if the message has none.
+func SharingEndsIn(message string) time.Time {
+	for part := range strings.SplitSeq(message, partSeparator) {
+		if rest, ok := strings.CutPrefix(part, sharingEndsAt); ok {
+			text, _, _ := strings.Cut(rest, " ")
+			if at, err := time.Parse(time.RFC3339, text); err == nil {
+				return at
+			}
+		}
+	}
+	return time.Time{}
 }
 
 // remark makes a part of a text that does not begin with an address.

@@ -16,6 +16,7 @@ func Warnings(c Config) []Error {
 			Message: "no active pool has autoAssign: Services that ask for no pool or address get none",
 		})
 	}
+	routers := c.routersByPool()
 	for i, p := range c.Pools {
 		path := fmt.Sprintf("pools[%d] (%s)", i, p.Name)
 		for _, message := range p.warnings() {
@@ -24,7 +25,10 @@ func Warnings(c Config) []Error {
 		if aside := c.setAside(p); len(aside) > 0 {
 			out = append(out, Error{Path: path, Message: "contains addresses of nodes.excludeAddresses, which no Service gets: " + strings.Join(aside, ", ")})
 		}
-		if !c.announced(p) {
+		if list := routers[p.Name]; list != "" {
+			out = append(out, Error{Path: path, Message: "contains addresses that the network needs, which no Service gets: " + list})
+		}
+		if !p.AnnouncedByOthers && !c.announced(p) {
 			out = append(out, Error{
 				Path:    path,
 				Message: "no advertisement selects this pool: its addresses are allocated but not announced",
@@ -85,9 +89,7 @@ func (c Config) setAside(p Pool) []string {
 
 // announced tells whether an advertisement selects the pool.
 func (c Config) announced(p Pool) bool {
-	return slices.ContainsFunc(c.Advertisements, func(a Advertisement) bool {
-		return len(a.Pools) == 0 || slices.Contains(a.Pools, p.Name)
-	})
+	return slices.ContainsFunc(c.Advertisements, func(a Advertisement) bool { return a.covers(p.Name) })
 }
 
 // warnings returns what is odd about the pool alone.

@@ -1,0 +1,62 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// AnnouncedByOthers is the reason of the condition Announced, with status Unknown, on
+// a Service whose addresses are all in pools with announcedByOthers. The controller
+// writes it, because there may be no announcers. Changing it is an API change.
+const AnnouncedByOthers = "AnnouncedByOthers"
+
+// NoNode is a label selector that matches nothing.
+const NoNode = "kubernetes.io/hostname,!kubernetes.io/hostname"
+
+// LeftToOthers returns the part of the condition Announced for an address in such a pool.
+func LeftToOthers(address netip.Addr) string {
+	return "others announce " + address.String() + " (not checked)"
+}
+
+// OthersAnnounce tells whether an address is in a pool with announcedByOthers.
+func (c Config) OthersAnnounce(address netip.Addr) bool {
+	for i := range c.Pools {
+		if c.Pools[i].AnnouncedByOthers && c.Pools[i].Contains(address) {
+			return true
+		}
+	}
+	return false
+}
+
+// NeedsAnnouncers is false if others announce all pools.
+func (c Config) NeedsAnnouncers() bool {
+	return slices.ContainsFunc(c.Pools, func(p Pool) bool { return !p.AnnouncedByOthers })
+}
+
+// checkLeftToOthers reports advertisements that cover a pool with announcedByOthers, and
+// the lack of any, because the default one covers all pools. An announcer of an earlier
+// release skips the key and goes by the advertisements alone.
+func (d *decoder) checkLeftToOthers(doc documentDoc, c Config) {
+	remedy := "list the other pools under its pools"
+	if !c.NeedsAnnouncers() {
+		remedy = `to announce nothing, write advertisements: [{name: nobody, nodeSelector: "` + NoNode + `", layer2: {}}]`
+	}
+	for i, p := range c.Pools {
+		if !p.AnnouncedByOthers {
+			continue
+		}
+		if len(c.Advertisements) == 0 && !d.faulty("advertisements") {
+			d.fail(doc.pools[i].place, "has announcedByOthers, so it needs an explicit advertisement that leaves it out: %s", remedy)
+		}
+		for j, a := range c.Advertisements {
+			if a.covers(p.Name) && !disjoint(a.NodeSelector, a.NodeSelector) {
+				d.fail(doc.advertisements[j].place, "announces pool %s, which has announcedByOthers: %s", quote(p.Name), remedy)
+			}
+		}
+	}
+}
+
+// covers tells whether the advertisement is for a pool.
+func (a Advertisement) covers(pool string) bool {
+	return len(a.Pools) == 0 || slices.Contains(a.Pools, pool)
+}
