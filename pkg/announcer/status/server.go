@@ -15,6 +15,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 )
 
+// The limits of a request to the public port.
+const (
+	maxHeaderBytes = 16 << 10
+	readWithin     = 5 * time.Second
+	answerWithin   = 30 * time.Second // a request for dead nodes is held for 10 s
+	idleFor        = 2 * time.Minute  // longer than the usual time between scrapes
+)
+
 // Handler serves what probes and scrapers ask: /healthz, /readyz and /metrics, and the Routes.
 func (s *Status) Handler() http.Handler {
 	mux := http.NewServeMux()
@@ -47,8 +55,10 @@ func (s *Status) DebugHandler() http.Handler {
 // Serve answers on both listeners until ctx ends, and closes them.
 func (s *Status) Serve(ctx context.Context, public, debug net.Listener) error {
 	var g errgroup.Group
-	for listener, handler := range map[net.Listener]http.Handler{public: s.Handler(), debug: s.DebugHandler()} {
-		server := &http.Server{Handler: handler, ReadHeaderTimeout: 5 * time.Second}
+	for listener, server := range map[net.Listener]*http.Server{
+		limit(public): {Handler: s.Handler(), ReadTimeout: readWithin, WriteTimeout: answerWithin, IdleTimeout: idleFor, MaxHeaderBytes: maxHeaderBytes},
+		debug:         {Handler: s.DebugHandler(), ReadHeaderTimeout: readWithin, IdleTimeout: idleFor}, // a profile may take long
+	} {
 		stop := context.AfterFunc(ctx, func() { _ = server.Close() }) // the listener is all that could fail to close
 		g.Go(func() error {
 			defer stop()

@@ -1,0 +1,81 @@
+package status
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+)
+
+// publicPort serves on loopback. Its function asks for /healthz from 127.0.0.N, over a new
+// connection that stays open, and returns the status code: 0 if the connection was closed.
+func publicPort(t *testing.T) func(n byte, header string) (int, net.Conn) {
+	public, debug := listen(t), listen(t)
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- newRig().Serve(ctx, public, debug) }()
+	t.Cleanup(func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.Errorf("serve: %v", err)
+		}
+	})
+	return func(n byte, header string) (int, net.Conn) {
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, n)}}
+		conn, err := dialer.Dial("tcp", public.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		_, _ = fmt.Fprintf(conn, "GET /healthz HTTP/1.1\r\nHost: n1\r\nPadding: %s\r\n\r\n", header) // reading fails too
+		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			return 0, conn
+		}
+		return response.StatusCode, conn
+	}
+}
+
+func TestPublicPortLimitsConnectionsAndStillAnswersTheKubelet(t *testing.T) {
+	ask := publicPort(t)
+	const kubelet, firstPod, pods = 1, 2, connectionsInAll / connectionsPerClient
+	var last net.Conn
+	for pod := byte(firstPod); pod < firstPod+pods; pod++ {
+		for i := range connectionsPerClient {
+			var code int
+			if code, last = ask(pod, ""); code != http.StatusOK {
+				t.Fatalf("connection %d of client %d: status %d", i+1, pod, code)
+			}
+		}
+		if code, _ := ask(pod, ""); code != 0 {
+			t.Fatalf("client %d got one connection too many", pod)
+		}
+	}
+	if code, _ := ask(firstPod+pods, ""); code != 0 {
+		t.Errorf("there are more than %d connections", connectionsInAll)
+	}
+	if code, _ := ask(kubelet, ""); code != http.StatusOK {
+		t.Errorf("the kubelet gets status %d", code)
+	}
+	if err := last.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for end := time.Now().Add(20 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+		if code, _ := ask(firstPod+pods, ""); code == http.StatusOK {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatal("a closed connection makes no room")
+		}
+	}
+}
+
+func TestPublicPortRefusesLongHeaders(t *testing.T) {
+	if code, _ := publicPort(t)(1, strings.Repeat("x", 2*maxHeaderBytes)); code == http.StatusOK {
+		t.Errorf("status %d", code)
+	}
+}
