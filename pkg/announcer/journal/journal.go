@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// maxBytes bounds the file and the memory. The older half goes when it is reached.
+	// maxBytes bounds the file and the memory. Half of it goes when it is reached.
 	maxBytes = 1 << 20
 
 	// addressesPerLine keeps lines short, so that neither damage nor the bound takes much.
@@ -48,6 +48,7 @@ type Journal struct {
 	mu      sync.Mutex
 	witness witness
 	lines   [][]byte // oldest first, each with its newline
+	routine []bool   // by line: see isRoutine
 	size    int      // of all lines
 	stored  int      // how many of them are the file; -1: it has to be written anew
 }
@@ -86,6 +87,7 @@ func (j *Journal) add(entries ...debugpage.Entry) {
 			e.Time, e.Addresses = e.Time.UTC().Truncate(time.Millisecond), rest[:min(len(rest), addressesPerLine)]
 			if line, err := json.Marshal(e); err == nil { // else the clock is beyond the year 9999
 				j.lines, j.size = append(j.lines, append(line, '\n')), j.size+len(line)+1
+				j.routine = append(j.routine, isRoutine(e))
 			}
 			if len(rest) <= addressesPerLine {
 				break
@@ -93,11 +95,7 @@ func (j *Journal) add(entries ...debugpage.Entry) {
 		}
 	}
 	if j.size > maxBytes {
-		old := 0
-		for ; j.size > maxBytes/2; old++ {
-			j.size -= len(j.lines[old])
-		}
-		j.lines, j.stored = slices.Clone(j.lines[old:]), -1
+		j.trim()
 	}
 	if len(entries) > 0 {
 		select {
@@ -105,6 +103,35 @@ func (j *Journal) add(entries ...debugpage.Entry) {
 		default:
 		}
 	}
+}
+
+// isRoutine tells whether an entry only follows from what was done to a Service or its pods.
+func isRoutine(e debugpage.Entry) bool {
+	return e.Kind == debugpage.Moved && slices.Contains([]plan.Cause{
+		plan.CauseAllocated, plan.CauseReleased, plan.CauseEndpointsReady, plan.CauseNoEndpoints, plan.CauseNoLocalPod, plan.CauseLabelsChanged,
+	}, e.Cause)
+}
+
+// trim keeps the newest lines that fit into half of maxBytes. Routine ones get half of that
+// at most, or anybody who can create Services could push the failovers out.
+func (j *Journal) trim() {
+	var lines [][]byte
+	var routine []bool
+	size, routineSize := 0, 0
+	for i, line := range slices.Backward(j.lines) {
+		if j.routine[i] {
+			if routineSize += len(line); routineSize > maxBytes/4 {
+				continue
+			}
+		}
+		if size+len(line) > maxBytes/2 {
+			break
+		}
+		lines, routine, size = append(lines, line), append(routine, j.routine[i]), size+len(line)
+	}
+	slices.Reverse(lines)
+	slices.Reverse(routine)
+	j.lines, j.routine, j.size, j.stored = lines, routine, size, -1
 }
 
 // Outages returns the nodes whose announcer was there and is not, by name.

@@ -182,3 +182,21 @@ func TestJournalThatCannotBeWrittenIsKeptInMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestServicesThatComeAndGoDoNotPushOutAFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, stop := start(t, "")
+		defer stop()
+		j.Observe(atRest(), nil)
+		j.Observe(death(1), nil)
+		churn := death(30000)
+		for i := range churn.Changes {
+			churn.Changes[i].From, churn.Changes[i].Why = "", plan.CauseAllocated
+		}
+		j.Observe(churn, nil)
+		got := served(t, j, "")
+		if !strings.Contains(got, "move n3 n2 machine silent") || !strings.HasSuffix(got, "move n2 allocated") || j.size > maxBytes/2 {
+			t.Errorf("%d bytes: %.200s", j.size, got)
+		}
+	})
+}
