@@ -3,6 +3,7 @@ package links
 import (
 	"encoding/binary"
 	"net"
+	"net/netip"
 	"syscall"
 
 	"github.com/vishvananda/netlink"
@@ -11,14 +12,14 @@ import (
 )
 
 // readRoutes returns the default routes of the main table, and those to the
-// subnets of links. A node may have hundreds of thousands of others: of them it
-// reads the first bytes.
-func readRoutes(family int) ([]netlink.Route, error) {
+// subnets of links, and the next hops by nextHopsOf. A node may have hundreds of
+// thousands of other routes: of them it reads the first bytes.
+func readRoutes(family int) (out []netlink.Route, nextHops []netip.Addr, err error) {
 	request := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	request.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family)}})
-	var out []netlink.Route
 	var broken error
-	err := request.ExecuteIter(unix.NETLINK_ROUTE, unix.RTM_NEWROUTE, func(message []byte) bool {
+	err = request.ExecuteIter(unix.NETLINK_ROUTE, unix.RTM_NEWROUTE, func(message []byte) bool {
+		nextHops = append(nextHops, nextHopsOf(message)...)
 		if !ofALink(message) {
 			return true
 		}
@@ -30,7 +31,7 @@ func readRoutes(family int) ([]netlink.Route, error) {
 	if err == nil {
 		err = broken
 	}
-	return out, err
+	return out, nextHops, err
 }
 
 // ofALink tells whether a route (struct rtmsg and attributes) can say something
@@ -83,13 +84,8 @@ func parseRoute(message []byte) (netlink.Route, error) {
 // parseHops reads the links of a route with several (struct rtnexthop each).
 func parseHops(b []byte) []*netlink.NexthopInfo {
 	var out []*netlink.NexthopInfo
-	for len(b) >= unix.SizeofRtNexthop {
-		length := int(binary.NativeEndian.Uint16(b))
-		if length < unix.SizeofRtNexthop {
-			break
-		}
-		out = append(out, &netlink.NexthopInfo{LinkIndex: int(int32(binary.NativeEndian.Uint32(b[4:])))})
-		b = b[min((length+3)&^3, len(b)):]
+	for _, hop := range records(b, unix.SizeofRtNexthop) {
+		out = append(out, &netlink.NexthopInfo{LinkIndex: int(int32(binary.NativeEndian.Uint32(hop[4:])))})
 	}
 	return out
 }
@@ -98,7 +94,7 @@ func parseHops(b []byte) []*netlink.NexthopInfo {
 func matters(m syscall.NetlinkMessage) bool {
 	switch m.Header.Type {
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
-		return ofALink(m.Data)
+		return ofALink(m.Data) || len(nextHopsOf(m.Data)) > 0
 	case unix.RTM_NEWADDR: // the control plane's address on lo is renewed twice a second
 		const loopbackIndex = 1
 		return len(m.Data) < unix.SizeofIfAddrmsg || binary.NativeEndian.Uint32(m.Data[4:]) != loopbackIndex

@@ -52,7 +52,7 @@ func TestForeignRoutesCostNothing(t *testing.T) {
 	if n := readings.Load() - before; n != 0 {
 		t.Errorf("%d readings because of foreign routes", n)
 	}
-	routes, err := readRoutes(unix.AF_INET)
+	routes, _, err := readRoutes(unix.AF_INET)
 	if err != nil || len(routes) != 2 {
 		t.Fatalf("%d routes, %v, want the default one and that of the subnet", len(routes), err)
 	}

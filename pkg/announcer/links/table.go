@@ -28,8 +28,9 @@ const (
 
 // Table is one reading of all links. It is immutable.
 type Table struct {
-	Links   []Link // by name
-	LeftOut map[string]Cause
+	Links    []Link // by name
+	LeftOut  map[string]Cause
+	NextHops []netip.Addr // of this node's routes, sorted: see nextHopsOf
 }
 
 // Link is a link that may carry announcements, with its own addresses.
@@ -83,14 +84,18 @@ func readLinks() (*Table, error) {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
 	var routes []netlink.Route
+	var nextHops []netip.Addr
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		some, err := readRoutes(family)
+		some, hops, err := readRoutes(family)
 		if err != nil {
 			return nil, fmt.Errorf("list routes: %w", err)
 		}
-		routes = append(routes, some...)
+		routes, nextHops = append(routes, some...), append(nextHops, hops...)
 	}
-	return newTable(links, addresses, routes), nil
+	t := newTable(links, addresses, routes)
+	slices.SortFunc(nextHops, netip.Addr.Compare)
+	t.NextHops = slices.Clone(slices.Compact(nextHops))
+	return t, nil
 }
 
 func newTable(links []netlink.Link, addresses []netlink.Addr, routes []netlink.Route) *Table {

@@ -107,7 +107,7 @@ func (m move) ofArrival(was Reason) Cause {
 		return CauseAnnouncerStarted
 	case was == NoEndpoints:
 		return CauseEndpointsReady
-	case was == NoAdvertisement, was == OnlyBGP:
+	case was == NoAdvertisement, was == OnlyBGP, was == AnnouncedByOthers:
 		return m.ofSelection()
 	case was == NoEligibleNode, was == NoQuorum:
 		return m.ofNewcomer(m.is.Owner)
@@ -165,7 +165,7 @@ func (m move) ofReason(node string, reason Reason) Cause {
 			return CauseAnnouncerStopped
 		}
 		return CauseDrained
-	case NotSelected, NoAdvertisement, OnlyBGP, Windows:
+	case NotSelected, NoAdvertisement, OnlyBGP, AnnouncedByOthers, Windows:
 		return m.ofSelection()
 	case NoInterface, NotInSubnet, LinksChanged:
 		if m.reconfigured() {
@@ -183,4 +183,5 @@ var causes = map[Reason]Cause{
 	NoLocalEndpoint: CauseNoLocalPod, LinkDown: CauseLinkDown, Stale: CauseNoAPIServer, Settling: CauseSettling,
 	Unheard: CauseNotHeard, NoQuorum: CauseNoQuorum, NoEndpoints: CauseNoEndpoints,
 	Released: CauseReleased, Deleting: CauseReleased, NotAllocated: CauseReleased, NodeAddress: CauseReleased,
+	NextHop: CauseReleased,
 }

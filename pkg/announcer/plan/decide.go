@@ -119,7 +119,7 @@ func (v *view) describeOwner(d *Verdict) {
 // mainReason returns the reason to give for an address that no Service may have
 // announced: that of the Service which came nearest to it.
 func mainReason(holders []Holder) Reason {
-	order := []Reason{Deleting, NotAllocated, NoEndpoints, NoAdvertisement, NoEligibleNode, OnlyBGP, NodeAddress, SpecialPurpose}
+	order := []Reason{Deleting, NotAllocated, NoEndpoints, NoAdvertisement, NoEligibleNode, OnlyBGP, AnnouncedByOthers, NextHop, NodeAddress, SpecialPurpose}
 	nearest := slices.MaxFunc(holders, func(a, b Holder) int {
 		return slices.Index(order, a.Reason) - slices.Index(order, b.Reason)
 	})

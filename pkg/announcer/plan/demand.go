@@ -44,8 +44,10 @@ func (v *view) forbiddenReason(address netip.Addr) Reason {
 	switch {
 	case !address.IsValid() || address.Zone() != "" || config.SpecialPurpose(address) != "":
 		return SpecialPurpose
-	case v.taken[address]:
-		return NodeAddress
+	case v.taken[address] != "":
+		return v.taken[address]
+	case v.config.OthersAnnounce(address):
+		return AnnouncedByOthers
 	}
 	return ""
 }

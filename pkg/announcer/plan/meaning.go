@@ -18,6 +18,10 @@ func (r Reason) Meaning() string {
 		return "it is an address of a Node or of the API server"
 	case SpecialPurpose:
 		return "loopback, multicast, link-local and the like are never announced"
+	case NextHop:
+		return "this node uses it as a next hop"
+	case AnnouncedByOthers:
+		return "its pool has announcedByOthers, so another program announces it"
 	case NoEndpoints:
 		return "no Service on it has a usable endpoint"
 	case NoAdvertisement:

@@ -49,6 +49,13 @@ type Snapshot struct {
 	// besides the Nodes' own: the API server's endpoints.
 	Reserved []netip.Addr
 
+	// NextHops are the gateways of this node's routes, which it never announces. Other
+	// nodes do not know them, and may have different ones.
+	NextHops []netip.Addr
+
+	// OwnSubnets are those of this node's own addresses. They decide nothing.
+	OwnSubnets []netip.Prefix
+
 	// Returns counts how often a member came back that had been alive
 	// meanwhile (a healed partition). Owners announce again when it changes.
 	Returns int
@@ -297,22 +304,25 @@ type Reason string
 
 // Reasons for an address.
 const (
-	Owner           Reason = "Owner"           // this node announces it
-	NotOwner        Reason = "NotOwner"        // another candidate ranks before this node
-	NotCandidate    Reason = "NotCandidate"    // another node announces it, this one could not: see Excluded
-	NotAllocated    Reason = "NotAllocated"    // the controller has not confirmed the address
-	Deleting        Reason = "Deleting"        // the Service is being deleted
-	NodeAddress     Reason = "NodeAddress"     // it is an address of a Node or of the API server
-	SpecialPurpose  Reason = "SpecialPurpose"  // loopback, multicast, link-local and the like
-	NoEndpoints     Reason = "NoEndpoints"     // no Service on it has a usable endpoint
-	NoAdvertisement Reason = "NoAdvertisement" // no advertisement selects its pool and Services
-	OnlyBGP         Reason = "OnlyBGP"         // advertisements to routers select it, none by layer 2: there is no election
-	NoEligibleNode  Reason = "NoEligibleNode"  // every node is left out: see Excluded
-	NoQuorum        Reason = "NoQuorum"        // this node is in a minority, and the configuration requires a majority
+	Owner             Reason = "Owner"             // this node announces it
+	NotOwner          Reason = "NotOwner"          // another candidate ranks before this node
+	NotCandidate      Reason = "NotCandidate"      // another node announces it, this one could not: see Excluded
+	NotAllocated      Reason = "NotAllocated"      // the controller has not confirmed the address
+	Deleting          Reason = "Deleting"          // the Service is being deleted
+	NodeAddress       Reason = "NodeAddress"       // it is an address of a Node or of the API server
+	SpecialPurpose    Reason = "SpecialPurpose"    // loopback, multicast, link-local and the like
+	NextHop           Reason = "NextHop"           // this node uses it as a next hop
+	AnnouncedByOthers Reason = "AnnouncedByOthers" // its pool leaves it to another program
+	NoEndpoints       Reason = "NoEndpoints"       // no Service on it has a usable endpoint
+	NoAdvertisement   Reason = "NoAdvertisement"   // no advertisement selects its pool and Services
+	OnlyBGP           Reason = "OnlyBGP"           // advertisements to routers select it, none by layer 2: there is no election
+	NoEligibleNode    Reason = "NoEligibleNode"    // every node is left out: see Excluded
+	NoQuorum          Reason = "NoQuorum"          // this node is in a minority, and the configuration requires a majority
 )
 
 // Reasons for a Service on an address, besides NotAllocated, Deleting,
-// NodeAddress, SpecialPurpose, NoEndpoints, NoAdvertisement and OnlyBGP.
+// NodeAddress, SpecialPurpose, NextHop, AnnouncedByOthers, NoEndpoints, NoAdvertisement
+// and OnlyBGP.
 const (
 	Honoured  Reason = "Honoured"  // every candidate can serve this Service
 	Overruled Reason = "Overruled" // no node can serve all Services on the address, so an older Service decides

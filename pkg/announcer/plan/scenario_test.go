@@ -148,6 +148,7 @@ type (
 	scenarioDoc struct {
 		View     string // the node whose verdicts are shown; default n1
 		Reserved []netip.Addr
+		NextHops []netip.Addr // of all nodes
 		Nodes    map[string]nodeDoc
 		Services map[string]serviceDoc // by namespace/name
 	}
@@ -217,7 +218,7 @@ func parseScenario(t *testing.T, archive *txtar.Archive) Snapshot {
 }
 
 func (doc scenarioDoc) snapshot() Snapshot {
-	s := Snapshot{Node: cmp.Or(doc.View, "n1"), Reserved: doc.Reserved, Returns: 3}
+	s := Snapshot{Node: cmp.Or(doc.View, "n1"), Reserved: doc.Reserved, NextHops: doc.NextHops, Returns: 3}
 	for _, name := range slices.Sorted(maps.Keys(doc.Nodes)) {
 		n := doc.Nodes[name]
 		if n.Object != "missing" {

@@ -27,8 +27,8 @@ type view struct {
 	advertisements []advertisement
 	bgpNodes       []bgpNodes // by place of the advertisement in the document
 	subnets        subnets
-	departed       []netip.Prefix      // the subnets of departed members, sorted
-	taken          map[netip.Addr]bool // the Nodes' addresses and the reserved ones
+	departed       []netip.Prefix        // the subnets of departed members, sorted
+	taken          map[netip.Addr]Reason // see taken
 
 	*addressIndex
 
@@ -87,15 +87,19 @@ func (v *view) index(name string) int {
 	return i
 }
 
-func taken(s Snapshot) map[netip.Addr]bool {
-	out := map[netip.Addr]bool{}
+// taken returns the addresses that other machines need, each with NodeAddress or NextHop.
+func taken(s Snapshot) map[netip.Addr]Reason {
+	out := map[netip.Addr]Reason{}
+	for _, address := range s.NextHops {
+		out[address] = NextHop
+	}
 	for _, n := range s.Nodes {
 		for _, address := range n.Addresses {
-			out[address] = true
+			out[address] = NodeAddress
 		}
 	}
 	for _, address := range s.Reserved {
-		out[address] = true
+		out[address] = NodeAddress
 	}
 	return out
 }

@@ -89,7 +89,21 @@ func (w *World) snapshot() (plan.Snapshot, error) {
 		Nodes:    w.nodesView(),
 		Links:    w.linksView(table, c),
 		Reserved: w.reservedView(),
+		NextHops: table.NextHops,
+
+		OwnSubnets: ownSubnets(table, c),
 	}, nil
+}
+
+// ownSubnets returns the subnets of this node's addresses on the links that may announce.
+func ownSubnets(from *links.Table, c config.Config) []netip.Prefix {
+	var out []netip.Prefix
+	for _, l := range from.Links {
+		if len(l.Prefixes) > 0 && mayUse(c, l) {
+			out = append(out, l.Prefixes...)
+		}
+	}
+	return out
 }
 
 // fewChanges is up to how many changed Services are put into their places one

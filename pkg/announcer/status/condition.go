@@ -93,8 +93,9 @@ type proposal struct {
 // and whether this node is the one to say it and knows. There is one writer per
 // Service: the owner of its first address, or without one the node that
 // plan.Reporter names. The owner of another address writes only when a conflict
-// about it begins or ends. A minority knows only what it answers for and what
-// nobody can announce: the others may announce the rest.
+// about it begins or ends, and any node reports its own next hop if nobody else has.
+// A minority knows only what it answers for and what nobody can announce: the others
+// may announce the rest.
 func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool) {
 	if svc.Deleting {
 		return proposal{}, false
@@ -103,7 +104,8 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		return f.withoutAddress(observed)
 	}
 	reported := debugpage.ConflictsIn(observed.Message)
-	if !f.reports(*f.verdict(svc.Addresses[0])) && !f.correctsConflict(svc, reported) {
+	reporter := f.reports(*f.verdict(svc.Addresses[0])) || f.correctsConflict(svc, reported)
+	if !reporter && !f.hasReason(svc, plan.NextHop) || f.leftToOthers(svc) {
 		return proposal{}, false
 	}
 	var states []addressState
@@ -118,6 +120,9 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		states = append(states, state)
 	}
 	c := summary(states)
+	if !reporter {
+		c.holdFor = max(c.holdFor, nextHopFor)
+	}
 	if note, asked := f.egress[svc.Namespace+"/"+svc.Name]; asked {
 		c.Message += "; " + note.text
 	}
@@ -134,7 +139,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 // every announcer gives it, whomever it sees.
 func needsNoMembers(reason string) bool {
 	switch plan.Reason(reason) {
-	case plan.NotAllocated, plan.NodeAddress, plan.SpecialPurpose, plan.NoEndpoints, plan.NoAdvertisement:
+	case plan.NotAllocated, plan.NodeAddress, plan.SpecialPurpose, plan.NextHop, plan.NoEndpoints, plan.NoAdvertisement:
 		return true
 	}
 	return false
@@ -218,6 +223,12 @@ func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string)
 // layer2 returns what becomes of an address of a Service, and whether that is
 // known. What only a majority could know is not.
 func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
+	switch v.Reason {
+	case plan.NextHop:
+		return silent(v.Reason, config.NextHopReport(v.Address)), true
+	case plan.AnnouncedByOthers: // beside addresses that we announce
+		return addressState{announced: true, text: config.LeftToOthers(v.Address)}, true
+	}
 	if own := holderReason(v, svc); own != plan.Honoured && own != plan.Overruled {
 		return silent(own, fmt.Sprintf("not announcing %s: %s", v.Address, own.Meaning())), true
 	}
