@@ -17,6 +17,10 @@ import (
 const (
 	answerWithin = 2 * time.Second // besides the time for which an announcer holds a request
 	maxBody      = 1 << 20
+
+	// clockSlack allows for clocks of different speed. A silence that begins later than
+	// that after the answer would never be due, and would hide the reports of others.
+	clockSlack = time.Second
 )
 
 // ErrSignature means that no gossip key of the client signed the answer to this request.
@@ -61,6 +65,9 @@ func (c Client) Next(ctx context.Context, announcer netip.AddrPort, last Report)
 	}
 	report := Report{Dead: make(map[string]time.Time, len(m.Dead)), version: m.Version}
 	for name, after := range m.Dead {
+		if early := after - time.Since(sent); after > 0 && early > clockSlack {
+			return Report{}, fmt.Errorf("the report about node %.64q is dated %s in the future", name, early.Round(time.Second))
+		}
 		report.Dead[name] = sent.Add(after)
 	}
 	return report, nil

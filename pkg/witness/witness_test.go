@@ -176,3 +176,35 @@ func TestSignatureIsStable(t *testing.T) {
 		t.Errorf("got %s, %v", got, err)
 	}
 }
+
+func TestReportFromTheFutureIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAnnouncer("key")
+		a.dead["n1"] = time.Now().Add(time.Hour)
+		const want = `the report about node "n1" is dated 1h0m0s in the future`
+		if report, err := (Client{serve(a), keys("key")}).Next(t.Context(), somewhere, Report{}); err == nil || err.Error() != want {
+			t.Errorf("got %v, %v; want the error %s", report.Dead, err, want)
+		}
+	})
+}
+
+func FuzzSignedReport(f *testing.F) {
+	f.Add([]byte(`{"version":"a","dead":{"n1":-1000000000}}`))
+	f.Add([]byte(`{"dead":{"n1":9223372036854775807,"n2":-9223372036854775808}}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		signed := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			signature, err := sign([]byte("key"), r.URL.Query().Get(nonceParameter), body)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.Header().Set(signatureHeader, signature)
+			_, _ = w.Write(body) // to memory
+		})
+		report, _ := Client{serve(signed), keys("key")}.Next(t.Context(), somewhere, Report{})
+		for node, since := range report.Dead {
+			if since.After(time.Now().Add(clockSlack)) {
+				t.Errorf("%s is silent since %s", node, since)
+			}
+		}
+	})
+}

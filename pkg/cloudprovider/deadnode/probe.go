@@ -20,6 +20,10 @@ const (
 	surveyEvery   = 20 * time.Second // of a machine that answers
 	surveyRetry   = 5 * time.Second  // of one that does not
 	surveyWorkers = 32
+
+	// surveyAddresses is how many addresses of a Node are tried. A round waits for its
+	// slowest Node, and each silent address takes two probeTimeouts.
+	surveyAddresses = 4
 )
 
 // survey probes all Ready nodes now and then. Only a port that has answered means
@@ -51,10 +55,16 @@ func (m *Marker) survey(ctx context.Context) {
 // portsOf returns where a machine may answer. The kubelet's port comes last, because
 // a kubelet logs each probe.
 func (m *Marker) portsOf(n *v1.Node) []netip.AddrPort {
+	var addresses []netip.Addr
+	for _, a := range n.Status.Addresses {
+		if address, err := netip.ParseAddr(a.Address); err == nil && a.Type == v1.NodeInternalIP && len(addresses) < surveyAddresses {
+			addresses = append(addresses, address)
+		}
+	}
 	var ports []netip.AddrPort
 	for _, number := range []uint16{m.o.AnnouncerPort, uint16(n.Status.DaemonEndpoints.KubeletEndpoint.Port)} {
-		for _, a := range n.Status.Addresses {
-			if address, err := netip.ParseAddr(a.Address); err == nil && a.Type == v1.NodeInternalIP && number != 0 {
+		for _, address := range addresses {
+			if number != 0 {
 				ports = append(ports, netip.AddrPortFrom(address, number))
 			}
 		}
