@@ -47,6 +47,7 @@ type pool struct {
 	ServiceSelector   []string `yaml:"serviceSelector,omitempty,flow"`
 	EnforceNamespaces bool     `yaml:"enforceNamespaces,omitempty"`
 	Egress            bool     `yaml:"egress,omitempty"`
+	AnnouncedByOthers bool     `yaml:"announcedByOthers,omitempty"`
 
 	product config.Dialect    // of whom it comes
 	old     string            // what it was called there
@@ -126,6 +127,7 @@ func (p peer) internal() bool {
 // document puts together what has been collected.
 func (im *importer) document() ([]byte, written, error) {
 	im.namePools()
+	im.leaveToOthers()
 	d := document{APIVersion: config.APIVersion, Kind: config.Kind, Pools: im.pools, Advertisements: im.announcing()}
 	im.fitRoutes(d.Advertisements)
 	w := written{d.Pools, d.Advertisements, im.peers, im.profiles}
@@ -170,8 +172,20 @@ func (im *importer) routers() *bgp {
 	return b
 }
 
-// nowhere selects no Node: there is no label that is there and missing.
-const nowhere = "kubernetes.io/hostname,!kubernetes.io/hostname"
+// leaveToOthers marks the pools of a MetalLB that only allocates, as it does beside Calico
+// or kube-router. A pool that is left out beside announced ones was more likely forgotten.
+func (im *importer) leaveToOthers() {
+	ofMetalLB := func(a advertisement) bool { return a.product == config.MetalLB }
+	if len(im.peers) > 0 || slices.ContainsFunc(im.adverts, ofMetalLB) {
+		return
+	}
+	for i := range im.pools {
+		if p := &im.pools[i]; p.product == config.MetalLB {
+			p.AnnouncedByOthers = true
+			p.from.note("", "MetalLB has no advertisement in the sources, so the pool has announcedByOthers; if Calico, kube-router or the like does not announce it, import the advertisements too")
+		}
+	}
+}
 
 // announcing returns the advertisements. One that was for all pools of its
 // product is for all pools if there is no other product.
@@ -201,7 +215,7 @@ func (im *importer) announcing() []advertisement {
 		out = append(out, a)
 	}
 	if len(out) == 0 {
-		out = append(out, advertisement{Name: "nobody", NodeSelector: []string{nowhere}, Layer2: &layer2{}})
+		out = append(out, advertisement{Name: "nobody", NodeSelector: []string{config.NoNode}, Layer2: &layer2{}})
 		im.note(Remark{Message: "nothing in the sources announces anything. So the configuration has an advertisement that selects no Node; remove it to announce every pool by layer 2 from all nodes"})
 	}
 	return out
