@@ -49,7 +49,7 @@ var annotations = map[string]about{
 var others = map[string]string{
 	domain + "Allocated":    "condition of Services, by `ccm-baremetal`: [reasons](services.md#status)",
 	domain + "Placed":       "condition of Services with the [homes](../placement.md) of their addresses",
-	domain + "Announced":    "condition of Services, by the announcers; `NoAnnouncer` by `ccm-baremetal`: [reasons](services.md#status)",
+	domain + "Announced":    "condition of Services, by the announcers; `NoAnnouncer` and `AnnouncedByOthers` by `ccm-baremetal`: [reasons](services.md#status)",
 	domain + "announcer":    "`loadBalancerClass` of the Services that are ours, unless `services.loadBalancerClass` says otherwise",
 	domain + "v1alpha1":     "`apiVersion` of the [configuration](configuration.md)",
 	domain + "witness/v1":   "derives the keys that sign reports of dead nodes",
@@ -64,6 +64,9 @@ var events = map[string]about{
 	"Released":              {"Service", "Normal"},
 	"Announcing":            {"Service", "Normal"},
 	"EgressIncomplete":      {"Service", "Warning"},
+	"SubnetBoundary":        {"Service", "Warning"},
+	"SharingEnded":          {"Service", "Warning"},
+	"SourceRangesIgnored":   {"Service", "Warning"},
 	"DuplicateAddress":      {"Service", "Warning"},
 	"UnknownAnnotation":     {"Service", "Warning"},
 	"StatusNotWritten":      {"Service", "Warning"},

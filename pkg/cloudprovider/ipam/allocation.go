@@ -148,7 +148,7 @@ func (a *Allocator) releaseDropped(s *service) {
 	for len(s.dropped) > 0 {
 		a.release(s, s.dropped[0])
 	}
-	s.reassigned = false
+	s.reassigned, s.parted = false, false
 }
 
 func (a *Allocator) dropAll(s *service) {
@@ -177,7 +177,7 @@ func (a *Allocator) free(addr netip.Addr, h *allocation) {
 
 // assignable tells whether the pool gives an address out while it is free.
 func (a *Allocator) assignable(seg *segment, addr netip.Addr) bool {
-	return !a.exclusions.has(addr) && !seg.pool.avoids(addr)
+	return !a.exclusions.bars(seg, addr) && !seg.pool.avoids(addr)
 }
 
 // expireCooldowns sets the time and ends the cool-downs that are over. It also

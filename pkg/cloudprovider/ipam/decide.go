@@ -27,6 +27,7 @@ func (a *Allocator) Decide(r Request, now time.Time) Decision {
 		a.retryWaiting()
 	}
 	s := a.upsert(r)
+	a.learnNextHops(s, r.NextHops)
 	d := a.decide(s)
 	delete(a.woken, s)
 	a.confirmStatus(r)
@@ -48,6 +49,7 @@ func (a *Allocator) decide(s *service) Decision {
 		a.setWaiting(s, d, nil)
 		return d
 	}
+	a.updateParting(s)
 	// Each round fills at most one slot per family, so the next sees what that
 	// took of pools and quotas.
 	for {
@@ -55,6 +57,7 @@ func (a *Allocator) decide(s *service) Decision {
 		full := a.findAddresses(s, slots)
 		a.assign(s, slots)
 		if !slices.ContainsFunc(slots, slot.gains) || !slices.ContainsFunc(slots, slot.unmet) {
+			a.updateParting(s)
 			d := a.answer(s, slots)
 			a.setWaiting(s, d, full)
 			return d
@@ -103,8 +106,8 @@ func (a *Allocator) foreign(s *service) (netip.Addr, bool) {
 // hold it: it has changed so that they do not share any more, or its status
 // showed an address that was theirs.
 func (a *Allocator) lost(s *service, addr netip.Addr) bool {
-	return slices.ContainsFunc(a.conflictingUsers(s, addr), func(u *service) bool {
-		return u.ours || !s.ours && seniority(u.precedence, s.precedence) < 0
+	return a.mustPart(s, addr) || slices.ContainsFunc(a.conflictingUsers(s, addr), func(u *service) bool {
+		return u.ours && !s.mayWaitFor(u) || !s.ours && seniority(u.precedence, s.precedence) < 0
 	})
 }
 
@@ -115,6 +118,9 @@ func (a *Allocator) mismatch(s *service, addr netip.Addr) (text string, move boo
 	p := a.byName[a.origins[addr]]
 	if h.segment != nil {
 		p = h.segment.pool
+	}
+	if a.mustLeaveNextHop(s, addr) {
+		return "a node uses it as a next hop", true
 	}
 	move = p != nil && p.OnMismatch == config.Reassign
 	if b, excluded := a.exclusions.why(addr); excluded {
@@ -201,6 +207,7 @@ func (a *Allocator) assign(s *service, slots []slot) {
 	want := outcome(s, slots)
 	for _, addr := range slices.Clone(s.held) {
 		if !slices.Contains(want, addr) {
+			s.parted = s.parted || s.ours && a.lost(s, addr)
 			a.drop(s, addr)
 		}
 	}

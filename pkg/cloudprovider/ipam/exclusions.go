@@ -1,21 +1,29 @@
 package ipam
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
 	"go4.org/netipx"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // exclusions are the addresses that are never given out.
 type exclusions struct {
-	hosts  map[netip.Addr]exclusion // a Node or the API server has them: no Service is announced with one
-	ranges []netipx.IPRange         // disjoint; a Service that has one keeps it
+	hosts   map[netip.Addr]exclusion // a Node or the API server has them: no Service is announced with one
+	ranges  []netipx.IPRange         // disjoint; a Service that has one keeps it
+	routers map[netip.Addr]string    // the configuration names them; a Service that has one keeps it
+
+	// nextHops are all that announcers have reported to this process. The report may be
+	// outdated, so a Service still gets one that it requests or has reserved.
+	nextHops map[netip.Addr]bool
 }
 
 // exclusionsOf returns the addresses of a cluster that are never given out.
 func exclusionsOf(c Cluster) exclusions {
-	b := exclusions{hosts: make(map[netip.Addr]exclusion, len(c.NodeAddresses)+len(c.Reserved)), ranges: c.Excluded}
+	b := exclusions{hosts: make(map[netip.Addr]exclusion, len(c.NodeAddresses)+len(c.Reserved)), ranges: c.Excluded, routers: c.Routers}
 	for _, addr := range c.Reserved {
 		b.hosts[addr] = exclusion{AddressInUse, "an address of the API server"}
 	}
@@ -29,6 +37,9 @@ func exclusionsOf(c Cluster) exclusions {
 func (b exclusions) why(addr netip.Addr) (exclusion, bool) {
 	if why, ok := b.hosts[addr]; ok {
 		return why, true
+	}
+	if what, ok := b.routers[addr]; ok {
+		return exclusion{AddressInUse, what}, true
 	}
 	return exclusion{AddressInUse, "set aside by nodes.excludeAddresses"}, b.inRanges(addr)
 }
@@ -51,11 +62,53 @@ func (l *layout) exclude(b exclusions) {
 			}
 		}
 	}
-	for addr := range b.hosts {
-		if seg := l.segmentOf(addr); seg != nil && !b.inRanges(addr) {
+	singles := slices.Concat(slices.Collect(maps.Keys(b.hosts)), slices.Collect(maps.Keys(b.routers)), slices.Collect(maps.Keys(b.nextHops)))
+	slices.SortFunc(singles, netip.Addr.Compare)
+	for _, addr := range slices.Compact(singles) {
+		if seg := l.segmentOf(addr); seg != nil && !b.inRanges(addr) && b.bars(seg, addr) {
 			seg.exclude(single(addr))
 		}
 	}
+}
+
+// bars tells whether an address of a segment is not among those to choose from.
+func (b exclusions) bars(seg *segment, addr netip.Addr) bool {
+	return b.has(addr) || b.nextHops[addr] && seg.owner == ""
+}
+
+// learnNextHops notes which of a Service's addresses are reported as next hops. They stay
+// excluded after it has moved, or the next Service would get them.
+func (a *Allocator) learnNextHops(s *service, reported []netip.Addr) {
+	s.nextHops = nil
+	excluded, news := a.exclusions, false
+	for _, addr := range reported {
+		if !s.ours || !slices.Contains(s.held, addr) {
+			continue
+		}
+		s.nextHops = append(s.nextHops, addr)
+		if excluded.nextHops == nil {
+			excluded.nextHops = map[netip.Addr]bool{}
+		}
+		news = news || !excluded.nextHops[addr]
+		excluded.nextHops[addr] = true
+	}
+	if !news {
+		return
+	}
+	var pools []config.Pool
+	for _, p := range a.pools {
+		pools = append(pools, p.Pool)
+	}
+	a.configure(pools, excluded)
+}
+
+// mustLeaveNextHop tells whether a Service has a next hop that it did not ask for.
+func (a *Allocator) mustLeaveNextHop(s *service, addr netip.Addr) bool {
+	if !slices.Contains(s.nextHops, addr) || slices.Contains(s.request().addresses, addr) {
+		return false
+	}
+	seg := a.allocations[addr].segment
+	return seg == nil || seg.owner != s.key
 }
 
 // exclude removes a part of the segment from what is given out.

@@ -32,7 +32,11 @@
 //
 // A Service loses an address without replacement only if it drops the family, asks
 // for fewer addresses, or no longer fits the Services that it shares with; or if
-// another Service turns out to have held the address for longer.
+// another Service turns out to have held the address for longer. Services that share
+// an address have 30 s to fit again, unless their ports clash.
+//
+// A Service moves off an address that a node reports as its next hop, whatever its pool
+// says, unless it has requested or reserved the address.
 package ipam
 
 import (
@@ -104,6 +108,12 @@ type Request struct {
 	Held      []netip.Addr
 	Given     []config.Confirmation
 	HeldSince time.Time
+
+	// PartsAt is Decision.PartsAt as the condition stores it.
+	PartsAt time.Time
+
+	// NextHops are those of Held that announcers report as next hops of their nodes.
+	NextHops []netip.Addr
 }
 
 // Reason is the reason of the condition ccm-baremetal.io/Allocated. Changing
@@ -155,6 +165,12 @@ type Decision struct {
 	// Empty: nothing is wanting.
 	Unmet Reason
 
+	// PartsAt is when a Service that no longer fits those it shares an address with
+	// has to be decided about again. It is zero for all others. Parted says why it has
+	// just left them, until its status shows that.
+	PartsAt time.Time
+	Parted  string
+
 	// Message is one sentence with counts and names, the same for the same
 	// state: a config.Verdict, which confirms just the Addresses, unless they
 	// are Foreign.
@@ -166,6 +182,7 @@ type Cluster struct {
 	NodeAddresses map[netip.Addr]string // address -> Node name; never given out
 	Reserved      []netip.Addr          // the API server's endpoints; never given out
 	Excluded      []netipx.IPRange      // set aside by nodes.excludeAddresses, disjoint; not given out any more
+	Routers       map[netip.Addr]string // see config.Config.RouterAddresses; not given out any more
 }
 
 // Allocator holds what is assigned. Its methods must not be called
@@ -207,7 +224,9 @@ func New() *Allocator {
 // Configure replaces pools and cluster. It moves and takes away nothing:
 // what that means for each Service shows in its next Decide.
 func (a *Allocator) Configure(pools []config.Pool, cluster Cluster) {
-	a.configure(pools, exclusionsOf(cluster))
+	excluded := exclusionsOf(cluster)
+	excluded.nextHops = a.exclusions.nextHops
+	a.configure(pools, excluded)
 }
 
 func (a *Allocator) configure(pools []config.Pool, excluded exclusions) {

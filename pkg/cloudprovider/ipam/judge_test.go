@@ -3,6 +3,7 @@ package ipam
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -34,12 +35,22 @@ func (l *life) judgePairs() {
 	for i, a := range l.order {
 		for _, b := range l.order[:i] {
 			for _, addr := range l.a.Assigned(a) {
-				if slices.Contains(l.a.Assigned(b), addr) && !compatible(l.objects[a].spec, l.objects[b].spec) {
+				if slices.Contains(l.a.Assigned(b), addr) && !compatible(l.objects[a].spec, l.objects[b].spec) && !l.mayDiffer(a, b) {
 					l.t.Errorf("%s and %s both have %s", a, b, addr)
 				}
 			}
 		}
 	}
+}
+
+// mayDiffer tells whether two Services have no port in common, and one is about to leave.
+func (l *life) mayDiffer(a, b Key) bool {
+	soon := func(key Key) bool {
+		left := l.objects[key].answer.PartsAt.Sub(l.now)
+		return 0 < left && left <= 31*time.Second
+	}
+	clash := slices.ContainsFunc(l.objects[a].spec.Ports, func(p Port) bool { return slices.Contains(l.objects[b].spec.Ports, p) })
+	return !clash && (soon(a) || soon(b))
 }
 
 // judgeWords holds the parts of an answer against each other.
@@ -96,7 +107,8 @@ func (l *life) judgeLosses(key Key, before []netip.Addr) {
 			p := l.pool(got)
 			requested = requested || p != nil && asksFor(o.spec, p, got)
 		}
-		if !replace && !requested {
+		parted := !l.parting[key].IsZero() && !l.parting[key].After(l.now)
+		if !replace && !requested && !parted {
 			l.t.Errorf("%s lost %s and has %v: %s", key, addr, o.answer.Addresses, o.answer.Message)
 		}
 	}

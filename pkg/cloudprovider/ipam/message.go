@@ -17,6 +17,12 @@ func (a *Allocator) answer(s *service, slots []slot) Decision {
 		confirmed = append(confirmed, a.describe(s, addr))
 	}
 	remarks := shortfalls(s, slots)
+	if parting := a.partingRemark(s); parting != "" {
+		remarks, d.PartsAt = slices.Insert(remarks, 0, parting), s.partsAt.time()
+	}
+	if s.parted {
+		d.Parted = a.firstDispute(s, s.dropped)
+	}
 	for _, t := range slots {
 		if t.refused == nil {
 			continue
@@ -30,6 +36,9 @@ func (a *Allocator) answer(s *service, slots []slot) Decision {
 	}
 	if d.Unmet == "" && d.Reason.OK() && slices.ContainsFunc(s.held, a.isHost) {
 		d.Unmet = NodeAddress
+	}
+	if d.Unmet == "" && d.Reason.OK() && s.partsAt != 0 {
+		d.Unmet = SharingRefused
 	}
 	d.Message = config.Verdict(confirmed, remarks...)
 	return d

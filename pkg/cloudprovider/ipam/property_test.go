@@ -22,7 +22,7 @@ var lives = flag.Int("lives", 60, "how many random lives to live")
 
 // TestRandomLives lets a cluster live at random and holds the Allocator to
 // the model after every step:
-//   - no two Services have an address that they may not share,
+//   - no two Services have an address that they may not share, but for 30 s after an edit,
 //   - nobody waits while an address that fits is free,
 //   - nobody loses an address without a rule that says so,
 //   - nobody gets an address that the rules keep from him,
@@ -65,6 +65,7 @@ type life struct {
 	re     bool // whether the step changed pools, Nodes or namespaces
 	rough  bool // whether writes failed before the step or after it
 
+	parting  map[Key]time.Time            // when Services were to leave a shared address, before the step
 	labelled map[string]map[string]string // the labels of namespaces before the step
 
 	late    []latePatch
@@ -88,6 +89,10 @@ func (l *life) step() {
 	had, shown := l.answers(), l.statuses()
 	counts := l.counts()
 	rough := l.broken
+	l.parting = map[Key]time.Time{}
+	for key, o := range l.objects {
+		l.parting[key] = o.answer.PartsAt
+	}
 	l.target, l.by, l.re, l.labelled = "", false, false, maps.Clone(l.namespaces)
 	switch n := l.rand.IntN(100); {
 	case n < 25 && len(l.order) < 24:
@@ -106,7 +111,7 @@ func (l *life) step() {
 	case n < 70 && len(l.order) > 0 && !l.broken:
 		l.vandalise()
 	case n < 80:
-		l.now = l.now.Add(time.Duration(l.rand.IntN(40)) * time.Second)
+		l.later(time.Duration(l.rand.IntN(40)) * time.Second)
 		l.a.Usage(l.now) // tells the time to the Allocator
 		l.tell("later: %s", l.now.Format(time.TimeOnly))
 	case n < 84:

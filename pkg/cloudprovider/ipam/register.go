@@ -39,6 +39,9 @@ func (a *Allocator) updateSpec(s *service, t spec) {
 		s.spec = t
 		return
 	}
+	if s.ours && !s.sameSharing(&t) {
+		s.partsAt = justEdited
+	}
 	for _, addr := range s.held {
 		a.unshare(s, addr)
 	}
@@ -55,15 +58,23 @@ func (a *Allocator) updateSpec(s *service, t spec) {
 // its status shows. An address that another Service holds and does not share
 // goes to the one that has held it longer. What we did not give is registered
 // beside what we gave, and the next decision sorts it out; only what is about to
-// become free is not for it.
+// become free is not for it. Services that may have been edited while no controller ran
+// get their time to fit again.
 func (a *Allocator) register(s *service, r Request) {
 	s.precedence = precedenceOf(r)
 	shown := r.Held
 	if s.ours {
 		shown = addressesOf(r.Given)
 	}
+	if s.ours && !r.PartsAt.IsZero() {
+		s.partsAt = microsOf(r.PartsAt)
+	}
 	for _, addr := range distinct(shown) {
 		rivals := a.conflictingUsers(s, addr)
+		if s.partsAt == 0 && slices.ContainsFunc(rivals, func(u *service) bool { return u.partsAt == 0 && s.mayWaitFor(u) }) {
+			s.partsAt = justEdited
+		}
+		rivals = slices.DeleteFunc(rivals, s.mayWaitFor)
 		late := !s.ours && len(rivals) == 0 && a.firstConflict(s, addr) != nil
 		a.claim(s, addr)
 		if s.ours && slices.ContainsFunc(rivals, func(u *service) bool { return seniority(u.precedence, s.precedence) < 0 }) || late {

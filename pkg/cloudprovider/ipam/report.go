@@ -127,8 +127,21 @@ func (a *Allocator) Losses(pools []config.Pool) []Loss {
 
 // LossesExcluding is Losses for pools that come with a new Cluster.Excluded.
 func (a *Allocator) LossesExcluding(pools []config.Pool, excluded []netipx.IPRange) []Loss {
+	changed := a.exclusions
+	changed.ranges = excluded
+	return a.losses(pools, changed)
+}
+
+// LossesUnder is Losses for a whole configuration, with all that it excludes.
+func (a *Allocator) LossesUnder(c config.Config) []Loss {
+	changed := a.exclusions
+	changed.ranges, changed.routers = c.Nodes.Exclude, c.RouterAddresses()
+	return a.losses(c.Pools, changed)
+}
+
+func (a *Allocator) losses(pools []config.Pool, excluded exclusions) []Loss {
 	trial := a.copy()
-	trial.configure(pools, exclusions{a.exclusions.hosts, excluded})
+	trial.configure(pools, excluded)
 	var services []*service
 	for _, s := range a.waitingByAge() {
 		services = append(services, trial.services[s.key])
@@ -207,7 +220,7 @@ func (a *Allocator) copy() *Allocator {
 	out.now = a.now
 	twins := make(map[*service]*service, len(a.services))
 	for key, s := range a.services {
-		twin := &service{precedence: s.precedence, spec: s.spec, held: slices.Clone(s.held), dropped: slices.Clone(s.dropped)}
+		twin := &service{precedence: s.precedence, spec: s.spec, partsAt: s.partsAt, held: slices.Clone(s.held), dropped: slices.Clone(s.dropped)}
 		out.services[key], twins[s] = twin, twin
 	}
 	out.origins = maps.Clone(a.origins)

@@ -30,6 +30,9 @@ var update = flag.Bool("update", false, "rewrite what is expected in testdata")
 //	> create NAMESPACE/NAME ask=...   adds a Service
 //	> found NAMESPACE/NAME ADDRS ...  adds one in whose status others wrote
 //	> change NAMESPACE/NAME ask=...   changes what it asks for
+//	> unseen NAMESPACE/NAME ask=...   the same while no controller runs
+//	> nexthop NAMESPACE/NAME ADDRS    has announcers report next hops ("-" none)
+//	> peer ADDR                       configures a BGP peer
 //	> delete NAMESPACE/NAME           removes it
 //	> status NAMESPACE/NAME ADDRS     writes to its status by hand ("-" clears)
 //	> namespace NAME label=value,...  sets the labels of a namespace
@@ -142,6 +145,12 @@ func (s *stage) step(words []string) string {
 		s.objects[Key(args[0])].status = list(args[1])
 		s.pass(Key(args[0]))
 		s.settle()
+	case "nexthop":
+		s.objects[Key(args[0])].nextHops = list(args[1])
+		s.pass(Key(args[0]))
+		s.settle()
+	case "unseen":
+		s.ask(&s.objects[Key(args[0])].spec, args[1:])
 	case "losses":
 		return s.losses(document(s.t, s.files[args[0]]))
 	case "show":
@@ -177,12 +186,15 @@ func (s *stage) circumstances(name string, args []string) {
 			s.cluster.Excluded = []netipx.IPRange{netipx.MustParseIPRange(args[0])}
 		}
 		s.reconfigure()
+	case "peer":
+		s.cluster.Routers = map[netip.Addr]string{netip.MustParseAddr(args[0]): `the address of BGP peer "tor"`}
+		s.reconfigure()
 	case "later":
 		d, err := time.ParseDuration(args[0])
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.now = s.now.Add(d)
+		s.later(d)
 	case "writes":
 		s.broken = args[0] == "fail"
 		for _, key := range slices.Clone(s.order) {
@@ -200,13 +212,15 @@ func (s *stage) circumstances(name string, args []string) {
 }
 
 func (s *stage) edit(args []string) {
-	s.change(Key(args[0]), func(r *Request) {
-		for _, word := range args[1:] {
-			if err := r.ask(word); err != nil {
-				s.t.Fatal(err)
-			}
+	s.change(Key(args[0]), func(r *Request) { s.ask(r, args[1:]) })
+}
+
+func (s *stage) ask(r *Request, words []string) {
+	for _, word := range words {
+		if err := r.ask(word); err != nil {
+			s.t.Fatal(err)
 		}
-	})
+	}
 }
 
 // changes returns a line for each Service about which there is something new

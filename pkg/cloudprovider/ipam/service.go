@@ -21,6 +21,10 @@ type service struct {
 	dropped []netip.Addr // given up, but its status may still show them
 
 	reassigned bool // what it has dropped was replaced by the rule of a pool
+	parted     bool // it has dropped an address that it shared, because it no longer fits the others
+
+	partsAt  micros       // when it leaves the Services that it was edited away from; 0: it was not
+	nextHops []netip.Addr // those of held that are reported as next hops now
 }
 
 // precedence is what decides between Services that want the same.
@@ -35,6 +39,8 @@ type precedence struct {
 type micros int64
 
 func microsOf(t time.Time) micros { return micros(t.UnixMicro()) }
+
+func (m micros) time() time.Time { return time.UnixMicro(int64(m)).UTC() }
 
 // spec is what a Service asks for, and the labels that pools select it by.
 type spec struct {

@@ -41,6 +41,8 @@ type object struct {
 	message string    // its message
 	since   time.Time // its transition time
 
+	nextHops []netip.Addr // by the condition Announced
+
 	answer Decision // the last one, whether it could be written or not
 }
 
@@ -115,6 +117,17 @@ func (w *world) remove(key Key) {
 	w.settle()
 }
 
+// later lets time pass, and looks at the Services whose timer has ended.
+func (w *world) later(d time.Duration) {
+	w.now = w.now.Add(d)
+	for _, key := range w.order {
+		if at := w.objects[key].answer.PartsAt; !at.IsZero() && !at.After(w.now) {
+			w.pass(key)
+		}
+	}
+	w.settle()
+}
+
 // request is what the controller would ask about a Service right now.
 func (w *world) request(key Key) Request {
 	o := w.objects[key]
@@ -123,7 +136,9 @@ func (w *world) request(key Key) Request {
 	r.Held = slices.Clone(o.status)
 	if o.reason.OK() || o.reason == NodeAddress {
 		r.Given, r.HeldSince = config.Confirmed(o.message), o.since
+		r.PartsAt = config.SharingEndsIn(o.message)
 	}
+	r.NextHops = o.nextHops
 	return r
 }
 

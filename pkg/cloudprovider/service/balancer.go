@@ -66,7 +66,7 @@ func (b *Balancer) Configure(c config.Config, cluster ipam.Cluster) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.config = c
-	cluster.Excluded = c.Nodes.Exclude
+	cluster.Excluded, cluster.Routers = c.Nodes.Exclude, c.RouterAddresses()
 	b.alloc.Configure(c.Pools, cluster)
 }
 
@@ -139,7 +139,7 @@ func (b *Balancer) Decide(svc *v1.Service, now time.Time) (Answer, error) {
 	r := b.request(svc)
 	duplicate := b.duplicate(r)
 	answer := Answer{Decision: b.alloc.Decide(r, now)}
-	if duplicate.is(answer.Decision) {
+	if duplicate.is(answer.Decision) && answer.Parted == "" {
 		answer.Duplicate = duplicate.String()
 	}
 	return answer, nil

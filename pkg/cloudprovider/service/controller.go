@@ -329,9 +329,9 @@ func (c *Controller) list() []*v1.Service {
 	return all
 }
 
-// Confirmed returns the Services of ours that have an address from us, oldest
-// first; none as long as it is not known what Services hold. They must not be
-// modified.
+// Confirmed returns the Services of ours that have an address from us for our
+// announcers, oldest first; none as long as it is not known what Services hold. They
+// must not be modified.
 func (c *Controller) Confirmed() []*v1.Service {
 	if !c.listening() {
 		return nil
@@ -339,7 +339,7 @@ func (c *Controller) Confirmed() []*v1.Service {
 	return slices.DeleteFunc(c.list(), func(svc *v1.Service) bool {
 		ours, err := c.balancer.Ours(svc)
 		has := slices.ContainsFunc(held(svc), func(a netip.Addr) bool { return confirmed(svc, a) })
-		return err != nil || !ours || !has || svc.DeletionTimestamp != nil
+		return err != nil || !ours || !has || svc.DeletionTimestamp != nil || c.balancer.leftToOthers(held(svc))
 	})
 }
 

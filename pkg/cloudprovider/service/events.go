@@ -16,12 +16,14 @@ import (
 // Reasons of events on Services, besides those of the Allocated condition.
 // Changing one is an API change.
 const (
-	reasonReleased    = "Released"           // not ours any more
-	reasonDuplicate   = "DuplicateAddress"   // another Service holds the address that this one shows
-	reasonUnknown     = "UnknownAnnotation"  // an annotation under our prefix that means nothing
-	reasonNotWritten  = "StatusNotWritten"   // the API server refused the status
-	reasonOverwritten = "StatusOverwritten"  // another writer keeps changing the status
-	reasonExternalIP  = "ExternalIPConflict" // an external IP of one Service is, or may become, the address of another
+	reasonReleased      = "Released"            // not ours any more
+	reasonDuplicate     = "DuplicateAddress"    // another Service holds the address that this one shows
+	reasonParted        = "SharingEnded"        // it has left a shared address, because it no longer matches the other Services
+	reasonRangesIgnored = "SourceRangesIgnored" // its source ranges may not shut anybody out
+	reasonUnknown       = "UnknownAnnotation"   // an annotation under our prefix that means nothing
+	reasonNotWritten    = "StatusNotWritten"    // the API server refused the status
+	reasonOverwritten   = "StatusOverwritten"   // another writer keeps changing the status
+	reasonExternalIP    = "ExternalIPConflict"  // an external IP of one Service is, or may become, the address of another
 )
 
 // An event is a Kubernetes event about a Service.
@@ -36,6 +38,9 @@ func eventsFor(svc *v1.Service, want status, answer Answer) []event {
 	if answer.Duplicate != "" {
 		out = append(out, event{v1.EventTypeWarning, reasonDuplicate, answer.Duplicate})
 	}
+	if answer.Parted != "" {
+		out = append(out, event{v1.EventTypeWarning, reasonParted, printable.Event("this Service has left its shared address: " + answer.Parted)})
+	}
 	old := allocated(svc)
 	moved := !sameIngress(svc.Status.LoadBalancer.Ingress, want.ingress)
 	if answer.Reason == ipam.Allocated && answer.Unmet != "" {
@@ -44,8 +49,10 @@ func eventsFor(svc *v1.Service, want status, answer Answer) []event {
 	if old == nil || old.Reason != string(answer.Reason) || moved {
 		out = append(out, answer.event())
 	}
-	if unknown := unknownAnnotations(svc); len(unknown) > 0 && !says(old, notUnderstood(unknown)) {
-		out = append(out, event{v1.EventTypeWarning, reasonUnknown, printable.Event(notUnderstood(unknown))})
+	for _, notice := range notices(svc, answer.Addresses) {
+		if !says(old, notice.message) {
+			out = append(out, event{notice.kind, notice.reason, printable.Event(notice.message)})
+		}
 	}
 	return out
 }
@@ -99,8 +106,10 @@ func (s status) String() string {
 		return fmt.Sprintf("[%s] not ours", strings.Join(addresses, ","))
 	}
 	text := fmt.Sprintf("[%s] %s: %s", strings.Join(addresses, ","), s.condition.Reason, s.condition.Message)
-	if s.placed != nil {
-		text += "; " + s.placed.Message
+	for _, c := range []*metav1.Condition{s.placed, s.announced} {
+		if c != nil {
+			text += "; " + c.Message
+		}
 	}
 	return text
 }

@@ -41,7 +41,7 @@ type Impact struct {
 
 	// Silent are the addresses that no Node would be selected to announce,
 	// sorted like Effects: those among the Effects, and those for which that is
-	// so already.
+	// so already. Addresses that others announce are not among them.
 	Silent []Effect
 }
 
@@ -81,20 +81,23 @@ func (b *Balancer) Impact(c config.Config, services []*v1.Service, nodes []*v1.N
 			effects = append(effects, disowned(keyOf(svc), b.alloc.Assigned(keyOf(svc)))...)
 		}
 	}
-	for _, l := range b.alloc.LossesExcluding(c.Pools, c.Nodes.Exclude) {
+	for _, l := range b.alloc.LossesUnder(c) {
 		effects = append(effects, effect(l))
 	}
 	before := map[Effect]struct{}{}
-	for _, e := range b.silent(b.config, services, nodes) {
+	for _, e := range b.uncovered(b.config, services, nodes) {
 		before[e] = struct{}{}
 	}
-	after := b.silent(c, services, nodes)
-	for _, e := range after {
-		if _, already := before[e]; !already {
-			effects = append(effects, e)
+	for _, e := range b.uncovered(c, services, nodes) {
+		if _, already := before[e]; already {
+			continue
 		}
+		if c.OthersAnnounce(e.Address) { // nothing shows that they do
+			e.Message = fmt.Sprintf("%s keeps %s, and we stop announcing it: its pool has announcedByOthers", e.Service, e.Address)
+		}
+		effects = append(effects, e)
 	}
-	return newImpact(len(b.alloc.Holdings()), effects, after)
+	return newImpact(len(b.alloc.Holdings()), effects, b.silent(c, services, nodes))
 }
 
 func effect(l ipam.Loss) Effect {
@@ -113,9 +116,15 @@ func disowned(key ipam.Key, addresses []netip.Addr) []Effect {
 	return out
 }
 
-// silent returns the addresses that no Node is selected to announce under a
-// configuration. It must be called with the lock held.
+// silent returns the uncovered addresses that are not left to others either. It must be
+// called with the lock held.
 func (b *Balancer) silent(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
+	return slices.DeleteFunc(b.uncovered(c, services, nodes), func(e Effect) bool { return c.OthersAnnounce(e.Address) })
+}
+
+// uncovered returns the addresses that no Node is selected to announce under a
+// configuration. It must be called with the lock held.
+func (b *Balancer) uncovered(c config.Config, services []*v1.Service, nodes []*v1.Node) []Effect {
 	covered := newCoverage(c, nodes)
 	byKey := make(map[ipam.Key]*v1.Service, len(services))
 	for _, svc := range services {

@@ -172,6 +172,10 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 	c.counts.decided(answer.Reason)
 	want := granted(svc, answer.Decision, now)
 	want.placed = c.place(svc, answer.Decision, now)
+	c.reportOthers(svc, answer, &want, now)
+	if answer.PartsAt.After(now) {
+		c.queue.AddAfter(key, answer.PartsAt.Sub(now))
+	}
 	return write{svc: svc, want: want, events: eventsFor(svc, want, answer), warning: answer.warning(), reassigned: answer.Reassigned}, true
 }
 

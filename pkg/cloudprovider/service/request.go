@@ -82,6 +82,10 @@ func request(svc *v1.Service, namespace map[string]string, dialects []config.Dia
 	}
 	if c := allocated(svc); c != nil && (c.Status == metav1.ConditionTrue || c.Reason == string(ipam.NodeAddress)) {
 		r.Given, r.HeldSince = config.Confirmed(c.Message), c.LastTransitionTime.Time
+		r.PartsAt = config.SharingEndsIn(c.Message)
+	}
+	if c := announced(svc); c != nil {
+		r.NextHops = config.NextHopsIn(c.Message)
 	}
 	return r
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	v1 "k8s.io/api/core/v1"
@@ -32,6 +31,7 @@ type status struct {
 	ingress       []v1.LoadBalancerIngress
 	condition     *metav1.Condition
 	placed        *metav1.Condition
+	announced     *metav1.Condition // only if others announce it; nil: as it is
 	dropAnnounced bool
 	dropFinalizer bool
 }
@@ -115,8 +115,8 @@ func condition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1.Conditio
 	if d.Reason.OK() {
 		c.Status = metav1.ConditionTrue
 	}
-	if unknown := unknownAnnotations(svc); len(unknown) > 0 {
-		c.Message = config.WithRemark(c.Message, notUnderstood(unknown))
+	for _, notice := range notices(svc, d.Addresses) {
+		c.Message = config.WithRemark(c.Message, notice.message)
 	}
 	c.Message = printable.Cut(c.Message, longestMessage) // what it confirms comes first
 	old := allocated(svc)
@@ -127,10 +127,6 @@ func condition(svc *v1.Service, d ipam.Decision, now time.Time) *metav1.Conditio
 		c.LastTransitionTime = old.LastTransitionTime
 	}
 	return &c
-}
-
-func notUnderstood(annotations []string) string {
-	return "not understood: " + strings.Join(annotations, ", ")
 }
 
 func hasFinalizer(svc *v1.Service) bool {
@@ -207,6 +203,9 @@ func conditionChanges(svc *v1.Service, want status) []any {
 	}
 	change(allocated(svc), want.condition)
 	change(placed(svc), want.placed)
+	if want.announced != nil {
+		change(announced(svc), want.announced)
+	}
 	if want.dropAnnounced {
 		changes = append(changes, removal(config.ConditionAnnounced))
 	}

@@ -58,6 +58,9 @@ func (b *Balancer) EnsureLoadBalancer(_ context.Context, _ string, svc *v1.Servi
 	if !answer.Reason.OK() {
 		return nil, later(&Refusal{Reason: answer.Reason, Message: answer.Message}, retryRefused)
 	}
+	if wait := time.Until(answer.PartsAt); wait > 0 { // nothing else would make the controller ask again
+		return nil, later(&Refusal{Reason: answer.Unmet, Message: answer.Message}, wait)
+	}
 	return &v1.LoadBalancerStatus{Ingress: ingress(svc, answer.Decision)}, nil
 }
 

@@ -1,0 +1,43 @@
+package service
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	v1 "k8s.io/api/core/v1"
+)
+
+// notices returns what does not work as a Service's owner expects, although it gets its
+// addresses. Each is a part of the condition's message, and a Warning when it appears.
+func notices(svc *v1.Service, addresses []netip.Addr) []event {
+	var out []event
+	if open := openDespiteRanges(svc, addresses); open != "" {
+		out = append(out, event{v1.EventTypeWarning, reasonRangesIgnored, open})
+	}
+	if unknown := unknownAnnotations(svc); len(unknown) > 0 {
+		out = append(out, event{v1.EventTypeWarning, reasonUnknown, "not understood: " + strings.Join(unknown, ", ")})
+	}
+	return out
+}
+
+// openDespiteRanges says why a Service's source ranges may not shut anybody out, or
+// returns "". kube-proxy reads only the field, and in iptables mode it accepts the traffic
+// to an external IP before it looks at the ranges.
+func openDespiteRanges(svc *v1.Service, addresses []netip.Addr) string {
+	if len(svc.Spec.LoadBalancerSourceRanges) == 0 {
+		if strings.TrimSpace(svc.Annotations[v1.AnnotationLoadBalancerSourceRangesKey]) == "" {
+			return ""
+		}
+		return "kube-proxy ignores the annotation " + v1.AnnotationLoadBalancerSourceRangesKey +
+			", so any client can connect: use spec.loadBalancerSourceRanges"
+	}
+	for _, a := range externalIPs(svc) {
+		if slices.Contains(addresses, a) {
+			return fmt.Sprintf("any client may be able to connect to %s, because kube-proxy does not apply loadBalancerSourceRanges "+
+				"to spec.externalIPs: request the address with the annotation ccm-baremetal.io/addresses instead", a)
+		}
+	}
+	return ""
+}
