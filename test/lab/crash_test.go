@@ -44,6 +44,7 @@ func testSecondLab(t *testing.T, first *Lab) {
 		t.Fatal(err)
 	}
 	testUninitialized(t, second)
+	testLease(t, second)
 	testLifecycle(t, second)
 
 	if err := owner.Process.Kill(); err != nil {
@@ -111,6 +112,21 @@ func testUninitialized(t *testing.T, l *Lab) {
 		return taint.Key == "node.cloudprovider.kubernetes.io/uninitialized"
 	}) {
 		t.Errorf("taints %v", n1.Spec.Taints)
+	}
+}
+
+// testLease checks that a shorter grace period leaves the kubelets' heartbeat as it is.
+func testLease(t *testing.T, l *Lab) {
+	var renewals []time.Time
+	wait(t, "a renewal of the Lease", func() bool {
+		lease, err := l.Client().CoordinationV1().Leases(corev1.NamespaceNodeLease).Get(t.Context(), "n2", metav1.GetOptions{})
+		if err == nil {
+			renewals = slices.CompactFunc(append(renewals, lease.Spec.RenewTime.Time), time.Time.Equal)
+		}
+		return len(renewals) == 2
+	})
+	if after := renewals[1].Sub(renewals[0]); after < 10*time.Second {
+		t.Errorf("the kubelet renewed its Lease after %s, want 10 s", after)
 	}
 }
 

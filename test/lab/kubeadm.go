@@ -60,7 +60,7 @@ func (l *Lab) RuntimeSocket(node string) string { return filepath.Join(l.machine
 
 // KubeletConfiguration returns what a kubelet needs to run on a node.
 func (l *Lab) KubeletConfiguration(node string) string {
-	return fmt.Sprintf(kubeletConfig, l.RuntimeSocket(node), l.leaseSeconds())
+	return fmt.Sprintf(kubeletConfig, l.RuntimeSocket(node))
 }
 
 // Exec runs a shell script on a machine made for kubeadm, and returns what it

@@ -137,17 +137,9 @@ func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
 	return map[string][]byte{
 		machineFile:    description,
 		containerdFile: fmt.Appendf(nil, containerdConfig, socket, PodImage, plugins, filepath.Join(dir, "cni")),
-		kubeletFile:    fmt.Appendf(nil, kubeletConfig, socket, l.leaseSeconds()),
+		kubeletFile:    fmt.Appendf(nil, kubeletConfig, socket),
 		networkFile:    fmt.Appendf(nil, networkConfig, h.PodsV4, h.PodsV6),
 	}, err
-}
-
-// leaseSeconds is the duration of a node's Lease, in which its kubelet renews it four times.
-func (l *Lab) leaseSeconds() int {
-	if l.state.NodeLifecycle && !l.state.DefaultTimers {
-		return 4
-	}
-	return 40
 }
 
 // networkPlugins returns the directory of the standard CNI plugins: Debian's, or
@@ -191,7 +183,6 @@ failSwapOn: false
 oomScoreAdj: 0
 maxOpenFiles: 20000
 resolvConf: ""
-nodeLeaseDurationSeconds: %d
 makeIPTablesUtilChains: false
 localStorageCapacityIsolation: false
 imageGCHighThresholdPercent: 100

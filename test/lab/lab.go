@@ -37,12 +37,11 @@ type Options struct {
 	// calls Adopt. It needs a Kubernetes that is ready-made.
 	Kubeadm bool
 
-	// NodeLifecycle has every node renew its Lease once a second, and the
-	// controller-manager declare a node NotReady that has not done so for
-	// NodeGracePeriod. Otherwise a node that is cut off stays Ready.
+	// NodeLifecycle has the controller-manager declare a node NotReady that has not
+	// renewed its Lease for NodeGracePeriod. Otherwise a node that is cut off stays Ready.
 	NodeLifecycle bool
 
-	// DefaultTimers leaves the timers of NodeLifecycle as Kubernetes has them: a dead
+	// DefaultTimers leaves that grace period as Kubernetes has it: a dead
 	// node stays Ready for about 50 s.
 	DefaultTimers bool
 

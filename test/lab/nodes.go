@@ -12,8 +12,9 @@ import (
 )
 
 // NodeGracePeriod is how long a Node stays Ready without a heartbeat, in a lab with
-// NodeLifecycle and without DefaultTimers.
-const NodeGracePeriod = 6 * time.Second
+// NodeLifecycle and without DefaultTimers. Kubelets renew their Lease every 10 s, as
+// everywhere, so one may be 10 s late.
+const NodeGracePeriod = 20 * time.Second
 
 // SetNodeReady writes the Ready condition of a Node that has no machine, or whose
 // machine is cut off: a kubelet would set it right again.

@@ -76,7 +76,7 @@ crashed has left behind is removed first. Each step is told on standard error.`,
 	flags.IntVar(&o.Nodes, "nodes", 3, fmt.Sprintf("how many nodes, 1 to %d", lab.MaxNodes))
 	kubernetesFlag(cmd, &o.Kubernetes)
 	flags.BoolVar(&o.NodeLifecycle, "node-lifecycle", false, "let a node that is cut off become NotReady")
-	flags.BoolVar(&o.DefaultTimers, "default-timers", false, "with --node-lifecycle: after Kubernetes' own grace period, not after 6 s")
+	flags.BoolVar(&o.DefaultTimers, "default-timers", false, "with --node-lifecycle: after Kubernetes' own grace period, not after "+lab.NodeGracePeriod.String())
 	flags.BoolVar(&o.Uninitialized, "uninitialized", false, "give the kubelets an external cloud provider: Nodes are tainted until a cloud-controller-manager has initialised them")
 	return cmd
 }
