@@ -69,7 +69,7 @@ func (l *Lab) StartAPI(ctx context.Context) error {
 		return err
 	}
 	for _, p := range l.Processes() {
-		if p.Name == "kubelet" && p.Running() {
+		if p.Name == machineProcess && p.Running() {
 			if err := l.RestartKubelet(ctx, p.Host); err != nil {
 				return err
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"syscall"
 	"time"
 
@@ -76,16 +75,8 @@ func (l *Lab) PauseNode(ctx context.Context, node string) (resume func() error, 
 	if err != nil {
 		return nil, err
 	}
-	signal := func(s syscall.Signal) error {
-		var errs []error
-		for _, p := range inside {
-			if err := p.signal(s); !errors.Is(err, os.ErrProcessDone) {
-				errs = append(errs, err)
-			}
-		}
-		return errors.Join(errs...)
-	}
-	return func() error { return errors.Join(l.Heal(ctx, node), signal(syscall.SIGCONT)) }, signal(syscall.SIGSTOP)
+	resume = func() error { return errors.Join(l.Heal(ctx, node), signalAll(inside, syscall.SIGCONT)) }
+	return resume, signalAll(inside, syscall.SIGSTOP)
 }
 
 // PauseKubelet stops the kubelet of a node for good, and nothing else.

@@ -16,7 +16,8 @@
 // All hosts are in one LAN, 198.51.100.0/24 and 2001:db8:51::/64; the last
 // part of an address is the same in both families. r1 is everybody's default
 // route. Addresses .100 to .199 are free for pools, and .201 to .254 are the
-// senders of the questions that Watch asks.
+// senders of the questions that Watch asks. With Options.SecondLink each host also has
+// eth1 in a second LAN of the same switch, 192.0.2.0/24 and 2001:db8:2::/64.
 //
 // Outside of its namespaces a lab has only one directory below StateDir, and a
 // control group for each node. Down removes them all and ends what was started, also

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
@@ -16,24 +17,69 @@ import (
 // Cut pulls the plugs of hosts out of the switch, all at once: they hear and
 // reach nobody, and see that their link has no carrier.
 func (l *Lab) Cut(ctx context.Context, hosts ...string) error {
-	return l.onSwitch(ctx, hosts, "link set %s down")
+	return l.onSwitch(ctx, hosts, unplug)
 }
+
+// CutLink is Cut for one link of the hosts, FirstLink or SecondLink.
+func (l *Lab) CutLink(ctx context.Context, link string, hosts ...string) error {
+	if !slices.ContainsFunc(l.links(l.router()), func(k Link) bool { return k.device == link }) {
+		return fmt.Errorf("the hosts of lab %s have no link %q: they have %s, and %s in a lab with a second link", l.state.Name, link, FirstLink, SecondLink)
+	}
+	return l.onSwitch(ctx, hosts, func(k Link) string {
+		if k.device != link {
+			return ""
+		}
+		return unplug(k)
+	})
+}
+
+// SwitchOff takes the power from the switch: every link of every host loses its carrier.
+func (l *Lab) SwitchOff(ctx context.Context) error {
+	var all []string
+	for _, h := range l.hosts {
+		all = append(all, h.Name)
+	}
+	return l.Cut(ctx, all...)
+}
+
+// SwitchOn brings all ports of the switch back, and returns after the last. The first
+// node comes back with the router, the control plane and the client. Each further node
+// follows the one before it after apart.
+func (l *Lab) SwitchOn(ctx context.Context, apart time.Duration) error {
+	due := []string{Router, ControlPlane, Client}
+	for i, h := range l.Nodes() {
+		if i > 0 && apart > 0 {
+			if err := l.onSwitch(ctx, due, plugIn); err != nil {
+				return err
+			}
+			if err := sleep(ctx, apart); err != nil {
+				return err
+			}
+			due = nil
+		}
+		due = append(due, h.Name)
+	}
+	return l.onSwitch(ctx, due, plugIn)
+}
+
+func unplug(k Link) string { return "link set " + k.port + " down" }
+func plugIn(k Link) string { return "link set " + k.port + " master " + k.lan() + " up" }
 
 // CutSilently does the same to a link that goes through another switch: the
 // hosts hear and reach nobody, but their link stays up.
 func (l *Lab) CutSilently(ctx context.Context, hosts ...string) error {
-	return l.onSwitch(ctx, hosts, "link set %s nomaster")
+	return l.onSwitch(ctx, hosts, func(k Link) string { return "link set " + k.port + " nomaster" })
 }
 
 // Split moves hosts to a second switch that has no connection to the first: on
 // both sides everything works, and neither hears anything of the other.
 func (l *Lab) Split(ctx context.Context, hosts ...string) error {
-	return l.onSwitch(ctx, hosts, "link set %s master lan2")
+	return l.onSwitch(ctx, hosts, func(k Link) string { return "link set " + k.port + " master " + k.island() })
 }
 
 // Heal undoes every cut of hosts, whichever function made it.
 func (l *Lab) Heal(ctx context.Context, hosts ...string) error {
-	if err := l.onSwitch(ctx, hosts, "link set %s master lan up"); err != nil {
+	if err := l.onSwitch(ctx, hosts, plugIn); err != nil {
 		return err
 	}
 	if err := l.onPorts(ctx, hosts, "flush chain bridge ccm_lab %[1]s"); err != nil {
@@ -47,15 +93,17 @@ func (l *Lab) Heal(ctx context.Context, hosts ...string) error {
 	return nil
 }
 
-// onSwitch runs an `ip` command for the port of each host.
-func (l *Lab) onSwitch(ctx context.Context, hosts []string, command string) error {
+// onSwitch runs an `ip` command in the switch for each link of each host.
+func (l *Lab) onSwitch(ctx context.Context, hosts []string, command func(Link) string) error {
 	var commands []string
 	for _, name := range hosts {
 		h, err := l.Host(name)
 		if err != nil {
 			return err
 		}
-		commands = append(commands, fmt.Sprintf(command, h.port()))
+		for _, k := range l.links(h) {
+			commands = append(commands, command(k))
+		}
 	}
 	return ip(ctx, l.switchNamespace(), commands)
 }
@@ -111,7 +159,7 @@ func (l *Lab) Drop(ctx context.Context, match string, hosts ...string) error {
 	return l.onPorts(ctx, hosts, "add rule bridge ccm_lab %[1]s "+match+" drop")
 }
 
-// onPorts applies an nft script for the port of each host to the switch, all of
+// onPorts applies an nft script for the chain of each host to the switch, all of
 // them as one transaction.
 func (l *Lab) onPorts(ctx context.Context, hosts []string, script string) error {
 	var all []string
@@ -120,18 +168,20 @@ func (l *Lab) onPorts(ctx context.Context, hosts []string, script string) error 
 		if err != nil {
 			return err
 		}
-		all = append(all, fmt.Sprintf(script, h.port()))
+		all = append(all, fmt.Sprintf(script, h.Name))
 	}
 	return nft(ctx, l.switchNamespace(), strings.Join(all, "\n"))
 }
 
-// switchFirewall is in the switch from the start: a chain for each port, which
-// sees what comes from that port and what goes to it, and lets all of it pass.
+// switchFirewall is in the switch from the start: a chain for each host, which
+// sees what comes from its ports and what goes to them, and lets all of it pass.
 func (l *Lab) switchFirewall() string {
 	chains, jumps := "", ""
 	for _, h := range l.hosts {
-		chains += fmt.Sprintf("chain %s { }\n", h.port())
-		jumps += fmt.Sprintf("iifname %[1]q jump %[1]s\noifname %[1]q jump %[1]s\n", h.port())
+		chains += fmt.Sprintf("chain %s { }\n", h.Name)
+		for _, k := range l.links(h) {
+			jumps += fmt.Sprintf("iifname %[1]q jump %[2]s\noifname %[1]q jump %[2]s\n", k.port, h.Name)
+		}
 	}
 	return "table bridge ccm_lab {\n" + chains + "chain forward { type filter hook forward priority filter;\n" + jumps + "}\n}"
 }
@@ -142,7 +192,9 @@ func (l *Lab) block(ctx context.Context, host string, peers ...Host) error {
 	}
 	var v4, v6 []string
 	for _, p := range peers {
-		v4, v6 = append(v4, p.IPv4.String()), append(v6, p.IPv6.String())
+		for _, k := range l.links(p) {
+			v4, v6 = append(v4, k.IPv4.String()), append(v6, k.IPv6.String())
+		}
 		if p.IsNode() {
 			v4, v6 = append(v4, p.PodsV4.String()), append(v6, p.PodsV6.String())
 		}
@@ -189,22 +241,6 @@ func nft(ctx context.Context, namespace, script string) error {
 	return nil
 }
 
-// KillNode is a power failure: the node is off the switch, and nothing runs on
-// it any more.
-func (l *Lab) KillNode(ctx context.Context, node string) error {
-	h, err := l.Host(node)
-	if err != nil {
-		return err
-	}
-	if err := l.Cut(ctx, node); err != nil {
-		return err
-	}
-	if err := l.killAll(h.Namespace); err != nil {
-		return err
-	}
-	return l.removeGroups(h)
-}
-
 // KillProgram sends SIGKILL to the process of that name in the network of a node,
 // such as a container of a pod with the host's network.
 func (l *Lab) KillProgram(node, name string) error {
@@ -220,24 +256,6 @@ func (l *Lab) KillProgram(node, name string) error {
 	return fmt.Errorf("no %s runs on %s", name, node)
 }
 
-// ReviveNode turns the power on again: the node is healed, and what the lab
-// itself ran on it (kube-proxy, kubelet, pods) runs again. What the caller
-// had started is the caller's to start.
-func (l *Lab) ReviveNode(ctx context.Context, node string) error {
-	if err := l.Heal(ctx, node); err != nil {
-		return err
-	}
-	for _, p := range l.Processes() {
-		if p.Host != node || !p.Own || p.Running() {
-			continue
-		}
-		if _, err := l.Restart(p); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // killAll ends every process inside a namespace and waits until they are gone.
 // It asks again until there is none, because a process may start another one
 // while it is being looked for.
@@ -249,14 +267,19 @@ func (l *Lab) killAll(namespace string) error {
 		if err != nil {
 			return false, err
 		}
-		var errs []error
-		for _, p := range inside {
-			if err := p.signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
-				errs = append(errs, err)
-			}
-		}
-		return len(inside) == 0, errors.Join(errs...)
+		return len(inside) == 0, signalAll(inside, syscall.SIGKILL)
 	})
+}
+
+// signalAll sends a signal to those of the processes that have not ended.
+func signalAll(processes []processID, sig syscall.Signal) error {
+	var errs []error
+	for _, p := range processes {
+		if err := p.signal(sig); !errors.Is(err, os.ErrProcessDone) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // processesIn lists the living processes in a namespace, without the caller,
@@ -269,22 +292,27 @@ func processesIn(namespace string) ([]processID, error) {
 	if err != nil {
 		return nil, err
 	}
+	return processesThat(func(pid int) bool {
+		in, err := netns.OfProcess(pid)
+		return err == nil && in == want // it may have ended meanwhile
+	})
+}
+
+// processesThat lists the living processes that match, without the caller.
+func processesThat(match func(pid int) bool) ([]processID, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, err
 	}
-	var inside []processID
+	var found []processID
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
-		if err != nil || pid == os.Getpid() {
+		if err != nil || pid == os.Getpid() || !match(pid) {
 			continue
 		}
-		if in, err := netns.OfProcess(pid); err != nil || in != want {
-			continue // also one that has ended meanwhile
-		}
 		if id, err := identify(pid); err == nil && id.alive() {
-			inside = append(inside, id)
+			found = append(found, id)
 		}
 	}
-	return inside, nil
+	return found, nil
 }

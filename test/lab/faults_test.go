@@ -12,6 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
@@ -180,7 +181,12 @@ func assertReach(t *testing.T, l *Lab, from, to string, want bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, addr := range []netip.Addr{h.IPv4, h.IPv6} {
+	assertReachLink(t, l, from, h.Link, want)
+}
+
+func assertReachLink(t *testing.T, l *Lab, from string, to Link, want bool) {
+	t.Helper()
+	for _, addr := range []netip.Addr{to.IPv4, to.IPv6} {
 		timeout := 10 * time.Second
 		if !want {
 			timeout = time.Second
@@ -189,7 +195,7 @@ func assertReach(t *testing.T, l *Lab, from, to string, want bool) {
 		_, err := l.Get(ctx, from, fmt.Sprintf("http://%s/", netip.AddrPortFrom(addr, 9)))
 		cancel()
 		if got := err != nil && strings.Contains(err.Error(), syscall.ECONNREFUSED.Error()); got != want {
-			t.Errorf("%s reaches %s at %s: %v (%v), want %v", from, to, addr, got, err, want)
+			t.Errorf("%s reaches %s at %s: %v (%v), want %v", from, to.port, addr, got, err, want)
 		}
 	}
 }
@@ -216,35 +222,64 @@ func testStopAPI(t *testing.T, l *Lab) {
 	}
 }
 
-func testKillNode(t *testing.T, l *Lab) {
-	p, err := l.Start("n3", "mine", []string{"sleep", "1000"}, nil)
-	if err != nil {
-		t.Fatal(err)
+func testSecondLink(t *testing.T, l *Lab) {
+	n1, _ := l.Host("n1")
+	reach := func(first, second bool) {
+		t.Helper()
+		assertReachLink(t, l, Client, n1.Link, first)
+		assertReachLink(t, l, Client, n1.Second, second)
+		expect.Must(t, l.Heal(t.Context(), "n1"))
 	}
-	if err := l.KillNode(t.Context(), "n3"); err != nil {
-		t.Fatal(err)
+	expect.Must(t, l.CutLink(t.Context(), FirstLink, "n1"))
+	assertCarriers(t, l, "n1", "eth0=0 eth1=1")
+	reach(false, true)
+	expect.Must(t, l.CutLink(t.Context(), SecondLink, "n1"))
+	assertCarriers(t, l, "n1", "eth0=1 eth1=0")
+	reach(true, false)
+	reach(true, true)
+	if err := l.CutLink(t.Context(), "eth2", "n1"); !strings.Contains(fmt.Sprint(err), `no link "eth2"`) {
+		t.Errorf("a link that does not exist: %v", err)
 	}
-	if left, err := processesIn(l.namespace("n3")); err != nil || len(left) > 0 || p.Running() {
-		t.Errorf("left on a dead node: %v, %v", left, err)
-	}
-	if err := l.ReviveNode(t.Context(), "n3"); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]bool{"kube-proxy": true, "mine": false} {
-		if p, _ := l.Process("n3", name); p.Running() != want {
-			t.Errorf("%s runs on the revived node: %v", name, p.Running())
+}
+
+func testSwitch(t *testing.T, l *Lab) {
+	all := func(want string) {
+		t.Helper()
+		for _, h := range l.Hosts() {
+			assertCarriers(t, l, h.Name, want)
 		}
 	}
-	wait(t, "the kubelet to notice the reboot", func() bool {
-		list, err := l.Client().CoreV1().Events("").List(t.Context(), metav1.ListOptions{FieldSelector: "reason=Rebooted,involvedObject.name=n3"})
-		return err == nil && len(list.Items) > 0
-	})
-	wait(t, "pods of the revived node", func() bool {
-		list, err := l.Client().CoreV1().Pods("shop").List(t.Context(), metav1.ListOptions{FieldSelector: "spec.nodeName=n3"})
-		if err != nil || list.Items[0].Status.PodIP == "" {
-			return false
+	expect.Must(t, l.SwitchOff(t.Context()))
+	all("eth0=0 eth1=0")
+	expect.Must(t, l.SwitchOn(t.Context(), 0))
+	all("eth0=1 eth1=1")
+
+	var addrs []netip.Addr
+	for _, h := range l.Nodes() {
+		addrs = append(addrs, h.IPv4)
+	}
+	w, err := l.Watch(Client, 20*time.Millisecond, addrs...)
+	expect.Must(t, err)
+	expect.Must(t, l.SwitchOff(t.Context()))
+	const apart = time.Second
+	on := time.Now()
+	expect.Must(t, l.SwitchOn(t.Context(), apart))
+	for i, addr := range addrs {
+		reply, err := w.Of(addr).WaitReply(expect.Bounded(t), on)
+		expect.Must(t, err)
+		if after, due := reply.Time.Sub(on), time.Duration(i)*apart; after < due {
+			t.Errorf("%s answers after %s, before its port is due at %s", addr, after, due)
 		}
-		_, err = l.Get(t.Context(), "n1", "http://"+list.Items[0].Status.PodIP+":8080/")
-		return err == nil
-	})
+	}
+	expect.Must(t, w.Close())
+	all("eth0=1 eth1=1")
+}
+
+// assertCarriers compares which links of a host have a carrier, as "eth0=1 eth1=0".
+func assertCarriers(t *testing.T, l *Lab, host, want string) {
+	t.Helper()
+	got, err := l.Output(t.Context(), host, "sh", "-c", "cd /sys/class/net; for link in eth*; do echo $link=$(cat $link/carrier); done")
+	if got = strings.Join(strings.Fields(got), " "); err != nil || got != want {
+		t.Errorf("carriers of %s: %s, %v, want %s", host, got, err, want)
+	}
 }

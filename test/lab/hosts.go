@@ -16,10 +16,19 @@ const (
 // MaxNodes is how many nodes have room in the LAN below the pools' addresses.
 const MaxNodes = 80
 
-// LAN is the network of all hosts, in both families.
+// The links of a host. It has the second only in a lab with Options.SecondLink.
+const (
+	FirstLink  = "eth0"
+	SecondLink = "eth1"
+)
+
+// The networks of the first and of the second links, in both families.
 var (
 	LANv4 = netip.MustParsePrefix("198.51.100.0/24")
 	LANv6 = netip.MustParsePrefix("2001:db8:51::/64")
+
+	SecondLANv4 = netip.MustParsePrefix("192.0.2.0/24")
+	SecondLANv6 = netip.MustParsePrefix("2001:db8:2::/64")
 )
 
 const (
@@ -43,25 +52,45 @@ func askers() (v4, v6 []netip.Addr) {
 	return v4, v6
 }
 
-// A Host is a machine of the lab: a network namespace with one link, eth0, in
-// the LAN.
+// A Host is a machine of the lab: a network namespace with a link in the LAN.
 type Host struct {
 	Name      string
 	Namespace string // name of its network namespace, for `ip netns exec`
-	MAC       string // of eth0
-	IPv4      netip.Addr
-	IPv6      netip.Addr
+	Link             // the first
+
+	// Second exists only in a lab with Options.SecondLink.
+	Second Link
 
 	// Of a node only: the networks of its pods.
 	PodsV4 netip.Prefix
 	PodsV6 netip.Prefix
 }
 
+// A Link is a network interface of a host.
+type Link struct {
+	MAC        string
+	IPv4, IPv6 netip.Addr
+
+	device string // its name in the host
+	port   string // the other end, in the switch
+}
+
+// lan names the bridge of the switch that the link belongs to.
+func (k Link) lan() string { return "lan-" + k.device }
+
+// island names the bridge that Split moves the link to.
+func (k Link) island() string { return "island-" + k.device }
+
+// links returns the links that a host has in this lab.
+func (l *Lab) links(h Host) []Link {
+	if l.state.SecondLink {
+		return []Link{h.Link, h.Second}
+	}
+	return []Link{h.Link}
+}
+
 // IsNode says whether the host is a node of the cluster.
 func (h Host) IsNode() bool { return h.PodsV4.IsValid() }
-
-// port names the switch's end of the host's link.
-func (h Host) port() string { return "to-" + h.Name }
 
 func planHosts(lab string, nodes int) []Host {
 	hosts := []Host{planHost(lab, Router, 1), planHost(lab, ControlPlane, 5), planHost(lab, Client, 200)}
@@ -75,14 +104,23 @@ func planHosts(lab string, nodes int) []Host {
 }
 
 // planHost numbers everything of a host alike: 11 is 198.51.100.11,
-// 2001:db8:51::11 and 02:51:00:00:00:11.
+// 2001:db8:51::11 and 02:51:00:00:00:11, and on the second link 192.0.2.11.
 func planHost(lab, name string, number int) Host {
 	return Host{
 		Name:      name,
 		Namespace: lab + "-" + name,
-		MAC:       fmt.Sprintf("02:51:00:00:%02d:%02d", number/100, number%100),
-		IPv4:      netip.MustParseAddr(fmt.Sprintf("198.51.100.%d", number)),
-		IPv6:      netip.MustParseAddr(fmt.Sprintf("2001:db8:51::%d", number)),
+		Link: Link{
+			MAC:    fmt.Sprintf("02:51:00:00:%02d:%02d", number/100, number%100),
+			IPv4:   netip.MustParseAddr(fmt.Sprintf("198.51.100.%d", number)),
+			IPv6:   netip.MustParseAddr(fmt.Sprintf("2001:db8:51::%d", number)),
+			device: FirstLink, port: name + "-" + FirstLink,
+		},
+		Second: Link{
+			MAC:    fmt.Sprintf("02:02:00:00:%02d:%02d", number/100, number%100),
+			IPv4:   netip.MustParseAddr(fmt.Sprintf("192.0.2.%d", number)),
+			IPv6:   netip.MustParseAddr(fmt.Sprintf("2001:db8:2::%d", number)),
+			device: SecondLink, port: name + "-" + SecondLink,
+		},
 	}
 }
 

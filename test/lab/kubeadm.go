@@ -45,7 +45,7 @@ func (l *Lab) startBareMachines(ctx context.Context) error {
 		if err := l.startKubelet(h); err != nil {
 			return fmt.Errorf("node %s: %w", h.Name, err)
 		}
-		p, _ := l.Process(h.Name, "kubelet")
+		p, _ := l.Process(h.Name, machineProcess)
 		if err := l.waitFor(ctx, p, "containerd on "+h.Name, func(ctx context.Context) bool {
 			return exec.CommandContext(ctx, "ctr", "--address", l.RuntimeSocket(h.Name), "version").Run() == nil
 		}); err != nil {

@@ -26,6 +26,9 @@ const (
 	socketFile     = "containerd.sock"
 )
 
+// machineProcess names the process that is the machine of a node. Its log is the kubelet's.
+const machineProcess = "kubelet"
+
 // machineDir is the disk of a node.
 func (l *Lab) machineDir(node string) string { return filepath.Join(l.dir, "nodes", node) }
 
@@ -53,7 +56,7 @@ func (l *Lab) startKubelets(ctx context.Context) error {
 		return err
 	}
 	for _, h := range l.Nodes() {
-		p, _ := l.Process(h.Name, "kubelet")
+		p, _ := l.Process(h.Name, machineProcess)
 		if err := l.waitFor(ctx, p, "node "+h.Name+" to be Ready", func(ctx context.Context) bool {
 			ready, err := l.nodeReady(ctx, h.Name)
 			return ready && err == nil
@@ -78,7 +81,7 @@ func (l *Lab) startKubelet(h Host) error {
 			return err
 		}
 	}
-	_, err = l.startOwn(h.Name, "kubelet", l.state.Binaries[nodeProgram], "machine", filepath.Join(dir, machineFile))
+	_, err = l.startOwn(h.Name, machineProcess, l.state.Binaries[nodeProgram], "machine", filepath.Join(dir, machineFile))
 	return err
 }
 
@@ -198,7 +201,7 @@ const networkConfig = `{"cniVersion": "1.0.0", "name": "pods", "plugins": [{"typ
 // assignPods gives a Node the networks of its pods, as a controller of a real
 // cluster does, as soon as its kubelet has made it.
 func (l *Lab) assignPods(ctx context.Context, h Host) error {
-	p, _ := l.Process(h.Name, "kubelet")
+	p, _ := l.Process(h.Name, machineProcess)
 	patch := fmt.Sprintf(`{"spec":{"podCIDR":%q,"podCIDRs":[%q,%q]}}`, h.PodsV4, h.PodsV4, h.PodsV6)
 	return l.waitFor(ctx, p, "the Node "+h.Name, func(ctx context.Context) bool {
 		_, err := l.client.CoreV1().Nodes().Patch(ctx, h.Name, types.StrategicMergePatchType, []byte(patch), metav1.PatchOptions{})

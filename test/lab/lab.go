@@ -55,6 +55,10 @@ type Options struct {
 	// The caller answers there.
 	ClusterDNS bool
 
+	// SecondLink gives every host a SecondLink in a LAN of its own. Kubernetes and the
+	// traffic between pods stay on the FirstLink.
+	SecondLink bool
+
 	// ProxyMode is the mode of kube-proxy; default NFTables.
 	ProxyMode string
 }
@@ -232,7 +236,7 @@ func create(o Options, programs Programs) (*Lab, error) {
 	l := newLab(state{
 		Name: o.Name, Nodes: o.Nodes, Detached: o.Detach, Owner: owner, Programs: programs, ProxyMode: o.ProxyMode,
 		Kubeadm: o.Kubeadm, NodeLifecycle: o.NodeLifecycle, DefaultTimers: o.DefaultTimers, Uninitialized: o.Uninitialized,
-		IPv4Nodes: o.IPv4Nodes, ClusterDNS: o.ClusterDNS,
+		IPv4Nodes: o.IPv4Nodes, ClusterDNS: o.ClusterDNS, SecondLink: o.SecondLink,
 	}, o.Out)
 	if err := l.checkNamespaces(); err != nil {
 		return nil, err

@@ -20,12 +20,12 @@ import (
 const patience = 90 * time.Second
 
 // TestLab runs one lab through its life. Each part leaves it as it was. Slow, because
-// it restarts the control plane and a node, and starts a second lab.
+// it restarts the control plane and two nodes, and starts a second lab.
 func TestLab(t *testing.T) {
 	Require(t)
 	var l *Lab
 	t.Cleanup(func() { assertGone(t, l) }) // runs after the lab is down
-	l = New(t, Options{Nodes: 3})
+	l = New(t, Options{Nodes: 3, SecondLink: true})
 	pods, err := l.RunPods(t.Context(), "shop", "web", "n1", "n2", "n3", "n3")
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,10 @@ func TestLab(t *testing.T) {
 	t.Run("service account", func(t *testing.T) { testServiceAccount(t, l) })
 	t.Run("proxy", func(t *testing.T) { testProxy(t, l) })
 	t.Run("processes", func(t *testing.T) { testProcesses(t, l) })
+	t.Run("second link", func(t *testing.T) { testSecondLink(t, l) })
+	t.Run("switch off and on", func(t *testing.T) { testSwitch(t, l) })
 	t.Run("kill and revive a node", func(t *testing.T) { testKillNode(t, l) })
+	t.Run("shut a node down", func(t *testing.T) { testShutDown(t, l, pods[1]) })
 	t.Run("a second lab crashes beside it", func(t *testing.T) { testSecondLab(t, l) })
 	t.Run("attach", func(t *testing.T) { testAttach(t, l) })
 }

@@ -48,21 +48,46 @@ func (l *Lab) buildNetwork(ctx context.Context) error {
 }
 
 func (l *Lab) switchCommands() []string {
-	commands := []string{
-		"link add lan type bridge", "link set lan up",
-		"link add lan2 type bridge", "link set lan2 up", // for Split
+	var commands []string
+	for _, k := range l.links(l.router()) {
+		commands = append(commands, "link add "+k.lan()+" up type bridge", "link add "+k.island()+" up type bridge")
 	}
 	for _, h := range l.hosts {
-		commands = append(commands,
-			fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %s", h.port(), h.MAC, h.Namespace),
-			fmt.Sprintf("link set %s master lan up", h.port()))
+		commands = append(commands, l.cableCommands(h)...)
 	}
 	return commands
 }
 
+// cableCommands make the links of a host, and plug them into the switch.
+func (l *Lab) cableCommands(h Host) []string {
+	var commands []string
+	for _, k := range l.links(h) {
+		commands = append(commands,
+			fmt.Sprintf("link add %s type veth peer name %s address %s netns %s", k.port, k.device, k.MAC, h.Namespace),
+			plugIn(k))
+	}
+	return commands
+}
+
+// renewNetwork gives a host a new namespace, with only what buildNetwork gave it.
+// Nothing may run on the host.
+func (l *Lab) renewNetwork(ctx context.Context, h Host) error {
+	// The kernel removes the links of a namespace only some time after the namespace.
+	if err := l.onSwitch(ctx, []string{h.Name}, func(k Link) string { return "link delete " + k.port }); err != nil {
+		return err
+	}
+	if err := ip(ctx, "", []string{"netns delete " + h.Namespace, "netns add " + h.Namespace}); err != nil {
+		return err
+	}
+	if err := ip(ctx, l.switchNamespace(), l.cableCommands(h)); err != nil {
+		return err
+	}
+	return l.configure(ctx, h)
+}
+
 // configure gives a host what the network configuration of a machine gives it.
 func (l *Lab) configure(ctx context.Context, h Host) error {
-	if err := netns.Do(h.Namespace, setSysctls); err != nil {
+	if err := netns.Do(h.Namespace, func() error { return setSysctls(l.links(h)) }); err != nil {
 		return err
 	}
 	if err := ip(ctx, h.Namespace, l.hostCommands(h)); err != nil {
@@ -71,27 +96,31 @@ func (l *Lab) configure(ctx context.Context, h Host) error {
 	return l.nft(ctx, h.Name, emptyFirewall)
 }
 
-func setSysctls() error {
-	for _, setting := range []struct{ key, value string }{
-		{"ipv4/ip_forward", "1"},
-		{"ipv6/conf/all/forwarding", "1"},
-		{"ipv6/conf/eth0/accept_dad", "0"}, // addresses are usable at once
-		{"ipv6/conf/default/accept_dad", "0"},
-	} {
-		path := filepath.Join("/proc/sys/net", setting.key)
-		if err := os.WriteFile(path, []byte(setting.value), 0); err != nil {
-			return fmt.Errorf("set %s to %s: %w", path, setting.value, err)
+func setSysctls(links []Link) error {
+	settings := map[string]string{
+		"ipv4/ip_forward":              "1",
+		"ipv6/conf/all/forwarding":     "1",
+		"ipv6/conf/default/accept_dad": "0", // addresses are usable at once
+	}
+	for _, k := range links {
+		settings["ipv6/conf/"+k.device+"/accept_dad"] = "0"
+	}
+	for key, value := range settings {
+		path := filepath.Join("/proc/sys/net", key)
+		if err := os.WriteFile(path, []byte(value), 0); err != nil {
+			return fmt.Errorf("set %s to %s: %w", path, value, err)
 		}
 	}
 	return nil
 }
 
 func (l *Lab) hostCommands(h Host) []string {
-	commands := []string{
-		"link set lo up",
-		"link set eth0 up",
-		fmt.Sprintf("address add %s/%d dev eth0", h.IPv4, LANv4.Bits()),
-		fmt.Sprintf("address add %s/%d dev eth0 nodad", h.IPv6, LANv6.Bits()),
+	commands := []string{"link set lo up"}
+	for _, k := range l.links(h) {
+		commands = append(commands,
+			fmt.Sprintf("link set %s up", k.device),
+			fmt.Sprintf("address add %s/%d dev %s", k.IPv4, LANv4.Bits(), k.device),
+			fmt.Sprintf("address add %s/%d dev %s nodad", k.IPv6, LANv6.Bits(), k.device))
 	}
 	if h.Name != Router {
 		commands = append(commands,

@@ -43,7 +43,8 @@ func TestHostsDiffer(t *testing.T) {
 		taken[fmt.Sprintf("198.51.100.%d", i)] = "pools"
 	}
 	for _, h := range planHosts("x", MaxNodes) {
-		for _, part := range []string{h.Name, h.Namespace, h.MAC, h.IPv4.String(), h.IPv6.String(), h.PodsV4.String() + "pods", h.PodsV6.String() + "pods", h.port()} {
+		for _, part := range []string{h.Name, h.Namespace, h.MAC, h.IPv4.String(), h.IPv6.String(), h.PodsV4.String() + "pods", h.PodsV6.String() + "pods", h.port,
+			h.Second.MAC, h.Second.IPv4.String(), h.Second.IPv6.String(), h.Second.port} {
 			if other, ok := taken[part]; ok && !strings.HasPrefix(part, "invalid") {
 				t.Errorf("%s of %s is taken by %s", part, h.Name, other)
 			}
@@ -51,6 +52,9 @@ func TestHostsDiffer(t *testing.T) {
 		}
 		if !LANv4.Contains(h.IPv4) || !LANv6.Contains(h.IPv6) {
 			t.Errorf("%s is not in the LAN", h.Name)
+		}
+		if !SecondLANv4.Contains(h.Second.IPv4) || !SecondLANv6.Contains(h.Second.IPv6) {
+			t.Errorf("%s is not in the second LAN", h.Name)
 		}
 	}
 }

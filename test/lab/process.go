@@ -156,6 +156,16 @@ func poll(ctx context.Context, what string, done func() (bool, error)) error {
 	}
 }
 
+// sleep waits for a time, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
+
 // Usage is what a process has used.
 type Usage struct {
 	CPU    time.Duration // since its start

@@ -37,6 +37,7 @@ type state struct {
 	Uninitialized bool `json:"uninitialized,omitempty"`
 	IPv4Nodes     bool `json:"ipv4Nodes,omitempty"`
 	ClusterDNS    bool `json:"clusterDNS,omitempty"`
+	SecondLink    bool `json:"secondLink,omitempty"`
 }
 
 // readState returns the state of the lab called name. Without such a lab the

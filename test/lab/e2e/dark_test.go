@@ -132,9 +132,13 @@ func (p *plugin) testCheck() {
 func killKubernetes(t *testing.T, a netip.Addr, before func()) {
 	o := watch(t, a)
 	node := owner(t, o)
+	proxy, _ := cluster.Process(node, "kube-proxy")
 	time.Sleep(2 * time.Second) // for the baseline
 	t.Cleanup(func() {
-		must(t, cluster.ReviveNode(context.Background(), node))
+		if !proxy.Running() {
+			_, err := cluster.Restart(proxy)
+			must(t, err)
+		}
 		revive(t)(node)
 		whole(t)
 		eventually(t, "kube-proxy on "+node, func(ctx context.Context) error {
@@ -144,7 +148,6 @@ func killKubernetes(t *testing.T, a netip.Addr, before func()) {
 	})
 	before()
 	movesOn(t, o, a, func() {
-		proxy, _ := cluster.Process(node, "kube-proxy")
 		must(t, proxy.Kill())
 		kill(t)(node)
 		// With a neighbour entry of a former owner, the machine would pass requests on to that one.

@@ -29,6 +29,7 @@ A first round:
   lab exec c1 -- ping -c 3 198.51.100.11
   lab cut n1                  pull its plug out of the switch
   lab heal n1
+  lab reboot n2               as systemd does it
   lab down
 
 The first "up" may have to get Kubernetes, as "lab build --help" tells; every later
@@ -50,7 +51,8 @@ func newCommand() *cobra.Command {
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
 	root.PersistentFlags().StringVar(&c.name, "name", "lab", "which lab: several can be up at the same time")
-	root.AddCommand(c.up(), c.down(), c.status(), c.exec(), c.kubectl(), c.logs(), c.cut(), c.heal(), build())
+	root.AddCommand(c.up(), c.down(), c.status(), c.exec(), c.kubectl(), c.logs(), build(),
+		c.cut(), c.heal(), c.reboot(), c.powerOff(), c.powerOn(), c.switchOff(), c.switchOn())
 	return root
 }
 
@@ -77,6 +79,7 @@ crashed has left behind is removed first. Each step is told on standard error.`,
 	kubernetesFlag(cmd, &o.Kubernetes)
 	flags.BoolVar(&o.NodeLifecycle, "node-lifecycle", false, "let a node that is cut off become NotReady")
 	flags.BoolVar(&o.DefaultTimers, "default-timers", false, "with --node-lifecycle: after Kubernetes' own grace period, not after "+lab.NodeGracePeriod.String())
+	flags.BoolVar(&o.SecondLink, "second-link", false, "give every host a link eth1 in a second LAN, "+lab.SecondLANv4.String())
 	flags.BoolVar(&o.Uninitialized, "uninitialized", false, "give the kubelets an external cloud provider: Nodes are tainted until a cloud-controller-manager has initialised them")
 	return cmd
 }
@@ -140,33 +143,6 @@ func (c *command) become(host string, argv []string) error {
 		return cmd.Err
 	}
 	return fmt.Errorf("exec %s: %w", cmd.Path, syscall.Exec(cmd.Path, cmd.Args, cmd.Environ()))
-}
-
-func (c *command) cut() *cobra.Command {
-	return &cobra.Command{
-		Use: "cut HOST...", Short: "Pull hosts' plugs out of the switch", Args: cobra.MinimumNArgs(1),
-		Long: "Cut takes hosts off the LAN; they see that their link has no carrier.",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := lab.Attach(c.name)
-			if err != nil {
-				return err
-			}
-			return l.Cut(cmd.Context(), args...)
-		},
-	}
-}
-
-func (c *command) heal() *cobra.Command {
-	return &cobra.Command{
-		Use: "heal HOST...", Short: "Undo every cut of hosts", Args: cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := lab.Attach(c.name)
-			if err != nil {
-				return err
-			}
-			return l.Heal(cmd.Context(), args...)
-		},
-	}
 }
 
 func (c *command) logs() *cobra.Command {

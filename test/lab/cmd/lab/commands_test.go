@@ -30,6 +30,8 @@ func TestHelpTeaches(t *testing.T) {
 func TestArguments(t *testing.T) {
 	for _, args := range []string{
 		"nonsense", "up now", "up --nodes many", "exec", "exec n1", "cut", "heal", "logs n1", "status --x",
+		"reboot", "reboot n1 n2", "reboot n1 --off soon", "power-off", "power-on", "switch-off n1", "switch-on --apart 4",
+		"--name no-such-lab switch-off",
 		"--name no-such-lab exec n1 -- true", "--name ../x exec n1 -- true", "--name no-such-lab kubectl get nodes",
 	} {
 		if out, err := execute(t, args); err == nil {
