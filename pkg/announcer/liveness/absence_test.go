@@ -41,6 +41,18 @@ func TestAbsenceOfAnAnnouncer(t *testing.T) {
 	}
 }
 
+// Gossip drops a member some time after its good-bye, and the journal does not wait for that.
+func TestAbsenceBeginsWithTheGoodBye(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b")
+	r.sleep(time.Hour)
+	r.state("b", metadata{life: 1, seq: 1, leaving: true})
+	want := plan.Absence{Name: "b", Cause: plan.CauseAnnouncerStopped, Since: *r.now}
+	if got := r.view().Absent; len(got) != 1 || got[0] != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 // One member finds out why a hold ends, and another takes the addresses.
 func TestAbsenceHasTheSameCauseOnAllMembers(t *testing.T) {
 	for why, want := range map[Ending]plan.Cause{NotForwarding: plan.CauseNotForwarding, StandInUnheard: plan.CauseStandInEnded} {

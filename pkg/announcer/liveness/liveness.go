@@ -62,7 +62,7 @@ type member struct {
 
 	// What gossip says of its announcer.
 	process  Process
-	since    time.Time      // when it joined, was suspected or departed
+	since    time.Time      // when it joined, said good-bye, was suspected or departed
 	address  netip.AddrPort // of its gossip
 	said     metadata       // the newest, or the last before it departed
 	answered time.Time      // when it last answered a ping of this announcer

@@ -129,6 +129,9 @@ func (s *step) takeNewer(m *member, said metadata) {
 	case !m.live():
 		s.Changed = said.leaving && m.move(saidGoodBye) // the report of its death came first
 	case said.seq > m.said.seq:
+		if m.process == Alive && said.leaving && !m.said.leaving {
+			m.since = s.now
+		}
 		m.said, s.Changed = said, true
 	}
 	s.followGossip()
