@@ -9,16 +9,17 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // onCallConfiguration lets a node that returns settle, but not for long.
@@ -39,14 +40,12 @@ func TestOnCall(t *testing.T) {
 	solo := c.exposeSolo(t)
 
 	step(t, "Reboot", func(t *testing.T) {
-		recipe := manual.Blocks(t, "operations.md", "Reboot a node")
-		wantInOrder(t, term.Enter(t, root, recipe[0]), `node n1: drained, except for \S+ \(shop/solo\)`, "node/n1 drained")
+		wantInOrder(t, term.beforeReboot(t), `node n1: drained, except for \S+ \(shop/solo\)`, "node/n1 drained")
 		solo.waitServed(t)
 		wantInOrder(t, term.Enter(t, root, "kubectl baremetal status"), "kubectl baremetal undrain n1")
-		expect.Must(t, c.KillNode(expect.Bounded(t), "n1"))
-		term.waitMembers(t, "n1: machine silent")
-		c.revive(t, "n1")
-		said := term.Enter(t, root, recipe[1])
+		c.shutDown(t, "n1")
+		term.waitMembers(t, "n1: announcer stopped")
+		said := term.afterReboot(t)
 		if wantInOrder(t, said, `moved from n[23] to n1`, "6 of ours, 0 not served"); regexp.MustCompile(`(?m)^(drained|spread) `).MatchString(said) {
 			t.Error("status still warns")
 		}
@@ -64,9 +63,9 @@ func TestOnCall(t *testing.T) {
 	})
 	step(t, "History", func(t *testing.T) {
 		said := term.Enter(t, root, manual.Blocks(t, "operations.md", "What happened")[0])
-		wantInOrder(t, said, "n1: drain requested", "n1 -> n[23], drained", `n1 -> (nobody, no endpoints|n3, \w+( local pod)?): \S+ \(shop/solo\)`, "n1: machine silent",
+		wantInOrder(t, said, "n1: drain requested", "n1 -> n[23], drained", `n1 -> (nobody, no endpoints|n3, \w+( local pod)?): \S+ \(shop/solo\)`, "n1: announcer stopped",
 			"n1: announcer started", "n[23] -> n1, rebalanced", "n2: machine silent", "n2 -> n[13], machine silent", "n2: announcer started", "announcer stopped", "announcer started")
-		for _, once := range []string{"n1: drain requested", "n1: drain ended", "n1: machine silent", "n2: machine silent", "in force", "n3: announcer stopped"} {
+		for _, once := range []string{"n1: drain requested", "n1: drain ended", "n2: machine silent", "in force", "n3: announcer stopped"} {
 			if n := strings.Count(said, once); n != 1 {
 				t.Errorf("%q is told %d times", once, n)
 			}
@@ -88,8 +87,8 @@ func TestOnCall(t *testing.T) {
 			expect.Must(t, c.Heal(expect.Bounded(t), "n1"))
 			term.waitMembers(t, `^NAME.*(\nn\d \*? +active.*){3}`)
 			said := term.Enter(t, root, "kubectl baremetal history")
-			if strings.Count(said, ": machine silent\n") != 4 || strings.Contains(said, "announcer lost") {
-				t.Error("the history does not have exactly the four silences of this night")
+			if strings.Count(said, ": machine silent\n") != 3 || strings.Contains(said, "announcer lost") {
+				t.Error("the history does not have exactly the three silences of this night")
 			}
 		})
 		step(t, "Upgrade", func(t *testing.T) { all[0].inUse(t, term.upgrade) })
@@ -136,6 +135,31 @@ spec:
 	return solo
 }
 
+// beforeReboot follows the manual's recipe up to its reboot of n1, which is left to shutDown.
+func (term terminal) beforeReboot(t *testing.T) string {
+	t.Helper()
+	commands, ok := strings.CutSuffix(manual.Blocks(t, "operations.md", "Reboot a node")[0], "ssh n1 reboot\n")
+	if !ok {
+		t.Fatalf("the recipe does not end with a reboot of n1:\n%s", commands)
+	}
+	return term.Enter(t, checkout(t), commands)
+}
+
+// shutDown turns a node off as systemd does, and returns when its containers got SIGTERM.
+func (c *cluster) shutDown(t *testing.T, node string) time.Time {
+	t.Helper()
+	terminated, err := c.ShutDownNode(expect.Bounded(t), node, lab.ShutdownTime)
+	expect.Must(t, err)
+	return terminated
+}
+
+// afterReboot turns n1 on, and follows the rest of the recipe.
+func (term terminal) afterReboot(t *testing.T) string {
+	t.Helper()
+	term.revive(t, "n1")
+	return term.Enter(t, checkout(t), manual.Blocks(t, "operations.md", "Reboot a node")[1])
+}
+
 // revive turns a node on, and waits until its kubelet is back.
 func (c *cluster) revive(t *testing.T, node string) {
 	t.Helper()
@@ -165,37 +189,46 @@ func (term terminal) waitMembers(t *testing.T, pattern string) {
 	})
 }
 
-// everyCommandNames runs the commands during a fault, before Kubernetes knows of it. Only a
-// soak holds them to 5 s at the first try, because a busy machine is slow by itself.
+// everyCommandNames runs the commands during a fault, before Kubernetes knows of it.
 func (term terminal) everyCommandNames(t *testing.T, trouble string) {
-	limit, tries := 10*time.Second, 3
-	if os.Getenv("CCM_SOAK") != "" {
-		limit, tries = 5*time.Second, 1
-	}
-	time.Sleep(3 * time.Second)
-	var wg sync.WaitGroup
-	for line, first := range map[string]string{
+	commands := map[string]string{
 		"status": `nodes +\w+ +` + trouble, "doctor": `\w+ +nodes +` + trouble, "explain web0 -n shop": trouble, "members": trouble,
 		"check": trouble, "history": trouble, "services -o wide": trouble, "pools": trouble, "rebalance --dry-run": trouble,
 		"ui --once": `(?s).*<h1 class="bad">` + trouble, "dump -f " + filepath.Join(t.TempDir(), "dump"): `\S+ \d+ files`,
-	} {
-		wg.Go(func() {
-			for try := 1; ; try++ {
-				began := time.Now()
-				said, _ := term.Run(t.Context(), lab.ControlPlane, append([]string{term.Plugin}, strings.Fields(line)...)...) // doctor may fail
-				took := time.Since(began)
-				good := took < limit && regexp.MustCompile(`^`+first).MatchString(said) && !regexp.MustCompile(`3 of 3|NTP|readyz`).MatchString(said)
-				if good || try == tries {
-					if t.Logf("%s took %.1f s:\n%.800s", line, took.Seconds(), said); !good {
-						t.Errorf("%s: want %q first and nothing false within %s", line, first, limit)
-					}
-					return
-				}
-			}
-		})
-		time.Sleep(300 * time.Millisecond)
 	}
-	wg.Wait()
+	time.Sleep(3 * time.Second)
+	err := canary.Trial(t, canary.Detection, func() (all error) {
+		results := make(chan error, len(commands))
+		for line, first := range commands {
+			go func() { results <- term.answers(t, line, first) }()
+			time.Sleep(300 * time.Millisecond)
+		}
+		for range commands {
+			all = errors.Join(all, <-results)
+		}
+		return all
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// answers checks that a command of the plugin ends in time, begins with a pattern and says nothing false.
+func (term terminal) answers(t *testing.T, line, first string) error {
+	began := time.Now()
+	said, _ := term.Run(t.Context(), lab.ControlPlane, append([]string{term.Plugin}, strings.Fields(line)...)...) // doctor may fail
+	took := time.Since(began)
+	t.Logf("%s took %.1f s:\n%.800s", line, took.Seconds(), said)
+	if !regexp.MustCompile(`^` + first).MatchString(said) {
+		return fmt.Errorf("%s does not begin with %q", line, first)
+	}
+	if untrue := regexp.MustCompile(`.*(3 of 3|NTP|readyz).*`).FindString(said); untrue != "" {
+		return fmt.Errorf("%s says %q", line, untrue)
+	}
+	if err := promises.PluginAnswers.Check(took); err != nil {
+		return fmt.Errorf("%s: %w", line, err)
+	}
+	return nil
 }
 
 // checkMovesChain checks that no move is told twice, and that the last of each address names its owner.

@@ -28,7 +28,7 @@ type Terminal struct {
 }
 
 // NewTerminal needs the product's programs in the directory "product" of the lab, where
-// product.Deploy builds them. Its ssh does nothing.
+// product.Deploy builds them.
 func NewTerminal(t *testing.T, l *lab.Lab) Terminal {
 	t.Helper()
 	term := Terminal{lab: l, Bin: t.TempDir(), Plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}
@@ -37,7 +37,6 @@ func NewTerminal(t *testing.T, l *lab.Lab) Terminal {
 		"kubectl":           `exec ` + l.KubectlPath() + ` "$@"`,
 		"kubectl-baremetal": `exec ` + term.Plugin + ` --request-timeout 30s "$@"`, // the machine may be busy
 		product.CCM:         `exec ` + filepath.Join(l.Dir(), "product", product.CCM) + ` "$@"`,
-		"ssh":               "true",
 	} {
 		expect.Must(t, os.WriteFile(filepath.Join(term.Bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
 	}
