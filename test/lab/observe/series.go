@@ -61,11 +61,20 @@ func (s *Series) attempt(patience time.Duration) {
 
 // Stop ends the Series, waits for the attempts that run, and returns all in
 // their order.
-func (s *Series) Stop() Attempts {
-	s.cancel()
-	s.tasks.Wait()
-	slices.SortFunc(s.attempts, func(a, b Attempt) int { return a.Begin.Compare(b.Begin) })
-	return s.attempts
+func (s *Series) Stop() Attempts { return StopAll(s) }
+
+// StopAll is Stop for several Series, which end at the same moment.
+func StopAll(series ...*Series) Attempts {
+	for _, s := range series {
+		s.cancel()
+	}
+	var all Attempts
+	for _, s := range series {
+		s.tasks.Wait()
+		all = append(all, s.attempts...)
+	}
+	slices.SortFunc(all, func(a, b Attempt) int { return a.Begin.Compare(b.Begin) })
+	return all
 }
 
 // Attempts are those of a Series, in their order.

@@ -1,0 +1,267 @@
+package installed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+// What a switch's reboot and a node's reboot cost clients, with default settings. Each is
+// the story of a known fault.
+func TestEverydayEvents(t *testing.T) {
+	s := newShop(t, lab.Options{}, configuration)
+	step(t, "SwitchReboots", func(t *testing.T) { tell(t, "switch-reboot", s.switchReboots) })
+	step(t, "NodeReboots", func(t *testing.T) { tell(t, "clean-reboot", s.nodeReboots) })
+}
+
+// The addresses are on the second link, and a node loses the one that Kubernetes uses.
+func TestDeadManagementLink(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
+	}
+	s := newShop(t, lab.Options{SecondLink: true}, strings.ReplaceAll(configuration, "198.51.100.", "192.0.2."))
+	tell(t, "dead-management-link", s.managementLinkDies)
+}
+
+// tell runs the story of a known fault. A story returns the harm that this fault explains,
+// of which there must be some, and all other harm, of which there must be none.
+func tell(t *testing.T, fault string, story func(*testing.T) (known, other error)) {
+	t.Helper()
+	var known error
+	err := canary.Trial(t, canary.Detection, func() (other error) {
+		known, other = story(t)
+		return other
+	})
+	if err != nil {
+		t.Errorf("the known fault %s does not explain this:\n%v", fault, err)
+	}
+	promises.Known(fault).MustStillFail(t, known)
+}
+
+// A shop is three nodes with a DaemonSet behind nine Services. Each node announces two of
+// policy Cluster and one of policy Local.
+type shop struct {
+	terminal
+	ofCluster, ofLocal []netip.Addr
+	rebooting          bool // n1 is off, in the middle of the manual's recipe
+}
+
+func newShop(t *testing.T, o lab.Options, configuration string) *shop {
+	o.Nodes, o.DefaultTimers = 3, true
+	c := newCluster(t, o)
+	c.deploy(t, product.Options{Config: configuration})
+	s := &shop{terminal: c.newTerminal(t)}
+	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
+	c.waitReady(t)
+	for i := range 6 {
+		s.ofCluster = append(s.ofCluster, c.expose(t, fmt.Sprint("cluster", i)).address)
+	}
+	for i := range 3 {
+		object := lab.LoadBalancer("shop", fmt.Sprint("local", i), "web")
+		object.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+		s.ofLocal = append(s.ofLocal, c.exposeAs(t, object).address)
+	}
+	return s
+}
+
+func (s *shop) addresses() []netip.Addr { return slices.Concat(s.ofCluster, s.ofLocal) }
+
+// waitWhole ends what the story before has left, and waits until all addresses are served.
+func (s *shop) waitWhole(t *testing.T) {
+	t.Helper()
+	if s.rebooting {
+		s.afterReboot(t)
+		s.waitReady(t)
+		s.rebooting = false
+	}
+	for _, address := range s.addresses() {
+		expect.Must(t, s.WaitSteady(expect.Bounded(t), urlOf(address)))
+	}
+}
+
+// switchReboots turns the switch off for 5 s, and its ports return within a second. No
+// connection should break, and every request should succeed from a second later on.
+//
+// The known fault explains failed requests in the next seconds, and broken connections to
+// an address that another node took for a moment.
+func (s *shop) switchReboots(t *testing.T) (known, other error) {
+	const (
+		due       = time.Second
+		explained = 10 * time.Second // links count as down for 5 s, and then the addresses return
+	)
+	s.waitWhole(t)
+	begin := time.Now()
+	w, err := s.Watch(lab.Client, 50*time.Millisecond, s.addresses()...)
+	expect.Must(t, err)
+	defer func() { expect.Must(t, w.Close()) }()
+	for _, address := range s.addresses() {
+		_, err := w.Of(address).WaitReply(expect.Bounded(t), begin)
+		expect.Must(t, err)
+	}
+	endConnections, endRequests := s.keepOpen(t, s.addresses()), s.visit(t, s.addresses())
+
+	expect.Must(t, s.SwitchOff(expect.Bounded(t)))
+	time.Sleep(5 * time.Second)
+	expect.Must(t, s.SwitchOn(expect.Bounded(t), 300*time.Millisecond))
+	back := time.Now()
+	time.Sleep(explained + 2*time.Second)
+
+	requests, broken := endRequests(), endConnections()
+	known, other = failedAfter(requests, back, due), failedAfter(requests, back, explained)
+	for address, errs := range broken {
+		if seen := w.Of(address); !moved(seen, begin) {
+			other = errors.Join(other, fmt.Errorf("connections broke, and the address did not move: %w\n%s", errors.Join(errs...), seen))
+		}
+	}
+	return errors.Join(known, broken.beyond(0)), other
+}
+
+// moved tells whether two nodes have answered for an address, or announced it.
+func moved(seen *observe.Observation, since time.Time) bool {
+	macs := seen.MACs(since, time.Time{})
+	return len(macs) > 1 || slices.ContainsFunc(seen.Announcements(since, time.Time{}), func(a observe.Announcement) bool {
+		return !slices.Contains(macs, a.MAC)
+	})
+}
+
+// nodeReboots follows the manual's recipe. Every request should succeed from 3 s after the
+// end of the node's pods on.
+//
+// The known fault explains the share of requests that policy Cluster sends to the node's
+// pod, as long as that counts as ready. Policy Local sends none there.
+func (s *shop) nodeReboots(t *testing.T) (known, other error) {
+	const due = 3 * time.Second
+	s.waitWhole(t)
+	s.beforeReboot(t)
+	s.waitWhole(t)
+	s.waitSpread(t) // so that nothing else keeps the controllers from marking the pod
+	endConnections, endCluster, endLocal := s.keepOpen(t, s.ofLocal), s.visit(t, s.ofCluster), s.visit(t, s.ofLocal)
+
+	terminated := s.shutDown(t, "n1")
+	s.rebooting = true
+	time.Sleep(8 * time.Second) // a power cut would be marked several times over
+
+	ready := s.podReady(t, "n1")
+	toCluster := endCluster()
+	known = failedAfter(toCluster, terminated, due)
+	if late := begunAfter(toCluster, terminated.Add(due)); !ready || 2*len(late.Failed()) > len(late) {
+		other = known
+	}
+	return known, errors.Join(other, failedAfter(endLocal(), terminated, 0), endConnections().beyond(0))
+}
+
+// managementLinkDies cuts the link of n1 that carries gossip, the API and the traffic between
+// pods. Every request should succeed from 5 s later on.
+//
+// The known fault explains failed requests of policy Cluster, as long as the node's pod
+// counts as ready. Policy Local does not need that link, but the node's address may move.
+func (s *shop) managementLinkDies(t *testing.T) (known, other error) {
+	const due = 5 * time.Second
+	s.waitWhole(t)
+	s.waitSpread(t)
+	endConnections, endCluster, endLocal := s.keepOpen(t, s.ofLocal), s.visit(t, s.ofCluster), s.visit(t, s.ofLocal)
+
+	cut := time.Now()
+	expect.Must(t, s.CutLink(expect.Bounded(t), lab.FirstLink, "n1"))
+	time.Sleep(20 * time.Second)
+
+	ready := s.podReady(t, "n1")
+	if known = failedAfter(endCluster(), cut, due); !ready {
+		other = known
+	}
+	other = errors.Join(other, failedAfter(endLocal(), cut, due), endConnections().beyond(connectionsEach))
+	expect.Must(t, s.Heal(expect.Bounded(t), "n1"))
+	s.waitWhole(t)
+	return known, other
+}
+
+// podReady tells whether Kubernetes takes the application's pod on a node for ready.
+func (s *shop) podReady(t *testing.T, node string) bool {
+	t.Helper()
+	return s.kubectl(t, "-n", "shop", "get", "pods", "--field-selector", "spec.nodeName="+node,
+		"-o", `jsonpath={.items[0].status.conditions[?(@.type=="Ready")].status}`) == "True"
+}
+
+// visit sends five requests a second to each address until end is called. Each has the
+// time for a second SYN.
+func (s *shop) visit(t *testing.T, addresses []netip.Addr) (end func() observe.Attempts) {
+	var clients []*observe.Series
+	for _, address := range addresses {
+		clients = append(clients, s.Connects(lab.Client, urlOf(address), 200*time.Millisecond, 2*time.Second))
+	}
+	end = func() observe.Attempts { return observe.StopAll(clients...) }
+	t.Cleanup(func() { end() })
+	return end
+}
+
+func begunAfter(requests observe.Attempts, t time.Time) observe.Attempts {
+	return slices.DeleteFunc(slices.Clone(requests), func(a observe.Attempt) bool { return a.Begin.Before(t) })
+}
+
+// failedAfter returns an error if a request failed that began later than grace after an event.
+func failedAfter(requests observe.Attempts, event time.Time, grace time.Duration) error {
+	late := begunAfter(requests, event.Add(grace))
+	failed := late.Failed()
+	if len(failed) == 0 {
+		return nil
+	}
+	last := failed[len(failed)-1]
+	return fmt.Errorf("%d of %d requests failed after %s, the last after %.1f s: %w", len(failed), len(late), grace, last.Begin.Sub(event).Seconds(), last.Err)
+}
+
+// connectionsEach is how many connections keepOpen has to an address.
+const connectionsEach = 3
+
+// brokenConnections has the errors that ended connections, by their address.
+type brokenConnections map[netip.Addr][]error
+
+// beyond returns an error if more than a number of connections broke.
+func (b brokenConnections) beyond(most int) error {
+	all := slices.Concat(slices.Collect(maps.Values(b))...)
+	if len(all) <= most {
+		return nil
+	}
+	return fmt.Errorf("%d connections broke, such as: %w", len(all), all[0])
+}
+
+// keepOpen keeps connections to the addresses busy until end is called.
+func (s *shop) keepOpen(t *testing.T, addresses []netip.Addr) (end func() brokenConnections) {
+	t.Helper()
+	ctx, stop := context.WithCancel(t.Context())
+	var (
+		clients sync.WaitGroup
+		mu      sync.Mutex
+		broken  = brokenConnections{}
+	)
+	for _, address := range slices.Repeat(addresses, connectionsEach) {
+		conn := s.dialEcho(t, address)
+		clients.Go(func() {
+			if err := errors.Join(keepBusy(conn, ctx.Done()), conn.Close()); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				broken[address] = append(broken[address], err)
+			}
+		})
+	}
+	return func() brokenConnections {
+		stop()
+		clients.Wait()
+		return broken
+	}
+}
