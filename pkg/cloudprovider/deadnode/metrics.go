@@ -31,11 +31,11 @@ func (c *counts) addVerdict(v decide.Verdict) {
 	c.verdicts[v]++
 }
 
-// read always has the verdict Dead, so that the first death shows as an increase.
+// read always has the verdicts that alerts ask for, so that the first shows as an increase.
 func (c *counts) read() (marked int, verdicts map[decide.Verdict]int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	verdicts = map[decide.Verdict]int{decide.Dead: 0}
+	verdicts = map[decide.Verdict]int{decide.Dead: 0, decide.NeverReached: 0, decide.TooManyDead: 0, decide.Expired: 0}
 	maps.Copy(verdicts, c.verdicts)
 	return c.marked, verdicts
 }
@@ -43,8 +43,8 @@ func (c *counts) read() (marked int, verdicts map[decide.Verdict]int) {
 type collector struct {
 	metrics.BaseStableCollector
 
-	marker                      *Marker
-	marked, verdicts, witnesses *metrics.Desc
+	marker                               *Marker
+	marked, verdicts, witnesses, watched *metrics.Desc
 }
 
 // Collector returns what renders the Marker's metrics; the caller registers it,
@@ -58,6 +58,8 @@ func (m *Marker) Collector() metrics.StableCollector {
 			"Dead nodes that announcers reported, by this replica's verdict.", []string{"verdict"}, nil, metrics.ALPHA, ""),
 		witnesses: metrics.NewDesc("ccm_baremetal_dead_node_witnesses",
 			"Announcers that report dead nodes to this replica. With 0 it marks no pod.", nil, nil, metrics.ALPHA, ""),
+		watched: metrics.NewDesc("ccm_baremetal_dead_node_watched_nodes",
+			"Nodes whose death this replica looks for; 0 if marking is off.", nil, nil, metrics.ALPHA, ""),
 	}
 }
 
@@ -66,6 +68,7 @@ func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
 	ch <- c.marked
 	ch <- c.verdicts
 	ch <- c.witnesses
+	ch <- c.watched
 }
 
 // CollectWithStability reads the counts.
@@ -76,4 +79,6 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 		ch <- metrics.NewLazyConstMetric(c.verdicts, metrics.CounterValue, float64(n), string(v))
 	}
 	ch <- metrics.NewLazyConstMetric(c.witnesses, metrics.GaugeValue, float64(c.marker.evidence.witnesses()))
+	nodes, _ := c.marker.watched()
+	ch <- metrics.NewLazyConstMetric(c.watched, metrics.GaugeValue, float64(len(nodes)))
 }
