@@ -42,6 +42,25 @@ groups:
       summary: "the controller reads no BareMetalHosts: it misses machines that are off or gone"
 - name: announcer
   rules:
+  - alert: CCMBaremetalNodeDied
+    expr: max(increase(ccm_baremetal_dead_node_reports_total{verdict="Dead"}[15m])) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: "a node has died in the last 15 minutes"
+  - alert: CCMBaremetalDeadNodeNotMarked
+    expr: >-
+      max by (verdict) (increase(ccm_baremetal_dead_node_reports_total{verdict=~"NeverReached|TooManyDead|Expired"}[15m])) > 0
+      unless on () max(increase(ccm_baremetal_dead_node_reports_total{verdict="Dead"}[15m])) > 0
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "announcers reported a dead node, but its pods kept getting requests: {{ $labels.verdict }}"
+  - alert: CCMBaremetalDeadNodesUnwatched
+    expr: max(ccm_baremetal_dead_node_witnesses) == 0 and max(ccm_baremetal_dead_node_watched_nodes) > 0 and max(announcer_ready) == 1
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "the controller hears no announcer, so the pods of a dead node would keep getting requests"
   - alert: AnnouncerNobodyAnnounces
     expr: max by (reason) (announcer_addresses{reason=~"NoEligibleNode|NoAdvertisement"}) > 0
     for: 2m
@@ -78,6 +97,29 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "{{ $labels.instance }} has no BGP session with {{ $labels.peer }}"
+  - alert: AnnouncerNoBGPSession
+    expr: max(announcer_bgp_unadvertised_addresses) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $value }} addresses have no route: none of their nodes has a BGP session"
+  - alert: AnnouncerBFDDown
+    expr: announcer_bgp_bfd_up == 0 and announcer_bgp_session_up == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.instance }} has no BFD with {{ $labels.peer }}: if the node dies, its routes stay for the hold time"
+  - alert: AnnouncerKeepsFailing
+    expr: count_over_time((max by (owner) (announcer_standing_in) > 0)[30m:1m]) >= 5
+    labels: {severity: warning}
+    annotations:
+      summary: "other nodes stood in for the announcer on {{ $labels.owner }} in {{ $value }} of the last 30 minutes"
+  - alert: AnnouncerTableNotInPlace
+    expr: announcer_datapath_ok == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "the announcer on {{ $labels.instance }} cannot set its nftables table"
   - alert: AnnouncerConfigurationsDiffer
     expr: count(count by (hash) (announcer_config_info)) > 1
     for: 10m

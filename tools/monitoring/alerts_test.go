@@ -103,6 +103,58 @@ var scenes = []scene{
 		announcer_bgp_session_up{peer="tor-a",instance="n1"} 1x10 stale`, nil},
 	{"a session came back", "AnnouncerBGPSessionDown", `
 		announcer_bgp_session_up{peer="tor-a",instance="n1"} 0x80 1x9`, nil},
+	{"no node has a session", "AnnouncerNoBGPSession", `
+		announcer_bgp_unadvertised_addresses{instance="n1"} 0x80 2x9
+		announcer_bgp_unadvertised_addresses{instance="n2"} 0x80 2x9`, []string{"2 addresses have no route: none of their nodes has a BGP session"}},
+	{"one node has none", "AnnouncerNoBGPSession", `
+		announcer_bgp_session_up{peer="tor-a",instance="n1"} 0x90
+		announcer_bgp_unadvertised_addresses{instance="n1"} 0x90`, nil},
+	{"a router has no BFD", "AnnouncerBFDDown", `
+		announcer_bgp_session_up{peer="tor-a",instance="n1"} 1x90
+		announcer_bgp_session_up{peer="tor-b",instance="n1"} 1x90
+		announcer_bgp_bfd_up{peer="tor-a",instance="n1"} 0x90
+		announcer_bgp_bfd_up{peer="tor-b",instance="n1"} 1x90`, []string{"n1 has no BFD with tor-a: if the node dies, its routes stay for the hold time"}},
+	{"BGP is down too, or the node is drained", "AnnouncerBFDDown", `
+		announcer_bgp_session_up{peer="tor-a",instance="n1"} 0x90
+		announcer_bgp_bfd_up{peer="tor-a",instance="n1"} 0x90
+		announcer_bgp_bfd_up{peer="tor-a",instance="n2"} 0x90`, nil},
+	{"an announcer crashes again and again", "AnnouncerKeepsFailing", `
+		announcer_standing_in{owner="n1",instance="n2"} _x69 3 3 stale _ 3 3 stale _ 3 stale
+		announcer_standing_in{owner="n1",instance="n3"} _x69 1 1 stale`, []string{"other nodes stood in for the announcer on n1 in 5 of the last 30 minutes"}},
+	{"a rollout", "AnnouncerKeepsFailing", `
+		announcer_standing_in{owner="n1",instance="n2"} _x79 3 3 stale
+		announcer_standing_in{owner="n2",instance="n3"} _x81 3 3 stale
+		announcer_standing_in{owner="n3",instance="n1"} _x83 3 3 stale`, nil},
+	{"the kernel refuses the table", "AnnouncerTableNotInPlace", `
+		announcer_datapath_ok{instance="n1"} 0x90
+		announcer_datapath_ok{instance="n2"} 1x90`, []string{"the announcer on n1 cannot set its nftables table"}},
+	{"an announcer starts", "AnnouncerTableNotInPlace", `
+		announcer_datapath_ok{instance="n1"} 1x86 0 0 1`, nil},
+	{"a node dies", "CCMBaremetalNodeDied", `
+		ccm_baremetal_dead_node_reports_total{verdict="Dead",instance="a"} 0x80 1x9`, []string{"a node has died in the last 15 minutes"}},
+	{"one died long ago, and one only seemed to", "CCMBaremetalNodeDied", `
+		ccm_baremetal_dead_node_reports_total{verdict="Dead",instance="a"} 0x10 1x79
+		ccm_baremetal_dead_node_reports_total{verdict="PortAnswers",instance="a"} 0x80 1x9`, nil},
+	{"a firewall hides the nodes from the controller", "CCMBaremetalDeadNodeNotMarked", `
+		ccm_baremetal_dead_node_reports_total{verdict="Dead",instance="a"} 0x90
+		ccm_baremetal_dead_node_reports_total{verdict="NeverReached",instance="a"} 0x80 1x9`,
+		[]string{"announcers reported a dead node, but its pods kept getting requests: NeverReached"}},
+	{"the other replica marks them", "CCMBaremetalDeadNodeNotMarked", `
+		ccm_baremetal_dead_node_reports_total{verdict="Dead",instance="b"} 0x80 1x9
+		ccm_baremetal_dead_node_reports_total{verdict="NeverReached",instance="a"} 0x80 1x9`, nil},
+	{"port 7957 is closed", "CCMBaremetalDeadNodesUnwatched", `
+		ccm_baremetal_dead_node_witnesses{instance="a"} 0x90
+		ccm_baremetal_dead_node_watched_nodes{instance="a"} 4x90
+		announcer_ready{instance="n1"} 1x90`, []string{"the controller hears no announcer, so the pods of a dead node would keep getting requests"}},
+	{"marking is off", "CCMBaremetalDeadNodesUnwatched", `
+		ccm_baremetal_dead_node_witnesses{instance="a"} 0x90
+		ccm_baremetal_dead_node_watched_nodes{instance="a"} 0x90
+		announcer_ready{instance="n1"} 1x90`, nil},
+	{"there are no announcers", "CCMBaremetalDeadNodesUnwatched", `
+		ccm_baremetal_dead_node_witnesses{instance="a"} 0x90
+		ccm_baremetal_dead_node_watched_nodes{instance="a"} 4x90`, nil},
+	{"others announce a pool", "AnnouncerNobodyAnnounces", `
+		announcer_addresses{reason="AnnouncedByOthers",instance="a"} 3x90`, nil},
 	{"one has not followed", "AnnouncerConfigurationsDiffer", `
 		announcer_config_info{hash="1",instance="a"} 1x90
 		announcer_config_info{hash="1",instance="b"} 1x90

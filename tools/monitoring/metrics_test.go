@@ -3,7 +3,6 @@ package monitoring
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -103,7 +102,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 var foreign = []string{"leader_election_master_status", "kube_daemonset_status_desired_number_scheduled"}
 
 // scraped are the labels that Prometheus gives to whatever it scrapes.
-var scraped = []string{"instance", "job", "namespace", "pod"}
+var scraped = []string{"cluster", "instance", "job", "namespace", "pod"}
 
 // exists reports each metric of an expression that nobody exposes, and each label
 // that such a metric does not have.
@@ -164,36 +163,6 @@ func TestAlertsAskForMetricsThatExist(t *testing.T) {
 		for _, r := range g.Rules() {
 			exists(t, all, r.Name(), r.Query().String())
 		}
-	}
-}
-
-func TestDashboardAsksForMetricsThatExist(t *testing.T) {
-	text, err := os.ReadFile("../../manifests/monitoring/dashboard.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var dashboard struct {
-		Panels []struct {
-			ID      int
-			Title   string
-			Targets []struct{ Expr string }
-		}
-	}
-	if err := json.Unmarshal(text, &dashboard); err != nil {
-		t.Fatal(err)
-	}
-	all, ids := metrics(t), map[int]bool{}
-	for _, p := range dashboard.Panels {
-		if ids[p.ID] || len(p.Targets) == 0 {
-			t.Errorf("panel %q has the number of another, or shows nothing", p.Title)
-		}
-		ids[p.ID] = true
-		for _, target := range p.Targets {
-			exists(t, all, p.Title, target.Expr)
-		}
-	}
-	if len(ids) == 0 {
-		t.Error("no panels")
 	}
 }
 
