@@ -22,12 +22,6 @@ const (
 	silentAfter = 4
 	calmAfter   = 20
 
-	// accusedFor lets an accusation that was on its way when the link healed pass.
-	accusedFor = time.Second
-
-	// recoverAfter is how long an unheard link must work again, so that it cannot flap.
-	recoverAfter = 30 * time.Second
-
 	// rememberFor is how long a neighbour that is gone counts as heard before. It may reboot.
 	rememberFor = time.Hour
 
@@ -78,8 +72,7 @@ type Hearing struct {
 	gateway  station
 
 	misses    []string
-	unheard   bool
-	changing  time.Time // since when all speaks for the opposite of unheard; zero: it does not
+	own       ownLink
 	noStandIn bool
 
 	config     string
@@ -88,7 +81,7 @@ type Hearing struct {
 
 // NewHearing returns the Hearing of a link that was never asked on. It may be known as unheard.
 func NewHearing(lan LAN, unheard bool) *Hearing {
-	return &Hearing{stations: map[string]*station{}, unheard: unheard, config: lan.Config, noStandIn: lan.NoStandIn}
+	return &Hearing{stations: map[string]*station{}, own: newOwnLink(unheard), config: lan.Config, noStandIn: lan.NoStandIn}
 }
 
 // Questions are those of one round, or the ones among them that were answered.
@@ -113,7 +106,7 @@ func (h *Hearing) Step(now time.Time, lan LAN, answered Questions) Questions {
 	}
 	majority := answering+1 > silent
 	h.accuse(lan, majority && !h.gateway.silent())
-	h.judgeOwn(now, lan.Accused, h.gateway.answers() || majority && answering > 0)
+	h.own.step(now, linkFacts{accused: lan.Accused, works: h.gateway.answers() || majority && answering > 0})
 	h.followStandIns(now, lan)
 	return h.questions(now, lan, asked, silent > 0)
 }
@@ -157,23 +150,6 @@ func (h *Hearing) accuse(lan LAN, sound bool) {
 	slices.Sort(h.misses)
 }
 
-// judgeOwn decides whether this node's link is unheard. A link that reaches its gateway works,
-// whatever neighbours say: their switch ports may be isolated from it.
-func (h *Hearing) judgeOwn(now time.Time, accused, works bool) {
-	changes, after := accused && !works, accusedFor
-	if h.unheard {
-		changes, after = works, recoverAfter
-	}
-	switch {
-	case !changes:
-		h.changing = time.Time{}
-	case h.changing.IsZero():
-		h.changing = now
-	case now.Sub(h.changing) >= after:
-		h.unheard, h.changing = !h.unheard, time.Time{}
-	}
-}
-
 // followStandIns takes over NoStandIn from other members, so that it outlasts a rollout. It
 // ends with the configuration.
 func (h *Hearing) followStandIns(now time.Time, lan LAN) {
@@ -187,7 +163,7 @@ func (h *Hearing) questions(now time.Time, lan LAN, asked []string, troubled boo
 	undecided := func(s *station, after int) bool {
 		return s.misses >= after && (s.misses < calmAfter || s.against > 0 && s.against < lan.Patience)
 	}
-	alert := !h.unheard && !h.changing.IsZero() ||
+	alert := h.own.state == accused ||
 		slices.ContainsFunc(asked, func(mac string) bool { return undecided(h.stations[mac], alertAfter) })
 	var q Questions
 	for _, mac := range asked {
@@ -196,7 +172,7 @@ func (h *Hearing) questions(now time.Time, lan LAN, asked []string, troubled boo
 		}
 	}
 	every := gatewayEvery
-	if troubled || lan.Accused || h.unheard || h.gateway.silent() {
+	if troubled || lan.Accused || h.own.unheard() || h.gateway.silent() {
 		every = askEvery
 	}
 	q.Gateway = len(asked) > 0 && h.gateway.ask(now, alert || h.gateway.misses > 0 && !h.gateway.silent(), every)
@@ -211,5 +187,5 @@ func (h *Hearing) StandInUnheard() { h.noStandIn = true }
 
 // Findings returns what to tell the other members.
 func (h *Hearing) Findings() plan.Findings {
-	return plan.Findings{Misses: h.misses, Unheard: h.unheard, NoStandIn: h.noStandIn}
+	return plan.Findings{Misses: h.misses, Unheard: h.own.unheard(), NoStandIn: h.noStandIn}
 }

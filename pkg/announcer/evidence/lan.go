@@ -72,13 +72,13 @@ func Survey(s plan.Snapshot, own plan.Link) LAN {
 		}
 	}
 	lan.Patience += int(silence / Round) // a bond may be changing its port
-	accused := 0
+	missed := 0
 	for _, n := range missedBy {
 		if n >= accusers {
-			accused++
+			missed++
 		}
 	}
-	lan.Accused = missedBy[own.MAC] >= accusers && 2*accused < members
+	lan.Accused = missedBy[own.MAC] >= accusers && 2*missed < members
 	slices.SortStableFunc(ring, func(a, b place) int { return cmp.Compare(a.distance, b.distance) })
 	for _, p := range ring[:min(len(ring), neighbours)] {
 		lan.Neighbours = append(lan.Neighbours, p.Neighbour)

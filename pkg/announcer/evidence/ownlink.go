@@ -1,0 +1,71 @@
+package evidence
+
+import "time"
+
+const (
+	// accusedFor lets an accusation that was on its way when the link healed pass.
+	accusedFor = time.Second
+
+	// recoverAfter is how long an unheard link must work again, so that it cannot flap.
+	recoverAfter = 30 * time.Second
+)
+
+// linkState says whether other nodes hear a link of this node.
+type linkState uint8
+
+const (
+	heard      linkState = iota
+	accused              // others miss it, and nothing shows that it works
+	unheard              // this node says so, and ranks last on that link
+	recovering           // it still says so, but the link works again
+)
+
+// linkFacts are what one round shows of this node's link.
+type linkFacts struct {
+	accused bool // see LAN
+
+	// works: the gateway or most neighbours answer. A link that reaches its gateway works
+	// whatever neighbours say, because their switch ports may be isolated from it.
+	works bool
+
+	inState time.Duration
+}
+
+var linkTable = []struct {
+	from linkState
+	when func(linkFacts) bool
+	to   linkState
+}{
+	{heard, func(f linkFacts) bool { return f.accused && !f.works }, accused},
+	{accused, func(f linkFacts) bool { return !f.accused || f.works }, heard},
+	{accused, func(f linkFacts) bool { return f.inState >= accusedFor }, unheard},
+	{unheard, func(f linkFacts) bool { return f.works }, recovering},
+	{recovering, func(f linkFacts) bool { return !f.works }, unheard},
+	{recovering, func(f linkFacts) bool { return f.inState >= recoverAfter }, heard},
+}
+
+// ownLink is the state of one link of this node.
+type ownLink struct {
+	state linkState
+	since time.Time
+}
+
+func newOwnLink(isUnheard bool) ownLink {
+	if isUnheard {
+		return ownLink{state: unheard}
+	}
+	return ownLink{state: heard}
+}
+
+// step applies the first row of the table that fits.
+func (l *ownLink) step(now time.Time, f linkFacts) {
+	f.inState = now.Sub(l.since)
+	for _, row := range linkTable {
+		if row.from == l.state && row.when(f) {
+			l.state, l.since = row.to, now
+			return
+		}
+	}
+}
+
+func (l *ownLink) unheard() bool { return l.state == unheard || l.state == recovering }
