@@ -74,8 +74,7 @@ func (l *loop) openGossip(pings membership.Echo) (*gossip, error) {
 		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Kick: l.kick, Log: l.log,
 		Peers: func() (map[string]netip.Addr, error) { return *g.peers.Load(), nil },
 		Machines: &membership.Machines{ // nobody stands in: without its process a machine loses the address
-			Echo:    pings,
-			StandIn: func() map[string]time.Duration { return nil },
+			Echo: pings,
 		},
 	})
 	return g, err

@@ -240,7 +240,7 @@ func (g *gossip) View() (liveness.View, error) {
 // Stays tells whether this machine is to keep its addresses when this announcer ends.
 func (g *gossip) Stays() bool {
 	m, _ := g.started()
-	return m != nil && m.View().Holdable && g.holdLimits()[g.o.node] > 0
+	return m != nil && m.View().Holdable && g.holdLimits()[g.o.node].For > 0
 }
 
 // Publish tells the others this announcer's state. Without gossip there are no others.

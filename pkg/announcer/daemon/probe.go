@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
@@ -59,12 +58,12 @@ func (p probes) routes() map[string]http.Handler {
 
 // holdLimits returns for how long each Node may be held. That is not at all where no
 // stand-in is heard.
-func (g *gossip) holdLimits() map[string]time.Duration {
+func (g *gossip) holdLimits() map[string]liveness.Limit {
 	limits := g.o.world.StandIn()
 	if m, _ := g.started(); m != nil {
 		for _, name := range evidence.WithoutStandIn(m.Members()) {
 			if _, exists := limits[name]; exists {
-				limits[name] = 0
+				limits[name] = liveness.Limit{Refused: liveness.AnswersDropped}
 			}
 		}
 	}

@@ -20,15 +20,15 @@ func (m *member) absence() plan.Absence {
 		a.Cause, a.Since = plan.CauseMachineSilent, c.suspected
 	case c.told == machineSilent:
 		a.Cause, a.Since = plan.CauseMachineSilent, cmp.Or(c.reported, m.since)
-	case c.allowed:
+	case c.allowed():
 		a.Cause = cmp.Or(holdEnds[cmp.Or(c.told, c.ended)], a.Cause)
 	}
 	return a
 }
 
 // holdEnds names the ends of a hold that say more than how the announcer went.
-var holdEnds = map[cause]plan.Cause{
+var holdEnds = map[Ending]plan.Cause{
 	timeIsUp: plan.CauseStandInEnded, peerReleased: plan.CauseStandInEnded,
-	cause(NotForwarding): plan.CauseNotForwarding, cause(NoSign): plan.CauseNotForwarding, cause(StandInUnheard): plan.CauseStandInEnded,
-	cause(MACUnanswered): plan.CauseNotForwarding,
+	NotForwarding: plan.CauseNotForwarding, NoSign: plan.CauseNotForwarding, StandInUnheard: plan.CauseStandInEnded,
+	MACUnanswered: plan.CauseNotForwarding,
 }

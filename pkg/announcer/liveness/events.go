@@ -73,7 +73,7 @@ type (
 
 	// Review ends holds and chooses the machines to watch. Limits says, for every Node by
 	// name, how long it may be held.
-	Review struct{ Limits map[string]time.Duration }
+	Review struct{ Limits map[string]Limit }
 
 	// LifelineBroke is the end of the connection to a watched announcer.
 	LifelineBroke Watched
@@ -154,7 +154,7 @@ type Message struct {
 type News struct {
 	Kind  NewsKind
 	Peer  Peer
-	Cause string // for Dropped
+	Cause string // for Dropped and NotHeld
 }
 
 // NewsKind says what has happened.
@@ -168,5 +168,6 @@ const (
 	MemberLeft
 	MemberLost
 	Dropped  // a machine loses its addresses: it is dead, or its hold has ended
+	NotHeld  // an announcer is gone, and no node stands in for its machine
 	Rejoined // peers had declared this node dead, and it has begun a new life
 )

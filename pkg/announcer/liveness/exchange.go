@@ -85,23 +85,25 @@ func (s *step) mergeHold(h heldMachine, tables []linkTable) {
 	if m == nil {
 		return
 	}
+	if m.machine != nil && m.machine.said.precedes(h.said) && s.moveMachine(m, newerHoldShared) {
+		s.Changed = true
+	}
 	switch c := m.machine; {
-	case c == nil, c.hold == Released && c.said.precedes(h.said):
-		s.Changed = s.Changed || c != nil
-		m.machine = s.adopt(h, tables)
+	case c == nil:
+		s.adopt(m, h, tables)
 	case s.self.passive && !c.misses.suspect():
-		c.move(vouchedFor)
-		c.allowed = true
+		s.moveMachine(m, vouchedFor)
+		c.limit.Refused = ""
 	case c.hold == Released && h.away > 0: // the sender has missed the release
 		s.self.repeat = append(s.self.repeat, message{kind: kindReleased, name: h.name, life: h.said.life})
 	}
 }
 
-// adopt makes a machine of another member's hold.
-func (s *step) adopt(h heldMachine, tables []linkTable) *machine {
+// adopt gives a member the machine that another member holds.
+func (s *step) adopt(m *member, h heldMachine, tables []linkTable) {
 	c := &machine{
 		peer: Peer{h.name, netip.AddrPortFrom(h.address, 0)}, said: h.said,
-		hold: Away, holdSince: s.now.Add(-h.away), allowed: true,
+		hold: Away, holdSince: s.now.Add(-h.away),
 	}
 	for _, links := range tables {
 		if links.name == h.name {
@@ -109,11 +111,11 @@ func (s *step) adopt(h heldMachine, tables []linkTable) *machine {
 			c.links.encoded = bytes.Clone(links.encoded) // it is part of the whole exchange
 		}
 	}
-	s.aim(c)
+	m.machine = c
+	s.aim(m)
 	if s.self.passive {
-		c.move(vouchedFor)
+		s.moveMachine(m, vouchedFor)
 	}
-	return c
 }
 
 // toldLinks returns the links of a member's live process, if it has told them.

@@ -60,7 +60,7 @@ func (s *step) watchIsolation() {
 // excuses tells whether the loss of a live member may be this node's fault. A wrong death
 // notice moves the addresses of a sound node, while a missing one only saves it a settling.
 func (s *step) excuses(m *member) bool {
-	if m.process == Suspected && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) || s.unanswered() {
+	if m.suspected() && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) || s.unanswered() {
 		return true
 	}
 	return !s.mayAccuse() && (m.machine == nil || m.machine.state != Dead)
@@ -82,7 +82,7 @@ func (s *step) excuseMassLoss() {
 		return
 	}
 	for _, m := range s.members {
-		m.move(maybeOurFault)
+		s.moveProcess(m, majorityLost)
 	}
 }
 

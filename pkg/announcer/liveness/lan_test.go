@@ -24,7 +24,7 @@ type simLAN struct {
 	r        *rand.Rand
 	now      time.Time
 	hosts    []*simHost
-	limits   map[string]time.Duration
+	limits   map[string]Limit
 	loss     float64
 	cut      func(a, b *simHost) bool
 	requests int
@@ -44,12 +44,12 @@ type simHost struct {
 }
 
 func inLAN(t *testing.T, n int, test func(*simLAN)) {
-	l := &simLAN{t: t, r: rand.New(rand.NewPCG(uint64(n), 1)), now: epoch, limits: map[string]time.Duration{}}
+	l := &simLAN{t: t, r: rand.New(rand.NewPCG(uint64(n), 1)), now: epoch, limits: map[string]Limit{}}
 	l.cut = func(_, _ *simHost) bool { return false }
 	for i := range n {
 		h := &simHost{address: netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + i)})}
 		l.start(h, string(rune('A'+i)))
-		l.hosts, l.limits[h.name] = append(l.hosts, h), 10*time.Minute
+		l.hosts, l.limits[h.name] = append(l.hosts, h), Limit{For: 10 * time.Minute}
 	}
 	for _, h := range l.hosts {
 		l.activate(h)

@@ -8,8 +8,8 @@
 //	gone       replies  is held: it keeps its addresses, and another node stands in
 //	alive      silent   is absent at once, unless its announcer answers a ping
 //
-// states.go has the states and their transitions. The package also holds the wire
-// format of all that members tell each other.
+// states.go has the states, and transitions.go the tables that decide between them. The
+// package also holds the wire format of all that members tell each other.
 package liveness
 
 import (
@@ -66,9 +66,7 @@ type member struct {
 	address  netip.AddrPort // of its gossip
 	said     metadata       // the newest, or the last before it departed
 	answered time.Time      // when it last answered a ping of this announcer
-	graceEnd time.Time      // while it is Suspected
-	doubted  bool           // likewise: its machine showed nothing wrong when its death was reported
-	reached  bool           // likewise: it has answered a ping since
+	graceEnd time.Time      // until when it may refute a report of its death
 	links    linkTable      // seq 0: none; they may arrive before the member does
 
 	// What this announcer owes it.
@@ -111,7 +109,7 @@ func (t *Table) Step(now time.Time, e Event) Effects {
 	case Updated:
 		s.update(e)
 	case ReportedDead:
-		s.reportedDead(e.Name)
+		s.noteDeath(e.Name)
 	case Received:
 		s.receive(e.Message)
 	case Exchanged:

@@ -21,9 +21,9 @@ type machine struct {
 
 	hold      Hold
 	holdSince time.Time // when it became Exited or Away
-	allowed   bool      // the last Review had a limit for it
-	ended     cause     // why it is Dead or Released
-	told      cause     // what the member that released it said of that
+	limit     Limit     // of the last Review; zero: a member has vouched for it
+	ended     Ending    // why it is Dead or Released
+	told      Ending    // what the member that released it said of that
 
 	// Echo requests.
 	address     netip.Addr
@@ -32,15 +32,14 @@ type machine struct {
 	watched     bool      // it gets one in every round
 	check       bool      // it gets one in the next round
 	checkAt     time.Time // it gets one in the first round after that; zero: none is planned
-	filtered    time.Time // when it last became Filtered
-	ignoreUntil time.Time // its replies do not count before
+	filtered    time.Time // when it last became Filtered or RateLimited
 
 	// When another member last reported it suspect, and a watcher dead.
 	reported, reportedDead time.Time
 }
 
-func (c *machine) move(on cause) bool     { return follow(machineTable, &c.state, on) }
-func (c *machine) moveHold(on cause) bool { return follow(holdTable, &c.hold, on) }
+// allowed tells whether the machine's Node and the configuration allow a hold.
+func (c *machine) allowed() bool { return c.limit.Refused == "" }
 
 // verified tells whether the machine has replied, so that its silence means something.
 func (c *machine) verified() bool {
@@ -53,23 +52,16 @@ func (c *machine) away() bool { return c.hold == Away || c.hold == Released }
 // over tells whether nothing is left to find out until its announcer is back.
 func (c *machine) over() bool { return c.hold == Released || c.state == Dead }
 
-// release ends a hold, and reports whether there was one.
-func (c *machine) release(why cause) bool {
-	if !c.moveHold(why) {
-		return false
-	}
-	c.ended = why
-	return true
-}
-
 func (c *machine) message(k kind) message {
 	return message{kind: k, name: c.peer.Name, life: c.said.life}
 }
 
 // released returns the message that ends the machine's hold on other members.
-func (c *machine) released(why cause) message {
+func (c *machine) released(why Ending) message {
 	m := c.message(kindReleased)
-	m.why = why
+	if m.why = why; why == c.limit.Refused || why == memberTooOld {
+		m.why = limitTold
+	}
 	return m
 }
 
@@ -94,7 +86,8 @@ func (s *step) followGossip() {
 	for _, m := range s.members {
 		switch {
 		case m.live() && !m.said.watches:
-			m.machine, s.allWatch = nil, s.allWatch && m.said.leaving
+			s.moveMachine(m, stoppedWatching)
+			s.allWatch = s.allWatch && m.said.leaving
 		case m.live() && m.said.active() && !m.awaitsQuorum():
 			s.attend(m)
 		case m.machine != nil:
@@ -111,14 +104,11 @@ func (m *member) awaitsQuorum() bool {
 
 // attend follows an active announcer.
 func (s *step) attend(m *member) {
+	if s.moveMachine(m, announcerActive); m.machine == nil {
+		m.machine, m.notice = &machine{limit: Limit{Refused: notReviewed}}, nil
+	}
+	s.moveHold(m, announcerActive)
 	c := m.machine
-	if c == nil || c.state == Dead && c.said.precedes(m.said) || c.state != Dead && c.hold == Released {
-		c = &machine{} // it has to reply again, and to pass a Review
-		m.machine, m.notice = c, nil
-	}
-	if c.away() || c.said.life != m.said.life {
-		c.moveHold(announcerBack)
-	}
 	if c.said.linksSeq != m.said.linksSeq {
 		c.unreachable = netip.Addr{} // the cause may be mended
 	}
@@ -126,37 +116,40 @@ func (s *step) attend(m *member) {
 	if links, ok := m.toldLinks(); ok {
 		c.links = links
 	}
-	s.aim(c)
+	s.aim(m)
 }
 
 // abandon follows an announcer that is not active.
 func (s *step) abandon(m *member) {
 	c := m.machine
-	if !c.moveHold(announcerGone) {
+	if !s.moveHold(m, announcerGone) {
 		return
 	}
 	c.holdSince, c.check = s.now, true
 	c.said.restarting = m.live() && m.said.restarting
-	switch {
-	case c.state == Dead:
-		c.release(machineSilent)
-	case c.said.draining, m.live() && m.said.leaving && !m.said.restarting:
-		c.release(handedOver)
+	why := s.refusal(c)
+	if s.moveHold(m, holdBegan) {
+		why = c.ended
+	}
+	// A dead machine was reported already. Members without a Node are never held.
+	if why != "" && why != machineSilent && c.limit.Refused != nodeDeleted {
+		s.News = append(s.News, News{Kind: NotHeld, Peer: c.peer, Cause: string(why)})
 	}
 }
 
 // aim chooses where a machine gets its echo requests: on the link of its addresses if this
 // node is there too, unless it has never replied there. Otherwise where it gossips.
-func (t *Table) aim(c *machine) {
+func (s *step) aim(m *member) {
+	c := m.machine
 	address := c.peer.Address.Addr()
-	if c.said.echoAddress != c.unreachable && slices.ContainsFunc(t.self.links.links, func(l plan.Link) bool {
+	if c.said.echoAddress != c.unreachable && slices.ContainsFunc(s.self.links.links, func(l plan.Link) bool {
 		return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(c.said.echoAddress) })
 	}) {
 		address = c.said.echoAddress
 	}
 	if address != c.address {
 		c.address, c.misses, c.check = address, misses{}, true
-		c.move(addressChanged)
+		s.moveMachine(m, addressChanged)
 	}
 }
 
@@ -179,11 +172,11 @@ func (s *step) noteMachine(msg message) *machine {
 	case kindDead:
 		c.reported, c.reportedDead, c.check, s.Hurry = s.now, s.now, true, true
 	case kindExited:
-		if c.moveHold(lifelineBroke) {
+		if s.moveHold(m, lifelineBroke) {
 			c.holdSince, s.Changed = s.now, true
 		}
 	case kindReleased:
-		if s.Changed = c.release(peerReleased); s.Changed {
+		if s.Changed = s.moveHold(m, event(peerReleased)); s.Changed {
 			c.told = msg.why
 		}
 	}
@@ -201,14 +194,14 @@ func (s *step) noteExit(w Watched) {
 // release ends a hold for a check of this node. No other node will, so the news goes by a
 // connection too.
 func (s *step) release(e Release) {
-	if m := s.find(e.Name); m != nil && s.holds(m.machine) && m.machine.release(cause(e.Why)) {
-		s.sendAll(m.machine.released(cause(e.Why)), true)
-		s.drop(m.machine, cause(e.Why))
+	if m := s.find(e.Name); m != nil && s.holds(m.machine) && s.moveHold(m, event(e.Why)) {
+		s.sendAll(m.machine.released(e.Why), true)
+		s.drop(m.machine, e.Why)
 	}
 }
 
 // drop reports that a machine loses its addresses.
-func (s *step) drop(c *machine, why cause) {
+func (s *step) drop(c *machine, why Ending) {
 	s.News = append(s.News, News{Kind: Dropped, Peer: c.peer, Cause: string(why)})
 	s.Changed = true
 }

@@ -104,8 +104,8 @@ func TestOneBrokenPathDropsNobody(t *testing.T) {
 
 func TestHoldEnds(t *testing.T) {
 	for name, end := range map[string]func(*simLAN){
-		"the time is up":       func(l *simLAN) { l.limits["A"] = time.Minute },
-		"the Node is cordoned": func(l *simLAN) { l.limits["A"] = 0 },
+		"the time is up":       func(l *simLAN) { l.limits["A"] = Limit{For: time.Minute} },
+		"the Node is cordoned": func(l *simLAN) { l.limits["A"] = Limit{Refused: nodeCordoned} },
 		"the Node is deleted":  func(l *simLAN) { delete(l.limits, "A") },
 		"the machine reboots":  func(l *simLAN) { l.hosts[0].off = true; l.run(time.Second); l.hosts[0].off = false },
 	} {
@@ -131,7 +131,7 @@ func TestHoldEnds(t *testing.T) {
 
 func TestOnlyASilentMachineIsDead(t *testing.T) {
 	inLAN(t, 6, func(l *simLAN) {
-		l.limits["B"] = 0
+		l.limits["B"] = Limit{Refused: nodeCordoned}
 		l.lose(l.hosts[1])
 		l.run(2 * time.Second)
 		l.hosts[0].off = true

@@ -28,7 +28,7 @@ const (
 
 // toldEnds are the ends of a hold that a release names, by their place here. They decide
 // nothing. New ones go at the end.
-var toldEnds = []cause{machineSilent, nodeForbids, cause(NotForwarding), cause(NoSign), cause(MACUnanswered)}
+var toldEnds = []Ending{machineSilent, limitTold, NotForwarding, NoSign, MACUnanswered}
 
 // message is what one member sends to another directly. Only the fields of
 // its kind are set.
@@ -39,7 +39,7 @@ type message struct {
 	table   linkTable
 	life    uint64
 	counter uint64
-	why     cause // of a release; empty: not told
+	why     Ending // of a release; empty: not told
 }
 
 func (m message) encode() []byte {

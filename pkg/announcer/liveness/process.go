@@ -17,15 +17,17 @@ var (
 	errDied = errors.New("it was declared dead and has not begun a new life")
 )
 
-func (m *member) live() bool { return m.process == Alive || m.process == Suspected }
+func (m *member) live() bool { return m.process == Alive || m.suspected() }
+
+// suspected tells whether a member is reported dead, and still has time to refute that.
+func (m *member) suspected() bool {
+	return m.process == Suspected || m.process == Pinged || m.process == Refuting
+}
 
 // staying tells whether a member is live and has not said good-bye.
 func (m *member) staying() bool { return m.live() && !m.said.leaving }
 
 func (m *member) peer() Peer { return Peer{m.name, m.address} }
-
-// move changes the state of the process, and reports whether the table allows that.
-func (m *member) move(on cause) bool { return follow(processTable, &m.process, on) }
 
 func (s *step) tell(kind NewsKind, m *member) {
 	s.News = append(s.News, News{Kind: kind, Peer: m.peer()})
@@ -70,7 +72,7 @@ func (s *step) join(e Joined) {
 	case m == nil:
 		return
 	case m.live(): // the report of its death was old news
-		m.move(gossipHasIt)
+		s.moveProcess(m, reportedAlive)
 		s.update(Updated(e))
 		return
 	}
@@ -82,9 +84,7 @@ func (s *step) join(e Joined) {
 	}
 	if known && m.process == Missed {
 		m.wasMissed, s.Flush = true, true
-		if m.machine != nil && m.machine.state == Dead {
-			m.machine = nil // it gets no death notice, and would stay Absent
-		}
+		s.moveMachine(m, missedReturned) // it gets no death notice, and would stay Absent
 	}
 	s.self.preceded = s.self.preceded || said.established && !known
 	s.begin(m, e.Peer, said)
@@ -98,7 +98,7 @@ func (s *step) noteReturn() { s.returns, s.Changed = s.returns+1, true }
 
 // begin takes in the first word of a process, or its first after it was gone.
 func (s *step) begin(m *member, p Peer, said metadata) {
-	m.move(gossipHasIt)
+	s.moveProcess(m, reportedAlive)
 	m.since, m.address, m.said, m.answered = s.now, p.Address, said, time.Time{}
 	m.silentSince, s.Changed = time.Time{}, true
 }
@@ -127,7 +127,7 @@ func (s *step) takeNewer(m *member, said metadata) {
 	case m == nil || said.life != m.said.life:
 		return
 	case !m.live():
-		s.Changed = said.leaving && m.move(saidGoodBye) // the report of its death came first
+		s.Changed = said.leaving && s.moveProcess(m, goodByeArrived) // the report of its death came first
 	case said.seq > m.said.seq:
 		if m.process == Alive && said.leaving && !m.said.leaving {
 			m.since = s.now
@@ -137,36 +137,44 @@ func (s *step) takeNewer(m *member, said metadata) {
 	s.followGossip()
 }
 
-// reportedDead takes in that gossip has dropped a member. memberlist believes a death at
+// noteDeath takes in that gossip has dropped a member. memberlist believes a death at
 // once, also old news from a member that was cut off itself. The living refute that in a
 // moment, so a member that was just heard stays for that moment. One whose machine shows
 // nothing wrong stays until it has had the time to answer a ping.
-func (s *step) reportedDead(name string) {
+func (s *step) noteDeath(name string) {
 	m := s.find(name)
 	if m == nil || !m.live() {
 		return
 	}
-	graceEnd := s.hearing.from[m.address.Addr()].Add(s.settings.Grace + s.excusedSilence(m.said))
-	m.doubted = m.machine != nil && m.machine.state == Replying && m.machine.hold == Attended
-	if answerBy := s.now.Add(s.settings.Grace / 4); m.doubted && answerBy.After(graceEnd) {
-		graceEnd = answerBy
-	}
-	if m.said.leaving || !s.now.Before(graceEnd) {
+	if !s.moveProcess(m, reportedDead) {
 		s.depart(m)
 		return
 	}
-	m.move(mayBeAlive)
-	m.since, m.graceEnd, m.reached = s.now, graceEnd, false
+	m.since, m.graceEnd = s.now, s.heardUntil(m)
 	s.tell(MemberSuspected, m)
-	if m.doubted {
+	if m.process == Pinged {
+		if answerBy := s.now.Add(s.settings.Grace / 4); answerBy.After(m.graceEnd) {
+			m.graceEnd = answerBy
+		}
 		s.Ping = append(s.Ping, m.peer())
 	}
 }
 
+// heardUntil returns until when a member's last packet proves that it is alive.
+func (t *Table) heardUntil(m *member) time.Time {
+	return t.hearing.from[m.address.Addr()].Add(t.settings.Grace + t.excusedSilence(m.said))
+}
+
+func (s *step) justHeard(m *member) bool { return !m.said.leaving && s.now.Before(s.heardUntil(m)) }
+
+func (s *step) deservesPing(m *member) bool {
+	return !m.said.leaving && m.machine != nil && m.machine.state == Replying && m.machine.hold == Attended
+}
+
 // noteReached takes in that a member hears this node, so it can refute a death.
 func (s *step) noteReached(name string) {
-	if m := s.find(name); m != nil && m.doubted {
-		m.reached = true
+	if m := s.find(name); m != nil {
+		s.moveProcess(m, pingAnswered)
 	}
 }
 
@@ -174,10 +182,10 @@ func (s *step) noteReached(name string) {
 func (s *step) expireSuspicions() {
 	for _, m := range s.members {
 		switch {
-		case m.process != Suspected:
+		case !m.suspected():
 		case s.graceOver(m):
 			s.depart(m)
-		case m.said.silence > 0 || m.doubted && !m.reached:
+		case m.said.silence > 0 || m.process == Pinged:
 			s.Ping = append(s.Ping, m.peer())
 		}
 	}
@@ -185,16 +193,10 @@ func (s *step) expireSuspicions() {
 
 // depart makes a live member Left, Lost or Missed.
 func (s *step) depart(m *member) {
-	excused := s.excuses(m)
-	if m.said.leaving {
-		m.move(saidGoodBye)
+	if s.moveProcess(m, notRefuted); m.process == Left {
 		s.tell(MemberLeft, m)
 	} else {
-		m.move(gossipLostIt)
 		s.tell(MemberLost, m)
-	}
-	if excused {
-		m.move(maybeOurFault)
 	}
 	m.since, m.notice, m.wantsLinks, s.Changed = s.now, nil, false, true
 	s.dropLinks(m)
@@ -209,7 +211,7 @@ func (s *step) forgetDeleted(peers map[string]netip.Addr) {
 		return
 	}
 	for _, m := range s.members {
-		if _, listed := peers[m.name]; !listed && m.move(nodeDeleted) {
+		if _, listed := peers[m.name]; !listed && s.moveProcess(m, nodeUnlisted) {
 			m.notice, s.Changed = nil, true
 		}
 	}

@@ -267,7 +267,7 @@ func TestMissedMemberWhoseMachineWasDeadIsAMemberAtOnce(t *testing.T) {
 		a.off = true
 		l.run(time.Second)
 		l.lose(a)
-		b.find(a.name).move(maybeOurFault)
+		b.find(a.name).process = Missed
 		b.meet(a)
 		if to, _ := b.rig.sent(Flush{}, kindReturned); len(to) > 0 || b.sees() != "A B C D" {
 			t.Errorf("B sees %s, and sends death notices to %v", b.sees(), to)
@@ -293,7 +293,7 @@ func TestMemberThatWasJustHeardGetsItsWholeGrace(t *testing.T) {
 		b.do(Heard{a.address})
 		b.lose(a.name)
 		b.sleep(grace - 1)
-		if b.do(Tick{}); b.find(a.name).process != Suspected {
+		if b.do(Tick{}); b.find(a.name).process != Pinged {
 			t.Errorf("within the grace it is %s", b.find(a.name).process)
 		}
 		b.sleep(1)

@@ -23,7 +23,7 @@ const (
 
 // review does what needs no haste. It ends holds, forgets findings that gossip has not
 // confirmed, tries silent machines again and chooses the machines to watch.
-func (s *step) review(limits map[string]time.Duration) {
+func (s *step) review(limits map[string]Limit) {
 	for _, msg := range s.self.repeat {
 		s.sendAll(msg, false)
 	}
@@ -35,10 +35,13 @@ func (s *step) review(limits map[string]time.Duration) {
 			continue
 		}
 		limit, exists := limits[m.name]
-		s.reviewHold(c, limit)
-		switch refuted := c.state == Dead && !c.away() && s.overdue(c.died); {
-		case refuted, c.away() && (!exists || c.mute()):
-			m.machine, s.Changed = nil, true
+		if !exists {
+			limit.Refused = nodeDeleted
+		}
+		s.reviewHold(m, limit)
+		switch {
+		case s.moveMachine(m, reviewed):
+			s.Changed = true
 		case c.misses.silent() && !c.over():
 			silent = append(silent, m)
 		}
@@ -51,23 +54,17 @@ func (s *step) review(limits map[string]time.Duration) {
 	s.followGossip()
 }
 
-// reviewHold applies the limit that the machine's Node and the configuration set. A limit
-// of zero, as for a cordoned Node, ends a hold and allows no new one.
-func (s *step) reviewHold(c *machine, limit time.Duration) {
-	switch {
-	case c.hold == Exited && s.overdue(c.holdSince):
-		c.moveHold(exitUnconfirmed)
-		s.Changed = true
-	case c.hold != Away:
-	case limit == 0 || !s.allWatch:
-		s.endHold(c, nodeForbids)
-	case s.now.Sub(c.holdSince) >= limit:
-		s.endHold(c, timeIsUp)
-	default:
-		c.check = true
+// reviewHold applies the limit that the machine's Node and the configuration set.
+func (s *step) reviewHold(m *member, limit Limit) {
+	c := m.machine
+	held, allowed := s.holds(c), c.allowed()
+	c.limit = limit
+	moved := s.moveHold(m, reviewed)
+	if moved && c.hold == Released {
+		s.reportRelease(c, held)
 	}
-	s.Changed = s.Changed || c.hold != Attended && c.allowed != (limit > 0)
-	c.allowed = limit > 0
+	c.check = c.check || c.hold == Away
+	s.Changed = s.Changed || moved || c.hold != Attended && c.allowed() != allowed
 }
 
 // overdue tells whether gossip should have confirmed a finding by now.
@@ -75,16 +72,15 @@ func (s *step) overdue(found time.Time) bool {
 	return s.now.Sub(found) > gossipConfirms*s.settings.Grace
 }
 
-// endHold releases a machine that is Away. Its watchers tell all members, so that they
-// agree: one wrong release costs a move, but two views cost two owners.
-func (s *step) endHold(c *machine, why cause) {
+// reportRelease follows the release of a machine. Its watchers tell all members, so that
+// they agree: one wrong release costs a move, but two views cost two owners.
+func (s *step) reportRelease(c *machine, wasHeld bool) {
 	if c.watched {
-		s.sendAll(c.released(why), false)
+		s.sendAll(c.released(c.ended), false)
 	}
-	if s.holds(c) {
-		s.drop(c, why)
+	if wasHeld {
+		s.drop(c, c.ended)
 	}
-	c.release(why)
 	s.Changed = true
 }
 

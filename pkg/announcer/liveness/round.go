@@ -19,8 +19,10 @@ const (
 // round counts the replies to the last round of echo requests, judges the machines, and
 // plans the next round.
 func (s *step) round(replies []netip.Addr) {
-	for c := range s.machines() {
-		s.countReply(c, slices.Contains(replies, c.address))
+	for _, m := range s.members {
+		if m.machine != nil {
+			s.countReply(m, slices.Contains(replies, m.machine.address))
+		}
 	}
 	s.watchEchoLoss()
 	checks := 0
@@ -52,89 +54,22 @@ func (s *step) request(c *machine) {
 	s.Echo = append(s.Echo, c.address)
 }
 
-func (s *step) countReply(c *machine, reply bool) {
+func (s *step) countReply(m *member, reply bool) {
+	c := m.machine
 	verified, mute := c.verified(), c.mute()
-	if reply && !s.now.Before(c.ignoreUntil) {
+	if reply && s.moveMachine(m, replied) {
 		c.misses.replied()
-		c.move(replied)
 	}
 	c.misses.expire()
 	c.misses.excused = s.excusedMisses(c.said)
 	if c.state == Unverified && c.misses.silent() && c.address == c.said.echoAddress {
 		c.unreachable = c.address
-		s.aim(c)
+		s.aim(m)
 	}
 	s.Changed = s.Changed || c.mute() != mute || c.hold != Attended && c.verified() != verified
 }
 
 // mute tells whether a machine answers no echo requests, and that proves nothing.
 func (c *machine) mute() bool {
-	return (c.state == Unverified || c.state == Filtered) && c.misses.silent()
-}
-
-// judge decides about a machine that used to reply and misses requests. It is dead if it
-// is silent here, another member has missed it too, and its announcer answers no ping.
-func (s *step) judge(m *member) {
-	c := m.machine
-	s.escalate(c)
-	// A node that does not watch the machine began to count later, and may take a watcher's word.
-	silent := c.state == Silent || !c.watched && s.now.Sub(c.reportedDead) < s.settings.Grace
-	switch {
-	case !silent:
-	case s.hearing.from[c.peer.Address.Addr()].After(c.suspected):
-		s.filter(c)
-	case s.allWatch && s.mayAccuse() && s.now.Sub(c.reported) < s.settings.Grace:
-		s.declareDead(m)
-	case !c.away() || s.now.Sub(c.suspected) < s.settings.Grace+s.excusedSilence(c.said): // without a witness, wait as long as gossip would
-	case s.mayAccuse():
-		s.endHold(c, machineSilent)
-	default:
-		if !s.Isolated(s.now) {
-			s.sendAll(c.released(machineSilent), false) // or they would count on this node to stand in
-		}
-		m.machine, m.silentSince = nil, c.suspected // others may still hold it, and will say so
-		s.drop(c, machineSilent)
-	}
-}
-
-// escalate follows the count of misses. At each new state it pings the machine's
-// announcer, and a watcher alerts the other members.
-func (s *step) escalate(c *machine) {
-	worse := c.move(missedFew)
-	if worse {
-		c.suspected = s.now
-	}
-	if c.misses.silent() && c.move(missedMany) {
-		worse = true
-	}
-	if !worse {
-		return
-	}
-	s.Ping = append(s.Ping, c.peer)
-	if c.watched && s.mayAccuse() {
-		s.sendAll(c.message(kindSuspect), false)
-	}
-}
-
-func (s *step) filter(c *machine) {
-	c.move(announcerHeard)
-	if s.mayAccuse() && s.now.Sub(c.filtered) < rateLimitMemory {
-		c.ignoreUntil = s.now.Add(rateLimitMemory)
-	}
-	c.filtered, s.Changed = s.now, true
-}
-
-func (s *step) declareDead(m *member) {
-	c := m.machine
-	if c.away() {
-		s.endHold(c, machineSilent)
-	} else {
-		s.drop(c, machineSilent)
-		s.queueDeathNotice(m, c.peer, c.said)
-	}
-	c.move(witnessed)
-	c.died, c.ended = s.now, machineSilent
-	if c.watched {
-		s.sendAll(c.message(kindDead), false)
-	}
+	return (c.state == Unverified || c.state == Filtered || c.state == RateLimited) && c.misses.silent()
 }

@@ -50,14 +50,14 @@ func (t *Table) excusedMisses(said metadata) int {
 // mayRefute tells whether gossip may have dropped a member only because of a bond, or of old
 // news. Gossip then sends it nothing, so it is pinged and joined.
 func (t *Table) mayRefute(m *member) bool {
-	return m.process == Suspected && (m.doubted || t.excusedSilence(m.said) > 0)
+	return m.suspected() && (m.process != Suspected || t.excusedSilence(m.said) > 0)
 }
 
-// graceOver tells whether a Suspected member has had its time. One that has answered a ping,
+// graceOver tells whether a suspected member has had its time. One that has answered a ping,
 // or is heard again after the failover of a bond, gets the time to rejoin.
 func (s *step) graceOver(m *member) bool {
 	end := m.graceEnd
-	if m.reached || s.excusedSilence(m.said) > 0 && s.hearing.from[m.address.Addr()].After(m.since) {
+	if m.process == Refuting || s.excusedSilence(m.said) > 0 && s.hearing.from[m.address.Addr()].After(m.since) {
 		end = end.Add(rejoinWithin)
 	}
 	return !s.now.Before(end)

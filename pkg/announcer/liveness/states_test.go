@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,23 +9,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/statetable"
 )
 
+// sets has short names for long lists of states.
+var sets = map[string]string{
+	fmt.Sprint(anyProcess): "any", fmt.Sprint(liveProcess): "live",
+	fmt.Sprint(anyMachine): "any", fmt.Sprint(notDead): "any but Dead",
+}
+
 func rows[S interface {
 	comparable
 	fmt.Stringer
-}](of string, table []transition[S]) [][]string {
+}](of string, table []row[S]) [][]string {
 	var out [][]string
-	for _, row := range table {
-		var from []string
-		for _, state := range row.from {
-			from = append(from, state.String())
-		}
-		out, of = append(out, []string{of, strings.Join(from, ", "), string(row.on), row.to.String()}), ""
+	for _, r := range table {
+		from := strings.ReplaceAll(strings.Trim(fmt.Sprint(r.from), "[]"), " ", ", ")
+		out, of = append(out, []string{of, cmp.Or(sets[fmt.Sprint(r.from)], from), string(r.on), r.when.text, r.to.String()}), ""
 	}
 	return out
 }
 
 func TestStateTableOfTheDesignIsTheCode(t *testing.T) {
-	table := [][]string{{"Of", "From", "When", "To"}}
+	table := [][]string{{"Of", "From", "Event", "If", "To"}}
 	table = append(table, rows("Process", processTable)...)
 	table = append(table, rows("Machine", machineTable)...)
 	statetable.Check(t, "### Members", append(table, rows("Hold", holdTable)...))

@@ -81,6 +81,8 @@ func (m *Members) report(n liveness.News) {
 		log.Warn("member lost", "member", name, "address", address)
 	case liveness.Dropped:
 		log.Warn("machine loses its addresses", "member", name, "because", n.Cause)
+	case liveness.NotHeld:
+		log.Info("no node stands in for this member", "member", name, "because", n.Cause)
 	case liveness.Rejoined:
 		log.Warn("rejoined after peers declared this node dead")
 	}

@@ -133,8 +133,10 @@ func TestCrashIsKnownAtOnceAndHeldUntilReleased(t *testing.T) {
 	for _, name := range []string{"a", "b"} {
 		o := c.options(name)
 		o.Machines = &Machines{
-			Echo:    &mirror{},
-			StandIn: func() map[string]time.Duration { return map[string]time.Duration{"a": time.Hour, "b": time.Hour} },
+			Echo: &mirror{},
+			StandIn: func() map[string]liveness.Limit {
+				return map[string]liveness.Limit{"a": {For: time.Hour}, "b": {For: time.Hour}}
+			},
 		}
 		c.start(o).Publish(State{Links: []plan.Link{{Name: "eth0"}}})
 	}

@@ -21,8 +21,8 @@ type Machines struct {
 	Echo Echo
 
 	// StandIn returns, for every Node by name, for how long it may stay a member
-	// without its announcer.
-	StandIn func() map[string]time.Duration
+	// without its announcer. Nil: none may.
+	StandIn func() map[string]liveness.Limit
 }
 
 // Echo sends echo requests and collects the replies. Neither call may block.
@@ -75,8 +75,11 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 
 func (w *watcher) review(ctx context.Context) {
 	w.reviewed = time.Now()
-	watched := w.step(liveness.Review{Limits: w.o.Machines.StandIn()}).Watched
-	w.keepLifelines(ctx, watched)
+	var review liveness.Review
+	if limits := w.o.Machines.StandIn; limits != nil {
+		review.Limits = limits()
+	}
+	w.keepLifelines(ctx, w.step(review).Watched)
 }
 
 // Release ends the hold of a machine, here and for all members. It does nothing unless gossip

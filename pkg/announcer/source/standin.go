@@ -3,24 +3,19 @@ package source
 import (
 	"cmp"
 	"net/netip"
-	"slices"
-	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 )
 
 // StandIn returns, for every Node by name, for how long it keeps its addresses
-// without its announcer. That is not at all unless it is Ready and stays.
-func (w *World) StandIn() map[string]time.Duration {
+// without its announcer.
+func (w *World) StandIn() map[string]liveness.Limit {
 	c, _ := w.Config() // without one nobody is stood in for
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	limits := make(map[string]time.Duration, len(w.nodes.rows))
+	limits := make(map[string]liveness.Limit, len(w.nodes.rows))
 	for name, n := range w.nodes.rows {
-		limits[name] = c.Membership.StandIn
-		if !n.Ready || n.Cordoned || n.Drain || n.Deleting || slices.ContainsFunc(n.Taints, plan.IsAway) {
-			limits[name] = 0
-		}
+		limits[name] = liveness.LimitOf(n.Node, c.Membership.StandIn)
 	}
 	return limits
 }

@@ -1,0 +1,90 @@
+package liveness
+
+// judge decides about a machine that used to reply and misses requests. It is dead if it
+// is silent here, another member has missed it too, and its announcer answers no ping.
+func (s *step) judge(m *member) {
+	c := m.machine
+	s.escalate(m)
+	held := s.holds(c)
+	s.moveMachine(m, judged)
+	switch c.state {
+	case Filtered, RateLimited:
+		c.filtered, s.Changed = s.now, true
+	case Forgotten:
+		if !s.Isolated(s.now) {
+			s.sendAll(c.released(machineSilent), false) // or they would count on this node to stand in
+		}
+		m.silentSince = c.suspected // others may still hold it, and will say so
+		s.drop(c, machineSilent)
+	default:
+		if s.moveHold(m, judged) {
+			s.reportRelease(c, held)
+		}
+		if c.state == Dead {
+			s.reportDeath(m)
+		}
+	}
+}
+
+// escalate follows the count of misses. At each new state it pings the machine's
+// announcer, and a watcher alerts the other members.
+func (s *step) escalate(m *member) {
+	c := m.machine
+	before := c.state
+	for s.moveMachine(m, missesCounted) {
+		if c.state == Suspect {
+			c.suspected = s.now
+		}
+	}
+	if c.state == before {
+		return
+	}
+	s.Ping = append(s.Ping, c.peer)
+	if c.watched && s.mayAccuse() {
+		s.sendAll(c.message(kindSuspect), false)
+	}
+}
+
+// reportDeath follows the death of a machine.
+func (s *step) reportDeath(m *member) {
+	c := m.machine
+	if !c.away() {
+		s.drop(c, machineSilent)
+		s.queueDeathNotice(m, c.peer, c.said)
+	}
+	c.died, c.ended = s.now, machineSilent
+	if c.watched {
+		s.sendAll(c.message(kindDead), false)
+	}
+}
+
+// silent tells whether a machine has missed enough requests for a verdict. A node that does
+// not watch the machine began to count later, and may take a watcher's word.
+func (s *step) silent(c *machine) bool {
+	return c.state == Silent || !c.watched && s.now.Sub(c.reportedDead) < s.settings.Grace
+}
+
+// filtered tells whether the announcer of a silent machine is heard.
+func (s *step) filtered(m *member) bool {
+	c := m.machine
+	return s.silent(c) && s.hearing.from[c.peer.Address.Addr()].After(c.suspected)
+}
+
+func (s *step) filteredAgain(m *member) bool {
+	return s.filtered(m) && s.mayAccuse() && s.filteredLately(m.machine)
+}
+
+func (s *step) filteredLately(c *machine) bool { return s.now.Sub(c.filtered) < rateLimitMemory }
+
+// witnessed tells whether another member misses a silent machine too, and this node may accuse it.
+func (s *step) witnessed(m *member) bool {
+	c := m.machine
+	return s.silent(c) && s.allWatch && s.mayAccuse() && s.now.Sub(c.reported) < s.settings.Grace
+}
+
+// silentWithoutAnnouncer tells whether a machine that gossip has lost has been silent for
+// as long as gossip would wait. That needs no witness.
+func (s *step) silentWithoutAnnouncer(m *member) bool {
+	c := m.machine
+	return s.silent(c) && c.away() && s.now.Sub(c.suspected) >= s.settings.Grace+s.excusedSilence(c.said)
+}
