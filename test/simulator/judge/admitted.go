@@ -1,0 +1,200 @@
+package judge
+
+import (
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+// Times of the manual that several exemptions use.
+const (
+	linkReturns  = 5 * time.Second  // until a link with a carrier counts as up
+	handOver     = 2 * time.Second  // an owner answers so long for a successor that it does not hear
+	reprobe      = 5 * time.Second  // between the probes of a minority
+	defend       = 10 * time.Second // between an owner's answers to another member's announcements
+	refresh      = time.Minute      // gratuitousRefresh
+	unheardAfter = 6 * time.Second  // until a link that nobody hears ranks last
+	staleAfter   = 30 * time.Second // until a node without an API server ranks lower
+
+	// proxyClears is a healthy minute, and the wait for a look at kube-proxy before and after it.
+	proxyClears = 70 * time.Second
+
+	// regroupWithin is how long members take to agree on who is there, after a fault began or ended.
+	regroupWithin = 4 * time.Second
+
+	// rootWithin is how long an owner takes to become the home: it writes nothing in its
+	// first 5 s, then the controller needs up to 3 s, and a second between its passes.
+	rootWithin = 9 * time.Second
+)
+
+var byGossip = promises.FailoverByGossip.Figure
+
+// admitted are the exemptions of the manual. The first that covers an outage pays for it.
+var admitted = []exemption{
+	{ // With quorum: majority, a minority withdraws.
+		name: "no-quorum", page: "election.md#partitions",
+		allows: allowances{Dark: whileItLasts, Moved: whileItLasts}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			if o.symptom == Moved {
+				return o.Quorum && f.disturbs() && o.within(regroupWithin, func(p place) bool { return p.inMinority(o.move.From|o.move.To) != 0 })
+			}
+			return o.Quorum && f.disturbs() && o.within(byGossip, func(p place) bool { return p.inMinority(p.candidates()) == p.candidates() })
+		},
+	},
+	{ // Echo requests find a silent machine. Its addresses move once.
+		name: "failover", page: "performance.md#addresses-and-resources",
+		allows: allowances{Dark: promises.SlowestFailover.Figure, Moved: times(1)}, after: byGossip,
+		covers: func(o outage, f Fault) bool {
+			return f.cutsOff() && o.touches(f) && o.undetected(f) && (o.symptom == Moved || o.echoDecides(f))
+		},
+	},
+	{ // Gossip finds what echo requests cannot.
+		name: "detection-by-gossip", page: "membership.md#failure-detection",
+		allows: allowances{Dark: byGossip, BothSides: byGossip}, after: byGossip,
+		covers: outage.awaitsGossip,
+	},
+	{ // The address fails over to a node that is gone too, and has to be found in turn.
+		name: "successor-fails-too", page: "membership.md#failure-detection",
+		allows: allowances{Dark: byGossip}, after: byGossip,
+		covers: func(o outage, f Fault) bool {
+			return f.disturbs() && f.Hits.Meets(o.Workers&^o.holders) && o.undetected(f) &&
+				o.lately(byGossip, func(first Fault) bool { return first != f && o.touches(first) })
+		},
+	},
+	{ // A new announcer waits 2 s for contact with another. Then it probes, as a minority does.
+		name: "announcer-starts-alone", page: "election.md#partitions",
+		allows: allowances{Dark: 3 * time.Second}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			return f.endsProcess() && o.over(f) && !o.candidates().Meets(o.ago(regroupWithin).now().Running) && f.Hits.Meets(o.candidates())
+		},
+	},
+	{ // A minority leaves the address to whoever answers, and asks again every 5 s.
+		name: "minority-probes", page: "election.md#partitions",
+		allows: allowances{Dark: reprobe}, after: reprobe,
+		covers: func(o outage, f Fault) bool {
+			return f.disturbs() && o.within(reprobe, func(p place) bool {
+				answering := p.view().Speakers & p.side() & p.now().OnLAN
+				return answering != 0 && f.affects.Meets(p.inMinority(o.candidates())) && p.apart(answering|p.inMinority(o.candidates()))
+			})
+		},
+	},
+	{ // The hold ends after 3 s without a sign of forwarding.
+		name: "kubernetes-dies", page: "placement.md#when-an-address-moves",
+		allows: allowances{Dark: 3 * time.Second, Moved: times(1)}, after: byGossip,
+		covers: func(o outage, f Fault) bool {
+			return o.touches(f) && (f.is(KubernetesDies) || f.is(Shutdown) && o.symptom == Moved)
+		},
+	},
+	{ // A link that two nodes no longer hear ranks last after 6 s.
+		name: "link-unheard", page: "layer2.md#checks-between-nodes",
+		allows: allowances{Dark: unheardAfter, Moved: times(1)}, after: unheardAfter,
+		covers: func(o outage, f Fault) bool {
+			return f.is(ServiceLinkDeaf) && (o.touches(f) || o.symptom == Dark && o.hitsCandidate(f))
+		},
+	},
+	{ // It does not if too few nodes can report it.
+		name: "link-unheard-without-witnesses", page: "layer2.md#checks-between-nodes",
+		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.within(unheardAfter, func(p place) bool { return !p.hasWitnesses(f.Hits) })
+		},
+	},
+	{ // With the policy Local the address follows the pods, at the start and at the end of the fault.
+		name: "pod-goes", page: "placement.md#when-an-address-moves",
+		allows: allowances{Dark: 2 * Every, Moved: times(2)}, after: time.Second,
+		covers: func(o outage, f Fault) bool { return f.is(MoveEndpoints) && o.state().Local },
+	},
+	{ // An announcer is away, and nobody can stand in or the hold is over.
+		name: "no-stand-in", page: "membership.md#stand-ins",
+		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool { return f.endsAnnouncer() && o.touches(f) && (!o.held(f) || o.BareLinks) },
+	},
+	{ // A drained node hands its addresses over, and loses no request.
+		name: "planned-move", page: "placement.md#when-an-address-moves",
+		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool { return f.is(Drain, Taint) && o.touches(f) },
+	},
+	{ // A node ranks lower after 30 s without an API server, or a minute of NetworkUnavailable.
+		name: "node-unfit", page: "placement.md#when-an-address-moves",
+		allows: allowances{Moved: times(1)}, after: 10 * time.Second,
+		covers: func(o outage, f Fault) bool {
+			return o.touches(f) && (f.cutsAPI() && o.began(f, staleAfter) || f.is(NoNetwork) && o.began(f, time.Minute))
+		},
+	},
+	{ // It does after 15 s of ill health, and until a healthy minute has passed.
+		name: "kube-proxy-unhealthy", page: "election.md#the-rule",
+		allows: allowances{Moved: times(2)}, after: proxyClears,
+		covers: func(o outage, f Fault) bool {
+			return f.is(ProxyUnhealthy) && o.touches(f) && o.began(f, 15*time.Second)
+		},
+	},
+	{ // The oldest live release's rules apply, and they may choose another owner for any address.
+		name: "other-release", page: "election.md#the-rule",
+		allows: allowances{Moved: times(2)}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			return f.is(ChangeRules) || f.disturbs() && o.within(o.StandIn+regroupWithin, func(p place) bool { return f.affects.Meets(p.now().Older) })
+		},
+	},
+	{ // An address that has no new home yet may go back: when the node returns, and when it has settled.
+		name: "node-returns", page: "placement.md#limits",
+		allows: allowances{Moved: times(2)}, after: time.Hour,
+		covers: func(o outage, f Fault) bool { return f.affects.Meets(o.move.To) && o.returns(f) && !o.rooted() },
+	},
+	{ // The former owner answers until it hears its successor. One sample may catch that.
+		name: "hand-over", page: "operations.md#reboot-a-node",
+		allows:     allowances{TwoMACs: Every, StaleCache: Every},
+		eachOutage: func(o outage) bool { return o.moves(Every) > 0 },
+	},
+	{ // Of two owners, one in a minority yields within 2 s.
+		name: "two-owners-meet", page: "election.md#partitions",
+		allows: allowances{TwoMACs: 2 * time.Second, StaleCache: 2 * time.Second}, after: linkReturns + regroupWithin,
+		covers: func(o outage, f Fault) bool { return f.disturbs() && o.touches(f) },
+	},
+	{ // If neither is in a minority, that takes 20 s in all. Meanwhile both announce.
+		name: "dispute", page: "election.md#partitions",
+		allows: allowances{TwoMACs: 18 * time.Second, Moved: whileItLasts}, after: byGossip,
+		covers: func(o outage, f Fault) bool {
+			if o.symptom == Moved {
+				return f.cutsGossip() && o.within(byGossip, func(p place) bool { return p.apart(o.move.From | o.move.To) }) && o.bothAnswered()
+			}
+			return f.cutsGossip() && o.touches(f) && o.apart(o.view().Speakers) && o.inMinority(o.view().Speakers) == 0
+		},
+	},
+	{ // On links without addresses, announcers that have never met yield to no one.
+		name: "strangers", page: "election.md#partitions",
+		allows: allowances{TwoMACs: whileItLasts, Moved: whileItLasts, StaleCache: whileItLasts}, after: byGossip,
+		covers: func(o outage, f Fault) bool {
+			return o.BareLinks && f.cutsGossip() && o.neverMet(o.holders|o.move.To)
+		},
+	},
+	{ // The owner answers a rival's announcement after 2 s, and at most every 10 s.
+		name: "owner-repeats", page: "reference/wire.md#frames",
+		allows: allowances{StaleCache: handOver + defend}, after: handOver + defend,
+		covers: func(o outage, f Fault) bool { return f.disturbs() && f.affects.Meets(o.holders) && o.rivalAnnounced() },
+	},
+	{ // Once Nodes are not Ready, a smaller side with the API server announces too.
+		name: "smaller-side-counts-anew", page: "election.md#partitions",
+		allows: allowances{BothSides: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			return f.is(Partition) && o.within(byGossip, func(p place) bool { return p.now().NotReady != 0 })
+		},
+	},
+	{ // A new owner is written after 10 s, and an announcer writes nothing in its first 5 s.
+		name: "condition-lags", page: "reference/services.md#announced",
+		allows:     allowances{WrongCondition: 15 * time.Second},
+		eachOutage: func(outage) bool { return true },
+	},
+	{ // An announcer repairs within a minute what another has written.
+		name: "condition-is-repaired", page: "reference/services.md#announced",
+		allows: allowances{WrongCondition: time.Minute},
+		eachOutage: func(o outage) bool {
+			first := o.ago(o.lasted())
+			return first.within(regroupWithin, place.hasRivalWriters) || first.moves(time.Second) > 1
+		},
+	},
+	{ // The report of a conflict clears after two minutes.
+		name: "conflict-clears", page: "troubleshooting.md#address-conflict",
+		allows:     allowances{WrongCondition: 2 * time.Minute},
+		eachOutage: func(o outage) bool { return o.state().Conflict },
+	},
+}

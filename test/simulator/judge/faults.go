@@ -1,0 +1,110 @@
+package judge
+
+import (
+	"slices"
+	"time"
+)
+
+// What kinds of fault do, and how a fault relates to an outage.
+
+func (f Fault) is(kinds ...Kind) bool { return slices.Contains(kinds, f.Kind) }
+
+// silences tells whether the fault makes whole machines silent.
+func (f Fault) silences() bool { return f.is(PowerOff, Unplug, Pause, Partition, SwitchOff) }
+
+// endsProcess tells whether another announcer starts after the fault.
+func (f Fault) endsProcess() bool {
+	return f.is(Crash, Restart, ChangeRules, Shutdown, KubernetesDies, PowerOff)
+}
+
+// endsAnnouncer tells whether the others lose an announcer whose machine still runs.
+func (f Fault) endsAnnouncer() bool {
+	return f.is(Crash, Restart, Stall, ChangeRules, Shutdown, KubernetesDies, BlockGossip, ManagementLinkDown)
+}
+
+// cutsGossip tells whether the fault keeps announcers apart that share the clients' LAN.
+func (f Fault) cutsGossip() bool { return f.is(BlockGossip, BlockIP, ManagementLinkDown) }
+
+// disturbs tells whether the fault changes what announcers can find out about each other.
+func (f Fault) disturbs() bool {
+	return f.silences() || f.endsAnnouncer() || f.is(BlockIP, BlockEcho, ServiceLinkDown, ServiceLinkDeaf)
+}
+
+// cutsOff tells whether the fault takes machines from the clients or from the other nodes.
+func (f Fault) cutsOff() bool { return f.silences() || f.is(ServiceLinkDown, BlockIP) }
+
+// cutsAPI tells whether announcers may miss changes during the fault.
+func (f Fault) cutsAPI() bool {
+	return f.silences() && !f.is(PowerOff) || f.is(CutAPI, APIOutage, ManagementLinkDown, Stall)
+}
+
+// sameEvent tells whether two faults are steps of one reboot.
+func (f Fault) sameEvent(other Fault) bool {
+	return f.Hits == other.Hits && f.From < other.Until && other.From < f.Until && !f.is(Partition) && !other.is(Partition)
+}
+
+// touches tells whether the fault hits a holder of the address, or cuts the client off.
+func (o outage) touches(f Fault) bool {
+	return f.Hits.Meets(o.holders) || f.is(Partition) && o.client == 1
+}
+
+// hitsCandidate tells whether the fault hits a node that might take the address.
+func (o outage) hitsCandidate(f Fault) bool { return f.Hits.Meets(o.Workers & o.state().Forwarders) }
+
+// began tells whether the fault began at least so long ago.
+func (o outage) began(f Fault, ago time.Duration) bool { return o.at() >= f.From+ago }
+
+// over tells whether the fault has ended.
+func (o outage) over(f Fault) bool { return o.at() >= f.Until }
+
+// lately tells whether a fault of some sort lasts, or has ended within a time.
+func (o outage) lately(d time.Duration, sort func(Fault) bool) bool {
+	return slices.ContainsFunc(o.Faults, func(f Fault) bool { return f.From <= o.at() && o.at() <= f.Until+d && sort(f) })
+}
+
+// overlaps tells whether another fault disturbs the announcers, or has only just ended.
+func (o outage) overlaps(f Fault) bool {
+	return o.lately(linkReturns+regroupWithin, func(other Fault) bool { return other != f && other.disturbs() })
+}
+
+// echoDecides tells whether the members can find the silent machines of a fault by echo requests.
+func (o outage) echoDecides(f Fault) bool {
+	return 2*f.Hits.Len() < o.Announcers.Len() && o.client == 0 && o.now().Echoless == 0 && !o.overlaps(f)
+}
+
+// held tells whether the manual promises a stand-in for the holders of the address.
+func (o outage) held(f Fault) bool {
+	forbidden := o.lately(regroupWithin, func(other Fault) bool { return other.is(Drain, Cordon, Taint, BlockEcho) && other.Hits.Meets(f.Hits) })
+	standIns := o.Workers &^ f.Hits
+	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(Every) {
+		standIns &= p.now().Running
+	}
+	return o.StandIn > 0 && standIns != 0 && !o.began(f, o.StandIn) && !forbidden && !o.now().NotReady.Meets(f.Hits) &&
+		!o.within(regroupWithin, func(p place) bool { return p.now().Echoless != 0 })
+}
+
+// awaitsGossip tells whether only gossip can find the fault. An announcer that stops says so
+// itself, and the time for dead Kubernetes includes that of gossip.
+func (o outage) awaitsGossip(f Fault) bool {
+	quicker := f.is(Restart, ChangeRules, Shutdown, KubernetesDies)
+	return o.touches(f) && o.undetected(f) && (f.cutsOff() && !o.echoDecides(f) || f.endsAnnouncer() && (!quicker || o.overlaps(f)))
+}
+
+// undetected tells whether members may still have to find the fault. They find a short one after its end.
+func (o outage) undetected(f Fault) bool { return !o.over(f) || !o.began(f, regroupWithin) }
+
+// returns tells whether a node may recover its rank now, after the fault.
+func (o outage) returns(f Fault) bool {
+	wait := 3*o.Settle + 10*time.Second
+	if o.StandIn == 0 || o.BareLinks || o.within(wait, func(p place) bool { return p.now().Echoless != 0 }) {
+		wait = time.Hour
+	}
+	return !f.is(Cordon, BlockEcho) && o.at() <= f.Until+wait && (o.over(f) || f.disturbs())
+}
+
+// disturbedDuring tells whether another fault has affected some nodes during a fault, or just before it.
+func (o outage) disturbedDuring(f Fault, nodes Set) bool {
+	return slices.ContainsFunc(o.Faults, func(other Fault) bool {
+		return other != f && other.disturbs() && other.affects.Meets(nodes) && other.From <= f.Until && f.From <= other.Until+regroupWithin
+	})
+}

@@ -1,0 +1,101 @@
+package judge
+
+import "time"
+
+// What the samples up to an outage tell.
+
+// within tells whether something was true at any sample of the last time.
+func (p place) within(d time.Duration, is func(place) bool) bool {
+	for back := time.Duration(0); back <= d; back += Every {
+		if is(p.ago(back)) {
+			return true
+		}
+	}
+	return false
+}
+
+// apart tells whether any two of some nodes cannot gossip.
+func (p place) apart(nodes Set) bool {
+	for i := range nodes.all {
+		if nodes&^p.now().Gossip[i] != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// moves counts the moves of the address so long before and after the sample.
+func (p place) moves(d time.Duration) (count int) {
+	for _, m := range p.Moves {
+		if m.Address == p.address && (m.At-p.at()).Abs() < d {
+			count++
+		}
+	}
+	return count
+}
+
+// hasRivalWriters tells whether two announcers reach the API server and not each other.
+func (p place) hasRivalWriters() bool { return p.apart(p.now().Running & p.now().API) }
+
+// hasWitnesses tells whether most announcers could report that they miss some nodes on the clients' LAN.
+func (p place) hasWitnesses(of Set) bool {
+	s := p.now()
+	witnesses := s.Running & s.OnLAN &^ s.FreshLink &^ of
+	for i := range of.all {
+		witnesses &= s.Gossip[i]
+	}
+	return s.Older == 0 && 2*witnesses.Len() > p.Announcers.Len()
+}
+
+// neverMet tells whether one of some announcers has been apart from another since it started.
+func (p place) neverMet(nodes Set) bool {
+	for q := p.ago(byGossip); q.tick > 0 && q.apart(nodes); q = q.ago(Every) {
+		if nodes&^q.now().Running != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// uninformed returns the running workers that have missed a change of the address's home or
+// endpoints, or of the Node of some others.
+func (p place) uninformed(about Set) Set {
+	s, a := p.now(), p.state()
+	missed := a.MissedHome
+	if a.Local {
+		missed |= a.MissedEndpoints
+	}
+	for i := range (about | a.Home).all {
+		missed |= s.MissedNode[i]
+	}
+	return missed & s.Running & p.Workers
+}
+
+// rooted tells whether the controller has had the time to make the node that loses the address its home.
+func (o outage) rooted() bool {
+	if o.Hash || o.now().Older != 0 {
+		return false
+	}
+	reports := func(p place) bool {
+		s := p.now()
+		return p.view().Answers == o.move.From && s.Older == 0 && (s.Running & s.API &^ s.Behind).Meets(o.move.From) && p.inMajority(o.move.From)
+	}
+	streak := time.Duration(0)
+	for p := o.ago(Every); p.tick > 0 && p.view().Cached == o.move.From && streak < rootWithin; p = p.ago(Every) {
+		if streak += Every; !reports(p) {
+			streak = 0
+		}
+	}
+	return streak >= rootWithin
+}
+
+// rivalAnnounced tells whether the cache went wrong by an announcement, or at the end of a dispute.
+func (o outage) rivalAnnounced() bool {
+	first := o.ago(o.lasted())
+	return first.within(handOver, func(p place) bool { return p.view().Cached != first.view().Cached || p.view().Answers.Len() > 1 })
+}
+
+// bothAnswered tells whether both nodes of a move have had the address lately.
+func (o outage) bothAnswered() bool {
+	return o.within(refresh, func(p place) bool { return (p.state().Views[0].Answers | p.state().Views[1].Answers).Meets(o.move.To) })
+}

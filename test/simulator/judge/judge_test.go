@@ -1,0 +1,181 @@
+package judge
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+const sec = time.Second
+
+var a, b, c = Node(0), Node(1), Node(2)
+
+// record is a run that a test writes by hand.
+type record struct{ Run }
+
+// atRest returns ten minutes in which a owns the first address and b the second.
+func atRest() *record {
+	all := a | b | c
+	s := Sample{OnLAN: all, Running: all, API: all}
+	for i := range all.all {
+		s.Gossip[i] = all
+	}
+	r := &record{Run{
+		Cluster: Cluster{
+			Nodes: []string{"a", "b", "c"}, Addresses: []string{"first", "second"}, Announcers: all, Workers: all,
+			Settle: 30 * sec, StandIn: time.Minute,
+		},
+		Samples: slices.Repeat([]Sample{s}, int(10*time.Minute/Every)),
+	}}
+	r.owner(0, a, 0)
+	r.owner(1, b, 0)
+	return r
+}
+
+func (r *record) during(from, until time.Duration, edit func(*Sample)) {
+	for tick := int(from / Every); tick < min(int(until/Every), len(r.Samples)); tick++ {
+		edit(&r.Samples[tick])
+	}
+}
+
+// owner gives an address to a node from a time on.
+func (r *record) owner(address int, n Set, from time.Duration) {
+	r.Moves = append(r.Moves, Move{from, address, r.Samples[from/Every].Addresses[address].Named, n})
+	r.during(from, time.Hour, func(s *Sample) {
+		v := View{n, n, n}
+		s.Addresses[address] = Address{Forwarders: r.Workers, Home: n, Announced: true, Named: n, Views: [2]View{v, v}}
+	})
+}
+
+// answers replaces the answers for an address for a time.
+func (r *record) answers(address int, nodes Set, from, lasts time.Duration) {
+	r.during(from, from+lasts, func(s *Sample) {
+		for i := range 2 {
+			v := &s.Addresses[address].Views[i]
+			v.Answers, v.Speakers = nodes, nodes
+		}
+	})
+}
+
+func (r *record) dark(address int, from, lasts time.Duration) { r.answers(address, 0, from, lasts) }
+
+func (r *record) fault(kind Kind, hits Set, from, lasts time.Duration) {
+	r.Faults = append(r.Faults, Fault{Kind: kind, Hits: hits, From: from, Until: from + lasts})
+}
+
+func TestJudge(t *testing.T) {
+	const at = 40 * sec
+	for _, test := range []struct {
+		name  string
+		write func(*record)
+		want  string // in the first finding; empty: there is none
+	}{
+		{"nothing happens", func(*record) {}, ""},
+		{"dark without a fault", func(r *record) { r.dark(0, at, Every) }, "first, dark"},
+		{"a failover in time", func(r *record) {
+			r.fault(PowerOff, a, at, 20*sec)
+			r.dark(0, at, sec/2)
+			r.owner(0, c, at+sec/2)
+		}, ""},
+		{"a slow failover", func(r *record) {
+			r.fault(PowerOff, a, at, 20*sec)
+			r.dark(0, at, sec/2+Every)
+		}, "no exemption covers 100ms"},
+		{"dark during another node's fault", func(r *record) {
+			r.fault(PowerOff, a, at, 20*sec)
+			r.dark(1, at, Every)
+		}, "second, dark"},
+		{"an allowance is not renewed", func(r *record) {
+			r.fault(PowerOff, a, at, 20*sec)
+			r.dark(0, at, sec/2)
+			r.dark(0, at+5*sec, Every)
+		}, "at 45s"},
+		{"other faults restart no clock", func(r *record) {
+			r.fault(PowerOff, a, at, 20*sec)
+			r.fault(Cordon, b, at+sec/2, sec)
+			r.dark(0, at, sec)
+		}, "no exemption covers 500ms"},
+		{"a drain loses a request", func(r *record) {
+			r.fault(Drain, a, at, 20*sec)
+			r.dark(0, at, Every)
+		}, "first, dark"},
+		{"a restart loses a request", func(r *record) {
+			r.fault(Restart, a, at, 20*sec)
+			r.dark(0, at, Every)
+		}, "first, dark"},
+		{"a crash moves an address", func(r *record) {
+			r.fault(Crash, a, at, 20*sec)
+			r.owner(0, c, at+sec)
+		}, "first moves from a to c"},
+		{"a drain moves another node's address", func(r *record) {
+			r.fault(Drain, a, at, 20*sec)
+			r.owner(1, c, at+sec)
+		}, "second moves from b to c"},
+		{"an address goes back to a node that has only returned", func(r *record) {
+			r.fault(PowerOff, a, at, 20*sec)
+			r.owner(0, c, at+Every)
+			r.owner(0, a, at+50*sec)
+		}, "first moves from c to a"},
+		{"two MACs without a fault", func(r *record) { r.answers(0, a|b, at, Every) }, "first, two MACs"},
+		{"a stale cache", func(r *record) {
+			r.during(at, at+sec, func(s *Sample) { s.Addresses[0].Views[1].Cached = c })
+		}, "first, stale cache for client 2"},
+		{"a condition that stays wrong", func(r *record) {
+			r.during(at, at+16*sec, func(s *Sample) { s.Addresses[0].Named = c })
+		}, "first, wrong condition"},
+		{"a missed change of another address", func(r *record) {
+			r.fault(CutAPI, c, at, 20*sec)
+			r.during(at, at+20*sec, func(s *Sample) { s.Addresses[1].MissedHome = c })
+			r.dark(0, at+sec, sec)
+		}, "first, dark"},
+		{"short outages add up", func(r *record) {
+			for from := at; from < 9*time.Minute; from += 20 * sec {
+				r.fault(Stall, a, from, 5*sec)
+				r.dark(0, from, 2*sec)
+			}
+		}, "first has been dark for over"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			r := atRest()
+			test.write(r)
+			findings := Judge(&r.Run).Findings
+			if test.want == "" && len(findings) > 0 || test.want != "" && (len(findings) == 0 || !strings.Contains(findings[0].String(), test.want)) {
+				t.Errorf("the findings are %v, want %q", findings, test.want)
+			}
+		})
+	}
+}
+
+func TestTallyCountsEachExemption(t *testing.T) {
+	r := atRest()
+	r.fault(PowerOff, a, 40*sec, 20*sec)
+	r.dark(0, 40*sec, 3*Every)
+	r.fault(PowerOff, b, 80*sec, 20*sec)
+	r.dark(1, 80*sec, 2*Every)
+	var all Tally
+	all.Add(Judge(&r.Run).Tally)
+	all.Add(Judge(&r.Run).Tally)
+	want := Count{Times: 4, Sum: sec, Longest: 3 * Every}
+	if got := all.Uses[Use{"failover", Dark}]; got != want || all.Symptoms[Dark] != want {
+		t.Errorf("want %+v for failover:\n%s", want, all)
+	}
+}
+
+func TestEachExemptionIsInTheManualOrAKnownFault(t *testing.T) {
+	for _, e := range admitted {
+		page, anchor, _ := strings.Cut(e.page, "#")
+		text, err := os.ReadFile("../../../docs/" + page)
+		if err != nil || !strings.Contains(strings.ReplaceAll(strings.ToLower(string(text)), " ", "-"), "#-"+anchor+"\n") {
+			t.Errorf("%s cites %s, which is no section of the manual (%v)", e.name, e.page, err)
+		}
+	}
+	for _, e := range known {
+		if !slices.ContainsFunc(promises.Faults(), func(f promises.Fault) bool { return f.Name == e.name }) {
+			t.Errorf("%s is not on the list of known faults", e.name)
+		}
+	}
+}

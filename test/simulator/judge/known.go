@@ -1,0 +1,100 @@
+package judge
+
+import "time"
+
+// known are the exemptions that the manual does not admit. Each has the name of a known fault in
+// test/promises, which says what a user sees. They pay only for what admitted does not cover.
+var known = []exemption{
+	{
+		name:   "link-returns-dark",
+		allows: allowances{Dark: linkReturns + time.Second, Moved: times(4)}, after: linkReturns + byGossip,
+		covers: func(o outage, f Fault) bool {
+			fresh := o.now().FreshLink | o.ago(time.Second).now().FreshLink
+			return f.is(Unplug, SwitchOff, ServiceLinkDown) && o.over(f) && (o.touches(f) || o.symptom == Dark && o.candidates()&^fresh == 0)
+		},
+	},
+	{
+		name:   "management-link-holds",
+		allows: allowances{Dark: time.Minute, Moved: times(1)}, after: byGossip,
+		covers: func(o outage, f Fault) bool { return f.is(ManagementLinkDown) && o.touches(f) },
+	},
+	{
+		name:   "shutdown-holds",
+		allows: allowances{Dark: time.Minute},
+		covers: func(o outage, f Fault) bool {
+			return f.is(Shutdown) && o.state().Local && o.view().Answers.Meets(f.Hits&o.now().OnLAN)
+		},
+	},
+	{
+		name:   "gossip-is-slower",
+		allows: allowances{Dark: 3 * time.Second, BothSides: 3 * time.Second}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			return o.awaitsGossip(f) && (f.is(Partition, SwitchOff) || o.overlaps(f)) || f.is(Partition) && f.Hits.Len() > 1 && o.touches(f)
+		},
+	},
+	{
+		name: "missed-change",
+		allows: allowances{
+			Dark: staleAfter + 10*time.Second, TwoMACs: staleAfter + 10*time.Second, StaleCache: staleAfter + 10*time.Second,
+			Moved: times(4), WrongCondition: staleAfter,
+		}, after: staleAfter,
+		covers: func(o outage, f Fault) bool {
+			return f.cutsAPI() && o.within(handOver, func(p place) bool {
+				return p.uninformed(o.holders|o.move.To).Meets(f.Hits) || f.is(APIOutage) && p.uninformed(o.holders) != 0
+			})
+		},
+	},
+	{
+		name:   "owners-do-not-notice",
+		allows: allowances{TwoMACs: refresh + 2*defend}, after: refresh + 2*defend,
+		covers: func(o outage, f Fault) bool {
+			return (f.silences() || f.is(ServiceLinkDown, ServiceLinkDeaf)) && o.over(f) && o.touches(f) && o.ago(byGossip).apart(o.view().Speakers)
+		},
+	},
+	{
+		name:   "cache-outlives-partition",
+		allows: allowances{StaleCache: refresh}, after: refresh + regroupWithin,
+		covers: func(o outage, f Fault) bool { return f.is(Partition, ServiceLinkDeaf) && o.touches(f) },
+	},
+	{
+		name:   "second-fault-ends-hold",
+		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool { return f.endsAnnouncer() && o.touches(f) && o.overlaps(f) },
+	},
+	{
+		name:   "rejoin-moves-addresses",
+		allows: allowances{Moved: times(6), Dark: time.Second}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			return f.disturbs() && !f.endsProcess() && o.over(f) && o.within(regroupWithin, func(p place) bool {
+				return f.is(Partition) && o.symptom == Moved || f.affects.Meets(o.holders|o.move.To|p.view().Cached)
+			})
+		},
+	},
+	{
+		name:   "outdated-death-notice",
+		allows: allowances{Moved: times(1)}, after: byGossip,
+		covers: func(o outage, f Fault) bool {
+			return f.is(Stall, Pause) && o.over(f) && o.disturbedDuring(f, o.move.From)
+		},
+	},
+	{
+		name:   "stand-in-holds-nothing",
+		allows: allowances{Dark: time.Minute},
+		covers: func(o outage, f Fault) bool {
+			return o.BareLinks && f.endsAnnouncer() && o.touches(f) && o.lately(0, func(other Fault) bool { return other.is(BlockEcho) })
+		},
+	},
+	{
+		name:   "faults-overlap",
+		allows: allowances{Dark: 3 * time.Second, TwoMACs: 3 * time.Second, StaleCache: 3 * time.Second, Moved: times(3)}, after: overlapWithin,
+		covers: func(o outage, f Fault) bool {
+			return (o.touches(f) || f.affects.Meets(o.holders|o.move.To)) && !f.is(Cordon) &&
+				o.lately(overlapWithin, func(other Fault) bool {
+					return other != f && (other.disturbs() || other.cutsAPI()) && !other.sameEvent(f)
+				})
+		},
+	},
+}
+
+// overlapWithin is how long after a fault its effects still mix with those of the next.
+const overlapWithin = 30 * time.Second

@@ -1,0 +1,163 @@
+package judge
+
+import (
+	"fmt"
+	"time"
+)
+
+// Symptom is a way in which an address can be wrong.
+type Symptom string
+
+// The symptoms.
+const (
+	Dark           Symptom = "dark"              // a node could serve it, and none that does answers
+	TwoMACs        Symptom = "two MACs"          // a request brings two
+	StaleCache     Symptom = "stale cache"       // one MAC answers, and a client has another
+	BothSides      Symptom = "both sides answer" // of a partition, despite quorum: majority
+	WrongCondition Symptom = "wrong condition"   // Announced contradicts the wire
+	Moved          Symptom = "moved"             // it has no duration
+)
+
+var (
+	lastingSymptoms = []Symptom{Dark, TwoMACs, StaleCache, BothSides, WrongCondition}
+	allSymptoms     = []Symptom{Dark, TwoMACs, StaleCache, BothSides, WrongCondition, Moved}
+)
+
+// startWithin is how long a new cluster has until it is judged.
+const startWithin = 10 * time.Second
+
+// place is an address as one client sees it at one sample.
+type place struct {
+	*Run
+	tick, address, client int
+}
+
+func (p place) at() time.Duration { return time.Duration(p.tick) * Every }
+func (p place) now() *Sample      { return &p.Samples[p.tick] }
+func (p place) state() *Address   { return &p.now().Addresses[p.address] }
+func (p place) view() View        { return p.state().Views[p.client] }
+
+// ago returns the same place at an earlier time.
+func (p place) ago(d time.Duration) place {
+	p.tick = max(0, p.tick-int(d/Every))
+	return p
+}
+
+// side returns the nodes on the client's side of a partition, or all.
+func (p place) side() Set {
+	if p.client == 1 && p.now().Partitioned {
+		return p.now().Far
+	}
+	return ^p.now().Far
+}
+
+// serving returns the nodes that would serve the client if it had their MAC.
+func (p place) serving() Set { return p.side() & p.now().OnLAN & p.Workers & p.state().Forwarders }
+
+// candidates returns the nodes that could announce the address to the client, and serve it.
+func (p place) candidates() Set { return p.serving() & p.now().Running }
+
+// has tells whether the place shows a symptom. The second client differs from the first only
+// by its cache, unless there is a partition.
+func (p place) has(s Symptom) bool {
+	v, apart := p.view(), p.client == 0 || p.now().Partitioned
+	switch s {
+	case Dark:
+		return apart && p.candidates() != 0 && !v.Answers.Meets(p.serving())
+	case TwoMACs:
+		return apart && v.Answers.Len() > 1
+	case StaleCache:
+		return v.Answers.Len() == 1 && v.Answers.Meets(p.serving()) && v.Cached != v.Answers &&
+			(apart || v.Cached != p.state().Views[0].Cached)
+	case BothSides:
+		return p.client == 1 && apart && p.Quorum && v.Answers != 0 && p.state().Views[0].Answers != 0
+	case WrongCondition:
+		return p.client == 0 && p.conditionIsWrong()
+	}
+	return false
+}
+
+// conditionIsWrong compares Announced with the wire, if the announcer that is to write it can.
+// Without any answer that takes a majority. The controller reports the absence of all
+// announcers, and it is not simulated.
+func (p place) conditionIsWrong() bool {
+	s, a := p.now(), p.state()
+	writers := s.Running & s.API &^ s.Behind
+	answers, speakers := a.Views[0].Answers|a.Views[1].Answers, a.Views[0].Speakers|a.Views[1].Speakers
+	if answers == 0 {
+		return a.Announced && s.Running&^writers == 0 && p.inMajority(writers)
+	}
+	return answers.Len() == 1 && speakers&^writers == 0 && (!a.Announced || a.Named != answers)
+}
+
+// inMajority tells whether each of some nodes, and at least one, gossips with most announcers.
+func (p place) inMajority(nodes Set) bool { return nodes != 0 && p.inMinority(nodes) == 0 }
+
+// inMinority returns those of some nodes that gossip with half of the announcers at most.
+func (p place) inMinority(nodes Set) (minority Set) {
+	for i := range nodes.all {
+		if 2*(p.now().Gossip[i]&p.now().Running|Node(i)).Len() <= p.Announcers.Len() {
+			minority |= Node(i)
+		}
+	}
+	return minority
+}
+
+// outage is a symptom that has lasted from one sample to that of its place, or a move.
+type outage struct {
+	place
+	symptom Symptom
+	since   int // its first sample
+	move    Move
+
+	// holders have answered for the address just before the outage or during it, as owner or
+	// stand-in, or were in the client's cache.
+	holders Set
+}
+
+func newOutage(p place, s Symptom) outage {
+	before := p.ago(Every).view()
+	return outage{place: p, symptom: s, since: p.tick, holders: before.Answers | before.Speakers | before.Cached}
+}
+
+func (o outage) lasted() time.Duration { return time.Duration(o.tick-o.since) * Every }
+
+// goesOn tells whether the outage includes its place. A condition has to follow each new
+// owner, so that begins a new outage.
+func (o outage) goesOn() bool {
+	if o.tick == len(o.Samples) || !o.has(o.symptom) {
+		return false
+	}
+	return o.symptom != WrongCondition || o.view().Answers == o.ago(o.lasted()).view().Answers
+}
+
+func (o outage) describe() string {
+	a, v := o.state(), o.view()
+	text := fmt.Sprintf("%s, %s for client %d: the answers are %s", o.Addresses[o.address], o.symptom, o.client+1, o.names(v.Answers))
+	switch o.symptom {
+	case Dark:
+		text += ", and " + o.names(o.candidates()) + " could serve"
+	case StaleCache:
+		text += ", and the cache has " + o.names(v.Cached)
+	case WrongCondition:
+		text += fmt.Sprintf(", and Announced is %t and names %s", a.Announced, o.names(a.Named))
+	}
+	return text
+}
+
+// WellFor tells whether no address had any symptom during the last part of the run.
+func (r *Run) WellFor(d time.Duration) bool {
+	for tick := max(0, len(r.Samples)-int(d/Every)); tick < len(r.Samples); tick++ {
+		for address := range r.Addresses {
+			for _, s := range lastingSymptoms {
+				if (place{r, tick, address, 0}).has(s) || (place{r, tick, address, 1}).has(s) {
+					return false
+				}
+			}
+		}
+	}
+	return true
+}
+
+// LongestAllowance is more than any exemption allows after all faults have ended.
+const LongestAllowance = 3 * time.Minute

@@ -1,0 +1,164 @@
+// Package judge decides whether a run of the simulator kept the manual's promises. It reads
+// a record of the faults and of what clients saw, and nothing of what announcers think.
+//
+// Every tenth of a second in which something is wrong with an address, and every move, is
+// charged to a named exemption. An exemption belongs to one fault, covers only the addresses
+// which that fault touches, and has an allowance that is never renewed. What no exemption
+// covers is a finding.
+package judge
+
+import (
+	"math/bits"
+	"time"
+)
+
+// Every is the time between two samples.
+const Every = 100 * time.Millisecond
+
+// The largest cluster that a Sample holds.
+const (
+	MaxNodes     = 8
+	MaxAddresses = 6
+)
+
+// Run is the record of one simulation. Times count from its start.
+type Run struct {
+	Cluster
+	Faults  []Fault
+	Samples []Sample // sample i was taken at i*Every
+	Moves   []Move   // in order
+}
+
+// Cluster is what does not change during a run.
+type Cluster struct {
+	Nodes, Addresses []string // their names
+
+	Announcers Set // the nodes that are meant to run one
+	Workers    Set // the nodes that may own addresses
+
+	Quorum    bool // membership.quorum is majority
+	Hash      bool // there are no homes
+	BareLinks bool // the links to the clients have no addresses
+
+	Settle, StandIn time.Duration // as in the configuration
+}
+
+// Kind is a kind of fault.
+type Kind string
+
+// The kinds.
+const (
+	PowerOff       Kind = "power off"
+	Shutdown       Kind = "shutdown" // Kubernetes ends in order, and the kernel still runs
+	KubernetesDies Kind = "Kubernetes dies"
+	Pause          Kind = "machine pauses"
+
+	Crash       Kind = "announcer crashes"
+	Restart     Kind = "announcer restarts"
+	Stall       Kind = "announcer stalls"
+	ChangeRules Kind = "other release"
+
+	Unplug             Kind = "unplugged"
+	ServiceLinkDown    Kind = "service link down"
+	ServiceLinkDeaf    Kind = "service link deaf"
+	ManagementLinkDown Kind = "management link down"
+	SwitchOff          Kind = "switch off"
+	Partition          Kind = "partition"
+
+	BlockGossip Kind = "gossip blocked"
+	BlockEcho   Kind = "echo blocked"
+	BlockIP     Kind = "IP blocked"
+
+	CutAPI    Kind = "API server cut"
+	APIOutage Kind = "API server down"
+
+	Drain          Kind = "drain"
+	Cordon         Kind = "cordon" // one that does not drain
+	Taint          Kind = "autoscaler's taint"
+	NoNetwork      Kind = "NetworkUnavailable"
+	ProxyUnhealthy Kind = "kube-proxy unhealthy"
+	MoveEndpoints  Kind = "endpoints move"
+)
+
+// Fault is something that was done to the cluster for a time.
+type Fault struct {
+	Kind        Kind
+	Hits        Set
+	From, Until time.Duration
+
+	affects Set // Hits, and the announcers that it left in a minority
+}
+
+// Sample is the cluster at one moment.
+type Sample struct {
+	Partitioned bool
+	Far         Set // the nodes on side 1 of the partition
+
+	OnLAN     Set // exchange frames with the clients of their side
+	FreshLink Set // that link lost its carrier, and has had it again for under 5 s
+	Running   Set // the announcer runs and knows the cluster
+	Older     Set // the announcer is of an older release
+	Echoless  Set // that release sends no echo requests
+
+	API      Set // reach the API server
+	Behind   Set // the announcer has missed a change in the API server
+	NotReady Set
+
+	// By node:
+	Gossip     [MaxNodes]Set // with which nodes gossip passes in both directions
+	MissedNode [MaxNodes]Set // the announcers that have missed the last change of its Node
+
+	Addresses [MaxAddresses]Address
+}
+
+// Address is the address of a Service at one moment.
+type Address struct {
+	Local      bool // externalTrafficPolicy
+	Forwarders Set  // would serve a client
+	Home       Set
+
+	// The announcers that have missed the last change of its home, and of its endpoints.
+	MissedHome, MissedEndpoints Set
+
+	Announced bool // the condition is True
+	Named     Set  // the owner that the condition names
+	Conflict  bool // its reason is AddressConflict
+
+	// What each client sees. The second is on side 1 during a partition, and else beside the first.
+	Views [2]View
+}
+
+// View is what one client sees of an address.
+type View struct {
+	Answers  Set // the nodes whose MACs its request brought
+	Speakers Set // the nodes that sent those answers: owners or stand-ins
+	Cached   Set // the node in its neighbour cache
+}
+
+// Move is a change of the first client's neighbour cache.
+type Move struct {
+	At       time.Duration
+	Address  int
+	From, To Set
+}
+
+// Set is a set of nodes, by their index in Cluster.Nodes.
+type Set uint8
+
+// Node returns the set of one node.
+func Node(index int) Set { return 1 << index }
+
+// Len returns the number of nodes.
+func (s Set) Len() int { return bits.OnesCount8(uint8(s)) }
+
+// Meets tells whether two sets have a node in common.
+func (s Set) Meets(other Set) bool { return s&other != 0 }
+
+// all yields the indexes of the nodes.
+func (s Set) all(yield func(int) bool) {
+	for i := range MaxNodes {
+		if s.Meets(Node(i)) && !yield(i) {
+			return
+		}
+	}
+}
