@@ -52,8 +52,8 @@ func newAPIServer(log func(format string, args ...any)) *apiServer {
 	}
 }
 
-// put stores an object. The caller is inside change.
-func (a *apiServer) put(resource string, o metav1.Object) {
+// put stores an object, and returns its resourceVersion. The caller is inside change.
+func (a *apiServer) put(resource string, o metav1.Object) int {
 	o.SetResourceVersion(strconv.Itoa(len(a.history[resource]) + 1))
 	text := mustJSON(o)
 	if a.objects[resource] == nil {
@@ -61,6 +61,7 @@ func (a *apiServer) put(resource string, o metav1.Object) {
 	}
 	a.objects[resource][o.GetName()] = text
 	a.history[resource] = append(a.history[resource], text)
+	return len(a.history[resource])
 }
 
 func mustJSON(v any) []byte {
@@ -144,7 +145,10 @@ func (c *apiClient) serve(r *http.Request, body []byte) (int, io.ReadCloser) {
 	version := len(c.api.history[resource])
 	items := []json.RawMessage{}
 	if !kubernetes {
-		items, c.seen[resource] = slices.AppendSeq(items, maps.Values(c.api.objects[resource])), version
+		for _, name := range slices.Sorted(maps.Keys(c.api.objects[resource])) {
+			items = append(items, c.api.objects[resource][name])
+		}
+		c.seen[resource] = version
 	}
 	return reply(map[string]any{
 		"apiVersion": kinds[resource].APIVersion, "kind": kinds[resource].Kind + "List",

@@ -16,7 +16,6 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/daemon"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/homes"
@@ -36,10 +35,7 @@ type cluster struct {
 
 	nodes     []*node // workers first; in the order of the machines
 	services  []*service
-	addresses []netip.Addr             // of the Services
-	rehomed   map[netip.Addr]time.Time // when an address last left a home that was drained
-	healed    time.Time                // when a partition last ended
-	lastEvent time.Time                // when a fault began or ended, or a Node's readiness changed
+	addresses []netip.Addr // of the Services
 }
 
 type role int
@@ -55,8 +51,9 @@ type node struct {
 	*machine
 	role role
 
-	drained, cordoned, unreachable, noNetwork bool // as the Node object says
-	heartbeat, plugged                        time.Time
+	drained, cordoned, tainted, unreachable, noNetwork bool // as the Node object says
+	version                                            int  // of that object
+	heartbeat                                          time.Time
 
 	wanted    bool       // the kubelet is to run an announcer
 	rules     int        // that the next announcer offers; zero: the newest
@@ -70,7 +67,6 @@ type announcer struct {
 	*apiClient
 	record      string
 	rules       int
-	unmet       bool // a firewall cut its gossip with some machine when it started
 	terminating bool
 	terminate   context.CancelFunc
 	mute        context.CancelFunc
@@ -78,8 +74,8 @@ type announcer struct {
 
 // newCluster starts a cluster, which ends with the test.
 func newCluster(t *testing.T, l layout, services int) *cluster {
-	c := &cluster{network: newNetwork(), layout: l, t: t, dir: t.TempDir(), homes: homes.New(), timeline: &timeline{began: time.Now()}}
-	c.wiring.forwards, c.rehomed = c.forwards, map[netip.Addr]time.Time{}
+	c := &cluster{network: newNetwork(l.seed), layout: l, t: t, dir: t.TempDir(), homes: homes.New(), timeline: &timeline{began: time.Now()}}
+	c.wiring.forwards, c.loss = c.forwards, l.losing
 	var err error
 	if c.config, err = config.Load([]byte(l.document())); err != nil {
 		t.Fatal(err)
@@ -108,7 +104,7 @@ func newCluster(t *testing.T, l layout, services int) *cluster {
 func (c *cluster) addNodes(prefix string, r role, count int) {
 	for i := range count {
 		m := c.add(fmt.Sprint(prefix, i+1))
-		m.links = c.linksOf(m)
+		c.connect(m)
 		c.nodes = append(c.nodes, &node{machine: m, role: r, wanted: r != bystander})
 	}
 }
@@ -133,13 +129,13 @@ func (c *cluster) control(ctx context.Context) {
 
 // start starts a node's announcer, if it is wanted and none runs. The caller is inside change.
 func (c *cluster) start(n *node) {
-	if !n.wanted || n.off || n.announcer != nil {
+	if !n.wanted || n.off || n.paused || n.announcer != nil {
 		return
 	}
 	n.starts++
 	a := &announcer{
 		apiClient: &apiClient{process: c.spawn(n.machine), api: c.api, seen: map[string]int{}},
-		record:    filepath.Join(c.dir, fmt.Sprint(n.name, "-", n.starts)), rules: n.rules, unmet: c.filtered(n),
+		record:    filepath.Join(c.dir, fmt.Sprint(n.name, "-", n.starts)), rules: n.rules,
 	}
 	if n.record != nil {
 		c.must(os.WriteFile(a.record, n.record, 0o600))
@@ -178,6 +174,12 @@ func (c *cluster) kill(n *node) {
 	a.terminate()
 }
 
+// runs tells whether the node's announcer runs and knows the cluster.
+func (n *node) runs() bool {
+	a := n.announcer
+	return a != nil && !a.stalled && !a.terminating && a.synced()
+}
+
 func (c *cluster) must(err error) {
 	if err != nil {
 		c.t.Error(err)
@@ -194,7 +196,9 @@ func (c *cluster) host(a *announcer) daemon.Host {
 	h := daemon.Host{
 		API: api, Public: a.listen(7957), Debug: a.listen(7958),
 		Gossip: a.process, Sockets: a.process, Dial: a.DialContext,
-		WatchLinks: func(changed func()) daemon.LinkWatcher { return &linkWatcher{process: a.process, changed: changed} },
+		WatchLinks: func(changed func()) daemon.LinkWatcher {
+			return &linkWatcher{process: a.process, changed: changed, started: time.Now()}
+		},
 		Addresses:  func() ([]net.Addr, error) { return []net.Addr{&net.IPNet{IP: a.machine.address.AsSlice()}}, nil },
 		Neighbours: c.neighbours,
 	}
@@ -204,50 +208,15 @@ func (c *cluster) host(a *announcer) daemon.Host {
 	return h
 }
 
-// neighbours returns the MAC of every machine's own address.
+// neighbours returns the MAC of every machine's own addresses.
 func (c *cluster) neighbours() (map[netip.Addr][]string, error) {
 	macs := map[netip.Addr][]string{}
 	for _, m := range c.machines {
-		macs[m.address] = []string{m.links[len(m.links)-1].MAC}
+		for _, l := range m.links {
+			if l.Address.IsValid() {
+				macs[l.Address] = []string{l.MAC}
+			}
+		}
 	}
 	return macs, nil
-}
-
-// carrierDelay is how long a link needs its carrier before links.Watcher calls it up.
-const carrierDelay = 5 * time.Second
-
-// linkWatcher is a daemon.LinkWatcher.
-type linkWatcher struct {
-	*process
-	changed func()
-	table   *links.Table
-}
-
-func (w *linkWatcher) Table() (*links.Table, error) {
-	w.net.mu.Lock()
-	defer w.net.mu.Unlock()
-	if w.table == nil {
-		w.table = &links.Table{Links: slices.Clone(w.machine.links), LeftOut: map[string]links.Cause{}}
-		for i := range w.table.Links {
-			w.table.Links[i].Up = !w.machine.unplugged
-		}
-	}
-	return w.table, nil
-}
-
-func (w *linkWatcher) Run(ctx context.Context) error {
-	for down := false; ; down = !down {
-		err := w.await(ctx, nil, time.Time{}, func() bool { return w.machine.unplugged != down })
-		w.net.mu.Unlock()
-		if err != nil {
-			return nil
-		}
-		if down {
-			time.Sleep(carrierDelay)
-		}
-		w.lock()
-		w.table = nil
-		w.net.mu.Unlock()
-		w.changed()
-	}
 }

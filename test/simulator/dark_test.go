@@ -136,7 +136,7 @@ func TestHoldLastsWhileThereIsASign(t *testing.T) {
 		atRest(t, test.name, test.layout, func(t *testing.T, s *scene) {
 			owner := s.served()[s.addresses[0]]
 			s.change(func() {
-				if s.wiring.drops = lossy; test.firewall {
+				if s.loss = 0.05; test.firewall {
 					s.filters[&noKubelets] = true
 				}
 				restart(s.cluster, s.nodeOf(owner), nil).begin()
@@ -279,7 +279,7 @@ func TestRestartBehindAnIsolatedPortMovesNothing(t *testing.T) {
 	atRest(t, "one port", layout{workers: 4, gateway: true, hash: true}, func(t *testing.T, s *scene) {
 		var n *node
 		s.change(func() {
-			n = s.nodeOf(s.clients[0].cache[s.addresses[0]].owner)
+			n = s.nodeOf(s.clients[0].cache[s.addresses[0]])
 			s.wiring.drops = func(from, to *machine, _ []byte) bool {
 				return (from == n.machine || to == n.machine) && slices.Contains(s.machines, from) && slices.Contains(s.machines, to)
 			}
@@ -301,7 +301,7 @@ func TestLossEndsNoHold(t *testing.T) {
 		long = time.Hour
 	}
 	atRest(t, "", layout{workers: 4, gateway: true}, func(t *testing.T, s *scene) {
-		s.change(func() { s.wiring.drops = lossy })
+		s.change(func() { s.loss = 0.05 })
 		for i, began := 0, time.Now(); time.Since(began) < long; i++ {
 			f := crash(s.cluster, s.nodes[i%len(s.nodes)], nil)
 			s.change(f.begin)

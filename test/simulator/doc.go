@@ -2,15 +2,18 @@
 // time. Only their surroundings are models: the network, the kernel, the API
 // server, the kubelet, and the controller around the real package homes.
 //
-// A seed fixes the cluster and the faults. It does not fix the Go scheduler or
-// memberlist's own random choices, so a failure may need several runs to return:
+// Clients record what they see, and package judge holds that to the manual. docs/testing.md
+// says how to run and repeat seeds.
 //
-//	CCM_SEED=17 go test ./test/simulator -run RandomFaults -count 20
+// A seed fixes the cluster, the faults and all chance of the models. It does not fix the Go
+// scheduler or the random choices of the product and of memberlist, so a failure may need
+// several runs to return:
+//
+//	CCM_SEED=17 go test ./test/simulator -run RandomFaults -count 200 -failfast
 //
 // With -v that also prints the whole timeline of each run.
 //
-// The simulator has no IPv6, no BGP and no socket filters, and it loses no packet
-// by chance. A stalled process stops at its next read or write, and its timers go
-// on. So code that holds a mutex during I/O hangs a run: synctest does not count a
-// wait for a mutex as blocked.
+// The simulator has no IPv6, no BGP and no socket filters. A stalled process stops at its next
+// read or write, and its timers go on: only a patched runtime could stop them. So code that holds
+// a mutex during I/O hangs a run, because synctest does not count a wait for a mutex as blocked.
 package simulator

@@ -36,7 +36,7 @@ func TestFailoverTime(t *testing.T) {
 				c.change(func() { c.api.down = test.apiDown })
 				var times []time.Duration
 				for range test.trials {
-					time.Sleep(rand.N(time.Second))
+					c.sleepUpTo(time.Second)
 					times = append(times, c.failOver(test.fault))
 				}
 				if !within(t, test.median, test.worst, times) {

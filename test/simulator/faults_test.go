@@ -1,82 +1,89 @@
 package simulator
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
-)
-
-// cost is what a fault may do to the addresses of the nodes that it hits.
-type cost int
-
-const (
-	nothing cost = iota // they stay
-	standIn             // they stay where another node can stand in
-	moves               // they may move, and return later
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
 )
 
 // fault is something that happens to a cluster, and ends. Both functions run
 // inside change.
 type fault struct {
 	name       string
+	kind       judge.Kind
 	hits       []*node
-	cost       cost
-	planned    bool // alone, it loses no request
-	inOneView  bool // whoever it hits goes on seeing what the others see, or is off
 	begin, end func()
 }
-
-// nodeFaults are those of one node, each as often as it is to be drawn.
-var nodeFaults = []func(*cluster, *node, *rand.Rand) fault{
-	powerOff, powerOff, unplug, crash, crash, restart, restart, stall, changeRules,
-	blockGossip, blockIP, cutOneWay, cutOneWay, blockEcho, cutAPI, drain, cordon,
-}
-
-// clusterFaults are those of the whole cluster. Only one lasts at a time.
-var clusterFaults = []func(*cluster, *rand.Rand) fault{partition, partition, partition, apiOutage, moveEndpoints}
 
 func toggle(flag *bool, then func()) (begin, end func()) {
 	return func() { *flag = true; then() }, func() { *flag = false; then() }
 }
 
-func (n *node) fault(what string, c cost, begin, end func()) fault {
-	return fault{name: n.name + " " + what, hits: []*node{n}, cost: c, begin: begin, end: end}
+func (n *node) fault(what string, kind judge.Kind, begin, end func()) fault {
+	return fault{name: n.name + " " + what, kind: kind, hits: []*node{n}, begin: begin, end: end}
 }
 
 func powerOff(c *cluster, n *node, _ *rand.Rand) fault {
 	begin, end := toggle(&n.off, func() { c.kill(n) })
-	f := n.fault("loses power", moves, begin, end)
-	f.inOneView = true
-	return f
+	return n.fault("loses power", judge.PowerOff, begin, end)
+}
+
+// pause stops the whole machine, as a hypervisor does.
+func pause(c *cluster, n *node, _ *rand.Rand) fault {
+	process := stall(c, n, nil)
+	return n.fault("is paused", judge.Pause, func() { n.paused = true; process.begin() }, func() { n.paused = false; process.end() })
 }
 
 func unplug(_ *cluster, n *node, _ *rand.Rand) fault {
-	begin, end := toggle(&n.unplugged, func() { n.plugged = time.Now() })
-	return n.fault("is unplugged", moves, begin, end)
+	return n.fault("is unplugged", judge.Unplug, n.unplug, n.plug)
+}
+
+// The next three need a layout with a separate link.
+
+func serviceLinkDown(_ *cluster, n *node, _ *rand.Rand) fault {
+	return n.fault("loses the carrier of its link to the clients", judge.ServiceLinkDown, n.service.cut, n.service.mend)
+}
+
+func serviceLinkDeaf(_ *cluster, n *node, _ *rand.Rand) fault {
+	begin, end := toggle(&n.deaf, func() {})
+	return n.fault("loses the clients' VLAN", judge.ServiceLinkDeaf, begin, end)
+}
+
+func managementLinkDown(_ *cluster, n *node, _ *rand.Rand) fault {
+	return n.fault("loses the carrier of its management link", judge.ManagementLinkDown, n.management.cut, n.management.mend)
 }
 
 // down returns a fault during which the kubelet starts no announcer.
-func (c *cluster) down(n *node, what string, stop func()) fault {
-	return n.fault(what, standIn, func() { n.wanted = false; stop() }, func() { n.wanted = true; c.start(n) })
+func (c *cluster) down(n *node, what string, kind judge.Kind, stop func()) fault {
+	return n.fault(what, kind, func() { n.wanted = false; stop() }, func() { n.wanted = true; c.start(n) })
 }
 
 func crash(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.down(n, "has its announcer killed", func() { c.kill(n) })
+	return c.down(n, "has its announcer killed", judge.Crash, func() { c.kill(n) })
 }
 
 func restart(c *cluster, n *node, _ *rand.Rand) fault {
-	f := c.down(n, "has its announcer stopped", func() {
+	return c.down(n, "has its announcer stopped", judge.Restart, func() {
 		if a := n.announcer; a != nil {
 			a.terminating = true
 			a.terminate()
 		}
 	})
-	f.planned = true
-	return f
+}
+
+// killKubernetes ends all processes and removes kube-proxy's rules, as k3s-killall.sh does.
+func killKubernetes(c *cluster, n *node, _ *rand.Rand) fault {
+	f := crash(c, n, nil)
+	return n.fault("has Kubernetes killed", judge.KubernetesDies, func() { n.gutted = true; f.begin() }, func() { n.gutted = false; f.end() })
+}
+
+// shutdown ends the kubelet and the pods as systemd does. The announcer gets SIGTERM.
+func shutdown(c *cluster, n *node, _ *rand.Rand) fault {
+	f := restart(c, n, nil)
+	return n.fault("shuts down", judge.Shutdown, func() { n.stopped = true; f.begin() }, func() { n.stopped = false; f.end() })
 }
 
 // changeRules is a restart that upgrades or downgrades the announcer. Other
@@ -84,7 +91,7 @@ func restart(c *cluster, n *node, _ *rand.Rand) fault {
 func changeRules(c *cluster, n *node, r *rand.Rand) fault {
 	f, older := restart(c, n, r), 2+r.IntN(election.Rules-2)
 	stop := f.begin
-	f.name, f.hits, f.cost, f.planned = fmt.Sprintf("%s switches between rules %d and %d", n.name, older, election.Rules), c.nodes, moves, false
+	f.name, f.kind = fmt.Sprintf("%s switches between rules %d and %d", n.name, older, election.Rules), judge.ChangeRules
 	f.begin = func() {
 		if n.rules != 0 {
 			older = 0
@@ -103,28 +110,28 @@ func stall(_ *cluster, n *node, _ *rand.Rand) fault {
 			}
 		}
 	}
-	return n.fault("has its announcer stalled", standIn, set(true), set(false))
+	return n.fault("has its announcer stalled", judge.Stall, set(true), set(false))
 }
 
 // firewall returns a fault that drops packets.
-func (c *cluster) firewall(n *node, what string, cost cost, drops filter) fault {
-	return n.fault(what, cost, func() { c.filters[&drops] = true }, func() { delete(c.filters, &drops) })
+func (c *cluster) firewall(n *node, what string, kind judge.Kind, drops filter) fault {
+	return n.fault(what, kind, func() { c.filters[&drops] = true }, func() { delete(c.filters, &drops) })
 }
 
 func blockGossip(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.firewall(n, "has its gossip port blocked", standIn, func(from, to *machine, p protocol) bool {
+	return c.firewall(n, "has its gossip port blocked", judge.BlockGossip, func(from, to *machine, p protocol) bool {
 		return p == gossip && (from == n.machine || to == n.machine)
 	})
 }
 
 func blockEcho(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.firewall(n, "answers no echo request", nothing, func(from, _ *machine, p protocol) bool {
+	return c.firewall(n, "answers no echo request", judge.BlockEcho, func(from, _ *machine, p protocol) bool {
 		return p == icmp && from == n.machine
 	})
 }
 
 func blockIP(c *cluster, n *node, _ *rand.Rand) fault {
-	return c.firewall(n, "exchanges only ARP with other nodes", moves, func(from, to *machine, _ protocol) bool {
+	return c.firewall(n, "exchanges only ARP with other nodes", judge.BlockIP, func(from, to *machine, _ protocol) bool {
 		return from == n.machine || to == n.machine
 	})
 }
@@ -132,34 +139,66 @@ func blockIP(c *cluster, n *node, _ *rand.Rand) fault {
 func cutOneWay(c *cluster, n *node, r *rand.Rand) fault {
 	switch other, kind := c.nodes[r.IntN(c.workers)], r.IntN(3); {
 	case kind == 0:
-		return c.firewall(n, "receives no IP from other nodes", moves, func(_, to *machine, _ protocol) bool { return to == n.machine })
+		return c.firewall(n, "receives no IP from other nodes", judge.BlockIP, func(_, to *machine, _ protocol) bool { return to == n.machine })
 	case kind == 1, other == n:
-		return c.firewall(n, "sends no IP to other nodes", moves, func(from, _ *machine, _ protocol) bool { return from == n.machine })
+		return c.firewall(n, "sends no IP to other nodes", judge.BlockIP, func(from, _ *machine, _ protocol) bool { return from == n.machine })
 	default:
-		f := c.firewall(n, "sends no IP to "+other.name, moves, func(from, to *machine, _ protocol) bool {
-			return from == n.machine && to == other.machine
-		})
-		f.hits = append(f.hits, other)
-		return f
+		return c.cutTowards(n, other)
 	}
 }
 
+func (c *cluster) cutTowards(n, other *node) fault {
+	f := c.firewall(n, "sends no IP to "+other.name, judge.BlockIP, func(from, to *machine, _ protocol) bool {
+		return from == n.machine && to == other.machine
+	})
+	f.hits = append(f.hits, other)
+	return f
+}
+
 func cutAPI(c *cluster, n *node, _ *rand.Rand) fault {
-	return n.fault("is cut from the API server", moves, func() { c.api.cut[n.machine] = true }, func() { delete(c.api.cut, n.machine) })
+	return n.fault("is cut from the API server", judge.CutAPI, func() { c.api.cut[n.machine] = true }, func() { delete(c.api.cut, n.machine) })
+}
+
+// mark returns a fault that sets a flag of the Node object.
+func (c *cluster) mark(n *node, what string, kind judge.Kind, flag *bool) fault {
+	begin, end := toggle(flag, func() { c.putNode(n) })
+	return n.fault(what, kind, begin, end)
 }
 
 func drain(c *cluster, n *node, _ *rand.Rand) fault {
-	begin, end := toggle(&n.drained, func() { c.putNode(n) })
-	f := n.fault("has the drain annotation", moves, begin, end)
-	f.planned, f.inOneView = true, true
-	return f
+	return c.mark(n, "has the drain annotation", judge.Drain, &n.drained)
 }
 
 func cordon(c *cluster, n *node, _ *rand.Rand) fault {
-	begin, end := toggle(&n.cordoned, func() { c.putNode(n) })
-	f := n.fault("is cordoned", nothing, begin, end)
-	f.planned = true
-	return f
+	if c.drainOnCordon {
+		return c.mark(n, "is drained by a cordon", judge.Drain, &n.cordoned)
+	}
+	return c.mark(n, "is cordoned", judge.Cordon, &n.cordoned)
+}
+
+func taint(c *cluster, n *node, _ *rand.Rand) fault {
+	return c.mark(n, "has the autoscaler's taint", judge.Taint, &n.tainted)
+}
+
+func noNetwork(c *cluster, n *node, _ *rand.Rand) fault {
+	return c.mark(n, "has NetworkUnavailable", judge.NoNetwork, &n.noNetwork)
+}
+
+func proxyUnhealthy(_ *cluster, n *node, _ *rand.Rand) fault {
+	begin, end := toggle(&n.unhealthy, func() {})
+	return n.fault("has an unhealthy kube-proxy", judge.ProxyUnhealthy, begin, end)
+}
+
+// switchOff takes the carrier from all links of all machines.
+func switchOff(c *cluster, _ *rand.Rand) fault {
+	each := func(do func(*machine)) func() {
+		return func() {
+			for _, m := range c.machines {
+				do(m)
+			}
+		}
+	}
+	return fault{name: "the switch is off", kind: judge.SwitchOff, hits: c.nodes, begin: each((*machine).unplug), end: each((*machine).plug)}
 }
 
 // partition cuts up to half of the announcers off, together with the second client.
@@ -175,27 +214,22 @@ func partition(c *cluster, r *rand.Rand) fault {
 func (c *cluster) partition(far []*node, loseAPI bool) fault {
 	set := func(side int) func() {
 		return func() {
-			if c.clients[1].side, c.api.oneSided = side, loseAPI; side == 0 {
-				c.healed = time.Now()
-			}
+			c.clients[1].side, c.api.oneSided = side, loseAPI
 			for _, n := range far {
 				n.side = side
 			}
 		}
 	}
-	f := fault{name: fmt.Sprint("partition cuts off ", far), hits: far, cost: moves, begin: set(1), end: set(0)}
+	f := fault{name: fmt.Sprint("partition cuts off ", far), kind: judge.Partition, hits: far, begin: set(1), end: set(0)}
 	if loseAPI {
 		f.name += ", from the API server too"
-	}
-	if 2*len(far) >= c.workers+c.controlPlanes {
-		f.hits = c.nodes[:c.workers+c.controlPlanes] // neither half is the cluster
 	}
 	return f
 }
 
 func apiOutage(c *cluster, _ *rand.Rand) fault {
 	begin, end := toggle(&c.api.down, func() {})
-	return fault{name: "the API server is down", planned: true, begin: begin, end: end}
+	return fault{name: "the API server is down", kind: judge.APIOutage, begin: begin, end: end}
 }
 
 // moveEndpoints gives the Service with the policy Local other endpoints, or none.
@@ -205,66 +239,7 @@ func moveEndpoints(c *cluster, r *rand.Rand) fault {
 	i := r.IntN(c.workers)
 	during := c.nodes[i : i+r.IntN(2)]
 	return fault{
-		name: fmt.Sprint(s.name, " has its endpoints on ", during), hits: slices.Concat(s.endpoints, during), cost: moves,
-		inOneView: true, begin: set(during), end: set(s.endpoints),
-	}
-}
-
-// episode is up to three faults that may overlap, and the rest after them.
-type episode struct {
-	steps []step // by time
-	rest  time.Duration
-}
-
-// step begins or ends a fault.
-type step struct {
-	at     time.Duration // since the start of the episode
-	fault  *fault
-	begins bool
-}
-
-// drawDuration returns a time that races with detection, that outlasts it, or that
-// outlasts settling and a Node's grace period.
-func drawDuration(r *rand.Rand) time.Duration {
-	ranges := [...][2]int{{50, 2_500}, {4_000, 15_000}, {4_000, 15_000}, {25_000, 70_000}}
-	ms := ranges[r.IntN(len(ranges))]
-	return time.Duration(ms[0]+r.IntN(ms[1]-ms[0])) * time.Millisecond
-}
-
-// drawEpisode returns faults of different nodes, and at most one of the cluster.
-func (c *cluster) drawEpisode(r *rand.Rand) episode {
-	if r.IntN(8) == 0 && c.workers > 1 {
-		return c.restartDuringPartition(r)
-	}
-	var faults []fault
-	if r.IntN(2) == 0 {
-		faults = append(faults, clusterFaults[r.IntN(len(clusterFaults))](c, r))
-	}
-	victims := r.Perm(c.workers + c.controlPlanes)
-	for _, i := range victims[:min(len(victims), 1+r.IntN(3)-len(faults))] {
-		faults = append(faults, nodeFaults[r.IntN(len(nodeFaults))](c, c.nodes[i], r))
-	}
-	e, first := episode{rest: drawDuration(r)}, drawDuration(r)
-	for i := range faults {
-		from, lasts := time.Duration(0), first
-		if i > 0 {
-			from, lasts = time.Duration(r.Int64N(int64(first))), drawDuration(r)
-		}
-		e.steps = append(e.steps, step{from, &faults[i], true}, step{from + lasts, &faults[i], false})
-	}
-	slices.SortStableFunc(e.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
-	return e
-}
-
-// restartDuringPartition returns an episode that drawing faults one by one rarely gives:
-// a new process has to judge a partition that began before it.
-func (c *cluster) restartDuringPartition(r *rand.Rand) episode {
-	cut := partition(c, r)
-	stop := []func(*cluster, *node, *rand.Rand) fault{crash, restart, powerOff}[r.IntN(3)](c, cut.hits[r.IntN(len(cut.hits))], r)
-	stops := drawDuration(r) / 4
-	starts := stops + drawDuration(r)/4
-	return episode{
-		steps: []step{{0, &cut, true}, {stops, &stop, true}, {starts, &stop, false}, {starts + restAfter, &cut, false}},
-		rest:  drawDuration(r),
+		name: fmt.Sprint(s.name, " has its endpoints on ", during), kind: judge.MoveEndpoints, hits: slices.Concat(s.endpoints, during),
+		begin: set(during), end: set(s.endpoints),
 	}
 }

@@ -3,7 +3,6 @@ package simulator
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"testing"
@@ -33,19 +32,20 @@ type group struct {
 func timeGossip(t *testing.T, size int, d config.Detection, median, worst time.Duration, trial func(*group) time.Duration) {
 	t.Helper()
 	var times []time.Duration
-	for range 7 {
+	for seed := range uint64(7) {
 		synctest.Test(t, func(t *testing.T) {
 			t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // for memberlist's last timers
-			g := &group{network: newNetwork(), t: t, detection: d, members: map[*machine]*membership.Members{}}
+			g := &group{network: newNetwork(seed), t: t, detection: d, members: map[*machine]*membership.Members{}}
 			for i := range size {
 				g.add(fmt.Sprintf("n%02d", i+1))
 			}
 			for _, m := range g.machines {
 				g.start(m)
-				time.Sleep(rand.N(20 * ms))
+				g.sleepUpTo(20 * ms)
 			}
 			g.converge()
-			time.Sleep(time.Second + rand.N(2*time.Second))
+			time.Sleep(time.Second)
+			g.sleepUpTo(2 * time.Second)
 			times = append(times, trial(g))
 		})
 	}
@@ -209,7 +209,7 @@ func TestDetectionPresets(t *testing.T) {
 	} {
 		t.Run(string(preset)+" detects", func(t *testing.T) {
 			timeGossip(t, 5, preset, want*4/3, want*5/2, func(g *group) time.Duration {
-				g.change(func() { g.machines[0].unplugged = true })
+				g.change(g.machines[0].unplug)
 				delete(g.members, g.machines[0])
 				return g.converge()
 			})

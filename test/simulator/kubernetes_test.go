@@ -28,6 +28,8 @@ type service struct {
 	address   netip.Addr
 	local     bool // externalTrafficPolicy
 	endpoints []*node
+
+	homeVersion, endpointsVersion int // the resourceVersions of their last changes
 }
 
 // accepts tells whether a node would forward the Service's traffic.
@@ -78,10 +80,13 @@ func (c *cluster) putNode(n *node) {
 	if o.Spec.Unschedulable = n.cordoned; n.cordoned {
 		taint(corev1.TaintNodeUnschedulable)
 	}
+	if n.tainted {
+		taint("ToBeDeletedByClusterAutoscaler")
+	}
 	if n.drained {
 		o.Annotations = map[string]string{"ccm-baremetal.io/drain": "true"}
 	}
-	c.api.put("nodes", o)
+	n.version = c.api.put("nodes", o)
 }
 
 func (n *node) labels() map[string]string {
@@ -121,7 +126,7 @@ func (c *cluster) putEndpoints(s *service) {
 			Addresses: []string{fmt.Sprint("10.244.0.", i+1)}, NodeName: &n.name, Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
 		})
 	}
-	c.api.put("endpointslices", o)
+	s.endpointsVersion = c.api.put("endpointslices", o)
 }
 
 // condition returns a condition of a Service, the zero one if it has none.
@@ -135,14 +140,13 @@ func (c *cluster) condition(s *service, kind string) metav1.Condition {
 // monitorNodes does what kubelets and the node lifecycle controller do.
 func (c *cluster) monitorNodes() {
 	for _, n := range c.nodes {
-		if c.api.reaches(n.machine) || c.api.down && !n.unreachable {
+		if c.api.reaches(n.machine) && n.hasKubelet() || c.api.down && !n.unreachable {
 			n.heartbeat = time.Now()
 		}
 		if silent := time.Since(n.heartbeat) > nodeMonitorGrace; silent != n.unreachable {
 			n.unreachable = silent
 			c.api.log("Node %s is Ready: %t", n.name, !silent)
 			c.putNode(n)
-			c.lastEvent = time.Now()
 		}
 	}
 }
@@ -164,15 +168,12 @@ func (c *cluster) placeHomes() {
 			in.Held = in.Addresses
 		}
 		if all, _ := c.homes.Place(in); all.String() != placed {
-			if slices.ContainsFunc(nodes, func(n homes.Node) bool { return n.Drained && n.Name == in.Stored.Of(s.address) }) {
-				c.rehomed[s.address] = time.Now()
-			}
 			o := c.api.services[s.name]
 			meta.SetStatusCondition(&o.Status.Conditions, metav1.Condition{
 				Type: config.ConditionPlaced, Status: metav1.ConditionTrue, Reason: config.HasHome, Message: all.String(),
 			})
 			c.api.log("%s", all)
-			c.api.put("services", o)
+			s.homeVersion = c.api.put("services", o)
 		}
 	}
 }

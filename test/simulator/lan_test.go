@@ -19,6 +19,20 @@ import (
 // clientLAN is the index of the links that clients can reach.
 const clientLAN = 2
 
+// managementLAN is the index of the links for gossip, where they are others.
+const managementLAN = 4
+
+// onLink tells whether the machine's link with an index works, on one side of a partition.
+func (m *machine) onLink(lan, side int) bool {
+	switch lan {
+	case clientLAN:
+		return m.onLAN(side)
+	case managementLAN:
+		return m.on(side)
+	}
+	return m.runsOn(side) && m.service.up()
+}
+
 var broadcast = [6]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // Packet implements l2.Sockets.
@@ -30,7 +44,7 @@ func (p *process) Packet(l plan.Link, etherType int, _ []bpf.RawInstruction) (l2
 	p.lock()
 	defer p.net.mu.Unlock()
 	s := &packetSocket{process: p, lan: l.Index, etherType: etherType, mac: [6]byte(mac), inbox: newInbox()}
-	p.packets[s] = true
+	p.packets = append(p.packets, s)
 	return s, nil
 }
 
@@ -66,8 +80,8 @@ func (s *packetSocket) Sender() func([]byte) error {
 	return func(frame []byte) error {
 		s.lock()
 		defer s.net.mu.Unlock()
-		if m := s.machine; !s.dead && m.on(m.side) && !s.net.answerForHosts(m, s.lan, frame) {
-			s.net.transmit(m.side, s.lan, bytes.Clone(frame), arrival())
+		if m := s.machine; !s.dead && m.onLink(s.lan, m.side) && !s.net.answerForHosts(m, s.lan, frame) {
+			s.net.transmit(m.side, s.lan, bytes.Clone(frame), s.net.arrival())
 		}
 		return nil
 	}
@@ -76,7 +90,7 @@ func (s *packetSocket) Sender() func([]byte) error {
 func (s *packetSocket) Close() error {
 	s.lock()
 	defer s.net.mu.Unlock()
-	delete(s.packets, s)
+	s.packets = slices.DeleteFunc(s.packets, func(other *packetSocket) bool { return other == s })
 	s.inbox.close()
 	return nil
 }
@@ -91,10 +105,10 @@ func (n *network) transmit(side, lan int, frame []byte, arrives time.Time) {
 	dst, src := [6]byte(frame), [6]byte(frame[6:])
 	isFor := func(mac [6]byte) bool { return mac != src && (dst == mac || dst == broadcast) }
 	for _, m := range n.machines {
-		if !m.on(side) || m.process == nil {
+		if !m.onLink(lan, side) || m.process == nil {
 			continue
 		}
-		for s := range m.process.packets {
+		for _, s := range m.process.packets {
 			if s.lan == lan && s.etherType == etherTypeARP && isFor(s.mac) && n.carries(lan, n.sender(frame), m, frame) {
 				s.inbox.put(datagram{data: frame, arrives: arrives})
 			}
@@ -102,9 +116,7 @@ func (n *network) transmit(side, lan int, frame []byte, arrives time.Time) {
 	}
 	for _, c := range n.clients {
 		if lan == clientLAN && c.side == side && isFor(c.mac) && src[4] == clientLAN && n.carries(lan, n.sender(frame), nil, frame) { // not from the other client
-			from := n.sender(frame)
-			unheard := slices.ContainsFunc(n.machines, func(m *machine) bool { return m.on(side) && !n.connects(from, m, gossip) })
-			c.receive(frame, neighbour{n.machines[frame[27]-1], from.process, unheard, time.Now()})
+			c.receive(frame, n.sender(frame), n.machines[frame[27]-1])
 		}
 	}
 }
@@ -115,26 +127,23 @@ type client struct {
 	mac  [6]byte
 	side int
 
-	answers map[netip.Addr][]*machine // whose MACs the last requests brought
-	cache   map[netip.Addr]neighbour
-	moved   func(address netip.Addr, from, to *machine) // the cache has changed; may be nil
-}
-
-// neighbour is an entry of a client's cache.
-type neighbour struct {
-	owner   *machine
-	process *process // that told it
-	unheard bool     // a firewall cut that off from other nodes
-	learnt  time.Time
+	answers  map[netip.Addr][]*machine // whose MACs the last requests brought
+	speakers map[netip.Addr][]*machine // who sent those answers
+	cache    map[netip.Addr]*machine
+	moved    func(address netip.Addr, from, to *machine) // the cache has changed; may be nil
 }
 
 func newClient(i byte) *client {
-	return &client{mac: [6]byte{2, 0, 0, 0, 0xc0, i}, answers: map[netip.Addr][]*machine{}, cache: map[netip.Addr]neighbour{}}
+	return &client{
+		mac:     [6]byte{2, 0, 0, 0, 0xc0, i},
+		answers: map[netip.Addr][]*machine{}, speakers: map[netip.Addr][]*machine{}, cache: map[netip.Addr]*machine{},
+	}
 }
 
 // ask sends an ARP request for each address. The caller holds the mutex.
 func (c *client) ask(n *network, addresses []netip.Addr) {
 	clear(c.answers)
+	clear(c.speakers)
 	for _, a := range addresses {
 		frame := slices.Concat(broadcast[:], c.mac[:], []byte{8, 6, 0, 1, 8, 0, 6, 4, 0, 1},
 			c.mac[:], []byte{192, 0, 2, 250 + c.mac[5]}, make([]byte, 6), a.AsSlice())
@@ -142,18 +151,19 @@ func (c *client) ask(n *network, addresses []netip.Addr) {
 	}
 }
 
-// receive takes in an ARP frame, and the entry that it offers.
-func (c *client) receive(frame []byte, e neighbour) {
+// receive takes in an ARP frame that offers the MAC of an owner.
+func (c *client) receive(frame []byte, speaker, owner *machine) {
 	address := netip.AddrFrom4([4]byte(frame[28:]))
-	switch was := c.cache[address].owner; {
+	switch was := c.cache[address]; {
 	case [6]byte(frame) == c.mac:
-		if !slices.Contains(c.answers[address], e.owner) {
-			c.answers[address] = append(c.answers[address], e.owner)
+		c.speakers[address] = append(c.speakers[address], speaker)
+		if !slices.Contains(c.answers[address], owner) {
+			c.answers[address] = append(c.answers[address], owner)
 		}
 	case address == netip.AddrFrom4([4]byte(frame[38:])):
-		c.cache[address] = e
-		if c.moved != nil && was != e.owner {
-			c.moved(address, was, e.owner)
+		c.cache[address] = owner
+		if c.moved != nil && was != owner {
+			c.moved(address, was, owner)
 		}
 	}
 }

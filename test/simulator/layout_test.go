@@ -13,6 +13,9 @@ import (
 
 // layout describes a cluster. The zero value of a field is the product's default.
 type layout struct {
+	seed   uint64  // of latency and loss
+	losing float64 // the share of gossip, echo packets and unicast frames between machines that is lost
+
 	workers       int // run an announcer, and are selected
 	controlPlanes int // run an announcer, and have kubeadm's labels
 	bystanders    int // are not selected, and run no announcer
@@ -29,10 +32,26 @@ type layout struct {
 	// bareLinks: addresses are announced on two links without addresses, whose
 	// names depend on the machine's vendor. Gossip has a third link.
 	bareLinks bool
+
+	// secondLink: addresses are announced on a link with an address. Gossip has another.
+	secondLink bool
 }
 
+// separateLink tells whether gossip avoids the clients' LAN.
+func (l layout) separateLink() bool { return l.bareLinks || l.secondLink }
+
 func drawLayout(r *rand.Rand) layout {
-	l := layout{workers: 2 + r.IntN(5), majority: r.IntN(2) == 0, noStandIns: r.IntN(5) == 0, hash: r.IntN(5) == 0, bareLinks: r.IntN(4) == 0}
+	oneIn := func(n int) bool { return r.IntN(n) == 0 }
+	l := layout{
+		seed: r.Uint64(), losing: [...]float64{0, 0, 0.01, 0.05}[r.IntN(4)], workers: 2 + r.IntN(5),
+		majority: oneIn(3), noStandIns: oneIn(5), hash: oneIn(5), onlyUDP: oneIn(5), gateway: oneIn(2), drainOnCordon: oneIn(3),
+	}
+	switch r.IntN(4) {
+	case 0:
+		l.bareLinks = true
+	case 1:
+		l.secondLink = true
+	}
 	switch r.IntN(6) {
 	case 0, 1:
 		l.workers, l.controlPlanes = 2+r.IntN(2), 3
@@ -73,22 +92,27 @@ func (l layout) document() string {
 	return text + fmt.Sprintf("membership: {%s}\nadvertisements: [{%s}]\n", strings.Join(membership, ", "), advertisement)
 }
 
-// linksOf returns the links of a machine.
-func (l layout) linksOf(m *machine) []links.Link {
-	link := func(name string, index int) links.Link {
-		return links.Link{MTU: 1500, Link: plan.Link{Name: name, Index: index, MAC: m.mac(index), Up: true}}
+// connect gives a machine its links.
+func (l layout) connect(m *machine) {
+	link := func(name string, index int, address netip.Addr) links.Link {
+		out := links.Link{MTU: 1500, Link: plan.Link{Name: name, Index: index, MAC: m.mac(index), Up: true}}
+		if address.IsValid() {
+			out.Default, out.Address, out.Addresses = address == m.address, address, []netip.Addr{address}
+			out.Prefixes = []netip.Prefix{netip.PrefixFrom(address, 24).Masked()}
+		}
+		return out
 	}
-	first := link("eth0", clientLAN)
-	var bare []links.Link
-	if l.bareLinks {
-		vendor := [...]string{"eno", "ens", "enp1s"}[min(m.address.As4()[3]-1, 2)] // only the last kind has twins
-		first, bare = link("eth0", 4), []links.Link{link(vendor+"1", clientLAN), link(vendor+"2", 3)}
+	switch number := m.address.As4()[3]; {
+	case l.bareLinks:
+		vendor := [...]string{"eno", "ens", "enp1s"}[min(number-1, 2)] // only the last kind has twins
+		m.links = []links.Link{link(vendor+"1", clientLAN, netip.Addr{}), link(vendor+"2", 3, netip.Addr{}), link("eth0", managementLAN, m.address)}
+	case l.secondLink:
+		m.lan, m.address = m.address, netip.AddrFrom4([4]byte{198, 51, 100, number})
+		m.links = []links.Link{link("eth1", clientLAN, m.lan), link("eth0", managementLAN, m.address)}
+	default:
+		m.links = []links.Link{link("eth0", clientLAN, m.address)}
 	}
-	first.Default, first.Address, first.Addresses = true, m.address, []netip.Addr{m.address}
-	first.Prefixes = []netip.Prefix{netip.PrefixFrom(m.address, 24).Masked()}
-	all := append(bare, first)
 	if l.gateway {
-		all[0].Gateway = gatewayAddress
+		m.links[0].Gateway = gatewayAddress
 	}
-	return all
 }

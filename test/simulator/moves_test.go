@@ -7,6 +7,16 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+)
+
+const (
+	// agreeWithin is how long a story gives the announcers to detect a change and hand over.
+	agreeWithin = 4 * time.Second
+
+	// leaveWithin is how long a story waits for late moves, after settling.
+	leaveWithin = 10 * time.Second
 )
 
 // story is a cluster at rest, and the moves that its client sees.
@@ -35,7 +45,7 @@ func (s *story) owners() map[netip.Addr]*machine {
 	owners := map[netip.Addr]*machine{}
 	s.change(func() {
 		for _, a := range s.addresses {
-			if owners[a] = s.clients[0].cache[a].owner; len(s.clients[0].answers[a]) != 1 {
+			if owners[a] = s.clients[0].cache[a]; len(s.clients[0].answers[a]) != 1 {
 				s.t.Errorf("%v answer for %s", s.clients[0].answers[a], a)
 			}
 		}
@@ -109,8 +119,8 @@ func TestNetworkUnavailableMovesAddressesOnlyIfItLasts(t *testing.T) {
 		tell(t, layout{workers: 3, hash: hash}, func(s *story) {
 			var all []fault
 			for _, n := range s.nodes {
-				begin, end := toggle(&n.noNetwork, func() { s.putNode(n) })
-				all = append(all, fault{begin: begin, end: end})
+				f := noNetwork(s.cluster, n, nil)
+				all = append(all, fault{begin: f.begin, end: f.end}) // no node settles after it
 				s.movesOnce(s.during(20*time.Second, all[len(all)-1]))
 			}
 			s.movesOnce(s.during(20*time.Second, all...))
@@ -272,17 +282,17 @@ func TestClientLearnsTheOwnerWhenItsStallEnds(t *testing.T) {
 	tell(t, layout{workers: 2}, func(s *story) {
 		stalled, off := stall(s.cluster, s.nodes[0], nil), powerOff(s.cluster, s.nodes[1], nil)
 		for _, step := range []func(){stalled.begin, off.begin, off.end, stalled.end} {
-			for range 10 * time.Second / askEvery { // the questions fill the stalled socket
+			for range 10 * time.Second / judge.Every { // the questions fill the stalled socket
 				s.change(func() { s.clients[0].ask(s.network, s.addresses) })
-				time.Sleep(askEvery)
+				time.Sleep(judge.Every)
 			}
 			s.change(step)
 		}
 		time.Sleep(agreeWithin)
 		s.change(func() {
-			for a, entry := range s.clients[0].cache {
-				if entry.owner != s.nodes[0].machine {
-					s.t.Errorf("the client has %s for %s", entry.owner, a)
+			for a, owner := range s.clients[0].cache {
+				if owner != s.nodes[0].machine {
+					s.t.Errorf("the client has %s for %s", owner, a)
 				}
 			}
 		})

@@ -19,23 +19,45 @@ type network struct {
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced by each change
 	machines []*machine
-	filters  map[*filter]bool
+	filters  filters
 	wiring   wiring
 	clients  [2]*client // one on each side of a partition
+	chance   *rand.Rand // for latency and loss
+	loss     float64    // the share of packets between machines that is lost
 }
 
 // machine is a host with its kernel.
 type machine struct {
 	name    string
-	address netip.Addr
+	address netip.Addr // for gossip
+	lan     netip.Addr // on the clients' LAN, if it has a second link with an address
 	links   []links.Link
 
+	// Its cables. A machine with one link has the same state in both.
+	management, service cable
+
 	off       bool
-	unplugged bool
-	gutted    bool     // only its kernel runs, without kube-proxy's rules
+	paused    bool     // by its hypervisor
+	deaf      bool     // the switch drops all on its link to the clients
+	stopped   bool     // only its kernel runs, with kube-proxy's rules
+	gutted    bool     // only its kernel runs, without them
+	unhealthy bool     // as kube-proxy says
 	side      int      // of a partition; 0 without one
 	process   *process // nil: none runs
 }
+
+// cable is the carrier of a link.
+type cable struct {
+	cuts       int // how many faults take it away
+	lost, back time.Time
+}
+
+func (c *cable) up() bool { return c.cuts == 0 }
+func (c *cable) cut()     { c.cuts++; c.lost = time.Now() }
+func (c *cable) mend()    { c.cuts--; c.back = time.Now() }
+
+func (m *machine) unplug() { m.management.cut(); m.service.cut() }
+func (m *machine) plug()   { m.management.mend(); m.service.mend() }
 
 // protocol is what a filter can tell apart. ARP passes every filter.
 type protocol int
@@ -49,6 +71,17 @@ const (
 // filter is a firewall rule. It returns true to drop a packet.
 type filter func(from, to *machine, p protocol) bool
 
+type filters map[*filter]bool
+
+func (all filters) drop(from, to *machine, p protocol) bool {
+	for drops := range all {
+		if from != to && (*drops)(from, to, p) {
+			return true
+		}
+	}
+	return false
+}
+
 // process is one run of a program on a machine. It owns the sockets.
 type process struct {
 	net     *network
@@ -60,12 +93,15 @@ type process struct {
 	udp       *udpSocket
 	listeners map[uint16]*listener
 	streams   map[*stream]bool
-	packets   map[*packetSocket]bool
+	packets   []*packetSocket
 	replies   []datagram // to echo requests
 }
 
-func newNetwork() *network {
-	return &network{changed: make(chan struct{}), filters: map[*filter]bool{}, clients: [2]*client{newClient(0), newClient(1)}}
+func newNetwork(seed uint64) *network {
+	return &network{
+		changed: make(chan struct{}), filters: filters{}, clients: [2]*client{newClient(0), newClient(1)},
+		chance: rand.New(rand.NewPCG(seed, 1)),
+	}
 }
 
 // add adds a machine without links.
@@ -86,26 +122,27 @@ func (n *network) change(edit func()) {
 
 // at returns the machine with an address, or nil.
 func (n *network) at(address netip.Addr) *machine {
-	if i := int(address.As16()[15]) - 1; i >= 0 && i < len(n.machines) && n.machines[i].address == address {
+	if i := int(address.As16()[15]) - 1; i >= 0 && i < len(n.machines) && (n.machines[i].address == address || n.machines[i].lan == address) {
 		return n.machines[i]
 	}
 	return nil
 }
 
-// on tells whether the machine's links work, on that side of a partition.
-func (m *machine) on(side int) bool { return m != nil && !m.off && !m.unplugged && m.side == side }
+// runsOn tells whether the machine's kernel runs, on that side of a partition.
+func (m *machine) runsOn(side int) bool { return m != nil && !m.off && !m.paused && m.side == side }
+
+// on tells whether the machine's link to other nodes and the API server works, on that side.
+func (m *machine) on(side int) bool { return m.runsOn(side) && m.management.up() }
+
+// onLAN tells whether its link to the clients works, on that side.
+func (m *machine) onLAN(side int) bool { return m.runsOn(side) && m.service.up() && !m.deaf }
 
 // passes tells whether an IP packet gets from one machine to another.
 func (n *network) passes(from, to *machine, p protocol) bool {
 	if !from.on(from.side) || !to.on(from.side) {
 		return from == to && !from.off
 	}
-	for drops := range n.filters {
-		if from != to && (*drops)(from, to, p) {
-			return false
-		}
-	}
-	return true
+	return !n.filters.drop(from, to, p)
 }
 
 // connects tells whether packets pass in both directions.
@@ -113,15 +150,45 @@ func (n *network) connects(a, b *machine, p protocol) bool {
 	return n.passes(a, b, p) && n.passes(b, a, p)
 }
 
-// arrival returns when a packet that is sent now arrives.
-func arrival() time.Time {
-	return time.Now().Add(100*time.Microsecond + rand.N(400*time.Microsecond))
+// echoes tells whether an echo request to an address of a machine is answered.
+func (n *network) echoes(from *machine, address netip.Addr) bool {
+	to := n.at(address)
+	if to != nil && address == to.lan {
+		return n.connectsOnLAN(from, to, icmp)
+	}
+	return n.connects(from, to, icmp)
+}
+
+// connectsOnLAN is connects for packets that take the clients' LAN.
+func (n *network) connectsOnLAN(a, b *machine, p protocol) bool {
+	return a.onLAN(a.side) && b.onLAN(a.side) && !n.filters.drop(a, b, p) && !n.filters.drop(b, a, p)
+}
+
+// arrival returns when a packet that is sent now arrives. The caller holds the mutex.
+func (n *network) arrival() time.Time {
+	return time.Now().Add(100*time.Microsecond + n.upTo(400*time.Microsecond))
+}
+
+// upTo draws a time. The caller holds the mutex.
+func (n *network) upTo(d time.Duration) time.Duration {
+	return time.Duration(n.chance.Int64N(int64(d)))
+}
+
+// loses draws whether a packet between machines is lost. The caller holds the mutex.
+func (n *network) loses() bool { return n.loss > 0 && n.chance.Float64() < n.loss }
+
+// sleepUpTo sleeps for a time that it draws.
+func (n *network) sleepUpTo(d time.Duration) {
+	n.mu.Lock()
+	d = n.upTo(d)
+	n.mu.Unlock()
+	time.Sleep(d)
 }
 
 // spawn starts a process without sockets. The caller holds the mutex.
 func (n *network) spawn(m *machine) *process {
 	m.process = &process{
-		net: n, machine: m, listeners: map[uint16]*listener{}, streams: map[*stream]bool{}, packets: map[*packetSocket]bool{},
+		net: n, machine: m, listeners: map[uint16]*listener{}, streams: map[*stream]bool{},
 	}
 	return m.process
 }

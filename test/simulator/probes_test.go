@@ -1,10 +1,12 @@
 package simulator
 
 import (
+	"bufio"
 	"context"
 	"encoding/binary"
-	"math/rand/v2"
+	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"syscall"
@@ -17,6 +19,7 @@ const etherTypeARP = 0x0806
 
 const (
 	kubeletPort = 10250
+	proxyPort   = 10256
 	servicePort = 80
 )
 
@@ -35,6 +38,9 @@ type wiring struct {
 }
 
 func (n *network) carries(lan int, from, to *machine, frame []byte) bool {
+	if from != nil && to != nil && [6]byte(frame) != broadcast && n.loses() {
+		return false // all questions of package probe and their answers are such frames
+	}
 	return lan != clientLAN || n.wiring.drops == nil || !n.wiring.drops(from, to, frame)
 }
 
@@ -60,7 +66,7 @@ func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done boo
 		return n.answerForKernel(from, lan, frame)
 	}
 	if from.side == 0 && n.carries(lan, from, nil, frame) {
-		n.transmit(0, lan, slices.Concat(frame[6:12], gatewayMAC[:], frame[12:21], []byte{2}, gatewayMAC[:], frame[38:42], frame[22:32]), arrival())
+		n.transmit(0, lan, slices.Concat(frame[6:12], gatewayMAC[:], frame[12:21], []byte{2}, gatewayMAC[:], frame[38:42], frame[22:32]), n.arrival())
 	}
 	return true
 }
@@ -68,7 +74,7 @@ func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done boo
 func (n *network) answerSYN(from *machine, lan int, frame []byte) {
 	const syn, synAck = 0x02, 0x12
 	to := n.machines[frame[5]-1]
-	if frame[47] != syn || int(frame[4]) != lan || !n.connects(from, to, other) || !n.wiring.forwards(to, netip.AddrFrom4([4]byte(frame[30:]))) {
+	if frame[47] != syn || int(frame[4]) != lan || !n.connectsOnLAN(from, to, other) || !n.wiring.forwards(to, netip.AddrFrom4([4]byte(frame[30:]))) {
 		return
 	}
 	reply := slices.Concat(frame[6:12], frame[:6], frame[12:26], frame[30:34], frame[26:30], frame[36:38], frame[34:36], frame[38:])
@@ -77,17 +83,24 @@ func (n *network) answerSYN(from *machine, lan int, frame []byte) {
 	if !n.carries(lan, from, to, frame) || !n.carries(lan, to, from, reply) {
 		return
 	}
-	for s := range from.process.packets {
+	for _, s := range from.process.packets {
 		if s.lan == 0 {
-			s.inbox.put(datagram{data: reply, arrives: arrival()})
+			s.inbox.put(datagram{data: reply, arrives: n.arrival()})
 		}
 	}
 }
 
-// forwards tells whether a machine's data path serves an address.
+// forwards tells whether a machine's data path serves an address. Traffic to the pods of other
+// nodes takes the management link.
 func (c *cluster) forwards(m *machine, address netip.Addr) bool {
 	i := slices.Index(c.addresses, address)
-	return i >= 0 && !m.gutted && c.services[i].accepts(c.nodeOf(m))
+	if i < 0 || m.gutted || !c.services[i].accepts(c.nodeOf(m)) {
+		return false
+	}
+	if c.services[i].local {
+		return !m.stopped
+	}
+	return m.management.up()
 }
 
 // knock connects to a kubelet, or to a Service through the machine's own data path.
@@ -95,7 +108,7 @@ func (p *process) knock(ctx context.Context, target netip.AddrPort) (net.Conn, e
 	p.lock()
 	to := p.net.at(target.Addr())
 	reached := !p.dead && p.net.connects(p.machine, to, other)
-	open := reached && !to.gutted || target.Port() == servicePort && p.net.wiring.forwards(p.machine, target.Addr())
+	open := reached && to.hasKubelet() || target.Port() == servicePort && p.net.wiring.forwards(p.machine, target.Addr())
 	p.net.mu.Unlock()
 	switch {
 	case open:
@@ -108,8 +121,23 @@ func (p *process) knock(ctx context.Context, target netip.AddrPort) (net.Conn, e
 	return nil, ctx.Err()
 }
 
-// lossy drops one in twenty of the unicast frames between machines. All questions of package
-// probe and their answers are such frames.
-func lossy(from, to *machine, frame []byte) bool {
-	return from != nil && to != nil && [6]byte(frame) != broadcast && rand.IntN(20) == 0
+// hasKubelet tells whether the kubelet of a machine runs, if its kernel does.
+func (m *machine) hasKubelet() bool { return !m.gutted && !m.stopped }
+
+// askProxy connects to the health port of the machine's own kube-proxy.
+func (p *process) askProxy() (net.Conn, error) {
+	p.lock()
+	defer p.net.mu.Unlock()
+	status := http.StatusOK
+	if p.machine.unhealthy {
+		status = http.StatusServiceUnavailable
+	}
+	ours, theirs := net.Pipe()
+	go func() {
+		defer theirs.Close()
+		if _, err := http.ReadRequest(bufio.NewReader(theirs)); err == nil {
+			_, _ = fmt.Fprintf(theirs, "HTTP/1.1 %d %s\r\nContent-Length: 0\r\n\r\n", status, http.StatusText(status))
+		}
+	}()
+	return ours, nil
 }

@@ -38,8 +38,8 @@ func (s *udpSocket) WriteToUDPAddrPort(b []byte, address netip.AddrPort) (int, e
 	s.lock()
 	defer s.net.mu.Unlock()
 	to := s.net.at(address.Addr())
-	if !s.dead && s.net.passes(s.machine, to, gossip) && to.process != nil && to.process.udp != nil {
-		to.process.udp.inbox.put(datagram{bytes.Clone(b), s.address, arrival()})
+	if !s.dead && s.net.passes(s.machine, to, gossip) && to.process != nil && to.process.udp != nil && !s.net.loses() {
+		to.process.udp.inbox.put(datagram{bytes.Clone(b), s.address, s.net.arrival()})
 	}
 	return len(b), nil
 }
@@ -53,8 +53,8 @@ func (s *udpSocket) Close() error {
 func (p *process) Request(to netip.Addr) {
 	p.lock()
 	defer p.net.mu.Unlock()
-	if !p.dead && p.net.connects(p.machine, p.net.at(to), icmp) {
-		p.replies = append(p.replies, datagram{from: netip.AddrPortFrom(to, 0), arrives: arrival()})
+	if !p.dead && p.net.echoes(p.machine, to) && !p.net.loses() && !p.net.loses() { // the request, and the reply
+		p.replies = append(p.replies, datagram{from: netip.AddrPortFrom(to, 0), arrives: p.net.arrival()})
 	}
 }
 
@@ -109,21 +109,21 @@ func (l *listener) Addr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.machine.address, l.port))
 }
 
-// DialContext implements membership.Network. It also reaches for kube-proxy's
-// health port, where nobody listens.
+// DialContext implements membership.Network. It also reaches for kubelets, Services and
+// kube-proxy's health port.
 func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	target, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return nil, err
 	}
-	time.Sleep(time.Until(arrival()))
-	if target.Port() == kubeletPort || target.Port() == servicePort {
+	p.net.sleepUpTo(500 * time.Microsecond)
+	switch target.Port() {
+	case kubeletPort, servicePort:
 		return p.knock(ctx, target)
+	case proxyPort:
+		return p.askProxy()
 	}
 	to := p.net.at(target.Addr())
-	if target.Addr().IsLoopback() {
-		to = p.machine
-	}
 	for { // like a SYN, which is repeated after a second
 		if s, err := p.connect(to, target.Port()); s != nil || err != nil {
 			return s, err

@@ -1,9 +1,12 @@
 package simulator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,6 +29,9 @@ type entry struct {
 // faultMark stands before the beginning and the end of a fault.
 const faultMark = "FAULT"
 
+// shownEntries is how much of the timeline a failure prints, besides the faults.
+const shownEntries = 120
+
 // notes returns a function that adds entries in somebody's name.
 func (l *timeline) notes(who string) func(format string, args ...any) {
 	return func(format string, args ...any) {
@@ -35,13 +41,28 @@ func (l *timeline) notes(who string) func(format string, args ...any) {
 	}
 }
 
-// text returns all faults, and the last few other entries.
-func (l *timeline) text(few int) string {
+// insert adds an entry at an earlier time.
+func (l *timeline) insert(e entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.entries = append(l.entries, e)
+	slices.SortStableFunc(l.entries, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
+}
+
+// whole returns all entries.
+func (l *timeline) whole() string { return l.upTo(math.MaxInt64, math.MaxInt) }
+
+// text returns all faults, and the last few other entries.
+func (l *timeline) text(few int) string { return l.upTo(math.MaxInt64, few) }
+
+// upTo is text for the entries up to a time.
+func (l *timeline) upTo(end time.Duration, few int) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	entries := slices.DeleteFunc(slices.Clone(l.entries), func(e entry) bool { return e.at > end })
 	var out strings.Builder
-	for i, e := range l.entries {
-		if e.who == faultMark || len(l.entries)-i <= few {
+	for i, e := range entries {
+		if e.who == faultMark || len(entries)-i <= few {
 			fmt.Fprintf(&out, "%8.3fs %-6s %s\n", e.at.Seconds(), e.who, e.text)
 		}
 	}

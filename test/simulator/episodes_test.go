@@ -1,0 +1,142 @@
+package simulator
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// episode is faults that may overlap, and the rest after them.
+type episode struct {
+	spans []span
+	rest  time.Duration
+}
+
+// span is a fault with its times, counted from the start of the episode.
+type span struct {
+	fault
+	from, until time.Duration
+}
+
+// step begins or ends the fault of a span.
+type step struct {
+	at     time.Duration
+	span   *span
+	begins bool
+}
+
+func (e episode) steps() []step {
+	var steps []step
+	for i := range e.spans {
+		s := &e.spans[i]
+		steps = append(steps, step{s.from, s, true}, step{s.until, s, false})
+	}
+	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+	return steps
+}
+
+type (
+	nodeFault    = func(*cluster, *node, *rand.Rand) fault
+	clusterFault = func(*cluster, *rand.Rand) fault
+)
+
+// choice is a fault that a seed may draw, by its weight.
+type choice[F any] struct {
+	name   string
+	weight int
+	draw   F
+}
+
+var (
+	nodeFaults = []choice[nodeFault]{
+		{"powerOff", 2, powerOff}, {"unplug", 1, unplug}, {"pause", 1, pause}, {"killKubernetes", 1, killKubernetes},
+		{"crash", 2, crash}, {"restart", 2, restart}, {"stall", 1, stall}, {"changeRules", 1, changeRules},
+		{"blockGossip", 1, blockGossip}, {"blockIP", 1, blockIP}, {"cutOneWay", 2, cutOneWay}, {"blockEcho", 1, blockEcho},
+		{"cutAPI", 1, cutAPI}, {"drain", 1, drain}, {"cordon", 1, cordon}, {"taint", 1, taint},
+		{"noNetwork", 1, noNetwork}, {"proxyUnhealthy", 1, proxyUnhealthy},
+	}
+	separateLinkFaults = []choice[nodeFault]{
+		{"serviceLinkDown", 2, serviceLinkDown}, {"serviceLinkDeaf", 2, serviceLinkDeaf}, {"managementLinkDown", 2, managementLinkDown},
+	}
+
+	// Only one of these lasts at a time.
+	clusterFaults = []choice[clusterFault]{
+		{"partition", 3, partition}, {"switchOff", 1, switchOff}, {"apiOutage", 1, apiOutage}, {"moveEndpoints", 1, moveEndpoints},
+	}
+)
+
+func choose[F any](r *rand.Rand, choices []choice[F]) F {
+	var lots []F
+	for _, c := range choices {
+		lots = append(lots, slices.Repeat([]F{c.draw}, c.weight)...)
+	}
+	return lots[r.IntN(len(lots))]
+}
+
+// drawDuration returns a time that races with detection, that outlasts it, or that
+// outlasts settling and a Node's grace period.
+func drawDuration(r *rand.Rand) time.Duration {
+	ranges := [...][2]int{{50, 2_500}, {4_000, 15_000}, {4_000, 15_000}, {25_000, 70_000}}
+	ms := ranges[r.IntN(len(ranges))]
+	return time.Duration(ms[0]+r.IntN(ms[1]-ms[0])) * time.Millisecond
+}
+
+// drawEpisode returns up to three events: at most one of the cluster, and those of different nodes.
+func (c *cluster) drawEpisode(r *rand.Rand) episode {
+	if r.IntN(8) == 0 && c.workers > 1 {
+		return c.restartDuringPartition(r)
+	}
+	e, first, events := episode{rest: drawDuration(r)}, drawDuration(r), 1+r.IntN(3)
+	drawTimes := func() (from, until time.Duration) {
+		if len(e.spans) == 0 {
+			return 0, first
+		}
+		from = time.Duration(r.Int64N(int64(first)))
+		return from, from + drawDuration(r)
+	}
+	if r.IntN(2) == 0 {
+		e.spans, events = []span{{choose(r, clusterFaults)(c, r), 0, first}}, events-1
+	}
+	victims := r.Perm(c.workers + c.controlPlanes)
+	for _, i := range victims[:min(len(victims), events)] {
+		from, until := drawTimes()
+		e.spans = append(e.spans, c.drawEvent(r, c.nodes[i], from, until)...)
+	}
+	return e
+}
+
+// drawEvent returns what happens to one node: a fault, or the steps of a reboot.
+func (c *cluster) drawEvent(r *rand.Rand, n *node, from, until time.Duration) []span {
+	if r.IntN(10) == 0 {
+		return c.reboot(n, []nodeFault{nil, cordon, drain}[r.IntN(3)], from, until-from)
+	}
+	faults := nodeFaults
+	if c.separateLink() {
+		faults = slices.Concat(faults, separateLinkFaults)
+	}
+	return []span{{choose(r, faults)(c, n, r), from, until}}
+}
+
+// reboot returns a clean reboot, during which the machine is off for a time. The operator may
+// prepare it by a cordon or a drain, and ends that when the machine is back.
+func (c *cluster) reboot(n *node, prepare nodeFault, from, off time.Duration) []span {
+	const preparing, stopping = 2 * time.Second, 4 * time.Second
+	stops := from + preparing
+	boots := stops + stopping + off
+	spans := []span{{powerOff(c, n, nil), stops + stopping, boots}, {shutdown(c, n, nil), stops, boots}}
+	if prepare != nil {
+		spans = append(spans, span{prepare(c, n, nil), from, boots + preparing})
+	}
+	return spans
+}
+
+// restartDuringPartition returns an episode that drawing faults one by one rarely gives:
+// a new process has to judge a partition that began before it.
+func (c *cluster) restartDuringPartition(r *rand.Rand) episode {
+	cut := partition(c, r)
+	stop := []nodeFault{crash, restart, powerOff}[r.IntN(3)](c, c.nodes[r.IntN(c.workers+c.controlPlanes)], r)
+	stops := drawDuration(r) / 4
+	starts := stops + drawDuration(r)/4
+	return episode{[]span{{cut, 0, starts + 20*time.Second}, {stop, stops, starts}}, drawDuration(r)}
+}

@@ -1,0 +1,60 @@
+package simulator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
+)
+
+// carrierDelay is how long a link needs its carrier before links.Watcher calls it up again.
+const carrierDelay = 5 * time.Second
+
+// linkWatcher is a daemon.LinkWatcher.
+type linkWatcher struct {
+	*process
+	changed func()
+	started time.Time
+	table   *links.Table
+}
+
+// up tells whether links.Watcher calls a link up. It knows of no loss before its own start.
+func (w *linkWatcher) up(c cable) bool {
+	return c.up() && (c.lost.Before(w.started) || time.Since(c.back) >= carrierDelay)
+}
+
+func (w *linkWatcher) Table() (*links.Table, error) {
+	w.net.mu.Lock()
+	defer w.net.mu.Unlock()
+	if w.table == nil {
+		w.table = &links.Table{Links: slices.Clone(w.machine.links), LeftOut: map[string]links.Cause{}}
+		for i, l := range w.table.Links {
+			if w.table.Links[i].Up = w.up(w.machine.service); l.Index == managementLAN {
+				w.table.Links[i].Up = w.up(w.machine.management)
+			}
+		}
+	}
+	return w.table, nil
+}
+
+// Run reports each change of a carrier, and the end of each delay.
+func (w *linkWatcher) Run(ctx context.Context) error {
+	var seen [2]cable
+	cables := func() [2]cable { return [2]cable{w.machine.management, w.machine.service} }
+	for {
+		var due time.Time
+		for _, c := range seen {
+			if at := c.back.Add(carrierDelay); time.Until(at) > 0 && (due.IsZero() || at.Before(due)) {
+				due = at
+			}
+		}
+		_ = w.await(ctx, nil, due, func() bool { return cables() != seen }) // reaching due is no error
+		seen, w.table = cables(), nil
+		w.net.mu.Unlock()
+		if ctx.Err() != nil {
+			return nil
+		}
+		w.changed()
+	}
+}

@@ -1,0 +1,196 @@
+package simulator
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+)
+
+// recorder plays faults on a cluster, and records for package judge what its clients and its
+// operator see.
+type recorder struct {
+	*cluster
+	run judge.Run
+}
+
+// newRecorder takes a cluster that has just started, and lets its announcers become established.
+func newRecorder(c *cluster) *recorder {
+	r := &recorder{cluster: c}
+	r.run.Cluster = judge.Cluster{
+		Announcers: r.where(func(n *node) bool { return n.role != bystander }),
+		Workers:    r.where(func(n *node) bool { return n.role == worker }),
+		Quorum:     c.majority, Hash: c.hash, BareLinks: c.bareLinks,
+		Settle: c.config.Membership.Settle, StandIn: c.config.Membership.StandIn,
+	}
+	for _, n := range c.nodes {
+		r.run.Nodes = append(r.run.Nodes, n.name)
+	}
+	for _, a := range c.addresses {
+		r.run.Addresses = append(r.run.Addresses, a.String())
+	}
+	c.change(func() { c.clients[0].moved = r.moved })
+	r.watch(c.config.Membership.Settle + 3*time.Second)
+	return r
+}
+
+func (r *recorder) now() time.Duration { return time.Since(r.timeline.began) }
+
+// play runs an episode.
+func (r *recorder) play(e episode) {
+	began, from := r.now(), map[*span]int{}
+	for _, s := range e.steps() {
+		r.watch(began + s.at - r.now())
+		r.change(func() {
+			if f := s.span; s.begins {
+				from[f] = len(r.run.Faults)
+				r.run.Faults = append(r.run.Faults, judge.Fault{Kind: f.kind, From: r.now(), Hits: r.where(func(n *node) bool { return slices.Contains(f.hits, n) })})
+				r.timeline.notes(faultMark)("%s", f.name)
+				f.begin()
+			} else {
+				r.run.Faults[from[f]].Until = r.now()
+				r.timeline.notes(faultMark)("over: %s", f.name)
+				f.end()
+			}
+		})
+	}
+	r.watch(e.rest)
+}
+
+// finish watches until all has been well for some seconds, so that the end of the record cuts
+// no outage short. It gives up when no exemption could last any longer.
+func (r *recorder) finish() {
+	for end := r.now() + judge.LongestAllowance; r.now() < end && !r.run.WellFor(5*time.Second); {
+		r.watch(time.Second)
+	}
+	r.change(func() { r.clients[0].moved = nil })
+}
+
+// watch takes the samples that are due within a time. It may return up to replyWithin late.
+func (r *recorder) watch(d time.Duration) {
+	const replyWithin = 2 * time.Millisecond
+	end := r.now() + d
+	for due := time.Duration(len(r.run.Samples)) * judge.Every; due <= end; due += judge.Every {
+		time.Sleep(due - r.now())
+		r.mu.Lock()
+		for _, c := range r.clients[:1+r.clients[1].side] {
+			c.ask(r.network, r.addresses)
+		}
+		r.mu.Unlock()
+		time.Sleep(replyWithin)
+		r.mu.Lock()
+		r.run.Samples = append(r.run.Samples, r.sample())
+		r.mu.Unlock()
+	}
+	time.Sleep(end - r.now())
+}
+
+// verdict judges a finished run. Findings fail the test, and the whole timeline goes into a file.
+func (r *recorder) verdict() judge.Verdict {
+	r.t.Helper()
+	v := judge.Judge(&r.run)
+	if len(v.Findings) == 0 {
+		return v
+	}
+	for _, f := range v.Findings {
+		r.t.Error(f)
+		r.timeline.insert(entry{f.At, "CHECK", f.Text})
+	}
+	r.t.Logf("%+v\n%s", r.layout, r.timeline.upTo(v.Findings[0].At, shownEntries))
+	if path, err := r.save(); err != nil {
+		r.t.Errorf("save the timeline: %v", err)
+	} else {
+		r.t.Logf("the whole timeline is in %s", path)
+	}
+	return v
+}
+
+// save writes the timeline into a file that outlasts the test.
+func (r *recorder) save() (path string, err error) {
+	f, err := os.CreateTemp("", "ccm-simulator-"+strings.ReplaceAll(r.t.Name(), "/", "-")+"-*.txt")
+	if err != nil {
+		return "", err
+	}
+	_, err = fmt.Fprintf(f, "%+v\n%s", r.layout, r.timeline.whole())
+	return f.Name(), errors.Join(err, f.Close())
+}
+
+// The rest runs with the network's mutex held.
+
+func (r *recorder) moved(address netip.Addr, from, to *machine) {
+	r.timeline.notes("client")("%s moves from %v to %v", address, from, to)
+	r.run.Moves = append(r.run.Moves, judge.Move{At: r.now(), Address: slices.Index(r.addresses, address), From: r.set(from), To: r.set(to)})
+}
+
+func (r *recorder) sample() judge.Sample {
+	older := func(than int) judge.Set {
+		return r.where(func(n *node) bool { return n.announcer != nil && n.announcer.rules != 0 && n.announcer.rules < than })
+	}
+	s := judge.Sample{
+		Partitioned: r.clients[1].side == 1,
+		Far:         r.where(func(n *node) bool { return n.side == 1 }),
+		OnLAN:       r.where(func(n *node) bool { return n.onLAN(n.side) }),
+		FreshLink:   r.where(func(n *node) bool { return time.Since(n.service.back) < carrierDelay }),
+		Running:     r.where((*node).runs),
+		Older:       older(election.Rules),
+		Echoless:    older(firstStandInRules),
+		API:         r.where(func(n *node) bool { return r.api.reaches(n.machine) }),
+		Behind:      r.where(func(n *node) bool { return n.announcer != nil && n.announcer.behind() }),
+		NotReady:    r.where(func(n *node) bool { return n.unreachable }),
+	}
+	for i, n := range r.nodes {
+		s.Gossip[i] = r.where(func(o *node) bool { return r.connects(n.machine, o.machine, gossip) })
+		s.MissedNode[i] = r.missed("nodes", n.version)
+	}
+	for i, service := range r.services {
+		s.Addresses[i] = r.sampleAddress(service)
+	}
+	return s
+}
+
+func (r *recorder) sampleAddress(s *service) judge.Address {
+	named := func(name string) judge.Set { return r.where(func(n *node) bool { return n.name == name }) }
+	announced := r.condition(s, config.ConditionAnnounced)
+	a := judge.Address{
+		Local:      s.local,
+		Forwarders: r.where(func(n *node) bool { return r.forwards(n.machine, s.address) }),
+		Home:       named(config.ParseHomes(r.condition(s, config.ConditionPlaced).Message).Of(s.address)),
+		MissedHome: r.missed("services", s.homeVersion), MissedEndpoints: r.missed("endpointslices", s.endpointsVersion),
+		Announced: announced.Status == metav1.ConditionTrue,
+		Named:     named(config.ParseOwnerReports(announced.Message)[s.address].Owner),
+		Conflict:  announced.Reason == status.AddressConflict,
+	}
+	for i, c := range r.clients {
+		asker := r.clients[c.side]
+		a.Views[i] = judge.View{Answers: r.set(asker.answers[s.address]...), Speakers: r.set(asker.speakers[s.address]...), Cached: r.set(c.cache[s.address])}
+	}
+	return a
+}
+
+// missed returns the nodes whose announcers have not got a version of a resource.
+func (r *recorder) missed(resource string, version int) judge.Set {
+	return r.where(func(n *node) bool { return n.announcer != nil && n.announcer.seen[resource] < version })
+}
+
+func (r *recorder) set(machines ...*machine) judge.Set {
+	return r.where(func(n *node) bool { return slices.Contains(machines, n.machine) })
+}
+
+func (r *recorder) where(is func(*node) bool) (nodes judge.Set) {
+	for i, n := range r.nodes {
+		if is(n) {
+			nodes |= judge.Node(i)
+		}
+	}
+	return nodes
+}
