@@ -199,3 +199,27 @@ protocol bgp n1c from node { local fe80::1%br0; neighbor fe80::11%br0 as 64500; 
 		t.Errorf("a second session between the same addresses: got %v", err)
 	}
 }
+
+// BIRD takes an internal peer for a multihop one. The manual and doctor give this remedy.
+func TestBFDOnAnInternalSessionOfBIRDNeedsDirect(t *testing.T) {
+	t.Parallel()
+	for settings, up := range map[string]bool{"bfd on;": false, "bfd on; direct;": true} {
+		t.Run(settings, func(t *testing.T) {
+			t.Parallel()
+			l := newLAN(t, 1)
+			newBIRD(l.router, `
+protocol bfd {}
+protocol bgp { local 192.0.2.1 as 64500; neighbor 192.0.2.11 as 64500; passive; `+settings+` ipv4 { import all; export none; }; }
+`)
+			s := l.nodes[0].speaker(nil)
+			s.Set(bfdPeerings(internal)[:1])
+			if up {
+				waitBFD(t, s, "up", "")
+				return
+			}
+			waitBFD(t, s, "down", "no single-hop BFD packets")
+			time.Sleep(3 * time.Second) // BIRD would have sent two
+			waitBFD(t, s, "down", "no single-hop BFD packets")
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp/frrcluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -328,4 +329,14 @@ func TestLeftoverObjectIsDeleted(t *testing.T) {
 		}
 		s.Close()
 	})
+}
+
+func TestSessionsAreUnknownWhileFRRK8sCannotBeAsked(t *testing.T) {
+	api := newAPI(true)
+	api.deny = map[string]error{groupPath: frrcluster.ErrForbidden}
+	s := newSpeaker(t, api)
+	s.Set([]plan.Peering{peering(nil, "198.51.100.1/32")})
+	if x := waitSession(t, s, bgp.Idle, "look for frr-k8s"); !x.Unknown {
+		t.Errorf("got %+v", x)
+	}
 }
