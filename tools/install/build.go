@@ -36,6 +36,13 @@ func overlay(dir string, r release) ([]byte, error) {
 	if err := setImages(objects, r); err != nil {
 		return nil, fmt.Errorf("set the images in %s: %w", dir, err)
 	}
+	for _, object := range objects.Resources() {
+		if strings.HasPrefix(object.GetKind(), "ValidatingAdmission") { // kustomize takes these for namespaced
+			if err := object.SetNamespace(""); err != nil {
+				return nil, err
+			}
+		}
+	}
 	return objects.AsYaml()
 }
 
