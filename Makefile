@@ -21,9 +21,12 @@ demo: ## Show the product in pods, on real nodes in namespaces (root, about a mi
 	@echo "==> building the demo (the first time, this compiles client-go for some minutes)"
 	@cd test/lab && CGO_ENABLED=0 GOFLAGS="$$GOFLAGS -trimpath" go run ./cmd/demo
 
+# The controller and the announcer run only on Linux.
+PROGRAMS = $(if $(filter linux,$(shell go env GOOS)),./cmd/...,./cmd/kubectl-baremetal)
+
 .PHONY: build
-build: ## Build the binaries into bin/
-	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
+build: ## Build the binaries into bin/; on macOS, only the plugin
+	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
 
 DIST ?= dist
 ARCHITECTURES ?= amd64,arm64
@@ -31,10 +34,15 @@ PLUGINS ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
 # Where you will publish the archives. The manifest for krew points there.
 PLUGIN_URL ?= .
 dist = $(abspath $(DIST))
+SETTINGS = VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' PLAIN_HTTP='$(or $(PLAIN_HTTP),false)' DIST='$(dist)'
+
+.PHONY: prepare
+prepare: ## Build what an installation needs (two images, the chart, the plugin), and push the images to REGISTRY
+	@$(SETTINGS) ARCHITECTURES='$(if $(filter file,$(origin ARCHITECTURES)),,$(ARCHITECTURES))' scripts/prepare
 
 .PHONY: release
 release: ## Build all of VERSION, push images and chart to REGISTRY, and leave the files to publish in dist/release
-	@VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' DIST='$(dist)' scripts/release
+	@$(SETTINGS) scripts/release
 
 .PHONY: images
 images: ## Build the container images of VERSION for amd64 and arm64 into dist/images, without a container engine
@@ -49,7 +57,7 @@ plugins: ## Build kubectl-baremetal of VERSION for workstations into dist/plugin
 			-o "$(dist)/plugins/kubectl-baremetal-$$platform" ./cmd/kubectl-baremetal; \
 	done
 	@cd tools/install && CGO_ENABLED=0 go run ./krew -dir "$(dist)/plugins" -version $(VERSION) -url $(PLUGIN_URL) $(PLUGINS)
-	@cd "$(dist)/plugins" && sha256sum kubectl-baremetal-* | tee SHA256SUMS
+	@cd "$(dist)/plugins" && "$(CURDIR)/scripts/checksums" kubectl-baremetal-* | tee SHA256SUMS
 
 .PHONY: release-manifests
 release-manifests: ## Write the manifests of VERSION into dist/: install.yaml and its variants

@@ -1,5 +1,5 @@
 # Set the variable REGISTRY, such as registry.example/platform, and the secrets
-# REGISTRY_USER and REGISTRY_PASSWORD. A tag then makes a draft release.
+# REGISTRY_USER and REGISTRY_PASSWORD. A tag then makes a draft release, if the tests pass.
 name: release
 on:
   push:
@@ -7,7 +7,12 @@ on:
 permissions:
   contents: write
 jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
+    permissions:
+      contents: read
   release:
+    needs: test
     runs-on: ubuntu-latest
     timeout-minutes: 60
     env:

@@ -1,6 +1,7 @@
 name: test
 on:
   pull_request:
+  workflow_call: # a release runs the tests first
   push:
     branches: [main]
 permissions:

@@ -285,6 +285,27 @@ func TestImagesAreBuiltByTheFlagsOfTheMakefile(t *testing.T) {
 	}
 }
 
+// The plugin is the only program that a workstation needs. Compiling it for macOS would take
+// minutes, so this looks for what would fail: packages of ours that make system calls.
+func TestBuildOnMacOSNeedsNoLinux(t *testing.T) {
+	onMac := func(argv ...string) string {
+		cmd := exec.Command(argv[0], argv[1:]...)
+		cmd.Dir, cmd.Env = "../..", append(os.Environ(), "GOOS=darwin", "CGO_ENABLED=0")
+		return string(must[[]byte](t)(cmd.Output()))
+	}
+	words := strings.Fields(onMac("make", "--no-print-directory", "--dry-run", "build"))
+	const format = `{{if and .Module .Module.Main}}{{.ImportPath}} {{.Imports}}{{end}}`
+	packages := onMac("go", "list", "-deps", "-f", format, words[len(words)-1])
+	if !strings.Contains(packages, "/cmd/kubectl-baremetal ") {
+		t.Errorf("the plugin is not among:\n%s", packages)
+	}
+	for line := range strings.Lines(packages) {
+		if strings.Contains(line, "golang.org/x/sys/unix") {
+			t.Errorf("macOS would compile %s", line)
+		}
+	}
+}
+
 // The Dockerfile is for other tools, but the images are to be the same: run as the
 // same user, and found by kubectl exec. Its bases have no registry in their names.
 func TestDockerfileMakesTheSameImages(t *testing.T) {

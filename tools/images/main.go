@@ -46,6 +46,9 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	program := fs.String("program", "", "build the image of this `program` only; default: of each")
 	built := fs.String("built", "", "take the programs from this `directory` instead of building them; then -program can be any")
 	registry := fs.String("push", "", "build nothing, and push the images in -out to this `registry`")
+	chart := fs.String("chart", "", "with -push: also push the chart's archive in this `file`")
+	plainHTTP := fs.Bool("plain-http", false, "with -push: let the registry speak HTTP without TLS")
+	dryRun := fs.Bool("dry-run", false, "with -push: only say what would be pushed, which need not be built yet")
 	describe := fs.String("describe", "", "build nothing, and print the bill of materials of the program in this `file`")
 	if err := fs.Parse(args); err != nil {
 		return err
@@ -54,7 +57,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return errors.New("say -version and -out")
 	}
 	if *registry != "" {
-		return push(ctx, *dir, *registry, *version, out)
+		to, err := newDestination(*registry, *version, *chart != "", *plainHTTP)
+		if err != nil {
+			return err
+		}
+		if *dryRun {
+			to.announce(out)
+			return nil
+		}
+		return to.publish(ctx, files{*dir, *chart, *version}, out)
 	}
 	chosen, err := choose(*program, *built != "")
 	if err != nil {

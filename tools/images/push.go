@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"path/filepath"
+	"strings"
 
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
@@ -16,30 +18,48 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 )
 
-// push copies the images in dir to a registry, with Docker's or Podman's credentials.
-// It never changes a version that is there: nodes that have it would not pull again.
-func push(ctx context.Context, dir, registry, version string, out io.Writer) error {
-	options := []remote.Option{remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)}
-	tags, images := make([]name.Tag, len(programs)), make([]v1.ImageIndex, len(programs))
-	for i, p := range programs {
-		var err error
-		if tags[i], err = name.NewTag(registry+"/"+p.name+":"+version, name.StrictValidation); err != nil {
-			return err
-		}
-		if images[i], err = readImage(filepath.Join(dir, p.name)); err != nil {
-			return fmt.Errorf("read the image of %s: %w", p.name, err)
-		}
-		if err := checkUnchanged(tags[i], images[i], options); err != nil {
-			return err
-		}
+// An upload is an image or a chart, and its name in the registry.
+type upload struct {
+	tag     name.Tag
+	content interface {
+		remote.Taggable
+		Digest() (v1.Hash, error)
 	}
-	for i, tag := range tags {
-		if err := remote.WriteIndex(tag, images[i], options...); err != nil {
-			return fmt.Errorf("push %s: %w", tag, err)
-		}
-		fmt.Fprintln(out, "pushed", tag)
+}
+
+// files are what was built of a version.
+type files struct{ images, chart, version string }
+
+// publish pushes the files. If the registry does not take them, the error says how to go on.
+func (d destination) publish(ctx context.Context, f files, out io.Writer) error {
+	all, err := d.uploads(f)
+	if err != nil {
+		return err
+	}
+	if err := push(ctx, all, out); err != nil {
+		return fmt.Errorf("%w%s", err, d.advice(err, f.images))
 	}
 	return nil
+}
+
+// uploads reads the images, and the chart if the destination takes one.
+func (d destination) uploads(f files) ([]upload, error) {
+	var all []upload
+	for i, p := range programs {
+		image, err := readImage(filepath.Join(f.images, p.name))
+		if err != nil {
+			return nil, fmt.Errorf("read the image of %s: %w", p.name, err)
+		}
+		all = append(all, upload{d.images[i], image})
+	}
+	if d.chart == nil {
+		return all, nil
+	}
+	chart, err := readChart(f.chart, f.version)
+	if err != nil {
+		return nil, fmt.Errorf("read the chart: %w", err)
+	}
+	return append(all, upload{*d.chart, chart}), nil
 }
 
 // readImage returns the one image of a layout, with all its architectures.
@@ -58,18 +78,77 @@ func readImage(dir string) (v1.ImageIndex, error) {
 	return all.ImageIndex(list.Manifests[0].Digest)
 }
 
-// checkUnchanged accepts a tag that is free, or that names this image already.
-func checkUnchanged(tag name.Tag, image v1.ImageIndex, options []remote.Option) error {
-	there, err := remote.Head(tag, options...)
-	if e, ok := errors.AsType[*transport.Error](err); ok && e.StatusCode == http.StatusNotFound {
+// push writes to a registry, with Docker's or Podman's credentials. It does not change a
+// version that is there: nodes that have it would not pull again.
+func push(ctx context.Context, all []upload, out io.Writer) error {
+	options := []remote.Option{remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)}
+	for _, u := range all {
+		if err := u.checkUnchanged(options, out); err != nil {
+			return err
+		}
+	}
+	for _, u := range all {
+		if err := remote.Push(u.tag, u.content, options...); err != nil {
+			return fmt.Errorf("push %s: %w", u.tag, err)
+		}
+		fmt.Fprintln(out, "pushed", u.tag)
+	}
+	return nil
+}
+
+var errExists = errors.New("exists with other content: choose a new version, as in VERSION=v0.2.1")
+
+// checkUnchanged accepts a tag that is free, or that names this content already.
+func (u upload) checkUnchanged(options []remote.Option, out io.Writer) error {
+	there, err := remote.Head(u.tag, options...)
+	switch {
+	case statusOf(err) == http.StatusNotFound:
 		return nil
+	case denied(err): // some registries deny access to what does not exist; the push will tell
+		fmt.Fprintf(out, "the registry does not say whether %s exists (HTTP %d)\n", u.tag, statusOf(err))
+		return nil
+	case err != nil:
+		return fmt.Errorf("look for %s: %w", u.tag, err)
 	}
-	if err != nil {
-		return fmt.Errorf("look for %s: %w", tag, err)
-	}
-	digest, err := image.Digest()
+	digest, err := u.content.Digest()
 	if err == nil && digest != there.Digest {
-		return fmt.Errorf("%s exists with other content: choose a new version", tag)
+		return fmt.Errorf("%s %w", u.tag, errExists)
 	}
 	return err
+}
+
+// statusOf returns the HTTP status in an error of a registry, 0 if there is none.
+func statusOf(err error) int {
+	if e, ok := errors.AsType[*transport.Error](err); ok {
+		return e.StatusCode
+	}
+	return 0
+}
+
+func denied(err error) bool {
+	return statusOf(err) == http.StatusUnauthorized || statusOf(err) == http.StatusForbidden
+}
+
+// advice says how to go on after a push of the images in dir has failed.
+func (d destination) advice(err error, dir string) string {
+	if errors.Is(err, errExists) {
+		return ""
+	}
+	var b strings.Builder
+	host := d.images[0].RegistryStr()
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	switch {
+	case denied(err):
+		fmt.Fprintf(&b, "\nLog in with an account that may push: docker login %s", host)
+	case errors.Is(err, http.ErrSchemeMismatch):
+		fmt.Fprintf(&b, "\n%s speaks plain HTTP. If that is meant, add PLAIN_HTTP=true.", host)
+	case untrusted:
+		fmt.Fprintf(&b, "\nMake this machine trust the certificate of %s. On Linux, SSL_CERT_FILE=ca.pem does that.", host)
+	}
+	b.WriteString("\nEverything is built. Run the command again, or copy the images with another tool:")
+	for i, p := range programs {
+		fmt.Fprintf(&b, "\n  skopeo copy --all oci:%s docker://%s", filepath.Join(dir, p.name), d.images[i])
+	}
+	b.WriteString("\nTo do without a registry, see docs/install.md#without-a-registry.")
+	return b.String()
 }

@@ -32,6 +32,7 @@ func objects(t *testing.T, text []byte) map[string]map[string]any {
 	t.Helper()
 	out := map[string]map[string]any{}
 	for _, part := range strings.Split("\n"+string(text), "\n---\n") {
+		part += "\n" // a block of text at the end has lost it
 		var object struct {
 			Kind     string
 			Metadata struct{ Name, Namespace string }
@@ -221,16 +222,6 @@ func TestReleaseIsReproducibleAndNamesItsImages(t *testing.T) {
 		want := ours.ReplaceAllString(string(plain), "image: registry.test/a/$1:v7.8.9")
 		if _, got, _ := strings.Cut(read(first, name), "\n"); got != want {
 			t.Errorf("%s is not manifests/%s with the release's images:\n%s", name, directory, diff.Diff(want, got))
-		}
-	}
-}
-
-func TestOnlyLoopbackGetsPlainHTTP(t *testing.T) {
-	for registry, want := range map[string]bool{
-		"127.0.0.1:5000/a": true, "localhost/a": true, "localhost.test/a": false, "192.0.2.1:5000": false, "registry.test/localhost": false,
-	} {
-		if got := onLoopback(registry); got != want {
-			t.Errorf("%s: %v, want %v", registry, got, want)
 		}
 	}
 }

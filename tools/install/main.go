@@ -30,7 +30,6 @@ func run(args []string, out io.Writer) error {
 	version := fs.String("version", "", "the `version` of the images; needed with -out")
 	dir := fs.String("out", "", "write the manifests of a release into this `directory`")
 	registry := fs.String("registry", "", "the `registry` of the images; with it, -out also gets the chart")
-	push := fs.Bool("push", false, "push the chart that is in -out to -registry")
 	asChart := fs.Bool("chart", false, "print what the chart makes of -values")
 	values := fs.String("values", "", "a `file` of values for the chart; default: none")
 	namespace := fs.String("namespace", "kube-system", "the `namespace` into which the chart would be installed")
@@ -50,8 +49,6 @@ func run(args []string, out io.Writer) error {
 		}
 		_, err = out.Write(text)
 		return err
-	case *push:
-		return r.pushChart(*dir, out)
 	case *dir != "" && *version != "":
 		return r.write(*manifests, *dir)
 	}

@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net/netip"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,7 +13,6 @@ import (
 
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
-	"helm.sh/helm/v4/pkg/registry"
 )
 
 // released are the overlays of which a release has one file each, by the name of
@@ -87,36 +83,4 @@ func (r release) packChart(source, dir string) error {
 	}
 	_, err = chartutil.Save(c, dir)
 	return err
-}
-
-// pushChart copies the archive in dir to REGISTRY/charts, with Helm's or Docker's credentials.
-func (r release) pushChart(dir string, out io.Writer) error {
-	archive, err := os.ReadFile(filepath.Join(dir, "ccm-baremetal-"+r.chartVersion()+".tgz"))
-	if err != nil {
-		return err
-	}
-	var options []registry.ClientOption
-	if onLoopback(r.registry) {
-		options = append(options, registry.ClientOptPlainHTTP())
-	}
-	client, err := registry.NewClient(options...)
-	if err != nil {
-		return err
-	}
-	name := r.registry + "/charts/ccm-baremetal:" + r.chartVersion()
-	if _, err := client.Push(archive, name); err != nil {
-		return fmt.Errorf("push %s: %w", name, err)
-	}
-	fmt.Fprintln(out, "pushed", name)
-	return nil
-}
-
-// onLoopback tells whether container runtimes speak plain HTTP to a registry.
-func onLoopback(registry string) bool {
-	u, err := url.Parse("//" + registry)
-	if err != nil {
-		return false
-	}
-	address, err := netip.ParseAddr(u.Hostname())
-	return u.Hostname() == "localhost" || err == nil && address.IsLoopback()
 }
