@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"golang.org/x/tools/txtar"
 )
 
 // TestReferenceIsUpToDate compares docs/reference/configuration.md with what
@@ -20,11 +19,7 @@ import (
 // shape is nobody else's business.
 func TestReferenceIsUpToDate(t *testing.T) {
 	const name = "../../docs/reference/configuration.md"
-	whole, err := txtar.ParseFile("testdata/whole.txtar")
-	if err != nil {
-		t.Fatal(err)
-	}
-	upToDate(t, name, renderReference(whole.Files[0].Data))
+	upToDate(t, name, renderReference(everyKey(t)))
 }
 
 // upToDate compares a generated reference with what is generated now.
@@ -99,7 +94,7 @@ func walk(s *spec, path string, visit func(path string, s *spec)) {
 }
 
 // renderReference writes the reference.
-func renderReference(whole []byte) string {
+func renderReference(example string) string {
 	var b strings.Builder
 	b.WriteString(referenceHead)
 	walk(&documentShape.spec, "", func(path string, s *spec) {
@@ -112,7 +107,7 @@ func renderReference(whole []byte) string {
 			fmt.Fprintf(&b, "| `%s` | %s | %s%s |\n", k.name, valuesOf(k.spec, join(path, k.name)), k.doc, defaultOf(k))
 		}
 	})
-	fmt.Fprintf(&b, referenceTail, whole)
+	fmt.Fprintf(&b, referenceTail, example)
 	return b.String()
 }
 
@@ -142,21 +137,22 @@ func valuesOf(s *spec, path string) string {
 
 // defaultOf is what happens without the key.
 func defaultOf(k keySpec) string {
-	switch v := k.initial.(type) {
-	case nil:
-		if k.required {
-			return " **Required.**"
-		}
-		return ""
-	case string:
-		return " Default: `" + v + "`."
-	default:
-		text, err := json.Marshal(v)
-		if err != nil {
-			panic(err)
-		}
-		return " Default: `" + strings.NewReplacer(`"`, "", ",", ", ").Replace(string(text)) + "`."
+	switch {
+	case k.initial != nil:
+		return " Default: `" + plainText(k.initial) + "`."
+	case k.required:
+		return " **Required.**"
 	}
+	return ""
+}
+
+// plainText writes a default in YAML's flow style.
+func plainText(value any) string {
+	text, err := json.Marshal(value)
+	if err != nil {
+		panic(err)
+	}
+	return strings.NewReplacer(`"`, "", ",", ", ").Replace(string(text))
 }
 
 const referenceHead = `<!-- Generated from the source by: go test ./pkg/config -update -->
@@ -206,5 +202,8 @@ any may match. A missing or empty string selects everything.
 
 const referenceTail = `
 ## An example with every key
+
+It shows where each key goes, and is not meant to be copied whole. A key has its default here if it
+has a fixed one. A key in a comment does not go with the other values shown.
 
 ` + "```yaml\n%s```\n"

@@ -1,0 +1,62 @@
+package config
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// everyKey returns a document that has each key of the shape, with its default or else its
+// example. A key that is refused beside the others becomes a comment.
+func everyKey(t *testing.T) string {
+	t.Helper()
+	lines := exampleLines(&documentShape.spec)
+	for {
+		document := strings.Join(lines, "\n") + "\n"
+		_, err := Load([]byte(document))
+		if err == nil {
+			return document
+		}
+		faults, _ := errors.AsType[Errors](err)
+		i := slices.IndexFunc(faults, func(e Error) bool { return e.Line > 0 && isPlainKey(lines[e.Line-1]) })
+		if i < 0 {
+			t.Fatalf("the keys' examples do not fit together: %v in\n%s", err, document)
+		}
+		line := &lines[faults[i].Line-1]
+		key := strings.TrimLeft(*line, " ")
+		*line = strings.TrimSuffix(*line, key) + "# " + key
+	}
+}
+
+// isPlainKey tells whether a line can be left out alone: it has a value, and begins no item.
+func isPlainKey(line string) bool {
+	line = strings.TrimSpace(line)
+	return !strings.HasSuffix(line, ":") && !strings.HasPrefix(line, "- ") && !strings.HasPrefix(line, "#")
+}
+
+// exampleLines writes a mapping in block style, with one item in each list of mappings.
+func exampleLines(s *spec) (lines []string) {
+	for _, k := range s.keys {
+		inner, first := k.spec, "  "
+		if inner.item != nil {
+			inner, first = inner.item, "- "
+		}
+		if inner.keys == nil {
+			lines = append(lines, k.name+": "+shownValue(k))
+			continue
+		}
+		lines = append(lines, k.name+":")
+		for _, line := range exampleLines(inner) {
+			lines, first = append(lines, first+line), "  "
+		}
+	}
+	return lines
+}
+
+func shownValue(k keySpec) string {
+	if k.initial == nil {
+		return k.spec.example
+	}
+	return plainText(k.initial)
+}
