@@ -38,7 +38,12 @@ func TestRecipesGetTheAddressesShownAndAnswer(t *testing.T) {
 		applyRecipe(t, filepath.Join(dir, r[1]))
 		for row := range strings.Lines(r[2]) {
 			name, addresses, _ := strings.Cut(row, " ")
-			services = append(services, allocatedAsShown(t, name, strings.TrimSpace(addresses)))
+			s := allocatedAsShown(t, name, strings.TrimSpace(addresses))
+			if len(s.Spec.Selector) == 0 {
+				answersARP(t, netip.MustParseAddr(strings.TrimSpace(addresses)))
+				continue
+			}
+			services = append(services, s)
 		}
 	}
 	for _, s := range services {
@@ -47,6 +52,16 @@ func TestRecipesGetTheAddressesShownAndAnswer(t *testing.T) {
 	for _, s := range services {
 		answersEverywhere(t, s)
 	}
+}
+
+// answersARP waits until one machine answers the client's ARP requests for an address.
+func answersARP(t *testing.T, address netip.Addr) {
+	t.Helper()
+	w, err := cluster.Watch(lab.Client, 50*time.Millisecond, address)
+	expect.Must(t, err)
+	defer func() { expect.Must(t, w.Close()) }()
+	_, _, err = w.Of(address).WaitAlone(expect.Bounded(t), time.Now(), time.Second)
+	expect.Must(t, err)
 }
 
 // runPod runs a pod of an app until the test ends.
