@@ -73,6 +73,24 @@ func TestReadmeLinksToEveryPage(t *testing.T) {
 	}
 }
 
+// test/lab/installed runs the commands of docs/getting-started.md.
+func TestReadmeInstallsAsGettingStartedDoes(t *testing.T) {
+	all := pages(t)
+	_, section, _ := strings.Cut(all[root+"/README.md"], "\n## Install\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	if !strings.Contains(section, "\nhelm ") {
+		t.Fatalf("the README does not install by Helm:\n%s", section)
+	}
+	_, blocks := split(section)
+	for _, b := range blocks {
+		for line := range strings.Lines(b.text) {
+			if !strings.Contains(all[root+"/docs/getting-started.md"], "\n"+line) {
+				t.Errorf("docs/getting-started.md lacks the README's line %q", line)
+			}
+		}
+	}
+}
+
 func TestPagesNamedInCodeAndManifestsAreThere(t *testing.T) {
 	all, seen := pages(t), 0
 	for _, suffix := range []string{".go", ".yaml"} {

@@ -13,6 +13,7 @@ import (
 const (
 	WithoutStandIns = "d19053ba5df78e9bca32c0bfcec58b775d2aaecf"
 	WithStandIns    = "f22124c3fbdeec3763e3e52ac1b96cd5779da37b"
+	WithDatapath    = "0ee86b421af6c63a37184e089c1b990aeeaddd7a"
 )
 
 // FormerRelease returns a directory with the source of an earlier commit, and in its

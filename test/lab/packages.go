@@ -40,6 +40,22 @@ func PackagedProgram(ctx context.Context, name, version string) (string, error) 
 	return filepath.Join(dir, "bin", name), nil
 }
 
+// DebianProgram returns the path of the program in Debian's package of the same name. It
+// only unpacks the package into the cache, because installing it may start a server.
+func DebianProgram(ctx context.Context, name string) (string, error) {
+	dir, err := kept("debian-"+name, func(work string) error {
+		const script = `mkdir -p "$1" && cd "$1" && apt-get update -qq && apt-get download -qq -o APT::Sandbox::User=root "$2" && dpkg -x ./*.deb . && rm ./*.deb`
+		if said, err := exec.CommandContext(ctx, "sh", "-c", script, "sh", work, name).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w:\n%s", err, tail(string(said), 10))
+		}
+		return nil
+	})
+	if err != nil {
+		return "", fmt.Errorf("unpack %s: %w", name, err)
+	}
+	return filepath.Join(dir, "usr", "bin", name), nil
+}
+
 // createEnvironment installs packages of conda-forge into a new directory.
 func createEnvironment(ctx context.Context, client, dir string, packages ...string) error {
 	args := append([]string{"create", "-y", "-p", dir, "--override-channels", "-c", "conda-forge"}, packages...)

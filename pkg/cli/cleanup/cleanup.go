@@ -56,7 +56,7 @@ something could not be read or removed, or something of ours still runs; 2 if th
 command line is invalid.`
 
 const cleanupExamples = `  # 1. end controller and announcers
-  kubectl delete -k manifests/base
+  helm -n kube-system uninstall ccm-baremetal
 
   # 2. what would be removed?
   PROGRAM cleanup

@@ -203,7 +203,7 @@ func TestCleanupIsPrinted(t *testing.T) {
 			Objects: []cleanedObject{{Kind: "Lease", Name: "kube-system/x"}}},
 			"SERVICE   REMOVED       KEPT  RESULT\nshop/web  c, 192.0.2.1  -     FAILED: no right\nLease kube-system/x: done\nProcessed: 1 Service, 1 object.\n"},
 		{report{Running: []string{"pod x"}, Objects: []cleanedObject{{Kind: "Lease", Name: "kube-system/x"}}},
-			"Lease kube-system/x\nstill runs: pod x\nNothing has been changed. Stop what still runs (kubectl delete -k manifests/base), or it would restore what is removed.\n"},
+			"Lease kube-system/x\nstill runs: pod x\nNothing has been changed. Stop what still runs (helm uninstall, or kubectl delete -k), or it would restore what is removed.\n"},
 	} {
 		var b bytes.Buffer
 		if err := printCleanup(&b, c.result); err != nil {

@@ -44,7 +44,7 @@ func (c report) conclusion() string {
 	case c.Done:
 		return fmt.Sprintf("Processed: %s, %s.", printable.Count(len(c.Services), "Service", "Services"), printable.Count(len(c.Objects), "object", "objects"))
 	case len(c.Running) > 0:
-		return "Nothing has been changed. Stop what still runs (kubectl delete -k manifests/base), or it would restore what is removed."
+		return "Nothing has been changed. Stop what still runs (helm uninstall, or kubectl delete -k), or it would restore what is removed."
 	case c.releases:
 		return "Nothing has been changed. With --yes all of this is removed, including the addresses, which stop working."
 	}

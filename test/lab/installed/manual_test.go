@@ -3,6 +3,7 @@ package installed
 import (
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
@@ -22,6 +23,11 @@ func (c *cluster) newTerminal(t *testing.T) terminal {
 
 // checkout returns the root of the repository.
 func checkout(t *testing.T) string { return filepath.Dir(manifests(t, "")) }
+
+// byKustomize returns a block of the manual's second way, for manifests/base: 0 applies, 1 removes.
+func byKustomize(t *testing.T, block int) string {
+	return strings.ReplaceAll(manual.Blocks(t, "install.md", "With kustomize")[block], "my-cluster", "manifests/base")
+}
 
 // wantInOrder checks that a text matches the patterns one after the other.
 func wantInOrder(t *testing.T, text string, patterns ...string) {

@@ -99,7 +99,7 @@ func TestOnCall(t *testing.T) {
 			s.waitServed(t)
 		}
 		term.Enter(t, root, "kubectl baremetal history --since 10m")
-		wantInOrder(t, term.Enter(t, root, manual.Blocks(t, "install.md", "Remove")[0]), "Processed: ", `configmap "ccm-baremetal" deleted`)
+		wantInOrder(t, term.Enter(t, root, byKustomize(t, 1)), "Processed: ", `configmap "ccm-baremetal" deleted`)
 	})
 }
 
@@ -265,7 +265,7 @@ func (term terminal) upgrade(t *testing.T) {
 	base := filepath.Join(release, "manifests", "base")
 	expect.Must(t, os.CopyFS(base, os.DirFS(manifests(t, "base"))))
 	term.Enter(t, base, `sed -i -E 's/(image: (announcer|ccm-baremetal)):.*/\1:next/' *.yaml`)
-	wantInOrder(t, term.Enter(t, release, manual.Blocks(t, "install.md", "Upgrade")[0]), `versions +ok +controller next; announcers next`)
+	wantInOrder(t, term.Enter(t, release, byKustomize(t, 0)), `versions +ok +controller next; announcers next`)
 }
 
 // rollBack follows the manual after the later release has accepted a key of its own.
@@ -280,7 +280,7 @@ func (term terminal) rollBack(t *testing.T) {
 	}
 	kube("patch", "configmap", product.CCM, "-p", string(patch))
 	kube("patch", "configmap", product.Accepted, "-p", string(patch))
-	said := term.Enter(t, checkout(t), manual.Blocks(t, "install.md", "Upgrade")[0])
+	said := term.Enter(t, checkout(t), byKustomize(t, 0))
 	wantInOrder(t, said, `configuration +warn .* keys of a later release: magic`, `versions +ok +controller v`)
 	term.expose(t, "after").waitServed(t)
 }

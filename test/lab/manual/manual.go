@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,6 +24,8 @@ const patience = 8 * time.Minute
 type Terminal struct {
 	Bin    string // its PATH begins with that
 	Plugin string // without the patience of the one in Bin
+
+	Env []string // more variables, as NAME=VALUE
 
 	lab *lab.Lab
 }
@@ -49,7 +52,8 @@ func (term Terminal) Enter(t *testing.T, dir, commands string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	said, err := term.lab.Run(ctx, lab.ControlPlane, "sh", "-ec", fmt.Sprintf("cd %s; PATH=%s:$PATH\n%s", dir, term.Bin, commands))
+	script := fmt.Sprintf("cd %s; PATH=%s:$PATH\n%s", dir, term.Bin, commands)
+	said, err := term.lab.Run(ctx, lab.ControlPlane, slices.Concat([]string{"env"}, term.Env, []string{"sh", "-ec", script})...)
 	expect.Must(t, err)
 	t.Logf("$ %s\n%s", commands, said)
 	return said

@@ -1,0 +1,196 @@
+package installed
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/google/go-containerregistry/pkg/registry"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+// The versions of Helm that tests run.
+const helm3, helm4 = "3.19", "4.2"
+
+// The manual's blocks run as they are written, but for the names that a reader replaces too.
+func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
+	c := newCluster(t, lab.Options{Nodes: 2})
+	r := reader{terminal: c.newWorkstation(t, helm4), home: t.TempDir(), registry: c.startRegistry(t) + "/platform"}
+	r.origin = commitCheckout(t)
+	running := []string{"-n", product.Namespace, "get", "pods", "-o", "jsonpath={..imageID}"}
+
+	step(t, "GettingStarted", func(t *testing.T) {
+		said := r.Enter(t, r.home, r.block(t, "getting-started.md", "1. Build", 0))
+		wantInOrder(t, said, "will push the image "+r.registry+"/announcer:", "will build for "+runtime.GOARCH+", which", "pushed "+r.registry+"/announcer:")
+		expect.Must(t, os.WriteFile(filepath.Join(r.clone(), "config.yaml"), []byte(quickConfiguration), 0o600))
+		r.follow(t, "getting-started.md", "3. Install", 0)
+		wantInOrder(t, r.follow(t, "getting-started.md", "4. Create a Service", 0), `pod web-\S+`, "announced by +n[12]")
+		c.waitPrinted(t, r.registry+"/announcer@sha256:", running...)
+	})
+	step(t, "Remove", func(t *testing.T) {
+		r.follow(t, "install.md", "Remove", 0)
+		kinds := "all,configmaps,secrets,leases,serviceaccounts,roles,clusterroles,validatingadmissionpolicies"
+		for name := range strings.Lines(c.kubectl(t, "-n", product.Namespace, "get", kinds, "-o", "name")) {
+			if strings.Contains(name, product.CCM) || strings.Contains(name, product.Announcer) {
+				t.Errorf("%s is left", strings.TrimSpace(name))
+			}
+		}
+	})
+	step(t, "RefusedConfiguration", func(t *testing.T) {
+		r.refuses(t, "install ccm-baremetal "+filepath.Join(r.clone(), "dist", "chart"), quickConfiguration+"synChek: off\n", `config.yaml:\d+: synChek: unknown key`)
+		r.Enter(t, r.home, "helm -n kube-system uninstall ccm-baremetal")
+	})
+
+	r.installEarlier(t)
+	c.runApplication(t)
+	web := c.expose(t, "web")
+	step(t, "Upgrade", func(t *testing.T) {
+		web.unnoticed(t, func(t *testing.T) {
+			today := strings.TrimSpace(runIn(t, r.clone(), "git", "describe", "--always"))
+			wantInOrder(t, r.follow(t, "install.md", "Upgrade", 0), "versions +ok +controller "+today+".*; announcers "+today)
+			c.waitPrinted(t, "--datapath", "-n", product.Namespace, "get", "daemonset", product.Announcer, "-o", "yaml")
+		})
+	})
+	step(t, "RollBack", func(t *testing.T) {
+		expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, newerConfiguration))
+		said := r.Enter(t, r.clone(), "! {\n"+r.block(t, "install.md", "Roll back", 0)+"}")
+		wantInOrder(t, said, `(?m)^1\s.*\s`+earlier+`\s`, `unknown key "egressInterfaces"`)
+		expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, quickConfiguration))
+		wantInOrder(t, r.follow(t, "install.md", "Roll back", 0), "no faults")
+		web.unnoticed(t, func(t *testing.T) { r.follow(t, "install.md", "Roll back", 1) })
+		if images := c.kubectl(t, "-n", product.Namespace, "get", "deployments,daemonsets", "-o", "jsonpath={..containers[0].image}"); strings.Count(images, ":"+earlier) != 2 {
+			t.Errorf("the images are %s", images)
+		}
+		c.expose(t, "after").waitServed(t)
+	})
+}
+
+// earlier is the version that the manual's example goes back to.
+var earlier = lab.WithDatapath[:7]
+
+// newerConfiguration has a key that the earlier version does not know.
+const newerConfiguration = quickConfiguration + "datapath: {egressInterfaces: [eth0]}\n"
+
+// A reader follows the manual.
+type reader struct {
+	terminal
+	home     string // where the clone goes
+	origin   string // what is cloned
+	registry string
+}
+
+func (r reader) clone() string { return filepath.Join(r.home, "ccm-baremetal") }
+
+// block returns commands of the manual, with the lab's names.
+func (r reader) block(t *testing.T, page, heading string, n int) string {
+	t.Helper()
+	return strings.NewReplacer(
+		"https://github.com/ccm-baremetal/ccm-baremetal", r.origin,
+		"registry.example/platform", r.registry,
+		"192.0.2.100", "198.51.100.100",
+		"--image=nginx --replicas=3", "--image="+lab.PodImage+" --replicas=3 -- /lab-node pod",
+		"--port 80", fmt.Sprint("--port 80 --target-port ", lab.PodHTTPPort),
+	).Replace(manual.Blocks(t, page, heading)[n])
+}
+
+// follow runs a block in the clone.
+func (r reader) follow(t *testing.T, page, heading string, n int) string {
+	t.Helper()
+	return r.Enter(t, r.clone(), r.block(t, page, heading, n))
+}
+
+// installEarlier installs as the README of the earlier version says. Its images and its chart
+// are those that its make release would push, which would compile Helm's libraries for minutes.
+func (r reader) installEarlier(t *testing.T) {
+	t.Helper()
+	source, err := lab.FormerRelease(t.Context(), lab.WithDatapath)
+	expect.Must(t, err)
+	dir := t.TempDir()
+	expect.Must(t, lab.PackImages(t.Context(), dir, filepath.Join(source, "bin"), earlier, ""))
+	runIn(t, filepath.Join(checkout(t), "tools", "images"), "env", "CGO_ENABLED=0", "DOCKER_CONFIG="+dir,
+		"go", "run", ".", "-version", earlier, "-out", dir, "-push", r.registry)
+	r.Enter(t, r.clone(), fmt.Sprintf(`cp -RL %[1]s/manifests/chart %[2]s/chart
+sed -i 's|^appVersion: .*|appVersion: "%[3]s"|; s|registry: ""|registry: %[4]s|' %[2]s/chart/*.yaml
+kubectl -n kube-system create configmap ccm-baremetal --from-file config.yaml
+helm -n kube-system install ccm-baremetal %[2]s/chart --set datapath=true
+kubectl -n kube-system rollout status deployment/ccm-baremetal daemonset/announcer`, source, dir, earlier, r.registry))
+}
+
+// commitCheckout returns a new repository with what is in the checkout, committed or not.
+func commitCheckout(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "ccm-baremetal")
+	runIn(t, checkout(t), "sh", "-ec", `mkdir "$1"
+git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$1"
+cd "$1"; git init -q; git add -A; git -c user.name=test -c user.email=test@example.com commit -qm today`, "sh", dir)
+	return dir
+}
+
+// newWorkstation returns a terminal that also has a version of Helm, and no login to any registry.
+func (c *cluster) newWorkstation(t *testing.T, helmVersion string) terminal {
+	t.Helper()
+	packaged, err := lab.PackagedProgram(t.Context(), "kubernetes-helm", helmVersion)
+	if errors.Is(err, lab.ErrNoPackageClient) {
+		t.Skip(err)
+	}
+	expect.Must(t, err)
+	term := c.newTerminal(t)
+	term.Env = append(term.Env, "DOCKER_CONFIG="+t.TempDir())
+	for _, kind := range []string{"CACHE", "CONFIG", "DATA"} {
+		term.Env = append(term.Env, "HELM_"+kind+"_HOME="+t.TempDir())
+	}
+	expect.Must(t, os.Symlink(filepath.Join(filepath.Dir(packaged), "helm"), filepath.Join(term.Bin, "helm")))
+	return term
+}
+
+// configValues returns a file of values that has a configuration as an object.
+func configValues(t *testing.T, document string) string {
+	return writeFile(t, "config:\n  "+strings.ReplaceAll(document, "\n", "\n  "))
+}
+
+// refuses checks that a command of Helm fails for a configuration in the values, says why,
+// and does not apply it.
+func (term terminal) refuses(t *testing.T, command, document, why string) {
+	t.Helper()
+	applied := func() string {
+		return term.kubectl(t, "-n", product.Namespace, "get", "configmap", product.ConfigMap, "--ignore-not-found", "-o", "jsonpath={.data}")
+	}
+	before := applied()
+	wantInOrder(t, term.Enter(t, t.TempDir(), "if helm -n kube-system "+command+" -f "+configValues(t, document)+"; then exit 1; fi"), why)
+	if after := applied(); after != before {
+		t.Errorf("the configuration was %q and is %q", before, after)
+	}
+}
+
+// startRegistry serves one registry on the loopback of this machine and of every host,
+// where clients expect no certificate. It returns the address.
+func (c *cluster) startRegistry(t *testing.T) string {
+	t.Helper()
+	server := &http.Server{Handler: registry.New(registry.Logger(log.New(io.Discard, "", 0)))}
+	t.Cleanup(func() { expect.Must(t, server.Close()) })
+	serve := func(l net.Listener, err error) string {
+		expect.Must(t, err)
+		go func() { _ = server.Serve(l) }() // a failure shows in the clients
+		return l.Addr().String()
+	}
+	address := serve(net.Listen("tcp", "127.0.0.1:0"))
+	for _, h := range c.Hosts() {
+		if h.IsNode() || h.Name == lab.ControlPlane {
+			serve(netns.Listen(h.Namespace, "tcp", address))
+		}
+	}
+	return address
+}
