@@ -222,6 +222,9 @@ func TestImageHoldsOneStaticProgramAndItsMaterials(t *testing.T) {
 // The compiler for another architecture costs minutes where nothing is cached,
 // so it is the smaller program that is built for it.
 func TestImageForAnotherArchitecture(t *testing.T) {
+	if os.Getenv("CCM_SOAK") == "" {
+		t.Skip("it compiles Kubernetes' libraries for arm64: make soak runs it")
+	}
 	dir := t.TempDir()
 	if err := run(t.Context(), []string{"-version", tested, "-program", "announcer", "-arch", "arm64", "-out", dir}, io.Discard); err != nil {
 		t.Fatal(err)
