@@ -70,8 +70,8 @@ test: ## Run every test; without root, those that can do without
 
 .PHONY: unit
 unit: ## Run only the tests that need neither root nor the lab
-	go test -race -skip '^TestRealKernel' $$(go list ./... | grep -v /pkg/controlplane$$)
-	go test -race ./pkg/controlplane # alone, because it has the default timers
+	go test -race -gcflags=all=-dwarf=false -skip '^TestRealKernel' $$(go list ./... | grep -v /pkg/controlplane$$)
+	go test -race -gcflags=all=-dwarf=false ./pkg/controlplane # alone, because it has the default timers
 
 .PHONY: lint
 lint: ## Run only the linters
@@ -118,6 +118,7 @@ soak-packages:
 	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -timeout 1h ./pkg/announcer/bgp/frrhost
 	@CCM_FRR=/opt/frr-trixie $(SOAK) go test -count=1 -run TestBFD -skip InAnHour ./pkg/announcer/bgp
 	@$(SOAK) go test -count=1 -timeout 1h ./test/ipvs
+	@$(SOAK) scripts/test images
 
 .PHONY: soak-lab
 soak-lab:
