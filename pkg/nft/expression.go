@@ -102,6 +102,9 @@ func Drop() Expr { return Expr{&expr.Verdict{Kind: expr.VerdictDrop}} }
 // Jump runs another chain, and goes on afterwards.
 func Jump(chain string) Expr { return Expr{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}} }
 
+// Return goes back to the chain that has jumped to this one.
+func Return() Expr { return Expr{&expr.Verdict{Kind: expr.VerdictReturn}} }
+
 // Reset drops a TCP packet and answers it with a reset.
 func Reset() Expr { return Expr{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}} }
 

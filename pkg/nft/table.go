@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -26,43 +25,6 @@ const (
 	// perMessage elements fit into one netlink attribute, which has 64 KiB.
 	perMessage = 500
 )
-
-// Layout is all of a table but the elements of its sets. Without chains there is no table.
-type Layout struct {
-	Sets   []Set
-	Chains []Chain // one that others jump to comes first
-}
-
-// Set is a set, or with a Value a map. Its elements time out.
-type Set struct {
-	Name       string
-	Key, Value nftables.SetDatatype
-
-	// Dynamic is how long the elements last that rules add. Zero: rules add none.
-	Dynamic time.Duration
-}
-
-// Chain is a list of rules.
-type Chain struct {
-	Name  string
-	Hook  *Hook // nil: other chains jump to it
-	Rules []Expr
-}
-
-// Hook says where packets enter a chain.
-type Hook struct {
-	Type     nftables.ChainType
-	Number   nftables.ChainHook
-	Priority nftables.ChainPriority
-}
-
-// Filter returns the hook of a chain of type filter.
-func Filter(number nftables.ChainHook, priority nftables.ChainPriority) *Hook {
-	return &Hook{nftables.ChainTypeFilter, number, priority}
-}
-
-// Add appends a rule.
-func (c *Chain) Add(parts ...Expr) { c.Rules = append(c.Rules, All(parts...)) }
 
 // Table is one table in the kernel. It is for one goroutine. The kernel's error for a
 // missing NET_ADMIN is os.ErrPermission.
@@ -128,9 +90,26 @@ func (t *Table) replace(layout Layout, elements Elements) error {
 	}
 	t.conn.AddTable(&t.table)
 	t.conn.DelTable(&t.table)
-	if len(layout.Chains) > 0 {
-		t.conn.AddTable(&t.table)
+	wanted := len(layout.Chains) > 0
+	if wanted {
+		if err := t.create(layout, elements); err != nil {
+			return err
+		}
 	}
+	if err := firstOf(t.conn.Flush()); err != nil {
+		if wanted || !lacksFamily(err) {
+			return err
+		}
+		t.Close() // there is nothing to delete
+	}
+	dump, err := t.rules()
+	t.known, t.layout, t.dump = len(layout.Chains) == 0 || len(dump) > 0, layout, dump
+	return err
+}
+
+// create adds the table to the transaction. All chains come before the rules that jump to them.
+func (t *Table) create(layout Layout, elements Elements) error {
+	t.conn.AddTable(&t.table)
 	for i, s := range layout.Sets {
 		set := t.describe(i, s)
 		if err := errors.Join(t.conn.AddSet(set, nil), inParts(t.conn.SetAddElements, set, elements[s.Name].without(nil))); err != nil {
@@ -138,30 +117,23 @@ func (t *Table) replace(layout Layout, elements Elements) error {
 		}
 	}
 	for _, c := range layout.Chains {
-		t.addChain(c)
+		chain := &nftables.Chain{Table: &t.table, Name: c.Name}
+		if c.Hook != nil {
+			chain.Type, chain.Hooknum, chain.Priority = c.Hook.Type, &c.Hook.Number, &c.Hook.Priority
+		}
+		t.conn.AddChain(chain)
 	}
-	if err := t.conn.Flush(); err != nil {
-		return firstOf(err)
+	for _, c := range layout.Chains {
+		for _, rule := range c.Rules {
+			t.conn.AddRule(&nftables.Rule{Table: &t.table, Chain: &nftables.Chain{Name: c.Name}, Exprs: rule})
+		}
 	}
-	dump, err := t.rules()
-	t.known, t.layout, t.dump = len(layout.Chains) == 0 || len(dump) > 0, layout, dump
-	return err
-}
-
-func (t *Table) addChain(c Chain) {
-	chain := &nftables.Chain{Table: &t.table, Name: c.Name}
-	if c.Hook != nil {
-		chain.Type, chain.Hooknum, chain.Priority = c.Hook.Type, &c.Hook.Number, &c.Hook.Priority
-	}
-	t.conn.AddChain(chain)
-	for _, rule := range c.Rules {
-		t.conn.AddRule(&nftables.Rule{Table: &t.table, Chain: chain, Exprs: rule})
-	}
+	return nil
 }
 
 // describe returns a set as the library has it. Given no ID, that would count in a global variable.
 func (t *Table) describe(place int, s Set) *nftables.Set {
-	const mostDynamic = 1 << 16
+	const mostDynamic = 1 << 18
 	set := &nftables.Set{
 		Table: &t.table, ID: uint32(place + 1), Name: s.Name, KeyType: s.Key, DataType: s.Value, IsMap: s.Value.Bytes > 0,
 		HasTimeout: true, Timeout: s.Dynamic, Dynamic: s.Dynamic > 0,

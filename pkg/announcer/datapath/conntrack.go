@@ -51,6 +51,13 @@ func (f flow) ends(tuple uint16) (source, destination netip.Addr) {
 	return source, destination
 }
 
+func (f flow) mark() uint32 {
+	if b := f.at(nl.CTA_MARK); len(b) == 4 {
+		return binary.BigEndian.Uint32(b)
+	}
+	return 0
+}
+
 func conntrackRequest(kind, flags int, family byte) *nl.NetlinkRequest {
 	request := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|kind, flags)
 	request.AddData(&nl.Nfgenmsg{NfgenFamily: family, Version: unix.NFNETLINK_V0})
@@ -122,15 +129,26 @@ func behindOtherLinks(names []string) (*netipx.IPSet, error) {
 
 // deleteUDPFlows deletes those that some pods have begun, unless they lead to a Service.
 func deleteUDPFlows(pods map[netip.Addr]bool) error {
-	var requests []*nl.NetlinkRequest
-	errs := []error{eachFlow(func(f flow) {
+	return changeFlows(func(f flow) *nl.NetlinkRequest {
 		pod, asked := f.ends(nl.CTA_TUPLE_ORIG)
 		if !pods[pod] || !slices.Equal(f.at(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM), []byte{unix.IPPROTO_UDP}) {
-			return
+			return nil
 		}
-		if answers, _ := f.ends(nl.CTA_TUPLE_REPLY); answers == asked {
-			request := conntrackRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, f.family)
-			request.AddRawData(slices.Clone(f.attributes))
+		if answers, _ := f.ends(nl.CTA_TUPLE_REPLY); answers != asked {
+			return nil
+		}
+		request := conntrackRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, f.family)
+		request.AddRawData(slices.Clone(f.attributes))
+		return request
+	})
+}
+
+// changeFlows sends the request that change makes for each flow, if it makes one. It is no
+// error that a flow has ended meanwhile.
+func changeFlows(change func(flow) *nl.NetlinkRequest) error {
+	var requests []*nl.NetlinkRequest
+	errs := []error{eachFlow(func(f flow) {
+		if request := change(f); request != nil {
 			requests = append(requests, request)
 		}
 	})}

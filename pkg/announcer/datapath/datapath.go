@@ -2,6 +2,7 @@
 // survive planned moves, an address answers ping and refuses closed ports, replies leave by
 // the link of their request, and pods leave with their Service's address.
 //
+// Each of those is a part that stands alone: one that the kernel refuses is left out and named.
 // Package decide says what the table is to contain. A Keeper follows the passes of the
 // loop in a goroutine of its own, because a transaction may wait for kube-proxy's.
 package datapath
@@ -10,6 +11,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +33,7 @@ type Host interface {
 	Inherit(now time.Time) ([]decide.Entry, error)
 	Set(now time.Time, want decide.Table) error
 	Maintain(now time.Time) error
+	Limits() Limits
 	Connections(addresses []netip.Addr, links []string) (map[netip.Addr]int, error)
 }
 
@@ -67,6 +70,7 @@ type Keeper struct {
 	table     decide.Table
 	node      string
 	err       error
+	limits    Limits
 	counts    map[netip.Addr]int
 }
 
@@ -171,10 +175,10 @@ func (k *Keeper) step() <-chan time.Time {
 	}
 	table := decide.Want(k.plan, k.history)
 	err := k.o.Host.Set(now, table)
+	k.note(err) // first, so that no report has the table without its limits
 	k.mu.Lock()
 	k.table, k.node, k.following = table, k.snapshot.Node, false
 	k.mu.Unlock()
-	k.note(err)
 	signal(k.recount)
 	if next := k.history.Next(); !next.IsZero() {
 		return time.After(time.Until(next))
@@ -205,11 +209,12 @@ func (k *Keeper) askUnwatched() (silent bool) {
 	return silent
 }
 
-// note keeps the outcome of a write, and logs when that changes.
+// note keeps the outcome of a write, and logs what is new in it.
 func (k *Keeper) note(err error) {
+	limits, worked := k.o.Host.Limits(), k.Works()
 	k.mu.Lock()
-	was := k.err
-	k.err = err
+	was, known := k.err, k.limits
+	k.err, k.limits = err, limits
 	k.mu.Unlock()
 	switch {
 	case err != nil && (was == nil || was.Error() != err.Error()):
@@ -217,7 +222,17 @@ func (k *Keeper) note(err error) {
 	case err == nil && was != nil:
 		k.o.Log.Info("data path recovered")
 	}
-	if (err == nil) != (was == nil) {
+	for _, l := range limits.LeftOut {
+		if !slices.Contains(known.LeftOut, l) {
+			k.o.Log.Warn("a part of the nftables table is left out, the others work", "part", l.Part, "cause", l.Cause)
+		}
+	}
+	for _, cause := range limits.Resets {
+		if !slices.Contains(known.Resets, cause) {
+			k.o.Log.Warn("some lingering connections end early", "cause", cause)
+		}
+	}
+	if k.Works() != worked {
 		k.o.Kick()
 	}
 }

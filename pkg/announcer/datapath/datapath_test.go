@@ -5,14 +5,17 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
 // fakeHost is a Host and an Echo.
@@ -21,6 +24,7 @@ type fakeHost struct {
 	table   decide.Table
 	writes  int
 	err     error
+	limits  Limits
 	dead    bool
 	replies []netip.Addr
 }
@@ -41,6 +45,11 @@ func (h *fakeHost) Set(now time.Time, want decide.Table) error {
 func (h *fakeHost) Maintain(time.Time) (err error) {
 	h.with(func() { err = h.err })
 	return err
+}
+
+func (h *fakeHost) Limits() (l Limits) {
+	h.with(func() { l = h.limits })
+	return l
 }
 
 func (h *fakeHost) Connections(addresses []netip.Addr, _ []string) (map[netip.Addr]int, error) {
@@ -64,6 +73,7 @@ func (h *fakeHost) Replies() (out []netip.Addr) {
 type rig struct {
 	*Keeper
 	host     fakeHost
+	log      wire.Log
 	snapshot plan.Snapshot
 }
 
@@ -81,7 +91,7 @@ func withKeeper(t *testing.T, test func(*testing.T, *rig)) {
 				{Name: "n2", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.12")}},
 			},
 		}}
-		r.Keeper = New(Options{Host: &r.host, Echo: &r.host, Kick: func() {}, Log: slog.New(slog.DiscardHandler)})
+		r.Keeper = New(Options{Host: &r.host, Echo: &r.host, Kick: func() {}, Log: slog.New(slog.NewTextHandler(&r.log, nil))})
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- r.Run(ctx) }()
@@ -161,6 +171,29 @@ func TestKeeperReportsAnErrorUntilItIsOver(t *testing.T) {
 		r.host.with(func() { r.host.err = nil })
 		if r.relaysAfter(maintainEvery); !r.Works() {
 			t.Error("the error stays")
+		}
+	})
+}
+
+func TestKeeperNamesALeftOutPartOnceAndClaimsNothingOfIt(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		leaveOut := func(part debugpage.Part) {
+			r.host.with(func() {
+				r.host.limits.LeftOut = append(r.host.limits.LeftOut, debugpage.LeftOut{Part: part, Cause: "no module"})
+			})
+		}
+		leaveOut(debugpage.PartLingering)
+		r.pass("n1")
+		r.pass("n2")
+		if d := r.Report(); !r.Works() || d.Error != "" || d.Lacks(debugpage.PartLingering) != "no module" || len(d.Lingering) > 0 {
+			t.Errorf("without lingering: %+v", d)
+		}
+		leaveOut(debugpage.PartEgress)
+		if r.relaysAfter(time.Hour); r.Works() {
+			t.Error("Services are told that egress works")
+		}
+		if log := r.log.String(); strings.Count(log, "part=lingering") != 1 || strings.Count(log, "part=egress") != 1 {
+			t.Errorf("want each part once:\n%s", log)
 		}
 	})
 }

@@ -35,6 +35,15 @@ func (l *lan) announceOnSecondLink(n *node) {
 	load(l.router, "table ip6 check { chain out { type filter hook forward priority 0; iifname lan oifname out ip6 saddr 2001:db8:2::/64 drop; }; }")
 }
 
+// numberSecondLink gives that link addresses, and returns them.
+func (n *node) numberSecondLink(i int) []netip.Addr {
+	own := []netip.Addr{netip.MustParseAddr(fmt.Sprint("198.51.100.1", i)), netip.MustParseAddr(fmt.Sprint("2001:db8:2::1", i))}
+	ip(n.Host, fmt.Sprintf("addr add %s/24 dev eth1\naddr add %s/64 dev eth1", own[0], own[1]))
+	n.links[1].Prefixes = []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24"), netip.MustParsePrefix("2001:db8:2::/64")}
+	n.links[1].Address = own[0]
+	return own
+}
+
 func sees(t *testing.T, from *wire.Host, network string, to, want netip.Addr) *talk {
 	t.Helper()
 	talk, err := connect(from, network, to, 8080)
@@ -63,9 +72,7 @@ func TestRepliesLeaveByTheLinkOfTheRequest(t *testing.T) {
 			l := newLAN(t, 2, "advertisements: [{layer2: {interfaces: [eth1]}}]")
 			for i, n := range l.nodes {
 				if numbered {
-					ip(n.Host, fmt.Sprintf("addr add 198.51.100.1%d/24 dev eth1\naddr add 2001:db8:2::1%[1]d/64 dev eth1", i))
-					n.links[1].Prefixes = []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24"), netip.MustParsePrefix("2001:db8:2::/64")}
-					n.links[1].Address = netip.MustParseAddr(fmt.Sprint("198.51.100.1", i))
+					n.numberSecondLink(i)
 				}
 			}
 			n1, n2 := l.nodes[0], l.nodes[1]
@@ -103,6 +110,33 @@ func TestRepliesLeaveByTheLinkOfTheRequest(t *testing.T) {
 			}
 		})
 	}
+}
+
+// startFirewalld lets everything in, but for what fails its check of IPv6's reverse path.
+func (n *node) startFirewalld() {
+	n.StartFirewalld(`<zone target="ACCEPT"><port port="4711" protocol="tcp"/></zone>`, "dport 4711")
+	if !strings.Contains(n.Sh("nft list table inet firewalld"), "fib saddr . mark . iif oif missing drop") {
+		n.T.Fatal("firewalld does not check the reverse path")
+	}
+}
+
+func TestGatewaysWorkWhereTheReversePathIsCheckedWithMarks(t *testing.T) {
+	l := newLAN(t, 2, byGateway)
+	n1, n2 := l.nodes[0], l.nodes[1]
+	n1.startFirewalld()
+	for _, setting := range []string{"all/src_valid_mark", "veth/rp_filter", "eth0/rp_filter"} {
+		n1.Sysctl("net/ipv4/conf/"+setting, "1")
+	}
+	l.askForEgress()
+	l.announceOnSecondLink(n1)
+	l.checkPingAndClosedPort(8080)
+	talks := l.open(1)
+	for family, address := range service {
+		talks = append(talks, sees(t, n1.pod, "tcp", outside[family], address))
+	}
+	l.alive("on the owner", talks)
+	l.announceOnSecondLink(n2)
+	l.alive("after a move", talks)
 }
 
 func TestPodsLeaveWithTheAddressOnlyOnItsOwner(t *testing.T) {

@@ -32,7 +32,9 @@ func (r rules) elements(now time.Time) nft.Elements {
 			continue
 		}
 		out.Add(mapEgress, pod.AsSlice(), address.AsSlice(), lapse)
-		out.Add(setLeaving, pod.AsSlice(), nil, lapse)
+		for _, link := range r.want.Exits[address] {
+			out.Add(setExits, slices.Concat(pod.AsSlice(), nft.LinkName(link)), nil, lapse)
+		}
 		at, found := slices.BinarySearchFunc(r.want.Entries, address, func(e decide.Entry, a netip.Addr) int { return e.Address.Compare(a) })
 		if found && len(r.want.Entries[at].Gateways) > 0 {
 			out.Add(setPodsVia(r.want.Entries[at].Gateways[0]), pod.AsSlice(), nil, lapse)
@@ -52,6 +54,7 @@ func (r rules) addEntry(out nft.Elements, e decide.Entry, now time.Time) {
 	}
 	if e.First.IsValid() {
 		out.Add(mapFirst, address, e.First.AsSlice(), lapse)
+		out.Add(setRelayed, address, nil, lapse)
 	}
 	if e.Next.IsValid() {
 		out.Add(mapNext, address, e.Next.AsSlice(), lapse)
@@ -73,6 +76,9 @@ func (k *Kernel) Inherit(now time.Time) ([]decide.Entry, error) {
 		if exists, err := table.Exists(); err != nil || !exists {
 			errs = append(errs, err)
 			continue
+		}
+		if _, err := table.Read(setOfFirstLayout); err == nil {
+			k.oldMarks = true
 		}
 		for _, set := range []string{setServed, mapFirst, mapNext, setFormer, mapEgress} {
 			contents, err := table.Read(set)

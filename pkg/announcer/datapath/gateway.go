@@ -9,6 +9,7 @@ import (
 	"github.com/google/nftables/expr"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/nft"
 )
 
@@ -16,91 +17,119 @@ import (
 // reply its source only after routing. So a connection gets a mark, and hands it to its
 // packets.
 
+// ownBit sets our marks apart from those of others that have the same low bits, such as
+// "fwmark 2", wg-quick's 0xca6c or Cilium's cluster id. It is in none of those, nor in a
+// mark of kube-proxy, kube-router, Calico, portmap or Tailscale.
+const ownBit = 0x1000
+
 // marks are the values that select one gateway.
 type marks struct {
-	mask    uint32
-	replies uint32 // of a connection that came by its link
-	egress  uint32 // of one that a pod makes with an address of its advertisement
+	replies mark // of a connection that came by its link
+	egress  mark // of one that a pod makes with an address of its advertisement
 }
 
+// mark is a value in some bits.
+type mark struct{ value, mask uint32 }
+
 func marksOf(want *decide.Table, number int) marks {
-	mask := uint32(1)<<bits.Len(uint(2*want.Numbers+1)) - 1
-	return marks{mask << want.MarkBit, uint32(2*number) << want.MarkBit, uint32(2*number+1) << want.MarkBit}
+	own := ownBitOf(want)
+	of := func(n int) mark { return mark{uint32(n)<<want.MarkBit | own, numberBits(want) | own} }
+	return marks{of(2 * number), of(2*number + 1)}
+}
+
+// numberBits returns the bits that tell the gateways apart.
+func numberBits(want *decide.Table) uint32 {
+	return (uint32(1)<<bits.Len(uint(2*want.Numbers+1)) - 1) << want.MarkBit
+}
+
+// ownBitOf returns 0 if the user has moved the marks up to ownBit or beyond, and so has chosen all bits.
+func ownBitOf(want *decide.Table) uint32 {
+	if numberBits(want) >= ownBit {
+		return 0
+	}
+	return ownBit
+}
+
+// matches compares the mark that is loaded.
+func (m mark) matches() nft.Expr { return nft.All(masked(m.mask), nft.Equals(nft.Native(m.value)...)) }
+
+// applied changes our bits of the mark that is loaded.
+func (m mark) applied() nft.Expr { return nft.Bits(nft.Native(^m.mask), nft.Native(m.value)) }
+
+func (m mark) setOnConnection() nft.Expr {
+	return nft.All(connection(expr.CtKeyMARK), m.applied(), nft.Expr{&expr.Ct{Key: expr.CtKeyMARK, Register: nft.Register, SourceRegister: true}})
+}
+
+func (m mark) setOnPacket() nft.Expr {
+	return nft.All(nft.Meta(expr.MetaKeyMARK), m.applied(), nft.SetMeta(expr.MetaKeyMARK))
+}
+
+// takeOffPacket matches a packet with the mark, and removes it.
+func (m mark) takeOffPacket() nft.Expr {
+	return nft.All(nft.Meta(expr.MetaKeyMARK), m.matches(), mark{0, m.mask}.setOnPacket())
+}
+
+// The directions of a connection.
+const original, reply = 0, 1
+
+// going matches the packets in one direction of a connection with the mark.
+func (m mark) going(direction byte) nft.Expr {
+	return nft.All(connection(expr.CtKeyMARK), m.matches(), connection(expr.CtKeyDIRECTION), nft.Equals(direction))
 }
 
 // The sets of one gateway: the addresses of its advertisement, and their pods with egress.
 func setVia(number int) string     { return fmt.Sprint("via-", number) }
 func setPodsVia(number int) string { return fmt.Sprint("pods-via-", number) }
 
-// addGateways adds what marks connections and packets to a layout and its base chains.
-func (r rules) addGateways(l *nft.Layout, before, after, output *nft.Chain) {
-	const original, reply = 0, 1
-	isNew := state(expr.CtStateBitNEW)
-	route := nft.Chain{Name: "route"}
-	for _, g := range r.want.Gateways {
-		if !r.Has(g.Address) {
-			continue
+func (r rules) gateways() []decide.Gateway {
+	return slices.DeleteFunc(slices.Clone(r.want.Gateways), func(g decide.Gateway) bool { return !r.Has(g.Address) })
+}
+
+// addGateways marks the connections that come by a gateway's link, and their replies.
+//
+// A firewall that checks the reverse path looks a packet's source up with its mark. So what
+// comes in by that link has the mark during the check, and replies get it only afterwards.
+func (r rules) addGateways(l *nft.Layout) {
+	for _, g := range r.gateways() {
+		m := marksOf(r.want, g.Number).replies
+		l.Declare(nft.Set{Name: setVia(g.Number), Key: r.Address})
+		l.Add(beforeNAT(), arrivesBy(g.Link.Name), r.destination(), in(setVia(g.Number)), m.setOnPacket(), state(expr.CtStateBitNEW), m.setOnConnection())
+		if g.Unnumbered && g.Address.Is6() { // only our routes lead to the neighbours that answer
+			const neighbourAdvertisement = 136
+			l.Add(beforeNAT(), arrivesBy(g.Link.Name), r.ICMPType(neighbourAdvertisement), m.setOnPacket())
 		}
-		m := marksOf(r.want, g.Number)
-		l.Sets = append(l.Sets, nft.Set{Name: setVia(g.Number), Key: r.Address}, nft.Set{Name: setPodsVia(g.Number), Key: r.Address})
-		before.Add(isNew, nft.Meta(expr.MetaKeyIIFNAME), nft.Equals(nft.LinkName(g.Link.Name)...),
-			r.destination(), in(setVia(g.Number)), m.markConnection(m.replies))
-		route.Add(m.handOn(reply, m.replies))
-		output.Add(r.ICMPType(r.Unreachable), m.has(m.replies), lacksStatus(statusDNAT), r.refuseAsAddress())
-		if r.want.AllowsEgress {
-			for _, link := range r.want.DefaultLinks { // an overlay would hand the mark to its own packets
-				byLink := nft.All(nft.Expr{&expr.Fib{Register: nft.Register, FlagDADDR: true, ResultOIFNAME: true}}, nft.Equals(nft.LinkName(link)...))
-				after.Add(isNew, lacksStatus(statusDNAT), r.source(), in(setPodsVia(g.Number)), r.leavesCluster(), byLink, m.markConnection(m.egress))
-			}
-			route.Add(m.handOn(original, m.egress))
-		}
-	}
-	if len(route.Rules) == 0 {
-		return
-	}
-	l.Chains = append(l.Chains, route)
-	for _, c := range []*nft.Chain{after, output} {
-		c.Add(connection(expr.CtKeyMARK), masked(marksOf(r.want, 0).mask), nft.Differs(nft.Native(0)...), nft.Jump(route.Name))
+		l.Add(afterFirewall(), arrivesBy(g.Link.Name), m.takeOffPacket())
+		l.Add(afterFirewall(), m.going(reply), m.setOnPacket())
+		l.Add(output(), m.going(reply), m.setOnPacket())
 	}
 }
 
-// refuseAsAddress gives an ICMP error the source that the packet in it was for. The kernel
+// addGatewayICMP gives an ICMP error the source that the packet in it was for. The kernel
 // takes an address of the node, which the gateway may not expect on its link.
-func (r rules) refuseAsAddress() nft.Expr {
-	const quote = 8
-	return nft.All(nft.Load(nft.Transport, quote+r.Destination, r.Size), r.storeAddress(r.Source))
-}
-
-// has matches the mark of a connection.
-func (m marks) has(value uint32) nft.Expr {
-	return nft.All(connection(expr.CtKeyMARK), masked(m.mask), nft.Equals(nft.Native(value)...))
-}
-
-// with changes our bits of the mark that is loaded.
-func (m marks) with(value uint32) nft.Expr { return nft.Bits(nft.Native(^m.mask), nft.Native(value)) }
-
-func (m marks) markConnection(value uint32) nft.Expr {
-	return nft.All(connection(expr.CtKeyMARK), m.with(value), nft.Expr{&expr.Ct{Key: expr.CtKeyMARK, Register: nft.Register, SourceRegister: true}})
-}
-
-// handOn gives the mark of a connection to its packets in one direction.
-func (m marks) handOn(direction byte, value uint32) nft.Expr {
-	return nft.All(connection(expr.CtKeyDIRECTION), nft.Equals(direction), m.has(value), nft.Meta(expr.MetaKeyMARK), m.with(value), nft.SetMeta(expr.MetaKeyMARK))
+func (r rules) addGatewayICMP(l *nft.Layout) {
+	for _, g := range r.gateways() {
+		l.Add(output(), r.ICMPType(r.Unreachable), marksOf(r.want, g.Number).replies.going(reply), lacksStatus(statusDNAT),
+			nft.Expr{&expr.Ct{Key: expr.CtKeyDST, Register: nft.Register, Direction: original}}, r.storeAddress(r.Source))
+	}
 }
 
 // arpTable makes the kernel ask for a gateway without a sender (RFC 5227), on links that
 // have no address. It would name that of another link, which a router that checks sources
 // ignores.
-func arpTable(want *decide.Table) (nft.Layout, nft.Elements) {
+func arpTable(want *decide.Table) ([]part, nft.Elements) {
 	const setGateways = "gateways"
-	c, elements := nft.Chain{Name: "output", Hook: nft.Filter(nft.ARPOutput, 0)}, nft.Elements{}
-	for _, g := range slices.DeleteFunc(slices.Clone(want.Gateways), func(g decide.Gateway) bool { return !g.Unnumbered || !g.Address.Is4() }) {
-		c.Add(nft.Meta(expr.MetaKeyOIFNAME), nft.Equals(nft.LinkName(g.Link.Name)...), nft.Field(nft.Network, nft.ARPOperation, 0, nft.ARPRequest),
-			nft.Load(nft.Network, nft.ARPTarget, 4), in(setGateways), nft.Value(0, 0, 0, 0), nft.Store(nft.Network, nft.ARPSender, 4, nft.Checksums{}))
+	unnumbered := slices.DeleteFunc(slices.Clone(want.Gateways), func(g decide.Gateway) bool { return !g.Unnumbered || !g.Address.Is4() })
+	elements := nft.Elements{}
+	for _, g := range unnumbered {
 		elements.Add(setGateways, g.Address.AsSlice(), nil, lapse+want.Hold)
 	}
-	if len(c.Rules) == 0 {
-		return nft.Layout{}, nil
+	add := func(l *nft.Layout) {
+		for _, g := range unnumbered {
+			l.Declare(nft.Set{Name: setGateways, Key: nftables.TypeIPAddr})
+			l.Add(filter("output", nft.ARPOutput, 0), nft.Meta(expr.MetaKeyOIFNAME), nft.Equals(nft.LinkName(g.Link.Name)...),
+				nft.Field(nft.Network, nft.ARPOperation, 0, nft.ARPRequest), nft.Load(nft.Network, nft.ARPTarget, 4), in(setGateways),
+				nft.Value(0, 0, 0, 0), nft.Store(nft.Network, nft.ARPSender, 4, nft.Checksums{}))
+		}
 	}
-	return nft.Layout{Sets: []nft.Set{{Name: setGateways, Key: nftables.TypeIPAddr}}, Chains: []nft.Chain{c}}, elements
+	return []part{{debugpage.PartGatewayARP, add}}, elements
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/nftables"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/nft"
 )
 
@@ -29,65 +30,89 @@ const (
 // Kernel is the tables, routes and connections of the network namespace in which its
 // methods are called. Connections may be called beside the others, which are for one goroutine.
 type Kernel struct {
-	ip     map[nft.Family]*nft.Table
-	arp    *nft.Table
+	ip     map[nft.Family]*table
+	arp    *table
 	router router
 
 	want    *decide.Table // of the last Set
+	host    sysctls       // the same
 	written bool          // that has succeeded
 	renewed time.Time
 	egress  map[netip.Addr]netip.Addr // what the UDP flows of pods agree with
+
+	oldMarks bool // an earlier release may have marked connections without ownBit
 }
 
 // NewKernel touches nothing yet. The caller closes the Kernel.
 func NewKernel() *Kernel {
-	k := &Kernel{ip: map[nft.Family]*nft.Table{}, arp: nft.NewTable(nftables.TableFamilyARP, TableName), egress: map[netip.Addr]netip.Addr{}}
+	k := &Kernel{ip: map[nft.Family]*table{}, arp: newTable(nftables.TableFamilyARP), egress: map[netip.Addr]netip.Addr{}}
 	for _, f := range families() {
-		k.ip[f] = nft.NewTable(f.Table, TableName)
+		k.ip[f] = newTable(f.Table)
 	}
 	return k
 }
 
-// Set makes the kernel agree with want, and goes on past an error. The caller must not
-// change want afterwards.
+// Set makes the kernel agree with want, and goes on past an error. A part that the kernel
+// refuses is no error: see Limits. The caller must not change want afterwards.
 func (k *Kernel) Set(now time.Time, want decide.Table) error {
-	k.want = &want
-	write, renew := (*nft.Table).Set, now.Sub(k.renewed) >= renewEvery
-	if renew {
-		write = (*nft.Table).Renew
-	}
+	k.want, k.host = &want, readSysctls(want.RelayLink)
+	// A mark has its rule before a packet gets it, and keeps that until no packet does.
+	routing := policyOf(k.want, k.host)
+	_ = routing.add() // what fails is tried again below, when the old routes are out of its way
+	renew := now.Sub(k.renewed) >= renewEvery
+	_ = k.upgradeMarks() // also again below, for the connections that begin meanwhile
 	var errs []error
 	for _, f := range families() {
-		r := rules{f, k.want}
-		errs = append(errs, explain(write(k.ip[f], r.layout(), r.elements(now)), "conntrack, NAT, dup, fib and reject"))
+		r := rules{f, k.want, k.host}
+		errs = append(errs, explain(k.ip[f].set(r.parts(), r.elements(now), renew)))
 	}
-	layout, elements := arpTable(k.want)
-	if err := write(k.arp, layout, elements); len(layout.Chains) > 0 { // a kernel may lack the family
-		errs = append(errs, explain(err, "the family arp"))
-	}
+	parts, elements := arpTable(k.want)
+	errs = append(errs, explain(k.arp.set(parts, elements, renew)))
 	if k.written = errors.Join(errs...) == nil; k.written {
-		errs = append(errs, k.endFlows())
+		errs = append(errs, k.upgradeMarks(), k.router.sweep(routing), k.endFlows())
+		k.oldMarks = false
 		if renew {
 			k.renewed = now
 		}
 	}
-	return joinDistinct(append(errs, k.router.set(policyOf(k.want))))
+	return joinDistinct(append(errs, routing.add()))
 }
 
 // Maintain is Set with the same table, and costs less. It has to be called every few
-// seconds: it renews the entries, and restores what somebody has flushed.
+// seconds: it renews the entries, restores what somebody has flushed, and follows the sysctls.
 func (k *Kernel) Maintain(now time.Time) error {
 	if k.want == nil {
 		return nil
 	}
-	intact := k.written && !slices.ContainsFunc(k.tables(), func(t *nft.Table) bool { return !t.Intact() })
-	if !intact || now.Sub(k.renewed) >= renewEvery || !maps.Equal(k.egress, k.want.Egress) {
+	intact := k.written && !slices.ContainsFunc(k.tables(), func(t *table) bool { return !t.Intact() })
+	if !intact || now.Sub(k.renewed) >= renewEvery || !maps.Equal(k.egress, k.want.Egress) || k.host != readSysctls(k.want.RelayLink) {
 		return k.Set(now, *k.want)
 	}
-	return k.router.set(policyOf(k.want))
+	routing := policyOf(k.want, k.host)
+	return errors.Join(k.router.sweep(routing), routing.add())
 }
 
-func (k *Kernel) tables() []*nft.Table { return append(slices.Collect(maps.Values(k.ip)), k.arp) }
+// Limits is what does not work on a host, although the last write has succeeded.
+type Limits struct {
+	LeftOut []debugpage.LeftOut
+	Resets  []string // see debugpage.Datapath
+}
+
+// Limits returns those that hold since the last Set.
+func (k *Kernel) Limits() Limits {
+	if k.want == nil {
+		return Limits{}
+	}
+	return Limits{leftOut(k.tables()), k.resets()}
+}
+
+// tables returns all, always in the same order.
+func (k *Kernel) tables() (all []*table) {
+	for _, f := range families() {
+		all = append(all, k.ip[f])
+	}
+	return append(all, k.arp)
+}
 
 // Close leaves all as it is.
 func (k *Kernel) Close() {
@@ -97,14 +122,14 @@ func (k *Kernel) Close() {
 }
 
 // explain adds what to do about an error of nftables.
-func explain(err error, modules string) error {
+func explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, os.ErrPermission):
 		return fmt.Errorf("set the nftables table %s: %w; add the capability NET_ADMIN, as manifests/datapath does", TableName, err)
 	}
-	return fmt.Errorf("set the nftables table %s: %w; this needs Linux 5.10 with nftables' modules for %s", TableName, err, modules)
+	return fmt.Errorf("set the nftables table %s: %w; this needs Linux 5.10 with nftables", TableName, err)
 }
 
 // joinDistinct says once what fails alike in both families.

@@ -225,6 +225,18 @@ func (l *lan) apply(now time.Time, nodes ...*node) {
 	}
 }
 
+// maintain does what the Keeper does every few seconds, and returns what it would report.
+func (n *node) maintain() (limits Limits) {
+	n.T.Helper()
+	var err error
+	n.Do(func() {
+		err = n.kernel.Maintain(time.Now())
+		limits = n.kernel.Limits()
+	})
+	n.Must(err)
+	return limits
+}
+
 // restart forgets all that the nodes' processes know.
 func (l *lan) restart() {
 	for _, n := range l.nodes {

@@ -49,7 +49,7 @@ func (k *Keeper) count(ctx context.Context) {
 func (k *Keeper) lingering() (addresses []netip.Addr, links []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, e := range k.table.Entries {
+	for _, e := range k.lingers() {
 		if slices.ContainsFunc(e.Former, func(f decide.Former) bool { return f.Node == k.node }) {
 			addresses = append(addresses, e.Address)
 		}
@@ -57,22 +57,36 @@ func (k *Keeper) lingering() (addresses []netip.Addr, links []string) {
 	return addresses, k.table.Links
 }
 
-// Works tells whether the last write has succeeded, or there was none yet.
+// Works tells whether the last write has succeeded with egress in it, or there was none yet.
 func (k *Keeper) Works() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.err == nil
+	return k.err == nil && !k.lacks(debugpage.PartEgress)
+}
+
+// lacks tells whether a part is left out. The caller holds the mutex.
+func (k *Keeper) lacks(part debugpage.Part) bool {
+	return slices.ContainsFunc(k.limits.LeftOut, func(l debugpage.LeftOut) bool { return l.Part == part })
+}
+
+// lingers returns the entries of the table, or none if this node cannot pass packets on.
+// The caller holds the mutex.
+func (k *Keeper) lingers() []decide.Entry {
+	if k.lacks(debugpage.PartLingering) {
+		return nil
+	}
+	return k.table.Entries
 }
 
 // Report returns what holds now.
 func (k *Keeper) Report() *debugpage.Datapath {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r := &debugpage.Datapath{Starting: k.node == "", Behind: k.pending != nil || k.following}
+	r := &debugpage.Datapath{Starting: k.node == "", Behind: k.pending != nil || k.following, LeftOut: k.limits.LeftOut, Resets: k.limits.Resets}
 	if k.err != nil {
 		r.Error = k.err.Error()
 	}
-	for _, e := range k.table.Entries {
+	for _, e := range k.lingers() {
 		for _, f := range e.Former {
 			l := debugpage.Lingering{Address: e.Address, Node: f.Node, Until: f.Until}
 			if n, counted := k.counts[e.Address]; counted && f.Node == k.node {

@@ -29,7 +29,7 @@ type policy struct {
 	routes []netlink.Route
 }
 
-func policyOf(want *decide.Table) policy {
+func policyOf(want *decide.Table, host sysctls) policy {
 	var p policy
 	for _, g := range want.Gateways {
 		family, everything := netlink.FAMILY_V6, netip.PrefixFrom(netip.IPv6Unspecified(), 0)
@@ -37,12 +37,19 @@ func policyOf(want *decide.Table) policy {
 			family, everything = netlink.FAMILY_V4, netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 		}
 		m, table := marksOf(want, g.Number), tableBase+g.Number
-		rule := func(priority int, mark uint32, table int) netlink.Rule {
+		rule := func(priority int, m mark, table int) netlink.Rule {
 			r := netlink.NewRule()
-			r.Family, r.Protocol, r.Priority, r.Mark, r.Mask, r.Table = family, routeProtocol, priority, mark, &m.mask, table
+			r.Family, r.Protocol, r.Priority, r.Mark, r.Mask, r.Table = family, routeProtocol, priority, m.value, &m.mask, table
 			return *r
 		}
 		p.rules = append(p.rules, rule(rulePriority+1, m.replies, table))
+		if host.sourceMarks && g.Address.Is4() {
+			// rp_filter looks a reply's source up with its mark, as if it came by the link by
+			// which it is going to leave. That lookup must find the pod.
+			reverse := rule(rulePriority, m.replies, unix.RT_TABLE_MAIN)
+			reverse.IifName, reverse.SuppressPrefixlen = g.Link.Name, 0
+			p.rules = append(p.rules, reverse)
+		}
 		if want.AllowsEgress { // the gateway replaces only a pod's default route
 			specific := rule(rulePriority, m.egress, unix.RT_TABLE_MAIN)
 			specific.SuppressPrefixlen = 0
@@ -64,21 +71,28 @@ type router struct {
 	swept *policy // all others of ours are gone; nil: an earlier process may have left some
 }
 
-// set adds what is missing. The kernel drops routes with their link, and network managers
-// drop rules that they do not know.
-func (r *router) set(want policy) error {
-	var errs []error
-	if r.swept == nil || !reflect.DeepEqual(*r.swept, want) {
-		if errs = append(errs, want.sweepRules(), want.sweepRoutes()); errors.Join(errs...) == nil {
-			r.swept = &want
-		}
+// sweep deletes what is ours and not in want.
+func (r *router) sweep(want policy) error {
+	if r.swept != nil && reflect.DeepEqual(*r.swept, want) {
+		return nil
 	}
-	for _, route := range want.routes {
+	err := errors.Join(want.sweepRules(), want.sweepRoutes())
+	if err == nil {
+		r.swept = &want
+	}
+	return err
+}
+
+// add adds what is missing. The kernel drops routes with their link, and network managers
+// drop rules that they do not know.
+func (p policy) add() error {
+	var errs []error
+	for _, route := range p.routes {
 		if err := netlink.RouteAdd(&route); err != nil && !errors.Is(err, unix.EEXIST) {
 			errs = append(errs, fmt.Errorf("add the route to %s in table %d: %w", route.Dst, route.Table, err))
 		}
 	}
-	for _, rule := range want.rules {
+	for _, rule := range p.rules {
 		if err := netlink.RuleAdd(&rule); err != nil && !errors.Is(err, unix.EEXIST) {
 			errs = append(errs, fmt.Errorf("add the routing rule for mark %#x: %w", rule.Mark, err))
 		}
@@ -97,7 +111,8 @@ func (p policy) sweepRules() error {
 		for _, have := range rules {
 			ours := have.Protocol == routeProtocol && (have.Priority == rulePriority || have.Priority == rulePriority+1)
 			if ours && !slices.ContainsFunc(p.rules, func(r netlink.Rule) bool {
-				return r.Family == family && r.Priority == have.Priority && r.Mark == have.Mark && reflect.DeepEqual(r.Mask, have.Mask) && r.Table == have.Table
+				return r.Family == family && r.Priority == have.Priority && r.Mark == have.Mark && reflect.DeepEqual(r.Mask, have.Mask) &&
+					r.Table == have.Table && r.IifName == have.IifName
 			}) {
 				have.Family = family
 				errs = append(errs, netlink.RuleDel(&have))

@@ -8,10 +8,43 @@ import (
 // Datapath is the state of an announcer's nftables table.
 type Datapath struct {
 	Starting  bool        // it has not followed a pass yet, so nothing below is known
-	Error     string      // why the kernel does not have all of it; empty: it has
+	Error     string      // why the last write has failed; empty: it has not
 	Behind    bool        // it has not followed the last pass yet
 	Lingering []Lingering // in this node's segment, by address and node
 	Gateways  []Gateway   // that this node has a link for
+
+	LeftOut []LeftOut `json:",omitempty"` // sorted by part; the other parts work
+	Resets  []string  `json:",omitempty"` // why some lingering connections end early on this node, each as "cause; remedy"
+}
+
+// Part is a part of the table that works without the others. Changing one is an API change.
+type Part string
+
+// The parts.
+const (
+	PartLingering   Part = "lingering"
+	PartPing        Part = "ping"
+	PartClosedPorts Part = "closed ports"
+	PartGateways    Part = "gateways"
+	PartGatewayARP  Part = "ARP for gateways"         // on a link without an address
+	PartGatewayICMP Part = "ICMP errors via gateways" // with the Service's address as their source
+	PartEgress      Part = "egress"
+)
+
+// LeftOut is a part that the kernel refuses.
+type LeftOut struct {
+	Part  Part
+	Cause string
+}
+
+// Lacks returns why a part is left out, or "" if it is not.
+func (d *Datapath) Lacks(part Part) string {
+	for _, l := range d.LeftOut {
+		if l.Part == part {
+			return l.Cause
+		}
+	}
+	return ""
 }
 
 // Lingering is a node that finishes the connections of an address that it has given up.

@@ -13,7 +13,7 @@ import (
 // virtual are links that container networks, hypervisors and tunnels make:
 // names, or beginnings of names where a star follows.
 var virtual = [...]string{
-	"cilium_*", "lxc*", "cali*", "vxlan.calico", "flannel*", "cni*", "veth*", "docker*", "kube-ipvs0", "ovn*", "ovs*",
+	"cilium_*", "lxc*", "cali*", "vxlan.calico", "vxlan-v6.calico", "flannel*", "cni*", "veth*", "docker*", "kube-ipvs0", "ovn*", "ovs*",
 	"br-int", "antrea*", "genev*", "weave", "wg*", "tun*", "tap*", "virbr*", "podman*",
 }
 
@@ -135,6 +135,9 @@ func (l Link) sameLAN(other Link) bool {
 func matches(patterns []string, name string) bool {
 	return match(patterns, name, IsVirtual(name))
 }
+
+// Matches tells whether patterns select the link, as those of an advertisement would.
+func (l Link) Matches(patterns []string) bool { return matches(patterns, l.Name) }
 
 func match(patterns []string, name string, virtual bool) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {

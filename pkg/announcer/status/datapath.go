@@ -25,13 +25,17 @@ func (s state) collectDatapath(ch chan<- prometheus.Metric) {
 	if d == nil {
 		return
 	}
-	var lingering []sample
+	var lingering, leftOut []sample
+	for _, l := range d.LeftOut {
+		leftOut = append(leftOut, value(1, string(l.Part)))
+	}
 	for _, l := range d.Lingering {
 		if l.Connections != nil {
 			lingering = append(lingering, value(*l.Connections, l.Address.String()))
 		}
 	}
 	emit(ch, prometheus.GaugeValue, "datapath_ok", "Whether the nftables table is in place. Only with --datapath.", nil, truth(!d.Starting && d.Error == ""))
+	emit(ch, prometheus.GaugeValue, "datapath_left_out", "1 for each part of the nftables table that the kernel refuses.", []string{"part"}, leftOut...)
 	emit(ch, prometheus.GaugeValue, "lingering_connections", "TCP connections left of an address that this node has given up.", []string{"address"}, lingering...)
 }
 

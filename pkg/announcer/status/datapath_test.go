@@ -19,9 +19,15 @@ import (
 func TestDatapathMetrics(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.100")
 	s := state{&Status{o: Options{Datapath: func() *debugpage.Datapath {
-		return &debugpage.Datapath{Lingering: []debugpage.Lingering{{Address: address, Node: "n1", Connections: new(3)}, {Address: address, Node: "n2"}}}
+		return &debugpage.Datapath{
+			Lingering: []debugpage.Lingering{{Address: address, Node: "n1", Connections: new(3)}, {Address: address, Node: "n2"}},
+			LeftOut:   []debugpage.LeftOut{{Part: debugpage.PartPing}},
+		}
 	}}}}
 	const want = `
+# HELP announcer_datapath_left_out 1 for each part of the nftables table that the kernel refuses.
+# TYPE announcer_datapath_left_out gauge
+announcer_datapath_left_out{part="ping"} 1
 # HELP announcer_datapath_ok Whether the nftables table is in place. Only with --datapath.
 # TYPE announcer_datapath_ok gauge
 announcer_datapath_ok 1

@@ -114,7 +114,7 @@ func (t *Table) addEgress(s plan.Snapshot, verdicts []plan.Verdict) {
 	if t.AllowsEgress = slices.ContainsFunc(s.Config.Pools, func(p config.Pool) bool { return p.Egress }); !t.AllowsEgress {
 		return
 	}
-	t.Cluster, t.Egress = clusterAddresses(s), map[netip.Addr]netip.Addr{}
+	t.Cluster, t.Egress, t.Exits = clusterAddresses(s), map[netip.Addr]netip.Addr{}, map[netip.Addr][]string{}
 	for _, families := range Egresses(s, verdicts) {
 		for _, e := range families {
 			if e.Node != s.Node {
@@ -123,6 +123,19 @@ func (t *Table) addEgress(s plan.Snapshot, verdicts []plan.Verdict) {
 			for _, pod := range e.Pods {
 				t.Egress[pod] = e.Address
 			}
+			at, _ := plan.FindVerdict(verdicts, e.Address)
+			t.Exits[e.Address] = exits(s, &verdicts[at])
 		}
 	}
+}
+
+// exits returns the links on which egress with an address applies. In any other LAN, replies
+// to the address would not find this node, and pods of an overlay would lose their identity.
+func exits(s plan.Snapshot, v *plan.Verdict) (names []string) {
+	for _, l := range s.Links {
+		if leadsToClients(l, v, s.Config) || l.Matches(s.Config.Datapath.EgressInterfaces) {
+			names = append(names, l.Name)
+		}
+	}
+	return names
 }

@@ -20,6 +20,10 @@ type Table struct {
 	Own     []netip.Addr // of this node, one of a family at most: they stand in for an address in a ping
 	Links   []string     // on which clients' packets arrive
 
+	// RelayLink is the link at which IPv4 packets arrive that other nodes pass on; empty:
+	// there is none. ClientLink is another link by which IPv4 clients come, if there is one.
+	RelayLink, ClientLink string
+
 	Gateways     []Gateway     // sorted by number
 	DefaultLinks []string      // those of Links whose default route a gateway replaces for egress
 	Numbers      int           // the highest number of a gateway on any node
@@ -27,6 +31,7 @@ type Table struct {
 
 	AllowsEgress bool                      // some pool does
 	Egress       map[netip.Addr]netip.Addr // this node's pods, each with the address that it leaves with
+	Exits        map[netip.Addr][]string   // for each of those addresses, the links on which egress applies
 	Cluster      []netip.Addr              // of Nodes and the API server, which egress leaves alone
 }
 
@@ -71,6 +76,7 @@ func Want(p Plan, h History) Table {
 	}
 	t.Gateways, t.Numbers = gateways(s)
 	t.addEgress(s, p.verdicts)
+	t.RelayLink, t.ClientLink = relayLinks(p, near.address(s.Node, netip.IPv4Unspecified()))
 	return t
 }
 
@@ -82,9 +88,7 @@ type segment struct {
 
 func newSegment(s plan.Snapshot) segment {
 	onLink := func(a netip.Addr) bool {
-		return slices.ContainsFunc(s.Links, func(l plan.Link) bool {
-			return l.Up && slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
-		})
+		return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.Up && holds(l, a) })
 	}
 	near := segment{s.Node, map[string][]netip.Addr{}}
 	for _, n := range s.Nodes {

@@ -1,0 +1,40 @@
+package decide
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// leadsToClients tells whether a link has a default route, or the address is announced on
+// it: by layer 2, or to a BGP peer.
+func leadsToClients(l plan.Link, v *plan.Verdict, c config.Config) bool {
+	announces := func(on plan.Link) bool { return on.Name == l.Name }
+	isThere := func(p config.Peer) bool {
+		return p.Interface == l.Name || p.Address.Zone() == l.Name || holds(l, p.Address)
+	}
+	return l.Default || slices.ContainsFunc(v.Links, announces) || v.Routed != nil && slices.ContainsFunc(c.BGP.Peers, isThere)
+}
+
+func holds(l plan.Link, a netip.Addr) bool {
+	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// relayLinks returns Table.RelayLink and Table.ClientLink, given this node's IPv4 address.
+func relayLinks(p Plan, own netip.Addr) (relay, client string) {
+	s := p.snapshot
+	at := slices.IndexFunc(s.Links, func(l plan.Link) bool { return holds(l, own) })
+	if at < 0 {
+		return "", ""
+	}
+	for i, l := range s.Links {
+		hasClients := func(a address) bool { return a.Linger > 0 && a.Address.Is4() && leadsToClients(l, a.Verdict, s.Config) }
+		hasIPv4 := slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Addr().Is4() })
+		if i != at && hasIPv4 && slices.ContainsFunc(p.addresses, hasClients) {
+			return s.Links[at].Name, l.Name
+		}
+	}
+	return s.Links[at].Name, ""
+}

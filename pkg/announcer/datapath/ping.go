@@ -1,0 +1,85 @@
+package datapath
+
+import (
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/nft"
+)
+
+const (
+	mapPings   = "pings"   // see pingKey : address
+	setPingers = "pingers" // the clients in it
+	setPorts   = "ports"   // address . protocol . port
+)
+
+// addPing readdresses an echo request to the node, so that the host's firewall judges it.
+// That must not be NAT, because firewalld accepts whatever conntrack has translated. The
+// kernel's reply then gets the address that was asked for.
+func (r rules) addPing(l *nft.Layout) {
+	const opDelete = 2 // NFT_DYNSET_OP_DELETE
+	own := slices.IndexFunc(r.want.Own, r.Has)
+	if own < 0 {
+		return
+	}
+	l.Declare(nft.Set{Name: mapPings, Key: nftables.TypeClassID, Value: r.Address, Dynamic: time.Second},
+		nft.Set{Name: setPingers, Key: r.Address, Dynamic: time.Second})
+	ping, pong := nft.Chain{Name: "ping"}, nft.Chain{Name: "pong"}
+	for _, c := range []nft.Chain{afterNAT(), output()} {
+		l.Add(c, r.ICMPType(r.EchoRequest), r.ours(), nft.Jump(ping.Name))
+	}
+	l.Add(ping, r.source(), remember(setPingers), r.pingKey(r.Source), r.changePings(unix.NFT_DYNSET_OP_UPDATE, r.Destination), clearPriority(),
+		nft.Value(r.want.Own[own].AsSlice()...), r.storeAddress(r.Destination), nft.Accept())
+
+	l.Add(untrackedOutput(), r.ICMPType(r.EchoReply), r.destination(), in(setPingers), nft.Jump(pong.Name))
+	l.Add(pong, r.pingKey(r.Destination), mapped(mapPings), r.storeAddress(r.Source), nft.Meta(expr.MetaKeyPRIORITY), r.changePings(opDelete, r.Source))
+	l.Add(pong, clearPriority())
+}
+
+// pingKey loads the key of an echo message: a hash of its client, identifier and sequence
+// number. nft must be able to load a saved ruleset. So the key passes through the packet's
+// priority, because nft 1.0 refuses those three as a key. And the last two are hashed before
+// they are stored there, because nft 1.1 refuses to store raw bytes.
+func (r rules) pingKey(client uint32) nft.Expr {
+	hashIntoPriority := func(length int) nft.Expr {
+		hash := &expr.Hash{Type: expr.HashTypeJenkins, SourceRegister: nft.Register, DestRegister: nft.Register, Length: uint32(length), Modulus: 1<<31 - 1, Seed: 1}
+		return nft.All(nft.Expr{hash}, nft.SetMeta(expr.MetaKeyPRIORITY))
+	}
+	return nft.All(nft.Load(nft.Transport, 4, 4), hashIntoPriority(4),
+		nft.Load(nft.Network, client, r.Size), nft.Expr{&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: r.behindAddress()}}, hashIntoPriority(r.Size+4),
+		nft.Meta(expr.MetaKeyPRIORITY))
+}
+
+func clearPriority() nft.Expr {
+	return nft.All(nft.Value(nft.Native(0)...), nft.SetMeta(expr.MetaKeyPRIORITY))
+}
+
+// changePings adds or deletes the key that is loaded, with an address of the packet.
+func (r rules) changePings(operation, address uint32) nft.Expr {
+	return nft.Expr{
+		&expr.Payload{DestRegister: unix.NFT_REG_2, Base: nft.Network, Offset: address, Len: uint32(r.Size)},
+		&expr.Dynset{SetName: mapPings, Operation: operation, SrcRegKey: nft.Register, SrcRegData: unix.NFT_REG_2},
+	}
+}
+
+// addClosedPorts refuses what no NAT has taken. A declared port goes on: IPVS and transparent
+// proxies take it later. So does any port of a local address: IPVS may have it for a Service
+// that is not ours, and the kernel refuses the others. Only the node that a client has
+// reached refuses, because a pod may mean a foreign host that has the address too.
+func (r rules) addClosedPorts(l *nft.Layout) {
+	l.Declare(nft.Set{Name: setPorts, Key: nftables.MustConcatSetType(r.Address, nftables.TypeInetProto, nftables.TypeInetService)})
+	c := nft.Chain{Name: "requests"}
+	l.Add(afterNAT(), state(expr.CtStateBitNEW), r.ours(), nft.Jump(c.Name))
+	l.Add(c, r.destination(), nft.Expr{
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r.behindAddress()},
+		&expr.Payload{DestRegister: r.behindAddress() + 1, Base: nft.Transport, Offset: 2, Len: 2},
+	}, in(setPorts), nft.Return())
+	l.Add(c, nft.ToLocal(), nft.Return())
+	l.Add(c, nft.Meta(expr.MetaKeyIIFNAME), notIn(setLinks), nft.Return())
+	l.Add(c, nft.Protocol(unix.IPPROTO_TCP), nft.Reset())
+	l.Add(c, nft.Unreachable(r.PortUnreachable))
+}

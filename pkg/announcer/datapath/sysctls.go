@@ -1,0 +1,36 @@
+package datapath
+
+import (
+	"os"
+	"strconv"
+	"strings"
+)
+
+// sysctls are the host's settings on which rules depend. The zero value has Linux's defaults.
+type sysctls struct {
+	strictTCP   bool // nf_conntrack_tcp_loose is 0: a packet in mid-stream is invalid, not new
+	strictPath  bool // rp_filter is 1 on decide.Table.RelayLink
+	sourceMarks bool // src_valid_mark is 1: rp_filter looks a source up with the packet's mark
+}
+
+func readSysctls(relayLink string) sysctls {
+	const conf = "ipv4/conf/"
+	return sysctls{
+		strictTCP:   sysctl("netfilter/nf_conntrack_tcp_loose") == 0,
+		strictPath:  relayLink != "" && max(sysctl(conf+"all/rp_filter"), sysctl(conf+relayLink+"/rp_filter")) == 1,
+		sourceMarks: max(sysctl(conf+"all/src_valid_mark"), sysctl(conf+"default/src_valid_mark")) > 0,
+	}
+}
+
+// sysctl returns a number below /proc/sys/net, or -1 if it cannot be read.
+func sysctl(name string) int {
+	text, err := os.ReadFile("/proc/sys/net/" + name)
+	if err != nil {
+		return -1
+	}
+	n, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return -1
+	}
+	return n
+}
