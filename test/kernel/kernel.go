@@ -20,6 +20,7 @@ package kernel
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -56,9 +57,7 @@ const (
 // true. A test that is skipped there fails. Without root it acts like wire.Need.
 func Emulate(t *testing.T, features ...Feature) bool {
 	t.Helper()
-	if !strings.HasPrefix(t.Name(), "TestRealKernel") {
-		t.Fatal("begin the name of this test with TestRealKernel, by which scripts/test finds it")
-	}
+	checkName(t)
 	missing, mode := lacks(t, features), os.Getenv(modeEnv)
 	switch {
 	case len(missing) == 0 && mode != "emulated":
@@ -66,10 +65,37 @@ func Emulate(t *testing.T, features ...Feature) bool {
 	case mode == "inside":
 		t.Fatalf("the emulated machine lacks %v too: add the modules to scripts/kernel, and remove %s", missing, directory)
 	}
-	wire.Need(t, qemu, directory+"/root/usr/bin/ovs-vsctl") // the last says that the directory is there
 	t.Logf("this kernel lacks %v: running in an emulated machine", missing)
 	runEmulated(t)
 	return true
+}
+
+// EmulateWithout is Emulate for a test of a kernel that lacks some modules of netfilter. It always uses
+// the emulated machine, and hides those modules there.
+func EmulateWithout(t *testing.T, modules ...string) bool {
+	t.Helper()
+	checkName(t)
+	if os.Getenv(modeEnv) != "inside" {
+		runEmulated(t)
+		return true
+	}
+	for _, name := range modules {
+		files, _ := filepath.Glob("/lib/modules/*/kernel/net/*/netfilter/" + name + ".ko") // the pattern is valid
+		if len(files) != 1 {
+			t.Fatalf("%d files for the module %s, want one", len(files), name)
+		}
+		if err := unix.Mount(os.DevNull, files[0], "", unix.MS_BIND, ""); err != nil {
+			t.Fatalf("hide %s: %v", files[0], err)
+		}
+	}
+	return false
+}
+
+func checkName(t *testing.T) {
+	t.Helper()
+	if !strings.HasPrefix(t.Name(), "TestRealKernel") {
+		t.Fatal("begin the name of this test with TestRealKernel, by which scripts/test finds it")
+	}
 }
 
 // lacks returns the features that this kernel neither has nor can load.

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
 const (
@@ -32,6 +34,7 @@ var boot string
 // runEmulated boots a machine that runs the calling test, and fails if that does.
 func runEmulated(t *testing.T) {
 	t.Helper()
+	wire.Need(t, qemu, directory+"/root/usr/bin/ovs-vsctl") // the last says that the directory is there
 	job := t.TempDir()
 	if err := writeJob(job, t.Name()); err != nil {
 		t.Fatal(err)
