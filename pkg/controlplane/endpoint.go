@@ -2,7 +2,9 @@ package controlplane
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
+	"os"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/check"
@@ -89,13 +91,8 @@ func (e *endpoint) ports(h holding) ([]filter.Port, error) {
 		ports = append(ports, filter.Port{Public: extra, Judged: extra, Paused: h.paused})
 	}
 	for i := range ports {
-		p := &ports[i]
-		if p.Socket = p.Judged; e.needsRelay(*p, h.listeners) {
-			relay, err := e.relay(p.Public, 0, p.Judged)
-			if err != nil {
-				return nil, err
-			}
-			p.Socket = relay.Port()
+		if err := e.leadToServer(&ports[i], h.listeners); err != nil {
+			return nil, err
 		}
 	}
 	if gossip := e.flags.GossipPort; e.address.Is4() == e.server.Addr().Is4() {
@@ -105,6 +102,28 @@ func (e *endpoint) ports(h holding) ([]filter.Port, error) {
 		ports = append(ports, filter.Port{Public: gossip, Socket: gossip, Judged: gossip})
 	}
 	return ports, nil
+}
+
+// leadToServer chooses the socket behind a public port. Where the kernel rewrites no port,
+// that is the server's or a relay's at the public port itself.
+func (e *endpoint) leadToServer(p *filter.Port, listeners local.Listeners) error {
+	server, needed, noRewrite := p.Judged, e.needsRelay(*p, listeners), e.filter.NoRewrite()
+	var from uint16 // any
+	if noRewrite != nil {
+		from, p.Judged, needed = p.Public, p.Public, needed || p.Public != server
+	}
+	if p.Socket = server; !needed {
+		return nil
+	}
+	relay, err := e.relay(p.Public, from, server)
+	switch {
+	case noRewrite != nil && errors.Is(err, os.ErrPermission):
+		return fmt.Errorf("%w, so this process must listen on port %d: %w; add the capability NET_BIND_SERVICE, or use --port %d", noRewrite, from, err, server)
+	case err != nil:
+		return err
+	}
+	p.Socket = relay.Port()
+	return nil
 }
 
 // needsRelay tells whether a server binds only the machine's own address, or is

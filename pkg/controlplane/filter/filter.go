@@ -10,12 +10,12 @@
 package filter
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
 
 	"github.com/google/nftables"
-	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/nft"
 )
@@ -41,8 +41,8 @@ type Guard struct {
 	// ARPLinks names the links on which the kernel may speak for an IPv4 address.
 	ARPLinks []string
 
-	// Own replaces the address as the sender of ARP requests on other links. It
-	// may be invalid.
+	// Own replaces the address as the sender of ARP requests on other links, where the
+	// kernel allows that. It may be invalid.
 	Own netip.Addr
 }
 
@@ -53,7 +53,9 @@ var ErrARP = errors.New("restrict ARP")
 type Filter struct {
 	address netip.Addr
 	ip, arp *nft.Table
-	arpErr  error // of the last attempt
+
+	noRewrite error // why no rule may change a packet; nil: rules may
+	noARP     error // why the kernel has refused the table for ARP; nil: it has not
 }
 
 // Open changes nothing yet. The caller closes the Filter.
@@ -62,28 +64,52 @@ func Open(address netip.Addr) (*Filter, error) {
 	if _, err := f.ip.Exists(); err != nil {
 		return nil, fmt.Errorf("read nftables: %w; this needs NET_ADMIN", err)
 	}
+	trial := nft.Layout{Chains: []nft.Chain{{Name: "trial", Rules: []nft.Expr{setTCPPort(tcpSource, 1)}}}}
+	if refusal, refused := errors.AsType[*nft.Refusal](f.ip.Try(trial)); refused {
+		f.noRewrite = refusal
+	}
 	return f, nil
 }
 
+// NoRewrite returns why the three numbers of each Port must be the same on this host, or nil
+// if they may differ.
+func (f *Filter) NoRewrite() error { return f.noRewrite }
+
 // Set makes the tables agree with want. It writes only if they differ.
 func (f *Filter) Set(want Guard) error {
-	var ip, arp []nft.Chain
-	if len(want.Ports) > 0 {
-		ip, arp = ipChains(f.address, want.Ports), arpChains(f.address, want)
+	var ip, arp nft.Layout
+	if f.noRewrite != nil {
+		want.Own = netip.Addr{}
 	}
-	if err := f.ip.Set(nft.Layout{Chains: ip}, nil); err != nil {
-		return fmt.Errorf("set the nftables table %s: %w; this needs the kernel modules for fib and reject", Name, err)
+	if len(want.Ports) > 0 {
+		ip.Chains, arp.Chains = ipChains(f.address, want.Ports), arpChains(f.address, want)
+	}
+	if err := set(f.ip, ip); err != nil {
+		return fmt.Errorf("set the nftables table %s: %w", Name, err)
 	}
 	if !f.address.Is4() {
 		return nil
 	}
-	if !errors.Is(f.arpErr, unix.EOPNOTSUPP) { // each attempt would make the kernel look for a module
-		f.arpErr = f.arp.Set(nft.Layout{Chains: arp}, nil)
+	err := f.noARP
+	if err == nil { // each attempt would make the kernel look for a module
+		err = set(f.arp, arp)
 	}
-	if f.arpErr != nil && arp != nil {
-		return fmt.Errorf("%w for %s: %w; this needs nftables' family arp", ErrARP, f.address, f.arpErr)
+	if refusal, refused := errors.AsType[*nft.Refusal](err); refused {
+		f.noARP = refusal
+	}
+	if err != nil && arp.Chains != nil {
+		return fmt.Errorf("%w for %s: %w", ErrARP, f.address, err)
 	}
 	return nil
+}
+
+// set writes a table. If the kernel refuses it, the error says why.
+func set(t *nft.Table, layout nft.Layout) error {
+	err := t.Set(layout, nil)
+	if err == nil {
+		return nil
+	}
+	return cmp.Or(t.Try(layout), err)
 }
 
 // Close leaves the tables as they are.

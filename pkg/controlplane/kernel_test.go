@@ -1,0 +1,41 @@
+package controlplane
+
+import (
+	"errors"
+	"syscall"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
+)
+
+func TestSavedRulesetLoadsAgain(t *testing.T) {
+	l, a, _, _ := newLAN(t)
+	l.only(a)
+	a.flags.ExtraPort = 6443 // so that both ports are rewritten, and one has a relay
+	l.boot()
+	l.reaches(l.client, a)
+	a.ReloadRuleset(func() { l.reaches(l.client, a) })
+}
+
+func TestAnotherPortIsServedInAUserNamespace(t *testing.T) {
+	if wire.InUserNamespace(t) {
+		return
+	}
+	l, a, _, _ := newLAN(t)
+	l.only(a)
+	a.flags.Port = 443
+	a.listen("[::]:22")
+	l.boot()
+	l.reaches(l.client, a)
+	l.reaches(a.Host, a)
+	for _, address := range a.flags.Addresses {
+		if _, err := get(l.client, "https://"+hostPort(address, 22)); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("port 22 of %s: %v, want a refusal", address, err)
+		}
+	}
+	if a.RefusesRewriting() {
+		l.complains(a, "in a user namespace, so the host's firewall judges port 443")
+	} else {
+		l.content(a)
+	}
+}
