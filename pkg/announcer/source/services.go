@@ -43,7 +43,7 @@ func convertService(o *corev1.Service) (service, bool) {
 			Labels:    o.Labels,
 			Addresses: ingress(o.Status.LoadBalancer.Ingress),
 			Deleting:  o.DeletionTimestamp != nil,
-			Local:     o.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal,
+			Local:     o.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal && !servedByEveryNode(o),
 		},
 		uid:     string(o.UID),
 		ignored: isTrue(o.Annotations[config.AnnotationIgnore]),
@@ -66,6 +66,14 @@ func convertService(o *corev1.Service) (service, bool) {
 		s.class = *o.Spec.LoadBalancerClass
 	}
 	return s, true
+}
+
+// servedByEveryNode tells whether a Service is that of Cilium's Ingress or Gateway. The proxy
+// of each node serves it, so it needs no local endpoint. Its one endpoint is a placeholder
+// that names no node. kube-proxy would drop the packets of any other such Service of policy Local.
+func servedByEveryNode(o *corev1.Service) bool {
+	_, gateway := o.Labels["io.cilium.gateway/owning-gateway"]
+	return len(o.Spec.Selector) == 0 && (gateway || o.Labels["cilium.io/ingress"] == "true")
 }
 
 // ours tells whether the configuration makes the Service ours. The API server
