@@ -14,16 +14,24 @@ func TestNetworkUnavailableMakesUnfit(t *testing.T) {
 		home  string
 		start func(*plan.Member) // the condition is set before the start, and this is the own member
 		after time.Duration
+		taint bool // Cilium's, in place of the condition
 	}{
 		"an owner":                          {home: "n1", after: podNetworkGrace},
 		"a node without addresses":          {home: "n2"},
+		"an owner whose Cilium is down":     {home: "n1", after: podNetworkGrace, taint: true},
 		"a node that joins":                 {home: "n1", start: func(*plan.Member) {}},
 		"an owner whose announcer restarts": {home: "n1", start: func(m *plan.Member) { m.Passive, m.Away = false, true }, after: podNetworkGrace},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, mine)
-				set := func(to bool) { r.world.change(own(func(n *plan.Node) { n.NetworkUnavailable = to })) }
+				set := func(to bool) {
+					r.world.change(own(func(n *plan.Node) {
+						if n.NetworkUnavailable, n.Taints = to && !c.taint, nil; to && c.taint {
+							n.Taints = []string{"node.cilium.io/agent-not-ready"}
+						}
+					}))
+				}
 				r.world.change(homeOn(c.home))
 				if c.start != nil {
 					c.start(&r.world.state.Members[0])

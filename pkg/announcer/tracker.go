@@ -78,7 +78,7 @@ func cutOff(s plan.Snapshot) bool { return s.Isolated || s.Minority() }
 // judge follows what this node's own Node object says, given the last decision.
 func (t *tracker) judge(now time.Time, s *plan.Snapshot, verdicts []plan.Verdict, peerings []plan.Peering) {
 	t.drain.step(now, plan.Leaving(*s), awaitingHomes(*s, verdicts))
-	unavailable := s.Own().NetworkUnavailable
+	unavailable := s.Own().LacksNetwork()
 	if t.network.step(now, unavailable, unavailable && serves(*s, verdicts, peerings)) && s.Self.Unfit == "" {
 		s.Self.Unfit = plan.NetworkUnavailable
 	}

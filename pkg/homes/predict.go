@@ -12,7 +12,7 @@ import (
 // NodeOf returns what a Node means for homes under a configuration.
 func NodeOf(n plan.Node, c config.Config) Node {
 	return Node{
-		Name: n.Name, Labels: n.Labels, Drained: n.Drains(c), NoNetwork: n.NetworkUnavailable,
+		Name: n.Name, Labels: n.Labels, Drained: n.Drains(c), NoNetwork: n.LacksNetwork(),
 		Lost: !n.Ready || n.Deleting || slices.ContainsFunc(n.Taints, plan.IsAway),
 	}
 }

@@ -71,7 +71,7 @@ func (r Reason) ofNode() string {
 	case NodeDeleting:
 		return "its Node is being deleted"
 	case NetworkUnavailable:
-		return "the Node's condition NetworkUnavailable is True"
+		return "its Node has the condition NetworkUnavailable, or Cilium's taint agent-not-ready"
 	case ExcludeLabel:
 		return "label node.kubernetes.io/exclude-from-external-load-balancers"
 	case Tainted:

@@ -169,6 +169,14 @@ func (n *node) filter(label config.ExcludeLabel, rules int) Reason {
 	return ""
 }
 
+// TaintCiliumNotReady is on a Node while its Cilium agent is down. Cilium sets no condition.
+const TaintCiliumNotReady = "node.cilium.io/agent-not-ready"
+
+// LacksNetwork tells whether the Node says that its pod network is down.
+func (n Node) LacksNetwork() bool {
+	return n.NetworkUnavailable || slices.Contains(n.Taints, TaintCiliumNotReady)
+}
+
 // Drains tells whether somebody has asked the Node to give its addresses away: by the
 // annotation, or by a cordon if the configuration counts that.
 func (n Node) Drains(c config.Config) bool { return n.Drain || n.Cordoned && c.DrainOnCordon }

@@ -96,7 +96,7 @@ func planNode(n *v1.Node) plan.Node {
 	}
 	out.Drain, _ = strconv.ParseBool(strings.TrimSpace(n.Annotations[config.AnnotationDrain])) // nonsense means no
 	for _, t := range n.Spec.Taints {
-		if plan.IsAway(t.Key) {
+		if plan.IsAway(t.Key) || t.Key == plan.TaintCiliumNotReady {
 			out.Taints = append(out.Taints, t.Key)
 		}
 	}

@@ -101,6 +101,7 @@ func TestWhatANodeMeansForHomes(t *testing.T) {
 		}, homes.Node{}},
 		"undrained":  {func(n *v1.Node) { n.Annotations = map[string]string{"ccm-baremetal.io/drain": "false"} }, homes.Node{}},
 		"drained":    {func(n *v1.Node) { n.Annotations = map[string]string{"ccm-baremetal.io/drain": "true"} }, homes.Node{Drained: true}},
+		"no Cilium":  {func(n *v1.Node) { n.Spec.Taints = []v1.Taint{{Key: "node.cilium.io/agent-not-ready"}} }, homes.Node{NoNetwork: true}},
 		"no network": {func(n *v1.Node) { n.Status.Conditions = append(n.Status.Conditions, noNetwork) }, homes.Node{NoNetwork: true}},
 		"not Ready":  {func(n *v1.Node) { n.Status.Conditions[0].Status = v1.ConditionFalse }, homes.Node{Lost: true}},
 		"deleted":    {func(n *v1.Node) { n.DeletionTimestamp = &metav1.Time{Time: time.Now()} }, homes.Node{Lost: true}},
