@@ -27,6 +27,14 @@ func (im *importer) cilium() {
 	im.ciliumBGP()
 }
 
+// ciliumNodes reads which Nodes announce. Cilium ignores the label by which kubeadm and Talos
+// exclude control-plane nodes, so a selector for those must ignore it too.
+func (im *importer) ciliumNodes(spec *object) []string {
+	selector := spec.object("nodeSelector").selector()
+	im.excluded = im.excluded || selectsControlPlane(selector)
+	return oneOf(selector)
+}
+
 // hasIPv6 tells whether a pool has IPv6 addresses.
 func (p pool) hasIPv6() bool {
 	return slices.ContainsFunc(p.Addresses, func(item string) bool { return strings.Contains(item, ":") })
@@ -149,7 +157,7 @@ func (im *importer) ciliumL2(o *object) {
 	spec := o.part("spec")
 	a := advertisement{Name: o.name, product: config.Cilium, every: true, Layer2: &layer2{}, from: spec}
 	im.ciliumSelected(spec, "serviceSelector", spec.object("serviceSelector").selector(), &a)
-	a.NodeSelector = oneOf(spec.object("nodeSelector").selector())
+	a.NodeSelector = im.ciliumNodes(spec)
 	a.Layer2.Interfaces = spec.interfaces("interfaces")
 	balancers := spec.boolean("loadBalancerIPs", false)
 	finish(o, spec)

@@ -3,6 +3,7 @@ package migrate
 import (
 	"net/netip"
 	"regexp/syntax"
+	"slices"
 	"strings"
 
 	"go4.org/netipx"
@@ -19,17 +20,56 @@ func edges(text string) (first, last string, ok bool) {
 	return whole.From().String(), whole.To().String(), true
 }
 
-// glob returns the glob that matches exactly the names that an expression
-// matches somewhere inside, and whether there is one.
-func glob(expression string) (string, bool) {
+// mostGlobs bounds what one expression becomes.
+const mostGlobs = 16
+
+// globsOf returns globs that together match exactly the names that an expression
+// matches somewhere inside, and whether there are such.
+func globsOf(expression string) (out []string, ok bool) {
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
-		return "", false
+		return nil, false
 	}
-	parts := []*syntax.Regexp{parsed}
-	if parsed.Op == syntax.OpConcat {
-		parts = parsed.Sub
+	all := alternatives(parsed)
+	for _, parts := range all {
+		text, ok := glob(parts)
+		if !ok {
+			return nil, false
+		}
+		if !slices.Contains(out, text) {
+			out = append(out, text)
+		}
 	}
+	return out, len(all) <= mostGlobs
+}
+
+// alternatives spells out groups and choices. It stops at one more than mostGlobs.
+func alternatives(p *syntax.Regexp) (out [][]*syntax.Regexp) {
+	switch p.Op {
+	case syntax.OpAlternate:
+		for _, sub := range p.Sub {
+			out = append(out, alternatives(sub)...)
+		}
+	case syntax.OpConcat, syntax.OpCapture:
+		out = [][]*syntax.Regexp{nil}
+		for _, sub := range p.Sub {
+			var longer [][]*syntax.Regexp
+			ends := alternatives(sub)
+			for _, start := range out {
+				for _, end := range ends {
+					longer = append(longer, slices.Concat(start, end))
+				}
+			}
+			out = longer[:min(len(longer), mostGlobs+1)]
+		}
+	default:
+		out = [][]*syntax.Regexp{{p}}
+	}
+	return out[:min(len(out), mostGlobs+1)]
+}
+
+// glob returns the glob of one alternative, and whether there is one.
+func glob(parts []*syntax.Regexp) (string, bool) {
 	before, after := "*", "*"
 	if len(parts) > 0 && parts[0].Op == syntax.OpBeginText {
 		before, parts = "", parts[1:]
@@ -98,8 +138,10 @@ func class(pairs []rune) (string, bool) {
 			}
 		}
 		b.WriteRune(pairs[i])
-		if pairs[i+1] != pairs[i] {
+		if pairs[i+1] > pairs[i]+1 {
 			b.WriteByte('-')
+		}
+		if pairs[i+1] != pairs[i] {
 			b.WriteRune(pairs[i+1])
 		}
 	}
@@ -118,16 +160,20 @@ func (o *object) interfaces(key string) []string {
 
 // globs turns one expression into globs.
 func (o *object) globs(key, expression string) []string {
-	text, ok := glob(expression)
-	out := []string{text}
-	if head, found := strings.CutSuffix(text, "]*"); found {
-		out = []string{head + "]", head + "]?*"} // a document takes ]* for an expression
+	exact, ok := globsOf(expression)
+	var out []string
+	for _, text := range exact {
+		if head, found := strings.CutSuffix(text, "]*"); found {
+			out = append(out, head+"]", head+"]?*") // a document takes ]* for an expression
+		} else {
+			out = append(out, text)
+		}
 	}
 	if !ok || strings.Contains(strings.Join(out, " "), "]*") {
 		o.lose(key, "the expression %q cannot be written as a glob; name the interfaces in layer2.interfaces", expression)
 		return nil
 	}
-	if text != expression {
+	if !slices.Equal(exact, []string{expression}) {
 		o.note(key, "the expression %q is %s as globs, because it matches anywhere in a name unless it has ^ and $", expression, quoted(out))
 	}
 	return out

@@ -188,26 +188,36 @@ func TestAvoidedEdgesLeaveAggregatesValid(t *testing.T) {
 	}
 }
 
+func matchesAny(patterns []string, name string) (bool, error) {
+	for _, pattern := range patterns {
+		if matched, err := filepath.Match(pattern, name); matched || err != nil {
+			return matched, err
+		}
+	}
+	return false, nil
+}
+
 // A glob matches what the expression matches, for every name of a list.
 func TestGlobsMatchWhatExpressionsMatch(t *testing.T) {
 	names := []string{"", "eth0", "eth10", "eth", "xeth0", "eth0x", "enp3s0", "bond0.678", "bond0x678", "abond0x678b", "a", "abcd", "lo", "br-lan"}
 	globs := 0
 	for _, expression := range []string{
 		"^eth[0-9]+", "^eth[0-9]+$", "^enp.*", "bond0.678", `^bond0\.678$`, "eth", "^eth0$", "", "^.+$", "^lo$|^eth0$", "(?i)ETH", "^eth\\d", "^(a|bcd)+$", "x?$", "^eth0x?",
+		"^eth1(0|1)$", "^(eth0|br-lan|enp3s0)$", "^(eth|enp).*0$", "(a|bond)(0|bcd)",
 	} {
-		pattern, ok := glob(expression)
+		pattern, ok := globsOf(expression)
 		if !ok {
 			continue
 		}
 		globs++
 		for _, name := range names {
-			got, err := filepath.Match(pattern, name)
+			got, err := matchesAny(pattern, name)
 			if err != nil || got != regexp.MustCompile(expression).MatchString(name) {
 				t.Errorf("%q became %q, which differs on %q (%v)", expression, pattern, name, err)
 			}
 		}
 	}
-	if globs < 9 {
+	if globs < 14 {
 		t.Errorf("only %d expressions are globs", globs)
 	}
 }
@@ -230,12 +240,13 @@ func FuzzImport(f *testing.F) {
 func FuzzGlob(f *testing.F) {
 	f.Add("^eth[0-9]+", "eth0")
 	f.Add("bond0.678", "bond0x678")
+	f.Add("^(eth0|ens1(8|9))$", "ens19")
 	f.Fuzz(func(t *testing.T, expression, name string) {
-		pattern, ok := glob(expression)
+		pattern, ok := globsOf(expression)
 		if !ok || strings.ContainsAny(name, "/\n") {
 			return
 		}
-		got, err := filepath.Match(pattern, name)
+		got, err := matchesAny(pattern, name)
 		if want := regexp.MustCompile(expression).MatchString(name); err != nil || got != want {
 			t.Errorf("%q became %q: %t for %q, want %t (%v)", expression, pattern, got, name, want, err)
 		}
