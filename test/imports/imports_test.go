@@ -108,7 +108,7 @@ var ours = map[string][]string{
 	"pkg/cli/cluster": {"pkg/announcer/debugpage", "pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/inspect", "pkg/config", "pkg/input"},
 	"pkg/cli/display": {"pkg/cli/ask", "pkg/cli/diagnose", "pkg/printable"},
 	"pkg/cli/doctor":  {"pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/display", "pkg/cli/gather", "pkg/printable"},
-	"pkg/cli/drain":   {"pkg/announcer/debugpage", "pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/gather", "pkg/cloudprovider/service", "pkg/config", "pkg/printable"},
+	"pkg/cli/drain":   {"pkg/announcer/debugpage", "pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/gather", "pkg/cloudprovider/service", "pkg/config", "pkg/printable"},
 	"pkg/cli/dump":    {"pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/doctor", "pkg/cli/history", "pkg/config", "pkg/printable"},
 	"pkg/cli/explain": {"pkg/announcer/debugpage", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/gather", "pkg/cli/history", "pkg/printable"},
 	"pkg/cli/gather":  {"pkg/announcer/debugpage", "pkg/announcer/evidence", "pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/inspect", "pkg/cli/timeline", "pkg/cloudprovider/document", "pkg/cloudprovider/instances/decide", "pkg/config", "pkg/controlplane/report", "pkg/version"},

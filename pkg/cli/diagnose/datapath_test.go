@@ -7,7 +7,7 @@ import (
 )
 
 func TestDatapath(t *testing.T) {
-	on := Datapath{On: true}
+	on, talos := Datapath{On: true}, Datapath{On: true, LeftOut: map[string][]string{"it lacks dup": {"lingering"}}}
 	for _, c := range []struct {
 		n1, n2 Datapath
 		images []string
@@ -15,7 +15,10 @@ func TestDatapath(t *testing.T) {
 	}{
 		{want: "[]"},
 		{on, on, []string{"cilium/cilium", "kube-proxy"}, "datapath ok"},
-		{on, on, []string{"cilium/cilium"}, "warn Cilium runs"},
+		{on, on, []string{"cilium/cilium"}, "warn Cilium serves Services in eBPF"},
+		{talos, talos, nil, "[{datapath warn n1, n2: the table works without lingering, because it lacks dup docs/"},
+		{on, Datapath{On: true, NeededFor: []string{"egress"}, LeftOut: map[string][]string{"it lacks NAT": {"egress"}}}, nil, "fail n2: the table works without egress"},
+		{Datapath{On: true, Resets: []string{"rp_filter is 1; set it to 2"}}, on, nil, "warn n1: some lingering connections end early: rp_filter is 1 set it to 2}"},
 		{on, Datapath{}, nil, "warn no nftables table on n2"},
 		{Datapath{NeededFor: []string{"egress"}}, Datapath{NeededFor: []string{"egress"}}, nil, "fail no nftables table for egress on n1, n2"},
 		{on, Datapath{On: true, Error: "not permitted"}, nil, "fail n2: not permitted"},

@@ -52,7 +52,7 @@ type Facts struct {
 	Views      []View
 	Denied     Known[[]Right]       // of our accounts, that the roles should give
 	Clock      Known[time.Duration] // of the API server, ahead of ours
-	Others     Known[[]string]      // objects of other products that are no Pods
+	Cilium     Known[Cilium]
 
 	// Conflicts are those that the conditions of Services report, by address.
 	Conflicts Known[map[netip.Addr]string]
@@ -198,7 +198,7 @@ func Run(f Facts) []Check {
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), detection(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 		clients(f.Traces),
-	}, replies(f), routedPaths(f), longStandIns(f), upkeep(f), affinity(f), datapath(f), metal3(f), controlPlane(f))
+	}, replies(f), routedPaths(f), longStandIns(f), upkeep(f), affinity(f), datapath(f), cilium(f), metal3(f), controlPlane(f))
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.

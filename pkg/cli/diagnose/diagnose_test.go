@@ -150,8 +150,8 @@ func TestChecks(t *testing.T) {
 			f.Pods.Value = []Pod{{Name: "metallb-system/speaker-x", Images: []string{"quay.example/metallb/speaker:v1"}}}
 		}, Warn, "MetalLB (Pod metallb-system/speaker-x)"},
 		{"other-products", "servicelb", func(f *Facts) { f.Pods.Value = []Pod{{Name: "kube-system/svclb-traefik-1"}} }, Warn, "k3s servicelb"},
-		{"other-products", "Cilium", func(f *Facts) { f.Others.Value = []string{"Cilium (enable-l2-announcements)"} }, Warn, "Cilium"},
-		{"other-products", "unseen", func(f *Facts) { f.Others.Why = unseen }, Unknown, unseen},
+		{"other-products", "Cilium", func(f *Facts) { f.Cilium.Value.Announces = []string{"enable-l2-announcements"} }, Warn, "Cilium"},
+		{"other-products", "unseen", func(f *Facts) { f.Cilium.Why = unseen }, Unknown, unseen},
 		{"clocks", "ahead", func(f *Facts) { f.Nodes.Value[0].Heartbeat.Value = -time.Minute }, Warn, "n1 is 1m0s ahead"},
 		{"clocks", "behind", func(f *Facts) { f.Nodes.Value[0].Heartbeat.Value = time.Minute }, Warn, "1m0s old"},
 		{"clocks", "a dead node is not behind", func(f *Facts) { f.Nodes.Value[0] = Node{Name: "n1", Heartbeat: Known[time.Duration]{Value: time.Hour}} }, OK, ""},

@@ -108,12 +108,14 @@ func others(f Facts) Check {
 			found = append(found, fmt.Sprintf("%s (Pod %s)", p.name, f.Pods.Value[i].Name))
 		}
 	}
-	found = append(found, f.Others.Value...)
+	for _, setting := range f.Cilium.Value.Announces {
+		found = append(found, "Cilium ("+setting+")")
+	}
 	switch {
 	case len(found) > 0:
 		return Check{name, Warn, strings.Join(found, ", "), "two products must not serve one Service: separate them by loadBalancerClass, or remove one"}
-	case f.Others.Why != "":
-		return unknown(name, "no Pod of another product; "+f.Others.Why, "")
+	case f.Cilium.Why != "":
+		return unknown(name, "no Pod of another product; "+f.Cilium.Why, "")
 	}
 	return Check{name, OK, "no Pod of another load balancer is known here", ""}
 }

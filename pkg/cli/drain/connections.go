@@ -3,14 +3,18 @@ package drain
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
+
+	"k8s.io/client-go/kubernetes"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
@@ -52,9 +56,35 @@ func (l lingering) String() string {
 	return fmt.Sprintf("%d connections are left, and may last until %s", l.connections, ask.Clock(l.until, time.Now()))
 }
 
+// drainedNode is a node whose connections are watched.
+type drainedNode struct {
+	name   string
+	bypass string // why its table sees no connection; empty: nothing is known against it
+}
+
+// bypassOf returns drainedNode.bypass. Who may not read Cilium's settings learns of none.
+func bypassOf(ctx context.Context, client kubernetes.Interface) string {
+	if c, err := gather.CiliumSettings(ctx, client); err == nil && c.ReplacesProxy {
+		return diagnose.CiliumResets
+	}
+	return ""
+}
+
+// whyReset returns why none of the node's connections lingers, or "" if they may.
+func (n drainedNode) whyReset(d *debugpage.Datapath) string {
+	switch {
+	case n.bypass != "":
+		return n.bypass
+	case d == nil:
+		return "--wait-connections needs manifests/datapath"
+	}
+	return printable.Line(d.Lacks(debugpage.PartLingering))
+}
+
 // watchConnections says how many connections a drained node has left, and waits for their
 // end unless patience is zero. Without the table it says nothing.
-func watchConnections(ctx context.Context, a *cluster.Announcers, node string, patience time.Duration, w io.Writer) error {
+func watchConnections(ctx context.Context, a *cluster.Announcers, n drainedNode, patience time.Duration, w io.Writer) error {
+	node, warned := n.name, false
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(patience, countWithin))
 	defer cancel()
 	for last := (lingering{}); ; {
@@ -63,14 +93,21 @@ func watchConnections(ctx context.Context, a *cluster.Announcers, node string, p
 		case err != nil: // its announcer may be restarting
 		case d == nil && patience == 0:
 			return nil
-		case d == nil:
-			return errors.New("the node is drained, but its connections were reset: --wait-connections needs manifests/datapath")
+		case n.whyReset(d) != "" && patience > 0:
+			return fmt.Errorf("the node is drained, but its connections were reset: %s", n.whyReset(d))
+		case n.whyReset(d) != "":
+			fmt.Fprintf(w, "node %s: its connections were reset: %s\n", node, n.whyReset(d))
+			return nil
 		case d.Error != "" && patience > 0:
 			return fmt.Errorf("node %s is drained, but its connections may be reset: %s", node, printable.Line(d.Error))
 		case d.Error != "":
 			fmt.Fprintf(w, "node %s: its connections may be reset: %s\n", node, printable.Line(d.Error))
 			return nil
 		default:
+			if !warned && len(d.Resets) > 0 {
+				fmt.Fprintf(w, "node %s: some connections may be reset: %s\n", node, printable.Line(strings.Join(d.Resets, ". ")))
+				warned = true
+			}
 			l := lingeringOn(d, node)
 			if l.known && l.String() != last.String() {
 				fmt.Fprintf(w, "node %s: %s\n", node, l)

@@ -25,12 +25,14 @@ func TestDrainSaysAndAwaitsWhatLingers(t *testing.T) {
 		patience time.Duration
 		says     string
 	}{
-		"no table":         {pages: []*debugpage.Datapath{nil}},
-		"nothing to await": {[]*debugpage.Datapath{nil}, time.Minute, "needs manifests/datapath"},
-		"the number":       {[]*debugpage.Datapath{{Behind: true}, left(new(2), nil), left(new(2), new(3))}, 0, "node n2: 5 connections are left"},
-		"their end":        {[]*debugpage.Datapath{left(new(1)), left(new(0))}, time.Minute, "node n2: no connection is left"},
-		"a broken table":   {[]*debugpage.Datapath{{Error: "no room"}}, time.Minute, "node n2 is drained, but its connections may be reset: no room"},
-		"too long":         {[]*debugpage.Datapath{left(new(1))}, 4 * time.Second, "node n2 is drained, but 1 connection is left"},
+		"no table":             {pages: []*debugpage.Datapath{nil}},
+		"nothing to await":     {[]*debugpage.Datapath{nil}, time.Minute, "needs manifests/datapath"},
+		"the number":           {[]*debugpage.Datapath{{Behind: true}, left(new(2), nil), left(new(2), new(3))}, 0, "node n2: 5 connections are left"},
+		"their end":            {[]*debugpage.Datapath{left(new(1)), left(new(0))}, time.Minute, "node n2: no connection is left"},
+		"a broken table":       {[]*debugpage.Datapath{{Error: "no room"}}, time.Minute, "node n2 is drained, but its connections may be reset: no room"},
+		"a kernel without dup": {[]*debugpage.Datapath{{LeftOut: []debugpage.LeftOut{{Part: debugpage.PartLingering, Cause: "no dup"}}}}, time.Minute, "but its connections were reset: no dup"},
+		"a strict rp_filter":   {[]*debugpage.Datapath{{Resets: []string{"rp_filter"}}}, time.Minute, "some connections may be reset: rp_filter\nnode n2: no connection is left"},
+		"too long":             {[]*debugpage.Datapath{left(new(1))}, 4 * time.Second, "node n2 is drained, but 1 connection is left"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			url := samples.Announcer(t, func(asked int) debugpage.Plan {
@@ -40,7 +42,7 @@ func TestDrainSaysAndAwaitsWhatLingers(t *testing.T) {
 			})
 			a := cluster.AnnouncerAt(url, time.Minute)
 			var out bytes.Buffer
-			if err := watchConnections(t.Context(), a, "n2", c.patience, &out); err != nil {
+			if err := watchConnections(t.Context(), a, drainedNode{name: "n2"}, c.patience, &out); err != nil {
 				out.WriteString(err.Error())
 			}
 			if !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 {

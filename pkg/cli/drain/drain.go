@@ -180,7 +180,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 	if stage, err := watchDrain(moving, a, node, w); err != nil || stage == gone {
 		return err
 	}
-	return watchConnections(ctx, a, node, o.connections, w)
+	return watchConnections(ctx, a, drainedNode{node, bypassOf(ctx, client)}, o.connections, w)
 }
 
 // drainStage is how far a drain is.

@@ -14,16 +14,19 @@ func datapathOf(p debugpage.Plan) diagnose.Datapath {
 	var out diagnose.Datapath
 	if s, err := p.Snapshot(); err == nil {
 		if slices.ContainsFunc(s.Config.Advertisements, func(a config.Advertisement) bool { return a.Layer2 != nil && len(a.Layer2.Gateways) > 0 }) {
-			out.NeededFor = append(out.NeededFor, "gateways")
+			out.NeededFor = append(out.NeededFor, string(debugpage.PartGateways))
 		}
 		if slices.ContainsFunc(s.Services, func(svc plan.Service) bool { return svc.Egress }) {
-			out.NeededFor = append(out.NeededFor, "egress")
+			out.NeededFor = append(out.NeededFor, string(debugpage.PartEgress))
 		}
 	}
 	if p.Datapath == nil {
 		return out
 	}
-	out.On, out.Error = true, p.Datapath.Error
+	out.On, out.Error, out.Resets, out.LeftOut = true, p.Datapath.Error, p.Datapath.Resets, map[string][]string{}
+	for _, l := range p.Datapath.LeftOut {
+		out.LeftOut[l.Cause] = append(out.LeftOut[l.Cause], string(l.Part))
+	}
 	for _, g := range p.Datapath.Gateways {
 		if g.Unnumbered && g.Address.Is4() {
 			out.Unnumbered = append(out.Unnumbered, g.Link)

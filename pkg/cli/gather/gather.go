@@ -77,7 +77,7 @@ func (g Gatherer) apiFacts(ctx context.Context) diagnose.Facts {
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Nodes: g.nodes(ctx), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
 		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx),
-		Denied: g.denied(ctx), Clock: g.clock.seen().skew, Others: g.others(ctx), Conflicts: known(ConflictsOf(services), err),
+		Denied: g.denied(ctx), Clock: g.clock.seen().skew, Cilium: g.cilium(ctx), Conflicts: known(ConflictsOf(services), err),
 		Metal3: g.metal3(ctx), Versions: g.versions(ctx), Sticky: sticky(services), Elsewhere: g.elsewhere(ctx),
 		DeadNodes: g.deadNodes(ctx), Marking: known(g.marking(ctx)),
 	}
@@ -185,24 +185,6 @@ func (g Gatherer) pod(p v1.Pod) diagnose.Pod {
 		}
 	}
 	return out
-}
-
-// others looks for Cilium's announcements: its pods are there in any case.
-func (g Gatherer) others(ctx context.Context) diagnose.Known[[]string] {
-	m, err := g.client.CoreV1().ConfigMaps("kube-system").Get(ctx, "cilium-config", metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return diagnose.Known[[]string]{}
-	}
-	if err != nil {
-		return known([]string(nil), fmt.Errorf("get configmap kube-system/cilium-config: %w", err))
-	}
-	var found []string
-	for _, key := range []string{"enable-l2-announcements", "enable-lb-ipam", "enable-bgp-control-plane"} {
-		if m.Data[key] == "true" {
-			found = append(found, "Cilium ("+key+")")
-		}
-	}
-	return known(found, nil)
 }
 
 func (g Gatherer) nodes(ctx context.Context) diagnose.Known[[]diagnose.Node] {
