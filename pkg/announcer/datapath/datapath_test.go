@@ -53,7 +53,11 @@ func (h *fakeHost) Limits() (l Limits) {
 }
 
 func (h *fakeHost) Connections(addresses []netip.Addr, _ []string) (map[netip.Addr]int, error) {
-	return map[netip.Addr]int{addresses[0]: 7}, nil
+	counts := map[netip.Addr]int{}
+	for _, a := range addresses {
+		counts[a] = 7
+	}
+	return counts, nil
 }
 
 func (h *fakeHost) Request(to netip.Addr) {
@@ -143,6 +147,25 @@ func TestKeeperEndsLingeringOnTimeAndCountsItsOwn(t *testing.T) {
 		r.pass("n1")
 		if !r.relaysAfter(5*time.Minute-time.Millisecond) || r.relaysAfter(time.Millisecond) {
 			t.Error("the relay does not end after five minutes")
+		}
+	})
+}
+
+func TestKeeperCountsAnAddressAsSoonAsItLingers(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		addresses := []netip.Addr{service[0], service[0].Next()}
+		for _, owners := range [][]string{{"n1", "n1"}, {"n2", "n1"}, {"n2", "n2"}} {
+			r.snapshot.Services = nil
+			for i, owner := range owners {
+				r.snapshot.Services = append(r.snapshot.Services, plan.Service{
+					Name: addresses[i].String(), Addresses: addresses[i : i+1], Allocated: true, Local: true, Endpoints: plan.Endpoints{Ready: []string{owner}},
+				})
+			}
+			r.Observe(r.snapshot, plan.Decide(r.snapshot))
+			synctest.Wait()
+		}
+		if l := r.Report().Lingering; len(l) != 2 || l[0].Connections == nil || l[1].Connections == nil {
+			t.Errorf("lingering: %+v", l)
 		}
 	})
 }

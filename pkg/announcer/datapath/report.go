@@ -25,22 +25,39 @@ func (k *Keeper) count(ctx context.Context) {
 		addresses, links := k.lingering()
 		var counts map[netip.Addr]int
 		var again <-chan time.Time
-		wake := k.recount
 		if len(addresses) > 0 {
 			var err error
 			if counts, err = k.o.Host.Connections(addresses, links); err != nil && !failed {
 				k.o.Log.Warn("lingering connections are unknown, will retry", "err", err)
 			}
-			failed, wake, again = err != nil, nil, time.After(max(countEvery, countShare*time.Since(began)))
+			failed, again = err != nil, time.After(max(countEvery, countShare*time.Since(began)))
 		}
 		k.mu.Lock()
 		k.counts = counts
 		k.mu.Unlock()
+		if !k.awaitCount(ctx, addresses, again) {
+			return
+		}
+	}
+}
+
+// awaitCount waits until the next count is due, and returns false if ctx ends first. An
+// address that begins to linger is counted at once, because a drain waits for its number.
+func (k *Keeper) awaitCount(ctx context.Context, counted []netip.Addr, again <-chan time.Time) bool {
+	for {
 		select {
 		case <-ctx.Done():
-			return
-		case <-wake:
+			return false
 		case <-again:
+			return true
+		case <-k.recount:
+			known := map[netip.Addr]bool{}
+			for _, a := range counted {
+				known[a] = true
+			}
+			if now, _ := k.lingering(); slices.ContainsFunc(now, func(a netip.Addr) bool { return !known[a] }) {
+				return true
+			}
 		}
 	}
 }
