@@ -21,7 +21,7 @@ var (
 			Tests:      []string{"test/simulator TestFailoverTime", "test/lab/e2e TestOwnerCutFromTheSwitchIsReplaced", "test/lab/scale TestFiftyMembers"},
 		},
 		Figure: 300 * time.Millisecond, Multiple: 2,
-		Without: time.Second, Evidence: "By docs/membership.md: without echo, gossip needs a second.",
+		Without: 930 * time.Millisecond, Evidence: "Measured: the median after a kill without stand-ins, which only gossip finds (TestOwnership).",
 	}
 	SlowestFailover = Promise[time.Duration]{
 		Claim: Claim{
@@ -65,7 +65,7 @@ var (
 			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
 		Figure: 3 * time.Second, Multiple: 5,
-		Without: 40 * time.Second, Evidence: "Measured in the same lab: 51 s with MetalLB, which marks no pods (docs/performance.md).",
+		Without: 51 * time.Second, Evidence: "Measured once with nodes.deadAfter: 0s.",
 	}
 	DeadNodeRequests = Promise[int]{
 		Claim: Claim{
@@ -75,7 +75,7 @@ var (
 			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
 		Figure: 60, Multiple: 4,
-		Without: 867, Evidence: "Measured in the same lab with MetalLB (docs/performance.md).",
+		Without: 278, Evidence: "Measured once with nodes.deadAfter: 0s, in the time that make test watches. It was 610 in all.",
 	}
 	DeadNodeStragglers = Promise[int]{
 		Claim: Claim{
@@ -85,7 +85,7 @@ var (
 			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
 		Figure: 10, Multiple: 5,
-		Without: 125, Evidence: "Calculated: a quarter of the 500 requests that make test sends after the outage.",
+		Without: 111, Evidence: "Measured once with nodes.deadAfter: 0s, in the time that make test watches.",
 	}
 	PodsMarked = Promise[time.Duration]{
 		Claim: Claim{
@@ -95,7 +95,7 @@ var (
 			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests", "test/lab/scale TestDeadNodeAmongManyServices"},
 		},
 		Figure: 3 * time.Second, Multiple: 5,
-		Without: 40 * time.Second, Evidence: DeadNodeOutage.Evidence,
+		Without: DeadNodeOutage.Without, Evidence: DeadNodeOutage.Evidence,
 	}
 )
 
