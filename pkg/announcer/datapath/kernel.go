@@ -69,8 +69,8 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	parts, elements := arpTable(k.want)
 	errs = append(errs, explain(k.arp.set(parts, elements, renew)))
 	if k.written = errors.Join(errs...) == nil; k.written {
-		errs = append(errs, k.upgradeMarks(), k.router.sweep(routing), k.endFlows())
-		k.oldMarks = false
+		upgrading := k.upgradeMarks()
+		errs, k.oldMarks = append(errs, upgrading, k.router.sweep(routing), k.endFlows()), upgrading != nil
 		if renew {
 			k.renewed = now
 		}
@@ -84,7 +84,7 @@ func (k *Kernel) Maintain(now time.Time) error {
 	if k.want == nil {
 		return nil
 	}
-	intact := k.written && !slices.ContainsFunc(k.tables(), func(t *table) bool { return !t.Intact() })
+	intact := k.written && !k.oldMarks && !slices.ContainsFunc(k.tables(), func(t *table) bool { return !t.Intact() })
 	if !intact || now.Sub(k.renewed) >= renewEvery || !maps.Equal(k.egress, k.want.Egress) || k.host != readSysctls(k.want.RelayLink) {
 		return k.Set(now, *k.want)
 	}

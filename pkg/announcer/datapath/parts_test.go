@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
@@ -53,6 +56,28 @@ func TestUserNamespaceLacksOnlyWhatChangesPackets(t *testing.T) {
 	l.apply(time.Now().Add(renewEvery), n)
 	if n.leavesOut(want...); n.Sh(handles) != before {
 		t.Error("a renewal has replaced the table")
+	}
+}
+
+// No kernel has nftables for DECnet, so that stands for the family arp.
+func TestMissingFamilyIsNamedAndIsNoError(t *testing.T) {
+	h, arp := wire.NewHost(t, "node"), newTable(unix.NFPROTO_DECNET)
+	defer arp.Close()
+	gateway := decide.Gateway{Address: service[0], Unnumbered: true}
+	for _, c := range []struct {
+		gateways []decide.Gateway
+		want     []debugpage.LeftOut
+	}{
+		{},
+		{[]decide.Gateway{gateway}, []debugpage.LeftOut{{Part: debugpage.PartGatewayARP, Cause: "the kernel lacks CONFIG_NF_TABLES_ARP"}}},
+		{},
+	} {
+		var err error
+		parts, elements := arpTable(&decide.Table{Gateways: c.gateways})
+		h.Do(func() { err = arp.set(parts, elements, false) })
+		if got := leftOut([]*table{arp}); err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("with %d gateways: %v, and it leaves out %q, want %q", len(c.gateways), err, got, c.want)
+		}
 	}
 }
 

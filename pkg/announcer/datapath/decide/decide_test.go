@@ -222,3 +222,26 @@ func TestWhichPodsHaveEgress(t *testing.T) {
 		}
 	}
 }
+
+func TestEgressAppliesOnTheLinksOfTheAddressAndTheDefaultRoute(t *testing.T) {
+	link := func(name, subnet string) plan.Link {
+		return plan.Link{Name: name, Up: true, Default: name == "uplink", Prefixes: []netip.Prefix{netip.MustParsePrefix(subnet)}}
+	}
+	for document, want := range map[string][]string{
+		"":                                    {"lan", "uplink"},
+		"datapath: {egressInterfaces: ['*']}": {"lan", "uplink", "fabric", "storage"},
+		strings.Replace(byBGP, "192.0.2.254", "10.1.0.1", 1): {"uplink", "fabric"},
+	} {
+		s := cluster(t, 1, document)
+		s.Links = []plan.Link{
+			link("lan", "192.0.2.0/24"), link("uplink", "198.51.100.0/24"), link("fabric", "10.1.0.0/24"), link("storage", "10.2.0.0/24"),
+			link("vxlan-v6.calico", "fd00::/64"),
+		}
+		s.Members[0].Links = s.Links
+		svc := &s.Services[0]
+		svc.Egress, svc.Pods, svc.Endpoints.Ready = true, []plan.Pod{{Address: netip.MustParseAddr("10.244.1.2"), Node: "n1"}}, []string{"n1"}
+		if got := Want(planOf(s), nil).Exits[web]; !slices.Equal(got, want) {
+			t.Errorf("with %q: got %v, want %v", document, got, want)
+		}
+	}
+}
