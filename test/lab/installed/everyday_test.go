@@ -82,7 +82,8 @@ func newShop(t *testing.T, o lab.Options, configuration string) *shop {
 
 func (s *shop) addresses() []netip.Addr { return slices.Concat(s.ofCluster, s.ofLocal) }
 
-// waitWhole ends what the story before has left, and waits until all addresses are served.
+// waitWhole ends what the story before has left. Rebalance waits for nodes that settle, so
+// no address moves later for that reason.
 func (s *shop) waitWhole(t *testing.T) {
 	t.Helper()
 	if s.rebooting {
@@ -90,6 +91,12 @@ func (s *shop) waitWhole(t *testing.T) {
 		s.waitReady(t)
 		s.rebooting = false
 	}
+	s.Enter(t, checkout(t), "kubectl baremetal rebalance")
+	s.waitServed(t)
+}
+
+func (s *shop) waitServed(t *testing.T) {
+	t.Helper()
 	for _, address := range s.addresses() {
 		expect.Must(t, s.WaitSteady(expect.Bounded(t), urlOf(address)))
 	}
@@ -149,7 +156,7 @@ func (s *shop) nodeReboots(t *testing.T) (known, other error) {
 	const due = 3 * time.Second
 	s.waitWhole(t)
 	s.beforeReboot(t)
-	s.waitWhole(t)
+	s.waitServed(t)
 	s.waitSpread(t) // so that nothing else keeps the controllers from marking the pod
 	endConnections, endCluster, endLocal := s.keepOpen(t, s.ofLocal), s.visit(t, s.ofCluster), s.visit(t, s.ofLocal)
 
@@ -187,7 +194,7 @@ func (s *shop) managementLinkDies(t *testing.T) (known, other error) {
 	}
 	other = errors.Join(other, failedAfter(endLocal(), cut, due), endConnections().beyond(connectionsEach))
 	expect.Must(t, s.Heal(expect.Bounded(t), "n1"))
-	s.waitWhole(t)
+	s.waitServed(t)
 	return known, other
 }
 
