@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -47,7 +48,9 @@ type Checksums struct {
 func Store(header expr.PayloadBase, offset uint32, length int, sums Checksums) Expr {
 	store := &expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: Register, Base: header, Offset: offset, Len: uint32(length)}
 	if sums.At != 0 || sums.Pseudo {
-		store.CsumType, store.CsumOffset = expr.CsumTypeInet, sums.At
+		// The library asks for the transport header's checksum only together with one in this
+		// header, which IPv6 lacks. The kernel then adjusts two bytes that the store overwrites.
+		store.CsumType, store.CsumOffset = expr.CsumTypeInet, cmp.Or(sums.At, offset)
 	}
 	if sums.Pseudo {
 		store.CsumFlags = unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR
