@@ -16,7 +16,12 @@ spec:
       resources: [services, services/status]
   matchConditions:
   - name: is-announcer
-    expression: request.userInfo.username == 'system:serviceaccount:kube-system:announcer'
+    # Kustomize does not change a namespace in here. In another one, our account is the one
+    # of this name that may read the gossip key.
+    expression: >-
+      request.userInfo.username == 'system:serviceaccount:kube-system:announcer' ||
+      request.userInfo.username.matches('^system:serviceaccount:[^:]+:announcer$') &&
+      authorizer.group('').resource('secrets').namespace(request.userInfo.username.split(':')[2]).name('ccm-baremetal-gossip').check('watch').allowed()
   variables:
   - name: before
     expression: oldObject.?status.?conditions.orValue([]).filter(c, c.type != 'ccm-baremetal.io/Announced')

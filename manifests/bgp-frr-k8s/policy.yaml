@@ -19,7 +19,12 @@ spec:
       resources: [frrconfigurations]
   matchConditions:
   - name: is-announcer
-    expression: request.userInfo.username == 'system:serviceaccount:kube-system:announcer'
+    # Kustomize does not change a namespace in here. In another one, our account is the one
+    # of this name that may read the gossip key.
+    expression: >-
+      request.userInfo.username == 'system:serviceaccount:kube-system:announcer' ||
+      request.userInfo.username.matches('^system:serviceaccount:[^:]+:announcer$') &&
+      authorizer.group('').resource('secrets').namespace(request.userInfo.username.split(':')[2]).name('ccm-baremetal-gossip').check('watch').allowed()
   variables:
   - name: node
     expression: request.userInfo.?extra[?'authentication.kubernetes.io/node-name'][?0].orValue('')

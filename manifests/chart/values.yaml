@@ -26,6 +26,7 @@ ccm:
   resources:
     requests: {cpu: 20m, memory: 64Mi}
 announcer:
+  enabled: true
   maxUnavailable: 10%
   extraArgs: []
   nodeSelector: {}

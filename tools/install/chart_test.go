@@ -107,6 +107,7 @@ func TestValuesAreDocumented(t *testing.T) {
 // not without it (after "not ": the other way around).
 var effects = map[string]struct{ values, text string }{
 	"announcer.affinity":            {"announcer: {affinity: {podAffinity: {}}}", "podAffinity: {}"},
+	"announcer.enabled":             {"announcer: {enabled: false}", "not kind: DaemonSet"},
 	"announcer.extraArgs":           {"announcer: {extraArgs: [--log-level=debug]}", "- --log-level=debug"},
 	"announcer.maxUnavailable":      {"announcer: {maxUnavailable: 3}", "maxUnavailable: 3"},
 	"announcer.nodeSelector":        {`announcer: {nodeSelector: {edge: "true"}}`, `edge: "true"`},
@@ -263,5 +264,24 @@ func TestMonitoringFitsThePodsAndTheAlerts(t *testing.T) {
 		if !strings.Contains(field(t, workload, "spec.template.spec"), `,"name":`+port+"}") {
 			t.Errorf("%s has no port %s", name, port)
 		}
+	}
+}
+
+func TestChartLeavesAllOfTheAnnouncersOut(t *testing.T) {
+	all := charted(t, "lb", `announcer: {enabled: false}
+bgp: {backend: frr, passwordSecrets: [tor], frrK8s: {enabled: true}}
+podMonitor: {enabled: true}
+prometheusRule: {enabled: true}`)
+	for key := range all {
+		if strings.Contains(key, "announcer") {
+			t.Errorf("%s is still there", key)
+		}
+	}
+	rules := field(t, all["PrometheusRule lb/ccm-baremetal"], "spec.groups")
+	if strings.Contains(rules, `"alert":"Announcer`) || !strings.Contains(rules, "CCMBaremetalWithoutLeader") {
+		t.Errorf("the rules are %s", rules)
+	}
+	if all["Deployment lb/ccm-baremetal"] == nil || all["PodMonitor lb/ccm-baremetal"] == nil {
+		t.Errorf("the controller is missing among %v", slices.Sorted(maps.Keys(all)))
 	}
 }

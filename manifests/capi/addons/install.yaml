@@ -274,7 +274,7 @@ data:
     spec:
       failurePolicy: Fail
       matchConditions:
-      - expression: request.userInfo.username == 'system:serviceaccount:kube-system:ccm-baremetal'
+      - expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:ccm-baremetal$')
         name: is-controller
       matchConstraints:
         resourceRules:
@@ -629,6 +629,8 @@ data:
       failurePolicy: Fail
       matchConditions:
       - expression: request.userInfo.username == 'system:serviceaccount:kube-system:announcer'
+          || request.userInfo.username.matches('^system:serviceaccount:[^:]+:announcer$')
+          && authorizer.group('').resource('secrets').namespace(request.userInfo.username.split(':')[2]).name('ccm-baremetal-gossip').check('watch').allowed()
         name: is-announcer
       matchConstraints:
         resourceRules:

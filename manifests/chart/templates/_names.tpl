@@ -6,6 +6,11 @@ After helm upgrade --reuse-values a newer value may be missing, so those are rea
 {{ get .Values "namespaceOverride" | default .Release.Namespace }}
 {{- end -}}
 
+{{- /* Empty if the announcers are left out. */ -}}
+{{- define "ccm-baremetal.announcers" -}}
+{{ if dig "enabled" true .Values.announcer }}true{{ end }}
+{{- end -}}
+
 {{- define "ccm-baremetal.image" -}}
 {{- $v := .root.Values.image -}}
 {{- if $v.registry }}{{ $v.registry }}/{{ end }}{{ .name }}:{{ $v.tag | default .root.Chart.AppVersion }}

@@ -1,3 +1,4 @@
+{{- if include "ccm-baremetal.announcers" . }}
 {{- $frr := and (eq .Values.bgp.backend "frr") (not .Values.observeOnly) }}{{/* a rehearsal has no sessions */}}
 {{- $datapath := and .Values.datapath (not .Values.observeOnly) }}
 apiVersion: apps/v1
@@ -119,3 +120,4 @@ spec:
       - name: config # as it was written: a controller that observes stores none that it has accepted
         configMap: {name: ccm-baremetal}
       {{- end }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- if include "ccm-baremetal.announcers" . }}
 # Of all that a Service's status and metadata hold, the announcers may change one
 # condition: ccm-baremetal.io/Announced. The right to patch the status, which RBAC
 # gives them, would else let whoever takes over one node redirect the traffic of
@@ -17,7 +18,12 @@ spec:
       resources: [services, services/status]
   matchConditions:
   - name: is-announcer
-    expression: request.userInfo.username == 'system:serviceaccount:{{ include "ccm-baremetal.namespace" $ }}:announcer'
+    # Kustomize does not change a namespace in here. In another one, our account is the one
+    # of this name that may read the gossip key.
+    expression: >-
+      request.userInfo.username == 'system:serviceaccount:{{ include "ccm-baremetal.namespace" $ }}:announcer' ||
+      request.userInfo.username.matches('^system:serviceaccount:[^:]+:announcer$') &&
+      authorizer.group('').resource('secrets').namespace(request.userInfo.username.split(':')[2]).name('ccm-baremetal-gossip').check('watch').allowed()
   variables:
   - name: before
     expression: oldObject.?status.?conditions.orValue([]).filter(c, c.type != 'ccm-baremetal.io/Announced')
@@ -47,3 +53,4 @@ metadata:
 spec:
   policyName: ccm-baremetal-announcer
   validationActions: [Deny]
+{{- end }}

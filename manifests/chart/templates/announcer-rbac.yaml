@@ -1,3 +1,4 @@
+{{- if include "ccm-baremetal.announcers" . }}
 # What announcer may do: read, create events, and patch the status of Services.
 # Of the latter announcer-policy.yaml leaves it one condition.
 apiVersion: v1
@@ -64,3 +65,4 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: announcer}
 subjects:
 - {kind: ServiceAccount, name: announcer, namespace: {{ include "ccm-baremetal.namespace" $ }}}
+{{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.bgp.frrK8s.enabled }}
+{{- if and .Values.bgp.frrK8s.enabled (include "ccm-baremetal.announcers" .) }}
 # An announcer writes the FRRConfiguration of its own node, and that selects no
 # other node. RBAC, which knows no node, would let whoever takes over one node
 # have the FRR of every node tell routers what they like. The API server knows the
@@ -20,7 +20,12 @@ spec:
       resources: [frrconfigurations]
   matchConditions:
   - name: is-announcer
-    expression: request.userInfo.username == 'system:serviceaccount:{{ include "ccm-baremetal.namespace" $ }}:announcer'
+    # Kustomize does not change a namespace in here. In another one, our account is the one
+    # of this name that may read the gossip key.
+    expression: >-
+      request.userInfo.username == 'system:serviceaccount:{{ include "ccm-baremetal.namespace" $ }}:announcer' ||
+      request.userInfo.username.matches('^system:serviceaccount:[^:]+:announcer$') &&
+      authorizer.group('').resource('secrets').namespace(request.userInfo.username.split(':')[2]).name('ccm-baremetal-gossip').check('watch').allowed()
   variables:
   - name: node
     expression: request.userInfo.?extra[?'authentication.kubernetes.io/node-name'][?0].orValue('')

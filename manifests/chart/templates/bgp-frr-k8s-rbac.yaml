@@ -1,4 +1,4 @@
-{{- if .Values.bgp.frrK8s.enabled }}
+{{- if and .Values.bgp.frrK8s.enabled (include "ccm-baremetal.announcers" .) }}
 # What announcer may do where frr-k8s is. The Secrets with the passwords for
 # routers are there too: name each that is the passwordSecret of a peer. They are
 # made by you, for example with

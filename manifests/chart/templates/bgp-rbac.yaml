@@ -1,4 +1,4 @@
-{{- if .Values.bgp.passwordSecrets }}
+{{- if and .Values.bgp.passwordSecrets (include "ccm-baremetal.announcers" .) }}
 # The announcer may read these Secrets and no others: name each that is the
 # passwordSecret of a peer. They are made by you, for example with
 #

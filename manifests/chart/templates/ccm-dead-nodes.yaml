@@ -67,7 +67,8 @@ spec:
     - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction, secrets]}
   matchConditions:
   - name: is-controller
-    expression: request.userInfo.username == 'system:serviceaccount:{{ include "ccm-baremetal.namespace" $ }}:ccm-baremetal'
+    # In any namespace: kustomize would not change one in here.
+    expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:ccm-baremetal$')
   variables: # dyn lets an expression compare all fields, also those of later releases
   - {name: kind, expression: request.kind.kind}
   - {name: old, expression: dyn(oldObject)}

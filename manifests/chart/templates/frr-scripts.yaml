@@ -1,4 +1,4 @@
-{{- if and (eq .Values.bgp.backend "frr") (not .Values.observeOnly) }}
+{{- if and (eq .Values.bgp.backend "frr") (not .Values.observeOnly) (include "ccm-baremetal.announcers" .) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

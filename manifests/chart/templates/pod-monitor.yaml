@@ -1,5 +1,6 @@
 {{- if (.Values.podMonitor).enabled }}
 {{- $interval := .Values.podMonitor.interval | default "30s" }}
+{{- if include "ccm-baremetal.announcers" . }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -14,6 +15,7 @@ spec:
     relabelings: # alerts name the node
     - {action: replace, sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: instance}
 ---
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -6,5 +6,10 @@ metadata:
   namespace: {{ include "ccm-baremetal.namespace" $ }}
   labels: {{ include "ccm-baremetal.labels" .Values.prometheusRule }}
 spec:
-  {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
+  groups:
+  {{- range (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
+  {{- if or (ne .name "announcer") (include "ccm-baremetal.announcers" $) }}
+  {{- list . | toYaml | nindent 2 }}
+  {{- end }}
+  {{- end }}
 {{- end }}
