@@ -4,6 +4,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: announcer
+  namespace: kube-system # as in the bindings, or kustomize would not move their subjects
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
