@@ -176,7 +176,7 @@ func (r debianRegistry) installByKubectl(t *testing.T, files string) {
 	if err != nil || !strings.Contains(said, web.address.String()) {
 		t.Errorf("the plugin does not list %s: %v\n%s", web.address, err, said)
 	}
-	r.kubectl(t, "delete", "-f", filepath.Join(files, "install.yaml"), "--cascade", "foreground")
+	r.kubectl(t, "delete", "-f", filepath.Join(files, "install.yaml"), "--cascade=foreground")
 	r.kubectl(t, "-n", product.Namespace, "delete", "configmap", product.ConfigMap)
 }
 
