@@ -102,6 +102,7 @@ func TestKubernetesKilledOnAnOwner(t *testing.T) {
 		{name: "without", layout: layout{workers: 4}, apiDown: true},
 		{name: "two nodes", layout: layout{workers: 2}},
 		{name: "only UDP", layout: layout{workers: 3, onlyUDP: true}},
+		{name: "IPv6", layout: layout{workers: 3, ipv6: true}},
 		{name: "during a hold", layout: layout{workers: 3}, held: true},
 	} {
 		atRest(t, test.name, test.layout, func(t *testing.T, s *scene) {
@@ -130,6 +131,7 @@ func TestHoldLastsWhileThereIsASign(t *testing.T) {
 		least, most time.Duration
 	}{
 		{"SYN", layout{workers: 3}, false, 59 * time.Second, 64 * time.Second},
+		{"SYN by IPv6", layout{workers: 3, ipv6: true}, false, 59 * time.Second, 64 * time.Second},
 		{"kubelet", layout{workers: 3, onlyUDP: true}, false, 59 * time.Second, 64 * time.Second},
 		{"none", layout{workers: 3, onlyUDP: true}, true, 9 * time.Second, 13 * time.Second},
 	} {

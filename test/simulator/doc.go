@@ -13,7 +13,8 @@
 //
 // With -v that also prints the whole timeline of each run.
 //
-// The simulator has no IPv6, no BGP and no socket filters. A stalled process stops at its next
-// read or write, and its timers go on: only a patched runtime could stop them. So code that holds
-// a mutex during I/O hangs a run, because synctest does not count a wait for a mutex as blocked.
+// The simulator has no BGP and no socket filters, and only Services have IPv6. A stalled process
+// stops at its next read or write, and its timers go on: only a patched runtime could stop them.
+// So code that holds a mutex during I/O hangs a run, because synctest does not count a wait for
+// a mutex as blocked.
 package simulator

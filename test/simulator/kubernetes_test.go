@@ -51,7 +51,7 @@ func (c *cluster) install(services int) {
 		c.putNode(n)
 	}
 	for i := range services {
-		s := &service{name: fmt.Sprint("s", i+1), address: netip.AddrFrom4([4]byte{192, 0, 2, byte(101 + i)}), local: i == services-1}
+		s := &service{name: fmt.Sprint("s", i+1), address: c.lanAddress(byte(101 + i)), local: i == services-1}
 		s.endpoints = c.nodes[:min(2, c.workers)]
 		c.services, c.addresses = append(c.services, s), append(c.addresses, s.address)
 		c.putService(s)
@@ -121,9 +121,13 @@ func (c *cluster) putService(s *service) {
 func (c *cluster) putEndpoints(s *service) {
 	o := &discoveryv1.EndpointSlice{TypeMeta: kinds["endpointslices"], AddressType: discoveryv1.AddressTypeIPv4}
 	o.ObjectMeta = metav1.ObjectMeta{Namespace: "shop", Name: s.name, Labels: map[string]string{discoveryv1.LabelServiceName: s.name}}
+	pods := "10.244.0."
+	if c.ipv6 {
+		o.AddressType, pods = discoveryv1.AddressTypeIPv6, "2001:db8:244::"
+	}
 	for i, n := range s.endpoints {
 		o.Endpoints = append(o.Endpoints, discoveryv1.Endpoint{
-			Addresses: []string{fmt.Sprint("10.244.0.", i+1)}, NodeName: &n.name, Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
+			Addresses: []string{fmt.Sprint(pods, i+1)}, NodeName: &n.name, Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
 		})
 	}
 	s.endpointsVersion = c.api.put("endpointslices", o)

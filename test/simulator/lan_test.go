@@ -3,6 +3,7 @@ package simulator
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"net"
 	"net/netip"
 	"slices"
@@ -33,7 +34,10 @@ func (m *machine) onLink(lan, side int) bool {
 	return m.runsOn(side) && m.service.up()
 }
 
-var broadcast = [6]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+// unicast tells whether a frame is for one station.
+func unicast(frame []byte) bool { return frame[0]&1 == 0 }
+
+func etherType(frame []byte) int { return int(binary.BigEndian.Uint16(frame[12:])) }
 
 // Packet implements l2.Sockets.
 func (p *process) Packet(l plan.Link, etherType int, _ []bpf.RawInstruction) (l2.Conn, error) {
@@ -54,7 +58,14 @@ func (p *process) Counter(plan.Link, int, []bpf.RawInstruction) (l2.Counter, err
 }
 
 // Reporter implements l2.Sockets.
-func (p *process) Reporter(plan.Link) (l2.Reporter, error) { panic("the simulator has no IPv6") }
+func (p *process) Reporter(plan.Link) (l2.Reporter, error) { return noSnooping{}, nil }
+
+// noSnooping reports no groups: the switch floods all multicast.
+type noSnooping struct{}
+
+func (noSnooping) Join(netip.Addr) error  { return nil }
+func (noSnooping) Leave(netip.Addr) error { return nil }
+func (noSnooping) Close() error           { return nil }
 
 // busyLink always has had a broadcast.
 type busyLink struct{}
@@ -103,26 +114,26 @@ func (s *packetSocket) Overflow() uint64                     { return 0 }
 // transmit delivers a frame as a switch does. The caller holds the mutex.
 func (n *network) transmit(side, lan int, frame []byte, arrives time.Time) {
 	dst, src := [6]byte(frame), [6]byte(frame[6:])
-	isFor := func(mac [6]byte) bool { return mac != src && (dst == mac || dst == broadcast) }
+	isFor := func(mac [6]byte) bool { return mac != src && (dst == mac || !unicast(frame)) }
 	for _, m := range n.machines {
 		if !m.onLink(lan, side) || m.process == nil {
 			continue
 		}
 		for _, s := range m.process.packets {
-			if s.lan == lan && s.etherType == etherTypeARP && isFor(s.mac) && n.carries(lan, n.sender(frame), m, frame) {
+			if s.lan == lan && s.etherType == etherType(frame) && isFor(s.mac) && n.carries(lan, n.sender(frame), m, frame) {
 				s.inbox.put(datagram{data: frame, arrives: arrives})
 			}
 		}
 	}
 	for _, c := range n.clients {
 		if lan == clientLAN && c.side == side && isFor(c.mac) && src[4] == clientLAN && n.carries(lan, n.sender(frame), nil, frame) { // not from the other client
-			c.receive(frame, n.sender(frame), n.machines[frame[27]-1])
+			c.receive(n, frame)
 		}
 	}
 }
 
 // client is a host on the LAN. Its requests show who answers. They do not feed
-// its neighbour cache, which only gratuitous ARP corrects, as on a router.
+// its neighbour cache, which only announcements correct, as on a router.
 type client struct {
 	mac  [6]byte
 	side int
@@ -140,27 +151,41 @@ func newClient(i byte) *client {
 	}
 }
 
-// ask sends an ARP request for each address. The caller holds the mutex.
+// ask asks by ARP or NDP for each address. The caller holds the mutex.
 func (c *client) ask(n *network, addresses []netip.Addr) {
 	clear(c.answers)
 	clear(c.speakers)
 	for _, a := range addresses {
-		frame := slices.Concat(broadcast[:], c.mac[:], []byte{8, 6, 0, 1, 8, 0, 6, 4, 0, 1},
-			c.mac[:], []byte{192, 0, 2, 250 + c.mac[5]}, make([]byte, 6), a.AsSlice())
-		n.transmit(c.side, clientLAN, frame, time.Now())
+		source := a.AsSlice()
+		source[len(source)-1] = 250 + c.mac[5]
+		own, _ := netip.AddrFromSlice(source) // it has the length of an address
+		n.transmit(c.side, clientLAN, l2.Question{From: c.mac[:], Source: own, Address: a}.Frame(), time.Now())
 	}
 }
 
-// receive takes in an ARP frame that offers the MAC of an owner.
-func (c *client) receive(frame []byte, speaker, owner *machine) {
-	address := netip.AddrFrom4([4]byte(frame[28:]))
+// offer returns the address and the MAC that a frame tells of: an answer, or gratuitous ARP.
+func offer(frame []byte) (netip.Addr, net.HardwareAddr, bool) {
+	if etherType(frame) != etherTypeARP || unicast(frame) {
+		return l2.ParseAnswer(frame)
+	}
+	sender, target := netip.AddrFrom4([4]byte(frame[28:])), netip.AddrFrom4([4]byte(frame[38:]))
+	return sender, frame[22:28], sender == target
+}
+
+// receive takes in a frame of a machine.
+func (c *client) receive(n *network, frame []byte) {
+	address, mac, ok := offer(frame)
+	if !ok {
+		return
+	}
+	speaker, owner := n.sender(frame), n.machines[mac[5]-1]
 	switch was := c.cache[address]; {
-	case [6]byte(frame) == c.mac:
+	case unicast(frame):
 		c.speakers[address] = append(c.speakers[address], speaker)
 		if !slices.Contains(c.answers[address], owner) {
 			c.answers[address] = append(c.answers[address], owner)
 		}
-	case address == netip.AddrFrom4([4]byte(frame[38:])):
+	default:
 		c.cache[address] = owner
 		if c.moved != nil && was != owner {
 			c.moved(address, was, owner)

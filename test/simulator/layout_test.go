@@ -25,6 +25,7 @@ type layout struct {
 	hash       bool // no homes
 	noSettling bool
 	onlyUDP    bool // no Service has a TCP port
+	ipv6       bool // the Services have IPv6 addresses; gossip and the Nodes stay on IPv4
 	gateway    bool // the clients' LAN has one
 
 	drainOnCordon bool
@@ -46,6 +47,7 @@ func drawLayout(r *rand.Rand) layout {
 		seed: r.Uint64(), losing: [...]float64{0, 0, 0.01, 0.05}[r.IntN(4)], workers: 2 + r.IntN(5),
 		majority: oneIn(3), noStandIns: oneIn(5), hash: oneIn(5), onlyUDP: oneIn(5), gateway: oneIn(2), drainOnCordon: oneIn(3),
 	}
+	l.ipv6 = l.seed%4 == 0
 	switch r.IntN(4) {
 	case 0:
 		l.bareLinks = true
@@ -66,7 +68,7 @@ const edgeLabel = "edge"
 // document returns the configuration.
 func (l layout) document() string {
 	var membership []string
-	text := "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools: [{name: lan, addresses: [192.0.2.100-192.0.2.199]}]\n"
+	text := "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools: [{name: lan, addresses: [192.0.2.100-192.0.2.199, '2001:db8::64-2001:db8::c7']}]\n"
 	if l.majority {
 		membership = append(membership, "quorum: majority")
 	}
@@ -92,6 +94,14 @@ func (l layout) document() string {
 	return text + fmt.Sprintf("membership: {%s}\nadvertisements: [{%s}]\n", strings.Join(membership, ", "), advertisement)
 }
 
+// lanAddress returns an address of the clients' LAN, in the family of the Services.
+func (l layout) lanAddress(last byte) netip.Addr {
+	if l.ipv6 {
+		return netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, 15: last})
+	}
+	return netip.AddrFrom4([4]byte{192, 0, 2, last})
+}
+
 // connect gives a machine its links.
 func (l layout) connect(m *machine) {
 	link := func(name string, index int, address netip.Addr) links.Link {
@@ -111,6 +121,10 @@ func (l layout) connect(m *machine) {
 		m.links = []links.Link{link("eth1", clientLAN, m.lan), link("eth0", managementLAN, m.address)}
 	default:
 		m.links = []links.Link{link("eth0", clientLAN, m.address)}
+	}
+	if lan := &m.links[0]; l.ipv6 && !l.bareLinks {
+		own := l.lanAddress(m.address.As4()[3])
+		lan.Addresses, lan.Prefixes = append(lan.Addresses, own), append(lan.Prefixes, netip.PrefixFrom(own, 64).Masked())
 	}
 	if l.gateway {
 		m.links[0].Gateway = gatewayAddress

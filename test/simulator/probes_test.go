@@ -15,7 +15,10 @@ import (
 // This file is what machines and the gateway do about the frames of package probe. The
 // network's mutex is held.
 
-const etherTypeARP = 0x0806
+const (
+	etherTypeARP  = 0x0806
+	etherTypeIPv6 = 0x86dd
+)
 
 const (
 	kubeletPort = 10250
@@ -38,7 +41,7 @@ type wiring struct {
 }
 
 func (n *network) carries(lan int, from, to *machine, frame []byte) bool {
-	if from != nil && to != nil && [6]byte(frame) != broadcast && n.loses() {
+	if from != nil && to != nil && unicast(frame) && n.loses() {
 		return false // all questions of package probe and their answers are such frames
 	}
 	return lan != clientLAN || n.wiring.drops == nil || !n.wiring.drops(from, to, frame)
@@ -58,7 +61,10 @@ func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done boo
 	if n.wiring.frames != nil {
 		n.wiring.frames[from]++
 	}
-	if binary.BigEndian.Uint16(frame[12:]) != etherTypeARP {
+	if etherType(frame) == etherTypeIPv6 && frame[20] == syscall.IPPROTO_ICMPV6 {
+		return false // NDP, which only announcers answer
+	}
+	if etherType(frame) != etherTypeARP {
 		n.answerSYN(from, lan, frame)
 		return true
 	}
@@ -73,13 +79,19 @@ func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done boo
 
 func (n *network) answerSYN(from *machine, lan int, frame []byte) {
 	const syn, synAck = 0x02, 0x12
-	to := n.machines[frame[5]-1]
-	if frame[47] != syn || int(frame[4]) != lan || !n.connectsOnLAN(from, to, other) || !n.wiring.forwards(to, netip.AddrFrom4([4]byte(frame[30:]))) {
+	sourceAt, size := 26, net.IPv4len
+	if etherType(frame) == etherTypeIPv6 {
+		sourceAt, size = 22, net.IPv6len
+	}
+	tcpAt := sourceAt + 2*size
+	to, source, target, tcp := n.machines[frame[5]-1], frame[sourceAt:sourceAt+size], frame[sourceAt+size:tcpAt], frame[tcpAt:]
+	address, _ := netip.AddrFromSlice(target) // it has the length of one
+	if tcp[13] != syn || int(frame[4]) != lan || !n.connectsOnLAN(from, to, other) || !n.wiring.forwards(to, address) {
 		return
 	}
-	reply := slices.Concat(frame[6:12], frame[:6], frame[12:26], frame[30:34], frame[26:30], frame[36:38], frame[34:36], frame[38:])
-	binary.BigEndian.PutUint32(reply[42:], binary.BigEndian.Uint32(frame[38:])+1)
-	reply[47] = synAck
+	reply := slices.Concat(frame[6:12], frame[:6], frame[12:sourceAt], target, source, tcp[2:4], tcp[:2], tcp[4:])
+	binary.BigEndian.PutUint32(reply[tcpAt+8:], binary.BigEndian.Uint32(tcp[4:])+1)
+	reply[tcpAt+13] = synAck
 	if !n.carries(lan, from, to, frame) || !n.carries(lan, to, from, reply) {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 // its MACs. It tells whether the frame was such a request. The network's mutex is held.
 func (n *network) answerForKernel(from *machine, lan int, frame []byte) bool {
 	to := n.at(netip.AddrFrom4([4]byte(frame[38:])))
-	if to == nil || frame[21] != 1 || [6]byte(frame) == broadcast {
+	if to == nil || frame[21] != 1 || !unicast(frame) {
 		return false
 	}
 	if n.machines[frame[5]-1] == to && int(frame[4]) == lan && to.onLink(lan, from.side) && n.carries(lan, from, to, frame) {

@@ -74,8 +74,11 @@ func (t Tally) Known() map[string]string {
 	for _, e := range known {
 		var parts []string
 		for _, s := range allSymptoms {
-			if c, used := t.Uses[Use{e.name, s}]; used {
-				parts = append(parts, fmt.Sprintf("%s %d times, %s in all", s, c.Times, c.Sum))
+			switch c, used := t.Uses[Use{e.name, s}]; {
+			case used && s == Moved:
+				parts = append(parts, fmt.Sprint("moves: ", c.Times))
+			case used:
+				parts = append(parts, fmt.Sprintf("%s: %d, for %s in all", s, c.Times, c.Sum))
 			}
 		}
 		if parts != nil {
