@@ -22,6 +22,12 @@ var simulatorFaults = []Fault{
 		Story: "test/simulator TestSwitchReboots",
 	},
 	{
+		Name: "link-returns-deaf",
+		What: "A switch reboots, and one port comes up in the wrong VLAN. The other nodes have forgotten that they heard it. " +
+			"Its addresses stay dark, with Announced True.",
+		Story: "test/simulator TestSwitchRebootsWithOnePortInTheWrongVLAN",
+	},
+	{
 		Name: "management-link-holds",
 		What: "A node loses its management link and keeps its link to the clients. " +
 			"It keeps addresses that it cannot serve, for up to a minute.",

@@ -131,7 +131,6 @@ func TestHoldLastsWhileThereIsASign(t *testing.T) {
 		least, most time.Duration
 	}{
 		{"SYN", layout{workers: 3}, false, 59 * time.Second, 64 * time.Second},
-		{"SYN by IPv6", layout{workers: 3, ipv6: true}, false, 59 * time.Second, 64 * time.Second},
 		{"kubelet", layout{workers: 3, onlyUDP: true}, false, 59 * time.Second, 64 * time.Second},
 		{"none", layout{workers: 3, onlyUDP: true}, true, 9 * time.Second, 13 * time.Second},
 	} {

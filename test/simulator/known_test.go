@@ -67,9 +67,15 @@ func TestSwitchReboots(t *testing.T) {
 	})
 }
 
+func TestSwitchRebootsWithOnePortInTheWrongVLAN(t *testing.T) {
+	stillFails(t, "link-returns-deaf", layout{workers: 3, secondLink: true, hash: true}, func(c *cluster) episode {
+		return episode{spans: []span{{switchOff(c, nil), 0, 10 * sec}, {serviceLinkDeaf(c, c.ownerOfLocal(), nil), 5 * sec, 45 * sec}}}
+	})
+}
+
 // The node that loses the link also owns the address of the Service with the policy Local.
 func TestManagementLinkDies(t *testing.T) {
-	stillFails(t, "management-link-holds", layout{workers: 3, secondLink: true}, func(c *cluster) episode {
+	stillFails(t, "management-link-holds", layout{workers: 3, secondLink: true, ipv6: true}, func(c *cluster) episode {
 		return episode{spans: []span{{managementLinkDown(c, c.ownerOfLocal(), nil), 0, 20 * sec}}}
 	})
 }

@@ -14,6 +14,13 @@ var known = []exemption{
 		},
 	},
 	{
+		name:   "link-returns-deaf",
+		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.forgotten(f.Hits)
+		},
+	},
+	{
 		name:   "management-link-holds",
 		allows: allowances{Dark: time.Minute, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool { return f.is(ManagementLinkDown) && o.touches(f) },
