@@ -62,7 +62,7 @@ var admitted = []exemption{
 		},
 	},
 	{ // A new announcer waits 2 s for contact with another. Then it probes, as a minority does.
-		name: "announcer-starts-alone", page: "election.md#partitions",
+		name: "announcer-starts-alone", page: "membership.md#stand-ins",
 		allows: allowances{Dark: 3 * time.Second}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			return f.endsProcess() && o.over(f) && !o.candidates().Meets(o.ago(regroupWithin).now().Running) && f.Hits.Meets(o.candidates())
