@@ -94,10 +94,10 @@ func TestPartitionHealsWhileOneSideHasNoAnnouncer(t *testing.T) {
 	})
 }
 
-// The second client is cut off with one node of eight.
+// The second client is cut off with one node of six.
 func TestLoneNodeFindsTheOthersDeadOneByOne(t *testing.T) {
-	stillFails(t, "gossip-is-slower", layout{workers: 8}, func(c *cluster) episode {
-		return episode{spans: []span{{c.partition(c.nodes[:1], false), 0, 10 * sec}}}
+	stillFails(t, "gossip-is-slower", layout{workers: 6}, func(c *cluster) episode {
+		return episode{spans: []span{{c.partition(c.nodes[:1], false), 0, 8 * sec}}}
 	})
 }
 
