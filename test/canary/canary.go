@@ -8,8 +8,9 @@
 // A canary is a small Go process beside the lab. It has a thread on each CPU that asks to be
 // woken fifty times a second, and notes how late that was. So it suffers what the lab's
 // processes suffer: a host that pauses the machine or takes one CPU away, and a long queue for
-// a CPU. Load alone is no stall. The canary knows nothing of the product, so neither a fault
-// of the product nor a process that a test stops on purpose can make a trial void.
+// a CPU. Load alone is no stall, even if it makes all work slow. The canary knows nothing of
+// the product, so neither a fault of the product nor a process that a test stops on purpose
+// can make a trial void.
 package canary
 
 import (

@@ -7,6 +7,10 @@ var otherFaults = []Fault{
 		What: "A node has lost the API server while another dies or stalls. It misses the new homes, so an address can be dark or have two MACs until its watch is back. 11 s were seen.",
 	},
 	{
+		Name: "control-plane-families-split",
+		What: "Control-plane machines that cannot gossip probe for each address separately. After the owner has gone, one may take the IPv4 address and another the IPv6 address. Both work.",
+	},
+	{
 		Name: "idle-cpu",
 		What: "An idle announcer of a big cluster needs 1.7 % of a core, where 1 % is promised. Only make soak can tell.",
 	},
