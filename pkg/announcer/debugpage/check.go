@@ -35,6 +35,10 @@ type CheckedPort struct {
 	Port    uint16 // zero: the Service was not tried
 	State   PortState
 	Why     string `json:",omitempty"` // it was not tried
+
+	// Of the SYNs that were Sent, some Opened the port and some were Refused. State is the best
+	// outcome. Older announcers stop at the first that opens, and count nothing.
+	Sent, Opened, Refused int `json:",omitempty"`
 }
 
 // PortState is the outcome of a SYN.

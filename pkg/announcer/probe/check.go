@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -21,6 +23,10 @@ const (
 	// after an answer: a second station may answer too.
 	attempts = 3
 	askGap   = 100 * time.Millisecond
+
+	// A port gets attempts rounds of synsAtOnce. kube-proxy chooses a pod for each SYN, so
+	// it takes several to see that only some pods are reached.
+	synsAtOnce = 3
 
 	portsAtMost = 8 // of one address
 )
@@ -94,9 +100,9 @@ func (p *Prober) check(ctx context.Context, d *decision, address netip.Addr) deb
 		}
 		asking.Go(func() { l.Answers, l.Hello = w.resolve(ctx, d, v) })
 		for j := range l.Ports {
-			asking.Go(func() {
-				w.tryPort(ctx, &l.Ports[j], netip.AddrPortFrom(address, l.Ports[j].Port), path.MAC, d.ownAddresses())
-			})
+			to := netip.AddrPortFrom(address, l.Ports[j].Port)
+			syn := func(ctx context.Context) (evidence.Port, error) { return w.syn(ctx, path.MAC, to, d.ownAddresses()) }
+			asking.Go(func() { tryPort(ctx, &l.Ports[j], syn) })
 		}
 	}
 	asking.Wait()
@@ -174,15 +180,46 @@ func (w *wire) resolve(ctx context.Context, d *decision, v *plan.Verdict) (stati
 	return stations, hello
 }
 
-// tryPort fills in the state of a port, unless it is not to be tried.
-func (w *wire) tryPort(ctx context.Context, p *debugpage.CheckedPort, to netip.AddrPort, mac string, own []netip.Addr) {
-	states := [...]debugpage.PortState{evidence.Silent: debugpage.PortSilent, evidence.Open: debugpage.PortOpen, evidence.Closed: debugpage.PortClosed}
-	for i := 0; i < attempts && p.Why == "" && p.State != debugpage.PortOpen; i++ {
-		waiting, cancel := context.WithTimeout(ctx, evidence.AnswerWithin)
-		outcome, err := w.syn(waiting, mac, to, own)
-		cancel()
-		if p.State = states[outcome]; err != nil {
-			p.State, p.Why = debugpage.PortNotTried, err.Error()
+// A synSender sends one SYN, and waits for its outcome until ctx ends.
+type synSender func(ctx context.Context) (evidence.Port, error)
+
+// tryPort fills in what comes of the SYNs to a port, unless it is not to be tried.
+func tryPort(ctx context.Context, p *debugpage.CheckedPort, syn synSender) {
+	if p.Why != "" {
+		return
+	}
+	counts := map[evidence.Port]int{}
+	for range attempts {
+		outcomes, err := synRound(ctx, syn)
+		if err != nil {
+			p.Why = err.Error()
+			return
+		}
+		for _, outcome := range outcomes {
+			counts[outcome]++
 		}
 	}
+	switch p.Sent, p.Opened, p.Refused = attempts*synsAtOnce, counts[evidence.Open], counts[evidence.Closed]; {
+	case p.Opened > 0:
+		p.State = debugpage.PortOpen
+	case p.Refused > 0:
+		p.State = debugpage.PortClosed
+	default:
+		p.State = debugpage.PortSilent
+	}
+}
+
+// synRound sends SYNs at once, and waits for their outcomes.
+func synRound(ctx context.Context, syn synSender) (outcomes [synsAtOnce]evidence.Port, err error) {
+	ctx, cancel := context.WithTimeout(ctx, evidence.AnswerWithin)
+	defer cancel()
+	var round errgroup.Group
+	for i := range outcomes {
+		round.Go(func() (err error) {
+			outcomes[i], err = syn(ctx)
+			return err
+		})
+	}
+	err = round.Wait()
+	return outcomes, err
 }
