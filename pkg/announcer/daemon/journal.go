@@ -24,6 +24,14 @@ func openJournal(o Options) *journal.Journal {
 	return journal.Open(journal.Options{Node: o.Node, Version: version.String(), File: file, Log: o.Log})
 }
 
+// withheldAddresses returns those that the speaker does not claim yet, sorted.
+func withheldAddresses(speaker layer2Speaker) (out []netip.Addr) {
+	for _, w := range speaker.Withheld() {
+		out = append(out, w.Address)
+	}
+	return out
+}
+
 // conflictLookout collects conflicts for the journal. Those of other nodes it reads from the
 // conditions, so that they are not lost with the node that saw them.
 type conflictLookout struct {

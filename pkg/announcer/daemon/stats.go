@@ -60,7 +60,7 @@ func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 	})
 	lookout := conflictLookout{observed: conditionSink{world: p.world}.observed}
 	return page, func(pass announcer.Pass) {
-		p.journal.Observe(pass, lookout.all(pass, conflicts(p.speaker)))
+		p.journal.Observe(pass, lookout.all(pass, conflicts(p.speaker)), withheldAddresses(p.speaker)...)
 		page.Observe(status.Pass(pass))
 		if !p.observeOnly { // what Services say is up to those who announce
 			p.conditions.Observe(status.Pass(pass), p.speaker.Answering(), conflicts(p.speaker))

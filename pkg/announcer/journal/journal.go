@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -68,15 +69,16 @@ func Open(o Options) *Journal {
 	return j
 }
 
-// Observe notes what a pass has brought, and the conflicts that are known now. It
-// does not wait for the disk.
-func (j *Journal) Observe(p announcer.Pass, conflicts []Conflict) {
+// Observe notes what a pass has brought, and the conflicts that are known now. Withheld
+// are the addresses, sorted, that the speaker leaves to another station or still asks for.
+// Observe does not wait for the disk.
+func (j *Journal) Observe(p announcer.Pass, conflicts []Conflict, withheld ...netip.Addr) {
 	if p.Snapshot.Node == "" {
 		return
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.add(j.witness.see(p, conflicts)...)
+	j.add(j.witness.see(p, conflicts, withheld)...)
 }
 
 // add appends entries. The caller holds the mutex.

@@ -200,3 +200,29 @@ func TestServicesThatComeAndGoDoNotPushOutAFailover(t *testing.T) {
 		}
 	})
 }
+
+func TestMoveToThisNodeIsNotedWhenItAnswers(t *testing.T) {
+	alone := func(changes ...plan.Change) announcer.Pass {
+		p := atRest()
+		p.Snapshot.Isolated, p.Changes = true, changes
+		return p
+	}
+	elected := plan.Change{Address: address, From: "n3", To: "n1", Why: plan.CauseStandInEnded}
+	for want, then := range map[string]announcer.Pass{
+		", move n3 n1 stand-in ended": alone(),
+		"":                            alone(plan.Change{Address: address, From: "n1", To: "n3", Why: plan.CauseNodeAvailable}),
+	} {
+		j := Open(Options{Node: "n1", Log: slog.New(slog.DiscardHandler)})
+		j.Observe(alone(), nil)
+		before := served(t, j, "")
+		j.Observe(alone(elected), nil, address)
+		j.Observe(alone(), nil, address)
+		if got := served(t, j, ""); got != before {
+			t.Errorf("while n3 answers: %s", got)
+		}
+		j.Observe(then, nil)
+		if got := served(t, j, ""); got != before+want {
+			t.Errorf("got %s, want %s", got, before+want)
+		}
+	}
+}

@@ -27,13 +27,16 @@ type witness struct {
 	drained   map[string]bool
 	standIns  map[[2]string]bool // owner and stand-in
 	conflicts map[netip.Addr]Conflict
+	untaken   map[netip.Addr]plan.Change // moves to this node, while it leaves the address to another
 
 	// What the entries say, also those of earlier processes.
 	hash string
 	down map[string]*debugpage.Outage
 }
 
-func newWitness() witness { return witness{down: map[string]*debugpage.Outage{}} }
+func newWitness() witness {
+	return witness{down: map[string]*debugpage.Outage{}, untaken: map[netip.Addr]plan.Change{}}
+}
 
 // remember takes in an entry of the journal.
 func (w *witness) remember(e debugpage.Entry) {
@@ -64,10 +67,13 @@ func (w *witness) outages(self string) (out []debugpage.Outage) {
 }
 
 // see returns what is new in a pass, causes before their effects.
-func (w *witness) see(p announcer.Pass, conflicts []Conflict) []debugpage.Entry {
+func (w *witness) see(p announcer.Pass, conflicts []Conflict, withheld []netip.Addr) []debugpage.Entry {
 	s := p.Snapshot
 	confidence := s.Confidence()
-	entries := slices.Concat(w.seeSelf(s, confidence), w.seeMembers(s), w.seeDrains(s), w.seeStandIns(p), w.seeMoves(p), w.seeConflicts(p, conflicts))
+	if confidence == plan.Sure {
+		withheld = nil // for a conflict, which has its own entry
+	}
+	entries := slices.Concat(w.seeSelf(s, confidence), w.seeMembers(s), w.seeDrains(s), w.seeStandIns(p), w.seeMoves(p, withheld), w.seeConflicts(p, conflicts))
 	for i := range entries {
 		e := &entries[i]
 		e.Time, e.Doubtful = cmp.Or(e.Time, p.Started), confidence != plan.Sure
@@ -157,10 +163,32 @@ func (w *witness) seeStandIns(p announcer.Pass) (out []debugpage.Entry) {
 }
 
 // seeMoves notes the changes of owner. What the first pass finds on other nodes was so before.
-func (w *witness) seeMoves(p announcer.Pass) (out []debugpage.Entry) {
+// A move to this node is noted when the address is no longer withheld. If the old owner
+// answers until the plan changes again, nothing has moved.
+func (w *witness) seeMoves(p announcer.Pass, withheld []netip.Addr) (out []debugpage.Entry) {
+	note := func(c plan.Change) {
+		out = debugpage.Gather(out, debugpage.Entry{Kind: debugpage.Moved, From: c.From, To: c.To, Cause: c.Why}, debugpage.Held{Address: c.Address, Services: c.Services})
+	}
+	waits := func(address netip.Addr) bool {
+		_, found := slices.BinarySearchFunc(withheld, address, netip.Addr.Compare)
+		return found
+	}
 	for _, c := range p.Changes {
-		if c.From != c.To && (w.decided || c.To == p.Snapshot.Node) {
-			out = debugpage.Gather(out, debugpage.Entry{Kind: debugpage.Moved, From: c.From, To: c.To, Cause: c.Why}, debugpage.Held{Address: c.Address, Services: c.Services})
+		_, neverTaken := w.untaken[c.Address]
+		switch {
+		case c.From == c.To:
+		case neverTaken:
+			delete(w.untaken, c.Address)
+		case c.To == p.Snapshot.Node && waits(c.Address):
+			w.untaken[c.Address] = c
+		case w.decided || c.To == p.Snapshot.Node:
+			note(c)
+		}
+	}
+	for _, address := range slices.SortedFunc(maps.Keys(w.untaken), netip.Addr.Compare) {
+		if !waits(address) {
+			note(w.untaken[address])
+			delete(w.untaken, address)
 		}
 	}
 	return out

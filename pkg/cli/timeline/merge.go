@@ -5,7 +5,8 @@
 //
 //  1. Like entries of different journals at about the same time are one.
 //  2. Whoever takes an address, stands in or sees a conflict knows best. Others count
-//     only if that node's journal is missing or has a gap there.
+//     only if that node's journal is missing or has a gap there. A node that was cut off
+//     still knows which addresses it took.
 //  3. What a node in doubt says of another is dropped if that one was running and had none.
 package timeline
 
@@ -52,7 +53,7 @@ func Merge(journals []Journal) []debugpage.Entry {
 		}
 	}
 	slices.SortStableFunc(reports, byTime)
-	reports = slices.DeleteFunc(reports, func(r report) bool { return r.Doubtful && r.refuted(lives) })
+	reports = slices.DeleteFunc(reports, func(r report) bool { return r.Doubtful && r.refuted(lives) || r.keptServing(lives) })
 	var facts []report
 	for _, same := range clusters(reports) {
 		if r, ok := believe(same, lives); ok {
@@ -123,11 +124,31 @@ func lifeOf(node string, entries []debugpage.Entry) (l life) {
 	return l
 }
 
-// attests tells whether the announcer is known to have run at a time, and was not cut
-// off. Nothing is known between the last entry of a process and the start of the next.
-func (l life) attests(at time.Time) bool {
+// during returns how the announcer was at a time, and whether it is known to have run.
+// Nothing is known between the last entry of a process and the start of the next.
+func (l life) during(at time.Time) (m moment, ran bool) {
 	next := sort.Search(len(l), func(i int) bool { return l[i].at.After(at) })
-	return next > 0 && !l[next-1].cutOff && (next == len(l) || !l[next].started)
+	if next == 0 || next < len(l) && l[next].started {
+		return moment{}, false
+	}
+	return l[next-1], true
+}
+
+// attests tells whether the announcer is known to have run at a time, and was not cut off.
+func (l life) attests(at time.Time) bool {
+	m, ran := l.during(at)
+	return ran && !m.cutOff
+}
+
+// keptServing tells whether a report says that an address went dark because its owner's
+// announcer was missed, while that one ran and only heard nobody.
+func (r report) keptServing(lives map[string]life) bool {
+	missed := r.Cause == plan.CauseAnnouncerLost || r.Cause == plan.CauseStandInEnded
+	if r.Kind != debugpage.Moved || r.To != "" || r.From == r.by || !missed {
+		return false
+	}
+	m, ran := lives[r.From].during(r.Time)
+	return ran && (m.cutOff || lives[r.From].missed(r.Time))
 }
 
 // refuted tells whether a report blames a node that was well.
@@ -195,10 +216,10 @@ func (r report) author() string {
 func believe(same []report, lives map[string]life) (report, bool) {
 	r := same[0]
 	own := slices.IndexFunc(same, func(o report) bool { return o.by == r.author() || r.Kind == debugpage.Up && o.by == r.Node })
-	switch {
+	switch m, ran := lives[r.author()].during(r.Time); {
 	case own >= 0:
 		r = same[own]
-	case lives[r.author()].attests(r.Time):
+	case ran && (!m.cutOff || r.Kind == debugpage.Moved):
 		return r, false
 	}
 	return r, true

@@ -69,6 +69,11 @@ func TestMerge(t *testing.T) {
 			journal("n1", of(11, debugpage.CutOff, "n1"), doubtful(down(12, "n2", silent)), doubtful(move(12, "n2", "n1", silent)), of(50, up, "n2")),
 			journal("n2", down(10, "n1", silent)),
 		}, "10 n1: machine silent | 11 n1: hears half of the announcers or fewer"},
+		"nodes that do not hear each other move nothing": {[]Journal{
+			journal("n1", of(5, debugpage.CutOff, "n1"), doubtful(move(20, "n2", "n3", plan.CauseStandInEnded))),
+			journal("n2", of(5, debugpage.CutOff, "n2")),
+			journal("n3", of(5, debugpage.CutOff, "n3"), doubtful(move(21, "n2", "", plan.CauseStandInEnded))),
+		}, "5 n1: hears half of the announcers or fewer | 5 n2: hears half of the announcers or fewer | 5 n3: hears half of the announcers or fewer"},
 		"the survivor of two is believed": {[]Journal{
 			journal("n1", of(60, up, "n1")), journal("n2", doubtful(down(10, "n1", silent)), doubtful(move(11, "n1", "n2", silent))),
 		}, "10 n1: machine silent | 11 n1 -> n2, machine silent | 60 n1: announcer back"},
