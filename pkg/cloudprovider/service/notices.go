@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 )
 
 // notices returns what does not work as a Service's owner expects, although it gets its
@@ -17,9 +20,28 @@ func notices(svc *v1.Service, addresses []netip.Addr) []event {
 		out = append(out, event{v1.EventTypeWarning, reasonRangesIgnored, open})
 	}
 	if unknown := unknownAnnotations(svc); len(unknown) > 0 {
+		for i, name := range unknown {
+			unknown[i] += meantBy(name)
+		}
 		out = append(out, event{v1.EventTypeWarning, reasonUnknown, "not understood: " + strings.Join(unknown, ", ")})
 	}
 	return out
+}
+
+// meantBy says what was most likely meant by an annotation that is not understood.
+func meantBy(annotation string) string {
+	choices := []string{config.AnnotationMarkDeadPods, config.AnnotationEgress, config.AnnotationStayWithPod}
+	if slices.Contains(choices, annotation) {
+		return ` (its value must be "true" or "false")`
+	}
+	var names []string
+	for _, known := range slices.Concat(wish.Words(nil), choices, []string{config.AnnotationIgnore}) {
+		names = append(names, strings.TrimPrefix(known, prefix))
+	}
+	if name := config.Suggest(strings.TrimPrefix(annotation, prefix), names); name != "" {
+		return " (did you mean " + prefix + name + "?)"
+	}
+	return ""
 }
 
 // openDespiteRanges says why a Service's source ranges may not shut anybody out, or

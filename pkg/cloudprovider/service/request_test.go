@@ -155,3 +155,13 @@ func TestUnknownAnnotationsAreThoseUnderOurPrefixOnly(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestUnknownAnnotationGetsASuggestion(t *testing.T) {
+	for name, want := range map[string]string{
+		"adresses": " (did you mean ccm-baremetal.io/addresses?)", "egress": ` (its value must be "true" or "false")`, "colour": "",
+	} {
+		if got := meantBy(prefix + name); got != want {
+			t.Errorf("%s: %q, want %q", name, got, want)
+		}
+	}
+}
