@@ -20,12 +20,22 @@ type Nodes struct {
 	GoneSightings int              // and how often it must have been seen in that time
 	OffAfter      time.Duration    // for how long a machine must have been seen to be off
 	DeadAfter     time.Duration    // for how long a machine must be silent before its pods are marked not ready; 0: never
+	MarkPodsOf    MarkScope        // which Services that applies to, besides those that opt in
 	Metal3        Metal3           // of no meaning unless Source is SourceMetal3
 
 	// InitializeForeign treats Nodes with another provider's ID, such as proxmox://,
 	// as ours. They keep that ID.
 	InitializeForeign bool
 }
+
+// MarkScope says which Services have their pods on a dead node marked without asking for it.
+type MarkScope string
+
+// The scopes. Changing a value is an API change.
+const (
+	OwnServices MarkScope = "ownServices" // those with an address of ours
+	AllServices MarkScope = "allServices"
+)
 
 // NodeSource says where machines are known from, besides the inventory.
 type NodeSource string

@@ -135,7 +135,11 @@ func (m *Marker) pass(ctx context.Context) error {
 // the pods of those that are dead.
 func (m *Marker) settle(ctx context.Context, suspects []decide.Node) error {
 	defer wake(m.act) // for the reports that came meanwhile
-	pods, err := readPods(ctx, m.o.Client, suspects)
+	scope := config.OwnServices
+	if c := m.o.Config(); c != nil {
+		scope = c.Nodes.MarkPodsOf
+	}
+	pods, err := readPods(ctx, m.o.Client, suspects, scope)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ type pod struct {
 }
 
 // readPods returns the ready pods on nodes with their Services, by node.
-func readPods(ctx context.Context, client kubernetes.Interface, nodes []decide.Node) (map[string][]*pod, error) {
+func readPods(ctx context.Context, client kubernetes.Interface, nodes []decide.Node, scope config.MarkScope) (map[string][]*pod, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestsWithin)
 	defer cancel()
 	byNode, byNamespace := map[string][]*pod{}, map[string][]*pod{}
@@ -61,7 +61,7 @@ func readPods(ctx context.Context, client kubernetes.Interface, nodes []decide.N
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(workers)
 	for namespace, pods := range byNamespace {
-		reads.Go(func() error { return addServices(ctx, client, namespace, pods) })
+		reads.Go(func() error { return addServices(ctx, client, namespace, pods, scope) })
 	}
 	return byNode, reads.Wait()
 }
@@ -79,13 +79,13 @@ func replicated(p *v1.Pod) bool {
 }
 
 // addServices tells the pods of one namespace which Services select them.
-func addServices(ctx context.Context, client kubernetes.Interface, namespace string, pods []*pod) error {
+func addServices(ctx context.Context, client kubernetes.Interface, namespace string, pods []*pod, scope config.MarkScope) error {
 	services, selected := map[string]decide.Service{}, map[string][]*pod{}
 	err := eachService(ctx, client, namespace, func(svc *v1.Service) {
 		selector := labels.ValidatedSetSelector(svc.Spec.Selector)
 		for _, p := range pods {
 			if len(selector) > 0 && svc.Spec.Type != v1.ServiceTypeExternalName && selector.Matches(labels.Set(p.object.Labels)) {
-				services[svc.Name] = decide.Service{Name: svc.Name, Served: served(svc), Choice: choiceOf(svc)}
+				services[svc.Name] = decide.Service{Name: svc.Name, Covered: covered(svc, scope), Choice: choiceOf(svc)}
 				selected[svc.Name] = append(selected[svc.Name], p)
 			}
 		}
@@ -94,7 +94,7 @@ func addServices(ctx context.Context, client kubernetes.Interface, namespace str
 		return err
 	}
 	names := slices.Sorted(maps.Keys(services))
-	if !slices.ContainsFunc(names, func(name string) bool { return services[name].Served }) {
+	if !slices.ContainsFunc(names, func(name string) bool { return services[name].WantsMarks() }) {
 		return nil
 	}
 	readyOn, err := readEndpoints(ctx, client, namespace, names)
@@ -124,10 +124,10 @@ func eachService(ctx context.Context, client kubernetes.Interface, namespace str
 	}
 }
 
-// served tells whether a mark would keep requests to an address of ours from the pod.
-func served(svc *v1.Service) bool {
-	return svc.Spec.Type == v1.ServiceTypeLoadBalancer && !svc.Spec.PublishNotReadyAddresses &&
-		meta.IsStatusConditionTrue(svc.Status.Conditions, config.ConditionAllocated)
+// covered tells whether a Service is in the scope, and a mark would keep its requests from the pod.
+func covered(svc *v1.Service, scope config.MarkScope) bool {
+	ours := svc.Spec.Type == v1.ServiceTypeLoadBalancer && meta.IsStatusConditionTrue(svc.Status.Conditions, config.ConditionAllocated)
+	return (ours || scope == config.AllServices) && !svc.Spec.PublishNotReadyAddresses
 }
 
 // choiceOf takes a value that it does not understand for a no.

@@ -11,18 +11,21 @@ type Pod struct {
 // A Service is what a mark would affect.
 type Service struct {
 	Name    string
-	Served  bool // it has an address of ours
+	Covered bool // nodes.markPodsOf includes it: by default, it has an address of ours
 	Choice  Choice
 	ReadyOn []string // the nodes of its ready endpoints
 }
+
+// WantsMarks tells whether the Service is a reason to mark pods.
+func (s Service) WantsMarks() bool { return s.Covered || s.Choice == OptIn }
 
 // Choice is what a Service says about marking its pods.
 type Choice int
 
 // The choices.
 const (
-	Default Choice = iota // pods of ReplicaSets and DaemonSets
-	OptIn                 // all pods; counts only on Services that we serve
+	Default Choice = iota // pods of ReplicaSets and DaemonSets, if the Service is covered
+	OptIn                 // all pods; counts on any Service
 	OptOut                // none; counts on any Service
 )
 
@@ -32,27 +35,22 @@ type Action string
 // The actions.
 const (
 	Mark          Action = "Mark"
-	NotServed     Action = "NotServed"     // no Service of ours selects it
+	NotServed     Action = "NotServed"     // none of its Services is covered or opts in
 	OptedOut      Action = "OptedOut"      // one of its Services forbids it
-	NotReplicated Action = "NotReplicated" // and no Service of ours opts in
+	NotReplicated Action = "NotReplicated" // and none of its Services opts in
 	LastEndpoint  Action = "LastEndpoint"  // one of its Services has no ready endpoint on a living node
 )
 
 // ForPod decides about a pod, given the nodes that seem dead. It also returns the
 // name of the Service that prevents a mark, if one does.
 func ForPod(p Pod, down map[string]bool) (Action, string) {
-	served, eligible := false, p.Replicated
-	for _, s := range p.Services {
-		served = served || s.Served
-		eligible = eligible || s.Served && s.Choice == OptIn
-	}
-	if !served {
+	if !slices.ContainsFunc(p.Services, Service.WantsMarks) {
 		return NotServed, ""
 	}
 	if i := slices.IndexFunc(p.Services, func(s Service) bool { return s.Choice == OptOut }); i >= 0 {
 		return OptedOut, p.Services[i].Name
 	}
-	if !eligible {
+	if !p.Replicated && !slices.ContainsFunc(p.Services, func(s Service) bool { return s.Choice == OptIn }) {
 		return NotReplicated, ""
 	}
 	for _, s := range p.Services {

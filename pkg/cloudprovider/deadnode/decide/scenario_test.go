@@ -97,7 +97,7 @@ func TestPods(t *testing.T) {
 			for _, word := range words[1:] {
 				switch word {
 				case "ours":
-					s.Served = true
+					s.Covered = true
 				case "opt-in":
 					s.Choice = OptIn
 				case "opt-out":
