@@ -63,6 +63,7 @@ func TestLatencyIsThatOfTheFirstAddress(t *testing.T) {
 	api.create(lb("new", created(0)))
 	api.awaitAddress(t, "web/new")
 	l.settle(t)
+	l.stop() // a sample is counted after its write, and Run waits for the writers
 	families, err := registry.Gather()
 	if err != nil || len(families) != 1 {
 		t.Fatalf("%v, %v", families, err)

@@ -79,6 +79,7 @@ func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
 		c.queue.Forget(key)
 		return nil
 	}
+	c.waitingSince.start(svc, now) // a resync can find a Service before its event is handled
 	if c.takeRefused(key) {
 		c.balancer.Revert(svc, now)
 		c.queue.AddRateLimited(key)
