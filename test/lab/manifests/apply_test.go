@@ -2,6 +2,7 @@ package manifests
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -150,9 +151,9 @@ func makeNamespace(t *testing.T, name string) {
 		return err
 	})
 	t.Cleanup(func() {
-		if err := namespaces.Delete(context.Background(), name, metav1.DeleteOptions{}); err != nil {
-			t.Error(err)
-		}
+		// A namespace takes seconds to go. Its Services would get addresses from the next test.
+		_, err := cluster.Kubectl(expect.Bounded(t), "--namespace", name, "delete", "services", "--all")
+		expect.Must(t, errors.Join(err, namespaces.Delete(context.Background(), name, metav1.DeleteOptions{})))
 	})
 }
 
