@@ -139,8 +139,9 @@ func (c *cluster) cutPower(t *testing.T) {
 	}
 	shared := repeat(t, 100*time.Millisecond, c.readyz(t, endpoint))
 	c.owner(t, machines...)
-	time.Sleep(time.Second)
-	first := successes(t, slices.Concat(direct[0].Stop(), direct[1].Stop(), direct[2].Stop()))[0]
+	expect.Eventually(t, "an answer", c.readyz(t, endpoint))
+	time.Sleep(time.Second) // so that both kinds of series have tried since
+	first := successes(t, observe.StopAll(direct...))[0]
 	delay := successes(t, shared.Stop())[0].Sub(first)
 	t.Logf("the address answered %v after the first API server", delay.Round(time.Millisecond))
 	if limit := soak(10*time.Second, 2*time.Second); delay > limit {

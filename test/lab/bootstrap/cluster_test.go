@@ -140,10 +140,12 @@ func (c *cluster) owner(t *testing.T, nodes ...string) (owner string) {
 			if i == 0 {
 				owner = r.Owner
 			}
+			agrees := owner != "" && len(r.Machines) == len(nodes) // a process that has just started lists none
 			for _, m := range r.Machines {
-				if owner == "" || len(r.Machines) != len(nodes) || !m.Ready || m.Passive || (m.Term > 0) != (m.Name == owner) {
-					return fmt.Errorf("%s reports %s", node, body)
-				}
+				agrees = agrees && m.Ready && !m.Passive && (m.Term > 0) == (m.Name == owner)
+			}
+			if !agrees {
+				return fmt.Errorf("%s reports %s", node, body)
 			}
 		}
 		return nil
