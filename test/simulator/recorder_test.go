@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
@@ -169,6 +170,7 @@ func (r *recorder) sampleAddress(s *service) judge.Address {
 		Announced: announced.Status == metav1.ConditionTrue,
 		Named:     named(config.ParseOwnerReports(announced.Message)[s.address].Owner),
 		Conflict:  announced.Reason == status.AddressConflict,
+		Unheard:   announced.Reason == string(plan.Unheard),
 	}
 	for i, c := range r.clients {
 		asker := r.clients[c.side]

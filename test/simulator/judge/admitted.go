@@ -14,6 +14,7 @@ const (
 	defend       = 10 * time.Second // between an owner's answers to another member's announcements
 	refresh      = time.Minute      // gratuitousRefresh
 	unheardAfter = 6 * time.Second  // until a link that nobody hears ranks last
+	heardAfter   = 30 * time.Second // until it no longer does
 	staleAfter   = 30 * time.Second // until a node without an API server ranks lower
 
 	// proxyClears is a healthy minute, and the wait for a look at kube-proxy before and after it.
@@ -55,8 +56,11 @@ var admitted = []exemption{
 	},
 	{ // The address fails over to a node that is gone too, and has to be found in turn.
 		name: "successor-fails-too", page: "membership.md#failure-detection",
-		allows: allowances{Dark: byGossip}, after: byGossip,
+		allows: allowances{Dark: byGossip, Moved: times(2)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
+			if o.symptom == Moved {
+				return f.cutsOff() && f.Hits.Len() > 1 && o.touches(f) && !o.over(f) && !o.began(f, regroupWithin)
+			}
 			return f.disturbs() && f.Hits.Meets(o.Workers&^o.holders) && o.undetected(f) &&
 				o.lately(byGossip, func(first Fault) bool { return first != f && o.touches(first) })
 		},
@@ -65,7 +69,8 @@ var admitted = []exemption{
 		name: "announcer-starts-alone", page: "membership.md#stand-ins",
 		allows: allowances{Dark: 3 * time.Second}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
-			return f.endsProcess() && o.over(f) && !o.candidates().Meets(o.ago(regroupWithin).now().Running) && f.Hits.Meets(o.candidates())
+			return f.endsProcess() && o.over(f) && f.Hits.Meets(o.candidates()) &&
+				o.within(regroupWithin, func(p place) bool { return !o.candidates().Meets(p.now().Running) })
 		},
 	},
 	{ // A minority leaves the address to whoever answers, and asks again every 5 s.
@@ -135,6 +140,13 @@ var admitted = []exemption{
 			return f.is(ChangeRules) || f.disturbs() && o.within(o.StandIn+regroupWithin, func(p place) bool { return f.affects.Meets(p.now().Older) })
 		},
 	},
+	{ // The rules of older releases leave a node out that later ones only rank lower.
+		name: "older-rules-leave-out", page: "election.md#the-rule",
+		allows: allowances{Dark: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			return f.is(NoNetwork, Taint) && o.candidates()&^f.Hits == 0 && o.now().Older != 0
+		},
+	},
 	{ // An address that has no new home yet may go back: when the node returns, and when it has settled.
 		name: "node-returns", page: "placement.md#limits",
 		allows: allowances{Moved: times(2)}, after: time.Hour,
@@ -189,8 +201,13 @@ var admitted = []exemption{
 		allows: allowances{WrongCondition: time.Minute},
 		eachOutage: func(o outage) bool {
 			first := o.ago(o.lasted())
-			return first.within(regroupWithin, place.hasRivalWriters) || first.moves(time.Second) > 1
+			return first.within(regroupWithin, place.hasRivalWriters) || first.moves(time.Second) > 1 || first.overwritten()
 		},
+	},
+	{ // A link counts as unheard until it has replied for 30 s.
+		name: "unheard-clears", page: "layer2.md#checks-between-nodes",
+		allows: allowances{WrongCondition: heardAfter + unheardAfter}, after: heardAfter + unheardAfter,
+		covers: func(o outage, f Fault) bool { return f.is(ServiceLinkDeaf) && o.touches(f) && o.state().Unheard },
 	},
 	{ // The report of a conflict clears after two minutes.
 		name: "conflict-clears", page: "troubleshooting.md#address-conflict",

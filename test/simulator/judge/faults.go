@@ -54,6 +54,9 @@ func (o outage) hitsCandidate(f Fault) bool { return f.Hits.Meets(o.Workers & o.
 // began tells whether the fault began at least so long ago.
 func (o outage) began(f Fault, ago time.Duration) bool { return o.at() >= f.From+ago }
 
+// before returns the place just before the fault began.
+func (o outage) before(f Fault) place { return o.ago(o.at() - f.From + 2*Every) }
+
 // over tells whether the fault has ended.
 func (o outage) over(f Fault) bool { return o.at() >= f.Until }
 
@@ -69,7 +72,7 @@ func (o outage) overlaps(f Fault) bool {
 
 // echoDecides tells whether the members can find the silent machines of a fault by echo requests.
 func (o outage) echoDecides(f Fault) bool {
-	return 2*f.Hits.Len() < o.Announcers.Len() && o.client == 0 && o.now().Echoless == 0 && !o.overlaps(f)
+	return 2*f.Hits.Len() < o.Announcers.Len() && o.client == 0 && o.before(f).now().Echoless|o.now().Echoless == 0 && !o.overlaps(f)
 }
 
 // held tells whether the manual promises a stand-in for the holders of the address.
@@ -79,7 +82,7 @@ func (o outage) held(f Fault) bool {
 	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(Every) {
 		standIns &= p.now().Running
 	}
-	return o.StandIn > 0 && standIns != 0 && !o.began(f, o.StandIn) && !forbidden && !o.now().NotReady.Meets(f.Hits) &&
+	return o.StandIn > 0 && standIns != 0 && !o.began(f, o.StandIn) && o.metWithin(o.StandIn, f.Hits) && !forbidden && !o.now().NotReady.Meets(f.Hits) &&
 		!o.within(regroupWithin, func(p place) bool { return p.now().Echoless != 0 })
 }
 

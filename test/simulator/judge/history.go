@@ -37,6 +37,25 @@ func (p place) moves(d time.Duration) (count int) {
 // hasRivalWriters tells whether two announcers reach the API server and not each other.
 func (p place) hasRivalWriters() bool { return p.apart(p.now().Running & p.now().API) }
 
+// overwritten tells whether the condition has changed since the present answers began, and a fault
+// explains that: its writer had been cut off or stalled, or knew of other members.
+func (p place) overwritten() bool {
+	for q := p; q.tick > 0 && q.view().Answers == p.view().Answers; q = q.ago(Every) {
+		if now, was := q.state(), q.ago(Every).state(); now.Announced != was.Announced || now.Named != was.Named {
+			return q.within(regroupWithin, func(p place) bool {
+				return p.hasRivalWriters() || p.Announcers&^(p.now().Running&p.now().API) != 0 || p.now().FreshLink != 0
+			})
+		}
+	}
+	return false
+}
+
+// metWithin tells whether some announcers have gossiped with all others during the last time. The
+// time of a stand-in counts from when the first member misses them.
+func (p place) metWithin(d time.Duration, nodes Set) bool {
+	return p.within(d-Every, func(p place) bool { return nodes&^p.now().Running == 0 && !p.apart(p.now().Running) })
+}
+
 // hasWitnesses tells whether most announcers could report that they miss some nodes on the clients' LAN.
 func (p place) hasWitnesses(of Set) bool {
 	s := p.now()

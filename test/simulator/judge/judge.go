@@ -89,7 +89,7 @@ func (l *ledger) follow(p place, s Symptom) {
 		charged, uncovered := map[string]time.Duration{}, time.Duration(0)
 		var first Finding
 		for ; o.goesOn(); o.tick++ {
-			o.holders |= o.view().Answers | o.view().Speakers
+			o.holders |= o.view().Answers | o.view().Speakers | o.view().Cached
 			switch e, ok := l.charge(o); {
 			case ok:
 				charged[e.name] += Every

@@ -67,6 +67,19 @@ func (r *record) fault(kind Kind, hits Set, from, lasts time.Duration) {
 	r.Faults = append(r.Faults, Fault{Kind: kind, Hits: hits, From: from, Until: from + lasts})
 }
 
+// unheard mends a's link at a time, and lets the condition say for longer that nobody hears it.
+func (r *record) unheard(mended, longer time.Duration) {
+	r.fault(ServiceLinkDeaf, a, mended-10*sec, 10*sec)
+	r.during(mended, mended+longer, func(s *Sample) { s.Addresses[0].Announced, s.Addresses[0].Unheard = false, true })
+}
+
+// leftOut makes the first address dark while a, which alone could serve it, has NetworkUnavailable.
+func (r *record) leftOut(from time.Duration, older Set) {
+	r.fault(NoNetwork, a, from, 10*sec)
+	r.during(from, from+10*sec, func(s *Sample) { s.Older, s.Addresses[0].Forwarders = older, a })
+	r.dark(0, from, 10*sec)
+}
+
 func TestJudge(t *testing.T) {
 	const at = 40 * sec
 	for _, test := range []struct {
@@ -127,6 +140,38 @@ func TestJudge(t *testing.T) {
 		{"a condition that stays wrong", func(r *record) {
 			r.during(at, at+16*sec, func(s *Sample) { s.Addresses[0].Named = c })
 		}, "first, wrong condition"},
+		{"a condition that waits for a second writer", func(r *record) {
+			r.during(at, at+8*sec, func(s *Sample) { s.Addresses[0].Views[0].Speakers = b })
+			r.during(at, at+18*sec, func(s *Sample) { s.Addresses[0].Named = c })
+		}, ""},
+		{"a condition that a waking announcer overwrites", func(r *record) {
+			r.during(at-10*sec, at, func(s *Sample) { s.Running &^= c })
+			r.during(at, at+40*sec, func(s *Sample) { s.Addresses[0].Named = c })
+		}, ""},
+		{"such a condition is not repaired", func(r *record) {
+			r.during(at-10*sec, at, func(s *Sample) { s.Running &^= c })
+			r.during(at, at+80*sec, func(s *Sample) { s.Addresses[0].Named = c })
+		}, "first, wrong condition"},
+		{"a mended link is still called unheard", func(r *record) { r.unheard(at, 30*sec) }, ""},
+		{"it is called unheard for a minute", func(r *record) { r.unheard(at, 60*sec) }, "first, wrong condition"},
+		{"a lone announcer restarts at once", func(r *record) {
+			r.fault(Restart, a, at, sec/2)
+			r.during(at, at+3*sec, func(s *Sample) { s.Addresses[0].Forwarders = a })
+			r.during(at, at+sec/2, func(s *Sample) { s.Running &^= a })
+			r.dark(0, at, 3*sec)
+		}, ""},
+		{"the only candidate has NetworkUnavailable", func(r *record) { r.leftOut(at, 0) }, "first, dark"},
+		{"it has while an older release runs", func(r *record) { r.leftOut(at, c) }, ""},
+		{"the only node without echo requests dies", func(r *record) {
+			r.during(0, at, func(s *Sample) { s.Echoless = a })
+			r.fault(PowerOff, a, at, 20*sec)
+			r.dark(0, at, sec)
+		}, ""},
+		{"an address fails over to a node that is cut off too", func(r *record) {
+			r.fault(Partition, a|b, at, 20*sec)
+			r.owner(0, b, at+sec)
+			r.owner(0, c, at+2*sec)
+		}, ""},
 		{"a missed change of another address", func(r *record) {
 			r.fault(CutAPI, c, at, 20*sec)
 			r.during(at, at+20*sec, func(s *Sample) { s.Addresses[1].MissedHome = c })

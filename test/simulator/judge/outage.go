@@ -123,12 +123,13 @@ func newOutage(p place, s Symptom) outage {
 func (o outage) lasted() time.Duration { return time.Duration(o.tick-o.since) * Every }
 
 // goesOn tells whether the outage includes its place. A condition has to follow each new
-// owner, so that begins a new outage.
+// owner, and each new writer waits anew, so both begin a new outage.
 func (o outage) goesOn() bool {
 	if o.tick == len(o.Samples) || !o.has(o.symptom) {
 		return false
 	}
-	return o.symptom != WrongCondition || o.view().Answers == o.ago(o.lasted()).view().Answers
+	now, first := o.view(), o.ago(o.lasted()).view()
+	return o.symptom != WrongCondition || now.Answers == first.Answers && now.Speakers == first.Speakers
 }
 
 func (o outage) describe() string {

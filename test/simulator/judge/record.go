@@ -123,6 +123,7 @@ type Address struct {
 	Announced bool // the condition is True
 	Named     Set  // the owner that the condition names
 	Conflict  bool // its reason is AddressConflict
+	Unheard   bool // its reason is Unheard
 
 	// What each client sees. The second is on side 1 during a partition, and else beside the first.
 	Views [2]View
