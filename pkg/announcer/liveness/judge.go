@@ -26,8 +26,9 @@ func (s *step) judge(m *member) {
 	}
 }
 
-// escalate follows the count of misses. At each new state it pings the machine's
-// announcer, and a watcher alerts the other members.
+// escalate follows the count of misses. At each new state a watcher alerts the other members.
+// The machine's announcer is pinged in each round until the verdict: behind a firewall that drops
+// echo requests, one lost ping must not count as a death.
 func (s *step) escalate(m *member) {
 	c := m.machine
 	before := c.state
@@ -36,11 +37,10 @@ func (s *step) escalate(m *member) {
 			c.suspected = s.now
 		}
 	}
-	if c.state == before {
-		return
+	if c.state != before || c.state == Suspect && !s.heardSinceSuspected(c) {
+		s.Ping = append(s.Ping, c.peer)
 	}
-	s.Ping = append(s.Ping, c.peer)
-	if c.watched && s.mayAccuse() {
+	if c.state != before && c.watched && s.mayAccuse() {
 		s.sendAll(c.message(kindSuspect), false)
 	}
 }
@@ -66,8 +66,11 @@ func (s *step) silent(c *machine) bool {
 
 // filtered tells whether the announcer of a silent machine is heard.
 func (s *step) filtered(m *member) bool {
-	c := m.machine
-	return s.silent(c) && s.hearing.from[c.peer.Address.Addr()].After(c.suspected)
+	return s.silent(m.machine) && s.heardSinceSuspected(m.machine)
+}
+
+func (s *step) heardSinceSuspected(c *machine) bool {
+	return s.hearing.from[c.peer.Address.Addr()].After(c.suspected)
 }
 
 func (s *step) filteredAgain(m *member) bool {

@@ -311,3 +311,19 @@ func TestDrainedMachineIsNotHeld(t *testing.T) {
 		l.want(time.Second, "B C D")
 	})
 }
+
+func TestFirewallOnALossyNetworkDropsNobody(t *testing.T) {
+	inLAN(t, 4, func(l *simLAN) {
+		a := l.hosts[0]
+		l.loss = 0.05
+		for range 20 {
+			a.firewall = true
+			l.run(2 * time.Second)
+			a.firewall = false
+			l.run(rateLimitMemory)
+		}
+		if l.drops > 0 {
+			t.Errorf("%d members were dropped", l.drops)
+		}
+	})
+}
