@@ -82,7 +82,7 @@ func (s *step) flush() {
 }
 
 // sendChanges sends directly what cannot wait for the gossip. A planned departure must
-// arrive, so it goes by a connection too.
+// arrive, and so must a link that went down, so they go by a connection too.
 func (s *step) sendChanges() {
 	now, told := s.self.metadata, s.self.told
 	if now == told {
@@ -90,7 +90,7 @@ func (s *step) sendChanges() {
 	}
 	s.self.told = now
 	if now.linksSeq != told.linksSeq {
-		s.sendAll(message{kind: kindTable, table: s.self.links}, false)
+		s.sendAll(message{kind: kindTable, table: s.self.links}, told.linksSeq > 0 && s.Staying() <= fewMembers)
 	}
 	departs := now.draining != told.draining || now.restarting != told.restarting
 	if departs || s.Staying() <= fewMembers {

@@ -151,3 +151,14 @@ func TestKeepingBeginsWhenHeardAndEndsWithADeath(t *testing.T) {
 	r.receive(message{kind: kindReturned, life: 1})
 	say("in a pass that began before its death", keeping, settling)
 }
+
+func TestFlushSendsChangedLinksReliably(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b")
+	for _, up := range []bool{true, false} {
+		r.publish(State{Links: []plan.Link{{Name: "eth0", Up: up}}})
+		if sent := r.do(Flush{}).Send; len(sent) == 0 || sent[0].Reliable == up {
+			t.Errorf("with a link that is up (%t) it sends %+v", up, sent)
+		}
+	}
+}
