@@ -72,13 +72,14 @@ func (s *step) unanswered() bool {
 	return !s.self.lastAnswered.IsZero() && s.now.Sub(s.self.lastAnswered) > 2*s.settings.Grace
 }
 
-// excuseMassLoss blames this node if it has lately lost more than half of all members. That
-// excuses earlier losses too: the majority may take those members back, unseen from here.
+// excuseMassLoss blames this node if it has lately lost several members, and half of all or
+// more. That excuses earlier losses too: the others may take those members back, unseen from here.
+// If the halves of an even split blamed each other, every node would settle after it.
 func (s *step) excuseMassLoss() {
 	gone := func(m *member) bool {
 		return (m.process == Lost || m.process == Missed) && s.now.Sub(m.since) <= lossCountsFor
 	}
-	if s.count(gone) <= s.count((*member).live)+1 {
+	if lost := s.count(gone); lost < 2 || lost < s.count((*member).live)+1 {
 		return
 	}
 	for _, m := range s.members {

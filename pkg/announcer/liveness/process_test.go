@@ -302,3 +302,15 @@ func TestMemberThatWasJustHeardGetsItsWholeGrace(t *testing.T) {
 		}
 	})
 }
+
+func TestHalfOfAnEvenSplitEndsNoLife(t *testing.T) {
+	r := newRig("a")
+	r.joinAll("b", "c", "d")
+	r.lose("c")
+	r.lose("d")
+	for _, name := range []string{"c", "d"} {
+		if err := r.offer(name, metadata{life: 1}); err != nil {
+			t.Errorf("%s is refused: %v", name, err)
+		}
+	}
+}

@@ -39,7 +39,7 @@ const (
 	pingAnswered    event = "it answers a ping"
 	notRefuted      event = "its death is not refuted"
 	goodByeArrived  event = "its good-bye arrives"
-	majorityLost    event = "this node loses most members"
+	majorityLost    event = "this node loses half of the members"
 	nodeUnlisted    event = "its Node is deleted"
 	replied         event = "it replies"
 	vouchedFor      event = "this process starts, and a member holds the machine"
