@@ -49,7 +49,8 @@ const (
 // node is a machine with its Node object and its announcer.
 type node struct {
 	*machine
-	role role
+	role      role
+	preferred bool // by its label
 
 	drained, cordoned, tainted, unreachable, noNetwork bool // as the Node object says
 	version                                            int  // of that object
@@ -76,6 +77,9 @@ type announcer struct {
 func newCluster(t *testing.T, l layout, services int) *cluster {
 	c := &cluster{network: newNetwork(l.seed), layout: l, t: t, dir: t.TempDir(), homes: homes.New(), timeline: &timeline{began: time.Now()}}
 	c.wiring.forwards, c.loss = c.forwards, l.losing
+	if l.inspection {
+		c.wiring.drops = failsInspection
+	}
 	var err error
 	if c.config, err = config.Load([]byte(l.document())); err != nil {
 		t.Fatal(err)
@@ -105,7 +109,7 @@ func (c *cluster) addNodes(prefix string, r role, count int) {
 	for i := range count {
 		m := c.add(fmt.Sprint(prefix, i+1))
 		c.connect(m)
-		c.nodes = append(c.nodes, &node{machine: m, role: r, wanted: r != bystander})
+		c.nodes = append(c.nodes, &node{machine: m, role: r, wanted: r != bystander, preferred: r == worker && i < c.preferred})
 	}
 }
 

@@ -156,9 +156,7 @@ func TestUnheardStandInEndsAndIsNotTriedAgain(t *testing.T) {
 		first := s.nodeOf(s.served()[s.addresses[0]])
 		f := crash(s.cluster, first, nil)
 		s.change(func() {
-			s.wiring.drops = func(_, _ *machine, frame []byte) bool {
-				return frame[13] == etherTypeARP&0xff && !slices.Equal(frame[6:12], frame[22:28])
-			}
+			s.wiring.drops = failsInspection
 			f.begin()
 		})
 		s.recovers(t, darkWithin)

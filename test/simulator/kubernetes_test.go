@@ -91,6 +91,9 @@ func (c *cluster) putNode(n *node) {
 
 func (n *node) labels() map[string]string {
 	labels := map[string]string{corev1.LabelOSStable: "linux", corev1.LabelHostname: n.name}
+	if n.preferred {
+		labels[preferredLabel] = "true"
+	}
 	switch n.role {
 	case worker:
 		labels[edgeLabel] = "true"

@@ -192,3 +192,8 @@ func (c *client) receive(n *network, frame []byte) {
 		}
 	}
 }
+
+// failsInspection tells whether a frame is ARP that names another MAC than its sender's.
+func failsInspection(_, _ *machine, frame []byte) bool {
+	return etherType(frame) == etherTypeARP && !bytes.Equal(frame[6:12], frame[22:28])
+}

@@ -29,6 +29,9 @@ type layout struct {
 	gateway    bool // the clients' LAN has one
 
 	drainOnCordon bool
+	preferred     int              // so many of the first workers
+	detection     config.Detection // the preset
+	inspection    bool             // the switch drops ARP that names another MAC than its sender's
 
 	// bareLinks: addresses are announced on two links without addresses, whose
 	// names depend on the machine's vendor. Gossip has a third link.
@@ -60,14 +63,32 @@ func drawLayout(r *rand.Rand) layout {
 	case 2:
 		l.workers, l.bystanders = 1+r.IntN(3), 2
 	}
+	l.drawOptions(rand.New(rand.NewPCG(l.seed, 2)))
 	return l
 }
 
-const edgeLabel = "edge"
+// drawOptions draws what few clusters have. It has its own generator, so that a new option leaves
+// the faults of a seed as they are.
+func (l *layout) drawOptions(r *rand.Rand) {
+	if r.IntN(6) == 0 {
+		l.preferred = 1 + r.IntN(2)
+	}
+	if r.IntN(4) == 0 {
+		l.detection = [...]config.Detection{config.Rapid, config.Rapid, config.VM, config.VM, config.LAN, config.WAN}[r.IntN(6)]
+	}
+	if l.inspection = r.IntN(6) == 0 && !l.ipv6; l.inspection && l.workers+l.controlPlanes < 3 {
+		l.noStandIns = true // as docs/membership.md says
+	}
+}
+
+const (
+	edgeLabel      = "edge"
+	preferredLabel = "preferred"
+)
 
 // document returns the configuration.
 func (l layout) document() string {
-	var membership []string
+	var membership, layer2 []string
 	text := "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools: [{name: lan, addresses: [192.0.2.100-192.0.2.199, '2001:db8::64-2001:db8::c7']}]\n"
 	if l.majority {
 		membership = append(membership, "quorum: majority")
@@ -78,16 +99,22 @@ func (l layout) document() string {
 	if l.noSettling {
 		membership = append(membership, "settle: 0s")
 	}
+	if l.detection != "" {
+		membership = append(membership, "detection: "+string(l.detection))
+	}
 	if l.hash {
 		text += "placement: hash\n"
 	}
 	if l.drainOnCordon {
 		text += "drainOnCordon: true\n"
 	}
-	advertisement := "name: lan, layer2: {}"
 	if l.bareLinks {
-		advertisement = "name: lan, layer2: {interfaces: ['en*']}"
+		layer2 = append(layer2, "interfaces: ['en*']")
 	}
+	if l.preferred > 0 {
+		layer2 = append(layer2, "prefer: "+preferredLabel)
+	}
+	advertisement := "name: lan, layer2: {" + strings.Join(layer2, ", ") + "}"
 	if l.bystanders > 0 {
 		advertisement += ", nodeSelector: " + edgeLabel
 	}

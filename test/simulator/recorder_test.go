@@ -31,7 +31,9 @@ func newRecorder(c *cluster) *recorder {
 	r.run.Cluster = judge.Cluster{
 		Announcers: r.where(func(n *node) bool { return n.role != bystander }),
 		Workers:    r.where(func(n *node) bool { return n.role == worker }),
-		Quorum:     c.majority, Hash: c.hash, BareLinks: c.bareLinks,
+		Preferred:  r.where(func(n *node) bool { return n.preferred }),
+		Inspection: c.inspection, Detection: string(c.detection),
+		Quorum: c.majority, Hash: c.hash, BareLinks: c.bareLinks,
 		Settle: c.config.Membership.Settle, StandIn: c.config.Membership.StandIn,
 	}
 	for _, n := range c.nodes {

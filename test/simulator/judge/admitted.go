@@ -1,10 +1,6 @@
 package judge
 
-import (
-	"time"
-
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
-)
+import "time"
 
 // Times of the manual that several exemptions use.
 const (
@@ -17,6 +13,9 @@ const (
 	heardAfter   = 30 * time.Second // until it no longer does
 	staleAfter   = 30 * time.Second // until a node without an API server ranks lower
 
+	// auditWithin is how long a third node takes to end a stand-in that it does not hear.
+	auditWithin = 5 * time.Second
+
 	// proxyClears is a healthy minute, and the wait for a look at kube-proxy before and after it.
 	proxyClears = 70 * time.Second
 
@@ -28,8 +27,6 @@ const (
 	rootWithin = 9 * time.Second
 )
 
-var byGossip = promises.FailoverByGossip.Figure
-
 // admitted are the exemptions of the manual. The first that covers an outage pays for it.
 var admitted = []exemption{
 	{ // With quorum: majority, a minority withdraws.
@@ -37,32 +34,32 @@ var admitted = []exemption{
 		allows: allowances{Dark: whileItLasts, Moved: whileItLasts}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
-				return o.Quorum && f.disturbs() && o.within(regroupWithin, func(p place) bool { return p.inMinority(o.move.From|o.move.To) != 0 })
+				return o.Quorum && f.disturbs() && o.within(o.regrouped(), func(p place) bool { return p.inMinority(o.move.From|o.move.To) != 0 })
 			}
-			return o.Quorum && f.disturbs() && o.within(byGossip, func(p place) bool { return p.inMinority(p.candidates()) == p.candidates() })
+			return o.Quorum && f.disturbs() && o.within(o.detected(), func(p place) bool { return p.inMinority(p.candidates()) == p.candidates() })
 		},
 	},
 	{ // Echo requests find a silent machine. Its addresses move once.
-		name: "failover", page: "performance.md#addresses-and-resources",
-		allows: allowances{Dark: promises.SlowestFailover.Figure, Moved: times(1)}, after: byGossip,
+		name: "failover", page: "performance.md#addresses-and-resources", slower: (*Cluster).slowerPing,
+		allows: allowances{Dark: byPing, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return f.cutsOff() && o.touches(f) && o.undetected(f) && (o.symptom == Moved || o.echoDecides(f))
 		},
 	},
 	{ // Gossip finds what echo requests cannot.
-		name: "detection-by-gossip", page: "membership.md#failure-detection",
+		name: "detection-by-gossip", page: "membership.md#failure-detection", slower: (*Cluster).slowerGossip,
 		allows: allowances{Dark: byGossip, BothSides: byGossip}, after: byGossip,
 		covers: outage.awaitsGossip,
 	},
 	{ // The address fails over to a node that is gone too, and has to be found in turn.
-		name: "successor-fails-too", page: "membership.md#failure-detection",
+		name: "successor-fails-too", page: "membership.md#failure-detection", slower: (*Cluster).slowerGossip,
 		allows: allowances{Dark: byGossip, Moved: times(2)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
-				return f.cutsOff() && f.Hits.Len() > 1 && o.touches(f) && !o.over(f) && !o.began(f, regroupWithin)
+				return f.cutsOff() && f.Hits.Len() > 1 && o.touches(f) && !o.over(f) && !o.began(f, o.regrouped())
 			}
 			return f.disturbs() && f.Hits.Meets(o.Workers&^o.holders) && o.undetected(f) &&
-				o.lately(byGossip, func(first Fault) bool { return first != f && o.touches(first) })
+				o.lately(o.detected(), func(first Fault) bool { return first != f && o.touches(first) })
 		},
 	},
 	{ // A new announcer waits 2 s for contact with another. Then it probes, as a minority does.
@@ -70,11 +67,11 @@ var admitted = []exemption{
 		allows: allowances{Dark: 3 * time.Second}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			return f.endsProcess() && o.over(f) && f.Hits.Meets(o.candidates()) &&
-				o.within(regroupWithin, func(p place) bool { return !o.candidates().Meets(p.now().Running) })
+				o.within(o.regrouped(), func(p place) bool { return !o.candidates().Meets(p.now().Running) })
 		},
 	},
 	{ // A minority leaves the address to whoever answers, and asks again every 5 s.
-		name: "minority-probes", page: "election.md#partitions",
+		name: "minority-probes", page: "election.md#partitions", slower: (*Cluster).slowerGossip,
 		allows: allowances{Dark: reprobe}, after: reprobe,
 		covers: func(o outage, f Fault) bool {
 			return f.disturbs() && o.within(reprobe, func(p place) bool {
@@ -84,7 +81,7 @@ var admitted = []exemption{
 		},
 	},
 	{ // The hold ends after 3 s without a sign of forwarding.
-		name: "kubernetes-dies", page: "placement.md#when-an-address-moves",
+		name: "kubernetes-dies", page: "placement.md#when-an-address-moves", slower: (*Cluster).slowerGossip,
 		allows: allowances{Dark: 3 * time.Second, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return o.touches(f) && (f.is(KubernetesDies) || f.is(Shutdown) && o.symptom == Moved)
@@ -112,7 +109,16 @@ var admitted = []exemption{
 	{ // An announcer is away, and nobody can stand in or the hold is over.
 		name: "no-stand-in", page: "membership.md#stand-ins",
 		allows: allowances{Moved: times(1)}, after: regroupWithin,
-		covers: func(o outage, f Fault) bool { return f.endsAnnouncer() && o.touches(f) && (!o.held(f) || o.BareLinks) },
+		covers: func(o outage, f Fault) bool {
+			return f.endsAnnouncer() && o.touches(f) && (!o.held(f) || o.BareLinks || o.Inspection)
+		},
+	},
+	{ // A switch drops a stand-in's answers. A third node has to notice that.
+		name: "arp-inspection", page: "membership.md#stand-ins", slower: (*Cluster).slowerGossip,
+		allows: allowances{Dark: auditWithin}, after: byGossip,
+		covers: func(o outage, f Fault) bool {
+			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.touches(f)
+		},
 	},
 	{ // A drained node hands its addresses over, and loses no request.
 		name: "planned-move", page: "placement.md#when-an-address-moves",
@@ -137,7 +143,7 @@ var admitted = []exemption{
 		name: "other-release", page: "election.md#the-rule",
 		allows: allowances{Moved: times(2)}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
-			return f.is(ChangeRules) || f.disturbs() && o.within(o.StandIn+regroupWithin, func(p place) bool { return f.affects.Meets(p.now().Older) })
+			return f.is(ChangeRules) || f.disturbs() && o.within(o.StandIn+o.regrouped(), func(p place) bool { return f.affects.Meets(p.now().Older) })
 		},
 	},
 	{ // The rules of older releases leave a node out that later ones only rank lower.
@@ -147,10 +153,12 @@ var admitted = []exemption{
 			return f.is(NoNetwork, Taint) && o.candidates()&^f.Hits == 0 && o.now().Older != 0
 		},
 	},
-	{ // An address that has no new home yet may go back: when the node returns, and when it has settled.
+	{ // An address may go back to a preferred node, or if it has no new home yet: when the node returns, and when it has settled.
 		name: "node-returns", page: "placement.md#limits",
 		allows: allowances{Moved: times(2)}, after: time.Hour,
-		covers: func(o outage, f Fault) bool { return f.affects.Meets(o.move.To) && o.returns(f) && !o.rooted() },
+		covers: func(o outage, f Fault) bool {
+			return f.affects.Meets(o.move.To) && o.returns(f) && (o.prefersSuccessor() || !o.rooted())
+		},
 	},
 	{ // The former owner answers until it hears its successor. One sample may catch that.
 		name: "hand-over", page: "operations.md#reboot-a-node",
@@ -158,7 +166,7 @@ var admitted = []exemption{
 		eachOutage: func(o outage) bool { return o.moves(Every) > 0 },
 	},
 	{ // Of two owners, one in a minority yields within 2 s.
-		name: "two-owners-meet", page: "election.md#partitions",
+		name: "two-owners-meet", page: "election.md#partitions", slower: (*Cluster).slowerGossip,
 		allows: allowances{TwoMACs: 2 * time.Second, StaleCache: 2 * time.Second}, after: linkReturns + regroupWithin,
 		covers: func(o outage, f Fault) bool { return f.disturbs() && o.touches(f) },
 	},
@@ -167,7 +175,7 @@ var admitted = []exemption{
 		allows: allowances{TwoMACs: 18 * time.Second, Moved: whileItLasts}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
-				return f.cutsGossip() && o.within(byGossip, func(p place) bool { return p.apart(o.move.From | o.move.To) }) && o.bothAnswered()
+				return f.cutsGossip() && o.within(o.detected(), func(p place) bool { return p.apart(o.move.From | o.move.To) }) && o.bothAnswered()
 			}
 			return f.cutsGossip() && o.touches(f) && o.apart(o.view().Speakers) && o.inMinority(o.view().Speakers) == 0
 		},
@@ -188,7 +196,7 @@ var admitted = []exemption{
 		name: "smaller-side-counts-anew", page: "election.md#partitions",
 		allows: allowances{BothSides: whileItLasts},
 		covers: func(o outage, f Fault) bool {
-			return f.is(Partition) && o.within(byGossip, func(p place) bool { return p.now().NotReady != 0 })
+			return f.is(Partition) && o.within(o.detected(), func(p place) bool { return p.now().NotReady != 0 })
 		},
 	},
 	{ // A new owner is written after 10 s, and an announcer writes nothing in its first 5 s.
@@ -201,7 +209,7 @@ var admitted = []exemption{
 		allows: allowances{WrongCondition: time.Minute},
 		eachOutage: func(o outage) bool {
 			first := o.ago(o.lasted())
-			return first.within(regroupWithin, place.hasRivalWriters) || first.moves(time.Second) > 1 || first.overwritten()
+			return first.within(o.regrouped(), place.hasRivalWriters) || first.moves(time.Second) > 1 || first.overwritten()
 		},
 	},
 	{ // A link counts as unheard until it has replied for 30 s.

@@ -16,6 +16,9 @@ type exemption struct {
 	// allows is the allowance of one fault for one address and client, by symptom.
 	allows allowances
 
+	// slower is set if the times include finding a fault. It returns what a slower preset adds.
+	slower func(*Cluster) time.Duration
+
 	// covers tells whether a fault explains an outage at its current sample. It is asked while
 	// the fault lasts, and for the time after.
 	covers func(outage, Fault) bool
@@ -32,6 +35,21 @@ const whileItLasts = time.Duration(math.MaxInt64)
 
 // times returns the allowance for a number of moves.
 func times(moves int) time.Duration { return time.Duration(moves) * Every }
+
+// allowance returns the allowance for a symptom with a cluster's preset. The times of a known fault
+// include finding the fault twice: when it begins, and when it ends.
+func (e exemption) allowance(c *Cluster, s Symptom) time.Duration {
+	switch d := e.allows[s]; {
+	case d == 0 || d == whileItLasts || s == Moved:
+		return d
+	case e.page == "":
+		return d + 2*c.slowerGossip()
+	case e.slower != nil:
+		return d + e.slower(c)
+	default:
+		return d
+	}
+}
 
 func (e exemption) source() string {
 	if e.page == "" {

@@ -67,7 +67,7 @@ func (o outage) lately(d time.Duration, sort func(Fault) bool) bool {
 
 // overlaps tells whether another fault disturbs the announcers, or has only just ended.
 func (o outage) overlaps(f Fault) bool {
-	return o.lately(linkReturns+regroupWithin, func(other Fault) bool { return other != f && other.disturbs() })
+	return o.lately(linkReturns+o.regrouped(), func(other Fault) bool { return other != f && other.disturbs() })
 }
 
 // echoDecides tells whether the members can find the silent machines of a fault by echo requests.
@@ -77,13 +77,13 @@ func (o outage) echoDecides(f Fault) bool {
 
 // held tells whether the manual promises a stand-in for the holders of the address.
 func (o outage) held(f Fault) bool {
-	forbidden := o.lately(regroupWithin, func(other Fault) bool { return other.is(Drain, Cordon, Taint, BlockEcho) && other.Hits.Meets(f.Hits) })
+	forbidden := o.lately(o.regrouped(), func(other Fault) bool { return other.is(Drain, Cordon, Taint, BlockEcho) && other.Hits.Meets(f.Hits) })
 	standIns := o.Workers &^ f.Hits
 	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(Every) {
 		standIns &= p.now().Running
 	}
 	return o.StandIn > 0 && standIns != 0 && !o.began(f, o.StandIn) && o.metWithin(o.StandIn, f.Hits) && !forbidden && !o.now().NotReady.Meets(f.Hits) &&
-		!o.within(regroupWithin, func(p place) bool { return p.now().Echoless != 0 })
+		!o.within(o.regrouped(), func(p place) bool { return p.now().Echoless != 0 })
 }
 
 // awaitsGossip tells whether only gossip can find the fault. An announcer that stops says so
@@ -94,20 +94,25 @@ func (o outage) awaitsGossip(f Fault) bool {
 }
 
 // undetected tells whether members may still have to find the fault. They find a short one after its end.
-func (o outage) undetected(f Fault) bool { return !o.over(f) || !o.began(f, regroupWithin) }
+func (o outage) undetected(f Fault) bool { return !o.over(f) || !o.began(f, o.regrouped()) }
 
 // returns tells whether a node may recover its rank now, after the fault.
 func (o outage) returns(f Fault) bool {
 	wait := 3*o.Settle + 10*time.Second
-	if o.StandIn == 0 || o.BareLinks || o.within(wait, func(p place) bool { return p.now().Echoless != 0 }) {
+	if o.StandIn == 0 || o.BareLinks || o.Inspection || o.within(wait, func(p place) bool { return p.now().Echoless != 0 }) {
 		wait = time.Hour
 	}
 	return !f.is(Cordon, BlockEcho) && o.at() <= f.Until+wait && (o.over(f) || f.disturbs())
 }
 
+// prefersSuccessor tells whether a move leads to a preferred node from another.
+func (o outage) prefersSuccessor() bool {
+	return o.Preferred.Meets(o.move.To) && !o.Preferred.Meets(o.move.From)
+}
+
 // disturbedDuring tells whether another fault has affected some nodes during a fault, or just before it.
 func (o outage) disturbedDuring(f Fault, nodes Set) bool {
 	return slices.ContainsFunc(o.Faults, func(other Fault) bool {
-		return other != f && other.disturbs() && other.affects.Meets(nodes) && other.From <= f.Until && f.From <= other.Until+regroupWithin
+		return other != f && other.disturbs() && other.affects.Meets(nodes) && other.From <= f.Until && f.From <= other.Until+o.regrouped()
 	})
 }

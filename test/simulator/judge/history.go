@@ -42,7 +42,7 @@ func (p place) hasRivalWriters() bool { return p.apart(p.now().Running & p.now()
 func (p place) overwritten() bool {
 	for q := p; q.tick > 0 && q.view().Answers == p.view().Answers; q = q.ago(Every) {
 		if now, was := q.state(), q.ago(Every).state(); now.Announced != was.Announced || now.Named != was.Named {
-			return q.within(regroupWithin, func(p place) bool {
+			return q.within(p.regrouped(), func(p place) bool {
 				return p.hasRivalWriters() || p.Announcers&^(p.now().Running&p.now().API) != 0 || p.now().FreshLink != 0
 			})
 		}
@@ -68,7 +68,7 @@ func (p place) hasWitnesses(of Set) bool {
 
 // neverMet tells whether one of some announcers has been apart from another since it started.
 func (p place) neverMet(nodes Set) bool {
-	for q := p.ago(byGossip); q.tick > 0 && q.apart(nodes); q = q.ago(Every) {
+	for q := p.ago(p.detected()); q.tick > 0 && q.apart(nodes); q = q.ago(Every) {
 		if nodes&^q.now().Running != 0 {
 			return true
 		}
@@ -123,7 +123,7 @@ func (o outage) bothAnswered() bool {
 // process came back.
 func (p place) forgotten(node Set) bool {
 	remember := p.Announcers &^ node
-	for heard := time.Duration(0); p.tick > 0 && heard < regroupWithin; p = p.ago(Every) {
+	for heard := time.Duration(0); p.tick > 0 && heard < p.regrouped(); p = p.ago(Every) {
 		s := p.now()
 		remember &= s.Running & s.OnLAN &^ s.FreshLink
 		if (s.Running & s.OnLAN &^ s.FreshLink).Meets(node) {

@@ -111,6 +111,7 @@ func (l *ledger) follow(p place, s Symptom) {
 
 // darkInAll bounds the sum of an address's darkness in one run, so that many short outages
 // cannot add up unnoticed. It leaves out known faults, and what the manual admits without a limit.
+// It grows with a slower preset as the time of gossip does.
 const darkInAll = 30 * time.Second
 
 func (l *ledger) addDarkness(o outage, e exemption) {
@@ -119,9 +120,11 @@ func (l *ledger) addDarkness(o outage, e exemption) {
 	}
 	sum := &l.darkness[o.address][o.client]
 	*sum += Every
-	l.verdict.Darkest = max(l.verdict.Darkest, *sum)
-	if *sum == darkInAll+Every {
-		l.find(o.at(), "%s has been dark for over %s in all", l.Addresses[o.address], darkInAll)
+	if l.slowerGossip() == 0 {
+		l.verdict.Darkest = max(l.verdict.Darkest, *sum)
+	}
+	if bound := darkInAll * (l.detected() / byGossip); *sum == bound+Every {
+		l.find(o.at(), "%s has been dark for over %s in all", l.Addresses[o.address], bound)
 	}
 }
 
@@ -144,7 +147,7 @@ func (l *ledger) judgeMove(m Move) {
 // charge takes one sample or one move from the first allowance that covers it and has any left.
 func (l *ledger) charge(o outage) (payer exemption, ok bool) {
 	for _, e := range l.exemptions {
-		allowance := e.allows[o.symptom]
+		allowance := e.allowance(&l.Cluster, o.symptom)
 		spend := func(cause int) bool {
 			a := account{e.name, o.symptom, o.address, o.client, cause}
 			if l.spent[a] >= allowance {
@@ -160,7 +163,7 @@ func (l *ledger) charge(o outage) (payer exemption, ok bool) {
 			return e, true
 		}
 		for i, f := range l.Faults {
-			if e.covers != nil && f.From <= o.at()+Every && o.at() <= f.Until+e.after && e.covers(o, f) && spend(i) {
+			if e.covers != nil && f.From <= o.at()+Every && o.at() <= f.Until+e.after+l.slowerGossip() && e.covers(o, f) && spend(i) {
 				return e, true
 			}
 		}

@@ -98,6 +98,27 @@ func TestJudge(t *testing.T) {
 			r.fault(PowerOff, a, at, 20*sec)
 			r.dark(0, at, sec/2+Every)
 		}, "no exemption covers 100ms"},
+		{"a failover with a slow preset", func(r *record) {
+			r.Detection = "lan"
+			r.fault(PowerOff, a, at, 20*sec)
+			r.dark(0, at, 11*sec)
+		}, "no exemption covers 1s"},
+		{"a slow preset excuses no drain", func(r *record) {
+			r.Detection = "lan"
+			r.fault(Drain, a, at, 20*sec)
+			r.dark(0, at, Every)
+		}, "first, dark"},
+		{"a restart behind ARP inspection", func(r *record) {
+			r.Inspection = true
+			r.fault(Restart, a, at, 20*sec)
+			r.dark(0, at, 6*sec)
+		}, "no exemption covers 1s"},
+		{"a preferred node takes its address back", func(r *record) {
+			r.Preferred = a
+			r.fault(PowerOff, a, at, 20*sec)
+			r.owner(0, c, at+Every)
+			r.owner(0, a, at+50*sec)
+		}, ""},
 		{"dark during another node's fault", func(r *record) {
 			r.fault(PowerOff, a, at, 20*sec)
 			r.dark(1, at, Every)

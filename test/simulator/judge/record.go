@@ -35,10 +35,14 @@ type Cluster struct {
 
 	Announcers Set // the nodes that are meant to run one
 	Workers    Set // the nodes that may own addresses
+	Preferred  Set // the workers that the advertisement prefers
 
 	Quorum    bool // membership.quorum is majority
 	Hash      bool // there are no homes
 	BareLinks bool // the links to the clients have no addresses
+
+	Inspection bool   // the switch drops the answers of stand-ins
+	Detection  string // the preset; empty: the default
 
 	Settle, StandIn time.Duration // as in the configuration
 }

@@ -15,7 +15,7 @@ type Tally struct {
 	Faults   map[Kind]int
 	Symptoms map[Symptom]Count
 	Uses     map[Use]Count
-	Darkest  time.Duration // the largest sum that darkInAll bounds
+	Darkest  time.Duration // the largest sum that darkInAll bounds, with the default preset
 }
 
 // Use is an exemption, by its name, that covered a symptom.
