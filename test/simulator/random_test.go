@@ -42,7 +42,7 @@ func TestRandomFaults(t *testing.T) {
 	var all judge.Tally
 	failed := 0
 	for seed := range seeds(t) {
-		if !t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { all.Add(simulate(t, seed)) }) {
+		if !t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulate(t, seed, &all) }) {
 			failed++
 		}
 	}
@@ -71,8 +71,8 @@ func seeds(t *testing.T) func(yield func(uint64) bool) {
 	}
 }
 
-// simulate plays the faults of a seed, and judges the run.
-func simulate(t *testing.T, seed uint64) (tally judge.Tally) {
+// simulate plays the faults of a seed, judges the run, and adds it to a tally, also if it fails.
+func simulate(t *testing.T, seed uint64, all *judge.Tally) {
 	synctest.Test(t, func(t *testing.T) {
 		chance := rand.New(rand.NewPCG(seed, 0))
 		r := newRecorder(newCluster(t, drawLayout(chance), services))
@@ -80,7 +80,8 @@ func simulate(t *testing.T, seed uint64) (tally judge.Tally) {
 			r.play(r.drawEpisode(chance))
 		}
 		r.finish()
-		tally = r.verdict().Tally
+		tally := r.verdict().Tally
+		all.Add(tally)
 		for name, how := range tally.Known() {
 			promises.Known(name).Seen(t, errors.New(how))
 		}
@@ -91,5 +92,4 @@ func simulate(t *testing.T, seed uint64) (tally judge.Tally) {
 			t.Logf("%+v\n%s", r.layout, r.timeline.whole())
 		}
 	})
-	return tally
 }
