@@ -76,7 +76,7 @@ func (l *layout) drawOptions(r *rand.Rand) {
 	if r.IntN(4) == 0 {
 		l.detection = [...]config.Detection{config.Rapid, config.Rapid, config.VM, config.VM, config.LAN, config.WAN}[r.IntN(6)]
 	}
-	if l.inspection = r.IntN(6) == 0 && !l.ipv6; l.inspection && l.workers+l.controlPlanes < 3 {
+	if l.inspection = r.IntN(6) == 0 && !l.ipv6; l.inspection && (l.bareLinks || l.workers+l.controlPlanes < 3) {
 		l.noStandIns = true // as docs/membership.md says
 	}
 }

@@ -120,6 +120,14 @@ var admitted = []exemption{
 			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.touches(f)
 		},
 	},
+	{ // Nobody does if no third node runs this release.
+		name: "arp-inspection-without-witness", page: "membership.md#stand-ins",
+		allows: allowances{Dark: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.touches(f) && !o.began(f, o.StandIn+o.regrouped()) &&
+				o.within(o.regrouped(), func(p place) bool { return !p.hasThirdNode(f.Hits) })
+		},
+	},
 	{ // A drained node hands its addresses over, and loses no request.
 		name: "planned-move", page: "placement.md#when-an-address-moves",
 		allows: allowances{Moved: times(1)}, after: regroupWithin,

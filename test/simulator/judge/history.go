@@ -66,6 +66,18 @@ func (p place) hasWitnesses(of Set) bool {
 	return s.Older == 0 && 2*witnesses.Len() > p.Announcers.Len()
 }
 
+// hasThirdNode tells whether each possible stand-in for some nodes has another announcer that
+// could listen to it.
+func (p place) hasThirdNode(of Set) bool {
+	s := p.now()
+	for i := range (p.Workers & s.Running &^ of).all {
+		if s.Gossip[i]&s.Running&s.OnLAN&^s.Older&^of&^Node(i) == 0 || s.Older.Meets(Node(i)) {
+			return false
+		}
+	}
+	return true
+}
+
 // neverMet tells whether one of some announcers has been apart from another since it started.
 func (p place) neverMet(nodes Set) bool {
 	for q := p.ago(p.detected()); q.tick > 0 && q.apart(nodes); q = q.ago(Every) {

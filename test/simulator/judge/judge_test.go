@@ -113,6 +113,12 @@ func TestJudge(t *testing.T) {
 			r.fault(Restart, a, at, 20*sec)
 			r.dark(0, at, 6*sec)
 		}, "no exemption covers 1s"},
+		{"and no third node runs", func(r *record) {
+			r.Inspection = true
+			r.fault(Restart, a, at, 20*sec)
+			r.during(at, at+20*sec, func(s *Sample) { s.Running = b })
+			r.dark(0, at, 20*sec)
+		}, ""},
 		{"a preferred node takes its address back", func(r *record) {
 			r.Preferred = a
 			r.fault(PowerOff, a, at, 20*sec)
