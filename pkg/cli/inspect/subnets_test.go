@@ -41,3 +41,17 @@ func TestWhatIsInNoSubnetIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestPoolFarFromAllNodesIsNamedBeforeItIsUsed(t *testing.T) {
+	cfg, err := config.Load([]byte(fakeapi.Head + "pools: [{name: lan, addresses: [192.0.2.0/29]}]\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for node, want := range map[string]int{"192.0.2.200": 0, "198.51.100.1": 1} {
+		var j judge
+		j.survey.Cluster.NodeAddresses = map[netip.Addr]string{netip.MustParseAddr(node): "n1"}
+		if got := j.subnetWarnings(cfg); len(got) != want {
+			t.Errorf("a Node at %s: %v", node, got)
+		}
+	}
+}
