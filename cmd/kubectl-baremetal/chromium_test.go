@@ -27,7 +27,7 @@ import (
 // The window, in pixels.
 const (
 	windowWidth  = 1280
-	windowHeight = 1700
+	windowHeight = 2200
 )
 
 // browserWithin bounds one run of Chromium, which takes four seconds on a machine

@@ -175,6 +175,7 @@ func TestDrainWaitsUntilNothingIsAnnounced(t *testing.T) {
 node n2: has not noticed yet
 node n2: still answers for 1 address
 node n2: drained, it announces nothing
+node n2: may be rebooted once its pods are evicted: kubectl drain n2 --ignore-daemonsets
 `
 	if diff := cmp.Diff(want, out); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)

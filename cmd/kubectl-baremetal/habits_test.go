@@ -36,7 +36,7 @@ func TestExplainTakesServicesAsKubectlDoes(t *testing.T) {
 		}
 	}
 	_, err := command(t, append([]string{"explain", "db", "-n", "shop"}, flags...)...)
-	if err == nil || err.Error() != "the Service shop/db holds no address: PoolExhausted: no free address" {
+	if err == nil || err.Error() != "the Service shop/db holds no address: PoolExhausted: no free address\n-> add addresses to the pool, or delete a Service that has one" {
 		t.Error(err)
 	}
 	if _, err := command(t, append([]string{"explain", "192.0.2.300"}, flags...)...); err == nil || !strings.Contains(err.Error(), "neither an address nor") {
@@ -130,7 +130,9 @@ func contested(s v1.Service) v1.Service {
 // The announcer that is asked sees one conflict, and only a condition has the other.
 func TestConflictsAreShownEverywhere(t *testing.T) {
 	a, p := newAPI(t), samples.Plan(t)
-	a.objects["/api/v1/namespaces/shop/services/s1"] = contested(a.objects["/api/v1/services"].(v1.ServiceList).Items[0])
+	s1 := contested(a.objects["/api/v1/services"].(v1.ServiceList).Items[0])
+	s1.Name = "s1"
+	a.objects["/api/v1/namespaces/shop/services/s1"] = s1
 	p.Layer2.Conflicts = []debugpage.Conflict{{Address: "192.0.2.102", Link: "eth0", MAC: "02:00:00:00:00:98"}}
 	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p })}
 	const reported, seen = "192.0.2.101 of n3: a foreign station, 02:00:00:00:00:99, claims it on eth0", "192.0.2.102 of n2: a foreign"

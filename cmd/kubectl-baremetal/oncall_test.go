@@ -70,7 +70,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 		"bgp":                            {first},
 		"rebalance":                      {first, "!waiting"},
 		"drain n2 --dry-run":             {first},
-		"drain n3":                       {first, "node n3: drained, its announcer is gone error: <nil>"},
+		"drain n3":                       {first, "node n3: drained, its announcer is gone node n3: may be rebooted error: <nil>"},
 		"services -o wide":               {first, "!d announcing"}, // since the move, not for days
 		"explain 192.0.2.101":            {first, "last move " + ask.Clock(died.Time, now) + ", n3 -> n2, machine silent error: <nil>"},
 		"history":                        {first, "n1 -> n3, drained: 192.0.2.101 (shop/s1)", "Without the journal of n3: no answer within 12s"},

@@ -312,7 +312,7 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 // them makes a browser ask for or run anything. (Its style is in the golden file of
 // TestUIPage.)
 var (
-	elements   = strings.Fields("html head meta title style body h1 h2 p table tbody tr th td progress br time svg g line circle rect text")
+	elements   = strings.Fields("html head meta title style body h1 h2 p div table tbody tr th td progress br time svg g line circle rect text")
 	attributes = strings.Fields("lang charset name content class colspan max value datetime title width height role aria-label x y dy x1 x2 y1 y2 cx cy r")
 )
 

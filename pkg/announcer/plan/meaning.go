@@ -23,7 +23,7 @@ func (r Reason) Meaning() string {
 	case AnnouncedByOthers:
 		return "its pool has announcedByOthers, so another program announces it"
 	case NoEndpoints:
-		return "no Service on it has a usable endpoint"
+		return "no pod behind it is ready"
 	case NoAdvertisement:
 		return "no advertisement selects its pool and its Services"
 	case OnlyBGP:

@@ -313,7 +313,7 @@ const (
 	SpecialPurpose    Reason = "SpecialPurpose"    // loopback, multicast, link-local and the like
 	NextHop           Reason = "NextHop"           // this node uses it as a next hop
 	AnnouncedByOthers Reason = "AnnouncedByOthers" // its pool leaves it to another program
-	NoEndpoints       Reason = "NoEndpoints"       // no Service on it has a usable endpoint
+	NoEndpoints       Reason = "NoEndpoints"       // no pod behind it is ready
 	NoAdvertisement   Reason = "NoAdvertisement"   // no advertisement selects its pool and Services
 	OnlyBGP           Reason = "OnlyBGP"           // advertisements to routers select it, none by layer 2: there is no election
 	NoEligibleNode    Reason = "NoEligibleNode"    // every node is left out: see Excluded

@@ -83,7 +83,7 @@ func TestAnnouncedReasonsKeepTheirBytes(t *testing.T) {
 		plan.Deleting:        "the Service is being deleted",
 		plan.NodeAddress:     "it is an address of a Node or of the API server",
 		plan.SpecialPurpose:  "loopback, multicast, link-local and the like are never announced",
-		plan.NoEndpoints:     "no Service on it has a usable endpoint",
+		plan.NoEndpoints:     "no pod behind it is ready",
 		plan.NoAdvertisement: "no advertisement selects its pool and its Services",
 		plan.OnlyBGP:         "it is advertised to routers, see announcer bgp",
 		plan.NoEligibleNode:  "every node is left out",

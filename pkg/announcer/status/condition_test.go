@@ -43,7 +43,7 @@ func TestConditionTexts(t *testing.T) {
 		{"no endpoint", func(s *plan.Snapshot) {
 			s.Members = s.Members[:1]
 			s.Services[0].Endpoints = plan.Endpoints{}
-		}, nil, "False NoEndpoints: not announcing 192.0.2.101: no Service on it has a usable endpoint"},
+		}, nil, "False NoEndpoints: not announcing 192.0.2.101: no pod behind it is ready"},
 		{"link down", func(s *plan.Snapshot) {
 			s.Members = slices.Clone(s.Members[:1])
 			s.Links = slices.Clone(s.Links)

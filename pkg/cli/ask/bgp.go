@@ -61,7 +61,8 @@ func newBGPCommand(o Options) *cobra.Command {
 		Long:    bgpHelp,
 		Example: bgpExamples,
 		Args:    cobra.MaximumNArgs(1),
-	}, func(_ context.Context, p debugpage.Plan, args []string) (Printer, error) {
+	}, func(_ context.Context, s subject, args []string) (Printer, error) {
+		p := s.Plan
 		list := NewSessions(p)
 		if len(args) == 0 {
 			return list, nil

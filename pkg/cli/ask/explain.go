@@ -3,7 +3,6 @@ package ask
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,8 +12,8 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Explanation is what is to say about one address. The names in it are those
@@ -47,6 +46,19 @@ type Explanation struct {
 
 	LastMove  *debugpage.Entry `json:"lastMove,omitempty"` // nil: none is known
 	Lingering []Lingering      `json:"lingering,omitempty"`
+
+	// Only the plugin knows these.
+	AnsweredBy []string  `json:"answeredBy,omitempty"` // the nodes that say so themselves
+	Findings   []Finding `json:"findings,omitempty"`
+	confirmed  string    // what the owner says
+	split      bool      // announcers do not hear each other, so the ranking is one side's
+}
+
+// Finding is what the API server knows to be wrong with a Service.
+type Finding struct {
+	Service string `json:"service"`
+	Seen    string `json:"seen"`
+	Do      string `json:"do"`
 }
 
 // Advertiser is a node, the routers that it tells of an address, and why it tells none.
@@ -107,26 +119,34 @@ func newExplainCommand(o Options) *cobra.Command {
 		Example: explainExamples,
 		Args:    cobra.ExactArgs(1),
 	}
-	return o.command(cmd, func(ctx context.Context, p debugpage.Plan, args []string) (Printer, error) {
-		answer, err := Explain(p, o.meant(p, args[0]))
-		if err != nil || o.Announced == nil || cmd.Flags().Changed("file") {
-			return answer, err
-		}
-		moves := timeline.LastMoves(o.History(ctx, p))
-		for i := range answer.Addresses {
-			e := &answer.Addresses[i]
-			if m, ok := moves[e.Address]; ok && m.To == e.Owner {
-				e.LastMove = &m
-			}
-			if text := debugpage.ConflictsIn(o.Announced(ctx, e.Services[0]))[e.Address]; text != "" && len(e.Conflicts) == 0 {
-				e.Conflicts = []string{text}
-			}
-			for j := range e.Endpoints {
-				e.Endpoints[j].Marked = o.Marked(ctx, e.Endpoints[j].Service)
-			}
+	return o.command(cmd, func(ctx context.Context, s subject, args []string) (Printer, error) {
+		answer, err := Explain(s.Plan, o.meant(s.Plan, args[0]))
+		if err == nil && s.words != nil {
+			o.Cluster.Amend(ctx, s.Plan, s.words, answer.Addresses)
 		}
 		return answer, err
 	})
+}
+
+// Confirm adds what the nodes say of themselves. While announcers do not hear each other,
+// the owner is the node that answers, whatever the page has elected.
+func (e *Explanation) Confirm(p debugpage.Plan, words Words) {
+	e.AnsweredBy = words.Answerers(e.Address)
+	if e.split = len(words.Apart(p)) > 0; e.split && len(e.AnsweredBy) > 0 {
+		e.Owner, e.StandIn = e.AnsweredBy[0], ""
+		e.OwnerLinks = words[e.Owner].Answers[e.Address]
+	}
+	switch _, asked := words[e.Owner]; {
+	case e.ObserveOnly || e.Owner == "" || e.StandIn != "":
+	case len(e.AnsweredBy) > 1:
+		e.confirmed = printable.And(e.AnsweredBy) + " each say that they answer"
+	case slices.Contains(e.AnsweredBy, e.Owner):
+		e.confirmed = e.Owner + " says that it answers on " + strings.Join(words[e.Owner].Answers[e.Address], ", ")
+	case asked:
+		e.confirmed = "no: " + e.Owner + " says that it does NOT answer; if that lasts, its announcer's log says why"
+	default:
+		e.confirmed = "no: the announcer on " + e.Owner + " could not be asked"
+	}
 }
 
 // meant returns the first thing that a question may mean and that there is.
@@ -142,9 +162,6 @@ func (o Options) meant(p debugpage.Plan, question string) string {
 	}
 	return names[len(names)-1]
 }
-
-// ErrNoAddress says that a Service is ours and is pending.
-var ErrNoAddress = errors.New("holds no address")
 
 // Explain answers a question about a plan: what is an address or
 // NAMESPACE/SERVICE. It decides again from the snapshot,
@@ -197,7 +214,7 @@ func asked(s plan.Snapshot, what string) ([]netip.Addr, error) {
 			continue
 		}
 		if len(svc.Addresses) == 0 {
-			return nil, fmt.Errorf("the Service %s %w; its condition ccm-baremetal.io/Allocated says why", what, ErrNoAddress)
+			return nil, fmt.Errorf("the Service %s holds no address; its condition ccm-baremetal.io/Allocated says why", what)
 		}
 		return svc.Addresses, nil
 	}

@@ -1,6 +1,7 @@
 package ask
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -30,6 +31,15 @@ func (e Explanation) print(w io.Writer, node string) {
 	for i, c := range e.Conflicts {
 		line(w, title(i, "conflict"), c)
 	}
+	for _, f := range e.Findings {
+		line(w, "problem", f.Service+": "+f.Seen)
+		line(w, "", "-> "+f.Do)
+	}
+	if e.split && len(e.AnsweredBy) > 0 { // the rest is the view of one side
+		line(w, "announced by", strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", "))
+		line(w, "confirmed", cmp.Or(e.confirmed, "no"))
+		return
+	}
 	switch {
 	case e.Reason == plan.OnlyBGP && !slices.ContainsFunc(e.Routers, func(a Advertiser) bool { return a.Reason == "" }):
 		line(w, "announced by", "nobody: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)")
@@ -45,7 +55,12 @@ func (e Explanation) print(w io.Writer, node string) {
 		line(w, "announced by", by)
 		e.printRule(w)
 		e.printStandIn(w)
-		line(w, "here, on "+node, e.here())
+		if e.confirmed != "" {
+			line(w, "confirmed", e.confirmed)
+		}
+		if e.confirmed == "" || e.HandingOver {
+			line(w, "as "+node+" sees it", e.here())
+		}
 	}
 	for i, l := range e.Lingering {
 		line(w, title(i, "lingering"), l.String())
@@ -53,7 +68,7 @@ func (e Explanation) print(w io.Writer, node string) {
 	for i, p := range e.Endpoints {
 		line(w, title(i, "endpoints"), p.String())
 		for _, pod := range p.Marked {
-			line(w, "", "marked not ready: "+pod+", whose machine is dead")
+			line(w, "", "marked not ready: "+pod+", whose machine is silent")
 		}
 	}
 	line(w, "selected by", orNone(e.Advertisements, "no advertisement"))

@@ -13,9 +13,9 @@ func (o Options) worded(text string) string {
 const explainHelp = `Explain who announces an address, and why.
 
 It asks ASKED.
-All announcers with the same view give the same answer, except for the line
-"here". For each address it shows the Services and their endpoints, the owner and
-its links, the advertisements, and the candidates in order. A candidate that is
+All announcers with the same view give the same answer, except for what they say
+of themselves. For each address it shows the Services and their endpoints, the owner
+and its links, the advertisements, and the candidates in order. A candidate that is
 settling, stale or draining, or whose link is down, is marked. Every other node is
 listed with the first reason that rules it out. With BGP it also shows the peers
 to which each node advertises the address, or why it does not. The last line is

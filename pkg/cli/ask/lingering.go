@@ -3,9 +3,11 @@ package ask
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 // Lingering is a former owner that finishes its connections.
@@ -20,7 +22,8 @@ func lingering(p debugpage.Plan, address netip.Addr) (out []Lingering) {
 		return nil
 	}
 	for _, l := range p.Datapath.Lingering {
-		if l.Address == address {
+		dead := slices.ContainsFunc(p.Outages, func(o debugpage.Outage) bool { return o.Node == l.Node && o.Cause == plan.CauseMachineSilent })
+		if l.Address == address && !dead {
 			out = append(out, Lingering{l.Node, l.Until, l.Connections})
 		}
 	}
@@ -30,7 +33,7 @@ func lingering(p debugpage.Plan, address netip.Addr) (out []Lingering) {
 func (l Lingering) String() string {
 	text := fmt.Sprintf("%s finishes its connections until %s", l.Node, Clock(l.Until, time.Now()))
 	if l.Connections == nil {
-		return text + "; ask that node for their number"
+		return text + "; the announcer on " + l.Node + " counts them"
 	}
 	return fmt.Sprintf("%s: %d left", text, *l.Connections)
 }

@@ -71,7 +71,7 @@ func newMembersCommand(o Options) *cobra.Command {
 		Long:    membersHelp,
 		Example: membersExamples,
 		Args:    cobra.NoArgs,
-	}, func(_ context.Context, p debugpage.Plan, _ []string) (Printer, error) { return NewMembers(p), nil })
+	}, func(_ context.Context, s subject, _ []string) (Printer, error) { return NewMembers(s.Plan), nil })
 }
 
 // NewMembers returns the announcers that a plan knows.

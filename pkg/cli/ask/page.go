@@ -43,17 +43,23 @@ type Options struct {
 	// the likeliest first; nil: only what it says.
 	Names func(question string) []string
 
-	// Announced returns the message of a Service's condition Announced, empty if it
-	// is not known. It names conflicts that only another announcer sees. It may be nil.
-	Announced func(ctx context.Context, service string) string
+	// Cluster is nil if the program can ask one announcer only.
+	Cluster Cluster
+}
 
-	// Marked returns a Service's pods that the controller has marked because their
-	// machine is dead. It is nil if Announced is.
-	Marked func(ctx context.Context, service string) []string
+// Cluster knows more than one page does. It is not asked about a saved page.
+type Cluster interface {
+	// Confirm returns what the announcers that a page misses say of themselves.
+	Confirm(ctx context.Context, p debugpage.Plan) Words
 
-	// History returns what has happened, oldest first, by more than the announcer whose
-	// page this is. It is nil if Announced is.
-	History func(ctx context.Context, p debugpage.Plan) []debugpage.Entry
+	// Amend adds to what the page explains. It may add to the words.
+	Amend(ctx context.Context, p debugpage.Plan, words Words, answer []Explanation)
+}
+
+// subject is what a command answers from.
+type subject struct {
+	debugpage.Plan
+	words Words // nil: only the page is known
 }
 
 // Pages finds the page that a command is about.
@@ -71,7 +77,7 @@ func Commands(o Options) []*cobra.Command {
 }
 
 // command completes a command that shows what answer makes of a page.
-func (o Options) command(cmd *cobra.Command, answer func(context.Context, debugpage.Plan, []string) (Printer, error)) *cobra.Command {
+func (o Options) command(cmd *cobra.Command, answer func(context.Context, subject, []string) (Printer, error)) *cobra.Command {
 	pages, output := o.Pages(), ""
 	cmd.Long, cmd.Example = o.worded(cmd.Long), o.worded(cmd.Example)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -85,12 +91,16 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, debugp
 		if p.ObserveOnly && IsText(output) {
 			fmt.Fprintf(cmd.OutOrStdout(), "The announcer on %s only observes: it announces nothing, and this is what it would do.\n\n", p.World.Node)
 		}
+		s := subject{Plan: p}
+		if o.Cluster != nil && !cmd.Flags().Changed("file") {
+			s.words = o.Cluster.Confirm(cmd.Context(), p)
+		}
 		if IsText(output) {
-			if err := PrintTroubles(cmd.OutOrStdout(), Troubles(p, time.Now())); err != nil {
+			if err := PrintTroubles(cmd.OutOrStdout(), s.words.Troubles(p, time.Now())); err != nil {
 				return err
 			}
 		}
-		out, err := answer(cmd.Context(), p, args)
+		out, err := answer(cmd.Context(), s, args)
 		if err != nil {
 			return err
 		}
@@ -112,6 +122,13 @@ func read(cmd *cobra.Command, pages Pages) (debugpage.Plan, error) {
 	return Read(page)
 }
 
+// NotSynced is the error of a page that shows nothing yet.
+type NotSynced struct{ Node, Why string }
+
+func (e NotSynced) Error() string {
+	return fmt.Sprintf("the announcer on %s has not synced yet: %s", e.Node, e.Why)
+}
+
 // Read reads a page. One that shows nothing yet is an error.
 func Read(page io.Reader) (debugpage.Plan, error) {
 	var p debugpage.Plan
@@ -123,7 +140,7 @@ func Read(page io.Reader) (debugpage.Plan, error) {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
 	if len(p.World.Members) == 0 && p.Error != "" {
-		return p, fmt.Errorf("the announcer on %s has not synced yet: %s", p.World.Node, p.Error)
+		return p, NotSynced{p.World.Node, p.Error}
 	}
 	if p.World.Node == "" {
 		return p, errors.New("read the plan: this is not a /debug/plan page")

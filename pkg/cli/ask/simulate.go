@@ -49,6 +49,7 @@ type Move struct {
 	To       string      `json:"to"`   // empty: nobody
 	Tier     plan.Reason `json:"tier"` // of To: Normal, or why it stands behind others; empty without To
 	Cause    plan.Reason `json:"cause"`
+	Why      plan.Cause  `json:"why"` // as the history would say it
 }
 
 // Change is what Simulate is to suppose, all of it at once.
@@ -67,7 +68,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 		Long:    simulateHelp,
 		Example: simulateExamples,
 		Args:    cobra.NoArgs,
-	}, func(_ context.Context, p debugpage.Plan, _ []string) (Printer, error) { return c.outcome(p) })
+	}, func(_ context.Context, s subject, _ []string) (Printer, error) { return c.outcome(s.Plan) })
 	fs := cmd.Flags()
 	fs.SortFlags = false
 	fs.StringSliceVar(&c.Drain, "drain", nil, "suppose that this `node` drains; may be repeated")
@@ -103,13 +104,13 @@ func Simulate(p debugpage.Plan, c Change) (Simulation, error) {
 	}
 	was, is := plan.Decide(before), plan.Decide(after)
 	out := Simulation{Addresses: len(was), Moves: []Move{}}
-	for _, d := range plan.Diff(was, is) {
+	for _, d := range plan.Changes(plan.Outcome{Snapshot: before, Verdicts: was}, plan.Outcome{Snapshot: after, Verdicts: is}) {
 		if d.From == d.To {
 			continue
 		}
 		// The same addresses are held before and after.
 		i, _ := slices.BinarySearchFunc(is, d.Address, func(v plan.Verdict, a netip.Addr) int { return v.Address.Compare(a) })
-		m := Move{Address: d.Address, Services: is[i].Services, From: d.From, To: d.To, Cause: d.Cause}
+		m := Move{Address: d.Address, Services: is[i].Services, From: d.From, To: d.To, Cause: d.Cause, Why: d.Why}
 		if d.To != "" {
 			m.Tier = cmp.Or(is[i].Behind[d.To], normal)
 		}
@@ -194,6 +195,6 @@ func (s Simulation) printMoves(w io.Writer) {
 		if m.Tier != "" && m.Tier != normal {
 			to = fmt.Sprintf("%s (%s)", to, m.Tier)
 		}
-		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s", m.Address, cmp.Or(m.From, "nobody"), to, m.Cause, strings.Join(m.Services, ", "))
+		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s", m.Address, cmp.Or(m.From, "nobody"), to, m.Why, strings.Join(m.Services, ", "))
 	})
 }

@@ -25,6 +25,10 @@ type Trouble struct {
 	Cause plan.Cause // why, if that is known
 	Since time.Time  // likewise
 	Dark  bool       // nobody announces an address that it had
+
+	Apart   []string // the nodes whose announcer runs, and is not heard
+	Waiting string   // why its announcer cannot begin
+	Do      string   // the remedy, if there is a particular one
 }
 
 // Troubles returns what an announcer knows to be wrong with nodes, missing announcers first.

@@ -2,6 +2,7 @@
 package check
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -27,14 +28,20 @@ For each address, the announcer of another node in the owner's network asks:
 
   owner     which node should answer, and on which link
   arp, ndp  who does answer
-  tcp/PORT  whether the port opens through the owner
+  tcp/PORT  how many of nine SYNs are answered through the owner
 
 For an address that BGP advertises, some of the nodes that should do so are asked:
 
   bgp       whether they have sent the route, and to which routers
 
-It sends a SYN to the owner's MAC, and resets the connection before a pod accepts
-it. UDP ports, Services with source ranges and addresses that only BGP advertises
+Before those steps comes what the API server knows to be wrong with a Service's pods
+or annotations. A Service without an address is named with the cause.
+
+The SYNs go to the owner's MAC, and each connection is reset before a pod accepts
+it. One lost SYN is a warning, and so is silence where a NetworkPolicy may admit
+clients but no nodes.
+
+UDP ports, Services with source ranges and addresses that only BGP advertises
 are not tried. Nor is the way through a router. synCheck: off allows no SYNs.
 
 Exit code: 0; 1 if a step fails or the announcers cannot be asked.`
@@ -54,33 +61,46 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cluster.OnlyFirst(c.Complete(c.ServiceNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			wanted := inNamespace(c.Selected())
-			if len(args) > 0 {
-				wanted = byName(c.Names(args[0]))
-			}
-			var traces []diagnose.Trace
-			var seen cluster.Sight
-			var err error
-			cluster.Together(func() { traces, err = gather.Trace(cmd.Context(), c, wanted) }, func() { seen = c.Look(cmd.Context()) })
-			if err == nil && ask.IsText(output) {
-				err = ask.PrintTroubles(cmd.OutOrStdout(), seen.Troubles())
-			}
-			if err != nil {
-				return err
-			}
-			traces = gather.WithRoutes(cmd.Context(), c, seen, traces)
-			if len(traces) == 0 && len(args) > 0 {
-				return fmt.Errorf("%q is no address or Service that the announcers know; see %s services", args[0], cluster.Program)
-			}
-			if err := display.Show(cmd, output, traced{traces}); err != nil {
-				return err
-			}
-			if slices.ContainsFunc(traces, func(t diagnose.Trace) bool { return t.Verdict == diagnose.Fail }) {
-				return errors.New("a step failed")
-			}
-			return nil
+			return run(cmd, c, args, output)
 		},
 	}, &output)
+}
+
+func run(cmd *cobra.Command, c *cluster.Cluster, args []string, output string) error {
+	ctx, wanted := cmd.Context(), inNamespace(c.Selected())
+	if len(args) > 0 {
+		wanted = byName(c.Names(args[0]))
+	}
+	g, err := gather.New(c)
+	if err != nil {
+		return err
+	}
+	state, _ := g.State(ctx, c.Selected()) // the Services only add causes
+	result := traced{Pending: []pending{}}
+	if result.Addresses, err = g.Trace(ctx, state, wanted); err == nil && ask.IsText(output) {
+		err = ask.PrintTroubles(cmd.OutOrStdout(), state.Troubles())
+	}
+	switch {
+	case c.APIIsSilent(err):
+		return err
+	case len(args) > 0 && len(result.Addresses) == 0:
+		return cmp.Or(g.WhyNoAddress(ctx, args[0]), err, fmt.Errorf("%q is no address or Service that the announcers know; see %s services", args[0], cluster.Program))
+	case err != nil:
+		return err
+	}
+	result.Addresses = gather.WithRoutes(ctx, c, state.Sight, result.Addresses)
+	for _, s := range state.Services {
+		if len(args) == 0 && len(s.Addresses) == 0 {
+			result.Pending = append(result.Pending, pending{s.Service, s.Why(), s.Remedy()})
+		}
+	}
+	if err := display.Show(cmd, output, result); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(result.Addresses, func(t diagnose.Trace) bool { return t.Verdict == diagnose.Fail }) {
+		return errors.New("a step failed")
+	}
+	return nil
 }
 
 // inNamespace chooses the addresses of a namespace, or all.
@@ -103,30 +123,43 @@ func byName(names []string) func(plan.Verdict) bool {
 // traced is the output of check.
 type traced struct {
 	Addresses []diagnose.Trace `json:"addresses"`
+	Pending   []pending        `json:"pending"`
+}
+
+// pending is a Service without an address. Changing a name in it is an API change.
+type pending struct {
+	Service string `json:"service"`
+	Why     string `json:"why"`
+	Do      string `json:"do"`
 }
 
 // Colours says which cells are good or bad.
 func (traced) Colours() display.Verdicts { return display.VerdictWords() }
 
-// Print shows each address with its steps.
+// Print shows each address with its steps, and then the Services that have none.
 func (t traced) Print(w io.Writer) error {
-	if len(t.Addresses) == 0 {
-		_, err := io.WriteString(w, "No Service holds an address.\n")
-		return err
+	var blocks []string
+	for _, trace := range t.Addresses {
+		blocks = append(blocks, block(trace.Address+"  "+strings.Join(trace.Services, ", "), trace.Steps...))
 	}
-	var b strings.Builder
-	for i, trace := range t.Addresses {
-		if i > 0 {
-			b.WriteString("\n")
-		}
-		fmt.Fprintf(&b, "%s  %s\n", trace.Address, printable.Line(strings.Join(trace.Services, ", ")))
-		for _, s := range trace.Steps {
-			fmt.Fprintf(&b, "%-7s  %-9s  %s\n", s.Verdict, s.Name, printable.Line(s.Seen))
-			if s.Do != "" {
-				fmt.Fprintf(&b, "%20s-> %s\n", "", printable.Line(s.Do))
-			}
-		}
+	if len(blocks) == 0 {
+		blocks = append(blocks, "No Service holds an address.\n")
 	}
-	_, err := io.WriteString(w, b.String())
+	for _, p := range t.Pending {
+		blocks = append(blocks, block("<pending>  "+p.Service, diagnose.Check{Name: "address", Verdict: diagnose.Warn, Seen: "it has none to try: " + p.Why, Do: p.Do}))
+	}
+	_, err := io.WriteString(w, strings.Join(blocks, "\n"))
 	return err
+}
+
+func block(title string, steps ...diagnose.Check) string {
+	var b strings.Builder
+	fmt.Fprintln(&b, printable.Line(title))
+	for _, s := range steps {
+		fmt.Fprintf(&b, "%-7s  %-11s  %s\n", s.Verdict, s.Name, printable.Line(s.Seen))
+		if s.Do != "" {
+			fmt.Fprintf(&b, "%22s-> %s\n", "", printable.Line(s.Do))
+		}
+	}
+	return b.String()
 }

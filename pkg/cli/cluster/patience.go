@@ -104,8 +104,8 @@ func (f firstAnswer) RoundTrip(r *http.Request) (*http.Response, error) {
 // WrappedRoundTripper lets client-go cancel a request without a warning.
 func (f firstAnswer) WrappedRoundTripper() http.RoundTripper { return f.next }
 
-// ApiIsSilent tells whether err comes from an API server that has never answered.
-func (c *Cluster) ApiIsSilent(err error) bool {
+// APIIsSilent tells whether err comes from an API server that has never answered.
+func (c *Cluster) APIIsSilent(err error) bool {
 	return errors.As(err, new(silence)) && c.answered.Load() == nil
 }
 

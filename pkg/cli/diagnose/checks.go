@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -10,6 +11,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
+
+// seeNodes ends a check that is not a finding of its own, because that of the nodes has the cause.
+const seeNodes = " (see nodes)"
 
 func unknown(name, why, do string) Check { return Check{name, Unknown, why, do} }
 
@@ -48,9 +52,10 @@ func announcers(f Facts) Check {
 	d := f.Announcers.Value
 	const waits = "http://NODE:7957/readyz says what an announcer waits for; a new one settles first"
 	const endsFor = "to end the rehearsal, remove --observe-only from the DaemonSet announcer"
-	gone := f.Fleet.Value.Gone
+	fleet := f.Fleet.Value
+	gone := slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(fleet.Waiting)), fleet.Gone...)))
 	if len(gone) > 0 {
-		d.Ready = min(d.Ready, len(f.Fleet.Value.Live)) // the DaemonSet learns of a dead node late
+		d.Ready = min(d.Ready, len(fleet.Live)) // the DaemonSet learns of a dead node late
 	}
 	seen := fmt.Sprintf("%d of %d ready", d.Ready, d.Wanted)
 	var observers, active []string
@@ -69,10 +74,14 @@ func announcers(f Facts) Check {
 		return Check{name, Warn, seen + "; " + strings.Join(observers, ", ") + " only observe: nothing is announced there", endsFor}
 	case d.ObserveOnly:
 		return Check{name, Warn, seen + "; they only observe: nothing is announced", endsFor}
+	case len(fleet.Apart) > 0 && len(gone) == 0:
+		return Check{name, OK, "they run, but do not all hear each other" + seeNodes, ""}
 	case d.Ready == 0 && len(active) > 0:
 		return Check{name, Warn, seen + "; addresses are still announced by " + strings.Join(active, ", "), waits}
 	case d.Ready == 0:
 		return Check{name, Fail, seen, "kubectl -n " + f.Namespace + " describe daemonset announcer; " + waits + "; one that says Settling or MembershipIncomplete still announces"}
+	case d.Ready < d.Wanted && d.Ready+len(gone) >= d.Wanted:
+		return Check{name, OK, seen + "; missing on " + printable.Few(gone) + seeNodes, ""}
 	case d.Ready < d.Wanted && len(gone) > 0:
 		return Check{name, Warn, seen + "; missing on " + printable.Few(gone), ""}
 	case d.Ready < d.Wanted:
@@ -188,7 +197,7 @@ func gossip(f Facts) Check {
 			}
 		}
 	}
-	const do = "open port 7956 between all nodes, TCP and UDP; the logs name refused packets"
+	do := cmp.Or(f.Fleet.Value.Remedy, "open port 7956 between all nodes, TCP and UDP") + "; the logs name refused packets"
 	switch {
 	case len(gaps) > 0:
 		return Check{name, Fail, strings.Join(gaps, ", "), do}
@@ -197,7 +206,8 @@ func gossip(f Facts) Check {
 	case len(mute) > 0:
 		return unknown(name, seeing(len(asked))+"; not asked: "+strings.Join(mute, ", "), "")
 	}
-	if i := slices.IndexFunc(f.Views, func(v View) bool { return len(v.Missing) > 0 }); i >= 0 {
+	unexplained := func(node string) bool { return !f.Fleet.Value.explains(node) }
+	if i := slices.IndexFunc(f.Views, func(v View) bool { return slices.ContainsFunc(v.Missing, unexplained) }); i >= 0 {
 		v := f.Views[i]
 		return Check{name, Warn, v.Node + " is in a minority without announcers on " + strings.Join(v.Missing, ", "), "run the DaemonSet there, or leave those Nodes out of the advertisements' nodeSelector"}
 	}

@@ -1,12 +1,15 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Attempt is what is known after one node has asked for an address as a client.
@@ -14,6 +17,17 @@ type Attempt struct {
 	Verdict plan.Verdict // as plan.Decide returns it
 	Asker   string       // empty: no node could be it
 	Check   Known[debugpage.Check]
+
+	Findings map[string][]Check // by Service
+	Backends map[string]Backend // of the Services whose ports do not all open
+	Split    *Split             // nil: the announcers hear each other
+}
+
+// Split is what is known of an address while announcers do not hear each other. Then the
+// Verdict is the view of one side.
+type Split struct {
+	Answerers []string // the nodes that say that they answer
+	Complete  bool     // all have said
 }
 
 // Trace says step by step how far a client gets. The names in it are those of the JSON output;
@@ -34,8 +48,20 @@ func Follow(a Attempt) Trace {
 
 func follow(a Attempt) []Check {
 	v, c := &a.Verdict, a.Check.Value
-	steps := []Check{ownerStep(v)}
-	switch {
+	var steps []Check
+	for _, service := range v.Services {
+		for _, finding := range a.Findings[service] {
+			steps = append(steps, Check{finding.Name, finding.Verdict, service + ": " + finding.Seen, finding.Do})
+		}
+	}
+	if a.Split != nil && (len(a.Split.Answerers) > 0 || v.Owner != "") {
+		return append(steps, splitStep(*a.Split), unknown("ask", "no node can try it while the announcers do not hear each other", "try it from a client"))
+	}
+	owner := ownerStep(v)
+	if v.Owner == "" && Worst(steps) == Fail {
+		owner.Do = "" // the finding is the cause
+	}
+	switch steps = append(steps, owner); {
 	case v.Owner == "":
 		return steps
 	case a.Asker == "":
@@ -54,14 +80,41 @@ func follow(a Attempt) []Check {
 	return steps
 }
 
+// splitStep goes by what the nodes say of themselves.
+func splitStep(s Split) Check {
+	const name = "owner"
+	switch {
+	case len(s.Answerers) == 1:
+		return Check{name, OK, s.Answerers[0] + " announces it", ""}
+	case len(s.Answerers) > 1:
+		return Check{name, Warn, printable.And(s.Answerers) + " each announce it, so connections may break", ""}
+	case s.Complete:
+		return Check{name, Fail, "no node answers for it", ""}
+	}
+	return unknown(name, "none of the nodes that could be asked answers for it", "")
+}
+
+// MostLeftOut returns the reason that rules out the most nodes, empty if the address has a candidate.
+func MostLeftOut(v *plan.Verdict) plan.Reason {
+	if v.Reason != plan.NoEligibleNode || len(v.LeftOut) == 0 {
+		return ""
+	}
+	return slices.MaxFunc(slices.Sorted(maps.Keys(v.LeftOut)), func(a, b plan.Reason) int { return v.LeftOut[a] - v.LeftOut[b] })
+}
+
 func ownerStep(v *plan.Verdict) Check {
 	const name = "owner"
 	explain := "kubectl baremetal explain " + v.Address.String()
 	switch {
 	case v.Owner == "" && len(v.Routed) > 0:
 		return unknown(name, "it is advertised by BGP only, which no node can try as a router does", "kubectl baremetal bgp shows the sessions")
+	case MostLeftOut(v) != "":
+		most := MostLeftOut(v)
+		return Check{name, Fail, fmt.Sprintf("nobody announces it: every node is left out, %d for this reason: %s", v.LeftOut[most], most.Meaning()), cmp.Or(remedies[string(most)], explain)}
+	case v.Reason == plan.AnnouncedByOthers:
+		return unknown(name, v.Reason.Meaning(), "try it from a client")
 	case v.Owner == "":
-		return Check{name, Fail, "nobody announces it: " + v.Reason.Meaning(), explain}
+		return Check{name, Fail, "nobody announces it: " + v.Reason.Meaning(), cmp.Or(remedies[string(v.Reason)], explain)}
 	}
 	seen := v.Owner + " announces it on " + orNone(v.OwnerLinks)
 	if v.StandIn != "" {
@@ -72,6 +125,9 @@ func ownerStep(v *plan.Verdict) Check {
 	}
 	if l, drops := v.DroppingLink(); drops {
 		return Check{name, Fail, seen + "; " + l.Name + " has no IPv4 address, so rp_filter drops all IPv4 there", openLink(l.Name)}
+	}
+	if v.NoSubnet {
+		return Check{name, Warn, seen + ", but the address is in no node's subnet: only clients with a route to it get through", outsideSubnetsRemedy}
 	}
 	return Check{name, OK, seen, ""}
 }
@@ -119,30 +175,10 @@ func answerStep(a Attempt, l debugpage.CheckedLink) Check {
 		"check the cable, switch port and VLAN of both nodes; if their ports are isolated from each other, only a client can tell"}
 }
 
-// portStep judges the SYNs to one port.
-func portStep(a Attempt, l debugpage.CheckedLink, p debugpage.CheckedPort) Check {
-	name, owner := "tcp", a.Verdict.Owner
-	if p.Port != 0 {
-		name = fmt.Sprint("tcp/", p.Port)
-	}
-	switch {
-	case p.State == debugpage.PortOpen:
-		return Check{name, OK, fmt.Sprintf("%s opens through %s", p.Service, owner), ""}
-	case p.State == debugpage.PortNotTried:
-		return unknown(name, p.Service+" is not tried: "+p.Why, "try it from a client")
-	case p.State == debugpage.PortClosed:
-		return Check{name, Fail, fmt.Sprintf("%s is refused through %s", p.Service, owner), "does the pod listen on the Service's targetPort?"}
-	case len(l.Answers) == 0 && !l.Hello:
-		return unknown(name, p.Service+" gives no reply, as the owner is not heard at all", "")
-	}
-	return Check{name, Fail, fmt.Sprintf("%s gives no reply through %s", p.Service, owner),
-		fmt.Sprintf("check kube-proxy and the firewall on %s, and the pod network; a NetworkPolicy may also keep %s out", owner, a.Asker)}
-}
-
 // clients sums up traces for doctor. A failure is only a warning there: a node is not a
 // client, and a policy may keep just nodes out.
 func clients(traces Known[[]Trace]) Check {
-	const name = "clients"
+	const name, wrongAtMost = "clients", 5
 	if traces.Why != "" {
 		return unknown(name, traces.Why, "")
 	}
@@ -150,12 +186,19 @@ func clients(traces Known[[]Trace]) Check {
 	var do, open string
 	reached := 0
 	for _, t := range traces.Value {
-		step := t.Steps[slices.IndexFunc(t.Steps, func(c Check) bool { return c.Verdict == t.Verdict })]
+		steps := slices.DeleteFunc(slices.Clone(t.Steps), func(c Check) bool { // other checks have these
+			return c.Name == AnnotationsFinding || c.Name == "owner" && c.Verdict != Fail
+		})
+		if len(steps) == 0 {
+			continue
+		}
+		worst := Worst(steps)
+		step := steps[slices.IndexFunc(steps, func(c Check) bool { return c.Verdict == worst })]
 		switch {
-		case t.Verdict == Fail || t.Verdict == Warn:
+		case worst == Fail || worst == Warn:
 			wrong = append(wrong, t.Address+": "+step.Seen)
 			do = step.Do + "; kubectl baremetal check " + t.Address + " shows each step"
-		case len(t.Steps) > 1 && t.Steps[1].Verdict == OK:
+		case steps[0].Verdict == OK:
 			reached++
 		default:
 			open = t.Address + ": " + step.Seen
@@ -163,6 +206,9 @@ func clients(traces Known[[]Trace]) Check {
 	}
 	switch {
 	case len(wrong) > 0:
+		if more := len(wrong) - wrongAtMost; more > 0 {
+			wrong = append(wrong[:wrongAtMost], fmt.Sprintf("and %d more", more))
+		}
 		return Check{name, Warn, strings.Join(wrong, "\n"), do}
 	case open != "":
 		return unknown(name, open, "try it from a client")

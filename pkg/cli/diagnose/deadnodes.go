@@ -40,15 +40,20 @@ const deadNodesCheck = "dead-nodes"
 // deadNodes names the machines that are dead now. It returns no check if none is known to be.
 func deadNodes(f Facts) []Check {
 	var seen []string
+	told := true // by the check of the nodes
 	for _, n := range f.DeadNodes {
+		told = told && slices.Contains(f.Fleet.Value.Silent, n.Name)
 		if slices.Contains(f.Fleet.Value.Live, n.Name) {
 			seen = append(seen, fmt.Sprintf("%s: machine is back, pods still marked not ready: %d", n.Name, n.Pods))
 			continue
 		}
-		seen = append(seen, fmt.Sprintf("%s: machine dead since %s, pods marked not ready: %d", n.Name, n.Since.Format("2006-01-02 15:04:05 MST"), n.Pods))
+		seen = append(seen, fmt.Sprintf("%s: pods marked not ready: %d, since %s, because the machine is silent", n.Name, n.Pods, n.Since.Format(time.DateTime)))
 	}
 	if len(seen) == 0 {
 		return nil
+	}
+	if told {
+		return []Check{{deadNodesCheck, OK, strings.Join(seen, "; ") + seeNodes, ""}}
 	}
 	return []Check{{deadNodesCheck, Warn, strings.Join(seen, "; "), "check power and cables; the kubelet makes its pods ready when it is back"}}
 }

@@ -16,7 +16,7 @@ func TestDeadNodesCheck(t *testing.T) {
 		seen    string
 	}{
 		{func(*Facts) {}, OK, "no pod is marked"},
-		{func(f *Facts) { f.DeadNodes = dead }, Warn, "n1: machine dead since 2026-01-31 01:54:36 UTC, pods marked not ready: 3"},
+		{func(f *Facts) { f.DeadNodes = dead }, Warn, "n1: pods marked not ready: 3, since 2026-01-31 01:54:36"},
 		{func(f *Facts) { f.Marking.Why = "no right" }, Unknown, "no right"},
 		{func(f *Facts) { f.Marking.Value.Off = "--controllers" }, OK, "off by --controllers"},
 		{func(f *Facts) { f.Nodes.Value = f.Nodes.Value[:2] }, OK, "fewer than three"},

@@ -194,6 +194,10 @@ func Run(f Facts) []Check {
 	if f.Absent {
 		return append([]Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}, controlPlane(f)...)
 	}
+	// That a node in trouble cannot be asked is no finding of each check.
+	if asked := slices.DeleteFunc(slices.Clone(f.Views), func(v View) bool { return v.Why != "" && f.Fleet.Value.explains(v.Node) }); len(asked) > 0 {
+		f.Views = asked
+	}
 	return slices.Concat(nodes(f), []Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), detection(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
@@ -215,13 +219,20 @@ func Worst(checks []Check) Verdict {
 
 // Installed makes the checks of what is installed: the controller, the
 // announcers, and the configuration. Nodes in trouble come first. It adds what upkeep
-// is due, address conflicts and the address of the control plane if there are any.
+// is due, the address of the control plane, and what Run would find to keep addresses dark.
 func Installed(f Facts) []Check {
 	if f.Absent {
 		return append([]Check{absent(f)}, controlPlane(f)...)
 	}
 	checks := slices.Concat(nodes(f), []Check{controller(f), announcers(f), configuration(f)}, sessionOutage(f), upkeep(f), deadNodes(f))
-	if c := conflicts(f); c.Verdict == Fail {
+	one := f // status asks one announcer, and doctor all
+	one.Views = []View{f.Fleet.Value.View}
+	for _, c := range append([]Check{conflicts(f), exclude(f), proxy(f)}, datapath(one)...) {
+		if c.Verdict == Fail {
+			checks = append(checks, c)
+		}
+	}
+	if c := subnets(one); c.Verdict == Warn {
 		checks = append(checks, c)
 	}
 	checks = append(checks, metal3(f)...)

@@ -22,6 +22,12 @@ type Fleet struct {
 	Silent   []string // those of them whose machine is silent too
 	Live     []string // the nodes whose announcer is there
 
+	Apart   []string          // the nodes whose announcer runs, and is not heard
+	Remedy  string            // for that
+	Waiting map[string]string // why announcers cannot begin, by node
+
+	View View // of the announcer that was asked
+
 	Load   map[string]int // layer 2 addresses by node, for those that a rebalance concerns
 	Uneven int            // how many addresses it would move
 }
@@ -41,6 +47,11 @@ func nodes(f Facts) []Check {
 		return []Check{unknown(NodesCheck, "no announcer could be asked: "+f.Fleet.Why, "")}
 	case len(fleet.Troubles) == 0:
 		return nil
+	case fleet.Remedy != "":
+		c.Do = fleet.Remedy
+	case fleet.refusesKeys():
+		c.Verdict, c.Do = Fail, "that announcer is of an older release than the configuration: remove the key from the ConfigMap ccm-baremetal while a newer controller still runs, "+
+			"or else also from ccm-baremetal-accepted; or upgrade again"
 	case len(fleet.Silent) > 0:
 		c.Do = "check power and cables of " + printable.Few(fleet.Silent) + "; " + c.Do
 	}
@@ -48,6 +59,17 @@ func nodes(f Facts) []Check {
 		c.Verdict = Fail
 	}
 	return []Check{c}
+}
+
+// refusesKeys tells whether an announcer cannot begin because of a key that it does not know.
+// That stalls a rollback.
+func (f Fleet) refusesKeys() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(f.Waiting)), func(why string) bool { return strings.Contains(why, "unknown key") })
+}
+
+// explains tells whether the check of the nodes says why one does not take part.
+func (f Fleet) explains(node string) bool {
+	return slices.Contains(f.Gone, node) || slices.Contains(f.Apart, node) || f.Waiting[node] != ""
 }
 
 // upkeep returns what maintenance may have left unfinished.
@@ -70,12 +92,12 @@ func versions(f Facts) []Check {
 		return nil
 	}
 	seen := slices.Concat(running("controller", v.Controllers), running("announcers", v.Announcers), []string{"plugin " + v.Plugin})
-	c := Check{"versions", OK, strings.Join(seen, "; "), ""}
+	c := Check{"versions", OK, printable.ShortCommits(strings.Join(seen, "; ")), ""}
 	mixed := len(v.Announcers) > 1 || len(v.Controllers) > 1
 	for tag := range v.Controllers {
 		mixed = mixed || len(tags) > 0 && tags[tag] == nil && !strings.HasPrefix(tag, "@")
 	}
-	if mixed {
+	if mixed && !f.Fleet.Value.refusesKeys() {
 		c.Verdict, c.Do = Warn, "that is normal during a rollout: kubectl -n "+f.Namespace+" rollout status daemonset/announcer"
 	}
 	return []Check{c}
@@ -118,7 +140,11 @@ func spread(f Facts) []Check {
 	byLoad := func(a, b string) int { return fleet.Load[a] - fleet.Load[b] }
 	most, least := slices.MaxFunc(nodes, byLoad), slices.MinFunc(nodes, byLoad)
 	price := "; each move resets connections"
-	if len(f.Views) > 0 && !slices.ContainsFunc(f.Views, func(v View) bool { return !v.Datapath.On }) {
+	views := f.Views
+	if len(views) == 0 {
+		views = []View{fleet.View}
+	}
+	if !slices.ContainsFunc(views, func(v View) bool { return !v.Datapath.On }) {
 		price = ""
 	}
 	return []Check{{

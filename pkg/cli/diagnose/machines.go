@@ -15,7 +15,7 @@ func machines(f Facts) Check {
 		asked = asked || v.Why == ""
 		mute = append(mute, v.NoEcho...)
 		unheard, filtered = append(unheard, v.Unheard...), append(filtered, v.NoStandIn...)
-		if len(v.StandsInFor) > 0 {
+		if len(v.StandsInFor) > 0 && len(f.Fleet.Value.Apart) == 0 {
 			seen = append(seen, v.Node+" stands in for "+strings.Join(v.StandsInFor, ", "))
 		}
 	}
@@ -25,9 +25,6 @@ func machines(f Facts) Check {
 	if slices.Sort(mute); len(mute) > 0 {
 		seen = append(seen, "no echo replies from "+strings.Join(slices.Compact(mute), ", "))
 		do = append(do, "allow ICMP echo between all nodes: without it a restart of the announcer resets connections, and failover is slower")
-	}
-	if silent := f.Fleet.Value.Silent; len(silent) > 0 {
-		seen = append(seen, "silent: "+strings.Join(silent, ", "))
 	}
 	if len(unheard) > 0 {
 		seen = append(seen, "other nodes no longer hear "+strings.Join(unheard, ", "))
@@ -42,6 +39,9 @@ func machines(f Facts) Check {
 		return unknown(name, "no announcer could be asked", "")
 	case len(seen) > 0:
 		return Check{name, Warn, strings.Join(seen, "; "), strings.Join(do, "; ")}
+	}
+	if silent := f.Fleet.Value.Silent; len(silent) > 0 {
+		return Check{name, OK, "silent: " + strings.Join(silent, ", ") + seeNodes, ""}
 	}
 	return Check{name, OK, "no machine misses echo requests, and none needs a stand-in", ""}
 }

@@ -23,6 +23,8 @@ func longStandIns(f Facts) []Check {
 	for _, v := range f.Views {
 		lasting, ended = append(lasting, v.HeldLong...), append(ended, v.WereHeldLong...)
 	}
+	// The stand-in for a machine that has died ended at once.
+	ended = slices.DeleteFunc(ended, func(node string) bool { return slices.Contains(f.Fleet.Value.Silent, node) })
 	nodes := func(names []string) string { return printable.Few(slices.Compact(slices.Sorted(slices.Values(names)))) }
 	switch {
 	case len(lasting) > 0:

@@ -31,8 +31,10 @@ It sets the annotation ccm-baremetal.io/drain of the Node to true. The announcer
 there informs the others, and answers for each address until it hears the new
 owner's announcement. It asks routers to prefer other nodes, then withdraws its
 routes. The command waits until the node announces nothing, except for addresses of
-policy Local whose only pods are there: those move when the pods have. Any other
-address that no other node can serve stays, and the drain fails. --dry-run lists both.
+policy Local whose only pods are there: those move when the pods have, and
+--require-empty waits for them too. Any other address that no other node can serve
+stays, and the drain fails. --dry-run lists both. The last line says whether the node
+may be rebooted.
 
 It refuses, and changes nothing, if the node has the last BGP session for an
 address that layer 2 does not announce. --force drains it all the same.
@@ -54,7 +56,8 @@ const drainExamples = `  # which addresses would move where?
   kubectl baremetal drain n1 --dry-run
 
   # do it, and reboot
-  kubectl baremetal drain n1 && kubectl drain n1 --ignore-daemonsets && ssh n1 reboot
+  kubectl baremetal drain n1 && kubectl drain n1 --ignore-daemonsets &&
+    kubectl baremetal drain n1 --require-empty && ssh n1 reboot
   kubectl uncordon n1
   kubectl baremetal undrain n1`
 
@@ -67,6 +70,7 @@ Exit code: 0, or 1 if the Node cannot be changed.`
 const drainPoll = 500 * time.Millisecond
 
 type drainOptions struct {
+	requireEmpty bool
 	dryRun, wait bool
 	force        bool
 	timeout      time.Duration
@@ -88,6 +92,9 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			if !o.wait && o.connections > 0 {
 				return errors.New("--wait-connections cannot be combined with --wait=false")
 			}
+			if !o.wait && o.requireEmpty {
+				return errors.New("--require-empty cannot be combined with --wait=false")
+			}
 			client, err := c.Client()
 			if err != nil {
 				return err
@@ -105,6 +112,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	fs.BoolVar(&o.dryRun, "dry-run", false, "only show which addresses would move where")
 	fs.BoolVar(&o.force, "force", false, "drain even if the node has the last BGP session for an address")
 	fs.BoolVar(&o.wait, "wait", true, "wait until the node announces nothing")
+	fs.BoolVar(&o.requireEmpty, "require-empty", false, "also wait for addresses of policy Local whose only pods are on the node")
 	fs.DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait")
 	fs.DurationVar(&o.connections, "wait-connections", 0, "then wait up to this long for its TCP connections to finish; needs manifests/datapath")
 	return cmd
@@ -112,15 +120,12 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 
 // dryRunDrain says what would move, from what an announcer knows.
 func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writer) error {
-	a, err := c.Announcers(ctx)
-	if err != nil {
-		return err
+	seen := c.Look(ctx)
+	if seen.Err != nil {
+		return seen.Err
 	}
-	p, err := a.Plan(ctx, "")
-	if err != nil {
-		return err
-	}
-	if err := ask.PrintTroubles(w, ask.Troubles(p, time.Now())); err != nil {
+	p := seen.Plan
+	if err := ask.PrintTroubles(w, seen.Troubles()); err != nil {
 		return err
 	}
 	s, err := ask.Simulate(p, ask.Change{Drain: []string{node}})
@@ -177,27 +182,35 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 	if err != nil {
 		return fmt.Errorf("the node is draining, but its progress is unknown: %w", err)
 	}
-	if stage, err := watchDrain(moving, a, node, w); err != nil || stage == gone {
-		return err
+	stage, err := o.watch(moving, a, node, w)
+	if err == nil && stage != gone {
+		err = watchConnections(ctx, a, drainedNode{node, bypassOf(ctx, client)}, o.connections, w)
 	}
-	return watchConnections(ctx, a, drainedNode{node, bypassOf(ctx, client)}, o.connections, w)
+	if err == nil {
+		fmt.Fprintf(w, "node %s: %s\n", node, rebootAdvice(ctx, a, node, stage))
+	}
+	return err
 }
 
 // drainStage is how far a drain is.
 type drainStage int
 
 const (
-	underWay drainStage = iota
+	underWay    drainStage = iota
+	exceptLocal            // it keeps addresses whose only pods are there
 	drained
 	gone // the node has no announcer, and so no address
 )
 
-// watchDrain returns when the node has given away all that another node can take.
-// Progress is told when it changes.
-func watchDrain(ctx context.Context, a *cluster.Announcers, node string, w io.Writer) (drainStage, error) {
+// watch returns when the node has given away all that another node can take, or with
+// requireEmpty all. Progress is told when it changes.
+func (o drainOptions) watch(ctx context.Context, a *cluster.Announcers, node string, w io.Writer) (drainStage, error) {
 	last := "has not answered"
 	for {
 		state, stage := drainState(ctx, a, node)
+		if stage == exceptLocal && o.requireEmpty {
+			stage = underWay
+		}
 		if stage != underWay || state != last && ctx.Err() == nil {
 			fmt.Fprintf(w, "node %s: %s\n", node, printable.Line(state))
 			last = state
@@ -272,7 +285,7 @@ func progress(p debugpage.Plan, node string) (state string, stage drainStage) {
 	case len(left) > 0:
 		return "still " + strings.Join(left, ", "), underWay
 	case len(withPods) > 0:
-		return "drained, except for " + printable.Few(withPods) + ": externalTrafficPolicy is Local and no other node has a pod. Evict the pods next: the addresses follow them", drained
+		return "drained, except for " + printable.Few(withPods) + ": externalTrafficPolicy is Local and no other node has a pod. Evict the pods next: the addresses follow them", exceptLocal
 	}
 	return "drained, it announces nothing", drained
 }

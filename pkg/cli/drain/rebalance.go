@@ -77,7 +77,7 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster.Cluster, w i
 	if err != nil {
 		return err
 	}
-	p, err := o.settled(ctx, client, a, w)
+	p, err := o.settled(ctx, c, client, a, w)
 	if err != nil {
 		return err
 	}
@@ -102,12 +102,12 @@ func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster.Cluster, w i
 }
 
 // settled returns what an announcer knows once no node is about to take part.
-func (o rebalanceOptions) settled(ctx context.Context, client kubernetes.Interface, a *cluster.Announcers, w io.Writer) (debugpage.Plan, error) {
+func (o rebalanceOptions) settled(ctx context.Context, c *cluster.Cluster, client kubernetes.Interface, a *cluster.Announcers, w io.Writer) (debugpage.Plan, error) {
 	began, told := time.Now(), ""
 	for {
 		p, err := a.Plan(ctx, "")
 		if err == nil && told == "" {
-			err = ask.PrintTroubles(w, ask.Troubles(p, began))
+			err = ask.PrintTroubles(w, c.Confirm(ctx, p).Troubles())
 		}
 		if err != nil {
 			return p, err

@@ -24,12 +24,16 @@ func (g Gatherer) Fleet(ctx context.Context, s cluster.Sight) diagnose.Known[dia
 		why, _, _ := strings.Cut(s.Err.Error(), "\n") // the first stands for all
 		return diagnose.Known[diagnose.Fleet]{Why: why}
 	}
-	var f diagnose.Fleet
+	f := diagnose.Fleet{View: view(cluster.PageResult{Node: s.Plan.World.Node, Plan: s.Plan}), Waiting: map[string]string{}}
 	for _, t := range s.Troubles() {
 		if t.Gone {
 			f.Gone = append(f.Gone, t.Node)
 		}
 		switch {
+		case len(t.Apart) > 0:
+			f.Apart, f.Remedy = t.Apart, t.Do
+		case t.Waiting != "":
+			f.Waiting[t.Node] = t.Waiting
 		case t.Cause != plan.CauseMachineSilent:
 		case KubeletRunsSince(ctx, g.client, t.Node, t.Since.Add(clockSlack)):
 			t.Text += "; its kubelet is back, so check its announcer and the network between the nodes"

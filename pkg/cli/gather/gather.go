@@ -64,7 +64,10 @@ func (g Gatherer) All(ctx context.Context, see func(cluster.PageResult)) diagnos
 		func() { facts = g.apiFacts(ctx) },
 		func() { seen = views(ctx, g.cluster, func(h cluster.PageResult) { best.Consider(h); see(h) }) },
 		func() { plane = g.ControlPlane(ctx) },
-		func() { traces = known(Trace(ctx, g.cluster, sample())) },
+		func() {
+			state, _ := g.State(ctx, "") // the Services only add findings
+			traces = known(g.Trace(ctx, state, sample()))
+		},
 	)
 	facts.Views, facts.ControlPlane, facts.Fleet, facts.Traces = seen, plane, g.Fleet(ctx, best), traces
 	return facts
@@ -72,7 +75,7 @@ func (g Gatherer) All(ctx context.Context, see func(cluster.PageResult)) diagnos
 
 // apiFacts asks the API server for everything.
 func (g Gatherer) apiFacts(ctx context.Context) diagnose.Facts {
-	services, _, err := g.Services(ctx, "", inspect.Allocations{})
+	services, _, err := g.services(ctx, "", inspect.Allocations{})
 	return diagnose.Facts{
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Nodes: g.nodes(ctx), Controller: g.controller(ctx), Announcers: g.announcers(ctx),

@@ -107,6 +107,7 @@ func (g Gatherer) Installed(ctx context.Context) diagnose.Facts {
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Controller: g.controller(ctx), Announcers: g.announcers(ctx), Config: g.configuration(ctx),
 		Metal3: g.metal3(ctx), DeadNodes: g.deadNodes(ctx), Versions: g.versions(ctx), Nodes: g.nodes(ctx),
+		Proxy: g.proxy(ctx),
 	}
 	if f.Absent {
 		f.Elsewhere = g.elsewhere(ctx)

@@ -114,7 +114,7 @@ func askSpeaker(ctx context.Context, a *cluster.Announcers, speaker *diagnose.Sp
 }
 
 // SessionOutage returns which nodes have no BGP session, and asks the first of them why.
-func SessionOutage(ctx context.Context, c *cluster.Cluster, seen cluster.Sight) diagnose.SessionOutage {
+func (g Gatherer) SessionOutage(ctx context.Context, seen cluster.Sight) diagnose.SessionOutage {
 	o := diagnose.SessionOutage{Nodes: withoutSession(seen.Plan.World.Members)}
 	if len(o.Nodes) == 0 {
 		return o
@@ -124,7 +124,7 @@ func SessionOutage(ctx context.Context, c *cluster.Cluster, seen cluster.Sight) 
 			o.Dark = append(o.Dark, v.Address.String())
 		}
 	}
-	if a, err := c.Announcers(ctx); err == nil {
+	if a, err := g.cluster.Announcers(ctx); err == nil {
 		if p, err := a.Plan(ctx, o.Nodes[0]); err == nil && p.World.Node == o.Nodes[0] {
 			o.Sessions = slices.DeleteFunc(sessions(p), func(s diagnose.Session) bool { return !s.Down })
 		}

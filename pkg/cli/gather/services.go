@@ -3,6 +3,7 @@ package gather
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -17,9 +18,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // Service is a Service of ours. The names in it are those of the JSON output;
@@ -30,17 +33,25 @@ type Service struct {
 	Allocated Condition `json:"allocated"`
 	Announced Condition `json:"announced"`
 
-	Pools  []string  `json:"-"` // of its addresses, or those that it waits for
-	moved  time.Time // when an address last came to its owner; zero: not known
-	news   []string  // where addresses are that the condition still shows elsewhere
-	sticky bool      // it has sessionAffinity: ClientIP
+	// Findings are what the conditions do not say, the gravest first. Examine adds them.
+	Findings []diagnose.Check `json:"findings,omitempty"`
+	Idle     bool             `json:"-"` // it has no pod, and that is meant
+
+	Pools   []string    `json:"-"` // of its addresses, or those that it waits for
+	moved   time.Time   // when an address last came to its owner; zero: not known
+	news    []string    // where addresses are that the condition still shows elsewhere
+	leftOut plan.Reason // what rules out most nodes, if none may announce it
+
+	namespace   string
+	annotations map[string]string
+	spec        v1.ServiceSpec
 }
 
 func newService(svc v1.Service) Service {
 	return Service{
 		Service: svc.Namespace + "/" + svc.Name, Addresses: addressesOf(svc),
 		Allocated: conditionOf(svc, config.ConditionAllocated), Announced: conditionOf(svc, config.ConditionAnnounced),
-		sticky: svc.Spec.SessionAffinity == v1.ServiceAffinityClientIP,
+		namespace: svc.Namespace, annotations: svc.Annotations, spec: svc.Spec,
 	}
 }
 
@@ -52,14 +63,14 @@ type Condition struct {
 	Since   time.Time `json:"since,omitzero"`
 }
 
-// Well tells whether there is nothing to be said against the Service.
+// Well tells whether clients are served, as far as that is known.
 func (s Service) Well() bool {
-	return s.Allocated.Status == string(metav1.ConditionTrue) && s.Announced.Status == string(metav1.ConditionTrue)
+	return s.Allocated.Status == string(metav1.ConditionTrue) && s.Announced.Status == string(metav1.ConditionTrue) && diagnose.Worst(s.Findings) != diagnose.Fail
 }
 
-// Services returns the Services of ours: those with a condition of ours,
+// services returns the Services of ours: those with a condition of ours,
 // and those that the document in force makes ours. It lists the other load balancers too.
-func (g Gatherer) Services(ctx context.Context, namespace string, known inspect.Allocations) ([]Service, []Other, error) {
+func (g Gatherer) services(ctx context.Context, namespace string, known inspect.Allocations) ([]Service, []Other, error) {
 	all, err := g.client.CoreV1().Services(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, nil, fmt.Errorf("list Services: %w", err)
@@ -71,12 +82,9 @@ func (g Gatherer) Services(ctx context.Context, namespace string, known inspect.
 	for _, w := range known.Waiting {
 		ours[w.Service] = append(ours[w.Service], w.Pools...)
 	}
-	out, others, down := []Service{}, []Other{}, g.announcersDown(ctx)
+	out, others := []Service{}, []Other{}
 	for _, svc := range all.Items {
 		s := newService(svc)
-		if down {
-			s.Announced = s.Announced.outdated()
-		}
 		if pools, ok := ours[s.Service]; ok || s.Allocated.Status != "" {
 			s.Pools = slices.Compact(slices.Sorted(slices.Values(pools)))
 			out = append(out, s)
@@ -95,8 +103,9 @@ func (g Gatherer) announcersDown(ctx context.Context) bool {
 	return apierrors.IsNotFound(err) && len(g.elsewhere(ctx)) == 0 || err == nil && d.Status.NumberReady == 0
 }
 
-// NoteOwners tells Services of the moves that their conditions will show only in some seconds.
-func NoteOwners(services []Service, p debugpage.Plan) {
+// noteOwners tells Services of the moves that their conditions will show only in some seconds,
+// and why an address has no owner.
+func noteOwners(services []Service, p debugpage.Plan) {
 	if p.ObserveOnly {
 		return
 	}
@@ -108,6 +117,10 @@ func NoteOwners(services []Service, p debugpage.Plan) {
 			}
 		}
 		slices.Sort(s.news)
+		for _, text := range s.Addresses {
+			address, _ := netip.ParseAddr(text) // nonsense has no verdict
+			s.leftOut = cmp.Or(s.leftOut, diagnose.MostLeftOut((plan.Outcome{Verdicts: p.Verdicts}).Verdict(address)))
+		}
 	}
 }
 
@@ -171,30 +184,99 @@ func (s Service) Why() string {
 		return "no controller has processed it"
 	case s.Allocated.Status != string(metav1.ConditionTrue):
 		return s.Allocated.Message
+	case diagnose.Worst(s.Findings) == diagnose.Fail:
+		return s.Findings[0].Seen
 	case s.Announced.Status == "":
 		return "no announcer has reported on it yet"
 	}
-	// What else Allocated says is what the Service still lacks.
-	remarks := slices.DeleteFunc(config.VerdictParts(s.Allocated.Message), func(part string) bool {
-		return part == "" || len(config.Confirmed(part)) > 0
-	})
-	return strings.Join(slices.Concat([]string{s.Announced.Message}, s.news, remarks), "; ")
+	message := s.Announced.Message
+	if s.Announced.Reason == string(plan.NoEligibleNode) && s.leftOut != "" && s.leftOut != plan.ExcludeLabel { // the message names that label
+		message += " (" + s.leftOut.Meaning() + ")"
+	}
+	return strings.Join(slices.Concat([]string{message}, s.news, s.remarks()), "; ")
 }
 
-// LookUp returns the Service NAMESPACE/NAME, zero if it cannot be read.
-func LookUp(ctx context.Context, c *cluster.Cluster, key string) Service {
-	namespace, name, isService := strings.Cut(key, "/")
-	client, err := c.Client()
-	if err != nil || !isService {
-		return Service{}
+// Remedy says what to do about a Service that is not well, empty if Why says it.
+func (s Service) Remedy() string {
+	switch {
+	case s.Allocated.Status != string(metav1.ConditionTrue):
+		return diagnose.Remedy(s.Service, s.Allocated.Reason, "")
+	case diagnose.Worst(s.Findings) == diagnose.Fail:
+		return s.Findings[0].Do
 	}
+	return diagnose.Remedy(s.Service, s.Announced.Reason, s.leftOut)
+}
+
+// remarks returns what Allocated says besides the addresses: what the Service still lacks.
+func (s Service) remarks() []string {
+	return slices.DeleteFunc(config.VerdictParts(s.Allocated.Message), func(part string) bool {
+		return part == "" || len(config.Confirmed(part)) > 0
+	})
+}
+
+// get reads the Service NAMESPACE/NAME, within a bound that a command can afford to lose.
+func (g Gatherer) get(ctx context.Context, key string) (*v1.Service, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.OptionalWithin)
 	defer cancel()
-	svc, err := client.CoreV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return Service{}
+	namespace, name, _ := strings.Cut(key, "/")
+	return g.client.CoreV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
+}
+
+// Named returns Services by NAMESPACE/NAME, without those that cannot be read.
+func (g Gatherer) Named(ctx context.Context, keys []string) (services []Service) {
+	for _, key := range keys {
+		if svc, err := g.get(ctx, key); err == nil {
+			services = append(services, newService(*svc))
+		}
 	}
-	return newService(*svc)
+	return services
+}
+
+// WhyNoAddress says why the Service that a question means has no address of ours. It returns
+// nil if it has one, if the question is about no Service, or if that cannot be read.
+func (g Gatherer) WhyNoAddress(ctx context.Context, question string) error {
+	var missing error
+	for _, key := range g.cluster.Names(question) {
+		if !strings.Contains(key, "/") {
+			continue
+		}
+		svc, err := g.get(ctx, key)
+		switch {
+		case apierrors.IsNotFound(err):
+			namespace, name, _ := strings.Cut(key, "/")
+			missing = fmt.Errorf("there is no Service %s in namespace %s; %s services lists those of all namespaces", name, namespace, cluster.Program)
+		case err != nil:
+			return nil
+		default:
+			return g.whyNoAddress(ctx, *svc)
+		}
+	}
+	return missing
+}
+
+func (g Gatherer) whyNoAddress(ctx context.Context, svc v1.Service) error {
+	s := newService(svc)
+	switch {
+	case svc.Spec.Type != v1.ServiceTypeLoadBalancer:
+		return fmt.Errorf("the Service %s is of type %s: only type LoadBalancer gets an address", s.Service, svc.Spec.Type)
+	case s.Allocated.Status != "" && len(s.Addresses) > 0:
+		return nil
+	case s.Allocated.Status != "":
+		text := fmt.Sprintf("the Service %s holds no address: %s: %s", s.Service, s.Allocated.Reason, printable.Line(s.Allocated.Message))
+		if do := s.Remedy(); do != "" {
+			text += "\n-> " + do
+		}
+		return errors.New(text)
+	}
+	a, _ := g.Allocations(ctx) // without them it counts as ours
+	_, others, _ := g.services(ctx, svc.Namespace, a)
+	if i := slices.IndexFunc(others, func(o Other) bool { return o.Service == s.Service }); i >= 0 {
+		return fmt.Errorf("the Service %s is not ours: %s", s.Service, others[i].Why)
+	}
+	if len(s.Addresses) > 0 {
+		return nil
+	}
+	return fmt.Errorf("the Service %s holds no address: %s; see %s status", s.Service, s.Why(), cluster.Program)
 }
 
 // NoteMoves tells Services when their addresses last came to an owner.

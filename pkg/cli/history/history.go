@@ -109,7 +109,7 @@ func Read(ctx context.Context, c *cluster.Cluster, since time.Duration) (h histo
 		return h, err
 	}
 	var seen cluster.Sight
-	cluster.Together(func() { h, err = merge(ctx, a, a.Targets, since) }, func() { seen.Plan, seen.Err = a.Plan(ctx, "") })
+	cluster.Together(func() { h, err = merge(ctx, a, a.Targets, since) }, func() { seen = c.Look(ctx) })
 	h.troubles = seen.Troubles()
 	return h, err
 }

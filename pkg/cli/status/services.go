@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -57,18 +58,15 @@ func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
 		if all {
 			namespace = ""
 		}
-		a, err := g.Allocations(ctx)
-		if err != nil {
+		state, err := g.State(ctx, namespace)
+		if err = cmp.Or(state.NoPools, err); err != nil {
 			return nil, err
 		}
-		var l ServiceList
-		var seen cluster.Sight
-		cluster.Together(func() { l.Services, l.Others, err = g.Services(ctx, namespace, a) }, func() { seen = c.Look(ctx) })
-		gather.NoteOwners(l.Services, seen.Plan)
-		if l.troubles = seen.Troubles(); cmd.Flag("output").Value.String() == "wide" {
-			gather.NoteMoves(l.Services, history.Recent(ctx, c, seen.Plan))
+		l := ServiceList{state.Services, state.Others, state.Troubles()}
+		if cmd.Flag("output").Value.String() == "wide" {
+			gather.NoteMoves(l.Services, history.Recent(ctx, c, state.Plan))
 		}
-		return l, err
+		return l, nil
 	})
 	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "show the Services of all namespaces, as without -n")
 	return cmd

@@ -2,12 +2,12 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -23,17 +23,21 @@ import (
 )
 
 const statusHelp = `Show on one screen whether everything is served. It begins with what is wrong with
-nodes or the configuration. Then come the leader, the announcers, the versions, drained
-nodes, an uneven spread, address conflicts, the pools, and each Service that is not
-served, with the reason. A Service without any pod is idle, not in trouble. It always
-covers all namespaces.
+nodes or the configuration. Then come the leader, the announcers, the versions, what
+doctor would find to keep addresses dark, the pools, and each Service that is not
+served, with the cause. A Service whose workload is scaled to zero is idle, not in
+trouble. It always covers all namespaces.
+
+It tries a sample of the addresses as check does: the first 16, and one of each
+further owner. With --watch it tries none.
 
 You need the rights to list Services, Nodes, Namespaces, and to get ConfigMaps, the
 Lease and the DaemonSet in the namespace of the installation. To show versions, the
 state of nodes and the address of the control plane, it lists Pods and port-forwards
-to them.
+to them. To name causes it lists EndpointSlices, workloads and NetworkPolicies.
 
-Exit code: 0, also if Services are in trouble; 1 if the cluster cannot be read.`
+Exit code: 0, also if Services are in trouble; 1 if the cluster cannot be read or,
+with --exit-code, if a line says fail.`
 
 const statusExamples = `  kubectl baremetal status
   kubectl baremetal status -o json | jq -r '.trouble[].service'`
@@ -44,9 +48,10 @@ type Summary struct {
 	Checks   []diagnose.Check `json:"checks"` // see diagnose.Installed
 	Pools    []inspect.Pool   `json:"pools"`
 	Services int              `json:"services"`
-	Trouble  []gather.Service `json:"trouble"` // Services that are not served
-	Idle     []gather.Service `json:"idle"`    // Services that have no pod, as when scaled to zero
-	Others   []gather.Other   `json:"others"`  // Services of type LoadBalancer that are not ours
+	Trouble  []gather.Service `json:"trouble"`  // Services that are not served
+	Idle     []gather.Service `json:"idle"`     // Services that have no pod, as when scaled to zero
+	Warnings []gather.Service `json:"warnings"` // Services that may be served, and have a finding
+	Others   []gather.Other   `json:"others"`   // Services of type LoadBalancer that are not ours
 
 	Hash   string `json:"-"` // of the configuration; empty: there is no good one
 	absent bool   // nothing is installed in the namespace
@@ -55,60 +60,78 @@ type Summary struct {
 
 // NewCommand returns the command status.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
-	cmd := watchable(c, &cobra.Command{
+	var last Summary
+	var cmd *cobra.Command
+	cmd = watchable(c, &cobra.Command{
 		Use:     "status",
 		Short:   "Show on one screen whether everything is served",
 		Long:    statusHelp,
 		Example: statusExamples,
 		Args:    cobra.NoArgs,
-	}, func(ctx context.Context, g gather.Gatherer) (ask.Printer, error) {
-		s, _, _, err := Read(ctx, c, g)
-		return s, err
+	}, func(ctx context.Context, g gather.Gatherer) (_ ask.Printer, err error) {
+		watches, _ := cmd.Flags().GetBool("watch") // watchable has added it
+		last, _, err = Read(ctx, g, !watches)
+		return last, err
 	})
 	cmd.Flags().BoolP("all-namespaces", "A", false, "no effect: status always covers all namespaces")
+	exitCode := cmd.Flags().Bool("exit-code", false, "end with 1 if a line says fail")
+	cmd.PostRunE = func(*cobra.Command, []string) error {
+		if *exitCode && diagnose.Worst(last.rows()) == diagnose.Fail {
+			return errors.New("a check failed")
+		}
+		return nil
+	}
 	return cmd
 }
 
-// Read returns the state of the installation, all Services of ours, and what an announcer sees.
-func Read(ctx context.Context, c *cluster.Cluster, g gather.Gatherer) (s Summary, services []gather.Service, seen cluster.Sight, err error) {
+// Read returns the summary, and the state that it sums up. With try it has a sample of the
+// addresses tried, unless a node is in trouble: that would be the cause of every failure.
+func Read(ctx context.Context, g gather.Gatherer, try bool) (Summary, gather.State, error) {
 	if err := g.Ping(ctx); err != nil {
-		return s, nil, seen, err
+		return Summary{}, gather.State{}, err
 	}
-	var facts diagnose.Facts
-	var plane diagnose.ControlPlane
-	cluster.Together(
-		func() { seen = c.Look(ctx) },
-		func() { plane = g.ControlPlane(ctx) },
-		func() { s, services, err = readServices(ctx, g) },
-		func() { facts = g.Installed(ctx) },
+	var (
+		facts diagnose.Facts
+		plane diagnose.ControlPlane
+		state gather.State
+		err   error
 	)
-	facts.Conflicts, facts.ControlPlane, facts.Fleet = diagnose.Known[map[netip.Addr]string]{Value: gather.ConflictsOf(services)}, plane, g.Fleet(ctx, seen)
-	facts.SessionOutage = gather.SessionOutage(ctx, c, seen)
-	s.Checks, s.absent, s.Unsure = diagnose.Installed(facts), facts.Absent, seen.Silent()
-	return s, services, seen, err
+	cluster.Together(
+		func() { plane = g.ControlPlane(ctx) },
+		func() { facts = g.Installed(ctx) },
+		func() {
+			if state, err = g.State(ctx, ""); try && len(state.Fleet.Value.Gone) == 0 {
+				g.TrySample(ctx, state)
+			}
+		},
+	)
+	if !errors.Is(state.NoPools, inspect.ErrNotInForce) { // the checks say why none is
+		err = cmp.Or(state.NoPools, err)
+	}
+	facts.Conflicts.Value, facts.ControlPlane, facts.Fleet = gather.ConflictsOf(state.Services), plane, state.Fleet
+	facts.SessionOutage = g.SessionOutage(ctx, state.Sight)
+	s := sumUp(state)
+	s.Checks, s.absent = diagnose.Installed(facts), facts.Absent
+	return s, state, err
 }
 
-// readServices returns a summary without its checks, and all Services of ours.
-func readServices(ctx context.Context, g gather.Gatherer) (Summary, []gather.Service, error) {
-	a, err := g.Allocations(ctx)
-	if err != nil && !errors.Is(err, inspect.ErrNotInForce) { // the checks say why none is
-		return Summary{}, nil, err
-	}
-	services, others, err := g.Services(ctx, "", a)
+// sumUp returns a summary without its checks.
+func sumUp(state gather.State) Summary {
 	s := Summary{
-		Pools: append([]inspect.Pool{}, a.Pools...), Hash: a.Hash,
-		Services: len(services), Trouble: []gather.Service{}, Idle: []gather.Service{}, Others: others,
+		Pools: append([]inspect.Pool{}, state.Allocations.Pools...), Hash: state.Allocations.Hash, Unsure: state.Silent(),
+		Services: len(state.Services), Trouble: []gather.Service{}, Idle: []gather.Service{}, Warnings: []gather.Service{}, Others: state.Others,
 	}
-	idle := g.Idle(ctx, services)
-	for _, svc := range services {
+	for _, svc := range state.Services {
 		switch {
-		case idle[svc.Service]:
+		case svc.Idle:
 			s.Idle = append(s.Idle, svc)
 		case !svc.Well():
 			s.Trouble = append(s.Trouble, svc)
+		case len(svc.Findings) > 0:
+			s.Warnings = append(s.Warnings, svc)
 		}
 	}
-	return s, services, err
+	return s
 }
 
 // Check returns one by its name, the zero Check if it was not made.
@@ -141,14 +164,45 @@ func (s Summary) served() diagnose.Check {
 	switch {
 	case len(s.Trouble) > 0:
 		c.Verdict = diagnose.Fail
+		if i := slices.IndexFunc(s.Trouble, s.hasOwnCause); i >= 0 {
+			svc := s.Trouble[i]
+			c.Seen, c.Do = c.Seen+"; "+svc.Service+": "+svc.Why(), svc.Remedy()
+		}
 	case s.absent && s.Services > 0:
 		c.Verdict, c.Seen = diagnose.Unknown, fmt.Sprintf("%d of an installation in another namespace", s.Services)
 	case s.Hash == "":
 		c.Verdict, c.Seen = diagnose.Unknown, "none gets an address before a configuration is in force"
 	case s.Unsure:
 		c.Verdict, c.Seen = diagnose.Unknown, c.Seen+" by their conditions, which no announcer confirms"
+	case len(s.Warnings) > 0:
+		svc := s.Warnings[0]
+		c.Verdict, c.Seen, c.Do = diagnose.Warn, c.Seen+"; "+svc.Service+": "+svc.Findings[0].Seen, svc.Findings[0].Do
+		if more := gather.KeysOf(s.Warnings[1:]); len(more) > 0 {
+			c.Seen += "\nkubectl baremetal check also has warnings for " + printable.Few(more)
+		}
 	}
 	return c
+}
+
+// hasOwnCause tells whether the trouble of a Service is not that of a check that has failed.
+func (s Summary) hasOwnCause(svc gather.Service) bool {
+	return diagnose.Worst(s.Checks) != diagnose.Fail || svc.Allocated.Status == "False" || diagnose.Worst(svc.Findings) == diagnose.Fail
+}
+
+// rows returns all checks, so that the first one that is not ok is the likeliest cause: those
+// that only advise come after Services in trouble.
+func (s Summary) rows() []diagnose.Check {
+	served := s.served()
+	var rows, advice []diagnose.Check
+	for _, c := range s.CausesFirst() {
+		advises := c.Verdict == diagnose.Warn && slices.Contains([]string{"versions", "drained", "spread", "subnets"}, c.Name)
+		if advises && served.Verdict != diagnose.OK {
+			advice = append(advice, c)
+		} else {
+			rows = append(rows, c)
+		}
+	}
+	return slices.Concat(rows, []diagnose.Check{served}, advice)
 }
 
 // Print shows what is installed, the pools, and the Services in trouble.
@@ -162,7 +216,7 @@ func (s Summary) Names() []string { return ServiceList{Services: s.Trouble}.Name
 
 func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer) error) error {
 	var b strings.Builder
-	for _, c := range append(s.CausesFirst(), s.served()) {
+	for _, c := range s.rows() {
 		fmt.Fprintf(&b, "%-14s %-8s %s\n", c.Name, c.Verdict, display.SeenLines(c.Seen, 24))
 		if c.Do != "" && c.Verdict != diagnose.OK {
 			fmt.Fprintf(&b, "%24s-> %s\n", "", printable.Line(c.Do))

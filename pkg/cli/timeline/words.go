@@ -25,7 +25,7 @@ func Describe(e debugpage.Entry, most int) string {
 		if e.Detail == "" {
 			return e.Node + ": announcer back"
 		}
-		return e.Node + ": announcer started, " + e.Detail
+		return e.Node + ": announcer started, " + printable.ShortCommits(e.Detail)
 	case debugpage.Drained:
 		return e.Node + ": drain requested"
 	case debugpage.Undrained:

@@ -71,7 +71,6 @@ type service = gather.Service
 type uiService struct {
 	service
 	Owners []string // for each address of the layer 2 election
-	idle   bool
 }
 
 // Class says how its state is shown.
@@ -79,7 +78,7 @@ func (s uiService) Class() string {
 	switch {
 	case s.Well():
 		return "good"
-	case s.idle:
+	case s.Idle:
 		return "idle"
 	}
 	return "bad"
@@ -98,16 +97,16 @@ func readPage(ctx context.Context, c *cluster.Cluster) (uiPage, error) {
 	if err != nil {
 		return uiPage{}, err
 	}
-	s, services, seen, err := status.Read(ctx, c, g)
+	s, state, err := status.Read(ctx, g, false) // a page that is left open would send SYNs all day
 	if err != nil {
 		return uiPage{}, err
 	}
-	return newPage(time.Now(), s, services, seen, history.Recent(ctx, c, seen.Plan)), nil
+	return newPage(time.Now(), s, state.Services, state.Sight, history.Recent(ctx, c, state.Plan)), nil
 }
 
 // newPage puts the page together.
 func newPage(now time.Time, state status.Summary, services []gather.Service, seen cluster.Sight, entries []debugpage.Entry) uiPage {
-	p := seen.Plan
+	p := seen.Words.Corrected(seen.Plan)
 	out := uiPage{Time: now, Hash: state.Hash, Others: state.Others, Versions: state.Check("versions").Seen}
 	out.Headline, out.Well = headline(state)
 	out.Problems = slices.DeleteFunc(state.CausesFirst(), func(c diagnose.Check) bool { return c.Verdict == diagnose.OK })
@@ -120,16 +119,14 @@ func newPage(now time.Time, state status.Summary, services []gather.Service, see
 		owners[v.Address.String()] = cmp.Or(v.Owner, string(v.Reason))
 	}
 	gather.NoteMoves(services, entries)
-	gather.NoteOwners(services, p)
-	idle := gather.KeysOf(state.Idle)
 	for _, s := range services {
-		u := uiService{service: s, idle: slices.Contains(idle, s.Service)}
+		u := uiService{service: s}
 		for _, address := range s.Addresses {
 			if owner := owners[address]; owner != "" {
 				u.Owners = append(u.Owners, owner)
 			}
 		}
-		if s.Well() || u.idle {
+		if s.Well() || u.Idle {
 			out.Services = append(out.Services, u)
 		} else {
 			out.Unserved = append(out.Unserved, u)
@@ -139,7 +136,7 @@ func newPage(now time.Time, state status.Summary, services []gather.Service, see
 		return out
 	}
 	out.Asked = p.World.Node
-	out.Nodes = nodesOf(p, now)
+	out.Nodes = nodesOf(p, seen.Words.Troubles(seen.Plan, now))
 	out.History = newHistory(now, out.Nodes, entries)
 	if p.ObserveOnly {
 		out.Observers = out.Asked
@@ -177,7 +174,7 @@ func headline(s status.Summary) (text string, well bool) {
 }
 
 // nodesOf returns each Node with what it announces and why it is left out.
-func nodesOf(p debugpage.Plan, now time.Time) []uiNode {
+func nodesOf(p debugpage.Plan, troubles []ask.Trouble) []uiNode {
 	owns, out := map[string]int{}, map[string]map[string]int{}
 	for _, v := range p.Verdicts {
 		owns[v.Owner]++
@@ -192,8 +189,11 @@ func nodesOf(p debugpage.Plan, now time.Time) []uiNode {
 	for _, m := range ask.NewMembers(p).Members {
 		states[m.Name] = m.Described()
 	}
-	for _, t := range ask.Troubles(p, now) {
+	for _, t := range troubles {
 		states[t.Node] = cmp.Or(string(t.Cause), strings.TrimPrefix(t.Text, t.Node+": "))
+		for _, node := range t.Apart {
+			states[node] = "runs, but is not heard by " + p.World.Node
+		}
 	}
 	var nodes []uiNode
 	for _, n := range p.World.Nodes {

@@ -18,8 +18,8 @@ import (
 )
 
 const uiHelp = `Serve a read-only status page on this machine. It begins with what is wrong. Then
-come the last day with a lane for each node, Nodes, pools, announcers, BGP sessions
-and all Services.
+come the last day with a lane for each node, all Services, Nodes, pools, announcers
+and BGP sessions.
 
 The page refreshes every 10 seconds, from the API server and a few announcers
 (by port-forward), with your rights. It listens on a loopback address only: anyone who

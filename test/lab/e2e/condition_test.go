@@ -64,7 +64,7 @@ func TestAnnouncedConditionTellsTheTruth(t *testing.T) {
 	for _, pod := range pods {
 		must(t, cluster.SetPodReady(bounded(t), pod, false))
 	}
-	saysAnnounced(t, svc, metav1.ConditionFalse, "NoEndpoints", "no Service on it has a usable endpoint")
+	saysAnnounced(t, svc, metav1.ConditionFalse, "NoEndpoints", "no pod behind it is ready")
 	for _, pod := range pods {
 		must(t, cluster.SetPodReady(bounded(t), pod, true))
 	}

@@ -93,7 +93,7 @@ func TestOnlyThePodsOfADeadMachineAreMarked(t *testing.T) {
 		}
 		return nil
 	})
-	p.says([]string{"status"}, node+": machine dead since ", "pods marked not ready: 1")
+	p.says([]string{"status"}, node+": pods marked not ready: 1")
 	p.says([]string{"explain", namespace + "/web", "--node", "n1"}, "marked not ready: "+pod.Name+" on "+node)
 
 	heal(t, node)

@@ -1,0 +1,208 @@
+package main
+
+import (
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	v1 "k8s.io/api/core/v1"
+	discovery "k8s.io/api/discovery/v1"
+	networking "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
+)
+
+// sound returns a cluster without a fault, whose one Service shop/s1 selects app=web.
+func sound(t *testing.T) (*api, *v1.Service) {
+	a := newAPI(t)
+	a.deploy()
+	a.objects[userPath] = a.objects[acceptedPath]
+	a.objects["/api/v1/namespaces/kube-system/configmaps/kube-proxy"] = v1.ConfigMap{Data: map[string]string{"config.conf": "kind: KubeProxyConfiguration"}}
+	delete(a.objects["/api/v1/nodes"].(v1.NodeList).Items[0].Labels, config.LabelExclude)
+	a.objects["/api/v1/pods"], a.objects["/api/v1/namespaces/kube-system/pods"] = v1.PodList{}, v1.PodList{}
+	list := v1.ServiceList{Items: a.objects["/api/v1/services"].(v1.ServiceList).Items[:1]}
+	s := &list.Items[0]
+	s.Name, s.Spec.Selector = "s1", map[string]string{"app": "web"}
+	a.objects["/api/v1/services"], a.objects["/api/v1/namespaces/shop/services"], a.objects["/api/v1/namespaces/shop/services/s1"] = list, list, s
+	for _, kind := range []string{"deployments", "statefulsets", "daemonsets", "replicasets"} {
+		a.objects["/apis/apps/v1/namespaces/shop/"+kind] = metav1.List{}
+	}
+	a.objects["/api/v1/namespaces/shop/pods"] = v1.PodList{Items: []v1.Pod{{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": "web"}}}}}
+	return a, s
+}
+
+func TestServiceWithoutEndpointsGetsItsCause(t *testing.T) {
+	deployment := func(replicas int32) func(*api) {
+		return func(a *api) {
+			d := appsv1.Deployment{ObjectMeta: meta("shop", "db"), Spec: appsv1.DeploymentSpec{Replicas: &replicas}}
+			d.Spec.Template.Labels = map[string]string{"app": "db"}
+			a.objects["/apis/apps/v1/namespaces/shop/deployments"] = appsv1.DeploymentList{Items: []appsv1.Deployment{d}}
+		}
+	}
+	for _, c := range []struct {
+		app, says string
+		idle      bool
+		edit      func(*api)
+	}{
+		{"wbe", "no pod matches app=wbe -> did you mean app=web?", false, func(*api) {}},
+		{"nginx", "no pod matches app=nginx -> correct the Service's selector, or start its pods", false, func(*api) {}},
+		{"web", "0 of 1 pods with app=web are ready", false, func(*api) {}},
+		{"db", "deployment/db wants 2 pods, and has none", false, deployment(2)},
+		{"db", "0 not served, 1 without pods", true, deployment(0)},
+		{"wbe", "0 not served, 1 without pods", true, func(a *api) { delete(a.objects, "/apis/apps/v1/namespaces/shop/statefulsets") }}, // it may not look
+	} {
+		a, s := sound(t)
+		s.Spec.Selector["app"] = c.app
+		s.Status.Conditions[1].Status, s.Status.Conditions[1].Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
+		c.edit(a)
+		flags := []string{"--kubeconfig", a.serve(t)}
+		says(t, flags, "status", c.says, "error: <nil>")
+		if out, err := command(t, append(flags, "status", "-o", "name", "--exit-code")...); (out == "") != c.idle || (err == nil) != c.idle {
+			t.Errorf("%s: status names %q, and ends with %v", c.says, out, err)
+		}
+	}
+}
+
+// alone is the page of an announcer that has lost all others, and answers for some addresses.
+func alone(t *testing.T, node string, answers ...int) http.HandlerFunc {
+	p := samples.Plan(t)
+	p.World.Nodes[0].Labels = nil
+	for _, m := range p.World.Members {
+		if m.Name == node {
+			p.World.Node, p.World.Members, p.World.Links = node, []plan.Member{m}, m.Links
+		} else {
+			p.Outages = append(p.Outages, debugpage.Outage{Node: m.Name, Cause: plan.CauseAnnouncerLost, Since: time.Now()})
+		}
+	}
+	samples.Redecide(t, &p)
+	all := p.Answering
+	p.Answering = nil
+	for _, i := range answers {
+		p.Answering = append(p.Answering, all[i])
+	}
+	return samples.PagesOf(p, nil)
+}
+
+func TestAnnouncersThatDoNotHearEachOtherAreAskedOneByOne(t *testing.T) {
+	a, _ := sound(t)
+	const cause = "n1, n2 and n3: the announcers run, but do not hear each other: port 7956 is probably closed; "
+	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, alone(t, "n1", 0), alone(t, "n2", 1, 2), alone(t, "n3", 3))}
+	says(t, flags, "status", "nodes warn "+cause+"one node still answers for each address -> open port 7956", "!announcer lost", "!fail ")
+	for _, node := range []string{"n1", "n2", "n3"} {
+		says(t, flags, "explain shop/s1 --node "+node, cause, "announced by n2, eth0 confirmed n2 says that it answers")
+	}
+	says(t, flags, "check 192.0.2.103", cause, "ok owner n3 announces it", "error: <nil>")
+
+	flags[len(flags)-1] = samples.ByNode(t, alone(t, "n1", 0, 1), alone(t, "n2", 1, 2), alone(t, "n3"))
+	says(t, flags, "status", "nodes fail "+cause+"no node answers for 192.0.2.103; several nodes answer for 192.0.2.101")
+	says(t, flags, "check 192.0.2.103", "fail owner no node answers for it", "a step failed")
+}
+
+// The announcer on n3 is of an older release, and the plugin knows the key.
+func TestStatusNamesTheKeyThatStallsARollback(t *testing.T) {
+	a, _ := sound(t)
+	pods := []v1.Pod{announcerPod("n2"), announcerPod("n3")}
+	for i, image := range []string{"announcer:v2", "announcer:v1"} {
+		pods[i].Spec.Containers = []v1.Container{{Name: "announcer", Image: image}}
+	}
+	a.objects["/api/v1/namespaces/kube-system/pods"] = v1.PodList{Items: pods}
+	p := samples.Plan(t)
+	p.World.Members[2].Away = true
+	old := debugpage.Plan{World: debugpage.World{Node: "n3"}, Error: `waiting for a valid configuration: line 5: synCheck: unknown key "synCheck"`}
+	url := samples.ByNode(t, http.NotFound, samples.Serving(p), samples.Serving(old))
+	says(t, []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", url}, "status",
+		`nodes fail n3: its announcer runs, but cannot begin`, `unknown key "synCheck" -> that announcer is of an older release`, "!normal during a rollout")
+}
+
+func TestDeadNodeIsOneFinding(t *testing.T) {
+	a, _ := sound(t)
+	p, died := samples.Plan(t), time.Now().Add(-10*time.Second)
+	p.World.Members = p.World.Members[:2]
+	p.Outages = []debugpage.Outage{{Node: "n3", Cause: plan.CauseMachineSilent, Since: died}}
+	p.Moves = []debugpage.Move{{From: "n3", Why: plan.CauseStandInEnded, Time: died}}
+	p.Host = []debugpage.HostLink{{Name: "eth0", MTU: 1500}}
+	samples.Redecide(t, &p)
+	first := p
+	first.World.Node = "n1"
+	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, samples.Serving(first), samples.Serving(p), http.NotFound)}
+	out, _ := command(t, append(flags, "doctor")...)
+	out = regexp.MustCompile(`(?m)^unknown +clients .*`).ReplaceAllString(out, "") // these announcers try nothing
+	if found := regexp.MustCompile(`(?m)^(warn|fail|unknown) +\S+`).FindAllString(out, -1); len(found) != 1 || !strings.HasSuffix(found[0], "nodes") {
+		t.Errorf("findings: %q\n%s", found, out)
+	}
+
+	slice := discovery.EndpointSlice{ObjectMeta: meta("shop", "s1-a"), Endpoints: []discovery.Endpoint{{NodeName: new("n2")}, {NodeName: new("n3")}}}
+	slice.Labels = map[string]string{discovery.LabelServiceName: "s1"}
+	a.mu.Lock()
+	a.objects["/apis/discovery.k8s.io/v1/endpointslices"] = discovery.EndpointSliceList{Items: []discovery.EndpointSlice{slice}}
+	a.deploy("--controllers=*,-dead-node-controller")
+	a.mu.Unlock()
+	for _, line := range []string{"status", "check shop/s1", "explain shop/s1"} {
+		says(t, flags, line, "they still go to 1 of 2 pods on n3", "but --controllers turns that off")
+	}
+}
+
+func TestCheckCountsSYNsAndNamesTheLikelyCause(t *testing.T) {
+	policy := func(rules ...networking.NetworkPolicyIngressRule) []networking.NetworkPolicy {
+		return []networking.NetworkPolicy{{ObjectMeta: meta("shop", "deny"), Spec: networking.NetworkPolicySpec{PolicyTypes: []networking.PolicyType{"Ingress"}, Ingress: rules}}}
+	}
+	clients := networking.NetworkPolicyIngressRule{From: []networking.NetworkPolicyPeer{{IPBlock: &networking.IPBlock{CIDR: "203.0.113.0/24"}}}}
+	for _, c := range []struct {
+		opened        int
+		policies      []networking.NetworkPolicy
+		check, status string
+	}{
+		{9, nil, "9 of 9 SYNs answered error: <nil>", "services ok"},
+		{8, nil, "8 of 9 SYNs answered -> check again: one packet may have been lost error: <nil>", "services ok"},
+		{3, nil, "3 of 9 SYNs answered -> only some pods are reached; the pod network", "services warn"},
+		{3, policy(networking.NetworkPolicyIngressRule{}), "the pod network", "services warn"},
+		{0, policy(), "NetworkPolicy deny admits nobody from outside the cluster: add an ingress rule for your clients error: a step failed", "services warn"},
+		{0, policy(clients), "try it from a client error: <nil>", "services ok"},
+	} {
+		a, _ := sound(t)
+		a.objects["/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies"] = networking.NetworkPolicyList{Items: c.policies}
+		flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", checking(t, samples.Plan(t), func(l *debugpage.CheckedLink) {
+			if l.Ports[0].Sent, l.Ports[0].Opened = 9, c.opened; c.opened == 0 {
+				l.Ports[0].State = debugpage.PortSilent
+			}
+		})}
+		says(t, flags, "check shop/s1", c.check)
+		says(t, flags, "status", c.status)
+	}
+}
+
+func TestServiceWithoutAnAddressGetsOneCause(t *testing.T) {
+	a := newAPI(t)
+	a.objects["/api/v1/namespaces/shop/services/db"] = a.objects["/api/v1/services"].(v1.ServiceList).Items[1]
+	a.objects["/api/v1/namespaces/shop/services/inner"] = v1.Service{ObjectMeta: meta("shop", "inner"), Spec: v1.ServiceSpec{Type: v1.ServiceTypeClusterIP}}
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", checking(t, samples.Plan(t), func(*debugpage.CheckedLink) {})}
+	for _, name := range []string{"check", "explain"} {
+		says(t, flags, name+" db -n shop", "error: the Service shop/db holds no address: PoolExhausted")
+		says(t, flags, name+" inner -n shop", "error: the Service shop/inner is of type ClusterIP")
+		says(t, flags, name+" shop/none", "error: there is no Service none in namespace shop")
+	}
+	says(t, flags, "check", "<pending> shop/db warn address it has none to try: no free address", "error: <nil>")
+}
+
+func TestDrainSaysWhetherToReboot(t *testing.T) {
+	p := samples.Plan(t)
+	p.World.Services[1].Local, p.World.Members[1].Draining = true, true
+	samples.Redecide(t, &p)
+	p.Answering = []plan.Announcement{{Address: p.World.Services[1].Addresses[0]}}
+	flags := func(p debugpage.Plan) []string {
+		return []string{"--kubeconfig", newAPI(t).serve(t), "--announcer-url", samples.Announcer(t, func(int) debugpage.Plan { return p })}
+	}
+	says(t, flags(p), "drain n2", "node n2: do not reboot it yet", "--require-empty error: <nil>")
+	says(t, flags(p), "drain n2 --require-empty --timeout 2s", "error: node n2 is not drained yet", "!may be rebooted")
+	p.Answering = nil
+	says(t, flags(p), "drain n2 --require-empty", "node n2: may be rebooted once its pods are evicted", "!resets", "error: <nil>")
+	p.Datapath = &debugpage.Datapath{Lingering: []debugpage.Lingering{{Node: "n2", Connections: new(2)}}}
+	says(t, flags(p), "drain n2", "The reboot resets the connections that are left", "error: <nil>")
+}
