@@ -87,6 +87,7 @@ var groups = map[string][]string{
 		"TestReportsFollowTheBGPSessions",
 		"TestPolicyConfinesTheRightToMarkPods",
 		"TestPolicyLetsAControllerEvictOnlyItself",
+		"TestReportsAgreeWithTheClient",
 		"TestServiceByARunningFRRK8s",
 		"TestServiceByFRRK8s",
 		"TestSimulatedDrainIsWhatThenHappens",

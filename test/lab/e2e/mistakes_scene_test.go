@@ -1,0 +1,285 @@
+package e2e
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+)
+
+// store is the namespace in which mistakes are made.
+const store = "store"
+
+// outcome is what becomes of a client's requests.
+type outcome string
+
+const (
+	noAddress outcome = ""
+	allWork   outcome = "all work"
+	someWork  outcome = "some work"
+	noneWorks outcome = "none works"
+	byChance  outcome = "two machines answer ARP"
+)
+
+// A mistake is a row of the table. Patterns are matched with single spaces for all white space.
+type mistake struct {
+	name  string
+	quick bool // it is made without CCM_SOAK too
+	make  func(*scene)
+
+	requests  outcome
+	announced string // the reason of the condition
+	filtered  bool   // the owner answers ARP, and the network drops that
+	stays     bool   // the address does not move, so the history may show no move
+
+	status         string // in its first row that is not ok, or else in its last; empty: everywhere
+	check, explain string
+	everywhere     string // in status, check and explain
+}
+
+// scene is a Service in the making, with one TCP port and a pod on each node.
+type scene struct {
+	*testing.T
+	plugin  *plugin
+	service *corev1.Service
+	broken  time.Time // when the network was broken
+}
+
+func newScene(t *testing.T, p *plugin, name string) *scene {
+	p.t = t
+	s := &scene{T: t, plugin: p, service: lab.LoadBalancer(store, name, "web")}
+	s.service.Spec.Ports = s.service.Spec.Ports[:1]
+	return s
+}
+
+func (s *scene) kubectl(args ...string) { s.plugin.kubectl(args...) }
+
+func (s *scene) annotate(key, value string) {
+	metav1.SetMetaDataAnnotation(&s.service.ObjectMeta, "ccm-baremetal.io/"+key, value)
+}
+
+func (s *scene) configure(text string) {
+	s.Cleanup(func() { enforce(s.T, plainDocument) })
+	enforce(s.T, text)
+}
+
+// pods gives the Service pods of its own.
+func (s *scene) pods(on ...string) []lab.Pod {
+	s.service.Spec.Selector[lab.AppLabel] = s.service.Name
+	return serve(s.T, store, s.service.Name, on...)
+}
+
+// deployment gives the Service one whose pods cannot be created: their account does not exist.
+func (s *scene) deployment(replicas int) {
+	name := s.service.Name
+	s.service.Spec.Selector[lab.AppLabel] = name
+	s.kubectl("-n", store, "create", "deployment", name, "--image="+lab.PodImage, "--replicas=0")
+	s.Cleanup(func() { s.kubectl("-n", store, "delete", "deployment", name) })
+	s.kubectl("-n", store, "patch", "deployment", name, "-p", fmt.Sprintf(`{"spec": {"replicas": %d, "template": {"spec": {"serviceAccountName": "missing"}}}}`, replicas))
+}
+
+// neighbour creates another Service, which is served, and returns its address.
+func (s *scene) neighbour() netip.Addr {
+	first := create(s.T, lab.LoadBalancer(store, "first", "web"))
+	saysAnnounced(s.T, first, metav1.ConditionTrue, "Layer2", "")
+	return address(s.T, first)
+}
+
+func (s *scene) expose() { s.service = create(s.T, s.service) }
+
+// served exposes the Service, and waits until all its pods get requests.
+func (s *scene) served() netip.Addr {
+	s.expose()
+	a := address(s.T, s.service)
+	saysAnnounced(s.T, s.service, metav1.ConditionTrue, "Layer2", "")
+	must(s.T, cluster.WaitSteady(bounded(s.T), pageOf(a)))
+	return a
+}
+
+func (s *scene) breakNetwork(cut func(context.Context) error) {
+	s.Cleanup(func() { heal(s.T, names()...) })
+	s.broken = time.Now()
+	must(s.T, cut(bounded(s.T)))
+}
+
+func (s *scene) powerOffOwnerOf(a netip.Addr) {
+	node := s.answerers(a)[0]
+	s.Cleanup(func() {
+		must(s.T, cluster.ReviveNode(context.Background(), node))
+		revive(s.T)(node)
+		whole(s.T)
+		_, err := cluster.WaitPodReady(bounded(s.T), store, "web", node, true)
+		must(s.T, err)
+		must(s.T, cluster.WaitSteady(bounded(s.T), pageOf(a)))
+	})
+	must(s.T, cluster.KillNode(bounded(s.T), node))
+}
+
+// answerers returns the hosts that answer the client's ARP requests for an address.
+func (s *scene) answerers(a netip.Addr) (hosts []string) {
+	w, err := cluster.Watch(lab.Client, askEvery, a)
+	must(s.T, err)
+	defer func() { must(s.T, w.Close()) }()
+	began := time.Now()
+	time.Sleep(1500 * time.Millisecond)
+	for _, mac := range w.Of(a).MACs(began, time.Now()) {
+		hosts = append(hosts, cluster.HostOf(mac))
+	}
+	return hosts
+}
+
+// visit sends requests from the client. With one working pod of four, all of them fail once
+// in a million times.
+func (s *scene) visit(a netip.Addr) outcome {
+	const requests = 48
+	ipOn(s.T, lab.Client, "neighbour flush all")
+	worked := make([]bool, requests)
+	var visitors sync.WaitGroup
+	for i := range worked {
+		visitors.Go(func() {
+			ctx, cancel := context.WithTimeout(s.Context(), 3*time.Second)
+			defer cancel()
+			_, err := cluster.Get(ctx, lab.Client, pageOf(a))
+			worked[i] = err == nil
+		})
+	}
+	visitors.Wait()
+	switch {
+	case !slices.Contains(worked, false):
+		return allWork
+	case slices.Contains(worked, true):
+		return someWork
+	}
+	return noneWorks
+}
+
+func spaced(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+func matches(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(spaced(text)) }
+
+var statusRow = regexp.MustCompile(`(?m)^\S+ +(ok|warn|fail|unknown) .*(\n {24}.*)*`)
+
+// firstFinding returns the first row of status that is not ok, or else its last.
+func firstFinding(status string) (row string) {
+	for _, found := range statusRow.FindAllStringSubmatch(status, -1) {
+		if row = found[0]; found[1] != "ok" {
+			break
+		}
+	}
+	return row
+}
+
+// settle waits for what lags by design: the condition, and the announcers' notice of a fault.
+// It returns the condition, which is empty for a Service without an address.
+func (s *scene) settle(m mistake) (c metav1.Condition) {
+	eventuallyWithin(s.T, time.Minute, "the condition Announced to be "+m.announced, func(context.Context) error {
+		now := get(s.T, s.service)
+		c = *cmp.Or(meta.FindStatusCondition(now.Status.Conditions, announcedCondition), &metav1.Condition{})
+		if c.Reason != m.announced {
+			return fmt.Errorf("it is %+v", c)
+		}
+		return nil
+	})
+	eventuallyWithin(s.T, time.Minute, "status to name the cause", func(context.Context) error {
+		if out, _ := s.plugin.run("status"); !matches(cmp.Or(m.status, m.everywhere), firstFinding(out)) || !matches(m.everywhere, out) {
+			return fmt.Errorf("it says\n%s", out)
+		}
+		return nil
+	})
+	return c
+}
+
+// ask runs a command once, and logs what a user would see.
+func (s *scene) ask(line string, patterns ...string) (out string, code int) {
+	out, code = s.plugin.run(strings.Fields(line)...)
+	s.Logf("$ kubectl baremetal %s\n%s[exit code %d]", line, out, code)
+	for _, pattern := range patterns {
+		if !matches(pattern, out) {
+			s.Errorf("%s does not say %q", line, pattern)
+		}
+	}
+	return out, code
+}
+
+// judge compares the reports with the table, and with what the client meets.
+func (s *scene) judge(m mistake) {
+	condition, key := s.settle(m), store+"/"+s.service.Name
+	requests, answerers := noAddress, []string(nil)
+	if addresses, _ := lab.Ingress(get(s.T, s.service)); len(addresses) > 0 { // they were parsed when it was served
+		if requests, answerers = s.visit(addresses[0]), s.answerers(addresses[0]); len(answerers) > 1 {
+			requests = byChance
+		}
+	}
+	if s.Logf("the client: %s; ARP is answered by %v", cmp.Or(requests, "there is no address"), answerers); requests != m.requests {
+		s.Errorf("want that %s", cmp.Or(m.requests, "there is no address"))
+	}
+	status, failed := s.ask("status --exit-code", m.everywhere)
+	check, checkFailed := s.ask("check "+key, m.everywhere, m.check)
+	explain, _ := s.ask("explain "+key, m.everywhere, m.explain)
+	if !matches(cmp.Or(m.status, m.everywhere), firstFinding(status)) {
+		s.Errorf("the first finding of status is %q", firstFinding(status))
+	}
+	if (failed != 0) != matches(`\b[a-z-]+ fail `, strings.ReplaceAll(status, "may fail", "")) {
+		s.Errorf("the exit code of status is not that of its rows")
+	}
+
+	notServed, _ := s.plugin.run("status", "-o", "name")
+	switch {
+	case requests == allWork && (notServed != "" || checkFailed != 0 || condition.Status != metav1.ConditionTrue):
+		s.Errorf("all requests work, but status lists %q, check ends with %d, and Announced is %s", notServed, checkFailed, condition.Status)
+	case requests != allWork && matches(`services ok \d+ of ours, 0 not served$`, firstFinding(status)):
+		s.Error("not all requests work, but status has nothing to say")
+	case requests != allWork && checkFailed == 0 && !matches(`\bwarn `, check):
+		s.Error("not all requests work, but check has nothing to say")
+	}
+	if announced := condition.Status == metav1.ConditionTrue; announced != (len(answerers) == 1) && !m.filtered {
+		s.Errorf("Announced is %s, and ARP is answered by %v", condition.Status, answerers)
+	}
+	if len(answerers) == 1 {
+		s.judgeOwner(answerers[0], check, explain)
+	}
+	if m.stays {
+		s.judgeHistory(key)
+	}
+}
+
+// judgeOwner wants all reports to name the node that the client hears. The condition may lag.
+func (s *scene) judgeOwner(node, check, explain string) {
+	if !matches(`owner `+node+` announces it`, check) || !matches(`announced by `+node+`,`, explain) {
+		s.Errorf("%s answers, and check or explain name another node", node)
+	}
+	saysAnnounced(s.T, s.service, metav1.ConditionTrue, "Layer2", " from "+node)
+}
+
+// judgeHistory wants no move since the network was broken, also when it is whole again.
+func (s *scene) judgeHistory(key string) {
+	for _, heals := range []bool{false, true} {
+		if heals {
+			heal(s.T, names()...)
+		}
+		var h struct {
+			Entries []struct {
+				Time           time.Time
+				Kind, From, To string
+			}
+		}
+		s.plugin.decode(&h, "history", key)
+		for _, e := range h.Entries {
+			if e.Kind == "move" && e.Time.After(s.broken) {
+				s.Errorf("the history has a move from %q to %q (healed: %t)", e.From, e.To, heals)
+			}
+		}
+	}
+}

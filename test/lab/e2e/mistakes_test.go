@@ -1,0 +1,244 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+// plainDocument has nothing that status would warn of.
+const plainDocument = `apiVersion: ccm-baremetal.io/v1alpha1
+kind: CloudConfig
+membership: {settle: 0s}
+pools:
+- {name: lan, addresses: [198.51.100.100-198.51.100.159]}
+`
+
+// mistakes are ordinary mistakes and faults, with what a client meets and what the reports say.
+var mistakes = []mistake{
+	{
+		name: "NothingIsWrong", quick: true, make: func(s *scene) { s.expose() },
+		requests: allWork, announced: "Layer2", status: `services ok 1 of ours, 0 not served$`, check: `ok tcp/80 .*: 9 of 9 SYNs answered`, explain: `confirmed n\d says that it answers on eth0`,
+	},
+	{
+		name: "SelectorMistyped", quick: true,
+		make:     func(s *scene) { s.service.Spec.Selector[lab.AppLabel] = "wbe"; s.expose() },
+		requests: noneWorks, announced: "NoEndpoints", everywhere: `no pod matches app=wbe -> did you mean app=web\?`,
+	},
+	{
+		name: "PodsNotReady", quick: true,
+		make: func(s *scene) {
+			must(s.T, cluster.SetPodReady(bounded(s.T), s.pods("n2")[0], false))
+			s.expose()
+		},
+		requests: noneWorks, announced: "NoEndpoints", everywhere: `0 of 1 pods with app=\S+ are ready`,
+	},
+	{
+		name: "ScaledToZero", make: func(s *scene) { s.deployment(0); s.expose() },
+		requests: noneWorks, announced: "NoEndpoints", status: `services ok .* 1 without pods`, check: `no pod behind it is ready`, explain: `no pod behind it is ready`,
+	},
+	{
+		name: "PodsCannotBeCreated", make: func(s *scene) { s.deployment(2); s.expose() },
+		requests: noneWorks, announced: "NoEndpoints", everywhere: `deployment/\S+ wants 2 pods, and has none`,
+	},
+	{
+		name: "WrongTargetPort", quick: true,
+		make: func(s *scene) {
+			s.service.Spec.Ports[0].TargetPort = intstr.FromInt32(3000)
+			s.expose()
+		},
+		requests: noneWorks, announced: "Layer2", status: `services fail .* is refused .* port 3000, the Service's targetPort`, check: `fail tcp/80 .*9 of 9 SYNs were reset .* port 3000`,
+	},
+	{
+		name: "AnnotationMistyped", quick: true, make: func(s *scene) { s.annotate("adresses", "198.51.100.150"); s.expose() },
+		requests: allWork, announced: "Layer2", everywhere: `ccm-baremetal.io/adresses \(did you mean ccm-baremetal.io/addresses\?\)`,
+	},
+	{
+		name: "PoolExhausted", quick: true,
+		make: func(s *scene) {
+			s.configure(strings.Replace(plainDocument, "-198.51.100.159", "", 1))
+			s.neighbour()
+			s.expose()
+		},
+		everywhere: `add addresses to the pool`,
+	},
+	{
+		name: "AddressInNoPool", make: func(s *scene) { s.annotate("addresses", "198.51.100.200"); s.expose() },
+		everywhere: `198.51.100.200 .* ask for an address of a pool`,
+	},
+	{
+		name: "AddressOfAnotherService", make: func(s *scene) { s.annotate("addresses", s.neighbour().String()); s.expose() },
+		everywhere: `store/first.* ask for another address`,
+	},
+	{
+		name: "PoolNameMistyped", make: func(s *scene) { s.annotate("pool", "lna"); s.expose() },
+		everywhere: `"lna"`,
+	},
+	{
+		name: "AnotherClass", make: func(s *scene) { s.service.Spec.LoadBalancerClass = new("example.com/lb"); s.expose() },
+		status: `services ok .* 1 not ours`, check: `is not ours: its loadBalancerClass is example.com/lb`, explain: `is not ours: its loadBalancerClass is example.com/lb`,
+	},
+	{
+		name: "NoController",
+		make: func(s *scene) {
+			s.Cleanup(func() { restartCCMs(s.T, 2) })
+			restartCCMs(s.T, 0)
+			s.expose()
+		},
+		status: `controller fail`, check: `no controller has processed it`, explain: `no controller has processed it`,
+	},
+	{
+		name: "PoolInAnotherSubnet", quick: true,
+		make: func(s *scene) {
+			s.configure(strings.ReplaceAll(plainDocument, "198.51.100.", "198.51.101."))
+			s.expose()
+		},
+		requests: noneWorks, announced: "Layer2", status: `subnets warn .*in no node's subnet`, check: `warn owner .*in no node's subnet`, explain: `no candidate has the address in a subnet`,
+	},
+	{
+		name: "PoolInTheDHCPRange",
+		make: func(s *scene) {
+			a := s.served()
+			ipOn(s.T, lab.ControlPlane, "address add "+a.String()+"/32 dev eth0")
+			s.Cleanup(func() { ipOn(s.T, lab.ControlPlane, "address del "+a.String()+"/32 dev eth0") })
+			announceFrom(s.T, lab.ControlPlane, a)
+		},
+		requests: byChance, announced: "AddressConflict", status: `conflicts fail .*a foreign station`, check: `fail arp .*\(no node\) answers`, explain: `conflict .*a foreign station`,
+	},
+	{
+		name: "KeyMistyped",
+		make: func(s *scene) {
+			s.served()
+			s.Cleanup(func() { enforce(s.T, plainDocument) })
+			must(s.T, installed.Configure(bounded(s.T), strings.Replace(plainDocument, "addresses", "adresses", 1)))
+		},
+		requests: allWork, announced: "Layer2", status: `configuration fail .*did you mean "addresses"`,
+	},
+	{
+		name: "PoolNotAdvertised",
+		make: func(s *scene) {
+			s.configure(plainDocument + "- {name: other, addresses: [198.51.100.160], autoAssign: false}\nadvertisements: [{pools: [other], layer2: {}}]\n")
+			s.expose()
+		},
+		requests: noneWorks, announced: "NoAdvertisement", everywhere: `no advertisement selects its pool`,
+	},
+	{
+		name: "InterfaceMistyped", make: func(s *scene) {
+			s.configure(plainDocument + "advertisements: [{layer2: {interfaces: [ens0]}}]\n")
+			s.expose()
+		},
+		requests: noneWorks, announced: "NoInterface", everywhere: `no usable link for the address`,
+	},
+	{
+		name: "NodeSelectorMatchesNothing",
+		make: func(s *scene) {
+			s.configure(plainDocument + "advertisements: [{nodeSelector: edge=true, layer2: {}}]\n")
+			s.expose()
+		},
+		requests: noneWorks, announced: "NoEligibleNode", everywhere: `no advertisement's nodeSelector matches`,
+	},
+	{
+		name: "AllNodesExcluded",
+		make: func(s *scene) {
+			s.Cleanup(func() { s.kubectl("label", "nodes", "--all", corev1.LabelNodeExcludeBalancers+"-") })
+			s.kubectl("label", "nodes", "--all", corev1.LabelNodeExcludeBalancers+"=")
+			s.expose()
+		},
+		requests: noneWorks, announced: "NoEligibleNode", everywhere: corev1.LabelNodeExcludeBalancers,
+	},
+	{
+		name: "RouterHasNoBGP",
+		make: func(s *scene) {
+			router, err := cluster.Host(lab.Router)
+			must(s.T, err)
+			s.configure(plainDocument + fmt.Sprintf("advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{name: tor, address: %s, asn: 64501}]}\n", router.IPv4))
+			s.expose()
+		},
+		requests: noneWorks, announced: "NoBGPSession", status: `bgp fail .*tor`, check: `fail bgp `, explain: `no route from n1: NoBGPSession`,
+	},
+	{
+		name: "GossipPortClosed", quick: true,
+		make: func(s *scene) {
+			s.configure(strings.Replace(plainDocument, "settle: 0s", "settle: 0s, standIn: 0s", 1)) // each node elects itself at once
+			s.served()
+			s.breakNetwork(func(ctx context.Context) error { return cluster.CutPort(ctx, product.GossipPort, names()...) })
+		},
+		requests: allWork, announced: "Layer2", stays: true,
+		everywhere: `n1, n2, n3 and n4: the announcers run, but do not hear each other: port 7956 is probably closed; one node still answers for each address`,
+	},
+	{
+		name: "GossipPortClosedWithPolicyLocal",
+		make: func(s *scene) {
+			s.configure(strings.Replace(plainDocument, "settle: 0s", "settle: 0s, standIn: 0s", 1))
+			s.pods("n3")
+			s.service.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+			s.served()
+			s.breakNetwork(func(ctx context.Context) error { return cluster.CutPort(ctx, product.GossipPort, names()...) })
+		},
+		requests: allWork, announced: "Layer2", stays: true, everywhere: `port 7956 is probably closed; one node still answers for each address`,
+	},
+	{
+		name: "PodNetworkBlocked", quick: true,
+		make: func(s *scene) {
+			s.served()
+			s.breakNetwork(func(ctx context.Context) error { return cluster.Drop(ctx, "ip daddr 10.244.0.0/16", names()...) })
+		},
+		requests: someWork, announced: "Layer2", status: `services warn .* [0-7] of 9 SYNs answered`, check: `fail tcp/80 .* [0-7] of 9 SYNs answered`,
+	},
+	{
+		name: "FirewallDropsThePort",
+		make: func(s *scene) {
+			s.served()
+			s.breakNetwork(func(ctx context.Context) error { return cluster.Drop(ctx, "tcp dport 80", names()...) })
+		},
+		requests: noneWorks, announced: "Layer2", status: `services warn .* 0 of 9 SYNs answered .*firewall`, check: `fail tcp/80 .* 0 of 9 SYNs answered .*firewall`,
+	},
+	{
+		name: "SwitchInspectsARP",
+		make: func(s *scene) {
+			a := s.served()
+			s.breakNetwork(func(ctx context.Context) error { return cluster.Drop(ctx, "arp saddr ip "+a.String(), names()...) })
+		},
+		requests: noneWorks, announced: "Layer2", filtered: true, status: `services warn .*no answer on eth0 .*ARP inspection`, check: `fail arp .*ARP inspection`,
+	},
+	{
+		name: "DeadNodeWithUnmarkedPods", quick: true, make: func(s *scene) { s.powerOffOwnerOf(s.served()) },
+		requests: someWork, announced: "Layer2", status: `nodes warn n\d: machine silent since`,
+		everywhere: `they still go to 1 of 4 pods on n\d, whose machine is silent .*only for pods of Deployments and DaemonSets`,
+	},
+	{
+		name: "DeadNodeWithMarkedPods",
+		make: func(s *scene) {
+			s.annotate("mark-dead-pods", "true")
+			a := s.served()
+			s.powerOffOwnerOf(a)
+			must(s.T, cluster.WaitSteady(bounded(s.T), pageOf(a)))
+		},
+		requests: allWork, announced: "Layer2", status: `nodes warn n\d: machine silent since`, explain: `marked not ready`,
+	},
+}
+
+// TestReportsAgreeWithTheClient makes one mistake after the other. A client finds out whether
+// requests work, and the condition Announced, status, check and explain must not contradict it.
+func TestReportsAgreeWithTheClient(t *testing.T) {
+	atRest(t)
+	temporarily(t, plainDocument)
+	p := newPlugin(t)
+	serve(t, store, "web")
+	for i, m := range mistakes {
+		if m.quick || soak() {
+			t.Run(m.name, func(t *testing.T) {
+				s := newScene(t, p, fmt.Sprint("web", i))
+				m.make(s)
+				s.judge(m)
+			})
+		}
+	}
+}
