@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	admission "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	authorization "k8s.io/api/authorization/v1"
 	coordination "k8s.io/api/coordination/v1"
@@ -106,6 +107,13 @@ func newAPI(t *testing.T) *api {
 		"/api/v1/namespaces/kube-system/pods/a-n2/log": "level=info msg=started\npassword=" + hidden + "\n",
 	} {
 		a.objects[path] = object
+	}
+	for _, name := range []string{"ccm-baremetal-announcer", "ccm-baremetal-dead-nodes", "ccm-baremetal-announcer-frr-k8s"} {
+		const group = "/apis/admissionregistration.k8s.io/v1/"
+		a.objects[group+"validatingadmissionpolicies/"+name] = admission.ValidatingAdmissionPolicy{}
+		a.objects[group+"validatingadmissionpolicybindings/"+name] = admission.ValidatingAdmissionPolicyBinding{
+			Spec: admission.ValidatingAdmissionPolicyBindingSpec{PolicyName: name, ValidationActions: []admission.ValidationAction{admission.Deny}},
+		}
 	}
 	return a
 }

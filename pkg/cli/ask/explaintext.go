@@ -45,6 +45,8 @@ func (e Explanation) print(w io.Writer, node string) {
 		line(w, "announced by", "nobody: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)")
 	case e.Reason == plan.OnlyBGP:
 		line(w, "announced by", "every node that can serve it: "+because(e.Reason))
+	case e.Reason == plan.AnnouncedByOthers:
+		line(w, "announced by", "others, not checked: "+because(e.Reason))
 	case e.Owner == "":
 		line(w, "announced by", "nobody: "+because(e.Reason))
 	default:

@@ -68,6 +68,8 @@ func announcers(f Facts) Check {
 		}
 	}
 	switch {
+	case f.leftOut():
+		return Check{name, OK, "none installed: others announce all pools, which is not checked", ""}
 	case f.Announcers.Why != "":
 		return unknown(name, f.Announcers.Why, "")
 	case len(observers) > 0:

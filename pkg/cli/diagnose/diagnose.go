@@ -51,6 +51,7 @@ type Facts struct {
 	Pods       Known[[]Pod]
 	Views      []View
 	Denied     Known[[]Right]       // of our accounts, that the roles should give
+	Policies   Known[[]Policy]      // for the rights that they have
 	Clock      Known[time.Duration] // of the API server, ahead of ours
 	Cilium     Known[Cilium]
 
@@ -103,6 +104,7 @@ type Deployment struct {
 type DaemonSet struct {
 	Wanted, Ready int
 	ObserveOnly   bool // they are to announce nothing
+	Missing       bool // there is no DaemonSet
 }
 
 // Configuration is the document that the user wrote and the one in force.
@@ -111,6 +113,7 @@ type Configuration struct {
 	Faults         string // of the user's, empty: none
 	IgnoreExclude  bool   // what is in force ignores the exclude label
 	Peers          []Peer // of the one in force
+	OnlyOthers     bool   // others announce all its pools
 
 	OtherKeys        []string // of a user's ConfigMap that lacks ours; nil: it has it, or is not there
 	Ignored          []string // the keys of the one in force that this release does not know
@@ -194,13 +197,16 @@ func Run(f Facts) []Check {
 	if f.Absent {
 		return append([]Check{absent(f), exclude(f), proxy(f), ports(f), others(f), clocks(f)}, controlPlane(f)...)
 	}
+	if f.leftOut() {
+		return withoutAnnouncers(f)
+	}
 	// That a node in trouble cannot be asked is no finding of each check.
 	if asked := slices.DeleteFunc(slices.Clone(f.Views), func(v View) bool { return v.Why != "" && f.Fleet.Value.explains(v.Node) }); len(asked) > 0 {
 		f.Views = asked
 	}
 	return slices.Concat(nodes(f), []Check{
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), detection(f), marking(f), sameConfig(f),
-		proxy(f), ports(f), rights(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
+		proxy(f), ports(f), rights(f), policies(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 		clients(f.Traces),
 	}, replies(f), routedPaths(f), longStandIns(f), upkeep(f), affinity(f), datapath(f), cilium(f), metal3(f), controlPlane(f))
 }
@@ -223,6 +229,9 @@ func Worst(checks []Check) Verdict {
 func Installed(f Facts) []Check {
 	if f.Absent {
 		return append([]Check{absent(f)}, controlPlane(f)...)
+	}
+	if f.leftOut() {
+		return slices.Concat([]Check{controller(f), announcers(f), configuration(f)}, metal3(f), controlPlane(f))
 	}
 	checks := slices.Concat(nodes(f), []Check{controller(f), announcers(f), configuration(f)}, sessionOutage(f), upkeep(f), deadNodes(f))
 	one := f // status asks one announcer, and doctor all

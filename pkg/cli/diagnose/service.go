@@ -108,6 +108,7 @@ var remedies = map[string]string{
 	"QuotaExceeded":       "raise the pool's maxPerNamespace, or delete a Service of the namespace",
 	"ForeignAddress":      "stop the controller that wrote the address, and clear the Service's status",
 	"NodeAddress":         "ask for another address",
+	"NextHop":             "exclude the router's address from its pool, and ask for another one",
 	"NoAdvertisement":     "add its pool to an advertisement in the ConfigMap ccm-baremetal, and check that one's serviceSelector",
 	"NotSelected":         "label a node, or correct the advertisement's nodeSelector in the ConfigMap ccm-baremetal",
 	"ExcludeLabel":        "remove that label from a node, or set excludeLabel: ignore in the ConfigMap ccm-baremetal",

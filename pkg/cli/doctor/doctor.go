@@ -37,6 +37,7 @@ check says how to find out.
   kube-proxy          IPVS without strictARP answers for every address
   ports               Pods on the host's network that have our ports
   rights              what our accounts may not do, and need
+  policies            do admission policies confine our accounts, in this namespace
   other-products      MetalLB, kube-vip, PureLB, OpenELB, Cilium, k3s servicelb
   clocks              of Nodes, by their heartbeats
   rp_filter, mtu      of the links, as announcers see them
@@ -57,8 +58,9 @@ check says how to find out.
   metal3              where it is the source of Nodes: can the controller read the hosts
   control-plane       where static pods keep its address: who owns it, can a Service get it
 
-You need the rights to list Nodes, Pods, Services and Leases, to get ConfigMaps and
-the DaemonSet, to create SubjectAccessReviews, and port-forward to the announcers.
+You need the rights to list Nodes, Pods, Services and Leases, to get ConfigMaps, the
+DaemonSet and ValidatingAdmissionPolicies with their bindings, to create
+SubjectAccessReviews, and port-forward to the announcers.
 A check for which a right is missing is unknown.
 
 With -o json: {"verdict": "warn", "checks": [{"name": "gossip", "verdict": "ok",

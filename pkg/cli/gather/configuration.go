@@ -55,6 +55,7 @@ func (g Gatherer) configuration(ctx context.Context) diagnose.Known[diagnose.Con
 			return known(out, fmt.Errorf("read the configuration in force: %w", err))
 		}
 		out.Accepted, out.AllowsMassChange = c.Hash, c.Services.AllowMassChange
+		out.OnlyOthers = !c.NeedsAnnouncers()
 		out.SameText = text == accepted.Data[config.ConfigMapKey]
 		out.MassChange = out.User != "" && out.User == accepted.Annotations[document.AnnotationRefused]
 	}

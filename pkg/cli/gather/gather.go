@@ -80,7 +80,7 @@ func (g Gatherer) apiFacts(ctx context.Context) diagnose.Facts {
 		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
 		Nodes: g.nodes(ctx), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
 		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx),
-		Denied: g.denied(ctx), Clock: g.clock.seen().skew, Cilium: g.cilium(ctx), Conflicts: known(ConflictsOf(services), err),
+		Denied: g.denied(ctx), Policies: known(g.policies(ctx)), Clock: g.clock.seen().skew, Cilium: g.cilium(ctx), Conflicts: known(ConflictsOf(services), err),
 		Metal3: g.metal3(ctx), Versions: g.versions(ctx), Sticky: sticky(services), Elsewhere: g.elsewhere(ctx),
 		DeadNodes: g.deadNodes(ctx), Marking: known(g.marking(ctx)),
 	}
@@ -126,7 +126,10 @@ func (g Gatherer) controller(ctx context.Context) diagnose.Known[diagnose.Lease]
 func (g Gatherer) announcers(ctx context.Context) diagnose.Known[diagnose.DaemonSet] {
 	d, err := g.client.AppsV1().DaemonSets(g.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 	if err != nil {
-		return known(diagnose.DaemonSet{}, fmt.Errorf("get daemonset %s/announcer: %w", g.namespace, err))
+		return diagnose.Known[diagnose.DaemonSet]{
+			Value: diagnose.DaemonSet{Missing: apierrors.IsNotFound(err)},
+			Why:   fmt.Sprintf("get daemonset %s/announcer: %v", g.namespace, err),
+		}
 	}
 	return known(diagnose.DaemonSet{Wanted: int(d.Status.DesiredNumberScheduled), Ready: int(d.Status.NumberReady), ObserveOnly: observes(d.Spec.Template)}, nil)
 }

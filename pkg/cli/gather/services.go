@@ -65,8 +65,12 @@ type Condition struct {
 
 // Well tells whether clients are served, as far as that is known.
 func (s Service) Well() bool {
-	return s.Allocated.Status == string(metav1.ConditionTrue) && s.Announced.Status == string(metav1.ConditionTrue) && diagnose.Worst(s.Findings) != diagnose.Fail
+	announced := s.Announced.Status == string(metav1.ConditionTrue) || s.LeftToOthers()
+	return s.Allocated.Status == string(metav1.ConditionTrue) && announced && diagnose.Worst(s.Findings) != diagnose.Fail
 }
+
+// LeftToOthers tells whether another program announces the Service, which nothing checks.
+func (s Service) LeftToOthers() bool { return s.Announced.Reason == config.AnnouncedByOthers }
 
 // services returns the Services of ours: those with a condition of ours,
 // and those that the document in force makes ours. It lists the other load balancers too.

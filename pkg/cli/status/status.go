@@ -53,6 +53,8 @@ type Summary struct {
 	Warnings []gather.Service `json:"warnings"` // Services that may be served, and have a finding
 	Others   []gather.Other   `json:"others"`   // Services of type LoadBalancer that are not ours
 
+	Unchecked int `json:"unchecked,omitempty"` // Services that another program announces
+
 	Hash   string `json:"-"` // of the configuration; empty: there is no good one
 	absent bool   // nothing is installed in the namespace
 	Unsure bool   `json:"-"` // no announcer answers, so conditions may be old
@@ -122,6 +124,9 @@ func sumUp(state gather.State) Summary {
 		Services: len(state.Services), Trouble: []gather.Service{}, Idle: []gather.Service{}, Warnings: []gather.Service{}, Others: state.Others,
 	}
 	for _, svc := range state.Services {
+		if svc.LeftToOthers() {
+			s.Unchecked++
+		}
 		switch {
 		case svc.Idle:
 			s.Idle = append(s.Idle, svc)
@@ -155,6 +160,9 @@ func (s Summary) CausesFirst() []diagnose.Check {
 // served judges the Services as a whole.
 func (s Summary) served() diagnose.Check {
 	c := diagnose.Check{Name: "services", Verdict: diagnose.OK, Seen: fmt.Sprintf("%d of ours, %d not served", s.Services, len(s.Trouble))}
+	if s.Unchecked > 0 {
+		c.Seen += fmt.Sprintf(", %d announced by others and not checked", s.Unchecked)
+	}
 	if len(s.Idle) > 0 {
 		c.Seen += fmt.Sprintf(", %d without pods (%s)", len(s.Idle), printable.Few(gather.KeysOf(s.Idle)))
 	}

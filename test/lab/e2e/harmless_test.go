@@ -114,6 +114,7 @@ func TestEditedServicePartsUnderANewLeader(t *testing.T) {
 // A static route on the router stands for what Calico or kube-router would advertise.
 func TestPoolThatOthersAnnounce(t *testing.T) {
 	atRest(t)
+	p := newPlugin(t)
 	const pool = "- {name: calico, autoAssign: false, addresses: [192.0.2.64]"
 	temporarily(t, document+pool+"}\n")
 	serve(t, "others", "web")
@@ -135,6 +136,8 @@ func TestPoolThatOthersAnnounce(t *testing.T) {
 			t.Errorf("the Service has the event %s", e)
 		}
 	}
+	p.says([]string{"status"}, "1 announced by others and not checked")
+	p.says([]string{"check", "others/web"}, "another program announces it")
 
 	enforce(t, document+pool+"}\n")
 	saysAnnounced(t, s, metav1.ConditionTrue, "Layer2", "announcing 192.0.2.64")
