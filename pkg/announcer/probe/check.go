@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -24,9 +22,10 @@ const (
 	attempts = 3
 	askGap   = 100 * time.Millisecond
 
-	// A port gets attempts rounds of synsAtOnce. kube-proxy chooses a pod for each SYN, so
-	// it takes several to see that only some pods are reached.
-	synsAtOnce = 3
+	// kube-proxy chooses a pod for each SYN, so it takes several to see that only some pods
+	// are reached. They are sent at once, and a busy node has time to answer.
+	synsPerPort = 9
+	synsWithin  = 1200 * time.Millisecond
 
 	portsAtMost = 8 // of one address
 )
@@ -101,8 +100,7 @@ func (p *Prober) check(ctx context.Context, d *decision, address netip.Addr) deb
 		asking.Go(func() { l.Answers, l.Hello = w.resolve(ctx, d, v) })
 		for j := range l.Ports {
 			to := netip.AddrPortFrom(address, l.Ports[j].Port)
-			syn := func(ctx context.Context) (evidence.Port, error) { return w.syn(ctx, path.MAC, to, d.ownAddresses()) }
-			asking.Go(func() { tryPort(ctx, &l.Ports[j], syn) })
+			asking.Go(func() { w.tryPort(ctx, &l.Ports[j], to, path.MAC, d.ownAddresses()) })
 		}
 	}
 	asking.Wait()
@@ -180,26 +178,23 @@ func (w *wire) resolve(ctx context.Context, d *decision, v *plan.Verdict) (stati
 	return stations, hello
 }
 
-// A synSender sends one SYN, and waits for its outcome until ctx ends.
-type synSender func(ctx context.Context) (evidence.Port, error)
-
 // tryPort fills in what comes of the SYNs to a port, unless it is not to be tried.
-func tryPort(ctx context.Context, p *debugpage.CheckedPort, syn synSender) {
+func (w *wire) tryPort(ctx context.Context, p *debugpage.CheckedPort, to netip.AddrPort, mac string, own []netip.Addr) {
 	if p.Why != "" {
 		return
 	}
-	counts := map[evidence.Port]int{}
-	for range attempts {
-		outcomes, err := synRound(ctx, syn)
-		if err != nil {
-			p.Why = err.Error()
-			return
-		}
-		for _, outcome := range outcomes {
-			counts[outcome]++
-		}
+	ctx, cancel := context.WithTimeout(ctx, synsWithin)
+	defer cancel()
+	var outcomes [synsPerPort]evidence.Port
+	if err := w.syns(ctx, mac, to, own, outcomes[:]); err != nil {
+		p.Why = err.Error()
+		return
 	}
-	switch p.Sent, p.Opened, p.Refused = attempts*synsAtOnce, counts[evidence.Open], counts[evidence.Closed]; {
+	counts := map[evidence.Port]int{}
+	for _, outcome := range outcomes {
+		counts[outcome]++
+	}
+	switch p.Sent, p.Opened, p.Refused = synsPerPort, counts[evidence.Open], counts[evidence.Closed]; {
 	case p.Opened > 0:
 		p.State = debugpage.PortOpen
 	case p.Refused > 0:
@@ -207,19 +202,4 @@ func tryPort(ctx context.Context, p *debugpage.CheckedPort, syn synSender) {
 	default:
 		p.State = debugpage.PortSilent
 	}
-}
-
-// synRound sends SYNs at once, and waits for their outcomes.
-func synRound(ctx context.Context, syn synSender) (outcomes [synsAtOnce]evidence.Port, err error) {
-	ctx, cancel := context.WithTimeout(ctx, evidence.AnswerWithin)
-	defer cancel()
-	var round errgroup.Group
-	for i := range outcomes {
-		round.Go(func() (err error) {
-			outcomes[i], err = syn(ctx)
-			return err
-		})
-	}
-	err = round.Wait()
-	return outcomes, err
 }

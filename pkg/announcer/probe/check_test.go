@@ -1,27 +1,39 @@
 package probe
 
 import (
-	"context"
-	"sync/atomic"
+	"errors"
+	"net"
+	"net/netip"
+	"os/exec"
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
+	hosts "github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
 func TestCheckCountsTheAnswersToItsSYNs(t *testing.T) {
-	for want, pods := range map[debugpage.CheckedPort][]evidence.Port{
-		{State: debugpage.PortOpen, Sent: 9, Opened: 9}:             {evidence.Open},
-		{State: debugpage.PortOpen, Sent: 9, Opened: 3}:             {evidence.Open, evidence.Silent, evidence.Silent},
-		{State: debugpage.PortOpen, Sent: 9, Opened: 6, Refused: 3}: {evidence.Open, evidence.Open, evidence.Closed},
-		{State: debugpage.PortClosed, Sent: 9, Refused: 9}:          {evidence.Closed},
-		{State: debugpage.PortSilent, Sent: 9}:                      {evidence.Silent},
+	hosts.Need(t, "nft")
+	a, b := pair(t)
+	const firewall = `table inet t { chain c { type filter hook input priority 0;
+		tcp dport 80 tcp flags == syn numgen inc mod 3 != 0 drop; tcp dport 82 drop; }; }`
+	var listener net.Listener
+	var err error
+	b.Do(func() {
+		listener, err = net.Listen("tcp", ":80")
+		err = errors.Join(err, exec.Command("nft", firewall).Run())
+	})
+	b.Must(err)
+	defer listener.Close()
+	address := b.link.Addresses[0]
+	await(t, a.wire, answer{address: address, mac: b.link.MAC}, func() { a.ask("", address) })
+	for _, want := range []debugpage.CheckedPort{
+		{Port: 80, State: debugpage.PortOpen, Sent: 9, Opened: 3},
+		{Port: 81, State: debugpage.PortClosed, Sent: 9, Refused: 9},
+		{Port: 82, State: debugpage.PortSilent, Sent: 9},
 	} {
-		var sent atomic.Int32
-		var got debugpage.CheckedPort
-		tryPort(t.Context(), &got, func(context.Context) (evidence.Port, error) { return pods[int(sent.Add(1))%len(pods)], nil })
-		if got != want || sent.Load() != 9 {
-			t.Errorf("after %d SYNs: got %+v, want %+v", sent.Load(), got, want)
+		got := debugpage.CheckedPort{Port: want.Port}
+		if a.tryPort(t.Context(), &got, netip.AddrPortFrom(address, want.Port), b.link.MAC, nil); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 }

@@ -210,42 +210,55 @@ func (w *wire) source(to netip.Addr, others []netip.Addr) netip.Addr {
 
 var errNoSource = errors.New("this node has no address of that family")
 
-// syn sends a SYN to a station by its MAC, past this node's own kube-proxy, and waits for the
-// reply until ctx ends. It resets what opens, so no pod accepts a connection. Its source is an
-// address of the link, or else one of node.
+// syn is syns for one SYN.
 func (w *wire) syn(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr) (evidence.Port, error) {
+	var outcome [1]evidence.Port
+	err := w.syns(ctx, mac, to, node, outcome[:])
+	return outcome[0], err
+}
+
+// syns sends a SYN for each of outcomes to a station by its MAC, past this node's own kube-proxy,
+// and fills in the replies until ctx ends. It resets what opens, so no pod accepts a connection.
+// The source is an address of the link, or else one of node.
+func (w *wire) syns(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr, outcomes []evidence.Port) error {
 	station, source := parseMAC(mac), w.source(to.Addr(), node)
 	if !source.IsValid() {
-		return evidence.Silent, errNoSource
+		return errNoSource
 	}
 	if station == nil {
-		return evidence.Silent, fmt.Errorf("%q is no Ethernet address", mac)
+		return fmt.Errorf("%q is no Ethernet address", mac)
 	}
-	syn := segment{from: netip.AddrPortFrom(source, firstPort+rand.N[uint16](ports)), to: to, seq: rand.Uint32(), flags: flagSYN}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out, err := w.openUntil(ctx, w.link.Link, etherType(source), []bpf.Instruction{bpf.RetConstant{}})
 	if err != nil {
-		return evidence.Silent, err
+		return err
 	}
-	in, err := w.openUntil(ctx, plan.Link{}, etherType(source), replyFilter(source, syn.seq)) // the reply may come by any link
+	seq, first := rand.Uint32(), firstPort+rand.N(ports-len(outcomes)+1)
+	in, err := w.openUntil(ctx, plan.Link{}, etherType(source), replyFilter(source, seq)) // the reply may come by any link
 	if err != nil {
-		return evidence.Silent, err
+		return err
 	}
-	send(out, syn.frame(w.mac, station))
+	sent := make([]segment, len(outcomes))
+	for i := range sent {
+		sent[i] = segment{from: netip.AddrPortFrom(source, uint16(first+i)), to: to, seq: seq, flags: flagSYN}
+		send(out, sent[i].frame(w.mac, station))
+	}
 	read, frame := in.Reader(), make([]byte, frameRoom)
-	for {
+	for slices.Contains(outcomes, evidence.Silent) {
 		n, err := read(frame)
 		if err != nil {
-			return evidence.Silent, nil
+			break // the time is over
 		}
-		switch reply, ok := parseSegment(frame[:n]); {
-		case !ok || !reply.answers(syn):
+		reply, ok := parseSegment(frame[:n])
+		switch i := slices.IndexFunc(sent, reply.answers); {
+		case !ok || i < 0 || outcomes[i] != evidence.Silent:
 		case reply.flags&flagRST != 0:
-			return evidence.Closed, nil
+			outcomes[i] = evidence.Closed
 		case reply.flags&flagSYN != 0:
-			send(out, segment{from: syn.from, to: to, seq: syn.seq + 1, flags: flagRST}.frame(w.mac, station))
-			return evidence.Open, nil
+			send(out, segment{from: sent[i].from, to: to, seq: seq + 1, flags: flagRST}.frame(w.mac, station))
+			outcomes[i] = evidence.Open
 		}
 	}
+	return nil
 }
