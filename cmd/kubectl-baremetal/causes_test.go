@@ -105,6 +105,21 @@ func TestAnnouncersThatDoNotHearEachOtherAreAskedOneByOne(t *testing.T) {
 	says(t, flags, "check 192.0.2.103", "fail owner no node answers for it", "a step failed")
 }
 
+func TestViewOfAMajorityCountsWhileOneNodeIsCutOff(t *testing.T) {
+	a, _ := sound(t)
+	p := samples.Plan(t)
+	p.World.Members = p.World.Members[:2]
+	p.Outages = []debugpage.Outage{{Node: "n3", Cause: plan.CauseMachineSilent, Since: time.Now()}}
+	samples.Redecide(t, &p)
+	first := p
+	first.World.Node, first.Answering = "n1", nil
+	flags := func(n3 http.HandlerFunc) []string {
+		return []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, samples.PagesOf(first, nil), samples.PagesOf(p, nil), n3)}
+	}
+	says(t, flags(alone(t, "n3")), "explain shop/s1", "n3: cut off from n1 and n2", "announced by n2", "candidates 1. n2")
+	says(t, flags(alone(t, "n3", 1)), "explain shop/s1", "n2 and n3 each say that they answer", "!candidates")
+}
+
 // The announcer on n3 is of an older release, and the plugin knows the key.
 func TestStatusNamesTheKeyThatStallsARollback(t *testing.T) {
 	a, _ := sound(t)

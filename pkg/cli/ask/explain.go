@@ -132,7 +132,7 @@ func newExplainCommand(o Options) *cobra.Command {
 // the owner is the node that answers, whatever the page has elected.
 func (e *Explanation) Confirm(p debugpage.Plan, words Words) {
 	e.AnsweredBy = words.Answerers(e.Address)
-	if e.split = len(words.Apart(p)) > 0; e.split && len(e.AnsweredBy) > 0 {
+	if e.split = words.Disputed(p, e.Address, e.Owner); e.split && len(e.AnsweredBy) > 0 {
 		e.Owner, e.StandIn = e.AnsweredBy[0], ""
 		e.OwnerLinks = words[e.Owner].Answers[e.Address]
 	}

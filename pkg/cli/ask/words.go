@@ -95,6 +95,12 @@ func (ws Words) Answerers(address netip.Addr) (nodes []string) {
 	return nodes
 }
 
+// Disputed tells whether a page is only one side's view of an address and its owner. The side
+// of a majority counts if that owner alone answers.
+func (ws Words) Disputed(p debugpage.Plan, address netip.Addr, owner string) bool {
+	return len(ws.Apart(p)) > 0 && (!p.Sure() || !slices.Equal(ws.Answerers(address), []string{owner}))
+}
+
 // Complete tells whether every announcer that one of them hears has a Word too.
 func (ws Words) Complete() bool {
 	for _, w := range ws {

@@ -88,8 +88,5 @@ func (s *Sight) Consider(h PageResult) {
 // Troubles returns what is wrong with nodes, nothing if that is not known.
 func (s Sight) Troubles() []ask.Trouble { return s.Words.Troubles(s.Plan, time.Now()) }
 
-// Split tells whether announcers run that do not hear each other.
-func (s Sight) Split() bool { return len(s.Words.Apart(s.Plan)) > 0 }
-
 // Silent tells whether announcers were asked and none has answered.
 func (s Sight) Silent() bool { return errors.As(s.Err, new(silence)) }

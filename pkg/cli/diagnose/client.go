@@ -20,7 +20,7 @@ type Attempt struct {
 
 	Findings map[string][]Check // by Service
 	Backends map[string]Backend // of the Services whose ports do not all open
-	Split    *Split             // nil: the announcers hear each other
+	Split    *Split             // nil: the Verdict is not disputed
 }
 
 // Split is what is known of an address while announcers do not hear each other. Then the

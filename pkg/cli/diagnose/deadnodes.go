@@ -42,7 +42,7 @@ func deadNodes(f Facts) []Check {
 	var seen []string
 	told := true // by the check of the nodes
 	for _, n := range f.DeadNodes {
-		told = told && slices.Contains(f.Fleet.Value.Silent, n.Name)
+		told = told && slices.Contains(slices.Concat(f.Fleet.Value.Silent, f.Fleet.Value.Apart), n.Name)
 		if slices.Contains(f.Fleet.Value.Live, n.Name) {
 			seen = append(seen, fmt.Sprintf("%s: machine is back, pods still marked not ready: %d", n.Name, n.Pods))
 			continue

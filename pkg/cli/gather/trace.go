@@ -99,7 +99,7 @@ func (g Gatherer) attempts(ctx context.Context, state State, wanted func(plan.Ve
 
 // prepare returns what is known of the wanted addresses before anybody has asked for them.
 func prepare(state State, s plan.Snapshot, wanted func(plan.Verdict) bool) (attempts []*diagnose.Attempt) {
-	findings, split := map[string][]diagnose.Check{}, state.Split()
+	findings := map[string][]diagnose.Check{}
 	for _, svc := range state.Services {
 		findings[svc.Service] = svc.Findings
 	}
@@ -108,7 +108,7 @@ func prepare(state State, s plan.Snapshot, wanted func(plan.Verdict) bool) (atte
 			continue
 		}
 		at := &diagnose.Attempt{Verdict: v, Findings: findings}
-		if split {
+		if state.Words.Disputed(state.Plan, v.Address, v.Owner) {
 			at.Split = &diagnose.Split{Answerers: state.Words.Answerers(v.Address), Complete: state.Words.Complete()}
 		} else {
 			at.Asker = evidence.Asker(s, &v)
