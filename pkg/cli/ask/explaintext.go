@@ -40,6 +40,29 @@ func (e Explanation) print(w io.Writer, node string) {
 		line(w, "confirmed", cmp.Or(e.confirmed, "no"))
 		return
 	}
+	e.printOwner(w, node)
+	for i, l := range e.Lingering {
+		line(w, title(i, "lingering"), l.String())
+	}
+	for i, p := range e.Endpoints {
+		line(w, title(i, "endpoints"), p.String())
+		for _, pod := range p.Marked {
+			line(w, "", "marked not ready: "+pod+", whose machine is silent")
+		}
+	}
+	line(w, "selected by", orNone(e.Advertisements, "no advertisement"))
+	e.printCandidates(w)
+	e.printRouters(w)
+	for i, h := range e.Overruled {
+		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
+	}
+	if m := e.LastMove; m != nil && m.Cause != plan.CauseReleased { // that was by a former holder
+		line(w, "last move", Clock(m.Time, time.Now())+", "+timeline.Move(*m))
+	}
+}
+
+// printOwner shows who announces the address, or why nobody does. Node is the one that was asked.
+func (e Explanation) printOwner(w io.Writer, node string) {
 	switch {
 	case e.Reason == plan.OnlyBGP && !slices.ContainsFunc(e.Routers, func(a Advertiser) bool { return a.Reason == "" }):
 		line(w, "announced by", "nobody: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)")
@@ -64,16 +87,10 @@ func (e Explanation) print(w io.Writer, node string) {
 			line(w, "as "+node+" sees it", e.here())
 		}
 	}
-	for i, l := range e.Lingering {
-		line(w, title(i, "lingering"), l.String())
-	}
-	for i, p := range e.Endpoints {
-		line(w, title(i, "endpoints"), p.String())
-		for _, pod := range p.Marked {
-			line(w, "", "marked not ready: "+pod+", whose machine is silent")
-		}
-	}
-	line(w, "selected by", orNone(e.Advertisements, "no advertisement"))
+}
+
+// printCandidates shows the nodes that could announce it, and then those that could not.
+func (e Explanation) printCandidates(w io.Writer) {
 	for i, c := range e.Candidates {
 		text := fmt.Sprintf("%d. %s", i+1, c.Node)
 		if c.Weight > 0 {
@@ -86,13 +103,6 @@ func (e Explanation) print(w io.Writer, node string) {
 	}
 	for i, x := range e.Excluded {
 		line(w, title(i, "left out"), x.Node+": "+becauseOf(x.Reason, x.Note))
-	}
-	e.printRouters(w)
-	for i, h := range e.Overruled {
-		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
-	}
-	if m := e.LastMove; m != nil {
-		line(w, "last move", Clock(m.Time, time.Now())+", "+timeline.Move(*m))
 	}
 }
 
