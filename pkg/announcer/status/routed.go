@@ -34,7 +34,7 @@ func (f addressState) toRouters(address netip.Addr, nodes int) addressState {
 // withoutSession adds that none of the nodes that should advertise an address can. If layer 2
 // is meant to announce it too, that decides the status and the reason.
 func (f addressState) withoutSession(address netip.Addr) addressState {
-	text := fmt.Sprintf("not advertising %s to routers: no node that should has a BGP session (kubectl baremetal bgp says why)", address)
+	text := fmt.Sprintf("not advertising %s to routers: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)", address)
 	if f.reason == string(plan.OnlyBGP) {
 		return silent(plan.NoBGPSession, text)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-const noSessionText = "not advertising 192.0.2.101 to routers: no node that should has a BGP session (kubectl baremetal bgp says why)"
+const noSessionText = "not advertising 192.0.2.101 to routers: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)"
 
 // routedWorld has one Service, and a member for each letter: it has a session (s), none (.),
 // drains (d), or is away (a).
