@@ -139,7 +139,7 @@ func exclude(f Facts) Check {
 	if f.Nodes.Why != "" {
 		return unknown(name, f.Nodes.Why, "")
 	}
-	var carriers []string
+	carriers := byText{}
 	silent, able := 0, 0
 	for _, n := range f.Nodes.Value {
 		if n.Windows {
@@ -153,12 +153,12 @@ func exclude(f Facts) Check {
 		if *n.Exclude != "" {
 			value = fmt.Sprintf("%q", *n.Exclude)
 		}
-		carriers = append(carriers, n.Name+" ("+value+")")
+		carriers.add(value, n.Name)
 		if !isFalse(*n.Exclude) {
 			silent++
 		}
 	}
-	seen := fmt.Sprintf("label %s on %s", config.LabelExclude, strings.Join(carriers, ", "))
+	seen := fmt.Sprintf("label %s on %s", config.LabelExclude, strings.Join(carriers.sentences("%s (%s)"), ", "))
 	const do = "to let such a node announce: kubectl label node NODE " + config.LabelExclude + "-"
 	switch {
 	case len(carriers) == 0:
@@ -266,8 +266,7 @@ func conflicts(f Facts) Check {
 	}
 	switch {
 	case len(all) > 0:
-		return Check{name, Fail, strings.Join(slices.Sorted(maps.Values(all)), "\n"),
-			"find that MAC and take the address off its machine, or give the Service another address"}
+		return Check{name, Fail, strings.Join(slices.Sorted(maps.Values(all)), "\n"), foreignRemedy}
 	case f.Conflicts.Why != "":
 		return unknown(name, f.Conflicts.Why, "")
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
+// ownerCheck is the name of the step that says which node answers.
+const ownerCheck = "owner"
+
 // Attempt is what is known after one node has asked for an address as a client.
 type Attempt struct {
 	Verdict plan.Verdict // as plan.Decide returns it
@@ -82,7 +85,7 @@ func follow(a Attempt) []Check {
 
 // splitStep goes by what the nodes say of themselves.
 func splitStep(s Split) Check {
-	const name = "owner"
+	const name = ownerCheck
 	switch {
 	case len(s.Answerers) == 1:
 		return Check{name, OK, s.Answerers[0] + " announces it", ""}
@@ -103,7 +106,7 @@ func MostLeftOut(v *plan.Verdict) plan.Reason {
 }
 
 func ownerStep(v *plan.Verdict) Check {
-	const name = "owner"
+	const name = ownerCheck
 	explain := "kubectl baremetal explain " + v.Address.String()
 	switch {
 	case v.Owner == "" && len(v.Routed) > 0:
@@ -160,8 +163,7 @@ func answerStep(a Attempt, l debugpage.CheckedLink) Check {
 		return Check{name, Warn, fmt.Sprintf("%s answers %s, and the owner does not", strings.Join(others, ", "), where),
 			"that is normal for a switch with proxy ARP; otherwise another machine has the address"}
 	case len(others) > 0:
-		return Check{name, Fail, fmt.Sprintf("%s answers %s, besides the owner", strings.Join(others, ", "), where),
-			"remove the address from that machine; if it is a node, kube-proxy in IPVS mode needs strictARP"}
+		return Check{name, Fail, fmt.Sprintf("%s answers %s, besides the owner", strings.Join(others, ", "), where), rivalRemedy(l.Answers)}
 	case len(l.Answers) > 0:
 		return Check{name, OK, fmt.Sprintf("the answer %s is %s, the MAC of %s", where, l.OwnerMAC, v.Owner), ""}
 	case l.Hello && v.StandIn != "":
@@ -173,6 +175,17 @@ func answerStep(a Attempt, l debugpage.CheckedLink) Check {
 	}
 	return Check{name, Warn, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()),
 		"check the cable, switch port and VLAN of both nodes; if their ports are isolated from each other, only a client can tell"}
+}
+
+// foreignRemedy is for an address that a machine outside the cluster has too.
+const foreignRemedy = "find that MAC and take the address off its machine, or give the Service another address; no pool may overlap a DHCP range"
+
+// rivalRemedy says what to do about several stations that answer for one address.
+func rivalRemedy(answers []debugpage.Station) string {
+	if slices.ContainsFunc(answers, func(s debugpage.Station) bool { return s.Node == "" }) {
+		return foreignRemedy
+	}
+	return "remove the address from that node's interfaces; kube-proxy in IPVS mode puts it there, and needs strictARP"
 }
 
 // clients sums up traces for doctor. A failure is only a warning there: a node is not a
@@ -187,7 +200,7 @@ func clients(traces Known[[]Trace]) Check {
 	reached := 0
 	for _, t := range traces.Value {
 		steps := slices.DeleteFunc(slices.Clone(t.Steps), func(c Check) bool { // other checks have these
-			return c.Name == AnnotationsFinding || c.Name == "owner" && c.Verdict != Fail
+			return c.Name == AnnotationsFinding || c.Name == ownerCheck && c.Verdict != Fail
 		})
 		if len(steps) == 0 {
 			continue

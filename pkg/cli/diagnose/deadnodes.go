@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 )
 
 // A DeadNode is one whose pods the controller has marked, and that are still marked.
 type DeadNode struct {
 	Name  string
-	Since time.Time // of the first mark
+	Since string // the time of the first mark, in words
 	Pods  int
 }
 
@@ -47,7 +46,7 @@ func deadNodes(f Facts) []Check {
 			seen = append(seen, fmt.Sprintf("%s: machine is back, pods still marked not ready: %d", n.Name, n.Pods))
 			continue
 		}
-		seen = append(seen, fmt.Sprintf("%s: pods marked not ready: %d, since %s, because the machine is silent", n.Name, n.Pods, n.Since.Format(time.DateTime)))
+		seen = append(seen, fmt.Sprintf("%s: pods marked not ready: %d, since %s, because the machine is silent", n.Name, n.Pods, n.Since))
 	}
 	if len(seen) == 0 {
 		return nil

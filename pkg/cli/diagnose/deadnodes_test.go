@@ -5,18 +5,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestDeadNodesCheck(t *testing.T) {
-	dead := []DeadNode{{"n1", time.Date(2026, 1, 31, 1, 54, 36, 0, time.UTC), 3}}
+	dead := []DeadNode{{"n1", "01:54:36", 3}}
 	for _, c := range []struct {
 		change  func(*Facts)
 		verdict Verdict
 		seen    string
 	}{
 		{func(*Facts) {}, OK, "no pod is marked"},
-		{func(f *Facts) { f.DeadNodes = dead }, Warn, "n1: pods marked not ready: 3, since 2026-01-31 01:54:36"},
+		{func(f *Facts) { f.DeadNodes = dead }, Warn, "n1: pods marked not ready: 3, since 01:54:36"},
 		{func(f *Facts) { f.Marking.Why = "no right" }, Unknown, "no right"},
 		{func(f *Facts) { f.Marking.Value.Off = "--controllers" }, OK, "off by --controllers"},
 		{func(f *Facts) { f.Nodes.Value = f.Nodes.Value[:2] }, OK, "fewer than three"},

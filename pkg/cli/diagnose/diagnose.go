@@ -179,7 +179,8 @@ type View struct {
 
 	Datapath Datapath
 
-	// OutsideSubnets has a sentence for each pool with addresses in no member's subnet.
+	// OutsideSubnets has a sentence for each pool with addresses in no member's subnet, and
+	// then one that names the subnets.
 	OutsideSubnets Known[[]string]
 }
 

@@ -36,7 +36,7 @@ func portStep(a Attempt, l debugpage.CheckedLink, p debugpage.CheckedPort) Check
 		return refused(name, owner, p, b)
 	case p.State == debugpage.PortOpen && p.Opened == p.Sent:
 		return Check{name, OK, fmt.Sprintf("%s opens through %s%s", p.Service, owner, count), ""}
-	case p.State == debugpage.PortOpen && p.Opened == p.Sent-1:
+	case p.State == debugpage.PortOpen && p.Opened == p.Sent-1 && Worst(a.Findings[p.Service]) != Fail:
 		return Check{name, Warn, fmt.Sprintf("%s mostly opens through %s%s", p.Service, owner, count), "check again: one packet may have been lost"}
 	case p.State == debugpage.PortSilent && len(l.Answers) == 0 && !l.Hello:
 		return unknown(name, p.Service+" gives no reply, as the owner is not heard at all", "")
@@ -68,7 +68,7 @@ func whySilent(a Attempt, p debugpage.CheckedPort, b Backend) (Verdict, string) 
 	podNetwork := "the pod network probably drops packets between " + owner + " and other nodes: is its port closed, such as UDP 4789 or 8472 for VXLAN?"
 	elsewhere := slices.ContainsFunc(b.Nodes, func(node string) bool { return node != owner })
 	switch {
-	case slices.ContainsFunc(a.Findings[p.Service], func(c Check) bool { return c.Verdict == Fail }):
+	case Worst(a.Findings[p.Service]) == Fail:
 		return Fail, "" // the finding is the cause
 	case b.Policy != "" && b.AdmitsAddresses:
 		return Warn, fmt.Sprintf("NetworkPolicy %s may admit your clients, and keep %s out: try it from a client", b.Policy, a.Asker)
@@ -81,7 +81,11 @@ func whySilent(a Attempt, p debugpage.CheckedPort, b Backend) (Verdict, string) 
 	case elsewhere && !slices.Contains(b.Nodes, owner):
 		return Fail, owner + " has no pod of it, and " + podNetwork + " Otherwise check kube-proxy and the firewall on " + owner
 	}
-	return Fail, fmt.Sprintf("check kube-proxy on %s, and firewalls on it and before it", owner)
+	do := fmt.Sprintf("a firewall on or in front of %s probably drops TCP port %d: allow it; otherwise check kube-proxy on %[1]s", owner, p.Port)
+	if elsewhere { // all SYNs may have gone to those pods
+		do += ", and the pod network between the nodes"
+	}
+	return Fail, do
 }
 
 // Requests sums up an attempt for status, as a finding about one Service. A node is not a

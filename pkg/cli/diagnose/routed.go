@@ -78,13 +78,14 @@ func covers(routes []plan.Route, address netip.Addr) bool {
 // All is the number of those nodes, without the ones that were not asked and report no session.
 func (t Trace) WithRoutes(v *plan.Verdict, asked []Speaker, all int) Trace {
 	step := routeStep(v.Address, asked, all)
+	t.Steps = slices.Clone(t.Steps)
 	switch {
 	case v.Owner == "":
-		t.Steps = nil // there is no owner to try
+		t.Steps = slices.DeleteFunc(t.Steps, func(c Check) bool { return c.Name == ownerCheck }) // there is none to try
 	case step.Verdict == Fail:
 		step.Verdict = Warn // clients may come by layer 2
 	}
-	t.Steps = append(slices.Clone(t.Steps), step)
+	t.Steps = append(t.Steps, step)
 	t.Verdict = Worst(t.Steps)
 	return t
 }

@@ -12,6 +12,7 @@ import (
 // Names of the findings about one Service. Changing one is an API change.
 const (
 	PodsFinding        = "pods"
+	ConfigFinding      = "config"
 	AnnotationsFinding = "annotations"
 	RequestsFinding    = "requests"
 )
@@ -97,7 +98,7 @@ func Misspelt(remark string) []Check {
 // remedies has what to do by the reason of a condition that is not True, or the one that rules
 // out most nodes. The messages of the other reasons say it themselves, or another check does.
 var remedies = map[string]string{
-	"NoPool":              "check the namespaces, selectors and autoAssign of the pools, and the Service's annotation ccm-baremetal.io/pool",
+	"NoPool":              "compare the Service's annotation ccm-baremetal.io/pool, namespace and labels with the pools in the ConfigMap ccm-baremetal",
 	"PoolExhausted":       "add addresses to the pool, or delete a Service that has one",
 	"AddressNotInPool":    "ask for an address of a pool, or add this one to a pool",
 	"AddressInUse":        "ask for another address, or give both Services the same annotation ccm-baremetal.io/sharing-key",
@@ -109,6 +110,7 @@ var remedies = map[string]string{
 	"ForeignAddress":      "stop the controller that wrote the address, and clear the Service's status",
 	"NodeAddress":         "ask for another address",
 	"NextHop":             "exclude the router's address from its pool, and ask for another one",
+	"NoEndpoints":         "that is normal if its workload is scaled to zero; otherwise check its pods and EndpointSlices",
 	"NoAdvertisement":     "add its pool to an advertisement in the ConfigMap ccm-baremetal, and check that one's serviceSelector",
 	"NotSelected":         "label a node, or correct the advertisement's nodeSelector in the ConfigMap ccm-baremetal",
 	"ExcludeLabel":        "remove that label from a node, or set excludeLabel: ignore in the ConfigMap ccm-baremetal",

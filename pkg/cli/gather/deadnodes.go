@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/ask"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -53,7 +54,7 @@ func (g Gatherer) deadNodes(ctx context.Context) []diagnose.DeadNode {
 			}
 		}
 		if len(marks) > 0 {
-			dead = append(dead, diagnose.DeadNode{Name: name, Since: slices.MinFunc(marks, time.Time.Compare), Pods: len(marks)})
+			dead = append(dead, diagnose.DeadNode{Name: name, Since: ask.Clock(slices.MinFunc(marks, time.Time.Compare), time.Now()), Pods: len(marks)})
 		}
 	}
 	return dead

@@ -10,6 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
 // addFindings adds to a view what may leave the node's links dark.
@@ -108,5 +109,19 @@ func outsideSubnets(p debugpage.Plan) diagnose.Known[[]string] {
 	for _, w := range config.SubnetWarnings(c, subnets) {
 		pools = append(pools, w.Error())
 	}
+	if len(pools) > 0 {
+		pools = append(pools, "the nodes are in "+printable.Few(subnetNames(subnets)))
+	}
 	return known(pools, err)
+}
+
+// subnetNames returns each subnet once, without the link-local ones.
+func subnetNames(subnets []netip.Prefix) (names []string) {
+	for _, p := range subnets {
+		if !p.Addr().IsLinkLocalUnicast() {
+			names = append(names, p.String())
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

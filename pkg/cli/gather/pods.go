@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
@@ -20,8 +22,8 @@ import (
 )
 
 // Examine adds to Services what their conditions do not say: whether those are outdated, why a
-// Service has no ready pod, and whether requests still go to a dead machine. What it may not
-// read, or not in time, it leaves out.
+// Service has no ready pod or no node, and whether requests still go to a dead machine. What it
+// may not read, or not in time, it leaves out.
 func (g Gatherer) Examine(ctx context.Context, services []Service, seen cluster.Sight, fleet diagnose.Fleet) {
 	down := seen.Err != nil && g.announcersDown(ctx)
 	noteOwners(services, seen.Words.Corrected(seen.Plan))
@@ -31,7 +33,7 @@ func (g Gatherer) Examine(ctx context.Context, services []Service, seen cluster.
 	if len(fleet.Silent) > 0 || slices.ContainsFunc(services, Service.lacksEndpoints) {
 		endpoints = g.endpoints(ctx, services)
 	}
-	namespaces := map[string]*podsAndWorkloads{}
+	namespaces, snapshot := map[string]*podsAndWorkloads{}, sync.OnceValues(seen.Plan.Snapshot)
 	dead := diagnose.Stranded{Cluster: len(seen.Plan.World.Nodes), Silent: len(fleet.Silent)}
 	if len(fleet.Silent) > 0 {
 		dead.Marking = known(g.marking(ctx))
@@ -48,7 +50,7 @@ func (g Gatherer) Examine(ctx context.Context, services []Service, seen cluster.
 			s.Findings = namespaces[s.namespace].unserved(*s)
 			s.Idle = endpoints != nil && len(endpoints[s.Service]) == 0 && len(s.Findings) == 0
 		} else if len(s.Addresses) > 0 {
-			s.Findings = g.stranded(ctx, *s, endpoints[s.Service], fleet.Silent, dead)
+			s.Findings = append(s.unadvertised(seen.Plan.Verdicts, snapshot), g.stranded(ctx, *s, endpoints[s.Service], fleet.Silent, dead)...)
 		}
 		for _, remark := range s.remarks() {
 			s.Findings = append(s.Findings, diagnose.Misspelt(remark)...)
@@ -58,6 +60,21 @@ func (g Gatherer) Examine(ctx context.Context, services []Service, seen cluster.
 
 func (s Service) lacksEndpoints() bool {
 	return s.Allocated.Status == string(metav1.ConditionTrue) && s.Announced.Reason == string(plan.NoEndpoints)
+}
+
+// unadvertised returns a finding if the configuration keeps an address of the Service dark.
+func (s Service) unadvertised(verdicts []plan.Verdict, snapshot func() (plan.Snapshot, error)) []diagnose.Check {
+	for _, text := range s.Addresses {
+		address, _ := netip.ParseAddr(text) // nonsense has no verdict
+		i, found := plan.FindVerdict(verdicts, address)
+		if !found || verdicts[i].Owner != "" || s.Announced.Status != string(metav1.ConditionFalse) {
+			continue
+		}
+		if world, err := snapshot(); err == nil {
+			return diagnose.Unadvertised(world, &verdicts[i], s.labels)
+		}
+	}
+	return nil
 }
 
 // endpoints returns those of each Service in its first family, nil if they cannot be read.

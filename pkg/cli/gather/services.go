@@ -43,6 +43,7 @@ type Service struct {
 	leftOut plan.Reason // what rules out most nodes, if none may announce it
 
 	namespace   string
+	labels      map[string]string
 	annotations map[string]string
 	spec        v1.ServiceSpec
 }
@@ -51,7 +52,7 @@ func newService(svc v1.Service) Service {
 	return Service{
 		Service: svc.Namespace + "/" + svc.Name, Addresses: addressesOf(svc),
 		Allocated: conditionOf(svc, config.ConditionAllocated), Announced: conditionOf(svc, config.ConditionAnnounced),
-		namespace: svc.Namespace, annotations: svc.Annotations, spec: svc.Spec,
+		namespace: svc.Namespace, labels: svc.Labels, annotations: svc.Annotations, spec: svc.Spec,
 	}
 }
 

@@ -42,7 +42,7 @@ var mistakes = []mistake{
 	},
 	{
 		name: "ScaledToZero", make: func(s *scene) { s.deployment(0); s.expose() },
-		requests: noneWorks, announced: "NoEndpoints", status: `services ok .* 1 without pods`, check: `no pod behind it is ready`, explain: `no pod behind it is ready`,
+		requests: noneWorks, announced: "NoEndpoints", status: `services ok .* 1 without pods`, check: `no pod behind it is ready -> that is normal if its workload is scaled to zero`, explain: `no pod behind it is ready`,
 	},
 	{
 		name: "PodsCannotBeCreated", make: func(s *scene) { s.deployment(2); s.expose() },
@@ -100,7 +100,7 @@ var mistakes = []mistake{
 			s.configure(strings.ReplaceAll(plainDocument, "198.51.100.", "198.51.101."))
 			s.expose()
 		},
-		requests: noneWorks, announced: "Layer2", status: `subnets warn .*in no node's subnet`, check: `warn owner .*in no node's subnet`, explain: `no candidate has the address in a subnet`,
+		requests: noneWorks, announced: "Layer2", status: `subnets warn .*in no node's subnet.* the nodes are in 198.51.100.0/24`, check: `warn owner .*in no node's subnet`, explain: `no candidate has the address in a subnet`,
 	},
 	{
 		name: "PoolInTheDHCPRange",
@@ -127,14 +127,21 @@ var mistakes = []mistake{
 			s.configure(plainDocument + "- {name: other, addresses: [198.51.100.160], autoAssign: false}\nadvertisements: [{pools: [other], layer2: {}}]\n")
 			s.expose()
 		},
-		requests: noneWorks, announced: "NoAdvertisement", everywhere: `no advertisement selects its pool`,
+		requests: noneWorks, announced: "NoAdvertisement", everywhere: `no advertisement lists its pool "lan" -> add "lan" to the pools of an advertisement`,
+	},
+	{
+		name: "ServiceSelectorMatchesNothing", make: func(s *scene) {
+			s.configure(plainDocument + "advertisements: [{serviceSelector: tier=public, layer2: {}}]\n")
+			s.expose()
+		},
+		requests: noneWorks, announced: "NoAdvertisement", everywhere: `labels do not match the serviceSelector of advertisement "default" \(tier=public\)`,
 	},
 	{
 		name: "InterfaceMistyped", make: func(s *scene) {
 			s.configure(plainDocument + "advertisements: [{layer2: {interfaces: [ens0]}}]\n")
 			s.expose()
 		},
-		requests: noneWorks, announced: "NoInterface", everywhere: `no usable link for the address`,
+		requests: noneWorks, announced: "NoInterface", everywhere: `layer2.interfaces of advertisement "default" \(ens0\) -> the nodes have eth0`,
 	},
 	{
 		name: "NodeSelectorMatchesNothing",
@@ -142,7 +149,7 @@ var mistakes = []mistake{
 			s.configure(plainDocument + "advertisements: [{nodeSelector: edge=true, layer2: {}}]\n")
 			s.expose()
 		},
-		requests: noneWorks, announced: "NoEligibleNode", everywhere: `no advertisement's nodeSelector matches`,
+		requests: noneWorks, announced: "NoEligibleNode", everywhere: `no Node matches the nodeSelector of advertisement "default" \(edge=true\)`,
 	},
 	{
 		name: "AllNodesExcluded",
@@ -190,7 +197,7 @@ var mistakes = []mistake{
 			s.served()
 			s.breakNetwork(func(ctx context.Context) error { return cluster.Drop(ctx, "ip daddr 10.244.0.0/16", names()...) })
 		},
-		requests: someWork, announced: "Layer2", status: `services warn .* [0-7] of 9 SYNs answered`, check: `fail tcp/80 .* [0-7] of 9 SYNs answered`,
+		requests: someWork, announced: "Layer2", status: `services warn .* [0-7] of 9 SYNs answered .*pod network`, check: `fail tcp/80 .* [0-7] of 9 SYNs answered .*pod network`,
 	},
 	{
 		name: "FirewallDropsThePort",
