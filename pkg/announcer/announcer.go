@@ -13,13 +13,14 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 )
 
 // A Source knows the state of the world.
 type Source interface {
-	// Snapshot returns the current state, or an error while any part of it is
+	// Facts returns the current state, or an error while any part of it is
 	// not known: then what is announced stays announced.
-	Snapshot() (plan.Snapshot, error)
+	Facts() (standing.Facts, error)
 }
 
 // A Speaker makes the network agree with want: it announces every address in
@@ -54,6 +55,9 @@ type State struct {
 	Config string // hash of the configuration in force
 	Links  []plan.Link
 
+	Promoting time.Time // see standing.Said
+	Deaths    int       // that it knew of: see plan.Arrival
+
 	Established bool            // see settling.Established
 	Restarting  bool            // it ends, and others are to stand in
 	EchoAddress netip.Addr      // see plan.EchoAddress
@@ -73,6 +77,7 @@ type Pass struct {
 
 	ReadyAt time.Time           // see settling.Result
 	Waiting map[netip.Addr]bool // see Options.Waiting
+	Knock   []string            // see standing.Said
 
 	Err     error // of the source or of speakers
 	Started time.Time
@@ -117,37 +122,24 @@ const (
 	// resyncEvery repairs what no kick told of.
 	resyncEvery = 30 * time.Second
 	retryAfter  = time.Second
-
-	// MeetWithin is how long a new announcer waits for its first contact with
-	// another one, if there are other Nodes. It would claim every address
-	// before, and turn all clients away from the owners. That it may be the
-	// only announcer is why it does not wait for longer.
-	MeetWithin = 2 * time.Second
 )
 
-var errAlone = errors.New("waiting for contact with another announcer")
-
-// phase is how far the loop has come.
-type phase uint8
-
-const (
-	syncing     phase = iota // the source does not know everything yet
-	meeting                  // it waits for its first contact with another announcer
-	running                  // it has decided
-	handingOver              // it ends, and gives its addresses away
-	restarting               // it ends, and its machine keeps its addresses
-)
+// waitsFor says why an announcer that has read everything is still passive.
+var waitsFor = map[standing.Phase]error{
+	standing.Awaiting: errors.New("waiting for the machines whose announcers have not started"),
+	standing.Meeting:  errors.New("waiting for contact with another announcer"),
+}
 
 // Announcer is the loop.
 type Announcer struct {
-	o       Options
-	phase   phase
-	synced  time.Time // when it began meeting
-	planner plan.Planner
-	tracker *tracker
-	settled settling.Result // as of the last pass
-	last    Pass
-	log     passLog
+	o        Options
+	standing *standing.State
+	said     standing.Said // by the last step
+	due      bool          // the next pass is not to wait
+	planner  plan.Planner
+	tracker  *tracker
+	last     Pass
+	log      passLog
 }
 
 // New returns an Announcer that does nothing before Run.
@@ -158,7 +150,7 @@ func New(o Options) *Announcer {
 	if o.Remember == nil {
 		o.Remember = func(settling.History) {}
 	}
-	return &Announcer{o: o, tracker: newTracker(time.Now(), o.History), log: passLog{Logger: o.Log}}
+	return &Announcer{o: o, standing: standing.New(time.Now(), o.History), tracker: newTracker(), log: passLog{Logger: o.Log}}
 }
 
 // Run passes whenever it is kicked, after failures and from time to time,
@@ -174,10 +166,11 @@ func (a *Announcer) Run(ctx context.Context) error {
 		if !a.pass(lasting) {
 			wait = retryAfter
 		}
-		for _, next := range append(a.tracker.next(a.last.Started), a.settled.Next) {
-			if next.After(a.last.Started) {
-				wait = min(wait, time.Until(next))
-			}
+		switch next := a.said.Next; {
+		case a.due:
+			wait = 0
+		case next.After(a.last.Started):
+			wait = min(wait, time.Until(next))
 		}
 		select {
 		case <-ctx.Done():
@@ -191,17 +184,17 @@ func (a *Announcer) Run(ctx context.Context) error {
 // pass makes the network agree with the world once, and tells whether it does.
 func (a *Announcer) pass(ctx context.Context) bool {
 	p := Pass{Snapshot: a.last.Snapshot, Verdicts: a.last.Verdicts, Started: time.Now()}
-	p.Err = a.decide(&p)
+	a.due, p.Err = a.decide(&p)
 	if p.Err == nil {
 		p.Lost = a.tracker.noteChanges(p)
 		if a.o.Waiting != nil {
 			p.Waiting = a.o.Waiting(p.Snapshot, p.Verdicts)
 		}
 		p.Err = a.set(ctx, a.want(p))
-		a.publish(p.Snapshot, p.Verdicts) // only now may a stand-in fall silent
+		a.publish(p.Verdicts) // only now may a stand-in fall silent
 		a.route(p.Waiting)
 	}
-	p.Gained, p.ReadyAt = a.tracker.confirm(a.answering), a.settled.ReadyAt
+	p.Gained, p.ReadyAt, p.Knock = a.tracker.confirm(a.answering), a.said.Settled.ReadyAt, a.said.Knock
 	p.Took = time.Since(p.Started)
 	a.last = p
 	a.log.pass(p)
@@ -211,83 +204,53 @@ func (a *Announcer) pass(ctx context.Context) bool {
 
 // want returns what the speakers are to do after a pass.
 func (a *Announcer) want(p Pass) []plan.Announcement {
-	return slices.DeleteFunc(a.tracker.want(p), func(an plan.Announcement) bool { return p.Waiting[an.Address] })
+	return slices.DeleteFunc(a.tracker.want(p, a.standing.Merged()), func(an plan.Announcement) bool { return p.Waiting[an.Address] })
 }
 
-// decide fills in what is in force now, or leaves what was.
-func (a *Announcer) decide(p *Pass) error {
-	s, err := a.o.Source.Snapshot()
+// decide fills in what is in force now, or leaves what was. It reports whether another pass
+// is due at once.
+func (a *Announcer) decide(p *Pass) (due bool, err error) {
+	f, err := a.o.Source.Facts()
 	if err != nil {
-		return err
+		return false, err
 	}
-	if a.phase == syncing {
-		a.phase, a.synced = meeting, p.Started
+	if a.said = a.standing.Step(p.Started, f); a.said.Passive {
+		return false, waitsFor[a.said.Phase]
 	}
-	if a.phase == meeting {
-		if p.Started.Sub(a.synced) < MeetWithin && expectsContact(s) {
-			return errAlone
-		}
-		a.phase = running
-	}
-	a.settle(a.tracker.complete(p.Started, &s))
-	a.tracker.judge(p.Started, &s, p.Verdicts, a.planner.Peerings())
-	resumes := slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == s.Node && m.Away })
-	s.Members = withSelf(s.Members, s.Node, a.drains(), a.phase == handingOver)
+	a.remember(a.said.Settled.History)
+	a.log.standing(a.said)
+	s := a.said.Snapshot
 	verdicts := a.planner.Decide(s)
-	s.Self.Keeping = a.tracker.keeps(s, verdicts)
-	if resumes {
+	if slices.ContainsFunc(f.World.Members, func(m plan.Member) bool { return m.Name == s.Node && m.Away }) {
 		p.Verdicts = verdicts // all is as the process before left it
 	}
 	p.Changes = plan.Changes(plan.Outcome{Snapshot: p.Snapshot, Verdicts: p.Verdicts}, plan.Outcome{Snapshot: s, Verdicts: verdicts})
 	p.Snapshot, p.Verdicts = s, verdicts
-	return nil
+	return a.standing.Note(verdicts, a.planner.Peerings()), nil
 }
 
-// expectsContact tells whether there are other Nodes, and no other announcer is known.
-func expectsContact(s plan.Snapshot) bool {
-	return !slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node }) &&
-		slices.ContainsFunc(s.Nodes, func(n plan.Node) bool { return n.Name != s.Node })
-}
-
-// settle carries out a step of the settling.
-func (a *Announcer) settle(r settling.Result) {
-	if a.settled = r; r.History != nil {
-		a.o.Remember(r.History)
+// remember stores a new history. Nil is none.
+func (a *Announcer) remember(h settling.History) {
+	if h != nil {
+		a.o.Remember(h)
 	}
-	a.log.settling(r)
 }
 
-// publish tells the others about this announcer, which is passive until it has decided.
-func (a *Announcer) publish(s plan.Snapshot, verdicts []plan.Verdict) {
-	if s.Self.Unfit == "" && s.LacksQuorum() {
-		s.Self.Unfit = plan.NoQuorum // members that count differently must not wait for this node
-	}
+// publish tells the others what this node says of itself.
+func (a *Announcer) publish(verdicts []plan.Verdict) {
+	said, s := &a.said, &a.said.Snapshot
 	a.o.Publish(State{
-		Passive: s.Node == "", Draining: a.drains(), Standing: s.Self, Config: s.Config.Hash, Links: s.Links,
-		Established: a.settled.Phase == settling.Established, Restarting: a.phase == restarting, Ending: a.phase == handingOver,
+		Passive: said.Passive, Draining: said.Draining(), Standing: said.Standing, Config: s.Config.Hash, Links: s.Links,
+		Established: said.Established(), Restarting: said.Phase == standing.Restarting, Ending: said.Phase == standing.Leaving,
+		Promoting: said.Promoting, Deaths: s.Arrival.Deaths,
 		EchoAddress: plan.EchoAddress(verdicts), BackupFor: plan.BackupFor(verdicts, s.Node),
 	})
 }
 
-// drains tells whether this announcer wants to get rid of its addresses.
-func (a *Announcer) drains() bool { return a.phase == handingOver || a.tracker.drain.phase == drained }
-
-// withSelf returns members with this node present, and draining or not. What it
-// says of itself takes a moment to come back to it by gossip.
-func withSelf(members []plan.Member, node string, drains, ends bool) []plan.Member {
-	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == node })
-	if i < 0 || members[i].Draining == drains && members[i].Ending == ends && !members[i].Away {
-		return members
-	}
-	members = slices.Clone(members)
-	members[i].Draining, members[i].Ending, members[i].Away = drains, ends, false
-	return members
-}
-
-// route gives the routers what they are to be told. They have their own way of
-// taking leave of an announcer that ends.
+// route gives the routers what they are to be told. When the announcer ends, Router.Leave
+// withdraws the routes instead.
 func (a *Announcer) route(waiting map[netip.Addr]bool) {
-	if a.phase != handingOver {
+	if a.said.Phase != standing.Leaving {
 		a.o.Router.Set(plan.WithoutHostRoutes(a.planner.Peerings(), waiting))
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -68,7 +69,7 @@ func TestMinorityDoesNotAskWhenAMemberHandsOver(t *testing.T) {
 		defer r.finish()
 		r.world.change(missing("n4", "n5", "n6", "n7", "n8"))
 		r.kickAndWait()
-		r.world.change(func(s *plan.Snapshot) { s.Members = withSelf(s.Members, "n2", true, false) })
+		r.world.change(func(s *plan.Snapshot) { *s = plan.Drain(*s, "n2") })
 		r.kickAndWait()
 		wantAsked(t, r, theirs, false)
 
@@ -127,7 +128,7 @@ func TestAnnouncerIsSettlingUntilItMeetsAnExpectedOne(t *testing.T) {
 		r.world.change(missing("n2", "n3"))
 		r.start(t)
 		defer r.finish()
-		time.Sleep(2 * MeetWithin)
+		time.Sleep(2 * standing.MeetWithin)
 		if said := r.lastSaid(); said.Passive || !said.Settling {
 			t.Errorf("alone it says %+v", said)
 		}

@@ -121,7 +121,7 @@ func TestDrainWaitsForNewHomes(t *testing.T) {
 				r.world.change(own(ask))
 				r.kickAndWait()
 				for _, homes := range [][]string{{"n1", "n3"}, {"n2", "n3"}} {
-					time.Sleep(rehomeWithin - time.Second)
+					time.Sleep(2 * time.Second)
 					r.logged()
 					r.world.change(homeOn(homes...))
 					if r.kickAndWait(); r.lastSaid().Draining {
@@ -145,7 +145,7 @@ func TestDrainNeedsNoController(t *testing.T) {
 		defer r.finish()
 		r.world.change(own(func(n *plan.Node) { n.Drain = true }))
 		r.kickAndWait()
-		time.Sleep(rehomeWithin + rehomePoll)
+		time.Sleep(3100 * time.Millisecond)
 		wantAnswering(t, r, mine+" (yielding)")
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -26,16 +27,16 @@ type world struct {
 	asked int // how often a snapshot was taken
 }
 
-func (w *world) Snapshot() (plan.Snapshot, error) {
+func (w *world) Facts() (standing.Facts, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.asked++
 	if w.err != nil {
-		return plan.Snapshot{}, w.err
+		return standing.Facts{}, w.err
 	}
 	s := w.state
 	s.Members, s.Services = slices.Clone(s.Members), slices.Clone(s.Services)
-	return s, nil
+	return standing.Facts{World: s, Answered: time.Now()}, nil
 }
 
 func (w *world) change(edit func(*plan.Snapshot)) {

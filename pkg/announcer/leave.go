@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 )
 
 const (
@@ -17,7 +17,7 @@ const (
 	// its stand-ins. They begin in silence, so there is nothing to wait for.
 	standInWithin = time.Second
 
-	// routersWithin bounds taking leave of the routers: the longest pause that
+	// routersWithin bounds closing the BGP sessions: the longest pause that
 	// the configuration allows, and what goes with it: an FRR has to take two
 	// configurations.
 	routersWithin = 22 * time.Second
@@ -31,15 +31,12 @@ const (
 // new owners announce, and the speakers here answer until they have seen it.
 // What nobody else can announce is kept until the end, but not waited for.
 // If the machine stays, the others learn that instead, and stand in.
-// Meanwhile the routers are taken leave of, who take their time.
+// BGP sessions close gracefully in parallel, which takes longer.
 func (a *Announcer) leave(ctx context.Context) error {
 	began := time.Now()
-	decided := a.phase == running
-	if a.phase = handingOver; decided && !plan.Leaving(a.last.Snapshot) && a.o.Stays != nil && a.o.Stays() {
-		a.phase = restarting
-	}
+	a.said = a.standing.Stop(began, a.o.Stays != nil && a.o.Stays())
 	a.o.Log.Info("leaving", "addresses", len(a.answering()))
-	a.publish(a.last.Snapshot, a.last.Verdicts)
+	a.publish(a.last.Verdicts)
 	routers := make(chan struct{})
 	go func() {
 		defer close(routers)
@@ -49,12 +46,12 @@ func (a *Announcer) leave(ctx context.Context) error {
 	}()
 	defer func() { <-routers }()
 	switch {
-	case a.phase == restarting:
+	case a.said.Phase == standing.Restarting:
 		a.awaitStandIns(ctx)
-	case decided:
+	case !a.said.Passive:
 		a.handOver(ctx, time.After(leaveWithin))
 	}
-	a.settle(a.tracker.stop(time.Now()))
+	a.remember(a.standing.End(time.Now()))
 	left := len(a.answering())
 	err := a.set(ctx, nil)
 	a.o.Log.Info("left", "withdrawn", left, "took", time.Since(began))
@@ -68,7 +65,7 @@ func (a *Announcer) leave(ctx context.Context) error {
 // reach this machine by echo requests and take its addresses after all.
 func (a *Announcer) awaitStandIns(ctx context.Context) {
 	a.o.Log.Info("this machine keeps its addresses, other nodes stand in")
-	want := a.tracker.want(a.last)
+	want := a.tracker.want(a.last, a.standing.Merged())
 	for i := range want {
 		want[i].Yield = true
 	}

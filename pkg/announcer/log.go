@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 )
 
 // passLog logs what passes change. It remembers only what it has logged.
 type passLog struct {
 	*slog.Logger
 	failure    string         // of the last pass; empty: none
+	rank       string         // standing.Said.Because of the last pass
 	standingIn map[string]int // for how many addresses, by owner
 }
 
@@ -40,13 +41,22 @@ func (l *passLog) outcome(err error, decided bool) {
 	}
 }
 
-func (l *passLog) settling(r settling.Result) {
-	switch {
-	case r.Wait == 0:
-	case r.Began:
+// standing logs the waits of the settling, and any other reason for a lower rank.
+func (l *passLog) standing(s standing.Said) {
+	was := l.rank
+	l.rank = s.Because
+	switch r := s.Settled; {
+	case r.Wait > 0 && r.Began:
 		l.Info("settling, other nodes are preferred", "for", r.Wait, "departures", r.Departures)
-	default:
+	case r.Wait > 0:
 		l.Info("settle time shortened", "to", r.Wait)
+	case l.rank == was:
+	case !s.Promoting.IsZero():
+		l.rank = was // it mostly lasts for a millisecond
+	case l.rank == "":
+		l.Info("this node has its normal rank again")
+	default:
+		l.Info("other nodes are preferred", "because", l.rank)
 	}
 }
 

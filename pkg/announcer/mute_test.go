@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -60,7 +61,7 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 	r.world.change(lose("n2", "n3"))
 	r.other = speaker
 	r.start(t)
-	time.Sleep(MeetWithin) // with another announcer
+	time.Sleep(standing.MeetWithin) // with another announcer
 	synctest.Wait()
 
 	at := func(state bgp.State, services []plan.Service, want string) {

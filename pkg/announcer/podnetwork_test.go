@@ -16,11 +16,11 @@ func TestNetworkUnavailableMakesUnfit(t *testing.T) {
 		after time.Duration
 		taint bool // Cilium's, in place of the condition
 	}{
-		"an owner":                          {home: "n1", after: podNetworkGrace},
+		"an owner":                          {home: "n1", after: time.Minute},
 		"a node without addresses":          {home: "n2"},
-		"an owner whose Cilium is down":     {home: "n1", after: podNetworkGrace, taint: true},
+		"an owner whose Cilium is down":     {home: "n1", after: time.Minute, taint: true},
 		"a node that joins":                 {home: "n1", start: func(*plan.Member) {}},
-		"an owner whose announcer restarts": {home: "n1", start: func(m *plan.Member) { m.Passive, m.Away = false, true }, after: podNetworkGrace},
+		"an owner whose announcer restarts": {home: "n1", start: func(m *plan.Member) { m.Passive, m.Away = false, true }, after: time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -55,12 +55,5 @@ func TestNetworkUnavailableMakesUnfit(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-func TestRoutesCountAsServing(t *testing.T) {
-	s := plan.Snapshot{Node: "n1"}
-	if serves(s, nil, []plan.Peering{{}}) || !serves(s, nil, []plan.Peering{{Routes: []plan.Route{{}}}}) {
-		t.Error("a session serves clients if, and only if, it has routes")
 	}
 }

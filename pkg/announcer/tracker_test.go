@@ -2,7 +2,6 @@ package announcer
 
 import (
 	"net/netip"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,50 +9,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-func TestDepartedMembersAreKnownWhileTheirNodeExists(t *testing.T) {
-	members := func(names ...string) (all []plan.Member) {
-		for _, n := range names {
-			all = append(all, plan.Member{Name: n})
-		}
-		return all
-	}
-	nodes := func(names ...string) (all []plan.Node) {
-		for _, n := range names {
-			all = append(all, plan.Node{Name: n})
-		}
-		return all
-	}
-	s := plan.Snapshot{Members: members("a", "b", "c"), Nodes: nodes("a", "b", "c")}
-	for _, step := range []struct {
-		what    string
-		members []plan.Member
-		nodes   []plan.Node
-		want    []string
-	}{
-		{"b dies", members("a", "c"), nodes("a", "b", "c"), []string{"b"}},
-		{"nothing happens", members("a", "c"), nodes("a", "b", "c"), []string{"b"}},
-		{"c dies too", members("a"), nodes("a", "b", "c"), []string{"b", "c"}},
-		{"b returns", members("a", "b"), nodes("a", "b", "c"), []string{"c"}},
-		{"the Node of c is deleted", members("a", "b"), nodes("a", "b"), nil},
-	} {
-		next := plan.Snapshot{Members: step.members, Nodes: step.nodes}
-		next.Departed = departed(slices.Concat(s.Departed, s.Members), next)
-		var got []string
-		for _, m := range next.Departed {
-			got = append(got, m.Name)
-		}
-		slices.Sort(got)
-		if !slices.Equal(got, step.want) {
-			t.Errorf("%s: departed are %v, want %v", step.what, got, step.want)
-		}
-		s = next
-	}
-}
-
 func TestGainIsReportedOnceWhenASpeakerAnswers(t *testing.T) {
 	address := netip.MustParseAddr(mine)
 	won, lost := plan.Change{Address: address, From: "n2", To: "n1"}, plan.Change{Address: address, From: "n1", To: "n2"}
-	tr := newTracker(time.Time{}, nil)
+	tr := newTracker()
 	for i, step := range []struct {
 		changes      []plan.Change
 		answers      bool

@@ -87,12 +87,10 @@ func Run(ctx context.Context, o Options, h Host) error {
 	table := newTable(h, kick.notify, log)
 	events, conditions := newReporters(o.Node, api, world, table, log)
 	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened, probes, table})
-	snapshots, await := newSource(o, world.With(gossip), &awaiting{
-		host: h, kubelet: world.Kubelet, announced: world.Announced, isNew: len(history) == 0, kick: kick.notify,
-	})
-	watched := &sessionWatch{Source: annotated{snapshots, probes.Prober}, routers: router, kick: kick.notify, log: log}
+	awaited := &kubelets{host: h, address: world.Kubelet, kick: kick.notify, begin: make(notifier, 1)}
+	watched := &sessionWatch{routers: router, kick: kick.notify, log: log}
 	loop := announcer.New(announcer.Options{
-		Source:   watched,
+		Source:   sources{world.With(gossip), probes.Prober, watched, awaited, o.ObserveOnly},
 		Speakers: []announcer.Speaker{speaker},
 		Router:   watched,
 		Kicks:    kick,
@@ -101,6 +99,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Waiting:  probes.waiting,
 		Observe: func(p announcer.Pass) {
 			world.NoteReturns(p.Snapshot.Returns)
+			awaited.ask(p.Knock)
 			probes.observe(p)
 			table.observe(p)
 			observe(p)
@@ -111,7 +110,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
-		watcher.Run, world.Run, followKeys, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, await,
+		watcher.Run, world.Run, followKeys, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, awaited.Run,
 		probes.Run, probes.gate.Run, table.run, watched.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)

@@ -17,6 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/l2"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/source"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/homes"
 )
@@ -25,15 +26,12 @@ import (
 // so they cannot become candidates for an address.
 const observersLabel = "/observe-only"
 
-// adopting is an observer's Source. No controller gives homes during a rehearsal, so it
-// adds those that would change an owner.
-type adopting struct{ announcer.Source }
-
-// Snapshot returns the current state with those homes.
-func (a adopting) Snapshot() (plan.Snapshot, error) {
-	s, err := a.Source.Snapshot()
-	s.Services = homes.AfterAdoption(s)
-	return s, err
+// rehearsed returns the facts as an observer takes them. No controller gives homes during a
+// rehearsal, so it adds those that would change an owner. It awaits no machine, because it
+// takes no address.
+func rehearsed(f standing.Facts) standing.Facts {
+	f.World.Services, f.Announced = homes.AfterAdoption(f.World), nil
+	return f
 }
 
 // layer2Speaker answers ARP and NDP, and tells what it does.

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/bgp"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -15,9 +14,8 @@ import (
 const watchSessionsEvery = time.Second
 
 // sessionWatch finds out when this node has no BGP session. It is the loop's Router, to learn
-// which sessions are wanted, and its Source, to add the finding to the node's standing.
+// which sessions are wanted.
 type sessionWatch struct {
-	announcer.Source
 	routers
 	kick func()
 	log  *slog.Logger
@@ -30,13 +28,6 @@ type sessionWatch struct {
 func (w *sessionWatch) Set(want []plan.Peering) {
 	w.routers.Set(want)
 	w.want.Store(&want)
-}
-
-// Snapshot implements announcer.Source.
-func (w *sessionWatch) Snapshot() (plan.Snapshot, error) {
-	s, err := w.Source.Snapshot()
-	s.Self.NoSession = w.noSession.Load()
-	return s, err
 }
 
 // Run watches until ctx ends.

@@ -11,10 +11,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-type emptyWorld struct{}
-
-func (emptyWorld) Snapshot() (plan.Snapshot, error) { return plan.Snapshot{}, nil }
-
 func TestSessionWatchKicksTheLoopOnceAndNotInARehearsal(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	for name, tt := range map[string]struct {
@@ -23,14 +19,14 @@ func TestSessionWatchKicksTheLoopOnceAndNotInARehearsal(t *testing.T) {
 	}{"no session comes up": {&fakeBackend{}, 1}, "a rehearsal": {&silentRouter{log: log}, 0}} {
 		synctest.Test(t, func(t *testing.T) {
 			var kicks atomic.Int32
-			w := &sessionWatch{Source: emptyWorld{}, routers: routers{config.Embedded: tt.backend}, kick: func() { kicks.Add(1) }, log: log}
+			w := &sessionWatch{routers: routers{config.Embedded: tt.backend}, kick: func() { kicks.Add(1) }, log: log}
 			w.Set([]plan.Peering{{Backend: config.Embedded, Peer: config.Peer{Name: "tor"}}})
 			go func() { _ = w.Run(t.Context()) }()
 			want := func(after time.Duration, want int32) {
 				time.Sleep(after)
 				synctest.Wait()
-				if s, _ := w.Snapshot(); s.Self.NoSession != (want > 0) || kicks.Load() != want {
-					t.Errorf("%s, %s later: NoSession is %t after %d kicks", name, after, s.Self.NoSession, kicks.Load())
+				if got := w.noSession.Load(); got != (want > 0) || kicks.Load() != want {
+					t.Errorf("%s, %s later: NoSession is %t after %d kicks", name, after, got, kicks.Load())
 				}
 			}
 			want(10*time.Second, 0)

@@ -76,18 +76,3 @@ func (g *gossip) release(node string, why liveness.Ending) {
 		m.Release(node, why)
 	}
 }
-
-// annotated is a source whose own links have their findings.
-type annotated struct {
-	announcer.Source
-	prober *probe.Prober
-}
-
-// Snapshot implements announcer.Source.
-func (a annotated) Snapshot() (plan.Snapshot, error) {
-	s, err := a.Source.Snapshot()
-	if err != nil {
-		return s, err
-	}
-	return a.prober.Annotate(s), nil
-}

@@ -9,16 +9,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// promoteWithin is how long a promotion waits for the answer to a ping. None ever comes
-// where only TCP passes.
-const promoteWithin = 15 * time.Second
-
 // State is what this announcer says of itself to the others.
 type State struct {
 	Passive  bool
 	Draining bool
 	Ending   bool // see plan.Member
 	plan.Standing
+
+	// Promoting is since when a better rank waits for the answer to a ping; zero: none does.
+	// A member is pinged when it changes, and each answer is a change of the View meanwhile.
+	Promoting time.Time
+
+	// Deaths is Arrival.Deaths of the View that the Standing rests on.
+	Deaths int
 
 	// Restarting: it is about to end, and its machine stays. Members that do not
 	// hold the machine take that for Draining.
@@ -52,10 +55,10 @@ type self struct {
 	told   metadata  // what the members were last sent directly
 	repeat []message // releases that a member has missed, to be sent again
 
-	promotion    time.Time // since when a promotion waits; zero: none does
+	promotion    time.Time // see State.Promoting
 	lastAnswered time.Time // when the last ping was sent that a member answered
 
-	deaths      int         // how often peers have declared this process dead
+	deaths      int         // how often members have declared this process dead
 	preceded    bool        // a member was established when this process first met it
 	covered     bool        // the others would hold this machine
 	predecessor *metadata   // the process before this one, if the others held its machine
@@ -78,10 +81,13 @@ func (s *step) publish(state State) {
 	next.settling, next.stale, next.noAPI = state.Settling, state.Stale, state.NoAPI
 	next.established, next.config, next.unfit = state.Established, state.Config, string(state.Unfit)
 	next.keeping, next.noSession = state.Keeping, state.NoSession
-	if s.deferPromotion(next) {
-		next.keeping = s.self.keeping && (next.keeping || !next.settling)
-		next.settling, next.stale = next.settling || s.self.settling, next.stale || s.self.stale
+	if state.Deaths < s.self.deaths {
+		next.settling, next.keeping = true, false // the state is older than the last death notice
 	}
+	if !state.Promoting.IsZero() && !state.Promoting.Equal(s.self.promotion) {
+		s.pingAny() // gossip's next probe may come too late for a member that is about to decide
+	}
+	s.self.promotion = state.Promoting
 	if state.Links != nil {
 		next.silence = silenceOf(state.Links, s.settings.Address, state.EchoAddress)
 	}
@@ -96,25 +102,6 @@ func (s *step) publish(state State) {
 func (t *Table) linksDiffer(links []plan.Link) bool {
 	told := t.self.links
 	return links != nil && (told.seq == 0 || !bytes.Equal(told.encoded, newLinkTable(told.name, told.life, told.seq, links).encoded))
-}
-
-// deferPromotion keeps this announcer settling or stale until one of its pings is answered,
-// and reports whether it does. If nobody heard of the promotion, this node would take
-// addresses that their owners keep.
-func (s *step) deferPromotion(next metadata) bool {
-	self := &s.self
-	promoted := self.settling && !next.settling || self.stale && !next.stale || !self.keeping && next.keeping
-	if promoted && !self.passive && slices.ContainsFunc(s.members, func(m *member) bool { return m.process != Unknown }) {
-		if self.promotion.IsZero() {
-			self.promotion = s.now
-			s.pingAny() // gossip's next probe may come too late for a member that is about to decide
-		}
-		if self.lastAnswered.Before(self.promotion) && s.now.Sub(self.promotion) < promoteWithin {
-			return true
-		}
-	}
-	self.promotion = time.Time{}
-	return false
 }
 
 // pingAny pings one live member, if there is one.
@@ -133,7 +120,7 @@ func (s *step) answered(e Answered) {
 }
 
 // noteAnswer takes in that a member has answered a ping. If a promotion waits for that, the
-// caller is to publish again.
+// caller is to decide again.
 func (s *step) noteAnswer(sent time.Time) {
 	if sent.After(s.self.lastAnswered) { // answers overtake each other
 		s.self.lastAnswered = sent

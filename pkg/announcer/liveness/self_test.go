@@ -48,57 +48,24 @@ func TestFlushSendsOnlyADepartureReliably(t *testing.T) {
 	}
 }
 
-func TestPromotionWaitsUntilTheNodeIsHeard(t *testing.T) {
-	for _, behind := range []plan.Standing{{Settling: true}, {Stale: true}} {
-		r := newRig("a")
-		promote := func(when string, want plan.Standing) {
-			t.Helper()
-			r.publish(State{})
-			if got := r.member(t, "a").Standing; got != want {
-				t.Errorf("%s: %+v, want %+v", when, got, want)
-			}
-			r.sleep(time.Second)
-		}
-		r.publish(State{Standing: behind})
-		promote("alone", plan.Standing{})
-
-		r.joinAll("b")
-		r.publish(State{Standing: behind})
-		promote("without an answer", behind)
-		r.do(Answered{"b", r.now.Add(-2 * time.Second)})
-		promote("after the answer to an earlier ping", behind)
-		if !r.do(Answered{"b", *r.now}).Changed {
-			t.Error("the awaited answer causes no kick")
-		}
-		promote("after an answer", plan.Standing{})
-		if r.do(Answered{"b", r.now.Add(-time.Millisecond)}).Changed {
-			t.Error("an answer causes a kick at rest")
-		}
-
-		r.publish(State{Standing: behind})
-		promote("the next time", behind)
-		r.sleep(promoteWithin)
-		promote("if no answer ever comes", plan.Standing{})
-	}
-}
-
 // A member that has just joined decides sooner than gossip probes it.
 func TestPromotionPingsAMemberAtOnce(t *testing.T) {
 	r := newRig("a")
 	r.joinAll("b")
-	r.publish(State{Standing: plan.Standing{Settling: true}})
-	r.sleep(time.Second)
+	began := *r.now
 	for i, want := range []int{1, 0} {
-		if got := r.publish(State{}).Ping; len(got) != want {
+		if got := r.publish(State{Promoting: began}).Ping; len(got) != want {
 			t.Errorf("attempt %d pings %v, want %d members", i, got, want)
 		}
 	}
-	if !r.do(Reached{"b", *r.now}).Changed {
+	if !r.do(Reached{"b", began}).Changed {
 		t.Error("the answer causes no kick")
 	}
-	r.do(Answered{"b", r.now.Add(-time.Second)})
-	if r.publish(State{}); r.member(t, "a").Settling {
-		t.Error("it still settles")
+	if r.do(Answered{"b", began.Add(-time.Second)}); !r.view().Answered.Equal(began) {
+		t.Errorf("the last answered ping is that of %s", r.view().Answered)
+	}
+	if r.publish(State{}); r.do(Answered{"b", began}).Changed {
+		t.Error("an answer causes a kick at rest")
 	}
 }
 
@@ -125,31 +92,15 @@ func TestNewLifeIsSettlingFromItsFirstWord(t *testing.T) {
 	r.joinAll("b")
 	r.publish(State{})
 	r.receive(message{kind: kindReturned, life: 1})
-	r.publish(State{}) // a pass that began before the news
-	if _, sent := r.sent(Flush{}, kindState); len(sent) != 1 || sent[0].state.counter != 1 || !sent[0].state.settling {
+	r.publish(State{Standing: plan.Standing{Keeping: true}}) // a pass that began before the news
+	if _, sent := r.sent(Flush{}, kindState); len(sent) != 1 || sent[0].state.counter != 1 || !sent[0].state.settling || sent[0].state.keeping {
 		t.Errorf("it says %+v", sent)
 	}
-}
-
-func TestKeepingBeginsWhenHeardAndEndsWithADeath(t *testing.T) {
-	r := newRig("a")
-	r.joinAll("b")
-	settling, keeping := plan.Standing{Settling: true}, plan.Standing{Settling: true, Keeping: true}
-	say := func(when string, state, want plan.Standing) {
-		t.Helper()
-		r.publish(State{Standing: state})
-		if got, err := decodeMetadata(r.self.encode()); err != nil || got.standing() != want {
-			t.Errorf("%s: %+v, %v; want %+v", when, got.standing(), err, want)
-		}
-		r.sleep(time.Second)
+	want := plan.Standing{Keeping: true}
+	r.publish(State{Standing: want, Deaths: 1})
+	if got, err := decodeMetadata(r.self.encode()); err != nil || got.standing() != want {
+		t.Errorf("after a pass that knew the news it says %+v, %v", got.standing(), err)
 	}
-	say("at first", settling, settling)
-	say("without an answer", keeping, settling)
-	r.do(Answered{"b", *r.now})
-	say("after an answer", keeping, keeping)
-	say("while the end of the settling waits", plan.Standing{}, keeping)
-	r.receive(message{kind: kindReturned, life: 1})
-	say("in a pass that began before its death", keeping, settling)
 }
 
 func TestFlushSendsChangedLinksReliably(t *testing.T) {

@@ -36,6 +36,8 @@ type View struct {
 	Isolated bool // see Table.Isolated
 	Holdable bool // there are other members, and all of them could hold this machine
 	Arrival  plan.Arrival
+
+	Answered time.Time // when the last ping was sent that a member answered
 }
 
 // View returns the members as they are now.
@@ -43,6 +45,7 @@ func (t *Table) View(now time.Time) View {
 	v := View{
 		Members: make([]plan.Member, 0, len(t.members)+1),
 		Returns: t.returns, Isolated: t.Isolated(now), Holdable: t.allWatch && slices.ContainsFunc(t.members, (*member).live),
+		Answered: t.self.lastAnswered,
 		Arrival: plan.Arrival{
 			Preceded: t.self.preceded, Resumed: t.self.predecessor != nil && !t.self.predecessor.settling,
 			Covered: t.allWatch && t.self.covered, Deaths: t.self.deaths,

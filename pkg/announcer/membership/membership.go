@@ -185,8 +185,6 @@ func (o Options) check() error {
 }
 
 // Publish tells the others this announcer's state, if it changed. It does not block.
-// The end of Settling or Stale counts only once a member has answered a ping: the caller
-// publishes again after each Kick, and from time to time.
 func (m *Members) Publish(s State) { m.step(liveness.Published{State: s}) }
 
 // View returns the members, and all that the election wants to know with them.

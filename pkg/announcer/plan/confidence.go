@@ -68,6 +68,15 @@ func (s Snapshot) Confidence() Confidence {
 // Minority tells whether this node sees half of the expected announcers or fewer.
 func (s Snapshot) Minority() bool { return s.Confidence().InMinority() }
 
+// CutOff tells whether other announcers may be deciding without this one: it hears none of
+// them, or is in a minority.
+func (s Snapshot) CutOff() bool { return s.Isolated || s.Minority() }
+
+// Hears tells whether another node's announcer is a member, and not away.
+func (s Snapshot) Hears(node string) bool {
+	return node != s.Node && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == node && !m.Away })
+}
+
 // LacksQuorum tells whether the configuration forbids this node to announce by layer 2.
 func (s Snapshot) LacksQuorum() bool {
 	return s.Config.Membership.Quorum == config.QuorumMajority && s.Minority()

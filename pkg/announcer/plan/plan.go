@@ -11,8 +11,8 @@ import (
 )
 
 // Snapshot is everything that a decision may depend on, as one node sees it.
-// It is a value: the source makes a new one for every pass and never changes
-// it afterwards.
+// It is a value: package standing builds a new one for every pass, and nobody
+// changes it afterwards.
 type Snapshot struct {
 	Node     string // the Node that this announcer runs on
 	Self     Standing

@@ -88,7 +88,7 @@ func (v *view) peerings(s Snapshot) []Peering {
 		return nil
 	}
 	fault, leaving, lingers := v.advertising()
-	own := unfitness(s.Self.Unfit)
+	own := bgpUnfitness(s.Self.Unfit)
 	var local, last []advertised
 	if fault == "" || leaving {
 		local = v.advertised(own)

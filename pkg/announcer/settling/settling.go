@@ -45,10 +45,6 @@ type Facts struct {
 	Covered  bool // they would hold it again
 	Deaths   int  // how often they have declared this process dead
 
-	// Alone: it has met none of the announcers that it expects. They may be established,
-	// so it has to be settling already when they first hear of it.
-	Alone bool
-
 	InMajority        time.Duration // for how long it has not been cut off
 	Members, Settling int           // how many there are, and how many of them settle
 
@@ -123,7 +119,7 @@ func (s *State) Step(now time.Time, f Facts) Result {
 	}
 	r := st.result
 	r.Phase, r.ReadyAt = s.phase, s.ready
-	r.Settling = s.phase == Settling || f.Alone && f.Settle > 0
+	r.Settling = s.phase == Settling
 	switch s.phase {
 	case Founding, Resuming:
 		r.Next = s.joined.Add(f.Settle)

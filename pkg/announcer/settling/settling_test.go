@@ -74,11 +74,8 @@ func TestJoinerSettles(t *testing.T) {
 }
 
 func TestFounderSettlesWhenItMeetsAnEstablishedMember(t *testing.T) {
-	n := newNode(Facts{Alone: true})
-	if !n.last.Settling {
-		t.Error("alone, it does not tell that it settles")
-	}
-	n.facts.Alone, n.facts.Preceded = false, true
+	n := newNode(Facts{})
+	n.facts.Preceded = true
 	n.after(5*time.Second).want(t, Settling, settle, 0)
 	n.after(settle).want(t, Established, 0, 0)
 }
@@ -96,7 +93,7 @@ func TestFounderThatServesWithAMajorityDoesNotSettle(t *testing.T) {
 func TestSettleOfZeroTurnsItOff(t *testing.T) {
 	s := New(noon, nil)
 	for deaths := range 3 {
-		if r := s.Step(noon, Facts{Preceded: true, Alone: true, Deaths: deaths}); r.Phase != Established || r.Settling || r.ReadyAt.After(noon) {
+		if r := s.Step(noon, Facts{Preceded: true, Deaths: deaths}); r.Phase != Established || r.Settling || r.ReadyAt.After(noon) {
 			t.Errorf("after %d deaths: %+v", deaths, r)
 		}
 	}

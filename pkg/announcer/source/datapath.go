@@ -26,10 +26,8 @@ func (w *World) followDataPath(ctx context.Context) {
 	tick := time.NewTicker(dataPathEvery)
 	defer tick.Stop()
 	for {
-		if c, err := w.Config(); err == nil && c.DataPathCheck == config.DataPathAuto {
-			w.health.noteDataPath(w.probe(ctx), time.Now())
-		} else {
-			w.health.forgetDataPath()
+		if w.checkProxy(ctx) {
+			w.o.Kick()
 		}
 		select {
 		case <-ctx.Done():
@@ -37,6 +35,14 @@ func (w *World) followDataPath(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
+}
+
+// checkProxy makes one check if the configuration wants it, and reports whether that is news.
+func (w *World) checkProxy(ctx context.Context) bool {
+	if c, err := w.Config(); err != nil || c.DataPathCheck != config.DataPathAuto {
+		return w.proxy.forget()
+	}
+	return w.proxy.note(w.probe(ctx), time.Now())
 }
 
 // askProxy asks this node's kube-proxy how it is: on loopback, where it listens

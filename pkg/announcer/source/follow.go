@@ -202,3 +202,15 @@ func (r *readErrors) missing(what string) string {
 	}
 	return what
 }
+
+// begin returns since when something is so: as before if it still is, from now
+// on if it has begun, and zero if it is not.
+func begin(since time.Time, is bool, now time.Time) time.Time {
+	switch {
+	case !is:
+		return time.Time{}
+	case since.IsZero():
+		return now
+	}
+	return since
+}

@@ -5,22 +5,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 )
 
-const (
-	// notReadyAfter is for how long the own Node must have been NotReady.
-	notReadyAfter = time.Minute
+// watchAPIEvery is how often the connection to the API server is checked for silence.
+const watchAPIEvery = time.Second
 
-	// The data path must have been down for downAfter to count, and well for
-	// healthyAfter to count no more: it cannot flap.
-	downAfter    = 15 * time.Second
-	healthyAfter = time.Minute
-
-	healthEvery = time.Second
-)
-
-// probeResult is what one look at the data path brings.
+// probeResult is what one check of kube-proxy brings.
 type probeResult int
 
 const (
@@ -29,77 +20,52 @@ const (
 	probeUnhealthy
 )
 
-// nodeHealth is what this node knows of its own fitness: since when what has been
-// so. All of it is judged by this node alone, and told to the others.
-type nodeHealth struct {
-	mu        sync.Mutex
-	notReady  time.Time // the own Node is NotReady since then; zero: it is not, or nobody knows
-	unhealthy time.Time // the data path is down since then; zero: it is not
-	healthy   time.Time // nothing was wrong with it since then; zero: something was
-	down      bool      // it counts as down
+// proxyChecks sums up the checks of kube-proxy. Package standing judges them.
+type proxyChecks struct {
+	mu    sync.Mutex
+	sum   standing.Proxy
+	since time.Time // of the first check with the present result
 }
 
-// noteReady takes in whether the own Node is other than NotReady.
-func (v *nodeHealth) noteReady(ready bool, now time.Time) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.notReady = begin(v.notReady, !ready, now)
-}
-
-// noteDataPath takes in a look at the data path.
-func (v *nodeHealth) noteDataPath(seen probeResult, now time.Time) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.unhealthy = begin(v.unhealthy, seen == probeUnhealthy, now)
-	v.healthy = begin(v.healthy, seen != probeUnhealthy, now)
+// note takes in a check, and reports whether the sum has changed.
+func (p *proxyChecks) note(seen probeResult, now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before, health := p.sum, standing.Recovered
 	switch {
-	case !v.unhealthy.IsZero() && now.Sub(v.unhealthy) >= downAfter:
-		v.down = true
-	case !v.healthy.IsZero() && now.Sub(v.healthy) >= healthyAfter:
-		v.down = false
+	case seen == probeUnhealthy:
+		health = standing.Failing
+	case before.Health == standing.NeverFailed:
+		return false
 	}
-}
-
-// forgetDataPath is for when nobody is to look at it.
-func (v *nodeHealth) forgetDataPath() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.unhealthy, v.healthy, v.down = time.Time{}, time.Time{}, false
-}
-
-// begin returns since when something is so: as before if it still is, from now
-// on if it has begun, and zero if it is not.
-func begin(since time.Time, is bool, now time.Time) time.Time {
-	switch {
-	case !is:
-		return time.Time{}
-	case since.IsZero():
-		return now
+	if health != before.Health {
+		p.since = now
 	}
-	return since
+	p.sum = standing.Proxy{Health: health, For: min(now.Sub(p.since), standing.ProxyUpAfter)} // longer decides nothing
+	return p.sum != before
 }
 
-// standing returns how fit this node is, as far as that does not depend on the members.
-// lost is since when it has no API server, zero if it has one.
-func (v *nodeHealth) standing(lost, now time.Time) plan.Standing {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	s := plan.Standing{NoAPI: longer(lost, now, plan.NoAPIAfter)}
-	switch {
-	case longer(v.notReady, now, notReadyAfter):
-		s.Unfit = plan.NodeNotReady
-	case v.down:
-		s.Unfit = plan.DataPathDown
-	}
-	return s
+// forget drops all checks, and reports whether the sum has changed.
+func (p *proxyChecks) forget() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := p.sum
+	p.sum = standing.Proxy{}
+	return p.sum != before
 }
 
-// longer tells whether something is so since a time, for that long.
-func longer(since, now time.Time, long time.Duration) bool {
-	return !since.IsZero() && now.Sub(since) >= long
+func (p *proxyChecks) read() standing.Proxy {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.sum
 }
 
-func (w *World) standing(now time.Time) plan.Standing { return w.health.standing(w.apiLost(now), now) }
+// notReady tells whether the own Node's condition Ready is False.
+func (w *World) notReady() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.nodes.rows[w.o.Node].notReady
+}
 
 // apiLost returns since when the API server is away, zero if it is not.
 func (w *World) apiLost(now time.Time) time.Time {
@@ -110,19 +76,19 @@ func (w *World) apiLost(now time.Time) time.Time {
 	return lost
 }
 
-// followHealth kicks when time alone has changed how fit this node is.
-func (w *World) followHealth(ctx context.Context) {
-	tick := time.NewTicker(healthEvery)
+// watchAPI kicks when the API server is lost or back, which no watch tells of.
+func (w *World) watchAPI(ctx context.Context) {
+	tick := time.NewTicker(watchAPIEvery)
 	defer tick.Stop()
-	var last plan.Standing
+	var last time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if s := w.standing(time.Now()); s != last {
-			last = s
+		if lost := w.apiLost(time.Now()); !lost.Equal(last) {
+			last = lost
 			w.o.Kick()
 		}
 	}

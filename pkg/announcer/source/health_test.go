@@ -12,32 +12,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 )
-
-func TestShortLossOfTheAPIServerIsNotTold(t *testing.T) {
-	v, lost := &nodeHealth{}, time.Now()
-	early, late := v.standing(lost, lost.Add(plan.NoAPIAfter-1)), v.standing(lost, lost.Add(plan.NoAPIAfter))
-	if back := v.standing(time.Time{}, lost.Add(time.Hour)); early.NoAPI || !late.NoAPI || back.NoAPI {
-		t.Errorf("NoAPI is %t at first, then %t, and %t when it is back", early.NoAPI, late.NoAPI, back.NoAPI)
-	}
-}
-
-func TestNotReadyForAMinute(t *testing.T) {
-	v, now := &nodeHealth{}, time.Now()
-	v.noteReady(false, now)
-	v.noteReady(false, now.Add(30*time.Second))
-	if s := v.standing(time.Time{}, now.Add(time.Minute-1)); s.Unfit != "" {
-		t.Errorf("unfit too early: %+v", s)
-	}
-	if s := v.standing(time.Time{}, now.Add(time.Minute)); s.Unfit != plan.NodeNotReady {
-		t.Errorf("after a minute: %+v", s)
-	}
-	v.noteReady(true, now.Add(time.Hour))
-	if s := v.standing(time.Time{}, now.Add(time.Hour)); s.Unfit != "" {
-		t.Errorf("after it is over: %+v", s)
-	}
-}
 
 func TestReadyUnknownNeverCounts(t *testing.T) {
 	for status, want := range map[corev1.ConditionStatus]bool{
@@ -51,41 +27,28 @@ func TestReadyUnknownNeverCounts(t *testing.T) {
 	}
 }
 
-func TestDataPathCannotFlap(t *testing.T) {
-	v, now := &nodeHealth{}, time.Now()
-	look := func(seen probeResult, n int) {
-		for range n {
-			now = now.Add(dataPathEvery)
-			v.noteDataPath(seen, now)
-		}
-	}
-	steps := []struct {
-		seen probeResult
-		n    int
-		want plan.Reason
+func TestChecksOfKubeProxyAreSummedUp(t *testing.T) {
+	p, now := &proxyChecks{}, time.Now()
+	for i, step := range []struct {
+		seen         probeResult
+		checks, news int
+		want         standing.Proxy
 	}{
-		{probeHealthy, 100, ""},
-		{probeUnhealthy, 3, ""}, // 10 s
-		{probeHealthy, 1, ""},
-		{probeUnhealthy, 3, ""},
-		{probeUnhealthy, 1, plan.DataPathDown}, // 15 s
-		{probeHealthy, 12, plan.DataPathDown},  // 55 s
-		{probeUnhealthy, 1, plan.DataPathDown}, // it begins anew
-		{probeHealthy, 12, plan.DataPathDown},
-		{probeHealthy, 1, ""}, // a minute
-		{probeUnhealthy, 4, plan.DataPathDown},
-		{probeUnknown, 13, ""}, // nobody says any more that anything is wrong
-	}
-	for i, s := range steps {
-		look(s.seen, s.n)
-		if got := v.standing(time.Time{}, now).Unfit; got != s.want {
-			t.Errorf("after step %d: %q, want %q", i, got, s.want)
+		{probeHealthy, 100, 0, standing.Proxy{}},
+		{probeUnhealthy, 4, 4, standing.Proxy{Health: standing.Failing, For: 15 * time.Second}},
+		{probeHealthy, 2, 2, standing.Proxy{Health: standing.Recovered, For: 5 * time.Second}},
+		{probeUnknown, 100, 11, standing.Proxy{Health: standing.Recovered, For: time.Minute}}, // nobody says that anything is wrong
+		{probeUnhealthy, 1, 1, standing.Proxy{Health: standing.Failing}},
+	} {
+		news := 0
+		for range step.checks {
+			if now = now.Add(dataPathEvery); p.note(step.seen, now) {
+				news++
+			}
 		}
-	}
-	look(probeUnhealthy, 4)
-	v.forgetDataPath()
-	if got := v.standing(time.Time{}, now).Unfit; got != "" {
-		t.Errorf("it counts though nobody is to look: %q", got)
+		if got := p.read(); got != step.want || news != step.news {
+			t.Errorf("after step %d: %+v with %d changes, want %+v", i, got, news, step)
+		}
 	}
 }
 
@@ -163,30 +126,14 @@ func TestSilenceOfTheAPIServer(t *testing.T) {
 	}
 }
 
-func TestOwnStandingIsPartOfTheSnapshot(t *testing.T) {
+func TestOwnHealthIsAmongTheFacts(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	now := time.Now()
-	r.health.noteReady(false, now.Add(-time.Hour))
-	s, err := r.With(members{}).Snapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := (plan.Standing{Unfit: plan.NodeNotReady}); s.Self != want {
-		t.Errorf("it is %+v, want %+v", s.Self, want)
-	}
-}
-
-// Nothing happens, but a minute of NotReady is over.
-func TestDeadlinesKickWithoutAnEvent(t *testing.T) {
-	r := run(t, populated(t), nil).known(t)
-	if _, err := r.With(members{}).Snapshot(); err != nil {
-		t.Fatal(err)
-	}
-	kicks := r.kicks.Load()
-	r.health.noteReady(false, time.Now().Add(-notReadyAfter))
-	eventually(t, "a kick", func() string {
-		if r.kicks.Load() == kicks {
-			return "none came"
+	own := machine("n1", "192.0.2.11")
+	own.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionFalse}}
+	r.api.put(own)
+	eventually(t, "the facts", func() string {
+		if f, err := r.With(members{}).Facts(); err != nil || !f.NotReady || !f.APILost.IsZero() {
+			return fmt.Sprintf("say NotReady %t, API server lost at %s: %v", f.NotReady, f.APILost, err)
 		}
 		return ""
 	})
@@ -216,9 +163,7 @@ func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	stop()
 	r.document.offer([]byte(documentFor("192.0.2.0/24")+"\ndataPathCheck: off\n"), nil)
 	r.followDataPath(off)
-	r.health.mu.Lock()
-	defer r.health.mu.Unlock()
-	if !r.health.unhealthy.IsZero() || len(looks) > 0 {
+	if r.proxy.read() != (standing.Proxy{}) || len(looks) > 0 {
 		t.Error("it was looked at though that is switched off")
 	}
 }

@@ -64,7 +64,7 @@ func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	for i := range nodes {
 		must(t, w.nodes.Add(bigNode(i)))
 	}
-	s, err := w.With(members{}).Snapshot()
+	s, err := worldOf(w.With(members{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func BenchmarkOneChange(b *testing.B) {
 	var last plan.Snapshot
 	for i := 0; b.Loop(); i++ {
 		w.slices.Add(bigSlice(4711, 1+i%2, 1000))
-		last, _ = w.With(members{}).Snapshot()
+		last, _ = worldOf(w.With(members{}))
 	}
 	if len(last.Services) != 10000 {
 		b.Fatal(len(last.Services))

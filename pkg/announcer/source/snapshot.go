@@ -16,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -41,22 +42,28 @@ type Source struct {
 // With completes the World to a Source.
 func (w *World) With(members Members) *Source { return &Source{world: w, members: members} }
 
-// Snapshot returns the current state, or an error that names what is not known
+// Facts returns the current state, or an error that names what is not known
 // yet. Once it has succeeded it never fails again. The caller may keep what it
 // gets: nobody changes it.
-func (s *Source) Snapshot() (plan.Snapshot, error) {
-	snapshot, err := s.world.snapshot()
+func (s *Source) Facts() (standing.Facts, error) {
+	w := s.world
+	world, err := w.snapshot()
 	if err != nil {
-		return plan.Snapshot{}, err
+		return standing.Facts{}, err
 	}
 	v, err := s.members.View()
 	if err != nil {
-		return plan.Snapshot{}, fmt.Errorf("waiting for %w", err)
+		return standing.Facts{}, fmt.Errorf("waiting for %w", err)
 	}
-	snapshot.Members, snapshot.Left, snapshot.Returns = v.Members, v.Left, v.Returns
-	snapshot.Absent = v.Absent
-	snapshot.Isolated, snapshot.Arrival, snapshot.Self = v.Isolated, v.Arrival, s.world.standing(time.Now())
-	return snapshot, nil
+	world.Members, world.Absent, world.Left = v.Members, v.Absent, v.Left
+	world.Isolated, world.Arrival, world.Returns = v.Isolated, v.Arrival, v.Returns
+	return standing.Facts{
+		World: world, Answered: v.Answered, NotReady: w.notReady(), APILost: w.apiLost(time.Now()), Proxy: w.proxy.read(),
+		Announced: func(service string) standing.Condition {
+			c := w.Announced(service)
+			return standing.Condition{Status: c.Status, Message: c.Message}
+		},
+	}, nil
 }
 
 func (w *World) snapshot() (plan.Snapshot, error) {
@@ -339,11 +346,10 @@ func (w *World) endpointsChanged(service string) bool {
 	return w.concerns(&s)
 }
 
-func (w *World) nodeChanged(name string, _, after *node) bool {
+func (w *World) nodeChanged(name string, _, _ *node) bool {
 	w.views.nodes = nil
 	if name == w.o.Node {
 		w.views.links = nil
-		w.health.noteReady(after == nil || !after.notReady, time.Now())
 	}
 	return true
 }

@@ -50,8 +50,8 @@ type World struct {
 	o          Options
 	readErrors *readErrors
 	document   *document
-	health     nodeHealth
-	probe      func(context.Context) probeResult // of the data path
+	proxy      proxyChecks
+	probe      func(context.Context) probeResult // of kube-proxy
 
 	mu       sync.Mutex // guards all that follows
 	services table[*corev1.Service, service]
@@ -109,7 +109,7 @@ func (w *World) Run(ctx context.Context) error {
 		follow(ctx, w.o.API.services(namespace), &corev1.Service{}, &w.api, o)
 	})
 	g.Go(func() { w.followDocument(ctx) })
-	g.Go(func() { w.followHealth(ctx) })
+	g.Go(func() { w.watchAPI(ctx) })
 	g.Go(func() { w.followDataPath(ctx) })
 	g.Wait()
 	return nil

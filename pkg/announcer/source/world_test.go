@@ -113,11 +113,16 @@ func (r *running) known(t *testing.T) *running {
 	return r
 }
 
+func worldOf(s *Source) (plan.Snapshot, error) {
+	f, err := s.Facts()
+	return f.World, err
+}
+
 // has waits until the snapshot shows what want says of it.
 func (r *running) has(t *testing.T, want string, show func(plan.Snapshot) string) {
 	t.Helper()
 	eventually(t, "the snapshot", func() string {
-		s, err := r.With(members{}).Snapshot()
+		s, err := worldOf(r.With(members{}))
 		if err != nil {
 			t.Fatalf("the snapshot failed after it had been known: %v", err)
 		}
@@ -153,7 +158,7 @@ func populated(t *testing.T) *fakeAPI {
 
 func TestSnapshot(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	got, err := r.With(members{}).Snapshot()
+	got, err := worldOf(r.With(members{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +190,7 @@ func TestSnapshot(t *testing.T) {
 	if text := r.Document(); text != documentFor("192.0.2.0/24") {
 		t.Errorf("document %q", text)
 	}
-	if _, err := r.With(unmet{}).Snapshot(); err == nil || err.Error() != "waiting for the gossip key" {
+	if _, err := worldOf(r.With(unmet{})); err == nil || err.Error() != "waiting for the gossip key" {
 		t.Errorf("without members: %v", err)
 	}
 	if uid := r.UID("web/shop"); uid != string(shop.UID) {
@@ -221,9 +226,9 @@ func TestSnapshotNamesWhatIsMissing(t *testing.T) {
 func TestUnchangedWorldCostsNothing(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	source := r.With(members{})
-	first, _ := source.Snapshot()
-	allocations := testing.AllocsPerRun(100, func() { source.Snapshot() })
-	second, _ := source.Snapshot()
+	first, _ := worldOf(source)
+	allocations := testing.AllocsPerRun(100, func() { worldOf(source) })
+	second, _ := worldOf(source)
 	if &first.Services[0] != &second.Services[0] || &first.Nodes[0] != &second.Nodes[0] {
 		t.Error("an unchanged part was built again")
 	}
@@ -234,7 +239,7 @@ func TestUnchangedWorldCostsNothing(t *testing.T) {
 
 func TestSnapshotsAreImmutable(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	before, _ := r.With(members{}).Snapshot()
+	before, _ := worldOf(r.With(members{}))
 	r.api.put(balancer("web", "shop", "192.0.2.101"))
 	r.api.put(endpointSlice("web", "shop", "shop-1", endpoint("n1", isReady)))
 	r.has(t, "web/shop[192.0.2.101][n1]", services)
@@ -377,7 +382,7 @@ func TestPeersKeepToTheFamilyThatIsBound(t *testing.T) {
 // a write of our own must not make the next pass look at everything.
 func TestOwnConditionChangesNoSnapshot(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
-	before, _ := r.With(members{}).Snapshot()
+	before, _ := worldOf(r.With(members{}))
 	if got := r.Announced("web/shop"); got != (Announced{}) {
 		t.Errorf("there is a condition already: %v", got)
 	}
@@ -392,7 +397,7 @@ func TestOwnConditionChangesNoSnapshot(t *testing.T) {
 		}
 		return ""
 	})
-	after, _ := r.With(members{}).Snapshot()
+	after, _ := worldOf(r.With(members{}))
 	if &before.Services[0] != &after.Services[0] {
 		t.Error("the Services were built again")
 	}

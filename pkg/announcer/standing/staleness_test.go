@@ -1,31 +1,13 @@
-package announcer
+package standing
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// clusterOf returns the view of the first node. It has a letter per node: y has an API
-// server, n has none, a is away, a dash is no member, and x is none and not Ready.
-func clusterOf(nodes string) plan.Snapshot {
-	s := plan.Snapshot{Node: "n0", Self: plan.Standing{NoAPI: nodes[0] == 'n'}}
-	s.Isolated = !strings.ContainsAny(nodes[1:], "yn")
-	s.Config.Advertisements = []config.Advertisement{{}}
-	for i, letter := range nodes {
-		name := fmt.Sprint("n", i)
-		s.Nodes = append(s.Nodes, plan.Node{Name: name, Ready: letter != 'x'})
-		if letter != '-' && letter != 'x' {
-			s.Members = append(s.Members, plan.Member{Name: name, Away: letter == 'a', Standing: plan.Standing{NoAPI: letter == 'n'}})
-		}
-	}
-	return s
-}
-
+// Members that return are new processes, unless the step says that two parts merge.
 func TestStaleness(t *testing.T) {
 	type step struct {
 		second int
@@ -53,15 +35,21 @@ func TestStaleness(t *testing.T) {
 		"it is cut off for a moment as an outage ends":     {{0, "nnn", false, false}, {10, "n--", false, false}, {14, "nyy", true, false}},
 		"a third member rejoins it":                        {{0, "ny-", false, false}, {60, "nyy", true, false}},
 	} {
-		var st staleness
-		var merged time.Time
-		began := time.Now()
+		n := newNode(t, "yy", nil)
+		n.after(0)
 		for _, s := range steps {
-			now := began.Add(time.Duration(s.second) * time.Second)
-			if s.merges {
-				merged = now
+			returns := n.World.Returns
+			n.now, n.World, n.APILost = noon.Add(time.Duration(s.second)*sec), clusterOf(s.nodes), time.Time{}
+			for i := range n.World.Members {
+				n.World.Members[i].Passive = true
 			}
-			if got := st.step(now, clusterOf(s.nodes), merged); got != s.stale {
+			if n.World.Returns = returns; s.merges {
+				n.World.Returns++
+			}
+			if s.nodes[0] == 'n' {
+				n.APILost = n.now.Add(-plan.NoAPIAfter)
+			}
+			if got := n.after(0).Stale; got != s.stale {
 				t.Errorf("%s: after %d s with %s it is stale: %t", what, s.second, s.nodes, got)
 			}
 		}
