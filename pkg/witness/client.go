@@ -28,9 +28,9 @@ var ErrSignature = errors.New("the report is not signed with a known gossip key"
 
 // A Report is what one announcer has found. The zero Report stands for none yet.
 type Report struct {
-	// Dead has the time since when each dead machine is silent, by the client's clock.
-	// Delays on the way make it earlier, never later.
-	Dead map[string]time.Time
+	// Dead has the findings by node. Their times are by the client's clock. Delays on the
+	// way make them earlier, never later.
+	Dead map[string]Finding
 
 	version string
 }
@@ -63,12 +63,11 @@ func (c Client) Next(ctx context.Context, announcer netip.AddrPort, last Report)
 	if err := json.Unmarshal(body, &m); err != nil {
 		return Report{}, fmt.Errorf("decode the report: %w", err)
 	}
-	report := Report{Dead: make(map[string]time.Time, len(m.Dead)), version: m.Version}
-	for name, after := range m.Dead {
-		if early := after - time.Since(sent); after > 0 && early > clockSlack {
+	report := Report{Dead: m.findings(sent), version: m.Version}
+	for name, f := range report.Dead {
+		if early := time.Until(f.Since); early > clockSlack {
 			return Report{}, fmt.Errorf("the report about node %.64q is dated %s in the future", name, early.Round(time.Second))
 		}
-		report.Dead[name] = sent.Add(after)
 	}
 	return report, nil
 }

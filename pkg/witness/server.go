@@ -16,9 +16,9 @@ import (
 // A Server answers requests for Path. All fields are required. Neither function may
 // block, and an error means that the announcer does not know yet.
 type Server struct {
-	Dead    func() (map[string]time.Time, error) // machines, and since when each is silent
-	Keys    func() ([][]byte, error)             // the gossip keys
-	Changed *Signal                              // notified when Dead may have changed
+	Dead    func() (map[string]Finding, error) // by node
+	Keys    func() ([][]byte, error)           // the gossip keys
+	Changed *Signal                            // notified when Dead may have changed
 }
 
 // A Signal wakes all requests that wait for news. The zero value is ready for use.
@@ -61,7 +61,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // await returns the dead machines when their version is not the known one, or
 // after hold.
-func (s *Server) await(ctx context.Context, known string) (map[string]time.Time, error) {
+func (s *Server) await(ctx context.Context, known string) (map[string]Finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, hold)
 	defer cancel()
 	for {
@@ -99,19 +99,12 @@ func (s *Server) write(w http.ResponseWriter, nonce string, m message) error {
 	return nil
 }
 
-func newMessage(dead map[string]time.Time, arrived time.Time) message {
-	m := message{Version: versionOf(dead), Dead: make(map[string]time.Duration, len(dead))}
-	for name, found := range dead {
-		m.Dead[name] = found.Sub(arrived)
-	}
-	return m
-}
-
 // versionOf returns a digest of the findings. It is never empty.
-func versionOf(dead map[string]time.Time) string {
+func versionOf(dead map[string]Finding) string {
 	var text []byte
 	for _, name := range slices.Sorted(maps.Keys(dead)) {
-		text = fmt.Appendf(text, "%s %d\n", name, dead[name].UnixNano())
+		f := dead[name]
+		text = fmt.Appendf(text, "%s %d %t %t\n", name, f.Since.UnixNano(), f.Silent, f.Alone)
 	}
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:8])

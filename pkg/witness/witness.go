@@ -1,4 +1,4 @@
-// Package witness tells controllers which machines an announcer has found dead.
+// Package witness tells controllers which nodes an announcer has found dead.
 //
 // A controller asks on the announcer's HTTP port, and the announcer holds the
 // request until it has news. The request carries a fresh nonce, and the answer is
@@ -30,13 +30,57 @@ const (
 	hold = 10 * time.Second
 )
 
-// message is the body of an answer.
+// A Finding says that a node is dead: nothing of Kubernetes answers on it.
+type Finding struct {
+	Since time.Time
+
+	// Silent: its machine answers nothing at all, and several announcers agree on that.
+	// Otherwise its kernel may still run, and refuse connections.
+	Silent bool
+
+	// Alone: the announcer has no witnesses, so it may be the one that is cut off.
+	Alone bool
+}
+
+// message is the body of an answer. Its times run from the arrival of the request to
+// Finding.Since, and are negative if that came first.
 type message struct {
 	Version string `json:"version"`
 
-	// Dead has for each machine the time from the arrival of the request to the start
-	// of its silence. It is negative if the silence came first.
+	// Dead has the Silent findings. Earlier controllers know only these, and take each for
+	// one with witnesses.
 	Dead map[string]time.Duration `json:"dead"`
+
+	Gone map[string]goneNode `json:"gone,omitempty"` // the other findings
+}
+
+type goneNode struct {
+	Since time.Duration `json:"since"`
+	Alone bool          `json:"alone,omitempty"`
+}
+
+func newMessage(dead map[string]Finding, arrived time.Time) message {
+	m := message{Version: versionOf(dead), Dead: map[string]time.Duration{}, Gone: map[string]goneNode{}}
+	for name, f := range dead {
+		if f.Silent {
+			m.Dead[name] = f.Since.Sub(arrived)
+		} else {
+			m.Gone[name] = goneNode{f.Since.Sub(arrived), f.Alone}
+		}
+	}
+	return m
+}
+
+// findings is the inverse of newMessage.
+func (m message) findings(arrived time.Time) map[string]Finding {
+	dead := make(map[string]Finding, len(m.Dead)+len(m.Gone))
+	for name, n := range m.Gone {
+		dead[name] = Finding{Since: arrived.Add(n.Since), Alone: n.Alone}
+	}
+	for name, since := range m.Dead {
+		dead[name] = Finding{Since: arrived.Add(since), Silent: true}
+	}
+	return dead
 }
 
 // sign returns the signature of an answer to the request with that nonce.

@@ -42,15 +42,15 @@ func keys(names ...string) func() [][]byte {
 type announcer struct {
 	*Server
 	mu   sync.Mutex
-	dead map[string]time.Time
+	dead map[string]Finding
 }
 
 func newAnnouncer(names ...string) *announcer {
-	a := &announcer{dead: map[string]time.Time{}}
+	a := &announcer{dead: map[string]Finding{}}
 	a.Server = &Server{
 		Changed: new(Signal),
 		Keys:    func() ([][]byte, error) { return keys(names...)(), nil },
-		Dead: func() (map[string]time.Time, error) {
+		Dead: func() (map[string]Finding, error) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			return maps.Clone(a.dead), nil
@@ -61,7 +61,7 @@ func newAnnouncer(names ...string) *announcer {
 
 func (a *announcer) find(node string) {
 	a.mu.Lock()
-	a.dead[node] = time.Now()
+	a.dead[node] = Finding{Since: time.Now(), Silent: true}
 	a.mu.Unlock()
 	a.Changed.Notify()
 }
@@ -86,9 +86,24 @@ func TestNextWaitsForNews(t *testing.T) {
 		} {
 			var err error
 			report, err = c.Next(t.Context(), somewhere, report)
-			if err != nil || time.Since(begin) != want.at || !maps.EqualFunc(report.Dead, want.dead, time.Time.Equal) {
+			if err != nil || time.Since(begin) != want.at || !maps.EqualFunc(report.Dead, want.dead, func(f Finding, since time.Time) bool { return f.Since.Equal(since) }) {
 				t.Fatalf("after %s: %v, %v; want %v", time.Since(begin), report.Dead, err, want)
 			}
+		}
+	})
+}
+
+// A controller that knows only the key "dead" must not see what it would misjudge.
+func TestFindingsOfEachKindTravel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, since := newAnnouncer("key"), time.Now().Add(-time.Second)
+		a.dead = map[string]Finding{"n1": {Since: since, Silent: true}, "n2": {Since: since}, "n3": {Since: since, Alone: true}}
+		if report, err := (Client{serve(a), keys("key")}).Next(t.Context(), somewhere, Report{}); err != nil || !maps.Equal(report.Dead, a.dead) {
+			t.Errorf("got %v, %v; want %v", report.Dead, err, a.dead)
+		}
+		body, _ := io.ReadAll(serve(a)(httptest.NewRequest(http.MethodGet, Path, nil)).Body)
+		if want := `"dead":{"n1":-1000000000},`; !bytes.Contains(body, []byte(want)) {
+			t.Errorf("got %s, want %s in it", body, want)
 		}
 	})
 }
@@ -103,7 +118,7 @@ func TestDelayedAnswerMakesNoFindingLater(t *testing.T) {
 			return serve(a)(r)
 		}
 		report, err := Client{transport(slow), keys("key")}.Next(t.Context(), somewhere, Report{})
-		if err != nil || !report.Dead["n1"].Equal(found) {
+		if err != nil || !report.Dead["n1"].Since.Equal(found) {
 			t.Errorf("got %v, %v; want %v", report.Dead, err, found)
 		}
 	})
@@ -157,7 +172,7 @@ func TestRecordedAndEditedAnswersAreRefused(t *testing.T) {
 }
 
 func TestErrorsSayWhyThereIsNoReport(t *testing.T) {
-	starting := &Server{Changed: new(Signal), Dead: func() (map[string]time.Time, error) { return nil, errors.New("starting") }}
+	starting := &Server{Changed: new(Signal), Dead: func() (map[string]Finding, error) { return nil, errors.New("starting") }}
 	for want, h := range map[string]http.Handler{
 		"too old":    http.NotFoundHandler(),
 		"starting":   starting,
@@ -180,7 +195,7 @@ func TestSignatureIsStable(t *testing.T) {
 func TestReportFromTheFutureIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newAnnouncer("key")
-		a.dead["n1"] = time.Now().Add(time.Hour)
+		a.dead["n1"] = Finding{Since: time.Now().Add(time.Hour)}
 		const want = `the report about node "n1" is dated 1h0m0s in the future`
 		if report, err := (Client{serve(a), keys("key")}).Next(t.Context(), somewhere, Report{}); err == nil || err.Error() != want {
 			t.Errorf("got %v, %v; want the error %s", report.Dead, err, want)
@@ -191,6 +206,7 @@ func TestReportFromTheFutureIsRefused(t *testing.T) {
 func FuzzSignedReport(f *testing.F) {
 	f.Add([]byte(`{"version":"a","dead":{"n1":-1000000000}}`))
 	f.Add([]byte(`{"dead":{"n1":9223372036854775807,"n2":-9223372036854775808}}`))
+	f.Add([]byte(`{"gone":{"n1":{"since":9223372036854775807,"alone":true}}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		signed := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			signature, err := sign([]byte("key"), r.URL.Query().Get(nonceParameter), body)
@@ -201,8 +217,8 @@ func FuzzSignedReport(f *testing.F) {
 			_, _ = w.Write(body) // to memory
 		})
 		report, _ := Client{serve(signed), keys("key")}.Next(t.Context(), somewhere, Report{})
-		for node, since := range report.Dead {
-			if since.After(time.Now().Add(clockSlack)) {
+		for node, f := range report.Dead {
+			if since := f.Since; since.After(time.Now().Add(clockSlack)) {
 				t.Errorf("%s is silent since %s", node, since)
 			}
 		}

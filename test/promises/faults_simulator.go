@@ -28,18 +28,6 @@ var simulatorFaults = []Fault{
 		Story: "test/simulator TestSwitchRebootsWithOnePortInTheWrongVLAN",
 	},
 	{
-		Name: "management-link-holds",
-		What: "A node loses its management link and keeps its link to the clients. " +
-			"It keeps addresses that it cannot serve, for up to a minute.",
-		Story: "test/simulator TestManagementLinkDies",
-	},
-	{
-		Name: "shutdown-holds",
-		What: "A node shuts down without a drain or a cordon. It keeps an address with the policy Local " +
-			"after its pod has ended, until the power goes.",
-		Story: "test/simulator TestOwnerOfALocalAddressShutsDown",
-	},
-	{
 		Name:  "cache-outlives-partition",
 		What:  "After a partition heals, a client keeps the MAC of the owner that gave way, for up to a minute.",
 		Story: "test/simulator TestPartitionHealsWhileOneSideHasNoAnnouncer",

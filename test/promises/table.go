@@ -5,7 +5,7 @@ import "time"
 // figures lists the promises of this file.
 var figures = []row{
 	Failover, SlowestFailover, FailoverByGossip, BFD,
-	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked,
+	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink,
 	ControlPlaneFailover, ControlPlaneHandOver,
 	PluginAnswers,
 	Allocation, AnnouncerMemory, AnnouncerCPU,
@@ -96,6 +96,25 @@ var (
 		},
 		Figure: 3 * time.Second, Multiple: 5,
 		Without: DeadNodeOutage.Without, Evidence: DeadNodeOutage.Evidence,
+	}
+	CleanReboot = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "The pods of a node that shuts down are marked as not ready within 3 s of their end.",
+			Page: "docs/nodes.md", Words: "within 3 s of its end",
+			Conditions: "At least three Nodes, a pod on another node, and a working control plane. Nodes reach each other's kubelets.",
+			Tests:      []string{"test/lab/installed TestEverydayEvents", "test/simulator TestNodeIsGoneWhenNothingOfKubernetesAnswers"},
+		},
+		Figure: 3 * time.Second, Multiple: 3,
+		Without: 30 * time.Second, Evidence: "Measured seven times while only silent machines were marked: 30 to 47 s.",
+	}
+	DeadManagementLink = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "A node that loses only its management link costs its clients 5 s at most.",
+			Page: "docs/nodes.md", Words: "5 s after the link",
+			Conditions: CleanReboot.Conditions + " Only make soak measures requests.",
+			Tests:      []string{"test/lab/installed TestDeadManagementLink", "test/simulator TestManagementLinkDies"},
+		},
+		Figure: 5 * time.Second, Multiple: 1,
 	}
 )
 

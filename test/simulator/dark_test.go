@@ -123,7 +123,7 @@ func TestKubernetesKilledOnAnOwner(t *testing.T) {
 }
 
 func TestHoldLastsWhileThereIsASign(t *testing.T) {
-	noKubelets := filter(func(_, _ *machine, p protocol) bool { return p == other })
+	noKubelets := filter(func(_, _ *machine, p protocol) bool { return p == kubelet })
 	for _, test := range []struct {
 		name        string
 		layout      layout

@@ -75,14 +75,14 @@ func TestSwitchRebootsWithOnePortInTheWrongVLAN(t *testing.T) {
 
 // The node that loses the link also owns the address of the Service with the policy Local.
 func TestManagementLinkDies(t *testing.T) {
-	stillFails(t, "management-link-holds", layout{workers: 3, secondLink: true, ipv6: true}, func(c *cluster) episode {
+	keepsPromises(t, layout{workers: 3, secondLink: true, ipv6: true}, func(c *cluster) episode {
 		return episode{spans: []span{{managementLinkDown(c, c.ownerOfLocal(), nil), 0, 20 * sec}}}
 	})
 }
 
-// The Services with the policy Cluster still answer through the node, and that keeps its hold.
+// The Services with the policy Cluster still answer through the node, which must not keep its hold.
 func TestOwnerOfALocalAddressShutsDown(t *testing.T) {
-	stillFails(t, "shutdown-holds", layout{workers: 2}, func(c *cluster) episode {
+	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {
 		return episode{spans: c.reboot(c.ownerOfLocal(), nil, 0, 5*sec)}
 	})
 }

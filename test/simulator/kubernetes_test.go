@@ -128,11 +128,12 @@ func (c *cluster) putEndpoints(s *service) {
 	if c.ipv6 {
 		o.AddressType, pods = discoveryv1.AddressTypeIPv6, "2001:db8:244::"
 	}
-	for i, n := range s.endpoints {
+	for _, n := range s.endpoints {
 		o.Endpoints = append(o.Endpoints, discoveryv1.Endpoint{
-			Addresses: []string{fmt.Sprint(pods, i+1)}, NodeName: &n.name, Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
+			Addresses: []string{fmt.Sprint(pods, n.address.As4()[3])}, NodeName: &n.name, Conditions: discoveryv1.EndpointConditions{Ready: new(true)},
 		})
 	}
+	c.describePods(o, s)
 	s.endpointsVersion = c.api.put("endpointslices", o)
 }
 

@@ -41,6 +41,7 @@ type machine struct {
 	deaf      bool     // the switch drops all on its link to the clients
 	stopped   bool     // only its kernel runs, with kube-proxy's rules
 	gutted    bool     // only its kernel runs, without them
+	noKubelet bool     // its kubelet restarts, and its pods run on
 	unhealthy bool     // as kube-proxy says
 	side      int      // of a partition; 0 without one
 	process   *process // nil: none runs
@@ -65,6 +66,7 @@ type protocol int
 const (
 	gossip protocol = iota
 	icmp
+	kubelet
 	other
 )
 

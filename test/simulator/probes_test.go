@@ -24,6 +24,7 @@ const (
 	kubeletPort = 10250
 	proxyPort   = 10256
 	servicePort = 80
+	podPort     = 8080
 )
 
 var (
@@ -119,9 +120,14 @@ func (c *cluster) forwards(m *machine, address netip.Addr) bool {
 func (p *process) knock(ctx context.Context, target netip.AddrPort) (net.Conn, error) {
 	p.lock()
 	to := p.net.at(target.Addr())
-	reached := !p.dead && p.net.connects(p.machine, to, other)
+	reached := !p.dead && p.net.connects(p.machine, to, kubelet)
 	open := reached && to.hasKubelet() || target.Port() == servicePort && p.net.wiring.forwards(p.machine, target.Addr())
 	p.net.mu.Unlock()
+	return answerKnock(ctx, open, reached)
+}
+
+// answerKnock accepts, refuses or stays silent.
+func answerKnock(ctx context.Context, open, reached bool) (net.Conn, error) {
 	switch {
 	case open:
 		c, _ := net.Pipe()
@@ -134,7 +140,7 @@ func (p *process) knock(ctx context.Context, target netip.AddrPort) (net.Conn, e
 }
 
 // hasKubelet tells whether the kubelet of a machine runs, if its kernel does.
-func (m *machine) hasKubelet() bool { return !m.gutted && !m.stopped }
+func (m *machine) hasKubelet() bool { return m.hasPods() && !m.noKubelet }
 
 // askProxy connects to the health port of the machine's own kube-proxy.
 func (p *process) askProxy() (net.Conn, error) {

@@ -120,6 +120,8 @@ func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn,
 	switch target.Port() {
 	case kubeletPort, servicePort:
 		return p.knock(ctx, target)
+	case podPort:
+		return p.knockAtPod(ctx, target.Addr())
 	case proxyPort:
 		return p.askProxy()
 	}

@@ -76,13 +76,14 @@ func Run(ctx context.Context, o Options, h Host) error {
 	past, history := record.Open(o.recordFile(), log)
 	happened := openJournal(o)
 	membersChanged := new(witness.Signal)
-	gossip, followKeys := newMembership(o, h, gossipOptions{world: world, end: end, kick: func() { kick.notify(); membersChanged.Notify() }})
+	kickAll := func() { kick.notify(); membersChanged.Notify() }
+	gossip, followKeys := newMembership(o, h, gossipOptions{world: world, end: end, kick: kickAll})
 	speaker, router := speak(o, h, world, kick.notify)
 	defer speaker.Close()
 	defer router.Close()
 	probes := newProbes(o, h, probe.Options{
-		Links: watcher.Table, ReversePath: source.ReversePath, Kubelet: world.Kubelet,
-		Answering: speaker.Answering, Release: gossip.release, Kick: kick.notify,
+		Links: watcher.Table, ReversePath: source.ReversePath, Kubelet: world.Kubelet, Pods: world.Pods,
+		Answering: speaker.Answering, Release: gossip.release, Kick: kick.notify, GoneChanged: kickAll,
 	})
 	table := newTable(h, kick.notify, log)
 	events, conditions := newReporters(o.Node, api, world, table, log)

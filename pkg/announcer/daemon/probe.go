@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"net"
 	"net/http"
 	"net/netip"
 
@@ -31,10 +30,10 @@ func newProbes(o Options, h Host, with probe.Options) probes {
 	return probes{probe.New(with), probe.NewGate(with.Dial, with.Kick), o.ObserveOnly}
 }
 
-// dial returns Dial, or the kernel's.
+// dial returns what tests a port.
 func (h Host) dial() probe.Dial {
 	if h.Dial == nil {
-		return new(net.Dialer).DialContext
+		return probe.HalfOpen
 	}
 	return h.Dial
 }

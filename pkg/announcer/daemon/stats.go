@@ -47,7 +47,7 @@ func newStatus(p parts) (*status.Status, func(announcer.Pass)) {
 		Host:         func() []status.HostLink { return host(p.world) },
 		ObserveOnly:  p.observeOnly,
 		Reloads:      p.router.Reloads,
-		Routes:       witnessRoutes(p.gossip, p.membersChanged),
+		Routes:       witnessRoutes(p.gossip, p.probes, p.membersChanged),
 		DebugRoutes:  p.probes.routes(),
 		Moved:        p.events.Note,
 		Version:      version.String(),

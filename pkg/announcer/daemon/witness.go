@@ -3,22 +3,33 @@ package daemon
 import (
 	"errors"
 	"net/http"
-	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/witness"
 )
 
-// witnessRoutes tell controllers which machines the gossip has found dead.
-func witnessRoutes(g *gossip, changed *witness.Signal) map[string]http.Handler {
-	return map[string]http.Handler{"GET " + witness.Path: &witness.Server{Dead: g.dead, Keys: g.signingKeys, Changed: changed}}
+// witnessRoutes tell controllers which nodes are gone.
+func witnessRoutes(g *gossip, p probes, changed *witness.Signal) map[string]http.Handler {
+	return map[string]http.Handler{"GET " + witness.Path: &witness.Server{Dead: goneNodes(g, p), Keys: g.signingKeys, Changed: changed}}
 }
 
-func (g *gossip) dead() (map[string]time.Time, error) {
-	m, err := g.started()
-	if err != nil {
-		return nil, errors.New("the gossip has not started")
+// goneNodes returns the one answer to which nodes are gone. Those are the nodes on which nothing
+// of Kubernetes answers (evidence.Vitals), and sooner those that several members find silent
+// (liveness.Table.Dead).
+func goneNodes(g *gossip, p probes) func() (map[string]witness.Finding, error) {
+	return func() (map[string]witness.Finding, error) {
+		m, err := g.started()
+		if err != nil {
+			return nil, errors.New("the gossip has not started")
+		}
+		gone := map[string]witness.Finding{}
+		for name, f := range p.Gone() {
+			gone[name] = witness.Finding{Since: f.Since, Alone: f.Alone}
+		}
+		for name, since := range m.Dead() {
+			gone[name] = witness.Finding{Since: since, Silent: true}
+		}
+		return gone, nil
 	}
-	return m.Dead(), nil
 }
 
 func (g *gossip) signingKeys() ([][]byte, error) {

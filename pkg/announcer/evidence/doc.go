@@ -5,6 +5,7 @@
 // is served. These questions do:
 //
 //	Hearing  Do other nodes still hear this one on a link?
+//	Vitals   Does anything of Kubernetes still answer on a node without its announcer?
 //	Hold     Does a machine without its announcer still forward?
 //	Unicast  Does it still have the MAC that its stand-in gives to clients?
 //	Audit    Do the answers of a stand-in arrive?

@@ -13,9 +13,12 @@ import (
 const AnswerWithin = 400 * time.Millisecond
 
 const (
-	// A baseline that fails is repeated after baselineFirst, and then ever later.
+	// A baseline is taken every baselineEvery, because a NetworkPolicy or a firewall may outdate
+	// it at any time. One that fails is repeated after baselineFirst, and ever later up to
+	// baselineLast.
+	baselineEvery = 10 * time.Second
 	baselineFirst = 2 * time.Second
-	baselineEvery = 10 * time.Minute
+	baselineLast  = 10 * time.Minute
 
 	signEvery  = time.Second     // while a held machine gives a sign
 	auditEvery = 5 * time.Second // while a stand-in is heard
@@ -47,54 +50,41 @@ const (
 	Closed
 )
 
-// Trial is what to ask about one owner, all at once.
-type Trial struct {
-	SYNs    []Target
-	Kubelet bool
-}
-
-// Signs are the answers to a Trial.
-type Signs struct {
-	Forwarded netip.AddrPort // a target that answered its SYN; invalid: none did
-	Kubelet   Port
-}
-
 // Hold looks for signs that one owner forwards. While the owner has its announcer, it takes
 // the baseline. The zero value is ready.
 //
-// An answered SYN is a sign. The kubelet's port is one only while no SYN is known to work:
-// a kubelet may outlive kube-proxy's rules.
+// An answered SYN is a sign. The kubelet or a pod is one only while no SYN is known to work:
+// they may outlive kube-proxy's rules.
 type Hold struct {
-	proven   netip.AddrPort // answered the last SYN that was answered at all
+	syn      check
+	target   netip.AddrPort // answered the last SYN that was answered at all
 	first    netip.AddrPort // the owner's first target
-	away     bool
-	failures int // in a row
-	turn     int // of the next target
-	due      time.Time
+	turn     int            // of the next target
+	signless int            // trials in a row, during the hold, without any sign
 }
 
-// Next returns the trial that is due, if one is. The caller reports its signs before it asks again.
-func (h *Hold) Next(now time.Time, o Owner) (Trial, bool) {
+// Next returns the SYNs of the trial that is due, if one is. The caller sends them all at once,
+// and reports the outcome before it asks again.
+func (h *Hold) Next(now time.Time, o Owner) (syns []Target, due bool) {
 	h.follow(o)
-	if now.Before(h.due) || !o.Away && len(o.Targets) == 0 {
-		return Trial{}, false
+	if now.Before(h.syn.due) || !o.Away && len(o.Targets) == 0 {
+		return nil, false
 	}
 	count := 1
-	if o.Away && h.failures > 0 {
+	if h.signless > 0 {
 		count = synsAtMost
 	}
-	t := Trial{Kubelet: o.Away && !h.proven.IsValid()}
 	if i := h.find(o); i >= 0 {
-		t.SYNs = append(t.SYNs, o.Targets[i])
+		syns = append(syns, o.Targets[i])
 	}
-	for ; len(t.SYNs) < count && len(o.Targets) > 0; h.turn++ {
-		t.SYNs = append(t.SYNs, o.Targets[h.turn%len(o.Targets)])
+	for ; len(syns) < count && len(o.Targets) > 0; h.turn++ {
+		syns = append(syns, o.Targets[h.turn%len(o.Targets)])
 	}
-	return t, true
+	return syns, true
 }
 
 func (h *Hold) find(o Owner) int {
-	return slices.IndexFunc(o.Targets, func(t Target) bool { return t.To == h.proven })
+	return slices.IndexFunc(o.Targets, func(t Target) bool { return t.To == h.target })
 }
 
 // follow starts anew when a hold begins, and when the baseline is of no use any more.
@@ -103,51 +93,55 @@ func (h *Hold) follow(o Owner) {
 	if len(o.Targets) > 0 {
 		first = o.Targets[0].To
 	}
-	outdated := h.proven.IsValid() && h.find(o) < 0
-	if outdated {
-		h.proven = netip.AddrPort{}
+	if h.target.IsValid() && h.find(o) < 0 || first != h.first && h.syn.state == unproven {
+		h.target = netip.AddrPort{}
+		h.syn.forget()
 	}
-	if o.Away != h.away || !o.Away && (outdated || first != h.first && !h.proven.IsValid()) {
-		h.failures, h.due = 0, time.Time{}
+	if h.syn.follow(o.Away); !o.Away {
+		h.signless = 0
 	}
-	h.away, h.first = o.Away, first
+	h.first = first
+}
+
+// Signs are what a trial of a Hold shows.
+type Signs struct {
+	Forwarded  netip.AddrPort // a target that answered its SYN; invalid: none did
+	Kubernetes Port           // see Vitals.Sign
 }
 
 // Note takes in the signs of the last trial. It tells whether the hold is to end, and why.
 func (h *Hold) Note(now time.Time, o Owner, s Signs) (why liveness.Ending, ends bool) {
-	if s.Forwarded.IsValid() {
-		h.proven = s.Forwarded
+	forwards := s.Forwarded.IsValid()
+	if h.syn.note(forwards); forwards {
+		h.target = s.Forwarded
 	}
-	if h.failures++; s.Forwarded.IsValid() || s.Kubelet == Open {
-		h.failures = 0
-	}
-	switch {
-	case !h.away:
-		h.noteBaseline(now, o)
-	case h.failures == 0:
-		h.due = now.Add(signEvery)
-	case h.proven.IsValid():
-		return liveness.NotForwarding, h.failures >= failuresAtMost
-	case o.Stopped && s.Kubelet == Silent:
-		return liveness.NoSign, h.failures >= restartWithin
+	switch state := h.syn.state; {
+	case state == proven && forwards:
+		h.syn.due = now.Add(baselineEvery)
+	case state == proven:
+		h.syn.due = now.Add(h.syn.retry())
+	case state == unproven:
+		h.target, h.syn.due = netip.AddrPort{}, now.Add(h.syn.retry())
+	case forwards, state == heldUnproven && s.Kubernetes == Open:
+		h.signless, h.syn.due = 0, now.Add(signEvery)
 	default:
-		return liveness.NoSign, h.failures >= failuresAtMost
+		if h.signless++; len(o.Targets) == 0 && s.Kubernetes == Silent {
+			h.syn.due = now.Add(AnswerWithin) // this trial sent nothing, and Vitals waits as long
+		}
+		return h.verdict(o, s)
 	}
 	return "", false
 }
 
-func (h *Hold) noteBaseline(now time.Time, o Owner) {
+// verdict judges a held owner that gave no sign in the last trial.
+func (h *Hold) verdict(o Owner, s Signs) (why liveness.Ending, ends bool) {
 	switch {
-	case h.failures == 0:
-		h.due = now.Add(baselineEvery)
-	case !o.Away: // or the SYN met the very fault that it is to find
-		h.proven, h.due = netip.AddrPort{}, now.Add(retryBaseline(h.failures))
+	case h.syn.state != heldUnproven:
+		return liveness.NotForwarding, h.syn.state == failed
+	case o.Stopped && s.Kubernetes == Silent:
+		return liveness.NoSign, h.signless >= restartWithin
 	}
-}
-
-// retryBaseline returns how long to wait after so many failures in a row.
-func retryBaseline(failures int) time.Duration {
-	return min(baselineFirst<<min(failures-1, 16), baselineEvery)
+	return liveness.NoSign, h.signless >= failuresAtMost
 }
 
 // Reply is what a stand-in says to a hello that asks whether it answers for an address.

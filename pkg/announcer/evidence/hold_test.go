@@ -36,18 +36,15 @@ type watched struct {
 // run makes the trials of some time. It returns after how long the hold ended, and why.
 func (w *watched) run(long time.Duration, o Owner, m machine) (time.Duration, liveness.Ending) {
 	for began := w.now; w.now.Sub(began) < long; w.now = w.now.Add(2 * Round) {
-		trial, due := w.Next(w.now, o)
+		syns, due := w.Next(w.now, o)
 		if !due {
 			continue
 		}
-		var signs Signs
-		for _, target := range trial.SYNs {
+		signs := Signs{Kubernetes: m.kubelet}
+		for _, target := range syns {
 			if w.syns++; target.To.Addr() == address(m.forwards) {
 				signs.Forwarded = target.To
 			}
-		}
-		if trial.Kubelet {
-			signs.Kubelet = m.kubelet
 		}
 		if why, ends := w.Note(w.now, o, signs); ends {
 			return w.now.Add(2 * Round).Sub(began), why
@@ -86,17 +83,19 @@ func TestHoldNeedsASign(t *testing.T) {
 	}
 }
 
-func TestBaselineIsRareAndForgetsWhatNoLongerWorks(t *testing.T) {
+func TestBaselineIsFreshAndForgetsWhatNoLongerWorks(t *testing.T) {
 	o, w := Owner{Targets: someTargets(1, 2)}, watched{now: time.Unix(0, 0)}
-	if w.run(time.Hour, o, machine{forwards: 1}); w.syns != 6 {
-		t.Errorf("%d SYNs in an hour, want 6", w.syns)
+	if w.run(time.Minute, o, machine{forwards: 1}); w.syns != 6 {
+		t.Errorf("%d SYNs in a minute, want 6", w.syns)
 	}
-	if w.run(time.Hour, o, machine{}); w.syns > 6+15 {
-		t.Errorf("%d SYNs in an hour without an answer, want at most 15", w.syns-6)
-	}
+	w.run(baselineFirst+time.Second, o, machine{})
 	o.Away = true
 	if _, why := w.run(time.Minute, o, machine{kubelet: Open}); why != "" {
-		t.Errorf("a NetworkPolicy of an hour ago ends a hold: %s", why)
+		t.Errorf("a NetworkPolicy of some seconds ago ends a hold: %s", why)
+	}
+	o.Away, w.syns = false, 0
+	if w.run(time.Hour, o, machine{}); w.syns > 15 {
+		t.Errorf("%d SYNs in an hour without an answer, want at most 15", w.syns)
 	}
 }
 

@@ -31,17 +31,13 @@ type linkFacts struct {
 	inState time.Duration
 }
 
-var linkTable = []struct {
-	from linkState
-	when func(linkFacts) bool
-	to   linkState
-}{
-	{heard, func(f linkFacts) bool { return f.accused && !f.works }, accused},
-	{accused, func(f linkFacts) bool { return !f.accused || f.works }, heard},
-	{accused, func(f linkFacts) bool { return f.inState >= accusedFor }, unheard},
-	{unheard, func(f linkFacts) bool { return f.works }, recovering},
-	{recovering, func(f linkFacts) bool { return !f.works }, unheard},
-	{recovering, func(f linkFacts) bool { return f.inState >= recoverAfter }, heard},
+var linkTable = table[linkState, linkFacts]{
+	{[]linkState{heard}, func(f linkFacts) bool { return f.accused && !f.works }, accused},
+	{[]linkState{accused}, func(f linkFacts) bool { return !f.accused || f.works }, heard},
+	{[]linkState{accused}, func(f linkFacts) bool { return f.inState >= accusedFor }, unheard},
+	{[]linkState{unheard}, func(f linkFacts) bool { return f.works }, recovering},
+	{[]linkState{recovering}, func(f linkFacts) bool { return !f.works }, unheard},
+	{[]linkState{recovering}, func(f linkFacts) bool { return f.inState >= recoverAfter }, heard},
 }
 
 // ownLink is the state of one link of this node.
@@ -60,11 +56,8 @@ func newOwnLink(isUnheard bool) ownLink {
 // step applies the first row of the table that fits.
 func (l *ownLink) step(now time.Time, f linkFacts) {
 	f.inState = now.Sub(l.since)
-	for _, row := range linkTable {
-		if row.from == l.state && row.when(f) {
-			l.state, l.since = row.to, now
-			return
-		}
+	if next := linkTable.next(l.state, f); next != l.state {
+		l.state, l.since = next, now
 	}
 }
 

@@ -60,43 +60,31 @@ func addressOn(l plan.Link, addresses []netip.Addr) netip.Addr {
 // outweighs an unanswered question: the owner may have begun to ignore those, as with strictARP.
 func (h *Hold) Vouches(o Owner, s Station) bool {
 	i := h.find(o)
-	return h.failures == 0 && i >= 0 && o.Targets[i].MAC == s.MAC && o.Targets[i].Link.Index == s.Link.Index
+	return h.syn.failures == 0 && i >= 0 && o.Targets[i].MAC == s.MAC && o.Targets[i].Link.Index == s.Link.Index
 }
 
 // Unicast finds out whether a held machine still takes frames at one Station. Without its
 // announcer nobody tells of a new MAC, as a bond with fail_over_mac=active gets one, or of a
 // link that fails. The signs of a Hold may come by another link or MAC. While the owner has
 // its announcer, Unicast takes the baseline. The zero value is ready.
-type Unicast struct {
-	worked   bool
-	away     bool
-	failures int // in a row
-	due      time.Time
-}
+type Unicast struct{ arp check }
 
 // Due tells whether it is time to ask. The caller reports the outcome before it asks again.
 func (u *Unicast) Due(now time.Time, away bool) bool {
-	if away != u.away {
-		u.away, u.failures, u.due = away, 0, time.Time{}
-	}
-	return !now.Before(u.due)
+	u.arp.follow(away)
+	return !now.Before(u.arp.due)
 }
 
 // Note takes in whether a question to the Station was answered. It tells whether the hold is to end.
 func (u *Unicast) Note(now time.Time, answered bool) (ends bool) {
-	if u.failures++; answered {
-		u.worked, u.failures = true, 0
-	}
-	switch {
-	case answered && u.away:
-		u.due = now.Add(signEvery)
+	u.arp.note(answered)
+	switch state := u.arp.state; {
+	case answered && state == heldProven:
+		u.arp.due = now.Add(signEvery)
 	case answered:
-		u.due = now.Add(baselineEvery)
-	case u.worked && u.away:
-		return u.failures >= failuresAtMost
-	default:
-		// The first failure may be the very fault that a hold is about to meet.
-		u.worked, u.due = u.worked && u.failures == 1, now.Add(retryBaseline(u.failures))
+		u.arp.due = now.Add(baselineLast) // see Hold.Vouches for a baseline that is outdated
+	case state != heldProven && state != failed:
+		u.arp.due = now.Add(u.arp.retry())
 	}
-	return false
+	return u.arp.state == failed
 }

@@ -30,5 +30,5 @@ func (m *member) absence() plan.Absence {
 var holdEnds = map[Ending]plan.Cause{
 	timeIsUp: plan.CauseStandInEnded, peerReleased: plan.CauseStandInEnded,
 	NotForwarding: plan.CauseNotForwarding, NoSign: plan.CauseNotForwarding, StandInUnheard: plan.CauseStandInEnded,
-	MACUnanswered: plan.CauseNotForwarding,
+	MACUnanswered: plan.CauseNotForwarding, NodeGone: plan.CauseNotForwarding,
 }

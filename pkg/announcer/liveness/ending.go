@@ -13,6 +13,7 @@ type Ending string
 
 // The reasons that checks between nodes give.
 const (
+	NodeGone       Ending = "nothing of Kubernetes answers on it"
 	NotForwarding  Ending = "it no longer answers a SYN"
 	NoSign         Ending = "neither a Service nor its kubelet answers"
 	MACUnanswered  Ending = "it no longer answers at its MAC"

@@ -28,7 +28,7 @@ const (
 
 // toldEnds are the ends of a hold that a release names, by their place here. They decide
 // nothing. New ones go at the end.
-var toldEnds = []Ending{machineSilent, limitTold, NotForwarding, NoSign, MACUnanswered}
+var toldEnds = []Ending{machineSilent, limitTold, NotForwarding, NoSign, MACUnanswered, NodeGone}
 
 // message is what one member sends to another directly. Only the fields of
 // its kind are set.

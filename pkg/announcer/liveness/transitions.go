@@ -154,6 +154,7 @@ var holdTable = []row[Hold]{
 	refuses(AnswersDropped),
 	releases(reviewed, memberTooOld, func(s *step, _ *member) bool { return !s.allWatch }),
 	releases(reviewed, timeIsUp, func(s *step, m *member) bool { return s.now.Sub(m.machine.holdSince) >= m.machine.limit.For }),
+	{[]Hold{Away}, event(NodeGone), always, Released},
 	{[]Hold{Away}, event(NotForwarding), always, Released},
 	{[]Hold{Away}, event(NoSign), always, Released},
 	{[]Hold{Away}, event(MACUnanswered), always, Released},

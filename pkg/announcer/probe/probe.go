@@ -7,7 +7,6 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"net"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -22,9 +21,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Dial connects as net.Dialer does.
-type Dial func(ctx context.Context, network, address string) (net.Conn, error)
-
 // Options is what a Prober needs. All fields are required. The functions are called from any
 // goroutine.
 type Options struct {
@@ -32,13 +28,15 @@ type Options struct {
 	Dial    Dial
 
 	Links       func() (*links.Table, error)
-	ReversePath func(link string) int            // the rp_filter that counts; negative: not known
-	Kubelet     func(node string) netip.AddrPort // invalid: not known
-	Answering   func() []plan.Announcement       // by this node's speaker
+	ReversePath func(link string) int              // the rp_filter that counts; negative: not known
+	Kubelet     func(node string) netip.AddrPort   // invalid: not known
+	Pods        func(node string) []netip.AddrPort // where its pods listen
+	Answering   func() []plan.Announcement         // by this node's speaker
 
-	Release func(node string, why liveness.Ending) // ends a hold
-	Kick    func()                                 // the findings have changed; must not block
-	Log     *slog.Logger
+	Release     func(node string, why liveness.Ending) // ends a hold
+	Kick        func()                                 // the findings have changed; must not block
+	GoneChanged func()                                 // Gone returns something else; must not block
+	Log         *slog.Logger
 }
 
 // decision is the outcome of one pass of the announcer.
@@ -62,9 +60,10 @@ type Prober struct {
 	checking sync.Mutex               // one Check at a time
 
 	mu       sync.Mutex
-	wires    map[int]*wire         // by the index of the link
-	findings map[int]plan.Findings // likewise
-	standing map[standing]bool     // what the speaker stands in for
+	wires    map[int]*wire               // by the index of the link
+	findings map[int]plan.Findings       // likewise
+	gone     map[string]evidence.Finding // by node
+	standing map[standing]bool           // what the speaker stands in for
 }
 
 type standing struct {
@@ -114,6 +113,7 @@ func (p *Prober) Run(ctx context.Context) error {
 			return nil
 		case finish := <-r.trials.done:
 			finish()
+			r.actOnGone()
 		case <-tick.C:
 			r.round(ctx)
 		}
@@ -141,6 +141,8 @@ func (r *rounds) round(ctx context.Context) {
 	}
 	if r.decision != nil {
 		r.publish(findings)
+		r.startVitals(ctx, now)
+		r.actOnGone()
 		r.startTrials(ctx, now)
 	}
 }

@@ -2,11 +2,9 @@ package probe
 
 import (
 	"context"
-	"errors"
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/evidence"
@@ -21,11 +19,12 @@ const trialsAtMost = 8
 // trials are the checks of other machines and of their stand-ins. Each waits for its answers
 // in a goroutine of its own, and leaves the rest to Run.
 type trials struct {
-	holds    []*hold
-	unicasts []*unicast
-	audits   []*audit
-	standsIn bool // this node does, for some address
-	turn     int
+	vitals           []*vitals // by name
+	holds            []*hold
+	unicasts         []*unicast
+	audits           []*audit
+	standsIn         bool // this node does, for some address
+	turn, vitalsTurn int
 
 	running sync.WaitGroup
 	done    chan func()
@@ -47,6 +46,7 @@ func newTrials() *trials { return &trials{done: make(chan func())} }
 
 // follow takes over the duties of a decision, and keeps what is known of those that go on.
 func (t *trials) follow(d *decision) {
+	t.followVitals(d)
 	var holds []*hold
 	var unicasts []*unicast
 	for _, o := range evidence.Owners(d.Snapshot, d.verdicts) {
@@ -113,14 +113,15 @@ func (r *rounds) startHold(ctx context.Context, now time.Time, h *hold) bool {
 	if h.busy {
 		return false
 	}
-	trial, due := h.Next(now, h.owner)
+	syns, due := h.Next(now, h.owner)
 	if !due {
 		return false
 	}
 	name, own := h.owner.Name, r.decision.ownAddresses()
 	r.trials.start(ctx, &h.busy, func(ctx context.Context) func() {
-		signs := r.try(ctx, trial, name, own)
+		forwarded := r.forwarded(ctx, syns, own)
 		return func() {
+			signs := evidence.Signs{Forwarded: forwarded, Kubernetes: r.trials.vitalsOf(name).Sign()}
 			if why, ends := h.Note(time.Now(), h.owner, signs); ends && slices.Contains(r.trials.holds, h) {
 				r.o.Release(name, why)
 			}
@@ -129,39 +130,21 @@ func (r *rounds) startHold(ctx context.Context, now time.Time, h *hold) bool {
 	return true
 }
 
-// try makes a trial. It returns when all answers are there, or ctx ends.
-func (p *Prober) try(ctx context.Context, t evidence.Trial, node string, own []netip.Addr) evidence.Signs {
-	var signs evidence.Signs
+// forwarded sends SYNs, and returns a target that answered, if one did. It returns when all
+// answers are there, or ctx ends.
+func (p *Prober) forwarded(ctx context.Context, syns []evidence.Target, own []netip.Addr) netip.AddrPort {
 	var asking sync.WaitGroup
-	outcomes := make([]evidence.Port, len(t.SYNs))
-	for i, target := range t.SYNs {
+	outcomes := make([]evidence.Port, len(syns))
+	for i, target := range syns {
 		if w := p.wire(target.Link); w != nil {
 			asking.Go(func() { outcomes[i], _ = w.syn(ctx, target.MAC, target.To, own) }) // what cannot be sent is no sign
 		}
 	}
-	if t.Kubelet {
-		signs.Kubelet = p.o.Dial.Knock(ctx, p.o.Kubelet(node))
-	}
 	asking.Wait()
 	if i := slices.Index(outcomes, evidence.Open); i >= 0 {
-		signs.Forwarded = t.SYNs[i].To
+		return syns[i].To
 	}
-	return signs
-}
-
-// Knock connects to a port, and hangs up.
-func (dial Dial) Knock(ctx context.Context, to netip.AddrPort) evidence.Port {
-	if !to.IsValid() {
-		return evidence.Silent
-	}
-	switch c, err := dial(ctx, "tcp", to.String()); {
-	case err == nil:
-		_ = c.Close() // nothing was written
-		return evidence.Open
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return evidence.Closed
-	}
-	return evidence.Silent
+	return netip.AddrPort{}
 }
 
 func (r *rounds) startAudit(ctx context.Context, now time.Time, a *audit) bool {

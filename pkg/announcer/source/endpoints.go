@@ -23,7 +23,8 @@ type slice struct {
 	nodelessReady, nodelessTerminating bool
 
 	reserved []netip.Addr // the endpoints themselves, of the API server only
-	pods     []plan.Pod   // for egress; see podsOf
+	pods     []plan.Pod   // see podsOf
+	knockAt  uint16       // see World.Pods
 }
 
 // convertSlice drops slices that belong to no Service, and those of host
@@ -34,7 +35,7 @@ func convertSlice(o *discoveryv1.EndpointSlice) (slice, bool) {
 	if name == "" || o.AddressType == discoveryv1.AddressTypeFQDN {
 		return slice{}, false
 	}
-	s := slice{service: o.Namespace + "/" + name, pods: podsOf(o)}
+	s := slice{service: o.Namespace + "/" + name, pods: podsOf(o), knockAt: firstTCPPort(o)}
 	for _, endpoint := range o.Endpoints {
 		s.add(endpoint)
 		if s.service == apiService {

@@ -3,6 +3,10 @@ package source
 import (
 	"cmp"
 	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 )
@@ -32,4 +36,35 @@ func (w *World) Kubelet(node string) netip.AddrPort {
 		return netip.AddrPort{}
 	}
 	return netip.AddrPortFrom(n.internal[0], cmp.Or(n.kubeletPort, kubeletPort))
+}
+
+// Pods returns where the pods of a Node listen: one TCP port for each Service that
+// has a ready endpoint there, sorted. It leaves out endpoints that were written by hand, which
+// could name any host.
+func (w *World) Pods(node string) []netip.AddrPort {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var ports []netip.AddrPort
+	for _, s := range w.slices.rows {
+		if s.knockAt == 0 || !slices.Contains(s.ready, node) {
+			continue
+		}
+		for _, p := range s.pods {
+			if p.Node == node {
+				ports = append(ports, netip.AddrPortFrom(p.Address, s.knockAt))
+			}
+		}
+	}
+	slices.SortFunc(ports, netip.AddrPort.Compare)
+	return slices.Compact(ports)
+}
+
+// firstTCPPort returns zero for a slice that has none.
+func firstTCPPort(o *discoveryv1.EndpointSlice) uint16 {
+	for _, p := range o.Ports {
+		if p.Port != nil && (p.Protocol == nil || *p.Protocol == corev1.ProtocolTCP) {
+			return uint16(*p.Port)
+		}
+	}
+	return 0
 }

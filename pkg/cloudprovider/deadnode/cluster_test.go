@@ -50,13 +50,14 @@ type cluster struct {
 
 	mu     sync.Mutex
 	silent map[string]bool // NODE or NODE:PORT
-	dead   map[string]time.Time
+	closed map[string]bool // NODE: its announcer has ended
+	dead   map[string]witness.Finding
 	log    bytes.Buffer
 }
 
 // newCluster has nodes n1 to nN, and the Service shop/web with a pod web-NODE on each.
 func newCluster(t *testing.T, size int) *cluster {
-	c := &cluster{t: t, api: fake.NewSimpleClientset(), events: record.NewFakeRecorder(10), silent: map[string]bool{}, dead: map[string]time.Time{}}
+	c := &cluster{t: t, api: fake.NewSimpleClientset(), events: record.NewFakeRecorder(10), silent: map[string]bool{}, closed: map[string]bool{}, dead: map[string]witness.Finding{}}
 	c.config.Nodes.DeadAfter = 1500 * time.Millisecond
 	c.witness = &witness.Server{Dead: c.reported, Keys: func() ([][]byte, error) { return gossipKeys(), nil }, Changed: new(witness.Signal)}
 	c.serve = c.witness
@@ -150,6 +151,11 @@ func (c *cluster) checkPreconditions(a clienttesting.Action) (bool, runtime.Obje
 
 // start runs a replica until the test ends, and gives it time to meet the machines.
 func (c *cluster) start() *Marker {
+	defer time.Sleep(5 * time.Second)
+	return c.launch()
+}
+
+func (c *cluster) launch() *Marker {
 	m := New(Options{
 		Client: c.api, HangUp: func() {}, Events: c.events, Log: slog.New(slog.NewTextHandler(c, nil)),
 		Nodes: func() []*v1.Node { return c.nodes }, Config: func() *config.Config { return &c.config }, Keys: gossipKeys,
@@ -158,7 +164,6 @@ func (c *cluster) start() *Marker {
 	done := make(chan struct{})
 	go func() { m.Run(c.t.Context()); close(done) }()
 	c.t.Cleanup(func() { <-done })
-	time.Sleep(5 * time.Second)
 	return m
 }
 
@@ -180,12 +185,13 @@ func (c *cluster) dial(ctx context.Context, _, address string) (net.Conn, error)
 	node := fmt.Sprint("n", to.Addr().As4()[3])
 	c.mu.Lock()
 	silent := c.silent[node] || c.silent[fmt.Sprint(node, ":", to.Port())]
+	closed := c.closed[node]
 	c.mu.Unlock()
 	switch {
 	case silent:
 		<-ctx.Done()
 		return nil, ctx.Err()
-	case to.Port() != announcerPort:
+	case closed, to.Port() != announcerPort:
 		return nil, syscall.ECONNREFUSED
 	}
 	near, far := net.Pipe()
@@ -205,7 +211,7 @@ func (l *oneConnection) Accept() (conn net.Conn, err error) {
 func (l *oneConnection) Close() error   { return nil }
 func (l *oneConnection) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (c *cluster) reported() (map[string]time.Time, error) {
+func (c *cluster) reported() (map[string]witness.Finding, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.dead), nil
@@ -226,10 +232,33 @@ func (c *cluster) report(nodes ...string) {
 	time.Sleep(250 * time.Millisecond)
 	c.mu.Lock()
 	for _, node := range nodes {
-		c.dead[node] = since
+		c.dead[node] = witness.Finding{Since: since, Silent: true}
 	}
 	c.mu.Unlock()
 	c.witness.Changed.Notify()
+}
+
+// reportGone has the announcers find that nothing of Kubernetes answers on a node. If they
+// are right, its kernel refuses all connections.
+func (c *cluster) reportGone(node string, right bool) {
+	c.mu.Lock()
+	c.closed[node], c.dead[node] = right, witness.Finding{Since: time.Now()}
+	c.mu.Unlock()
+	c.witness.Changed.Notify()
+}
+
+// renew has the kubelets of some nodes renew their Leases, every 10 s until the test ends.
+func (c *cluster) renew(nodes ...string) {
+	leases := coordinationv1.SchemeGroupVersion.WithResource("leases")
+	go func() {
+		for version := 2; sleep(c.t.Context(), 10*time.Second); version++ {
+			for _, node := range nodes {
+				if err := c.api.Tracker().Update(leases, newLease(node, fmt.Sprint(version)), v1.NamespaceNodeLease); err != nil {
+					c.t.Error(err)
+				}
+			}
+		}
+	}()
 }
 
 func (c *cluster) kill(nodes ...string) {

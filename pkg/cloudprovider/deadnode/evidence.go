@@ -16,16 +16,18 @@ import (
 
 // evidence is what witnesses and probes have found. It may be used concurrently.
 type evidence struct {
-	mu       sync.Mutex
-	reports  map[string]witness.Report // by the node of the announcer
-	machines map[string]machine
+	mu        sync.Mutex
+	reports   map[string]witness.Report // by the node of the announcer
+	machines  map[string]machine
+	apiFailed time.Time // see decide.Snapshot
 }
 
 // A machine is what this process remembers about a node.
 type machine struct {
-	probes decide.Probes
-	port   port      // the one that answered last
-	closed time.Time // reports up to then have their verdict
+	probes, programs decide.Probes // see decide.Node
+	port             port          // the one that answered last
+	lease            lease         // of the open report
+	closed           time.Time     // reports up to then have their verdict
 }
 
 // A port is one that answered a probe.
@@ -39,20 +41,41 @@ func newEvidence() *evidence {
 }
 
 // about returns the evidence about nodes, sorted by name.
-func (e *evidence) about(nodes []*v1.Node) []decide.Node {
+func (e *evidence) about(nodes []*v1.Node) decide.Snapshot {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	out := make([]decide.Node, len(nodes))
 	for i, n := range nodes {
-		out[i] = decide.Node{Name: n.Name, Ready: ready(n), Probes: e.machines[n.Name].probes}
-		for _, r := range e.reports {
-			if found := r.Dead[n.Name]; found.After(out[i].Reported) {
-				out[i].Reported = found
-			}
+		m := e.machines[n.Name]
+		out[i] = decide.Node{
+			Name: n.Name, Ready: ready(n), Machine: m.probes, Programs: m.programs,
+			LeaseRead: m.lease.read, OtherRenewed: m.lease.otherRenewed,
 		}
+		out[i].Reported, out[i].Report = e.bestReport(n.Name)
 	}
 	slices.SortFunc(out, func(a, b decide.Node) int { return cmp.Compare(a.Name, b.Name) })
-	return out
+	return decide.Snapshot{APIFailed: e.apiFailed, Nodes: out}
+}
+
+// bestReport returns the latest of the best kind about a node. The time is zero if there is none.
+func (e *evidence) bestReport(node string) (since time.Time, best decide.Report) {
+	for _, r := range e.reports {
+		f, found := r.Dead[node]
+		if kind := kindOf(f); found && (since.IsZero() || kind < best || kind == best && f.Since.After(since)) {
+			since, best = f.Since, kind
+		}
+	}
+	return since, best
+}
+
+func kindOf(f witness.Finding) decide.Report {
+	switch {
+	case f.Silent:
+		return decide.Silent
+	case f.Alone:
+		return decide.Alone
+	}
+	return decide.Gone
 }
 
 func ready(n *v1.Node) bool {
@@ -75,24 +98,35 @@ func (e *evidence) update(node string, change func(*machine)) {
 	e.machines[node] = m
 }
 
-func (e *evidence) answered(node string, p port, began time.Time) {
+// note takes in a probe of a node that began and ended at these times.
+func (e *evidence) note(node string, r result, began, ended time.Time) {
 	e.update(node, func(m *machine) {
-		if began.After(m.probes.Answered) {
-			m.probes, m.port = decide.Probes{Answered: began}, p
+		if r.outcome >= refused && began.After(m.probes.Answered) {
+			m.port = r.port
 		}
+		count(&m.probes, r.outcome >= refused, began, ended)
+		count(&m.programs, r.outcome == accepted, began, ended)
 	})
 }
 
-func (e *evidence) missed(node string, began, ended time.Time) {
-	e.update(node, func(m *machine) {
-		if began.After(m.probes.Answered) {
-			m.probes.Misses, m.probes.Missed = m.probes.Misses+1, ended
-		}
-	})
+func count(p *decide.Probes, answered bool, began, ended time.Time) {
+	switch {
+	case !began.After(p.Answered): // a later probe has overtaken this one
+	case answered:
+		*p = decide.Probes{Answered: began}
+	default:
+		p.Misses, p.Missed = p.Misses+1, ended
+	}
+}
+
+func (e *evidence) noteAPIFailure(now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.apiFailed = now
 }
 
 func (e *evidence) close(node string, now time.Time) {
-	e.update(node, func(m *machine) { m.closed = now })
+	e.update(node, func(m *machine) { m.closed, m.lease = now, lease{} })
 }
 
 func (e *evidence) isClosed(n decide.Node) bool { return !n.Reported.After(e.machine(n.Name).closed) }

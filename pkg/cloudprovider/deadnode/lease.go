@@ -12,27 +12,37 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode/decide"
 )
 
-// leaseWithin bounds one reading of a Lease.
-const leaseWithin = 2 * time.Second
+const (
+	leaseWithin = 2 * time.Second // bounds one reading of a Lease
 
-// A leaseVersion is a node's Lease at one moment. Two of them show a renewal without
-// trusting the node's clock.
-type leaseVersion struct {
-	read    time.Time
-	version string // empty: there is no Lease
+	// Where the evidence is weak, the Leases of a suspect and of up to otherLeases nodes
+	// that seem alive are read every leaseEvery.
+	leaseEvery  = time.Second
+	otherLeases = 3
+)
+
+// A lease is what has been read of Leases since the report about a node. Two versions of a
+// Lease show a renewal without trusting the node's clock.
+type lease struct {
+	read    time.Time // for the first time
+	version string    // at that time; empty: there is no Lease
+
+	followed     time.Time         // see followLeases
+	others       map[string]string // the versions of other nodes' Leases; belongs to Run
+	otherRenewed bool
 }
 
 // noteLeases reads the Lease of each suspect once after its report.
 func (m *Marker) noteLeases(ctx context.Context, suspects []decide.Node) error {
 	for _, n := range suspects {
-		if !m.leases[n.Name].read.Before(n.Reported) {
+		if !n.LeaseRead.Before(n.Reported) {
 			continue
 		}
-		lease, err := m.readLease(ctx, n.Name)
+		version, err := m.readLease(ctx, n.Name)
 		if err != nil {
 			return err
 		}
-		m.leases[n.Name] = lease
+		m.evidence.update(n.Name, func(c *machine) { c.lease = lease{read: time.Now(), version: version, others: map[string]string{}} })
 	}
 	return nil
 }
@@ -41,27 +51,58 @@ func (m *Marker) noteLeases(ctx context.Context, suspects []decide.Node) error {
 func (m *Marker) compareLeases(ctx context.Context, suspects []decide.Node) (map[string]decide.Lease, error) {
 	states := map[string]decide.Lease{}
 	for _, n := range suspects {
-		lease, err := m.readLease(ctx, n.Name)
+		version, err := m.readLease(ctx, n.Name)
 		if err != nil {
 			return nil, err
 		}
 		states[n.Name] = decide.LeaseUnchanged
-		if lease.version != m.leases[n.Name].version {
+		if version != m.evidence.machine(n.Name).lease.version {
 			states[n.Name] = decide.LeaseRenewed
 		}
 	}
 	return states, nil
 }
 
-func (m *Marker) readLease(ctx context.Context, node string) (leaseVersion, error) {
+// followLeases looks for a renewal by a suspect, which closes its report, and by other nodes.
+func (m *Marker) followLeases(ctx context.Context, s decide.Snapshot, suspect string) error {
+	l := m.evidence.machine(suspect).lease
+	if l.read.IsZero() || time.Since(l.followed) < leaseEvery {
+		return nil
+	}
+	switch version, err := m.readLease(ctx, suspect); {
+	case err != nil:
+		return err
+	case version != l.version:
+		m.close(suspect, decide.Renewed)
+		return nil
+	}
+	others := s.Controls()
+	for _, other := range others[:min(len(others), otherLeases)] {
+		if l.otherRenewed {
+			break
+		}
+		version, err := m.readLease(ctx, other.Name)
+		if err != nil {
+			return err
+		}
+		before, known := l.others[other.Name]
+		l.others[other.Name], l.otherRenewed = version, known && version != before
+	}
+	l.followed = time.Now()
+	m.evidence.update(suspect, func(c *machine) { c.lease = l })
+	return nil
+}
+
+// readLease returns the version of a node's Lease.
+func (m *Marker) readLease(ctx context.Context, node string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaseWithin)
 	defer cancel()
-	lease, err := m.o.Client.CoordinationV1().Leases(v1.NamespaceNodeLease).Get(ctx, node, metav1.GetOptions{})
+	object, err := m.o.Client.CoordinationV1().Leases(v1.NamespaceNodeLease).Get(ctx, node, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
-		return leaseVersion{read: time.Now()}, nil
+		return "", nil
 	case err != nil:
-		return leaseVersion{}, fmt.Errorf("get the lease of node %s: %w", node, err)
+		return "", fmt.Errorf("get the lease of node %s: %w", node, err)
 	}
-	return leaseVersion{time.Now(), lease.ResourceVersion}, nil
+	return object.ResourceVersion, nil
 }

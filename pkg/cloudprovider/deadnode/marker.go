@@ -1,9 +1,10 @@
 // Package deadnode takes the pods of a dead machine out of our Services: it sets
 // their Ready condition to False, as Kubernetes does after its grace period.
 //
-// It needs two witnesses. Announcers report the machine dead, and a port of it that
-// answered this process lately is silent. Package decide has the rules. A wrong
-// mark lasts until the kubelet's next sync, about ten seconds.
+// It needs two witnesses. Announcers report the node dead, and this process finds its ports
+// silent or closed. Where that evidence is weak, as with two Nodes, the node's Lease must
+// also lapse. Package decide has the rules. A wrong mark lasts until the kubelet's next
+// sync, about ten seconds.
 //
 // Every replica runs it, because the leader may be on the dead machine. So it keeps
 // no cache of pods or Services: it reads them while it waits for the probes.
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	v1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/record"
 
@@ -62,14 +64,12 @@ type Marker struct {
 	counts   counts
 
 	probe, act chan struct{} // wake watchSuspects and Run
-
-	leases map[string]leaseVersion // as first seen after a report; belongs to Run
 }
 
 // New returns a Marker, which Run sets to work.
 func New(o Options) *Marker {
 	return &Marker{
-		o: o, evidence: newEvidence(), leases: map[string]leaseVersion{},
+		o: o, evidence: newEvidence(),
 		probe: make(chan struct{}, 1), act: make(chan struct{}, 1),
 	}
 }
@@ -100,6 +100,9 @@ func (m *Marker) passUntilDone(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
+		if !errors.Is(err, errPodChanged) && !apierrors.IsForbidden(err) {
+			m.evidence.noteAPIFailure(time.Now())
+		}
 		if !logged && !errors.Is(err, errPodChanged) {
 			m.o.Log.Warn("cannot mark the pods of a dead node, will retry", "err", err)
 			logged = true
@@ -111,22 +114,30 @@ func (m *Marker) passUntilDone(ctx context.Context) {
 // pass closes the reports that have a verdict, and acts on those that are due soon.
 func (m *Marker) pass(ctx context.Context) error {
 	s, verdicts := m.judge(nil)
-	var suspects, due []decide.Node
+	var suspects, weak, due []decide.Node
 	for _, n := range s.Nodes {
 		switch v, open := verdicts[n.Name]; {
 		case !open:
-			delete(m.leases, n.Name)
 		case v.Final():
 			m.close(n.Name, v)
+		case v == decide.AwaitLease:
+			suspects, weak = append(suspects, n), append(weak, n)
+		case v != decide.CutOff && n.Reported.Add(s.Wait).Sub(s.Now) <= readAhead:
+			suspects, due = append(suspects, n), append(due, n)
 		default:
 			suspects = append(suspects, n)
-			if v != decide.CutOff && n.Reported.Add(s.Wait).Sub(s.Now) <= readAhead {
-				due = append(due, n)
-			}
 		}
 	}
-	if err := m.noteLeases(ctx, suspects); err != nil || len(due) == 0 {
+	if err := m.noteLeases(ctx, suspects); err != nil {
 		return err
+	}
+	for _, n := range weak {
+		if err := m.followLeases(ctx, s, n.Name); err != nil {
+			return err
+		}
+	}
+	if len(due) == 0 {
+		return nil
 	}
 	return m.settle(ctx, due)
 }
@@ -186,7 +197,8 @@ func (m *Marker) awaitProbes(ctx context.Context, suspects []decide.Node) []deci
 // judge returns the evidence, and the verdicts of the reports that are not closed.
 func (m *Marker) judge(leases map[string]decide.Lease) (decide.Snapshot, map[string]decide.Verdict) {
 	nodes, wait := m.watched()
-	s := decide.Snapshot{Now: time.Now(), Wait: wait, Nodes: m.evidence.about(nodes)}
+	s := m.evidence.about(nodes)
+	s.Now, s.Wait = time.Now(), wait
 	for i, n := range s.Nodes {
 		s.Nodes[i].Lease = leases[n.Name]
 	}
@@ -200,10 +212,10 @@ func (m *Marker) judge(leases map[string]decide.Lease) (decide.Snapshot, map[str
 }
 
 // watched returns the Nodes, and for how long a machine must be silent.
-// There are none if marking is off, or if one death would be half of the cluster.
+// There are none if marking is off, or if no pod could run on another node.
 func (m *Marker) watched() ([]*v1.Node, time.Duration) {
 	c, nodes := m.o.Config(), m.o.Nodes()
-	if c == nil || c.Nodes.DeadAfter == 0 || len(nodes) < 3 {
+	if c == nil || c.Nodes.DeadAfter == 0 || len(nodes) < 2 {
 		return nil, 0
 	}
 	return nodes, c.Nodes.DeadAfter
@@ -213,7 +225,6 @@ func (m *Marker) watched() ([]*v1.Node, time.Duration) {
 func (m *Marker) close(node string, v decide.Verdict) {
 	m.evidence.close(node, time.Now())
 	m.counts.addVerdict(v)
-	delete(m.leases, node)
 	if v != decide.Dead {
 		m.o.Log.Info("announcers report a dead node, but its pods are not marked", "node", node, "verdict", v)
 	}

@@ -79,6 +79,59 @@ func TestSecondDeathOfAMachineIsMarked(t *testing.T) {
 	})
 }
 
+func TestNodeThatShutsDownIsMarked(t *testing.T) {
+	inCluster(t, 3, func(c *cluster) {
+		c.start()
+		c.reportGone("n1", true)
+		c.wantMarked(1490 * ms)
+		c.wantMarked(20*ms, "web-n1")
+	})
+}
+
+func TestWeakEvidenceWaitsForTheLease(t *testing.T) {
+	for name, test := range map[string]struct {
+		size  int
+		fault func(*cluster)
+		want  []string
+	}{
+		"two Nodes":               {2, func(c *cluster) { c.start(); c.kill("n2") }, []string{"web-n2"}},
+		"two of three die":        {3, func(c *cluster) { c.start(); c.kill("n2", "n3") }, []string{"web-n2", "web-n3"}},
+		"the controller restarts": {3, func(c *cluster) { c.kill("n2"); c.launch(); time.Sleep(time.Second) }, []string{"web-n2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, test.size, func(c *cluster) {
+				c.renew("n1")
+				test.fault(c)
+				c.wantMarked(11990 * ms)
+				c.wantMarked(300*ms, test.want...)
+			})
+		})
+	}
+}
+
+// Half of the nodes are down when n1 dies, but n2 comes back.
+func TestDeathIsJudgedAgainWhenFewerAreDown(t *testing.T) {
+	inCluster(t, 4, func(c *cluster) {
+		c.start()
+		c.kill("n2")
+		c.wantMarked(5*time.Second, "web-n2")
+		c.revivePod("web-n2")
+		c.kill("n1")
+		c.wantMarked(2 * time.Second)
+		c.silence(false, "n2")
+		c.wantMarked(surveyRetry+2*time.Second, "web-n1")
+	})
+}
+
+func TestMarkFollowsALongOutageOfTheAPIServer(t *testing.T) {
+	inCluster(t, 3, func(c *cluster) {
+		c.refuse("*", "*", long, errors.New("etcd has no leader"))
+		c.start()
+		c.kill("n1")
+		c.wantMarked(long+retryLast, "web-n1")
+	})
+}
+
 func TestNothingIsRequestedAtRest(t *testing.T) {
 	inCluster(t, 4, func(c *cluster) {
 		c.start()
@@ -95,8 +148,10 @@ func TestNoPodIsMarked(t *testing.T) {
 		before, fault func(*cluster)
 		logged        string
 	}{
-		"announcers are wrong": {fault: func(c *cluster) { c.report("n1") }, logged: "PortAnswers"},
-		"controller is wrong":  {fault: func(c *cluster) { c.silence(true, "n1") }},
+		"announcers are wrong":        {fault: func(c *cluster) { c.report("n1") }, logged: "PortAnswers"},
+		"controller is wrong":         {fault: func(c *cluster) { c.silence(true, "n1") }},
+		"node is not gone":            {fault: func(c *cluster) { c.reportGone("n1", false) }, logged: "PortAnswers"},
+		"half are cut off, but renew": {logged: "LeaseRenewed", fault: func(c *cluster) { c.renew("n1", "n2", "n3"); c.kill("n1", "n2") }},
 		"bond fails over": {logged: "PortAnswers", fault: func(c *cluster) {
 			c.kill("n1")
 			time.Sleep(900 * ms)
@@ -115,7 +170,7 @@ func TestNoPodIsMarked(t *testing.T) {
 		"wrong key": {logged: "not signed", before: func(c *cluster) {
 			c.witness.Keys = func() ([][]byte, error) { return [][]byte{{1}}, nil }
 		}},
-		"lease is unknown": {logged: "Expired", before: func(c *cluster) { c.refuse("get", "leases", time.Hour, errors.New("down")) }},
+		"lease is unknown": {logged: "will retry", before: func(c *cluster) { c.refuse("get", "leases", time.Hour, errors.New("down")) }},
 		"right is missing": {logged: "forbidden", before: func(c *cluster) {
 			c.refuse("patch", "pods", time.Hour, apierrors.NewForbidden(podResource.GroupResource(), "", errors.New("no")))
 		}},

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode/decide"
 )
 
 const (
@@ -81,51 +84,105 @@ func (m *Marker) watchSuspects(ctx context.Context) {
 		case <-m.probe:
 		}
 		for m.probeRound(ctx) {
-			wake(m.act)
 		}
 	}
 }
 
-// probeRound reports false if there was nothing to probe.
+// probeRound takes probeTimeout, and has Run look at the results. It reports false if there was nothing to probe.
 func (m *Marker) probeRound(ctx context.Context) bool {
 	s, verdicts := m.judge(nil)
-	var nodes []string
-	for name, v := range verdicts {
-		if !v.Final() {
-			nodes = append(nodes, name)
-		}
-	}
-	if len(nodes) == 0 {
+	suspects := slices.DeleteFunc(slices.Clone(s.Nodes), func(n decide.Node) bool { v, open := verdicts[n.Name]; return !open || v.Final() })
+	if len(suspects) == 0 {
 		return false
 	}
-	for _, n := range s.Controls() {
-		nodes = append(nodes, n.Name)
-	}
+	began := time.Now()
 	var probes sync.WaitGroup
-	defer probes.Wait()
-	for _, name := range nodes {
-		probes.Go(func() { m.probeAny(ctx, name, m.evidence.machine(name).port.address) })
+	for _, n := range append(suspects, s.Controls()...) {
+		probes.Go(func() { m.probeAll(ctx, n.Name, m.portsToWatch(n)) })
 	}
-	return sleep(ctx, probeTimeout)
+	probes.Wait()
+	wake(m.act)
+	return sleep(ctx, probeTimeout-time.Since(began)) && ctx.Err() == nil
 }
 
-// probeAny tries ports of a machine until one accepts or refuses a connection, and
-// records the result. An error of this host, such as a missing route, is no result.
+// portsToWatch returns the port of a machine that answered last. If the report allows for a
+// kernel that refuses connections, it returns both ports at that address. If none has ever
+// answered, it returns all.
+func (m *Marker) portsToWatch(n decide.Node) []netip.AddrPort {
+	last := m.evidence.machine(n.Name).port.address
+	if last.IsValid() && n.Report == decide.Silent {
+		return []netip.AddrPort{last}
+	}
+	nodes := m.o.Nodes()
+	i := slices.IndexFunc(nodes, func(o *v1.Node) bool { return o.Name == n.Name })
+	if i < 0 {
+		return nil
+	}
+	return slices.DeleteFunc(m.portsOf(nodes[i]), func(p netip.AddrPort) bool { return last.IsValid() && p.Addr() != last.Addr() })
+}
+
+// An outcome is what came of a connection. A greater one says more.
+type outcome int
+
+const (
+	unsent outcome = iota // an error of this host, such as a missing route
+	silent
+	refused
+	accepted
+)
+
+// A result is the outcome at a port.
+type result struct {
+	outcome outcome
+	port    port
+}
+
+// probeAny tries ports of a machine until one accepts or refuses a connection.
 func (m *Marker) probeAny(ctx context.Context, node string, ports ...netip.AddrPort) {
-	began, silent := time.Now(), false
-	for _, address := range ports {
-		sent := time.Now()
-		switch err := m.connect(ctx, address); {
-		case err == nil, errors.Is(err, syscall.ECONNREFUSED):
-			m.evidence.answered(node, port{address, err == nil && address.Port() == m.o.AnnouncerPort}, sent)
-			return
-		case time.Since(sent) >= probeTimeout, errors.Is(err, syscall.EHOSTUNREACH):
-			silent = true
+	began, results := time.Now(), make([]result, len(ports))
+	for i, address := range ports {
+		if results[i] = m.try(ctx, address); results[i].outcome >= refused {
+			break
 		}
 	}
-	if silent {
-		m.evidence.missed(node, began, time.Now())
+	m.record(node, began, results)
+}
+
+// probeAll tries ports of a machine at once.
+func (m *Marker) probeAll(ctx context.Context, node string, ports []netip.AddrPort) {
+	began, results := time.Now(), make([]result, len(ports))
+	var tries sync.WaitGroup
+	for i, address := range ports {
+		tries.Go(func() { results[i] = m.try(ctx, address) })
 	}
+	tries.Wait()
+	m.record(node, began, results)
+}
+
+// record notes the result that says most, and among equals the first.
+func (m *Marker) record(node string, began time.Time, results []result) {
+	var best result
+	for _, r := range results {
+		if r.outcome > best.outcome {
+			best = r
+		}
+	}
+	if best.outcome != unsent {
+		m.evidence.note(node, best, began, time.Now())
+	}
+}
+
+func (m *Marker) try(ctx context.Context, address netip.AddrPort) result {
+	sent := time.Now()
+	switch err := m.connect(ctx, address); {
+	case err == nil:
+		return result{accepted, port{address, address.Port() == m.o.AnnouncerPort}}
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return result{refused, port{address: address}}
+	case time.Since(sent) >= probeTimeout, errors.Is(err, syscall.EHOSTUNREACH):
+		return result{outcome: silent}
+	}
+	return result{}
 }
 
 func (m *Marker) connect(ctx context.Context, address netip.AddrPort) error {

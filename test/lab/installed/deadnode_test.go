@@ -64,8 +64,9 @@ func (c *cluster) waitSpread(t *testing.T) {
 	expect.Must(t, c.installed.WaitSpread(ctx))
 }
 
-// waitMarked fails the test if Kubernetes marks the node's pod before we do.
-func (c *cluster) waitMarked(t *testing.T, node string, fault time.Time) {
+// waitMarked fails the test if Kubernetes marks the node's pod before we do. It returns
+// how long after the fault the API server logged the mark.
+func (c *cluster) waitMarked(t *testing.T, node string, fault time.Time) time.Duration {
 	t.Helper()
 	reason, err := c.WaitPodReady(expect.Bounded(t), "shop", "web", node, false)
 	expect.Must(t, err)
@@ -74,9 +75,12 @@ func (c *cluster) waitMarked(t *testing.T, node string, fault time.Time) {
 	}
 	log, err := c.Audit(fault)
 	expect.Must(t, err)
+	after := time.Since(fault)
 	for _, e := range log.User(product.Namespace + "/" + product.CCM).On("pods/status").Succeeded() {
 		t.Logf("%s on %s is marked after %.2f s", e.Name, node, e.Time.Sub(fault).Seconds())
+		after = min(after, e.Time.Sub(fault))
 	}
+	return after
 }
 
 // pause shows that a living kubelet undoes a mark.

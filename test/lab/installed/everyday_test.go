@@ -22,12 +22,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
-// What a switch's reboot and a node's reboot cost clients, with default settings. Each is
-// the story of a known fault.
+// What a switch's reboot and a node's reboot cost clients, with default settings.
 func TestEverydayEvents(t *testing.T) {
 	s := newShop(t, lab.Options{}, configuration)
 	step(t, "SwitchReboots", func(t *testing.T) { tell(t, "switch-reboot", s.switchReboots) })
-	step(t, "NodeReboots", func(t *testing.T) { tell(t, "clean-reboot", s.nodeReboots) })
+	step(t, "NodeReboots", func(t *testing.T) {
+		expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.nodeReboots(t) }))
+	})
 }
 
 // The addresses are on the second link, and a node loses the one that Kubernetes uses.
@@ -36,7 +37,7 @@ func TestDeadManagementLink(t *testing.T) {
 		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
 	}
 	s := newShop(t, lab.Options{SecondLink: true}, strings.ReplaceAll(configuration, "198.51.100.", "192.0.2."))
-	tell(t, "dead-management-link", s.managementLinkDies)
+	expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
 }
 
 // tell runs the story of a known fault. A story returns the harm that this fault explains,
@@ -147,13 +148,10 @@ func moved(seen *observe.Observation, since time.Time) bool {
 	})
 }
 
-// nodeReboots follows the manual's recipe. Every request should succeed from 3 s after the
-// end of the node's pods on.
-//
-// The known fault explains the share of requests that policy Cluster sends to the node's
-// pod, as long as that counts as ready. Policy Local sends none there.
-func (s *shop) nodeReboots(t *testing.T) (known, other error) {
-	const due = 3 * time.Second
+// nodeReboots follows the manual's recipe. The pod of the DaemonSet ends with the node, and
+// gets its share of the requests of policy Cluster until it is marked.
+func (s *shop) nodeReboots(t *testing.T) error {
+	due := promises.CleanReboot.Bound() + time.Second // kube-proxy writes its rules once a second
 	s.waitWhole(t)
 	s.beforeReboot(t)
 	s.waitServed(t)
@@ -162,47 +160,36 @@ func (s *shop) nodeReboots(t *testing.T) (known, other error) {
 
 	terminated := s.shutDown(t, "n1")
 	s.rebooting = true
-	time.Sleep(8 * time.Second) // a power cut would be marked several times over
+	marked := s.waitMarked(t, "n1", terminated)
+	time.Sleep(time.Until(terminated.Add(due + 2*time.Second)))
 
-	ready := s.podReady(t, "n1")
 	toCluster := endCluster()
-	known = failedAfter(toCluster, terminated, due)
-	if late := begunAfter(toCluster, terminated.Add(due)); !ready || 2*len(late.Failed()) > len(late) {
-		other = known
-	}
-	return known, errors.Join(other, failedAfter(endLocal(), terminated, 0), endConnections().beyond(0))
+	t.Logf("policy Cluster: %s", toCluster.Outage(terminated))
+	return errors.Join(
+		promises.CleanReboot.Check(marked), failedAfter(toCluster, terminated, due),
+		failedAfter(endLocal(), terminated, 0), endConnections().beyond(0),
+	)
 }
 
 // managementLinkDies cuts the link of n1 that carries gossip, the API and the traffic between
-// pods. Every request should succeed from 5 s later on.
-//
-// The known fault explains failed requests of policy Cluster, as long as the node's pod
-// counts as ready. Policy Local does not need that link, but the node's address may move.
-func (s *shop) managementLinkDies(t *testing.T) (known, other error) {
-	const due = 5 * time.Second
+// pods. Its addresses move, which resets the connections to its one of policy Local.
+func (s *shop) managementLinkDies(t *testing.T) error {
+	due := promises.DeadManagementLink.Bound()
 	s.waitWhole(t)
 	s.waitSpread(t)
 	endConnections, endCluster, endLocal := s.keepOpen(t, s.ofLocal), s.visit(t, s.ofCluster), s.visit(t, s.ofLocal)
 
 	cut := time.Now()
 	expect.Must(t, s.CutLink(expect.Bounded(t), lab.FirstLink, "n1"))
-	time.Sleep(20 * time.Second)
+	s.waitMarked(t, "n1", cut)
+	time.Sleep(time.Until(cut.Add(20 * time.Second)))
 
-	ready := s.podReady(t, "n1")
-	if known = failedAfter(endCluster(), cut, due); !ready {
-		other = known
-	}
-	other = errors.Join(other, failedAfter(endLocal(), cut, due), endConnections().beyond(connectionsEach))
+	toCluster := endCluster()
+	t.Logf("policy Cluster: %s", toCluster.Outage(cut))
+	err := errors.Join(failedAfter(toCluster, cut, due), failedAfter(endLocal(), cut, due), endConnections().beyond(connectionsEach))
 	expect.Must(t, s.Heal(expect.Bounded(t), "n1"))
 	s.waitServed(t)
-	return known, other
-}
-
-// podReady tells whether Kubernetes takes the application's pod on a node for ready.
-func (s *shop) podReady(t *testing.T, node string) bool {
-	t.Helper()
-	return s.kubectl(t, "-n", "shop", "get", "pods", "--field-selector", "spec.nodeName="+node,
-		"-o", `jsonpath={.items[0].status.conditions[?(@.type=="Ready")].status}`) == "True"
+	return err
 }
 
 // visit sends five requests a second to each address until end is called. Each has the

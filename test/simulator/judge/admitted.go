@@ -80,11 +80,11 @@ var admitted = []exemption{
 			})
 		},
 	},
-	{ // The hold ends after 3 s without a sign of forwarding.
+	{ // The hold ends within 3 s when the node is gone, or gives no sign of forwarding.
 		name: "kubernetes-dies", page: "placement.md#when-an-address-moves", slower: (*Cluster).slowerGossip,
 		allows: allowances{Dark: 3 * time.Second, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
-			return o.touches(f) && (f.is(KubernetesDies) || f.is(Shutdown) && o.symptom == Moved)
+			return o.touches(f) && f.is(KubernetesDies, Shutdown, ManagementLinkDown)
 		},
 	},
 	{ // A link that two nodes no longer hear ranks last after 6 s.

@@ -21,18 +21,6 @@ var known = []exemption{
 		},
 	},
 	{
-		name:   "management-link-holds",
-		allows: allowances{Dark: time.Minute, Moved: times(1)}, after: byGossip,
-		covers: func(o outage, f Fault) bool { return f.is(ManagementLinkDown) && o.touches(f) },
-	},
-	{
-		name:   "shutdown-holds",
-		allows: allowances{Dark: time.Minute},
-		covers: func(o outage, f Fault) bool {
-			return f.is(Shutdown) && o.state().Local && o.view().Answers.Meets(f.Hits&o.now().OnLAN)
-		},
-	},
-	{
 		name:   "gossip-is-slower",
 		allows: allowances{Dark: 3 * time.Second, BothSides: 3 * time.Second}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {

@@ -3,6 +3,7 @@
 package decide
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -18,9 +19,15 @@ const (
 	// lately is how long an answer shows that the controller can reach a port.
 	lately = 2 * time.Minute
 
-	// patience is how long a report stays open after it is due. By then Kubernetes
-	// has judged the Node itself.
-	patience = time.Minute
+	// patience is how long a report stays open after it is due, or after an outage of the API
+	// server. By then Kubernetes has judged the Node itself. No outage extends it beyond
+	// patienceAtMost.
+	patience       = time.Minute
+	patienceAtMost = time.Hour
+
+	// leaseSilence is how long a Lease must stay unchanged where other evidence is weak.
+	// A kubelet renews it every 10 s.
+	leaseSilence = 12 * time.Second
 
 	// maxControls is how many other machines are probed together with a suspect.
 	maxControls = 5
@@ -28,23 +35,48 @@ const (
 
 // A Snapshot is all evidence at one moment. Its times are by one clock.
 type Snapshot struct {
-	Now   time.Time
-	Wait  time.Duration // for how long a machine must be silent
-	Nodes []Node        // all of the cluster, by name
+	Now       time.Time
+	Wait      time.Duration // for how long a machine must be silent
+	APIFailed time.Time     // when the API server last failed to answer
+	Nodes     []Node        // all of the cluster, by name
 }
 
 // A Node is the evidence about one machine. A zero time means never.
 type Node struct {
 	Name     string
 	Ready    bool      // by its Node object
-	Reported time.Time // since when it is silent, by the latest report that it is dead; zero: there is none
-	Probes   Probes
-	Lease    Lease
+	Reported time.Time // since when it is dead, by the best report; zero: there is none
+	Report   Report
+
+	Machine  Probes // a connection that is accepted or refused is an answer
+	Programs Probes // only one that its announcer or its kubelet accepts is
+
+	Lease        Lease
+	LeaseRead    time.Time // when it was first read after the report
+	OtherRenewed bool      // another node has renewed its Lease since then
+}
+
+// Report says what announcers have found.
+type Report int
+
+// The reports, from the best to the weakest.
+const (
+	Silent Report = iota // the machine answers nothing, by several announcers
+	Gone                 // nothing of Kubernetes answers on it, though its kernel may
+	Alone                // the same, by an announcer that may be cut off itself
+)
+
+// probes returns those that can contradict the report.
+func (n Node) probes() Probes {
+	if n.Report == Silent {
+		return n.Machine
+	}
+	return n.Programs
 }
 
 // Probes are the results of the controller's connections to a port of a machine.
 type Probes struct {
-	Answered time.Time // when the last one began that was accepted or refused
+	Answered time.Time // when the last one began that got an answer
 	Misses   int       // how many got no answer since
 	Missed   time.Time // when the last of those ended
 }
@@ -67,65 +99,82 @@ type Verdict string
 const (
 	Waiting    Verdict = "Waiting"    // the port has not been silent for long enough
 	CutOff     Verdict = "CutOff"     // other machines do not answer the controller either
+	AwaitLease Verdict = "AwaitLease" // the evidence is weak, so the Lease must stay unchanged for longer
 	CheckLease Verdict = "CheckLease" // only the Lease is left to check
 )
 
 // Final verdicts.
 const (
-	Dead         Verdict = "Dead"
-	PortAnswers  Verdict = "PortAnswers"  // after the report
-	Renewed      Verdict = "LeaseRenewed" // after the report
-	NeverReached Verdict = "NeverReached" // the port did not answer lately, so its silence means nothing
-	TooManyDead  Verdict = "TooManyDead"  // half of the nodes or more
-	NotReady     Verdict = "NodeNotReady" // Kubernetes marks the pods itself
-	Expired      Verdict = "Expired"      // no other verdict came in time
+	Dead        Verdict = "Dead"
+	PortAnswers Verdict = "PortAnswers"  // after the report
+	Renewed     Verdict = "LeaseRenewed" // after the report
+	NotReady    Verdict = "NodeNotReady" // Kubernetes marks the pods itself
+	Expired     Verdict = "Expired"      // no other verdict came in time
+
+	// These end a wait for the Lease that led to nothing, and say why the evidence was weak.
+	NeverReached Verdict = "NeverReached" // the port did not answer lately, so its silence means little
+	TooManyDead  Verdict = "TooManyDead"  // half of the nodes or more, to the controller or the announcer
 )
 
 // Final tells whether a verdict closes the report.
-func (v Verdict) Final() bool { return v != Waiting && v != CutOff && v != CheckLease }
+func (v Verdict) Final() bool {
+	return v != Waiting && v != CutOff && v != AwaitLease && v != CheckLease
+}
 
 // Machines returns a verdict for each node that announcers report.
 func Machines(s Snapshot) map[string]Verdict {
 	verdicts := map[string]Verdict{}
-	tooMany, controls := 2*len(s.Down()) >= len(s.Nodes), s.Controls()
+	tooMany, cutOff := 2*len(s.Down()) >= len(s.Nodes), !s.reachesMost(s.Controls())
 	for _, n := range s.Nodes {
-		if n.Reported.IsZero() {
-			continue
+		if !n.Reported.IsZero() {
+			verdicts[n.Name] = s.judge(n, weakness(n, tooMany), cutOff)
 		}
-		v := s.judge(n)
-		switch {
-		case v.Final():
-		case tooMany:
-			v = TooManyDead
-		case v == Waiting:
-		case !s.reachesMost(controls):
-			v = CutOff
-		case n.Lease == LeaseUnchanged:
-			v = Dead
-		}
-		verdicts[n.Name] = v
 	}
 	return verdicts
 }
 
-// judge looks at the evidence about one machine alone.
-func (s Snapshot) judge(n Node) Verdict {
-	due, p := n.Reported.Add(s.Wait), n.Probes
+// weakness returns why a report and a silent port are not enough, or nothing if they are.
+func weakness(n Node, tooMany bool) Verdict {
 	switch {
-	case p.Answered.After(n.Reported):
+	case n.Reported.Sub(n.Machine.Answered) > lately:
+		return NeverReached
+	case tooMany, n.Report == Alone:
+		return TooManyDead
+	}
+	return ""
+}
+
+func (s Snapshot) judge(n Node, weak Verdict, cutOff bool) Verdict {
+	due, p := n.Reported.Add(s.Wait), n.probes()
+	switch {
+	case n.Report == Silent && p.Answered.After(n.Reported):
+		return PortAnswers
+	case p.Answered.After(due): // an announcer's port is open for a moment after its good-bye
 		return PortAnswers
 	case n.Lease == LeaseRenewed:
 		return Renewed
-	case !n.Ready:
+	case !n.Ready && n.LeaseRead.Before(n.Reported):
 		return NotReady
-	case n.Reported.Sub(p.Answered) > lately:
-		return NeverReached
-	case s.Now.Sub(due) > patience:
-		return Expired
+	case !n.Ready: // Kubernetes was faster than the wait for the Lease
+		return cmp.Or(weak, NotReady)
+	case s.Now.Sub(due) > patience && s.Now.Sub(s.APIFailed) > patience, s.Now.Sub(due) > patienceAtMost:
+		return cmp.Or(weak, Expired)
 	case p.Misses < misses || p.Missed.Before(due) || s.Now.Sub(p.Missed) > fresh:
 		return Waiting
+	case weak != "" && !s.leaseLapsed(n):
+		return AwaitLease
+	case weak == "" && cutOff:
+		return CutOff
+	case n.Lease == LeaseUnchanged:
+		return Dead
 	}
 	return CheckLease
+}
+
+// leaseLapsed tells whether a node has had leaseSilence to renew its Lease, and another node
+// has shown that this was possible.
+func (s Snapshot) leaseLapsed(n Node) bool {
+	return n.OtherRenewed && !n.LeaseRead.Before(n.Reported) && s.Now.Sub(n.LeaseRead) >= leaseSilence && s.Now.Sub(s.APIFailed) >= leaseSilence
 }
 
 // Down returns the nodes that seem dead to anybody: Kubernetes, announcers or the
@@ -141,10 +190,11 @@ func (s Snapshot) Down() map[string]bool {
 }
 
 func (s Snapshot) down(n Node) bool {
-	return !n.Ready || n.Reported.After(n.Probes.Answered) || s.reached(n) && n.Probes.Misses >= misses
+	p := n.probes()
+	return !n.Ready || n.Reported.After(p.Answered) || s.reached(n) && p.Misses >= misses
 }
 
-func (s Snapshot) reached(n Node) bool { return s.Now.Sub(n.Probes.Answered) <= lately }
+func (s Snapshot) reached(n Node) bool { return s.Now.Sub(n.Machine.Answered) <= lately }
 
 // Controls returns the nodes to probe together with suspects. Their answers show
 // that the controller's own network works.
@@ -158,7 +208,7 @@ func (s Snapshot) Controls() []Node {
 func (s Snapshot) reachesMost(controls []Node) bool {
 	answering := 0
 	for _, n := range controls {
-		if n.Probes.Misses == 0 && s.Now.Sub(n.Probes.Answered) <= fresh {
+		if n.Machine.Misses == 0 && s.Now.Sub(n.Machine.Answered) <= fresh {
 			answering++
 		}
 	}

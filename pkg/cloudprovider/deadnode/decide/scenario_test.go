@@ -42,6 +42,11 @@ func TestMachines(t *testing.T) {
 	play(t, "testdata/machines.txt", func(parts [][]string) string {
 		s := Snapshot{Now: now, Wait: 1250 * time.Millisecond}
 		for _, words := range parts {
+			if age, ok := strings.CutPrefix(words[0], "api-failed="); ok {
+				ago, _ := time.ParseDuration(age)
+				s.APIFailed = now.Add(-ago)
+				continue
+			}
 			for name := range strings.SplitSeq(words[0], ",") {
 				s.Nodes = append(s.Nodes, parseNode(t, name, words[1:]))
 			}
@@ -58,7 +63,7 @@ func TestMachines(t *testing.T) {
 }
 
 func parseNode(t *testing.T, name string, words []string) Node {
-	n := Node{Name: name, Ready: true, Probes: Probes{Answered: now}}
+	n := Node{Name: name, Ready: true, Machine: Probes{Answered: now}}
 	for _, word := range words {
 		key, value, _ := strings.Cut(word, "=")
 		age, _ := time.ParseDuration(value)
@@ -67,17 +72,31 @@ func parseNode(t *testing.T, name string, words []string) Node {
 			n.Reported, n.Lease = now.Add(-1300*time.Millisecond), LeaseUnchanged
 			fallthrough
 		case "silent":
-			n.Probes = Probes{Answered: now.Add(-10 * time.Second), Misses: 5, Missed: now}
+			n.Machine = Probes{Answered: now.Add(-10 * time.Second), Misses: 5, Missed: now}
+		case "gone":
+			n.Reported, n.Report, n.Lease = now.Add(-1300*time.Millisecond), Gone, LeaseUnchanged
+			n.Programs = Probes{Answered: now.Add(-10 * time.Second), Misses: 5, Missed: now}
+		case "alone":
+			n.Report = Alone
+		case "accepted":
+			n.Programs.Answered = now.Add(-age)
+		case "lease-read":
+			n.LeaseRead = now.Add(-age)
+		case "other-renewed":
+			n.OtherRenewed = true
+		case "lapsed":
+			n.Reported, n.LeaseRead, n.OtherRenewed = now.Add(-13*time.Second), now.Add(-12*time.Second), true
+			n.Machine.Answered, n.Programs.Answered = now.Add(-20*time.Second), now.Add(-20*time.Second)
 		case "reported":
 			n.Reported = now.Add(-age)
 		case "answered":
-			n.Probes.Answered = now.Add(-age)
+			n.Machine.Answered = now.Add(-age)
 		case "never-answered":
-			n.Probes.Answered = time.Time{}
+			n.Machine.Answered = time.Time{}
 		case "misses":
-			n.Probes.Misses, _ = strconv.Atoi(value)
+			n.Machine.Misses, _ = strconv.Atoi(value)
 		case "missed":
-			n.Probes.Missed = now.Add(-age)
+			n.Machine.Missed = now.Add(-age)
 		case "lease":
 			n.Lease = map[string]Lease{"unchecked": LeaseUnchecked, "renewed": LeaseRenewed}[value]
 		case "not-ready":
