@@ -26,6 +26,8 @@ type Datapath struct {
 	// EgressInterfaces are patterns of links on which egress applies, besides the links of
 	// the address and of the default route.
 	EgressInterfaces []string `json:",omitempty"`
+
+	AvoidDeadNodes bool // new connections avoid the pods of a dead node
 }
 
 // Gateway is a router on the link of an advertisement.
@@ -38,10 +40,13 @@ type datapathDoc struct {
 	markBit          int
 	egressExcept     itemList
 	egressInterfaces []string
+	avoidDeadNodes   bool
 }
 
+func defaultDatapath() datapathDoc { return datapathDoc{avoidDeadNodes: true} }
+
 var datapathShape = object(
-	"a mapping", "{markBit: 4}", func() datapathDoc { return datapathDoc{} },
+	"a mapping", "{markBit: 4}", defaultDatapath,
 	field("markBit", integer(0, 24, "4"), func(d *datapathDoc) *int { return &d.markBit },
 		"The lowest bit of the packet and connection marks for `gateways`. One advertisement takes 2 bits, three take 3, and 127 take 8. If they all lie below 0x1000, packets get that bit too."),
 	field("egressExcept", addresses("[10.244.0.0/16]", listRules{most: 16}), func(d *datapathDoc) *itemList { return &d.egressExcept },
@@ -50,6 +55,8 @@ var datapathShape = object(
 		listRules{empty: "remove the key to use only the links of the address and of the default route", distinct: true}),
 		func(d *datapathDoc) *[]string { return &d.egressInterfaces },
 		"More links on which egress applies. It always does on those of the address and of the default route."),
+	field("avoidDeadNodes", boolean(), func(d *datapathDoc) *bool { return &d.avoidDeadNodes },
+		"Keep new connections away from [the pods of a dead node](../nodes.md#the-table-avoids-dead-nodes), and reset the others after 10 s."),
 )
 
 func gateways() shape[[]Gateway] {
@@ -98,7 +105,7 @@ func (d *decoder) datapath(doc datapathDoc, advertisements []placed[advertisemen
 			d.fail(layer2.place, "has gateways, and at most %d advertisements may", MaxGateways)
 		}
 	}
-	out := Datapath{MarkBit: doc.markBit, EgressInterfaces: doc.egressInterfaces}
+	out := Datapath{MarkBit: doc.markBit, EgressInterfaces: doc.egressInterfaces, AvoidDeadNodes: doc.avoidDeadNodes}
 	if items := doc.egressExcept.items; len(items) > 0 {
 		out.EgressExcept = union(items).Ranges()
 	}

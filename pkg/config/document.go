@@ -66,6 +66,7 @@ var documentShape = object(
 			excludeLabel:  HonourLabel,
 			dataPathCheck: DataPathAuto,
 			synCheck:      DataPathAuto,
+			datapath:      defaultDatapath(),
 			nodes:         defaultNodes(),
 		}
 	},

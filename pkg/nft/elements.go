@@ -59,6 +59,24 @@ func (t *Table) update(want Elements, all bool) error {
 	return t.conn.Flush()
 }
 
+// RenewSet writes the elements of one set again, as the last Set has left them. Their
+// timeouts begin again. It does nothing if there are none.
+func (t *Table) RenewSet(name string) error {
+	i := slices.IndexFunc(t.layout.Sets, func(s Set) bool { return s.Name == name })
+	if i < 0 || !t.known || len(t.elements[name]) == 0 {
+		return nil
+	}
+	if err := t.open(); err != nil {
+		return err
+	}
+	set := t.describe(i, t.layout.Sets[i])
+	t.conn.FlushSet(set)
+	if err := inParts(t.conn.SetAddElements, set, t.elements[name].without(nil)); err != nil {
+		return t.closeAfter(err)
+	}
+	return t.closeAfter(t.conn.Flush())
+}
+
 func inParts(do func(*nftables.Set, []nftables.SetElement) error, set *nftables.Set, elements []nftables.SetElement) error {
 	for part := range slices.Chunk(elements, perMessage) {
 		if err := do(set, part); err != nil {

@@ -101,7 +101,7 @@ var ours = map[string][]string{
 	"pkg/announcer/bgp/frrk8s":   {"pkg/config", "pkg/announcer/plan"},
 	"pkg/announcer/bgp/frr":      {"pkg/config", "pkg/announcer/plan"},
 	"pkg/announcer/bgp/frrhost":  {"pkg/config", "pkg/input", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frr", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},
-	"pkg/announcer/debugpage":    {"pkg/config", "pkg/announcer/plan"},
+	"pkg/announcer/debugpage":    {"pkg/config", "pkg/announcer/plan", "pkg/announcer/datapath/decide"},
 	"pkg/announcer/status":       {"pkg/announcer/datapath/decide", "pkg/config", "pkg/printable", "pkg/announcer/debugpage", "pkg/announcer", "pkg/announcer/plan"},
 	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/homes", "pkg/cli/replay", "pkg/cli/timeline", "pkg/announcer/debugpage"},
 

@@ -6,6 +6,7 @@ import "time"
 var figures = []row{
 	Failover, SlowestFailover, FailoverByGossip, BFD,
 	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink,
+	DeadNodeWithTable, DeadNodeReset,
 	ControlPlaneFailover, ControlPlaneHandOver,
 	PluginAnswers,
 	Allocation, AnnouncerMemory, AnnouncerCPU,
@@ -115,6 +116,27 @@ var (
 			Tests:      []string{"test/lab/installed TestDeadManagementLink", "test/simulator TestManagementLinkDies"},
 		},
 		Figure: 5 * time.Second, Multiple: 1,
+	}
+	DeadNodeWithTable = Promise[int]{
+		Claim: Claim{
+			Says: "With the nftables table a dead node costs 5 of 1,000 new connections at most, also without a control plane.",
+			Page: "README.md", Words: "at most 5 of 1,000",
+			Conditions: "kube-proxy in nftables or iptables mode, at least three Nodes with a pod each, and no sessionAffinity. " +
+				"A client with Linux 6.5's SYN timers makes 50 requests a second for 20 s, and waits 10 s for each.",
+			Tests: []string{"test/lab/installed TestTableAvoidsADeadNode"},
+		},
+		Figure: 5, Multiple: 10,
+		Without: 333, Evidence: "By arithmetic: kube-proxy gives a third of the requests to the dead pod, and nothing removes it.",
+	}
+	DeadNodeReset = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "With the nftables table, connections to a dead node's pods are reset after 10 to 12 s.",
+			Page: "docs/nodes.md", Words: "after 10 to 12 s",
+			Conditions: "The address's owner lives, and hears a third announcer or its gateway. nf_conntrack_tcp_loose is 1.",
+			Tests:      []string{"test/lab/installed TestTableAvoidsADeadNode"},
+		},
+		Figure: 12 * time.Second, Multiple: 2.5,
+		Without: time.Minute, Evidence: "Measured: such connections still hung after a minute.",
 	}
 )
 

@@ -85,7 +85,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Links: watcher.Table, ReversePath: source.ReversePath, Kubelet: world.Kubelet, Pods: world.Pods,
 		Answering: speaker.Answering, Release: gossip.release, Kick: kick.notify, GoneChanged: kickAll,
 	})
-	table := newTable(h, kick.notify, log)
+	table := newTable(h, world, goneNodes(gossip, probes), kick.notify, log)
 	events, conditions := newReporters(o.Node, api, world, table, log)
 	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened, probes, table})
 	awaited := &kubelets{host: h, address: world.Kubelet, kick: kick.notify, begin: make(notifier, 1)}

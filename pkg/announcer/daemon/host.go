@@ -26,11 +26,12 @@ type Host struct {
 	Sockets l2.Sockets         // nil: the kernel's
 	Echo    membership.Echo    // nil: machines are not watched
 
-	// Datapath has the nftables table, and DatapathEcho watches nodes that linger. Nil: there is none.
-	Datapath     datapath.Host
-	DatapathEcho datapath.Echo
+	// Datapath has the nftables table, DatapathEcho watches nodes that linger, and DeadEcho asks
+	// the gateway and pods while a node is dead. Nil: there is none.
+	Datapath               datapath.Host
+	DatapathEcho, DeadEcho datapath.Echo
 
-	// Dial connects to this node's kube-proxy, to kubelets and to new Services. Nil: the kernel's.
+	// Dial connects to this node's kube-proxy, to kubelets, pods and new Services. Nil: the kernel's.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	WatchLinks func(changed func()) LinkWatcher
@@ -81,7 +82,7 @@ func Serve(ctx context.Context, o Options, e Endpoints) error {
 		kernel := datapath.NewKernel()
 		defer kernel.Close()
 		if h.Datapath = kernel; h.Echo != nil {
-			h.DatapathEcho = openEcho(o, link)
+			h.DatapathEcho, h.DeadEcho = openEcho(o, link), openEcho(o, link)
 		}
 	}
 	BridgeKlog(o.Log)

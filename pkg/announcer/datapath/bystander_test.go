@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -134,11 +136,16 @@ func TestTrafficOfOthersIsTheSameWithEachPart(t *testing.T) {
 			}
 		}
 	}
+	for family, address := range service { // n2's pod and its own address count as dead endpoints
+		for _, endpoint := range []netip.Addr{l.nodes[1].pods[family], l.nodes[1].own[family]} {
+			n1.dead = append(n1.dead, decide.Target{Address: address, Port: plan.Port{Protocol: plan.TCP, Number: 8080}, Endpoint: endpoint})
+		}
+	}
 	l.announceOnSecondLink(l.nodes[1]) // so that n2 lingers, and n1 passes packets on
 	l.announceOnSecondLink(n1)
 	same("all parts")
 	for _, name := range []debugpage.Part{
-		debugpage.PartLingering, debugpage.PartPing, debugpage.PartClosedPorts,
+		debugpage.PartLingering, debugpage.PartDeadNodes, debugpage.PartPing, debugpage.PartClosedPorts,
 		debugpage.PartGateways, debugpage.PartGatewayARP, debugpage.PartGatewayICMP, debugpage.PartEgress,
 	} {
 		n1.keepOnly(name)

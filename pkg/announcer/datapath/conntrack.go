@@ -51,11 +51,36 @@ func (f flow) ends(tuple uint16) (source, destination netip.Addr) {
 	return source, destination
 }
 
-func (f flow) mark() uint32 {
-	if b := f.at(nl.CTA_MARK); len(b) == 4 {
-		return binary.BigEndian.Uint32(b)
+// original returns the client, and what it has asked for.
+func (f flow) original() (client, server netip.AddrPort) {
+	from, to := f.ends(nl.CTA_TUPLE_ORIG)
+	port := func(which uint16) uint16 { return uint16(f.number(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, which)) }
+	return netip.AddrPortFrom(from, port(nl.CTA_PROTO_SRC_PORT)), netip.AddrPortFrom(to, port(nl.CTA_PROTO_DST_PORT))
+}
+
+// number returns a nested attribute of up to four bytes, 0 if there is none.
+func (f flow) number(path ...uint16) (n uint32) {
+	for _, b := range f.at(path...) {
+		n = n<<8 | uint32(b)
 	}
-	return 0
+	return n
+}
+
+func (f flow) mark() uint32 { return f.number(nl.CTA_MARK) }
+
+func (f flow) protocol() uint8 {
+	return uint8(f.number(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM))
+}
+
+// established tells whether it is a TCP connection in that state.
+func (f flow) established() bool {
+	return f.number(nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE) == nl.TCP_CONNTRACK_ESTABLISHED
+}
+
+func (f flow) deletion() *nl.NetlinkRequest {
+	request := conntrackRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, f.family)
+	request.AddRawData(slices.Clone(f.attributes))
+	return request
 }
 
 func conntrackRequest(kind, flags int, family byte) *nl.NetlinkRequest {
@@ -85,7 +110,7 @@ func (*Kernel) Connections(addresses []netip.Addr, links []string) (map[netip.Ad
 		counts[a] = 0
 	}
 	err = eachFlow(func(f flow) {
-		if !slices.Equal(f.at(nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE), []byte{nl.TCP_CONNTRACK_ESTABLISHED}) {
+		if !f.established() {
 			return
 		}
 		client, address := f.ends(nl.CTA_TUPLE_ORIG)
@@ -131,15 +156,13 @@ func behindOtherLinks(names []string) (*netipx.IPSet, error) {
 func deleteUDPFlows(pods map[netip.Addr]bool) error {
 	return changeFlows(func(f flow) *nl.NetlinkRequest {
 		pod, asked := f.ends(nl.CTA_TUPLE_ORIG)
-		if !pods[pod] || !slices.Equal(f.at(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM), []byte{unix.IPPROTO_UDP}) {
+		if !pods[pod] || f.protocol() != unix.IPPROTO_UDP {
 			return nil
 		}
 		if answers, _ := f.ends(nl.CTA_TUPLE_REPLY); answers != asked {
 			return nil
 		}
-		request := conntrackRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, f.family)
-		request.AddRawData(slices.Clone(f.attributes))
-		return request
+		return f.deletion()
 	})
 }
 

@@ -1,6 +1,6 @@
 // Package datapath keeps the announcer's optional nftables table. With it, connections
-// survive planned moves, an address answers ping and refuses closed ports, replies leave by
-// the link of their request, and pods leave with their Service's address.
+// survive planned moves, new ones avoid dead nodes, an address answers ping and refuses closed
+// ports, replies leave by the link of their request, and pods leave with their Service's address.
 //
 // Each of those is a part that stands alone: one that the kernel refuses is left out and named.
 // Package decide says what the table is to contain. A Keeper follows the passes of the
@@ -35,6 +35,7 @@ type Host interface {
 	Maintain(now time.Time) error
 	Limits() Limits
 	Connections(addresses []netip.Addr, links []string) (map[netip.Addr]int, error)
+	Forget(targets []decide.Target) error
 }
 
 // Echo sends echo requests, and returns who has replied since the last call.
@@ -46,15 +47,19 @@ type Echo interface {
 // Options is what a Keeper is made of. Only Echo is optional.
 type Options struct {
 	Host Host
-	Echo Echo   // nil: a node lingers only while it is a member
+	Echo Echo // nil: a node lingers only while it is a member
+	Dead DeadOptions
 	Kick func() // called when Works changes; must not block
 	Log  *slog.Logger
 }
 
 // Keeper keeps the table in step with the plan.
 type Keeper struct {
-	o             Options
-	wake, recount chan struct{}
+	o Options
+
+	wake, retarget   chan struct{} // for Run: there is a pass, or there are other targets
+	lookAgain        chan struct{} // for watchDead: there was a pass
+	recount, written chan struct{} // for count and for forget: the table was set
 
 	// Only Run's goroutine uses these.
 	plan      decide.Plan
@@ -67,6 +72,8 @@ type Keeper struct {
 	pending   *pass         // not followed yet
 	following bool          // one was taken, and is not in the table yet
 	verdicts  *plan.Verdict // the first of the last pass; the loop reuses the list while nothing changes
+	latest    plan.Snapshot // of the last pass, also if that has changed no verdict
+	avoidance decide.Avoidance
 	table     decide.Table
 	node      string
 	err       error
@@ -81,7 +88,8 @@ type pass struct {
 
 // New returns a Keeper that does nothing before Run.
 func New(o Options) *Keeper {
-	return &Keeper{o: o, wake: make(chan struct{}, 1), recount: make(chan struct{}, 1), misses: map[string]int{}}
+	one := func() chan struct{} { return make(chan struct{}, 1) }
+	return &Keeper{o: o, wake: one(), retarget: one(), lookAgain: one(), recount: one(), written: one(), misses: map[string]int{}}
 }
 
 // Observe takes the outcome of a pass. It does not block. Until there is a snapshot, the
@@ -93,7 +101,12 @@ func (k *Keeper) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if s.Node != "" && (first == nil || first != k.verdicts) {
+	if s.Node == "" {
+		return
+	}
+	k.latest = s
+	signal(k.lookAgain)
+	if first == nil || first != k.verdicts {
 		k.pending, k.verdicts = &pass{s, verdicts}, first
 		signal(k.wake)
 	}
@@ -108,9 +121,11 @@ func signal(c chan<- struct{}) {
 
 // Run follows the passes until ctx ends, and leaves the table as the last one wants it.
 func (k *Keeper) Run(ctx context.Context) error {
-	var counting sync.WaitGroup
-	defer counting.Wait()
-	counting.Go(func() { k.count(ctx) })
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	for _, task := range []func(context.Context){k.count, k.watchDead, k.forget} {
+		tasks.Go(func() { task(ctx) })
+	}
 	maintain := time.NewTicker(maintainEvery)
 	defer maintain.Stop()
 	var expiry, echo <-chan time.Time
@@ -124,6 +139,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 			return nil
 		case <-k.wake:
 			changed = k.takePass()
+		case <-k.retarget:
+			k.takePass() // it may be the first
+			changed = true
 		case <-expiry:
 			changed = true
 		case <-echo:
@@ -174,12 +192,16 @@ func (k *Keeper) step() <-chan time.Time {
 		}
 	}
 	table := decide.Want(k.plan, k.history)
+	k.mu.Lock()
+	table.Dead = k.avoidance.Targets
+	k.mu.Unlock()
 	err := k.o.Host.Set(now, table)
 	k.note(err) // first, so that no report has the table without its limits
 	k.mu.Lock()
 	k.table, k.node, k.following = table, k.snapshot.Node, false
 	k.mu.Unlock()
 	signal(k.recount)
+	signal(k.written)
 	if next := k.history.Next(); !next.IsZero() {
 		return time.After(time.Until(next))
 	}

@@ -27,6 +27,8 @@ type fakeHost struct {
 	limits  Limits
 	dead    bool
 	replies []netip.Addr
+
+	forgotten []decide.Target
 }
 
 func (h *fakeHost) with(do func()) {
@@ -60,6 +62,11 @@ func (h *fakeHost) Connections(addresses []netip.Addr, _ []string) (map[netip.Ad
 	return counts, nil
 }
 
+func (h *fakeHost) Forget(targets []decide.Target) error {
+	h.with(func() { h.forgotten = append(h.forgotten, targets...) })
+	return nil
+}
+
 func (h *fakeHost) Request(to netip.Addr) {
 	h.with(func() {
 		if !h.dead {
@@ -77,6 +84,7 @@ func (h *fakeHost) Replies() (out []netip.Addr) {
 type rig struct {
 	*Keeper
 	host     fakeHost
+	cluster  fakeCluster
 	log      wire.Log
 	snapshot plan.Snapshot
 }
@@ -95,7 +103,7 @@ func withKeeper(t *testing.T, test func(*testing.T, *rig)) {
 				{Name: "n2", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.12")}},
 			},
 		}}
-		r.Keeper = New(Options{Host: &r.host, Echo: &r.host, Kick: func() {}, Log: slog.New(slog.NewTextHandler(&r.log, nil))})
+		r.Keeper = New(Options{Host: &r.host, Echo: &r.host, Dead: r.cluster.options(), Kick: func() {}, Log: slog.New(slog.NewTextHandler(&r.log, nil))})
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- r.Run(ctx) }()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/nft"
 )
 
@@ -40,14 +41,20 @@ func (r rules) elements(now time.Time) nft.Elements {
 			out.Add(setPodsVia(r.want.Entries[at].Gateways[0]), pod.AsSlice(), nil, lapse)
 		}
 	}
+	r.addDeadElements(out)
 	return out
+}
+
+// portKey is address . protocol . port. Each part of a key is padded to four bytes.
+func portKey(address netip.Addr, p plan.Port) []byte {
+	return slices.Concat(address.AsSlice(), []byte{p.Protocol, 0, 0, 0}, nft.Port(p.Number), []byte{0, 0})
 }
 
 func (r rules) addEntry(out nft.Elements, e decide.Entry, now time.Time) {
 	address := e.Address.AsSlice()
 	out.Add(setAddresses, address, nil, lapse)
-	for _, p := range e.Ports { // each part of a key is padded to four bytes
-		out.Add(setPorts, slices.Concat(address, []byte{p.Protocol, 0, 0, 0}, nft.Port(p.Number), []byte{0, 0}), nil, lapse)
+	for _, p := range e.Ports {
+		out.Add(setPorts, portKey(e.Address, p), nil, lapse)
 	}
 	if e.Served {
 		out.Add(setServed, address, nil, lapse)

@@ -28,7 +28,7 @@ const (
 )
 
 // Kernel is the tables, routes and connections of the network namespace in which its
-// methods are called. Connections may be called beside the others, which are for one goroutine.
+// methods are called. Connections and Forget may be called beside the others, which are for one goroutine.
 type Kernel struct {
 	ip     map[nft.Family]*table
 	arp    *table
@@ -84,6 +84,7 @@ func (k *Kernel) Maintain(now time.Time) error {
 	if k.want == nil {
 		return nil
 	}
+	k.written = k.renewDead() == nil && k.written // else Set tries, and says why not
 	intact := k.written && !k.oldMarks && !slices.ContainsFunc(k.tables(), func(t *table) bool { return !t.Intact() })
 	if !intact || now.Sub(k.renewed) >= renewEvery || !maps.Equal(k.egress, k.want.Egress) || k.host != readSysctls(k.want.RelayLink) {
 		return k.Set(now, *k.want)

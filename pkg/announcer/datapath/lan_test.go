@@ -49,6 +49,7 @@ type node struct {
 	links   []plan.Link
 	kernel  *Kernel
 	history decide.History
+	dead    []decide.Target
 }
 
 const proxyRules = `table inet proxy {
@@ -219,7 +220,9 @@ func (l *lan) apply(now time.Time, nodes ...*node) {
 			}
 			p := decide.NewPlan(s, plan.Decide(s))
 			n.history = n.history.Step(now, p, nil)
-			err = n.kernel.Set(now, decide.Want(p, n.history))
+			want := decide.Want(p, n.history)
+			want.Dead = n.dead
+			err = n.kernel.Set(now, want)
 		})
 		n.Must(err)
 	}

@@ -71,13 +71,10 @@ func (r rules) changePings(operation, address uint32) nft.Expr {
 // that is not ours, and the kernel refuses the others. Only the node that a client has
 // reached refuses, because a pod may mean a foreign host that has the address too.
 func (r rules) addClosedPorts(l *nft.Layout) {
-	l.Declare(nft.Set{Name: setPorts, Key: nftables.MustConcatSetType(r.Address, nftables.TypeInetProto, nftables.TypeInetService)})
+	l.Declare(r.portSet(setPorts))
 	c := nft.Chain{Name: "requests"}
 	l.Add(afterNAT(), state(expr.CtStateBitNEW), r.ours(), nft.Jump(c.Name))
-	l.Add(c, r.destination(), nft.Expr{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r.behindAddress()},
-		&expr.Payload{DestRegister: r.behindAddress() + 1, Base: nft.Transport, Offset: 2, Len: 2},
-	}, in(setPorts), nft.Return())
+	l.Add(c, r.destinationPort(), in(setPorts), nft.Return())
 	l.Add(c, nft.ToLocal(), nft.Return())
 	l.Add(c, nft.Meta(expr.MetaKeyIIFNAME), notIn(setLinks), nft.Return())
 	l.Add(c, nft.Protocol(unix.IPPROTO_TCP), nft.Reset())

@@ -100,6 +100,7 @@ func (k *Keeper) Report() *debugpage.Datapath {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r := &debugpage.Datapath{Starting: k.node == "", Behind: k.pending != nil || k.following, LeftOut: k.limits.LeftOut, Resets: k.limits.Resets}
+	r.AvoidsDeadNodes, r.DeadNodes = k.table.AvoidDeadNodes && k.avoids(), k.reportDead()
 	if k.err != nil {
 		r.Error = k.err.Error()
 	}

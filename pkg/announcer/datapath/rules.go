@@ -26,7 +26,7 @@ const (
 )
 
 // Bits of a connection's status.
-const statusConfirmed, statusSNAT, statusDNAT = 1 << 3, 1 << 4, 1 << 5
+const statusSeenReply, statusConfirmed, statusSNAT, statusDNAT = 1 << 1, 1 << 3, 1 << 4, 1 << 5
 
 // The base chains, in the order of a packet's way. conntrack has the priority -200, and
 // kube-proxy translates destinations at -100. It and CNIs translate sources at 100.
@@ -35,6 +35,7 @@ func beforeNAT() nft.Chain       { return filter("before-nat", unix.NF_INET_PRE_
 func afterNAT() nft.Chain        { return filter("after-nat", unix.NF_INET_PRE_ROUTING, -90) }
 func afterFirewall() nft.Chain   { return filter("after-firewall", unix.NF_INET_PRE_ROUTING, 20) }
 func untrackedOutput() nft.Chain { return filter("untracked-output", unix.NF_INET_LOCAL_OUT, -350) }
+func outputBeforeNAT() nft.Chain { return filter("output-before-nat", unix.NF_INET_LOCAL_OUT, -150) }
 
 func output() nft.Chain {
 	return nft.Chain{Name: "output", Hook: &nft.Hook{Type: nftables.ChainTypeRoute, Number: unix.NF_INET_LOCAL_OUT, Priority: -90}}
@@ -71,6 +72,7 @@ func (r rules) parts() []part {
 	}
 	return []part{
 		withState(debugpage.PartLingering, r.addLingering),
+		withState(debugpage.PartDeadNodes, r.addDeadNodes),
 		withState(debugpage.PartPing, r.addPing),
 		withState(debugpage.PartClosedPorts, r.addClosedPorts),
 		withState(debugpage.PartGateways, r.addGateways),
@@ -98,6 +100,19 @@ func (r rules) ours() nft.Expr { return nft.All(r.destination(), in(setAddresses
 
 func (r rules) source() nft.Expr      { return nft.Load(nft.Network, r.Source, r.Size) }
 func (r rules) destination() nft.Expr { return nft.Load(nft.Network, r.Destination, r.Size) }
+
+// destinationPort loads the key of a portSet.
+func (r rules) destinationPort() nft.Expr {
+	return nft.All(r.destination(), nft.Expr{
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r.behindAddress()},
+		&expr.Payload{DestRegister: r.behindAddress() + 1, Base: nft.Transport, Offset: 2, Len: 2},
+	})
+}
+
+// portSet returns a set of address . protocol . port.
+func (r rules) portSet(name string) nft.Set {
+	return nft.Set{Name: name, Key: nftables.MustConcatSetType(r.Address, nftables.TypeInetProto, nftables.TypeInetService)}
+}
 
 func (r rules) storeAddress(offset uint32) nft.Expr {
 	return nft.Store(nft.Network, offset, r.Size, nft.Checksums{At: r.Checksum, Pseudo: r.ICMP == unix.IPPROTO_ICMPV6})

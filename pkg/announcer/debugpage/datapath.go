@@ -3,6 +3,8 @@ package debugpage
 import (
 	"net/netip"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 )
 
 // Datapath is the state of an announcer's nftables table.
@@ -15,6 +17,16 @@ type Datapath struct {
 
 	LeftOut []LeftOut `json:",omitempty"` // sorted by part; the other parts work
 	Resets  []string  `json:",omitempty"` // why some lingering connections end early on this node, each as "cause; remedy"
+
+	AvoidsDeadNodes bool       `json:",omitempty"` // that part is turned on, and in the kernel
+	DeadNodes       []DeadNode `json:",omitempty"` // sorted by name
+}
+
+// DeadNode is what the table does about a node that is gone.
+type DeadNode struct {
+	Name     string
+	State    decide.DeadState
+	Services map[string]decide.Outcome // those with a ready endpoint on it, by namespace/name
 }
 
 // Part is a part of the table that works without the others. Changing one is an API change.
@@ -23,6 +35,7 @@ type Part string
 // The parts.
 const (
 	PartLingering   Part = "lingering"
+	PartDeadNodes   Part = "dead nodes"
 	PartPing        Part = "ping"
 	PartClosedPorts Part = "closed ports"
 	PartGateways    Part = "gateways"

@@ -41,30 +41,23 @@ func (w egressWish) asked(c config.Services) bool {
 	return w == ownEgress || w == egressAsKubeVIP && slices.Contains(c.Compatibility, config.KubeVIP)
 }
 
-// podsOf returns the endpoints that Kubernetes has found by a selector, in the slice's own
+// isSelectedPod tells whether Kubernetes has found an endpoint by a selector, in the slice's own
 // namespace. Whoever writes endpoints by hand could name the pods of others. Kubernetes
 // corrects a slice that only claims to be its own, unless that is being deleted.
-func podsOf(o *discoveryv1.EndpointSlice) []plan.Pod {
-	if o.Labels[discoveryv1.LabelManagedBy] != sliceController || o.DeletionTimestamp != nil {
-		return nil
-	}
-	pods := make([]plan.Pod, 0, len(o.Endpoints))
-	for _, e := range o.Endpoints {
-		if e.TargetRef == nil || e.TargetRef.Kind != "Pod" || e.TargetRef.Namespace != o.Namespace || e.NodeName == nil {
-			continue
-		}
-		for _, address := range parseAddrs(e.Addresses) {
-			pods = append(pods, plan.Pod{Address: address, Node: *e.NodeName})
-		}
-	}
-	return pods
+func isSelectedPod(o *discoveryv1.EndpointSlice, e discoveryv1.Endpoint) bool {
+	return o.Labels[discoveryv1.LabelManagedBy] == sliceController && o.DeletionTimestamp == nil &&
+		e.TargetRef != nil && e.TargetRef.Kind == "Pod" && e.TargetRef.Namespace == o.Namespace && e.NodeName != nil
 }
 
 // mergePods returns the pods of a Service's slices, each once.
 func mergePods(parts iter.Seq[slice]) []plan.Pod {
 	var pods []plan.Pod
 	for part := range parts {
-		pods = append(pods, part.pods...)
+		for _, e := range part.endpoints {
+			if e.Selected {
+				pods = append(pods, plan.Pod{Address: e.Address, Node: e.Node})
+			}
+		}
 	}
 	slices.SortFunc(pods, func(a, b plan.Pod) int { return a.Address.Compare(b.Address) })
 	return slices.Compact(pods)
@@ -72,6 +65,6 @@ func mergePods(parts iter.Seq[slice]) []plan.Pod {
 
 // onlyUnusedPodsDiffer tells whether a change of a slice needs no pass.
 func (w *World) onlyUnusedPodsDiffer(before, after slice) bool {
-	before.pods, after.pods = nil, nil
+	before.endpoints, after.endpoints = nil, nil
 	return w.services.rows[after.service].egress == noEgress && reflect.DeepEqual(before, after)
 }

@@ -13,8 +13,8 @@ import (
 // apiService is the Service of the API server, whose addresses are reserved.
 const apiService = "default/kubernetes"
 
-// slice is an EndpointSlice as far as announcing is concerned: mostly not which
-// endpoints there are, only where.
+// slice is an EndpointSlice as far as announcing is concerned: the election needs
+// to know only on which nodes the endpoints are.
 type slice struct {
 	service     string // namespace/name of the Service
 	ready       []string
@@ -22,9 +22,8 @@ type slice struct {
 
 	nodelessReady, nodelessTerminating bool
 
-	reserved []netip.Addr // the endpoints themselves, of the API server only
-	pods     []plan.Pod   // see podsOf
-	knockAt  uint16       // see World.Pods
+	reserved  []netip.Addr    // the endpoints themselves, of the API server only
+	endpoints []plan.Endpoint // for egress, World.Pods and World.Backends
 }
 
 // convertSlice drops slices that belong to no Service, and those of host
@@ -35,7 +34,7 @@ func convertSlice(o *discoveryv1.EndpointSlice) (slice, bool) {
 	if name == "" || o.AddressType == discoveryv1.AddressTypeFQDN {
 		return slice{}, false
 	}
-	s := slice{service: o.Namespace + "/" + name, pods: podsOf(o), knockAt: firstTCPPort(o)}
+	s := slice{service: o.Namespace + "/" + name, endpoints: endpointsOf(o)}
 	for _, endpoint := range o.Endpoints {
 		s.add(endpoint)
 		if s.service == apiService {

@@ -28,6 +28,8 @@ type service struct {
 	announced    Announced
 	egress       egressWish
 	selects      bool // it has a selector
+	affinity     bool // see plan.Backed
+	optedOut     bool // the same
 }
 
 // convertService drops Services of other types: they can hold no address of ours.
@@ -50,6 +52,7 @@ func convertService(o *corev1.Service) (service, bool) {
 	}
 	s.Restricted = len(o.Spec.LoadBalancerSourceRanges) > 0
 	s.Ports, s.egress, s.selects = ports(o), egressWishOf(o), len(o.Spec.Selector) > 0
+	s.affinity, s.optedOut = o.Spec.SessionAffinity == corev1.ServiceAffinityClientIP, optsOutOfMarks(o)
 	s.StayWithPod = isTrue(o.Annotations[config.AnnotationStayWithPod])
 	for _, c := range o.Status.Conditions {
 		switch c.Type {

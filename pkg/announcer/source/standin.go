@@ -5,9 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
-
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
 )
 
@@ -46,25 +43,15 @@ func (w *World) Pods(node string) []netip.AddrPort {
 	defer w.mu.Unlock()
 	var ports []netip.AddrPort
 	for _, s := range w.slices.rows {
-		if s.knockAt == 0 || !slices.Contains(s.ready, node) {
+		if !slices.Contains(s.ready, node) {
 			continue
 		}
-		for _, p := range s.pods {
-			if p.Node == node {
-				ports = append(ports, netip.AddrPortFrom(p.Address, s.knockAt))
+		for _, p := range s.endpoints {
+			if p.Node == node && p.Selected && p.TCPPort != 0 {
+				ports = append(ports, netip.AddrPortFrom(p.Address, p.TCPPort))
 			}
 		}
 	}
 	slices.SortFunc(ports, netip.AddrPort.Compare)
 	return slices.Compact(ports)
-}
-
-// firstTCPPort returns zero for a slice that has none.
-func firstTCPPort(o *discoveryv1.EndpointSlice) uint16 {
-	for _, p := range o.Ports {
-		if p.Port != nil && (p.Protocol == nil || *p.Protocol == corev1.ProtocolTCP) {
-			return uint16(*p.Port)
-		}
-	}
-	return 0
 }

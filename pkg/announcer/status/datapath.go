@@ -36,7 +36,22 @@ func (s state) collectDatapath(ch chan<- prometheus.Metric) {
 	}
 	emit(ch, prometheus.GaugeValue, "datapath_ok", "Whether the nftables table is in place. Only with --datapath.", nil, truth(!d.Starting && d.Error == ""))
 	emit(ch, prometheus.GaugeValue, "datapath_left_out", "1 for each part of the nftables table that the kernel refuses.", []string{"part"}, leftOut...)
+	emit(ch, prometheus.GaugeValue, "dead_node_services", "Services with a ready endpoint on a dead node. New connections avoid it if the outcome is Protected. Only with --datapath.",
+		[]string{"node", "outcome"}, deadNodeServices(d.DeadNodes)...)
 	emit(ch, prometheus.GaugeValue, "lingering_connections", "TCP connections left of an address that this node has given up.", []string{"address"}, lingering...)
+}
+
+func deadNodeServices(nodes []debugpage.DeadNode) (out []sample) {
+	for _, n := range nodes {
+		counts := map[decide.Outcome]int{}
+		for _, outcome := range n.Services {
+			counts[outcome]++
+		}
+		for outcome, count := range counts {
+			out = append(out, value(count, n.Name, string(outcome)))
+		}
+	}
+	return out
 }
 
 // egressNote is what the condition says of a Service's request for egress.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -20,6 +21,7 @@ func TestDatapathMetrics(t *testing.T) {
 	address := netip.MustParseAddr("192.0.2.100")
 	s := state{&Status{o: Options{Datapath: func() *debugpage.Datapath {
 		return &debugpage.Datapath{
+			DeadNodes: []debugpage.DeadNode{{Name: "n3", Services: map[string]decide.Outcome{"a/a": decide.Protected, "a/b": decide.Protected, "a/c": decide.LastEndpoint}}},
 			Lingering: []debugpage.Lingering{{Address: address, Node: "n1", Connections: new(3)}, {Address: address, Node: "n2"}},
 			LeftOut:   []debugpage.LeftOut{{Part: debugpage.PartPing}},
 		}
@@ -31,6 +33,10 @@ announcer_datapath_left_out{part="ping"} 1
 # HELP announcer_datapath_ok Whether the nftables table is in place. Only with --datapath.
 # TYPE announcer_datapath_ok gauge
 announcer_datapath_ok 1
+# HELP announcer_dead_node_services Services with a ready endpoint on a dead node. New connections avoid it if the outcome is Protected. Only with --datapath.
+# TYPE announcer_dead_node_services gauge
+announcer_dead_node_services{node="n3",outcome="LastEndpoint"} 1
+announcer_dead_node_services{node="n3",outcome="Protected"} 2
 # HELP announcer_lingering_connections TCP connections left of an address that this node has given up.
 # TYPE announcer_lingering_connections gauge
 announcer_lingering_connections{address="192.0.2.100"} 3

@@ -33,6 +33,8 @@ type Table struct {
 	Egress       map[netip.Addr]netip.Addr // this node's pods, each with the address that it leaves with
 	Exits        map[netip.Addr][]string   // for each of those addresses, the links on which egress applies
 	Cluster      []netip.Addr              // of Nodes and the API server, which egress leaves alone
+
+	Dead []Target // of an Avoidance; Want leaves it empty
 }
 
 // Entry is what a node knows of an address.

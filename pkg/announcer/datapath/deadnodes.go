@@ -1,0 +1,65 @@
+package datapath
+
+import (
+	"errors"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/nft"
+)
+
+// The two halves of each decide.Target. Whether a Service is spared does not depend on the
+// endpoint, nor the other way round, so they match just the targets.
+const (
+	setDeadPorts     = "dead-ports"     // address . protocol . port
+	setDeadEndpoints = "dead-endpoints" // address
+)
+
+// deadLapse is short, because a node may come back while no announcer is there to see it.
+// Maintain renews the elements.
+const deadLapse = 3 * maintainEvery
+
+// toDeadPort is the priority of a packet to one of setDeadPorts, from before kube-proxy's
+// translation until after it. A rule cannot ask conntrack for the original address instead:
+// the library writes that key in an old form, on which "nft list ruleset" aborts.
+const toDeadPort = 0x7956_0001
+
+// addDeadNodes drops the first packet of a connection for which kube-proxy has chosen an
+// endpoint on a dead node. conntrack then never keeps that choice, and kube-proxy chooses
+// again for the client's next packet. A packet of a known connection meets no lookup.
+func (r rules) addDeadNodes(l *nft.Layout) {
+	if !r.want.AvoidDeadNodes {
+		return
+	}
+	l.Declare(r.portSet(setDeadPorts), nft.Set{Name: setDeadEndpoints, Key: r.Address})
+	check, label := nft.Chain{Name: "dead-nodes"}, nft.Native(toDeadPort)
+	for _, c := range []nft.Chain{beforeNAT(), outputBeforeNAT()} {
+		l.Add(c, state(expr.CtStateBitNEW), lacksStatus(statusConfirmed), r.destinationPort(), in(setDeadPorts),
+			nft.Value(label...), nft.SetMeta(expr.MetaKeyPRIORITY))
+	}
+	for _, c := range []nft.Chain{afterNAT(), output()} {
+		l.Add(c, nft.Meta(expr.MetaKeyPRIORITY), nft.Equals(label...), clearPriority(), r.destination(), in(setDeadEndpoints), nft.Jump(check.Name))
+	}
+	// Any other endpoint would reset a connection in mid-stream too, and a bare ACK is not sent again.
+	l.Add(check, nft.Protocol(unix.IPPROTO_TCP), nft.TCPFlags(nft.SYN), nft.Equals(0), nft.Reset())
+	l.Add(check, nft.Drop())
+}
+
+func (r rules) addDeadElements(out nft.Elements) {
+	for _, t := range r.want.Dead {
+		if r.Has(t.Address) {
+			out.Add(setDeadPorts, portKey(t.Address, t.Port), nil, deadLapse)
+			out.Add(setDeadEndpoints, t.Endpoint.AsSlice(), nil, deadLapse)
+		}
+	}
+}
+
+// renewDead starts the timeouts of the elements again.
+func (k *Kernel) renewDead() error {
+	var errs []error
+	for _, f := range families() {
+		errs = append(errs, k.ip[f].RenewSet(setDeadPorts), k.ip[f].RenewSet(setDeadEndpoints))
+	}
+	return errors.Join(errs...)
+}

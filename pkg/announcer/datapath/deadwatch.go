@@ -1,0 +1,189 @@
+package datapath
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// DeadOptions is what a Keeper needs to avoid dead nodes. Only Echo is optional.
+type DeadOptions struct {
+	// Gone returns the nodes that are gone. A pass follows each change.
+	Gone     func() map[string]bool
+	Backends func(nodes map[string]bool) plan.Backends
+
+	Dial func(ctx context.Context, network, address string) (net.Conn, error) // to endpoints on those nodes
+	Echo Echo                                                                 // not that of Options
+}
+
+// watchDead steps decide.DeadNodes until ctx ends. It has its own goroutine, because it waits for answers.
+func (k *Keeper) watchDead(ctx context.Context) {
+	var nodes decide.DeadNodes
+	var answered map[netip.Addr]bool
+	for ctx.Err() == nil {
+		in := decide.Sight{Answered: answered}
+		if in.Snapshot, in.Gone = k.gone(); len(in.Gone) > 0 {
+			in.Backends = k.o.Dead.Backends(in.Gone)
+		}
+		a := nodes.Step(time.Now(), in)
+		k.avoid(a)
+		answered = k.awaitRound(ctx, in.Gone, a)
+	}
+}
+
+// gone returns the last snapshot, and the nodes to avoid.
+func (k *Keeper) gone() (plan.Snapshot, map[string]bool) {
+	k.mu.Lock()
+	s := k.latest
+	k.mu.Unlock()
+	if !s.Config.Datapath.AvoidDeadNodes {
+		return s, nil
+	}
+	return s, k.o.Dead.Gone()
+}
+
+// avoid hands the targets to Run's goroutine, and logs what is new.
+func (k *Keeper) avoid(a decide.Avoidance) {
+	k.mu.Lock()
+	was := k.avoidance
+	if slices.Equal(a.Targets, was.Targets) {
+		a.Targets = was.Targets // the table has this list, and one copy is enough
+	} else {
+		signal(k.retarget)
+	}
+	k.avoidance = a
+	k.mu.Unlock()
+	for _, n := range a.Nodes {
+		if !slices.ContainsFunc(was.Nodes, func(w decide.DeadNode) bool { return w.Name == n.Name && w.State == n.State }) {
+			k.o.Log.Info(deadStateMessage(n.State), "node", n.Name, "services", len(n.Services))
+		}
+	}
+	for _, w := range was.Nodes {
+		if !slices.ContainsFunc(a.Nodes, func(n decide.DeadNode) bool { return n.Name == w.Name }) {
+			k.o.Log.Info("the table no longer avoids a node", "node", w.Name)
+		}
+	}
+}
+
+func deadStateMessage(s decide.DeadState) string {
+	switch s {
+	case decide.Unsure:
+		return "new connections avoid a silent node; this node may be cut off itself, so it resets none"
+	case decide.Reset:
+		return "resetting the connections to the pods of a dead node"
+	case decide.Answering:
+		return "a node seems dead, but one of its pods answers, so it is not avoided"
+	}
+	return "new connections avoid the pods of a dead node"
+}
+
+// awaitRound asks, and returns who has answered. It ends after a round, or as soon as other
+// nodes are gone. While no node is watched, only the latter ends it.
+func (k *Keeper) awaitRound(ctx context.Context, gone map[string]bool, a decide.Avoidance) map[netip.Addr]bool {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	if len(a.Nodes) > 0 {
+		defer time.AfterFunc(decide.DeadRound, end).Stop()
+	}
+	answers := k.ask(ctx, a.Ask)
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-k.lookAgain:
+			if _, now := k.gone(); !maps.Equal(now, gone) {
+				end()
+			}
+		}
+	}
+	return answers()
+}
+
+// ask sends the questions. What it returns waits for the connections, which ctx ends, and
+// tells who has answered. A refused connection is no answer: clients would be refused too.
+func (k *Keeper) ask(ctx context.Context, questions []netip.AddrPort) func() map[netip.Addr]bool {
+	echo, accepted := k.o.Dead.Echo, make([]bool, len(questions))
+	if echo != nil {
+		echo.Replies() // to earlier rounds
+	}
+	var dials sync.WaitGroup
+	for i, to := range questions {
+		switch {
+		case to.Port() != 0:
+			dials.Go(func() {
+				if conn, err := k.o.Dead.Dial(ctx, "tcp", to.String()); err == nil {
+					accepted[i] = true
+					_ = conn.Close() // nothing was sent
+				}
+			})
+		case echo != nil:
+			echo.Request(to.Addr())
+		}
+	}
+	return func() map[netip.Addr]bool {
+		dials.Wait()
+		answered := map[netip.Addr]bool{}
+		for i, to := range questions {
+			answered[to.Addr()] = accepted[i]
+		}
+		if echo != nil {
+			for _, from := range echo.Replies() {
+				answered[from] = true
+			}
+		}
+		return answered
+	}
+}
+
+// forget deletes the flows to the targets whenever the table has got other ones, until ctx
+// ends. It has its own goroutine, because conntrack's table may be large.
+func (k *Keeper) forget(ctx context.Context) {
+	var done []decide.Target
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-k.written:
+		case <-retry:
+		}
+		k.mu.Lock()
+		targets, inForce := k.table.Dead, k.avoids()
+		k.mu.Unlock()
+		if len(targets) > 0 && !slices.Equal(targets, done) {
+			if !inForce { // kube-proxy could choose the same endpoints again
+				retry = time.After(maintainEvery)
+				continue
+			}
+			if err := k.o.Host.Forget(targets); err != nil {
+				if retry == nil {
+					k.o.Log.Warn("connections still lead to a dead node, will retry", "err", err)
+				}
+				retry = time.After(maintainEvery)
+				continue
+			}
+		}
+		done, retry = targets, nil
+	}
+}
+
+// avoids tells whether the part for dead nodes is in the kernel. The caller holds the mutex.
+func (k *Keeper) avoids() bool { return k.err == nil && !k.lacks(debugpage.PartDeadNodes) }
+
+// reportDead returns what holds now. The caller holds the mutex.
+func (k *Keeper) reportDead() (out []debugpage.DeadNode) {
+	if !k.avoids() {
+		return nil
+	}
+	for _, n := range k.avoidance.Nodes {
+		out = append(out, debugpage.DeadNode(n))
+	}
+	return out
+}

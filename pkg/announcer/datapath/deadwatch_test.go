@@ -1,0 +1,148 @@
+package datapath
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// fakeCluster has a pod of one Service on n1 and on n2, and a gateway that answers.
+type fakeCluster struct {
+	mu      sync.Mutex
+	gone    map[string]bool
+	accepts bool // n2's pod
+	calls   int  // of backends and dial
+	gateway fakeHost
+}
+
+func (c *fakeCluster) with(do func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	do()
+}
+
+func (c *fakeCluster) options() DeadOptions {
+	return DeadOptions{Backends: c.backends, Dial: c.dial, Echo: &c.gateway, Gone: func() (gone map[string]bool) {
+		c.with(func() { gone = maps.Clone(c.gone) })
+		return gone
+	}}
+}
+
+func (c *fakeCluster) backends(map[string]bool) plan.Backends {
+	c.with(func() { c.calls++ })
+	return plan.Backends{Services: []plan.Backed{{
+		Name: "shop/web", Addresses: service[:1], Ports: []plan.Port{{Protocol: plan.TCP, Number: 80}},
+		Endpoints: []plan.Endpoint{
+			{Address: netip.MustParseAddr("10.244.1.2"), Node: "n1", Ready: true, TCPPort: 8080},
+			{Address: netip.MustParseAddr("10.244.2.2"), Node: "n2", Ready: true, Selected: true, TCPPort: 8080},
+		},
+	}}}
+}
+
+func (c *fakeCluster) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	accepts := false
+	if c.with(func() { accepts, c.calls = c.accepts, c.calls+1 }); accepts && address == "10.244.2.2:8080" {
+		conn, other := net.Pipe()
+		return conn, other.Close()
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// find makes a pass that changes no verdict, after which those nodes are gone.
+func (r *rig) find(verdicts []plan.Verdict, gone map[string]bool) {
+	r.cluster.with(func() { r.cluster.gone = gone })
+	r.Observe(r.snapshot, verdicts)
+	synctest.Wait()
+}
+
+// wantAfter checks the targets of the table by their Reset, and the same of all that were forgotten.
+func (r *rig) wantAfter(t *testing.T, d time.Duration, table, forgotten []bool) {
+	t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	same := func(targets []decide.Target, want []bool) bool {
+		return slices.EqualFunc(targets, want, func(t decide.Target, reset bool) bool { return t.Reset == reset })
+	}
+	r.host.with(func() {
+		if !same(r.host.table.Dead, table) || !same(r.host.forgotten, forgotten) {
+			t.Errorf("the table has %v, and %v were forgotten; want with Reset %v and %v", r.host.table.Dead, r.host.forgotten, table, forgotten)
+		}
+	})
+}
+
+func TestKeeperAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		r.snapshot.NextHops = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
+		verdicts := r.pass("n1")
+		r.wantAfter(t, time.Hour, nil, nil)
+		r.cluster.with(func() {
+			if r.cluster.calls > 0 {
+				t.Errorf("%d calls at rest", r.cluster.calls)
+			}
+		})
+		r.find(verdicts, map[string]bool{"n2": true})
+		r.wantAfter(t, 0, []bool{false}, []bool{false})
+		r.wantAfter(t, 10*time.Second, []bool{false}, []bool{false})
+		r.wantAfter(t, decide.DeadRound, []bool{true}, []bool{false, true})
+		if d := r.Report().DeadNodes; len(d) != 1 || d[0].Name != "n2" || d[0].State != decide.Reset || d[0].Services["shop/web"] != decide.Protected {
+			t.Errorf("it reports %+v", d)
+		}
+		r.wantAfter(t, time.Hour, []bool{true}, []bool{false, true})
+		r.find(verdicts, nil)
+		r.wantAfter(t, 0, nil, []bool{false, true})
+		if log := r.log.String(); strings.Count(log, "node=n2") != 4 {
+			t.Errorf("want a line for each of four changes:\n%s", log)
+		}
+	})
+}
+
+func TestKeeperUsesAPodAgainWithinASecondOfItsAnswer(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		r.find(r.pass("n1"), map[string]bool{"n2": true})
+		r.wantAfter(t, 5*decide.DeadRound+time.Millisecond, []bool{false}, []bool{false}) // it has just been asked
+		r.cluster.with(func() { r.cluster.accepts = true })
+		r.wantAfter(t, 800*time.Millisecond, nil, []bool{false})
+		r.wantAfter(t, time.Hour, nil, []bool{false})
+	})
+}
+
+func TestKeeperForgetsNothingUnlessTheTableAvoidsTheNode(t *testing.T) {
+	for name, hinder := range map[string]func(*fakeHost){
+		"the write fails":      func(h *fakeHost) { h.err = errors.New("no memory") },
+		"the part is left out": func(h *fakeHost) { h.limits.LeftOut = []debugpage.LeftOut{{Part: debugpage.PartDeadNodes}} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withKeeper(t, func(t *testing.T, r *rig) {
+				r.host.with(func() { hinder(&r.host) })
+				r.find(r.pass("n1"), map[string]bool{"n2": true})
+				r.wantAfter(t, time.Minute, []bool{false}, nil)
+				if d := r.Report(); d.AvoidsDeadNodes || len(d.DeadNodes) > 0 {
+					t.Errorf("it reports %+v", d)
+				}
+				r.host.with(func() { r.host.err, r.host.limits = nil, Limits{} })
+				r.wantAfter(t, 2*maintainEvery, []bool{false}, []bool{false})
+			})
+		})
+	}
+}
+
+func TestKeeperLeavesADeadNodeAloneIfThatIsTurnedOff(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		r.snapshot.Config.Datapath.AvoidDeadNodes = false
+		r.find(r.pass("n1"), map[string]bool{"n2": true})
+		r.wantAfter(t, time.Minute, nil, nil)
+	})
+}

@@ -1,0 +1,108 @@
+package decide
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// Target is an endpoint on a dead node, as one port of one of our addresses leads to it.
+type Target struct {
+	Address  netip.Addr
+	Port     plan.Port
+	Endpoint netip.Addr
+	Reset    bool // its established connections end too
+}
+
+// Compare orders targets, and ignores Reset.
+func (t Target) Compare(o Target) int {
+	return cmp.Or(t.Address.Compare(o.Address), cmp.Compare(t.Port.Protocol, o.Port.Protocol),
+		cmp.Compare(t.Port.Number, o.Port.Number), t.Endpoint.Compare(o.Endpoint))
+}
+
+// Outcome says whether the new connections of a Service avoid a dead node, or why not.
+// Changing one is an API change.
+type Outcome string
+
+// The outcomes.
+const (
+	Protected       Outcome = "Protected"
+	OptedOut        Outcome = "OptedOut"        // by the annotation mark-dead-pods
+	SessionAffinity Outcome = "SessionAffinity" // kube-proxy would choose the same endpoint again
+	LastEndpoint    Outcome = "LastEndpoint"    // no living node has a ready endpoint
+	AddressReused   Outcome = "AddressReused"   // a slice names the endpoint's address on a living node too
+	EndpointAnswers Outcome = "EndpointAnswers" // the node is Answering
+)
+
+// nodeSurvey is what the Services have on one node that is gone.
+type nodeSurvey struct {
+	name     string
+	targets  []Target
+	askable  []netip.AddrPort // the pods among the targets, sorted
+	services map[string]Outcome
+}
+
+// surveyNode also takes endpoints that are not ready. They still have connections, and
+// kube-proxy may not know what this node knows.
+func surveyNode(name string, in Sight) nodeSurvey {
+	s := nodeSurvey{name: name, services: map[string]Outcome{}}
+	ports := map[netip.Addr]uint16{}
+	for i := range in.Backends.Services {
+		service := &in.Backends.Services[i]
+		for _, e := range service.Endpoints {
+			if e.Node != name {
+				continue
+			}
+			outcome := outcomeOf(service, e, in)
+			if was := s.services[service.Name]; e.Ready && (was == "" || was == Protected) {
+				s.services[service.Name] = outcome
+			}
+			if outcome != Protected {
+				continue
+			}
+			s.addTargets(service, e.Address)
+			if e.Selected { // one that was written by hand could name any host
+				ports[e.Address] = cmp.Or(ports[e.Address], e.TCPPort)
+			}
+		}
+	}
+	for _, address := range slices.SortedFunc(maps.Keys(ports), netip.Addr.Compare) {
+		s.askable = append(s.askable, netip.AddrPortFrom(address, ports[address]))
+	}
+	// A kernel answers echo requests whatever its pods do, so those are the last resort.
+	if byTCP := slices.DeleteFunc(slices.Clone(s.askable), func(e netip.AddrPort) bool { return e.Port() == 0 }); len(byTCP) > 0 {
+		s.askable = byTCP
+	}
+	return s
+}
+
+func outcomeOf(service *plan.Backed, e plan.Endpoint, in Sight) Outcome {
+	replaces := func(other plan.Endpoint) bool {
+		return other.Ready && !in.Gone[other.Node] && other.Address.Is4() == e.Address.Is4()
+	}
+	switch {
+	case service.OptedOut:
+		return OptedOut
+	case service.Affinity:
+		return SessionAffinity
+	case in.Backends.Elsewhere[e.Address]:
+		return AddressReused
+	case !slices.ContainsFunc(service.Endpoints, replaces):
+		return LastEndpoint
+	}
+	return Protected
+}
+
+func (s *nodeSurvey) addTargets(service *plan.Backed, endpoint netip.Addr) {
+	for _, address := range service.Addresses {
+		if address.Is4() != endpoint.Is4() {
+			continue
+		}
+		for _, port := range service.Ports {
+			s.targets = append(s.targets, Target{Address: address, Port: port, Endpoint: endpoint})
+		}
+	}
+}

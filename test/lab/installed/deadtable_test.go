@@ -1,0 +1,155 @@
+package installed
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/netip"
+	"os"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+const dualStackConfiguration = `apiVersion: ccm-baremetal.io/v1alpha1
+kind: CloudConfig
+membership: {settle: 0s}
+pools:
+- addresses: [198.51.100.100-198.51.100.159, "2001:db8:51::1000/120"]
+`
+
+// The node that owns an address loses power, and takes the only API server along. So nobody
+// marks its pod, and only the nftables table can help.
+func TestTableAvoidsADeadNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		options lab.Options
+		promise promises.Promise[int]
+		soak    bool
+	}{
+		"OneOfThree": {lab.Options{Nodes: 3}, promises.DeadNodeWithTable, false},
+		"IPTables":   {lab.Options{Nodes: 3, ProxyMode: lab.IPTables}, promises.DeadNodeWithTable, true},
+	} {
+		if c.soak && !promises.Soak() {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			cluster := &tableCluster{cluster: newCluster(t, c.options)}
+			cluster.deploy(t, product.Options{Manifests: "datapath", Config: dualStackConfiguration})
+			cluster.runApplication(t)
+			cluster.waitReady(t)
+			cluster.loseNodeAndAPI(t, c.promise)
+		})
+	}
+}
+
+func (c *tableCluster) loseNodeAndAPI(t *testing.T, promise promises.Promise[int]) {
+	const watchFor = 20 * time.Second
+	moving := c.exposeBoth(t, "moving", "web", corev1.ServiceExternalTrafficPolicyCluster, nil)
+	staying := c.exposeBoth(t, "staying", "web", corev1.ServiceExternalTrafficPolicyCluster, nil)
+	all := slices.Concat(moving, staying)
+	for _, address := range all {
+		expect.Must(t, c.WaitSteady(expect.Bounded(t), urlOf(address)))
+	}
+	victim := c.owner(t, moving[0])
+	kept := slices.IndexFunc(all, func(a netip.Addr) bool { return c.owner(t, a) != victim })
+	if kept < 0 {
+		t.Fatalf("%s owns all addresses", victim)
+	}
+	judgeConnections := c.awaitResponses(t, all[kept])
+
+	var clients []*observe.Series
+	for _, address := range moving {
+		clients = append(clients, c.patientVisitors(address))
+		defer clients[len(clients)-1].Stop()
+	}
+	expect.Must(t, c.StopAPI())
+	fault := time.Now()
+	expect.Must(t, c.KillNode(expect.Bounded(t), victim))
+	time.Sleep(time.Until(fault.Add(watchFor)))
+	observe.StopAll(clients...)
+	for i, client := range clients {
+		attempts := client.Stop()
+		outage := attempts.Outage(fault)
+		bySeconds := map[int]int{}
+		for _, a := range attempts {
+			if bySeconds[int(a.Took/time.Second)]++; a.Err != nil {
+				t.Logf("after %.2f s: %v", a.Begin.Sub(fault).Seconds(), a.Err)
+			}
+		}
+		t.Logf("%s: %s. By the whole seconds that they took: %v", moving[i], outage, bySeconds)
+		if err := promise.Check(outage.Failed); err != nil {
+			t.Errorf("%s: %v", moving[i], err)
+		}
+	}
+	judgeConnections(fault)
+}
+
+// patientVisitors makes 50 requests a second, and waits ten seconds for each. The lab's own
+// client gives up after five.
+func (c *tableCluster) patientVisitors(address netip.Addr) *observe.Series {
+	client := c.HTTPClient(lab.Client)
+	client.Timeout = 10 * time.Second
+	return observe.Repeat(20*time.Millisecond, client.Timeout, func(context.Context) error {
+		response, err := client.Get(urlOf(address))
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(io.Discard, response.Body)
+		return errors.Join(err, response.Body.Close())
+	})
+}
+
+// awaitResponses opens connections that only wait. What it returns checks that those to the
+// dead pod were reset, not within 10 s of its death, and that the others still work.
+func (c *tableCluster) awaitResponses(t *testing.T, address netip.Addr) func(fault time.Time) {
+	const connections = 40 // one in ten million runs gives the dead pod none
+	resets, others := make(chan time.Time, connections), make(chan error, connections)
+	var interrupts []func(time.Time) error
+	for range connections {
+		conn := c.dialEcho(t, address)
+		expect.Must(t, conn.SetDeadline(time.Time{}))
+		interrupts = append(interrupts, conn.SetReadDeadline)
+		go func() {
+			switch _, err := conn.Read(make([]byte, 1)); {
+			case errors.Is(err, syscall.ECONNRESET):
+				resets <- time.Now()
+			case errors.Is(err, os.ErrDeadlineExceeded):
+				others <- echo(conn)
+			default:
+				others <- errors.Join(errors.New("it has ended without a reset"), err)
+			}
+		}()
+	}
+	return func(fault time.Time) {
+		for _, interrupt := range interrupts {
+			expect.Must(t, interrupt(fault.Add(promises.DeadNodeReset.Bound())))
+		}
+		var after []time.Duration
+		for range connections {
+			select {
+			case at := <-resets:
+				after = append(after, at.Sub(fault))
+			case err := <-others:
+				if err != nil {
+					t.Errorf("a connection that was not reset in time: %v", err)
+				}
+			}
+		}
+		if len(after) == 0 || len(after) == connections {
+			t.Fatalf("%d of %d connections were reset, want those of one pod", len(after), connections)
+		}
+		t.Logf("%d of %d connections were reset after %.1f to %.1f s", len(after), connections, slices.Min(after).Seconds(), slices.Max(after).Seconds())
+		if slices.Min(after) < 10*time.Second {
+			t.Error("a pause of less than 10 s would have cost connections")
+		}
+	}
+}
