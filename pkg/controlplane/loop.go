@@ -13,6 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/apiserver"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/local"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/controlplane/owner"
 )
 
@@ -39,11 +40,12 @@ type loop struct {
 	log       *slog.Logger
 	kicks     chan struct{}
 
-	self     owner.Machine
-	view     owner.View
-	history  owner.History
-	retreat  owner.Retreat
-	handOver owner.HandOver
+	self       owner.Machine
+	view       owner.View
+	history    owner.History
+	retreat    owner.Retreat
+	handOver   owner.HandOver
+	succession owner.Succession
 
 	started  time.Time
 	searched bool // for the holder, which only a new process does
@@ -87,6 +89,7 @@ func (l *loop) pass(ctx context.Context) {
 	case l.self.Term == 0:
 		l.self.Term, l.tookAt = l.view.NextTerm(), f.now
 	}
+	l.leaveDeadOwner(f)
 	absent := l.gossip.absent(l.view, f.nodes)
 	l.gossip.publish(member{Machine: l.self, links: linksOf(f.want)}, absent, f.nodes)
 	switch {
@@ -94,6 +97,22 @@ func (l *loop) pass(ctx context.Context) {
 		l.reportWaiting("looking for the machine that holds the address")
 	case !f.unprobed:
 		l.report(f, absent)
+	}
+}
+
+// leaveDeadOwner ends this machine's connections to an owner that has died. A watch of its
+// kubelet or kube-proxy is idle, and would stay blind until its next ping. By BGP a connection
+// may lead to any machine.
+func (l *loop) leaveDeadOwner(f *facts) {
+	led, died := l.succession.Step(f.now, l.self, l.view)
+	if !died || l.layer2 == nil {
+		return
+	}
+	l.log.Info("the owner has died, ending this machine's connections to it")
+	for _, address := range l.addresses {
+		if err := local.ResetIdleClients(address, led); err != nil {
+			l.log.Warn("cannot end the connections to the dead owner", "err", err)
+		}
 	}
 }
 

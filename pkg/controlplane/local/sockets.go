@@ -117,9 +117,21 @@ func (s socket) heardWithin(limit time.Duration) bool {
 // resetConnections ends the connections whose local end has the address. That
 // includes this machine's own clients, because it is their source too.
 func resetConnections(address netip.Addr) error {
-	all, err := sockets(connected, func(s socket) bool { return s.local.Addr() == address })
+	return destroy(address, connected, func(s socket) bool { return s.local.Addr() == address })
+}
+
+// ResetIdleClients ends this machine's connections to the address on another machine, unless
+// they have been answered since some time.
+func ResetIdleClients(address netip.Addr, since time.Time) error {
+	return destroy(address, established, func(s socket) bool {
+		return s.remote == address && s.local.Addr() != address && !s.heardWithin(time.Since(since))
+	})
+}
+
+func destroy(address netip.Addr, states uint32, wanted func(socket) bool) error {
+	all, err := sockets(states, wanted)
 	for _, s := range all {
-		_, err := diagRequest(nl.SOCK_DESTROY, unix.NLM_F_ACK, s.family, connected, s.id).Execute(unix.NETLINK_INET_DIAG, 0)
+		_, err := diagRequest(nl.SOCK_DESTROY, unix.NLM_F_ACK, s.family, states, s.id).Execute(unix.NETLINK_INET_DIAG, 0)
 		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPERM) { // other errors: it has ended meanwhile
 			return fmt.Errorf("reset connections to %s: %w; without CONFIG_INET_DIAG_DESTROY they time out", address, err)
 		}

@@ -1,0 +1,39 @@
+package controlplane
+
+import (
+	"errors"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A watch sends nothing, so without help it would wait for its next ping.
+func TestMachinesEndTheirIdleConnectionsToADeadOwner(t *testing.T) {
+	l, a, b, c := newLAN(t)
+	l.boot()
+	watches := slices.Concat(l.connect(b.Host, a), l.connect(c.Host, a))
+	direct, err := dial(c.Host, "tcp", hostPort("192.0.2.12", 6443))
+	c.Must(err)
+	defer direct.Close()
+	time.Sleep(time.Second) // they are idle
+
+	l.unplug(a.Host, "eth0")
+	died := time.Now()
+	for _, conn := range watches {
+		b.Must(conn.SetDeadline(died.Add(10 * time.Second)))
+		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNABORTED) {
+			t.Errorf("the connection from %s gets %v, want it aborted", conn.LocalAddr(), err)
+		}
+	}
+	t.Logf("all have ended after %.2f s", time.Since(died).Seconds())
+
+	next := l.agree(nil, b, c)
+	l.reaches(l.client, next)
+	fresh := slices.Concat(l.connect(b.Host, next), l.connect(c.Host, next))
+	time.Sleep(time.Second)
+	l.alive(fresh)
+	if _, err := direct.Write([]byte{0}); err != nil {
+		t.Errorf("a connection to another address: %v", err)
+	}
+}
