@@ -31,7 +31,10 @@ import (
 // A node ranks last on a link where two others no longer hear it.
 // The link with the narrowest subnet wins, and one with a wider subnet is no substitute.
 // A Service may ask that a terminating pod counts like a ready one.
-const Rules = 4
+//
+// With the fifth a drained node is no free node for a Service's other addresses, and the
+// home keeps an address that two nodes announce.
+const Rules = 5
 
 // Owner returns the candidate that announces address, and whether there is
 // one. The order of candidates does not matter; none may be listed twice, and

@@ -81,21 +81,25 @@ func (v *view) spread(group siblings, verdicts []Verdict) {
 	}
 	movable := slices.Concat(away, atHome)
 	for _, d := range movable {
-		d.giveWay(used)
+		d.giveWay(used, v.drained)
 	}
 	for _, d := range movable {
 		d.orderSuccessors(used)
 	}
 }
 
+// drained tells whether a node is giving its addresses away. Its homes change before its
+// announcer says that it drains, so it looks free for a moment.
+func (v *view) drained(node string) bool { return v.rules >= 5 && v.nodes[v.index(node)].asked }
+
 // giveWay puts a free node first if the first candidate has a sibling too. It
 // keeps used, the number of siblings by node, up to date.
-func (v *Verdict) giveWay(used map[string]int) {
+func (v *Verdict) giveWay(used map[string]int, drained func(node string) bool) {
 	if used[v.Candidates[0]] == 1 {
 		return
 	}
 	equal := v.Candidates[:min(len(v.Candidates), len(v.selection.classes[0].names))]
-	if i := slices.IndexFunc(equal, func(node string) bool { return used[node] == 0 }); i >= 0 {
+	if i := slices.IndexFunc(equal, func(node string) bool { return used[node] == 0 && !drained(node) }); i >= 0 {
 		used[equal[0]]--
 		used[equal[i]]++
 		promote(equal, equal[i])

@@ -62,22 +62,26 @@ func naiveSpread(s Snapshot, verdicts []Verdict) {
 				}
 			}
 			if naiveSpreads(s) && svc.Allocated && !svc.Deleting && len(group) > 1 {
-				naiveSeparate(group, done)
+				naiveSeparate(s, group, done)
 			}
 		}
 	}
 }
 
-func naiveSeparate(group []*Verdict, done map[netip.Addr]bool) {
+func naiveSeparate(s Snapshot, group []*Verdict, done map[netip.Addr]bool) {
 	group = slices.DeleteFunc(group, func(v *Verdict) bool { return len(v.Candidates) == 0 })
 	free := func(v *Verdict, node string) bool {
 		return !slices.ContainsFunc(group, func(other *Verdict) bool { return other != v && other.Candidates[0] == node })
+	}
+	takes := func(v *Verdict, node string) bool {
+		drained := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == node && n.Drains(s.Config) })
+		return free(v, node) && (node == v.Candidates[0] || !drained || naiveRules(s) < 5)
 	}
 	movable := slices.DeleteFunc(slices.Clone(group), func(v *Verdict) bool { return done[v.Address] })
 	slices.SortStableFunc(movable, func(a, b *Verdict) int { return trueFirst(a.Candidates[0] != a.Home, b.Candidates[0] != b.Home) })
 	for _, v := range movable {
 		c := v.Candidates
-		if i := slices.IndexFunc(c, func(node string) bool { return free(v, node) && naiveCompare(v, node, c[0]) == 0 }); i > 0 {
+		if i := slices.IndexFunc(c, func(node string) bool { return takes(v, node) && naiveCompare(v, node, c[0]) == 0 }); i > 0 {
 			v.Candidates = slices.Concat(c[i:i+1], c[:i], c[i+1:])
 		}
 	}
