@@ -33,7 +33,7 @@ type broadcastCheck struct {
 // and returns when to look again, zero for never.
 func (s *Speaker) checkBroadcasts(now time.Time, l *link) time.Time {
 	e := &l.broadcastCheck
-	if !l.Up || !l.arp.open() {
+	if !l.HasCarrier() || !l.arp.open() {
 		e.close()
 		return time.Time{}
 	}

@@ -10,11 +10,14 @@ import (
 )
 
 const (
-	// handOverTime is how long a former owner answers at most while it does not
-	// hear the new one. That one announces its addresses one after the other, so
-	// each address that is lost at the same time adds handOverPerClaim.
+	// handOverTime is how long a former owner answers while it does not hear the new
+	// one, unless that one is plan.Pending. It announces its addresses one after the other,
+	// so each address that is lost at the same time adds handOverPerClaim.
 	handOverTime     = 2 * time.Second
 	handOverPerClaim = time.Second / framesPerSecond
+
+	// pendingProbeEvery is how often a former owner probes for a successor that is overdue.
+	pendingProbeEvery = time.Second
 )
 
 // claim is one address on one link. Its phases are in phase.go. The loop owns
@@ -82,8 +85,10 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 		c.start(now, owner)
 	case handingOver:
 		c.step(now, regained)
-	case c.doubtIsOver(from):
+	case c.doubtIsOver():
 		c.step(now, doubtEnded)
+	case c.holderReturned(from):
+		c.step(now, holderChanged)
 	case from.Returns != to.Returns:
 		c.once(now)
 	case from.Layer2.GratuitousRefresh != to.Layer2.GratuitousRefresh && c.refreshing():
@@ -114,8 +119,18 @@ func (c *claim) yield(now, by time.Time) {
 	}
 }
 
+// handingOver reports whether the claim still has to answer for its successor. One that
+// is overdue gets a probe, because its announcements may have been lost.
+func (c *claim) handingOver(now time.Time) bool {
+	if c.in(yielding) && !now.Before(c.yieldBy) && c.want.Successor == plan.Pending {
+		c.yieldBy = now.Add(pendingProbeEvery)
+		c.link.sendUnscheduled(now, c, probe)
+	}
+	return c.in(yielding) && now.Before(c.yieldBy)
+}
+
 // take records that the claim announces from now on.
-func (c *claim) take(now time.Time) { c.doubt, c.taken = doubt{}, now }
+func (c *claim) take(now time.Time) { c.doubt, c.taken, c.dispute.answers = doubt{}, now, 0 }
 
 // startAnnouncing sends the rounds of a new owner, unless clients know the MAC
 // already. A probe for conflicts comes first for a new address, and last for one

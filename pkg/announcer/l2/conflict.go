@@ -58,13 +58,17 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 		c.step(now, winnerHeard) // it answers a probe, or the reader did not know its MAC
 	}
 	if g.announced && by.node != "" {
-		if c.contend(now, s.ahead(c, by.node)) {
+		if c.contend(now, s.precedence(c, by.node)) {
 			c.step(now, disputeLost)
 			return
 		}
 		c.repeat(now)
 	}
 	if c.want.Yield {
+		return
+	}
+	if !g.announced && c.isRival(by) {
+		c.meetRival(now, by, s.precedence(c, by.node))
 		return
 	}
 	if c.in(checking...) && c.defersTo(by) {
@@ -159,7 +163,7 @@ func (s *Speaker) expireClaimants(now time.Time, c *claim) {
 		s.kick()
 	}
 	if len(c.claimants) == 0 && !c.defersToAnyone() {
-		c.step(now, holderGone)
+		c.step(now, holderChanged)
 	}
 }
 

@@ -16,7 +16,8 @@ import (
 //  3. a node that sees too few members and ranks first;
 //  4. a node that sees enough members and ranks second.
 //
-// A node that sees enough members and ranks first never gives way.
+// The home of the address ranks first, and otherwise the hash decides. Two nodes may
+// each take themselves for the home, so a home that is second by the hash gives way last.
 
 const (
 	// gossipDelay is how long another node may announce on outdated gossip: it
@@ -34,12 +35,13 @@ type dispute struct {
 	heard    time.Time // when it last did
 	repeated time.Time // when the reply to it was sent, or is due
 	defended time.Time // when this node last announced because of a conflict
+	answers  int       // of rivals to the patrol's probes, since the claim was taken
 }
 
 // contend records that another member has announced the address, and reports
-// whether this node must give way. ahead means that this node ranks first.
-func (c *claim) contend(now time.Time, ahead bool) (givesWay bool) {
-	d := &c.dispute
+// whether this node must give way.
+func (c *claim) contend(now time.Time, p precedence) (givesWay bool) {
+	d, ahead := &c.dispute, p != behind
 	if now.Sub(d.heard) > disputeEnds {
 		d.since = now
 	}
@@ -54,7 +56,8 @@ func (c *claim) contend(now time.Time, ahead bool) (givesWay bool) {
 	case c.want.Ask:
 		return c.spoke.After(d.since) && now.Sub(c.spoke) >= gossipDelay
 	}
-	return !ahead && now.Sub(d.since) >= defendInterval
+	lasted := now.Sub(d.since)
+	return p == behind && lasted >= defendInterval || p == aheadAsHome && lasted >= 3*defendInterval
 }
 
 // giveWay leaves the address to any station that answers for it, and takes it back
@@ -96,8 +99,23 @@ func (c *claim) recheck(now time.Time) {
 	}
 }
 
-// ahead reports whether this node ranks before another one for an address.
-func (s *Speaker) ahead(c *claim, node string) bool {
-	first, _ := election.Owner([]string{s.self, node}, c.address)
-	return first == s.self
+// precedence is how this node ranks against another one that has the same address.
+type precedence uint8
+
+const (
+	behind      precedence = iota
+	aheadAsHome            // but behind by the hash
+	aheadByHash
+)
+
+func (s *Speaker) precedence(c *claim, node string) precedence {
+	switch first, _ := election.Owner([]string{s.self, node}, c.address); {
+	case c.want.Home == node:
+		return behind
+	case first == s.self:
+		return aheadByHash
+	case c.want.Home != "" && c.want.Home == s.self:
+		return aheadAsHome
+	}
+	return behind
 }

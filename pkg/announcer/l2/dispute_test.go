@@ -299,10 +299,15 @@ func TestOwnerInDoubtTakesOverFromASuccessorThatReturns(t *testing.T) {
 			{"the successor is not lost yet", []string{successor.name}, false},
 			{"it is lost", nil, false},
 			{"another node returns", []string{"n9"}, false},
-			{"the successor returns", []string{"n9", successor.name}, true},
+			{"the successor returns, and keeps the address", []string{"n9", successor.name}, false},
+			{"it is lost again", nil, false},
+			{"it returns, and hands over", []string{successor.name}, true},
 		} {
-			owner.want.Members = step.members
+			if owner.want.Members = step.members; step.answers {
+				successor.yields(t)
+			}
 			owner.claims(t, true)
+			d.pass(probeWait + probeGap)
 			if answers := len(owner.s.Answering()) > 0; answers != step.answers {
 				t.Errorf("%s: the owner answers: %t", step.what, answers)
 			}

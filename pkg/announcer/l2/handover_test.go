@@ -257,3 +257,33 @@ func addressesFrom(a netip.Addr, n int) []netip.Addr {
 	}
 	return out
 }
+
+func TestLoserAnswersWhileItsSuccessorIsPending(t *testing.T) {
+	for how, end := range map[string]func(*bench, plan.Announcement){
+		"on the wire": func(b *bench, _ plan.Announcement) { b.net.deliver(1, announcementOf(vip, winnerMAC, request)) },
+		"by gossip": func(b *bench, a plan.Announcement) {
+			a.Successor = plan.TakenOver
+			b.set(a)
+			b.after(pendingProbeEvery)
+		},
+	} {
+		inBubble(t, func(b *bench) {
+			b.set(own(vip, eth(1)))
+			b.after(time.Minute)
+			a := yielded(own(vip, eth(1)))
+			a.Successor = plan.Pending
+			b.set(a)
+			b.net.take(1)
+			b.after(12 * time.Second)
+			if got := b.announced(1); len(got) != 10 || !strings.Contains(got[9], "probe") {
+				t.Errorf("sent %q, want a probe in each second after the first two", got)
+			}
+			if !b.answers(1, vip) {
+				t.Error("silent before the successor has taken over")
+			}
+			if end(b, a); b.answers(1, vip) {
+				t.Errorf("answers after the successor has taken over %s", how)
+			}
+		})
+	}
+}

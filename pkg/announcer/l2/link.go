@@ -21,6 +21,7 @@ type link struct {
 	mac            mac
 	arp, ndp       *responder
 	broadcastCheck broadcastCheck
+	patrol         patrol
 
 	schedule schedule
 	limiter  *rate.Limiter
@@ -56,7 +57,7 @@ func (l *link) responder(a netip.Addr) *responder {
 // follow takes over what a link has become. A link that came up, failed over or has
 // another address may have neighbours who know nothing of it.
 func (l *link) follow(now time.Time, to plan.Link, address mac) {
-	up, moved := to.Up && (!l.Up || to.Failovers != l.Failovers), address != l.mac
+	up, moved := to.HasCarrier() && (!l.HasCarrier() || to.Failovers != l.Failovers), address != l.mac
 	l.Link, l.mac = to, address
 	for _, r := range l.responders() {
 		if up || moved {
@@ -87,7 +88,7 @@ func (l *link) raise(now time.Time) {
 // serve sends what is due, as fast as the pace allows, and returns when there
 // will be more to do, zero for never.
 func (l *link) serve(now time.Time) time.Time {
-	if !l.Up {
+	if !l.HasCarrier() {
 		return time.Time{}
 	}
 	l.again(now)
@@ -133,10 +134,15 @@ func (l *link) advance(now time.Time, c *claim) {
 
 // send sends one frame about a claim.
 func (l *link) send(c *claim, k kind) error {
-	r, sender := l.responder(c.address), c.target(l.mac)
 	if k == probe {
-		sender = l.mac // the answer is for this node
+		return l.sendAs(l.mac, c, k) // the answer is for this node
 	}
+	return l.sendAs(c.target(l.mac), c, k)
+}
+
+// sendAs sends one frame about a claim that names sender as the address's MAC.
+func (l *link) sendAs(sender mac, c *claim, k kind) error {
+	r := l.responder(c.address)
 	if err := r.send(sentFrom(l.mac, r.protocol.frame(k, sender, c.address))); err != nil {
 		r.stats.unsent.Add(1)
 		return err
@@ -173,7 +179,7 @@ func (l *link) yield(now time.Time, claims []*claim) {
 // returns those claims and the time when the next is overdue.
 func (l *link) handedOver(now time.Time) (ended []*claim, wake time.Time) {
 	for c := range l.yielding {
-		if c.in(yielding) && now.Before(c.yieldBy) {
+		if c.handingOver(now) {
 			wake = earliest(wake, c.yieldBy)
 			continue
 		}

@@ -58,9 +58,10 @@ func (s *Speaker) turn(now time.Time) time.Time {
 			if err := s.reconcileSocket(now, l, r); err != nil {
 				s.log.Warn("link setup failed, will retry", "link", l.Name, "err", err)
 			}
-			wake = earliest(wake, r.wake(l.Up))
+			wake = earliest(wake, r.wake(l.HasCarrier()))
 		}
 		wake = earliest(wake, l.serve(now))
+		wake = earliest(wake, l.patrol.step(now, l))
 		wake = earliest(wake, s.checkBroadcasts(now, l))
 	}
 	return earliest(wake, s.notifyTaken(now))
@@ -107,7 +108,7 @@ func (s *Speaker) reconcileSocket(now time.Time, l *link, r *responder) error {
 	switch {
 	case len(r.claims) == 0:
 		r.stop()
-	case l.Up && r.due(now):
+	case l.HasCarrier() && r.due(now):
 		err = s.restart(now, l, r)
 	case r.changed && len(l.yielding) == 0:
 		err = r.sync(now, l, s.owns)

@@ -24,18 +24,18 @@ const (
 type event uint8
 
 const (
-	started      event = iota // the socket is open, or the MAC to answer with has changed
-	answered                  // a station that takes precedence has answered a probe
-	unanswered                // the probes have timed out
-	probeSpoiled              // the link came up, or an answer was lost
-	reprobeDue                // it is time to check on the holder
-	holderGone                // the holder's conflict has expired
-	doubtEnded                // the reason to probe or to defer is gone
-	disputeLost               // another member announces too, and this node gives way
-	lost                      // the plan names another owner
-	winnerHeard               // a member has announced the address, or answered for it
-	regained                  // the plan names this node again
-	removed                   // the address is not wanted, or its hand-over is finished
+	started       event = iota // the socket is open, or the MAC to answer with has changed
+	answered                   // a station that takes precedence has answered a probe
+	unanswered                 // the probes have timed out
+	probeSpoiled               // the link came up, or an answer was lost
+	reprobeDue                 // it is time to check on the holder
+	holderChanged              // the holder's conflict has expired, or it has become a member
+	doubtEnded                 // the reason to probe or to defer is gone
+	disputeLost                // another member announces too, and this node gives way
+	lost                       // the plan names another owner
+	winnerHeard                // a member has announced the address, or answered for it
+	regained                   // the plan names this node again
+	removed                    // the address is not wanted, or its hand-over is finished
 )
 
 // transition is one row of the state table.
@@ -61,7 +61,7 @@ var transitions = []transition{
 	{from: checking, on: answered, to: deferred, then: (*claim).awaitReprobe},
 	{from: checking, on: probeSpoiled, to: probing, then: (*claim).startProbes},
 	{from: []phase{deferred}, on: reprobeDue, to: reprobing, then: (*claim).startReprobes},
-	{from: []phase{deferred, reprobing}, on: holderGone, to: probing, then: (*claim).startProbes},
+	{from: []phase{deferred, reprobing}, on: holderChanged, to: probing, then: (*claim).startProbes},
 	{from: []phase{probing, deferred, reprobing}, on: doubtEnded, to: announcing, then: (*claim).takeBack},
 	{from: []phase{announcing}, on: disputeLost, to: probing, then: (*claim).giveWay},
 	{from: []phase{announcing}, on: lost, to: yielding, then: (*claim).stopSending},

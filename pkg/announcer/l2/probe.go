@@ -57,17 +57,16 @@ func (c *claim) refuses() bool { return c.doubt.first && c.detection() == config
 // kernel answers by mistake.
 func (c *claim) defersTo(by holder) bool { return c.defersToAnyone() || c.refuses() && by.node == "" }
 
-// doubtIsOver reports whether a withheld claim may announce now that c.want has
-// replaced before.
-func (c *claim) doubtIsOver(before plan.Announcement) bool {
+// doubtIsOver reports whether a withheld claim may announce now.
+func (c *claim) doubtIsOver() bool {
 	if c.in(probing) {
 		return !c.mustProbe()
 	}
-	return c.in(deferred, reprobing) && (!c.defersTo(c.doubt.holder) || c.holderReturned(before))
+	return c.in(deferred, reprobing) && !c.defersTo(c.doubt.holder)
 }
 
 // holderReturned reports whether the holder has become a member since the
-// announcement before. It then waits to hear this node announce.
+// announcement before. If it hands the address over, it answers probes no more.
 func (c *claim) holderReturned(before plan.Announcement) bool {
 	node := c.doubt.holder.node
 	return node != "" && before.Ask && slices.Contains(c.want.Members, node) && !slices.Contains(before.Members, node)

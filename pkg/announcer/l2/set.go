@@ -110,6 +110,7 @@ func (s *Speaker) adopt(now time.Time, targets map[int]*wanted) {
 			s.links[index] = l
 		}
 		l.follow(now, w.link, w.mac)
+		l.patrol.needed = false
 		for address, a := range w.claims {
 			l.adopt(now, address, a)
 		}
@@ -124,6 +125,7 @@ func (s *Speaker) adopt(now time.Time, targets map[int]*wanted) {
 func (l *link) adopt(now time.Time, address netip.Addr, a *plan.Announcement) {
 	r := l.responder(address)
 	c := r.claims[address]
+	l.patrol.needed = l.patrol.needed || patrolled(a)
 	switch {
 	case c == nil && !a.Yield:
 		r.claims[address] = newClaim(l, address, *a)

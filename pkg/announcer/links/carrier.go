@@ -25,7 +25,7 @@ type carrier struct {
 }
 
 // settle takes a reading of all links, of which some were down since the one
-// before, if only for a moment. It sets down in it what has not been up again
+// before, if only for a moment. It marks as Recovering what has not been up again
 // for long enough, and returns when the next of these will have been, zero for
 // never. A link that is up when it is first seen counts at once.
 func (c carriers) settle(t *Table, dropped map[int]bool, now time.Time) time.Time {
@@ -36,7 +36,7 @@ func (c carriers) settle(t *Table, dropped map[int]bool, now time.Time) time.Tim
 		present[l.Index] = true
 		state := c[l.Index].next(l.Up, dropped[l.Index], now)
 		c[l.Index] = state
-		l.Up = l.Up && !state.lost
+		l.Up, l.Recovering = l.Up && !state.lost, l.Up && state.lost
 		if due := state.back.Add(linkReturn); state.lost && !state.back.IsZero() && (wake.IsZero() || due.Before(wake)) {
 			wake = due
 		}

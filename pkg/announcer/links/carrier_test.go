@@ -16,15 +16,15 @@ import (
 
 // A story of one link, a word for each second: what a reading finds (up, down,
 // gone), with ! if a message told that it was down in between. Below it what
-// counts.
+// counts; "back" is Recovering.
 func TestCarrierCountsAfterAWhile(t *testing.T) {
 	for name, story := range map[string][2]string{
 		"up at the start":                  {"up up up", "up up up"},
 		"down at the start":                {"down down up up", "down down up up"},
-		"lost and back":                    {"up down up up up up up up up", "up down down down down down down up up"},
-		"lost and back for a moment":       {"up down up up down up up up up up up", "up down down down down down down down down down up"},
-		"a flap that no reading has found": {"up up! up up up up up up", "up down down down down down up up"},
-		"a flap while it is waited for":    {"up down up up up! up up up up up", "up down down down down down down down down up"},
+		"lost and back":                    {"up down up up up up up up up", "up down back back back back back up up"},
+		"lost and back for a moment":       {"up down up up down up up up up up up", "up down back back down back back back back back up"},
+		"a flap that no reading has found": {"up up! up up up up up up", "up back back back back back up up"},
+		"a flap while it is waited for":    {"up down up up up! up up up up up", "up down back back back back back back back up"},
 		"made, and reported before it is up": {
 			"down up! up up", "down up up up"},
 		"first seen after it was set up": {"gone up! up", "gone up up"},
@@ -41,7 +41,7 @@ func TestCarrierCountsAfterAWhile(t *testing.T) {
 				}
 				wake := c.settle(table, map[int]bool{7: told}, now)
 				got = append(got, said(table))
-				if waits := got[len(got)-1] == "down" && state == "up"; waits == wake.IsZero() {
+				if waits := got[len(got)-1] == "back"; waits == wake.IsZero() {
 					t.Errorf("at %s: to be looked at again at %s", now.Sub(time.Unix(0, 0)), wake)
 				}
 				now = now.Add(time.Second)
@@ -62,6 +62,8 @@ func said(table *Table) string {
 		return "gone"
 	case table.Links[0].Up:
 		return "up"
+	case table.Links[0].Recovering:
+		return "back"
 	}
 	return "down"
 }
@@ -118,29 +120,32 @@ func FuzzLinkMessage(f *testing.F) {
 // Nobody tells when the five seconds are over.
 func TestReturningLinkCountsWithoutAnEvent(t *testing.T) {
 	withLinks(t, func(t *testing.T, k *fakeKernel, l *Watcher, _ *journal, kicks *atomic.Int64) {
-		up := func() bool {
+		state := func() string {
 			table, err := l.Table()
-			return err == nil && table.Links[0].Up
+			if err != nil {
+				t.Fatal(err)
+			}
+			return said(table)
 		}
 		steps := []struct {
 			down bool
 			wait time.Duration
-			want bool
+			want string
 		}{
-			{false, time.Second, true},
-			{true, time.Second, false},
-			{false, linkReturn - 100*time.Millisecond, false},
-			{false, 200 * time.Millisecond, true},
+			{false, time.Second, "up"},
+			{true, time.Second, "down"},
+			{false, linkReturn - 100*time.Millisecond, "back"},
+			{false, 200 * time.Millisecond, "up"},
 		}
 		for i, s := range steps {
 			k.carrier(!s.down)
 			time.Sleep(s.wait)
 			synctest.Wait()
-			if up() != s.want {
-				t.Errorf("step %d: up %v, want %v", i, up(), s.want)
+			if state() != s.want {
+				t.Errorf("step %d: the link is %s, want %s", i, state(), s.want)
 			}
 		}
-		if n := kicks.Load(); n != 3 {
+		if n := kicks.Load(); n != 4 {
 			t.Errorf("%d kicks, want one for each change", n)
 		}
 		before := k.count(&k.readings)

@@ -42,7 +42,7 @@ const (
 // Watcher follows this node's links, their addresses and routes. It does not
 // poll: the kernel tells when something has changed, and then everything is
 // read anew, so that no message can be missed or misread. A link that has lost
-// its carrier is down at once, and up again when it has had it for 5 s.
+// its carrier is down at once, and Recovering until it has had it again for 5 s.
 type Watcher struct {
 	kick      func()
 	log       *slog.Logger

@@ -43,6 +43,8 @@ func TestMetadataRoundTrip(t *testing.T) {
 		{passive: true, rules: 1, life: 0xfeedfacefeedface, counter: 3, seq: 12, linksSeq: 4},
 		{draining: true, leaving: true, rules: maxRules, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1},
 		{watches: true, restarting: true, echoAddress: netip.MustParseAddr("2001:db8::7")},
+		{claims: 1<<64 - 1},
+		{claims: 1, silence: time.Second},
 		{settling: true, noSession: true, config: "0123456789ab", keys: "abcd"},
 		{
 			stale: true, noAPI: true, established: true, life: 1<<64 - 1, counter: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1,

@@ -41,6 +41,7 @@ const (
 	flagWatches   byte = 1
 	flagSilence   byte = 1 << 1 // that field follows the address for echo requests
 	flagNoSession byte = 1 << 2
+	flagClaims    byte = 1 << 3 // that field follows the silence
 	flagKeeping   byte = 1 << 4
 	flagEnding    byte = 1 << 7
 )
@@ -78,6 +79,7 @@ type metadata struct {
 	echoAddress netip.Addr // where it wants echo requests; invalid: where it gossips
 
 	silence time.Duration // how long its bond may take to fail over, in whole milliseconds
+	claims  plan.Digest   // see plan.Member
 }
 
 // encode returns the metadata as it travels.
@@ -98,6 +100,9 @@ func (d metadata) encode() []byte {
 	if d.silence > 0 {
 		b = binary.AppendUvarint(b, uint64(d.silence.Milliseconds()))
 	}
+	if d.claims != 0 {
+		b = binary.BigEndian.AppendUint64(b, uint64(d.claims))
+	}
 	return b
 }
 
@@ -109,7 +114,7 @@ func (d metadata) flags() byte {
 
 func (d metadata) moreFlags() byte {
 	return flag(d.watches, flagWatches) | flag(d.silence > 0, flagSilence) | flag(d.noSession, flagNoSession) |
-		flag(d.keeping, flagKeeping) | flag(d.ending, flagEnding)
+		flag(d.claims != 0, flagClaims) | flag(d.keeping, flagKeeping) | flag(d.ending, flagEnding)
 }
 
 // active tells whether the announcer answers for its addresses.
@@ -158,6 +163,9 @@ func decodeMetadata(b []byte) (metadata, error) {
 		if more&flagSilence != 0 {
 			d.silence = time.Duration(min(r.uvarint(), uint64(maxSilence.Milliseconds()))) * time.Millisecond
 		}
+		if more&flagClaims != 0 {
+			d.claims = plan.Digest(r.uint64())
+		}
 	}
 	if err := r.err(); err != nil {
 		return metadata{}, err
@@ -188,6 +196,6 @@ func (d metadata) standing() plan.Standing {
 func (d metadata) member(name string, links []plan.Link) plan.Member {
 	return plan.Member{
 		Name: name, Rules: d.rules, Passive: d.passive, Draining: d.draining, Stopped: d.restarting, Ending: d.ending,
-		Standing: d.standing(), Config: d.config, Links: links, Silence: d.silence,
+		Standing: d.standing(), Config: d.config, Links: links, Silence: d.silence, Claims: d.claims,
 	}
 }

@@ -44,6 +44,8 @@ type State struct {
 	// with a default route, then those with the lowest index; of more than 32
 	// prefixes of a link, the widest. View shows what was told.
 	Links []plan.Link
+
+	Claims plan.Digest // see plan.Member
 }
 
 // self is this announcer's own record.
@@ -80,7 +82,7 @@ func (s *step) publish(state State) {
 	next.restarting, next.echoAddress = state.Restarting, state.EchoAddress
 	next.settling, next.stale, next.noAPI = state.Settling, state.Stale, state.NoAPI
 	next.established, next.config, next.unfit = state.Established, state.Config, string(state.Unfit)
-	next.keeping, next.noSession = state.Keeping, state.NoSession
+	next.keeping, next.noSession, next.claims = state.Keeping, state.NoSession, state.Claims
 	if state.Deaths < s.self.deaths {
 		next.settling, next.keeping = true, false // the state is older than the last death notice
 	}

@@ -24,12 +24,14 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 			}
 		}
 	}
+	successions := successions(verdicts, s.Members)
+	homesDecide := min(rulesOf(s.Members), rulesOf(s.Departed)) >= 5 // the rival is no member
 	for _, v := range verdicts {
 		if v.Owner == "" || len(v.Links) == 0 {
 			continue
 		}
 		answers := v.Answerer() == s.Node
-		out = append(out, Announcement{
+		a := Announcement{
 			Address:   v.Address,
 			Links:     v.Links,
 			Yield:     !answers,
@@ -40,7 +42,14 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 			Members:   members,
 			Peers:     peers,
 			Layer2:    v.Layer2,
-		})
+		}
+		if !answers {
+			a.Successor = successions[v.Answerer()]
+		}
+		if homesDecide {
+			a.Home = v.Home
+		}
+		out = append(out, a)
 	}
 	return out
 }

@@ -78,6 +78,12 @@ func change(was, is Verdict) (Change, bool) {
 // down tells whether the owner cannot be heard, nor could anybody else.
 func (v Verdict) down() bool { return v.Behind[v.Owner] == LinkDown }
 
+// LostByNetwork tells whether a node is not the owner for a reason that an outage of the
+// network can explain.
+func (v Verdict) LostByNetwork(node string) bool {
+	return v.Owner != node && slices.Contains([]Reason{NoAnnouncer, LinkDown, NoQuorum, Stale}, v.whyNot(node))
+}
+
 // whyNot says why a node is not the owner. A node that is neither candidate
 // nor excluded is not known at all any more.
 func (v Verdict) whyNot(node string) Reason {

@@ -148,6 +148,9 @@ type Member struct {
 
 	// Silence is how much longer than others it may be silent, because of its bond.
 	Silence time.Duration `json:",omitzero"`
+
+	// Claims says which addresses it announces. It does not count in the election.
+	Claims Digest `json:"-"`
 }
 
 // NoAPIAfter is how long the API server must be away before a node says so. A watch that
@@ -190,6 +193,10 @@ type Link struct {
 	Default  bool           // has a default route
 	Metric   int            // the lowest metric of its routes
 
+	// Recovering: it has its carrier again, but is not Up yet. It passes frames, and ranks
+	// as a link that is down. This is false on the links of other nodes.
+	Recovering bool `json:",omitempty"`
+
 	// PortMACs are the other MACs of its bond's ports. In some modes they send for it.
 	PortMACs []string `json:",omitempty"`
 
@@ -204,6 +211,9 @@ type Link struct {
 
 	Findings
 }
+
+// HasCarrier tells whether the link passes frames, whatever its rank.
+func (l Link) HasCarrier() bool { return l.Up || l.Recovering }
 
 // Verdict is the decision about one address. Verdicts share memory: whoever
 // gets one must not change it.
@@ -241,7 +251,7 @@ type Verdict struct {
 	Weights   map[string]int `json:"-"` // of the preferred candidates
 
 	// Links are this node's links for it, sorted by name. There are none if
-	// this node can serve none of the Services: no link is up (an owner has
+	// this node can serve none of the Services: no link has a carrier (an owner has
 	// those that are down: it is the owner because no candidate has one that is
 	// up), no endpoint is here (policy Local), its announcer is passive, or the
 	// address may not be announced. Ranking, labels, taints and selectors do not count: whoever
@@ -372,9 +382,16 @@ type Announcement struct {
 	Links   []Link // at least one, on this node
 
 	// Yield: another node owns the address now. A speaker that answers for it
-	// goes on until it has seen the new owner's announcement (2 s at most),
-	// and one that does not answers nothing.
+	// goes on until it has seen the new owner's announcement, and one that
+	// does not answers nothing.
 	Yield bool
+
+	// Successor comes with Yield. Unless it is Pending, the speaker stops after 2 s.
+	Successor Succession `json:",omitempty"`
+
+	// Home is the node that keeps the address if two announce it. If it is empty, or
+	// names neither, the hash decides.
+	Home string `json:",omitempty"`
 
 	// OwnerMACs is set if this node stands in for the owner. It has the MAC to
 	// answer with, by the name of the link.
@@ -388,7 +405,7 @@ type Announcement struct {
 	Returns int
 
 	// Members names the live members while Ask is set. An address that was left to
-	// a node is taken when that node returns as one of them: it hands over.
+	// a node is probed for at once when that node returns as one of them.
 	Members []string
 
 	// First: nobody of ours has announced the address before, so a speaker

@@ -66,12 +66,18 @@ type linkChoice struct {
 	offSubnet bool
 }
 
-// up returns the links that are up.
+// up returns the links that have a carrier.
 func (p linkChoice) up() []Link {
-	if len(p.links) > 0 && !p.links[0].Up {
-		return nil
+	if len(p.links) == 0 || p.links[0].Up {
+		return p.links
 	}
-	return p.links
+	var links []Link
+	for _, l := range p.links {
+		if l.Recovering {
+			links = append(links, l)
+		}
+	}
+	return links
 }
 
 // advertisementsOf returns those that any of the demands matches, ascending.

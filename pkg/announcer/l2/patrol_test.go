@@ -1,0 +1,109 @@
+package l2
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// apart makes both nodes own the address while no frame passes between them.
+func (d rivals) apart(t *testing.T, inDoubt ...*disputant) {
+	t.Helper()
+	for _, x := range d {
+		x.want.Members = []string{x.name}
+		x.claims(t, slices.Contains(inDoubt, x))
+	}
+	time.Sleep(10 * time.Second)
+	for _, x := range d {
+		x.net.take(x.link.Index)
+	}
+}
+
+func TestOwnersFindEachOtherAfterAHeal(t *testing.T) {
+	for _, c := range []struct {
+		what                                   string
+		secondDoubts, secondIsHome, firstStays bool
+	}{
+		{"both are in doubt", true, false, true},
+		{"both are in doubt, and the second is the home", true, true, false},
+		{"only the first is in doubt", false, false, false},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newRivals(2)
+				defer d.close()
+				first, second := d.ranked()
+				inDoubt, want := []*disputant{first}, second
+				if c.secondDoubts {
+					inDoubt = d
+				}
+				if c.secondIsHome {
+					first.want.Home, second.want.Home = second.name, second.name
+				}
+				if c.firstStays {
+					want = first
+				}
+				d.apart(t, inDoubt...)
+				if d.pass(1600 * time.Millisecond); d.owners() != want.name+" " {
+					t.Errorf("answered by %s, want %s", d.owners(), want.name)
+				}
+			})
+		})
+	}
+}
+
+func TestOwnerThatGivesWayToARivalRedirectsItsClients(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		a := own(vip, eth(1))
+		a.Ask, a.Members, a.Home, a.Peers = true, []string{"n1"}, "n2", map[string]string{winnerMAC.String(): "n2"}
+		b.set(a)
+		b.after(10 * time.Second)
+		b.net.take(1)
+		b.net.deliver(1, arpPacket{dst: ourMAC, src: winnerMAC, operation: arpReply, senderMAC: winnerMAC, senderIP: vip, targetMAC: ourMAC, targetIP: clientIP}.appendTo(nil))
+		synctest.Wait()
+		if p := mustARP(t, b.net.take(1)[0].frame); p.senderMAC != winnerMAC || p.senderIP != vip || p.src != ourMAC || p.dst != broadcast {
+			t.Errorf("sent %+v, want an announcement of the rival's MAC", p)
+		}
+	})
+}
+
+func TestPatrolSendsOnlyProbesAndBoundsThem(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		var want []plan.Announcement
+		for _, address := range addressesFrom(addr("198.18.0.0"), 300) {
+			a := own(address, eth(1))
+			a.Ask, a.Members = true, []string{"n1"}
+			want = append(want, a)
+		}
+		b.set(want...)
+		b.after(45 * time.Second)
+		b.net.take(1)
+		b.after(3 * time.Second)
+		sent := b.announced(1)
+		if len(sent) != 300 || slices.ContainsFunc(sent, func(s string) bool { return !strings.Contains(s, "probe") }) {
+			t.Errorf("sent %d frames in 3 s, want 300 probes", len(sent))
+		}
+	})
+}
+
+func TestHomeKeepsADisputedAddress(t *testing.T) {
+	for _, agree := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newRivals(2)
+			defer d.close()
+			first, second := d.ranked()
+			first.want.Home, second.want.Home = second.name, second.name
+			want, within := second, 20*time.Second
+			if !agree { // each takes itself for the home
+				first.want.Home, want, within = first.name, first, 40*time.Second
+			}
+			if d.dispute(t, within); d.owners() != want.name+" " {
+				t.Errorf("they agree on the home: %t; answered by %s, want %s", agree, d.owners(), want.name)
+			}
+		})
+	}
+}

@@ -1,0 +1,74 @@
+package plan
+
+import (
+	"hash/crc64"
+	"net/netip"
+	"slices"
+)
+
+// A Digest stands for the set of addresses that a node announces. Members gossip theirs,
+// so each can tell whether another one has come to the same decision. Zero means that a
+// member has told none, as earlier releases do. Changing how it is computed is a change
+// of the gossip's format.
+type Digest uint64
+
+// noAddresses is the Digest of the empty set.
+const noAddresses Digest = 1
+
+// with adds an address. The order of the addresses does not matter.
+func (d Digest) with(address netip.Addr) Digest {
+	b := address.As16()
+	sum := crc64.Checksum(b[:], crc64.MakeTable(crc64.ECMA))
+	return d + Digest(sum*sum)<<1 // squared, because a CRC is linear; the digest stays odd
+}
+
+// DigestOf returns the Digest of the addresses that a node does not yield.
+func DigestOf(want []Announcement) Digest {
+	d := noAddresses
+	for i := range want {
+		if !want[i].Yield {
+			d = d.with(want[i].Address)
+		}
+	}
+	return d
+}
+
+// Succession is what the gossip says of the node that is to take an address over.
+type Succession uint8
+
+// The successions.
+const (
+	Untold    Succession = iota // it runs an earlier release, or has only just started
+	Pending                     // it announces other addresses than this node expects of it
+	TakenOver                   // it announces exactly those
+)
+
+// Disputed tells whether another member announces other addresses than the verdicts give it.
+// That is so for a moment after each move, and for longer if one of the two has old data.
+func Disputed(verdicts []Verdict, s Snapshot) bool {
+	all := successions(verdicts, s.Members)
+	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name != s.Node && !m.Away && all[m.Name] == Pending })
+}
+
+// successions compares what each member announces with what the verdicts give it.
+func successions(verdicts []Verdict, members []Member) map[string]Succession {
+	expected := map[string]Digest{}
+	for i := range members {
+		expected[members[i].Name] = noAddresses
+	}
+	for i := range verdicts {
+		node := verdicts[i].Answerer()
+		expected[node] = expected[node].with(verdicts[i].Address)
+	}
+	out := map[string]Succession{}
+	for i := range members {
+		switch m := &members[i]; m.Claims {
+		case 0:
+		case expected[m.Name]:
+			out[m.Name] = TakenOver
+		default:
+			out[m.Name] = Pending
+		}
+	}
+	return out
+}
