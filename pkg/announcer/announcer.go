@@ -54,6 +54,7 @@ type State struct {
 	plan.Standing
 	Config string // hash of the configuration in force
 	Links  []plan.Link
+	Claims plan.Digest // see plan.Member
 
 	Promoting time.Time // see standing.Said
 	Deaths    int       // that it knew of: see plan.Arrival
@@ -138,6 +139,8 @@ type Announcer struct {
 	due      bool          // the next pass is not to wait
 	planner  plan.Planner
 	tracker  *tracker
+	outages  linkOutages
+	claims   claims
 	last     Pass
 	log      passLog
 }
@@ -166,11 +169,13 @@ func (a *Announcer) Run(ctx context.Context) error {
 		if !a.pass(lasting) {
 			wait = retryAfter
 		}
-		switch next := a.said.Next; {
-		case a.due:
+		for _, next := range append(a.outages.due(), a.said.Next, a.claims.due, a.tracker.due) {
+			if next.After(a.last.Started) {
+				wait = min(wait, time.Until(next))
+			}
+		}
+		if a.due {
 			wait = 0
-		case next.After(a.last.Started):
-			wait = min(wait, time.Until(next))
 		}
 		select {
 		case <-ctx.Done():
@@ -190,7 +195,11 @@ func (a *Announcer) pass(ctx context.Context) bool {
 		if a.o.Waiting != nil {
 			p.Waiting = a.o.Waiting(p.Snapshot, p.Verdicts)
 		}
-		p.Err = a.set(ctx, a.want(p))
+		a.outages.decided(p)
+		want := a.want(p)
+		p.Err = a.set(ctx, want)
+		a.claims.step(p, want)
+		a.due = a.outages.confirm(a.answering) || a.due
 		a.publish(p.Verdicts) // only now may a stand-in fall silent
 		a.route(p.Waiting)
 	}
@@ -204,7 +213,8 @@ func (a *Announcer) pass(ctx context.Context) bool {
 
 // want returns what the speakers are to do after a pass.
 func (a *Announcer) want(p Pass) []plan.Announcement {
-	return slices.DeleteFunc(a.tracker.want(p, a.standing.Merged()), func(an plan.Announcement) bool { return p.Waiting[an.Address] })
+	want := a.outages.apply(p, a.tracker.want(p, a.standing.Merged()))
+	return slices.DeleteFunc(want, func(an plan.Announcement) bool { return p.Waiting[an.Address] })
 }
 
 // decide fills in what is in force now, or leaves what was. It reports whether another pass
@@ -214,6 +224,7 @@ func (a *Announcer) decide(p *Pass) (due bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	f.World.Links = a.outages.follow(p.Started, f.World.Links)
 	if a.said = a.standing.Step(p.Started, f); a.said.Passive {
 		return false, waitsFor[a.said.Phase]
 	}
@@ -240,7 +251,7 @@ func (a *Announcer) remember(h settling.History) {
 func (a *Announcer) publish(verdicts []plan.Verdict) {
 	said, s := &a.said, &a.said.Snapshot
 	a.o.Publish(State{
-		Passive: said.Passive, Draining: said.Draining(), Standing: said.Standing, Config: s.Config.Hash, Links: s.Links,
+		Passive: said.Passive, Draining: said.Draining(), Standing: said.Standing, Config: s.Config.Hash, Links: s.Links, Claims: a.claims.told,
 		Established: said.Established(), Restarting: said.Phase == standing.Restarting, Ending: said.Phase == standing.Leaving,
 		Promoting: said.Promoting, Deaths: s.Arrival.Deaths,
 		EchoAddress: plan.EchoAddress(verdicts), BackupFor: plan.BackupFor(verdicts, s.Node),

@@ -24,6 +24,7 @@ type tracker struct {
 	started time.Time                // when the first decision was
 	gained  map[netip.Addr]Gain      // won, and not answered yet
 	moved   map[netip.Addr]time.Time // when the owner changed, within knownAfter
+	due     time.Time                // when a gain no longer has to probe, unless members disagree
 }
 
 func newTracker() *tracker {
@@ -89,6 +90,7 @@ func (t *tracker) want(p Pass, merged time.Time) []plan.Announcement {
 	want := plan.Announcements(p.Verdicts, p.Snapshot)
 	// Members that were apart, this one included, may have announced other owners.
 	undisturbed := p.Started.Sub(t.started) > knownAfter && p.Started.Sub(merged) > knownAfter
+	disputed := len(t.gained) > 0 && plan.Disputed(p.Verdicts, p.Snapshot)
 	for i := range want {
 		was, changed := from[want[i].Address]
 		want[i].First = changed && was == "" && !want[i].Yield
@@ -99,6 +101,24 @@ func (t *tracker) want(p Pass, merged time.Time) []plan.Announcement {
 			certain := p.Snapshot.Hears(was) || want[i].Known && !want[i].Isolated
 			want[i].Ask = !certain
 		}
+		if gain, ok := t.gained[want[i].Address]; ok && gain.mayRestOnOldHome(p) {
+			young := p.Started.Before(gain.Since.Add(claimsKnownAfter))
+			if young {
+				t.due = gain.Since.Add(claimsKnownAfter)
+			}
+			want[i].Ask = want[i].Ask || young || disputed
+		}
 	}
 	return want
+}
+
+// mayRestOnOldHome tells whether this node may have won the address only because it has not
+// read a new home. Either it lacks an API server that others have, or it has heard of a drain
+// and not of the new homes that go before that.
+func (g Gain) mayRestOnOldHome(p Pass) bool {
+	s, home := p.Snapshot, plan.Outcome{Verdicts: p.Verdicts}.Verdict(g.Address).Home
+	if s.Self.NoAPI {
+		return home != "" && slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node && !m.Away && !m.NoAPI })
+	}
+	return g.Why == plan.CauseDrained && home == g.From
 }

@@ -18,7 +18,7 @@ type Fault struct {
 }
 
 // Faults returns the list of known faults.
-func Faults() []Fault { return slices.Concat(simulatorFaults, labFaults, otherFaults) }
+func Faults() []Fault { return slices.Concat(simulatorFaults, otherFaults) }
 
 // Known returns the fault of that name. It panics if there is none, so a fault cannot leave
 // the list while a test still excuses it.

@@ -5,31 +5,20 @@ package promises
 var simulatorFaults = []Fault{
 	{
 		Name: "missed-change",
-		What: "A node without an API server misses a drain, a new home or a moved pod. " +
+		What: "A node without an API server misses a moved pod, or a new home for an address that it has. " +
 			"The address is dark, or has two MACs, until that node ranks lower after 35 s.",
-		Story: "test/simulator TestDrainTowardsANodeWithoutAPIServer",
+		Story: "test/simulator TestPodLeavesAnOwnerWithoutAPIServer",
 	},
 	{
-		Name: "owners-do-not-notice",
-		What: "A partition heals between two owners that cannot gossip. " +
-			"The address has two MACs until the next periodic announcement, up to a minute later.",
-		Story: "test/simulator TestHealBetweenOwnersThatCannotGossip",
-	},
-	{
-		Name: "link-returns-dark",
-		What: "A node does not answer for 5 s after its carrier returns, even if no other node can. " +
-			"After a reboot of the switch all addresses are dark for that time, and may move back and forth.",
-		Story: "test/simulator TestSwitchReboots",
-	},
-	{
-		Name: "link-returns-deaf",
-		What: "A switch reboots, and one port comes up in the wrong VLAN. The other nodes have forgotten that they heard it. " +
+		Name: "restart-forgets-link",
+		What: "A port lands in the wrong VLAN while half of the announcers restart. They have never heard it, so they do not miss it. " +
 			"Its addresses stay dark, with Announced True.",
-		Story: "test/simulator TestSwitchRebootsWithOnePortInTheWrongVLAN",
+		Story: "test/simulator TestAnnouncersRestartWhileOnePortIsInTheWrongVLAN",
 	},
 	{
-		Name:  "cache-outlives-partition",
-		What:  "After a partition heals, a client keeps the MAC of the owner that gave way, for up to a minute.",
+		Name: "cache-outlives-partition",
+		What: "A partition heals after the announcer of one side's owner has died. " +
+			"The clients of that side keep its MAC for up to a minute.",
 		Story: "test/simulator TestPartitionHealsWhileOneSideHasNoAnnouncer",
 	},
 	{

@@ -4,7 +4,7 @@ import "time"
 
 // figures lists the promises of this file.
 var figures = []row{
-	Failover, SlowestFailover, FailoverByGossip, BFD,
+	Failover, SlowestFailover, FailoverByGossip, SwitchReboot, BFD,
 	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink,
 	DeadNodeWithTable, DeadNodeReset,
 	ControlPlaneFailover, ControlPlaneHandOver,
@@ -43,6 +43,19 @@ var (
 		},
 		Figure: 2 * time.Second, Multiple: 1.5,
 		Without: 6 * time.Second, Evidence: "By docs/membership.md: the preset lan, which has memberlist's own timers.",
+	}
+	SwitchReboot = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "After a switch was off, every address is answered within a second of its port's return. None moves, and no connection is reset.",
+			Page: "docs/election.md", Words: "answers within 1 s",
+			Conditions: "Layer 2, default settings. The ports return within 10 s of each other, and forward at once.",
+			Tests: []string{
+				"test/lab/installed TestEverydayEvents", "test/simulator TestSwitchRebootMovesNothing",
+				"test/simulator TestPortsThatReturnSecondsApartMoveNothing",
+			},
+		},
+		Figure: time.Second, Multiple: 3,
+		Without: 5 * time.Second, Evidence: "Measured: a link that has lost its carrier otherwise counts as down for 5 s.",
 	}
 	BFD = Promise[time.Duration]{
 		Claim: Claim{

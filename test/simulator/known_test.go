@@ -46,14 +46,23 @@ func (c *cluster) ownerOfLocal() *node {
 
 // w2 becomes the home of one of w1's addresses, and never reads that.
 func TestDrainTowardsANodeWithoutAPIServer(t *testing.T) {
-	stillFails(t, "missed-change", layout{workers: 3}, func(c *cluster) episode {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
 		return episode{spans: []span{{cutAPI(c, c.nodes[1], nil), 0, 45 * sec}, {drain(c, c.nodes[0], nil), 2 * sec, 45 * sec}}}
+	})
+}
+
+func TestPodLeavesAnOwnerWithoutAPIServer(t *testing.T) {
+	stillFails(t, "missed-change", layout{workers: 3}, func(c *cluster) episode {
+		local := c.services[len(c.services)-1]
+		set := func(nodes []*node) func() { return func() { local.endpoints = nodes; c.putEndpoints(local) } }
+		moves := fault{name: "the pod moves to w3", kind: judge.MoveEndpoints, hits: c.nodes, begin: set(c.nodes[2:]), end: set(local.endpoints)}
+		return episode{spans: []span{{cutAPI(c, c.ownerOfLocal(), nil), 0, 20 * sec}, {moves, 2 * sec, 25 * sec}}}
 	})
 }
 
 // After the heal, w1 and w2 each have all addresses, and neither announces them.
 func TestHealBetweenOwnersThatCannotGossip(t *testing.T) {
-	stillFails(t, "owners-do-not-notice", layout{workers: 3}, func(c *cluster) episode {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
 		w1, w2, w3 := c.nodes[0], c.nodes[1], c.nodes[2]
 		return episode{spans: []span{
 			{c.partition([]*node{w2}, false), 0, 15 * sec}, {powerOff(c, w3, nil), sec, 60 * sec}, {c.cutTowards(w1, w2), 10 * sec, 60 * sec},
@@ -62,14 +71,22 @@ func TestHealBetweenOwnersThatCannotGossip(t *testing.T) {
 }
 
 func TestSwitchReboots(t *testing.T) {
-	stillFails(t, "link-returns-dark", layout{workers: 3}, func(c *cluster) episode {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
 		return episode{[]span{{switchOff(c, nil), 0, 5 * sec}}, 10 * sec}
 	})
 }
 
 func TestSwitchRebootsWithOnePortInTheWrongVLAN(t *testing.T) {
-	stillFails(t, "link-returns-deaf", layout{workers: 3, secondLink: true, hash: true}, func(c *cluster) episode {
+	keepsPromises(t, layout{workers: 3, secondLink: true, hash: true}, func(c *cluster) episode {
 		return episode{spans: []span{{switchOff(c, nil), 0, 10 * sec}, {serviceLinkDeaf(c, c.ownerOfLocal(), nil), 5 * sec, 45 * sec}}}
+	})
+}
+
+func TestAnnouncersRestartWhileOnePortIsInTheWrongVLAN(t *testing.T) {
+	stillFails(t, "restart-forgets-link", layout{workers: 3, secondLink: true}, func(c *cluster) episode {
+		return episode{spans: []span{
+			{crash(c, c.nodes[1], nil), 0, sec}, {crash(c, c.nodes[2], nil), 0, sec}, {serviceLinkDeaf(c, c.nodes[0], nil), 0, 30 * sec},
+		}}
 	})
 }
 

@@ -30,9 +30,11 @@ func (w *linkWatcher) Table() (*links.Table, error) {
 	if w.table == nil {
 		w.table = &links.Table{Links: slices.Clone(w.machine.links), LeftOut: map[string]links.Cause{}}
 		for i, l := range w.table.Links {
-			if w.table.Links[i].Up = w.up(w.machine.service); l.Index == managementLAN {
-				w.table.Links[i].Up = w.up(w.machine.management)
+			c := w.machine.service
+			if l.Index == managementLAN {
+				c = w.machine.management
 			}
+			w.table.Links[i].Up, w.table.Links[i].Recovering = w.up(c), c.up() && !w.up(c)
 		}
 	}
 	return w.table, nil

@@ -1,6 +1,8 @@
 package probe
 
 import (
+	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -27,21 +29,27 @@ type link struct {
 	failed     bool        // the log has said that it does not open
 }
 
-// followLinks keeps a link for each one that is used.
+// followLinks keeps a link for each one that is used. One that has lost its carrier keeps its
+// hearing, or nobody would miss a neighbour whose port comes back in the wrong VLAN.
 func (r *rounds) followLinks(used []plan.Link) {
 	before := r.links
 	r.links = map[int]*link{}
 	for _, u := range used {
 		l, lan := before[u.Index], evidence.Survey(r.decision.Snapshot, u)
 		if l == nil {
-			l = &link{Link: links.Link{Link: u}, hearing: evidence.NewHearing(lan, u.Unheard), findings: u.Findings}
+			hearing := cmp.Or(r.unplugged[u.Index], evidence.NewHearing(lan, u.Unheard))
+			l = &link{Link: links.Link{Link: u}, hearing: hearing, findings: u.Findings}
 		}
 		delete(before, u.Index)
 		l.lan, r.links[u.Index] = lan, l
 	}
 	for _, l := range before {
 		r.setWire(l, nil)
+		r.unplugged[l.Index] = l.hearing
 	}
+	maps.DeleteFunc(r.unplugged, func(index int, _ *evidence.Hearing) bool {
+		return !slices.ContainsFunc(r.decision.Links, func(l plan.Link) bool { return l.Index == index && !l.HasCarrier() })
+	})
 }
 
 // step counts the answers of the last round on a link, and asks again.

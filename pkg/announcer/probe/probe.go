@@ -102,7 +102,7 @@ func (p *Prober) Annotate(s plan.Snapshot) plan.Snapshot {
 
 // Run asks until ctx ends. It never fails.
 func (p *Prober) Run(ctx context.Context) error {
-	r := &rounds{Prober: p, links: map[int]*link{}, trials: newTrials()}
+	r := &rounds{Prober: p, links: map[int]*link{}, unplugged: map[int]*evidence.Hearing{}, trials: newTrials()}
 	defer r.followLinks(nil)
 	defer r.trials.running.Wait()
 	tick := time.NewTicker(evidence.Round)
@@ -123,9 +123,10 @@ func (p *Prober) Run(ctx context.Context) error {
 // rounds is the state of Run.
 type rounds struct {
 	*Prober
-	decision *decision
-	links    map[int]*link // that could carry an address, by index
-	trials   *trials
+	decision  *decision
+	links     map[int]*link             // that could carry an address, by index
+	unplugged map[int]*evidence.Hearing // of the links without a carrier, by index
+	trials    *trials
 }
 
 func (r *rounds) round(ctx context.Context) {

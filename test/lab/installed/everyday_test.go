@@ -25,7 +25,9 @@ import (
 // What a switch's reboot and a node's reboot cost clients, with default settings.
 func TestEverydayEvents(t *testing.T) {
 	s := newShop(t, lab.Options{}, configuration)
-	step(t, "SwitchReboots", func(t *testing.T) { tell(t, "switch-reboot", s.switchReboots) })
+	step(t, "SwitchReboots", func(t *testing.T) {
+		expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.switchReboots(t) }))
+	})
 	step(t, "NodeReboots", func(t *testing.T) {
 		expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.nodeReboots(t) }))
 	})
@@ -38,21 +40,6 @@ func TestDeadManagementLink(t *testing.T) {
 	}
 	s := newShop(t, lab.Options{SecondLink: true}, strings.ReplaceAll(configuration, "198.51.100.", "192.0.2."))
 	expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
-}
-
-// tell runs the story of a known fault. A story returns the harm that this fault explains,
-// of which there must be some, and all other harm, of which there must be none.
-func tell(t *testing.T, fault string, story func(*testing.T) (known, other error)) {
-	t.Helper()
-	var known error
-	err := canary.Trial(t, canary.Detection, func() (other error) {
-		known, other = story(t)
-		return other
-	})
-	if err != nil {
-		t.Errorf("the known fault %s does not explain this:\n%v", fault, err)
-	}
-	promises.Known(fault).MustStillFail(t, known)
 }
 
 // A shop is three nodes with a DaemonSet behind nine Services. Each node announces two of
@@ -104,15 +91,9 @@ func (s *shop) waitServed(t *testing.T) {
 }
 
 // switchReboots turns the switch off for 5 s, and its ports return within a second. No
-// connection should break, and every request should succeed from a second later on.
-//
-// The known fault explains failed requests in the next seconds, and broken connections to
-// an address that another node took for a moment.
-func (s *shop) switchReboots(t *testing.T) (known, other error) {
-	const (
-		due       = time.Second
-		explained = 10 * time.Second // links count as down for 5 s, and then the addresses return
-	)
+// address may move and no connection break, also when the nodes stop waiting for each other.
+func (s *shop) switchReboots(t *testing.T) error {
+	const othersReturnWithin = 10 * time.Second
 	s.waitWhole(t)
 	begin := time.Now()
 	w, err := s.Watch(lab.Client, 50*time.Millisecond, s.addresses()...)
@@ -128,16 +109,21 @@ func (s *shop) switchReboots(t *testing.T) (known, other error) {
 	time.Sleep(5 * time.Second)
 	expect.Must(t, s.SwitchOn(expect.Bounded(t), 300*time.Millisecond))
 	back := time.Now()
-	time.Sleep(explained + 2*time.Second)
+	time.Sleep(othersReturnWithin + 2*time.Second)
 
-	requests, broken := endRequests(), endConnections()
-	known, other = failedAfter(requests, back, due), failedAfter(requests, back, explained)
-	for address, errs := range broken {
-		if seen := w.Of(address); !moved(seen, begin) {
-			other = errors.Join(other, fmt.Errorf("connections broke, and the address did not move: %w\n%s", errors.Join(errs...), seen))
+	errs := []error{failedAfter(endRequests(), back, promises.SwitchReboot.Bound()), endConnections().beyond(0)}
+	var slowest time.Duration
+	for _, address := range s.addresses() {
+		seen := w.Of(address)
+		if moved(seen, begin) {
+			errs = append(errs, fmt.Errorf("%s moved:\n%s", address, seen))
 		}
+		reply, err := seen.WaitReply(expect.Bounded(t), back)
+		expect.Must(t, err)
+		slowest = max(slowest, reply.Time.Sub(back))
 	}
-	return errors.Join(known, broken.beyond(0)), other
+	t.Logf("all addresses were answered %s after the last port", slowest)
+	return errors.Join(append(errs, promises.SwitchReboot.Check(slowest))...)
 }
 
 // moved tells whether two nodes have answered for an address, or announced it.

@@ -5,6 +5,7 @@ import "time"
 // Times of the manual that several exemptions use.
 const (
 	linkReturns  = 5 * time.Second  // until a link with a carrier counts as up
+	othersReturn = 10 * time.Second // a node whose carrier is back waits so long for the others
 	handOver     = 2 * time.Second  // an owner answers so long for a successor that it does not hear
 	reprobe      = 5 * time.Second  // between the probes of a minority
 	defend       = 10 * time.Second // between an owner's answers to another member's announcements
@@ -78,6 +79,18 @@ var admitted = []exemption{
 				answering := p.view().Speakers & p.side() & p.now().OnLAN
 				return answering != 0 && f.affects.Meets(p.inMinority(o.candidates())) && p.apart(answering|p.inMinority(o.candidates()))
 			})
+		},
+	},
+	{ // A node whose carrier is back probes before it answers.
+		name: "link-returns", page: "election.md#when-a-link-returns",
+		allows: allowances{Dark: 300 * time.Millisecond}, after: time.Second,
+		covers: func(o outage, f Fault) bool { return f.takesCarrier() && o.over(f) && o.hitsCandidate(f) },
+	},
+	{ // It leaves an address to its former owner, whose port may come up later.
+		name: "others-return", page: "election.md#when-a-link-returns",
+		allows: allowances{Dark: othersReturn}, after: othersReturn + time.Second,
+		covers: func(o outage, f Fault) bool {
+			return f.takesCarrier() && o.over(f) && f.Hits.Meets(o.candidates()) && o.formerOwnerIsOut(f)
 		},
 	},
 	{ // The hold ends within 3 s when the node is gone, or gives no sign of forwarding.

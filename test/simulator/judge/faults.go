@@ -33,6 +33,18 @@ func (f Fault) disturbs() bool {
 // cutsOff tells whether the fault takes machines from the clients or from the other nodes.
 func (f Fault) cutsOff() bool { return f.silences() || f.is(ServiceLinkDown, BlockIP) }
 
+// takesCarrier tells whether the fault takes the carrier from links to the clients.
+func (f Fault) takesCarrier() bool { return f.is(Unplug, SwitchOff, ServiceLinkDown) }
+
+// formerOwnerIsOut tells whether the node that had the address before a fault is not back
+// for the nodes that the fault has hit.
+func (o outage) formerOwnerIsOut(f Fault) bool {
+	former := o.ago(o.at() - f.From + handOver).view().Answers
+	return o.within(time.Second, func(p place) bool {
+		return !former.Meets(p.now().Running&p.now().OnLAN) || p.apart(former|f.Hits&p.candidates())
+	})
+}
+
 // cutsAPI tells whether announcers may miss changes during the fault.
 func (f Fault) cutsAPI() bool {
 	return f.silences() && !f.is(PowerOff) || f.is(CutAPI, APIOutage, ManagementLinkDown, Stall)

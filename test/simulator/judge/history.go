@@ -131,13 +131,12 @@ func (o outage) bothAnswered() bool {
 	return o.within(refresh, func(p place) bool { return (p.state().Views[0].Answers | p.state().Views[1].Answers).Meets(o.move.To) })
 }
 
-// forgotten tells whether half of the announcers have not heard a node since their own link or
-// process came back.
+// forgotten tells whether half of the announcers have not heard a node since they started.
 func (p place) forgotten(node Set) bool {
 	remember := p.Announcers &^ node
 	for heard := time.Duration(0); p.tick > 0 && heard < p.regrouped(); p = p.ago(Every) {
 		s := p.now()
-		remember &= s.Running & s.OnLAN &^ s.FreshLink
+		remember &= s.Running
 		if (s.Running & s.OnLAN &^ s.FreshLink).Meets(node) {
 			heard += Every
 		}

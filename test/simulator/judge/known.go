@@ -6,15 +6,7 @@ import "time"
 // test/promises, which says what a user sees. They pay only for what admitted does not cover.
 var known = []exemption{
 	{
-		name:   "link-returns-dark",
-		allows: allowances{Dark: linkReturns + time.Second, Moved: times(4)}, after: linkReturns + byGossip,
-		covers: func(o outage, f Fault) bool {
-			fresh := o.now().FreshLink | o.ago(time.Second).now().FreshLink
-			return f.is(Unplug, SwitchOff, ServiceLinkDown) && o.over(f) && (o.touches(f) || o.symptom == Dark && o.candidates()&^fresh == 0)
-		},
-	},
-	{
-		name:   "link-returns-deaf",
+		name:   "restart-forgets-link",
 		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts},
 		covers: func(o outage, f Fault) bool {
 			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.forgotten(f.Hits)
@@ -37,13 +29,6 @@ var known = []exemption{
 			return f.cutsAPI() && o.within(handOver, func(p place) bool {
 				return p.uninformed(o.holders|o.move.To).Meets(f.Hits) || f.is(APIOutage) && p.uninformed(o.holders) != 0
 			})
-		},
-	},
-	{
-		name:   "owners-do-not-notice",
-		allows: allowances{TwoMACs: refresh + 2*defend}, after: refresh + 2*defend,
-		covers: func(o outage, f Fault) bool {
-			return (f.silences() || f.is(ServiceLinkDown, ServiceLinkDeaf)) && o.over(f) && o.touches(f) && o.ago(byGossip).apart(o.view().Speakers)
 		},
 	},
 	{
