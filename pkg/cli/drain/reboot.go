@@ -16,7 +16,7 @@ func rebootAdvice(ctx context.Context, a *cluster.Announcers, node string, stage
 	case gone:
 		return "may be rebooted"
 	case exceptLocal:
-		return "do not reboot it yet: evict its pods (" + evict + "), then drain it again with --require-empty"
+		return fmt.Sprintf("do not reboot it yet: first run %s, and then %s drain %s --require-empty", evict, cluster.Program, node)
 	}
 	p, err := a.Plan(ctx, node)
 	if err == nil && hasConnections(p, node) {
