@@ -192,6 +192,15 @@ var mistakes = []mistake{
 		requests: allWork, announced: "Layer2", stays: true, everywhere: `port 7956 is probably closed; one node still answers for each address`,
 	},
 	{
+		name: "GossipPortClosedBeforeTheService",
+		make: func(s *scene) {
+			s.breakNetwork(func(ctx context.Context) error { return cluster.CutPort(ctx, product.GossipPort, names()...) })
+			s.plugin.shows([]string{"status"}, 0, "n1, n2, n3 and n4: the announcers run")
+			s.expose()
+		},
+		requests: allWork, announced: "Layer2", everywhere: `port 7956 is probably closed; one node still answers for each address`,
+	},
+	{
 		name: "PodNetworkBlocked", quick: true,
 		make: func(s *scene) {
 			s.served()
