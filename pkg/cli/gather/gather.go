@@ -73,17 +73,26 @@ func (g Gatherer) All(ctx context.Context, see func(cluster.PageResult)) diagnos
 	return facts
 }
 
-// apiFacts asks the API server for everything.
-func (g Gatherer) apiFacts(ctx context.Context) diagnose.Facts {
-	services, _, err := g.services(ctx, "", inspect.Allocations{})
-	return diagnose.Facts{
-		Namespace: g.namespace, Absent: g.absent(ctx), Deployment: g.deployment(ctx),
-		Nodes: g.nodes(ctx), Controller: g.controller(ctx), Announcers: g.announcers(ctx),
-		Config: g.configuration(ctx), Proxy: g.proxy(ctx), Pods: g.pods(ctx),
-		Denied: g.denied(ctx), Policies: known(g.policies(ctx)), Clock: g.clock.seen().skew, Cilium: g.cilium(ctx), Conflicts: known(ConflictsOf(services), err),
-		Metal3: g.metal3(ctx), Versions: g.versions(ctx), Sticky: sticky(services), Elsewhere: g.elsewhere(ctx),
-		DeadNodes: g.deadNodes(ctx), Marking: known(g.marking(ctx)),
-	}
+// apiFacts asks the API server for everything. Each right takes a request of its own, so the
+// rights are asked for beside the rest.
+func (g Gatherer) apiFacts(ctx context.Context) (f diagnose.Facts) {
+	var (
+		denied   diagnose.Known[[]diagnose.Right]
+		policies diagnose.Known[[]diagnose.Policy]
+		marking  diagnose.Known[diagnose.Marking]
+	)
+	cluster.Together(
+		func() { denied = g.denied(ctx) },
+		func() { policies, marking = known(g.policies(ctx)), known(g.marking(ctx)) },
+		func() {
+			f = g.Installed(ctx)
+			services, _, err := g.services(ctx, "", inspect.Allocations{})
+			f.Conflicts, f.Sticky = known(ConflictsOf(services), err), sticky(services)
+			f.Pods, f.Cilium = g.pods(ctx), g.cilium(ctx)
+		},
+	)
+	f.Denied, f.Policies, f.Marking, f.Clock = denied, policies, marking, g.clock.seen().skew
+	return f
 }
 
 // absent tells whether the API server knows that we are not installed.

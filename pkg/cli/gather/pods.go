@@ -34,10 +34,7 @@ func (g Gatherer) Examine(ctx context.Context, services []Service, seen cluster.
 		endpoints = g.endpoints(ctx, services)
 	}
 	namespaces, snapshot := map[string]*podsAndWorkloads{}, sync.OnceValues(seen.Plan.Snapshot)
-	dead := diagnose.Stranded{Cluster: len(seen.Plan.World.Nodes), Silent: len(fleet.Silent)}
-	if len(fleet.Silent) > 0 {
-		dead.Marking = known(g.marking(ctx))
-	}
+	dead := deadMachines{fleet.Silent, len(seen.Plan.World.Nodes), sync.OnceValues(func() (diagnose.Marking, error) { return g.marking(ctx) })}
 	for i := range services {
 		s := &services[i]
 		if down {
@@ -50,7 +47,7 @@ func (g Gatherer) Examine(ctx context.Context, services []Service, seen cluster.
 			s.Findings = namespaces[s.namespace].unserved(*s)
 			s.Idle = endpoints != nil && len(endpoints[s.Service]) == 0 && len(s.Findings) == 0
 		} else if len(s.Addresses) > 0 {
-			s.Findings = append(s.unadvertised(seen.Plan.Verdicts, snapshot), g.stranded(ctx, *s, endpoints[s.Service], fleet.Silent, dead)...)
+			s.Findings = append(s.unadvertised(seen.Plan.Verdicts, snapshot), g.stranded(ctx, *s, endpoints[s.Service], dead)...)
 		}
 		for _, remark := range s.remarks() {
 			s.Findings = append(s.Findings, diagnose.Misspelt(remark)...)
@@ -102,15 +99,23 @@ func (g Gatherer) endpoints(ctx context.Context, services []Service) map[string]
 	return out
 }
 
+// deadMachines is what all Services share of a Stranded finding.
+type deadMachines struct {
+	silent  []string
+	cluster int                              // how many Nodes there are
+	marking func() (diagnose.Marking, error) // takes many requests, so it is asked only for a finding
+}
+
 // stranded returns a finding if ready endpoints of a Service are on silent machines. With
 // policy Local they get no requests, as long as a living node has one too.
-func (g Gatherer) stranded(ctx context.Context, s Service, endpoints []discovery.Endpoint, silent []string, found diagnose.Stranded) []diagnose.Check {
+func (g Gatherer) stranded(ctx context.Context, s Service, endpoints []discovery.Endpoint, dead deadMachines) []diagnose.Check {
+	found := diagnose.Stranded{Cluster: dead.cluster, Silent: len(dead.silent)}
 	var pod string
 	for _, e := range endpoints {
 		if e.Conditions.Ready != nil && !*e.Conditions.Ready {
 			continue
 		}
-		if found.Ready++; e.NodeName != nil && slices.Contains(silent, *e.NodeName) {
+		if found.Ready++; e.NodeName != nil && slices.Contains(dead.silent, *e.NodeName) {
 			found.Pods, found.Nodes = found.Pods+1, append(found.Nodes, *e.NodeName)
 			if e.TargetRef != nil {
 				pod = e.TargetRef.Name
@@ -120,7 +125,7 @@ func (g Gatherer) stranded(ctx context.Context, s Service, endpoints []discovery
 	if found.Pods == 0 || found.Pods < found.Ready && s.spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal {
 		return nil
 	}
-	found.Nodes = slices.Compact(slices.Sorted(slices.Values(found.Nodes)))
+	found.Nodes, found.Marking = slices.Compact(slices.Sorted(slices.Values(found.Nodes))), known(dead.marking())
 	if choice, chosen := s.annotations[config.AnnotationMarkDeadPods]; chosen {
 		found.OptedOut = choice != "true"
 	} else if p, err := g.client.CoreV1().Pods(s.namespace).Get(ctx, pod, metav1.GetOptions{}); err == nil {
