@@ -135,7 +135,7 @@ func TestCommandsNameWhatIsWrongWithBGP(t *testing.T) {
 		line, want, not string
 	}{
 		{routedCase{sessions: "s."}, "drain n2 --dry-run", "drain would refuse: node n2 has the last BGP session", "annotation"},
-		{routedCase{sessions: "s."}, "status", "bgp warn no BGP session on n3 n3 with tor: connection refused", "no router has"},
+		{routedCase{sessions: "s."}, "status", "bgp warn no BGP session on n3 n3 with peer tor: connection refused", "no router has"},
 		{routedCase{sessions: ".."}, "status", "bgp fail no BGP session on n2 and n3, so no router has a route to 192.0.2.100, ", "bgp warn"},
 		{routedCase{sessions: "..", layer2: true}, "status", "bgp warn no BGP session on n2 and n3", "no router has"},
 		{routedCase{sessions: "ss"}, "status", "controller ok", "BGP session"},

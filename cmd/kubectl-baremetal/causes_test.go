@@ -160,7 +160,7 @@ func TestDeadNodeIsOneFinding(t *testing.T) {
 	a.deploy("--controllers=*,-dead-node-controller")
 	a.mu.Unlock()
 	for _, line := range []string{"status", "check shop/s1", "explain shop/s1"} {
-		says(t, flags, line, "they still go to 1 of 2 pods on n3", "but --controllers turns that off")
+		says(t, flags, line, "they still go to n3, whose machine is silent and has 1 of the 2 pods", "but --controllers turns that off")
 	}
 }
 
@@ -176,7 +176,7 @@ func TestCheckCountsSYNsAndNamesTheLikelyCause(t *testing.T) {
 	}{
 		{9, nil, "9 of 9 SYNs answered error: <nil>", "services ok"},
 		{8, nil, "8 of 9 SYNs answered -> check again: one packet may have been lost error: <nil>", "services ok"},
-		{3, nil, "3 of 9 SYNs answered -> only some pods are reached; the pod network", "services warn"},
+		{3, nil, "3 of 9 SYNs answered -> only some pods are reached; the pod network", "services warn 1 of ours, 0 not served, 1 in doubt"},
 		{3, policy(networking.NetworkPolicyIngressRule{}), "the pod network", "services warn"},
 		{0, policy(), "NetworkPolicy deny admits nobody from outside the cluster: add an ingress rule for your clients error: a step failed", "services warn"},
 		{0, policy(clients), "try it from a client error: <nil>", "services ok"},

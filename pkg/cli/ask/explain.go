@@ -141,7 +141,8 @@ func (e *Explanation) Confirm(p debugpage.Plan, words Words) {
 	case len(e.AnsweredBy) > 1:
 		e.confirmed = printable.And(e.AnsweredBy) + " each say that they answer"
 	case slices.Contains(e.AnsweredBy, e.Owner):
-		e.confirmed = e.Owner + " says that it answers on " + strings.Join(words[e.Owner].Answers[e.Address], ", ")
+		e.confirmed = e.Owner + " says that it answers on " + strings.Join(words[e.Owner].Answers[e.Address], ", ") +
+			"; kubectl baremetal check finds out whether requests get through"
 	case asked:
 		e.confirmed = "no: " + e.Owner + " says that it does NOT answer; if that lasts, its announcer's log says why"
 	default:

@@ -50,7 +50,7 @@ func (e Explanation) print(w io.Writer, node string) {
 			line(w, "", "marked not ready: "+pod+", whose machine is silent")
 		}
 	}
-	line(w, "selected by", orNone(e.Advertisements, "no advertisement"))
+	line(w, "advertisements", orNone(e.Advertisements, "none selects it"))
 	e.printCandidates(w)
 	e.printRouters(w)
 	for i, h := range e.Overruled {
@@ -75,7 +75,7 @@ func (e Explanation) printOwner(w io.Writer, node string) {
 	default:
 		by := strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", ")
 		if e.NoSubnet {
-			by += ", by its default route: no candidate has the address in a subnet"
+			by += ", by its default route: the address is in no node's subnet"
 		}
 		line(w, "announced by", by)
 		e.printRule(w)

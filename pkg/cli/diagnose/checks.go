@@ -77,7 +77,7 @@ func announcers(f Facts) Check {
 	case d.ObserveOnly:
 		return Check{name, Warn, seen + "; they only observe: nothing is announced", endsFor}
 	case len(fleet.Apart) > 0 && len(gone) == 0:
-		return Check{name, OK, "they run, but do not all hear each other" + seeNodes, ""}
+		return Check{name, OK, "they run" + seeNodes, ""}
 	case d.Ready == 0 && len(active) > 0:
 		return Check{name, Warn, seen + "; addresses are still announced by " + strings.Join(active, ", "), waits}
 	case d.Ready == 0:

@@ -167,11 +167,11 @@ func answerStep(a Attempt, l debugpage.CheckedLink) Check {
 	case len(l.Answers) > 0:
 		return Check{name, OK, fmt.Sprintf("the answer %s is %s, the MAC of %s", where, l.OwnerMAC, v.Owner), ""}
 	case l.Hello && v.StandIn != "":
-		return Check{name, Fail, "no answer " + where + ", although the stand-in is heard there",
+		return Check{name, Fail, "no answer " + where + ", although other packets of the stand-in arrive there",
 			"the network drops answers that name another MAC than their sender's: set membership.standIn: 0s"}
 	case l.Hello || opens:
-		return Check{name, Fail, fmt.Sprintf("no answer %s, although %s is heard there", where, v.Owner),
-			"the switch or hypervisor drops answers for addresses that it does not know (ARP inspection, port security), or the owner's log says why it is silent"}
+		return Check{name, Fail, fmt.Sprintf("no answer %s, although other packets of %s arrive there", where, v.Owner),
+			"a switch or hypervisor probably drops the answers: allow the address in its ARP inspection or port security; otherwise read the log of the announcer on " + v.Owner}
 	}
 	return Check{name, Warn, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()),
 		"check the cable, switch port and VLAN of both nodes; if their ports are isolated from each other, only a client can tell"}

@@ -34,6 +34,8 @@ func portStep(a Attempt, l debugpage.CheckedLink, p debugpage.CheckedPort) Check
 		return unknown(name, p.Service+" is not tried: "+p.Why, "try it from a client")
 	case p.State == debugpage.PortClosed || p.Refused > 0:
 		return refused(name, owner, p, b)
+	case p.State == debugpage.PortOpen && p.Opened == p.Sent && len(l.Answers) == 0:
+		return Check{name, OK, fmt.Sprintf("%s opens through %s for a sender that already knows its MAC%s", p.Service, owner, count), ""}
 	case p.State == debugpage.PortOpen && p.Opened == p.Sent:
 		return Check{name, OK, fmt.Sprintf("%s opens through %s%s", p.Service, owner, count), ""}
 	case p.State == debugpage.PortOpen && p.Opened == p.Sent-1 && Worst(a.Findings[p.Service]) != Fail:
@@ -107,7 +109,7 @@ func Requests(a Attempt, service string) []Check {
 	if i < 0 || a.Check.Value.Owner != a.Verdict.Owner {
 		return nil
 	}
-	c := Check{RequestsFinding, Warn, "requests may fail: tried from " + a.Asker + ", " + steps[i].Seen, steps[i].Do}
+	c := Check{RequestsFinding, Warn, "a test from " + a.Asker + " failed, so clients probably fail too: " + steps[i].Seen, steps[i].Do}
 	if allRefused && strings.HasPrefix(steps[i].Name, "tcp") {
 		c.Verdict, c.Seen = Fail, steps[i].Seen
 	}

@@ -165,7 +165,7 @@ func sessionOutage(f Facts) []Check {
 		c.Verdict, c.Seen = Fail, c.Seen+", so no router has a route to "+printable.Few(o.Dark)
 	}
 	for _, s := range o.Sessions {
-		c.Seen += fmt.Sprintf("\n%s with %s: %s", o.Nodes[0], s.Peer, s.Why)
+		c.Seen += fmt.Sprintf("\n%s with peer %s: %s", o.Nodes[0], s.Peer, s.Why)
 	}
 	return []Check{c}
 }

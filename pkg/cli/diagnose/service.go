@@ -65,7 +65,7 @@ type Stranded struct {
 // Finding says how many requests fail, and why the controller has not marked the pods.
 func (s Stranded) Finding() Check {
 	const annotation = "ccm-baremetal.io/mark-dead-pods"
-	seen := fmt.Sprintf("some requests fail: they still go to %d of %d pods on %s, whose machine is silent", s.Pods, s.Ready, printable.Few(s.Nodes))
+	seen := fmt.Sprintf("some requests fail: they still go to %s, whose machine is silent and has %d of the %d pods", printable.Few(s.Nodes), s.Pods, s.Ready)
 	if s.Pods == s.Ready {
 		return Check{PodsFinding, Fail, "all requests fail: its only pods are on " + printable.Few(s.Nodes) + ", whose machine is silent",
 			"bring the node back; run pods on several nodes to survive the loss of one"}
@@ -81,9 +81,9 @@ func (s Stranded) Finding() Check {
 	case s.OptedOut:
 		why = "ccm-baremetal would do it sooner, but the Service's annotation " + annotation + " forbids that"
 	case s.Unowned:
-		why = "ccm-baremetal does it sooner only for pods of Deployments and DaemonSets, unless the Service has the annotation " + annotation + "=true"
+		why = "they belong to no Deployment or DaemonSet, so ccm-baremetal does it sooner only if you annotate the Service with " + annotation + "=true"
 	}
-	return Check{PodsFinding, Fail, seen, "Kubernetes takes them out of the Service when the Node is NotReady, after about 50 s; " + why}
+	return Check{PodsFinding, Fail, seen, "Kubernetes takes those pods out of the Service when the Node is NotReady, after about 50 s; " + why}
 }
 
 // Misspelt warns of annotations that have no effect. Remark is the controller's.

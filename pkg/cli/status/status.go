@@ -29,7 +29,8 @@ served, with the cause. A Service whose workload is scaled to zero is idle, not 
 trouble. It always covers all namespaces.
 
 It tries a sample of the addresses as check does: the first 16, and one of each
-further owner. With --watch it tries none.
+further owner. With --watch it tries none. A Service that gives no reply, or only
+sometimes, is in doubt and gets a warning: a firewall may keep just nodes out.
 
 You need the rights to list Services, Nodes, Namespaces, and to get ConfigMaps, the
 Lease and the DaemonSet in the namespace of the installation. To show versions, the
@@ -160,6 +161,9 @@ func (s Summary) CausesFirst() []diagnose.Check {
 // served judges the Services as a whole.
 func (s Summary) served() diagnose.Check {
 	c := diagnose.Check{Name: "services", Verdict: diagnose.OK, Seen: fmt.Sprintf("%d of ours, %d not served", s.Services, len(s.Trouble))}
+	if n := s.doubtful(); n > 0 {
+		c.Seen += fmt.Sprintf(", %d in doubt", n)
+	}
 	if s.Unchecked > 0 {
 		c.Seen += fmt.Sprintf(", %d announced by others and not checked", s.Unchecked)
 	}
@@ -190,6 +194,16 @@ func (s Summary) served() diagnose.Check {
 		}
 	}
 	return c
+}
+
+// doubtful counts the Services that a node has tried in vain, and that clients may still reach.
+func (s Summary) doubtful() (n int) {
+	for _, svc := range s.Warnings {
+		if svc.Findings[0].Name == diagnose.RequestsFinding {
+			n++
+		}
+	}
+	return n
 }
 
 // hasOwnCause tells whether the trouble of a Service is not that of a check that has failed.

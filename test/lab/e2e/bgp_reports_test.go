@@ -38,7 +38,7 @@ func TestReportsFollowTheBGPSessions(t *testing.T) {
 	saysAnnounced(t, s, metav1.ConditionFalse, "NoBGPSession", "not advertising "+vip.String())
 	unrouted(t, router, vip)
 	waitEvent(t, "routed", "web", "Warning", "NoBGPSession")
-	p.shows([]string{"status"}, -1, `bgp +fail +no BGP session on n1, n2 and n3, so no router has a route to `+vip.String(), `n1 with good: .*`+bgpSecret, `services +fail`)
+	p.shows([]string{"status"}, -1, `bgp +fail +no BGP session on n1, n2 and n3, so no router has a route to `+vip.String(), `n1 with peer good: .*`+bgpSecret, `services +fail`)
 	p.shows([]string{"check", "routed/web"}, 1, `fail +bgp +the route is not sent by n1: .*`+bgpSecret, `not sent by n2 and n3: typo: .*refused`)
 	p.shows([]string{"explain", "routed/web"}, -1, `announced by +nobody`)
 

@@ -169,7 +169,10 @@ func spaced(text string) string { return strings.Join(strings.Fields(text), " ")
 
 func matches(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(spaced(text)) }
 
-var statusRow = regexp.MustCompile(`(?m)^\S+ +(ok|warn|fail|unknown) .*(\n {24}.*)*`)
+var (
+	statusRow = regexp.MustCompile(`(?m)^\S+ +(ok|warn|fail|unknown) .*(\n {24}.*)*`)
+	failedRow = regexp.MustCompile(`(?m)^\S+ +fail `)
+)
 
 // firstFinding returns the first row of status that is not ok, or else its last.
 func firstFinding(status string) (row string) {
@@ -231,7 +234,7 @@ func (s *scene) judge(m mistake) {
 	if !matches(cmp.Or(m.status, m.everywhere), firstFinding(status)) {
 		s.Errorf("the first finding of status is %q", firstFinding(status))
 	}
-	if (failed != 0) != matches(`\b[a-z-]+ fail `, strings.ReplaceAll(status, "may fail", "")) {
+	if (failed != 0) != failedRow.MatchString(status) {
 		s.Errorf("the exit code of status is not that of its rows")
 	}
 

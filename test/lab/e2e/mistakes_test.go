@@ -100,7 +100,7 @@ var mistakes = []mistake{
 			s.configure(strings.ReplaceAll(plainDocument, "198.51.100.", "198.51.101."))
 			s.expose()
 		},
-		requests: noneWorks, announced: "Layer2", status: `subnets warn .*in no node's subnet.* the nodes are in 198.51.100.0/24`, check: `warn owner .*in no node's subnet`, explain: `no candidate has the address in a subnet`,
+		requests: noneWorks, announced: "Layer2", status: `subnets warn .*in no node's subnet.* the nodes are in 198.51.100.0/24`, check: `warn owner .*in no node's subnet`, explain: `the address is in no node's subnet`,
 	},
 	{
 		name: "PoolInTheDHCPRange",
@@ -227,7 +227,7 @@ var mistakes = []mistake{
 	{
 		name: "DeadNodeWithUnmarkedPods", quick: true, make: func(s *scene) { s.powerOffOwnerOf(s.served()) },
 		requests: someWork, announced: "Layer2", status: `nodes warn n\d: machine silent since`,
-		everywhere: `they still go to 1 of 4 pods on n\d, whose machine is silent .*only for pods of Deployments and DaemonSets`,
+		everywhere: `they still go to n\d, whose machine is silent and has 1 of the 4 pods .*belong to no Deployment or DaemonSet`,
 	},
 	{
 		name: "DeadNodeWithMarkedPods",
