@@ -169,5 +169,5 @@ const (
 	MemberLost
 	Dropped  // a machine loses its addresses: it is dead, or its hold has ended
 	NotHeld  // an announcer is gone, and no node stands in for its machine
-	Rejoined // peers had declared this node dead, and it has begun a new life
+	Rejoined // other members had declared this node dead, and it has begun a new life
 )

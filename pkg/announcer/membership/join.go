@@ -65,9 +65,9 @@ func (m *Members) joinMissing(ctx context.Context, known *loggedFailures) {
 	peers, err := m.o.Peers()
 	switch {
 	case err != nil && !known.peers:
-		m.o.Log.Warn("peers are not known, will retry", "err", err, "after", joinEvery)
+		m.o.Log.Warn("the addresses of the other nodes are not known, will retry", "err", err, "after", joinEvery)
 	case err == nil && known.peers:
-		m.o.Log.Info("peers are known again")
+		m.o.Log.Info("the addresses of the other nodes are known again")
 	}
 	known.peers = err != nil
 	if err != nil {
@@ -87,7 +87,7 @@ func (m *Members) joinMissing(ctx context.Context, known *loggedFailures) {
 	}
 	for _, a := range m.joinAll(ctx, answering) {
 		if a.err != nil && !known.joins[a.Name] {
-			m.o.Log.Warn("peer answers but cannot be joined, will retry", "peer", a.Name, "err", a.err)
+			m.o.Log.Warn("an announcer answers but cannot be joined, will retry", "member", a.Name, "err", a.err)
 		}
 		known.joins[a.Name] = a.err != nil
 	}

@@ -529,7 +529,7 @@ func TestPeersThatAreNotKnownChangeNothing(t *testing.T) {
 	time.Sleep(joinEvery + joinEvery/2)
 	close(known)
 	c.converge()
-	if n := strings.Count(log.String(), "peers are not known"); n != 1 {
-		t.Errorf("logged %d times that peers are not known, want once:\n%s", n, log.String())
+	if n := strings.Count(log.String(), "other nodes are not known"); n != 1 {
+		t.Errorf("logged %d times that other nodes are not known, want once:\n%s", n, log.String())
 	}
 }

@@ -80,11 +80,11 @@ func (m *Members) report(n liveness.News) {
 	case liveness.MemberLost:
 		log.Warn("member lost", "member", name, "address", address)
 	case liveness.Dropped:
-		log.Warn("machine loses its addresses", "member", name, "because", n.Cause)
+		log.Warn("failing over the addresses of this node", "member", name, "because", n.Cause)
 	case liveness.NotHeld:
 		log.Info("no node stands in for this member", "member", name, "because", n.Cause)
 	case liveness.Rejoined:
-		log.Warn("rejoined after peers declared this node dead")
+		log.Warn("rejoined after other members declared this node dead")
 	}
 }
 

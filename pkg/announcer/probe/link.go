@@ -155,7 +155,7 @@ func (r *rounds) report(l *link, next plan.Findings) {
 	case next.NoStandIn && !was.NoStandIn:
 		r.o.Log.Warn("the network drops the answers of stand-ins, so they are off until the configuration changes", "link", l.Name)
 	case len(next.Misses) > len(was.Misses):
-		r.o.Log.Warn("other nodes are no longer heard", "link", l.Name, "macs", next.Misses)
+		r.o.Log.Warn("no ARP reply from these nodes on this link", "link", l.Name, "macs", next.Misses)
 	}
 	l.findings = next
 }

@@ -69,8 +69,8 @@ func marking(f Facts) Check {
 		return unknown(name, f.Marking.Why, "")
 	case m.Off != "":
 		return Check{name, OK, "off by " + m.Off + ": " + late, ""}
-	case f.Nodes.Why == "" && len(f.Nodes.Value) < 3:
-		return Check{name, OK, "fewer than three Nodes: " + late, ""}
+	case f.Nodes.Why == "" && len(f.Nodes.Value) < 2:
+		return Check{name, OK, "only one Node: no other node could serve for it", ""}
 	case len(m.Denied) > 0:
 		var missing []string
 		for _, r := range m.Denied {
@@ -81,6 +81,8 @@ func marking(f Facts) Check {
 	case len(nodes) == 1:
 		return Check{name, Warn, "all controllers run on " + nodes[0] + ": if it dies, its pods get requests until it is NotReady",
 			"run two replicas, and let a second node take one"}
+	case len(f.Nodes.Value) == 2:
+		return Check{name, OK, "no pod is marked. With two Nodes, the pods of a dead node get requests for about 15 s", ""}
 	}
 	return Check{name, OK, "no pod is marked, and the controller has the rights to mark", ""}
 }

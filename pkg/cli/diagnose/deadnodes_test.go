@@ -18,7 +18,8 @@ func TestDeadNodesCheck(t *testing.T) {
 		{func(f *Facts) { f.DeadNodes = dead }, Warn, "n1: pods marked not ready: 3, since 01:54:36"},
 		{func(f *Facts) { f.Marking.Why = "no right" }, Unknown, "no right"},
 		{func(f *Facts) { f.Marking.Value.Off = "--controllers" }, OK, "off by --controllers"},
-		{func(f *Facts) { f.Nodes.Value = f.Nodes.Value[:2] }, OK, "fewer than three"},
+		{func(f *Facts) { f.Nodes.Value = f.Nodes.Value[:2] }, OK, "With two Nodes"},
+		{func(f *Facts) { f.Nodes.Value = f.Nodes.Value[:1] }, OK, "only one Node"},
 		{func(f *Facts) { f.Marking.Value.Denied = MarkingRights("lb")[1:2] }, Warn, "may not patch pods/status"},
 		{func(f *Facts) { f.Marking.Value.Replicas = []string{"n2", "n2"} }, Warn, "all controllers run on n2"},
 	} {
