@@ -16,6 +16,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/witness"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // The stories of the rule for a node that is gone. Announcers report such a node, and
@@ -242,5 +243,19 @@ func TestHoldEndsWhenOnlyForwardingStops(t *testing.T) {
 			t.Errorf("dark for %s, want at most %s", took, darkWithin)
 		}
 		s.reportsNobody(t, s.nodes[1], time.Second)
+	})
+}
+
+// Echo requests find a silent machine sooner than any other check of a hold.
+func TestHeldMachineLosesPower(t *testing.T) {
+	atRest(t, "", layout{workers: 3}, func(t *testing.T, s *scene) {
+		n := s.nodes[0]
+		s.change(crash(s.cluster, n, nil).begin)
+		time.Sleep(10 * time.Second)
+		s.change(powerOff(s.cluster, n, nil).begin)
+		if took := until(t, func() bool { return !slices.Contains(slices.Collect(maps.Values(s.served())), n.machine) }); took > promises.SlowestFailover.Figure {
+			t.Errorf("clients are sent to %s for %s, want at most %s", n, took, promises.SlowestFailover.Figure)
+		}
+		s.recovers(t, 10*ms)
 	})
 }

@@ -10,9 +10,10 @@ import (
 
 // Subject is what a snapshot says of another node, and of this node's means to judge it.
 type Subject struct {
-	Member bool // it has its announcer, or is held
-	Away   bool // it has no active announcer
-	Silent bool // it has stopped answering echo requests
+	Member  bool // it has its announcer, or is held
+	Away    bool // it has no active announcer
+	Stopped bool // its announcer said good-bye
+	Silent  bool // it has stopped answering echo requests
 
 	// Patience is how many trials in a row must fail before it is gone. They outlast the pause
 	// of a machine that membership.detection allows for, and the failover of a bond.
@@ -40,6 +41,7 @@ func Subjects(s plan.Snapshot) map[string]Subject {
 		}
 		one := all
 		one.Member, one.Away = m.Name != "", m.Name == "" || m.Away
+		one.Stopped = m.Stopped || absent && s.Absent[at].Cause == plan.CauseAnnouncerStopped
 		one.Silent = absent && s.Absent[at].Cause == plan.CauseMachineSilent
 		// A silent trial takes two Rounds, so this is half as long as a Hearing waits.
 		one.Patience = patience(s.Config.Membership.Detection)/4 + int((max(ownSilence, m.Silence)+2*Round-1)/(2*Round))

@@ -70,7 +70,7 @@ var vitalsTable = table[vitalState, vitalFacts]{
 
 	{[]vitalState{unreached}, func(f vitalFacts) bool { return f.Away }, unknown},
 	{[]vitalState{unreached}, func(f vitalFacts) bool { return f.outcome == kubeletAccepted }, reached},
-	{[]vitalState{reached}, func(f vitalFacts) bool { return f.Away && f.Silent }, failing},
+	{[]vitalState{reached}, func(f vitalFacts) bool { return f.Away && !f.Stopped }, failing},
 	{[]vitalState{reached}, func(f vitalFacts) bool { return f.Away }, kubeletAnswers},
 	{[]vitalState{reached}, func(f vitalFacts) bool { return f.failures >= kubeletMissesAtMost }, unreached},
 
@@ -124,7 +124,10 @@ func (v *Vitals) Follow(now time.Time, s Subject) {
 		s.Patience = max(s.Patience, v.subject.Patience) // only a member tells of its bond
 	}
 	v.subject = s
-	v.step(now, noTrial)
+	before := v.state
+	if v.step(now, noTrial); before == reached && v.state == failing {
+		v.failures, v.since = 1, now // an announcer that is lost counts as the first failure
+	}
 }
 
 func (v *Vitals) step(now time.Time, o outcome) {

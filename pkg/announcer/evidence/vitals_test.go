@@ -52,7 +52,7 @@ func TestVitalsFindANodeGone(t *testing.T) {
 	var (
 		present   = Subject{Member: true, Patience: 3, Sure: true}
 		held      = Subject{Member: true, Away: true, Patience: 3, Sure: true}
-		left      = Subject{Away: true, Patience: 3, Sure: true}
+		left      = Subject{Away: true, Stopped: true, Patience: 3, Sure: true}
 		silent    = Subject{Away: true, Silent: true, Patience: 3, Sure: true}
 		unplugged = Subject{Away: true, Silent: true, Patience: 3, Unplugged: true}
 		bonded    = Subject{Member: true, Patience: 6, Sure: true}
@@ -65,6 +65,7 @@ func TestVitalsFindANodeGone(t *testing.T) {
 		after   time.Duration
 	}{
 		"it shuts down":                   {[]period{sound, dead}, 3 * Round},
+		"its announcer is lost":           {[]period{sound, {time.Minute, held, Silent, 0}}, 2 * Round},
 		"its machine is silent":           {[]period{sound, {time.Minute, silent, Silent, 0}}, Round},
 		"its bond may be failing over":    {[]period{{time.Minute, bonded, Open, 1}, dead}, 6 * Round},
 		"its kubelet ends first":          {[]period{sound, {15 * time.Second, present, Closed, 1}, dead}, 3 * Round},
