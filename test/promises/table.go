@@ -6,7 +6,7 @@ import "time"
 var figures = []row{
 	Failover, SlowestFailover, FailoverByGossip, SwitchReboot, BFD,
 	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink,
-	DeadNodeWithTable, DeadNodeReset,
+	DeadNodeWithTable, DeadNodeOfTwoWithTable, DeadNodeReset,
 	ControlPlaneFailover, ControlPlaneHandOver,
 	PluginAnswers,
 	Allocation, AnnouncerMemory, AnnouncerCPU,
@@ -140,6 +140,15 @@ var (
 		},
 		Figure: 5, Multiple: 10,
 		Without: 333, Evidence: "By arithmetic: kube-proxy gives a third of the requests to the dead pod, and nothing removes it.",
+	}
+	DeadNodeOfTwoWithTable = Promise[int]{
+		Claim: Claim{
+			Says: "With the nftables table one dead Node of two costs 20 of 1,000 new connections at most.",
+			Page: "README.md", Words: "20 with two Nodes",
+			Conditions: "The same, but with two Nodes. Only make soak measures it.",
+			Tests:      DeadNodeWithTable.Tests,
+		},
+		Figure: 20, Multiple: 1,
 	}
 	DeadNodeReset = Promise[time.Duration]{
 		Claim: Claim{

@@ -36,6 +36,7 @@ func TestTableAvoidsADeadNode(t *testing.T) {
 		soak    bool
 	}{
 		"OneOfThree": {lab.Options{Nodes: 3}, promises.DeadNodeWithTable, false},
+		"OneOfTwo":   {lab.Options{Nodes: 2}, promises.DeadNodeOfTwoWithTable, true},
 		"IPTables":   {lab.Options{Nodes: 3, ProxyMode: lab.IPTables}, promises.DeadNodeWithTable, true},
 	} {
 		if c.soak && !promises.Soak() {
