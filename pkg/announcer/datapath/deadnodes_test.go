@@ -45,13 +45,13 @@ func newTwoPods(t *testing.T) *lan {
 }
 
 // avoidSecond has n1 find n2 dead, as the Keeper would. Only an unplugged n2 really is.
-func (l *lan) avoidSecond(reset bool) {
+func (l *lan) avoidSecond(forget decide.Flows) {
 	l.t.Helper()
 	n1 := l.nodes[0]
 	n1.dead = nil
 	for family, address := range service {
 		for _, port := range l.snapshot.Services[0].Ports {
-			n1.dead = append(n1.dead, decide.Target{Address: address, Port: port, Endpoint: l.nodes[1].pods[family], Reset: reset})
+			n1.dead = append(n1.dead, decide.Target{Address: address, Port: port, Endpoint: l.nodes[1].pods[family], Forget: forget})
 		}
 	}
 	l.apply(time.Now(), n1)
@@ -91,7 +91,7 @@ func (l *lan) toSecond(network string, port uint16) (talks []*talk) {
 func TestNewConnectionsAvoidADeadNode(t *testing.T) {
 	l := newTwoPods(t)
 	n1, n2 := l.nodes[0], l.nodes[1]
-	l.avoidSecond(false)
+	l.avoidSecond(decide.UDPFlows)
 	l.reaches(l.client, 80, n1)
 	l.reaches(n1.Host, 80, n1)
 	l.reaches(l.client, 81, n2)
@@ -114,6 +114,14 @@ func TestUnansweredConnectionsAndUDPFlowsLeaveADeadNode(t *testing.T) {
 	l := newTwoPods(t)
 	n1, n2 := l.nodes[0], l.nodes[1]
 	flows := l.toSecond("udp", 80)
+	l.avoidSecond(decide.UnansweredFlows)
+	for _, flow := range flows {
+		if err := flow.greet(true); err != nil || flow.server != n2.pod.Name {
+			t.Errorf("while n1 may be cut off itself, a UDP flow reaches %s: %v", flow.server, err)
+		}
+	}
+	n1.dead = nil
+	l.apply(time.Now(), n1)
 	n2.Down("eth0")
 	load(n1.Host, turns)
 	connected := make(chan error, len(service))
@@ -137,7 +145,7 @@ func TestUnansweredConnectionsAndUDPFlowsLeaveADeadNode(t *testing.T) {
 		}
 		return err
 	})
-	l.avoidSecond(false)
+	l.avoidSecond(decide.UDPFlows)
 	for range service {
 		if err := <-connected; err != nil {
 			t.Errorf("a connection that began before the verdict: %v", err)
@@ -156,12 +164,12 @@ func TestEstablishedConnectionsToADeadNodeAreResetOnlyWhenAsked(t *testing.T) {
 	n1, n2 := l.nodes[0], l.nodes[1]
 	doomed, ofAnotherService := slices.Concat(l.toSecond("tcp", 80), l.toSecond("tcp", 80)), l.toSecond("tcp", 81)
 	living := l.open(1)
-	l.avoidSecond(false)
+	l.avoidSecond(decide.UDPFlows)
 	l.alive("in a pause", doomed)
 
 	n2.Down("eth0")
 	load(n1.Host, turns) // of the two ACKs of a family, each pod is given one
-	l.avoidSecond(true)
+	l.avoidSecond(decide.AllFlows)
 	for _, talk := range doomed { // the client only waits, as it does for a response
 		l.client.Must(talk.SetDeadline(time.Now().Add(patience)))
 		if _, err := talk.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
@@ -180,7 +188,7 @@ func TestEstablishedConnectionsToADeadNodeAreResetOnlyWhenAsked(t *testing.T) {
 func TestDeadNodeIsAvoidedOnlyWhileTheProcessLives(t *testing.T) {
 	l := newTwoPods(t)
 	n1, n2 := l.nodes[0], l.nodes[1]
-	l.avoidSecond(false)
+	l.avoidSecond(decide.UDPFlows)
 	for range 4 {
 		time.Sleep(deadLapse / 3)
 		n1.maintain()
@@ -196,7 +204,7 @@ func TestDeadNodeIsAvoidedOnlyWhileTheProcessLives(t *testing.T) {
 func TestDeadNodesPartWorksAloneAndAfterAReload(t *testing.T) {
 	l := newTwoPods(t)
 	n1 := l.nodes[0]
-	l.avoidSecond(false)
+	l.avoidSecond(decide.UDPFlows)
 	n1.keepOnly(debugpage.PartDeadNodes)
 	for _, chain := range []string{"before-nat", "after-nat", "output-before-nat", "output"} {
 		rules := n1.Sh("nft list chain ip " + TableName + " " + chain)

@@ -68,17 +68,21 @@ func (r *rig) find(verdicts []plan.Verdict, gone map[string]bool) {
 	synctest.Wait()
 }
 
-// wantAfter checks the targets of the table by their Reset, and the same of all that were forgotten.
-func (r *rig) wantAfter(t *testing.T, d time.Duration, table, forgotten []bool) {
+type flows = []decide.Flows
+
+const unanswered, udp, everything = decide.UnansweredFlows, decide.UDPFlows, decide.AllFlows
+
+// wantAfter checks the targets of the table by what they forget, and the same of all that were forgotten.
+func (r *rig) wantAfter(t *testing.T, d time.Duration, table, forgotten flows) {
 	t.Helper()
 	time.Sleep(d)
 	synctest.Wait()
-	same := func(targets []decide.Target, want []bool) bool {
-		return slices.EqualFunc(targets, want, func(t decide.Target, reset bool) bool { return t.Reset == reset })
+	same := func(targets []decide.Target, want flows) bool {
+		return slices.EqualFunc(targets, want, func(t decide.Target, forget decide.Flows) bool { return t.Forget == forget })
 	}
 	r.host.with(func() {
 		if !same(r.host.table.Dead, table) || !same(r.host.forgotten, forgotten) {
-			t.Errorf("the table has %v, and %v were forgotten; want with Reset %v and %v", r.host.table.Dead, r.host.forgotten, table, forgotten)
+			t.Errorf("the table has %v, and %v were forgotten; want %v and %v", r.host.table.Dead, r.host.forgotten, table, forgotten)
 		}
 	})
 }
@@ -94,15 +98,16 @@ func TestKeeperAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
 			}
 		})
 		r.find(verdicts, map[string]bool{"n2": true})
-		r.wantAfter(t, 0, []bool{false}, []bool{false})
-		r.wantAfter(t, 10*time.Second, []bool{false}, []bool{false})
-		r.wantAfter(t, decide.DeadRound, []bool{true}, []bool{false, true})
+		r.wantAfter(t, 0, flows{unanswered}, flows{unanswered})
+		r.wantAfter(t, decide.DeadRound, flows{udp}, flows{unanswered, udp}) // the gateway has answered
+		r.wantAfter(t, 10*time.Second-decide.DeadRound, flows{udp}, flows{unanswered, udp})
+		r.wantAfter(t, decide.DeadRound, flows{everything}, flows{unanswered, udp, everything})
 		if d := r.Report().DeadNodes; len(d) != 1 || d[0].Name != "n2" || d[0].State != decide.Reset || d[0].Services["shop/web"] != decide.Protected {
 			t.Errorf("it reports %+v", d)
 		}
-		r.wantAfter(t, time.Hour, []bool{true}, []bool{false, true})
+		r.wantAfter(t, time.Hour, flows{everything}, flows{unanswered, udp, everything})
 		r.find(verdicts, nil)
-		r.wantAfter(t, 0, nil, []bool{false, true})
+		r.wantAfter(t, 0, nil, flows{unanswered, udp, everything})
 		if log := r.log.String(); strings.Count(log, "node=n2") != 4 {
 			t.Errorf("want a line for each of four changes:\n%s", log)
 		}
@@ -112,10 +117,10 @@ func TestKeeperAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
 func TestKeeperUsesAPodAgainWithinASecondOfItsAnswer(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.find(r.pass("n1"), map[string]bool{"n2": true})
-		r.wantAfter(t, 5*decide.DeadRound+time.Millisecond, []bool{false}, []bool{false}) // it has just been asked
+		r.wantAfter(t, 5*decide.DeadRound+time.Millisecond, flows{unanswered}, flows{unanswered}) // it has just been asked
 		r.cluster.with(func() { r.cluster.accepts = true })
-		r.wantAfter(t, 800*time.Millisecond, nil, []bool{false})
-		r.wantAfter(t, time.Hour, nil, []bool{false})
+		r.wantAfter(t, 800*time.Millisecond, nil, flows{unanswered})
+		r.wantAfter(t, time.Hour, nil, flows{unanswered})
 	})
 }
 
@@ -128,12 +133,12 @@ func TestKeeperForgetsNothingUnlessTheTableAvoidsTheNode(t *testing.T) {
 			withKeeper(t, func(t *testing.T, r *rig) {
 				r.host.with(func() { hinder(&r.host) })
 				r.find(r.pass("n1"), map[string]bool{"n2": true})
-				r.wantAfter(t, time.Minute, []bool{false}, nil)
+				r.wantAfter(t, time.Minute, flows{unanswered}, nil)
 				if d := r.Report(); d.AvoidsDeadNodes || len(d.DeadNodes) > 0 {
 					t.Errorf("it reports %+v", d)
 				}
 				r.host.with(func() { r.host.err, r.host.limits = nil, Limits{} })
-				r.wantAfter(t, 2*maintainEvery, []bool{false}, []bool{false})
+				r.wantAfter(t, 2*maintainEvery, flows{unanswered}, flows{unanswered})
 			})
 		})
 	}

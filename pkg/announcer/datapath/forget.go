@@ -16,9 +16,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/nft"
 )
 
-// Forget deletes the flows that lead to some targets, which are sorted: UDP flows, connections
-// that were never answered, and for a target with Reset all others too. kube-proxy then
-// chooses an endpoint for the next packet, and an established connection is reset.
+// Forget deletes the flows that some targets name, which are sorted. kube-proxy then chooses
+// an endpoint for the next packet, and an established connection is reset.
 func (*Kernel) Forget(targets []decide.Target) error {
 	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER) // to nothing: one socket serves all requests
 	if err != nil {
@@ -59,7 +58,15 @@ func (f flow) endsWith(targets []decide.Target) bool {
 	endpoint, _ := f.ends(nl.CTA_TUPLE_REPLY)
 	target := decide.Target{Address: asked.Addr(), Port: plan.Port{Protocol: f.protocol(), Number: asked.Port()}, Endpoint: endpoint}
 	i, found := slices.BinarySearchFunc(targets, target, decide.Target.Compare)
-	return found && (targets[i].Reset || f.protocol() == unix.IPPROTO_UDP || status&statusSeenReply == 0)
+	switch {
+	case !found:
+		return false
+	case status&statusSeenReply == 0:
+		return true
+	case f.protocol() == unix.IPPROTO_UDP:
+		return targets[i].Forget >= decide.UDPFlows
+	}
+	return targets[i].Forget == decide.AllFlows
 }
 
 // prompter has a raw socket for each family that it has needed.

@@ -44,6 +44,17 @@ const (
 	Over      DeadState = "Over"      // Kubernetes took its endpoints out long ago
 )
 
+// forgets spares all that may survive if the fault is here, such as a switch's reboot.
+func (s DeadState) forgets() Flows {
+	switch s {
+	case Avoided:
+		return UDPFlows
+	case Reset:
+		return AllFlows
+	}
+	return UnansweredFlows
+}
+
 // deadFacts are what one step shows of a node that is gone.
 type deadFacts struct {
 	answered  bool // one of its endpoints has, since the last step
@@ -155,7 +166,7 @@ func (n *deadNode) follow(s nodeSurvey, answered map[netip.Addr]bool, connected 
 		return
 	}
 	for _, t := range s.targets {
-		t.Reset = n.state == Reset
+		t.Forget = n.state.forgets()
 		out.Targets = append(out.Targets, t)
 	}
 }

@@ -91,13 +91,11 @@ func (s *deadScene) String() string {
 	for _, n := range s.last.Nodes {
 		parts = append(parts, strings.TrimSpace(fmt.Sprint(n.Name, " ", n.State, " ", n.Services["web"])))
 	}
-	resets := 0
+	forgets := map[Flows]int{}
 	for _, t := range s.last.Targets {
-		if t.Reset {
-			resets++
-		}
+		forgets[t.Forget]++
 	}
-	return strings.Join(append(parts, fmt.Sprintf("avoids %d, resets %d", len(s.last.Targets), resets)), "; ")
+	return strings.Join(append(parts, fmt.Sprintf("avoids %d, ends UDP to %d, resets %d", len(s.last.Targets), forgets[UDPFlows]+forgets[AllFlows], forgets[AllFlows])), "; ")
 }
 
 func TestDeadNodeScenarios(t *testing.T) {
@@ -142,7 +140,7 @@ func TestTargetsPairAddressesAndEndpointsOfOneFamily(t *testing.T) {
 	s.Gone["n2"] = true
 	s.round()
 	pod, http := podOn(2, 2).Address, service.Ports[0]
-	want := []Target{{web, http, pod, false}, {web, dns, pod, false}, {web6, http, pod6, false}, {web6, dns, pod6, false}}
+	want := []Target{{web, http, pod, UDPFlows}, {web, dns, pod, UDPFlows}, {web6, http, pod6, UDPFlows}, {web6, dns, pod6, UDPFlows}}
 	if !slices.Equal(s.last.Targets, want) {
 		t.Errorf("got %v, want %v", s.last.Targets, want)
 	}

@@ -14,10 +14,20 @@ type Target struct {
 	Address  netip.Addr
 	Port     plan.Port
 	Endpoint netip.Addr
-	Reset    bool // its established connections end too
+	Forget   Flows
 }
 
-// Compare orders targets, and ignores Reset.
+// Flows says which of the flows that lead to a target are forgotten. Each includes those before it.
+type Flows uint8
+
+// The flows.
+const (
+	UnansweredFlows Flows = iota
+	UDPFlows
+	AllFlows // which resets established connections
+)
+
+// Compare orders targets, and ignores Forget.
 func (t Target) Compare(o Target) int {
 	return cmp.Or(t.Address.Compare(o.Address), cmp.Compare(t.Port.Protocol, o.Port.Protocol),
 		cmp.Compare(t.Port.Number, o.Port.Number), t.Endpoint.Compare(o.Endpoint))
