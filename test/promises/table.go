@@ -152,12 +152,12 @@ var (
 	}
 	DeadNodeReset = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "With the nftables table, connections to a dead node's pods are reset after 10 to 12 s.",
-			Page: "docs/nodes.md", Words: "after 10 to 12 s",
+			Says: "With the nftables table, connections to a dead node's pods are reset after 10 to 15 s.",
+			Page: "docs/nodes.md", Words: "after 10 to 15 s",
 			Conditions: "The address's owner lives, and hears a third announcer or its gateway. nf_conntrack_tcp_loose is 1.",
 			Tests:      []string{"test/lab/installed TestTableAvoidsADeadNode"},
 		},
-		Figure: 12 * time.Second, Multiple: 2.5,
+		Figure: 15 * time.Second, Multiple: 2,
 		Without: time.Minute, Evidence: "Measured: such connections still hung after a minute.",
 	}
 )

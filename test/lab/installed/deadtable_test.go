@@ -152,5 +152,8 @@ func (c *tableCluster) awaitResponses(t *testing.T, address netip.Addr) func(fau
 		if slices.Min(after) < 10*time.Second {
 			t.Error("a pause of less than 10 s would have cost connections")
 		}
+		if err := promises.DeadNodeReset.Check(slices.Max(after)); err != nil {
+			t.Error(err)
+		}
 	}
 }
