@@ -103,7 +103,7 @@ var ours = map[string][]string{
 	"pkg/announcer/bgp/frrhost":  {"pkg/config", "pkg/input", "pkg/announcer/plan", "pkg/announcer/bgp", "pkg/announcer/bgp/frr", "pkg/announcer/bgp/keeper", "pkg/announcer/bgp/roster"},
 	"pkg/announcer/debugpage":    {"pkg/config", "pkg/announcer/plan", "pkg/announcer/datapath/decide"},
 	"pkg/announcer/status":       {"pkg/announcer/datapath/decide", "pkg/config", "pkg/printable", "pkg/announcer/debugpage", "pkg/announcer", "pkg/announcer/plan"},
-	"pkg/cli/ask":                {"pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/homes", "pkg/cli/replay", "pkg/cli/timeline", "pkg/announcer/debugpage"},
+	"pkg/cli/ask":                {"pkg/announcer/datapath/decide", "pkg/config", "pkg/input", "pkg/printable", "pkg/announcer/plan", "pkg/homes", "pkg/cli/replay", "pkg/cli/timeline", "pkg/announcer/debugpage"},
 
 	// The plugin: cluster, gather and display are shared, and the others are commands.
 	"pkg/cli/check":   {"pkg/announcer/plan", "pkg/cli/ask", "pkg/cli/cluster", "pkg/cli/diagnose", "pkg/cli/display", "pkg/cli/gather", "pkg/printable"},

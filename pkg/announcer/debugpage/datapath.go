@@ -60,6 +60,23 @@ func (d *Datapath) Lacks(part Part) string {
 	return ""
 }
 
+// OnDeadNodes returns the outcome for each dead node on which a Service has a ready endpoint.
+// d may be nil.
+func (d *Datapath) OnDeadNodes(service string) (outcomes map[string]decide.Outcome) {
+	if d == nil {
+		return nil
+	}
+	for _, n := range d.DeadNodes {
+		if outcome, has := n.Services[service]; has {
+			if outcomes == nil {
+				outcomes = map[string]decide.Outcome{}
+			}
+			outcomes[n.Name] = outcome
+		}
+	}
+	return outcomes
+}
+
 // Lingering is a node that finishes the connections of an address that it has given up.
 type Lingering struct {
 	Address netip.Addr

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -87,6 +88,9 @@ type Endpoints struct {
 	Nodeless    bool     `json:"nodeless"`    // some name no node
 
 	Marked []string `json:"marked,omitempty"` // pods on dead machines, as "POD on NODE"
+
+	// DeadNodes says for those of Ready that are dead whether the nftables table avoids them.
+	DeadNodes map[string]decide.Outcome `json:"deadNodes,omitempty"`
 }
 
 // normal is the tier of a candidate that nothing is to be said against.
@@ -186,6 +190,9 @@ func Explain(p debugpage.Plan, what string) (Answer, error) {
 		e.Advertisements = advertisements(s, v)
 		e.addAnswering(p.Answering)
 		e.ObserveOnly, e.Lingering = p.ObserveOnly, lingering(p, address)
+		for i := range e.Endpoints {
+			e.Endpoints[i].DeadNodes = p.Datapath.OnDeadNodes(e.Endpoints[i].Service)
+		}
 		if i := slices.IndexFunc(p.Moves, func(m debugpage.Move) bool { return m.Address == address }); i >= 0 {
 			m := p.Moves[i]
 			e.LastMove = &debugpage.Entry{Time: m.Time, Kind: debugpage.Moved, From: m.From, To: m.To, Cause: cmp.Or(m.Why, plan.Cause(m.Cause))}

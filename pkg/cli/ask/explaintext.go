@@ -46,6 +46,9 @@ func (e Explanation) print(w io.Writer, node string) {
 	}
 	for i, p := range e.Endpoints {
 		line(w, title(i, "endpoints"), p.String())
+		for _, text := range p.deadNodeLines() {
+			line(w, "", text)
+		}
 		for _, pod := range p.Marked {
 			line(w, "", "marked not ready: "+pod+", whose machine is silent")
 		}

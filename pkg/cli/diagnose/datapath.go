@@ -15,6 +15,8 @@ type Datapath struct {
 	NeededFor  []string // what is asked for and needs it
 	Unnumbered []string // the links of IPv4 gateways that have no address
 
+	AvoidsDeadNodes bool // that part is turned on, and in the kernel
+
 	LeftOut map[string][]string // the parts that the kernel refuses, by cause
 	Resets  []string            // why some lingering connections end early, each as "cause; remedy"
 }

@@ -209,7 +209,7 @@ func Run(f Facts) []Check {
 		controller(f), announcers(f), configuration(f), exclude(f), gossip(f), machines(f), detection(f), marking(f), sameConfig(f),
 		proxy(f), ports(f), rights(f), policies(f), others(f), clocks(f), reversePath(f), mtu(f), subnets(f), routers(f), holdTimes(f), conflicts(f),
 		clients(f.Traces),
-	}, replies(f), routedPaths(f), longStandIns(f), upkeep(f), affinity(f), datapath(f), cilium(f), metal3(f), controlPlane(f))
+	}, replies(f), routedPaths(f), longStandIns(f), upkeep(f), affinity(f), datapath(f), deadNodeCost(f), cilium(f), metal3(f), controlPlane(f))
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.

@@ -72,6 +72,8 @@ func whySilent(a Attempt, p debugpage.CheckedPort, b Backend) (Verdict, string) 
 	switch {
 	case Worst(a.Findings[p.Service]) == Fail:
 		return Fail, "" // the finding is the cause
+	case p.Opened > 0 && slices.ContainsFunc(a.Findings[p.Service], func(c Check) bool { return c.Name == AvoidedFinding }):
+		return Warn, "the nftables table drops the SYNs that would go to the dead node; a client sends its SYN again"
 	case b.Policy != "" && b.AdmitsAddresses:
 		return Warn, fmt.Sprintf("NetworkPolicy %s may admit your clients, and keep %s out: try it from a client", b.Policy, a.Asker)
 	case b.Policy != "":

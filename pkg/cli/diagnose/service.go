@@ -12,6 +12,7 @@ import (
 // Names of the findings about one Service. Changing one is an API change.
 const (
 	PodsFinding        = "pods"
+	AvoidedFinding     = "avoided-pods"
 	ConfigFinding      = "config"
 	AnnotationsFinding = "annotations"
 	RequestsFinding    = "requests"
@@ -58,6 +59,8 @@ type Stranded struct {
 	OptedOut bool // the Service forbids marks
 	Unowned  bool // no ReplicaSet or DaemonSet controls one of them, and the Service does not ask for marks
 
+	Table Avoidance
+
 	Marking         Known[Marking]
 	Cluster, Silent int // how many Nodes there are, and how many of them are silent
 }
@@ -76,14 +79,22 @@ func (s Stranded) Finding() Check {
 		why = "ccm-baremetal would do it sooner, but " + m.Off + " turns that off"
 	case len(m.Denied) > 0:
 		why = "ccm-baremetal would do it sooner, but " + m.Denied[0].String()
-	case 2*s.Silent >= s.Cluster:
-		why = fmt.Sprintf("ccm-baremetal does it sooner only while fewer than half of the Nodes are dead, and %d of %d are", s.Silent, s.Cluster)
 	case s.OptedOut:
 		why = "ccm-baremetal would do it sooner, but the Service's annotation " + annotation + " forbids that"
 	case s.Unowned:
 		why = "they belong to no Deployment or DaemonSet, so ccm-baremetal does it sooner only if you annotate the Service with " + annotation + "=true"
+	case 2*s.Silent >= s.Cluster:
+		why = fmt.Sprintf("ccm-baremetal does it after about 15 s, because %d of %d Nodes are dead", s.Silent, s.Cluster)
 	}
-	return Check{PodsFinding, Fail, seen, "Kubernetes takes those pods out of the Service when the Node is NotReady, after about 50 s; " + why}
+	do := "Kubernetes takes those pods out of the Service when the Node is NotReady, after about 50 s; " + why
+	switch hindrance, avoids := s.Table.of(s.Nodes); {
+	case avoids:
+		return Check{AvoidedFinding, Warn, fmt.Sprintf("some new connections take a second or more: the nftables table keeps them away from %s, whose machine is silent and has %d of the %d pods",
+			printable.Few(s.Nodes), s.Pods, s.Ready) + s.Table.doubt(), do}
+	case hindrance != "":
+		seen += "; the nftables table does not avoid them, because " + hindrance
+	}
+	return Check{PodsFinding, Fail, seen, do}
 }
 
 // Misspelt warns of annotations that have no effect. Remark is the controller's.

@@ -53,6 +53,7 @@ check says how to find out.
   drained, spread     is an undrain or a rebalance due
   session-affinity    Services with ClientIP affinity that are advertised by BGP
   datapath            where the nftables table is used or needed: does it work
+  dead-node-cost      for how long requests would fail if a node died now
   cilium-ipam         beside Cilium: does its LB-IPAM remove our addresses
   cilium-links        beside Cilium: does it ignore a link that we announce on
   metal3              where it is the source of Nodes: can the controller read the hosts

@@ -24,6 +24,7 @@ func datapathOf(p debugpage.Plan) diagnose.Datapath {
 		return out
 	}
 	out.On, out.Error, out.Resets, out.LeftOut = true, p.Datapath.Error, p.Datapath.Resets, map[string][]string{}
+	out.AvoidsDeadNodes = p.Datapath.AvoidsDeadNodes
 	for _, l := range p.Datapath.LeftOut {
 		out.LeftOut[l.Cause] = append(out.LeftOut[l.Cause], string(l.Part))
 	}

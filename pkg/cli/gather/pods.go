@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose"
@@ -34,7 +35,11 @@ func (g Gatherer) Examine(ctx context.Context, services []Service, seen cluster.
 		endpoints = g.endpoints(ctx, services)
 	}
 	namespaces, snapshot := map[string]*podsAndWorkloads{}, sync.OnceValues(seen.Plan.Snapshot)
-	dead := deadMachines{fleet.Silent, len(seen.Plan.World.Nodes), sync.OnceValues(func() (diagnose.Marking, error) { return g.marking(ctx) })}
+	dead := deadMachines{
+		silent: fleet.Silent, cluster: len(seen.Plan.World.Nodes), table: seen.Plan.Datapath,
+		marking: sync.OnceValues(func() (diagnose.Marking, error) { return g.marking(ctx) }),
+		proxy:   sync.OnceValue(func() diagnose.Avoidance { return diagnose.Avoidance{Proxy: g.proxy(ctx), Cilium: g.cilium(ctx)} }),
+	}
 	for i := range services {
 		s := &services[i]
 		if down {
@@ -104,6 +109,9 @@ type deadMachines struct {
 	silent  []string
 	cluster int                              // how many Nodes there are
 	marking func() (diagnose.Marking, error) // takes many requests, so it is asked only for a finding
+
+	table *debugpage.Datapath       // of the announcer that was asked; nil: it has none
+	proxy func() diagnose.Avoidance // without the outcomes; also asked only when needed
 }
 
 // stranded returns a finding if ready endpoints of a Service are on silent machines. With
@@ -126,6 +134,10 @@ func (g Gatherer) stranded(ctx context.Context, s Service, endpoints []discovery
 		return nil
 	}
 	found.Nodes, found.Marking = slices.Compact(slices.Sorted(slices.Values(found.Nodes))), known(dead.marking())
+	if outcomes := dead.table.OnDeadNodes(s.Service); outcomes != nil {
+		found.Table = dead.proxy()
+		found.Table.Outcomes = outcomes
+	}
 	if choice, chosen := s.annotations[config.AnnotationMarkDeadPods]; chosen {
 		found.OptedOut = choice != "true"
 	} else if p, err := g.client.CoreV1().Pods(s.namespace).Get(ctx, pod, metav1.GetOptions{}); err == nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // Target is an endpoint on a dead node, as one port of one of our addresses leads to it.
@@ -46,6 +47,25 @@ const (
 	AddressReused   Outcome = "AddressReused"   // a slice names the endpoint's address on a living node too
 	EndpointAnswers Outcome = "EndpointAnswers" // the node is Answering
 )
+
+// Why says in words why the table does not avoid a node. It is empty for Protected.
+func (o Outcome) Why() string {
+	switch o {
+	case Protected:
+		return ""
+	case OptedOut:
+		return "the Service has opted out by " + config.AnnotationMarkDeadPods
+	case SessionAffinity:
+		return "the Service has sessionAffinity"
+	case LastEndpoint:
+		return "no living node has a ready endpoint"
+	case AddressReused:
+		return "an EndpointSlice has the pod's address on a living node too"
+	case EndpointAnswers:
+		return "a pod there still answers"
+	}
+	return string(o) // of a later release
+}
 
 // nodeSurvey is what the Services have on one node that is gone.
 type nodeSurvey struct {
