@@ -34,7 +34,8 @@ func detection(f Facts) Check {
 		return unknown(name, "no announcer could be asked", "")
 	case len(hasty) > 0:
 		return Check{name, Warn, seen + "; on virtual machines, a live migration or snapshot can move addresses and reset connections: " + strings.Join(hasty, ", "),
-			"set membership.detection: vm and restart the announcers; failover then takes about a second"}
+			"set membership.detection: vm and restart the announcers; failover then takes about a second. " +
+				"If backups pause the machines for seconds, set membership.detection: lan"}
 	}
 	return Check{name, OK, seen, ""}
 }
