@@ -23,7 +23,7 @@ var simulatorFaults = []Fault{
 	},
 	{
 		Name:  "gossip-is-slower",
-		What:  "When several nodes are lost at once, gossip finds them one by one. Failover then takes up to 5 s.",
+		What:  "When several nodes are lost at once, gossip finds them one by one. Failover then takes up to 5 s, and two MACs last up to 4 s.",
 		Story: "test/simulator TestLoneNodeFindsTheOthersDeadOneByOne",
 	},
 	{
@@ -45,6 +45,11 @@ var simulatorFaults = []Fault{
 		Name: "stand-in-holds-nothing",
 		What: "On links without addresses, a stand-in whose echo requests are blocked does not answer. " +
 			"The address is dark until a third node notices, or membership.standIn has passed.",
+	},
+	{
+		Name: "settle-together",
+		What: "Several nodes finish settling at the same moment, with placement: hash, with prefer or beside an older release. " +
+			"The first takes the addresses of the others and gives them back. An address can have two MACs for 2 s.",
 	},
 	{
 		Name: "faults-overlap",

@@ -181,6 +181,11 @@ var admitted = []exemption{
 			return f.affects.Meets(o.move.To) && o.returns(f) && (o.prefersSuccessor() || !o.rooted())
 		},
 	},
+	{ // Without homes a node that has settled takes its addresses back, also if they have moved since it returned.
+		name: "hash-takes-back", page: "placement.md#when-an-address-moves",
+		allows: allowances{Moved: times(1)}, after: time.Hour,
+		covers: func(o outage, f Fault) bool { return o.Hash && f.affects.Meets(o.move.To) && o.settled(f) },
+	},
 	{ // The former owner answers until it hears its successor. One sample may catch that.
 		name: "hand-over", page: "operations.md#reboot-a-node",
 		allows:     allowances{TwoMACs: Every, StaleCache: Every},

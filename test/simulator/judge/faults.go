@@ -117,6 +117,11 @@ func (o outage) returns(f Fault) bool {
 	return !f.is(Cordon, BlockEcho) && o.at() <= f.Until+wait && (o.over(f) || f.disturbs())
 }
 
+// settled tells whether the nodes of a fault may have come to the end of their settling.
+func (o outage) settled(f Fault) bool {
+	return f.disturbs() && o.at() >= f.Until+o.Settle && o.returns(f)
+}
+
 // prefersSuccessor tells whether a move leads to a preferred node from another.
 func (o outage) prefersSuccessor() bool {
 	return o.Preferred.Meets(o.move.To) && !o.Preferred.Meets(o.move.From)

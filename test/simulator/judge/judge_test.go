@@ -119,6 +119,16 @@ func TestJudge(t *testing.T) {
 			r.during(at, at+20*sec, func(s *Sample) { s.Running = b })
 			r.dark(0, at, 20*sec)
 		}, ""},
+		{"a node takes an address back when it has settled, without homes", func(r *record) {
+			r.Hash = true
+			r.fault(PowerOff, a, at, 20*sec)
+			r.fault(PowerOff, b, at+25*sec, sec)
+			r.fault(PowerOff, c, at+30*sec, sec)
+			for i, n := range []Set{c, a, b, a, c} {
+				r.owner(0, n, at+[]time.Duration{0, 21, 27, 28, 32}[i]*sec)
+			}
+			r.owner(0, a, at+100*sec)
+		}, ""},
 		{"a preferred node takes its address back", func(r *record) {
 			r.Preferred = a
 			r.fault(PowerOff, a, at, 20*sec)

@@ -14,8 +14,11 @@ var known = []exemption{
 	},
 	{
 		name:   "gossip-is-slower",
-		allows: allowances{Dark: 3 * time.Second, BothSides: 3 * time.Second}, after: regroupWithin,
+		allows: allowances{Dark: 3 * time.Second, BothSides: 3 * time.Second, TwoMACs: 2 * time.Second}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
+			if o.symptom == TwoMACs { // the node does not know yet that it is in a minority
+				return f.cutsGossip() && o.touches(f) && !o.began(f, byGossip+o.regrouped())
+			}
 			return o.awaitsGossip(f) && (f.is(Partition, SwitchOff) || o.overlaps(f)) || f.is(Partition) && f.Hits.Len() > 1 && o.touches(f)
 		},
 	},
@@ -62,6 +65,14 @@ var known = []exemption{
 		allows: allowances{Dark: time.Minute},
 		covers: func(o outage, f Fault) bool {
 			return o.BareLinks && f.endsAnnouncer() && o.touches(f) && o.lately(0, func(other Fault) bool { return other.is(BlockEcho) })
+		},
+	},
+	{
+		name:   "settle-together",
+		allows: allowances{Moved: times(3), TwoMACs: handOver, StaleCache: handOver}, after: time.Hour,
+		covers: func(o outage, f Fault) bool {
+			keepsHomes := !o.Hash && o.now().Older == 0 && o.Preferred == 0
+			return !keepsHomes && o.settled(f) && (f.affects&(o.holders|o.move.To)).Len() > 1 && o.moves(handOver+2*Every) > 1
 		},
 	},
 	{
