@@ -65,7 +65,7 @@ var (
 			Tests:      []string{"pkg/announcer/bgp TestBFDWithdrawsTheRoutesOfADeadNode", "pkg/announcer/bgp/frrhost TestRouterLeavesADeadNodeByBFD"},
 		},
 		Figure: 1200 * time.Millisecond, Multiple: 3,
-		Without: 60 * time.Second, Evidence: "By docs/bgp.md: the default hold time of 90 s, less one keepalive interval.",
+		Without: 89 * time.Second, Evidence: "Measured once with FRR, without BFD and with the default hold time.",
 	}
 )
 
@@ -195,7 +195,7 @@ var (
 			Tests:      []string{"test/lab/installed TestOnCall"},
 		},
 		Figure: 5 * time.Second, Multiple: 3,
-		Without: 30 * time.Second, Evidence: "Not measured: the API server tries to reach a dead node for 30 s.",
+		Without: 40 * time.Second, Evidence: "Measured once, without the plugin's limits on silence: the quickest of eleven commands.",
 	}
 )
 
