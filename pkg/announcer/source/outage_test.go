@@ -53,10 +53,18 @@ func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 		return ""
 	})
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
-	if got := r.kicks.Load(); got != kicks {
-		t.Errorf("the outage kicked %d times", got-kicks)
-	}
+	time.Sleep(2 * watchAPIEvery)
+	eventually(t, "the outage kicks", func() string {
+		if r.kicks.Load() == kicks {
+			return "no kick"
+		}
+		return ""
+	})
+	kicks = r.kicks.Load()
 	time.Sleep(3 * time.Second) // several attempts of each reflector
+	if got := r.kicks.Load(); got != kicks {
+		t.Errorf("the same outage kicked %d more times", got-kicks)
+	}
 	if got := r.log.count("cannot read"); got != 5 {
 		t.Errorf("the outage was logged %d times, want once for each of 5 kinds", got)
 	}
