@@ -73,7 +73,7 @@ func (w *witness) see(p announcer.Pass, conflicts []Conflict, withheld []netip.A
 	if confidence == plan.Sure {
 		withheld = nil // for a conflict, which has its own entry
 	}
-	entries := slices.Concat(w.seeSelf(s, confidence), w.seeMembers(s), w.seeDrains(s), w.seeStandIns(p), w.seeMoves(p, withheld), w.seeConflicts(p, conflicts))
+	entries := slices.Concat(w.seeSelf(s), w.seeMembers(s), w.seeDrains(s), w.seeStandIns(p), w.seeMoves(p, withheld), w.seeConflicts(p, conflicts))
 	for i := range entries {
 		e := &entries[i]
 		e.Time, e.Doubtful = cmp.Or(e.Time, p.Started), confidence != plan.Sure
@@ -82,11 +82,11 @@ func (w *witness) see(p announcer.Pass, conflicts []Conflict, withheld []netip.A
 	return entries
 }
 
-func (w *witness) seeSelf(s plan.Snapshot, c plan.Confidence) (out []debugpage.Entry) {
+func (w *witness) seeSelf(s plan.Snapshot) (out []debugpage.Entry) {
 	if s.Config.Hash != w.hash {
 		out = append(out, debugpage.Entry{Kind: debugpage.Configured, Detail: s.Config.Hash})
 	}
-	if cutOff := c.InMinority() || c.HearsNobody(); cutOff != w.cutOff {
+	if cutOff := s.CutOff(); cutOff != w.cutOff {
 		w.cutOff = cutOff
 		out = append(out, debugpage.Entry{Kind: either(cutOff, debugpage.CutOff, debugpage.Rejoined), Node: s.Node})
 	}

@@ -11,7 +11,7 @@ const unreachableTaint = "node.kubernetes.io/unreachable"
 
 // Confidence says how far an announcer can trust that the others see what it sees.
 // It is the one answer to "am I cut off?" for the election, the speakers, the
-// conditions and rebalancing.
+// conditions, the journal, the node's standing and rebalancing.
 type Confidence uint8
 
 // The confidences. With any but Sure, an announcer probes before it takes an address.
@@ -68,14 +68,15 @@ func (s Snapshot) Confidence() Confidence {
 // Minority tells whether this node sees half of the expected announcers or fewer.
 func (s Snapshot) Minority() bool { return s.Confidence().InMinority() }
 
-// CutOff tells whether other announcers may be deciding without this one: it hears none of
-// them, or is in a minority.
-func (s Snapshot) CutOff() bool { return s.Isolated || s.Minority() }
-
-// Hears tells whether another node's announcer is a member, and not away.
-func (s Snapshot) Hears(node string) bool {
-	return node != s.Node && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == node && !m.Away })
+// CutOff tells whether other announcers may be deciding without this one: it is in a
+// minority, or hears none of several others.
+func (s Snapshot) CutOff() bool {
+	c := s.Confidence()
+	return c.InMinority() || c.HearsNobody()
 }
+
+// Hears tells whether a node is another one, and Present.
+func (s Snapshot) Hears(node string) bool { return node != s.Node && s.Presence(node) == Present }
 
 // LacksQuorum tells whether the configuration forbids this node to announce by layer 2.
 func (s Snapshot) LacksQuorum() bool {
@@ -86,10 +87,6 @@ func (s Snapshot) LacksQuorum() bool {
 // does not run Windows, and Kubernetes neither takes it for dead nor removes it. A drain
 // or the exclude label changes a node's rank, not whether it is expected.
 func (s Snapshot) expects(n *Node) bool { return n.mayRunAnnouncer() && s.selects(n) }
-
-// Missing returns the expected Nodes whose announcer is no member and has not said
-// good-bye. Such an announcer may be alive behind a partition.
-func (s Snapshot) Missing() []string { return s.census().missing }
 
 func (n *Node) mayRunAnnouncer() bool {
 	gone := func(taint string) bool { return taint == unreachableTaint || IsAway(taint) }
@@ -126,16 +123,18 @@ func (s Snapshot) census() census {
 			c.unheard++
 		}
 	}
-	left := s.saidGoodBye()
+	goodByes := s.goodByes()
 	for i := range s.Nodes {
-		switch n := &s.Nodes[i]; {
-		case member[n.Name]:
+		n := &s.Nodes[i]
+		if member[n.Name] {
 			c.seen += one(s.selects(n))
-		case left[n.Name]:
-		case s.expects(n):
+			continue
+		}
+		switch absence := s.absence(n, goodByes); {
+		case absence == Unaccounted:
 			c.missing = append(c.missing, n.Name)
 			c.unseen += one(n.Ready)
-		case n.mayRunAnnouncer():
+		case absence == NotExpected && n.mayRunAnnouncer():
 			c.unselected += one(n.Ready)
 		}
 	}
@@ -149,19 +148,6 @@ func (c census) minority(members int) bool {
 		return members <= c.unseen+c.unselected
 	}
 	return c.seen < c.unseen
-}
-
-func (s Snapshot) saidGoodBye() map[string]bool {
-	left := map[string]bool{}
-	for _, name := range s.Left {
-		left[name] = true
-	}
-	for i := range s.Departed {
-		if s.Departed[i].Stopped {
-			left[s.Departed[i].Name] = true
-		}
-	}
-	return left
 }
 
 // one counts a condition that holds.

@@ -21,8 +21,8 @@ type Snapshot struct {
 	Nodes    []Node
 	Members  []Member // the live announcers, this one included, and those that are Away
 
-	// Departed are members of before whose Node still exists. They decide
-	// nothing; whoever hears one of their MACs knows whose it is.
+	// Departed are members of before whose Node still exists. Whoever hears one of
+	// their MACs knows whose it is. Decisions ask Presence who is gone.
 	Departed []Member
 
 	// Absent says why former members are none now, sorted by name.

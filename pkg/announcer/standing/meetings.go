@@ -28,13 +28,14 @@ func (s *step) meet() {
 	if !s.before.Passive && activeStranger(m.members, w.Members) {
 		merges++
 	}
+	apart := m.together.IsZero() || len(m.members) == 1
 	switch {
 	case s.before.Passive:
 		m.returns = w.Returns
 	case merges > 0:
 		m.returns, m.merged = m.returns+merges, s.now
-	case m.together.IsZero() && slices.ContainsFunc(m.departed, func(d plan.Member) bool { return w.Hears(d.Name) }):
-		m.returns++ // it restarted while this node was cut off, so its clients may have missed a move
+	case apart && slices.ContainsFunc(m.departed, func(d plan.Member) bool { return w.Hears(d.Name) }):
+		m.returns++ // it restarted out of this node's sight, so its clients may have missed a move
 	}
 	m.gossiped, m.departed, m.members = w.Returns, departed(slices.Concat(m.departed, m.members), *w), w.Members
 	m.together = since(m.together, !s.withDeparted().CutOff(), s.now)
