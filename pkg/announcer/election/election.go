@@ -21,8 +21,8 @@ import (
 // announcers use the lowest number that a live member knows, so that mixed
 // versions agree.
 //
-// The second rules brought the tiers, and nodes that say themselves that they
-// are unfit. With the third a node that is going to be removed is a candidate
+// No release has the first rules. The second have the tiers, and nodes that say
+// that they are unfit. With the third a node that is going to be removed is a candidate
 // where nobody else could serve, and only nodes in an address's subnet are if there
 // are any. Preferences, homes and the other addresses of a Service count too.
 //

@@ -109,7 +109,7 @@ func naiveMinority(s Snapshot) bool {
 func naiveRules(s Snapshot) int {
 	rules := []int{election.Rules}
 	for _, m := range s.Members {
-		rules = append(rules, max(1, m.Rules))
+		rules = append(rules, max(2, m.Rules))
 	}
 	return slices.Min(rules)
 }
@@ -221,12 +221,6 @@ func naivePoll(s Snapshot, a netip.Addr, heard []Service, v *Verdict) string {
 func naiveTier(s Snapshot, a netip.Addr, name string, services []Service, lastResort bool) Reason {
 	m := naiveMember(s, name)
 	leaves := m.Draining || naiveRemoval(s, name) != ""
-	if naiveRules(s) == 1 {
-		if leaves && lastResort {
-			return Draining
-		}
-		return ""
-	}
 	for _, svc := range services {
 		if naiveLinksDown(s, a, m, svc) {
 			return LinkDown
@@ -317,7 +311,7 @@ func naiveFault(s Snapshot, a netip.Addr, name string, services []Service, lastR
 	switch {
 	case lastResort:
 		return ""
-	case s.Members[member].Unfit != "" && naiveRules(s) > 1:
+	case s.Members[member].Unfit != "":
 		return s.Members[member].Unfit
 	case naiveRemoval(s, name) != "":
 		return naiveRemoval(s, name)
@@ -377,8 +371,6 @@ func naiveServiceFault(s Snapshot, a netip.Addr, n Node, links []Link, svc Servi
 	case len(wishes) == 0:
 		return NotSelected
 	case links != nil && len(chooseLinks(links, a, wishes, rules)) == 0:
-		return NoInterface
-	case links != nil && rules == 1 && !chooseLinks(links, a, wishes, rules)[0].Up:
 		return NoInterface
 	case svc.Local && !slices.Contains(local, n.Name):
 		return NoLocalEndpoint

@@ -121,9 +121,8 @@ func newNodes(s Snapshot) []node {
 	return nodes
 }
 
-// classify fills in all that depends on no address. Rules before the second know
-// of no standing: whoever obeys them cannot have heard of it either. Rules before
-// the third bar a node that is going to be removed.
+// classify fills in all that depends on no address. Rules before the third bar
+// a node that is going to be removed.
 func (n *node) classify(label config.ExcludeLabel, rules int) {
 	n.excluded = n.filter(label, rules)
 	n.fault = n.excluded
@@ -134,9 +133,6 @@ func (n *node) classify(label config.ExcludeLabel, rules int) {
 		return
 	}
 	m := *n.member
-	if rules < 2 {
-		m.Standing = Standing{}
-	}
 	m.Draining = m.Draining || n.removal() != ""
 	n.tier, n.lastTier = m.tier(), m.lastResort()
 	switch {

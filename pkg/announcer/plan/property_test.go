@@ -264,9 +264,6 @@ func TestReleasesSideBySideAgreeOnEachOwner(t *testing.T) {
 		old.Members = slices.Clone(s.Members)
 		for i := range old.Members {
 			old.Members[i].Rules = rulesOf(s.Members) // all that it can hear
-			if rulesOf(s.Members) == 1 {
-				old.Members[i].Standing = Standing{}
-			}
 		}
 		if got, want := owners(Decide(s)), owners(naiveDecide(old)); !maps.Equal(got, want) {
 			t.Fatalf("seed %d: the old release elects\n%v\nthe new one\n%v", seed, want, got)

@@ -45,7 +45,7 @@ func (v *view) linkFault(node int, address netip.Addr, settings []config.Layer2)
 	}
 	links := chooseLinks(v.nodes[node].member.Links, address, settings, v.rules)
 	switch {
-	case len(links) == 0 || !links[0].Up && v.rules < 2:
+	case len(links) == 0:
 		return NoInterface
 	case !links[0].Up, v.rules >= 4 && narrowerIsDown(v.nodes[node].member.Links, links[0], address, settings):
 		return LinkDown

@@ -76,12 +76,15 @@ func (m *Member) lastResort() tier {
 	return m.tier()
 }
 
+// oldestRules are those of the first release.
+const oldestRules = 2
+
 // rulesOf returns the number of the rules to decide by: the lowest that a live
-// member knows, this one included. A member that tells none knows the first.
+// member knows, this one included. A member that tells none knows the oldest.
 func rulesOf(members []Member) int {
 	rules := election.Rules
 	for i := range members {
-		rules = min(rules, max(members[i].Rules, 1))
+		rules = min(rules, max(members[i].Rules, oldestRules))
 	}
 	return rules
 }
