@@ -101,7 +101,7 @@ var table = []transition{
 	{[]Phase{Starting}, "it syncs, and its machine was held", (*step).resumes, Resuming, (*step).resume},
 	{[]Phase{Starting}, "it syncs in a new cluster, after one departure at most", (*step).founds, Founding, (*step).join},
 	{[]Phase{Starting}, "it syncs otherwise", (*step).runs, Settling, (*step).joinLate},
-	{takingPart, "peers have declared it dead", (*step).died, Settling, (*step).noteDeath},
+	{takingPart, "other members have declared it dead", (*step).died, Settling, (*step).noteDeath},
 	{[]Phase{Founding, Resuming}, "`settle` has passed", (*step).seasoned, Established, func(*step) {}},
 	{[]Phase{Founding}, "it meets an established member after 2 s in a majority", (*step).precededLate, Established, func(*step) {}},
 	{[]Phase{Founding}, "it meets one sooner", (*step).preceded, Settling, (*step).wait},
