@@ -79,6 +79,7 @@ type Pass struct {
 	ReadyAt time.Time           // see settling.Result
 	Waiting map[netip.Addr]bool // see Options.Waiting
 	Knock   []string            // see standing.Said
+	Try     []netip.AddrPort    // likewise
 
 	Err     error // of the source or of speakers
 	Started time.Time
@@ -203,7 +204,8 @@ func (a *Announcer) pass(ctx context.Context) bool {
 		a.publish(p.Verdicts) // only now may a stand-in fall silent
 		a.route(p.Waiting)
 	}
-	p.Gained, p.ReadyAt, p.Knock = a.tracker.confirm(a.answering), a.said.Settled.ReadyAt, a.said.Knock
+	p.Gained, p.ReadyAt = a.tracker.confirm(a.answering), a.said.Settled.ReadyAt
+	p.Knock, p.Try = a.said.Knock, a.said.Try
 	p.Took = time.Since(p.Started)
 	a.last = p
 	a.log.pass(p)

@@ -32,6 +32,10 @@ type service struct {
 	homeVersion, endpointsVersion int // the resourceVersions of their last changes
 }
 
+func (s *service) clusterIP() netip.Addr {
+	return netip.AddrFrom4([4]byte{10, 96, 0, s.address.As16()[15]})
+}
+
 // accepts tells whether a node would forward the Service's traffic.
 func (s *service) accepts(n *node) bool {
 	return len(s.endpoints) > 0 && (!s.local || slices.Contains(s.endpoints, n))
@@ -105,7 +109,7 @@ func (n *node) labels() map[string]string {
 
 func (c *cluster) putService(s *service) {
 	o := &corev1.Service{TypeMeta: kinds["services"], ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: s.name, UID: types.UID(s.name)}}
-	o.Spec.Type = corev1.ServiceTypeLoadBalancer
+	o.Spec.Type, o.Spec.ClusterIP = corev1.ServiceTypeLoadBalancer, s.clusterIP().String()
 	if !c.onlyUDP {
 		o.Spec.Ports = []corev1.ServicePort{{Port: servicePort}}
 	}

@@ -106,8 +106,11 @@ func (n *network) answerSYN(from *machine, lan int, frame []byte) {
 // forwards tells whether a machine's data path serves an address. Traffic to the pods of other
 // nodes takes the management link.
 func (c *cluster) forwards(m *machine, address netip.Addr) bool {
+	if i := slices.IndexFunc(c.services, func(s *service) bool { return s.clusterIP() == address }); i >= 0 {
+		return !m.gutted && !m.noRules && m.management.up() && len(c.services[i].endpoints) > 0
+	}
 	i := slices.Index(c.addresses, address)
-	if i < 0 || m.gutted || !c.services[i].accepts(c.nodeOf(m)) {
+	if i < 0 || m.gutted || m.noRules || !c.services[i].accepts(c.nodeOf(m)) {
 		return false
 	}
 	if c.services[i].local {

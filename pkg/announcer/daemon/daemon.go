@@ -89,9 +89,10 @@ func Run(ctx context.Context, o Options, h Host) error {
 	events, conditions := newReporters(o.Node, api, world, table, log)
 	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened, probes, table})
 	awaited := &kubelets{host: h, address: world.Kubelet, kick: kick.notify, begin: make(notifier, 1)}
+	dataPath := &forwarding{dial: h.dial(), kick: kick.notify, begin: make(notifier, 1)}
 	watched := &sessionWatch{routers: router, kick: kick.notify, log: log}
 	loop := announcer.New(announcer.Options{
-		Source:   sources{world.With(gossip), probes.Prober, watched, awaited, o.ObserveOnly},
+		Source:   sources{world.With(gossip), probes.Prober, watched, awaited, dataPath, o.ObserveOnly},
 		Speakers: []announcer.Speaker{speaker},
 		Router:   watched,
 		Kicks:    kick,
@@ -101,6 +102,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Observe: func(p announcer.Pass) {
 			world.NoteReturns(p.Snapshot.Returns)
 			awaited.ask(p.Knock)
+			dataPath.try(p.Try)
 			probes.observe(p)
 			table.observe(p)
 			observe(p)
@@ -111,7 +113,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
-		watcher.Run, world.Run, followKeys, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, awaited.Run,
+		watcher.Run, world.Run, followKeys, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, awaited.Run, dataPath.Run,
 		probes.Run, probes.gate.Run, table.run, watched.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)

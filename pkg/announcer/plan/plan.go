@@ -89,6 +89,9 @@ type Service struct {
 	Ports      []Port `json:",omitempty"`
 	Restricted bool   `json:",omitempty"` // it has source ranges
 
+	// ClusterIP decides nothing either. A node tests its own data path with it.
+	ClusterIP netip.Addr `json:"-"`
+
 	StayWithPod bool  `json:",omitempty"` // see config.AnnotationStayWithPod
 	Egress      bool  `json:",omitempty"` // see config.AnnotationEgress
 	Pods        []Pod `json:",omitempty"` // only with Egress; sorted by address

@@ -96,6 +96,22 @@ func (h History) Chronic(now time.Time) bool {
 	return false
 }
 
+// leftCleanly tells whether the last event is a stop that is no departure, and that has not cut
+// the wait for an earlier departure short.
+func (h History) leftCleanly(settle time.Duration) bool {
+	last := len(h) - 1
+	if last < 0 || h[last].Kind != Stop || h.unplanned(last) {
+		return false
+	}
+	stopped := h[last].At
+	for i, e := range h {
+		if h.unplanned(i) && stopped.Sub(e.At) < h.Wait(stopped, settle) {
+			return false
+		}
+	}
+	return true
+}
+
 func (h History) unplanned(i int) bool {
 	switch h[i].Kind {
 	case Start:

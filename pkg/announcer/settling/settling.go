@@ -45,6 +45,8 @@ type Facts struct {
 	Covered  bool // they would hold it again
 	Deaths   int  // how often they have declared this process dead
 
+	Fit bool // it forwards, and nothing but its past speaks against it
+
 	InMajority        time.Duration // for how long it has not been cut off
 	Members, Settling int           // how many there are, and how many of them settle
 
@@ -58,6 +60,7 @@ type State struct {
 	deaths  int       // of Facts.Deaths, those that are dealt with
 	joined  time.Time // when it began to take part
 	until   time.Time // while it is Settling
+	clean   bool      // it left cleanly, and has not been declared dead since
 	ready   time.Time // see Result.ReadyAt
 }
 
@@ -68,6 +71,9 @@ func New(now time.Time, h History) *State { return &State{history: h.Sane(now)} 
 type Result struct {
 	Phase    Phase
 	Settling bool // other nodes are to be preferred
+
+	// LeftCleanly: it is Settling, and Facts.Fit would end that.
+	LeftCleanly bool
 
 	// Next is when time alone changes the phase; zero: never.
 	Next time.Time
@@ -106,6 +112,7 @@ var table = []transition{
 	{[]Phase{Founding}, "it meets an established member after 2 s in a majority", (*step).precededLate, Established, func(*step) {}},
 	{[]Phase{Founding}, "it meets one sooner", (*step).preceded, Settling, (*step).wait},
 	{[]Phase{Settling}, "half the members settle, or it has stand-ins and its trouble is recent: the wait shrinks to three times `settle`", (*step).waitsTooLong, Settling, (*step).shorten},
+	{[]Phase{Settling}, "it left cleanly, its Node is Ready, and it forwards", (*step).backFromCleanStop, Established, func(*step) {}},
 	{[]Phase{Settling}, "the wait is over", (*step).waited, Established, func(*step) {}},
 }
 
@@ -114,12 +121,13 @@ func (s *State) Step(now time.Time, f Facts) Result {
 	st := &step{State: s, now: now, facts: f}
 	if s.phase == Starting {
 		s.deaths = f.Deaths // it owned nothing then
+		s.clean = s.history.leftCleanly(f.Settle)
 	}
 	for st.advance() {
 	}
 	r := st.result
 	r.Phase, r.ReadyAt = s.phase, s.ready
-	r.Settling = s.phase == Settling
+	r.Settling, r.LeftCleanly = s.phase == Settling, s.phase == Settling && s.clean
 	switch s.phase {
 	case Founding, Resuming:
 		r.Next = s.joined.Add(f.Settle)
@@ -156,6 +164,8 @@ func (s *step) preceded() bool { return s.facts.Preceded }
 func (s *step) died() bool     { return s.deaths < s.facts.Deaths }
 func (s *step) seasoned() bool { return s.now.Sub(s.joined) >= s.facts.Settle }
 func (s *step) waited() bool   { return !s.now.Before(s.until) }
+
+func (s *step) backFromCleanStop() bool { return s.clean && s.facts.Fit }
 
 func (s *step) precededLate() bool { return s.preceded() && s.facts.InMajority >= servesAfter }
 
@@ -213,7 +223,7 @@ func (s *step) resume() {
 }
 
 func (s *step) noteDeath() {
-	s.deaths++
+	s.deaths, s.clean = s.deaths+1, false
 	s.note(Death)
 	s.wait()
 }

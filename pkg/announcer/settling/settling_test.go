@@ -126,6 +126,41 @@ func TestCleanStopsAreNoDepartures(t *testing.T) {
 	}
 }
 
+func TestFitNodeEndsItsWaitOnlyAfterACleanStop(t *testing.T) {
+	restarts := func(times int) func(*node) {
+		return func(n *node) {
+			for range times - 1 {
+				n.stop()
+				n.start(late)
+			}
+			n.stop()
+		}
+	}
+	for name, c := range map[string]struct {
+		before func(*node)
+		ends   bool
+	}{
+		"a clean stop":                       {restarts(1), true},
+		"the third in an hour":               {restarts(3), true},
+		"the fourth in an hour":              {restarts(4), false},
+		"a crash":                            {func(*node) {}, false},
+		"a stop during the wait for a crash": {func(n *node) { n.start(late).after(settle - 1).stop() }, false},
+		"a stop after that wait":             {func(n *node) { n.start(late).after(settle).stop() }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(late)
+			c.before(n)
+			n.start(late).want(t, Settling, n.stored.Wait(n.now, settle), settle)
+			if n.facts.Fit = true; n.after(0).last.Settling == c.ends || n.last.ReadyAt != n.now.Add(settle) {
+				t.Errorf("once it is fit: %+v", n.last)
+			}
+			if n.die(); !n.last.Settling {
+				t.Error("it does not settle after a death")
+			}
+		})
+	}
+}
+
 func TestDeathsCountLikeCrashes(t *testing.T) {
 	n := newNode(Facts{Deaths: 1}) // before it took part
 	n.after(time.Hour).want(t, Established, 0, 0)

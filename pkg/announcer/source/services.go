@@ -54,6 +54,7 @@ func convertService(o *corev1.Service) (service, bool) {
 	s.Ports, s.egress, s.selects = ports(o), egressWishOf(o), len(o.Spec.Selector) > 0
 	s.affinity, s.optedOut = o.Spec.SessionAffinity == corev1.ServiceAffinityClientIP, optsOutOfMarks(o)
 	s.StayWithPod = isTrue(o.Annotations[config.AnnotationStayWithPod])
+	s.ClusterIP, _ = parseAddr(o.Spec.ClusterIP)
 	for _, c := range o.Status.Conditions {
 		switch c.Type {
 		case config.ConditionAnnounced:

@@ -120,7 +120,7 @@ func (s *step) deferPromotion() {
 func (s *step) settlingFacts() settling.Facts {
 	w := &s.World
 	f := settling.Facts{
-		Settle: w.Config.Membership.Settle, Members: len(w.Members),
+		Settle: w.Config.Membership.Settle, Members: len(w.Members), Fit: s.fitToServe(),
 		Preceded: w.Arrival.Preceded, Resumed: s.resumed(), Covered: w.Arrival.Covered, Deaths: w.Arrival.Deaths,
 	}
 	if together := s.meetings.together; !together.IsZero() {

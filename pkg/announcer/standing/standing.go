@@ -6,6 +6,7 @@
 package standing
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -22,6 +23,7 @@ type Facts struct {
 	APILost   time.Time // since when the API server is unreachable; zero: it is reachable
 	Proxy     Proxy
 	NoSession bool      // see plan.Standing
+	Forwards  bool      // a connection to one of Said.Try has worked
 	Answered  time.Time // when the last ping was sent that a member answered
 
 	// Announced returns the condition of that name of a Service, by namespace/name. It is
@@ -50,8 +52,9 @@ type Said struct {
 	// Promoting is since when a better rank waits for the answer to a ping; zero: none does.
 	Promoting time.Time
 
-	Knock []string  // the machines whose kubelets are to be asked, for Facts.Kubelets
-	Next  time.Time // when time alone may change what it says; zero: never
+	Knock []string         // the machines whose kubelets are to be asked, for Facts.Kubelets
+	Try   []netip.AddrPort // the Services to connect to, for Facts.Forwards
+	Next  time.Time        // when time alone may change what it says; zero: never
 }
 
 // Draining tells whether the node wants to get rid of its addresses.
@@ -108,7 +111,7 @@ func (s *State) Step(now time.Time, f Facts) Said {
 		s.said.Passive = false
 		st.meet()
 		st.rank()
-		s.said.Snapshot = st.snapshot()
+		s.said.Snapshot, s.said.Try = st.snapshot(), st.toTry()
 	}
 	s.said.Next = st.next()
 	return s.said

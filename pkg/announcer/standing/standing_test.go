@@ -1,12 +1,14 @@
 package standing
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/statetable"
 )
@@ -40,6 +42,38 @@ func TestSettlingEndsIfNobodyHasAnAPIServer(t *testing.T) {
 	n.World.Members, n.APILost = clusterOf("nnn").Members, noon
 	n.says(30*sec-1, "Serving NoAPI Settling")
 	n.says(1, "Serving NoAPI")
+}
+
+func TestNodeThatLeftCleanlyServesOnceItForwards(t *testing.T) {
+	address := netip.MustParseAddr("192.0.2.100")
+	for name, c := range map[string]struct {
+		edit func(*node)
+		want string
+	}{
+		"it forwards":              {func(*node) {}, "Serving"},
+		"its connection fails":     {func(n *node) { n.Forwards = false }, "Serving Settling"},
+		"its Node is not Ready":    {func(n *node) { n.World.Nodes[0].Ready = false }, "Serving Settling"},
+		"its Node is cordoned":     {func(n *node) { n.World.Nodes[0].Cordoned = true }, "Serving Settling"},
+		"a cordon drains it":       {func(n *node) { n.World.Nodes[0].Cordoned, n.World.Config.DrainOnCordon = true, true }, "Drained"},
+		"it lacks the API server":  {func(n *node) { n.APILost = noon.Add(-plan.NoAPIAfter) }, "Serving NoAPI Settling"},
+		"an address would go back": {func(n *node) { n.World.Services[0].Homes = config.Homes{{Address: address, Node: "n0"}} }, "Serving Settling"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t, "yyy", crashed.With(settling.Event{At: noon.Add(-time.Minute), Kind: settling.Stop}))
+			n.World.Arrival.Preceded = true
+			n.World.Services = []plan.Service{{
+				ClusterIP: netip.MustParseAddr("10.96.0.7"), Ports: []plan.Port{{Protocol: plan.TCP, Number: 80}},
+				Endpoints: plan.Endpoints{Ready: []string{"n1"}},
+			}}
+			if got := n.after(0).Try; len(got) != 1 || got[0].String() != "10.96.0.7:80" {
+				t.Errorf("it tries %v", got)
+			}
+			n.Note([]plan.Verdict{{Address: address, Owner: "n1"}}, nil)
+			n.Forwards = true
+			c.edit(n)
+			n.says(sec, c.want)
+		})
+	}
 }
 
 func TestLoneNodeSettlesUntilItMeetsAnother(t *testing.T) {
