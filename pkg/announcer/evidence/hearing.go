@@ -172,7 +172,7 @@ func (h *Hearing) questions(now time.Time, lan LAN, asked []string, troubled boo
 		}
 	}
 	every := gatewayEvery
-	if troubled || lan.Accused || h.own.unheard() || h.gateway.silent() {
+	if troubled || lan.Incomplete || lan.Accused || h.own.unheard() || h.gateway.silent() {
 		every = askEvery
 	}
 	q.Gateway = len(asked) > 0 && h.gateway.ask(now, alert || h.gateway.misses > 0 && !h.gateway.silent(), every)
@@ -187,5 +187,5 @@ func (h *Hearing) StandInUnheard() { h.noStandIn = true }
 
 // Findings returns what to tell the other members.
 func (h *Hearing) Findings() plan.Findings {
-	return plan.Findings{Misses: h.misses, Unheard: h.own.unheard(), NoStandIn: h.noStandIn}
+	return plan.Findings{Misses: h.misses, Unheard: h.own.unheard(), NoStandIn: h.noStandIn, NoGateway: h.gateway.silent()}
 }

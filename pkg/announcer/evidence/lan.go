@@ -34,6 +34,8 @@ type LAN struct {
 	// the LAN are missed so.
 	Accused bool
 
+	Incomplete bool // an expected announcer is missing, so this node may be behind a cut
+
 	NoStandIn bool   // a member with the same configuration says so
 	Config    string // the hash of that configuration
 	Patience  int    // for how many rounds a neighbour may be silent
@@ -41,7 +43,7 @@ type LAN struct {
 
 // Survey returns the LAN of a link of s.Node.
 func Survey(s plan.Snapshot, own plan.Link) LAN {
-	lan := LAN{Config: s.Config.Hash, Patience: patience(s.Config.Membership.Detection)}
+	lan := LAN{Config: s.Config.Hash, Patience: patience(s.Config.Membership.Detection), Incomplete: len(s.Missing()) > 0}
 	type place struct {
 		Neighbour
 		distance uint32

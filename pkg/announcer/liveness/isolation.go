@@ -82,8 +82,13 @@ func (s *step) excuseMassLoss() {
 	if lost := s.count(gone); lost < 2 || lost < s.count((*member).live)+1 {
 		return
 	}
+	s.excuseAll(majorityLost)
+}
+
+// excuseAll spares all lost members their death notice.
+func (s *step) excuseAll(because event) {
 	for _, m := range s.members {
-		s.moveProcess(m, majorityLost)
+		s.moveProcess(m, because)
 	}
 }
 

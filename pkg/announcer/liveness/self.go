@@ -90,6 +90,9 @@ func (s *step) publish(state State) {
 		s.pingAny() // gossip's next probe may come too late for a member that is about to decide
 	}
 	s.self.promotion = state.Promoting
+	if state.Stranded {
+		s.excuseAll(uplinkLost)
+	}
 	if state.Links != nil {
 		next.silence = silenceOf(state.Links, s.settings.Address, state.EchoAddress)
 	}

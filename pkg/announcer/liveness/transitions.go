@@ -40,6 +40,7 @@ const (
 	notRefuted      event = "its death is not refuted"
 	goodByeArrived  event = "its good-bye arrives"
 	majorityLost    event = "this node loses half of the members"
+	uplinkLost      event = "this node has neither a gateway nor an API server"
 	nodeUnlisted    event = "its Node is deleted"
 	replied         event = "it replies"
 	vouchedFor      event = "this process starts, and a member holds the machine"
@@ -79,6 +80,7 @@ var processTable = []row[Process]{
 	{liveProcess, notRefuted, maybeOurFault, Missed},
 	{liveProcess, notRefuted, always, Lost},
 	{[]Process{Lost}, majorityLost, always, Missed},
+	{[]Process{Lost}, uplinkLost, always, Missed},
 	{[]Process{Lost, Missed}, goodByeArrived, always, Left},
 	{[]Process{Left, Lost, Missed}, nodeUnlisted, always, Unknown},
 }

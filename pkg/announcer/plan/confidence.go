@@ -19,8 +19,8 @@ const (
 	// Sure: it sees and hears a majority.
 	Sure Confidence = iota
 
-	// Unsure: the only other announcer is silent, or half of the members are held
-	// without having said that they restart. Either side may be the one cut off.
+	// Unsure: the only other announcer is silent, half of the members are held without
+	// having said that they restart, or it is Stranded and misses one. Either side may be the one cut off.
 	Unsure
 
 	// Isolated: it hears none of several others, but still counts a majority.
@@ -59,7 +59,7 @@ func (s Snapshot) Confidence() Confidence {
 		return Minority
 	case isolated:
 		return Isolated
-	case s.Isolated && others > 0, c.unheard > 0 && 2*c.unheard >= len(s.Members):
+	case s.Isolated && others > 0, c.unheard > 0 && 2*c.unheard >= len(s.Members), s.Self.Stranded && c.unseen > 0:
 		return Unsure
 	}
 	return Sure

@@ -18,6 +18,9 @@ type Findings struct {
 	// NoStandIn: the link's network has dropped the answers of a stand-in.
 	NoStandIn bool `json:",omitempty"`
 
+	// NoGateway: the link's gateway has answered before, and no longer does. It is not gossiped.
+	NoGateway bool `json:",omitempty"`
+
 	// DropsIPv4: the link has no IPv4 address or route, and rp_filter is on.
 	DropsIPv4 bool `json:",omitempty"`
 }

@@ -175,6 +175,10 @@ type Standing struct {
 	// but a node becomes stale only while most of the others have one.
 	NoAPI bool
 
+	// Stranded: it has neither a gateway nor an API server, or had neither a moment ago. So the
+	// members that it misses may be the ones that clients still reach. It is not gossiped.
+	Stranded bool `json:",omitempty"`
+
 	// NoSession: it has BGP peers, and has had no session with any of them for a while.
 	// That feeds reports only. The node goes on trying, and no other node acts on it.
 	NoSession bool `json:",omitempty"`

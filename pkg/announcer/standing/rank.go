@@ -25,9 +25,10 @@ const (
 	isSettling
 	isKeeping
 	hasNoSession
+	isStranded
 
 	// These leave the rank as it is, or raise it.
-	harmless = hasNoAPI | isKeeping | hasNoSession
+	harmless = hasNoAPI | isKeeping | hasNoSession | isStranded
 )
 
 func (f findings) has(any findings) bool { return f&any != 0 }
@@ -57,13 +58,14 @@ var rules = []rule{
 	{isSettling, "it was settling, and lacks an API server that half of the members have", (*step).missesChanges},
 	{isKeeping, "it is settling, and already serves all addresses whose home it is", (*step).keeps},
 	{hasNoSession, "it has BGP peers, and no session with any", func(s *step) bool { return s.NoSession }},
+	{isStranded, "it has neither a gateway nor an API server, or had neither in the last 10 s", (*step).stranded},
 }
 
 // standing returns the findings as they are published. Only one reason for Unfit fits.
 func (f findings) standing() plan.Standing {
 	s := plan.Standing{
 		Settling: f.has(isSettling), Keeping: f.has(isKeeping), Stale: f.has(isStale),
-		NoAPI: f.has(hasNoAPI), NoSession: f.has(hasNoSession),
+		NoAPI: f.has(hasNoAPI), NoSession: f.has(hasNoSession), Stranded: f.has(isStranded),
 	}
 	switch {
 	case f.has(isNotReady):

@@ -76,7 +76,7 @@ func describe(s Said) string { return strings.TrimSpace(s.Phase.String() + " " +
 
 func words(s plan.Standing) string {
 	out := []string{string(s.Unfit)}
-	for word, is := range map[string]bool{"NoAPI": s.NoAPI, "Stale": s.Stale, "Settling": s.Settling, "Keeping": s.Keeping, "NoSession": s.NoSession} {
+	for word, is := range map[string]bool{"NoAPI": s.NoAPI, "Stale": s.Stale, "Settling": s.Settling, "Keeping": s.Keeping, "NoSession": s.NoSession, "Stranded": s.Stranded} {
 		if is {
 			out = append(out, word)
 		}

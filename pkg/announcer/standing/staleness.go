@@ -1,6 +1,7 @@
 package standing
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -22,6 +23,9 @@ type apiTimes struct {
 	lacking time.Time // since when this node has had none; zero: it has one
 	apart   time.Time // since when it has been cut off; zero: it is not
 	blind   time.Time // when it had last been both cut off and without one for a while
+
+	noUplink bool      // it has neither one nor a gateway
+	uplinked time.Time // when that last ended
 }
 
 func (s *step) watchAPI() {
@@ -32,6 +36,11 @@ func (s *step) watchAPI() {
 	a.apart = since(a.apart, s.meetings.together.IsZero(), s.now)
 	a.served = since(a.served, s.apiLead() > 0, s.now)
 	a.lacking = since(a.lacking, s.lacksAPI(), s.now.Add(-plan.NoAPIAfter))
+	had := a.noUplink
+	a.noUplink = !s.APILost.IsZero() && slices.ContainsFunc(s.World.Links, func(l plan.Link) bool { return l.NoGateway })
+	if had && !a.noUplink {
+		a.uplinked = s.now
+	}
 }
 
 // staleAt returns when time alone makes the node stale. Zero means never.
@@ -58,6 +67,10 @@ func (s *step) rejoinedBehind() bool {
 	lead := s.apiLead()
 	return lead > 0 || lead == 0 && s.lasted(s.api.lacking, staleAfter)
 }
+
+// The API server may be back before the members are. Until then the node must not report
+// that their addresses need new homes.
+func (s *step) stranded() bool { return s.api.noUplink || s.now.Sub(s.api.uplinked) < reuniteWithin }
 
 // If the node ended its settling, it would take addresses whose homes have changed.
 func (s *step) missesChanges() bool { return s.had.has(isSettling) && s.lacksAPI() && s.apiLead() >= 0 }

@@ -143,7 +143,7 @@ func (s *step) next() (first time.Time) {
 	for _, t := range []time.Time{
 		s.said.Settled.Next, s.awaiting.deadline(), s.api.staleAt(), s.rehomeAgain(),
 		after(s.APILost, plan.NoAPIAfter), after(s.notReady, notReadyAfter), after(s.noNetwork, podNetworkGrace),
-		after(s.said.Promoting, promoteWithin),
+		after(s.said.Promoting, promoteWithin), after(s.api.uplinked, reuniteWithin),
 	} {
 		if t.After(s.now) && (first.IsZero() || t.Before(first)) {
 			first = t

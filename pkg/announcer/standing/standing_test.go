@@ -87,6 +87,20 @@ func TestLoneNodeSettlesUntilItMeetsAnother(t *testing.T) {
 	}
 }
 
+func TestStrandedNeedsBothLosses(t *testing.T) {
+	n := newNode(t, "yy-", nil)
+	n.World.Links = []plan.Link{{Findings: plan.Findings{NoGateway: true}}}
+	n.says(time.Minute, "Serving")
+	n.APILost = n.now
+	n.says(0, "Serving Stranded")
+	n.APILost = time.Time{}
+	n.says(reuniteWithin-1, "Serving Stranded")
+	if got := n.said.Snapshot.Confidence(); got != plan.Unsure {
+		t.Errorf("with a missing member it is %s", got)
+	}
+	n.says(1, "Serving")
+}
+
 func TestNotReadyCountsAfterAMinute(t *testing.T) {
 	n := newNode(t, "yyy", nil)
 	n.NotReady = true
