@@ -215,7 +215,7 @@ func (a *Announcer) pass(ctx context.Context) bool {
 
 // want returns what the speakers are to do after a pass.
 func (a *Announcer) want(p Pass) []plan.Announcement {
-	want := a.outages.apply(p, a.tracker.want(p, a.standing.Merged()))
+	want := a.outages.apply(p, a.tracker.want(p, a.said))
 	return slices.DeleteFunc(want, func(an plan.Announcement) bool { return p.Waiting[an.Address] })
 }
 

@@ -65,7 +65,7 @@ func (a *Announcer) leave(ctx context.Context) error {
 // reach this machine by echo requests and take its addresses after all.
 func (a *Announcer) awaitStandIns(ctx context.Context) {
 	a.o.Log.Info("this machine keeps its addresses, other nodes stand in")
-	want := a.tracker.want(a.last, a.standing.Merged())
+	want := a.tracker.want(a.last, a.said)
 	for i := range want {
 		want[i].Yield = true
 	}

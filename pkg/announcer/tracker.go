@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/standing"
 )
 
 // knownAfter is how long after a move its owner has surely announced an address, or been missed.
@@ -77,9 +78,8 @@ func (t *tracker) confirm(answering func() map[netip.Addr]bool) (gains []Gain) {
 }
 
 // want returns what the speakers are to do after a pass. The first decision of an
-// announcer, made while it is passive, tells it who owned what before. Merged is
-// standing.State.Merged.
-func (t *tracker) want(p Pass, merged time.Time) []plan.Announcement {
+// announcer, made while it is passive, tells it who owned what before.
+func (t *tracker) want(p Pass, said standing.Said) []plan.Announcement {
 	from := map[netip.Addr]string{}
 	for address, gain := range t.gained {
 		from[address] = gain.From
@@ -89,10 +89,11 @@ func (t *tracker) want(p Pass, merged time.Time) []plan.Announcement {
 	}
 	want := plan.Announcements(p.Verdicts, p.Snapshot)
 	// Members that were apart, this one included, may have announced other owners.
-	undisturbed := p.Started.Sub(t.started) > knownAfter && p.Started.Sub(merged) > knownAfter
+	undisturbed := p.Started.Sub(t.started) > knownAfter && p.Started.Sub(said.Merged) > knownAfter
 	disputed := len(t.gained) > 0 && plan.Disputed(p.Verdicts, p.Snapshot)
 	for i := range want {
 		was, changed := from[want[i].Address]
+		want[i].Returns = said.Repeats
 		want[i].First = changed && was == "" && !want[i].Yield
 		want[i].Known = want[i].OwnerMACs != nil && undisturbed && t.moved[want[i].Address].IsZero()
 		if want[i].Ask {

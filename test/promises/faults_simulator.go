@@ -27,12 +27,6 @@ var simulatorFaults = []Fault{
 		Story: "test/simulator TestLoneNodeFindsTheOthersDeadOneByOne",
 	},
 	{
-		Name: "rejoin-moves-addresses",
-		What: "A node that was cut off or stalled acts on its old view when it meets the others. " +
-			"Addresses move to it and back, and can be dark for a second.",
-		Story: "test/simulator TestCutOffNodeRejoins",
-	},
-	{
 		Name:  "second-fault-ends-hold",
 		What:  "An announcer is away while another node has a fault. Its machine loses its addresses, though a node could stand in.",
 		Story: "test/simulator TestAnnouncerCrashesWhileEchoIsBlockedElsewhere",

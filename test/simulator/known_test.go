@@ -118,9 +118,9 @@ func TestLoneNodeFindsTheOthersDeadOneByOne(t *testing.T) {
 	})
 }
 
-// The node announces all addresses once more before it learns that they have moved.
+// The node has all addresses, and learns only after the heal that they have moved.
 func TestCutOffNodeRejoins(t *testing.T) {
-	stillFails(t, "rejoin-moves-addresses", layout{workers: 3}, func(c *cluster) episode {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
 		return episode{[]span{{c.partition(c.nodes[:1], false), 0, 15 * sec}}, 5 * sec}
 	})
 }

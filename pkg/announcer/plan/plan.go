@@ -57,7 +57,7 @@ type Snapshot struct {
 	OwnSubnets []netip.Prefix
 
 	// Returns counts how often a member came back that had been alive
-	// meanwhile (a healed partition). Owners announce again when it changes.
+	// meanwhile (a healed partition).
 	Returns int
 
 	Arrival Arrival
@@ -407,8 +407,8 @@ type Announcement struct {
 	// Known: clients know that MAC already, so a stand-in begins in silence.
 	Known bool `json:",omitempty"`
 
-	// Returns is Snapshot.Returns: a speaker repeats its announcement once
-	// when it changes.
+	// Returns changes after members have returned. A speaker then repeats its
+	// announcement once.
 	Returns int
 
 	// Members names the live members while Ask is set. An address that was left to

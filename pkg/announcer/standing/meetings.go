@@ -7,38 +7,66 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// meetings is whom this node has met and lost. It is the one answer to "must I announce
-// again?": owners repeat their announcements whenever returns changes.
+// A node that was cut off or stranded announces again only when it knows the others' view.
+// Otherwise it would turn clients towards itself for addresses that it is about to give up.
+const (
+	// regroupedAfter is how long no member must have joined. A death notice may be on its way.
+	regroupedAfter = 300 * time.Millisecond
+
+	// regroupWithin is the same while an announcer is missing. Members look for each other once a second.
+	regroupWithin = 1200 * time.Millisecond
+)
+
+// meetings is whom this node has met and lost. It is the one answer to "must I announce again?".
 type meetings struct {
 	members  []plan.Member // of the last step
 	departed []plan.Member // see plan.Snapshot
 	returns  int           // see plan.Snapshot
 	gossiped int           // Facts.World.Returns of the last step
-	merged   time.Time     // when a member last came back that had been active elsewhere
 	together time.Time     // since when this node has not been cut off; zero: it is
+	repeatAt time.Time     // when it is to announce again; zero: it has nothing to repeat
 }
-
-// Merged returns when a member last came back that may have announced other owners.
-func (s *State) Merged() time.Time { return s.meetings.merged }
 
 // meet compares the members with those of the last step.
 func (s *step) meet() {
 	m, w := &s.meetings, &s.World
+	inDoubt, returned := m.together.IsZero() || s.had.has(isStranded), s.countReturns()
+	m.gossiped, m.departed, m.members = w.Returns, departed(slices.Concat(m.departed, m.members), *w), w.Members
+	m.together = since(m.together, !s.withDeparted().CutOff(), s.now)
+	switch {
+	case !returned:
+	case !inDoubt && m.repeatAt.IsZero():
+		m.repeatAt = s.now
+	case len(s.withDeparted().Missing()) > 0:
+		m.repeatAt = s.now.Add(regroupWithin)
+	default:
+		m.repeatAt = s.now.Add(regroupedAfter)
+	}
+	if s.lasted(m.repeatAt, 0) {
+		s.said.Repeats, m.repeatAt = s.said.Repeats+1, time.Time{}
+	}
+}
+
+// countReturns reports whether a member is back whose clients may have learnt other owners.
+func (s *step) countReturns() bool {
+	m, w := &s.meetings, &s.World
 	merges := w.Returns - m.gossiped
-	if !s.before.Passive && activeStranger(m.members, w.Members) {
+	if activeStranger(m.members, w.Members) {
 		merges++
 	}
 	apart := m.together.IsZero() || len(m.members) == 1
 	switch {
 	case s.before.Passive:
 		m.returns = w.Returns
+		return false
 	case merges > 0:
-		m.returns, m.merged = m.returns+merges, s.now
+		m.returns, s.said.Merged = m.returns+merges, s.now
 	case apart && slices.ContainsFunc(m.departed, func(d plan.Member) bool { return w.Hears(d.Name) }):
 		m.returns++ // it restarted out of this node's sight, so its clients may have missed a move
+	default:
+		return false
 	}
-	m.gossiped, m.departed, m.members = w.Returns, departed(slices.Concat(m.departed, m.members), *w), w.Members
-	m.together = since(m.together, !s.withDeparted().CutOff(), s.now)
+	return true
 }
 
 // activeStranger tells whether a new member was not passive when first seen. A process

@@ -61,7 +61,7 @@ func (s *step) stillStale() bool { return s.had.has(isStale) && s.lacksAPI() }
 // The node cannot know what was written while it was cut off. A majority changes homes
 // within seconds, a half only once Kubernetes has given this node up.
 func (s *step) rejoinedBehind() bool {
-	if !s.lacksAPI() || s.now.Sub(s.api.blind) >= reuniteWithin || s.now.Sub(s.meetings.merged) >= reuniteWithin {
+	if !s.lacksAPI() || s.now.Sub(s.api.blind) >= reuniteWithin || s.now.Sub(s.said.Merged) >= reuniteWithin {
 		return false
 	}
 	lead := s.apiLead()

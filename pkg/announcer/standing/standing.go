@@ -49,6 +49,11 @@ type Said struct {
 	// Settled is the outcome of this step for the settling. Its History is to be stored.
 	Settled settling.Result
 
+	// Repeats rises when the node is to announce its addresses again. Merged is when a member
+	// last came back that may have announced other owners.
+	Repeats int
+	Merged  time.Time
+
 	// Promoting is since when a better rank waits for the answer to a ping; zero: none does.
 	Promoting time.Time
 
@@ -141,7 +146,7 @@ func (s *State) End(now time.Time) settling.History {
 // next returns the first moment at which time alone can change a guard's answer.
 func (s *step) next() (first time.Time) {
 	for _, t := range []time.Time{
-		s.said.Settled.Next, s.awaiting.deadline(), s.api.staleAt(), s.rehomeAgain(),
+		s.said.Settled.Next, s.awaiting.deadline(), s.api.staleAt(), s.rehomeAgain(), s.meetings.repeatAt,
 		after(s.APILost, plan.NoAPIAfter), after(s.notReady, notReadyAfter), after(s.noNetwork, podNetworkGrace),
 		after(s.said.Promoting, promoteWithin), after(s.api.uplinked, reuniteWithin),
 	} {

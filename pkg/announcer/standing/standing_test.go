@@ -261,6 +261,29 @@ func TestStop(t *testing.T) {
 	}
 }
 
+func TestNodeThatWasCutOffAnnouncesAgainWhenItHasRegrouped(t *testing.T) {
+	for name, c := range map[string]struct {
+		during, after string
+		wait          time.Duration
+	}{
+		"it was in the majority": {"yy-", "yyy", 0},
+		"all are back":           {"y--", "yyy", regroupedAfter},
+		"one stays away":         {"y--", "yy-", regroupWithin},
+	} {
+		n := newNode(t, "yyy", nil)
+		n.after(sec)
+		n.World = clusterOf(c.during)
+		n.after(time.Minute)
+		n.World = clusterOf(c.after)
+		if said := n.after(0); said.Snapshot.Returns != 1 || c.wait > 0 && n.after(c.wait-1).Repeats != 0 {
+			t.Errorf("%s: too early, it has %d returns and %d repeats", name, said.Snapshot.Returns, n.said.Repeats)
+		}
+		if first, later := n.after(1).Repeats, n.after(time.Hour).Repeats; first != 1 || later != 1 {
+			t.Errorf("%s: %d repeats in time, and %d in the end", name, first, later)
+		}
+	}
+}
+
 func TestDepartedMembersAreKnownWhileTheirNodeExists(t *testing.T) {
 	n := newNode(t, "yyy", nil)
 	for _, step := range []struct{ nodes, want string }{{"yyy", ""}, {"y-y", "n1"}, {"y-y", "n1"}, {"y--", "n1 n2"}, {"yy-", "n2"}, {"yy", ""}} {
