@@ -27,6 +27,11 @@ var simulatorFaults = []Fault{
 		Story: "test/simulator TestLoneNodeFindsTheOthersDeadOneByOne",
 	},
 	{
+		Name: "rejoin-moves-addresses",
+		What: "A node that was stalled or paused, or whose packets were filtered, answers by its old view before it hears the others. " +
+			"Addresses move to it and back, and can be dark for a second.",
+	},
+	{
 		Name:  "second-fault-ends-hold",
 		What:  "An announcer is away while another node has a fault. Its machine loses its addresses, though a node could stand in.",
 		Story: "test/simulator TestAnnouncerCrashesWhileEchoIsBlockedElsewhere",

@@ -45,6 +45,15 @@ var known = []exemption{
 		covers: func(o outage, f Fault) bool { return f.endsAnnouncer() && o.touches(f) && o.overlaps(f) },
 	},
 	{
+		name:   "rejoin-moves-addresses",
+		allows: allowances{Moved: times(6), Dark: time.Second}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			return f.disturbs() && !f.endsProcess() && !f.is(Partition) && o.over(f) && o.within(regroupWithin, func(p place) bool {
+				return f.affects.Meets(o.holders | o.move.To | p.view().Cached)
+			})
+		},
+	},
+	{
 		name:   "outdated-death-notice",
 		allows: allowances{Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
