@@ -9,9 +9,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// FreshFor is how long a new address waits at most for the data path. kube-proxy writes its
-// rules once a second.
-const FreshFor = 1500 * time.Millisecond
+const (
+	// FreshFor is how long a new address waits if no connection can test the data path.
+	// kube-proxy writes its rules once a second.
+	FreshFor = 1500 * time.Millisecond
+
+	// TestedFor is how long it waits at most for such a connection to work. kube-proxy takes
+	// seconds on a busy node, but a NetworkPolicy may block the connection for good.
+	TestedFor = 5 * time.Second
+)
 
 // Fresh has the addresses that were given so lately that the data path may not know them.
 //
@@ -29,11 +35,21 @@ type Fresh struct {
 }
 
 type fresh struct {
-	until  time.Time
-	ours   bool   // this node is to answer for it
+		since  time.Time
+	ours    bool   // this node is to answer for it
 	routed bool   // some node is to advertise it
 	port   uint16 // zero: no SYN can tell
 	tried  time.Time
+}
+
+// tested tells whether this node connects to the address to end the wait.
+func (w fresh) tested() bool { return w.ours && w.port != 0 }
+
+func (w fresh) until() time.Time {
+	if w.tested() {
+		return w.since.Add(TestedFor)
+	}
+	return w.since.Add(FreshFor)
 }
 
 // Note takes in a decision, and returns the addresses that this node is not to announce yet.
@@ -70,7 +86,7 @@ func (f *Fresh) addNew(now time.Time, verdicts []plan.Verdict) {
 			known = known[1:]
 		}
 		if len(known) == 0 || known[0].Address != address {
-			f.waiting[address] = fresh{until: now.Add(FreshFor)}
+			f.waiting[address] = fresh{since: now}
 		}
 	}
 }
@@ -79,7 +95,7 @@ func (f *Fresh) addNew(now time.Time, verdicts []plan.Verdict) {
 func (f *Fresh) Expire(now time.Time) (ours bool) {
 	had := len(f.waiting)
 	maps.DeleteFunc(f.waiting, func(_ netip.Addr, w fresh) bool {
-		over := !now.Before(w.until)
+		over := !now.Before(w.until())
 		ours = ours || over && (w.ours || w.routed)
 		return over
 	})
@@ -93,7 +109,7 @@ func (f *Fresh) Expire(now time.Time) (ours bool) {
 // whether any address waits at all.
 func (f *Fresh) Next(now time.Time, most int) (try []netip.AddrPort, waits bool) {
 	for address, w := range f.waiting {
-		if w.ours && w.port != 0 {
+				if w.tested() {
 			try = append(try, netip.AddrPortFrom(address, w.port))
 		}
 	}
