@@ -37,7 +37,7 @@ func SubnetWarnings(c Config, subnets []netip.Prefix) []Error {
 		for _, r := range p.Ranges {
 			if first, found := outside(covered, r); found && !p.AnnouncedByOthers && c.ChoosesLinkBySubnet(p.Name) {
 				out = append(out, Error{Path: fmt.Sprintf("pools[%d] (%s)", i, p.Name), Message: fmt.Sprintf(
-					"has addresses in no node's subnet, first %s: clients need a route to them", first)})
+					"has addresses in no node's subnet, such as %s, so clients need a route to them", first)})
 				break
 			}
 		}

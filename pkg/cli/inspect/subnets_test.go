@@ -22,7 +22,7 @@ func TestWhatIsInNoSubnetIsNamed(t *testing.T) {
 	const routed = "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{name: tor, address: 198.51.100.1, asn: 64501}]}\n"
 	for name, c := range map[string]struct{ subnet, more, want string }{
 		"all inside":                 {"192.0.2.0/24", "", "[]"},
-		"half outside":               {"192.0.2.0/30", "", "[pools[0] (lan): has addresses in no node's subnet, first 192.0.2.4: clients need a route to them]"},
+		"half outside":               {"192.0.2.0/30", "", "[pools[0] (lan): has addresses in no node's subnet, such as 192.0.2.4, so clients need a route to them]"},
 		"named links":                {"192.0.2.0/30", named, "[]"},
 		"only BGP":                   {"192.0.2.0/30", routed, "[]"},
 		"by conditions":              {"", "", "[pools: have addresses in no candidate's subnet, and clients need a route to them: 192.0.2.5 (shop/web)]"},
