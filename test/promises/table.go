@@ -73,7 +73,7 @@ var (
 var (
 	DeadNodeOutage = Promise[time.Duration]{
 		Claim: Claim{
-			Says: "A dead node costs its clients three seconds at most.",
+			Says: "Requests stop going to a dead node's pods within three seconds, except for a few.",
 			Page: "README.md", Words: "three seconds",
 			Conditions: "At least three Nodes that can ping each other, a pod on another node, and a working control plane.",
 			Tests:      []string{"test/lab/installed TestDeadNodeCostsFewRequests"},
