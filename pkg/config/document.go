@@ -93,7 +93,7 @@ var documentShape = object(
 	field("placement", oneOf(PlaceSpread, PlaceByHash), func(d *documentDoc) *Placement { return &d.placement },
 		"`spread` gives each layer 2 address a home on the emptiest node. With `hash`, a returning node takes its addresses back."),
 	field("drainOnCordon", boolean(), func(d *documentDoc) *bool { return &d.drainOnCordon },
-		"Whether a cordoned Node hands its addresses over, like a drained one. For kured and Cluster API."),
+		"Whether a cordoned Node hands its addresses over, as after `kubectl baremetal drain`. For kured and Cluster API."),
 	field("excludeLabel", oneOf(HonourLabel, IgnoreLabel), func(d *documentDoc) *ExcludeLabel { return &d.excludeLabel },
 		"Whether `node.kubernetes.io/exclude-from-external-load-balancers` stops a Node from announcing."),
 	field("dataPathCheck", oneOf(DataPathAuto, DataPathOff), func(d *documentDoc) *DataPathCheck { return &d.dataPathCheck },
