@@ -3,7 +3,9 @@ package lab
 import (
 	"context"
 	"errors"
-	"fmt"
+		"fmt"
+	"io"
+
 	"syscall"
 	"time"
 
@@ -92,6 +94,20 @@ func (l *Lab) PauseKubelet(node string) error {
 // each over a new connection and with a second's patience.
 func (l *Lab) Visitors(url string) *observe.Series {
 	return l.Connects(Client, url, 20*time.Millisecond, time.Second)
+}
+
+// PatientVisitors is Visitors with ten seconds' patience, which is longer than that of HTTPClient.
+func (l *Lab) PatientVisitors(url string) *observe.Series {
+	client := l.HTTPClient(Client)
+	client.Timeout = 10 * time.Second
+	return observe.Repeat(20*time.Millisecond, client.Timeout, func(context.Context) error {
+		response, err := client.Get(url)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(io.Discard, response.Body)
+		return errors.Join(err, response.Body.Close())
+	})
 }
 
 // WaitSteady waits until 40 requests of the client in a row succeed: kube-proxy then

@@ -3,7 +3,10 @@ package bootstrap
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
+
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 const beside = `apiVersion: ccm-baremetal.io/v1alpha1
@@ -26,7 +30,7 @@ pools: [{addresses: [198.51.100.110-198.51.100.119]}]
 
 // Each of three machines that are control plane and workers at once loses power in turn.
 // A mark helps only when etcd, kube-controller-manager and kube-proxy have found the
-// survivors, so the test bounds only the marks, and logs the requests for the manual.
+// survivors. Until then the nftables table has to save the requests of a patient client.
 func TestDeadMachineOfTheControlPlane(t *testing.T) {
 	if os.Getenv("CCM_SOAK") == "" {
 		t.Skip("makes three control planes and takes ten minutes: set CCM_SOAK=1")
@@ -34,7 +38,7 @@ func TestDeadMachineOfTheControlPlane(t *testing.T) {
 	c := newCluster(t)
 	c.init(t)
 	c.join(t)
-	d, err := product.Deploy(t.Context(), c.Lab, product.Options{Programs: c.programs, Config: beside})
+	d, err := product.Deploy(t.Context(), c.Lab, product.Options{Programs: c.programs, Manifests: "datapath", Config: beside})
 	expect.Must(t, err)
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
 	urls := map[corev1.ServiceExternalTrafficPolicy]string{}
@@ -87,16 +91,22 @@ func (c *cluster) countRequests(t *testing.T, node string, urls map[corev1.Servi
 	clients := map[corev1.ServiceExternalTrafficPolicy]*observe.Series{}
 	for policy, url := range urls {
 		expect.Must(t, c.WaitSteady(expect.Bounded(t), url))
-		clients[policy] = c.Visitors(url)
+		clients[policy] = c.PatientVisitors(url)
 		defer clients[policy].Stop()
 	}
 	fault := time.Now()
 	expect.Must(t, c.KillNode(t.Context(), node))
 	defer func() { expect.Must(t, c.ReviveNode(t.Context(), node)) }()
-	time.Sleep(75 * time.Second)
+	time.Sleep(20 * time.Second)
+	observe.StopAll(slices.Collect(maps.Values(clients))...)
 	for policy, client := range clients {
-		t.Logf("policy %s: %s", policy, client.Stop().Outage(fault))
+		outage := client.Stop().Outage(fault)
+		t.Logf("policy %s: %s; %d had no answer within a second", policy, outage, outage.Slow)
+		if err := promises.DeadNodeWithTable.Check(outage.Failed); err != nil {
+			t.Errorf("policy %s: %v", policy, err)
+		}
 	}
+	time.Sleep(time.Until(fault.Add(75 * time.Second)))
 	said, err := c.Kubectl(expect.Bounded(t), "get", "pods", "-n", "shop", "--field-selector", "spec.nodeName="+node,
 		"-o", `jsonpath={..conditions[?(@.type=="Ready")]['reason','lastTransitionTime']}`)
 	expect.Must(t, err)

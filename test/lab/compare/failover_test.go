@@ -73,11 +73,18 @@ func servicesOf(product, app string) (all []*corev1.Service) {
 }
 
 // serveByUs installs the product, creates Services and returns their addresses.
-func serveByUs(t *testing.T, l *lab.Lab, config string, all []*corev1.Service) (addresses []netip.Addr) {
+func serveByUs(t *testing.T, l *lab.Lab, config string, all []*corev1.Service) []netip.Addr {
 	t.Helper()
 	p, err := product.Install(t.Context(), l, product.Options{Config: config})
 	expect.Must(t, err)
 	expect.Must(t, p.Ready(expect.Bounded(t)))
+	return createAll(t, l, all)
+}
+
+// createAll creates Services and returns their addresses.
+func createAll(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses []netip.Addr) {
+	t.Helper()
+
 	for _, s := range all {
 		s, err := l.CreateService(expect.Bounded(t), s)
 		expect.Must(t, err)

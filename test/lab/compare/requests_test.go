@@ -12,6 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // halfLocal returns Services for the pods of app. The second half has the policy Local.
@@ -56,6 +58,46 @@ func TestFailedRequestsBesideMetalLB(t *testing.T) {
 	if failed[0] >= failed[2] || failed[1] >= failed[3] {
 		t.Error("docs/performance.md says that we lose fewer requests with either policy")
 	}
+}
+
+// The same with the nftables table, the policy Cluster and a client that waits ten seconds.
+// The table leaves MetalLB's addresses alone.
+func TestTableBesideMetalLB(t *testing.T) {
+	if os.Getenv("CCM_SOAK") == "" {
+		t.Skip("builds MetalLB: set CCM_SOAK=1")
+	}
+	t.Run("Worker", func(t *testing.T) { loseNodeWithTable(t, func(*lab.Lab) error { return nil }) })
+	t.Run("OnlyControlPlane", func(t *testing.T) { loseNodeWithTable(t, (*lab.Lab).StopAPI) })
+}
+
+func loseNodeWithTable(t *testing.T, alongside func(*lab.Lab) error) {
+	l := lab.New(t, lab.Options{Nodes: 3, NodeLifecycle: true, DefaultTimers: true})
+	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "metallb"))
+	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "ours"))
+	theirs := serveByMetalLB(t, l, servicesOf("metallb", "metallb"))
+	d, err := product.Deploy(t.Context(), l, product.Options{Manifests: "datapath", Config: configuration})
+	expect.Must(t, err)
+	expect.Must(t, d.RolledOut(expect.Bounded(t)))
+	ours := createAll(t, l, servicesOf("ours", "ours"))
+	time.Sleep(20 * time.Second) // MetalLB's speakers find each other
+	node, addresses := ownerOfEach(t, l, [][]netip.Addr{ours, theirs})
+	var clients []*observe.Series
+	for _, a := range addresses {
+		url := "http://" + a.String() + "/"
+		expect.Must(t, l.WaitSteady(expect.Bounded(t), url))
+		clients = append(clients, l.PatientVisitors(url))
+		defer clients[len(clients)-1].Stop()
+	}
+	expect.Must(t, alongside(l))
+	fault := time.Now()
+	expect.Must(t, l.KillNode(expect.Bounded(t), node))
+	time.Sleep(time.Until(fault.Add(20 * time.Second)))
+	observe.StopAll(clients...)
+	for i, name := range []string{"ours", "MetalLB"} {
+		outage := clients[i].Stop().Outage(fault)
+		t.Logf("%s: %s; %d had no answer within a second", name, outage, outage.Slow)
+	}
+	expect.Must(t, promises.DeadNodeWithTable.Check(clients[0].Stop().Outage(fault).Failed))
 }
 
 // ownerOfEach returns a node that owns an address of each group, and those addresses.

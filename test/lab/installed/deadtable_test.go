@@ -1,9 +1,7 @@
 package installed
 
 import (
-	"context"
 	"errors"
-	"io"
 	"net/netip"
 	"os"
 	"slices"
@@ -69,7 +67,7 @@ func (c *tableCluster) loseNodeAndAPI(t *testing.T, promise promises.Promise[int
 
 	var clients []*observe.Series
 	for _, address := range moving {
-		clients = append(clients, c.patientVisitors(address))
+		clients = append(clients, c.PatientVisitors(urlOf(address)))
 		defer clients[len(clients)-1].Stop()
 	}
 	expect.Must(t, c.StopAPI())
@@ -78,35 +76,13 @@ func (c *tableCluster) loseNodeAndAPI(t *testing.T, promise promises.Promise[int
 	time.Sleep(time.Until(fault.Add(watchFor)))
 	observe.StopAll(clients...)
 	for i, client := range clients {
-		attempts := client.Stop()
-		outage := attempts.Outage(fault)
-		bySeconds := map[int]int{}
-		for _, a := range attempts {
-			if bySeconds[int(a.Took/time.Second)]++; a.Err != nil {
-				t.Logf("after %.2f s: %v", a.Begin.Sub(fault).Seconds(), a.Err)
-			}
-		}
-		t.Logf("%s: %s. By the whole seconds that they took: %v", moving[i], outage, bySeconds)
+		outage := client.Stop().Outage(fault)
+		t.Logf("%s: %s; %d had no answer within a second", moving[i], outage, outage.Slow)
 		if err := promise.Check(outage.Failed); err != nil {
 			t.Errorf("%s: %v", moving[i], err)
 		}
 	}
 	judgeConnections(fault)
-}
-
-// patientVisitors makes 50 requests a second, and waits ten seconds for each. The lab's own
-// client gives up after five.
-func (c *tableCluster) patientVisitors(address netip.Addr) *observe.Series {
-	client := c.HTTPClient(lab.Client)
-	client.Timeout = 10 * time.Second
-	return observe.Repeat(20*time.Millisecond, client.Timeout, func(context.Context) error {
-		response, err := client.Get(urlOf(address))
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(io.Discard, response.Body)
-		return errors.Join(err, response.Body.Close())
-	})
 }
 
 // awaitResponses opens connections that only wait. What it returns checks that those to the

@@ -24,7 +24,7 @@ import (
 
 // What a switch's reboot and a node's reboot cost clients, with default settings.
 func TestEverydayEvents(t *testing.T) {
-	s := newShop(t, lab.Options{}, configuration)
+	s := newShop(t, lab.Options{}, product.Options{Config: configuration})
 	step(t, "SwitchReboots", func(t *testing.T) {
 		expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.switchReboots(t) }))
 	})
@@ -38,7 +38,7 @@ func TestDeadManagementLink(t *testing.T) {
 	if !promises.Soak() {
 		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
 	}
-	s := newShop(t, lab.Options{SecondLink: true}, strings.ReplaceAll(configuration, "198.51.100.", "192.0.2."))
+	s := newShop(t, lab.Options{SecondLink: true}, product.Options{Config: strings.ReplaceAll(configuration, "198.51.100.", "192.0.2.")})
 	expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
 }
 
@@ -50,10 +50,10 @@ type shop struct {
 	rebooting          bool // n1 is off, in the middle of the manual's recipe
 }
 
-func newShop(t *testing.T, o lab.Options, configuration string) *shop {
+func newShop(t *testing.T, o lab.Options, installation product.Options) *shop {
 	o.Nodes, o.DefaultTimers = 3, true
 	c := newCluster(t, o)
-	c.deploy(t, product.Options{Config: configuration})
+	c.deploy(t, installation)
 	s := &shop{terminal: c.newTerminal(t)}
 	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
 	c.waitReady(t)

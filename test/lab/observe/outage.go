@@ -11,6 +11,7 @@ const Prompt = 2500 * time.Millisecond
 // An Outage is what a fault has cost a client.
 type Outage struct {
 	Requests, Failed int
+	Slow             int           // failed or took over a second, so they fail an impatient client
 	Late             int           // of the failed ones, begun later than Prompt after the fault
 	Last             time.Duration // from the fault to the beginning of the last failed one
 }
@@ -21,6 +22,9 @@ func (a Attempts) Outage(fault time.Time) Outage {
 	for _, x := range a {
 		if x.Begin.Add(x.Took).Before(fault) {
 			continue
+		}
+		if x.Err != nil || x.Took > time.Second {
+			o.Slow++
 		}
 		if o.Requests++; x.Err == nil {
 			continue

@@ -1,0 +1,80 @@
+package installed
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+// These faults make living nodes look dead. The nftables table must reset no connection
+// for that, and must stop avoiding a pod as soon as it is reachable again.
+func TestTableSparesLivingNodes(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("takes minutes: set CCM_SOAK=1")
+	}
+	s := newShop(t, lab.Options{}, product.Options{Manifests: "datapath", Config: configuration})
+	all := []string{"n1", "n2", "n3"}
+	for _, c := range []struct {
+		name  string
+		lasts time.Duration
+		begin func(context.Context) (end func() error, err error)
+	}{
+		{"Pause", 3 * time.Second, func(ctx context.Context) (func() error, error) { return s.PauseNode(ctx, "n1") }},
+		{"SwitchOff", 30 * time.Second, func(ctx context.Context) (func() error, error) {
+			return func() error { return s.SwitchOn(ctx, 0) }, s.SwitchOff(ctx)
+		}},
+		{"PortsBlock", 15 * time.Second, func(ctx context.Context) (func() error, error) {
+			return func() error { return s.Heal(ctx, all...) }, s.CutSilently(ctx, all...)
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s.waitWhole(t)
+			endConnections := s.keepOpen(t, slices.Repeat(s.ownedByOthers(t, "n1", s.ofCluster), 3))
+			end, err := c.begin(t.Context())
+			expect.Must(t, err)
+			time.Sleep(c.lasts)
+			expect.Must(t, end())
+			time.Sleep(time.Second)
+			for _, node := range all {
+				if avoided := s.avoidedBy(t, node); avoided != "" {
+					t.Errorf("a second after the fault, %s still avoids %s", node, avoided)
+				}
+			}
+			time.Sleep(15 * time.Second) // by then the table would have reset what it took for dead
+			if err := endConnections().beyond(0); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// ownedByOthers returns those of some addresses that a node does not own.
+func (s *shop) ownedByOthers(t *testing.T, node string, addresses []netip.Addr) []netip.Addr {
+	t.Helper()
+	begin := time.Now()
+	w, err := s.Watch(lab.Client, 50*time.Millisecond, addresses...)
+	expect.Must(t, err)
+	defer func() { expect.Must(t, w.Close()) }()
+	return slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool {
+		reply, err := w.Of(a).WaitReply(expect.Bounded(t), begin)
+		expect.Must(t, err)
+		return s.HostOf(reply.MAC) == node
+	})
+}
+
+// avoidedBy returns the pods' addresses that the table of a node takes for dead.
+func (s *shop) avoidedBy(t *testing.T, node string) string {
+	t.Helper()
+	set, err := s.Run(expect.Bounded(t), node, "nft", "list", "set", "ip", "ccm-baremetal", "dead-endpoints")
+	expect.Must(t, err)
+	_, elements, _ := strings.Cut(set, "elements = ")
+	return strings.Join(strings.Fields(elements), " ")
+}
