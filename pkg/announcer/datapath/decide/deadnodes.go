@@ -202,14 +202,28 @@ func (d *DeadNodes) connected(now time.Time, in Sight) (bool, []netip.AddrPort) 
 	if !s.Isolated && slices.ContainsFunc(s.Members, third) {
 		return true, nil
 	}
-	var gateways []netip.AddrPort
-	for _, hop := range s.NextHops {
-		if len(gateways) < askAtOnce && slices.ContainsFunc(links, func(l plan.Link) bool { return holds(l, hop) && l.Address != hop }) {
-			gateways = append(gateways, netip.AddrPortFrom(hop, 0))
-			if in.Answered[hop] {
-				d.gatewayHeard = now
-			}
-		}
+	gateways := gatewaysToAsk(links, in)
+	if slices.ContainsFunc(gateways, func(g netip.AddrPort) bool { return in.Answered[g.Addr()] }) {
+		d.gatewayHeard = now
 	}
 	return now.Sub(d.gatewayHeard) < gatewayHeardFor, gateways
+}
+
+// gatewaysToAsk returns the first next hops on some links. It leaves out nodes that are gone,
+// which flannel's host-gw makes next hops too. An echo reply of such a node would count as an
+// answer of its pods on the host's network.
+func gatewaysToAsk(links []plan.Link, in Sight) (gateways []netip.AddrPort) {
+	var gone []netip.Addr
+	for _, n := range in.Snapshot.Nodes {
+		if in.Gone[n.Name] {
+			gone = append(gone, n.Addresses...)
+		}
+	}
+	for _, hop := range in.Snapshot.NextHops {
+		onLink := func(l plan.Link) bool { return holds(l, hop) && l.Address != hop }
+		if len(gateways) < askAtOnce && !slices.Contains(gone, hop) && slices.ContainsFunc(links, onLink) {
+			gateways = append(gateways, netip.AddrPortFrom(hop, 0))
+		}
+	}
+	return gateways
 }

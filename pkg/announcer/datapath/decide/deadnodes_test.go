@@ -26,11 +26,12 @@ type deadScene struct {
 	Sight
 	now     time.Time
 	answers map[netip.Addr]bool // if they are asked
+	echoes  map[netip.Addr]bool // the same, but only by an echo request
 	last    Avoidance
 }
 
 func newDeadScene(t *testing.T, nodes int) *deadScene {
-	s := &deadScene{now: start, answers: map[netip.Addr]bool{}}
+	s := &deadScene{now: start, answers: map[netip.Addr]bool{}, echoes: map[netip.Addr]bool{}}
 	s.Snapshot, s.Gone = cluster(t, nodes, ""), map[string]bool{}
 	s.Snapshot.NextHops = []netip.Addr{gateway}
 	service := plan.Backed{Name: "web", Addresses: []netip.Addr{web}, Ports: []plan.Port{{Protocol: plan.TCP, Number: 80}}}
@@ -44,7 +45,7 @@ func newDeadScene(t *testing.T, nodes int) *deadScene {
 func (s *deadScene) round() {
 	s.Answered = map[netip.Addr]bool{}
 	for _, asked := range s.last.Ask {
-		s.Answered[asked.Addr()] = s.answers[asked.Addr()]
+		s.Answered[asked.Addr()] = s.answers[asked.Addr()] || asked.Port() == 0 && s.echoes[asked.Addr()]
 	}
 	s.last = s.Step(s.now, s.Sight)
 	s.now = s.now.Add(DeadRound)
@@ -77,6 +78,20 @@ func (s *deadScene) happen(t *testing.T, event string) {
 			for i := range 20 {
 				service.Endpoints = append(service.Endpoints, podOn(2, 3+i))
 			}
+		},
+		"n2's kernel answers echo requests": func() { s.echoes[nodeAddress(2)] = true },
+		"its pod uses the host's network":   func() { service.Endpoints[1].Address = nodeAddress(2) },
+		"all but n1 are gone": func() {
+			for _, n := range s.Snapshot.Nodes[1:] {
+				s.Gone[n.Name] = true
+			}
+		},
+		"routes lead through each node": func() {
+			s.Snapshot.NextHops = nil
+			for _, n := range s.Snapshot.Nodes[1:] {
+				s.Snapshot.NextHops = append(s.Snapshot.NextHops, n.Addresses...)
+			}
+			s.Snapshot.NextHops = append(s.Snapshot.NextHops, gateway)
 		},
 		"its last pod answers": func() { s.answers[podOn(2, 22).Address] = true },
 	}[event]
