@@ -16,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/debugpage"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // fakeCluster has a pod of one Service on n1 and on n2, and a gateway that answers.
@@ -111,6 +112,33 @@ func TestKeeperAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
 		if log := r.log.String(); strings.Count(log, "node=n2") != 4 {
 			t.Errorf("want a line for each of four changes:\n%s", log)
 		}
+	})
+}
+
+func TestKeeperAvoidsADeadNodeForAnAddressThatOnlyBGPAnnounces(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		var err error
+		r.snapshot.Config, err = config.Load([]byte(header +
+			"bgp: {localASN: 64512, peers: [{name: tor, address: 192.0.2.1, asn: 64513}]}\nadvertisements: [{bgp: {}}]\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.snapshot.Services = []plan.Service{{Name: "web", Addresses: service[:1], Allocated: true, Endpoints: plan.Endpoints{Ready: []string{"n1", "n2"}}}}
+		verdicts := plan.Decide(r.snapshot)
+		if v := verdicts[0]; v.Owner != "" || v.Routed == nil {
+			t.Fatalf("not announced by BGP alone: %+v", v)
+		}
+		r.find(verdicts, map[string]bool{"n2": true})
+		r.wantAfter(t, 0, flows{unanswered}, flows{unanswered})
+		r.host.with(func() {
+			ip := rules{Family: families()[0], want: &r.host.table}
+			layout, elements := layoutOf(ip.parts()...), ip.elements(time.Now())
+			for _, set := range []string{setDeadPorts, setDeadEndpoints} {
+				if !layout.Has(set) || len(elements[set]) != 1 {
+					t.Errorf("the table has the set %s: %t, with %d elements; want one", set, layout.Has(set), len(elements[set]))
+				}
+			}
+		})
 	})
 }
 
