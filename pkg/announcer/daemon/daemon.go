@@ -67,12 +67,9 @@ func (b notifier) notify() {
 func Run(ctx context.Context, o Options, h Host) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	api, log, kick := h.API, o.Log, make(notifier, 1)
+	log, kick := o.Log, make(notifier, 1)
 	watcher := h.WatchLinks(kick.notify)
-	world := source.New(source.Options{
-		Node: o.Node, API: api, Namespace: o.Namespace, File: o.ConfigFile, Links: watcher, Kick: kick.notify, Log: log,
-		Rehearse: o.ObserveOnly, Dial: h.Dial,
-	})
+	world := newWorld(o, h, watcher, kick.notify)
 	past, history := record.Open(o.recordFile(), log)
 	happened := openJournal(o)
 	membersChanged := new(witness.Signal)
@@ -86,13 +83,12 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Answering: speaker.Answering, Release: gossip.release, Kick: kick.notify, GoneChanged: kickAll,
 	})
 	table := newTable(h, world, goneNodes(gossip, probes), kick.notify, log)
-	events, conditions := newReporters(o.Node, api, world, table, log)
+	events, conditions := newReporters(o.Node, h.API, world, table, log)
 	page, observe := newStatus(parts{o.Node, o.ObserveOnly, world, gossip, speaker, router, events, conditions, log, membersChanged, happened, probes, table})
-	awaited := &kubelets{host: h, address: world.Kubelet, kick: kick.notify, begin: make(notifier, 1)}
-	dataPath := &forwarding{dial: h.dial(), kick: kick.notify, begin: make(notifier, 1)}
+	awaited, forwards := newKubelets(h, world.Kubelet, kick.notify), newForwarding(h.dial(), kick.notify)
 	watched := &sessionWatch{routers: router, kick: kick.notify, log: log}
 	loop := announcer.New(announcer.Options{
-		Source:   sources{world.With(gossip), probes.Prober, watched, awaited, dataPath, o.ObserveOnly},
+		Source:   sources{world.With(gossip), probes.Prober, watched, awaited, forwards, o.ObserveOnly},
 		Speakers: []announcer.Speaker{speaker},
 		Router:   watched,
 		Kicks:    kick,
@@ -102,7 +98,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Observe: func(p announcer.Pass) {
 			world.NoteReturns(p.Snapshot.Returns)
 			awaited.ask(p.Knock)
-			dataPath.try(p.Try)
+			forwards.try(p.Try)
 			probes.observe(p)
 			table.observe(p)
 			observe(p)
@@ -113,10 +109,18 @@ func Run(ctx context.Context, o Options, h Host) error {
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return together(ctx, loop, gossip,
-		watcher.Run, world.Run, followKeys, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, awaited.Run, dataPath.Run,
+		watcher.Run, world.Run, followKeys, gossip.Run, events.Run, conditions.Run, past.Run, happened.Run, awaited.Run, forwards.Run,
 		probes.Run, probes.gate.Run, table.run, watched.Run,
 		func(ctx context.Context) error { return page.Serve(ctx, h.Public, h.Debug) },
 	)
+}
+
+// newWorld makes what reads the cluster and the configuration.
+func newWorld(o Options, h Host, links source.Links, kick func()) *source.World {
+	return source.New(source.Options{
+		Node: o.Node, API: h.API, Namespace: o.Namespace, File: o.ConfigFile, Links: links, Kick: kick, Log: o.Log,
+		Rehearse: o.ObserveOnly, Dial: h.Dial,
+	})
 }
 
 // newMembership completes the options of the gossip. It also returns what follows the

@@ -12,7 +12,7 @@ type sources struct {
 	prober   *probe.Prober
 	sessions *sessionWatch
 	kubelets *kubelets
-	dataPath *forwarding
+	forwards *forwarding
 	observes bool
 }
 
@@ -26,7 +26,7 @@ func (s sources) Facts() (standing.Facts, error) {
 		f = rehearsed(f)
 	}
 	f.Kubelets, f.NoSession = s.kubelets.exchange(f.World.Links), s.sessions.noSession.Load()
-	f.Forwards = s.dataPath.works.Load()
+	f.Forwards = s.forwards.works.Load()
 	f.World = s.prober.Annotate(f.World)
 	return f, nil
 }

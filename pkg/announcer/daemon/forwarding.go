@@ -25,6 +25,10 @@ type forwarding struct {
 	works atomic.Bool
 }
 
+func newForwarding(dial probe.Dial, kick func()) *forwarding {
+	return &forwarding{dial: dial, kick: kick, begin: make(notifier, 1)}
+}
+
 // try says which ports are to be tried from now on.
 func (f *forwarding) try(ports []netip.AddrPort) {
 	if f.ports.Store(&ports); len(ports) > 0 {

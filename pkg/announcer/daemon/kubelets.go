@@ -36,6 +36,10 @@ type kubelets struct {
 	answers map[string][]plan.Link // see standing.Facts; replaced, and never changed
 }
 
+func newKubelets(h Host, address func(node string) netip.AddrPort, kick func()) *kubelets {
+	return &kubelets{host: h, address: address, kick: kick, begin: make(notifier, 1)}
+}
+
 // exchange takes this node's links, and returns the answers so far.
 func (k *kubelets) exchange(own []plan.Link) map[string][]plan.Link {
 	k.mu.Lock()
