@@ -68,7 +68,7 @@ func (m *Marker) markPod(ctx context.Context, p *v1.Pod) error {
 		"metadata": map[string]any{"uid": p.UID, "resourceVersion": p.ResourceVersion},
 		"status": map[string]any{"conditions": []map[string]any{{
 			"type": v1.PodReady, "status": v1.ConditionFalse, "reason": config.DeadPodReason, "lastTransitionTime": metav1.Now(),
-			"message": "ccm-baremetal found the machine of node " + p.Spec.NodeName + " dead",
+			"message": "ccm-baremetal found that Kubernetes does not answer on node " + p.Spec.NodeName,
 		}}},
 	})
 	if err != nil {
@@ -90,7 +90,7 @@ func (m *Marker) tell(node string, marked, spared []string, last bool) {
 	if m.counts.addMarked(len(marked)); len(marked) == 0 || i < 0 {
 		return
 	}
-	message := "The machine is dead. Pods marked not ready: " + printable.Few(marked) + "."
+	message := "Kubernetes does not answer on this node. Pods marked not ready: " + printable.Few(marked) + "."
 	if len(spared) > 0 {
 		message += " Left ready: " + printable.Few(spared) + "."
 	}

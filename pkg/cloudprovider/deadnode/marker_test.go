@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -55,7 +56,7 @@ func TestDeathIsMarkedOnceAndTold(t *testing.T) {
 		c.wantMarked(20*ms, "web-n1")
 		c.revivePod("web-n1")
 		c.wantMarked(long)
-		const want = "Warning NodeDead The machine is dead. Pods marked not ready: shop/web-n1. Left ready: shop/db-n1 (NotReplicated)."
+		const want = "Warning NodeDead Kubernetes does not answer on this node. Pods marked not ready: shop/web-n1. Left ready: shop/db-n1 (NotReplicated)."
 		if n := len(c.events.Events); n != 1 || <-c.events.Events != want {
 			c.t.Errorf("%d events, want only %q", n, want)
 		}
@@ -85,6 +86,10 @@ func TestNodeThatShutsDownIsMarked(t *testing.T) {
 		c.reportGone("n1", true)
 		c.wantMarked(1490 * ms)
 		c.wantMarked(20*ms, "web-n1")
+		const want = "ccm-baremetal found that Kubernetes does not answer on node n1"
+		if !slices.ContainsFunc(c.pods(), func(p v1.Pod) bool { return p.Status.Conditions[0].Message == want }) {
+			c.t.Errorf("no pod's condition says %q", want)
+		}
 	})
 }
 
