@@ -247,6 +247,16 @@ func (c *cluster) reportGone(node string, right bool) {
 	c.witness.Changed.Notify()
 }
 
+// reportAlone has an announcer without witnesses find that nodes are gone.
+func (c *cluster) reportAlone(nodes ...string) {
+	c.mu.Lock()
+	for _, node := range nodes {
+		c.dead[node] = witness.Finding{Since: time.Now(), Alone: true}
+	}
+	c.mu.Unlock()
+	c.witness.Changed.Notify()
+}
+
 // renew has the kubelets of some nodes renew their Leases, every 10 s until the test ends.
 func (c *cluster) renew(nodes ...string) {
 	leases := coordinationv1.SchemeGroupVersion.WithResource("leases")

@@ -93,6 +93,31 @@ func TestNodeThatShutsDownIsMarked(t *testing.T) {
 	})
 }
 
+// The controller runs on n1, which has lost the link to the other kubelets. If the only API
+// server is on n1 too, they cannot renew, and nothing tells that from their death.
+func TestControllerThatIsCutOffGoesByTheLeases(t *testing.T) {
+	for name, test := range map[string]struct {
+		renew, want []string
+		apiDownFor  time.Duration
+	}{
+		"all reach an API server":       {renew: []string{"n1", "n2", "n3"}},
+		"only the others reach one":     {renew: []string{"n2", "n3"}, apiDownFor: time.Hour},
+		"only its own node reaches one": {renew: []string{"n1"}, want: []string{"web-n2", "web-n3"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, 3, func(c *cluster) {
+				c.refuse("*", "*", test.apiDownFor, errors.New("etcd has no leader"))
+				c.renew(test.renew...)
+				c.start()
+				c.silence(true, "n2", "n3")
+				c.reportAlone("n2", "n3")
+				c.wantMarked(11990 * ms)
+				c.wantMarked(long, test.want...)
+			})
+		})
+	}
+}
+
 func TestWeakEvidenceWaitsForTheLease(t *testing.T) {
 	for name, test := range map[string]struct {
 		size  int
