@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -65,6 +66,32 @@ func TestFaultsOfTheOwnerMoveTheAddress(t *testing.T) {
 			l.complains(a, c.problem)
 		})
 	}
+}
+
+func TestAddressIsServedSoonAfterTheSwitchWasOff(t *testing.T) {
+	t.Parallel()
+	canary.Run(t, canary.Detection, rebootTheSwitch)
+}
+
+func rebootTheSwitch(t testing.TB) {
+	l, a, b, c := buildLAN(t)
+
+	l.boot()
+	l.each(func(m *machine) { l.hub.Down(m.Name + "-eth0") })
+	time.Sleep(3 * time.Second)
+	l.each(func(m *machine) {
+		time.Sleep(300 * time.Millisecond)
+		l.hub.Up(m.Name + "-eth0")
+	})
+	back := time.Now()
+	holder := l.reaches(l.client, a, b, c)
+	t.Logf("served %s after the last port", time.Since(back))
+	if err := promises.SwitchReboot.Check(time.Since(back)); err != nil {
+		t.Error(err)
+	}
+	conns := l.connect(l.client, holder)
+	time.Sleep(time.Until(back.Add(6 * time.Second))) // by then all links count as up again
+	l.alive(conns)
 }
 
 // Each owner in turn finds itself cut off, while the gossip goes on by eth0.

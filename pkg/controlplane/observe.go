@@ -170,7 +170,7 @@ func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
 		return slices.ContainsFunc(link.Prefixes, func(p netip.Prefix) bool { return p.Contains(e.address) })
 	})
 	switch {
-	case len(links) == 0 || !links[0].Up:
+	case len(links) == 0 || !links[0].HasCarrier():
 		f.problem("no link for %s is up: check the cable and --interface", e.address)
 		return owner.NoReach
 	case !inSubnet && !l.source(e.address).IsValid():
@@ -189,7 +189,7 @@ func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
 	case e.cutoff.Step(f.now, l.self, l.view, func() bool { return local.HasClients(e.address, clientsWithin) }):
 		f.problem("%s is cut off from the network of %s: check its switch port and VLAN", links[0].Name, e.address)
 		return owner.NoReach
-	case inSubnet:
+		case inSubnet && (links[0].Up || l.self.Term > 0): // a link that has just returned may flap
 		return owner.Direct
 	}
 	return owner.Indirect

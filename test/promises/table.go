@@ -51,7 +51,7 @@ var (
 			Conditions: "Layer 2, default settings. The ports return within 10 s of each other, and forward at once.",
 			Tests: []string{
 				"test/lab/installed TestEverydayEvents", "test/simulator TestSwitchRebootMovesNothing",
-				"test/simulator TestPortsThatReturnSecondsApartMoveNothing",
+				"test/simulator TestPortsThatReturnSecondsApartMoveNothing", "pkg/controlplane TestAddressIsServedSoonAfterTheSwitchWasOff",
 			},
 		},
 		Figure: time.Second, Multiple: 3,

@@ -53,7 +53,7 @@ type Reach uint8
 // The values of Reach, from worst to best.
 const (
 	NoReach  Reach = iota // no link, no route in that family, or cut off from the address's network
-	Indirect              // only a link outside the address's subnet, or no BGP session
+	Indirect              // only a link outside the address's subnet or one that has just returned, or no BGP session
 	Direct                // a link in the subnet, or a BGP session
 )
 
