@@ -67,10 +67,10 @@ func TestHoldNeedsASign(t *testing.T) {
 		"there was no baseline":        {during: many, is: machine{9, Silent}},
 		"a SYN never worked":           {before: many, during: many, is: machine{0, Open}},
 		"the proven Service is gone":   {before: many, during: many[1:], was: machine{1, Open}, is: machine{0, Open}},
-		"only the kubelet is left":     {before: many, during: many, was: machine{1, Open}, is: machine{0, Open}, after: 3 * time.Second, why: liveness.NotForwarding},
-		"no sign after a crash":        {after: 3 * time.Second, why: liveness.NoSign},
+		"only the kubelet is left":     {before: many, during: many, was: machine{1, Open}, is: machine{0, Open}, after: 2500 * time.Millisecond, why: liveness.NotForwarding},
+		"no sign after a crash":        {after: 2500 * time.Millisecond, why: liveness.NoSign},
 		"no sign after a stop":         {stopped: true, after: 10 * time.Second, why: liveness.NoSign},
-		"the kubelet stopped too":      {stopped: true, is: machine{0, Closed}, after: 3 * time.Second, why: liveness.NoSign},
+		"the kubelet stopped too":      {stopped: true, is: machine{0, Closed}, after: 2500 * time.Millisecond, why: liveness.NoSign},
 	} {
 		w := watched{now: time.Unix(0, 0)}
 		if _, why := w.run(time.Minute, Owner{Targets: test.before}, test.was); why != "" {
