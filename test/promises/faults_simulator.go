@@ -36,6 +36,17 @@ var simulatorFaults = []Fault{
 		What:  "An announcer is away while another node has a fault. Its machine loses its addresses, though a node could stand in.",
 		Story: "test/simulator TestAnnouncerCrashesWhileEchoIsBlockedElsewhere",
 	},
+		{
+		Name: "heal-meets-announcement",
+		What: "A partition heals within seconds, while the smaller side still announces the addresses that it has just taken. " +
+			"Clients turn to that side and back within a second.",
+	},
+	{
+		Name: "management-link-of-two",
+		What: "One of two nodes loses its management link, and goes on answering on the link of its addresses. " +
+			"The other one leaves them to it until Kubernetes marks its Node NotReady, after about 50 s.",
+		Story: "test/simulator TestOneOfTwoLosesItsManagementLink",
+	},
 	{
 		Name: "outdated-death-notice",
 		What: "A node wakes from a long stall and reports a death that is over. A sound node loses its addresses.",

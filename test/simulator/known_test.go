@@ -97,6 +97,13 @@ func TestManagementLinkDies(t *testing.T) {
 	})
 }
 
+// Both nodes are minorities, so w2 takes no address that w1 answers for.
+func TestOneOfTwoLosesItsManagementLink(t *testing.T) {
+	stillFails(t, "management-link-of-two", layout{workers: 2, secondLink: true}, func(c *cluster) episode {
+		return episode{spans: []span{{managementLinkDown(c, c.nodes[0], nil), 0, 70 * sec}}}
+	})
+}
+
 // The Services with the policy Cluster still answer through the node, which must not keep its hold.
 func TestOwnerOfALocalAddressShutsDown(t *testing.T) {
 	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {

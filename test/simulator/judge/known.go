@@ -53,6 +53,20 @@ var known = []exemption{
 			})
 		},
 	},
+		{
+		name:   "heal-meets-announcement",
+		allows: allowances{Moved: times(4)}, after: handOver,
+		covers: func(o outage, f Fault) bool {
+			return f.is(Partition) && o.over(f) && !o.began(f, 2*o.regrouped()) && f.affects.Meets(o.move.From|o.move.To)
+		},
+	},
+	{
+		name:   "management-link-of-two",
+		allows: allowances{Dark: time.Minute},
+		covers: func(o outage, f Fault) bool {
+			return f.is(ManagementLinkDown) && o.touches(f) && o.inMinority(o.candidates()) == o.candidates()
+		},
+	},
 	{
 		name:   "outdated-death-notice",
 		allows: allowances{Moved: times(1)}, after: byGossip,
