@@ -80,7 +80,7 @@ lint: ## Run only the linters
 
 .PHONY: update
 update: ## Rewrite golden files and generated references
-	go test ./pkg/... ./cmd/announcer ./cmd/kubectl-baremetal ./test/names -update
+	go test ./pkg/... ./cmd/announcer ./cmd/kubectl-baremetal ./test/docs ./test/names -update
 	cd tools/templates && CGO_ENABLED=0 go test . -update
 	cd tools/install && CGO_ENABLED=0 go test . -update
 	cd tools/monitoring && CGO_ENABLED=0 go test . -update

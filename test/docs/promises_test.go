@@ -1,10 +1,12 @@
 package docs
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
@@ -42,4 +44,15 @@ func TestPromisesAndKnownFaultsHaveTheirTests(t *testing.T) {
 			check(f.Name, f.Story)
 		}
 	}
+}
+
+func TestReferenceListsTheKnownFaults(t *testing.T) {
+	var page strings.Builder
+	page.WriteString("# Known faults\n\n" +
+		"These faults are known, and not mended yet. `make update` generates this page from the list that\n" +
+		"[the tests](../testing.md#known-faults) use.\n\n| Name | What happens |\n|---|---|\n")
+	for _, f := range promises.Faults() {
+		fmt.Fprintf(&page, "| `%s` | %s |\n", f.Name, f.What)
+	}
+	golden.Check(t, filepath.Join(root, "docs", "reference", "known-faults.md"), page.String())
 }

@@ -11,7 +11,7 @@ var exact = []Claim{
 	{
 		Says: "A restart or a crash of the announcer moves no address and resets no connection.",
 		Page: "README.md", Words: "resets no connection",
-		Conditions: "Layer 2. The announcer is back within membership.standIn, a minute by default.",
+		Conditions: "Layer 2. The announcer is back within membership.standIn, a minute by default. No switch inspects ARP.",
 		Tests:      []string{"test/lab/e2e TestAddressesStayWithTheirMachines", "test/lab/e2e TestBusyMachineMovesNoAddress"},
 	},
 	{
@@ -39,7 +39,7 @@ var exact = []Claim{
 		Tests:      []string{"pkg/announcer/bgp TestPlannedLeaveLosesNoDatagram"},
 	},
 	{
-		Says: "A Service without a working address says why.",
+		Says: "A Service that is pending or unannounced says why.",
 		Page: "docs/design.md", Words: "says why",
 		Conditions: "The API server and the controller work.",
 		Tests: []string{
@@ -48,8 +48,8 @@ var exact = []Claim{
 		},
 	},
 	{
-		Says: "No configuration change takes an address by surprise.",
-		Page: "docs/design.md", Words: "by surprise",
+		Says: "A Service keeps its address when its pool is edited or deleted.",
+		Page: "README.md", Words: "keeps its address when you edit or delete its pool",
 		Conditions: "docs/allocation.md lists the changes that move an address on purpose.",
 		Tests: []string{
 			"test/lab/e2e TestPoolGrownAtTheLowEndMovesNobody", "test/lab/e2e TestRefusedMassChangeStaysRefusedOverRestartsAndLeaders",
