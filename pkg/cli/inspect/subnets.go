@@ -62,7 +62,7 @@ func (j judge) farFromNodes(c config.Config, reported map[string]bool) (out []co
 		isNear := slices.ContainsFunc(p.Ranges, func(r netipx.IPRange) bool {
 			return slices.ContainsFunc(near, func(n netip.Prefix) bool { return r.Overlaps(netipx.RangeOfPrefix(n)) })
 		})
-		if len(near) > 0 && !isNear && !reported[p.Name] && c.ChoosesLinkBySubnet(p.Name) {
+		if len(near) > 0 && !isNear && !reported[p.Name] && !p.AnnouncedByOthers && c.ChoosesLinkBySubnet(p.Name) {
 			out = append(out, config.Error{Path: fmt.Sprintf("pools[%d] (%s)", i, p.Name), Message: "may be in no node's subnet: no Node has an address in the same /24 or /64; " +
 				"kubectl baremetal check-config --cluster knows the nodes' subnets"})
 		}

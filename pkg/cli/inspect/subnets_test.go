@@ -55,3 +55,16 @@ func TestPoolFarFromAllNodesIsNamedBeforeItIsUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestPoolThatOthersAnnounceMayBeFarFromAllNodes(t *testing.T) {
+	cfg, err := config.Load([]byte(fakeapi.Head + "pools: [{name: routed, addresses: [192.0.2.0/29], announcedByOthers: true}]\n" +
+		"advertisements: [{nodeSelector: '" + config.NoNode + "', layer2: {}}]\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var j judge
+	j.survey.Cluster.NodeAddresses = map[netip.Addr]string{netip.MustParseAddr("198.51.100.1"): "n1"}
+	if got := j.subnetWarnings(cfg); len(got) != 0 {
+		t.Errorf("warnings: %v", got)
+	}
+}
