@@ -221,3 +221,13 @@ func TestDrainSaysWhetherToReboot(t *testing.T) {
 	p.Datapath = &debugpage.Datapath{Lingering: []debugpage.Lingering{{Node: "n2", Connections: new(2)}}}
 	says(t, flags(p), "drain n2", "The reboot resets the connections that are left", "error: <nil>")
 }
+
+func TestDrainOfALivingMachineWithoutAnAnnouncerAsksToEvictItsPods(t *testing.T) {
+	p := samples.Plan(t)
+	p.World.Members = p.World.Members[:2]
+	p.Outages = []debugpage.Outage{{Node: "n3", Cause: plan.CauseAnnouncerLost, Since: time.Now()}}
+	samples.Redecide(t, &p)
+	url := samples.ByNode(t, http.NotFound, samples.Serving(p), http.NotFound)
+	says(t, []string{"--kubeconfig", newAPI(t).serve(t), "--request-timeout", "30s", "--announcer-url", url}, "drain n3",
+		"its announcer is gone node n3: may be rebooted once its pods are evicted", "error: <nil>")
+}

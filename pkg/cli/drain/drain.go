@@ -183,7 +183,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 		return fmt.Errorf("the node is draining, but its progress is unknown: %w", err)
 	}
 	stage, err := o.watch(moving, a, node, w)
-	if err == nil && stage != gone {
+	if err == nil && stage != gone && stage != dead {
 		err = watchConnections(ctx, a, drainedNode{node, bypassOf(ctx, client)}, o.connections, w)
 	}
 	if err == nil {
@@ -200,6 +200,7 @@ const (
 	exceptLocal            // it keeps addresses whose only pods are there
 	drained
 	gone // the node has no announcer, and so no address
+	dead // likewise, and its machine is silent
 )
 
 // watch returns when the node has given away all that another node can take, or with
@@ -235,10 +236,15 @@ func drainState(ctx context.Context, a *cluster.Announcers, node string) (state 
 	if err == nil {
 		return progress(p, node)
 	}
-	if p, _ = a.Plan(ctx, ""); !isMember(p, node) && slices.ContainsFunc(p.Outages, func(o debugpage.Outage) bool { return o.Node == node }) {
-		return "drained, its announcer is gone", gone
+	p, _ = a.Plan(ctx, "")
+	i := slices.IndexFunc(p.Outages, func(o debugpage.Outage) bool { return o.Node == node })
+	if i < 0 || isMember(p, node) {
+		return "cannot be asked: " + err.Error(), underWay
 	}
-	return "cannot be asked: " + err.Error(), underWay
+	if stage = gone; p.Outages[i].Cause == plan.CauseMachineSilent {
+		stage = dead
+	}
+	return "drained, its announcer is gone", stage
 }
 
 func isMember(p debugpage.Plan, node string) bool {

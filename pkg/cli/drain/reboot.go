@@ -13,8 +13,10 @@ func rebootAdvice(ctx context.Context, a *cluster.Announcers, node string, stage
 	evict := fmt.Sprintf("kubectl drain %s --ignore-daemonsets", node)
 	may := "may be rebooted once its pods are evicted: " + evict
 	switch stage {
-	case gone:
+	case dead:
 		return "may be rebooted"
+	case gone: // its pods may still serve
+		return may
 	case exceptLocal:
 		return fmt.Sprintf("do not reboot it yet: first run %s, and then %s drain %s --require-empty", evict, cluster.Program, node)
 	}
