@@ -231,3 +231,12 @@ func TestDrainOfALivingMachineWithoutAnAnnouncerAsksToEvictItsPods(t *testing.T)
 	says(t, []string{"--kubeconfig", newAPI(t).serve(t), "--request-timeout", "30s", "--announcer-url", url}, "drain n3",
 		"its announcer is gone node n3: may be rebooted once its pods are evicted", "error: <nil>")
 }
+
+// The user may list EndpointSlices only in the namespace default.
+func TestServiceWhoseEndpointsCannotBeReadIsNotIdle(t *testing.T) {
+	a, s := sound(t)
+	s.Status.Conditions[1].Status, s.Status.Conditions[1].Reason = metav1.ConditionFalse, string(plan.NoEndpoints)
+	delete(a.objects, "/apis/discovery.k8s.io/v1/endpointslices")
+	delete(a.objects, "/api/v1/namespaces/shop/pods")
+	says(t, []string{"--kubeconfig", a.serve(t)}, "status -n default", "1 of ours, 1 not served", "!without pods")
+}

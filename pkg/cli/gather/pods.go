@@ -82,8 +82,8 @@ func (s Service) unadvertised(verdicts []plan.Verdict, snapshot func() (plan.Sna
 // endpoints returns those of each Service in its first family, nil if they cannot be read.
 func (g Gatherer) endpoints(ctx context.Context, services []Service) map[string][]discovery.Endpoint {
 	all, err := g.client.DiscoveryV1().EndpointSlices("").List(ctx, metav1.ListOptions{})
-	if err != nil {
-		all, err = g.client.DiscoveryV1().EndpointSlices(g.cluster.Selected()).List(ctx, metav1.ListOptions{})
+	if namespace := commonNamespace(services); err != nil && namespace != "" { // the user may read only that one
+		all, err = g.client.DiscoveryV1().EndpointSlices(namespace).List(ctx, metav1.ListOptions{})
 	}
 	if err != nil {
 		return nil
@@ -102,6 +102,14 @@ func (g Gatherer) endpoints(ctx context.Context, services []Service) map[string]
 		}
 	}
 	return out
+}
+
+// commonNamespace returns the namespace of the Services, empty unless they are all in one.
+func commonNamespace(services []Service) string {
+	if len(services) == 0 || slices.ContainsFunc(services, func(s Service) bool { return s.namespace != services[0].namespace }) {
+		return ""
+	}
+	return services[0].namespace
 }
 
 // deadMachines is what all Services share of a Stranded finding.
