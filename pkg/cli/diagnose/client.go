@@ -210,7 +210,9 @@ func clients(traces Known[[]Trace]) Check {
 		switch {
 		case worst == Fail || worst == Warn:
 			wrong = append(wrong, t.Address+": "+step.Seen)
-			do = step.Do + "; kubectl baremetal check " + t.Address + " shows each step"
+			if do = "kubectl baremetal check " + t.Address + " shows each step"; step.Do != "" {
+				do = step.Do + "; " + do
+			}
 		case steps[0].Verdict == OK:
 			reached++
 		default:

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/printable"
 )
 
@@ -67,13 +68,13 @@ type Stranded struct {
 
 // Finding says how many requests fail, and why the controller has not marked the pods.
 func (s Stranded) Finding() Check {
-	const annotation = "ccm-baremetal.io/mark-dead-pods"
+	const annotation = config.AnnotationMarkDeadPods
 	seen := fmt.Sprintf("some requests fail: they still go to %s, whose machine is silent and has %d of the %d pods", printable.Few(s.Nodes), s.Pods, s.Ready)
 	if s.Pods == s.Ready {
 		return Check{PodsFinding, Fail, "all requests fail: its only pods are on " + printable.Few(s.Nodes) + ", whose machine is silent",
 			"bring the node back; run pods on several nodes to survive the loss of one"}
 	}
-	why := "ccm-baremetal has not marked them not ready yet; after a few seconds the controller's log says why"
+	why := "ccm-baremetal should do it within seconds; if it does not, the controller's log says why"
 	switch m := s.Marking.Value; {
 	case m.Off != "":
 		why = "ccm-baremetal would do it sooner, but " + m.Off + " turns that off"
