@@ -22,8 +22,8 @@ const (
 	// clusters apart. Changing it separates old from new machines.
 	gossipLabel = "control-plane"
 
-	// holderPeer stands for whoever has the address. No Node can have this name.
-	holderPeer = "(holder)"
+	// holderContact stands for whoever has the address. No Node can have this name.
+	holderContact = "(holder)"
 
 	// rememberTerm is how long after its holder went an address is taken without a probe.
 	rememberTerm = 2 * time.Second
@@ -42,8 +42,8 @@ type gossip struct {
 	shared netip.Addr // the address in that family, if there is one
 	key    []byte     // at the start
 
-	peers atomic.Pointer[map[string]netip.Addr] // whom to join
-	met   map[string]acquaintance               // by name
+	contacts atomic.Pointer[map[string]netip.Addr] // whom to join
+	met      map[string]acquaintance               // by name
 
 	term     uint32    // the highest among the others
 	lastTerm uint32    // what that was before
@@ -68,11 +68,11 @@ func (l *loop) openGossip(pings membership.Echo) (*gossip, error) {
 			g.shared = a
 		}
 	}
-	g.peers.Store(&map[string]netip.Addr{holderPeer: g.shared})
+	g.contacts.Store(&map[string]netip.Addr{holderContact: g.shared})
 	g.Members, err = membership.New(membership.Options{
 		Name: g.name, Address: g.own, Port: int(l.flags.GossipPort), Label: gossipLabel,
 		Detection: config.Detection(l.flags.Detection), Keys: [][]byte{key}, Kick: l.kick, Log: l.log,
-		Peers: func() (map[string]netip.Addr, error) { return *g.peers.Load(), nil },
+		Contacts: func() (map[string]netip.Addr, error) { return *g.contacts.Load(), nil },
 		Machines: &membership.Machines{ // nobody stands in: without its process a machine loses the address
 			Echo: pings,
 		},
@@ -163,19 +163,19 @@ func (g *gossip) absent(v owner.View, nodes map[string]apiserver.Node) map[strin
 func (g *gossip) publish(self member, absent map[string]netip.Addr, nodes map[string]apiserver.Node) {
 	self.address = g.own
 	g.Publish(self.encode())
-	peers := maps.Clone(absent)
+	contacts := maps.Clone(absent)
 	for name, a := range g.met {
 		if a.address.IsValid() {
-			peers[name] = a.address
+			contacts[name] = a.address
 		}
 		if n := nodes[name]; len(n.Addresses) > 0 && n.Addresses[0] != a.address && absent[name].IsValid() {
-			peers[name+" (Node)"] = n.Addresses[0] // it may have come back with another address
+			contacts[name+" (Node)"] = n.Addresses[0] // it may have come back with another address
 		}
 	}
 	if self.Term == 0 && g.term == 0 {
-		peers[holderPeer] = g.shared
+		contacts[holderContact] = g.shared
 	}
-	g.peers.Store(&peers)
+	g.contacts.Store(&contacts)
 }
 
 // disturbances counts the events after which clients may have another machine's MAC.

@@ -130,7 +130,7 @@ func (l *loop) decide(f *facts) {
 	l.self.Passive = l.starting(f) || noLink || retreats || l.failure != nil
 
 	s := owner.Situation{
-		Wanted:    l.stopping || l.self.Cordoned && l.view.HasUncordonedPeer(l.self),
+		Wanted:    l.stopping || l.self.Cordoned && l.view.HasUncordonedMachine(l.self),
 		Successor: !l.stopping || l.view.HasSuccessor(l.self),
 		Holding:   slices.ContainsFunc(l.endpoints, func(e *endpoint) bool { return e.custody == held }),
 		Answering: len(f.answering) > 0,

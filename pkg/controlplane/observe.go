@@ -189,7 +189,7 @@ func (l *loop) reachByLink(f *facts, e *endpoint) owner.Reach {
 	case e.cutoff.Step(f.now, l.self, l.view, func() bool { return local.HasClients(e.address, clientsWithin) }):
 		f.problem("%s is cut off from the network of %s: check its switch port and VLAN", links[0].Name, e.address)
 		return owner.NoReach
-		case inSubnet && (links[0].Up || l.self.Term > 0): // a link that has just returned may flap
+	case inSubnet && (links[0].Up || l.self.Term > 0): // a link that has just returned may flap
 		return owner.Direct
 	}
 	return owner.Indirect

@@ -3,7 +3,7 @@ package lab
 import (
 	"context"
 	"errors"
-		"fmt"
+	"fmt"
 	"io"
 
 	"syscall"

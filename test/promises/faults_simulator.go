@@ -36,7 +36,7 @@ var simulatorFaults = []Fault{
 		What:  "An announcer is away while another node has a fault. Its machine loses its addresses, though a node could stand in.",
 		Story: "test/simulator TestAnnouncerCrashesWhileEchoIsBlockedElsewhere",
 	},
-		{
+	{
 		Name: "heal-meets-announcement",
 		What: "A partition heals within seconds, while the smaller side still announces the addresses that it has just taken. " +
 			"Clients turn to that side and back within a second.",

@@ -15,7 +15,7 @@ import (
 )
 
 // The tests here time the gossip alone: members without an announcer, and without echo requests.
-// Direct messages have exact bounds. Where memberlist picks peers at random, the worst time has a tail.
+// Direct messages have exact bounds. Where memberlist picks contacts at random, the worst time has a tail.
 
 const ms = time.Millisecond
 
@@ -54,15 +54,15 @@ func timeGossip(t *testing.T, size int, d config.Detection, median, worst time.D
 
 // start starts a member that takes part.
 func (g *group) start(m *machine) {
-	peers := map[string]netip.Addr{}
+	contacts := map[string]netip.Addr{}
 	for _, peer := range g.machines {
-		peers[peer.name] = peer.address
+		contacts[peer.name] = peer.address
 	}
 	var p *process
 	g.change(func() { p = g.spawn(m) })
 	members, err := membership.New(membership.Options{
 		Name: m.name, Address: m.address, Port: 7956, Label: "simulated", Detection: g.detection, Keys: [][]byte{[]byte("simulated")},
-		Peers: func() (map[string]netip.Addr, error) { return peers, nil }, Network: p,
+		Contacts: func() (map[string]netip.Addr, error) { return contacts, nil }, Network: p,
 	})
 	if err != nil {
 		g.t.Fatal(err)

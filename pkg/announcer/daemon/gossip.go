@@ -167,7 +167,7 @@ func (g *gossip) knownOptions() (membership.Options, error) {
 		Address:   address,
 		Port:      c.Membership.Port,
 		Detection: c.Membership.Detection,
-		Peers:     func() (map[string]netip.Addr, error) { return g.o.world.PeersOf(address) },
+		Contacts:  func() (map[string]netip.Addr, error) { return g.o.world.ContactsOf(address) },
 		Machines:  g.machines(),
 		Network:   g.o.host.Gossip,
 		Rules:     g.o.rules,

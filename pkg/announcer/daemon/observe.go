@@ -169,7 +169,7 @@ func speak(o Options, h Host, world *source.World, kick func()) (layer2Speaker, 
 		}
 		return &silentSpeaker{log: log}, silent
 	}
-	nodeOf := (&neighbours{nodes: world.Peers, list: h.Neighbours}).node
+	nodeOf := (&neighbours{nodes: world.Contacts, list: h.Neighbours}).node
 	return l2.New(l2.Options{Node: o.Node, Log: log, Kick: kick, Sockets: h.Sockets, NodeOf: nodeOf}), routers{
 		config.Embedded: bgp.New(bgp.Options{
 			Node: o.Node, Password: secrets{api, o.Namespace}.password, Dial: bgp.Dial, Log: log,

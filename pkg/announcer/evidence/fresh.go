@@ -35,8 +35,8 @@ type Fresh struct {
 }
 
 type fresh struct {
-		since  time.Time
-	ours    bool   // this node is to answer for it
+	since  time.Time
+	ours   bool   // this node is to answer for it
 	routed bool   // some node is to advertise it
 	port   uint16 // zero: no SYN can tell
 	tried  time.Time
@@ -109,7 +109,7 @@ func (f *Fresh) Expire(now time.Time) (ours bool) {
 // whether any address waits at all.
 func (f *Fresh) Next(now time.Time, most int) (try []netip.AddrPort, waits bool) {
 	for address, w := range f.waiting {
-				if w.tested() {
+		if w.tested() {
 			try = append(try, netip.AddrPortFrom(address, w.port))
 		}
 	}

@@ -23,18 +23,17 @@ const (
 	signEvery  = time.Second     // while a held machine gives a sign
 	auditEvery = 5 * time.Second // while a stand-in is heard
 
-		// A hold ends after signlessAtMost trials in a row without a sign. That takes 2.5 s, so the
+	// A hold ends after signlessAtMost trials in a row without a sign. That takes 2.5 s, so the
 	// addresses have moved within 3 s. All but the first have synsAtMost SYNs: with 5 % loss on
 	// each of four hops, they fail by chance once in 10^15 times.
 	signlessAtMost = 5
 	synsAtMost     = 5
 
-
 	// restartWithin replaces it, with 10 s, for an announcer that stopped in order, if no
 	// check has ever worked.
 	restartWithin = 20
 
-		// Other checks fail after so many trials in a row, which is 3 s.
+	// Other checks fail after so many trials in a row, which is 3 s.
 	failuresAtMost = 6
 
 	// A stand-in is unheard after so many trials in a row.

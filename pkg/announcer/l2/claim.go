@@ -26,7 +26,7 @@ type claim struct {
 	address netip.Addr
 	state   atomic.Uint32                     // a phase
 	owner   atomic.Pointer[mac]               // that this node stands in for; nil: it is the owner
-	peers   atomic.Pointer[map[string]string] // want.Peers, for the readers while the claim yields
+	members atomic.Pointer[map[string]string] // want.Peers, for the readers while the claim yields
 	missed  atomic.Bool                       // a reader could not queue another station's answer
 
 	link *link
@@ -99,7 +99,7 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 // follow takes over an announcement that names another owner.
 func (c *claim) follow(to plan.Announcement) {
 	c.want = to
-	c.peers.Store(&to.Peers)
+	c.members.Store(&to.Peers)
 }
 
 // yield starts a hand-over that lasts until by, or longer after a dispute. It ends at

@@ -96,8 +96,8 @@ func (c *claim) release(by mac) bool {
 	if c.phase() != yielding {
 		return false
 	}
-	peers := c.peers.Load()
-	return peers != nil && (*peers)[by.String()] != "" && c.state.CompareAndSwap(uint32(yielding), uint32(released))
+	members := c.members.Load()
+	return members != nil && (*members)[by.String()] != "" && c.state.CompareAndSwap(uint32(yielding), uint32(released))
 }
 
 func (c *claim) phase() phase { return phase(c.state.Load()) }

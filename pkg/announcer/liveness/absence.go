@@ -28,7 +28,7 @@ func (m *member) absence() plan.Absence {
 
 // holdEnds names the ends of a hold that say more than how the announcer went.
 var holdEnds = map[Ending]plan.Cause{
-	timeIsUp: plan.CauseStandInEnded, peerReleased: plan.CauseStandInEnded,
+	timeIsUp: plan.CauseStandInEnded, memberReleased: plan.CauseStandInEnded,
 	NotForwarding: plan.CauseNotForwarding, NoSign: plan.CauseNotForwarding, StandInUnheard: plan.CauseStandInEnded,
 	MACUnanswered: plan.CauseNotForwarding, NodeGone: plan.CauseNotForwarding,
 }

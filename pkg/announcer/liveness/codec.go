@@ -12,7 +12,7 @@ import (
 // the version before.
 const formatVersion = 1
 
-// ErrGarbled says that bytes from a peer cannot be read or exceed a bound.
+// ErrGarbled says that bytes from a member cannot be read or exceed a bound.
 var ErrGarbled = errors.New("unreadable or out of bounds")
 
 // reader takes values off the front of a buffer. After the first fault every

@@ -41,7 +41,7 @@ const (
 	announcerDrained Ending = "its announcer had drained"
 	announcerLeft    Ending = "its announcer has left for good"
 	timeIsUp         Ending = "membership.standIn has passed"
-	peerReleased     Ending = "another member has released it"
+	memberReleased   Ending = "another member has released it"
 	memberTooOld     Ending = "a member sends no echo requests"
 	noEchoReply      Ending = "the machine answers no echo requests"
 	linksUnknown     Ending = "its links are not known"

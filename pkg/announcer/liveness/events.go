@@ -45,7 +45,7 @@ type (
 // Events of this announcer.
 type (
 	// Listed has the gossip addresses of all Nodes, by name.
-	Listed struct{ Peers map[string]netip.Addr }
+	Listed struct{ Contacts map[string]netip.Addr }
 
 	// Published is what this announcer wants to say of itself.
 	Published struct{ State State }
@@ -106,21 +106,21 @@ func (Review) event()        {}
 func (LifelineBroke) event() {}
 func (Release) event()       {}
 
-// Peer is the announcer of another node.
-type Peer struct {
+// A Contact is the name and the gossip address of another announcer, member or not.
+type Contact struct {
 	Name    string
 	Address netip.AddrPort // of its gossip
 }
 
 // Gossip is what memberlist knows of a member.
 type Gossip struct {
-	Peer
+	Contact
 	Metadata []byte
 }
 
 // Watched is a machine that gets an echo request in every round.
 type Watched struct {
-	Peer
+	Contact
 	Life uint64 // of its announcer
 	Away bool   // that announcer is gone
 }
@@ -136,7 +136,7 @@ type Effects struct {
 	Hurry   bool // a verdict on a machine is open: the next Round comes soon
 
 	Send    []Message    // to send now
-	Ping    []Peer       // whose answers come as Heard and Reached
+	Ping    []Contact    // whose answers come as Heard and Reached
 	Echo    []netip.Addr // to send echo requests to
 	Watched []Watched    // all of them, after a Review
 
@@ -145,16 +145,16 @@ type Effects struct {
 
 // Message is a direct message for one member.
 type Message struct {
-	To       Peer
+	To       Contact
 	Bytes    []byte // shared among messages
 	Reliable bool   // it goes by a connection as well as by a packet
 }
 
 // News is a change that people should know of.
 type News struct {
-	Kind  NewsKind
-	Peer  Peer
-	Cause string // for Dropped and NotHeld
+	Kind    NewsKind
+	Contact Contact
+	Cause   string // for Dropped and NotHeld
 }
 
 // NewsKind says what has happened.

@@ -39,7 +39,7 @@ func (t *Table) Exchange(now time.Time) []byte {
 		if !t.holds(c) {
 			continue
 		}
-		h := heldMachine{name: c.peer.Name, address: c.peer.Address.Addr(), said: c.said}
+		h := heldMachine{name: c.contact.Name, address: c.contact.Address.Addr(), said: c.said}
 		if c.away() {
 			h.away, tables = now.Sub(c.holdSince), append(tables, c.links)
 		}
@@ -102,7 +102,7 @@ func (s *step) mergeHold(h heldMachine, tables []linkTable) {
 // adopt gives a member the machine that another member holds.
 func (s *step) adopt(m *member, h heldMachine, tables []linkTable) {
 	c := &machine{
-		peer: Peer{h.name, netip.AddrPortFrom(h.address, 0)}, said: h.said,
+		contact: Contact{h.name, netip.AddrPortFrom(h.address, 0)}, said: h.said,
 		hold: Away, holdSince: s.now.Add(-h.away),
 	}
 	for _, links := range tables {

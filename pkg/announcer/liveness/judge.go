@@ -38,7 +38,7 @@ func (s *step) escalate(m *member) {
 		}
 	}
 	if c.state != before || c.state == Suspect && !s.heardSinceSuspected(c) {
-		s.Ping = append(s.Ping, c.peer)
+		s.Ping = append(s.Ping, c.contact)
 	}
 	if c.state != before && c.watched && s.mayAccuse() {
 		s.sendAll(c.message(kindSuspect), false)
@@ -50,7 +50,7 @@ func (s *step) reportDeath(m *member) {
 	c := m.machine
 	if !c.away() {
 		s.drop(c, machineSilent)
-		s.queueDeathNotice(m, c.peer, c.said)
+		s.queueDeathNotice(m, c.contact, c.said)
 	}
 	c.died, c.ended = s.now, machineSilent
 	if c.watched {
@@ -70,7 +70,7 @@ func (s *step) filtered(m *member) bool {
 }
 
 func (s *step) heardSinceSuspected(c *machine) bool {
-	return s.hearing.from[c.peer.Address.Addr()].After(c.suspected)
+	return s.hearing.from[c.contact.Address.Addr()].After(c.suspected)
 }
 
 func (s *step) filteredAgain(m *member) bool {

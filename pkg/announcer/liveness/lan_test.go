@@ -65,7 +65,7 @@ func (l *simLAN) start(h *simHost, name string) {
 }
 
 func (h *simHost) gossip() Gossip {
-	return Gossip{Peer{h.name, netip.AddrPortFrom(h.address, 7956)}, h.Metadata(0)}
+	return Gossip{Contact{h.name, netip.AddrPortFrom(h.address, 7956)}, h.Metadata(0)}
 }
 
 // activate has all meet an active announcer.

@@ -19,7 +19,7 @@ import (
 	"time"
 )
 
-// maxMembers bounds what peers can make this announcer store.
+// maxMembers bounds what other members can make this announcer store.
 const maxMembers = 10_000
 
 // Settings describe this announcer. They last as long as its process.
@@ -115,7 +115,7 @@ func (t *Table) Step(now time.Time, e Event) Effects {
 	case Exchanged:
 		s.merge(e.State)
 	case Listed:
-		s.forgetDeleted(e.Peers)
+		s.forgetDeleted(e.Contacts)
 	case Published:
 		s.publish(e.State)
 	case Rekeyed:

@@ -11,9 +11,9 @@ import (
 
 // machine is the part of a member's record that outlives its announcer.
 type machine struct {
-	peer  Peer
-	said  metadata  // the last that the active announcer said
-	links linkTable // likewise; seq 0: none
+	contact Contact
+	said    metadata  // the last that the active announcer said
+	links   linkTable // likewise; seq 0: none
 
 	state     Machine
 	suspected time.Time // when it last became Suspect
@@ -53,7 +53,7 @@ func (c *machine) away() bool { return c.hold == Away || c.hold == Released }
 func (c *machine) over() bool { return c.hold == Released || c.state == Dead }
 
 func (c *machine) message(k kind) message {
-	return message{kind: k, name: c.peer.Name, life: c.said.life}
+	return message{kind: k, name: c.contact.Name, life: c.said.life}
 }
 
 // released returns the message that ends the machine's hold on other members.
@@ -112,7 +112,7 @@ func (s *step) attend(m *member) {
 	if c.said.linksSeq != m.said.linksSeq {
 		c.unreachable = netip.Addr{} // the cause may be mended
 	}
-	c.peer, c.said = m.peer(), m.said
+	c.contact, c.said = m.contact(), m.said
 	if links, ok := m.toldLinks(); ok {
 		c.links = links
 	}
@@ -133,7 +133,7 @@ func (s *step) abandon(m *member) {
 	}
 	// A dead machine was reported already. Members without a Node are never held.
 	if why != "" && why != machineSilent && c.limit.Refused != nodeDeleted {
-		s.News = append(s.News, News{Kind: NotHeld, Peer: c.peer, Cause: string(why)})
+		s.News = append(s.News, News{Kind: NotHeld, Contact: c.contact, Cause: string(why)})
 	}
 }
 
@@ -141,7 +141,7 @@ func (s *step) abandon(m *member) {
 // node is there too, unless it has never replied there. Otherwise where it gossips.
 func (s *step) aim(m *member) {
 	c := m.machine
-	address := c.peer.Address.Addr()
+	address := c.contact.Address.Addr()
 	if c.said.echoAddress != c.unreachable && slices.ContainsFunc(s.self.links.links, func(l plan.Link) bool {
 		return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(c.said.echoAddress) })
 	}) {
@@ -176,7 +176,7 @@ func (s *step) noteMachine(msg message) *machine {
 			c.holdSince, s.Changed = s.now, true
 		}
 	case kindReleased:
-		if s.Changed = s.moveHold(m, event(peerReleased)); s.Changed {
+		if s.Changed = s.moveHold(m, event(memberReleased)); s.Changed {
 			c.told = msg.why
 		}
 	}
@@ -202,6 +202,6 @@ func (s *step) release(e Release) {
 
 // drop reports that a machine loses its addresses.
 func (s *step) drop(c *machine, why Ending) {
-	s.News = append(s.News, News{Kind: Dropped, Peer: c.peer, Cause: string(why)})
+	s.News = append(s.News, News{Kind: Dropped, Contact: c.contact, Cause: string(why)})
 	s.Changed = true
 }

@@ -243,7 +243,7 @@ func TestCleanStopIsRememberedWhileHeld(t *testing.T) {
 func TestBrokenLifelineStartsAHoldThatGossipMustConfirm(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
-		l.act(b, b.do(LifelineBroke{Peer: a.gossip().Peer, Life: a.self.life}))
+		l.act(b, b.do(LifelineBroke{Contact: a.gossip().Contact, Life: a.self.life}))
 		l.want(0, "(A) B C D", a)
 		l.want(gossipConfirms*grace, "(A) B C D", a)
 		l.want(1100*time.Millisecond, "A B C D")

@@ -24,12 +24,12 @@ const (
 
 // deathNotice tells a process that it was declared dead.
 type deathNotice struct {
-	to                         Peer
+	to                         Contact
 	message                    message
 	queued, sent, sentReliably time.Time
 }
 
-func (s *step) queueDeathNotice(m *member, to Peer, ended metadata) {
+func (s *step) queueDeathNotice(m *member, to Contact, ended metadata) {
 	if m.notice == nil {
 		m.notice = &deathNotice{}
 	}
@@ -38,7 +38,7 @@ func (s *step) queueDeathNotice(m *member, to Peer, ended metadata) {
 	s.Flush = true
 }
 
-func (s *step) send(to Peer, msg message, reliable bool) {
+func (s *step) send(to Contact, msg message, reliable bool) {
 	s.Send = append(s.Send, Message{to, msg.encode(), reliable})
 }
 
@@ -47,7 +47,7 @@ func (s *step) sendAll(msg message, reliable bool) {
 	b := msg.encode()
 	for _, m := range s.members {
 		if m.live() {
-			s.Send = append(s.Send, Message{m.peer(), b, reliable})
+			s.Send = append(s.Send, Message{m.contact(), b, reliable})
 		}
 	}
 }
@@ -69,11 +69,11 @@ func (s *step) flush() {
 	for _, m := range s.members {
 		if m.wantsLinks {
 			m.wantsLinks = false
-			s.send(m.peer(), message{kind: kindTable, table: s.self.links}, false)
+			s.send(m.contact(), message{kind: kindTable, table: s.self.links}, false)
 		}
 		if m.wasMissed {
 			m.wasMissed = false
-			s.send(m.peer(), message{kind: kindMissed}, true)
+			s.send(m.contact(), message{kind: kindMissed}, true)
 		}
 		if m.notice != nil {
 			s.sendDeathNotice(m)
@@ -125,7 +125,7 @@ func (s *step) sweep() {
 	}
 	s.sweeps++
 	for _, m := range inTurn(outdated, askAtMost, s.sweeps) {
-		s.send(m.peer(), message{kind: kindAsk, name: s.settings.Name}, false)
+		s.send(m.contact(), message{kind: kindAsk, name: s.settings.Name}, false)
 	}
 	s.members = slices.DeleteFunc(s.members, func(m *member) bool {
 		return m.process == Unknown && m.machine == nil && m.links.encoded == nil

@@ -27,10 +27,10 @@ func (m *member) suspected() bool {
 // staying tells whether a member is live and has not said good-bye.
 func (m *member) staying() bool { return m.live() && !m.said.leaving }
 
-func (m *member) peer() Peer { return Peer{m.name, m.address} }
+func (m *member) contact() Contact { return Contact{m.name, m.address} }
 
 func (s *step) tell(kind NewsKind, m *member) {
-	s.News = append(s.News, News{Kind: kind, Peer: m.peer()})
+	s.News = append(s.News, News{Kind: kind, Contact: m.contact()})
 }
 
 // admit returns why an announcer is not to become, or stay, a member.
@@ -52,7 +52,7 @@ func (s *step) admit(e Offered) error {
 	case m.process == Left && m.said.life == said.life:
 		return errLeft // old gossip that another member still has
 	case m.process == Lost && !m.said.precedes(said) && !s.holds(m.machine):
-		s.queueDeathNotice(m, e.Peer, m.said)
+		s.queueDeathNotice(m, e.Contact, m.said)
 		return errDied
 	}
 	return nil
@@ -87,7 +87,7 @@ func (s *step) join(e Joined) {
 		s.moveMachine(m, missedReturned) // it gets no death notice, and would stay Absent
 	}
 	s.self.preceded = s.self.preceded || said.established && !known
-	s.begin(m, e.Peer, said)
+	s.begin(m, e.Contact, said)
 	m.notice, s.lastJoin = nil, s.now
 	s.tell(news, m)
 	s.followGossip()
@@ -97,7 +97,7 @@ func (s *step) join(e Joined) {
 func (s *step) noteReturn() { s.returns, s.Changed = s.returns+1, true }
 
 // begin takes in the first word of a process, or its first after it was gone.
-func (s *step) begin(m *member, p Peer, said metadata) {
+func (s *step) begin(m *member, p Contact, said metadata) {
 	s.moveProcess(m, reportedAlive)
 	m.since, m.address, m.said, m.answered = s.now, p.Address, said, time.Time{}
 	m.silentSince, s.Changed = time.Time{}, true
@@ -112,7 +112,7 @@ func (s *step) update(e Updated) {
 	}
 	m.address = e.Address
 	if said.life != m.said.life {
-		s.begin(m, e.Peer, said) // it restarted too quickly to be missed, or this process stalled
+		s.begin(m, e.Contact, said) // it restarted too quickly to be missed, or this process stalled
 		if !said.passive {
 			s.noteReturn() // it may have decided without this node
 		}
@@ -156,7 +156,7 @@ func (s *step) noteDeath(name string) {
 		if answerBy := s.now.Add(s.settings.Grace / 4); answerBy.After(m.graceEnd) {
 			m.graceEnd = answerBy
 		}
-		s.Ping = append(s.Ping, m.peer())
+		s.Ping = append(s.Ping, m.contact())
 	}
 }
 
@@ -186,7 +186,7 @@ func (s *step) expireSuspicions() {
 		case s.graceOver(m):
 			s.depart(m)
 		case m.said.silence > 0 || m.process == Pinged:
-			s.Ping = append(s.Ping, m.peer())
+			s.Ping = append(s.Ping, m.contact())
 		}
 	}
 }
@@ -204,14 +204,14 @@ func (s *step) depart(m *member) {
 	s.followGossip()
 }
 
-// forgetDeleted forgets the departures of those that are no peers any more. It does not
+// forgetDeleted forgets the departures of those that are no contacts any more. It does not
 // believe a list that lacks this node.
-func (s *step) forgetDeleted(peers map[string]netip.Addr) {
-	if _, complete := peers[s.settings.Name]; !complete {
+func (s *step) forgetDeleted(contacts map[string]netip.Addr) {
+	if _, complete := contacts[s.settings.Name]; !complete {
 		return
 	}
 	for _, m := range s.members {
-		if _, listed := peers[m.name]; !listed && s.moveProcess(m, nodeUnlisted) {
+		if _, listed := contacts[m.name]; !listed && s.moveProcess(m, nodeUnlisted) {
 			m.notice, s.Changed = nil, true
 		}
 	}

@@ -91,7 +91,7 @@ func TestSuspicionEnds(t *testing.T) {
 	} {
 		r := newRig("a")
 		r.joinAll("b", "c", "d")
-		if r.do(Heard{peerAddress.Addr()}); c.answers {
+		if r.do(Heard{otherAddress.Addr()}); c.answers {
 			r.do(Answered{"b", *r.now})
 		}
 		r.sleep(grace / 4)
@@ -125,8 +125,8 @@ func TestGoodByeCountsInEitherOrder(t *testing.T) {
 		if err := r.offer("b", metadata{life: 1}); !errors.Is(err, errLeft) {
 			t.Errorf("old gossip about the process that left: %v", err)
 		}
-		peers := map[string]netip.Addr{"b": peerAddress.Addr()}
-		if early, late := r.ToJoin(r.now.Add(leftFor-1), peers, 1), r.ToJoin(r.now.Add(leftFor), peers, 1); len(early) != 0 || len(late) != 1 {
+		contacts := map[string]netip.Addr{"b": otherAddress.Addr()}
+		if early, late := r.ToJoin(r.now.Add(leftFor-1), contacts, 1), r.ToJoin(r.now.Add(leftFor), contacts, 1); len(early) != 0 || len(late) != 1 {
 			t.Errorf("it would join %v at once, and %v later", early, late)
 		}
 		if err := r.offer("b", metadata{life: 2}); err != nil {
@@ -185,11 +185,11 @@ func TestIsolationEndsWhenTheDeadNodeIsDeleted(t *testing.T) {
 	r.deaf = true
 	r.sleep(time.Minute)
 	for _, step := range []struct {
-		peers map[string]netip.Addr
-		want  bool
+		contacts map[string]netip.Addr
+		want     bool
 	}{{nil, true}, {map[string]netip.Addr{"a": {}, "b": {}}, true}, {map[string]netip.Addr{"a": {}}, false}} {
-		if r.do(Listed{step.peers}); r.Isolated(*r.now) != step.want {
-			t.Errorf("with the peers %v isolated is %t", step.peers, !step.want)
+		if r.do(Listed{step.contacts}); r.Isolated(*r.now) != step.want {
+			t.Errorf("with the contacts %v isolated is %t", step.contacts, !step.want)
 		}
 	}
 	if r.do(Sweep{}); len(r.members) != 0 {
@@ -280,7 +280,7 @@ func TestSecondReportOfADeathChangesNothing(t *testing.T) {
 	r := newRig("a")
 	r.joinAll("b", "c", "d")
 	r.lose("b")
-	r.do(Heard{peerAddress.Addr()})
+	r.do(Heard{otherAddress.Addr()})
 	if e := r.lose("b"); e.Changed || len(e.News) > 0 || r.find("b").process != Lost {
 		t.Errorf("it is %s, with the effects %+v", r.find("b").process, e)
 	}

@@ -97,7 +97,7 @@ func (s *step) chooseWatched() {
 	for c := range s.machines() {
 		c.watched = false
 		if !c.over() && !c.mute() {
-			ring = append(ring, place{c, crc32.ChecksumIEEE([]byte(c.peer.Name)) - own})
+			ring = append(ring, place{c, crc32.ChecksumIEEE([]byte(c.contact.Name)) - own})
 		}
 	}
 	slices.SortStableFunc(ring, func(a, b place) int { return cmp.Compare(a.distance, b.distance) })
@@ -110,6 +110,6 @@ func (s *step) chooseWatched() {
 			active++
 		}
 		c.watched = true
-		s.Watched = append(s.Watched, Watched{c.peer, c.said.life, c.away()})
+		s.Watched = append(s.Watched, Watched{c.contact, c.said.life, c.away()})
 	}
 }

@@ -16,9 +16,9 @@ const (
 )
 
 var (
-	epoch       = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	peerAddress = netip.MustParseAddrPort("192.0.2.1:7956")
-	bystander   = netip.MustParseAddr("192.0.2.200")
+	epoch        = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	otherAddress = netip.MustParseAddrPort("192.0.2.1:7956")
+	bystander    = netip.MustParseAddr("192.0.2.200")
 )
 
 // rig is a table with a clock. Unless it is deaf, it hears some packet before each event.
@@ -46,7 +46,7 @@ func (r *rig) do(e Event) Effects {
 
 func (r *rig) sleep(d time.Duration) { *r.now = r.now.Add(d) }
 
-func gossip(name string, d metadata) Gossip { return Gossip{Peer{name, peerAddress}, d.encode()} }
+func gossip(name string, d metadata) Gossip { return Gossip{Contact{name, otherAddress}, d.encode()} }
 
 func (r *rig) offer(name string, d metadata) error    { return r.do(Offered(gossip(name, d))).Err }
 func (r *rig) join(name string, d metadata) Effects   { return r.do(Joined(gossip(name, d))) }

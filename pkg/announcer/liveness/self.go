@@ -112,7 +112,7 @@ func (t *Table) linksDiffer(links []plan.Link) bool {
 // pingAny pings one live member, if there is one.
 func (s *step) pingAny() {
 	if i := slices.IndexFunc(s.members, (*member).staying); i >= 0 {
-		s.Ping = append(s.Ping, s.members[i].peer())
+		s.Ping = append(s.Ping, s.members[i].contact())
 	}
 }
 

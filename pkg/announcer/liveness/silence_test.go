@@ -69,18 +69,18 @@ func TestHoldOutlastsABondFailoverAtEitherEnd(t *testing.T) {
 
 func TestGossipWaitsForABond(t *testing.T) {
 	const silence = 1500 * time.Millisecond
-	peers := map[string]netip.Addr{"A": peerAddress.Addr()}
+	contacts := map[string]netip.Addr{"A": otherAddress.Addr()}
 	for heardAgain, kept := range map[bool]time.Duration{false: grace + silence, true: grace + silence + rejoinWithin} {
 		r := newRig("B")
 		r.join("A", metadata{life: 1, silence: silence})
-		r.do(Heard{peerAddress.Addr()})
+		r.do(Heard{otherAddress.Addr()})
 		r.sleep(time.Second)
 		r.lose("A")
-		if len(r.do(Tick{}).Ping) != 1 || len(r.ToJoin(*r.now, peers, 7956)) != 1 {
+		if len(r.do(Tick{}).Ping) != 1 || len(r.ToJoin(*r.now, contacts, 7956)) != 1 {
 			t.Error("it is not pinged and joined")
 		}
 		if r.sleep(silence - time.Second); heardAgain {
-			r.do(Heard{peerAddress.Addr()})
+			r.do(Heard{otherAddress.Addr()})
 		}
 		r.sleep(kept - silence - time.Millisecond)
 		for _, want := range []string{"A B", "B"} {

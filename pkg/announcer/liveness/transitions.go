@@ -161,7 +161,7 @@ var holdTable = []row[Hold]{
 	{[]Hold{Away}, event(NoSign), always, Released},
 	{[]Hold{Away}, event(MACUnanswered), always, Released},
 	{[]Hold{Away}, event(StandInUnheard), always, Released},
-	{[]Hold{Away}, event(peerReleased), always, Released},
+	{[]Hold{Away}, event(memberReleased), always, Released},
 }
 
 func releases(on event, why Ending, holds func(*step, *member) bool) row[Hold] {

@@ -123,18 +123,18 @@ func (t *Table) Live(name string) bool {
 // Staying returns how many other announcers are live and have not said good-bye.
 func (t *Table) Staying() int { return t.count((*member).staying) }
 
-// ToJoin returns the peers that are not live and did not just leave, and those that may
+// ToJoin returns the contacts that are not live and did not just leave, and those that may
 // have a death to refute, sorted by name.
-func (t *Table) ToJoin(now time.Time, peers map[string]netip.Addr, port uint16) []Peer {
-	var out []Peer
-	for name, address := range peers {
+func (t *Table) ToJoin(now time.Time, contacts map[string]netip.Addr, port uint16) []Contact {
+	var out []Contact
+	for name, address := range contacts {
 		m := t.find(name)
 		wanted := m == nil || t.mayRefute(m) || !m.live() && (m.process != Left || now.Sub(m.since) >= leftFor)
 		if wanted && name != t.settings.Name && Usable(address) {
-			out = append(out, Peer{name, netip.AddrPortFrom(address.Unmap(), port)})
+			out = append(out, Contact{name, netip.AddrPortFrom(address.Unmap(), port)})
 		}
 	}
-	slices.SortFunc(out, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b Contact) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -132,7 +132,7 @@ func TestLinksOfStrangersAreForgotten(t *testing.T) {
 	}
 }
 
-func TestBoundsOfWhatPeersMakeUsStore(t *testing.T) {
+func TestBoundsOfWhatMembersMakeUsStore(t *testing.T) {
 	r := newRig("a")
 	r.settings.Watches = false // or each join would look at all members
 	for i := range maxMembers {
@@ -145,7 +145,7 @@ func TestBoundsOfWhatPeersMakeUsStore(t *testing.T) {
 	for what, err := range map[string]error{
 		"one member too many": r.offer("more", metadata{life: 1}),
 		"a name too long":     r.offer(strings.Repeat("n", MaxName+1), metadata{}),
-		"unreadable metadata": r.do(Offered{Peer{Name: "n8"}, []byte("garbage")}).Err,
+		"unreadable metadata": r.do(Offered{Contact{Name: "n8"}, []byte("garbage")}).Err,
 	} {
 		if !errors.Is(err, ErrGarbled) {
 			t.Errorf("%s: %v", what, err)
@@ -173,7 +173,7 @@ func TestLinksAreBoundedTogether(t *testing.T) {
 	}
 }
 
-func TestToJoinNamesThePeersThatAreNotLive(t *testing.T) {
+func TestToJoinNamesTheContactsThatAreNotLive(t *testing.T) {
 	r := newRig("a")
 	r.joinAll("b")
 	got := r.ToJoin(*r.now, map[string]netip.Addr{
@@ -192,7 +192,7 @@ func TestToJoinNamesThePeersThatAreNotLive(t *testing.T) {
 func TestNameAtFindsALiveMember(t *testing.T) {
 	r := newRig("a")
 	r.joinAll("b")
-	if here, there := r.NameAt(peerAddress.Addr()), r.NameAt(bystander); here != "b" || there != "" {
+	if here, there := r.NameAt(otherAddress.Addr()), r.NameAt(bystander); here != "b" || there != "" {
 		t.Errorf("at its address is %q, at another %q", here, there)
 	}
 }

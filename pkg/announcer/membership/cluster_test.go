@@ -29,9 +29,9 @@ type cluster struct {
 	detection config.Detection
 	log       *slog.Logger // of all members, if not nil
 
-	mu    sync.Mutex
-	peers map[string]netip.Addr
-	live  map[string]*running
+	mu       sync.Mutex
+	contacts map[string]netip.Addr
+	live     map[string]*running
 }
 
 // running is a member whose Run runs.
@@ -45,7 +45,7 @@ type running struct {
 // somebody is taken for dead who only had to wait for a processor, it has to
 // ask for config.WAN.
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, port: freePort(t), detection: config.LAN, peers: map[string]netip.Addr{}, live: map[string]*running{}}
+	c := &cluster{t: t, port: freePort(t), detection: config.LAN, contacts: map[string]netip.Addr{}, live: map[string]*running{}}
 	t.Cleanup(func() {
 		for name := range c.live {
 			c.kill(name)
@@ -68,15 +68,15 @@ func freePort(t *testing.T) int {
 	return port
 }
 
-// know lists peers without starting them.
+// know lists contacts without starting them.
 func (c *cluster) know(names ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, name := range names {
-		if _, ok := c.peers[name]; !ok {
+		if _, ok := c.contacts[name]; !ok {
 			a := [4]byte{127, 0, 77}
-			binary.BigEndian.PutUint16(a[2:], uint16(77<<8+1+len(c.peers)))
-			c.peers[name] = netip.AddrFrom4(a)
+			binary.BigEndian.PutUint16(a[2:], uint16(77<<8+1+len(c.contacts)))
+			c.contacts[name] = netip.AddrFrom4(a)
 		}
 	}
 }
@@ -85,14 +85,14 @@ func (c *cluster) know(names ...string) {
 func (c *cluster) options(name string) Options {
 	c.know(name)
 	return Options{
-		Name: name, Address: c.peers[name], Port: c.port,
+		Name: name, Address: c.contacts[name], Port: c.port,
 		Log:   c.log,
 		Label: "test", Keys: [][]byte{[]byte("a secret")}, Detection: c.detection,
-		Peers: func() (map[string]netip.Addr, error) {
+		Contacts: func() (map[string]netip.Addr, error) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			out := map[string]netip.Addr{}
-			for name, address := range c.peers {
+			for name, address := range c.contacts {
 				out[name] = address
 			}
 			return out, nil

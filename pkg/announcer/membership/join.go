@@ -20,16 +20,16 @@ const (
 	refuteWithin = 50 * time.Millisecond
 )
 
-// attempt is the outcome of joining a peer.
+// attempt is the outcome of joining a contact.
 type attempt struct {
-	liveness.Peer
+	liveness.Contact
 	err error
 }
 
 // loggedFailures are what has been logged and not been overcome yet.
 type loggedFailures struct {
-	peers bool            // they are not known
-	joins map[string]bool // peers that answer a ping and cannot be joined
+	contacts bool            // they are not known
+	joins    map[string]bool // contacts that answer a ping and cannot be joined
 }
 
 // Run joins, and rejoins whom it lost, until ctx ends. It does not leave.
@@ -58,28 +58,28 @@ func (m *Members) Run(ctx context.Context) error {
 	}
 }
 
-// joinMissing joins some of the peers that are missing. memberlist alone never heals
-// a partition. A switched-off peer costs a connection attempt of a second, so
+// joinMissing joins some of the contacts that are missing. memberlist alone never heals
+// a partition. A switched-off contact costs a connection attempt of a second, so
 // some are pinged first, at once, and only who answers is joined.
 func (m *Members) joinMissing(ctx context.Context, known *loggedFailures) {
-	peers, err := m.o.Peers()
+	contacts, err := m.o.Contacts()
 	switch {
-	case err != nil && !known.peers:
+	case err != nil && !known.contacts:
 		m.o.Log.Warn("the addresses of the other nodes are not known, will retry", "err", err, "after", joinEvery)
-	case err == nil && known.peers:
+	case err == nil && known.contacts:
 		m.o.Log.Info("the addresses of the other nodes are known again")
 	}
-	known.peers = err != nil
+	known.contacts = err != nil
 	if err != nil {
 		return
 	}
-	m.step(liveness.Listed{Peers: peers})
+	m.step(liveness.Listed{Contacts: contacts})
 	ping, join := pings, joins
 	if m.staying() == 0 {
 		ping, join = alonePings, aloneJoins
 	}
-	absent := pick(read(m, func(t *liveness.Table, now time.Time) []liveness.Peer {
-		return t.ToJoin(now, peers, uint16(m.o.Port))
+	absent := pick(read(m, func(t *liveness.Table, now time.Time) []liveness.Contact {
+		return t.ToJoin(now, contacts, uint16(m.o.Port))
 	}), ping)
 	answering := m.answering(absent, join)
 	if len(absent) > 0 && len(answering) == 0 {
@@ -93,24 +93,24 @@ func (m *Members) joinMissing(ctx context.Context, known *loggedFailures) {
 	}
 }
 
-// pick returns up to n of the missing peers, at random.
-func pick(absent []liveness.Peer, n int) []liveness.Peer {
+// pick returns up to n of the missing contacts, at random.
+func pick(absent []liveness.Contact, n int) []liveness.Contact {
 	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] })
 	return absent[:min(n, len(absent))]
 }
 
 // answering pings all at once and returns the first that answer, up to most.
-func (m *Members) answering(absent []liveness.Peer, most int) []liveness.Peer {
-	answers := make(chan liveness.Peer, len(absent))
+func (m *Members) answering(absent []liveness.Contact, most int) []liveness.Contact {
+	answers := make(chan liveness.Contact, len(absent))
 	for _, a := range absent {
 		go func() {
 			if !m.ping(a) {
-				a = liveness.Peer{}
+				a = liveness.Contact{}
 			}
 			answers <- a
 		}()
 	}
-	var out []liveness.Peer
+	var out []liveness.Contact
 	for range absent {
 		if a := <-answers; a.Name != "" {
 			out = append(out, a)
@@ -122,9 +122,9 @@ func (m *Members) answering(absent []liveness.Peer, most int) []liveness.Peer {
 	return out
 }
 
-// joinInBackground tries to join a peer that answers no ping, and does not wait for it:
+// joinInBackground tries to join a contact that answers no ping, and does not wait for it:
 // packets may be lost where connections are not.
-func (m *Members) joinInBackground(a liveness.Peer) {
+func (m *Members) joinInBackground(a liveness.Contact) {
 	m.tasks.run(func() {
 		if _, err := m.list.Join([]string{a.Address.String()}); err == nil {
 			signal(m.changed)
@@ -133,7 +133,7 @@ func (m *Members) joinInBackground(a liveness.Peer) {
 }
 
 // joinAll joins all at once.
-func (m *Members) joinAll(ctx context.Context, absent []liveness.Peer) []attempt {
+func (m *Members) joinAll(ctx context.Context, absent []liveness.Contact) []attempt {
 	attempts := make(chan attempt, len(absent))
 	for _, a := range absent {
 		go func() { attempts <- attempt{a, m.join(ctx, a)} }()
@@ -145,10 +145,10 @@ func (m *Members) joinAll(ctx context.Context, absent []liveness.Peer) []attempt
 	return out
 }
 
-// join exchanges all state with a peer. If each side holds the other for dead,
+// join exchanges all state with a contact. If each side holds the other for dead,
 // that only lets them hear so and refute it, and it takes a second exchange
 // to tell.
-func (m *Members) join(ctx context.Context, a liveness.Peer) error {
+func (m *Members) join(ctx context.Context, a liveness.Contact) error {
 	for range 2 {
 		m.counts.joins.Add(1)
 		if _, err := m.list.Join([]string{a.Address.String()}); err != nil {

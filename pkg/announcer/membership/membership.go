@@ -32,7 +32,7 @@ const (
 	leaveNoticeLead = 20 * time.Millisecond
 )
 
-// Options is what a membership needs. Name, Address, Port, Label, Detection and Peers are required.
+// Options is what a membership needs. Name, Address, Port, Label, Detection and Contacts are required.
 type Options struct {
 	Name      string     // the Node's name
 	Address   netip.Addr // the Node's gossip address, bound and advertised
@@ -45,9 +45,9 @@ type Options struct {
 	// is clear text, for the life of the membership.
 	Keys [][]byte
 
-	// Peers returns the gossip addresses of all Nodes by name, to join and
+	// Contacts returns the gossip addresses of all Nodes by name, to join and
 	// rejoin. An error leaves the membership as it is.
-	Peers func() (map[string]netip.Addr, error)
+	Contacts func() (map[string]netip.Addr, error)
 
 	// Machines has machines watched too. Nil: gossip alone decides.
 	Machines *Machines
@@ -180,7 +180,7 @@ func (o Options) check() error {
 	fault(!liveness.Usable(o.Address), "address must be a specified unicast address without a zone")
 	fault(o.Port < 1 || o.Port > 65535, "port must be 1 to 65535")
 	fault(o.Label == "" || len(o.Label) > memberlist.LabelMaxSize, "label must have 1 to 255 bytes")
-	fault(o.Peers == nil, "peers are missing")
+	fault(o.Contacts == nil, "contacts are missing")
 	return errors.Join(errs...)
 }
 

@@ -27,7 +27,7 @@ func TestOptionsAreChecked(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{"name", "address", "port", "label", "peers"} {
+	for _, want := range []string{"name", "address", "port", "label", "contacts"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q does not speak of %s", err, want)
 		}
@@ -417,7 +417,7 @@ func TestStrangersAreRefused(t *testing.T) {
 			stranger := cluster.start(o)
 			a := cluster.live["a"]
 			for _, to := range []string{"a", "b"} {
-				address := netip.AddrPortFrom(cluster.peers[to], uint16(o.Port)).String()
+				address := netip.AddrPortFrom(cluster.contacts[to], uint16(o.Port)).String()
 				if _, err := stranger.list.Join([]string{address}); err == nil {
 					t.Errorf("%s lets the stranger in", to)
 				}
@@ -473,7 +473,7 @@ func TestForeignSpeakersOfTheProtocolAreNoMembers(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	if _, err := foreign.Join([]string{netip.AddrPortFrom(c.peers["a"], uint16(o.Port)).String()}); err != nil {
+	if _, err := foreign.Join([]string{netip.AddrPortFrom(c.contacts["a"], uint16(o.Port)).String()}); err != nil {
 		t.Fatal(err)
 	}
 	c.eventually(func() string {
@@ -487,7 +487,7 @@ func TestForeignSpeakersOfTheProtocolAreNoMembers(t *testing.T) {
 	}
 }
 
-// TestAnAddressMayChange: a Node comes back with another address, and its peers
+// TestAnAddressMayChange: a Node comes back with another address, and the others
 // learn of it by the Node list only.
 func TestAnAddressMayChange(t *testing.T) {
 	t.Parallel()
@@ -496,12 +496,12 @@ func TestAnAddressMayChange(t *testing.T) {
 	c.startAll("a", "b", "c")
 	c.kill("c")
 	c.mu.Lock()
-	c.peers["c"] = netip.MustParseAddr("127.0.77.200")
+	c.contacts["c"] = netip.MustParseAddr("127.0.77.200")
 	c.mu.Unlock()
 	c.start(c.options("c"))
 	c.eventually(func() string {
 		for _, name := range []string{"a", "b"} {
-			if read(c.live[name].Members, func(t *liveness.Table, _ time.Time) string { return t.NameAt(c.peers["c"]) }) == "c" {
+			if read(c.live[name].Members, func(t *liveness.Table, _ time.Time) string { return t.NameAt(c.contacts["c"]) }) == "c" {
 				return ""
 			}
 		}
@@ -510,17 +510,17 @@ func TestAnAddressMayChange(t *testing.T) {
 	c.converge()
 }
 
-func TestPeersThatAreNotKnownChangeNothing(t *testing.T) {
+func TestContactsThatAreNotKnownChangeNothing(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a", "b")
 	var log wire.Log
 	o := c.options("c")
-	peers, known := o.Peers, make(chan struct{})
+	contacts, known := o.Contacts, make(chan struct{})
 	o.Log = slog.New(slog.NewTextHandler(&log, nil))
-	o.Peers = func() (map[string]netip.Addr, error) {
+	o.Contacts = func() (map[string]netip.Addr, error) {
 		select {
 		case <-known:
-			return peers()
+			return contacts()
 		default:
 			return nil, errors.New("nodes have not synced")
 		}

@@ -30,7 +30,7 @@ const memberEnv = "CCM_MEMBERSHIP_TEST_MEMBER"
 // memberSpec is what a member that is a process of its own is given.
 type memberSpec struct {
 	Name      string
-	Peers     map[string]netip.Addr
+	Contacts  map[string]netip.Addr
 	Detection config.Detection
 	DeadFor   time.Duration // GossipToTheDeadTime, if not 0
 	Deaf      bool          // its host drops what comes by UDP
@@ -63,9 +63,9 @@ func beMember(spec string) error {
 	}
 	kicked := make(chan struct{}, 1)
 	o := Options{
-		Name: s.Name, Address: s.Peers[s.Name], Port: 7956, Label: "test", Keys: [][]byte{[]byte("a secret")},
+		Name: s.Name, Address: s.Contacts[s.Name], Port: 7956, Label: "test", Keys: [][]byte{[]byte("a secret")},
 		Detection: s.Detection, Kick: func() { signal(kicked) },
-		Peers: func() (map[string]netip.Addr, error) { return s.Peers, nil },
+		Contacts: func() (map[string]netip.Addr, error) { return s.Contacts, nil },
 	}
 	c, err := settings(o)
 	if err != nil {
@@ -111,7 +111,7 @@ type lan struct {
 	switches *netlink.Handle // in the namespace that holds both
 	space    netns.NsHandle
 	members  map[string]*process
-	peers    map[string]netip.Addr
+	contacts map[string]netip.Addr
 }
 
 // process is a member in its own namespace.
@@ -136,7 +136,7 @@ func newLAN(t *testing.T) *lan {
 	if os.Geteuid() != 0 {
 		refuse(t, "network namespaces need root")
 	}
-	l := &lan{t: t, members: map[string]*process{}, peers: map[string]netip.Addr{}}
+	l := &lan{t: t, members: map[string]*process{}, contacts: map[string]netip.Addr{}}
 	l.space = newSpace(t)
 	l.switches = handle(t, l.space)
 	t.Cleanup(l.stop)
@@ -236,7 +236,7 @@ func (l *lan) host(side string, s memberSpec) {
 	l.plug(s.Name, side)
 	eth0, err := h.LinkByName("eth0")
 	l.must(err)
-	address := s.Peers[s.Name]
+	address := s.Contacts[s.Name]
 	bits := 24
 	if address.Is6() {
 		bits = 64
@@ -341,11 +341,11 @@ func (l *lan) see(viewers, want []string) time.Duration {
 
 // spread gives names addresses.
 func spread(format string, names ...string) map[string]netip.Addr {
-	peers := map[string]netip.Addr{}
+	contacts := map[string]netip.Addr{}
 	for i, name := range names {
-		peers[name] = netip.MustParseAddr(fmt.Sprintf(format, i+1))
+		contacts[name] = netip.MustParseAddr(fmt.Sprintf(format, i+1))
 	}
-	return peers
+	return contacts
 }
 
 // TestPartitionHeals: memberlist does not reconnect the halves of a partition
@@ -364,13 +364,13 @@ func TestPartitionHeals(t *testing.T) {
 		t.Run(c.what, func(t *testing.T) {
 			t.Parallel()
 			l := newLAN(t)
-			peers := spread("192.0.2.%d", "a", "b", "c", "d", "e", "off1", "off2")
+			contacts := spread("192.0.2.%d", "a", "b", "c", "d", "e", "off1", "off2")
 			for i, name := range all {
 				side := "left"
 				if i >= len(left) {
 					side = "right"
 				}
-				l.host(side, memberSpec{Name: name, Peers: peers, Detection: config.Fast, DeadFor: c.deadFor})
+				l.host(side, memberSpec{Name: name, Contacts: contacts, Detection: config.Fast, DeadFor: c.deadFor})
 			}
 			l.see(all, all)
 
@@ -405,7 +405,7 @@ func TestWhoWasOnlyStalledLearnsThatItReturned(t *testing.T) {
 	l := newLAN(t)
 	all := []string{"a", "b", "c"}
 	for _, name := range all {
-		l.host("left", memberSpec{Name: name, Peers: spread("192.0.2.%d", all...), Detection: config.Fast})
+		l.host("left", memberSpec{Name: name, Contacts: spread("192.0.2.%d", all...), Detection: config.Fast})
 	}
 	l.see(all, all)
 	before := l.members["c"].report().Returns
@@ -430,7 +430,7 @@ func TestWhoHearsNoPacketsIsToldByConnections(t *testing.T) {
 	l := newLAN(t)
 	all := []string{"a", "b", "c"}
 	for _, name := range all {
-		l.host("left", memberSpec{Name: name, Peers: spread("192.0.2.%d", all...), Detection: config.Fast, Deaf: name == "c"})
+		l.host("left", memberSpec{Name: name, Contacts: spread("192.0.2.%d", all...), Detection: config.Fast, Deaf: name == "c"})
 	}
 	l.see(all, all)
 	l.must(l.members["c"].cmd.Process.Signal(syscall.SIGSTOP))
@@ -452,7 +452,7 @@ func TestWhoWasCutOffBeginsAnotherLife(t *testing.T) {
 	l := newLAN(t)
 	all := []string{"a", "b", "c", "d", "e"}
 	for _, name := range all {
-		l.host("left", memberSpec{Name: name, Peers: spread("192.0.2.%d", all...), Detection: config.LAN}) // no stall of this machine is a death
+		l.host("left", memberSpec{Name: name, Contacts: spread("192.0.2.%d", all...), Detection: config.LAN}) // no stall of this machine is a death
 	}
 	l.see(all, all)
 	before := map[string]int{}
@@ -484,7 +484,7 @@ func TestIPv6OnlyMembersFindEachOther(t *testing.T) {
 	l := newLAN(t)
 	all := []string{"a", "b", "c"}
 	for _, name := range all {
-		l.host("left", memberSpec{Name: name, Peers: spread("2001:db8:51::%d", all...), Detection: config.LAN})
+		l.host("left", memberSpec{Name: name, Contacts: spread("2001:db8:51::%d", all...), Detection: config.LAN})
 	}
 	l.see(all, all)
 }

@@ -69,7 +69,7 @@ func (m *Members) live(name string) bool {
 }
 
 func (m *Members) report(n liveness.News) {
-	log, name, address := m.o.Log, n.Peer.Name, n.Peer.Address.Addr()
+	log, name, address := m.o.Log, n.Contact.Name, n.Contact.Address.Addr()
 	switch n.Kind {
 	case liveness.MemberJoined, liveness.MemberReturned:
 		log.Info("member joined", "member", name, "address", address, "returned", n.Kind == liveness.MemberReturned)
@@ -121,20 +121,20 @@ func (m *Members) sendStreams(messages []liveness.Message) {
 	}
 }
 
-// nodeOf returns a peer as memberlist wants it. The protocol version adds a checksum.
-func nodeOf(p liveness.Peer) *memberlist.Node {
+// nodeOf returns a contact as memberlist wants it. The protocol version adds a checksum.
+func nodeOf(p liveness.Contact) *memberlist.Node {
 	return &memberlist.Node{Name: p.Name, Addr: p.Address.Addr().AsSlice(), Port: p.Address.Port(), PMax: memberlist.ProtocolVersionMax}
 }
 
 // gossipOf returns what memberlist knows of a member.
 func gossipOf(n *memberlist.Node) liveness.Gossip {
 	address, _ := netip.AddrFromSlice(n.Addr)
-	return liveness.Gossip{Peer: liveness.Peer{Name: n.Name, Address: netip.AddrPortFrom(address.Unmap(), n.Port)}, Metadata: n.Meta}
+	return liveness.Gossip{Contact: liveness.Contact{Name: n.Name, Address: netip.AddrPortFrom(address.Unmap(), n.Port)}, Metadata: n.Meta}
 }
 
-// ping reports whether a peer answers within the time-out of a probe. The name is part of
+// ping reports whether a contact answers within the time-out of a probe. The name is part of
 // the ping, so another host with that address does not answer.
-func (m *Members) ping(p liveness.Peer) bool {
+func (m *Members) ping(p liveness.Contact) bool {
 	_, err := m.list.Ping(p.Name, net.UDPAddrFromAddrPort(p.Address))
 	return err == nil
 }

@@ -106,7 +106,7 @@ func (c *cluster) tell(name string, message []byte) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	conn, err := net.Dial("udp", netip.AddrPortFrom(c.peers[name], uint16(c.port)).String())
+	conn, err := net.Dial("udp", netip.AddrPortFrom(c.contacts[name], uint16(c.port)).String())
 	if err != nil {
 		c.t.Fatal(err)
 	}

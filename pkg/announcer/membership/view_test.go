@@ -46,7 +46,7 @@ func TestStandingTravels(t *testing.T) {
 		return ""
 	})
 	c.live["a"].update()
-	if _, err := c.live["b"].list.Join([]string{netip.AddrPortFrom(c.peers["a"], uint16(c.port)).String()}); err != nil {
+	if _, err := c.live["b"].list.Join([]string{netip.AddrPortFrom(c.contacts["a"], uint16(c.port)).String()}); err != nil {
 		t.Fatal(err) // a newcomer may hear of it from b, so b's gossip must know it too
 	}
 	c.start(c.options("c"))

@@ -14,7 +14,7 @@ import (
 // the caller to fill in, who knows what was before.
 func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
-	peers, confidence := peerMACs(s), s.Confidence()
+	macs, confidence := memberMACs(s), s.Confidence()
 	ask := confidence != Sure
 	var members []string
 	if ask {
@@ -40,7 +40,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 			Ask:       ask && answers,
 			Isolated:  confidence.HearsNobody() && answers,
 			Members:   members,
-			Peers:     peers,
+			Peers:     macs,
 			Layer2:    v.Layer2,
 		}
 		if !answers {
@@ -61,9 +61,9 @@ func (v *Verdict) Answerer() string { return cmp.Or(v.StandIn, v.Owner) }
 // Owns tells whether the address is announced as this node's own, to stay.
 func (a Announcement) Owns() bool { return !a.Yield && a.OwnerMACs == nil }
 
-// peerMACs returns the MACs of the other members' links, each with its Node. A
+// memberMACs returns the MACs of the other members' links, each with its Node. A
 // member that has departed may not know it yet, and go on answering.
-func peerMACs(s Snapshot) map[string]string {
+func memberMACs(s Snapshot) map[string]string {
 	out := map[string]string{}
 	for _, members := range [][]Member{s.Departed, s.Members} {
 		for _, m := range members {

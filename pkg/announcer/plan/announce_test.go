@@ -17,6 +17,6 @@ services:
 		t.Fatalf("announcements %+v", got)
 	}
 	if want := map[string]string{"02:00:00:00:00:02": "n2"}; !maps.Equal(got[0].Peers, want) {
-		t.Errorf("peers %v, want %v", got[0].Peers, want)
+		t.Errorf("macs %v, want %v", got[0].Peers, want)
 	}
 }

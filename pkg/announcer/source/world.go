@@ -179,13 +179,13 @@ func (w *World) Document() string {
 // sorted. What was read before stays in force.
 func (w *World) Unreachable() []string { return w.readErrors.unreachable() }
 
-// Peers returns the gossip addresses of all Nodes on which an announcer can
+// Contacts returns the gossip addresses of all Nodes on which an announcer can
 // run, by name. A Node that has no address yet is left out.
-func (w *World) Peers() (map[string]netip.Addr, error) { return w.PeersOf(netip.Addr{}) }
+func (w *World) Contacts() (map[string]netip.Addr, error) { return w.ContactsOf(netip.Addr{}) }
 
-// PeersOf is Peers for gossip that is bound to an address. It keeps to the family
+// ContactsOf is Contacts for gossip that is bound to an address. It keeps to the family
 // of that address, also when the Nodes now call for the other one.
-func (w *World) PeersOf(bound netip.Addr) (map[string]netip.Addr, error) {
+func (w *World) ContactsOf(bound netip.Addr) (map[string]netip.Addr, error) {
 	advertise, err := w.advertise()
 	if err != nil {
 		return nil, err
@@ -195,16 +195,16 @@ func (w *World) PeersOf(bound netip.Addr) (map[string]netip.Addr, error) {
 	if !w.nodes.synced {
 		return nil, errors.New("waiting for Nodes")
 	}
-	peers, family := map[string]netip.Addr{}, gossipFamily(w.nodes.rows)
+	contacts, family := map[string]netip.Addr{}, gossipFamily(w.nodes.rows)
 	if bound.IsValid() {
 		family = config.FamilyOf(bound)
 	}
 	for name, n := range w.nodes.rows {
 		if address, err := n.prefer(family).gossip(advertise); err == nil && n.announces() {
-			peers[name] = address
+			contacts[name] = address
 		}
 	}
-	return peers, nil
+	return contacts, nil
 }
 
 // GossipAddress returns this node's own gossip address.

@@ -215,8 +215,8 @@ func TestSnapshotNamesWhatIsMissing(t *testing.T) {
 	if _, err := r.World.snapshot(); err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
 	}
-	if _, err := r.Peers(); err == nil {
-		t.Error("peers are known without Nodes")
+	if _, err := r.Contacts(); err == nil {
+		t.Error("contacts are known without Nodes")
 	}
 	if _, err := r.GossipAddress(); err == nil {
 		t.Error("the own address is known without a Node")
@@ -357,7 +357,7 @@ func TestPeersAreAllNodesOnWhichAnAnnouncerCanRun(t *testing.T) {
 	api.put(windows)
 	api.put(machine("new"))
 	r := run(t, api, nil).known(t)
-	got, err := r.Peers()
+	got, err := r.Contacts()
 	want := map[string]netip.Addr{"n1": netip.MustParseAddr("192.0.2.11"), "n2": netip.MustParseAddr("192.0.2.12")}
 	if diff := cmp.Diff(want, got, compareNet); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
@@ -372,9 +372,9 @@ func TestPeersKeepToTheFamilyThatIsBound(t *testing.T) {
 	api := populated(t)
 	api.put(machine("n1", "192.0.2.11", "2001:db8::11"))
 	api.put(machine("n2", "192.0.2.12", "2001:db8::12"))
-	got, err := run(t, api, nil).known(t).PeersOf(netip.MustParseAddr("2001:db8::11"))
+	got, err := run(t, api, nil).known(t).ContactsOf(netip.MustParseAddr("2001:db8::11"))
 	if want := netip.MustParseAddr("2001:db8::12"); err != nil || got["n2"] != want {
-		t.Errorf("peers are %v, %v; want n2 at %s", got, err, want)
+		t.Errorf("contacts are %v, %v; want n2 at %s", got, err, want)
 	}
 }
 

@@ -69,7 +69,7 @@ func warm(readyAt time.Time) error {
 func incomplete(s plan.Snapshot) error {
 	missing := s.Missing()
 	switch {
-	case len(missing) > 0 && !hasPeers(s):
+	case len(missing) > 0 && !hasOtherMembers(s):
 		return fmt.Errorf("%s: has met no other announcer, but expects one on %s", MembershipIncomplete, printable.Few(missing))
 	case s.LacksQuorum():
 		return fmt.Errorf("%s: has no quorum without the announcers on %s; if none runs there, leave those Nodes out of "+
@@ -78,8 +78,8 @@ func incomplete(s plan.Snapshot) error {
 	return nil
 }
 
-// hasPeers tells whether there is another announcer.
-func hasPeers(s plan.Snapshot) bool {
+// hasOtherMembers tells whether there is another announcer.
+func hasOtherMembers(s plan.Snapshot) bool {
 	return slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name != s.Node && !m.Away })
 }
 

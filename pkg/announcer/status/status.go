@@ -91,7 +91,7 @@ func (s *Status) Observe(p Pass) {
 	s.counters.count(p)
 	s.moves.note(s.last.Load(), p)
 	s.publishMoves(p)
-	if !s.met.Load() && hasPeers(p.Snapshot) && !p.Snapshot.LacksQuorum() {
+	if !s.met.Load() && hasOtherMembers(p.Snapshot) && !p.Snapshot.LacksQuorum() {
 		s.met.Store(true)
 	}
 	s.last.Store(&p)

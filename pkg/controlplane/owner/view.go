@@ -45,8 +45,8 @@ func (v View) HasSuccessor(self Machine) bool {
 	return slices.ContainsFunc(others, Machine.canTake)
 }
 
-// HasUncordonedPeer tells whether a machine that is not cordoned serves as well as self.
-func (v View) HasUncordonedPeer(self Machine) bool {
+// HasUncordonedMachine tells whether a machine that is not cordoned serves as well as self.
+func (v View) HasUncordonedMachine(self Machine) bool {
 	self.Leaving = false
 	self, others := v.with(self)
 	return slices.ContainsFunc(others, func(m Machine) bool {

@@ -84,7 +84,7 @@ func TestCordonedMachineHandsOverOnlyToAnEqual(t *testing.T) {
 		"stopping":         {at(Ready, leaves), false},
 	} {
 		for _, self := range []Machine{at(Ready, cordoned, holds), at(Ready, cordoned, leaves)} {
-			if got := (View{Others: []Machine{c.other}}).HasUncordonedPeer(self); got != c.want {
+			if got := (View{Others: []Machine{c.other}}).HasUncordonedMachine(self); got != c.want {
 				t.Errorf("%s: %v, want %v", name, got, c.want)
 			}
 		}

@@ -103,7 +103,7 @@ func (c *cluster) countRequests(t *testing.T, node string, urls map[corev1.Servi
 		outage := client.Stop().Outage(fault)
 		t.Logf("policy %s: %s; %d had no answer within a second", policy, outage, outage.Slow)
 		if err := promises.DeadNodeWithTable.Check(outage.Failed); err != nil {
-						t.Errorf("policy %s: %v\n%v", policy, err, []observe.Attempt(client.Stop().Failed()))
+			t.Errorf("policy %s: %v\n%v", policy, err, []observe.Attempt(client.Stop().Failed()))
 
 		}
 	}

@@ -53,7 +53,7 @@ var known = []exemption{
 			})
 		},
 	},
-		{
+	{
 		name:   "heal-meets-announcement",
 		allows: allowances{Moved: times(4)}, after: handOver,
 		covers: func(o outage, f Fault) bool {
