@@ -56,9 +56,7 @@ type linkOutages struct {
 
 // follow takes in this node's links before a decision, and returns them as they rank.
 func (o *linkOutages) follow(now time.Time, links []plan.Link) []plan.Link {
-	if now.Sub(o.failedOver) > carrierLossKnownAfter {
-		o.calm = o.verdicts
-	}
+	o.forgetCalm(now)
 	before, ranked := o.byIndex, slices.Clone(links)
 	o.byIndex = map[int]*linkOutage{}
 	for i, l := range links {
@@ -73,6 +71,13 @@ func (o *linkOutages) follow(now time.Time, links []plan.Link) []plan.Link {
 	}
 	o.links = links
 	return ranked
+}
+
+// forgetCalm keeps earlier verdicts only just after a failover. In a big cluster they take megabytes.
+func (o *linkOutages) forgetCalm(now time.Time) {
+	if now.Sub(o.failedOver) > carrierLossKnownAfter {
+		o.calm = o.verdicts
+	}
 }
 
 // step returns the outage of a link after a reading, nil if it has none.
@@ -115,6 +120,8 @@ func (o *linkOutages) decided(p Pass) {
 	if p.Started.Sub(o.failedOver) > carrierLossKnownAfter && slices.ContainsFunc(p.Changes, failover) {
 		o.failedOver = p.Started
 	}
+	o.forgetCalm(p.Started)
+
 	for _, outage := range o.byIndex {
 		if !outage.back.IsZero() && !outage.over(p.Started) {
 			missing := slices.ContainsFunc(p.Verdicts, func(v plan.Verdict) bool { return o.awaitsOwner(outage, p.Snapshot, &v) })

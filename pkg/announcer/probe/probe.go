@@ -41,6 +41,7 @@ type Options struct {
 
 // decision is the outcome of one pass of the announcer.
 type decision struct {
+	number uint64 // counts the passes
 	plan.Snapshot
 	verdicts []plan.Verdict
 }
@@ -57,7 +58,8 @@ func (d *decision) ownAddresses() []netip.Addr {
 type Prober struct {
 	o        Options
 	last     atomic.Pointer[decision] // nil before the first
-	checking sync.Mutex               // one Check at a time
+	passes   atomic.Uint64
+	checking sync.Mutex // one Check at a time
 
 	mu       sync.Mutex
 	wires    map[int]*wire               // by the index of the link
@@ -79,7 +81,7 @@ func New(o Options) *Prober {
 // Observe takes the decisions of a pass. It does not block.
 func (p *Prober) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 	if s.Node != "" {
-		p.last.Store(&decision{s, verdicts})
+		p.last.Store(&decision{p.passes.Add(1), s, verdicts})
 	}
 }
 
@@ -123,15 +125,17 @@ func (p *Prober) Run(ctx context.Context) error {
 // rounds is the state of Run.
 type rounds struct {
 	*Prober
-	decision  *decision
+	decision *decision // without its verdicts, which take megabytes in a big cluster
+
 	links     map[int]*link             // that could carry an address, by index
 	unplugged map[int]*evidence.Hearing // of the links without a carrier, by index
 	trials    *trials
 }
 
 func (r *rounds) round(ctx context.Context) {
-	if d := r.last.Load(); d != r.decision {
-		r.decision = d
+	if d := r.last.Load(); d != nil && (r.decision == nil || d.number != r.decision.number) {
+		r.decision = &decision{number: d.number, Snapshot: d.Snapshot}
+
 		r.followLinks(plan.UsedLinks(d.verdicts))
 		r.trials.follow(d)
 	}

@@ -76,16 +76,24 @@ func usable(c discoveryv1.EndpointConditions) (ready, servesWhileTerminating boo
 func merge(parts iter.Seq[slice]) plan.Endpoints {
 	var all slice
 	for part := range parts {
-		all.ready = append(all.ready, part.ready...)
-		all.terminating = append(all.terminating, part.terminating...)
+		all.ready = union(all.ready, part.ready)
+		all.terminating = union(all.terminating, part.terminating)
 		all.nodelessReady = all.nodelessReady || part.nodelessReady
 		all.nodelessTerminating = all.nodelessTerminating || part.nodelessTerminating
 	}
 	return plan.Endpoints{
-		Ready:       sorted(all.ready),
-		Terminating: sorted(all.terminating),
+		Ready:       all.ready,
+		Terminating: all.terminating,
 		Nodeless:    all.nodelessReady || all.nodelessTerminating && len(all.ready) == 0,
 	}
+}
+
+// union merges two sorted lists. Most Services have one slice, whose list needs no copy.
+func union(a, b []string) []string {
+	if len(a) == 0 {
+		return b
+	}
+	return sorted(slices.Concat(a, b))
 }
 
 // sorted sorts in place and drops repetitions, and what they took in memory.

@@ -19,7 +19,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -70,7 +69,7 @@ func New(o Options) *World {
 		readErrors: &readErrors{log: o.Log, down: map[string]error{}},
 		document:   &document{log: o.Log, changed: o.Kick, accepted: o.File == ""},
 		owned:      map[string][]string{},
-		views:      views{endpoints: map[string]plan.Endpoints{}, outdated: map[string]bool{}},
+		views:      views{outdated: map[string]bool{}},
 	}
 	w.probe = w.askProxy
 	w.services = newTable(w, convertService, w.serviceChanged)
