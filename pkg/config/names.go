@@ -45,7 +45,7 @@ const (
 const (
 	AnnotationMarkDeadPods = "ccm-baremetal.io/mark-dead-pods" // "true": mark pods of any kind on a [dead node](../nodes.md#dead-nodes); "false": none
 
-	ReasonNodeDead = "NodeDead"             // the machine is dead, and these pods were marked not ready
+	ReasonNodeDead = "NodeDead"             // Kubernetes does not answer on the node, and these pods were marked not ready
 	DeadPodReason  = "CCMBaremetalNodeDead" // of a marked pod's Ready condition; the admission policy names it
 )
 

@@ -50,7 +50,7 @@ func (e Explanation) print(w io.Writer, node string) {
 			line(w, "", text)
 		}
 		for _, pod := range p.Marked {
-			line(w, "", "marked not ready: "+pod+", whose machine is silent")
+			line(w, "", "marked not ready: "+pod+", whose node does not answer")
 		}
 	}
 	line(w, "advertisements", orNone(e.Advertisements, "none selects it"))

@@ -46,7 +46,7 @@ func deadNodes(f Facts) []Check {
 			seen = append(seen, fmt.Sprintf("%s: machine is back, pods still marked not ready: %d", n.Name, n.Pods))
 			continue
 		}
-		seen = append(seen, fmt.Sprintf("%s: pods marked not ready: %d, since %s, because the machine is silent", n.Name, n.Pods, n.Since))
+		seen = append(seen, fmt.Sprintf("%s: pods marked not ready: %d, since %s, because the node does not answer", n.Name, n.Pods, n.Since))
 	}
 	if len(seen) == 0 {
 		return nil
