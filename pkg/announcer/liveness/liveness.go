@@ -49,6 +49,7 @@ type Table struct {
 	hearing  hearing
 
 	allWatch  bool      // every live member watches machines; else no machine is held or dead
+	exchanged bool      // it has got the full state of another member
 	returns   int       // see View
 	lastJoin  time.Time // when a member last joined; at first, when this process started
 	linkBytes int       // of all members' encoded links

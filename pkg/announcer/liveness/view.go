@@ -124,12 +124,15 @@ func (t *Table) Live(name string) bool {
 func (t *Table) Staying() int { return t.count((*member).staying) }
 
 // ToJoin returns the contacts that are not live and did not just leave, and those that may
-// have a death to refute, sorted by name.
+// have a death to refute, sorted by name. A process that starts also joins live ones until it
+// has their full state: gossip packets may introduce them first, and those tell of no holds.
+
 func (t *Table) ToJoin(now time.Time, contacts map[string]netip.Addr, port uint16) []Contact {
 	var out []Contact
+	uninformed := t.self.passive && !t.exchanged
 	for name, address := range contacts {
 		m := t.find(name)
-		wanted := m == nil || t.mayRefute(m) || !m.live() && (m.process != Left || now.Sub(m.since) >= leftFor)
+		wanted := m == nil || t.mayRefute(m) || uninformed && m.staying() || !m.live() && (m.process != Left || now.Sub(m.since) >= leftFor)
 		if wanted && name != t.settings.Name && Usable(address) {
 			out = append(out, Contact{name, netip.AddrPortFrom(address.Unmap(), port)})
 		}

@@ -176,6 +176,7 @@ func TestLinksAreBoundedTogether(t *testing.T) {
 func TestToJoinNamesTheContactsThatAreNotLive(t *testing.T) {
 	r := newRig("a")
 	r.joinAll("b")
+	r.do(Exchanged{encodeState(nil)})
 	got := r.ToJoin(*r.now, map[string]netip.Addr{
 		"a": netip.MustParseAddr("192.0.2.1"),
 		"b": netip.MustParseAddr("192.0.2.2"),
@@ -186,6 +187,19 @@ func TestToJoinNamesTheContactsThatAreNotLive(t *testing.T) {
 	}, 7956)
 	if want := "[{c 192.0.2.3:7956} {d 192.0.2.4:7956}]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
+// Without the exchange it would not learn that its machine was held, and would settle.
+func TestNewProcessJoinsAMemberThatItKnowsOnlyByGossip(t *testing.T) {
+	r, contacts := newRig("a"), map[string]netip.Addr{"b": otherAddress.Addr()}
+	r.joinAll("b")
+	if got := r.ToJoin(*r.now, contacts, 7956); len(got) != 1 {
+		t.Errorf("before an exchange it joins %v, want b", got)
+	}
+	r.do(Exchanged{encodeState(nil)})
+	if got := r.ToJoin(*r.now, contacts, 7956); len(got) != 0 {
+		t.Errorf("after an exchange it joins %v, want nobody", got)
 	}
 }
 
