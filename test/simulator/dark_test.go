@@ -328,7 +328,7 @@ func TestFramesOfANodeAreBounded(t *testing.T) {
 }
 
 func TestNewAddressIsAnsweredOnceItForwards(t *testing.T) {
-	for _, test := range []struct{ rules, want time.Duration }{{0, 0}, {700 * ms, 700 * ms}, {time.Hour, 1500 * ms}} {
+	for _, test := range []struct{ rules, want time.Duration }{{0, 0}, {700 * ms, 700 * ms}, {3 * sec, 3 * sec}, {time.Hour, 5 * sec}} {
 		atRest(t, fmt.Sprint("rules after ", test.rules), layout{workers: 2}, func(t *testing.T, s *scene) {
 			added := &service{name: "new", address: netip.MustParseAddr("192.0.2.150"), endpoints: s.nodes}
 			known := time.Now().Add(test.rules)
