@@ -42,6 +42,31 @@ func TestDeadManagementLink(t *testing.T) {
 	expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
 }
 
+// Each node is drained as soon as the one before is back. While it is off, both others must
+// have addresses.
+func TestRebootsInTurn(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("reboots six nodes: set CCM_SOAK=1")
+	}
+	for _, drainOnCordon := range []bool{false, true} {
+		t.Run(fmt.Sprint("drainOnCordon=", drainOnCordon), func(t *testing.T) {
+			s := newShop(t, lab.Options{}, product.Options{Config: fmt.Sprintf("%sdrainOnCordon: %t\n", configuration, drainOnCordon)})
+			for _, node := range []string{"n1", "n2", "n3"} {
+				s.kubectl(t, "drain", node, "--ignore-daemonsets")
+				s.shutDown(t, node)
+				owned := s.byOwner(t, s.addresses())
+				if t.Logf("while %s is off: %v", node, owned); len(owned) != 2 {
+					t.Error("want addresses on both other nodes")
+				}
+				s.revive(t, node)
+				s.waitMembers(t, `(?m)^`+node+` \*? +(active|settling|draining)`)
+				s.kubectl(t, "uncordon", node)
+			}
+			s.waitServed(t)
+		})
+	}
+}
+
 // A shop is three nodes with a DaemonSet behind nine Services. Each node announces two of
 // policy Cluster and one of policy Local.
 type shop struct {
@@ -69,6 +94,21 @@ func newShop(t *testing.T, o lab.Options, installation product.Options) *shop {
 }
 
 func (s *shop) addresses() []netip.Addr { return slices.Concat(s.ofCluster, s.ofLocal) }
+
+// byOwner groups addresses by the node that answers for them.
+func (s *shop) byOwner(t *testing.T, addresses []netip.Addr) map[string][]netip.Addr {
+	t.Helper()
+	begin, owned := time.Now(), map[string][]netip.Addr{}
+	w, err := s.Watch(lab.Client, 50*time.Millisecond, addresses...)
+	expect.Must(t, err)
+	defer func() { expect.Must(t, w.Close()) }()
+	for _, address := range addresses {
+		reply, err := w.Of(address).WaitReply(expect.Bounded(t), begin)
+		expect.Must(t, err)
+		owned[s.HostOf(reply.MAC)] = append(owned[s.HostOf(reply.MAC)], address)
+	}
+	return owned
+}
 
 // waitWhole ends what the story before has left. Rebalance waits for nodes that settle, so
 // no address moves later for that reason.

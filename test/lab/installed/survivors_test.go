@@ -2,7 +2,6 @@ package installed
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -37,7 +36,8 @@ func TestTableSparesLivingNodes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s.waitWhole(t)
-			endConnections := s.keepOpen(t, slices.Repeat(s.ownedByOthers(t, "n1", s.ofCluster), 3))
+			owned := s.byOwner(t, s.ofCluster)
+			endConnections := s.keepOpen(t, slices.Repeat(slices.Concat(owned["n2"], owned["n3"]), 3))
 			end, err := c.begin(t.Context())
 			expect.Must(t, err)
 			time.Sleep(c.lasts)
@@ -54,20 +54,6 @@ func TestTableSparesLivingNodes(t *testing.T) {
 			}
 		})
 	}
-}
-
-// ownedByOthers returns those of some addresses that a node does not own.
-func (s *shop) ownedByOthers(t *testing.T, node string, addresses []netip.Addr) []netip.Addr {
-	t.Helper()
-	begin := time.Now()
-	w, err := s.Watch(lab.Client, 50*time.Millisecond, addresses...)
-	expect.Must(t, err)
-	defer func() { expect.Must(t, w.Close()) }()
-	return slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool {
-		reply, err := w.Of(a).WaitReply(expect.Bounded(t), begin)
-		expect.Must(t, err)
-		return s.HostOf(reply.MAC) == node
-	})
 }
 
 // avoidedBy returns the pods' addresses that the table of a node takes for dead.
