@@ -42,7 +42,7 @@ var (
 			Tests:      []string{"test/lab/e2e TestHardFailureOfTheOwner"},
 		},
 		Figure: 2 * time.Second, Multiple: 1.5,
-		Without: 6 * time.Second, Evidence: "By docs/membership.md: the preset lan, which has memberlist's own timers.",
+		Without: 6200 * time.Millisecond, Evidence: "Measured seven times in the simulator: two nodes with the preset lan, which has memberlist's own timers.",
 	}
 	SwitchReboot = Promise[time.Duration]{
 		Claim: Claim{
@@ -136,17 +136,19 @@ var (
 			Page: "README.md", Words: "at most 5 of 1,000",
 			Conditions: "kube-proxy in nftables or iptables mode, at least three Nodes with a pod each, and no sessionAffinity. " +
 				"A client with Linux 6.5's SYN timers makes 50 requests a second for 20 s, and waits 10 s for each.",
-			Tests: []string{"test/lab/installed TestTableAvoidsADeadNode"},
+			Tests: []string{
+				"test/lab/installed TestTableAvoidsADeadNode", "test/lab/compare TestTableBesideMetalLB", "test/lab/bootstrap TestDeadMachineOfTheControlPlane",
+			},
 		},
 		Figure: 5, Multiple: 10,
-		Without: 333, Evidence: "By arithmetic: kube-proxy gives a third of the requests to the dead pod, and nothing removes it.",
+		Without: 307, Evidence: "Measured in the same run: an address of MetalLB, which the table leaves alone (docs/performance.md).",
 	}
 	DeadNodeOfTwoWithTable = Promise[int]{
 		Claim: Claim{
 			Says: "With the nftables table one dead Node of two costs 20 of 1,000 new connections at most.",
 			Page: "README.md", Words: "20 with two Nodes",
 			Conditions: "The same, but with two Nodes. Only make soak measures it.",
-			Tests:      DeadNodeWithTable.Tests,
+			Tests:      DeadNodeWithTable.Tests[:1],
 		},
 		Figure: 20, Multiple: 1,
 	}
