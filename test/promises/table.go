@@ -130,6 +130,15 @@ var (
 		},
 		Figure: 5 * time.Second, Multiple: 1,
 	}
+	MarksOfTwo = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "With two Nodes, the pods of the dead one are marked as not ready within 15 s.",
+			Page: "docs/nodes.md", Words: "the marks take about 15 s",
+			Conditions: "The API server and a controller survive. Only make soak measures it.",
+			Tests:      []string{"test/lab/installed TestOneOfTwoNodesIsAvoidedAndMarked"},
+		},
+		Figure: 15 * time.Second, Multiple: 1,
+	}
 	DeadNodeWithTable = Promise[int]{
 		Claim: Claim{
 			Says: "With the nftables table a dead node costs 5 of 1,000 new connections at most, also without a control plane.",

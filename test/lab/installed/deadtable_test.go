@@ -50,6 +50,30 @@ func TestTableAvoidsADeadNode(t *testing.T) {
 	}
 }
 
+// With two Nodes the marks wait for the Leases. Meanwhile the plugin says what the table does.
+func TestOneOfTwoNodesIsAvoidedAndMarked(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
+	}
+	c := newCluster(t, lab.Options{Nodes: 2, DefaultTimers: true})
+	c.deploy(t, product.Options{Manifests: "datapath", Config: configuration})
+	term := c.newTerminal(t)
+	expect.Must(t, c.RunDaemonSet(expect.Bounded(t), "shop", "web"))
+	c.waitReady(t)
+	c.expose(t, "web").waitServed(t)
+	c.waitSpread(t)
+	said, _ := term.Run(t.Context(), lab.ControlPlane, term.Plugin, "doctor") // it may warn of the lab
+	wantInOrder(t, said, `dead-node-cost +the nftables table keeps new connections away`, "only two Nodes")
+
+	fault := time.Now()
+	expect.Must(t, c.KillNode(expect.Bounded(t), "n1"))
+	time.Sleep(2 * time.Second)
+	if err := term.answers(t, "status", `(?s).*the nftables table keeps them away from n1`); err != nil {
+		t.Error(err)
+	}
+	expect.Must(t, promises.MarksOfTwo.Check(c.waitMarked(t, "n1", fault)))
+}
+
 func (c *tableCluster) loseNodeAndAPI(t *testing.T, promise promises.Promise[int]) {
 	const watchFor = 20 * time.Second
 	moving := c.exposeBoth(t, "moving", "web", corev1.ServiceExternalTrafficPolicyCluster, nil)
