@@ -120,15 +120,20 @@ func TestFirstMetadataOfAProcessSaysPassive(t *testing.T) {
 	a.Publish(State{})
 	c.start(c.options("b"))
 	c.converge()
+	awaitSeen := func(states int) {
+		c.eventually(func() string {
+			mu.Lock()
+			defer mu.Unlock()
+			if len(seen) < states {
+				return fmt.Sprintf("saw %v", seen)
+			}
+			return ""
+		})
+	}
+	awaitSeen(1) // the reader may run late, and would then miss the first state
 	c.live["b"].Publish(State{})
-	c.eventually(func() string {
-		mu.Lock()
-		defer mu.Unlock()
-		if len(seen) < 2 {
-			return fmt.Sprintf("saw %v", seen)
-		}
-		return ""
-	})
+	awaitSeen(2)
+
 	c.kill("a")
 	close(kicked)
 	<-done
