@@ -5,7 +5,7 @@ import "time"
 // figures lists the promises of this file.
 var figures = []row{
 	Failover, SlowestFailover, FailoverByGossip, SwitchReboot, BFD,
-	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink,
+	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink, MarksOfTwo,
 	DeadNodeWithTable, DeadNodeOfTwoWithTable, DeadNodeReset,
 	ControlPlaneFailover, ControlPlaneHandOver,
 	PluginAnswers,
