@@ -75,12 +75,13 @@ func usable(c discoveryv1.EndpointConditions) (ready, servesWhileTerminating boo
 // two of them while the controller moves it.
 func merge(parts iter.Seq[slice]) plan.Endpoints {
 	var all slice
+	var ready, terminating [][]string
 	for part := range parts {
-		all.ready = union(all.ready, part.ready)
-		all.terminating = union(all.terminating, part.terminating)
+		ready, terminating = append(ready, part.ready), append(terminating, part.terminating)
 		all.nodelessReady = all.nodelessReady || part.nodelessReady
 		all.nodelessTerminating = all.nodelessTerminating || part.nodelessTerminating
 	}
+	all.ready, all.terminating = union(ready), union(terminating)
 	return plan.Endpoints{
 		Ready:       all.ready,
 		Terminating: all.terminating,
@@ -88,12 +89,12 @@ func merge(parts iter.Seq[slice]) plan.Endpoints {
 	}
 }
 
-// union merges two sorted lists. Most Services have one slice, whose list needs no copy.
-func union(a, b []string) []string {
-	if len(a) == 0 {
-		return b
+// union merges sorted lists. Most Services have one slice, whose list needs no copy.
+func union(lists [][]string) []string {
+	if len(lists) == 1 {
+		return lists[0]
 	}
-	return sorted(slices.Concat(a, b))
+	return sorted(slices.Concat(lists...))
 }
 
 // sorted sorts in place and drops repetitions, and what they took in memory.
