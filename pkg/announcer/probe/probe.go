@@ -41,7 +41,6 @@ type Options struct {
 
 // decision is the outcome of one pass of the announcer.
 type decision struct {
-	number uint64 // counts the passes
 	plan.Snapshot
 	verdicts []plan.Verdict
 }
@@ -58,8 +57,8 @@ func (d *decision) ownAddresses() []netip.Addr {
 type Prober struct {
 	o        Options
 	last     atomic.Pointer[decision] // nil before the first
-	passes   atomic.Uint64
-	checking sync.Mutex // one Check at a time
+	unread   atomic.Bool              // no round has followed last yet
+	checking sync.Mutex               // one Check at a time
 
 	mu       sync.Mutex
 	wires    map[int]*wire               // by the index of the link
@@ -81,7 +80,8 @@ func New(o Options) *Prober {
 // Observe takes the decisions of a pass. It does not block.
 func (p *Prober) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 	if s.Node != "" {
-		p.last.Store(&decision{p.passes.Add(1), s, verdicts})
+		p.last.Store(&decision{s, verdicts})
+		p.unread.Store(true)
 	}
 }
 
@@ -133,9 +133,9 @@ type rounds struct {
 }
 
 func (r *rounds) round(ctx context.Context) {
-	if d := r.last.Load(); d != nil && (r.decision == nil || d.number != r.decision.number) {
-		r.decision = &decision{number: d.number, Snapshot: d.Snapshot}
-
+	if r.unread.Swap(false) {
+		d := r.last.Load()
+		r.decision = &decision{Snapshot: d.Snapshot}
 		r.followLinks(plan.UsedLinks(d.verdicts))
 		r.trials.follow(d)
 	}
