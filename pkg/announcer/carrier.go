@@ -121,7 +121,6 @@ func (o *linkOutages) decided(p Pass) {
 		o.failedOver = p.Started
 	}
 	o.forgetCalm(p.Started)
-
 	for _, outage := range o.byIndex {
 		if !outage.back.IsZero() && !outage.over(p.Started) {
 			missing := slices.ContainsFunc(p.Verdicts, func(v plan.Verdict) bool { return o.awaitsOwner(outage, p.Snapshot, &v) })

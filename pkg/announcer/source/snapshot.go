@@ -121,10 +121,9 @@ const fewChanges = 64
 // passes change at most one of them. A nil part has to be built again; one
 // that was handed out is never changed.
 type views struct {
-	services []plan.Service
-	hash     string          // of the configuration that services was built with
-	outdated map[string]bool // what has changed since, by namespace/name
-
+	services  []plan.Service
+	hash      string          // of the configuration that services was built with
+	outdated  map[string]bool // what has changed since, by namespace/name
 	nodes     []plan.Node
 	reserved  []netip.Addr
 	links     []plan.Link
@@ -181,7 +180,6 @@ func (w *World) service(key string, c config.Config) (plan.Service, bool) {
 		return plan.Service{}, false
 	}
 	s.Endpoints = merge(w.slicesFor(key))
-
 	if s.Egress = s.egress.asked(c.Services); s.Egress && s.selects {
 		s.Pods = mergePods(w.slicesFor(key))
 	}
@@ -272,7 +270,6 @@ func (w *World) serviceChanged(key string, before, after *service) bool {
 		return false // our own write mostly; another's is seen by the next pass, whatever causes that
 	}
 	w.views.outdated[key] = true
-
 	return w.concerns(before) || w.concerns(after)
 }
 
@@ -327,7 +324,6 @@ func (w *World) slicesFor(service string) iter.Seq[slice] {
 // endpointsChanged tells whether the Service is one of ours. Most are not, and
 // their endpoints change all the time.
 func (w *World) endpointsChanged(service string) bool {
-
 	if service == apiService {
 		w.views.reserved = nil
 		return true

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-
 	"strings"
 	"testing"
 	"time"
@@ -104,7 +103,6 @@ func (c *cluster) countRequests(t *testing.T, node string, urls map[corev1.Servi
 		t.Logf("policy %s: %s; %d had no answer within a second", policy, outage, outage.Slow)
 		if err := promises.DeadNodeWithTable.Check(outage.Failed); err != nil {
 			t.Errorf("policy %s: %v\n%v", policy, err, []observe.Attempt(client.Stop().Failed()))
-
 		}
 	}
 	time.Sleep(time.Until(fault.Add(75 * time.Second)))

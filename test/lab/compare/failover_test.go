@@ -84,7 +84,6 @@ func serveByUs(t *testing.T, l *lab.Lab, config string, all []*corev1.Service) [
 // createAll creates Services and returns their addresses.
 func createAll(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses []netip.Addr) {
 	t.Helper()
-
 	for _, s := range all {
 		s, err := l.CreateService(expect.Bounded(t), s)
 		expect.Must(t, err)

@@ -3,7 +3,6 @@ package scale
 import (
 	"errors"
 	"fmt"
-
 	"net/netip"
 	"os"
 	"slices"
