@@ -228,7 +228,7 @@ func (ndpProtocol) judge(t *table, frame, buf []byte) verdict {
 	case c == nil:
 		return verdict{cause: NotClaimed}
 	case p.kind == neighborAdvertisement:
-		return verdict{seen: c, by: p.station(), announced: p.destIP.IsMulticast()}
+		return verdict{seen: c, by: p.station(), announced: p.destIP.IsMulticast() && p.dst.group()}
 	case p.sourceIP == p.target:
 		return verdict{seen: c, by: p.station()}
 	case !c.answers() || p.sourceIP.IsUnspecified() && !c.answersProbes():
@@ -244,6 +244,9 @@ func (ndpProtocol) judge(t *table, frame, buf []byte) verdict {
 // RFC 4861, 7.2.4: if the source of the solicitation is the unspecified
 // address, the Solicited flag is zero and the advertisement goes to all nodes;
 // otherwise the flag is one and it goes to that source. Override is one.
+//
+// The frame goes only to the station that asked, as RFC 6085 allows. Otherwise every
+// answer to a probe would redirect all clients.
 func (p *ndpPacket) answer(own mac) ndpPacket {
 	a := ndpPacket{
 		dst: p.station(), src: own,
@@ -252,7 +255,7 @@ func (p *ndpPacket) answer(own mac) ndpPacket {
 		target: p.target, option: own,
 	}
 	if p.sourceIP.IsUnspecified() {
-		a.dst, a.destIP, a.flags = groupMAC(allNodes), allNodes, override
+		a.destIP, a.flags = allNodes, override
 	}
 	return a
 }
