@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/liveness"
@@ -81,11 +82,11 @@ func (m *Members) joinMissing(ctx context.Context, known *loggedFailures) {
 	absent := pick(read(m, func(t *liveness.Table, now time.Time) []liveness.Contact {
 		return t.ToJoin(now, contacts, uint16(m.o.Port))
 	}), ping)
-	answering := m.answering(absent, join)
-	if len(absent) > 0 && len(answering) == 0 {
+	attempts := m.joinAnswering(ctx, absent, join)
+	if len(absent) > 0 && len(attempts) == 0 {
 		m.joinInBackground(absent[0])
 	}
-	for _, a := range m.joinAll(ctx, answering) {
+	for _, a := range attempts {
 		if a.err != nil && !known.joins[a.Name] {
 			m.o.Log.Warn("an announcer answers but cannot be joined, will retry", "member", a.Name, "err", a.err)
 		}
@@ -99,24 +100,24 @@ func pick(absent []liveness.Contact, n int) []liveness.Contact {
 	return absent[:min(n, len(absent))]
 }
 
-// answering pings all at once and returns the first that answer, up to most.
-func (m *Members) answering(absent []liveness.Contact, most int) []liveness.Contact {
-	answers := make(chan liveness.Contact, len(absent))
+// joinAnswering pings all at once, and joins the first that answer, up to most. No join waits
+// for a contact that is silent: with a slow preset its ping takes seconds.
+func (m *Members) joinAnswering(ctx context.Context, absent []liveness.Contact, most int) []attempt {
+	var answered atomic.Int64
+	attempts := make(chan attempt, len(absent))
 	for _, a := range absent {
 		go func() {
-			if !m.ping(a) {
-				a = liveness.Contact{}
+			if m.ping(a) && answered.Add(1) <= int64(most) {
+				attempts <- attempt{a, m.join(ctx, a)}
+			} else {
+				attempts <- attempt{}
 			}
-			answers <- a
 		}()
 	}
-	var out []liveness.Contact
+	var out []attempt
 	for range absent {
-		if a := <-answers; a.Name != "" {
+		if a := <-attempts; a.Name != "" {
 			out = append(out, a)
-		}
-		if len(out) == most {
-			break
 		}
 	}
 	return out
@@ -130,19 +131,6 @@ func (m *Members) joinInBackground(a liveness.Contact) {
 			signal(m.changed)
 		}
 	})
-}
-
-// joinAll joins all at once.
-func (m *Members) joinAll(ctx context.Context, absent []liveness.Contact) []attempt {
-	attempts := make(chan attempt, len(absent))
-	for _, a := range absent {
-		go func() { attempts <- attempt{a, m.join(ctx, a)} }()
-	}
-	var out []attempt
-	for range absent {
-		out = append(out, <-attempts)
-	}
-	return out
 }
 
 // join exchanges all state with a contact. If each side holds the other for dead,
