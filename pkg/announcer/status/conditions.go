@@ -88,6 +88,7 @@ type Conditions struct {
 	startedAt time.Time // of the first pass
 	members   steadiness
 	pending   map[string]pendingChange // by Service
+	lapsed    map[string]lapsedChange  // by Service
 	written   map[string]writtenChange // what was written last, by Service
 	refused   map[string]refusal       // by Service that has a pending change
 	warned    map[string]time.Time     // when a Service that is in trouble had its last Warning
@@ -110,7 +111,7 @@ type refusal struct {
 func NewConditions(o ConditionOptions) *Conditions {
 	return &Conditions{
 		o: o, wake: make(chan struct{}, 1), pending: map[string]pendingChange{}, written: map[string]writtenChange{},
-		refused: map[string]refusal{},
+		refused: map[string]refusal{}, lapsed: map[string]lapsedChange{},
 	}
 }
 
@@ -155,15 +156,28 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		}
 		if was, waits := before[key]; waits && was.continues(p) {
 			p.since = was.since
+		} else if was, lapsed := c.lapsed[key]; lapsed && now.Sub(was.at) < resumesWithin && was.continues(p) {
+			p.since = was.since
 		}
 		c.pending[key] = p
 	}
+	c.noteLapsed(now, before)
 	c.written = ours
 	maps.DeleteFunc(c.refused, func(key string, _ refusal) bool {
 		_, waits := c.pending[key]
 		return !waits
 	})
 	signal(c.wake)
+}
+
+// noteLapsed remembers for a moment the moves that are no longer pending.
+func (c *Conditions) noteLapsed(now time.Time, before map[string]pendingChange) {
+	maps.DeleteFunc(c.lapsed, func(_ string, l lapsedChange) bool { return now.Sub(l.at) >= resumesWithin })
+	for key, was := range before {
+		if p, waits := c.pending[key]; was.moved && (!waits || !was.continues(p)) && c.lapsed[key].at.IsZero() {
+			c.lapsed[key] = lapsedChange{was, now}
+		}
+	}
 }
 
 // firstWarned returns the time to count from for trouble that remind has not seen yet.
@@ -290,6 +304,10 @@ func (c *Conditions) write(ctx context.Context, key string) error {
 	was := c.o.Observed(key)
 	if !ok || was == p.want {
 		c.forget(key, p)
+		return nil
+	}
+	if was != p.from && !p.rehomes && config.PassesOverHome(was.Message) {
+		c.forget(key, p) // another node has just reported that: the controller is to read it first
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeWithin)

@@ -21,22 +21,32 @@ const (
 	// and feel sure meanwhile. They would take the homes of nodes that serve the majority. When a
 	// partition heals, the nodes begin to settle one by one, and the last would get all homes.
 	absentAfter = 2 * time.Second
+
+	// resumesWithin is how soon a move must be pending again to keep the time that it has waited.
+	// While members regroup, the plan names other owners for a moment.
+	resumesWithin = time.Second
 )
 
 // pendingChange is a condition that a Service does not have yet.
 type pendingChange struct {
-	want    Condition
-	holdFor time.Duration // how long it has to have been wanted
-	since   time.Time     // when its status was first wanted, or all of it if it is a move
-	moved   bool          // the addresses were announced before, only from elsewhere
-	rehomes bool          // and the controller is to change a home, or has done so
+	from, want Condition
+	holdFor    time.Duration // how long it has to have been wanted
+	since      time.Time     // when its status was first wanted, or all of it if it is a move
+	moved      bool          // the addresses were announced before, only from elsewhere
+	rehomes    bool          // and the controller is to change a home, or has done so
 
 	notBefore time.Time // see absentAfter
 }
 
+// lapsedChange is a move that was pending until a moment ago.
+type lapsedChange struct {
+	pendingChange
+	at time.Time
+}
+
 // pendingChange returns the change from one condition of a Service to another.
 func (f facts) pendingChange(now time.Time, observed Condition, want proposal) pendingChange {
-	p := pendingChange{want: want.Condition, holdFor: want.holdFor, since: now}
+	p := pendingChange{from: observed, want: want.Condition, holdFor: want.holdFor, since: now}
 	if p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason; p.moved {
 		p.holdFor = settledAfter
 		// A minority leaves the controller the time to read what the majority has reported.
