@@ -90,7 +90,7 @@ func (t *tracker) want(p Pass, said standing.Said) []plan.Announcement {
 	want := plan.Announcements(p.Verdicts, p.Snapshot)
 	// Members that were apart, this one included, may have announced other owners.
 	undisturbed := p.Started.Sub(t.started) > knownAfter && p.Started.Sub(said.Merged) > knownAfter
-	disputed := len(t.gained) > 0 && plan.Disputed(p.Verdicts, p.Snapshot)
+	disputed := len(t.gained) > 0 && len(plan.Dissenters(p.Verdicts, p.Snapshot)) > 0
 	for i := range want {
 		was, changed := from[want[i].Address]
 		want[i].Returns = said.Repeats

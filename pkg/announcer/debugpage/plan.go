@@ -86,8 +86,10 @@ type World struct {
 	Isolated bool
 	Arrival  plan.Arrival
 
-	NextHops   []netip.Addr   `json:",omitempty"`
-	OwnSubnets []netip.Prefix `json:",omitempty"`
+	InDoubt    bool                  `json:",omitempty"`
+	Unaware    map[netip.Addr]string `json:",omitempty"`
+	NextHops   []netip.Addr          `json:",omitempty"`
+	OwnSubnets []netip.Prefix        `json:",omitempty"`
 }
 
 // WorldOf returns a snapshot as the page shows it.
@@ -95,7 +97,7 @@ func WorldOf(s plan.Snapshot) World {
 	return World{
 		Node: s.Node, Self: s.Self, Services: s.Services, Nodes: s.Nodes, Members: s.Members,
 		Departed: s.Departed, Absent: s.Absent, Left: s.Left, Links: s.Links, Reserved: s.Reserved, Returns: s.Returns, Isolated: s.Isolated,
-		Arrival: s.Arrival, Awaited: s.Awaited, NextHops: s.NextHops, OwnSubnets: s.OwnSubnets,
+		Arrival: s.Arrival, Awaited: s.Awaited, NextHops: s.NextHops, OwnSubnets: s.OwnSubnets, InDoubt: s.InDoubt, Unaware: s.Unaware,
 	}
 }
 
@@ -110,7 +112,7 @@ func (p Plan) Snapshot() (plan.Snapshot, error) {
 	return plan.Snapshot{
 		Node: w.Node, Self: w.Self, Config: c, Services: w.Services, Nodes: w.Nodes, Members: w.Members,
 		Departed: w.Departed, Absent: w.Absent, Left: w.Left, Links: w.Links, Reserved: w.Reserved, Returns: w.Returns, Isolated: w.Isolated,
-		Arrival: w.Arrival, Awaited: w.Awaited, NextHops: w.NextHops, OwnSubnets: w.OwnSubnets,
+		Arrival: w.Arrival, Awaited: w.Awaited, NextHops: w.NextHops, OwnSubnets: w.OwnSubnets, InDoubt: w.InDoubt, Unaware: w.Unaware,
 	}, nil
 }
 

@@ -33,7 +33,8 @@ import (
 // A Service may ask that a terminating pod counts like a ready one.
 //
 // With the fifth a drained node is no free node for a Service's other addresses, and the
-// home keeps an address that two nodes announce.
+// home keeps an address that two nodes announce. A member without an API server is passed over
+// for an address that it has not taken.
 const Rules = 5
 
 // Owner returns the candidate that announces address, and whether there is

@@ -16,6 +16,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	var out []Announcement
 	macs, confidence := memberMACs(s), s.Confidence()
 	ask := confidence != Sure
+	lastOne := !ask && len(s.Members) == 1 && len(s.Left) > 0
 	var members []string
 	if ask {
 		for i := range s.Members {
@@ -25,6 +26,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 		}
 	}
 	successions := successions(verdicts, s.Members)
+	dissenters, unplugged := s.withAPI(dissenters(successions, s)), s.othersUnplugged()
 	homesDecide := min(rulesOf(s.Members), rulesOf(s.Departed)) >= 5 // the rival is no member
 	for _, v := range verdicts {
 		if v.Owner == "" || len(v.Links) == 0 {
@@ -32,16 +34,18 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 		}
 		answers := v.Answerer() == s.Node
 		a := Announcement{
-			Address:   v.Address,
-			Links:     v.Links,
-			Yield:     !answers,
-			OwnerMACs: v.ownerMACs,
-			Returns:   s.Returns,
-			Ask:       ask && answers,
-			Isolated:  confidence.HearsNobody() && answers,
-			Members:   members,
-			Peers:     macs,
-			Layer2:    v.Layer2,
+			Address:    v.Address,
+			Links:      v.Links,
+			Yield:      !answers,
+			OwnerMACs:  v.ownerMACs,
+			Returns:    s.Returns,
+			Ask:        ask && answers,
+			Isolated:   (confidence.HearsNobody() || lastOne) && answers,
+			Members:    members,
+			Dissenters: dissenters,
+			Unplugged:  unplugged,
+			Peers:      macs,
+			Layer2:     v.Layer2,
 		}
 		if !answers {
 			a.Successor = successions[v.Answerer()]
@@ -65,6 +69,11 @@ func (a Announcement) Owns() bool { return !a.Yield && a.OwnerMACs == nil }
 // member that has departed may not know it yet, and go on answering.
 func memberMACs(s Snapshot) map[string]string {
 	out := map[string]string{}
+	for _, l := range s.Links {
+		for node, mac := range l.Unplugged {
+			out[mac] = node
+		}
+	}
 	for _, members := range [][]Member{s.Departed, s.Members} {
 		for _, m := range members {
 			for _, l := range m.Links {

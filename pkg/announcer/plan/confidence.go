@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -19,7 +20,7 @@ const (
 	// Sure: it sees and hears a majority.
 	Sure Confidence = iota
 
-	// Unsure: the only other announcer is silent, half of the members are held without
+	// Unsure: the only other announcer is silent, it is InDoubt, half of the members are held without
 	// having said that they restart, or it is Stranded and misses one. Either side may be the one cut off.
 	Unsure
 
@@ -50,16 +51,19 @@ func (c Confidence) HearsNobody() bool { return c == Isolated || c == CutOff }
 // whom this process has met, so a restart does not change it.
 func (s Snapshot) Confidence() Confidence {
 	c := s.census()
-	others := len(s.Members) - 1 + len(c.missing)
+	members := len(s.Members) - c.unplugged
+	others := members - 1 + len(c.missing)
 	isolated := s.Isolated && others > 1
-	switch minority := c.minority(len(s.Members)); {
+	switch minority := c.minority(members); {
 	case minority && isolated:
 		return CutOff
 	case minority:
 		return Minority
 	case isolated:
 		return Isolated
-	case s.Isolated && others > 0, c.unheard > 0 && 2*c.unheard >= len(s.Members), s.Self.Stranded && c.unseen > 0:
+	case (s.Isolated || s.InDoubt) && others > 0, c.unheard > 0 && 2*c.unheard >= members, s.Self.Stranded && c.unseen > 0:
+		return Unsure
+	case s.Unplugged() && len(s.Departed) > 0: // they may be back
 		return Unsure
 	}
 	return Sure
@@ -108,6 +112,8 @@ type census struct {
 	unheard int      // members that are held and have not said that they restart
 	missing []string // see Missing
 
+	unplugged int // members that are held, and count for nothing: see othersUnplugged
+
 	// unseen counts the missing announcers whose Node is Ready, and unselected those
 	// that would count too if an advertisement selected their Node.
 	unseen, unselected int
@@ -115,13 +121,18 @@ type census struct {
 
 func (s Snapshot) census() census {
 	var c census
+	unplugged := s.othersUnplugged()
 	member := make(map[string]bool, len(s.Members))
 	for i := range s.Members {
 		m := &s.Members[i]
-		member[m.Name] = true
-		if m.Away && !m.Stopped {
+		switch {
+		case m.Away && slices.Contains(unplugged, m.Name):
+			c.unplugged++
+			continue
+		case m.Away && !m.Stopped:
 			c.unheard++
 		}
+		member[m.Name] = true
 	}
 	goodByes := s.goodByes()
 	for i := range s.Nodes {
@@ -131,6 +142,7 @@ func (s Snapshot) census() census {
 			continue
 		}
 		switch absence := s.absence(n, goodByes); {
+		case slices.Contains(unplugged, n.Name):
 		case absence == Unaccounted:
 			c.missing = append(c.missing, n.Name)
 			c.unseen += one(n.Ready)
@@ -139,6 +151,24 @@ func (s Snapshot) census() census {
 		}
 	}
 	return c
+}
+
+// Unplugged tells whether the link with the address of this node's Node has no carrier.
+func (s Snapshot) Unplugged() bool {
+	return slices.ContainsFunc(s.Links, func(l Link) bool { return l.NodeIP && !l.HasCarrier() })
+}
+
+// othersUnplugged returns the nodes that say on another link that they are Unplugged, while this
+// one is not. It is then known which side is cut off, so they have no vote.
+func (s Snapshot) othersUnplugged() (nodes []string) {
+	if !slices.ContainsFunc(s.Links, func(l Link) bool { return l.NodeIP && l.Up }) {
+		return nil
+	}
+	for _, l := range s.Links {
+		nodes = slices.AppendSeq(nodes, maps.Keys(l.Unplugged))
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
 }
 
 // minority tells whether the unseen announcers may outvote those that are seen. The

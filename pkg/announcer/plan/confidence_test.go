@@ -82,7 +82,8 @@ func TestConfidence(t *testing.T) {
 			t.Errorf("%s, and nothing is heard: %s, want %s", c.what, got, c.silence)
 		}
 		an := Announcements([]Verdict{{Owner: "n1", Links: []Link{{}}}}, s)[0]
-		if an.Ask != (c.silence != Sure) || an.Isolated != (c.silence == Isolated || c.silence == CutOff) {
+		lastOne := c.nodes == "m l"
+		if an.Ask != (c.silence != Sure) || an.Isolated != (c.silence == Isolated || c.silence == CutOff || lastOne) {
 			t.Errorf("%s, and nothing is heard: Ask is %t, Isolated is %t", c.what, an.Ask, an.Isolated)
 		}
 	}
@@ -132,6 +133,28 @@ func TestOnlyASureAnnouncerAsksForAnotherHome(t *testing.T) {
 		}}
 		if got := Decide(s)[0].HomeUnsuitable; s.Confidence() != c.confidence || got != c.want {
 			t.Errorf("%s: the home is unsuitable for %q, want %s and %q", s.Confidence(), got, c.confidence, c.want)
+		}
+	}
+}
+
+// A node that says that it is unplugged has no vote, unless this one may be the same.
+func TestConfidenceBesideAnUnpluggedNode(t *testing.T) {
+	for _, c := range []struct {
+		what, nodes string
+		own         Link
+		want        Confidence
+	}{
+		{"the other is missing", "m -", Link{Up: true}, Sure},
+		{"the other is held", "m h", Link{Up: true}, Sure},
+		{"a third is missing too", "m - -", Link{Up: true}, Minority},
+		{"this node's link is down too", "m -", Link{}, Minority},
+		{"this node's link has only just returned", "m -", Link{Recovering: true}, Minority},
+	} {
+		s := censusOf(t, c.nodes)
+		c.own.NodeIP = true
+		s.Links, s.Isolated = []Link{c.own, {Up: true, Findings: Findings{Unplugged: map[string]string{"n2": "02:00:00:00:00:02"}}}}, true
+		if got := s.Confidence(); got != c.want {
+			t.Errorf("%s: it is %s, want %s", c.what, got, c.want)
 		}
 	}
 }

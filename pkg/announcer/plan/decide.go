@@ -86,6 +86,9 @@ func (v *view) elect(d *Verdict) {
 	if d.Reason != "" {
 		return
 	}
+	if v.rules >= 5 && len(d.Candidates) > 1 && d.Candidates[0] == v.unaware[d.Address] {
+		promote(d.Candidates, d.Candidates[1])
+	}
 	d.Candidates = d.Candidates[:min(len(d.Candidates), v.shown)]
 	if len(d.Candidates) > 0 {
 		d.Owner = d.Candidates[0]

@@ -21,6 +21,13 @@ type Findings struct {
 	// NoGateway: the link's gateway has answered before, and no longer does. It is not gossiped.
 	NoGateway bool `json:",omitempty"`
 
+	// NoNeighbour: a member that was heard on the link no longer is, whoever is at fault. It is not gossiped.
+	NoNeighbour bool `json:",omitempty"`
+
+	// Unplugged has the nodes that say on this link that the link with their Node's address has
+	// no carrier, each with its MAC here. It is not gossiped.
+	Unplugged map[string]string `json:",omitempty"`
+
 	// DropsIPv4: the link has no IPv4 address or route, and rp_filter is on.
 	DropsIPv4 bool `json:",omitempty"`
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // MayKeep tells whether s.Node can say that it is Keeping without moving an address: it
-// settles, owns addresses all the same, and none waits to come home to it.
+// settles, owns addresses all the same, and none that it could serve waits to come home to it.
 func MayKeep(s Snapshot, verdicts []Verdict) bool {
 	settles := slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == s.Node && m.Settling })
 	// The first announcer is in a minority, and settles, only until the awaited ones start.
@@ -15,7 +15,7 @@ func MayKeep(s Snapshot, verdicts []Verdict) bool {
 	}
 	owns := false
 	for i := range verdicts {
-		if v := &verdicts[i]; v.Home == s.Node && v.Owner != "" {
+		if v := &verdicts[i]; v.Home == s.Node && v.Owner != "" && v.Reason != NotCandidate {
 			if owns = v.Owner == s.Node; !owns {
 				return false
 			}

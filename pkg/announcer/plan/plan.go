@@ -33,6 +33,10 @@ type Snapshot struct {
 	// Links also keeps its addresses, as if it were a member that is Away.
 	Awaited []Member
 
+	// Unaware has, by address, a member without an API server that should have taken it, and
+	// has not. The next candidate goes before it.
+	Unaware map[netip.Addr]string `json:",omitempty"`
+
 	// Left names the Nodes whose announcer has said good-bye and has not come back.
 	Left []string
 
@@ -44,6 +48,11 @@ type Snapshot struct {
 	// may be about to be taken for dead that only cannot be heard. This is
 	// evidence: decisions ask Confidence.
 	Isolated bool
+
+	// InDoubt: its members may be about to change all at once. Half of the machines answer no
+	// echo request, no member answers a ping, or it is just meeting the others again. This is
+	// evidence too.
+	InDoubt bool `json:",omitempty"`
 
 	// Reserved are addresses that are never announced whatever a status says,
 	// besides the Nodes' own: the API server's endpoints.
@@ -232,8 +241,9 @@ type Verdict struct {
 
 	// StandIn is the Node that answers with the owner's MAC while the owner's
 	// announcer is away; empty if none does.
-	StandIn   string            `json:",omitempty"`
-	ownerMACs map[string]string // if this node is the one, by the name of its link
+	StandIn    string            `json:",omitempty"`
+	passedOver string            // a node that is away, and would be the owner if another could stand in
+	ownerMACs  map[string]string // if this node is the one, by the name of its link
 
 	// OwnerLinks are the names of the owner's links for it, sorted; nil as long
 	// as it has told none.
@@ -415,19 +425,27 @@ type Announcement struct {
 	// a node is probed for at once when that node returns as one of them.
 	Members []string
 
+	// Dissenters names the live members that announce other addresses than this node expects,
+	// unless they say that they have no API server.
+	Dissenters []string `json:",omitempty"`
+
+	// Unplugged names the nodes whose answers are no reason to leave the address to them. They
+	// have said that their management link has no carrier.
+	Unplugged []string `json:",omitempty"`
+
 	// First: nobody of ours has announced the address before, so a speaker
 	// that detects conflicts asks the wire for it first. False on a take-over
 	// or hand-over, where the one who answers is the old owner.
 	First bool
 
-	// Ask: this node sees too few of the announcers to know that the old owner
-	// is dead. A speaker that does not answer yet asks the wire three times
+	// Ask: this node cannot know that the old owner is dead, or agrees with the
+	// move. A speaker that does not answer yet asks the wire three times
 	// within 100 ms and leaves the address where somebody else answers; it asks
 	// again from time to time as long as Ask is set.
 	Ask bool
 
-	// Isolated comes with Ask: this node hears none of several other announcers. So
-	// one that announces the address knows better, whatever its rank.
+	// Isolated: this node hears none of several other announcers, or all others have said
+	// good-bye. So one that announces the address knows better, whatever its rank.
 	Isolated bool `json:",omitempty"`
 
 	// Peers are the MACs of the members' links, departed ones included, each

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"math/rand/v2"
+	"net/netip"
 	"reflect"
 	"slices"
 	"syscall"
@@ -92,6 +93,8 @@ func TestPlannerNoticesEveryPartOfASnapshot(t *testing.T) {
 			changed.Config.Hash += "x"
 		case field.Kind() == reflect.Slice:
 			field.Set(reflect.MakeSlice(field.Type(), field.Len()+1, field.Len()+1))
+		case field.Kind() == reflect.Map:
+			changed.Unaware = map[netip.Addr]string{{}: "other"}
 		case field.Kind() == reflect.Struct:
 			changed.Self.Stale = !changed.Self.Stale
 		case field.Kind() == reflect.String:

@@ -43,6 +43,7 @@ func (v *view) passOverAway(d *Verdict) {
 		return
 	}
 	present.describeOwner(&next)
+	next.passedOver = d.Owner
 	*d = next
 }
 
@@ -112,6 +113,17 @@ func counterpart(theirs Link, own []Link, only bool) (Link, bool) {
 		}
 	}
 	return Link{}, false
+}
+
+// HeldInVain tells whether s.Node is held and has lost its addresses all the same, because no node
+// could stand in for it. That takes a whole decision, and can only happen with several links.
+func HeldInVain(s Snapshot) bool {
+	if s.Presence(s.Node) != Held || len(s.Links) < 2 {
+		return false
+	}
+	verdicts := Decide(s)
+	return slices.ContainsFunc(verdicts, func(v Verdict) bool { return v.passedOver == s.Node }) &&
+		!slices.ContainsFunc(verdicts, func(v Verdict) bool { return v.Owner == s.Node })
 }
 
 // StandsInFor returns for how many addresses a node stands in, by owner.

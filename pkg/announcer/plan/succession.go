@@ -43,11 +43,27 @@ const (
 	TakenOver                   // it announces exactly those
 )
 
-// Disputed tells whether another member announces other addresses than the verdicts give it.
-// That is so for a moment after each move, and for longer if one of the two has old data.
-func Disputed(verdicts []Verdict, s Snapshot) bool {
-	all := successions(verdicts, s.Members)
-	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name != s.Node && !m.Away && all[m.Name] == Pending })
+// Dissenters returns the other members that announce other addresses than the verdicts give them.
+// There are some for a moment after each move, and for longer if a node has old data.
+func Dissenters(verdicts []Verdict, s Snapshot) []string {
+	return dissenters(successions(verdicts, s.Members), s)
+}
+
+// dissenters returns the other live members that are Pending.
+func dissenters(all map[string]Succession, s Snapshot) (names []string) {
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Name != s.Node && !m.Away && all[m.Name] == Pending {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// withAPI removes the members that say that they have no API server.
+func (s Snapshot) withAPI(names []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool {
+		return slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == name && m.NoAPI })
+	})
 }
 
 // successions compares what each member announces with what the verdicts give it.
@@ -71,4 +87,14 @@ func successions(verdicts []Verdict, members []Member) map[string]Succession {
 		}
 	}
 	return out
+}
+
+// CouldServe tells whether a node has lost the address only by its rank or because it leaves.
+// Clients are then served until another node has taken over.
+func (v *Verdict) CouldServe(node string) bool {
+	switch v.whyNot(node) {
+	case NotOwner, Settling, Stale, Draining, NodeDeleting, Tainted, ExcludeLabel, NotSelected:
+		return true
+	}
+	return false
 }

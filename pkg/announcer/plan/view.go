@@ -20,7 +20,8 @@ type view struct {
 	rules          int
 	forbidden      bool // to announce anything
 	confidence     Confidence
-	keeping        map[string]bool // see view.keeper
+	keeping        map[string]bool       // see view.keeper
+	unaware        map[netip.Addr]string // see Snapshot
 	awaits         func(node string) bool
 	shown          int // how many candidates and excluded nodes a Verdict names at most
 	self           int // the place of this announcer's Node among them, -1 if it is not there
@@ -54,6 +55,7 @@ func newEmptyView(s Snapshot, shown int) *view {
 		rules:         rulesOf(s.Members),
 		shown:         shown,
 		confidence:    s.Confidence(),
+		unaware:       s.Unaware,
 		awaits:        s.Awaits,
 		forbidden:     s.LacksQuorum(),
 		nodes:         newNodes(s),
