@@ -16,7 +16,7 @@ func (m *member) absence() plan.Absence {
 	case !m.silentSince.IsZero():
 		a.Cause, a.Since = plan.CauseMachineSilent, m.silentSince
 	case c == nil:
-	case c.ended == machineSilent, c.state == Suspect, c.state == Silent:
+	case c.ended == machineSilent, c.state == Suspect, c.state == Silent, c.state == Unreachable:
 		a.Cause, a.Since = plan.CauseMachineSilent, c.suspected
 	case c.told == machineSilent:
 		a.Cause, a.Since = plan.CauseMachineSilent, cmp.Or(c.reported, m.since)

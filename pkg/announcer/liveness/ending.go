@@ -81,7 +81,9 @@ func (t *Table) refusal(c *machine) Ending {
 		return c.limit.Refused
 	case !t.allWatch:
 		return memberTooOld
-	case !c.verified():
+	case c.state == Unreachable:
+		return machineSilent
+	case !c.verified() && !c.borrowed:
 		return noEchoReply
 	case c.links.seq == 0:
 		return linksUnknown

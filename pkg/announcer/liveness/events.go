@@ -133,6 +133,7 @@ type Effects struct {
 	Changed bool // View or Dead may return something else
 	Gossip  bool // this announcer's metadata has changed: gossip it, and Flush
 	Flush   bool // a direct message waits for Flush
+	Search  bool // a member is back, so others may be too: look for them now
 	Hurry   bool // a verdict on a machine is open: the next Round comes soon
 
 	Send    []Message    // to send now

@@ -36,7 +36,7 @@ func (t *Table) Exchange(now time.Time) []byte {
 		}
 	}
 	for c := range t.machines() {
-		if !t.holds(c) {
+		if !t.holds(c) || !c.verified() {
 			continue
 		}
 		h := heldMachine{name: c.contact.Name, address: c.contact.Address.Addr(), said: c.said}
@@ -87,6 +87,9 @@ func (s *step) mergeHold(h heldMachine, tables []linkTable) {
 	}
 	if m.machine != nil && m.machine.said.precedes(h.said) && s.moveMachine(m, newerHoldShared) {
 		s.Changed = true
+	}
+	if m.machine != nil {
+		m.machine.vouched = s.now
 	}
 	switch c := m.machine; {
 	case c == nil:

@@ -7,7 +7,7 @@ import (
 )
 
 // This file has all evidence that the fault may be this node's own. Each piece keeps it
-// from accusing others. Only Isolated leaves the package: plan.Confidence weighs it.
+// from accusing others. Isolated and inDoubt leave the package: plan.Confidence weighs them.
 
 const (
 	// gatherFor is how long after a cut not all members may be back.
@@ -16,6 +16,8 @@ const (
 	// lossCountsFor is how long a lost member may be alive behind a cut. Later it is
 	// more likely switched off.
 	lossCountsFor = time.Minute
+	// vouchedAtMost is how long a member's word for a machine counts. It comes every five seconds.
+	vouchedAtMost = 20 * time.Second
 )
 
 // hearing is when this node last heard whom.
@@ -23,9 +25,9 @@ type hearing struct {
 	last time.Time                // any authentic packet; at first, the start of this process
 	from map[netip.Addr]time.Time // the same by sender
 
-	silence  time.Time // when a Tick last found that no member is heard
-	echoLoss time.Time // when half of the watched machines last missed their requests
-	reported bool      // Isolated, as of the last Tick
+	silence  time.Time // when it last found that no member is heard
+	echoLoss time.Time // when half of the machines last missed their requests
+	reported [2]bool   // Isolated and inDoubt, as last reported
 }
 
 func (h *hearing) note(from netip.Addr, now time.Time) {
@@ -47,20 +49,35 @@ func (t *Table) hearsNobody(now time.Time) bool {
 		slices.ContainsFunc(t.members, func(m *member) bool { return m.process != Unknown && m.process != Left })
 }
 
-// watchIsolation reports when Isolated changes, which no event tells of.
+// watchIsolation reports when Isolated or inDoubt changes, which no event tells of.
 func (s *step) watchIsolation() {
+	if doubts := [...]bool{s.Isolated(s.now), s.inDoubt(s.now)}; doubts != s.hearing.reported {
+		s.hearing.reported, s.Changed = doubts, true
+	}
+}
+
+// noteSilence comes before every event, so that a process which wakes from a stall knows of it
+// before it hears a member again. What it concluded earlier may be outdated by then.
+func (s *step) noteSilence() {
 	if s.hearsNobody(s.now) {
 		s.hearing.silence = s.now
+		s.excuseAll(nobodyHeard)
+		s.watchIsolation()
 	}
-	if isolated := s.Isolated(s.now); isolated != s.hearing.reported {
-		s.hearing.reported, s.Changed = isolated, true
+}
+
+// inDoubt tells whether members may be about to be lost only because this node is cut off from them.
+func (t *Table) inDoubt(now time.Time) bool {
+	if now.Sub(t.hearing.echoLoss) < gatherFor {
+		return true
 	}
+	return t.unanswered(now) && t.Staying() > 0 && now.Sub(t.lastJoin) > t.settings.Grace // a new member has yet to be pinged
 }
 
 // excuses tells whether the loss of a live member may be this node's fault. A wrong death
 // notice moves the addresses of a sound node, while a missing one only saves it a settling.
 func (s *step) excuses(m *member) bool {
-	if m.suspected() && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) || s.unanswered() {
+	if m.suspected() && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) || s.unanswered(s.now) {
 		return true
 	}
 	return !s.mayAccuse() && (m.machine == nil || m.machine.state != Dead)
@@ -68,8 +85,8 @@ func (s *step) excuses(m *member) bool {
 
 // unanswered tells whether the members have ceased to answer this node's pings, so that they
 // may not hear it. Where only TCP passes they never did.
-func (s *step) unanswered() bool {
-	return !s.self.lastAnswered.IsZero() && s.now.Sub(s.self.lastAnswered) > 2*s.settings.Grace
+func (t *Table) unanswered(now time.Time) bool {
+	return !t.self.lastAnswered.IsZero() && now.Sub(t.self.lastAnswered) > 2*t.settings.Grace
 }
 
 // excuseMassLoss blames this node if it has lately lost several members, and half of all or
@@ -89,22 +106,50 @@ func (s *step) excuseMassLoss() {
 func (s *step) excuseAll(because event) {
 	for _, m := range s.members {
 		s.moveProcess(m, because)
+		m.notice = nil
 	}
 }
 
-// watchEchoLoss notes when half of the watched machines, this one counted, miss their requests.
+// watchEchoLoss notes when half of the machines nearby, this one counted, miss their requests.
+// Gossip drops those one after the other, and they count until it has come to the last.
 func (s *step) watchEchoLoss() {
-	watched, missing := 1, 0
-	for c := range s.machines() {
-		if c.watched && !c.over() {
-			watched++
-			if c.misses.suspect() {
-				missing++
-			}
-		}
+	asked := 1 + s.countMachines(func(c *machine) bool { return c.nearby && c.verified() && !c.over() })
+	missing := s.countMachines((*machine).missing)
+	if missing > 0 {
+		dropped := s.count(s.droppedWithoutWitness)
+		asked, missing = asked+dropped, missing+dropped
 	}
-	if 2*missing >= watched {
+	if 2*missing >= asked {
 		s.hearing.echoLoss = s.now
+	}
+}
+
+// droppedWithoutWitness tells whether a member has lately lost its addresses by its silence, though
+// nobody could tell on which side the fault was.
+func (s *step) droppedWithoutWitness(m *member) bool {
+	c := m.machine
+	if c == nil {
+		return s.now.Sub(m.silentSince) < lossCountsFor
+	}
+	return c.hold == Released && c.state != Dead && c.misses.suspect() && s.now.Sub(c.suspected) < lossCountsFor
+}
+
+// echoBlocked tells whether a firewall keeps all echo replies from this node: no machine replies,
+// though the announcer of one is heard.
+func (t *Table) echoBlocked() bool {
+	replies := func(c *machine) bool { return c.nearby && c.state == Replying && !c.misses.suspect() }
+	return t.countMachines(replies) == 0 && t.countMachines(func(c *machine) bool { return c.mute() && !c.away() }) > 0
+}
+
+// borrowHolds lets a node without echo replies hold the machines that other members would. It
+// would otherwise take the addresses that they keep for a machine. They tell it when a hold ends.
+func (s *step) borrowHolds() {
+	blocked, staying := s.echoBlocked(), s.Staying()
+	for c := range s.machines() {
+		hasThirdNode := staying > 1 || staying == 1 && c.away()
+		borrowed := blocked && hasThirdNode && s.now.Sub(c.vouched) < vouchedAtMost && s.now.Sub(c.reportedDead) >= vouchedAtMost
+		s.Changed = s.Changed || borrowed != c.borrowed && c.hold != Attended
+		c.borrowed = borrowed
 	}
 }
 

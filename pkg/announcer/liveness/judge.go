@@ -6,10 +6,15 @@ func (s *step) judge(m *member) {
 	c := m.machine
 	s.escalate(m)
 	held := s.holds(c)
-	s.moveMachine(m, judged)
+	if s.moveMachine(m, judged) && c.state == Unreachable {
+		s.drop(c, machineSilent)
+	}
 	switch c.state {
 	case Filtered, RateLimited:
-		c.filtered, s.Changed = s.now, true
+		c.check, s.Changed = true, true
+		if s.mayAccuse() { // else a cut may just have healed
+			c.filtered = s.now
+		}
 	case Forgotten:
 		if !s.Isolated(s.now) {
 			s.sendAll(c.released(machineSilent), false) // or they would count on this node to stand in
@@ -35,6 +40,9 @@ func (s *step) escalate(m *member) {
 	for s.moveMachine(m, missesCounted) {
 		if c.state == Suspect {
 			c.suspected = s.now
+			if c.watched || s.countMachines((*machine).missing) > 1 {
+				s.rollCall()
+			}
 		}
 	}
 	if c.state != before || c.state == Suspect && !s.heardSinceSuspected(c) {
@@ -61,7 +69,7 @@ func (s *step) reportDeath(m *member) {
 // silent tells whether a machine has missed enough requests for a verdict. A node that does
 // not watch the machine began to count later, and may take a watcher's word.
 func (s *step) silent(c *machine) bool {
-	return c.state == Silent || !c.watched && s.now.Sub(c.reportedDead) < s.settings.Grace
+	return c.state == Silent || c.state == Unreachable || !c.watched && s.now.Sub(c.reportedDead) < s.settings.Grace
 }
 
 // filtered tells whether the announcer of a silent machine is heard.
@@ -72,6 +80,8 @@ func (s *step) filtered(m *member) bool {
 func (s *step) heardSinceSuspected(c *machine) bool {
 	return s.hearing.from[c.contact.Address.Addr()].After(c.suspected)
 }
+
+func (s *step) filteredLikeAll(m *member) bool { return s.silent(m.machine) && s.echoBlocked() }
 
 func (s *step) filteredAgain(m *member) bool {
 	return s.filtered(m) && s.mayAccuse() && s.filteredLately(m.machine)
@@ -90,4 +100,11 @@ func (s *step) witnessed(m *member) bool {
 func (s *step) silentWithoutAnnouncer(m *member) bool {
 	c := m.machine
 	return s.silent(c) && c.away() && s.now.Sub(c.suspected) >= s.settings.Grace+s.excusedSilence(c.said)
+}
+
+// unreachable tells whether a machine has been silent along with half of all, for as long as gossip
+// needs to find one lost announcer. Gossip would find many only one after the other.
+func (s *step) unreachable(m *member) bool {
+	c := m.machine
+	return s.hearing.echoLoss.Equal(s.now) && s.now.Sub(c.suspected) >= s.settings.Grace*3/2+s.excusedSilence(c.said)
 }

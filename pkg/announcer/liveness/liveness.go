@@ -95,6 +95,7 @@ func New(now time.Time, s Settings) *Table {
 // backwards between calls.
 func (t *Table) Step(now time.Time, e Event) Effects {
 	s := step{Table: t, now: now}
+	s.noteSilence()
 	switch e := e.(type) {
 	case Heard:
 		t.hearing.note(e.From, now)

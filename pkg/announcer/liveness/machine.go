@@ -30,9 +30,15 @@ type machine struct {
 	unreachable netip.Addr // an address that has never replied
 	misses      misses
 	watched     bool      // it gets one in every round
+	nearby      bool      // it gets one in a roll call
 	check       bool      // it gets one in the next round
 	checkAt     time.Time // it gets one in the first round after that; zero: none is planned
 	filtered    time.Time // when it last became Filtered or RateLimited
+
+	// vouched is when it last replied, here or to a member. borrowed: no machine replies here,
+	// so this node goes by that.
+	vouched  time.Time
+	borrowed bool
 
 	// When another member last reported it suspect, and a watcher dead.
 	reported, reportedDead time.Time
@@ -43,8 +49,11 @@ func (c *machine) allowed() bool { return c.limit.Refused == "" }
 
 // verified tells whether the machine has replied, so that its silence means something.
 func (c *machine) verified() bool {
-	return c.state == Replying || c.state == Suspect || c.state == Silent
+	return c.state == Replying || c.state == Suspect || c.state == Silent || c.state == Unreachable
 }
+
+// missing tells whether a machine that used to reply misses requests, and has no verdict yet.
+func (c *machine) missing() bool { return c.verified() && !c.over() && c.misses.suspect() }
 
 // away tells whether gossip has no active announcer for the machine.
 func (c *machine) away() bool { return c.hold == Away || c.hold == Released }
@@ -74,6 +83,11 @@ func (t *Table) machines() iter.Seq[*machine] {
 			}
 		}
 	}
+}
+
+// countMachines returns how many machines meet a condition.
+func (t *Table) countMachines(is func(*machine) bool) int {
+	return t.count(func(m *member) bool { return m.machine != nil && is(m.machine) })
 }
 
 // followGossip makes the machines agree with what is known of their announcers. Every
@@ -122,14 +136,22 @@ func (s *step) attend(m *member) {
 // abandon follows an announcer that is not active.
 func (s *step) abandon(m *member) {
 	c := m.machine
+	if s.moveMachine(m, announcerGone) {
+		m.silentSince = c.suspected
+		return
+	}
 	if !s.moveHold(m, announcerGone) {
 		return
 	}
 	c.holdSince, c.check = s.now, true
 	c.said.restarting = m.live() && m.said.restarting
 	why := s.refusal(c)
-	if s.moveHold(m, holdBegan) {
+	switch {
+	case s.moveHold(m, holdBegan):
 		why = c.ended
+	case s.moveHold(m, reviewed) && c.watched:
+		// The addresses move now, so the hold must not begin later. Gossip's events may send nothing.
+		s.self.repeat = append(s.self.repeat, c.released(c.ended))
 	}
 	// A dead machine was reported already. Members without a Node are never held.
 	if why != "" && why != machineSilent && c.limit.Refused != nodeDeleted {
@@ -176,8 +198,8 @@ func (s *step) noteMachine(msg message) *machine {
 			c.holdSince, s.Changed = s.now, true
 		}
 	case kindReleased:
-		if s.Changed = s.moveHold(m, event(memberReleased)); s.Changed {
-			c.told = msg.why
+		if s.moveHold(m, event(memberReleased)) {
+			c.told, s.Changed = msg.why, true
 		}
 	}
 	return c

@@ -79,11 +79,13 @@ func (s *step) join(e Joined) {
 	known := m.process != Unknown && m.said.life == said.life
 	news := MemberJoined
 	if known && m.process != Left {
-		news = MemberReturned
+		news, s.Search = MemberReturned, true
+	}
+	if known && m.process == Lost {
 		s.noteReturn()
 	}
 	if known && m.process == Missed {
-		m.wasMissed, s.Flush = true, true
+		s.noteMissedReturn(m)
 		s.moveMachine(m, missedReturned) // it gets no death notice, and would stay Absent
 	}
 	s.self.preceded = s.self.preceded || said.established && !known
@@ -95,6 +97,13 @@ func (s *step) join(e Joined) {
 
 // noteReturn counts a meeting of members that were apart.
 func (s *step) noteReturn() { s.returns, s.Changed = s.returns+1, true }
+
+// noteMissedReturn follows a member that is back, and does not know that it was gone.
+func (s *step) noteMissedReturn(m *member) {
+	m.wasMissed, s.Flush = true, true
+	s.noteReturn()
+	s.rollCall()
+}
 
 // begin takes in the first word of a process, or its first after it was gone.
 func (s *step) begin(m *member, p Contact, said metadata) {
@@ -127,7 +136,7 @@ func (s *step) takeNewer(m *member, said metadata) {
 	case m == nil || said.life != m.said.life:
 		return
 	case !m.live():
-		s.Changed = said.leaving && s.moveProcess(m, goodByeArrived) // the report of its death came first
+		s.Changed = said.leaving && s.moveProcess(m, goodByeArrived) || s.Changed // the report of its death came first
 	case said.seq > m.said.seq:
 		if m.process == Alive && said.leaving && !m.said.leaving {
 			m.since = s.now

@@ -188,7 +188,7 @@ func TestIsolationEndsWhenTheDeadNodeIsDeleted(t *testing.T) {
 		contacts map[string]netip.Addr
 		want     bool
 	}{{nil, true}, {map[string]netip.Addr{"a": {}, "b": {}}, true}, {map[string]netip.Addr{"a": {}}, false}} {
-		if r.do(Listed{step.contacts}); r.Isolated(*r.now) != step.want {
+		if r.do(Listed{step.contacts}); r.Isolated(r.now.Add(gatherFor)) != step.want {
 			t.Errorf("with the contacts %v isolated is %t", step.contacts, !step.want)
 		}
 	}

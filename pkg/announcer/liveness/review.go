@@ -95,12 +95,15 @@ func (s *step) chooseWatched() {
 	var ring []place
 	own := crc32.ChecksumIEEE([]byte(s.settings.Name))
 	for c := range s.machines() {
-		c.watched = false
+		c.watched, c.nearby = false, false
 		if !c.over() && !c.mute() {
 			ring = append(ring, place{c, crc32.ChecksumIEEE([]byte(c.contact.Name)) - own})
 		}
 	}
 	slices.SortStableFunc(ring, func(a, b place) int { return cmp.Compare(a.distance, b.distance) })
+	for _, c := range ring[:min(len(ring), checksAtMost)] {
+		c.nearby = true
+	}
 	active := 0
 	for _, c := range ring[:min(len(ring), watchAtMost)] {
 		if active == watchers {

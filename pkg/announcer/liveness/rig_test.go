@@ -44,7 +44,12 @@ func (r *rig) do(e Event) Effects {
 	return r.Step(*r.now, e)
 }
 
-func (r *rig) sleep(d time.Duration) { *r.now = r.now.Add(d) }
+// sleep lets time pass. Unless the rig is deaf, packets arrive all the while.
+func (r *rig) sleep(d time.Duration) {
+	if *r.now = r.now.Add(d); !r.deaf {
+		r.hearing.note(bystander, *r.now)
+	}
+}
 
 func gossip(name string, d metadata) Gossip { return Gossip{Contact{name, otherAddress}, d.encode()} }
 

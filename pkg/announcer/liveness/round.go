@@ -25,6 +25,7 @@ func (s *step) round(replies []netip.Addr) {
 		}
 	}
 	s.watchEchoLoss()
+	s.watchIsolation()
 	checks := 0
 	for _, m := range s.members {
 		c := m.machine
@@ -46,6 +47,16 @@ func (s *step) round(replies []netip.Addr) {
 			checks++
 		}
 	}
+	s.borrowHolds()
+}
+
+// rollCall asks all machines nearby once. When one falls silent or returns, the others show
+// whether that is its own doing or the network's.
+func (s *step) rollCall() {
+	for c := range s.machines() {
+		c.check = c.check || c.nearby
+	}
+	s.Hurry = true
 }
 
 func (s *step) request(c *machine) {
@@ -57,7 +68,14 @@ func (s *step) request(c *machine) {
 func (s *step) countReply(m *member, reply bool) {
 	c := m.machine
 	verified, mute := c.verified(), c.mute()
+	switch {
+	case reply && c.state == Unreachable:
+		s.Ping = append(s.Ping, c.contact) // it is back once its announcer is
+	case reply && c.state == Silent:
+		s.rollCall()
+	}
 	if reply && s.moveMachine(m, replied) {
+		c.vouched = s.now
 		c.misses.replied()
 	}
 	c.misses.expire()

@@ -16,6 +16,8 @@ type State struct {
 	Ending   bool // see plan.Member
 	plan.Standing
 
+	// Minority: it sees half of the expected announcers or fewer, so it declares none of them dead.
+	Minority bool
 	// Promoting is since when a better rank waits for the answer to a ping; zero: none does.
 	// A member is pinged when it changes, and each answer is a change of the View meanwhile.
 	Promoting time.Time
@@ -55,7 +57,7 @@ type self struct {
 	backupFor map[string]bool // see State
 
 	told   metadata  // what the members were last sent directly
-	repeat []message // releases that a member has missed, to be sent again
+	repeat []message // releases to be sent with the next review
 
 	promotion    time.Time // see State.Promoting
 	lastAnswered time.Time // when the last ping was sent that a member answered
@@ -92,6 +94,9 @@ func (s *step) publish(state State) {
 	s.self.promotion = state.Promoting
 	if state.Stranded {
 		s.excuseAll(uplinkLost)
+	}
+	if state.Minority {
+		s.excuseAll(majorityLost)
 	}
 	if state.Links != nil {
 		next.silence = silenceOf(state.Links, s.settings.Address, state.EchoAddress)
@@ -130,7 +135,7 @@ func (s *step) noteAnswer(sent time.Time) {
 	if sent.After(s.self.lastAnswered) { // answers overtake each other
 		s.self.lastAnswered = sent
 	}
-	s.Changed = !s.self.promotion.IsZero()
+	s.Changed = s.Changed || !s.self.promotion.IsZero()
 }
 
 // declaredDead takes in a death notice. If it is about this life, a new one begins. That

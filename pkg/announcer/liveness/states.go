@@ -26,6 +26,7 @@ const (
 	Silent      // it is dead, or the way to it is
 	Filtered    // it is silent while its announcer is not: a firewall
 	RateLimited // the firewall lets some requests through, so its replies are ignored
+	Unreachable // it is silent like half of the machines, and so is its announcer: this node may be cut off
 	Dead
 	Forgotten // its record is removed; an active announcer gets a new one
 )
@@ -59,7 +60,7 @@ func (t *Table) presence(m *member) Presence {
 		return Held
 	case !m.live() || m.said.leaving:
 		return Absent
-	case c != nil && c.state == Dead && !c.said.precedes(m.said):
+	case c != nil && (c.state == Dead || c.state == Unreachable) && !c.said.precedes(m.said):
 		return Absent
 	}
 	return Present
@@ -77,7 +78,7 @@ func (p Process) String() string {
 
 // String returns the name of the state.
 func (m Machine) String() string {
-	return [...]string{"Unverified", "Replying", "Suspect", "Silent", "Filtered", "RateLimited", "Dead", "Forgotten"}[m]
+	return [...]string{"Unverified", "Replying", "Suspect", "Silent", "Filtered", "RateLimited", "Unreachable", "Dead", "Forgotten"}[m]
 }
 
 // String returns the name of the state.

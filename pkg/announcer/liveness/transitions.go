@@ -39,8 +39,9 @@ const (
 	pingAnswered    event = "it answers a ping"
 	notRefuted      event = "its death is not refuted"
 	goodByeArrived  event = "its good-bye arrives"
-	majorityLost    event = "this node loses half of the members"
+	majorityLost    event = "this node loses half of the members, or is in a minority"
 	uplinkLost      event = "this node has neither a gateway nor an API server"
+	nobodyHeard     event = "this node hears no member"
 	nodeUnlisted    event = "its Node is deleted"
 	replied         event = "it replies"
 	vouchedFor      event = "this process starts, and a member holds the machine"
@@ -81,6 +82,7 @@ var processTable = []row[Process]{
 	{liveProcess, notRefuted, always, Lost},
 	{[]Process{Lost}, majorityLost, always, Missed},
 	{[]Process{Lost}, uplinkLost, always, Missed},
+	{[]Process{Lost}, nobodyHeard, always, Missed},
 	{[]Process{Lost, Missed}, goodByeArrived, always, Left},
 	{[]Process{Left, Lost, Missed}, nodeUnlisted, always, Unknown},
 }
@@ -91,23 +93,27 @@ var (
 	missedMany    = guard{"it has missed 10", func(_ *step, m *member) bool { return m.machine.misses.silent() }}
 	filteredAgain = guard{"its announcer is heard, for the second time in a minute", (*step).filteredAgain}
 	filtered      = guard{"its announcer is heard", (*step).filtered}
+	allFiltered   = guard{"no machine replies here, though announcers are heard", (*step).filteredLikeAll}
 	witnessed     = guard{"another member misses it too, and most machines reply here", (*step).witnessed}
 	allSilent     = guard{"its announcer is gone, and half of the machines are silent here", func(s *step, m *member) bool {
 		return s.silentWithoutAnnouncer(m) && !s.mayAccuse()
 	}}
+	allUnheard    = guard{"its announcer is not heard either, and half of the machines are silent here", (*step).unreachable}
+	mostReply     = guard{"most machines reply here again", func(s *step, _ *member) bool { return s.mayAccuse() }}
 	newLife       = guard{"it has begun a new life", func(_ *step, m *member) bool { return m.machine.said.precedes(m.said) }}
 	holdReleased  = guard{"its hold is Released", func(_ *step, m *member) bool { return m.machine.hold == Released }}
 	deathDisputed = guard{"gossip has not confirmed the death", func(s *step, m *member) bool {
 		return !m.machine.away() && s.overdue(m.machine.died)
 	}}
 	nothingLeft = guard{"its announcer is gone, and it has no Node or never replies", func(_ *step, m *member) bool {
-		return m.machine.away() && (m.machine.limit.Refused == nodeDeleted || m.machine.mute())
+		return m.machine.away() && (m.machine.limit.Refused == nodeDeleted || m.machine.mute() && !m.machine.borrowed)
 	}}
 )
 
 var (
-	notDead    = []Machine{Unverified, Replying, Suspect, Silent, Filtered, RateLimited}
-	anyMachine = append(slices.Clone(notDead), Dead)
+	notDead     = []Machine{Unverified, Replying, Suspect, Silent, Filtered, RateLimited, Unreachable}
+	unanswering = []Machine{Suspect, Silent, Unreachable}
+	anyMachine  = append(slices.Clone(notDead), Dead)
 )
 
 var machineTable = []row[Machine]{
@@ -116,10 +122,14 @@ var machineTable = []row[Machine]{
 	{[]Machine{Unverified}, vouchedFor, always, Replying},
 	{[]Machine{Replying}, missesCounted, missedFew, Suspect},
 	{[]Machine{Suspect}, missesCounted, missedMany, Silent},
-	{[]Machine{Suspect, Silent}, judged, filteredAgain, RateLimited},
-	{[]Machine{Suspect, Silent}, judged, filtered, Filtered},
-	{[]Machine{Suspect, Silent}, judged, witnessed, Dead},
-	{[]Machine{Suspect, Silent}, judged, allSilent, Forgotten},
+	{unanswering, judged, filteredAgain, RateLimited},
+	{unanswering, judged, filtered, Filtered},
+	{unanswering, judged, witnessed, Dead},
+	{unanswering, judged, allFiltered, Filtered},
+	{unanswering, judged, allSilent, Forgotten},
+	{[]Machine{Silent}, judged, allUnheard, Unreachable},
+	{[]Machine{Unreachable}, judged, mostReply, Silent},
+	{[]Machine{Unreachable}, announcerGone, always, Forgotten},
 	{notDead, addressChanged, always, Unverified},
 	{notDead, announcerActive, holdReleased, Forgotten},
 	{[]Machine{Dead}, announcerActive, newLife, Forgotten},
@@ -190,6 +200,9 @@ func (s *step) moveMachine(m *member, on event) bool {
 		return false
 	}
 	r, fits := firstRow(machineTable, c.state, on, s, m)
+	if fits && c.state == Unreachable && r.to != Dead && r.to != Forgotten {
+		s.noteMissedReturn(m)
+	}
 	if fits {
 		c.state = r.to
 	}

@@ -34,6 +34,7 @@ type View struct {
 	Returns int
 
 	Isolated bool // see Table.Isolated
+	InDoubt  bool // see plan.Snapshot
 	Holdable bool // there are other members, and all of them could hold this machine
 	Arrival  plan.Arrival
 
@@ -44,7 +45,8 @@ type View struct {
 func (t *Table) View(now time.Time) View {
 	v := View{
 		Members: make([]plan.Member, 0, len(t.members)+1),
-		Returns: t.returns, Isolated: t.Isolated(now), Holdable: t.allWatch && slices.ContainsFunc(t.members, (*member).live),
+		Returns: t.returns, Isolated: t.Isolated(now), InDoubt: t.inDoubt(now),
+		Holdable: t.allWatch && slices.ContainsFunc(t.members, (*member).live),
 		Answered: t.self.lastAnswered,
 		Arrival: plan.Arrival{
 			Preceded: t.self.preceded, Resumed: t.self.predecessor != nil && !t.self.predecessor.settling,

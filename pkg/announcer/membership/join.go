@@ -53,6 +53,7 @@ func (m *Members) Run(ctx context.Context) error {
 		}
 		select {
 		case <-tick.C:
+		case <-m.search:
 		case <-ctx.Done():
 			return nil
 		}

@@ -90,6 +90,7 @@ type Members struct {
 
 	changed     chan struct{} // capacity 1: there is something to publish
 	outboxReady chan struct{} // capacity 1: there is something to tell one member
+	search      chan struct{} // capacity 1: missing members may be back
 	alerted     chan struct{} // capacity 1: the watcher is not to wait for its next round
 	unreviewed  atomic.Bool   // the members have changed since the watcher's last review
 
@@ -134,7 +135,7 @@ func create(o Options, c *memberlist.Config) (*Members, error) {
 	m := &Members{
 		o: o, table: liveness.New(time.Now(), tableSettings(o, c)), keys: keys, log: newLogAdapter(o.Log), stop: stop,
 		changed: make(chan struct{}, 1), outboxReady: make(chan struct{}, 1), alerted: make(chan struct{}, 1),
-		published: make(chan struct{}), departing: make(chan struct{}, 1),
+		search: make(chan struct{}, 1), published: make(chan struct{}), departing: make(chan struct{}, 1),
 	}
 	if err := m.open(c); err != nil {
 		stop()

@@ -34,6 +34,9 @@ func (m *Members) step(e liveness.Event) liveness.Effects {
 	if effects.Gossip {
 		signal(m.changed)
 	}
+	if effects.Search {
+		signal(m.search)
+	}
 	if effects.Flush {
 		signal(m.outboxReady)
 	}

@@ -56,7 +56,7 @@ func (s *Source) Facts() (standing.Facts, error) {
 		return standing.Facts{}, fmt.Errorf("waiting for %w", err)
 	}
 	world.Members, world.Absent, world.Left = v.Members, v.Absent, v.Left
-	world.Isolated, world.Arrival, world.Returns = v.Isolated, v.Arrival, v.Returns
+	world.Isolated, world.InDoubt, world.Arrival, world.Returns = v.Isolated, v.InDoubt, v.Arrival, v.Returns
 	return standing.Facts{
 		World: world, Answered: v.Answered, NotReady: w.notReady(), APILost: w.apiLost(time.Now()), Proxy: w.proxy.read(),
 		Announced: func(service string) standing.Condition {
