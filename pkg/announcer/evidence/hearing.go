@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -25,13 +26,18 @@ const (
 	// rememberFor is how long a neighbour that is gone counts as heard before. It may reboot.
 	rememberFor = time.Hour
 
+	// believeFor is how long a node goes by another's report of a link that it has never heard. Two
+	// nodes in another LAN would otherwise keep each other's reports alive.
+	believeFor = 30 * time.Second
+
 	// configSpreadsIn is how long other members may still report under the former configuration.
 	configSpreadsIn = 10 * time.Second
 )
 
 // station is a neighbour, or the gateway.
 type station struct {
-	proven  bool // it has answered once
+	heard   bool // it has answered once
+	proven  bool // it is known to be in this LAN, so its silence counts
 	pending bool // the last question has no answer yet
 	asked   time.Time
 	misses  int // in a row
@@ -45,12 +51,24 @@ func (s *station) silent() bool  { return s.proven && s.misses >= silentAfter }
 func (s *station) count(answered bool) {
 	switch {
 	case answered:
-		*s = station{proven: true, asked: s.asked}
+		*s = station{heard: true, proven: true, asked: s.asked}
 	case s.pending && s.proven:
 		s.misses++
 		s.against++
 	}
 	s.pending = false
+}
+
+// believe takes in whether other members have heard a station on this link before they missed it.
+// One of them has waited long enough then, so this node only has to confirm the silence.
+func (s *station) believe(missed bool, patience int) {
+	switch {
+	case s.heard || missed == s.proven:
+	case missed:
+		*s = station{proven: true, against: patience - silentAfter}
+	default:
+		*s = station{asked: s.asked}
+	}
 }
 
 // ask tells whether a question is due, and notes it.
@@ -71,6 +89,8 @@ type Hearing struct {
 	stations map[string]*station // by MAC
 	gateway  station
 
+	missed    map[string]time.Time // since when a member misses a neighbour, by MAC
+	troubled  bool                 // a neighbour is silent
 	misses    []string
 	own       ownLink
 	noStandIn bool
@@ -81,7 +101,9 @@ type Hearing struct {
 
 // NewHearing returns the Hearing of a link that was never asked on. It may be known as unheard.
 func NewHearing(lan LAN, unheard bool) *Hearing {
-	return &Hearing{stations: map[string]*station{}, own: newOwnLink(unheard), config: lan.Config, noStandIn: lan.NoStandIn}
+	return &Hearing{
+		stations: map[string]*station{}, missed: map[string]time.Time{}, own: newOwnLink(unheard), config: lan.Config, noStandIn: lan.NoStandIn,
+	}
 }
 
 // Questions are those of one round, or the ones among them that were answered.
@@ -105,10 +127,11 @@ func (h *Hearing) Step(now time.Time, lan LAN, answered Questions) Questions {
 		}
 	}
 	majority := answering+1 > silent
+	h.troubled = silent > 0
 	h.accuse(lan, majority && !h.gateway.silent())
 	h.own.step(now, linkFacts{accused: lan.Accused, works: h.gateway.answers() || majority && answering > 0})
 	h.followStandIns(now, lan)
-	return h.questions(now, lan, asked, silent > 0)
+	return h.questions(now, lan, asked)
 }
 
 // follow keeps a station for each neighbour, and returns those that can answer. One that
@@ -118,8 +141,11 @@ func (h *Hearing) follow(now time.Time, lan LAN) (asked []string) {
 		if h.stations[n.MAC] == nil {
 			h.stations[n.MAC] = &station{}
 		}
-		s := h.stations[n.MAC]
-		s.proven = s.proven || n.Unheard // others heard it before this process started
+		if h.missed[n.MAC] = cmp.Or(h.missed[n.MAC], now); !n.Missed {
+			delete(h.missed, n.MAC)
+		}
+		reported := n.Unheard || n.Missed && now.Sub(h.missed[n.MAC]) < believeFor
+		h.stations[n.MAC].believe(reported && !h.hearsNode(lan, n.Node), lan.Patience)
 		if !n.Idle {
 			asked = append(asked, n.MAC)
 		}
@@ -127,13 +153,22 @@ func (h *Hearing) follow(now time.Time, lan LAN) (asked []string) {
 	for mac, s := range h.stations {
 		listed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool { return n.MAC == mac })
 		if !slices.Contains(asked, mac) && (!listed || s.against < lan.Patience) {
-			*s = station{proven: s.proven, asked: s.asked}
+			*s = station{heard: s.heard, proven: s.proven, asked: s.asked}
 		}
 	}
+	maps.DeleteFunc(h.missed, func(mac string, _ time.Time) bool { return h.stations[mac] == nil })
 	maps.DeleteFunc(h.stations, func(mac string, s *station) bool {
 		return !slices.Contains(asked, mac) && now.Sub(s.asked) > rememberFor && s.against == 0
 	})
 	return asked
+}
+
+// hearsNode tells whether any link of a node has answered on this one.
+func (h *Hearing) hearsNode(lan LAN, node string) bool {
+	return slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool {
+		s := h.stations[n.MAC]
+		return n.Node == node && s != nil && s.heard
+	})
 }
 
 // accuse lists the neighbours that have been silent for long, while this node's link was sound.
@@ -159,7 +194,7 @@ func (h *Hearing) followStandIns(now time.Time, lan LAN) {
 	h.noStandIn = h.noStandIn || lan.NoStandIn && now.Sub(h.configured) >= configSpreadsIn
 }
 
-func (h *Hearing) questions(now time.Time, lan LAN, asked []string, troubled bool) Questions {
+func (h *Hearing) questions(now time.Time, lan LAN, asked []string) Questions {
 	undecided := func(s *station, after int) bool {
 		return s.misses >= after && (s.misses < calmAfter || s.against > 0 && s.against < lan.Patience)
 	}
@@ -172,7 +207,7 @@ func (h *Hearing) questions(now time.Time, lan LAN, asked []string, troubled boo
 		}
 	}
 	every := gatewayEvery
-	if troubled || lan.Incomplete || lan.Accused || h.own.unheard() || h.gateway.silent() {
+	if h.troubled || lan.Incomplete || lan.Accused || h.own.unheard() || h.gateway.silent() {
 		every = askEvery
 	}
 	q.Gateway = len(asked) > 0 && h.gateway.ask(now, alert || h.gateway.misses > 0 && !h.gateway.silent(), every)
@@ -187,5 +222,7 @@ func (h *Hearing) StandInUnheard() { h.noStandIn = true }
 
 // Findings returns what to tell the other members.
 func (h *Hearing) Findings() plan.Findings {
-	return plan.Findings{Misses: h.misses, Unheard: h.own.unheard(), NoStandIn: h.noStandIn, NoGateway: h.gateway.silent()}
+	return plan.Findings{
+		Misses: h.misses, Unheard: h.own.unheard(), NoStandIn: h.noStandIn, NoGateway: h.gateway.silent(), NoNeighbour: h.troubled,
+	}
 }

@@ -80,3 +80,20 @@ func TestHearingNeverAccusesANeighbourThatNeverAnswered(t *testing.T) {
 		t.Errorf("it accuses %v", l.Findings().Misses)
 	}
 }
+
+// This process has just started, and another member misses d. On links without addresses, d may
+// be the link of a node in another LAN.
+func TestHearingBelievesThatOthersHaveHeardALink(t *testing.T) {
+	for node, want := range map[string]string{"unheard": "d", "heard": ""} {
+		l := newListener("")
+		l.lan.Neighbours[0].Node = "heard"
+		l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{Node: node, MAC: "d", Missed: true})
+		l.run(2*time.Second, "a b c")
+		if got := strings.Join(l.Findings().Misses, " "); got != want {
+			t.Errorf("with a link of the %s node it accuses %q, want %q", node, got, want)
+		}
+		if l.run(believeFor, "a b c"); len(l.Findings().Misses) > 0 {
+			t.Errorf("with a link of the %s node it goes on accusing %q", node, l.Findings().Misses)
+		}
+	}
+}

@@ -171,6 +171,8 @@ func (a *Audit) Due(now time.Time) bool { return !now.Before(a.due) }
 // that is because the network drops the answers of stand-ins.
 func (a *Audit) Note(now time.Time, heard bool, reply Reply) (ends, dropped bool) {
 	switch {
+	case heard && reply == Denies: // another node has answered, such as an owner that is about to stop
+		a.silences, a.denials, a.due = 0, 0, now.Add(signEvery)
 	case heard:
 		a.silences, a.denials, a.due = 0, 0, now.Add(auditEvery)
 	case reply == Confirms:

@@ -19,9 +19,11 @@ const (
 
 // Neighbour is a link of another member.
 type Neighbour struct {
+	Node    string
 	MAC     string
 	Idle    bool // its announcer is away, starts or ends, so it answers nothing
 	Unheard bool // it says so itself
+	Missed  bool // a member misses it
 }
 
 // LAN is what the members say of the network of one of this node's links.
@@ -34,6 +36,8 @@ type LAN struct {
 	// the LAN are missed so.
 	Accused bool
 
+	TellUnplugged []string // the MACs to which this node is to send its UnpluggedNote
+
 	Incomplete bool // an expected announcer is missing, so this node may be behind a cut
 
 	NoStandIn bool   // a member with the same configuration says so
@@ -44,6 +48,7 @@ type LAN struct {
 // Survey returns the LAN of a link of s.Node.
 func Survey(s plan.Snapshot, own plan.Link) LAN {
 	lan := LAN{Config: s.Config.Hash, Patience: patience(s.Config.Membership.Detection), Incomplete: len(s.Missing()) > 0}
+	lan.TellUnplugged = toTellUnplugged(s, own)
 	type place struct {
 		Neighbour
 		distance uint32
@@ -65,7 +70,7 @@ func Survey(s plan.Snapshot, own plan.Link) LAN {
 			if !l.Up {
 				continue
 			}
-			ring = append(ring, place{Neighbour{l.MAC, m.Away || m.Passive || m.Stopped, l.Unheard}, hash(m.Name) - hash(s.Node)})
+			ring = append(ring, place{Neighbour{Node: m.Name, MAC: l.MAC, Idle: m.Away || m.Passive || m.Stopped, Unheard: l.Unheard}, hash(m.Name) - hash(s.Node)})
 			for _, mac := range l.Misses {
 				if !m.Away {
 					missedBy[mac]++
@@ -83,6 +88,7 @@ func Survey(s plan.Snapshot, own plan.Link) LAN {
 	lan.Accused = missedBy[own.MAC] >= accusers && 2*missed < members
 	slices.SortStableFunc(ring, func(a, b place) int { return cmp.Compare(a.distance, b.distance) })
 	for _, p := range ring[:min(len(ring), neighbours)] {
+		p.Missed = missedBy[p.MAC] > 0
 		lan.Neighbours = append(lan.Neighbours, p.Neighbour)
 	}
 	return lan

@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// accusedFor lets an accusation that was on its way when the link healed pass.
-	accusedFor = time.Second
+	accusedFor = 2 * Round
 
 	// recoverAfter is how long an unheard link must work again, so that it cannot flap.
 	recoverAfter = 30 * time.Second

@@ -20,6 +20,7 @@ type link struct {
 	links.Link
 	lan      evidence.LAN
 	hearing  *evidence.Hearing
+	others   evidence.Unplugged // the nodes that say on this link that they are unplugged
 	findings plan.Findings
 	looked   time.Time
 
@@ -38,7 +39,7 @@ func (r *rounds) followLinks(used []plan.Link) {
 		l, lan := before[u.Index], evidence.Survey(r.decision.Snapshot, u)
 		if l == nil {
 			hearing := cmp.Or(r.unplugged[u.Index], evidence.NewHearing(lan, u.Unheard))
-			l = &link{Link: links.Link{Link: u}, hearing: hearing, findings: u.Findings}
+			l = &link{Link: links.Link{Link: u}, hearing: hearing, others: evidence.Unplugged{}, findings: u.Findings}
 		}
 		delete(before, u.Index)
 		l.lan, r.links[u.Index] = lan, l
@@ -61,7 +62,11 @@ func (r *rounds) step(now time.Time, l *link) {
 	if l.wire == nil || l.wire.broken.Load() {
 		return
 	}
-	q := l.hearing.Step(now, l.lan, l.answered())
+	answered, unplugged := l.answered()
+	for _, mac := range l.lan.TellUnplugged {
+		l.wire.hello(mac, evidence.UnpluggedNote(r.decision.Node))
+	}
+	q := l.hearing.Step(now, l.lan, answered)
 	for _, mac := range q.Neighbours {
 		l.wire.hello(mac, note{})
 	}
@@ -70,20 +75,24 @@ func (r *rounds) step(now time.Time, l *link) {
 		l.gatewayMAC = "" // without an answer it may have changed
 	}
 	next := l.hearing.Findings()
-	next.DropsIPv4 = l.findings.DropsIPv4
+	next.DropsIPv4, next.Unplugged = l.findings.DropsIPv4, l.others.Step(now, r.decision.Nodes, unplugged)
 	r.report(l, next)
 }
 
-func (l *link) answered() evidence.Questions {
-	var q evidence.Questions
+// answered returns who has answered since the last round, and who says that it is unplugged.
+func (l *link) answered() (q evidence.Questions, unplugged map[note]string) {
+	unplugged = map[note]string{}
 	for range len(l.answers) {
-		if a := <-l.answers; a.address.IsValid() {
+		a := <-l.answers
+		if a.address.IsValid() {
 			q.Gateway, l.gatewayMAC = true, a.mac
-		} else {
-			q.Neighbours = append(q.Neighbours, a.mac)
+			continue
+		}
+		if q.Neighbours = append(q.Neighbours, a.mac); evidence.SaysUnplugged(a.note) {
+			unplugged[a.note] = a.mac
 		}
 	}
-	return q
+	return q, unplugged
 }
 
 // look follows how the host has set a link up.
@@ -154,6 +163,8 @@ func (r *rounds) report(l *link, next plan.Findings) {
 		r.o.Log.Info("other nodes hear this one again", "link", l.Name)
 	case next.NoStandIn && !was.NoStandIn:
 		r.o.Log.Warn("the network drops the answers of stand-ins, so they are off until the configuration changes", "link", l.Name)
+	case len(next.Unplugged) > len(was.Unplugged):
+		r.o.Log.Warn("these nodes report that their management link has no carrier", "link", l.Name, "nodes", slices.Sorted(maps.Keys(next.Unplugged)))
 	case len(next.Misses) > len(was.Misses):
 		r.o.Log.Warn("no ARP reply from these nodes on this link", "link", l.Name, "macs", next.Misses)
 	}

@@ -178,16 +178,18 @@ func (w *wire) listenTo(ctx context.Context, s evidence.StandIn) (heard bool, re
 		w.ask(s.MAC, s.Address)
 	}
 	w.hello(s.MAC, confirmation.note)
-	for {
+	for askedAll := false; ; {
 		switch a, ok := nextAnswer(ctx, answers); {
 		case !ok:
 			return false, reply
 		case a == confirmation:
 			reply = evidence.Confirms
+		case a != denial && askedAll:
+			return true, evidence.Denies // the answer may be another node's
 		case a != denial:
 			return true, reply
 		case reply == evidence.NoReply: // the reply to another hello looks the same
-			reply = evidence.Denies
+			reply, askedAll = evidence.Denies, true
 			w.ask("", s.Address)
 		}
 	}

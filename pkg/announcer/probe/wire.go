@@ -30,7 +30,8 @@ const (
 )
 
 // note is what a hello says beyond that its sender is there. In a question it names an
-// address. The reply repeats it if the announcer stands in for that address.
+// address. The reply repeats it if the announcer stands in for that address. A hello with an
+// evidence.UnpluggedNote also counts as a reply.
 type note = [6]byte
 
 func noteOf(address netip.Addr) note {
@@ -139,6 +140,9 @@ func (w *wire) take(frame []byte) {
 	case isHello && h.Reply:
 		w.deliver(answer{mac: h.From.String(), note: h.Note})
 	case isHello:
+		if evidence.SaysUnplugged(h.Note) {
+			w.deliver(answer{mac: h.From.String(), note: h.Note})
+		}
 		if !w.standsIn(h.Note) {
 			h.Note = note{}
 		}
