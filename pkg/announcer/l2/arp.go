@@ -109,7 +109,7 @@ func (arpProtocol) judge(t *table, frame, buf []byte) verdict {
 	c := t.claims[p.targetIP]
 	if p.operation == arpRequest && p.senderIP != p.targetIP && c.answers() && (!p.senderIP.IsUnspecified() || c.answersProbes()) {
 		v.cause = accepted
-		v.reply = sentFrom(t.mac, p.answer(c.target(t.mac)).appendTo(buf[:0]))
+		v.reply = sentFrom(t.mac, p.answer(c.replyMAC(t.mac)).appendTo(buf[:0]))
 	}
 	return v
 }

@@ -3,6 +3,7 @@ package l2
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,8 +17,8 @@ const (
 	handOverTime     = 2 * time.Second
 	handOverPerClaim = time.Second / framesPerSecond
 
-	// pendingProbeEvery is how often a former owner probes for a successor that is overdue.
-	pendingProbeEvery = time.Second
+	// winnerProbeEvery is how often a former owner probes for a successor, once it has begun to.
+	winnerProbeEvery = time.Second
 )
 
 // claim is one address on one link. Its phases are in phase.go. The loop owns
@@ -26,6 +27,7 @@ type claim struct {
 	address netip.Addr
 	state   atomic.Uint32                     // a phase
 	owner   atomic.Pointer[mac]               // that this node stands in for; nil: it is the owner
+	former  atomic.Pointer[mac]               // see replyMAC; nil unless it is probing
 	members atomic.Pointer[map[string]string] // want.Peers, for the readers while the claim yields
 	missed  atomic.Bool                       // a reader could not queue another station's answer
 
@@ -35,6 +37,7 @@ type claim struct {
 	sequence   sequence
 	next       int  // the index of the next frame in sequence
 	unprobed   bool // no probe came before these rounds, so one follows them
+	lookouts   int  // probes that have gone before the next frame: see lookOut
 	queueEntry queueEntry
 
 	doubt     doubt // while the claim is withheld
@@ -44,6 +47,9 @@ type claim struct {
 	taken   time.Time // when the claim last began to announce
 	spoke   time.Time // when it last sent an announcement
 	yieldBy time.Time // when a hand-over ends although no winner was heard
+	askAt   time.Time // when it probes for the winner; zero: it does not
+	asked   bool      // it has during this hand-over
+	doubted bool      // it was in doubt when the hand-over began
 }
 
 // newClaim returns a pending claim.
@@ -61,8 +67,11 @@ func newClaim(l *link, address netip.Addr, a plan.Announcement) *claim {
 // is nil for the link's own.
 func (c *claim) start(now time.Time, owner *mac) {
 	c.doubt.first = c.want.First
-	if !c.mustProbe() {
+	switch {
+	case !c.mustProbe():
 		c.owner.Store(owner) // before a reader may answer
+	case c.answers():
+		c.former.Store(new(c.replyMAC(c.link.mac)))
 	}
 	c.step(now, started)
 	c.owner.Store(owner)
@@ -79,6 +88,9 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	}
 	if from.Returns != to.Returns {
 		c.endDispute()
+	}
+	if c.doubt.dissent && c.in(deferred, reprobing) && !slices.Contains(to.Dissenters, c.doubt.holder.node) {
+		c.doubt.gaveWay = false
 	}
 	switch owner, handingOver := c.wantedOwner(), c.in(yielding, released); {
 	case !sameMAC(owner, c.owner.Load()), handingOver && to.Known:
@@ -98,6 +110,9 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 
 // follow takes over an announcement that names another owner.
 func (c *claim) follow(to plan.Announcement) {
+	if c.in(announcing) {
+		c.doubted = c.want.Ask
+	}
 	c.want = to
 	c.members.Store(&to.Peers)
 }
@@ -106,27 +121,35 @@ func (c *claim) follow(to plan.Announcement) {
 // once if the winner's announcement was faster than the gossip. An announcement from
 // before our own last one does not count: it may be the former owner's.
 func (c *claim) yield(now, by time.Time) {
-	c.yieldBy = by
+	c.yieldBy, c.askAt, c.asked = by, time.Time{}, false
 	c.step(now, lost)
 	switch heard := c.dispute.heard; {
-	case heard.After(later(c.taken, c.spoke)) && now.Sub(heard) < handOverTime:
+	case heard.After(later(c.taken, c.spoke)) && now.Sub(heard) < handOverTime && !c.doubted:
 		c.step(now, winnerHeard)
 	case heard.Sub(c.taken) > gossipDelay:
 		// The winner may have given way, and then comes back with its next probe. If it
 		// has not, it answers this one.
-		c.yieldBy = by.Add(reprobeAfter)
-		c.link.sendUnscheduled(now, c, probe)
+		c.yieldBy, c.askAt = by.Add(reprobeAfter), now
+	}
+	if c.doubted { // the winner may have had the address all along
+		c.askAt = now.Add(reprobeNodeAfter)
 	}
 }
 
 // handingOver reports whether the claim still has to answer for its successor. One that
 // is overdue gets a probe, because its announcements may have been lost.
 func (c *claim) handingOver(now time.Time) bool {
-	if c.in(yielding) && !now.Before(c.yieldBy) && c.want.Successor == plan.Pending {
-		c.yieldBy = now.Add(pendingProbeEvery)
+	if !c.in(yielding) {
+		return false
+	}
+	if !now.Before(c.yieldBy) && c.want.Successor == plan.Pending {
+		c.yieldBy, c.askAt = now.Add(winnerProbeEvery), now
+	}
+	if now.Before(c.yieldBy) && !c.askAt.IsZero() && !now.Before(c.askAt) {
+		c.askAt, c.asked = now.Add(winnerProbeEvery), true
 		c.link.sendUnscheduled(now, c, probe)
 	}
-	return c.in(yielding) && now.Before(c.yieldBy)
+	return now.Before(c.yieldBy)
 }
 
 // take records that the claim announces from now on.
@@ -164,7 +187,7 @@ func (c *claim) stopSending(time.Time) {
 // burst announces the address from the first round on.
 func (c *claim) burst(now time.Time) {
 	if c.in(announcing) {
-		c.next, c.unprobed = firstRound, true
+		c.next, c.unprobed, c.lookouts = firstRound, true, 0
 		c.schedule(now)
 	}
 }
@@ -183,6 +206,7 @@ func (c *claim) refreshing() bool { return c.in(announcing) && c.next == c.seque
 
 // sent schedules the next frame after one went out at now.
 func (c *claim) sent(now time.Time) {
+	c.lookouts = 0
 	if c.withheld() {
 		c.probeSent(now)
 		return

@@ -54,25 +54,29 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 		return
 	}
 	by := holder{mac: g.by, node: s.node(now, c, g.by)}
-	if by.node != "" {
-		c.step(now, winnerHeard) // it answers a probe, or the reader did not know its MAC
+	if by.node != "" && (g.announced || c.asked) {
+		c.step(now, winnerHeard) // it answers a probe of this hand-over, or the reader did not know its MAC
 	}
 	if g.announced && by.node != "" {
-		if c.contend(now, s.precedence(c, by.node)) {
+		if c.contend(now, by.node, s.precedence(c, by.node)) {
 			c.step(now, disputeLost)
 			return
 		}
 		c.repeat(now)
 	}
-	if c.want.Yield {
+	if c.want.Yield || !g.announced && slices.Contains(c.want.Unplugged, by.node) {
 		return
 	}
+	if !c.kernelAnswers(by) {
+		c.holdBack(now)
+	}
 	if !g.announced && c.isRival(by) {
-		c.meetRival(now, by, s.precedence(c, by.node))
+		c.meetRival(now, s.precedence(c, by.node))
 		return
 	}
 	if c.in(checking...) && c.defersTo(by) {
 		s.deferTo(now, c, by)
+		c.redirect(now, by)
 	}
 	if c.detects() && (by.node == "" || c.in(announcing)) {
 		s.recordConflict(now, c, by, g.announced)
@@ -126,9 +130,10 @@ func (s *Speaker) recordConflict(now time.Time, c *claim, by holder, announced b
 	}
 }
 
-// defend announces an address that is disputed, once in a while.
+// defend announces an address that is disputed, once in a while. A node in doubt does not: it
+// may have met the owner of the other side, whose MAC it need not know.
 func (s *Speaker) defend(now time.Time, c *claim) {
-	if c.in(announcing) && now.Sub(c.dispute.defended) >= defendInterval && c.link.sendUnscheduled(now, c, request) {
+	if c.in(announcing) && !patrolled(&c.want) && now.Sub(c.dispute.defended) >= defendInterval && c.link.sendUnscheduled(now, c, request) {
 		c.dispute.defended = now
 	}
 }

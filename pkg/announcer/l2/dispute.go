@@ -2,6 +2,7 @@ package l2
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
@@ -11,13 +12,17 @@ import (
 // not. They hear each other on the wire, and one gives way. Neither knows the
 // other's view, so each waits a different time. They give way in this order:
 //
-//  1. a stand-in, or a node that sees too few members and ranks second;
-//  2. an isolated node;
-//  3. a node that sees too few members and ranks first;
-//  4. a node that sees enough members and ranks second.
+//  1. a stand-in, or a node that misses members (see patrol.go for two of those);
+//  2. a node in doubt that does not patrol, as with the control plane's address: first if it
+//     ranks second, then if it is isolated, and else once its own announcement is answered;
+//  3. a node that sees enough members and ranks second.
 //
 // The home of the address ranks first, and otherwise the hash decides. Two nodes may
 // each take themselves for the home, so a home that is second by the hash gives way last.
+//
+// Two nodes that do gossip announce one address if one of them has missed a change in the API
+// server. Then the one that had the address gives way: the other has most likely acted on news.
+// If the other turns out to be the one without an API server, the first takes the address back.
 
 const (
 	// gossipDelay is how long another node may announce on outdated gossip: it
@@ -35,12 +40,13 @@ type dispute struct {
 	heard    time.Time // when it last did
 	repeated time.Time // when the reply to it was sent, or is due
 	defended time.Time // when this node last announced because of a conflict
+	probed   bool      // the patrol's last probe has had no answer yet
 	answers  int       // of rivals to the patrol's probes, since the claim was taken
 }
 
 // contend records that another member has announced the address, and reports
 // whether this node must give way.
-func (c *claim) contend(now time.Time, p precedence) (givesWay bool) {
+func (c *claim) contend(now time.Time, node string, p precedence) (givesWay bool) {
 	d, ahead := &c.dispute, p != behind
 	if now.Sub(d.heard) > disputeEnds {
 		d.since = now
@@ -49,7 +55,9 @@ func (c *claim) contend(now time.Time, p precedence) (givesWay bool) {
 	switch {
 	case !c.in(announcing) || now.Sub(c.taken) < gossipDelay:
 		return false
-	case c.standsIn(), c.want.Ask && !ahead:
+	case c.standsIn(), patrolled(&c.want): // a rival that misses members would have probed, and kept silent
+		return true
+	case c.want.Ask && !ahead, c.want.Isolated && !c.want.Ask:
 		return true
 	case c.want.Ask && c.want.Isolated && now.Sub(c.taken) > 2*gossipDelay: // if both gave way and came back, the rank decides
 		return true
@@ -57,6 +65,10 @@ func (c *claim) contend(now time.Time, p precedence) (givesWay bool) {
 		return c.spoke.After(d.since) && now.Sub(c.spoke) >= gossipDelay
 	}
 	lasted := now.Sub(d.since)
+	if slices.Contains(c.want.Dissenters, node) && lasted >= gossipDelay && d.since.Sub(c.taken) > handOverTime {
+		c.doubt.dissent = true
+		return true
+	}
 	return p == behind && lasted >= defendInterval || p == aheadAsHome && lasted >= 3*defendInterval
 }
 

@@ -264,7 +264,7 @@ func TestLoserAnswersWhileItsSuccessorIsPending(t *testing.T) {
 		"by gossip": func(b *bench, a plan.Announcement) {
 			a.Successor = plan.TakenOver
 			b.set(a)
-			b.after(pendingProbeEvery)
+			b.after(winnerProbeEvery)
 		},
 	} {
 		inBubble(t, func(b *bench) {

@@ -122,14 +122,19 @@ func (l *link) again(now time.Time) {
 // advance sends the next frame of a claim. A frame that cannot be sent is sent later.
 func (l *link) advance(now time.Time, c *claim) {
 	l.taken = c.timerFired(now) || l.taken
-	if err := l.send(c, c.sequence[c.next].kind); err != nil {
+	waits, err := c.lookOut(now)
+	if !waits {
+		err = l.send(c, c.sequence[c.next].kind)
+	}
+	if err != nil {
 		l.errors++
 		l.pause = min(max(2*l.pause, firstSendPause), lastSendPause)
 		l.sendAt = now.Add(l.pause)
 		return
 	}
-	l.pause = 0
-	c.sent(now)
+	if l.pause = 0; !waits {
+		c.sent(now)
+	}
 }
 
 // send sends one frame about a claim.
@@ -180,7 +185,7 @@ func (l *link) yield(now time.Time, claims []*claim) {
 func (l *link) handedOver(now time.Time) (ended []*claim, wake time.Time) {
 	for c := range l.yielding {
 		if c.handingOver(now) {
-			wake = earliest(wake, c.yieldBy)
+			wake = earliest(wake, earliest(c.yieldBy, c.askAt))
 			continue
 		}
 		delete(l.yielding, c)

@@ -14,6 +14,7 @@ func (s *Speaker) run() {
 	defer close(s.done)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var due time.Time
 	for {
 		select {
 		case <-s.quit:
@@ -30,8 +31,13 @@ func (s *Speaker) run() {
 		}
 		timer.Stop()
 		s.drainForeignClaims()
-		if wake := s.turn(time.Now()); !wake.IsZero() {
-			timer.Reset(time.Until(wake))
+		if now := time.Now(); !due.IsZero() && now.Sub(due) > stalledAfter {
+			for _, l := range s.links {
+				l.wake(now)
+			}
+		}
+		if due = s.turn(time.Now()); !due.IsZero() {
+			timer.Reset(time.Until(due))
 		}
 	}
 }

@@ -234,7 +234,7 @@ func (ndpProtocol) judge(t *table, frame, buf []byte) verdict {
 	case !c.answers() || p.sourceIP.IsUnspecified() && !c.answersProbes():
 		return verdict{cause: NotClaimed}
 	}
-	a := p.answer(c.target(t.mac))
+	a := p.answer(c.replyMAC(t.mac))
 	return verdict{reply: sentFrom(t.mac, a.appendTo(buf[:0]))}
 }
 

@@ -13,12 +13,15 @@ import (
 
 const (
 	// patrolEvery is how often each address is probed, if patrolGap between two probes allows.
-	patrolEvery = 500 * time.Millisecond
+	patrolEvery = time.Second / 3
 	patrolGap   = 10 * time.Millisecond
 
 	// rivalAnswers is how many probes a rival must answer before a node that ranks first
-	// gives way. A rival that patrols too has given way by then.
-	rivalAnswers = 3
+	// gives way. Any other node needs half as many, so a rival that patrols too is silent by then.
+	rivalAnswers = 4
+
+	// redirectAfter is how long gossip gets to reach a rival. Members look for each other once a second.
+	redirectAfter = time.Second
 )
 
 // patrol probes for the addresses of one link in turn.
@@ -47,7 +50,7 @@ func (p *patrol) step(now time.Time, l *link) time.Time {
 	}
 	if len(p.left) > 0 {
 		if c := p.left[0]; c.in(announcing) && patrolled(&c.want) && now.Sub(c.taken) >= gossipDelay {
-			l.sendUnscheduled(now, c, probe)
+			c.dispute.probed = l.sendUnscheduled(now, c, probe)
 		}
 		p.left = p.left[1:]
 	}
@@ -56,22 +59,43 @@ func (p *patrol) step(now time.Time, l *link) time.Time {
 }
 
 // isRival reports whether a station that answers for a patrolled address is an announcer
-// that gossip does not reach. A kernel that is known to answer by mistake is none.
+// that gossip does not reach.
 func (c *claim) isRival(by holder) bool {
-	if known := c.claimants[by.mac]; known != nil && known.cause == KernelAnswers && !known.since.IsZero() {
-		return false
-	}
-	return c.in(announcing) && patrolled(&c.want) && by.node != "" && !slices.Contains(c.want.Members, by.node)
+	return c.in(announcing) && patrolled(&c.want) && by.node != "" && !slices.Contains(c.want.Members, by.node) && !c.kernelAnswers(by)
 }
 
-// meetRival gives way if it is time. The rival has heard only probes, so this node tells
-// its own clients of the rival's MAC.
-func (c *claim) meetRival(now time.Time, by holder, p precedence) {
-	if c.dispute.answers++; p != behind && !c.standsIn() && c.dispute.answers < rivalAnswers {
+// kernelAnswers reports whether a station is a member's kernel that is known to answer by mistake.
+func (c *claim) kernelAnswers(by holder) bool {
+	known := c.claimants[by.mac]
+	return known != nil && known.cause == KernelAnswers && !known.since.IsZero()
+}
+
+// meetRival gives way if it is time. It counts one answer to each probe: a process that wakes
+// from a stall answers all that have queued up, and is about to give way itself.
+func (c *claim) meetRival(now time.Time, p precedence) {
+	if !c.dispute.probed {
+		return
+	}
+	enough := rivalAnswers
+	if p == behind || c.standsIn() {
+		enough /= 2
+	}
+	c.dispute.probed = false
+	if c.dispute.answers++; c.dispute.answers < enough {
 		return
 	}
 	c.step(now, disputeLost)
-	if err := c.link.sendAs(by.mac, c, request); err != nil {
+	c.doubt.redirects = true
+}
+
+// redirect tells the clients of a claim that gave way of the rival's MAC: the rival has heard only
+// probes. It first leaves gossip the time to reach the rival, and to decide otherwise.
+func (c *claim) redirect(now time.Time, to holder) {
+	if !c.doubt.redirects || now.Sub(c.doubt.since) < redirectAfter || slices.Contains(c.want.Members, to.node) {
+		return
+	}
+	c.doubt.redirects = false
+	if err := c.link.sendAs(to.mac, c, request); err != nil {
 		c.link.errors++
 	}
 }

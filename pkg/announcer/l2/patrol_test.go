@@ -56,6 +56,7 @@ func TestOwnersFindEachOtherAfterAHeal(t *testing.T) {
 	}
 }
 
+// Gossip gets a second to settle the matter. Until then clients keep the MAC that they have.
 func TestOwnerThatGivesWayToARivalRedirectsItsClients(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
@@ -63,10 +64,44 @@ func TestOwnerThatGivesWayToARivalRedirectsItsClients(t *testing.T) {
 		b.set(a)
 		b.after(10 * time.Second)
 		b.net.take(1)
-		b.net.deliver(1, arpPacket{dst: ourMAC, src: winnerMAC, operation: arpReply, senderMAC: winnerMAC, senderIP: vip, targetMAC: ourMAC, targetIP: clientIP}.appendTo(nil))
-		synctest.Wait()
-		if p := mustARP(t, b.net.take(1)[0].frame); p.senderMAC != winnerMAC || p.senderIP != vip || p.src != ourMAC || p.dst != broadcast {
-			t.Errorf("sent %+v, want an announcement of the rival's MAC", p)
+		if early := b.rivalAnswers(1400 * time.Millisecond); len(early) > 0 {
+			t.Errorf("announced %+v before gossip had its time", early)
+		}
+		sent := b.rivalAnswers(time.Second)
+		if len(sent) != 1 || sent[0].senderMAC != winnerMAC || sent[0].senderIP != vip || sent[0].src != ourMAC || sent[0].dst != broadcast {
+			t.Errorf("sent %+v, want one announcement of the rival's MAC", sent)
+		}
+	})
+}
+
+// rivalAnswers lets another station answer each probe for a time. It returns the other frames.
+func (b *bench) rivalAnswers(d time.Duration) (others []arpPacket) {
+	for end := time.Now().Add(d); time.Now().Before(end); b.after(time.Millisecond) {
+		for _, sent := range b.net.take(1) {
+			if p, _ := parseARP(sent.frame); !p.senderIP.IsUnspecified() {
+				others = append(others, p)
+				continue
+			}
+			b.net.deliver(1, arpPacket{dst: ourMAC, src: winnerMAC, operation: arpReply, senderMAC: winnerMAC, senderIP: vip, targetMAC: ourMAC, targetIP: clientIP}.appendTo(nil))
+		}
+	}
+	return others
+}
+
+// The partition heals while rounds are still to come. The other side's MAC need not be known.
+func TestMinorityAnnouncesNothingWhileAnotherStationAnswers(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		a := own(vip, eth(1))
+		a.Ask, a.Members = true, []string{"n1"}
+		b.set(a)
+		b.after(400 * time.Millisecond)
+		b.net.take(1)
+		if sent := b.rivalAnswers(6 * time.Second); len(sent) > 0 {
+			t.Errorf("announced %+v", sent)
+		}
+		b.after(2 * time.Second)
+		if !slices.ContainsFunc(b.announced(1), func(s string) bool { return !strings.Contains(s, "probe") }) {
+			t.Error("announced nothing after the other station fell silent")
 		}
 	})
 }

@@ -80,7 +80,9 @@ func (c *claim) step(now time.Time, e event) bool {
 		if t.on != e || !slices.Contains(t.from, from) || t.inDoubt && !c.mustProbe() {
 			continue
 		}
-		c.state.Store(uint32(t.to))
+		if c.state.Store(uint32(t.to)); t.to != probing {
+			c.former.Store(nil)
+		}
 		if t.then != nil {
 			t.then(c, now)
 		}
@@ -110,7 +112,7 @@ func (c *claim) answers() bool {
 		return false
 	}
 	p := c.phase()
-	return p == announcing || p == yielding
+	return p == announcing || p == yielding || p == probing && c.former.Load() != nil
 }
 
 // answersProbes tells a reader whether to reply to a probe. A claim that yields does not, or a

@@ -28,6 +28,9 @@ type doubt struct {
 	first   bool // no node has announced the address before
 	gaveWay bool // the claim lost a dispute, and no member has returned since
 
+	dissent   bool // it gave way to one of want.Dissenters, and does only while the holder is one
+	redirects bool // its clients have yet to learn of the holder: see redirect
+
 	probes int       // sent in this attempt
 	holder holder    // that has answered, in the phases deferred and reprobing
 	since  time.Time // when the probes began, or this holder first answered

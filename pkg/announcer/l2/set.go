@@ -86,7 +86,7 @@ func (s *Speaker) withdraw(now time.Time, targets map[int]*wanted) {
 			for address, c := range r.claims {
 				a, ok := w.claims[address]
 				switch {
-				case !ok || a.Yield && !c.answers() && !c.in(released):
+				case !ok || a.Yield && !c.in(announcing, yielding, released):
 					l.remove(now, c)
 				case a.Yield && c.in(announcing):
 					c.follow(*a)

@@ -21,6 +21,15 @@ func (c *claim) target(own mac) mac {
 	return own
 }
 
+// replyMAC returns the MAC that answers give. A claim that probes before it changes its target goes
+// on giving the former one, because no other node may answer meanwhile.
+func (c *claim) replyMAC(own mac) mac {
+	if former := c.former.Load(); former != nil {
+		return *former
+	}
+	return c.target(own)
+}
+
 // wantedOwner returns the MAC of the owner that the announcement asks this node to
 // stand in for, or nil.
 func (c *claim) wantedOwner() *mac {

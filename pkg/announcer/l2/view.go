@@ -58,7 +58,7 @@ func (l *link) answered() iter.Seq[*claim] {
 	return func(yield func(*claim) bool) {
 		for _, r := range l.responders() {
 			for _, c := range r.claims {
-				if l.HasCarrier() && r.open() && c.answers() && !yield(c) {
+				if l.HasCarrier() && r.open() && c.in(announcing, yielding) && !yield(c) {
 					return
 				}
 			}
