@@ -58,9 +58,12 @@ func (s *step) await() {
 }
 
 // toKnock returns the awaited machines that may still keep their addresses. One whose
-// kubelet has failed is not asked again: its addresses have moved.
+// kubelet has failed is not asked again: its addresses have moved. Nor is any where no stand-in is heard.
 func (s *step) toKnock() []string {
-	if s.World.Config.Membership.StandIn == 0 {
+	dropped := func(m plan.Member) bool {
+		return slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NoStandIn })
+	}
+	if s.World.Config.Membership.StandIn == 0 || slices.ContainsFunc(s.World.Members, dropped) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(s.awaiting.nodes), func(node string) bool { return s.Kubelets != nil && s.Kubelets[node] == nil })
@@ -77,7 +80,7 @@ func (s *step) awaited() (out []plan.Member) {
 }
 
 // resumed tells whether this machine has kept its addresses without an announcer.
-func (s *step) resumed() bool { return s.World.Arrival.Resumed || s.awaiting.resumes }
+func (s *step) resumed() bool { return s.World.Arrival.Resumed && !s.heldInVain || s.awaiting.resumes }
 
 // toAwait returns the Ready, selected Nodes without an announcer that clients may still send
 // to: those that a Service names as an owner, or all if no announcer has spoken for one.

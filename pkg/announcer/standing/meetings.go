@@ -30,7 +30,8 @@ type meetings struct {
 // meet compares the members with those of the last step.
 func (s *step) meet() {
 	m, w := &s.meetings, &s.World
-	inDoubt, returned := m.together.IsZero() || s.had.has(isStranded), s.countReturns()
+	declaredDead := w.Arrival.Deaths > s.before.Snapshot.Arrival.Deaths
+	inDoubt, returned := m.together.IsZero() || s.had.has(isStranded) || declaredDead || w.InDoubt, s.countReturns()
 	m.gossiped, m.departed, m.members = w.Returns, departed(slices.Concat(m.departed, m.members), *w), w.Members
 	m.together = since(m.together, !s.withDeparted().CutOff(), s.now)
 	switch {

@@ -11,7 +11,8 @@ func (s *step) snapshot() plan.Snapshot {
 	out := s.withDeparted()
 	out.Self, out.Members = s.said.Standing, s.withSelf()
 	out.Awaited, out.Arrival.Resumed = s.awaited(), s.resumed()
-	out.Returns = s.meetings.returns
+	out.Unaware = s.unaware()
+	out.Returns, out.InDoubt = s.meetings.returns, out.InDoubt || !s.meetings.repeatAt.IsZero()
 	return out
 }
 
@@ -35,8 +36,11 @@ func (s *step) withSelf() []plan.Member {
 	members = slices.Clone(members)
 	self := &members[i]
 	self.Draining, self.Ending, self.Away = s.said.Draining(), s.said.Phase == Leaving, false
-	if !s.before.Passive {
+	switch {
+	case !s.before.Passive:
 		self.Standing = s.said.Standing
+	case s.heldInVain:
+		self.Passive = true
 	}
 	return members
 }

@@ -74,16 +74,21 @@ type State struct {
 	found findings  // by the last step; said lags behind them during a promotion
 	began time.Time // when the phase did
 
+	stepped    time.Time // when the last step was
+	heldInVain bool      // when it began to take part: see plan.HeldInVain
+
 	settling *settling.State
 	awaiting awaiting
 	meetings meetings
 	api      apiTimes
 	rehoming rehoming
+	offers   offers
 
 	notReady  time.Time // since when the own Node is NotReady; zero: it is not
 	noNetwork time.Time // since when it says that its pod network is down; zero: it does not
 
 	// The last decision.
+	decided  bool // there is one
 	verdicts []plan.Verdict
 	peerings []plan.Peering
 	mayKeep  bool // see plan.MayKeep
@@ -91,7 +96,7 @@ type State struct {
 
 // New returns the state of an announcer that starts with a history. It is Syncing.
 func New(now time.Time, h settling.History) *State {
-	return &State{said: Said{Passive: true}, settling: settling.New(now, h), awaiting: awaiting{newNode: len(h) == 0}}
+	return &State{said: Said{Passive: true}, settling: settling.New(now, h), awaiting: awaiting{newNode: len(h) == 0}, offers: offers{}}
 }
 
 // step is one call of Step or Stop.
@@ -109,11 +114,14 @@ type step struct {
 // Step takes in the facts. It is called only when all of them are known.
 func (s *State) Step(now time.Time, f Facts) Said {
 	st := &step{State: s, Facts: f, now: now, before: s.said, had: s.found}
+	s.stepped = now
 	st.await()
 	st.advance()
 	s.said.Knock = st.toKnock()
 	if s.said.Phase.takesPart() {
-		s.said.Passive = false
+		if s.said.Passive {
+			s.said.Passive, s.heldInVain = false, plan.HeldInVain(f.World)
+		}
 		st.meet()
 		st.rank()
 		s.said.Snapshot, s.said.Try = st.snapshot(), st.toTry()
@@ -125,7 +133,10 @@ func (s *State) Step(now time.Time, f Facts) Said {
 // Note takes in what was decided from the last Snapshot. It reports whether the next step
 // is due at once, because the node can now say that it is Keeping.
 func (s *State) Note(verdicts []plan.Verdict, peerings []plan.Peering) (due bool) {
-	s.verdicts, s.peerings = verdicts, peerings
+	if s.decided {
+		s.offers.note(s.stepped, s.said.Snapshot, s.verdicts, verdicts)
+	}
+	s.verdicts, s.peerings, s.decided = verdicts, peerings, true
 	s.mayKeep = s.found.has(isSettling) && !s.found.has(isKeeping) && plan.MayKeep(s.said.Snapshot, verdicts)
 	return s.mayKeep
 }

@@ -1,0 +1,78 @@
+package standing
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// A member that has lost the API server does not learn of an address that becomes its own. The
+// others see from its gossip that it has not taken the address, and pass it over until it has
+// an API server again.
+
+// takenWithin is how long a member may take to say that it announces a new address of its own.
+const takenWithin = 3 * time.Second
+
+// offer is an address that has become another member's, which has not said so yet.
+type offer struct {
+	node       string
+	since      time.Time
+	passedOver bool
+}
+
+// offers are the open ones, by address.
+type offers map[netip.Addr]offer
+
+// note takes in a decision, and the one before it.
+func (all offers) note(now time.Time, s plan.Snapshot, before, after []plan.Verdict) {
+	owner := func(verdicts []plan.Verdict, a netip.Addr) string {
+		return plan.Outcome{Verdicts: verdicts}.Verdict(a).Owner
+	}
+	dissenters := plan.Dissenters(after, s)
+	maps.DeleteFunc(all, func(address netip.Addr, o offer) bool {
+		return owner(after, address) == "" || !o.passedOver && (!slices.Contains(dissenters, o.node) || owner(after, address) != o.node)
+	})
+	for i := 0; i < len(after) && len(dissenters) > 0; i++ {
+		v := &after[i]
+		if _, open := all[v.Address]; !open && slices.Contains(dissenters, v.Owner) && owner(before, v.Address) != v.Owner {
+			all[v.Address] = offer{node: v.Owner, since: now}
+		}
+	}
+}
+
+// unaware returns plan.Snapshot.Unaware. A node that lacks the API server itself passes nobody over.
+func (s *step) unaware() (nodes map[netip.Addr]string) {
+	blind := map[string]bool{}
+	for i := range s.World.Members {
+		if m := &s.World.Members[i]; m.NoAPI && !m.Away {
+			blind[m.Name] = true
+		}
+	}
+	for address, o := range s.offers {
+		switch {
+		case o.passedOver && !blind[o.node]:
+			delete(s.offers, address)
+		case o.passedOver || blind[o.node] && s.APILost.IsZero() && s.lasted(o.since, takenWithin):
+			if nodes == nil {
+				nodes = map[netip.Addr]string{}
+			}
+			o.passedOver = true
+			s.offers[address], nodes[address] = o, o.node
+		}
+	}
+	return nodes
+}
+
+// Overdue returns when the next member will have had its time to take an address, and zero if
+// none is awaited. A step is due then. It takes the last Note into account, which Said.Next cannot.
+func (s *State) Overdue() (first time.Time) {
+	for _, o := range s.offers {
+		if due := o.since.Add(takenWithin); due.After(s.stepped) && (first.IsZero() || due.Before(first)) {
+			first = due
+		}
+	}
+	return first
+}
