@@ -56,6 +56,7 @@ type State struct {
 	Links  []plan.Link
 	Claims plan.Digest // see plan.Member
 
+	Minority  bool      // see plan.Snapshot
 	Promoting time.Time // see standing.Said
 	Deaths    int       // that it knew of: see plan.Arrival
 
@@ -170,7 +171,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 		if !a.pass(lasting) {
 			wait = retryAfter
 		}
-		for _, next := range append(a.outages.due(), a.said.Next, a.claims.due, a.tracker.due) {
+		for _, next := range append(a.outages.due(), a.said.Next, a.standing.Overdue(), a.claims.due, a.tracker.due) {
 			if next.After(a.last.Started) {
 				wait = min(wait, time.Until(next))
 			}
@@ -197,9 +198,9 @@ func (a *Announcer) pass(ctx context.Context) bool {
 			p.Waiting = a.o.Waiting(p.Snapshot, p.Verdicts)
 		}
 		a.outages.decided(p)
-		want := a.want(p)
-		p.Err = a.set(ctx, want)
+		want := a.outages.apply(p, a.tracker.want(p, a.said))
 		a.claims.step(p, want)
+		p.Err = a.set(ctx, slices.DeleteFunc(want, func(an plan.Announcement) bool { return p.Waiting[an.Address] }))
 		a.due = a.outages.confirm(a.answering) || a.due
 		a.publish(p.Verdicts) // only now may a stand-in fall silent
 		a.route(p.Waiting)
@@ -211,12 +212,6 @@ func (a *Announcer) pass(ctx context.Context) bool {
 	a.log.pass(p)
 	a.o.Observe(p)
 	return p.Err == nil
-}
-
-// want returns what the speakers are to do after a pass.
-func (a *Announcer) want(p Pass) []plan.Announcement {
-	want := a.outages.apply(p, a.tracker.want(p, a.said))
-	return slices.DeleteFunc(want, func(an plan.Announcement) bool { return p.Waiting[an.Address] })
 }
 
 // decide fills in what is in force now, or leaves what was. It reports whether another pass
@@ -255,7 +250,7 @@ func (a *Announcer) publish(verdicts []plan.Verdict) {
 	a.o.Publish(State{
 		Passive: said.Passive, Draining: said.Draining(), Standing: said.Standing, Config: s.Config.Hash, Links: s.Links, Claims: a.claims.told,
 		Established: said.Established(), Restarting: said.Phase == standing.Restarting, Ending: said.Phase == standing.Leaving,
-		Promoting: said.Promoting, Deaths: s.Arrival.Deaths,
+		Minority: s.Minority(), Promoting: said.Promoting, Deaths: s.Arrival.Deaths,
 		EchoAddress: plan.EchoAddress(verdicts), BackupFor: plan.BackupFor(verdicts, s.Node),
 	})
 }

@@ -44,6 +44,7 @@ func TestMinorityAsksTheWireBeforeAnUnplannedTakeover(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.start(t)
 		defer r.finish()
+		r.kickAndWait() // it has asked for what it took at its start
 		wantAsked(t, r, mine, false)
 		r.world.change(missing("n3"))
 		r.kickAndWait()
@@ -54,7 +55,8 @@ func TestMinorityAsksTheWireBeforeAnUnplannedTakeover(t *testing.T) {
 	})
 }
 
-func TestMinorityDoesNotAskWhenAMemberHandsOver(t *testing.T) {
+// The member that hands the address over may itself have left it to a node of the majority.
+func TestMinorityAsksAlsoWhenAMemberHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine, theirs)
 		r.world.change(func(s *plan.Snapshot) {
@@ -71,7 +73,7 @@ func TestMinorityDoesNotAskWhenAMemberHandsOver(t *testing.T) {
 		r.kickAndWait()
 		r.world.change(func(s *plan.Snapshot) { *s = plan.Drain(*s, "n2") })
 		r.kickAndWait()
-		wantAsked(t, r, theirs, false)
+		wantAsked(t, r, theirs, true)
 
 		// Without n2 there is nobody to say whether it is handed over.
 		r.wire.takenOver()
@@ -138,4 +140,19 @@ func TestAnnouncerIsSettlingUntilItMeetsAnExpectedOne(t *testing.T) {
 			t.Errorf("with another founder it says %+v", said)
 		}
 	})
+}
+
+func TestPlannedMoveAsksAnOwnerThatTellsItsClaims(t *testing.T) {
+	for claims, want := range map[plan.Digest]bool{0: false, plan.DigestOf(nil): true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, mine, theirs)
+			r.world.change(func(s *plan.Snapshot) { s.Members[1].Claims, s.Members[2].Settling = claims, true })
+			r.start(t)
+			defer r.finish()
+			time.Sleep(time.Minute)
+			r.world.change(func(s *plan.Snapshot) { *s = plan.Drain(*s, "n2") })
+			r.kickAndWait()
+			wantAsked(t, r, theirs, want)
+		})
+	}
 }

@@ -41,6 +41,7 @@ type linkOutage struct {
 	owners map[netip.Addr]string // before the outage
 	back   time.Time             // since when the link has its carrier; zero: it has none
 	whole  time.Time             // since when all former owners are back; zero: they are not
+	taken  map[netip.Addr]bool   // as the owner since then, so there is nothing left to wait for
 	probed []netip.Addr          // what the last pass has claimed for the link while reclaiming
 }
 
@@ -85,7 +86,7 @@ func (o *linkOutages) step(now time.Time, outage *linkOutage, l plan.Link) *link
 	wasUp := slices.ContainsFunc(o.links, func(was plan.Link) bool { return was.Index == l.Index && was.Up })
 	switch {
 	case outage == nil && wasUp && !l.Up:
-		outage = &linkOutage{owners: ownersOf(o.calm)}
+		outage = &linkOutage{owners: ownersOf(o.calm), taken: map[netip.Addr]bool{}}
 		if l.Recovering {
 			outage.phase = reclaimed // it was over before any member could learn of it
 		}
@@ -95,7 +96,7 @@ func (o *linkOutages) step(now time.Time, outage *linkOutage, l plan.Link) *link
 		outage.phase, outage.back = demoted, time.Time{}
 	}
 	if outage.back = since(outage.back, l.HasCarrier(), now); outage.back.IsZero() {
-		outage.whole = time.Time{}
+		outage.whole, outage.taken = time.Time{}, map[netip.Addr]bool{}
 	}
 	return outage
 }
@@ -156,8 +157,10 @@ func (o *linkOutages) apply(p Pass, want []plan.Announcement) []plan.Announcemen
 			continue // so that the claim begins anew, with probes
 		case outage.owners[a.Address] == p.Snapshot.Node && !a.Links[0].Up:
 			o.reclaim(&a, outage.phase)
-		case !a.Yield && !outage.over(p.Started) && o.awaitsOwner(outage, p.Snapshot, v):
+		case !a.Yield && !outage.taken[a.Address] && !outage.over(p.Started) && o.awaitsOwner(outage, p.Snapshot, v):
 			continue
+		default:
+			outage.taken[a.Address] = a.Owns()
 		}
 		out = append(out, a)
 	}

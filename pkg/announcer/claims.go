@@ -22,7 +22,8 @@ type claims struct {
 	due  time.Time // when to tell anew; zero: told is true
 }
 
-// step takes in what the speakers are to do after a pass. A passive announcer tells nothing.
+// step takes in what the speakers are to do after a pass, with the addresses that still wait for
+// kube-proxy. A passive announcer tells nothing.
 func (c *claims) step(p Pass, want []plan.Announcement) {
 	now, s := p.Started, p.Snapshot
 	if slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Name == s.Node && m.Passive }) {

@@ -2,6 +2,7 @@ package announcer
 
 import (
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -12,6 +13,13 @@ import (
 
 // knownAfter is how long after a move its owner has surely announced an address, or been missed.
 const knownAfter = 10 * time.Second
+
+const (
+	// refreshWhileSplit is how often an address is announced while some clients may be cut off.
+	refreshWhileSplit = 10 * time.Second
+	// cutOffAtMost is how long a lost announcer is a sign of that. Later it is more likely switched off.
+	cutOffAtMost = 10 * time.Minute
+)
 
 // A Gain is an address that this node has won, and when.
 type Gain struct {
@@ -26,6 +34,13 @@ type tracker struct {
 	gained  map[netip.Addr]Gain      // won, and not answered yet
 	moved   map[netip.Addr]time.Time // when the owner changed, within knownAfter
 	due     time.Time                // when a gain no longer has to probe, unless members disagree
+
+	recovering int       // links in the last pass
+	linkUp     time.Time // when one last ceased to be; at first, started
+
+	split    bool      // some clients may have been cut off in the last pass
+	isolated bool      // this node was, so it may have missed moves
+	splitAt  time.Time // until when that was so
 }
 
 func newTracker() *tracker {
@@ -36,9 +51,10 @@ func newTracker() *tracker {
 // an address that it answered for.
 func (t *tracker) noteChanges(p Pass) (lost []plan.Change) {
 	if t.started.IsZero() {
-		t.started = p.Started
+		t.started, t.linkUp = p.Started, p.Started
 	}
 	maps.DeleteFunc(t.moved, func(_ netip.Addr, at time.Time) bool { return p.Started.Sub(at) > knownAfter })
+	t.noteLinks(p)
 	node := p.Snapshot.Node
 	for _, c := range p.Changes {
 		_, unanswered := t.gained[c.Address]
@@ -53,6 +69,21 @@ func (t *tracker) noteChanges(p Pass) (lost []plan.Change) {
 		}
 	}
 	return lost
+}
+
+// noteLinks notes when a link begins to rank as up. After a switch's reboot all nodes' links do so
+// at once, and each node learns of its own first.
+func (t *tracker) noteLinks(p Pass) {
+	recovering := 0
+	for _, l := range p.Snapshot.Links {
+		if l.Recovering {
+			recovering++
+		}
+	}
+	if recovering < t.recovering {
+		t.linkUp = p.Started
+	}
+	t.recovering = recovering
 }
 
 // unreachable tells whether an address stays with an owner whose link has gone down.
@@ -71,7 +102,7 @@ func (t *tracker) confirm(answering func() map[netip.Addr]bool) (gains []Gain) {
 		}
 	}
 	if len(t.gained) == 0 {
-		t.gained = map[netip.Addr]Gain{} // a map never shrinks, and there may have been thousands
+		t.due, t.gained = time.Time{}, map[netip.Addr]Gain{} // a map never shrinks, and there may have been thousands
 	}
 	slices.SortFunc(gains, func(a, b Gain) int { return a.Address.Compare(b.Address) })
 	return gains
@@ -90,27 +121,65 @@ func (t *tracker) want(p Pass, said standing.Said) []plan.Announcement {
 	want := plan.Announcements(p.Verdicts, p.Snapshot)
 	// Members that were apart, this one included, may have announced other owners.
 	undisturbed := p.Started.Sub(t.started) > knownAfter && p.Started.Sub(said.Merged) > knownAfter
-	disputed := len(t.gained) > 0 && len(plan.Dissenters(p.Verdicts, p.Snapshot)) > 0
+	var dissenters []string
+	if len(t.gained) > 0 {
+		dissenters = plan.Dissenters(p.Verdicts, p.Snapshot)
+	}
+	refresh := t.refresh(p)
 	for i := range want {
 		was, changed := from[want[i].Address]
 		want[i].Returns = said.Repeats
 		want[i].First = changed && was == "" && !want[i].Yield
 		want[i].Known = want[i].OwnerMACs != nil && undisturbed && t.moved[want[i].Address].IsZero()
-		if want[i].Ask {
-			// A member hands over, and answers until then. A stand-in need not ask either,
-			// unless it is isolated: it may have missed a move.
-			certain := p.Snapshot.Hears(was) || want[i].Known && !want[i].Isolated
-			want[i].Ask = !certain
+		want[i].Layer2.GratuitousRefresh = min(want[i].Layer2.GratuitousRefresh, refresh)
+		if want[i].Known && !want[i].Isolated {
+			want[i].Ask = false // a stand-in need not ask, unless it may have missed a move
 		}
-		if gain, ok := t.gained[want[i].Address]; ok && gain.mayRestOnOldHome(p) {
-			young := p.Started.Before(gain.Since.Add(claimsKnownAfter))
-			if young {
-				t.due = gain.Since.Add(claimsKnownAfter)
-			}
-			want[i].Ask = want[i].Ask || young || disputed
+		if gain, ok := t.gained[want[i].Address]; ok {
+			want[i].Ask = t.asks(p, gain, said.Merged, dissenters) || want[i].Ask
 		}
 	}
 	return want
+}
+
+// asks tells whether this node takes an address that it has won only if no other node answers
+// for it. That lasts until all members have told their claims, and in a dispute for longer.
+func (t *tracker) asks(p Pass, g Gain, merged time.Time, dissenters []string) bool {
+	consent, oldHome := g.needsConsent(p), g.mayRestOnOldHome(p)
+	regrouping := g.Since.Sub(merged) < claimsKnownAfter || g.Since.Sub(t.linkUp) < claimsKnownAfter && p.Snapshot.Hears(g.From)
+	if known := g.Since.Add(claimsKnownAfter); p.Started.Before(known) && (consent || oldHome || regrouping) {
+		t.due = known
+		return true
+	}
+	return consent && slices.Contains(dissenters, g.From) || oldHome && len(dissenters) > 0
+}
+
+// refresh returns the longest time between two announcements of an address. It is short while
+// some clients may be cut off from this node. Nothing need tell it when they are back: the
+// announcer that served them meanwhile may have died.
+func (t *tracker) refresh(p Pass) time.Duration {
+	s, now := p.Snapshot, p.Started
+	lost := func(a plan.Absence) bool {
+		return a.Cause != plan.CauseAnnouncerStopped && now.Sub(a.Since) < cutOffAtMost
+	}
+	split := slices.ContainsFunc(s.Absent, lost) || now.Sub(t.started) < cutOffAtMost && len(s.Missing()) > 0 ||
+		slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NoNeighbour || l.Unheard })
+	if split || t.split || s.Isolated && !t.isolated {
+		t.splitAt = now
+	}
+	if t.split, t.isolated = split, s.Isolated; now.Sub(t.splitAt) < 2*refreshWhileSplit {
+		return refreshWhileSplit
+	}
+	return math.MaxInt64
+}
+
+// needsConsent tells whether the former owner could go on serving. Members learn of new ranks and
+// homes one after the other, so it may not agree with the move, or not for long. Earlier releases
+// tell no claims, and some answer probes even when they agree.
+func (g Gain) needsConsent(p Pass) bool {
+	tells := func(m plan.Member) bool { return m.Name == g.From && !m.Away && m.Claims != 0 }
+	return g.From != p.Snapshot.Node && slices.ContainsFunc(p.Snapshot.Members, tells) &&
+		plan.Outcome{Verdicts: p.Verdicts}.Verdict(g.Address).CouldServe(g.From)
 }
 
 // mayRestOnOldHome tells whether this node may have won the address only because it has not

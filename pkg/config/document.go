@@ -217,7 +217,7 @@ var layer2Shape = object(
 	field("prefer", preferences(), func(l *Layer2) *[]Preference { return &l.Prefer },
 		"One node selector, or several with weights. Other nodes announce only when none of these can."),
 	field("gratuitousRefresh", duration(5*time.Second, time.Hour, "60s"), func(l *Layer2) *time.Duration { return &l.GratuitousRefresh },
-		"How often an owner repeats its announcement."),
+		"How often an owner repeats its announcement. While clients may be cut off, that is every 10 s at least."),
 	field("conflictDetection", oneOf(ConflictOff, ConflictWarn, ConflictRefuse), func(l *Layer2) *ConflictDetection { return &l.ConflictDetection },
 		"What to do if a foreign MAC answers for an address. `refuse` does not announce it."),
 	field("gateways", gateways(), func(l *Layer2) *[]Gateway { return &l.Gateways },

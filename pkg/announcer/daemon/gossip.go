@@ -249,7 +249,7 @@ func (g *gossip) Publish(s announcer.State) {
 		m.Publish(membership.State{
 			Passive: s.Passive, Draining: s.Draining, Ending: s.Ending, Standing: s.Standing, Established: s.Established,
 			Config: s.Config, Links: s.Links, Restarting: s.Restarting, EchoAddress: s.EchoAddress, BackupFor: s.BackupFor,
-			Promoting: s.Promoting, Deaths: s.Deaths, Claims: s.Claims,
+			Minority: s.Minority, Promoting: s.Promoting, Deaths: s.Deaths, Claims: s.Claims,
 		})
 	}
 }
