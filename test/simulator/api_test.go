@@ -110,8 +110,9 @@ func (c *apiClient) RoundTrip(r *http.Request) (*http.Response, error) {
 			code, answer = c.serve(r, body)
 		}
 	}
-	c.lock()
-	c.net.mu.Unlock()
+	if c.waitedForStall() {
+		return nil, syscall.EINTR
+	}
 	c.net.change(serve)
 	if answer == nil {
 		return nil, syscall.EHOSTUNREACH

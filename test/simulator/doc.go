@@ -15,6 +15,7 @@
 //
 // The simulator has no BGP and no socket filters, and only Services have IPv6. A stalled process
 // stops at its next read or write, and its timers go on: only a patched runtime could stop them.
-// So code that holds a mutex during I/O hangs a run, because synctest does not count a wait for
+// A frame or API request that it began meanwhile fails, because it would not have been sent.
+// Code that holds a mutex during I/O hangs a run, because synctest does not count a wait for
 // a mutex as blocked.
 package simulator

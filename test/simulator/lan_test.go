@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"syscall"
 	"time"
 
 	"golang.org/x/net/bpf"
@@ -89,8 +90,15 @@ func (s *packetSocket) Reader() func([]byte) (int, error) {
 
 func (s *packetSocket) Sender() func([]byte) error {
 	return func(frame []byte) error {
+		waited := s.waitedForStall()
 		s.lock()
 		defer s.net.mu.Unlock()
+		if waited {
+			s.woke = time.Now()
+		}
+		if waited || !unicast(frame) && s.woke.Equal(time.Now()) { // the rest of that turn of the speaker
+			return syscall.EINTR
+		}
 		if m := s.machine; !s.dead && m.onLink(s.lan, m.side) && !s.net.answerForHosts(m, s.lan, frame) {
 			s.net.transmit(m.side, s.lan, bytes.Clone(frame), s.net.arrival())
 		}

@@ -92,6 +92,7 @@ type process struct {
 
 	dead    bool // its goroutines may still run, but reach nobody
 	stalled bool
+	woke    time.Time // when a frame last had to wait for the end of a stall
 
 	udp       *udpSocket
 	listeners map[uint16]*listener
@@ -211,6 +212,16 @@ func (p *process) exit() {
 // lock takes the network's mutex as soon as the process is not stalled.
 func (p *process) lock() {
 	_ = p.await(context.Background(), nil, time.Time{}, func() bool { return true })
+}
+
+// waitedForStall waits until the process is not stalled, and tells whether it was. What it was
+// about to send then must not arrive: a real process stops with its timers, and would not have
+// come to that decision.
+func (p *process) waitedForStall() bool {
+	called := time.Now()
+	p.lock()
+	p.net.mu.Unlock()
+	return time.Now().After(called)
 }
 
 // await takes the network's mutex, and waits until the process is not stalled and
