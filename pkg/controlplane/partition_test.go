@@ -15,7 +15,6 @@ import (
 	"github.com/mdlayher/packet"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/canary"
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 // probeFor is the detection time of machines without gossip: how long a probe waits.
@@ -76,21 +75,15 @@ func TestOwnerWithoutGossipSaysWhyAndReleasesTheAddress(t *testing.T) {
 // succeededBy waits until each address leads to one of the machines, which have no gossip.
 func (l *lan) succeededBy(b, d *machine) {
 	l.t.Helper()
-	var holders []string
 	l.eventually(func() error {
-		holders = nil
 		for _, address := range b.flags.Addresses {
 			name, err := get(l.client, "https://"+hostPort(address, b.flags.Port))
 			if name != b.Name && name != d.Name {
 				return fmt.Errorf("%s leads to %q: %v", address, name, err)
 			}
-			holders = append(holders, name)
 		}
 		return nil
 	})
-	if len(slices.Compact(holders)) > 1 {
-		promises.Known("control-plane-families-split").Seen(l.t, fmt.Errorf("%v lead to %v", b.flags.Addresses, holders))
-	}
 }
 
 func TestMachinesWithoutGossipSettleATie(t *testing.T) {

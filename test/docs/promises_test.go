@@ -20,7 +20,7 @@ func TestPromisesAreOnTheirPages(t *testing.T) {
 	}
 }
 
-func TestPromisesAndKnownFaultsHaveTheirTests(t *testing.T) {
+func TestPromisesHaveTheirTests(t *testing.T) {
 	sources := map[string]string{} // by directory
 	for path, text := range read(t, "_test.go") {
 		sources[filepath.Dir(path)] += text
@@ -37,11 +37,6 @@ func TestPromisesAndKnownFaultsHaveTheirTests(t *testing.T) {
 		}
 		for _, test := range p.Tests {
 			check(p.Says, test)
-		}
-	}
-	for _, f := range promises.Faults() {
-		if f.Story != "" {
-			check(f.Name, f.Story)
 		}
 	}
 }

@@ -11,14 +11,10 @@ import (
 type Fault struct {
 	Name string // in lower case with dashes, as runs print it
 	What string // what a user sees, in a sentence or two
-
-	// Story is the test, as "directory TestName", that repeats the fault and calls
-	// MustStillFail. It is empty if only chance brings the fault about.
-	Story string
 }
 
 // Faults returns the list of known faults.
-func Faults() []Fault { return slices.Concat(simulatorFaults, otherFaults) }
+func Faults() []Fault { return slices.Clone(known) }
 
 // Known returns the fault of that name. It panics if there is none, so a fault cannot leave
 // the list while a test still excuses it.
@@ -35,7 +31,6 @@ func Known(name string) Fault {
 type T interface {
 	Helper()
 	Logf(format string, args ...any)
-	Errorf(format string, args ...any)
 }
 
 const seenPrefix = "KNOWN FAULT "
@@ -44,17 +39,6 @@ const seenPrefix = "KNOWN FAULT "
 func (f Fault) Seen(t T, how error) {
 	t.Helper()
 	t.Logf("%s%s: %v", seenPrefix, f.Name, how)
-}
-
-// MustStillFail judges the story of the fault. broken says how the story broke the promise.
-// If it is nil, the fault is gone, and the test fails until the list says so too.
-func (f Fault) MustStillFail(t T, broken error) {
-	t.Helper()
-	if broken == nil {
-		t.Errorf("the known fault %s did not occur. If it is mended, remove it from test/promises and let this test demand the promise", f.Name)
-		return
-	}
-	f.Seen(t, broken)
 }
 
 // Report returns the list for the end of a run, with how often its log has each fault.

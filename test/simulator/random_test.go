@@ -80,11 +80,7 @@ func simulate(t *testing.T, seed uint64, all *judge.Tally) {
 			r.play(r.drawEpisode(chance))
 		}
 		r.finish()
-		tally := r.verdict().Tally
-		all.Add(tally)
-		for name, how := range tally.Known() {
-			promises.Known(name).Seen(t, errors.New(how))
-		}
+		all.Add(r.verdict().Tally)
 		switch {
 		case t.Failed():
 			t.Logf("to repeat it until it fails again:\nCCM_SEED=%d go test ./test/simulator -run RandomFaults -count 200 -failfast", seed)

@@ -51,15 +51,15 @@ func bounds(pair []fault) (dark, twice time.Duration) {
 	return time.Duration(times(3, 1)) * time.Second, time.Second
 }
 
-// watchBackWithin is how long the known fault failover-without-api-server can last. By then
-// the node's watch is back, or the node has found itself stale.
-const watchBackWithin = time.Minute
+// passedOverWithin is how long a node without an API server may keep an address dark or disputed,
+// by docs/election.md.
+const passedOverWithin = 20 * time.Second
 
-// broken fails the test, unless the pair of faults brings a known fault about.
+// broken fails the test, unless one of the faults has kept news of the other from a node.
 func broken(t *testing.T, pair []fault, long time.Duration, how error) {
 	t.Helper()
-	if silences.in(pair) && blinds.in(pair) && long <= watchBackWithin {
-		promises.Known("failover-without-api-server").Seen(t, how)
+	if silences.in(pair) && blinds.in(pair) && long <= passedOverWithin {
+		t.Logf("a node without an API server has missed a new home: %v", how)
 		return
 	}
 	t.Error(how)

@@ -1,6 +1,9 @@
 package judge
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Times of the manual that several exemptions use.
 const (
@@ -14,6 +17,18 @@ const (
 	heardAfter   = 30 * time.Second // until it no longer does
 	staleAfter   = 30 * time.Second // until a node without an API server ranks lower
 
+	// refreshWhileSplit replaces refresh while an announcer is missing.
+	refreshWhileSplit = 10 * time.Second
+	// searchEvery is how often announcers look for those that they miss.
+	searchEvery = time.Second
+	// atOnce is how soon after the end of a fault the next one comes at once with it.
+	atOnce = 10 * time.Second
+	// lookout is the time from the first probe of a minority to the announcement that follows.
+	lookout = 10 * time.Millisecond
+	// passedOverWithin is how long a node takes to notice a dead watch and to say so, and the next one to probe.
+	passedOverWithin = 15500 * time.Millisecond
+	// watchReturns is how long an announcer may wait before it tries the API server again.
+	watchReturns = 20 * time.Second
 	// auditWithin is how long a third node takes to end a stand-in that it does not hear.
 	auditWithin = 5 * time.Second
 
@@ -35,9 +50,9 @@ var admitted = []exemption{
 		allows: allowances{Dark: whileItLasts, Moved: whileItLasts}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
 			if o.symptom == Moved {
-				return o.Quorum && f.disturbs() && o.within(o.regrouped(), func(p place) bool { return p.inMinority(o.move.From|o.move.To) != 0 })
+				return o.Quorum && f.disturbs() && o.within(o.regrouped(), func(p place) bool { return p.feelsMinority(o.move.From|o.move.To) != 0 })
 			}
-			return o.Quorum && f.disturbs() && o.within(o.detected(), func(p place) bool { return p.inMinority(p.candidates()) == p.candidates() })
+			return o.Quorum && f.disturbs() && o.within(o.detected(), func(p place) bool { return p.feelsMinority(p.candidates()) == p.candidates() })
 		},
 	},
 	{ // Echo requests find a silent machine. Its addresses move once.
@@ -52,6 +67,14 @@ var admitted = []exemption{
 		allows: allowances{Dark: byGossip, BothSides: byGossip}, after: byGossip,
 		covers: outage.awaitsGossip,
 	},
+	{ // Gossip alone finds several lost announcers one after the other.
+		name: "gossip-without-echo", page: "membership.md#failure-detection", slower: (*Cluster).slowerGossip,
+		allows: allowances{Dark: 3 * time.Second, BothSides: 3 * time.Second, TwoMACs: 2 * time.Second}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			noEcho := o.now().Echoless != 0 || o.lately(o.regrouped(), func(other Fault) bool { return other.is(BlockEcho) })
+			return noEcho && f.cutsOff() && o.touches(f) && o.undetected(f)
+		},
+	},
 	{ // The address fails over to a node that is gone too, and has to be found in turn.
 		name: "successor-fails-too", page: "membership.md#failure-detection", slower: (*Cluster).slowerGossip,
 		allows: allowances{Dark: byGossip, Moved: times(2)}, after: byGossip,
@@ -60,15 +83,15 @@ var admitted = []exemption{
 				return f.cutsOff() && f.Hits.Len() > 1 && o.touches(f) && !o.over(f) && !o.began(f, o.regrouped())
 			}
 			return f.disturbs() && f.Hits.Meets(o.Workers&^o.holders) && o.undetected(f) &&
-				o.lately(o.detected(), func(first Fault) bool { return first != f && o.touches(first) })
+				o.lately(o.detected(), func(first Fault) bool { return first != f && (o.touches(first) || first.affects.Meets(f.Hits)) })
 		},
 	},
 	{ // A new announcer waits 2 s for contact with another. Then it probes, as a minority does.
 		name: "announcer-starts-alone", page: "membership.md#stand-ins",
 		allows: allowances{Dark: 3 * time.Second}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
-			return f.endsProcess() && o.over(f) && f.Hits.Meets(o.candidates()) &&
-				o.within(o.regrouped(), func(p place) bool { return !o.candidates().Meets(p.now().Running) })
+			return f.endsProcess() && o.over(f) && f.Hits.Meets(o.candidates()) && (o.candidates() == f.Hits || o.at()-o.lasted() < f.Until-o.detected() ||
+				o.within(o.regrouped(), func(p place) bool { return !o.candidates().Meets(p.now().Running) }))
 		},
 	},
 	{ // A minority leaves the address to whoever answers, and asks again every 5 s.
@@ -101,7 +124,7 @@ var admitted = []exemption{
 		},
 	},
 	{ // A link that two nodes no longer hear ranks last after 6 s.
-		name: "link-unheard", page: "layer2.md#checks-between-nodes",
+		name: "link-unheard", page: "layer2.md#checks-between-nodes", slower: (*Cluster).slowerGossip,
 		allows: allowances{Dark: unheardAfter, Moved: times(1)}, after: unheardAfter,
 		covers: func(o outage, f Fault) bool {
 			return f.is(ServiceLinkDeaf) && (o.touches(f) || o.symptom == Dark && o.hitsCandidate(f))
@@ -111,7 +134,14 @@ var admitted = []exemption{
 		name: "link-unheard-without-witnesses", page: "layer2.md#checks-between-nodes",
 		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts},
 		covers: func(o outage, f Fault) bool {
-			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.within(unheardAfter, func(p place) bool { return !p.hasWitnesses(f.Hits) })
+			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.within(unheardAfter+o.slowerGossip(), func(p place) bool { return !p.hasWitnesses(f.Hits) })
+		},
+	},
+	{ // Nor does it if all other announcers have restarted since they last heard the link.
+		name: "link-never-heard", page: "membership.md#several-faults-at-once",
+		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts},
+		covers: func(o outage, f Fault) bool {
+			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.forgotten(f.Hits)
 		},
 	},
 	{ // With the policy Local the address follows the pods, at the start and at the end of the fault.
@@ -130,14 +160,14 @@ var admitted = []exemption{
 		name: "arp-inspection", page: "membership.md#stand-ins", slower: (*Cluster).slowerGossip,
 		allows: allowances{Dark: auditWithin}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
-			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.touches(f)
+			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.hitsCandidate(f)
 		},
 	},
 	{ // Nobody does if no third node runs this release.
 		name: "arp-inspection-without-witness", page: "membership.md#stand-ins",
 		allows: allowances{Dark: whileItLasts},
 		covers: func(o outage, f Fault) bool {
-			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.touches(f) && !o.began(f, o.StandIn+o.regrouped()) &&
+			return o.Inspection && o.StandIn > 0 && f.endsAnnouncer() && o.hitsCandidate(f) && !o.began(f, o.StandIn+o.regrouped()) &&
 				o.within(o.regrouped(), func(p place) bool { return !p.hasThirdNode(f.Hits) })
 		},
 	},
@@ -146,11 +176,13 @@ var admitted = []exemption{
 		allows: allowances{Moved: times(1)}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool { return f.is(Drain, Taint) && o.touches(f) },
 	},
-	{ // A node ranks lower after 30 s without an API server, or a minute of NetworkUnavailable.
+	{ // A node ranks lower after 30 s without an API server, if it rejoins without one, or after a minute of NetworkUnavailable.
 		name: "node-unfit", page: "placement.md#when-an-address-moves",
 		allows: allowances{Moved: times(1)}, after: 10 * time.Second,
 		covers: func(o outage, f Fault) bool {
-			return o.touches(f) && (f.cutsAPI() && o.began(f, staleAfter) || f.is(NoNetwork) && o.began(f, time.Minute))
+			rejoins := o.lately(othersReturn+o.regrouped(), func(cut Fault) bool { return cut != f && cut.cutsOff() && cut.Hits.Meets(f.Hits) })
+			return o.touches(f) && (f.cutsAPI() && o.began(f, staleAfter) || f.is(CutAPI) && rejoins ||
+				f.is(NoNetwork) && (o.began(f, time.Minute) || !o.before(f).view().Answers.Meets(f.Hits)))
 		},
 	},
 	{ // It does after 15 s of ill health, and until a healthy minute has passed.
@@ -169,16 +201,17 @@ var admitted = []exemption{
 	},
 	{ // The rules of older releases leave a node out that later ones only rank lower.
 		name: "older-rules-leave-out", page: "election.md#the-rule",
-		allows: allowances{Dark: whileItLasts},
+		allows: allowances{Dark: whileItLasts, Moved: times(1)},
 		covers: func(o outage, f Fault) bool {
-			return f.is(NoNetwork, Taint) && o.candidates()&^f.Hits == 0 && o.now().Older != 0
+			return f.is(NoNetwork, Taint) && o.now().Older != 0 &&
+				(f.Hits == o.move.From || o.within(time.Second, func(p place) bool { return p.candidates()&^o.leftOutByOlderRules() == 0 }))
 		},
 	},
-	{ // An address may go back to a preferred node, or if it has no new home yet: when the node returns, and when it has settled.
+	{ // An address may go back to a preferred or healthier node, or if it has no new home yet: when the node returns, and when it has settled.
 		name: "node-returns", page: "placement.md#limits",
 		allows: allowances{Moved: times(2)}, after: time.Hour,
 		covers: func(o outage, f Fault) bool {
-			return f.affects.Meets(o.move.To) && o.returns(f) && (o.prefersSuccessor() || !o.rooted())
+			return f.affects.Meets(o.move.To) && o.returns(f) && (o.prefersSuccessor() || o.leavesLastResort() || !o.rooted())
 		},
 	},
 	{ // Without homes a node that has settled takes its addresses back, also if they have moved since it returned.
@@ -195,6 +228,24 @@ var admitted = []exemption{
 		name: "two-owners-meet", page: "election.md#partitions", slower: (*Cluster).slowerGossip,
 		allows: allowances{TwoMACs: 2 * time.Second, StaleCache: 2 * time.Second}, after: linkReturns + regroupWithin,
 		covers: func(o outage, f Fault) bool { return f.disturbs() && o.touches(f) },
+	},
+	{ // No majority has served the address during a partition, so its end decides who keeps it.
+		name: "split-heals", page: "election.md#partitions",
+		allows: allowances{Moved: times(1)}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			last := o.ago(o.at() - f.Until + Every)
+			return f.is(Partition) && o.over(f) && (last.view().Answers == 0 ||
+				last.inMinority(o.move.From) != 0 && last.state().Views[1].Answers == o.move.To)
+		},
+	},
+	{ // A partition heals between the last probe of a minority and its announcement.
+		name: "heal-meets-announcement", page: "election.md#partitions",
+		allows: allowances{Moved: times(2)}, after: handOver,
+		covers: func(o outage, f Fault) bool {
+			return f.is(Partition) && slices.ContainsFunc(o.Moves, func(m Move) bool {
+				return m.Address == o.address && m.At >= f.Until && m.At <= f.Until+lookout && m.At <= o.move.At
+			})
+		},
 	},
 	{ // If neither is in a minority, that takes 20 s in all. Meanwhile both announce.
 		name: "dispute", page: "election.md#partitions",
@@ -218,6 +269,11 @@ var admitted = []exemption{
 		allows: allowances{StaleCache: handOver + defend}, after: handOver + defend,
 		covers: func(o outage, f Fault) bool { return f.disturbs() && f.affects.Meets(o.holders) && o.rivalAnnounced() },
 	},
+	{ // Clients or their owner were cut off, and have missed a move. Owners announce every 10 s then.
+		name: "clients-were-cut-off", page: "election.md#partitions",
+		allows: allowances{StaleCache: refreshWhileSplit}, after: refreshWhileSplit + regroupWithin,
+		covers: func(o outage, f Fault) bool { return f.is(Partition, ServiceLinkDeaf, Pause, Stall) && o.touches(f) },
+	},
 	{ // Once Nodes are not Ready, a smaller side with the API server announces too.
 		name: "smaller-side-counts-anew", page: "election.md#partitions",
 		allows: allowances{BothSides: whileItLasts},
@@ -225,8 +281,30 @@ var admitted = []exemption{
 			return f.is(Partition) && o.within(o.detected(), func(p place) bool { return p.now().NotReady != 0 })
 		},
 	},
+	{ // A node without an API server misses a change. The others pass it over, or it gives way.
+		name: "missed-change", page: "election.md#a-node-without-the-api-server",
+		allows: allowances{Dark: passedOverWithin, TwoMACs: handOver, StaleCache: handOver, Moved: times(2)}, after: watchReturns,
+		covers: outage.missedChange,
+	},
+	{ // That does not help if no node that could serve the address has read the change.
+		name: "nobody-has-read-it", page: "election.md#a-node-without-the-api-server",
+		allows: allowances{Dark: whileItLasts}, after: watchReturns,
+		covers: func(o outage, f Fault) bool {
+			return f.cutsAPI() && o.within(regroupWithin, func(p place) bool {
+				informed := p.candidates() &^ p.uninformed(o.holders) & p.now().API
+				return p.uninformed(o.holders) != 0 && (informed == 0 || p.now().Older != 0)
+			})
+		},
+	},
+	{ // Members can disagree for a moment when three faults come at once.
+		name: "three-faults", page: "membership.md#several-faults-at-once", slower: (*Cluster).slowerGossip,
+		allows: allowances{Dark: 3 * time.Second, TwoMACs: 3 * time.Second, StaleCache: 3 * time.Second, Moved: times(3)}, after: atOnce,
+		covers: func(o outage, f Fault) bool {
+			return (o.touches(f) || f.affects.Meets(o.holders|o.move.To)) && o.faultsAtOnce() >= 3
+		},
+	},
 	{ // A new owner is written after 10 s, and an announcer writes nothing in its first 5 s.
-		name: "condition-lags", page: "reference/services.md#announced",
+		name: "condition-lags", page: "reference/services.md#announced", slower: (*Cluster).slowerPing,
 		allows:     allowances{WrongCondition: 15 * time.Second},
 		eachOutage: func(outage) bool { return true },
 	},

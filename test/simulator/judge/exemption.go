@@ -9,8 +9,7 @@ import (
 type exemption struct {
 	name string
 
-	// page is where the manual admits it, below docs. A known fault has none: its name is on
-	// the list in test/promises.
+	// page is where the manual admits it, below docs.
 	page string
 
 	// allows is the allowance of one fault for one address and client, by symptom.
@@ -36,24 +35,14 @@ const whileItLasts = time.Duration(math.MaxInt64)
 // times returns the allowance for a number of moves.
 func times(moves int) time.Duration { return time.Duration(moves) * Every }
 
-// allowance returns the allowance for a symptom with a cluster's preset. The times of a known fault
-// include finding the fault twice: when it begins, and when it ends.
+// allowance returns the allowance for a symptom with a cluster's preset.
 func (e exemption) allowance(c *Cluster, s Symptom) time.Duration {
 	switch d := e.allows[s]; {
 	case d == 0 || d == whileItLasts || s == Moved:
 		return d
-	case e.page == "":
-		return d + 2*c.slowerGossip()
 	case e.slower != nil:
 		return d + e.slower(c)
 	default:
 		return d
 	}
-}
-
-func (e exemption) source() string {
-	if e.page == "" {
-		return "nothing: a known fault"
-	}
-	return "docs/" + e.page
 }

@@ -39,15 +39,24 @@ func (f Fault) takesCarrier() bool { return f.is(Unplug, SwitchOff, ServiceLinkD
 // formerOwnerIsOut tells whether the node that had the address before a fault is not back
 // for the nodes that the fault has hit.
 func (o outage) formerOwnerIsOut(f Fault) bool {
-	former := o.ago(o.at() - f.From + handOver).view().Answers
-	return o.within(time.Second, func(p place) bool {
-		return !former.Meets(p.now().Running&p.now().OnLAN) || p.apart(former|f.Hits&p.candidates())
+	return o.before(f).within(handOver, func(then place) bool {
+		former := then.view().Answers
+		return o.within(time.Second, func(p place) bool {
+			return !former.Meets(p.now().Running&p.now().OnLAN) || p.apart(former|f.Hits&p.candidates())
+		})
 	})
 }
 
 // cutsAPI tells whether announcers may miss changes during the fault.
 func (f Fault) cutsAPI() bool {
 	return f.silences() && !f.is(PowerOff) || f.is(CutAPI, APIOutage, ManagementLinkDown, Stall)
+}
+
+// missedChange tells whether a fault has kept a change that concerns the address from an announcer.
+func (o outage) missedChange(f Fault) bool {
+	return f.cutsAPI() && o.within(handOver, func(p place) bool {
+		return p.uninformed(o.holders|o.move.To).Meets(f.Hits) || f.is(APIOutage) && p.uninformed(o.holders) != 0
+	})
 }
 
 // sameEvent tells whether two faults are steps of one reboot.
@@ -82,14 +91,42 @@ func (o outage) overlaps(f Fault) bool {
 	return o.lately(linkReturns+o.regrouped(), func(other Fault) bool { return other != f && other.disturbs() })
 }
 
+// faultsAtOnce counts the faults that last or have only just ended. The steps of a reboot are one,
+// and a cordon is none.
+func (o outage) faultsAtOnce() int {
+	var events []Fault
+	for _, f := range o.Faults {
+		if f.From <= o.at() && o.at() <= f.Until+atOnce && !f.is(Cordon) && !slices.ContainsFunc(events, f.sameEvent) {
+			events = append(events, f)
+		}
+	}
+	return len(events)
+}
+
 // echoDecides tells whether the members can find the silent machines of a fault by echo requests.
 func (o outage) echoDecides(f Fault) bool {
+	if f.is(PowerOff) && o.at() >= f.ended {
+		return false // the machine replies again, and only its announcer is gone
+	}
 	return 2*f.Hits.Len() < o.Announcers.Len() && o.client == 0 && o.before(f).now().Echoless|o.now().Echoless == 0 && !o.overlaps(f)
+}
+
+// unpinged tells whether a fault's nodes answer no echo requests of any running announcer.
+func (o outage) unpinged(f Fault) bool {
+	blocked := func(node Set) bool {
+		return o.lately(o.regrouped(), func(other Fault) bool { return other.is(BlockEcho) && other.Hits.Meets(node) })
+	}
+	for i := range (o.now().Running &^ f.Hits).all {
+		if !blocked(Node(i)) {
+			return blocked(f.Hits)
+		}
+	}
+	return true
 }
 
 // held tells whether the manual promises a stand-in for the holders of the address.
 func (o outage) held(f Fault) bool {
-	forbidden := o.lately(o.regrouped(), func(other Fault) bool { return other.is(Drain, Cordon, Taint, BlockEcho) && other.Hits.Meets(f.Hits) })
+	forbidden := o.lately(o.regrouped(), func(other Fault) bool { return other.is(Drain, Cordon, Taint) && other.Hits.Meets(f.Hits) }) || o.unpinged(f)
 	standIns := o.Workers &^ f.Hits
 	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(Every) {
 		standIns &= p.now().Running
@@ -127,9 +164,17 @@ func (o outage) prefersSuccessor() bool {
 	return o.Preferred.Meets(o.move.To) && !o.Preferred.Meets(o.move.From)
 }
 
-// disturbedDuring tells whether another fault has affected some nodes during a fault, or just before it.
-func (o outage) disturbedDuring(f Fault, nodes Set) bool {
-	return slices.ContainsFunc(o.Faults, func(other Fault) bool {
-		return other != f && other.disturbs() && other.affects.Meets(nodes) && other.From <= f.Until && f.From <= other.Until+o.regrouped()
-	})
+// leavesLastResort tells whether a move leads away from a node that wants no addresses, or counts as unheard.
+func (o outage) leavesLastResort() bool {
+	return o.ago(2*Every).state().Unheard || o.lately(0, func(f Fault) bool { return f.is(Drain, Taint) && f.Hits.Meets(o.move.From) })
+}
+
+// leftOutByOlderRules returns the nodes that have NetworkUnavailable or the autoscaler's taint.
+func (o outage) leftOutByOlderRules() (nodes Set) {
+	for _, f := range o.Faults {
+		if f.is(NoNetwork, Taint) && f.From <= o.at() && o.at() <= f.Until {
+			nodes |= f.Hits
+		}
+	}
+	return nodes
 }

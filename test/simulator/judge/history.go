@@ -1,6 +1,9 @@
 package judge
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // What the samples up to an outage tell.
 
@@ -24,6 +27,20 @@ func (p place) apart(nodes Set) bool {
 	return false
 }
 
+// feelsMinority is inMinority, but counts only the announcers that a node has had the time to find.
+func (p place) feelsMinority(nodes Set) (minority Set) {
+	for i := range nodes.all {
+		met := p.Announcers
+		for back := time.Duration(0); back <= searchEvery+Every; back += Every {
+			met &= p.ago(back).now().Gossip[i] & p.ago(back).now().Running
+		}
+		if 2*(met|Node(i)).Len() <= p.Announcers.Len() {
+			minority |= Node(i)
+		}
+	}
+	return minority
+}
+
 // moves counts the moves of the address so long before and after the sample.
 func (p place) moves(d time.Duration) (count int) {
 	for _, m := range p.Moves {
@@ -34,8 +51,11 @@ func (p place) moves(d time.Duration) (count int) {
 	return count
 }
 
-// hasRivalWriters tells whether two announcers reach the API server and not each other.
-func (p place) hasRivalWriters() bool { return p.apart(p.now().Running & p.now().API) }
+// hasRivalWriters tells whether two announcers reach the API server, and may not have found each other.
+func (p place) hasRivalWriters() bool {
+	writers := p.now().Running & p.now().API
+	return p.apart(writers) || p.ago(searchEvery).apart(writers)
+}
 
 // overwritten tells whether the condition has changed since the present answers began, and a fault
 // explains that: its writer had been cut off or stalled, or knew of other members.
@@ -107,9 +127,14 @@ func (o outage) rooted() bool {
 	if o.Hash || o.now().Older != 0 {
 		return false
 	}
+	// What came before a drain does not count, nor before a restart in a minority.
+	uproots := func(f Fault) bool {
+		return f.Hits == o.move.From && f.Until < o.at() && (f.is(Drain) || f.endsProcess() && o.ago(o.regrouped()).inMinority(f.Hits) != 0)
+	}
 	reports := func(p place) bool {
 		s := p.now()
-		return p.view().Answers == o.move.From && s.Older == 0 && (s.Running & s.API &^ s.Behind).Meets(o.move.From) && p.inMajority(o.move.From)
+		return p.view().Answers == o.move.From && s.Older == 0 && (s.Running & s.API &^ s.Behind).Meets(o.move.From) && p.inMajority(o.move.From) &&
+			!slices.ContainsFunc(o.Faults, func(f Fault) bool { return p.at() < f.Until && uproots(f) })
 	}
 	streak := time.Duration(0)
 	for p := o.ago(Every); p.tick > 0 && p.view().Cached == o.move.From && streak < rootWithin; p = p.ago(Every) {
@@ -131,7 +156,7 @@ func (o outage) bothAnswered() bool {
 	return o.within(refresh, func(p place) bool { return (p.state().Views[0].Answers | p.state().Views[1].Answers).Meets(o.move.To) })
 }
 
-// forgotten tells whether half of the announcers have not heard a node since they started.
+// forgotten tells whether no announcer has heard a node since it started.
 func (p place) forgotten(node Set) bool {
 	remember := p.Announcers &^ node
 	for heard := time.Duration(0); p.tick > 0 && heard < p.regrouped(); p = p.ago(Every) {
@@ -141,5 +166,5 @@ func (p place) forgotten(node Set) bool {
 			heard += Every
 		}
 	}
-	return 2*remember.Len() <= p.Announcers.Len()
+	return remember == 0
 }

@@ -21,12 +21,10 @@ type Finding struct {
 
 func (f Finding) String() string { return fmt.Sprintf("at %s: %s", f.At, f.Text) }
 
-// Judge charges all that was wrong in a run to exemptions. It does not use the known faults
-// that are named in without.
-func Judge(r *Run, without ...string) Verdict {
+// Judge charges all that was wrong in a run to exemptions.
+func Judge(r *Run) Verdict {
 	r = r.withEffects()
 	l := ledger{Run: r, spent: map[account]time.Duration{}}
-	l.exemptions = slices.DeleteFunc(slices.Concat(admitted, known), func(e exemption) bool { return slices.Contains(without, e.name) })
 	l.verdict.Tally = newTally(r)
 	for address := range r.Addresses {
 		for client := range 2 {
@@ -49,7 +47,7 @@ func (r *Run) withEffects() *Run {
 	out.Faults = slices.Clone(r.Faults)
 	for i := range out.Faults {
 		f := &out.Faults[i]
-		f.affects = f.Hits
+		f.affects, f.ended = f.Hits, f.Until
 		for p := (place{Run: r, tick: int(f.From/Every) + 1}); f.disturbs() && p.tick < len(r.Samples); p.tick++ {
 			if p.at() > f.Until && (!f.endsProcess() || p.now().Running.Meets(f.Hits)) {
 				break
@@ -64,10 +62,9 @@ func (r *Run) withEffects() *Run {
 // ledger is the state of one judgement.
 type ledger struct {
 	*Run
-	exemptions []exemption
-	spent      map[account]time.Duration
-	darkness   [MaxAddresses][2]time.Duration // see darkInAll
-	verdict    Verdict
+	spent    map[account]time.Duration
+	darkness [MaxAddresses][2]time.Duration // see darkInAll
+	verdict  Verdict
 }
 
 // account names one allowance.
@@ -110,12 +107,12 @@ func (l *ledger) follow(p place, s Symptom) {
 }
 
 // darkInAll bounds the sum of an address's darkness in one run, so that many short outages
-// cannot add up unnoticed. It leaves out known faults, and what the manual admits without a limit.
+// cannot add up unnoticed. It leaves out what the manual admits without a limit.
 // It grows with a slower preset as the time of gossip does.
 const darkInAll = 30 * time.Second
 
 func (l *ledger) addDarkness(o outage, e exemption) {
-	if o.symptom != Dark || e.page == "" || e.allows[Dark] == whileItLasts {
+	if o.symptom != Dark || e.allows[Dark] == whileItLasts {
 		return
 	}
 	sum := &l.darkness[o.address][o.client]
@@ -137,6 +134,9 @@ func (l *ledger) judgeMove(m Move) {
 	if o.ago(Every).has(StaleCache) && o.ago(Every).view().Answers == m.To {
 		return // the client has only caught up, and that outage is judged
 	}
+	if !o.within(l.detected(), func(p place) bool { return p.at() < m.At && p.view().Answers != 0 }) {
+		return // the move ends a long darkness, and that outage is judged
+	}
 	if e, ok := l.charge(o); ok {
 		l.verdict.addOutage(Moved, 0, map[string]time.Duration{e.name: 0})
 	} else {
@@ -146,7 +146,7 @@ func (l *ledger) judgeMove(m Move) {
 
 // charge takes one sample or one move from the first allowance that covers it and has any left.
 func (l *ledger) charge(o outage) (payer exemption, ok bool) {
-	for _, e := range l.exemptions {
+	for _, e := range admitted {
 		allowance := e.allowance(&l.Cluster, o.symptom)
 		spend := func(cause int) bool {
 			a := account{e.name, o.symptom, o.address, o.client, cause}

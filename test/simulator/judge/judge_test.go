@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
 const sec = time.Second
@@ -103,6 +101,25 @@ func TestJudge(t *testing.T) {
 			r.fault(PowerOff, a, at, 20*sec)
 			r.dark(0, at, 11*sec)
 		}, "no exemption covers 1s"},
+		{"two faults at once excuse no needless move", func(r *record) {
+			r.fault(Drain, c, at, 20*sec)
+			r.fault(ProxyUnhealthy, a, at, 5*sec)
+			r.owner(0, b, at+sec)
+		}, "first moves"},
+		{"three faults at once do", func(r *record) {
+			r.fault(Drain, c, at, 20*sec)
+			r.fault(ProxyUnhealthy, a, at, 5*sec)
+			r.fault(ProxyUnhealthy, b, at, 5*sec)
+			r.owner(0, b, at+sec)
+		}, ""},
+		{"a heal meets an announcement", func(r *record) {
+			r.fault(Partition, c, at, 20*sec)
+			r.owner(0, c, at+20*sec+lookout)
+		}, ""},
+		{"an announcement follows the heal", func(r *record) {
+			r.fault(Partition, c, at, 20*sec)
+			r.owner(0, c, at+20*sec+Every)
+		}, "first moves"},
 		{"a slow preset excuses no drain", func(r *record) {
 			r.Detection = "lan"
 			r.fault(Drain, a, at, 20*sec)
@@ -247,17 +264,12 @@ func TestTallyCountsEachExemption(t *testing.T) {
 	}
 }
 
-func TestEachExemptionIsInTheManualOrAKnownFault(t *testing.T) {
+func TestEachExemptionIsInTheManual(t *testing.T) {
 	for _, e := range admitted {
 		page, anchor, _ := strings.Cut(e.page, "#")
 		text, err := os.ReadFile("../../../docs/" + page)
 		if err != nil || !strings.Contains(strings.ReplaceAll(strings.ToLower(string(text)), " ", "-"), "#-"+anchor+"\n") {
 			t.Errorf("%s cites %s, which is no section of the manual (%v)", e.name, e.page, err)
-		}
-	}
-	for _, e := range known {
-		if !slices.ContainsFunc(promises.Faults(), func(f promises.Fault) bool { return f.Name == e.name }) {
-			t.Errorf("%s is not on the list of known faults", e.name)
 		}
 	}
 }

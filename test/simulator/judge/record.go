@@ -90,7 +90,8 @@ type Fault struct {
 	Hits        Set
 	From, Until time.Duration
 
-	affects Set // Hits, and the announcers that it left in a minority
+	affects Set           // Hits, and the announcers that it left in a minority
+	ended   time.Duration // Until, before that was extended to the start of the next announcer
 }
 
 // Sample is the cluster at one moment.

@@ -68,26 +68,6 @@ func (t *Tally) Add(other Tally) {
 	}
 }
 
-// Known returns the names of the known faults that were met, with a sentence on each.
-func (t Tally) Known() map[string]string {
-	met := map[string]string{}
-	for _, e := range known {
-		var parts []string
-		for _, s := range allSymptoms {
-			switch c, used := t.Uses[Use{e.name, s}]; {
-			case used && s == Moved:
-				parts = append(parts, fmt.Sprint("moves: ", c.Times))
-			case used:
-				parts = append(parts, fmt.Sprintf("%s: %d, for %s in all", s, c.Times, c.Sum))
-			}
-		}
-		if parts != nil {
-			met[e.name] = strings.Join(parts, "; ")
-		}
-	}
-	return met
-}
-
 // String returns a table of the symptoms and of the exemptions that were used.
 func (t Tally) String() string {
 	var b strings.Builder
@@ -103,9 +83,9 @@ func (t Tally) String() string {
 	_, _ = fmt.Fprintln(w, "symptom, and its exemptions\ttimes\tin all\tlongest\tadmitted by")
 	for _, s := range allSymptoms {
 		row(string(s), t.Symptoms[s], "")
-		for _, e := range slices.Concat(admitted, known) {
+		for _, e := range admitted {
 			if c, used := t.Uses[Use{e.name, s}]; used {
-				row("  "+e.name, c, e.source())
+				row("  "+e.name, c, "docs/"+e.page)
 			}
 		}
 	}

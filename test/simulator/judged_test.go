@@ -1,0 +1,252 @@
+package simulator
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+)
+
+// Episodes that once broke a promise. Package judge judges them as it does random ones.
+
+const sec = time.Second
+
+// keepsPromises plays an episode on a cluster at rest with six Services, and judges the run.
+func keepsPromises(t *testing.T, l layout, plot func(*cluster) episode) (run *judge.Run) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(newCluster(t, l, 6))
+		r.play(plot(r.cluster))
+		r.finish()
+		r.verdict()
+		run = &r.run
+	})
+	return run
+}
+
+// ownerOfLocal returns the owner of the address whose Service has the policy Local.
+func (c *cluster) ownerOfLocal() *node {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodeOf(c.clients[0].cache[c.addresses[len(c.addresses)-1]])
+}
+
+// w2 becomes the home of one of w1's addresses, and never reads that.
+func TestDrainTowardsANodeWithoutAPIServer(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{spans: []span{{cutAPI(c, c.nodes[1], nil), 0, 45 * sec}, {drain(c, c.nodes[0], nil), 2 * sec, 45 * sec}}}
+	})
+}
+
+func TestPodLeavesAnOwnerWithoutAPIServer(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		local := c.services[len(c.services)-1]
+		set := func(nodes []*node) func() { return func() { local.endpoints = nodes; c.putEndpoints(local) } }
+		moves := fault{name: "the pod moves to w3", kind: judge.MoveEndpoints, hits: c.nodes, begin: set(c.nodes[2:]), end: set(local.endpoints)}
+		return episode{spans: []span{{cutAPI(c, c.ownerOfLocal(), nil), 0, 20 * sec}, {moves, 2 * sec, 25 * sec}}}
+	})
+}
+
+// After the heal, w1 and w2 each have all addresses, and neither announces them.
+func TestHealBetweenOwnersThatCannotGossip(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		w1, w2, w3 := c.nodes[0], c.nodes[1], c.nodes[2]
+		return episode{spans: []span{
+			{c.partition([]*node{w2}, false), 0, 15 * sec}, {powerOff(c, w3, nil), sec, 60 * sec}, {c.cutTowards(w1, w2), 10 * sec, 60 * sec},
+		}}
+	})
+}
+
+func TestSwitchReboots(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{[]span{{switchOff(c, nil), 0, 5 * sec}}, 10 * sec}
+	})
+}
+
+func TestSwitchRebootsWithOnePortInTheWrongVLAN(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, secondLink: true, hash: true}, func(c *cluster) episode {
+		return episode{spans: []span{{switchOff(c, nil), 0, 10 * sec}, {serviceLinkDeaf(c, c.ownerOfLocal(), nil), 5 * sec, 45 * sec}}}
+	})
+}
+
+func TestAnnouncerRestartsWhileOnePortIsInTheWrongVLAN(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, secondLink: true}, func(c *cluster) episode {
+		return episode{spans: []span{{crash(c, c.nodes[1], nil), 0, sec}, {serviceLinkDeaf(c, c.nodes[0], nil), 0, 30 * sec}}}
+	})
+}
+
+// The node that loses the link also owns the address of the Service with the policy Local.
+func TestManagementLinkDies(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, secondLink: true, ipv6: true}, func(c *cluster) episode {
+		return episode{spans: []span{{managementLinkDown(c, c.ownerOfLocal(), nil), 0, 20 * sec}}}
+	})
+}
+
+// Neither node is a majority, and w1 goes on answering. It has to tell w2 that it is the one cut off.
+func TestOneOfTwoLosesItsManagementLink(t *testing.T) {
+	keepsPromises(t, layout{workers: 2, secondLink: true}, func(c *cluster) episode {
+		return episode{spans: []span{{managementLinkDown(c, c.nodes[0], nil), 0, 70 * sec}}}
+	})
+}
+
+// The Services with the policy Cluster still answer through the node, which must not keep its hold.
+func TestOwnerOfALocalAddressShutsDown(t *testing.T) {
+	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {
+		return episode{spans: c.reboot(c.ownerOfLocal(), nil, 0, 5*sec)}
+	})
+}
+
+// The first client has learnt w2's MAC for all addresses, and no announcer is left that knows.
+func TestPartitionHealsWhileOneSideHasNoAnnouncer(t *testing.T) {
+	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {
+		return episode{spans: []span{{c.partition(c.nodes[:1], false), 0, 15 * sec}, {crash(c, c.nodes[1], nil), 10 * sec, 40 * sec}}}
+	})
+}
+
+// The second client is cut off with one node of six.
+func TestLoneNodeFindsAllOthersGoneAtOnce(t *testing.T) {
+	keepsPromises(t, layout{workers: 6}, func(c *cluster) episode {
+		return episode{spans: []span{{c.partition(c.nodes[:1], false), 0, 8 * sec}}}
+	})
+}
+
+// The node has all addresses, and learns only after the heal that they have moved.
+func TestCutOffNodeRejoins(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{[]span{{c.partition(c.nodes[:1], false), 0, 15 * sec}}, 5 * sec}
+	})
+}
+
+// w1 could stand in for w3.
+func TestAnnouncerCrashesWhileEchoIsBlockedElsewhere(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{spans: []span{{blockEcho(c, c.nodes[1], nil), 0, 20 * sec}, {crash(c, c.nodes[2], nil), 10 * sec, 20 * sec}}}
+	})
+}
+
+// staysPut fails if an address has moved since the first fault began.
+func staysPut(t *testing.T, run *judge.Run) {
+	t.Helper()
+	for _, m := range run.Moves {
+		if m.At >= run.Faults[0].From {
+			t.Errorf("%s moves at %s", run.Addresses[m.Address], m.At)
+		}
+	}
+}
+
+// Both nodes say that they are unplugged, so neither may conclude anything. Their ports return 4 s apart.
+func TestManagementSwitchOfTwoNodesReboots(t *testing.T) {
+	staysPut(t, keepsPromises(t, layout{workers: 2, secondLink: true}, func(c *cluster) episode {
+		return episode{[]span{{managementLinkDown(c, c.nodes[0], nil), 0, 20 * sec}, {managementLinkDown(c, c.nodes[1], nil), 0, 24 * sec}}, 10 * sec}
+	}))
+}
+
+// Two of the three machines that a node watches are lost, and it must not blame itself.
+func TestTwoOfFiveNodesAreCutOff(t *testing.T) {
+	keepsPromises(t, layout{workers: 5}, func(c *cluster) episode {
+		return episode{spans: []span{{c.partition([]*node{c.nodes[0], c.nodes[3]}, false), 0, 5 * sec}}}
+	})
+}
+
+// The smaller side has just taken all addresses, and has rounds of announcements to come.
+func TestPartitionHealsWhileTheMinorityAnnounces(t *testing.T) {
+	for _, ipv6 := range []bool{false, true} {
+		keepsPromises(t, layout{workers: 3, ipv6: ipv6}, func(c *cluster) (e episode) {
+			for i := range 6 {
+				from := time.Duration(i) * 15 * sec
+				e.spans = append(e.spans, span{c.partition(c.nodes[2:], false), from, from + 1650*time.Millisecond + time.Duration(i)*370*time.Millisecond})
+			}
+			return e
+		})
+	}
+}
+
+// The announcement that is due 35 s after its link came up is overdue when it wakes, and no API
+// server tells it of new homes.
+func TestMachineWakesAfterItsAddressesHaveMoved(t *testing.T) {
+	for _, long := range []time.Duration{2470 * time.Millisecond, 2520 * time.Millisecond, 2560 * time.Millisecond} {
+		keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+			return episode{[]span{{apiOutage(c, nil), 0, 5 * sec}, {pause(c, c.nodes[0], nil), 0, long}}, 5 * sec}
+		})
+	}
+}
+
+// w2 has declared w3 dead, and sleeps through its return.
+func TestMachineWakesWithAnOutdatedDeathNotice(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 3, hash: true}, func(c *cluster) episode {
+		return episode{[]span{{c.partition(c.nodes[2:], false), 0, 20 * sec}, {pause(c, c.nodes[1], nil), 10 * sec, 70 * sec}}, 5 * sec}
+	})
+	for _, m := range run.Moves {
+		if m.At >= run.Faults[1].Until && m.From == judge.Node(2) {
+			t.Errorf("w3 loses %s at %s", run.Addresses[m.Address], m.At)
+		}
+	}
+}
+
+func TestNodesFinishSettlingTogether(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 5, hash: true}, func(c *cluster) episode {
+		return episode{[]span{{c.partition(c.nodes[:2], false), 0, 8 * sec}}, 35 * sec}
+	})
+	moves := map[int]int{}
+	for _, m := range run.Moves {
+		if m.At > run.Faults[0].Until+5*sec {
+			if moves[m.Address]++; moves[m.Address] > 1 {
+				t.Errorf("%s moves again at %s", run.Addresses[m.Address], m.At)
+			}
+		}
+	}
+}
+
+// The Service gets its pods back, and its home does not read that. One of two nodes never becomes Stale.
+func TestHomeWithoutAPIServerIsPassedOver(t *testing.T) {
+	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {
+		local := c.services[len(c.services)-1]
+		set := func(nodes []*node) func() { return func() { local.endpoints = nodes; c.putEndpoints(local) } }
+		scaled := fault{name: "the pods are gone", kind: judge.MoveEndpoints, hits: c.nodes, begin: set(nil), end: set(local.endpoints)}
+		return episode{spans: []span{{scaled, 0, 4 * sec}, {cutAPI(c, c.ownerOfLocal(), nil), 2 * sec, 45 * sec}}}
+	})
+}
+
+// The ping of a Node without an announcer takes 3 s with this preset, and no join may wait for it.
+func TestAnnouncerRestartsBesideNodesThatHaveNone(t *testing.T) {
+	for _, away := range []time.Duration{8 * sec, 9 * sec, 10 * sec, 11 * sec} {
+		staysPut(t, keepsPromises(t, layout{workers: 2, bystanders: 2, detection: config.WAN}, func(c *cluster) episode {
+			return episode{[]span{{crash(c, c.nodes[0], nil), 0, away}}, 10 * sec}
+		}))
+	}
+}
+
+// w2 has heard both others say good-bye, and does not hear that they are back.
+func TestLastAnnouncerIsCutOffWhileTheOthersRestart(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, noStandIns: true}, func(c *cluster) episode {
+		return episode{spans: []span{
+			{restart(c, c.nodes[0], nil), 0, 8 * sec}, {restart(c, c.nodes[2], nil), 0, 8 * sec}, {blockIP(c, c.nodes[1], nil), 4 * sec, 50 * sec},
+		}}
+	})
+}
+
+// No other node has w1's link names, so none can stand in. Its addresses must not come back at once.
+func TestAnnouncerWithoutAStandInRestarts(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 3, bareLinks: true}, func(c *cluster) episode {
+		return episode{[]span{{crash(c, c.nodes[0], nil), 0, 1900 * time.Millisecond}}, 10 * sec}
+	})
+	if i := slices.IndexFunc(run.Moves, func(m judge.Move) bool { return m.At > run.Faults[0].Until }); i >= 0 {
+		t.Errorf("an address moves after the restart: %+v", run.Moves[i])
+	}
+}
+
+// w2 still believes that it has a pod when the owner that it knows of dies. w3 has the only one.
+func TestNodeWithoutAPIServerAnnouncesByItsOldView(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 4, hash: true}, func(c *cluster) episode {
+		local, owner := c.services[len(c.services)-1], c.ownerOfLocal()
+		blind := c.nodes[1-slices.Index(c.nodes, owner)]
+		moves := fault{name: "the pod moves to w3", kind: judge.MoveEndpoints, hits: c.nodes, end: func() {}}
+		moves.begin = func() { local.endpoints = c.nodes[2:3]; c.putEndpoints(local) }
+		return episode{spans: []span{{cutAPI(c, blind, nil), 0, 60 * sec}, {moves, sec, 60 * sec}, {powerOff(c, owner, nil), 6 * sec, 60 * sec}}}
+	})
+	if seen := run.Samples[(run.Faults[0].From+25*sec)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != judge.Node(2) {
+		t.Errorf("after 25 s the answers are %b, want w3 alone", seen.Answers)
+	}
+}
