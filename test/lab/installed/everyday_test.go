@@ -1,6 +1,7 @@
 package installed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,36 @@ func TestDeadManagementLink(t *testing.T) {
 	expect.Must(t, canary.Trial(t, canary.Detection, func() error { return s.managementLinkDies(t) }))
 }
 
+// Neither node is a majority, and n1 goes on answering. Its pod is marked later than with three
+// nodes, so only the Services with the policy Local show when its addresses have moved.
+func TestOneOfTwoNodesLosesItsManagementLink(t *testing.T) {
+	if !promises.Soak() {
+		t.Skip("needs a cluster of its own: set CCM_SOAK=1")
+	}
+	s := newShop(t, lab.Options{Nodes: 2, SecondLink: true}, product.Options{Config: strings.ReplaceAll(configuration, "198.51.100.", "192.0.2.")})
+	s.waitWhole(t)
+	throughN1 := func(address netip.Addr) bool {
+		answer, err := s.Get(expect.Bounded(t), lab.Client, urlOf(address))
+		expect.Must(t, err)
+		return strings.HasSuffix(answer, " on n1\n")
+	}
+	if !slices.ContainsFunc(s.ofLocal, throughN1) {
+		t.Fatal("n1 has no address with the policy Local to lose")
+	}
+	due, endLocal := promises.DeadManagementLink.Bound(), s.visit(t, s.ofLocal)
+
+	cut := time.Now()
+	expect.Must(t, s.CutLink(expect.Bounded(t), lab.FirstLink, "n1"))
+	time.Sleep(time.Until(cut.Add(due)))
+	if i := slices.IndexFunc(s.ofLocal, throughN1); i >= 0 {
+		t.Errorf("%s after the cut, %s still leads to n1", due, s.ofLocal[i])
+	}
+	time.Sleep(10 * time.Second)
+	expect.Must(t, failedAfter(endLocal(), cut, due))
+	expect.Must(t, s.Heal(expect.Bounded(t), "n1"))
+	s.waitServed(t)
+}
+
 // Each node is drained as soon as the one before is back. While it is off, both others must
 // have addresses.
 func TestRebootsInTurn(t *testing.T) {
@@ -67,7 +98,7 @@ func TestRebootsInTurn(t *testing.T) {
 	}
 }
 
-// A shop is three nodes with a DaemonSet behind nine Services. Each node announces two of
+// A shop is nodes with a DaemonSet behind nine Services. Of three nodes, each announces two of
 // policy Cluster and one of policy Local.
 type shop struct {
 	terminal
@@ -76,7 +107,7 @@ type shop struct {
 }
 
 func newShop(t *testing.T, o lab.Options, installation product.Options) *shop {
-	o.Nodes, o.DefaultTimers = 3, true
+	o.Nodes, o.DefaultTimers = cmp.Or(o.Nodes, 3), true
 	c := newCluster(t, o)
 	c.deploy(t, installation)
 	s := &shop{terminal: c.newTerminal(t)}
