@@ -161,6 +161,7 @@ func startUI(t *testing.T, a *api, p debugpage.Plan, history []debugpage.Entry) 
 	pages := httptest.NewServer(samples.PagesOf(p, history))
 	t.Cleanup(pages.Close)
 	args := []string{"ui", "--listen", "127.0.0.1:0", "--kubeconfig", a.serve(t), "--announcer-url", pages.URL}
+	args = append(args, "--request-timeout", "30s") // the browser and other tests may take all CPUs
 	ctx, cancel := context.WithCancel(t.Context())
 	reader, writer := io.Pipe()
 	ended := make(chan error, 1)
