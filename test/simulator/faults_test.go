@@ -234,10 +234,14 @@ func apiOutage(c *cluster, _ *rand.Rand) fault {
 
 // moveEndpoints gives the Service with the policy Local other endpoints, or none.
 func moveEndpoints(c *cluster, r *rand.Rand) fault {
+	i := r.IntN(c.workers)
+	return c.endpointsOn(c.nodes[i : i+r.IntN(2)])
+}
+
+// endpointsOn is moveEndpoints to given nodes.
+func (c *cluster) endpointsOn(during []*node) fault {
 	s := c.services[len(c.services)-1]
 	set := func(nodes []*node) func() { return func() { s.endpoints = nodes; c.putEndpoints(s) } }
-	i := r.IntN(c.workers)
-	during := c.nodes[i : i+r.IntN(2)]
 	return fault{
 		name: fmt.Sprint(s.name, " has its endpoints on ", during), kind: judge.MoveEndpoints, hits: slices.Concat(s.endpoints, during),
 		begin: set(during), end: set(s.endpoints),

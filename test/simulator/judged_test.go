@@ -42,9 +42,7 @@ func TestDrainTowardsANodeWithoutAPIServer(t *testing.T) {
 
 func TestPodLeavesAnOwnerWithoutAPIServer(t *testing.T) {
 	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
-		local := c.services[len(c.services)-1]
-		set := func(nodes []*node) func() { return func() { local.endpoints = nodes; c.putEndpoints(local) } }
-		moves := fault{name: "the pod moves to w3", kind: judge.MoveEndpoints, hits: c.nodes, begin: set(c.nodes[2:]), end: set(local.endpoints)}
+		moves := c.endpointsOn(c.nodes[2:])
 		return episode{spans: []span{{cutAPI(c, c.ownerOfLocal(), nil), 0, 20 * sec}, {moves, 2 * sec, 25 * sec}}}
 	})
 }
@@ -202,9 +200,7 @@ func TestNodesFinishSettlingTogether(t *testing.T) {
 // The Service gets its pods back, and its home does not read that. One of two nodes never becomes Stale.
 func TestHomeWithoutAPIServerIsPassedOver(t *testing.T) {
 	keepsPromises(t, layout{workers: 2}, func(c *cluster) episode {
-		local := c.services[len(c.services)-1]
-		set := func(nodes []*node) func() { return func() { local.endpoints = nodes; c.putEndpoints(local) } }
-		scaled := fault{name: "the pods are gone", kind: judge.MoveEndpoints, hits: c.nodes, begin: set(nil), end: set(local.endpoints)}
+		scaled := c.endpointsOn(nil)
 		return episode{spans: []span{{scaled, 0, 4 * sec}, {cutAPI(c, c.ownerOfLocal(), nil), 2 * sec, 45 * sec}}}
 	})
 }
@@ -240,10 +236,10 @@ func TestAnnouncerWithoutAStandInRestarts(t *testing.T) {
 // w2 still believes that it has a pod when the owner that it knows of dies. w3 has the only one.
 func TestNodeWithoutAPIServerAnnouncesByItsOldView(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, hash: true}, func(c *cluster) episode {
-		local, owner := c.services[len(c.services)-1], c.ownerOfLocal()
+		owner := c.ownerOfLocal()
 		blind := c.nodes[1-slices.Index(c.nodes, owner)]
-		moves := fault{name: "the pod moves to w3", kind: judge.MoveEndpoints, hits: c.nodes, end: func() {}}
-		moves.begin = func() { local.endpoints = c.nodes[2:3]; c.putEndpoints(local) }
+		moves := c.endpointsOn(c.nodes[2:3])
+		moves.end = func() {} // for good
 		return episode{spans: []span{{cutAPI(c, blind, nil), 0, 60 * sec}, {moves, sec, 60 * sec}, {powerOff(c, owner, nil), 6 * sec, 60 * sec}}}
 	})
 	if seen := run.Samples[(run.Faults[0].From+25*sec)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != judge.Node(2) {
