@@ -80,6 +80,23 @@ func gossipFamily(nodes map[string]node) config.Family {
 	return config.IPv4
 }
 
+// contacts are the gossip addresses of the Nodes, with the settings that chose them.
+type contacts struct {
+	family    config.Family
+	advertise netip.Prefix
+	addresses map[string]netip.Addr
+}
+
+func gossipAddresses(nodes map[string]node, family config.Family, advertise netip.Prefix) map[string]netip.Addr {
+	addresses := map[string]netip.Addr{}
+	for name, n := range nodes {
+		if address, err := n.prefer(family).gossip(advertise); err == nil && n.announces() {
+			addresses[name] = address
+		}
+	}
+	return addresses
+}
+
 // prefer returns the node with an InternalIP of a family first, if it has one.
 func (n node) prefer(family config.Family) node {
 	of := func(a netip.Addr) bool { return config.FamilyOf(a) == family }

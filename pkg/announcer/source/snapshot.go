@@ -125,6 +125,8 @@ type views struct {
 	hash      string          // of the configuration that services was built with
 	outdated  map[string]bool // what has changed since, by namespace/name
 	nodes     []plan.Node
+	family    config.Family // of the gossip
+	contacts  contacts
 	reserved  []netip.Addr
 	links     []plan.Link
 	linksFrom *links.Table // what links was built from
@@ -337,7 +339,7 @@ func (w *World) endpointsChanged(service string) bool {
 }
 
 func (w *World) nodeChanged(name string, _, _ *node) bool {
-	w.views.nodes = nil
+	w.views.nodes, w.views.family, w.views.contacts = nil, "", contacts{}
 	if name == w.o.Node {
 		w.views.links = nil
 	}

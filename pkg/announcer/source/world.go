@@ -179,7 +179,7 @@ func (w *World) Document() string {
 func (w *World) Unreachable() []string { return w.readErrors.unreachable() }
 
 // Contacts returns the gossip addresses of all Nodes on which an announcer can
-// run, by name. A Node that has no address yet is left out.
+// run, by name. A Node that has no address yet is left out. The caller must not change the map.
 func (w *World) Contacts() (map[string]netip.Addr, error) { return w.ContactsOf(netip.Addr{}) }
 
 // ContactsOf is Contacts for gossip that is bound to an address. It keeps to the family
@@ -194,16 +194,22 @@ func (w *World) ContactsOf(bound netip.Addr) (map[string]netip.Addr, error) {
 	if !w.nodes.synced {
 		return nil, errors.New("waiting for Nodes")
 	}
-	contacts, family := map[string]netip.Addr{}, gossipFamily(w.nodes.rows)
+	family := w.gossipFamily()
 	if bound.IsValid() {
 		family = config.FamilyOf(bound)
 	}
-	for name, n := range w.nodes.rows {
-		if address, err := n.prefer(family).gossip(advertise); err == nil && n.announces() {
-			contacts[name] = address
-		}
+	if c := &w.views.contacts; c.addresses == nil || c.family != family || c.advertise != advertise {
+		*c = contacts{family, advertise, gossipAddresses(w.nodes.rows, family, advertise)}
 	}
-	return contacts, nil
+	return w.views.contacts.addresses, nil
+}
+
+// gossipFamily is the function of that name for the present Nodes. The caller holds the mutex.
+func (w *World) gossipFamily() config.Family {
+	if w.views.family == "" {
+		w.views.family = gossipFamily(w.nodes.rows)
+	}
+	return w.views.family
 }
 
 // GossipAddress returns this node's own gossip address.
@@ -218,7 +224,7 @@ func (w *World) GossipAddress() (netip.Addr, error) {
 	if !ok {
 		return netip.Addr{}, fmt.Errorf("waiting for Node %s", w.o.Node)
 	}
-	return n.prefer(gossipFamily(w.nodes.rows)).gossip(advertise)
+	return n.prefer(w.gossipFamily()).gossip(advertise)
 }
 
 // advertise returns the prefix that picks gossip addresses, the zero Prefix if
