@@ -79,6 +79,14 @@ func (s *step) metNobody() bool { return s.lasted(s.began, MeetWithin) }
 func (s *step) toLeave() bool   { return plan.Leaving(s.World) }
 func (s *step) toStay() bool    { return !s.toLeave() }
 
+// meetingEnds returns when the wait for a first contact ends, and zero outside of Meeting.
+func (s *step) meetingEnds() time.Time {
+	if s.said.Phase != Meeting {
+		return time.Time{}
+	}
+	return s.began.Add(MeetWithin)
+}
+
 func (s *step) met() bool {
 	w := &s.World
 	return slices.ContainsFunc(w.Members, func(m plan.Member) bool { return m.Name != w.Node }) ||

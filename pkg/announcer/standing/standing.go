@@ -26,8 +26,8 @@ type Facts struct {
 	Forwards  bool      // a connection to one of Said.Try has worked
 	Answered  time.Time // when the last ping was sent that a member answered
 
-	// Announced returns the condition of that name of a Service, by namespace/name. It is
-	// read in the first step only. If it is nil, no machine is awaited.
+	// Announced returns the condition of that name of a Service, by namespace/name. If it is
+	// nil, no machine is awaited.
 	Announced func(service string) Condition
 
 	// Kubelets has the link of each machine of Said.Knock whose kubelet accepts connections.
@@ -157,7 +157,7 @@ func (s *State) End(now time.Time) settling.History {
 // next returns the first moment at which time alone can change a guard's answer.
 func (s *step) next() (first time.Time) {
 	for _, t := range []time.Time{
-		s.said.Settled.Next, s.awaiting.deadline(), s.api.staleAt(), s.rehomeAgain(), s.meetings.repeatAt,
+		s.said.Settled.Next, s.meetingEnds(), s.awaiting.deadline(), s.api.staleAt(), s.rehomeAgain(), s.meetings.repeatAt,
 		after(s.APILost, plan.NoAPIAfter), after(s.notReady, notReadyAfter), after(s.noNetwork, podNetworkGrace),
 		after(s.said.Promoting, promoteWithin), after(s.api.uplinked, reuniteWithin),
 	} {

@@ -80,7 +80,11 @@ func TestLoneNodeSettlesUntilItMeetsAnother(t *testing.T) {
 	for settle, want := range map[time.Duration]string{30 * sec: "Serving Settling", 0: "Serving"} {
 		n := newNode(t, "y--", nil)
 		n.World.Config.Membership.Settle = settle
-		n.says(MeetWithin, "Meeting")
+		n.says(0, "Meeting")
+		if due := n.now.Add(MeetWithin); !n.said.Next.Equal(due) {
+			t.Errorf("the next step is due at %s, want %s", n.said.Next, due)
+		}
+		n.says(MeetWithin-1, "Meeting")
 		n.says(time.Hour, want)
 		n.World.Members = clusterOf("yy-").Members
 		n.says(0, "Serving")
