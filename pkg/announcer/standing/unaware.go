@@ -45,17 +45,14 @@ func (all offers) note(now time.Time, s plan.Snapshot, before, after []plan.Verd
 
 // unaware returns plan.Snapshot.Unaware. A node that lacks the API server itself passes nobody over.
 func (s *step) unaware() (nodes map[netip.Addr]string) {
-	blind := map[string]bool{}
-	for i := range s.World.Members {
-		if m := &s.World.Members[i]; m.NoAPI && !m.Away {
-			blind[m.Name] = true
-		}
+	blind := func(node string) bool {
+		return slices.ContainsFunc(s.World.Members, func(m plan.Member) bool { return m.Name == node && m.NoAPI && !m.Away })
 	}
 	for address, o := range s.offers {
 		switch {
-		case o.passedOver && !blind[o.node]:
+		case o.passedOver && !blind(o.node):
 			delete(s.offers, address)
-		case o.passedOver || blind[o.node] && s.APILost.IsZero() && s.lasted(o.since, takenWithin):
+		case o.passedOver || blind(o.node) && s.APILost.IsZero() && s.lasted(o.since, takenWithin):
 			if nodes == nil {
 				nodes = map[netip.Addr]string{}
 			}
