@@ -91,6 +91,7 @@ type Hearing struct {
 
 	missed    map[string]time.Time // since when a member misses a neighbour, by MAC
 	troubled  bool                 // a neighbour is silent
+	sound     bool                 // most neighbours answer, and the gateway is not silent
 	misses    []string
 	own       ownLink
 	noStandIn bool
@@ -127,9 +128,10 @@ func (h *Hearing) Step(now time.Time, lan LAN, answered Questions) Questions {
 		}
 	}
 	majority := answering+1 > silent
-	h.troubled = silent > 0
-	h.accuse(lan, majority && !h.gateway.silent())
-	h.own.step(now, linkFacts{accused: lan.Accused, works: h.gateway.answers() || majority && answering > 0})
+	h.troubled, h.sound = silent > 0, majority && !h.gateway.silent()
+	h.accuse(lan)
+	needed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool { return n.Unheard && h.stations[n.MAC].silent() })
+	h.own.step(now, linkFacts{accused: lan.Accused, works: h.gateway.answers() || majority && answering > 0, needed: needed})
 	h.followStandIns(now, lan)
 	return h.questions(now, lan, asked)
 }
@@ -172,10 +174,10 @@ func (h *Hearing) hearsNode(lan LAN, node string) bool {
 }
 
 // accuse lists the neighbours that have been silent for long, while this node's link was sound.
-func (h *Hearing) accuse(lan LAN, sound bool) {
+func (h *Hearing) accuse(lan LAN) {
 	h.misses = nil
 	for mac, s := range h.stations {
-		if !sound {
+		if !h.sound {
 			s.against = 0
 		}
 		if s.against >= lan.Patience {
@@ -196,7 +198,7 @@ func (h *Hearing) followStandIns(now time.Time, lan LAN) {
 
 func (h *Hearing) questions(now time.Time, lan LAN, asked []string) Questions {
 	undecided := func(s *station, after int) bool {
-		return s.misses >= after && (s.misses < calmAfter || s.against > 0 && s.against < lan.Patience)
+		return s.misses >= after && (s.misses < calmAfter || h.sound && s.against < lan.Patience)
 	}
 	alert := h.own.state == accused ||
 		slices.ContainsFunc(asked, func(mac string) bool { return undecided(h.stations[mac], alertAfter) })
