@@ -54,6 +54,7 @@ func (s *step) merge(b []byte) {
 	s.Err, s.exchanged = err, true
 	for _, links := range tables {
 		s.putLinks(links)
+		s.excuseIfKnown(links)
 	}
 	s.followGossip()
 	if !s.settings.Watches || len(holds) == 0 {
@@ -92,6 +93,8 @@ func (s *step) mergeHold(h heldMachine, tables []linkTable) {
 		m.machine.vouched = s.now
 	}
 	switch c := m.machine; {
+	case c == nil && h.away > 0 && s.hasFailedOver(m, h):
+		s.self.repeat = append(s.self.repeat, message{kind: kindReleased, name: h.name, life: h.said.life})
 	case c == nil:
 		s.adopt(m, h, tables)
 	case s.self.passive && !c.misses.suspect():
@@ -100,6 +103,13 @@ func (s *step) mergeHold(h heldMachine, tables []linkTable) {
 	case c.hold == Released && h.away > 0: // the sender has missed the release
 		s.self.repeat = append(s.self.repeat, message{kind: kindReleased, name: h.name, life: h.said.life})
 	}
+}
+
+// hasFailedOver tells whether this node has dropped a silent machine, and has been sure of its members
+// for long enough to take the addresses. To hold the machine again would move them back.
+func (s *step) hasFailedOver(m *member, h heldMachine) bool {
+	sure := !s.self.minority && s.mayAccuse() && !s.Isolated(s.now) && s.now.Sub(s.lastJoin) >= gatherFor
+	return sure && !m.silentSince.IsZero() && m.said.life == h.said.life
 }
 
 // adopt gives a member the machine that another member holds.

@@ -27,8 +27,11 @@ type hearing struct {
 
 	silence  time.Time // when it last found that no member is heard
 	echoLoss time.Time // when half of the machines last missed their requests
-	reported [2]bool   // Isolated and inDoubt, as last reported
+	reported doubts    // as the caller was last told
 }
+
+// doubts are the two answers that change with time alone.
+type doubts struct{ isolated, inDoubt bool }
 
 func (h *hearing) note(from netip.Addr, now time.Time) {
 	if _, known := h.from[from]; !known && len(h.from) >= maxMembers {
@@ -51,8 +54,8 @@ func (t *Table) hearsNobody(now time.Time) bool {
 
 // watchIsolation reports when Isolated or inDoubt changes, which no event tells of.
 func (s *step) watchIsolation() {
-	if doubts := [...]bool{s.Isolated(s.now), s.inDoubt(s.now)}; doubts != s.hearing.reported {
-		s.hearing.reported, s.Changed = doubts, true
+	if now := (doubts{s.Isolated(s.now), s.inDoubt(s.now)}); now != s.hearing.reported {
+		s.hearing.reported, s.Changed = now, true
 	}
 }
 
@@ -106,6 +109,14 @@ func (s *step) excuseMassLoss() {
 func (s *step) excuseAll(because event) {
 	for _, m := range s.members {
 		s.moveProcess(m, because)
+		m.notice = nil
+	}
+}
+
+// excuseIfKnown takes in that another member has the links of a process, so it has not lost it.
+// Its addresses have then not moved, and a death notice would only make them.
+func (s *step) excuseIfKnown(links linkTable) {
+	if m := s.find(links.name); m != nil && m.said.life == links.life && s.overdue(m.since) && s.moveProcess(m, othersHaveIt) {
 		m.notice = nil
 	}
 }

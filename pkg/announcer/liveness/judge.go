@@ -81,13 +81,13 @@ func (s *step) heardSinceSuspected(c *machine) bool {
 	return s.hearing.from[c.contact.Address.Addr()].After(c.suspected)
 }
 
-func (s *step) filteredLikeAll(m *member) bool { return s.silent(m.machine) && s.echoBlocked() }
-
-func (s *step) filteredAgain(m *member) bool {
-	return s.filtered(m) && s.mayAccuse() && s.filteredLately(m.machine)
+func (s *step) filteredLikeAll(m *member) bool {
+	return s.silent(m.machine) && s.echoBlocked() && s.hearing.last.After(m.machine.suspected)
 }
 
-func (s *step) filteredLately(c *machine) bool { return s.now.Sub(c.filtered) < rateLimitMemory }
+func (s *step) filteredAgain(m *member) bool {
+	return s.filtered(m) && s.mayAccuse() && s.now.Sub(m.machine.filtered) < rateLimitMemory
+}
 
 // witnessed tells whether another member misses a silent machine too, and this node may accuse it.
 func (s *step) witnessed(m *member) bool {

@@ -29,6 +29,7 @@ type machine struct {
 	address     netip.Addr
 	unreachable netip.Addr // an address that has never replied
 	misses      misses
+	trial       trial     // while it is RateLimited
 	watched     bool      // it gets one in every round
 	nearby      bool      // it gets one in a roll call
 	check       bool      // it gets one in the next round

@@ -218,12 +218,15 @@ func TestEchoGoesToTheLinkOfTheAddresses(t *testing.T) {
 func TestRateLimitCountsAsAFirewall(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a := l.hosts[0]
-		for range 4 {
-			a.firewall = !a.firewall
-			l.run(3 * time.Second)
+		for i := range 100 { // the limit lets some fifty requests through at a time
+			a.firewall = true
+			l.run(time.Second)
+			a.firewall = false
+			if l.run(time.Second); i > 0 {
+				l.want(0, "A? B C D", a)
+			}
 		}
-		l.want(rateLimitMemory/2, "A? B C D", a)
-		l.want(rateLimitMemory, "A B C D")
+		l.want(3*time.Second, "A B C D")
 	})
 }
 

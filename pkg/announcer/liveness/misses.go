@@ -39,3 +39,25 @@ func (m misses) suspect() bool { return m.count >= suspectAfter }
 
 // silent tells whether the machine, or the way to it, is dead.
 func (m misses) silent() bool { return m.count >= silentAfter+m.excused }
+
+// trialReplies is more than the burst that a firewall's rate limit usually allows.
+const trialReplies = 100
+
+// trial finds out whether a rate limit is still there, or ever was: two short outages look the same.
+// It begins with a reply, and asks in every round until too many requests are missed in a row.
+type trial struct{ replies, misses int }
+
+// count takes in one round, and tells whether to ask again in the next.
+func (t *trial) count(reply bool) (again bool) {
+	switch {
+	case reply:
+		*t = trial{replies: t.replies + 1}
+	case t.replies > 0 && t.misses+1 < suspectAfter:
+		t.misses++
+	default:
+		*t = trial{}
+	}
+	return t.replies > 0
+}
+
+func (t *trial) passed() bool { return t.replies >= trialReplies }

@@ -12,7 +12,7 @@ const (
 	checksAtMost = 64
 
 	// rateLimitMemory: a firewall that drops requests twice within this time limits their
-	// rate. The replies that it lets through are ignored for as long.
+	// rate. The replies that it lets through are ignored until the machine passes a trial.
 	rateLimitMemory = time.Minute
 )
 
@@ -74,8 +74,11 @@ func (s *step) countReply(m *member, reply bool) {
 	case reply && c.state == Silent:
 		s.rollCall()
 	}
+	if c.state == RateLimited {
+		c.check = c.trial.count(reply) || c.check
+	}
 	if reply && s.moveMachine(m, replied) {
-		c.vouched = s.now
+		c.vouched, c.trial = s.now, trial{}
 		c.misses.replied()
 	}
 	c.misses.expire()

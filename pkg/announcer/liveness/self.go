@@ -54,6 +54,7 @@ type State struct {
 type self struct {
 	metadata
 	links     linkTable       // seq 0: none told yet
+	minority  bool            // see State
 	backupFor map[string]bool // see State
 
 	told   metadata  // what the members were last sent directly
@@ -78,7 +79,7 @@ func (s *step) say(next metadata) {
 }
 
 func (s *step) publish(state State) {
-	s.self.backupFor = state.BackupFor
+	s.self.backupFor, s.self.minority = state.BackupFor, state.Minority
 	next := s.self.metadata
 	next.passive, next.draining, next.ending = state.Passive, state.Draining, state.Ending
 	next.restarting, next.echoAddress = state.Restarting, state.EchoAddress

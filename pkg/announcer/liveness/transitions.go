@@ -42,6 +42,7 @@ const (
 	majorityLost    event = "this node loses half of the members, or is in a minority"
 	uplinkLost      event = "this node has neither a gateway nor an API server"
 	nobodyHeard     event = "this node hears no member"
+	othersHaveIt    event = "another member still has it, long after its loss"
 	nodeUnlisted    event = "its Node is deleted"
 	replied         event = "it replies"
 	vouchedFor      event = "this process starts, and a member holds the machine"
@@ -83,12 +84,13 @@ var processTable = []row[Process]{
 	{[]Process{Lost}, majorityLost, always, Missed},
 	{[]Process{Lost}, uplinkLost, always, Missed},
 	{[]Process{Lost}, nobodyHeard, always, Missed},
+	{[]Process{Lost}, othersHaveIt, always, Missed},
 	{[]Process{Lost, Missed}, goodByeArrived, always, Left},
 	{[]Process{Left, Lost, Missed}, nodeUnlisted, always, Unknown},
 }
 
 var (
-	rateLimitOver = guard{"a minute has passed", func(s *step, m *member) bool { return !s.filteredLately(m.machine) }}
+	rateLimitOver = guard{"it has answered 100 requests at full pace", func(_ *step, m *member) bool { return m.machine.trial.passed() }}
 	missedFew     = guard{"it has missed 4 requests in a row", func(_ *step, m *member) bool { return m.machine.misses.suspect() }}
 	missedMany    = guard{"it has missed 10", func(_ *step, m *member) bool { return m.machine.misses.silent() }}
 	filteredAgain = guard{"its announcer is heard, for the second time in a minute", (*step).filteredAgain}
