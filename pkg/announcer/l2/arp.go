@@ -107,7 +107,7 @@ func (arpProtocol) judge(t *table, frame, buf []byte) verdict {
 	// RFC 5227, 1.1: a request for the sender's own address announces it and
 	// wants no answer.
 	c := t.claims[p.targetIP]
-	if p.operation == arpRequest && p.senderIP != p.targetIP && c.answers() && (!p.senderIP.IsUnspecified() || c.answersProbes()) {
+	if p.operation == arpRequest && p.senderIP != p.targetIP && c.answers() && (!p.senderIP.IsUnspecified() || c.answersProbe(p.src)) {
 		v.cause = accepted
 		v.reply = sentFrom(t.mac, p.answer(c.replyMAC(t.mac)).appendTo(buf[:0]))
 	}

@@ -28,7 +28,7 @@ type claim struct {
 	state   atomic.Uint32                     // a phase
 	owner   atomic.Pointer[mac]               // that this node stands in for; nil: it is the owner
 	former  atomic.Pointer[mac]               // see replyMAC; nil unless it is probing
-	members atomic.Pointer[map[string]string] // want.Peers, for the readers while the claim yields
+	yielded atomic.Pointer[plan.Announcement] // want, for the readers while the claim yields
 	missed  atomic.Bool                       // a reader could not queue another station's answer
 
 	link *link
@@ -114,7 +114,7 @@ func (c *claim) follow(to plan.Announcement) {
 		c.doubted = c.want.Ask
 	}
 	c.want = to
-	c.members.Store(&to.Peers)
+	c.yielded.Store(&to)
 }
 
 // yield starts a hand-over that lasts until by, or longer after a dispute. It ends at
@@ -122,6 +122,13 @@ func (c *claim) follow(to plan.Announcement) {
 // before our own last one does not count: it may be the former owner's.
 func (c *claim) yield(now, by time.Time) {
 	c.yieldBy, c.askAt, c.asked = by, time.Time{}, false
+	switch former := c.former.Load(); { // clients have not been told of another MAC
+	case former == nil:
+	case *former == c.link.mac:
+		c.owner.Store(nil)
+	default:
+		c.owner.Store(former)
+	}
 	c.step(now, lost)
 	switch heard := c.dispute.heard; {
 	case heard.After(later(c.taken, c.spoke)) && now.Sub(heard) < handOverTime && !c.doubted:
@@ -137,13 +144,16 @@ func (c *claim) yield(now, by time.Time) {
 }
 
 // handingOver reports whether the claim still has to answer for its successor. One that
-// is overdue gets a probe, because its announcements may have been lost.
+// is overdue, or says that it has taken over, gets a probe: its announcements may have been missed.
 func (c *claim) handingOver(now time.Time) bool {
 	if !c.in(yielding) {
 		return false
 	}
-	if !now.Before(c.yieldBy) && c.want.Successor == plan.Pending {
+	switch {
+	case !now.Before(c.yieldBy) && c.want.Successor == plan.Pending:
 		c.yieldBy, c.askAt = now.Add(winnerProbeEvery), now
+	case c.askAt.IsZero() && c.want.Successor == plan.TakenOver:
+		c.askAt = now.Add(gossipDelay)
 	}
 	if now.Before(c.yieldBy) && !c.askAt.IsZero() && !now.Before(c.askAt) {
 		c.askAt, c.asked = now.Add(winnerProbeEvery), true

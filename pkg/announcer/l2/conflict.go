@@ -62,7 +62,7 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 			c.step(now, disputeLost)
 			return
 		}
-		c.repeat(now)
+		c.repeat(now, by.node)
 	}
 	if c.want.Yield || !g.announced && slices.Contains(c.want.Unplugged, by.node) {
 		return

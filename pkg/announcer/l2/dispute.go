@@ -29,6 +29,9 @@ const (
 	// is about to hand over, or has not heard of this node yet.
 	gossipDelay = 500 * time.Millisecond
 
+	// roundEndsWithin is how long after its first frame another node's round of announcements is over.
+	roundEndsWithin = 5 * time.Millisecond
+
 	// disputeEnds is the silence after which a dispute is over. Both sides
 	// announce more often than that while it lasts.
 	disputeEnds = 2 * defendInterval
@@ -86,20 +89,27 @@ func (c *claim) endDispute() {
 	maps.DeleteFunc(c.claimants, func(_ mac, v *claimant) bool { return v.cause == MemberAnnounces })
 }
 
-// repeat announces the address in one more round, because another member's
-// announcement may have redirected clients. It waits until a former owner has
-// stopped, and limits how often two owners answer each other.
-func (c *claim) repeat(now time.Time) {
-	if !c.in(announcing) || c.next <= c.sequence.lastRound() {
-		return // a round is still to come
+// repeat announces the address in one more round, because another node's announcement may have
+// redirected clients. It waits until a former owner has stopped, and limits how often two owners
+// answer each other. A node that is no member hands nothing over, so only its round is waited for.
+func (c *claim) repeat(now time.Time, node string) {
+	departed, roundsLeft := slices.Contains(c.want.Departed, node), c.next <= c.sequence.lastRound()
+	if !c.in(announcing) || roundsLeft && !departed {
+		return
 	}
 	wait := handOverTime
-	if c.want.Ask {
+	switch {
+	case departed:
+		wait = roundEndsWithin
+	case c.want.Ask:
 		wait /= 2 // the gossip may never reach the other node
 	}
-	c.dispute.repeated = later(now.Add(wait), c.dispute.repeated.Add(defendInterval))
-	c.next = c.sequence.lastRound()
-	c.schedule(c.dispute.repeated)
+	due := later(now.Add(wait), c.dispute.repeated.Add(defendInterval))
+	if roundsLeft && c.queueEntry.due.Before(due) {
+		return
+	}
+	c.dispute.repeated, c.next = due, min(c.next, c.sequence.lastRound())
+	c.schedule(due)
 }
 
 // recheck probes once more when the grace of a member that has just answered is

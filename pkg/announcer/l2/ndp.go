@@ -231,7 +231,7 @@ func (ndpProtocol) judge(t *table, frame, buf []byte) verdict {
 		return verdict{seen: c, by: p.station(), announced: p.destIP.IsMulticast() && p.dst.group()}
 	case p.sourceIP == p.target:
 		return verdict{seen: c, by: p.station()}
-	case !c.answers() || p.sourceIP.IsUnspecified() && !c.answersProbes():
+	case !c.answers() || p.sourceIP.IsUnspecified() && !c.answersProbe(p.src):
 		return verdict{cause: NotClaimed}
 	}
 	a := p.answer(c.replyMAC(t.mac))

@@ -64,7 +64,7 @@ var transitions = []transition{
 	{from: []phase{deferred, reprobing}, on: holderChanged, to: probing, then: (*claim).startProbes},
 	{from: []phase{probing, deferred, reprobing}, on: doubtEnded, to: announcing, then: (*claim).takeBack},
 	{from: []phase{announcing}, on: disputeLost, to: probing, then: (*claim).giveWay},
-	{from: []phase{announcing}, on: lost, to: yielding, then: (*claim).stopSending},
+	{from: []phase{announcing, probing}, on: lost, to: yielding, then: (*claim).stopSending},
 	{from: []phase{yielding}, on: winnerHeard, to: released},
 	{from: []phase{released}, on: regained, inDoubt: true, to: probing, then: (*claim).startProbes},
 	{from: []phase{yielding, released}, on: regained, to: announcing, then: (*claim).takeBack},
@@ -98,8 +98,8 @@ func (c *claim) release(by mac) bool {
 	if c.phase() != yielding {
 		return false
 	}
-	members := c.members.Load()
-	return members != nil && (*members)[by.String()] != "" && c.state.CompareAndSwap(uint32(yielding), uint32(released))
+	want := c.yielded.Load()
+	return want != nil && want.Peers[by.String()] != "" && c.state.CompareAndSwap(uint32(yielding), uint32(released))
 }
 
 func (c *claim) phase() phase { return phase(c.state.Load()) }
@@ -115,9 +115,14 @@ func (c *claim) answers() bool {
 	return p == announcing || p == yielding || p == probing && c.former.Load() != nil
 }
 
-// answersProbes tells a reader whether to reply to a probe. A claim that yields does not, or a
-// winner in doubt would defer to it.
-func (c *claim) answersProbes() bool { return c.in(announcing) }
+// answersProbe tells a reader whether to reply to a station's probe. A claim that yields does not, or
+// a winner in doubt would defer to it. But a node that was cut off is no winner, and must keep silent.
+func (c *claim) answersProbe(from mac) bool {
+	if want := c.yielded.Load(); want != nil && c.in(yielding) {
+		return slices.Contains(want.Departed, want.Peers[from.String()])
+	}
+	return c.in(announcing)
+}
 
 // withheld reports whether the claim is silent because another station has, or may
 // have, the address.

@@ -86,13 +86,13 @@ func (s *Speaker) withdraw(now time.Time, targets map[int]*wanted) {
 			for address, c := range r.claims {
 				a, ok := w.claims[address]
 				switch {
-				case !ok || a.Yield && !c.in(announcing, yielding, released):
+				case !ok || a.Yield && !c.answers() && !c.in(released):
 					l.remove(now, c)
-				case a.Yield && c.in(announcing):
-					c.follow(*a)
-					moved = append(moved, c)
 				case a.Yield && c.in(yielding):
 					c.follow(*a) // it may know more members
+				case a.Yield && !c.in(released):
+					c.follow(*a)
+					moved = append(moved, c)
 				}
 			}
 		}

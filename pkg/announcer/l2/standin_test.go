@@ -117,3 +117,38 @@ func TestStandInThatProbesFirstLeavesAnAddressThatHasMoved(t *testing.T) {
 		}
 	})
 }
+
+// The node is the owner for a moment, while members disagree. The real one may have to probe first.
+func TestStandInThatProbesToBecomeTheOwnerStillHandsOver(t *testing.T) {
+	asStandIn(t, func(b *bench, a plan.Announcement) {
+		b.set(a)
+		a.OwnerMACs, a.Known, a.Ask = nil, false, true
+		b.set(a)
+		b.wantAnswer(a.Address, awayMAC)
+
+		a.Yield, a.Ask = true, false
+		b.set(a)
+		b.wantAnswer(a.Address, awayMAC)
+		b.net.deliver(1, announcementOf(a.Address, awayMAC, request))
+		b.wantAnswer(a.Address, mac{})
+	})
+}
+
+// A node that was cut off would take silence for consent, and announce.
+func TestHandOverAnswersOnlyTheProbesOfFormerMembers(t *testing.T) {
+	for address, p := range map[netip.Addr]protocol{vip: arpProtocol{}, vip6: ndpProtocol{}} {
+		inBubble(t, func(b *bench) {
+			a := own(address, eth(1))
+			a.Peers, a.Departed = map[string]string{winnerMAC.String(): "n2", awayMAC.String(): "n3"}, []string{"n3"}
+			b.set(a)
+			b.after(10 * time.Second)
+			a.Yield = true
+			b.set(a)
+			b.net.take(1)
+			b.net.deliver(1, p.frame(probe, winnerMAC, address))
+			b.wantTold(address, mac{})
+			b.net.deliver(1, p.frame(probe, awayMAC, address))
+			b.wantTold(address, ourMAC)
+		})
+	}
+}

@@ -17,12 +17,12 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	macs, confidence := memberMACs(s), s.Confidence()
 	ask := confidence != Sure
 	lastOne := !ask && len(s.Members) == 1 && len(s.Left) > 0
-	var members []string
+	var members, departed []string
 	if ask {
-		for i := range s.Members {
-			if !s.Members[i].Away {
-				members = append(members, s.Members[i].Name)
-			}
+		members = liveNames(s.Members)
+	} else {
+		for i := range s.Departed {
+			departed = append(departed, s.Departed[i].Name)
 		}
 	}
 	successions := successions(verdicts, s.Members)
@@ -42,6 +42,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 			Ask:        ask && answers,
 			Isolated:   (confidence.HearsNobody() || lastOne) && answers,
 			Members:    members,
+			Departed:   departed,
 			Dissenters: dissenters,
 			Unplugged:  unplugged,
 			Peers:      macs,
@@ -56,6 +57,15 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 		out = append(out, a)
 	}
 	return out
+}
+
+func liveNames(members []Member) (names []string) {
+	for i := range members {
+		if !members[i].Away {
+			names = append(names, members[i].Name)
+		}
+	}
+	return names
 }
 
 // Answerer returns the Node whose announcer answers for the address: the stand-in,

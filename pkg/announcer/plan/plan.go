@@ -425,6 +425,10 @@ type Announcement struct {
 	// a node is probed for at once when that node returns as one of them.
 	Members []string
 
+	// Departed names the former members, if this node is sure of the present ones. One of them that
+	// asks for the address or announces it has been cut off, and takes part in no hand-over.
+	Departed []string `json:",omitempty"`
+
 	// Dissenters names the live members that announce other addresses than this node expects,
 	// unless they say that they have no API server.
 	Dissenters []string `json:",omitempty"`
