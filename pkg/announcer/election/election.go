@@ -34,7 +34,7 @@ import (
 //
 // With the fifth a drained node is no free node for a Service's other addresses, and the
 // home keeps an address that two nodes announce. A member without an API server is passed over
-// for an address that it has not taken.
+// for an address that it has not taken. One without a quorum ranks below all other unfit ones.
 const Rules = 5
 
 // Owner returns the candidate that announces address, and whether there is

@@ -137,6 +137,27 @@ func TestOnlyASureAnnouncerAsksForAnotherHome(t *testing.T) {
 	}
 }
 
+// A preferred node may take an address just as it is cut off. The home goes on serving it then.
+func TestAnnouncerThatIsBeingCutOffAsksForNoPreferredHome(t *testing.T) {
+	address := netip.MustParseAddr("192.0.2.10")
+	c, err := config.Load([]byte(documentHead + defaultPools + "advertisements: [{name: lan, layer2: {prefer: edge}}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for inDoubt, want := range map[bool]Reason{false: NotOwner, true: ""} {
+		s := censusOf(t, "m m m")
+		s.Config, s.InDoubt, s.Links = c, inDoubt, []Link{{Name: "eth0", Up: true, Default: true}}
+		s.Nodes[0].Labels["edge"] = "1"
+		s.Services = []Service{{
+			Name: "web", Addresses: []netip.Addr{address}, Allocated: true,
+			Homes: config.Homes{{Address: address, Node: "n2"}}, Endpoints: Endpoints{Ready: []string{"n1"}},
+		}}
+		if got := Decide(s)[0].HomeUnsuitable; got != want {
+			t.Errorf("%s: the home is unsuitable for %q, want %q", s.Confidence(), got, want)
+		}
+	}
+}
+
 // A node that says that it is unplugged has no vote, unless this one may be the same.
 func TestConfidenceBesideAnUnpluggedNode(t *testing.T) {
 	for _, c := range []struct {

@@ -135,6 +135,9 @@ func (n *node) classify(label config.ExcludeLabel, rules int) {
 	m := *n.member
 	m.Draining = m.Draining || n.removal() != ""
 	n.tier, n.lastTier = m.tier(), m.lastResort()
+	if rules >= 5 && m.Unfit == NoQuorum {
+		n.lastTier = noQuorum
+	}
 	switch {
 	case m.Unfit != "":
 		n.fallback = m.Unfit

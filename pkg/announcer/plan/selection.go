@@ -83,7 +83,7 @@ func (v *view) attempt(demands []demand, inSubnet bool) *selection {
 	for _, try := range []struct {
 		lastResort bool
 		worst      tier
-	}{{false, stale}, {true, draining}, {true, pathDown}, {false, unheard}, {true, unheard}, {false, linkDown}, {true, linkDown}} {
+	}{{false, stale}, {true, draining}, {true, noQuorum}, {false, unheard}, {true, unheard}, {false, linkDown}, {true, linkDown}} {
 		accept := func(demands []demand) *selection {
 			o := v.filter(demands, stage{try.lastResort, inSubnet})
 			if best, any := o.candidates.best(); !any || best > try.worst {

@@ -23,6 +23,7 @@ const (
 	notReady
 	noNetwork
 	pathDown
+	noQuorum // it announces nothing
 	unheard
 	linkDown
 )
@@ -30,7 +31,7 @@ const (
 // reasons say why a node stands in a tier.
 var reasons = [...]Reason{
 	normal: "", settling: Settling, stale: Stale, draining: Draining,
-	notReady: NodeNotReady, noNetwork: NetworkUnavailable, pathDown: DataPathDown, unheard: Unheard, linkDown: LinkDown,
+	notReady: NodeNotReady, noNetwork: NetworkUnavailable, pathDown: DataPathDown, noQuorum: NoQuorum, unheard: Unheard, linkDown: LinkDown,
 }
 
 // unfitness returns where a node stands by what it takes itself for.
