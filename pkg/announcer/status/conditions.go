@@ -154,11 +154,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		if f.missesHome(svc) || config.PassesOverHome(observed.Message) {
 			p.notBefore = c.members.since.Add(absentAfter)
 		}
-		if was, waits := before[key]; waits && was.continues(p) {
-			p.since = was.since
-		} else if was, lapsed := c.lapsed[key]; lapsed && now.Sub(was.at) < resumesWithin && was.continues(p) {
-			p.since = was.since
-		}
+		c.resume(now, key, before[key], &p)
 		c.pending[key] = p
 	}
 	c.noteLapsed(now, before)
@@ -168,6 +164,18 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 		return !waits
 	})
 	signal(c.wake)
+}
+
+// resume lets a change keep the time that it has waited. The one before it is zero if none was pending.
+func (c *Conditions) resume(now time.Time, key string, was pendingChange, p *pendingChange) {
+	switch lapsed := c.lapsed[key]; {
+	case was.continues(*p):
+		p.since, p.ownedSince = was.since, was.ownedSince
+	case now.Sub(lapsed.at) < resumesWithin && lapsed.continues(*p):
+		p.since, p.ownedSince = lapsed.since, lapsed.ownedSince
+	case was.sameOwners(*p):
+		p.ownedSince = was.ownedSince
+	}
 }
 
 // noteLapsed remembers for a moment the moves that are no longer pending.
@@ -277,7 +285,7 @@ func falseFirst(a, b bool) int {
 
 // due returns when a condition may be written.
 func (c *Conditions) due(key string, p pendingChange) time.Time {
-	at := later(later(c.startedAt.Add(quietAtStart), p.notBefore), p.since.Add(p.holdFor))
+	at := later(later(c.startedAt.Add(quietAtStart), p.notBefore), p.waitsSince().Add(p.holdFor))
 	if w, ok := c.written[key]; ok && w.Condition == p.want {
 		at = later(at, w.at.Add(doubled(rewriteFirst, rewriteLast, w.again)))
 	}

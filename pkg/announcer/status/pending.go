@@ -1,6 +1,7 @@
 package status
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -32,6 +33,7 @@ type pendingChange struct {
 	from, want Condition
 	holdFor    time.Duration // how long it has to have been wanted
 	since      time.Time     // when its status was first wanted, or all of it if it is a move
+	ownedSince time.Time     // when a move to the same owners was first wanted, whatever else it said
 	moved      bool          // the addresses were announced before, only from elsewhere
 	rehomes    bool          // and the controller is to change a home, or has done so
 
@@ -46,7 +48,7 @@ type lapsedChange struct {
 
 // pendingChange returns the change from one condition of a Service to another.
 func (f facts) pendingChange(now time.Time, observed Condition, want proposal) pendingChange {
-	p := pendingChange{from: observed, want: want.Condition, holdFor: want.holdFor, since: now}
+	p := pendingChange{from: observed, want: want.Condition, holdFor: want.holdFor, since: now, ownedSince: now}
 	if p.moved = observed.Status == metav1.ConditionTrue && observed.Reason == want.Reason; p.moved {
 		p.holdFor = settledAfter
 		// A minority leaves the controller the time to read what the majority has reported.
@@ -61,6 +63,23 @@ func (f facts) pendingChange(now time.Time, observed Condition, want proposal) p
 // continues tells whether a change is news of the same thing as the one after it.
 func (p pendingChange) continues(next pendingChange) bool {
 	return p.want.Status == next.want.Status && p.moved == next.moved && (!p.moved || p.want == next.want)
+}
+
+// sameOwners tells whether two changes are moves to the same nodes. What they say of homes may differ.
+func (p pendingChange) sameOwners(next pendingChange) bool {
+	if !p.moved || !next.moved {
+		return false
+	}
+	was, is := config.ParseOwnerReports(p.want.Message), config.ParseOwnerReports(next.want.Message)
+	return len(is) > 0 && maps.EqualFunc(was, is, func(a, b config.OwnerReport) bool { return a.Owner == b.Owner })
+}
+
+// waitsSince returns from when holdFor counts.
+func (p pendingChange) waitsSince() time.Time {
+	if p.moved && !p.rehomes && p.ownedSince.Before(p.since) {
+		return p.ownedSince
+	}
+	return p.since
 }
 
 // missesHome tells whether an address of a Service is reported away from a home that has
