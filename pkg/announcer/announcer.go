@@ -135,16 +135,19 @@ var waitsFor = map[standing.Phase]error{
 
 // Announcer is the loop.
 type Announcer struct {
-	o        Options
-	standing *standing.State
-	said     standing.Said // by the last step
-	due      bool          // the next pass is not to wait
-	planner  plan.Planner
-	tracker  *tracker
-	outages  linkOutages
-	claims   claims
-	last     Pass
-	log      passLog
+	o         Options
+	standing  *standing.State
+	said      standing.Said // by the last step
+	due       bool          // the next pass is not to wait
+	planner   plan.Planner
+	tracker   *tracker
+	outages   linkOutages
+	refresh   refresh
+	announced func(service string) standing.Condition // of the last facts
+	rehomed   time.Time                               // see awaitRehoming
+	claims    claims
+	last      Pass
+	log       passLog
 }
 
 // New returns an Announcer that does nothing before Run.
@@ -171,7 +174,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 		if !a.pass(lasting) {
 			wait = retryAfter
 		}
-		for _, next := range append(a.outages.due(), a.said.Next, a.standing.Overdue(), a.claims.due, a.tracker.due) {
+		for _, next := range append(a.outages.due(), a.said.Next, a.standing.Overdue(), a.claims.due, a.tracker.due, a.rehomed) {
 			if next.After(a.last.Started) {
 				wait = min(wait, time.Until(next))
 			}
@@ -197,8 +200,10 @@ func (a *Announcer) pass(ctx context.Context) bool {
 		if a.o.Waiting != nil {
 			p.Waiting = a.o.Waiting(p.Snapshot, p.Verdicts)
 		}
-		a.outages.decided(p)
+		a.due = a.outages.decided(p) || a.due
 		want := a.outages.apply(p, a.tracker.want(p, a.said))
+		a.rehomed = awaitRehoming(p, a.tracker.gained, a.announced, want)
+		a.refresh.apply(p, want)
 		a.claims.step(p, want)
 		p.Err = a.set(ctx, slices.DeleteFunc(want, func(an plan.Announcement) bool { return p.Waiting[an.Address] }))
 		a.due = a.outages.confirm(a.answering) || a.due
@@ -221,7 +226,7 @@ func (a *Announcer) decide(p *Pass) (due bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	f.World.Links = a.outages.follow(p.Started, f.World.Links)
+	f.World.Links, a.announced = a.outages.follow(p.Started, f.World.Links), f.Announced
 	if a.said = a.standing.Step(p.Started, f); a.said.Passive {
 		return false, waitsFor[a.said.Phase]
 	}

@@ -114,20 +114,46 @@ func (o *linkOutage) over(now time.Time) bool {
 	return !o.back.IsZero() && now.Sub(o.back) >= othersReturnWithin || !o.whole.IsZero() && now.Sub(o.whole) >= othersStayFor
 }
 
-// decided takes in the decision of a pass.
-func (o *linkOutages) decided(p Pass) {
+// needs tells whether an address has no better link than a recovering one of this node.
+func (o *linkOutage) needs(p Pass, index int) bool {
+	s := p.Snapshot
+	owns, wouldTakeBack := false, false
+	for i := range p.Verdicts {
+		switch v := &p.Verdicts[i]; {
+		case !v.CouldUse(index):
+		case v.Owner == s.Node:
+			owns = true
+		case v.Behind[v.Owner] == plan.Unheard:
+			return true
+		case v.Behind[v.Owner] == plan.LinkDown && o.phase == demoted: // after a switch's reboot, the probes come first
+			return true
+		case v.Home != v.Owner:
+			wouldTakeBack = true
+		}
+	}
+	// What it owns would go to the next node that starts, and come back within seconds.
+	return owns && !s.CutOff() && (s.Self.Settling || o.phase == demoted && !wouldTakeBack)
+}
+
+// decided takes in the decision of a pass. It promotes the links that are needed, and tells whether
+// there is one. The next pass must then follow at once.
+func (o *linkOutages) decided(p Pass) (promoted bool) {
 	o.verdicts = p.Verdicts
 	failover := func(c plan.Change) bool { return c.Cause == plan.NoAnnouncer || c.Cause == plan.LinkDown }
 	if p.Started.Sub(o.failedOver) > carrierLossKnownAfter && slices.ContainsFunc(p.Changes, failover) {
 		o.failedOver = p.Started
 	}
 	o.forgetCalm(p.Started)
-	for _, outage := range o.byIndex {
+	for index, outage := range o.byIndex {
+		if !outage.back.IsZero() && outage.phase != reclaimed && outage.needs(p, index) {
+			outage.phase, promoted = reclaimed, true
+		}
 		if !outage.back.IsZero() && !outage.over(p.Started) {
 			missing := slices.ContainsFunc(p.Verdicts, func(v plan.Verdict) bool { return o.awaitsOwner(outage, p.Snapshot, &v) })
 			outage.whole = since(outage.whole, !missing && p.Snapshot.Confidence() == plan.Sure, p.Started)
 		}
 	}
+	return promoted
 }
 
 // awaitsOwner tells whether the outage may be all that keeps an address from its former owner.
@@ -172,6 +198,7 @@ func (o *linkOutages) apply(p Pass, want []plan.Announcement) []plan.Announcemen
 func (o *linkOutages) reclaim(a *plan.Announcement, phase linkPhase) {
 	for _, l := range a.Links {
 		switch outage := o.byIndex[l.Index]; {
+		case outage.phase == reclaimed: // since this pass began
 		case a.Successor == plan.TakenOver:
 			outage.phase = demoted // the probes might not arrive: a port can block for a while
 		case phase == reclaiming && l.Recovering:

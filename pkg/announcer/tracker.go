@@ -2,7 +2,6 @@ package announcer
 
 import (
 	"maps"
-	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,13 +12,6 @@ import (
 
 // knownAfter is how long after a move its owner has surely announced an address, or been missed.
 const knownAfter = 10 * time.Second
-
-const (
-	// refreshWhileSplit is how often an address is announced while some clients may be cut off.
-	refreshWhileSplit = 10 * time.Second
-	// cutOffAtMost is how long a lost announcer is a sign of that. Later it is more likely switched off.
-	cutOffAtMost = 10 * time.Minute
-)
 
 // A Gain is an address that this node has won, and when.
 type Gain struct {
@@ -37,10 +29,6 @@ type tracker struct {
 
 	recovering int       // links in the last pass
 	linkUp     time.Time // when one last ceased to be; at first, started
-
-	split    bool      // some clients may have been cut off in the last pass
-	isolated bool      // this node was, so it may have missed moves
-	splitAt  time.Time // until when that was so
 }
 
 func newTracker() *tracker {
@@ -125,13 +113,11 @@ func (t *tracker) want(p Pass, said standing.Said) []plan.Announcement {
 	if len(t.gained) > 0 {
 		dissenters = plan.Dissenters(p.Verdicts, p.Snapshot)
 	}
-	refresh := t.refresh(p)
 	for i := range want {
 		was, changed := from[want[i].Address]
 		want[i].Returns = said.Repeats
 		want[i].First = changed && was == "" && !want[i].Yield
 		want[i].Known = want[i].OwnerMACs != nil && undisturbed && t.moved[want[i].Address].IsZero()
-		want[i].Layer2.GratuitousRefresh = min(want[i].Layer2.GratuitousRefresh, refresh)
 		if want[i].Known && !want[i].Isolated {
 			want[i].Ask = false // a stand-in need not ask, unless it may have missed a move
 		}
@@ -152,25 +138,6 @@ func (t *tracker) asks(p Pass, g Gain, merged time.Time, dissenters []string) bo
 		return true
 	}
 	return consent && slices.Contains(dissenters, g.From) || oldHome && len(dissenters) > 0
-}
-
-// refresh returns the longest time between two announcements of an address. It is short while
-// some clients may be cut off from this node. Nothing need tell it when they are back: the
-// announcer that served them meanwhile may have died.
-func (t *tracker) refresh(p Pass) time.Duration {
-	s, now := p.Snapshot, p.Started
-	lost := func(a plan.Absence) bool {
-		return a.Cause != plan.CauseAnnouncerStopped && now.Sub(a.Since) < cutOffAtMost
-	}
-	split := slices.ContainsFunc(s.Absent, lost) || now.Sub(t.started) < cutOffAtMost && len(s.Missing()) > 0 ||
-		slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NoNeighbour || l.Unheard })
-	if split || t.split || s.Isolated && !t.isolated {
-		t.splitAt = now
-	}
-	if t.split, t.isolated = split, s.Isolated; now.Sub(t.splitAt) < 2*refreshWhileSplit {
-		return refreshWhileSplit
-	}
-	return math.MaxInt64
 }
 
 // needsConsent tells whether the former owner could go on serving. Members learn of new ranks and

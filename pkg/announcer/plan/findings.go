@@ -54,6 +54,11 @@ func (v *Verdict) Paths() []Path {
 	return paths
 }
 
+// CouldUse tells whether this node is a candidate, and would announce on the link with an index.
+func (v *Verdict) CouldUse(index int) bool {
+	return v.selection != nil && v.selection.candidate && slices.ContainsFunc(v.selection.own.links, func(l Link) bool { return l.Index == index })
+}
+
 // OwnersLinks returns the links that OwnerLinks names, unless the verdict was read from JSON.
 func (v *Verdict) OwnersLinks() []Link {
 	if v.selection == nil {

@@ -1,0 +1,39 @@
+package announcer
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// n2 has taken the address, and says so. But no client hears it.
+func TestRecoveringLinkIsPromotedOnceIfTheOwnerIsUnheard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, mine)
+		r.start(t)
+		defer r.finish()
+		setLink := func(up, recovering bool) {
+			r.world.change(func(s *plan.Snapshot) {
+				s.Links = []plan.Link{{Name: "eth0", Index: 2, Up: up, Recovering: recovering, NodeIP: true, Default: true}}
+				s.Members[0].Links = s.Links
+			})
+			r.kickAndWait()
+		}
+		setLink(false, false)
+		r.world.change(func(s *plan.Snapshot) {
+			s.Members = s.Members[:2]
+			s.Members[1].Claims = plan.DigestOf([]plan.Announcement{{Address: netip.MustParseAddr(mine)}})
+			s.Members[1].Links = []plan.Link{{Name: "eth0", Index: 2, Up: true, NodeIP: true, Default: true, Findings: plan.Findings{Unheard: true}}}
+		})
+		before := r.world.passes()
+		setLink(false, true)
+		if got := r.wire.String(); got != mine {
+			t.Errorf("it answers for %q, want %s", got, mine)
+		}
+		if passes := r.world.passes() - before; passes > 3 {
+			t.Errorf("that took %d passes, want 3 at most", passes)
+		}
+	})
+}
