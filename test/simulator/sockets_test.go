@@ -35,10 +35,11 @@ func (s *udpSocket) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
 }
 
 func (s *udpSocket) WriteToUDPAddrPort(b []byte, address netip.AddrPort) (int, error) {
+	waited := s.waitedForStall()
 	s.lock()
 	defer s.net.mu.Unlock()
 	to := s.net.at(address.Addr())
-	if !s.dead && s.net.passes(s.machine, to, gossip) && to.process != nil && to.process.udp != nil && !s.net.loses() {
+	if !waited && !s.dead && s.net.passes(s.machine, to, gossip) && to.process != nil && to.process.udp != nil && !s.net.loses() {
 		to.process.udp.inbox.put(datagram{bytes.Clone(b), s.address, s.net.arrival()})
 	}
 	return len(b), nil
@@ -116,7 +117,9 @@ func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn,
 	if err != nil {
 		return nil, err
 	}
-	p.net.sleepUpTo(500 * time.Microsecond)
+	if p.net.sleepUpTo(500 * time.Microsecond); p.waitedForStall() {
+		return nil, syscall.EINTR
+	}
 	switch target.Port() {
 	case kubeletPort, servicePort:
 		return p.knock(ctx, target)

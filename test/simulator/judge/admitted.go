@@ -25,6 +25,10 @@ const (
 	atOnce = 10 * time.Second
 	// lookout is the time from the first probe of a minority to the announcement that follows.
 	lookout = 10 * time.Millisecond
+	// probesTake is how long a node in doubt needs to find an address free.
+	probesTake = 300 * time.Millisecond
+	// correctedWithin is how soon an owner answers the announcement of a node that was cut off.
+	correctedWithin = 10 * time.Millisecond
 	// passedOverWithin is how long a node takes to notice a dead watch and to say so, and the next one to probe.
 	passedOverWithin = 15500 * time.Millisecond
 	// watchReturns is how long an announcer may wait before it tries the API server again.
@@ -106,15 +110,20 @@ var admitted = []exemption{
 	},
 	{ // A node whose carrier is back probes before it answers.
 		name: "link-returns", page: "election.md#when-a-link-returns",
-		allows: allowances{Dark: 300 * time.Millisecond}, after: time.Second,
+		allows: allowances{Dark: probesTake}, after: time.Second,
 		covers: func(o outage, f Fault) bool { return f.takesCarrier() && o.over(f) && o.hitsCandidate(f) },
 	},
 	{ // It leaves an address to its former owner, whose port may come up later.
 		name: "others-return", page: "election.md#when-a-link-returns",
 		allows: allowances{Dark: othersReturn}, after: othersReturn + time.Second,
 		covers: func(o outage, f Fault) bool {
-			return f.takesCarrier() && o.over(f) && f.Hits.Meets(o.candidates()) && o.formerOwnerIsOut(f)
+			return (f.takesCarrier() || o.sleptThrough(f, Fault.takesCarrier)) && o.over(f) && f.Hits.Meets(o.candidates()) && o.formerOwnerIsOut(f)
 		},
+	},
+	{ // An announcer that wakes from a stall has yet to find what happened meanwhile.
+		name: "announcer-wakes", page: "membership.md#several-faults-at-once", slower: (*Cluster).slowerGossip,
+		allows: allowances{Dark: byGossip}, after: byGossip,
+		covers: func(o outage, f Fault) bool { return o.sleptThrough(f, Fault.disturbs) },
 	},
 	{ // The hold ends within 3 s when the node is gone, or gives no sign of forwarding.
 		name: "kubernetes-dies", page: "placement.md#when-an-address-moves", slower: (*Cluster).slowerGossip,
@@ -174,7 +183,9 @@ var admitted = []exemption{
 	{ // A drained node hands its addresses over, and loses no request.
 		name: "planned-move", page: "placement.md#when-an-address-moves",
 		allows: allowances{Moved: times(1)}, after: regroupWithin,
-		covers: func(o outage, f Fault) bool { return f.is(Drain, Taint) && o.touches(f) },
+		covers: func(o outage, f Fault) bool {
+			return f.is(Drain, Taint) && (o.touches(f) || f.is(Drain) && f.Hits == o.before(f).state().Home)
+		},
 	},
 	{ // A node ranks lower after 30 s without an API server, if it rejoins without one, or after a minute of NetworkUnavailable.
 		name: "node-unfit", page: "placement.md#when-an-address-moves",
@@ -201,9 +212,9 @@ var admitted = []exemption{
 	},
 	{ // The rules of older releases leave a node out that later ones only rank lower.
 		name: "older-rules-leave-out", page: "election.md#the-rule",
-		allows: allowances{Dark: whileItLasts, Moved: times(1)},
+		allows: allowances{Dark: whileItLasts, Moved: times(1)}, after: probesTake,
 		covers: func(o outage, f Fault) bool {
-			return f.is(NoNetwork, Taint) && o.now().Older != 0 &&
+			return f.is(NoNetwork, Taint) && o.within(o.StandIn, func(p place) bool { return p.now().Older != 0 }) &&
 				(f.Hits == o.move.From || o.within(time.Second, func(p place) bool { return p.candidates()&^o.leftOutByOlderRules() == 0 }))
 		},
 	},
@@ -238,12 +249,16 @@ var admitted = []exemption{
 				last.inMinority(o.move.From) != 0 && last.state().Views[1].Answers == o.move.To)
 		},
 	},
-	{ // A partition heals between the last probe of a minority and its announcement.
+	{ // A partition heals between the last probe of a minority and its announcement. The owner corrects that at once.
 		name: "heal-meets-announcement", page: "election.md#partitions",
-		allows: allowances{Moved: times(2)}, after: handOver,
+		allows: allowances{Moved: times(2)}, after: 2 * Every,
 		covers: func(o outage, f Fault) bool {
-			return f.is(Partition) && slices.ContainsFunc(o.Moves, func(m Move) bool {
-				return m.Address == o.address && m.At >= f.Until && m.At <= f.Until+lookout && m.At <= o.move.At
+			return f.is(Partition) && slices.ContainsFunc(o.Moves, func(away Move) bool {
+				back := func(m Move) bool {
+					return m.Address == o.address && m.To == away.From && m.At >= away.At && m.At <= away.At+correctedWithin
+				}
+				return away.Address == o.address && away.At >= f.Until && away.At <= f.Until+lookout &&
+					(o.move == away || back(o.move)) && slices.ContainsFunc(o.Moves, back)
 			})
 		},
 	},
@@ -269,10 +284,15 @@ var admitted = []exemption{
 		allows: allowances{StaleCache: handOver + defend}, after: handOver + defend,
 		covers: func(o outage, f Fault) bool { return f.disturbs() && f.affects.Meets(o.holders) && o.rivalAnnounced() },
 	},
-	{ // Clients or their owner were cut off, and have missed a move. Owners announce every 10 s then.
+	{ // Clients or their owner were cut off, and have missed a move that a second fault caused. Owners announce every 10 s then.
 		name: "clients-were-cut-off", page: "election.md#partitions",
-		allows: allowances{StaleCache: refreshWhileSplit}, after: refreshWhileSplit + regroupWithin,
-		covers: func(o outage, f Fault) bool { return f.is(Partition, ServiceLinkDeaf, Pause, Stall) && o.touches(f) },
+		allows: allowances{StaleCache: refreshWhileSplit, Moved: times(1)}, after: refreshWhileSplit + regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			if o.symptom == Moved {
+				return f.is(ServiceLinkDeaf) && f.Hits == o.move.To && o.over(f) && o.meetsAnother(f)
+			}
+			return f.is(Partition, ServiceLinkDeaf, Pause, Stall) && o.touches(f) && o.meetsAnother(f)
+		},
 	},
 	{ // Once Nodes are not Ready, a smaller side with the API server announces too.
 		name: "smaller-side-counts-anew", page: "election.md#partitions",
@@ -298,9 +318,9 @@ var admitted = []exemption{
 	},
 	{ // Members can disagree for a moment when three faults come at once.
 		name: "three-faults", page: "membership.md#several-faults-at-once", slower: (*Cluster).slowerGossip,
-		allows: allowances{Dark: 3 * time.Second, TwoMACs: 3 * time.Second, StaleCache: 3 * time.Second, Moved: times(3)}, after: atOnce,
+		allows: allowances{Dark: 3 * time.Second, TwoMACs: 3 * time.Second, StaleCache: 3 * time.Second, WrongCondition: 10 * time.Second, Moved: times(3)}, after: atOnce,
 		covers: func(o outage, f Fault) bool {
-			return (o.touches(f) || f.affects.Meets(o.holders|o.move.To)) && o.faultsAtOnce() >= 3
+			return (o.touches(f) || f.affects.Meets(o.holders|o.move.To)) && o.amongThree(f)
 		},
 	},
 	{ // A new owner is written after 10 s, and an announcer writes nothing in its first 5 s.

@@ -91,16 +91,40 @@ func (o outage) overlaps(f Fault) bool {
 	return o.lately(linkReturns+o.regrouped(), func(other Fault) bool { return other != f && other.disturbs() })
 }
 
-// faultsAtOnce counts the faults that last or have only just ended. The steps of a reboot are one,
-// and a cordon is none.
-func (o outage) faultsAtOnce() int {
+// meetsAnother tells whether another fault has come at once with a fault so far.
+func (o outage) meetsAnother(f Fault) bool {
+	return slices.ContainsFunc(o.Faults, func(other Fault) bool {
+		return other != f && other.From <= o.at() && other.From <= f.Until+atOnce && f.From <= other.Until+atOnce
+	})
+}
+
+// amongThree tells whether two other faults have come at once with a fault so far.
+func (o outage) amongThree(f Fault) bool {
+	return slices.ContainsFunc(o.Faults, func(last Fault) bool {
+		return last.From >= f.From && last.From <= min(o.at(), f.Until+atOnce) && o.faultsAt(last.From) >= 3
+	})
+}
+
+// faultsAt counts the faults that last at some time, or have only just ended. The steps of a reboot
+// are one, and a cordon is none.
+func (r *Run) faultsAt(at time.Duration) int {
 	var events []Fault
-	for _, f := range o.Faults {
-		if f.From <= o.at() && o.at() <= f.Until+atOnce && !f.is(Cordon) && !slices.ContainsFunc(events, f.sameEvent) {
+	for _, f := range r.Faults {
+		if f.From <= at && at <= f.Until+atOnce && !f.is(Cordon) && !slices.ContainsFunc(events, f.sameEvent) {
 			events = append(events, f)
 		}
 	}
 	return len(events)
+}
+
+// sleptThrough tells whether an announcer has just woken, and another fault of some sort began or
+// ended while it did not run.
+func (o outage) sleptThrough(f Fault, sort func(Fault) bool) bool {
+	during := func(at time.Duration) bool { return f.From <= at && at <= f.Until }
+	return f.is(Stall, Pause) && o.over(f) && f.Hits.Meets(o.candidates()) &&
+		slices.ContainsFunc(o.Faults, func(other Fault) bool {
+			return other != f && sort(other) && (during(other.From) || during(other.ended))
+		})
 }
 
 // echoDecides tells whether the members can find the silent machines of a fault by echo requests.
@@ -127,9 +151,10 @@ func (o outage) unpinged(f Fault) bool {
 // held tells whether the manual promises a stand-in for the holders of the address.
 func (o outage) held(f Fault) bool {
 	forbidden := o.lately(o.regrouped(), func(other Fault) bool { return other.is(Drain, Cordon, Taint) && other.Hits.Meets(f.Hits) }) || o.unpinged(f)
+	forbidden = forbidden || o.lately(o.at()-f.From, func(other Fault) bool { return other.is(ServiceLinkDeaf) }) // the stand-in may be unheard
 	standIns := o.Workers &^ f.Hits
 	for p := o.place; p.at() >= f.From && p.tick > 0; p = p.ago(Every) {
-		standIns &= p.now().Running
+		standIns &= p.now().Running & p.now().OnLAN
 	}
 	return o.StandIn > 0 && standIns != 0 && !o.began(f, o.StandIn) && o.metWithin(o.StandIn, f.Hits) && !forbidden && !o.now().NotReady.Meets(f.Hits) &&
 		!o.within(o.regrouped(), func(p place) bool { return p.now().Echoless != 0 })
@@ -172,7 +197,7 @@ func (o outage) leavesLastResort() bool {
 // leftOutByOlderRules returns the nodes that have NetworkUnavailable or the autoscaler's taint.
 func (o outage) leftOutByOlderRules() (nodes Set) {
 	for _, f := range o.Faults {
-		if f.is(NoNetwork, Taint) && f.From <= o.at() && o.at() <= f.Until {
+		if f.is(NoNetwork, Taint) && f.From <= o.at() && o.at() <= f.Until+probesTake {
 			nodes |= f.Hits
 		}
 	}

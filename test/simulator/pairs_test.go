@@ -1,0 +1,180 @@
+package simulator
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
+)
+
+// Episodes in which a fault meets another one, or what is left of it.
+
+// The partition heals just as the minority sends an announcement, after its probes.
+func TestHealMeetsAnAnnouncement(t *testing.T) {
+	for _, ipv6 := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRecorder(newCluster(t, layout{workers: 3, ipv6: ipv6}, 6))
+			cut := r.partition(r.nodes[2:], false)
+			var healed time.Duration
+			heal := func(from, to *machine, frame []byte) bool {
+				if _, _, announces := offer(frame); healed == 0 && announces && !unicast(frame) && from == r.nodes[2].machine && to == nil {
+					healed = r.now()
+					cut.end()
+					r.transmit(0, clientLAN, frame, r.arrival())
+				}
+				return false
+			}
+			begin := cut.begin
+			cut.begin = func() { begin(); time.AfterFunc(3*sec, func() { r.change(func() { r.wiring.drops = heal }) }) }
+			r.play(episode{[]span{{cut, 0, 15 * sec}}, 5 * sec})
+			r.finish()
+			r.run.Faults[0].Until = healed
+			if r.verdict().Uses[judge.Use{Exemption: "heal-meets-announcement", Symptom: judge.Moved}].Times == 0 {
+				t.Error("no announcement has met the heal")
+			}
+		})
+	}
+}
+
+// w2 cannot tell w1 that it has lost it, and the others have never given w1 up.
+func TestDeathNoticeOfOneMemberArrivesLate(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 4, secondLink: true}, func(c *cluster) episode {
+		w2, w3 := c.nodes[1], c.nodes[2]
+		deaf := c.firewall(w3, "receives no IP from other nodes", judge.BlockIP, func(_, to *machine, _ protocol) bool { return to == w3.machine })
+		return episode{[]span{{deaf, 0, 985 * ms}, {c.cutTowards(w2, w3), 20 * ms, 50 * sec}}, 5 * sec}
+	})
+	if last := run.Moves[len(run.Moves)-1]; last.At >= run.Faults[1].Until && last.From == judge.Node(2) {
+		t.Errorf("w3 loses %s at %s", run.Addresses[last.Address], last.At)
+	}
+}
+
+// w1's link is recovering, and is still the only one that clients reach.
+func TestLinkReturnsWhileTheOtherIsInTheWrongVLAN(t *testing.T) {
+	keepsPromises(t, layout{workers: 2, controlPlanes: 3, hash: true, gateway: true, bareLinks: true}, func(c *cluster) episode {
+		return episode{spans: []span{{serviceLinkDeaf(c, c.nodes[1], nil), 0, 30 * sec}, {unplug(c, c.nodes[0], nil), 12 * sec, 13 * sec}}}
+	})
+}
+
+// w1 is heard again, but not for 30 s yet. Only w1 and w2 have pods of the last Service.
+func TestWrongVLANMovesToTheNextPort(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, secondLink: true, gateway: true}, func(c *cluster) episode {
+		return episode{spans: []span{{serviceLinkDeaf(c, c.nodes[0], nil), 0, 10 * sec}, {serviceLinkDeaf(c, c.nodes[1], nil), 21 * sec, 50 * sec}}}
+	})
+}
+
+// Only w1 and w2 have pods of the last Service, and w1 is back first.
+func TestNodeBootsWhileTheOwnersLinkRecovers(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{[]span{{powerOff(c, c.nodes[1], nil), 0, 32 * sec}, {unplug(c, c.nodes[0], nil), 15 * sec, 29 * sec}}, 5 * sec}
+	})
+}
+
+// w1 takes w2's addresses while no client can hear it, and no witness tells it so.
+func TestLinkIsLostWhileTheOtherIsInTheWrongVLAN(t *testing.T) {
+	keepsPromises(t, layout{workers: 2, bareLinks: true}, func(c *cluster) episode {
+		return episode{spans: []span{{serviceLinkDeaf(c, c.nodes[0], nil), 0, 35 * sec}, {serviceLinkDown(c, c.nodes[1], nil), 7 * sec, 70 * sec}}}
+	})
+}
+
+// w1 alone could not tell whose link is at fault.
+func TestWitnessBootsWhileOnePortIsInTheWrongVLAN(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, bystanders: 2, secondLink: true, hash: true}, func(c *cluster) episode {
+		return episode{spans: append(c.reboot(c.nodes[2], drain, 770*ms, 59910*ms), span{serviceLinkDeaf(c, c.nodes[1], nil), 26750 * ms, 80 * sec})}
+	})
+}
+
+// The controller chooses new homes before it has read who took the addresses.
+func TestNodeIsDrainedJustAfterItFailed(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{spans: []span{{c.partition(c.nodes[2:], false), 0, 10 * sec}, {drain(c, c.nodes[2], nil), 470 * ms, 20 * sec}}}
+	})
+}
+
+// The taint ends after w2 has reported the home as unsuitable, and before the controller has read that.
+func TestHomeRecoversJustBeforeItIsReplaced(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{[]span{{taint(c, c.nodes[0], nil), 900 * ms, 1470 * ms}}, 5 * sec}
+	})
+	movesOnceAtMost(t, run, time.Hour)
+}
+
+// Two short outages of echo requests look like a firewall's rate limit.
+func TestNodeDiesSoonAfterItsEchoHasFlapped(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		w2 := c.nodes[1]
+		return episode{spans: []span{{blockEcho(c, w2, nil), 0, sec}, {blockEcho(c, w2, nil), 3 * sec, 4 * sec}, {powerOff(c, w2, nil), 20 * sec, 25 * sec}}}
+	})
+}
+
+// w1 hears nobody, and withdraws. w2 has the only other pod of the last Service, and ranks low.
+func TestOwnerLosesItsQuorumBesideAnUnfitNode(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 6, majority: true}, func(c *cluster) episode {
+		w1 := c.nodes[0]
+		deaf := c.firewall(w1, "receives no IP from other nodes", judge.BlockIP, func(_, to *machine, _ protocol) bool { return to == w1.machine })
+		return episode{spans: []span{{proxyUnhealthy(c, c.nodes[1], nil), 0, 25 * sec}, {deaf, 40 * sec, 50 * sec}}}
+	})
+	if seen := run.Samples[(run.Faults[1].From+1500*ms)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != judge.Node(1) {
+		t.Errorf("after 1.5 s the answers are %b, want w2 alone", seen.Answers)
+	}
+}
+
+// Homes count only while w3 is away, so w1 and w2 say different things of the same move.
+func TestOlderAnnouncerCrashesWhileAMoveWaitsToBeWritten(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, noStandIns: true}, func(c *cluster) episode {
+		w3 := c.nodes[2]
+		downgrade := restart(c, w3, nil)
+		stop := downgrade.begin
+		downgrade.kind, downgrade.begin = judge.ChangeRules, func() { w3.rules = 2; stop() }
+		return episode{[]span{{downgrade, 0, 100 * ms}, {restart(c, w3, nil), 60 * sec, 60100 * ms}, {crash(c, w3, nil), 66 * sec, 68300 * ms}}, 20 * sec}
+	})
+}
+
+// w1 would be the stand-in, and clients do not hear it.
+func TestAnnouncerStallsWhileItsStandInIsInTheWrongVLAN(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, secondLink: true, gateway: true}, func(c *cluster) episode {
+		return episode{spans: []span{{serviceLinkDeaf(c, c.nodes[0], nil), 0, 32 * sec}, {stall(c, c.nodes[1], nil), 2300 * ms, 13300 * ms}}}
+	})
+}
+
+// Only w1 and w2 have pods of the last Service. w1 has become its home when w2's carrier is back.
+func TestLinkReturnsAfterItsSuccessorsHasGoneToo(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 3, secondLink: true}, func(c *cluster) episode {
+		first := c.ownerOfLocal()
+		second := c.nodes[1-slices.Index(c.nodes, first)]
+		return episode{spans: []span{{serviceLinkDown(c, first, nil), 0, 5 * sec}, {serviceLinkDown(c, second, nil), 3 * sec, 17 * sec}}}
+	})
+	if seen := run.Samples[(run.Faults[0].Until+sec)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != run.Faults[0].Hits {
+		t.Errorf("a second after the carrier is back the answers are %b, want %b", seen.Answers, run.Faults[0].Hits)
+	}
+}
+
+// w4 drops w3 during a short partition and takes its address. w2 still holds w3 afterwards.
+func TestKubernetesDiesDuringAShortPartition(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 4, majority: true, hash: true, gateway: true, inspection: true}, func(c *cluster) episode {
+		return episode{spans: []span{{c.partition([]*node{c.nodes[3], c.nodes[0]}, false), 0, 1145 * ms}, {killKubernetes(c, c.nodes[2], nil), 112 * ms, 12 * sec}}}
+	})
+	movesOnceAtMost(t, run, run.Faults[1].Until)
+}
+
+// w2 hands w1's address on to w3 just as w1 is back, and has not learnt of the failover.
+func TestPartitionHealsDuringAHandOver(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, bystanders: 2, ipv6: true, gateway: true, drainOnCordon: true, detection: config.VM}, func(c *cluster) episode {
+		return episode{[]span{{c.partition(c.nodes[:1], true), 0, 2338 * ms}, {cordon(c, c.nodes[1], nil), 1587 * ms, 10 * sec}}, 5 * sec}
+	})
+}
+
+// movesOnceAtMost fails if an address moves twice between the first fault and a time.
+func movesOnceAtMost(t *testing.T, run *judge.Run, until time.Duration) {
+	t.Helper()
+	moves := map[int]int{}
+	for _, m := range run.Moves {
+		if m.At >= run.Faults[0].From && m.At < until {
+			if moves[m.Address]++; moves[m.Address] > 1 {
+				t.Errorf("%s moves again at %s", run.Addresses[m.Address], m.At)
+			}
+		}
+	}
+}
