@@ -76,7 +76,7 @@ func TestAtRestNothingIsSaid(t *testing.T) {
 		r.logged()
 		r.observed()
 		passes := r.world.passes()
-		time.Sleep(10 * time.Minute)
+		sleep(10 * time.Minute)
 		for range 10 {
 			r.kickAndWait()
 		}
@@ -101,12 +101,12 @@ func TestUnknownWorldKeepsWhatIsAnnounced(t *testing.T) {
 		r.logged()
 		r.world.fail(errors.New("waiting for EndpointSlices"))
 		r.kickAndWait()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		wantAnswering(t, r, mine)
 		wantLog(t, r, `level=WARN msg="reconcile failed, keeping the announcements and retrying" err="waiting for EndpointSlices"`)
 
 		r.world.fail(nil)
-		time.Sleep(2 * time.Second)
+		sleep(2 * time.Second)
 		synctest.Wait()
 		wantAnswering(t, r, mine)
 		wantLog(t, r, `level=INFO msg="reconcile recovered"`)
@@ -122,7 +122,7 @@ func TestPassiveUntilEverythingIsKnown(t *testing.T) {
 		r.world.fail(errors.New("waiting for Nodes"))
 		r.start(t)
 		defer r.finish()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		wantAnswering(t, r, "")
 		if said := r.lastSaid(); !said.Passive {
 			t.Errorf("published %+v while nothing is known", said)
@@ -142,7 +142,7 @@ func TestPassiveUntilEverythingIsKnown(t *testing.T) {
 type slow struct{ wire }
 
 func (s *slow) Set(ctx context.Context, want []plan.Announcement) error {
-	time.Sleep(5 * time.Second)
+	sleep(5 * time.Second)
 	return s.wire.Set(ctx, want)
 }
 
@@ -154,7 +154,7 @@ func TestKicksDuringAPassAreOneMorePass(t *testing.T) {
 		for range 1000 {
 			r.kick()
 		}
-		time.Sleep(25 * time.Second)
+		sleep(25 * time.Second)
 		if got := r.world.passes(); got != 2 {
 			t.Errorf("%d passes for a thousand kicks during the first, want 2", got)
 		}
@@ -167,7 +167,7 @@ func TestOneFailingSpeakerStopsNoOther(t *testing.T) {
 		broken := &wire{err: errors.New("open socket on eth0: permission denied")}
 		r.start(t, broken)
 		defer r.finish()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		wantAnswering(t, r, mine)
 		if got := broken.String(); got != "" {
 			t.Errorf("the broken speaker answers for %s", got)
@@ -177,7 +177,7 @@ func TestOneFailingSpeakerStopsNoOther(t *testing.T) {
 			`level=INFO msg=announcing address=192.0.2.101 node=n1 links=eth0 was=n3 because=NotOwner service=shop/s0 cause="node available"`)
 
 		broken.set(nil)
-		time.Sleep(2 * time.Second) // without a kick
+		sleep(2 * time.Second) // without a kick
 		synctest.Wait()
 		if got := broken.String(); got != mine {
 			t.Errorf("the repaired speaker answers for %q", got)
@@ -271,7 +271,7 @@ func TestAloneAmongNodesItWaitsForContactBeforeItClaims(t *testing.T) {
 		r.world.change(lose("n2", "n3")) // not met yet
 		r.start(t)
 		defer r.finish()
-		time.Sleep(standing.MeetWithin - time.Second)
+		sleep(standing.MeetWithin - time.Second)
 		wantAnswering(t, r, "")
 		if said := r.lastSaid(); !said.Passive {
 			t.Errorf("published %+v before it met anybody", said)
@@ -288,7 +288,7 @@ func TestAloneAmongNodesItClaimsInTheEnd(t *testing.T) {
 		r.world.change(lose("n2", "n3"))
 		r.start(t)
 		defer r.finish()
-		time.Sleep(standing.MeetWithin + retryAfter)
+		sleep(standing.MeetWithin + retryAfter)
 		wantAnswering(t, r, mine+", "+theirs)
 	})
 }
@@ -328,7 +328,7 @@ func TestOnlyANewAddressIsAClaimToBeProbed(t *testing.T) {
 		r.world.change(lose("n2", "n3"))
 		r.kickAndWait()
 		r.wire.set(nil)
-		time.Sleep(2 * retryAfter)
+		sleep(2 * retryAfter)
 		synctest.Wait()
 		// The first two are taken over from n3 and n2, the failure notwithstanding.
 		want := map[string]bool{mine: false, theirs: false, fresh: true}

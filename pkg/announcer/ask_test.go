@@ -94,7 +94,7 @@ func TestOnlyAnIsolatedStandInAsksTheWire(t *testing.T) {
 			})
 			r.start(t)
 			defer r.finish()
-			time.Sleep(2 * knownAfter)
+			sleep(2 * knownAfter)
 			r.world.change(func(s *plan.Snapshot) { s.Members[1].Away, s.Members[2].Away, s.Isolated = true, true, isolated })
 			r.kickAndWait()
 			wantAsked(t, r, theirs, isolated)
@@ -130,7 +130,7 @@ func TestAnnouncerIsSettlingUntilItMeetsAnExpectedOne(t *testing.T) {
 		r.world.change(missing("n2", "n3"))
 		r.start(t)
 		defer r.finish()
-		time.Sleep(2 * standing.MeetWithin)
+		sleep(2 * standing.MeetWithin)
 		if said := r.lastSaid(); said.Passive || !said.Settling {
 			t.Errorf("alone it says %+v", said)
 		}
@@ -149,7 +149,7 @@ func TestPlannedMoveAsksAnOwnerThatTellsItsClaims(t *testing.T) {
 			r.world.change(func(s *plan.Snapshot) { s.Members[1].Claims, s.Members[2].Settling = claims, true })
 			r.start(t)
 			defer r.finish()
-			time.Sleep(time.Minute)
+			sleep(time.Minute)
 			r.world.change(func(s *plan.Snapshot) { *s = plan.Drain(*s, "n2") })
 			r.kickAndWait()
 			wantAsked(t, r, theirs, want)

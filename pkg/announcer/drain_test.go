@@ -121,7 +121,7 @@ func TestDrainWaitsForNewHomes(t *testing.T) {
 				r.world.change(own(ask))
 				r.kickAndWait()
 				for _, homes := range [][]string{{"n1", "n3"}, {"n2", "n3"}} {
-					time.Sleep(2 * time.Second)
+					sleep(2 * time.Second)
 					r.logged()
 					r.world.change(homeOn(homes...))
 					if r.kickAndWait(); r.lastSaid().Draining {
@@ -129,7 +129,7 @@ func TestDrainWaitsForNewHomes(t *testing.T) {
 					}
 				}
 				wantLog(t, r, `level=INFO msg="no longer announcing" address=192.0.2.101 now=n2 was=n1 because=Draining service=shop/s0 cause=drained`)
-				if time.Sleep(time.Second); !r.lastSaid().Draining {
+				if sleep(time.Second); !r.lastSaid().Draining {
 					t.Error("it does not say that it drains")
 				}
 			})
@@ -145,7 +145,7 @@ func TestDrainNeedsNoController(t *testing.T) {
 		defer r.finish()
 		r.world.change(own(func(n *plan.Node) { n.Drain = true }))
 		r.kickAndWait()
-		time.Sleep(3100 * time.Millisecond)
+		sleep(3100 * time.Millisecond)
 		wantAnswering(t, r, mine+" (yielding)")
 	})
 }

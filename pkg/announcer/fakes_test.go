@@ -284,6 +284,12 @@ func (r *rig) kick() {
 	}
 }
 
+// sleep also waits for the passes that are due at its end. They would race with what the test does next.
+func sleep(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
 // kickAndWait lets the announcer see the world, and settle.
 func (r *rig) kickAndWait() {
 	r.kick()

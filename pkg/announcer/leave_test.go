@@ -27,7 +27,7 @@ func TestLeavingHandsOverBeforeItFallsSilent(t *testing.T) {
 		// Gossip has told nobody yet, and still this node knows that it drains.
 		wantAnswering(t, r, mine+" (yielding)")
 
-		time.Sleep(300 * time.Millisecond)
+		sleep(300 * time.Millisecond)
 		synctest.Wait()
 		wantAnswering(t, r, mine+" (yielding)")
 		began := time.Now()
@@ -91,7 +91,7 @@ func TestLeavingGoesOnPassing(t *testing.T) {
 		r.start(t)
 		r.end()
 		synctest.Wait()
-		time.Sleep(100 * time.Millisecond)
+		sleep(100 * time.Millisecond)
 		r.world.change(lose("n2", "n3")) // all others die while this one leaves
 		r.kickAndWait()
 		if err := <-r.done; err != nil {

@@ -61,7 +61,7 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 	r.world.change(lose("n2", "n3"))
 	r.other = speaker
 	r.start(t)
-	time.Sleep(standing.MeetWithin) // with another announcer
+	sleep(standing.MeetWithin) // with another announcer
 	synctest.Wait()
 
 	at := func(state bgp.State, services []plan.Service, want string) {
@@ -78,10 +78,10 @@ func muteRouter(t *testing.T, far func(net.Conn)) {
 		}
 	}
 	at(bgp.Opening, all[:2], "192.0.2.10, 192.0.2.11")
-	time.Sleep(30 * time.Second)
+	sleep(30 * time.Second)
 	at(bgp.Opening, all[1:2], "192.0.2.11")
 	for range 60 { // until it has been given up once
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		synctest.Wait()
 		if speaker.Sessions()[0].State == bgp.Idle {
 			break

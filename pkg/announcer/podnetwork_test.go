@@ -43,7 +43,7 @@ func TestNetworkUnavailableMakesUnfit(t *testing.T) {
 				r.kickAndWait()
 				began := time.Now()
 				for r.lastSaid().Unfit != plan.NetworkUnavailable && time.Since(began) < never {
-					time.Sleep(time.Second)
+					sleep(time.Second)
 					synctest.Wait()
 				}
 				if took := time.Since(began); took != c.after {

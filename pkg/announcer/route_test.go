@@ -68,9 +68,9 @@ func TestRouteOfANewAddressWaitsForTheDataPath(t *testing.T) {
 		wantTold("at the start, when routers may have kept it", "r1 192.0.2.10/32")
 		r.world.change(func(s *plan.Snapshot) { s.Services = all })
 		r.kickAndWait()
-		time.Sleep(evidence.FreshFor - time.Millisecond)
+		sleep(evidence.FreshFor - time.Millisecond)
 		wantTold("during the wait", "r1 192.0.2.10/32")
-		time.Sleep(100 * time.Millisecond)
+		sleep(100 * time.Millisecond)
 		wantTold("after the wait", "r1 192.0.2.10/32, r1 192.0.2.11/32")
 		cancel()
 		if err := errors.Join(<-done, r.finish()); err != nil {
@@ -86,7 +86,7 @@ func TestRoutersHearNothingBeforeEverythingIsKnown(t *testing.T) {
 		r := newRoutedRig(t, "192.0.2.10")
 		r.world.fail(errors.New("unknown"))
 		r.start(t)
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		if r.route.sets != 0 {
 			t.Errorf("set %d times", r.route.sets)
 		}

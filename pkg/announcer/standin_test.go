@@ -15,7 +15,7 @@ func TestMachineThatStaysHandsNothingOver(t *testing.T) {
 		r.start(t)
 		r.o.Stays = func() bool { return true }
 		r.end()
-		time.Sleep(standInWithin - 1)
+		sleep(standInWithin - 1)
 		if said := r.lastSaid(); !said.Restarting || said.Draining {
 			t.Errorf("published %+v", said)
 		}
@@ -61,10 +61,10 @@ func TestStandInAnnouncesAfterARejoin(t *testing.T) {
 			})
 			r.start(t)
 			defer r.finish()
-			time.Sleep(2 * knownAfter)
+			sleep(2 * knownAfter)
 			r.world.change(func(s *plan.Snapshot) { s.Returns++ })
 			r.kickAndWait()
-			time.Sleep(since)
+			sleep(since)
 			r.world.change(func(s *plan.Snapshot) { s.Members[1].Away, s.Members[2].Away = true, true })
 			r.kickAndWait()
 			if got := r.wire.Answering(); len(got) != 1 || got[0].OwnerMACs == nil || got[0].Known != silent {

@@ -45,7 +45,7 @@ func TestLoopEndsItsSettlingInTime(t *testing.T) {
 			after    time.Duration
 			settling bool
 		}{{7*time.Second - 1, true}, {1, false}} {
-			time.Sleep(step.after)
+			sleep(step.after)
 			synctest.Wait()
 			if said := r.lastSaid(); said.Settling != step.settling || said.Established == step.settling {
 				t.Errorf("it says %+v, want settling %t", said, step.settling)
