@@ -42,7 +42,7 @@ type linkOutage struct {
 	back   time.Time             // since when the link has its carrier; zero: it has none
 	whole  time.Time             // since when all former owners are back; zero: they are not
 	taken  map[netip.Addr]bool   // as the owner since then, so there is nothing left to wait for
-	probed []netip.Addr          // what the last pass has claimed for the link while reclaiming
+	probed []netip.Addr          // what the last pass has claimed for the recovering link
 }
 
 // linkOutages follows the outages of this node's links. It reads no clock.
@@ -193,15 +193,16 @@ func (o *linkOutages) apply(p Pass, want []plan.Announcement) []plan.Announcemen
 	return out
 }
 
-// reclaim makes a recovering link probe for an address that it had. A link that is demoted
-// does so only if the election has found no better one.
+// reclaim makes a recovering link probe for an address that it had. A link that is demoted does so
+// only if the election has found no better one, or if the better one has not taken over: when
+// the switch has failed twice, that node is waiting for this one.
 func (o *linkOutages) reclaim(a *plan.Announcement, phase linkPhase) {
 	for _, l := range a.Links {
 		switch outage := o.byIndex[l.Index]; {
 		case outage.phase == reclaimed: // since this pass began
 		case a.Successor == plan.TakenOver:
 			outage.phase = demoted // the probes might not arrive: a port can block for a while
-		case phase == reclaiming && l.Recovering:
+		case l.Recovering && (phase == reclaiming || a.Successor == plan.Pending):
 			outage.probed = append(outage.probed, a.Address)
 			a.Yield, a.OwnerMACs, a.Known = false, nil, false
 		}
@@ -226,7 +227,7 @@ func (o *linkOutages) outageOf(links []plan.Link) (first *linkOutage) {
 // whether there is one. The next pass must then follow at once.
 func (o *linkOutages) confirm(answering func() map[netip.Addr]bool) (promoted bool) {
 	for _, outage := range o.byIndex {
-		if outage.phase != reclaiming || len(outage.probed) == 0 {
+		if outage.phase == reclaimed || len(outage.probed) == 0 {
 			continue
 		}
 		owned := answering()

@@ -90,6 +90,27 @@ func TestPortsThatReturnSecondsApartMoveNothing(t *testing.T) {
 	}
 }
 
+// Every link has flapped, so none is worse than another.
+func TestSwitchThatFailsTwiceMovesNothing(t *testing.T) {
+	for _, sw := range switches {
+		for _, on := range []time.Duration{100 * ms, sec, 3 * sec} {
+			t.Run(fmt.Sprint(sw.name, "/", on), func(t *testing.T) {
+				tell(t, sw.layout, func(s *story) {
+					s.movesOnce(func() {
+						s.rebootSwitch(sw.port, 5*sec, 0)
+						time.Sleep(on)
+						s.rebootSwitch(sw.port, 5*sec, 100*ms)
+						if time.Sleep(sec); sw.majority {
+							time.Sleep(2 * sec) // it must meet the others first
+						}
+						s.staysAnswered(15 * sec)
+					})
+				})
+			})
+		}
+	}
+}
+
 func TestFlappingLinkMovesAddressesOnce(t *testing.T) {
 	for _, sw := range switches {
 		for _, api := range []bool{true, false} {
