@@ -36,7 +36,7 @@ func (r *refresh) apply(p Pass, want []plan.Announcement) {
 		r.linkLost = now
 	}
 	split := r.hintsAtSplit(now, s)
-	if split || r.split || s.Isolated && !r.isolated {
+	if split || r.split || s.Isolated != r.isolated {
 		r.splitAt = now
 	}
 	if r.split, r.isolated = split, s.Isolated; now.Sub(r.splitAt) >= 2*refreshWhileSplit {
@@ -49,7 +49,8 @@ func (r *refresh) apply(p Pass, want []plan.Announcement) {
 
 func (r *refresh) hintsAtSplit(now time.Time, s plan.Snapshot) bool {
 	recent := func(t time.Time) bool { return now.Sub(t) < cutOffAtMost }
-	lost := func(a plan.Absence) bool { return a.Cause != plan.CauseAnnouncerStopped && recent(a.Since) }
+	alone := len(s.Members) == 1 // no neighbour is left whose silence would show a cut
+	lost := func(a plan.Absence) bool { return (alone || a.Cause != plan.CauseAnnouncerStopped) && recent(a.Since) }
 	linkDown := func(m plan.Member) bool { return slices.ContainsFunc(m.Links, func(l plan.Link) bool { return !l.Up }) }
 	return slices.ContainsFunc(s.Absent, lost) ||
 		recent(r.started) && len(s.Missing()) > 0 ||
