@@ -16,7 +16,7 @@ func (s *step) judge(m *member) {
 			c.filtered = s.now
 		}
 	case Forgotten:
-		if !s.Isolated(s.now) {
+		if !s.Isolated(s.now) && s.hearing.last.After(c.suspected) { // else this node may just have gone deaf
 			s.sendAll(c.released(machineSilent), false) // or they would count on this node to stand in
 		}
 		m.silentSince = c.suspected // others may still hold it, and will say so
