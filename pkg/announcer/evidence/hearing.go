@@ -131,7 +131,7 @@ func (h *Hearing) Step(now time.Time, lan LAN, answered Questions) Questions {
 	h.troubled, h.sound = silent > 0, majority && !h.gateway.silent()
 	h.accuse(lan)
 	needed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool { return n.Unheard && h.stations[n.MAC].silent() })
-	h.own.step(now, linkFacts{accused: lan.Accused, works: h.gateway.answers() || majority && answering > 0, needed: needed})
+	h.own.step(now, linkFacts{accused: lan.Accused, works: h.gateway.answers() || majority && answering > 0, alone: len(asked) == 0, needed: needed})
 	h.followStandIns(now, lan)
 	return h.questions(now, lan, asked)
 }

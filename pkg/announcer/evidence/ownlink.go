@@ -28,6 +28,9 @@ type linkFacts struct {
 	// whatever neighbours say, because their switch ports may be isolated from it.
 	works bool
 
+	// alone: no other announcer is there to answer, or to serve instead of this one.
+	alone bool
+
 	// needed: another member's link has become the unheard one, and would rank no lower than this one.
 	needed bool
 
@@ -39,6 +42,7 @@ var linkTable = table[linkState, linkFacts]{
 	{[]linkState{accused}, func(f linkFacts) bool { return !f.accused || f.works }, heard},
 	{[]linkState{accused}, func(f linkFacts) bool { return f.inState >= accusedFor }, unheard},
 	{[]linkState{unheard}, func(f linkFacts) bool { return f.works }, recovering},
+	{[]linkState{recovering}, func(f linkFacts) bool { return f.alone }, heard},
 	{[]linkState{recovering}, func(f linkFacts) bool { return !f.works }, unheard},
 	{[]linkState{recovering}, func(f linkFacts) bool { return f.inState >= recoverAfter || f.needed }, heard},
 }
