@@ -48,25 +48,35 @@ type eligibility struct {
 // The last to be asked are nodes outside of the address's subnet: mostly it has
 // none, and only a route leads to it.
 func (v *view) selectCandidates(address netip.Addr, demands []demand) *selection {
+	o := v.selection(address, demands, false)
+	if v.rules >= 5 && o.candidates.size == 1 && o.candidates.has(v.unaware[address]) {
+		return v.selection(address, demands, true) // the only candidate does not know that it is one
+	}
+	return o
+}
+
+// selection returns the selection for some demands, from the cache if it can. With lastResort,
+// nodes that leave or are unfit are candidates even beside a better one.
+func (v *view) selection(address netip.Addr, demands []demand, lastResort bool) *selection {
 	var memory keyBuffer
-	key := v.appendSelectionKey(memory[:0], demands)
+	key := append(v.appendSelectionKey(memory[:0], demands), byte(one(lastResort)))
 	if known, ok := v.selections[string(key)]; ok {
 		return known
 	}
-	o := v.newSelection(demands)
+	o := v.newSelection(demands, lastResort)
 	v.fillOwn(o, address, demands)
 	v.fillClasses(o)
 	v.selections[string(key)] = o
 	return o
 }
 
-func (v *view) newSelection(demands []demand) *selection {
+func (v *view) newSelection(demands []demand, lastResort bool) *selection {
 	if v.rules >= 3 {
-		if o := v.attempt(demands, true); o != nil {
+		if o := v.attempt(demands, stage{lastResort: lastResort, inSubnet: true}); o != nil {
 			return v.describe(o)
 		}
 	}
-	if o := v.attempt(demands, false); o != nil {
+	if o := v.attempt(demands, stage{lastResort: lastResort}); o != nil {
 		return v.describe(o)
 	}
 	return v.describe(v.filter(demands, stage{}))
@@ -78,14 +88,14 @@ type stage struct {
 	inSubnet   bool // nobody known to announce the address outside of its subnet, if somebody is known to be in it
 }
 
-// attempt returns the candidates of the best tier that has any, or nil.
-func (v *view) attempt(demands []demand, inSubnet bool) *selection {
+// attempt returns the candidates of the best tier that has any, or nil. No try admits fewer nodes than least.
+func (v *view) attempt(demands []demand, least stage) *selection {
 	for _, try := range []struct {
 		lastResort bool
 		worst      tier
 	}{{false, stale}, {true, draining}, {true, noQuorum}, {false, unheard}, {true, unheard}, {false, linkDown}, {true, linkDown}} {
 		accept := func(demands []demand) *selection {
-			o := v.filter(demands, stage{try.lastResort, inSubnet})
+			o := v.filter(demands, stage{try.lastResort || least.lastResort, least.inSubnet})
 			if best, any := o.candidates.best(); !any || best > try.worst {
 				return nil
 			}
