@@ -139,12 +139,16 @@ func blockIP(c *cluster, n *node, _ *rand.Rand) fault {
 func cutOneWay(c *cluster, n *node, r *rand.Rand) fault {
 	switch other, kind := c.nodes[r.IntN(c.workers)], r.IntN(3); {
 	case kind == 0:
-		return c.firewall(n, "receives no IP from other nodes", judge.BlockIP, func(_, to *machine, _ protocol) bool { return to == n.machine })
+		return c.receivesNoIP(n)
 	case kind == 1, other == n:
 		return c.firewall(n, "sends no IP to other nodes", judge.BlockIP, func(from, _ *machine, _ protocol) bool { return from == n.machine })
 	default:
 		return c.cutTowards(n, other)
 	}
+}
+
+func (c *cluster) receivesNoIP(n *node) fault {
+	return c.firewall(n, "receives no IP from other nodes", judge.BlockIP, func(_, to *machine, _ protocol) bool { return to == n.machine })
 }
 
 func (c *cluster) cutTowards(n, other *node) fault {

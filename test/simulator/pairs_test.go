@@ -43,7 +43,7 @@ func TestHealMeetsAnAnnouncement(t *testing.T) {
 func TestDeathNoticeOfOneMemberArrivesLate(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, secondLink: true}, func(c *cluster) episode {
 		w2, w3 := c.nodes[1], c.nodes[2]
-		deaf := c.firewall(w3, "receives no IP from other nodes", judge.BlockIP, func(_, to *machine, _ protocol) bool { return to == w3.machine })
+		deaf := c.receivesNoIP(w3)
 		return episode{[]span{{deaf, 0, 985 * ms}, {c.cutTowards(w2, w3), 20 * ms, 50 * sec}}, 5 * sec}
 	})
 	if last := run.Moves[len(run.Moves)-1]; last.At >= run.Faults[1].Until && last.From == judge.Node(2) {
@@ -113,7 +113,7 @@ func TestNodeDiesSoonAfterItsEchoHasFlapped(t *testing.T) {
 func TestOwnerLosesItsQuorumBesideAnUnfitNode(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 6, majority: true}, func(c *cluster) episode {
 		w1 := c.nodes[0]
-		deaf := c.firewall(w1, "receives no IP from other nodes", judge.BlockIP, func(_, to *machine, _ protocol) bool { return to == w1.machine })
+		deaf := c.receivesNoIP(w1)
 		return episode{spans: []span{{proxyUnhealthy(c, c.nodes[1], nil), 0, 25 * sec}, {deaf, 40 * sec, 50 * sec}}}
 	})
 	if seen := run.Samples[(run.Faults[1].From+1500*ms)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != judge.Node(1) {
@@ -163,6 +163,38 @@ func TestKubernetesDiesDuringAShortPartition(t *testing.T) {
 func TestPartitionHealsDuringAHandOver(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, bystanders: 2, ipv6: true, gateway: true, drainOnCordon: true, detection: config.VM}, func(c *cluster) episode {
 		return episode{[]span{{c.partition(c.nodes[:1], true), 0, 2338 * ms}, {cordon(c, c.nodes[1], nil), 1587 * ms, 10 * sec}}, 5 * sec}
+	})
+}
+
+// w1 takes w2's addresses while no client can hear it, and has no neighbour left to miss.
+func TestLastNodeReturnsFromTheWrongVLAN(t *testing.T) {
+	keepsPromises(t, layout{workers: 2, secondLink: true}, func(c *cluster) episode {
+		return episode{spans: append(c.reboot(c.nodes[1], nil, 0, 90*sec), span{serviceLinkDeaf(c, c.nodes[0], nil), sec, 45 * sec})}
+	})
+}
+
+// w4 misses w2's echo replies before it notices that it hears nobody. The others still hold w2.
+func TestNodeGoesDeafDuringAHold(t *testing.T) {
+	keepsPromises(t, layout{workers: 4, detection: config.Rapid}, func(c *cluster) episode {
+		return episode{spans: []span{{crash(c, c.nodes[1], nil), 0, 15 * sec}, {c.receivesNoIP(c.nodes[3]), 4 * sec, 10 * sec}}}
+	})
+}
+
+// w1's link works again. The announcers that have shown that to it are gone before its 30 s are over.
+func TestLinkRecoversWhileAllOtherAnnouncersAreAway(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, secondLink: true}, func(c *cluster) episode {
+		return episode{spans: []span{
+			{serviceLinkDeaf(c, c.nodes[0], nil), 0, 10 * sec}, {powerOff(c, c.nodes[1], nil), 22 * sec, 80 * sec}, {powerOff(c, c.nodes[2], nil), 25 * sec, 80 * sec},
+		}}
+	})
+}
+
+// The pods move to w3 and w4. w3 does not learn of it, and w4 ranks low.
+func TestOnlyAnUnfitNodeHasReadTheChange(t *testing.T) {
+	keepsPromises(t, layout{workers: 4}, func(c *cluster) episode {
+		return episode{spans: []span{
+			{proxyUnhealthy(c, c.nodes[3], nil), 0, 20 * sec}, {cutAPI(c, c.nodes[2], nil), 35 * sec, 70 * sec}, {c.endpointsOn(c.nodes[2:]), 36 * sec, 70 * sec},
+		}}
 	})
 }
 
