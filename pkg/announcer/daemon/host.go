@@ -54,9 +54,10 @@ type Endpoints struct {
 }
 
 // Serve runs the announcer of this machine until ctx ends. It also sets up the
-// process: the garbage collector, and client-go's log and timeouts.
+// process: the garbage collector, the timers, and client-go's log and timeouts.
 func Serve(ctx context.Context, o Options, e Endpoints) error {
-	tuneRuntime(ctx)
+	tuneCollector(ctx)
+	relaxTimers()
 	h := Host{Addresses: net.InterfaceAddrs, Neighbours: kernelNeighbours}
 	h.VirtualMachine = virtualMachine(os.DirFS("/"))
 	var watcher *links.Watcher // Run makes it before it starts anything

@@ -6,6 +6,10 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -20,17 +24,29 @@ const (
 	// mostGCPercent bounds the goal of a heap that is not measured yet, or tiny: Go
 	// lets each grow to this percentage of 4 MiB.
 	mostGCPercent = 200
+
+	// timerSlack is how late the kernel may end a sleep. Its default is 50 µs.
+	timerSlack = time.Millisecond
 )
 
-// tuneRuntime trades CPU time, of which an announcer needs little, for memory,
+// relaxTimers lets the kernel wake this process less often. After each packet, the monitor thread
+// of Go's runtime polls in sleeps of 20 µs, and those are much of an idle announcer's CPU time.
+// It does nothing if the slack is greater already, or in a program that is built with cgo.
+func relaxTimers() {
+	if slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err == nil && time.Duration(slack) < timerSlack {
+		_, _, _ = syscall.AllThreadsSyscall(syscall.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0) // a failure costs only CPU time
+	}
+}
+
+// tuneCollector trades CPU time, of which an announcer needs little, for memory,
 // which every node pays for. It fits the collector to the heap now, and after each
 // collection until ctx ends. Who sets the environment variable GOGC decides otherwise.
-func tuneRuntime(ctx context.Context) {
+func tuneCollector(ctx context.Context) {
 	if os.Getenv("GOGC") != "" || ctx.Err() != nil {
 		return
 	}
 	debug.SetGCPercent(gcPercent(runtimeMetric("/gc/heap/live:bytes")))
-	runtime.AddCleanup(new(*byte), tuneRuntime, ctx) // the next collection finds it unreachable
+	runtime.AddCleanup(new(*byte), tuneCollector, ctx) // the next collection finds it unreachable
 }
 
 // gcPercent returns the value of GOGC for a heap with so many bytes in use.

@@ -29,7 +29,7 @@ func TestCollectorFollowsTheHeap(t *testing.T) {
 			runtime.GC()
 		}
 	}
-	tuneRuntime(t.Context())
+	tuneCollector(t.Context())
 	large := make([]byte, 64<<20)
 	collectUntil("a large heap", func(percent uint64) bool { return percent == leastGCPercent })
 	runtime.KeepAlive(large)
@@ -39,7 +39,7 @@ func TestCollectorFollowsTheHeap(t *testing.T) {
 func TestGOGCOfTheUserStays(t *testing.T) {
 	t.Setenv("GOGC", "400")
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
-	tuneRuntime(t.Context())
+	tuneCollector(t.Context())
 	if got := runtimeMetric(gcPercentMetric); got != 400 {
 		t.Errorf("GOGC is %d, want 400", got)
 	}

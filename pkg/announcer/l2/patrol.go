@@ -16,6 +16,9 @@ const (
 	patrolEvery = time.Second / 3
 	patrolGap   = 10 * time.Millisecond
 
+	// patrolBatch is the time for which probes are sent together. Waking up costs more than a probe.
+	patrolBatch = 100 * time.Millisecond
+
 	// rivalAnswers is how many probes a rival must answer before a node that ranks first
 	// gives way. Any other node needs half as many, so a rival that patrols too is silent by then.
 	rivalAnswers = 4
@@ -35,7 +38,7 @@ type patrol struct {
 // patrolled reports whether an announcement is that of a node which misses members.
 func patrolled(a *plan.Announcement) bool { return a.Ask && len(a.Members) > 0 }
 
-// step sends the probe that is due, and returns when the next one is, zero for never.
+// step sends the probes that are due, and returns when the next ones are, zero for never.
 func (p *patrol) step(now time.Time, l *link) time.Time {
 	if !p.needed || !l.HasCarrier() {
 		p.left = nil
@@ -48,13 +51,13 @@ func (p *patrol) step(now time.Time, l *link) time.Time {
 		p.left = slices.Concat(l.arp.sorted(), l.ndp.sorted())
 		p.gap = max(patrolEvery/time.Duration(max(len(p.left), 1)), patrolGap)
 	}
-	if len(p.left) > 0 {
-		if c := p.left[0]; c.in(announcing) && patrolled(&c.want) && now.Sub(c.taken) >= gossipDelay {
+	batch := min(len(p.left), max(int(patrolBatch/p.gap), 1))
+	for _, c := range p.left[:batch] {
+		if c.in(announcing) && patrolled(&c.want) && now.Sub(c.taken) >= gossipDelay {
 			c.dispute.probed = l.sendUnscheduled(now, c, probe)
 		}
-		p.left = p.left[1:]
 	}
-	p.next = now.Add(p.gap)
+	p.left, p.next = p.left[batch:], now.Add(time.Duration(max(batch, 1))*p.gap)
 	return p.next
 }
 

@@ -38,9 +38,11 @@ type watcher struct {
 	reviewed  time.Time
 }
 
-// watch watches machines until ctx ends.
+// watch watches machines until ctx ends. It starts together with gossip's tickers, and at rest
+// its rounds keep in step with them, so that the process wakes up once for both.
 func (m *Members) watch(ctx context.Context, t timing) {
 	w := &watcher{Members: m, lifelines: map[uint64]*lifeline{}}
+	began := time.Now()
 	for ctx.Err() == nil {
 		since := time.Since(w.reviewed)
 		if since >= reviewEvery || since >= reviewAtMost && m.unreviewed.Swap(false) {
@@ -54,7 +56,7 @@ func (m *Members) watch(ctx context.Context, t timing) {
 		switch {
 		case round.Hurry:
 		case len(round.Echo) > 0 || m.unreviewed.Load():
-			sleep(ctx, t.echo, m.alerted)
+			sleep(ctx, t.echo-sent.Sub(began)%t.echo, m.alerted)
 		default:
 			sleep(ctx, reviewEvery, m.alerted)
 		}
