@@ -51,7 +51,7 @@ func (t *Table) Exchange(now time.Time) []byte {
 // merge takes in as much of another member's full state as can be read.
 func (s *step) merge(b []byte) {
 	tables, holds, err := decodeState(b)
-	s.Err, s.exchanged = err, true
+	s.Err, s.exchanged = err, s.now
 	for _, links := range tables {
 		s.putLinks(links)
 		s.excuseIfKnown(links)

@@ -49,7 +49,7 @@ type Table struct {
 	hearing  hearing
 
 	allWatch  bool      // every live member watches machines; else no machine is held or dead
-	exchanged bool      // it has got the full state of another member
+	exchanged time.Time // when it last got the full state of another member
 	returns   int       // see View
 	lastJoin  time.Time // when a member last joined; at first, when this process started
 	linkBytes int       // of all members' encoded links
@@ -67,6 +67,7 @@ type member struct {
 	address  netip.AddrPort // of its gossip
 	said     metadata       // the newest, or the last before it departed
 	answered time.Time      // when it last answered a ping of this announcer
+	returned time.Time      // when it last came back without knowing that it was gone
 	graceEnd time.Time      // until when it may refute a report of its death
 	links    linkTable      // seq 0: none; they may arrive before the member does
 

@@ -100,7 +100,7 @@ func (s *step) noteReturn() { s.returns, s.Changed = s.returns+1, true }
 
 // noteMissedReturn follows a member that is back, and does not know that it was gone.
 func (s *step) noteMissedReturn(m *member) {
-	m.wasMissed, s.Flush = true, true
+	m.wasMissed, m.returned, s.Flush, s.Search = true, s.now, true, true
 	s.noteReturn()
 	s.rollCall()
 }

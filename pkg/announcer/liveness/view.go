@@ -126,21 +126,25 @@ func (t *Table) Live(name string) bool {
 func (t *Table) Staying() int { return t.count((*member).staying) }
 
 // ToJoin returns the contacts that are not live and did not just leave, and those that may
-// have a death to refute, sorted by name. A process that starts also joins live ones until it
-// has their full state: gossip packets may introduce them first, and those tell of no holds.
-
+// have a death to refute, sorted by name. It also returns live ones whose full state is needed.
 func (t *Table) ToJoin(now time.Time, contacts map[string]netip.Addr, port uint16) []Contact {
 	var out []Contact
-	uninformed := t.self.passive && !t.exchanged
 	for name, address := range contacts {
 		m := t.find(name)
-		wanted := m == nil || t.mayRefute(m) || uninformed && m.staying() || !m.live() && (m.process != Left || now.Sub(m.since) >= leftFor)
+		wanted := m == nil || t.mayRefute(m) || t.needsStateOf(m, now) || !m.live() && (m.process != Left || now.Sub(m.since) >= leftFor)
 		if wanted && name != t.settings.Name && Usable(address) {
 			out = append(out, Contact{name, netip.AddrPortFrom(address.Unmap(), port)})
 		}
 	}
 	slices.SortFunc(out, func(a, b Contact) int { return cmp.Compare(a.Name, b.Name) })
 	return out
+}
+
+// needsStateOf tells whether a member may hold machines that this node does not: this process is
+// new, or the two were apart. Gossip packets may bring them together, and those tell of no holds.
+func (t *Table) needsStateOf(m *member, now time.Time) bool {
+	justReturned := m.returned.After(t.exchanged) && now.Sub(m.returned) < gatherFor
+	return m.staying() && (t.self.passive && t.exchanged.IsZero() || justReturned)
 }
 
 // NameAt returns the live member at an address, or nothing.
