@@ -13,10 +13,11 @@ const (
 	probeWait = 200 * time.Millisecond
 
 	// An address whose owner may be alive gets three probes within 100 ms. If
-	// a station answers, they are repeated every reprobeAfter.
+	// a station answers, they are repeated so that its silence shows within reprobeAfter.
 	probeTimes   = 3
 	probeGap     = 50 * time.Millisecond
 	reprobeAfter = 5 * time.Second
+	reprobePause = reprobeAfter - probeWait
 
 	// A node that answers may be about to hand the address over, and then falls
 	// silent. So the wait starts at reprobeNodeAfter, and doubles.
@@ -140,9 +141,9 @@ func (c *claim) awaitReprobe(now time.Time) {
 	wait := c.refreshAfter()
 	switch {
 	case c.defersToAnyone() && c.doubt.holder.node != "":
-		wait = min(max(now.Sub(c.doubt.since), reprobeNodeAfter), reprobeAfter)
+		wait = min(max(now.Sub(c.doubt.since), reprobeNodeAfter), reprobePause)
 	case c.defersToAnyone():
-		wait = reprobeAfter
+		wait = reprobePause
 	}
 	c.next = firstProbe
 	c.schedule(now.Add(wait))
