@@ -26,6 +26,7 @@ type hearing struct {
 	from map[netip.Addr]time.Time // the same by sender
 
 	silence  time.Time // when it last found that no member is heard
+	unheard  time.Time // when it last found that no member answers its pings
 	echoLoss time.Time // when half of the machines last missed their requests
 	reported doubts    // as the caller was last told
 }
@@ -62,6 +63,9 @@ func (s *step) watchIsolation() {
 // noteSilence comes before every event, so that a process which wakes from a stall knows of it
 // before it hears a member again. What it concluded earlier may be outdated by then.
 func (s *step) noteSilence() {
+	if s.unanswered(s.now) {
+		s.hearing.unheard = s.now
+	}
 	if s.hearsNobody(s.now) {
 		s.hearing.silence = s.now
 		s.excuseAll(nobodyHeard)
@@ -79,8 +83,9 @@ func (t *Table) inDoubt(now time.Time) bool {
 
 // excuses tells whether the loss of a live member may be this node's fault. A wrong death
 // notice moves the addresses of a sound node, while a missing one only saves it a settling.
+// Gossip's verdict may come after the fault that raised its suspicion has ended.
 func (s *step) excuses(m *member) bool {
-	if m.suspected() && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) || s.unanswered(s.now) {
+	if m.suspected() && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) || s.now.Sub(s.hearing.unheard) < gatherFor {
 		return true
 	}
 	return !s.mayAccuse() && (m.machine == nil || m.machine.state != Dead)

@@ -261,6 +261,23 @@ func TestNodeWhosePingsGoUnansweredEndsNoLife(t *testing.T) {
 	}
 }
 
+// Gossip suspected the member while this node's packets were lost.
+func TestNodeThatIsAnsweredAgainEndsNoLifeAtOnce(t *testing.T) {
+	for later, want := range map[time.Duration]Process{gatherFor - 1: Missed, gatherFor: Lost} {
+		r := newRig("a")
+		r.joinAll("b", "c", "d", "e")
+		r.do(Answered{"c", *r.now})
+		r.sleep(3 * grace)
+		for _, wait := range []time.Duration{later / 2, later - later/2} {
+			r.do(Answered{"c", *r.now})
+			r.sleep(wait)
+		}
+		if r.lose("b"); r.find("b").process != want {
+			t.Errorf("%s after the first answer it is %s, want %s", later, r.find("b").process, want)
+		}
+	}
+}
+
 func TestMissedMemberWhoseMachineWasDeadIsAMemberAtOnce(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
