@@ -210,3 +210,21 @@ func movesOnceAtMost(t *testing.T, run *judge.Run, until time.Duration) {
 		}
 	}
 }
+
+// The stand-ins for w1 leave its addresses to w2, which wakes and does not know that w1 is away.
+func TestStandInWakesFromAStall(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 5}, func(c *cluster) episode {
+		return episode{spans: []span{{stall(c, c.nodes[1], nil), 0, 7 * sec}, {stall(c, c.nodes[0], nil), 3 * sec, 20 * sec}}}
+	})
+	answeredAfter(t, run, run.Faults[0].Until+400*ms)
+}
+
+// answeredAfter checks that all addresses are answered at a time.
+func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
+	t.Helper()
+	for i, address := range run.Samples[at/judge.Every].Addresses {
+		if address.Views[0].Answers == 0 {
+			t.Errorf("nobody answers for %s at %s", run.Addresses[i], at)
+		}
+	}
+}

@@ -102,6 +102,9 @@ func (s *step) mergeHold(h heldMachine, tables []linkTable) {
 		c.limit.Refused = ""
 	case c.hold == Released && h.away > 0: // the sender has missed the release
 		s.self.repeat = append(s.self.repeat, message{kind: kindReleased, name: h.name, life: h.said.life})
+	case h.away > 0 && s.Isolated(s.now):
+		// Gossip would need a second to agree, and the others already leave the addresses to this node.
+		s.noteMachine(message{kind: kindExited, name: h.name, life: h.said.life})
 	}
 }
 

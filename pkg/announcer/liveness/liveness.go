@@ -99,6 +99,7 @@ func (t *Table) Step(now time.Time, e Event) Effects {
 	s.noteSilence()
 	switch e := e.(type) {
 	case Heard:
+		s.Search = t.hearsNobody(now)
 		t.hearing.note(e.From, now)
 	case Answered:
 		s.answered(e)

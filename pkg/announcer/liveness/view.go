@@ -143,8 +143,10 @@ func (t *Table) ToJoin(now time.Time, contacts map[string]netip.Addr, port uint1
 // needsStateOf tells whether a member may hold machines that this node does not: this process is
 // new, or the two were apart. Gossip packets may bring them together, and those tell of no holds.
 func (t *Table) needsStateOf(m *member, now time.Time) bool {
-	justReturned := m.returned.After(t.exchanged) && now.Sub(m.returned) < gatherFor
-	return m.staying() && (t.self.passive && t.exchanged.IsZero() || justReturned)
+	justMet := func(apartUntil time.Time) bool {
+		return apartUntil.After(t.exchanged) && now.Sub(apartUntil) < gatherFor
+	}
+	return m.staying() && (t.self.passive && t.exchanged.IsZero() || justMet(m.returned) || justMet(t.hearing.silence))
 }
 
 // NameAt returns the live member at an address, or nothing.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -200,6 +201,34 @@ func TestNewProcessJoinsAMemberThatItKnowsOnlyByGossip(t *testing.T) {
 	r.do(Exchanged{encodeState(nil)})
 	if got := r.ToJoin(*r.now, contacts, 7956); len(got) != 0 {
 		t.Errorf("after an exchange it joins %v, want nobody", got)
+	}
+}
+
+func TestNodeThatWasApartAsksForTheHolds(t *testing.T) {
+	contacts := map[string]netip.Addr{"b": otherAddress.Addr()}
+	for name, meetAgain := range map[string]func(*rig) Effects{
+		"the member was missed": func(r *rig) Effects {
+			r.find("b").process = Missed
+			r.sleep(time.Second)
+			return r.join("b", metadata{life: 1})
+		},
+		"this node heard nobody": func(r *rig) Effects {
+			r.deaf = true
+			r.sleep(quiet)
+			return r.do(Heard{bystander})
+		},
+	} {
+		r := newRig("a")
+		r.joinAll("b")
+		r.do(Exchanged{encodeState(nil)})
+		e := meetAgain(r)
+		if soon, late := r.ToJoin(*r.now, contacts, 1), r.ToJoin(r.now.Add(gatherFor), contacts, 1); !e.Search || len(soon) != 1 || len(late) != 0 {
+			t.Errorf("%s: searches %t, would join %v at once and %v later", name, e.Search, soon, late)
+		}
+		r.do(Exchanged{encodeState(nil)})
+		if got := r.ToJoin(*r.now, contacts, 1); len(got) != 0 {
+			t.Errorf("%s: after an exchange it joins %v, want nobody", name, got)
+		}
 	}
 }
 
