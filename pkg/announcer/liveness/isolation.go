@@ -75,7 +75,7 @@ func (s *step) noteSilence() {
 
 // inDoubt tells whether members may be about to be lost only because this node is cut off from them.
 func (t *Table) inDoubt(now time.Time) bool {
-	if now.Sub(t.hearing.echoLoss) < gatherFor {
+	if t.lostEchoLately(now) {
 		return true
 	}
 	return t.unanswered(now) && t.Staying() > 0 && now.Sub(t.lastJoin) > t.settings.Grace // a new member has yet to be pinged
@@ -170,4 +170,10 @@ func (s *step) borrowHolds() {
 }
 
 // mayAccuse tells whether enough machines reply for the silence of one to be its own fault.
-func (s *step) mayAccuse() bool { return s.now.Sub(s.hearing.echoLoss) >= gatherFor }
+func (s *step) mayAccuse() bool { return !s.lostEchoLately(s.now) }
+
+// lostEchoLately tells whether half of the machines have just missed their requests. With a slow
+// preset that must outlast the time between two rounds.
+func (t *Table) lostEchoLately(now time.Time) bool {
+	return now.Sub(t.hearing.echoLoss) < max(gatherFor, 2*t.settings.EchoRetry)
+}

@@ -261,6 +261,18 @@ func TestNodeWhosePingsGoUnansweredEndsNoLife(t *testing.T) {
 	}
 }
 
+// With detection: wan, the rounds of echo requests are up to 3 s apart.
+func TestNodeThatMissesHalfOfTheMachinesEndsNoLifeBetweenRounds(t *testing.T) {
+	r := newRig("a")
+	r.settings.EchoRetry = 2500 * time.Millisecond
+	r.joinAll("b", "c", "d", "e")
+	r.hearing.echoLoss = *r.now
+	r.sleep(3 * time.Second)
+	if r.lose("b"); r.find("b").process != Missed || !r.view().InDoubt {
+		t.Errorf("it is %s, want Missed; in doubt: %t", r.find("b").process, r.view().InDoubt)
+	}
+}
+
 // Gossip suspected the member while this node's packets were lost.
 func TestNodeThatIsAnsweredAgainEndsNoLifeAtOnce(t *testing.T) {
 	for later, want := range map[time.Duration]Process{gatherFor - 1: Missed, gatherFor: Lost} {
