@@ -219,6 +219,20 @@ func TestStandInWakesFromAStall(t *testing.T) {
 	answeredAfter(t, run, run.Faults[0].Until+400*ms)
 }
 
+// w3's taint leaves w1's side a majority for a moment. w2 serves the clients all along.
+func TestTaintDuringAnEvenSplitTakesNoHome(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 3, controlPlanes: 3}, func(c *cluster) episode {
+		far := []*node{c.nodes[0], c.nodes[3], c.nodes[5]}
+		return episode{spans: []span{{c.partition(far, false), 0, 13 * sec}, {taint(c, c.nodes[2], nil), 9 * sec, 9400 * ms}}}
+	})
+	before, after := run.Samples[run.Faults[0].From/judge.Every], run.Samples[run.Faults[0].Until/judge.Every]
+	for i, address := range run.Addresses {
+		if was, is := before.Addresses[i].Home, after.Addresses[i].Home; was != run.Faults[1].Hits && is != was {
+			t.Errorf("the home of %s has changed from %b to %b", address, was, is)
+		}
+	}
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()

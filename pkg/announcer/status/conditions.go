@@ -127,7 +127,7 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	if c.startedAt.IsZero() {
 		c.startedAt = now
 	}
-	c.members.note(now, p.Snapshot.Members)
+	c.members.note(now, p.Snapshot.Members, p.Snapshot.Minority())
 	before, warned := c.pending, c.warned
 	c.pending, c.warned = map[string]pendingChange{}, map[string]time.Time{}
 	ours := map[string]writtenChange{}

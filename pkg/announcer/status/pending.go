@@ -91,20 +91,22 @@ func (f facts) missesHome(svc *plan.Service) bool {
 	})
 }
 
-// steadiness is since when there have been as many members, and as many of them away.
+// steadiness is since when there have been as many members, and as many of them away. It also
+// begins anew when a change of the Nodes makes a minority of them a majority.
 type steadiness struct {
 	all, away int
+	minority  bool
 	since     time.Time
 }
 
-func (s *steadiness) note(now time.Time, members []plan.Member) {
+func (s *steadiness) note(now time.Time, members []plan.Member, minority bool) {
 	away := 0
 	for i := range members {
 		if members[i].Away {
 			away++
 		}
 	}
-	if s.all != len(members) || s.away != away {
-		*s = steadiness{len(members), away, now}
+	if s.all != len(members) || s.away != away || s.minority != minority {
+		*s = steadiness{len(members), away, minority, now}
 	}
 }
