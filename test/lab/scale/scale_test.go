@@ -80,6 +80,7 @@ func TestAnnouncerOfABigCluster(t *testing.T) {
 	a := start(t, namespace, api, 0)
 	t.Run("IsSmall", func(t *testing.T) { a.fits(t, share, promises.AnnouncerMemory.Bound()<<20) })
 	t.Run("IsIdle", func(t *testing.T) { a.idles(t, api) })
+	t.Run("LetsItsSleepsEndLate", a.hasTimerSlack)
 	t.Run("AnnouncesAllSoonButPaced", func(t *testing.T) {
 		began := time.Now()
 		api.Change("configmaps", 0, func(o apistub.Object) { o.(*corev1.ConfigMap).Data[product.ConfigKey] = allHere })
@@ -279,6 +280,19 @@ func (a announcer) idles(t *testing.T, api *apistub.Server) {
 	share := float64(a.cpu(t)-before) / float64(time.Since(begin))
 	t.Logf("idle: %.2f %% of a core; %s", 100*share, a.memory(t))
 	judgeIdle(t, share)
+}
+
+// hasTimerSlack checks every thread, because each has a slack of its own.
+func (a announcer) hasTimerSlack(t *testing.T) {
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", a.process.Pid))
+	must(t, err)
+	for _, thread := range threads {
+		slack, err := os.ReadFile("/proc/" + thread.Name() + "/timerslack_ns")
+		must(t, err)
+		if ns := strings.TrimSpace(string(slack)); ns != "1000000" {
+			t.Errorf("thread %s has a timer slack of %s ns, want 1 ms", thread.Name(), ns)
+		}
+	}
 }
 
 // judgeIdle holds the share of a core that an idle announcer needs to the promise.
