@@ -50,10 +50,7 @@ func TestFiftyMembers(t *testing.T) {
 	slices.Sort(gaps)
 	t.Logf("from the pull to another machine's answer: median %s, worst %s", gaps[pulls/2], gaps[pulls-1])
 	median, worst := gaps[pulls/2], gaps[pulls-1]
-	switch err := errors.Join(promises.Failover.Check(median), promises.SlowestFailover.Check(worst)); {
-	case err != nil && median <= promises.SlowestFailover.Figure && worst <= promises.FailoverByGossip.Figure:
-		promises.Known("failover-among-fifty").Seen(t, err)
-	case err != nil:
+	if err := errors.Join(promises.Failover.Check(median), promises.SlowestFailover.Check(worst)); err != nil {
 		t.Error(err)
 	}
 }
