@@ -127,12 +127,12 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 	if c.startedAt.IsZero() {
 		c.startedAt = now
 	}
-	c.members.note(now, p.Snapshot.Members, p.Snapshot.Minority())
 	before, warned := c.pending, c.warned
 	c.pending, c.warned = map[string]pendingChange{}, map[string]time.Time{}
 	ours := map[string]writtenChange{}
 	f := newFacts(p, answering, conflicts)
 	f.egress = egressNotes(p, c.o.Datapath)
+	c.members.note(now, p.Snapshot.Members, f.confidence.InMinority())
 	for i := range p.Snapshot.Services {
 		svc := &p.Snapshot.Services[i]
 		key := svc.Namespace + "/" + svc.Name
