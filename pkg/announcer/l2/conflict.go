@@ -57,6 +57,10 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	if by.node != "" && (g.announced || c.asked) {
 		c.step(now, winnerHeard) // it answers a probe of this hand-over, or the reader did not know its MAC
 	}
+	expected := c.want.Yield || !g.announced && slices.Contains(c.want.Unplugged, by.node)
+	if !expected && !c.kernelAnswers(by) {
+		c.holdBack(now)
+	}
 	if g.announced && by.node != "" {
 		if c.contend(now, by.node, s.precedence(c, by.node)) {
 			c.step(now, disputeLost)
@@ -64,11 +68,8 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 		}
 		c.repeat(now, by.node)
 	}
-	if c.want.Yield || !g.announced && slices.Contains(c.want.Unplugged, by.node) {
+	if expected {
 		return
-	}
-	if !c.kernelAnswers(by) {
-		c.holdBack(now)
 	}
 	if !g.announced && c.isRival(by) {
 		c.meetRival(now, s.precedence(c, by.node))

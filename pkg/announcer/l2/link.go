@@ -30,6 +30,8 @@ type link struct {
 	againAt  time.Time     // when everything is announced once more, zero: never
 	errors   uint64
 
+	lookedOut, waryUntil time.Time // see lookout.go
+
 	yielding map[*claim]struct{}
 	taken    bool // an address that was asked for is ours by now, and nobody was told
 }

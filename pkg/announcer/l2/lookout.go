@@ -6,13 +6,18 @@ import "time"
 // partition may have healed since it took the address, and then the other side's owner answers.
 
 const (
-	// A claim sends lookoutProbes, because one answer may be lost, and waits lookoutWait after each.
-	lookoutProbes = 2
+	// A claim sends lookoutProbes, because answers may be lost, and waits lookoutWait after each.
+	lookoutProbes = 3
 	lookoutWait   = 5 * time.Millisecond
 
-	// It sends none while more than lookoutBacklog frames wait for their turn: a large takeover
-	// would take half as long again.
+	// While more than lookoutBacklog frames wait for their turn, a link sends only one probe in
+	// lookoutEvery. A large takeover would take much longer otherwise.
 	lookoutBacklog = 50
+	lookoutEvery   = 10 * time.Millisecond
+
+	// If another station claims one address, it most likely has the others too. So every frame on
+	// the link waits for probes for waryFor.
+	waryFor = 2 * redirectAfter
 
 	// stalledAfter is how late a timer must fire to show that the process has not run. Its
 	// addresses may have moved meanwhile, and it takes up to wakesWithin to learn of that.
@@ -23,24 +28,37 @@ const (
 // lookOut sends a probe instead of the announcement that is due, if one must come first. It reports
 // whether the announcement has to wait.
 func (c *claim) lookOut(now time.Time) (waits bool, err error) {
-	frame := c.sequence[c.next]
-	begins := frame.kind != probe && (frame.gap > 0 || c.next == firstRound || c.next == c.sequence.refresh())
-	backlog := len(c.link.schedule.ready.entries) > lookoutBacklog
-	if !c.in(announcing) || !patrolled(&c.want) || !begins || c.lookouts == lookoutProbes || backlog {
+	if !c.needsLookout(now) {
 		return false, nil
 	}
 	if err := c.link.send(c, probe); err != nil {
 		return true, err
 	}
-	c.lookouts++
+	c.lookouts, c.link.lookedOut = c.lookouts+1, now
 	c.schedule(now.Add(lookoutWait))
 	return true, nil
 }
 
-// holdBack puts off the announcement for which a claim has just probed, because a station has answered.
-// Gossip has most likely reached that station by the next try.
+func (c *claim) needsLookout(now time.Time) bool {
+	frame, l := c.sequence[c.next], c.link
+	switch {
+	case !c.in(announcing) || !patrolled(&c.want) || frame.kind == probe || c.lookouts == lookoutProbes:
+		return false
+	case now.Before(l.waryUntil):
+		return true
+	case len(l.schedule.ready.entries) > lookoutBacklog:
+		return now.Sub(l.lookedOut) >= lookoutEvery
+	}
+	return frame.gap > 0 || c.next == firstRound || c.next == c.sequence.refresh() // it begins a round
+}
+
+// holdBack reacts to a station that claims the address. It puts off the announcement for which
+// the claim has just probed. Gossip has most likely reached that station by the next try.
 func (c *claim) holdBack(now time.Time) {
-	if c.lookouts > 0 && c.in(announcing) {
+	if !c.in(announcing) || !patrolled(&c.want) {
+		return
+	}
+	if c.link.waryUntil = now.Add(waryFor); c.lookouts > 0 {
 		c.lookouts = 0
 		c.schedule(now.Add(redirectAfter))
 	}

@@ -78,11 +78,12 @@ func TestOwnerThatGivesWayToARivalRedirectsItsClients(t *testing.T) {
 func (b *bench) rivalAnswers(d time.Duration) (others []arpPacket) {
 	for end := time.Now().Add(d); time.Now().Before(end); b.after(time.Millisecond) {
 		for _, sent := range b.net.take(1) {
-			if p, _ := parseARP(sent.frame); !p.senderIP.IsUnspecified() {
+			p, _ := parseARP(sent.frame)
+			if !p.senderIP.IsUnspecified() {
 				others = append(others, p)
 				continue
 			}
-			b.net.deliver(1, arpPacket{dst: ourMAC, src: winnerMAC, operation: arpReply, senderMAC: winnerMAC, senderIP: vip, targetMAC: ourMAC, targetIP: clientIP}.appendTo(nil))
+			b.net.deliver(1, arpPacket{dst: ourMAC, src: winnerMAC, operation: arpReply, senderMAC: winnerMAC, senderIP: p.targetIP, targetMAC: ourMAC, targetIP: clientIP}.appendTo(nil))
 		}
 	}
 	return others
@@ -100,26 +101,66 @@ func TestMinorityAnnouncesNothingWhileAnotherStationAnswers(t *testing.T) {
 			t.Errorf("announced %+v", sent)
 		}
 		b.after(2 * time.Second)
-		if !slices.ContainsFunc(b.announced(1), func(s string) bool { return !strings.Contains(s, "probe") }) {
+		if !slices.ContainsFunc(b.announced(1), isAnnouncement) {
 			t.Error("announced nothing after the other station fell silent")
 		}
 	})
 }
 
+// The partition heals in the middle of a takeover that is too large for a probe before each frame.
+func TestLargeTakeoverOfAMinorityStopsWhenAnotherStationAnswers(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		b.set(inMinority(300)...)
+		b.after(2500 * time.Millisecond)
+		if sent := b.announced(1); !slices.ContainsFunc(sent, isAnnouncement) {
+			t.Fatal("the takeover has not begun")
+		}
+		if sent := b.rivalAnswers(lookoutEvery + 2*time.Millisecond); len(sent) == 0 {
+			t.Fatal("the takeover was over before the heal")
+		}
+		if sent := b.rivalAnswers(time.Second); len(sent) > 0 {
+			t.Errorf("sent %d more announcements", len(sent))
+		}
+	})
+}
+
+func TestMinorityLearnsOfAHealAlthoughTwoAnswersAreLost(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		want := inMinority(1)
+		b.set(want...)
+		b.after(probeWait + 2*time.Second - 2*patrolGap)
+		b.net.take(1)
+		for range 2 {
+			for len(b.net.take(1)) == 0 {
+				b.after(time.Millisecond)
+			}
+		}
+		if sent := b.rivalAnswers(500 * time.Millisecond); len(sent) > 0 {
+			t.Errorf("announced %+v", sent)
+		}
+	})
+}
+
+// inMinority returns so many announcements of a node that misses members.
+func inMinority(addresses int) (want []plan.Announcement) {
+	for _, address := range addressesFrom(vip, addresses) {
+		a := own(address, eth(1))
+		a.Ask, a.Members = true, []string{"n1"}
+		want = append(want, a)
+	}
+	return want
+}
+
+func isAnnouncement(frame string) bool { return !strings.Contains(frame, "probe") }
+
 func TestPatrolSendsOnlyProbesAndBoundsThem(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		var want []plan.Announcement
-		for _, address := range addressesFrom(addr("198.18.0.0"), 300) {
-			a := own(address, eth(1))
-			a.Ask, a.Members = true, []string{"n1"}
-			want = append(want, a)
-		}
-		b.set(want...)
+		b.set(inMinority(300)...)
 		b.after(45 * time.Second)
 		b.net.take(1)
 		b.after(3 * time.Second)
 		sent := b.announced(1)
-		if len(sent) != 300 || slices.ContainsFunc(sent, func(s string) bool { return !strings.Contains(s, "probe") }) {
+		if len(sent) != 300 || slices.ContainsFunc(sent, isAnnouncement) {
 			t.Errorf("sent %d frames in 3 s, want 300 probes", len(sent))
 		}
 	})
