@@ -68,7 +68,7 @@ func tellLogs(t *testing.T) {
 	}
 	for _, n := range names() {
 		lines := strings.Split(installed.Announcer(n).Log(), "\n")
-		t.Logf("%s:\n%s", n, strings.Join(lines[max(0, len(lines)-300):], "\n"))
+		t.Logf("the announcer of %s said last:\n%s", n, strings.Join(lines[max(0, len(lines)-300):], "\n"))
 	}
 }
 
