@@ -22,7 +22,7 @@ type apiTimes struct {
 	served  time.Time // since when most members have had one; zero: they have none
 	lacking time.Time // since when this node has had none; zero: it has one
 	apart   time.Time // since when it has been cut off; zero: it is not
-	blind   time.Time // when it had last been both cut off and without one for a while
+	blind   time.Time // when it had last been both cut off and without one for a while; zero: it has read since
 
 	noUplink bool      // it has neither one nor a gateway
 	uplinked time.Time // when that last ended
@@ -30,7 +30,10 @@ type apiTimes struct {
 
 func (s *step) watchAPI() {
 	a := &s.api
-	if s.lacksAPI() && s.lasted(a.apart, plan.NoAPIAfter) {
+	switch {
+	case s.APILost.IsZero():
+		a.blind = time.Time{}
+	case s.lacksAPI() && s.lasted(a.apart, plan.NoAPIAfter):
 		a.blind = s.now
 	}
 	a.apart = since(a.apart, s.meetings.together.IsZero(), s.now)

@@ -33,6 +33,7 @@ func TestStaleness(t *testing.T) {
 		"all lose it just after it has rejoined":           {{0, "y--", false, false}, {1, "yyy", true, false}, {10, "nyy", false, false}},
 		"it rejoins those that it took for dead":           {{0, "nxx", false, false}, {10, "nyy", true, true}},
 		"it is cut off for a moment as an outage ends":     {{0, "nnn", false, false}, {10, "n--", false, false}, {14, "nyy", true, false}},
+		"it rejoins, catches up, and all lose it again":    {{0, "n--", false, false}, {60, "n--", false, false}, {61, "yyy", true, false}, {67, "nyy", false, false}},
 		"a third member rejoins it":                        {{0, "ny-", false, false}, {60, "nyy", true, false}},
 	} {
 		n := newNode(t, "yy", nil)
