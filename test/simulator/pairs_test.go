@@ -233,6 +233,25 @@ func TestTaintDuringAnEvenSplitTakesNoHome(t *testing.T) {
 	}
 }
 
+// All nodes have read what they missed. None is behind the others when the API server fails.
+func TestAPIServerFailsJustAfterTheSwitch(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 4, noStandIns: true, gateway: true}, func(c *cluster) episode {
+		return episode{spans: []span{{switchOff(c, nil), 0, 68 * sec}, {apiOutage(c, nil), 69500 * ms, 118 * sec}}}
+	})
+	for _, m := range run.Moves {
+		if m.At >= run.Faults[0].From {
+			t.Errorf("%s moves at %s", run.Addresses[m.Address], m.At)
+		}
+	}
+}
+
+// Three of the four members that cp2 gossips to cannot pass on that it has lost w1.
+func TestOwnerStallsWhileTwoOthersAreCutOff(t *testing.T) {
+	keepsPromises(t, layout{workers: 2, controlPlanes: 3, noStandIns: true, hash: true, gateway: true}, func(c *cluster) episode {
+		return episode{spans: []span{{c.partition([]*node{c.nodes[2], c.nodes[4]}, false), 0, 7 * sec}, {stall(c, c.nodes[0], nil), 4 * sec, 13 * sec}}}
+	})
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()

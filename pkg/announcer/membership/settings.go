@@ -61,6 +61,10 @@ func settings(o Options) (*memberlist.Config, error) {
 	c.SuspicionMult = t.suspicion
 	c.GossipInterval = t.gossip
 
+	// Among up to nine members a message is sent four times, to the dead too. In one round
+	// those are four different members. With the default of 3 a second round may repeat one.
+	c.GossipNodes = 4
+
 	// After several deaths at once few are left to confirm a suspicion, and
 	// after one failed probe a prober takes itself for unwell: the defaults
 	// (6 and 8) then double the time to detection.
