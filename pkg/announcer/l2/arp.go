@@ -95,8 +95,10 @@ func (arpProtocol) judge(t *table, frame, buf []byte) verdict {
 		return verdict{cause: Malformed}
 	case p.operation != arpRequest && p.operation != arpReply:
 		return verdict{cause: OtherOperation}
-	case t.own(p.src) || t.own(p.senderMAC):
+	case t.own(p.src):
 		return verdict{cause: OwnFrame}
+	case t.own(p.senderMAC):
+		return t.givesOwnMAC(p.src, p.senderIP, p.senderIP == p.targetIP)
 	case p.dst != t.mac && p.dst != broadcast:
 		return verdict{cause: OtherStation}
 	}

@@ -53,7 +53,7 @@ func (s *Speaker) handleForeignClaim(now time.Time, g foreignClaim) {
 	if c.in(dropped) || g.by == c.target(c.link.mac) { // the owner that this node stands in for
 		return
 	}
-	by := holder{mac: g.by, node: s.node(now, c, g.by)}
+	by := holder{mac: g.by, node: s.node(now, c, cmp.Or(g.standIn, g.by))}
 	if by.node != "" && (g.announced || c.asked) {
 		c.step(now, winnerHeard) // it answers a probe of this hand-over, or the reader did not know its MAC
 	}

@@ -218,8 +218,10 @@ func (ndpProtocol) judge(t *table, frame, buf []byte) verdict {
 	switch {
 	case cause != accepted:
 		return verdict{cause: cause}
-	case t.own(p.src) || t.own(p.option):
+	case t.own(p.src), t.own(p.option) && p.kind != neighborAdvertisement:
 		return verdict{cause: OwnFrame}
+	case t.own(p.option):
+		return t.givesOwnMAC(p.src, p.target, p.dst.group())
 	case p.dst != t.mac && !p.dst.group():
 		return verdict{cause: OtherStation}
 	}

@@ -50,6 +50,7 @@ type verdict struct {
 	seen      *claim
 	by        mac
 	announced bool
+	standIn   mac // the sender, if by is this node's own MAC
 }
 
 // Cause says why a received frame was dropped.

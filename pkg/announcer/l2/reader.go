@@ -22,6 +22,7 @@ type foreignClaim struct {
 	claim     *claim
 	by        mac
 	announced bool // to everybody
+	standIn   mac  // the sender, if by is this node's own MAC
 }
 
 // reader answers on one packet socket. It runs until it is stopped and never
@@ -107,7 +108,7 @@ func (r *reader) saw(v verdict) {
 		return
 	}
 	select {
-	case r.foreignClaims <- foreignClaim{v.seen, v.by, v.announced}:
+	case r.foreignClaims <- foreignClaim{v.seen, v.by, v.announced, v.standIn}:
 	default:
 		v.seen.missed.Store(true)
 	}

@@ -1,5 +1,7 @@
 package l2
 
+import "net/netip"
+
 // A stand-in claims an address as an owner does, but gives the owner's MAC in
 // ARP and NDP. The Ethernet source stays its own, or switches would learn the
 // owner on the wrong port.
@@ -12,6 +14,15 @@ func sentFrom(own mac, frame []byte) []byte {
 
 // standsIn reports whether the claim is made for another machine.
 func (c *claim) standsIn() bool { return c.owner.Load() != nil }
+
+// givesOwnMAC judges a frame in which another node stands in for this one. That is a dispute only
+// if this node stands in for the same address: each then sends the clients to the other's choice.
+func (t *table) givesOwnMAC(sender mac, address netip.Addr, announced bool) verdict {
+	if c := t.claims[address]; c != nil && c.standsIn() {
+		return verdict{cause: OwnFrame, seen: c, by: t.mac, announced: announced, standIn: sender}
+	}
+	return verdict{cause: OwnFrame}
+}
 
 // target returns the MAC that clients must send to. own is that of the link.
 func (c *claim) target(own mac) mac {

@@ -90,6 +90,23 @@ func TestStandInGivesWayToAnotherOwner(t *testing.T) {
 	})
 }
 
+// This node hears no gossip. The others have given the address to it, and stand in for it.
+func TestStandInGivesWayToItsOwnStandIn(t *testing.T) {
+	for _, sender := range []mac{winnerMAC, awayMAC} {
+		asStandIn(t, func(b *bench, a plan.Announcement) {
+			b.set(a)
+			b.after(time.Second)
+			b.net.deliver(1, sentFrom(sender, announcementOf(a.Address, ourMAC, request)))
+			b.after(time.Millisecond)
+			b.net.deliver(1, sentFrom(sender, answerTo(a, ourMAC)))
+			b.after(probeWait)
+			b.wantAnswer(a.Address, mac{})
+			b.after(reprobeAfter) // nobody answers any more
+			b.wantAnswer(a.Address, awayMAC)
+		})
+	}
+}
+
 func TestStandInThatProbesFirstAnnouncesNothing(t *testing.T) {
 	asStandIn(t, func(b *bench, a plan.Announcement) {
 		a.Ask, a.Isolated = true, true
