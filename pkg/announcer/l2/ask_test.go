@@ -111,6 +111,21 @@ func TestUnansweredProbesKickTheCaller(t *testing.T) {
 	}
 }
 
+// The station falls silent just after it has answered a probe.
+func TestWithheldAddressIsTakenWithinFiveSecondsOfTheLastAnswer(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		a := doubted(own(vip, eth(1)))
+		b.set(a)
+		b.net.deliver(1, answerTo(a, mac{2, 0, 0, 0, 0, 0x77}))
+		if b.after(4 * time.Second); b.answers(1, vip) {
+			t.Error("answers although another station did")
+		}
+		if b.after(time.Second); !b.answers(1, vip) {
+			t.Error("does not answer after 5 s")
+		}
+	})
+}
+
 // answerAfter is how long the host of answerProbes takes at most.
 const answerAfter = 20 * time.Millisecond
 
