@@ -26,13 +26,14 @@ type tracker struct {
 	gained  map[netip.Addr]Gain      // won, and not answered yet
 	moved   map[netip.Addr]time.Time // when the owner changed, within knownAfter
 	due     time.Time                // when a gain no longer has to probe, unless members disagree
+	stoodIn standIns
 
 	recovering int       // links in the last pass
 	linkUp     time.Time // when one last ceased to be; at first, started
 }
 
 func newTracker() *tracker {
-	return &tracker{gained: map[netip.Addr]Gain{}, moved: map[netip.Addr]time.Time{}}
+	return &tracker{gained: map[netip.Addr]Gain{}, moved: map[netip.Addr]time.Time{}, stoodIn: standIns{}}
 }
 
 // noteChanges takes in the changes of a pass. It returns those by which this node has lost
@@ -106,7 +107,7 @@ func (t *tracker) want(p Pass, said standing.Said) []plan.Announcement {
 	for _, c := range p.Changes {
 		from[c.Address] = c.From
 	}
-	want := plan.Announcements(p.Verdicts, p.Snapshot)
+	want := plan.Announcements(t.stoodIn.handOver(p), p.Snapshot)
 	// Members that were apart, this one included, may have announced other owners.
 	undisturbed := p.Started.Sub(t.started) > knownAfter && p.Started.Sub(said.Merged) > knownAfter
 	var dissenters []string
