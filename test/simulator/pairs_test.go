@@ -252,6 +252,24 @@ func TestOwnerStallsWhileTwoOthersAreCutOff(t *testing.T) {
 	})
 }
 
+// w3 misses w1, so it cannot be sure of its own side. But w2 tells it whose link is down.
+func TestManagementLinkDiesDuringAPartition(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, hash: true, secondLink: true}, func(c *cluster) episode {
+		return episode{spans: []span{{c.partition(c.nodes[:1], false), 0, 40 * sec}, {managementLinkDown(c, c.nodes[1], nil), 12 * sec, 43 * sec}}}
+	})
+}
+
+// Only w1 and w2 have pods of the last Service, so w3 stands in. The new owner probes when it wakes.
+func TestStandInWithoutAPodAnswersUntilTheOwnerDoes(t *testing.T) {
+	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		owner, other := c.nodes[0], c.nodes[1]
+		if c.ownerOfLocal() != owner {
+			owner, other = other, owner
+		}
+		return episode{spans: []span{{stall(c, other, nil), 0, 13400 * ms}, {taint(c, owner, nil), 13 * sec, 22 * sec}}}
+	})
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()

@@ -20,7 +20,7 @@ type Subject struct {
 	Patience int
 
 	Others    int  // how many other members there are
-	Sure      bool // this node hears most announcers
+	Sure      bool // this node hears most announcers, or the other one says that it is the one that is cut off
 	Unplugged bool // this node has no link that is up, so it cannot ask
 }
 
@@ -31,6 +31,7 @@ func Subjects(s plan.Snapshot) map[string]Subject {
 	for i := range s.Links {
 		ownSilence, all.Unplugged = max(ownSilence, s.Links[i].Silence), all.Unplugged && !s.Links[i].Up
 	}
+	cutOff := s.OthersUnplugged()
 	subjects := make(map[string]Subject, len(s.Members))
 	for i := range s.Nodes {
 		name := s.Nodes[i].Name
@@ -41,6 +42,7 @@ func Subjects(s plan.Snapshot) map[string]Subject {
 		}
 		one := all
 		one.Member, one.Away = m.Name != "", m.Name == "" || m.Away
+		one.Sure = all.Sure || slices.Contains(cutOff, name)
 		one.Stopped = m.Stopped || absent && s.Absent[at].Cause == plan.CauseAnnouncerStopped
 		one.Silent = absent && s.Absent[at].Cause == plan.CauseMachineSilent
 		// A silent trial takes two Rounds, so this is half as long as a Hearing waits.

@@ -26,7 +26,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 		}
 	}
 	successions := successions(verdicts, s.Members)
-	dissenters, unplugged := s.withAPI(dissenters(successions, s)), s.othersUnplugged()
+	dissenters, unplugged := s.withAPI(dissenters(successions, s)), s.OthersUnplugged()
 	homesDecide := min(rulesOf(s.Members), rulesOf(s.Departed)) >= 5 // the rival is no member
 	for _, v := range verdicts {
 		if v.Owner == "" || len(v.Links) == 0 {

@@ -112,7 +112,7 @@ type census struct {
 	unheard int      // members that are held and have not said that they restart
 	missing []string // see Missing
 
-	unplugged int // members that are held, and count for nothing: see othersUnplugged
+	unplugged int // members that are held, and count for nothing: see OthersUnplugged
 
 	// unseen counts the missing announcers whose Node is Ready, and unselected those
 	// that would count too if an advertisement selected their Node.
@@ -121,7 +121,7 @@ type census struct {
 
 func (s Snapshot) census() census {
 	var c census
-	unplugged := s.othersUnplugged()
+	unplugged := s.OthersUnplugged()
 	member := make(map[string]bool, len(s.Members))
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -158,9 +158,9 @@ func (s Snapshot) Unplugged() bool {
 	return slices.ContainsFunc(s.Links, func(l Link) bool { return l.NodeIP && !l.HasCarrier() })
 }
 
-// othersUnplugged returns the nodes that say on another link that they are Unplugged, while this
+// OthersUnplugged returns the nodes that say on another link that they are Unplugged, while this
 // one is not. It is then known which side is cut off, so they have no vote.
-func (s Snapshot) othersUnplugged() (nodes []string) {
+func (s Snapshot) OthersUnplugged() (nodes []string) {
 	if !slices.ContainsFunc(s.Links, func(l Link) bool { return l.NodeIP && l.Up }) {
 		return nil
 	}
