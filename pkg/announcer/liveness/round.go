@@ -70,7 +70,7 @@ func (s *step) countReply(m *member, reply bool) {
 	verified, mute := c.verified(), c.mute()
 	switch {
 	case reply && c.state == Unreachable:
-		s.Ping = append(s.Ping, c.contact) // it is back once its announcer is
+		s.Ping = append(s.Ping, c.contact) // it is back once its announcer is, or a member vouches for it
 	case reply && c.state == Silent:
 		s.rollCall()
 	}

@@ -91,6 +91,7 @@ var processTable = []row[Process]{
 
 var (
 	rateLimitOver = guard{"it has answered 100 requests at full pace", func(_ *step, m *member) bool { return m.machine.trial.passed() }}
+	vouchedSince  = guard{"a member has told since that it would hold it", func(_ *step, m *member) bool { return m.machine.vouched.After(m.machine.suspected) }}
 	missedFew     = guard{"it has missed 4 requests in a row", func(_ *step, m *member) bool { return m.machine.misses.suspect() }}
 	missedMany    = guard{"it has missed 10", func(_ *step, m *member) bool { return m.machine.misses.silent() }}
 	filteredAgain = guard{"its announcer is heard, for the second time in a minute", (*step).filteredAgain}
@@ -121,6 +122,7 @@ var (
 var machineTable = []row[Machine]{
 	{[]Machine{Unverified, Replying, Suspect, Silent, Filtered}, replied, always, Replying},
 	{[]Machine{RateLimited}, replied, rateLimitOver, Replying},
+	{[]Machine{Unreachable}, replied, vouchedSince, Replying},
 	{[]Machine{Unverified}, vouchedFor, always, Replying},
 	{[]Machine{Replying}, missesCounted, missedFew, Suspect},
 	{[]Machine{Suspect}, missesCounted, missedMany, Silent},
