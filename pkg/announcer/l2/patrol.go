@@ -64,7 +64,8 @@ func (p *patrol) step(now time.Time, l *link) time.Time {
 // isRival reports whether a station that answers for a patrolled address is an announcer
 // that gossip does not reach.
 func (c *claim) isRival(by holder) bool {
-	return c.in(announcing) && patrolled(&c.want) && by.node != "" && !slices.Contains(c.want.Members, by.node) && !c.kernelAnswers(by)
+	announcer := by.node != "" || c.want.OwnFault
+	return c.in(announcing) && patrolled(&c.want) && announcer && !slices.Contains(c.want.Members, by.node) && !c.kernelAnswers(by)
 }
 
 // kernelAnswers reports whether a station is a member's kernel that is known to answer by mistake.

@@ -17,6 +17,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 	macs, confidence := memberMACs(s), s.Confidence()
 	ask := confidence != Sure
 	lastOne := !ask && len(s.Members) == 1 && len(s.Left) > 0
+	ownFault := ask && s.Unplugged()
 	var members, departed []string
 	if ask {
 		members = liveNames(s.Members)
@@ -41,6 +42,7 @@ func Announcements(verdicts []Verdict, s Snapshot) []Announcement {
 			Returns:    s.Returns,
 			Ask:        ask && answers,
 			Isolated:   (confidence.HearsNobody() || lastOne) && answers,
+			OwnFault:   ownFault && answers,
 			Members:    members,
 			Departed:   departed,
 			Dissenters: dissenters,

@@ -433,6 +433,10 @@ type Announcement struct {
 	// unless they say that they have no API server.
 	Dissenters []string `json:",omitempty"`
 
+	// OwnFault: this node misses members because its own management link is down. Any station that
+	// answers may then be an announcer that it has never met.
+	OwnFault bool `json:",omitempty"`
+
 	// Unplugged names the nodes whose answers are no reason to leave the address to them. They
 	// have said that their management link has no carrier.
 	Unplugged []string `json:",omitempty"`
