@@ -270,6 +270,51 @@ func TestStandInWithoutAPodAnswersUntilTheOwnerDoes(t *testing.T) {
 	})
 }
 
+// w1 has started during the partition, so it takes the MAC of w2 for that of a foreign station.
+func TestManagementLinkDiesBeforeTheNodeHasMetItsSuccessor(t *testing.T) {
+	keepsPromises(t, layout{workers: 3, controlPlanes: 3, gateway: true, secondLink: true}, func(c *cluster) episode {
+		return episode{spans: []span{
+			{c.partition([]*node{c.nodes[1], c.nodes[4]}, false), 0, 33400 * ms},
+			{powerOff(c, c.nodes[0], nil), 2 * sec, 13 * sec}, {managementLinkDown(c, c.nodes[0], nil), 33600 * ms, 75 * sec},
+		}}
+	})
+}
+
+// w1 has missed both the machine and the announcer of w2. Only the announcer is gone.
+func TestAnnouncerCrashesWhileItsStandInIsCutOff(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 5}, func(c *cluster) episode {
+		owner, other := c.nodes[0], c.nodes[1]
+		if c.ownerOfLocal() != owner {
+			owner, other = other, owner
+		}
+		return episode{spans: []span{{c.partition([]*node{other}, false), 0, 1090 * ms}, {crash(c, owner, nil), 140 * ms, 4 * sec}}}
+	})
+	for _, m := range run.Moves {
+		if m.At >= run.Faults[0].From && m.From == run.Faults[1].Hits {
+			t.Errorf("%s leaves a machine that lives at %s", run.Addresses[m.Address], m.At)
+		}
+	}
+}
+
+// w3 takes an address from w1 and cannot become its home. So w1 keeps none when w2 has settled.
+// docs/membership.md states this limit, and the judge does not allow for it.
+func TestSettlingNodeWhoseSuccessorHasNoAPIServerHandsOverOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(newCluster(t, layout{workers: 3}, 6))
+		r.play(episode{[]span{
+			{powerOff(r.cluster, r.nodes[1], nil), 0, 5 * sec},
+			{r.partition(r.nodes[:1], false), 14 * sec, 14320 * ms}, {cutAPI(r.cluster, r.nodes[2], nil), 14270 * ms, 42 * sec},
+		}, 5 * sec})
+		r.finish()
+		calm := r.run.Faults[1].Until + 5*sec
+		for at := calm; at < r.run.Faults[2].Until; at += judge.Every {
+			answeredAfter(t, &r.run, at)
+		}
+		r.run.Moves = slices.DeleteFunc(r.run.Moves, func(m judge.Move) bool { return m.At < calm })
+		movesOnceAtMost(t, &r.run, r.now())
+	})
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()
