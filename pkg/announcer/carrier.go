@@ -43,6 +43,7 @@ type linkOutage struct {
 	whole  time.Time             // since when all former owners are back; zero: they are not
 	taken  map[netip.Addr]bool   // as the owner since then, so there is nothing left to wait for
 	probed []netip.Addr          // what the last pass has claimed for the recovering link
+	lost   bool                  // a member has taken over
 }
 
 // linkOutages follows the outages of this node's links. It reads no clock.
@@ -194,15 +195,15 @@ func (o *linkOutages) apply(p Pass, want []plan.Announcement) []plan.Announcemen
 }
 
 // reclaim makes a recovering link probe for an address that it had. A link that is demoted does so
-// only if the election has found no better one, or if the better one has not taken over: when
+// only if the election has found no better one, or if no member has taken over: when
 // the switch has failed twice, that node is waiting for this one.
 func (o *linkOutages) reclaim(a *plan.Announcement, phase linkPhase) {
 	for _, l := range a.Links {
 		switch outage := o.byIndex[l.Index]; {
 		case outage.phase == reclaimed: // since this pass began
 		case a.Successor == plan.TakenOver:
-			outage.phase = demoted // the probes might not arrive: a port can block for a while
-		case l.Recovering && (phase == reclaiming || a.Successor == plan.Pending):
+			outage.phase, outage.lost = demoted, true // the probes might not arrive: a port can block for a while
+		case l.Recovering && (phase == reclaiming || a.Successor == plan.Pending && !outage.lost):
 			outage.probed = append(outage.probed, a.Address)
 			a.Yield, a.OwnerMACs, a.Known = false, nil, false
 		}

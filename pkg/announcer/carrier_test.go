@@ -8,27 +8,48 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
+func (r *rig) setLink(up, recovering bool) {
+	r.world.change(func(s *plan.Snapshot) {
+		s.Links = []plan.Link{{Name: "eth0", Index: 2, Up: up, Recovering: recovering, NodeIP: true, Default: true}}
+		s.Members[0].Links = s.Links
+	})
+	r.kickAndWait()
+}
+
+// n2 has taken the address. Then it is in the middle of a hand-over, in which it answers no probe.
+func TestRecoveringLinkDoesNotProbeForWhatAMemberHasTaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, mine)
+		r.start(t)
+		defer r.finish()
+		r.setLink(false, false)
+		for _, claims := range [][]plan.Announcement{{{Address: netip.MustParseAddr(mine)}}, nil} {
+			r.world.change(func(s *plan.Snapshot) {
+				s.Members = s.Members[:2]
+				s.Members[1].Claims = plan.DigestOf(claims)
+				s.Members[1].Links = []plan.Link{{Name: "eth0", Index: 2, Up: true, NodeIP: true, Default: true}}
+			})
+			if r.setLink(false, true); r.wire.String() == mine {
+				t.Errorf("it claims %s while n2 tells of %d addresses", mine, len(claims))
+			}
+		}
+	})
+}
+
 // n2 has taken the address, and says so. But no client hears it.
 func TestRecoveringLinkIsPromotedOnceIfTheOwnerIsUnheard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, mine)
 		r.start(t)
 		defer r.finish()
-		setLink := func(up, recovering bool) {
-			r.world.change(func(s *plan.Snapshot) {
-				s.Links = []plan.Link{{Name: "eth0", Index: 2, Up: up, Recovering: recovering, NodeIP: true, Default: true}}
-				s.Members[0].Links = s.Links
-			})
-			r.kickAndWait()
-		}
-		setLink(false, false)
+		r.setLink(false, false)
 		r.world.change(func(s *plan.Snapshot) {
 			s.Members = s.Members[:2]
 			s.Members[1].Claims = plan.DigestOf([]plan.Announcement{{Address: netip.MustParseAddr(mine)}})
 			s.Members[1].Links = []plan.Link{{Name: "eth0", Index: 2, Up: true, NodeIP: true, Default: true, Findings: plan.Findings{Unheard: true}}}
 		})
 		before := r.world.passes()
-		setLink(false, true)
+		r.setLink(false, true)
 		if got := r.wire.String(); got != mine {
 			t.Errorf("it answers for %q, want %s", got, mine)
 		}
