@@ -148,8 +148,9 @@ func StandIns(s plan.Snapshot, verdicts []plan.Verdict) []StandIn {
 }
 
 // Asker returns the node that asks for an address as a client, and is neither its owner nor
-// the stand-in: the next candidate, or else the first member in the owner's LAN. One whose link
-// is surely in that LAN comes before one that may be. It is empty if there is none.
+// the stand-in: the next candidate, or else the first member with a working link in the
+// owner's LAN. One whose link is surely in that LAN comes before one that may be. It is empty if
+// there is none.
 func Asker(s plan.Snapshot, v *plan.Verdict) string {
 	surely := func(owners plan.Link, links []plan.Link) bool {
 		return slices.ContainsFunc(owners.Facing(links), func(l plan.Link) bool { return len(l.Prefixes) > 0 || l.Name == owners.Name })
@@ -160,8 +161,9 @@ func Asker(s plan.Snapshot, v *plan.Verdict) string {
 
 func firstAsker(s plan.Snapshot, v *plan.Verdict, inLAN func(owners plan.Link, links []plan.Link) bool) string {
 	fits := func(m plan.Member) bool {
+		working := slices.DeleteFunc(slices.Clone(m.Links), func(l plan.Link) bool { return !l.Up || l.Unheard })
 		return m.Name != v.Owner && m.Name != v.StandIn && !m.Away && !m.Passive && !m.Stopped && m.Rules >= plan.HearingRules &&
-			slices.ContainsFunc(v.OwnersLinks(), func(l plan.Link) bool { return inLAN(l, m.Links) })
+			slices.ContainsFunc(v.OwnersLinks(), func(l plan.Link) bool { return inLAN(l, working) })
 	}
 	for _, name := range v.Candidates {
 		if fits(member(s, name)) {

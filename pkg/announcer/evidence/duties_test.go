@@ -63,3 +63,21 @@ func TestStandInsAreAuditedByTheThirdNode(t *testing.T) {
 		t.Errorf("%d nodes audit the stand-in, want one", audits)
 	}
 }
+
+func TestNodeWhoseLinkDoesNotWorkAuditsNoStandIn(t *testing.T) {
+	for what, spoil := range map[string]func(*plan.Link){
+		"down": func(l *plan.Link) { l.Up = false }, "unheard": func(l *plan.Link) { l.Unheard = true },
+	} {
+		s := threeNodes(t, 2)
+		s.Members[0].Away = true
+		v := &plan.Decide(s)[0]
+		third := Asker(s, v)
+		if third == "" {
+			t.Fatal("no node audits the stand-in")
+		}
+		spoil(&member(s, third).Links[0])
+		if got := Asker(s, v); got != "" {
+			t.Errorf("%s audits the stand-in by a link that is %s", got, what)
+		}
+	}
+}
