@@ -59,6 +59,7 @@ type State struct {
 	history History
 	deaths  int       // of Facts.Deaths, those that are dealt with
 	joined  time.Time // when it began to take part
+	began   time.Time // of its last wait
 	until   time.Time // while it is Settling
 	clean   bool      // it left cleanly, and has not been declared dead since
 	ready   time.Time // see Result.ReadyAt
@@ -179,17 +180,27 @@ func (s *step) shortWait() time.Duration { return 3 * s.facts.Settle }
 // waitsTooLong tells whether a long wait does more harm than good. What has hit half of the
 // members is no fault of one node, and the rest would carry too much. And stand-ins absorb
 // the restarts of a node whose trouble is one incident and not a habit.
-func (s *step) waitsTooLong() bool {
-	f := s.facts
-	crowded := f.Settling > 1 && 2*f.Settling >= f.Members
-	return s.until.Sub(s.now) > s.shortWait() && (crowded || f.Covered && !s.history.Chronic(s.now))
+func (s *step) waitsTooLong() bool { return s.shortened().Before(s.until) }
+
+func (s *step) shortened() time.Time {
+	switch f := s.facts; {
+	case f.Covered && !s.history.Chronic(s.now):
+		return s.began.Add(s.shortWait()) // however late it learns of the stand-ins
+	case f.Settling > 1 && 2*f.Settling >= f.Members:
+		return s.now.Add(s.shortWait())
+	}
+	return s.until
 }
 
-func (s *step) shorten() { s.until, s.result.Wait = s.now.Add(s.shortWait()), s.shortWait() }
+func (s *step) shorten() {
+	s.until = s.shortened()
+	s.result.Wait = max(s.until.Sub(s.now), 0)
+}
 
 // wait settles for as long as the history says.
 func (s *step) wait() {
 	s.result.Began, s.result.Departures = true, s.history.Departures(s.now)
+	s.began = s.now
 	if until := s.now.Add(s.history.Wait(s.now, s.facts.Settle)); until.After(s.until) {
 		s.until = until
 	}

@@ -242,3 +242,11 @@ func TestStateTableOfTheDesignIsTheCode(t *testing.T) {
 	}
 	statetable.Check(t, "### Settling", rows)
 }
+
+func TestWaitIsShortenedFromItsStart(t *testing.T) {
+	n := newNode(Facts{}).after(time.Hour)
+	n.facts.Deaths += 4
+	n.after(0).after(20 * time.Second)
+	n.facts.Covered = true
+	n.after(0).want(t, Settling, 3*settle-20*time.Second, 0)
+}
