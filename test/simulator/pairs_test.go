@@ -315,6 +315,26 @@ func TestSettlingNodeWhoseSuccessorHasNoAPIServerHandsOverOnce(t *testing.T) {
 	})
 }
 
+// Two of four machines seem silent for a moment, as with heavy loss. So gossip has to decide.
+func TestNodeIsCutOffWhileAnotherMissesEchoRequests(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 4, gateway: true}, func(c *cluster) episode {
+		return episode{spans: []span{{blockEcho(c, c.nodes[0], nil), 0, 200 * ms}, {c.partition(c.nodes[2:3], false), 50 * ms, 10 * sec}}}
+	})
+	answeredAfter(t, run, run.Faults[1].From+2*sec)
+}
+
+// The switch drops the answers of w3's stand-in, and their side has no third node to notice that.
+// docs/membership.md states this limit. The judge does not allow for it once w3's announcer runs again.
+func TestAnnouncerThatCannotSyncBehindARPInspectionIsBackWithTheNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(newCluster(t, layout{workers: 4, hash: true, gateway: true, inspection: true}, 6))
+		far := []*node{r.nodes[0], r.nodes[2]}
+		r.play(episode{[]span{{r.partition(far, true), 0, 21 * sec}, {crash(r.cluster, r.nodes[2], nil), 400 * ms, 1600 * ms}}, 5 * sec})
+		r.finish()
+		answeredAfter(t, &r.run, r.run.Faults[0].Until+sec)
+	})
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()
