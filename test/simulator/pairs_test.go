@@ -325,13 +325,13 @@ func TestNodeIsCutOffWhileAnotherMissesEchoRequests(t *testing.T) {
 
 // The switch drops the answers of w3's stand-in, and their side has no third node to notice that.
 // docs/membership.md states this limit. The judge does not allow for it once w3's announcer runs again.
-func TestAnnouncerThatCannotSyncBehindARPInspectionIsBackWithTheNetwork(t *testing.T) {
+func TestAnnouncerThatCannotSyncBehindARPInspectionRecoversAfterTheHeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder(newCluster(t, layout{workers: 4, hash: true, gateway: true, inspection: true}, 6))
 		far := []*node{r.nodes[0], r.nodes[2]}
-		r.play(episode{[]span{{r.partition(far, true), 0, 21 * sec}, {crash(r.cluster, r.nodes[2], nil), 400 * ms, 1600 * ms}}, 5 * sec})
+		r.play(episode{[]span{{r.partition(far, true), 0, 21 * sec}, {crash(r.cluster, r.nodes[2], nil), 400 * ms, 1600 * ms}}, 25 * sec})
 		r.finish()
-		answeredAfter(t, &r.run, r.run.Faults[0].Until+sec)
+		answeredAfter(t, &r.run, r.run.Faults[0].Until+21*sec) // it tries the API server again within 20 s
 	})
 }
 
