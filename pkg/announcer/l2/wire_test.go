@@ -260,7 +260,7 @@ func TestCounterOnTheWire(t *testing.T) {
 	}
 	p.node.Down("eth0")
 	p.node.Up("eth0")
-	p.node.eventually("carrier", func() bool { return p.node.link("eth0").Up })
+	eventually(t, "carrier at both ends", func() bool { return p.node.link("eth0").Up && p.client.link("eth0").Up })
 	p.station.send(p.station.request(addr("198.51.100.9")).appendTo(nil))
 	if got := c.Count(); got != 1 {
 		t.Errorf("counted %d after the link was down, want 1", got)
