@@ -42,7 +42,7 @@ func (c *claim) lookOut(now time.Time) (waits bool, err error) {
 func (c *claim) needsLookout(now time.Time) bool {
 	frame, l := c.sequence[c.next], c.link
 	switch {
-	case !c.in(announcing) || !patrolled(&c.want) || frame.kind == probe || c.lookouts == lookoutProbes:
+	case !c.patrols() || frame.kind == probe || c.lookouts == lookoutProbes:
 		return false
 	case now.Before(l.waryUntil):
 		return true
@@ -55,7 +55,7 @@ func (c *claim) needsLookout(now time.Time) bool {
 // holdBack reacts to a station that claims the address. It puts off the announcement for which
 // the claim has just probed. Gossip has most likely reached that station by the next try.
 func (c *claim) holdBack(now time.Time) {
-	if !c.in(announcing) || !patrolled(&c.want) {
+	if !c.patrols() {
 		return
 	}
 	if c.link.waryUntil = now.Add(waryFor); c.lookouts > 0 {

@@ -38,6 +38,9 @@ type patrol struct {
 // patrolled reports whether an announcement is that of a node which misses members.
 func patrolled(a *plan.Announcement) bool { return a.Ask && len(a.Members) > 0 }
 
+// patrols reports whether the claim announces such an address.
+func (c *claim) patrols() bool { return c.in(announcing) && patrolled(&c.want) }
+
 // step sends the probes that are due, and returns when the next ones are, zero for never.
 func (p *patrol) step(now time.Time, l *link) time.Time {
 	if !p.needed || !l.HasCarrier() {
@@ -53,7 +56,7 @@ func (p *patrol) step(now time.Time, l *link) time.Time {
 	}
 	batch := min(len(p.left), max(int(patrolBatch/p.gap), 1))
 	for _, c := range p.left[:batch] {
-		if c.in(announcing) && patrolled(&c.want) && now.Sub(c.taken) >= gossipDelay {
+		if c.patrols() && now.Sub(c.taken) >= gossipDelay {
 			c.dispute.probed = l.sendUnscheduled(now, c, probe)
 		}
 	}
@@ -65,7 +68,7 @@ func (p *patrol) step(now time.Time, l *link) time.Time {
 // that gossip does not reach.
 func (c *claim) isRival(by holder) bool {
 	announcer := by.node != "" || c.want.OwnFault
-	return c.in(announcing) && patrolled(&c.want) && announcer && !slices.Contains(c.want.Members, by.node) && !c.kernelAnswers(by)
+	return c.patrols() && announcer && !slices.Contains(c.want.Members, by.node) && !c.kernelAnswers(by)
 }
 
 // kernelAnswers reports whether a station is a member's kernel that is known to answer by mistake.

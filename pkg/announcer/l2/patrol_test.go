@@ -126,8 +126,7 @@ func TestLargeTakeoverOfAMinorityStopsWhenAnotherStationAnswers(t *testing.T) {
 
 func TestMinorityLearnsOfAHealAlthoughTwoAnswersAreLost(t *testing.T) {
 	inBubble(t, func(b *bench) {
-		want := inMinority(1)
-		b.set(want...)
+		b.set(inMinority(1)...)
 		b.after(probeWait + 2*time.Second - 2*patrolGap)
 		b.net.take(1)
 		for range 2 {
