@@ -33,6 +33,14 @@ func (c *cluster) ownerOfLocal() *node {
 	return c.nodeOf(c.clients[0].cache[c.addresses[len(c.addresses)-1]])
 }
 
+// nodesOfLocal returns that owner, and the other node with a pod of the Service.
+func (c *cluster) nodesOfLocal() (owner, other *node) {
+	if c.ownerOfLocal() == c.nodes[0] {
+		return c.nodes[0], c.nodes[1]
+	}
+	return c.nodes[1], c.nodes[0]
+}
+
 // w2 becomes the home of one of w1's addresses, and never reads that.
 func TestDrainTowardsANodeWithoutAPIServer(t *testing.T) {
 	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {

@@ -262,10 +262,7 @@ func TestManagementLinkDiesDuringAPartition(t *testing.T) {
 // Only w1 and w2 have pods of the last Service, so w3 stands in. The new owner probes when it wakes.
 func TestStandInWithoutAPodAnswersUntilTheOwnerDoes(t *testing.T) {
 	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
-		owner, other := c.nodes[0], c.nodes[1]
-		if c.ownerOfLocal() != owner {
-			owner, other = other, owner
-		}
+		owner, other := c.nodesOfLocal()
 		return episode{spans: []span{{stall(c, other, nil), 0, 13400 * ms}, {taint(c, owner, nil), 13 * sec, 22 * sec}}}
 	})
 }
@@ -280,13 +277,10 @@ func TestManagementLinkDiesBeforeTheNodeHasMetItsSuccessor(t *testing.T) {
 	})
 }
 
-// w1 has missed both the machine and the announcer of w2. Only the announcer is gone.
+// The other node has missed both the owner's machine and its announcer. Only the announcer is gone.
 func TestAnnouncerCrashesWhileItsStandInIsCutOff(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 5}, func(c *cluster) episode {
-		owner, other := c.nodes[0], c.nodes[1]
-		if c.ownerOfLocal() != owner {
-			owner, other = other, owner
-		}
+		owner, other := c.nodesOfLocal()
 		return episode{spans: []span{{c.partition([]*node{other}, false), 0, 1090 * ms}, {crash(c, owner, nil), 140 * ms, 4 * sec}}}
 	})
 	for _, m := range run.Moves {
