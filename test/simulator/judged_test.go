@@ -244,8 +244,7 @@ func TestAnnouncerWithoutAStandInRestarts(t *testing.T) {
 // w2 still believes that it has a pod when the owner that it knows of dies. w3 has the only one.
 func TestNodeWithoutAPIServerAnnouncesByItsOldView(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, hash: true}, func(c *cluster) episode {
-		owner := c.ownerOfLocal()
-		blind := c.nodes[1-slices.Index(c.nodes, owner)]
+		owner, blind := c.nodesOfLocal()
 		moves := c.endpointsOn(c.nodes[2:3])
 		moves.end = func() {} // for good
 		return episode{spans: []span{{cutAPI(c, blind, nil), 0, 60 * sec}, {moves, sec, 60 * sec}, {powerOff(c, owner, nil), 6 * sec, 60 * sec}}}

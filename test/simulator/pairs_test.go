@@ -142,8 +142,7 @@ func TestAnnouncerStallsWhileItsStandInIsInTheWrongVLAN(t *testing.T) {
 // Only w1 and w2 have pods of the last Service. w1 has become its home when w2's carrier is back.
 func TestLinkReturnsAfterItsSuccessorsHasGoneToo(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 3, secondLink: true}, func(c *cluster) episode {
-		first := c.ownerOfLocal()
-		second := c.nodes[1-slices.Index(c.nodes, first)]
+		first, second := c.nodesOfLocal()
 		return episode{spans: []span{{serviceLinkDown(c, first, nil), 0, 5 * sec}, {serviceLinkDown(c, second, nil), 3 * sec, 17 * sec}}}
 	})
 	if seen := run.Samples[(run.Faults[0].Until+sec)/judge.Every].Addresses[len(run.Addresses)-1].Views[0]; seen.Answers != run.Faults[0].Hits {
