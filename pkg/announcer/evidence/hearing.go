@@ -130,7 +130,10 @@ func (h *Hearing) Step(now time.Time, lan LAN, answered Questions) Questions {
 	majority := answering+1 > silent
 	h.troubled, h.sound = silent > 0, majority && !h.gateway.silent()
 	h.accuse(lan)
-	needed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool { return n.Unheard && h.stations[n.MAC].silent() })
+	needed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool {
+		s := h.stations[n.MAC] // an idle neighbour may have none
+		return n.Unheard && s != nil && s.silent()
+	})
 	h.own.step(now, linkFacts{accused: lan.Accused, works: h.gateway.answers() || majority && answering > 0, alone: len(asked) == 0, needed: needed})
 	h.followStandIns(now, lan)
 	return h.questions(now, lan, asked)

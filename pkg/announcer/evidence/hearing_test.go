@@ -59,6 +59,15 @@ func TestHearingBelievesAnAccusationUnlessItsLinkWorks(t *testing.T) {
 	}
 }
 
+// The neighbour has two links in this LAN. Its announcer stops before the unheard one was ever asked.
+func TestHearingIgnoresAnIdleLinkThatItHasNeverAsked(t *testing.T) {
+	l := newListener("")
+	l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{MAC: "d", Idle: true, Unheard: true})
+	if l.run(10*time.Second, "a b c"); len(l.Findings().Misses) > 0 || l.Findings().NoNeighbour {
+		t.Errorf("it finds %+v, want nothing", l.Findings())
+	}
+}
+
 func TestHearingTrustsALinkAgainAfterHalfAMinute(t *testing.T) {
 	l := newListener("gateway")
 	l.lan.Accused = true
