@@ -47,7 +47,7 @@ const (
 	remindInherited = 10 * time.Minute
 
 	// rewriteFirst is when a condition is written again that somebody else has
-	// changed; each time it takes twice as long, up to rewriteLast.
+	// changed; each time it takes twice as long, up to rewriteLast. A change of the members starts that anew.
 	rewriteFirst = 10 * time.Second
 	rewriteLast  = 10 * time.Minute
 
@@ -142,6 +142,9 @@ func (c *Conditions) Observe(p Pass, answering []plan.Announcement, conflicts []
 			continue
 		}
 		if w, ok := c.written[key]; ok {
+			if w.at.Before(c.members.since) {
+				w.again = 0 // the other writer was most likely a member that was cut off
+			}
 			ours[key] = w
 		}
 		c.remind(key, observed, cmp.Or(warned[key], c.firstWarned(key, observed, now)), now)
