@@ -88,7 +88,7 @@ func (s *step) excuses(m *member) bool {
 	if m.suspected() && m.since.Sub(m.answered) < s.settings.Grace || s.Isolated(s.now) || s.now.Sub(s.hearing.unheard) < gatherFor {
 		return true
 	}
-	return !s.mayAccuse() && (m.machine == nil || m.machine.state != Dead)
+	return (s.echoCeased() || !s.mayAccuse()) && (m.machine == nil || m.machine.state != Dead)
 }
 
 // unanswered tells whether the members have ceased to answer this node's pings, so that they
@@ -128,6 +128,7 @@ func (s *step) excuseIfKnown(links linkTable) {
 
 // watchEchoLoss notes when half of the machines nearby, this one counted, miss their requests.
 // Gossip drops those one after the other, and they count until it has come to the last.
+// What was taken for a firewall counts again once gossip misses a member too.
 func (s *step) watchEchoLoss() {
 	asked := 1 + s.countMachines(func(c *machine) bool { return c.nearby && c.verified() && !c.over() })
 	missing := s.countMachines((*machine).missing)
@@ -135,7 +136,8 @@ func (s *step) watchEchoLoss() {
 		dropped := s.count(s.droppedWithoutWitness)
 		asked, missing = asked+dropped, missing+dropped
 	}
-	if 2*missing >= asked {
+	missed := func(m *member) bool { return m.process == Missed && s.now.Sub(m.since) < lossCountsFor }
+	if 2*missing >= asked || s.echoCeased() && s.count(missed) > 0 {
 		s.hearing.echoLoss = s.now
 	}
 }
@@ -155,6 +157,12 @@ func (s *step) droppedWithoutWitness(m *member) bool {
 func (t *Table) echoBlocked() bool {
 	replies := func(c *machine) bool { return c.nearby && c.state == Replying && !c.misses.suspect() }
 	return t.countMachines(replies) == 0 && t.countMachines(func(c *machine) bool { return c.mute() && !c.away() }) > 0
+}
+
+// echoCeased tells whether the replies have only lately been blocked. A cut looks the same, if the
+// machines on this side of it answer no echo requests.
+func (s *step) echoCeased() bool {
+	return s.now.Sub(s.hearing.echoLoss) < lossCountsFor && s.echoBlocked()
 }
 
 // borrowHolds lets a node without echo replies hold the machines that other members would. It
