@@ -108,6 +108,9 @@ var (
 	deathDisputed = guard{"gossip has not confirmed the death", func(s *step, m *member) bool {
 		return !m.machine.away() && s.overdue(m.machine.died)
 	}}
+	deathExcused = guard{"its announcer is heard, and is spared its death notice", func(s *step, m *member) bool {
+		return m.live() && m.notice == nil && s.hearing.from[m.address.Addr()].After(m.machine.died)
+	}}
 	nothingLeft = guard{"its announcer is gone, and it has no Node or never replies", func(_ *step, m *member) bool {
 		return m.machine.away() && (m.machine.limit.Refused == nodeDeleted || m.machine.mute() && !m.machine.borrowed)
 	}}
@@ -139,6 +142,7 @@ var machineTable = []row[Machine]{
 	{[]Machine{Dead}, announcerActive, newLife, Forgotten},
 	{[]Machine{Dead}, missedReturned, always, Forgotten},
 	{[]Machine{Dead}, reviewed, deathDisputed, Forgotten},
+	{[]Machine{Dead}, reviewed, deathExcused, Forgotten},
 	{anyMachine, reviewed, nothingLeft, Forgotten},
 	{anyMachine, newerHoldShared, holdReleased, Forgotten},
 	{anyMachine, stoppedWatching, always, Forgotten},
