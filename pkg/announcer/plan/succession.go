@@ -68,14 +68,7 @@ func (s Snapshot) withAPI(names []string) []string {
 
 // successions compares what each member announces with what the verdicts give it.
 func successions(verdicts []Verdict, members []Member) map[string]Succession {
-	expected := map[string]Digest{}
-	for i := range members {
-		expected[members[i].Name] = noAddresses
-	}
-	for i := range verdicts {
-		node := verdicts[i].Answerer()
-		expected[node] = expected[node].with(verdicts[i].Address)
-	}
+	expected := expectedClaims(verdicts, members)
 	out := map[string]Succession{}
 	for i := range members {
 		switch m := &members[i]; m.Claims {
@@ -87,6 +80,34 @@ func successions(verdicts []Verdict, members []Member) map[string]Succession {
 		}
 	}
 	return out
+}
+
+// expectedClaims returns the Digest that the verdicts give each member.
+func expectedClaims(verdicts []Verdict, members []Member) map[string]Digest {
+	expected := map[string]Digest{}
+	for i := range members {
+		expected[members[i].Name] = noAddresses
+	}
+	for i := range verdicts {
+		node := verdicts[i].Answerer()
+		expected[node] = expected[node].with(verdicts[i].Address)
+	}
+	return expected
+}
+
+// Overlooked returns the addresses that are the only one which their owner does not announce.
+// A Digest cannot name several.
+func Overlooked(verdicts []Verdict, members []Member) (addresses []netip.Addr) {
+	expected, told := expectedClaims(verdicts, members), map[string]Digest{}
+	for i := range members {
+		told[members[i].Name] = members[i].Claims
+	}
+	for i := range verdicts {
+		if v := &verdicts[i]; told[v.Owner] != 0 && told[v.Owner].with(v.Address) == expected[v.Owner] {
+			addresses = append(addresses, v.Address)
+		}
+	}
+	return addresses
 }
 
 // CouldServe tells whether a node has lost the address only by its rank or because it leaves.

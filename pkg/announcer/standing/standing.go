@@ -133,9 +133,10 @@ func (s *State) Step(now time.Time, f Facts) Said {
 // Note takes in what was decided from the last Snapshot. It reports whether the next step
 // is due at once, because the node can now say that it is Keeping.
 func (s *State) Note(verdicts []plan.Verdict, peerings []plan.Peering) (due bool) {
-	if s.decided {
-		s.offers.note(s.stepped, s.said.Snapshot, s.verdicts, verdicts)
+	if !s.decided {
+		s.verdicts = verdicts // no owner has changed
 	}
+	s.offers.note(s.stepped, s.said.Snapshot, s.verdicts, verdicts)
 	s.verdicts, s.peerings, s.decided = verdicts, peerings, true
 	s.mayKeep = s.found.has(isSettling) && !s.found.has(isKeeping) && plan.MayKeep(s.said.Snapshot, verdicts)
 	return s.mayKeep

@@ -26,7 +26,8 @@ type offer struct {
 // offers are the open ones, by address.
 type offers map[netip.Addr]offer
 
-// note takes in a decision, and the one before it.
+// note takes in a decision, and the one before it. A node that has not seen an address change its
+// owner, because it was away itself, goes by the owner's digest.
 func (all offers) note(now time.Time, s plan.Snapshot, before, after []plan.Verdict) {
 	owner := func(verdicts []plan.Verdict, a netip.Addr) string {
 		return plan.Outcome{Verdicts: verdicts}.Verdict(a).Owner
@@ -35,9 +36,16 @@ func (all offers) note(now time.Time, s plan.Snapshot, before, after []plan.Verd
 	maps.DeleteFunc(all, func(address netip.Addr, o offer) bool {
 		return owner(after, address) == "" || !o.passedOver && (!slices.Contains(dissenters, o.node) || owner(after, address) != o.node)
 	})
-	for i := 0; i < len(after) && len(dissenters) > 0; i++ {
+	if len(dissenters) == 0 {
+		return
+	}
+	overlooked := plan.Overlooked(after, s.Members)
+	for i := range after {
 		v := &after[i]
-		if _, open := all[v.Address]; !open && slices.Contains(dissenters, v.Owner) && owner(before, v.Address) != v.Owner {
+		if _, open := all[v.Address]; open || !slices.Contains(dissenters, v.Owner) {
+			continue
+		}
+		if owner(before, v.Address) != v.Owner || slices.Contains(overlooked, v.Address) {
 			all[v.Address] = offer{node: v.Owner, since: now}
 		}
 	}
