@@ -39,12 +39,21 @@ func (r *refresh) apply(p Pass, want []plan.Announcement) {
 	if split || r.split || s.Isolated != r.isolated {
 		r.splitAt = now
 	}
-	if r.split, r.isolated = split, s.Isolated; now.Sub(r.splitAt) >= 2*refreshWhileSplit {
+	if r.split, r.isolated = split, s.Isolated; now.Sub(r.splitAt) >= afterSplit(s) {
 		return
 	}
 	for i := range want {
 		want[i].Layer2.GratuitousRefresh = min(want[i].Layer2.GratuitousRefresh, refreshWhileSplit)
 	}
+}
+
+// afterSplit returns how long the frequent announcements outlast the last hint. A member of an
+// earlier release answers no hellos, so nothing shows whether the clients' LAN is still cut.
+func afterSplit(s plan.Snapshot) time.Duration {
+	if slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Rules < plan.HearingRules }) {
+		return cutOffAtMost
+	}
+	return 2 * refreshWhileSplit
 }
 
 func (r *refresh) hintsAtSplit(now time.Time, s plan.Snapshot) bool {
