@@ -301,12 +301,7 @@ var admitted = []exemption{
 			return f.is(Partition) && o.within(o.detected(), func(p place) bool { return p.now().NotReady != 0 })
 		},
 	},
-	{ // A node without an API server misses a change. The others pass it over, or it gives way.
-		name: "missed-change", page: "election.md#a-node-without-the-api-server",
-		allows: allowances{Dark: passedOverWithin, TwoMACs: handOver, StaleCache: handOver, Moved: times(2)}, after: watchReturns,
-		covers: outage.missedChange,
-	},
-	{ // That does not help if no node that could serve the address has read the change.
+	{ // A node without an API server misses a change, and no other that could serve the address has read it.
 		name: "nobody-has-read-it", page: "election.md#a-node-without-the-api-server",
 		allows: allowances{Dark: whileItLasts}, after: watchReturns,
 		covers: func(o outage, f Fault) bool {
@@ -315,6 +310,11 @@ var admitted = []exemption{
 				return p.uninformed(o.holders) != 0 && (informed == 0 || p.now().Older != 0)
 			})
 		},
+	},
+	{ // Once one has, the others pass the node over, or it gives way.
+		name: "missed-change", page: "election.md#a-node-without-the-api-server",
+		allows: allowances{Dark: passedOverWithin, TwoMACs: handOver, StaleCache: handOver, Moved: times(2)}, after: watchReturns,
+		covers: outage.missedChange,
 	},
 	{ // Members can disagree for a moment when three faults come at once.
 		name: "three-faults", page: "membership.md#several-faults-at-once", slower: (*Cluster).slowerGossip,
