@@ -89,7 +89,11 @@ func shutdown(c *cluster, n *node, _ *rand.Rand) fault {
 // changeRules is a restart that upgrades or downgrades the announcer. Other
 // rules may choose another owner for any address.
 func changeRules(c *cluster, n *node, r *rand.Rand) fault {
-	f, older := restart(c, n, r), 2+r.IntN(election.Rules-2)
+	return c.switchRules(n, 2+r.IntN(election.Rules-2))
+}
+
+func (c *cluster) switchRules(n *node, older int) fault {
+	f := restart(c, n, nil)
 	stop := f.begin
 	f.name, f.kind = fmt.Sprintf("%s switches between rules %d and %d", n.name, older, election.Rules), judge.ChangeRules
 	f.begin = func() {

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/judge"
 )
@@ -125,10 +126,7 @@ func TestOwnerLosesItsQuorumBesideAnUnfitNode(t *testing.T) {
 func TestOlderAnnouncerCrashesWhileAMoveWaitsToBeWritten(t *testing.T) {
 	keepsPromises(t, layout{workers: 3, noStandIns: true}, func(c *cluster) episode {
 		w3 := c.nodes[2]
-		downgrade := restart(c, w3, nil)
-		stop := downgrade.begin
-		downgrade.kind, downgrade.begin = judge.ChangeRules, func() { w3.rules = 2; stop() }
-		return episode{[]span{{downgrade, 0, 100 * ms}, {restart(c, w3, nil), 60 * sec, 60100 * ms}, {crash(c, w3, nil), 66 * sec, 68300 * ms}}, 20 * sec}
+		return episode{[]span{{c.switchRules(w3, 2), 0, 100 * ms}, {restart(c, w3, nil), 60 * sec, 60100 * ms}, {crash(c, w3, nil), 66 * sec, 68300 * ms}}, 20 * sec}
 	})
 }
 
@@ -326,6 +324,95 @@ func TestAnnouncerThatCannotSyncBehindARPInspectionRecoversAfterTheHeal(t *testi
 		r.finish()
 		answeredAfter(t, &r.run, r.run.Faults[0].Until+21*sec) // it tries the API server again within 20 s
 	})
+}
+
+// In each split the two sides overwrite each other's conditions. That is no fight with another writer.
+func TestConditionIsRepairedAfterEachOfManySplits(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 4, hash: true}, func(c *cluster) (e episode) {
+		for from := time.Duration(0); from < 5*time.Minute; from += time.Minute {
+			e.spans = append(e.spans, span{c.partition(c.nodes[2:], false), from, from + 25*sec})
+		}
+		e.rest = 20 * sec
+		return e
+	})
+	for _, f := range run.Faults {
+		for i, a := range run.Samples[(f.Until+15*sec)/judge.Every].Addresses {
+			if a.Named != a.Views[0].Answers {
+				t.Errorf("at %s, the condition of %s still names another node", f.Until+15*sec, run.Addresses[i])
+			}
+		}
+	}
+}
+
+// No machine replies to w2 and w5, though they hear each other. So a firewall would explain it.
+func TestMinorityWithoutEchoRepliesCondemnsNobody(t *testing.T) {
+	for _, cut := range []time.Duration{9 * sec, 10 * sec} {
+		run := keepsPromises(t, layout{workers: 5, noStandIns: true, detection: config.LAN}, func(c *cluster) episode {
+			far := []*node{c.nodes[1], c.nodes[4]}
+			return episode{[]span{{c.partition(far, false), 0, cut}, {blockEcho(c, far[0], nil), 500 * ms, 30 * sec}}, 5 * sec}
+		})
+		for _, m := range run.Moves {
+			if m.At >= run.Faults[0].From && m.From != 0 && !m.From.Meets(run.Faults[0].Hits) {
+				t.Errorf("after a cut of %s, %s leaves the majority at %s", cut, run.Addresses[m.Address], m.At)
+			}
+		}
+	}
+}
+
+// w1 has served the clients for a moment. Its release sends no hellos, so w2 cannot tell that its link is back.
+func TestLinkReturnsToItsVLANBesideAnOlderRelease(t *testing.T) {
+	keepsPromises(t, layout{workers: 2, noStandIns: true, secondLink: true}, func(c *cluster) episode {
+		w1, w2 := c.nodes[0], c.nodes[1]
+		return episode{[]span{
+			{c.switchRules(w1, plan.HearingRules-1), 0, 2 * sec},
+			{c.cutTowards(w1, w2), 60 * sec, 70 * sec}, {serviceLinkDeaf(c, w2, nil), 62 * sec, 115 * sec},
+		}, time.Minute}
+	})
+}
+
+// The pods come back while w1 has no API server and w2 is off. Nobody can pass w1 over until w2 has read that.
+func TestChangeIsReadOnlyWhenAnotherNodeHasBooted(t *testing.T) {
+	keepsPromises(t, layout{workers: 2, hash: true}, func(c *cluster) episode {
+		owner, other := c.nodesOfLocal()
+		return episode{[]span{{c.endpointsOn(nil), 0, 12 * sec}, {cutAPI(c, owner, nil), 2 * sec, 100 * sec}, {powerOff(c, other, nil), 10 * sec, 70 * sec}}, 20 * sec}
+	})
+}
+
+// The only node misses the return of the pods, and then the API server is down for all.
+func TestOnlyNodeMissesAChangeTwice(t *testing.T) {
+	keepsPromises(t, layout{workers: 1}, func(c *cluster) episode {
+		return episode{[]span{{c.endpointsOn(nil), 0, 12 * sec}, {cutAPI(c, c.nodes[0], nil), 5 * sec, 29 * sec}, {apiOutage(c, nil), 29200 * ms, 60 * sec}}, 20 * sec}
+	})
+}
+
+// Each side still goes by the good-bye of a node that has returned on the other, so both count a majority.
+// docs/membership.md states this limit, and the judge does not allow for it.
+func TestTwoAnnouncersReturnBehindAnEvenSplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(newCluster(t, layout{workers: 6, majority: true, noStandIns: true}, 6))
+		r.play(episode{[]span{
+			{restart(r.cluster, r.nodes[0], nil), 0, 6 * sec}, {restart(r.cluster, r.nodes[5], nil), 0, 6 * sec},
+			{r.partition(r.nodes[3:], false), 5 * sec, 30 * sec},
+		}, 10 * sec})
+		r.finish()
+		if views := r.run.Samples[(r.run.Faults[2].Until-sec)/judge.Every].Addresses[0].Views; views[0].Answers == 0 || views[1].Answers == 0 {
+			t.Error("one side has withdrawn, so the manual need not state this limit")
+		}
+		at := r.run.Faults[2].Until + 2*sec
+		for i, address := range r.run.Samples[at/judge.Every].Addresses {
+			if answers := address.Views[0].Answers; answers.Len() != 1 {
+				t.Errorf("%d nodes answer for %s at %s", answers.Len(), r.run.Addresses[i], at)
+			}
+		}
+	})
+}
+
+// The loss of w4 leaves the others a minority, so they do not tell it of its death. It is back at once.
+func TestQuorumReturnsWithANodeThatWasUnpluggedForAMoment(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 4, majority: true}, func(c *cluster) episode {
+		return episode{spans: []span{{powerOff(c, c.nodes[1], nil), 0, 20 * sec}, {unplug(c, c.nodes[3], nil), 5 * sec, 5400 * ms}}}
+	})
+	answeredAfter(t, run, run.Faults[1].Until+2*sec)
 }
 
 // answeredAfter checks that all addresses are answered at a time.
