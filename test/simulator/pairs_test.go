@@ -415,6 +415,18 @@ func TestQuorumReturnsWithANodeThatWasUnpluggedForAMoment(t *testing.T) {
 	answeredAfter(t, run, run.Faults[1].Until+2*sec)
 }
 
+// A new announcer takes the node that it cannot hear for a foreign station. That node then wins the address.
+func TestConflictEndsWhenTheClaimantBecomesTheOwner(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 4, noStandIns: true, bareLinks: true}, func(c *cluster) episode {
+		owner, other := c.nodesOfLocal()
+		return episode{[]span{{restart(c, other, nil), 0, 6 * sec}, {blockIP(c, owner, nil), 2 * sec, 20 * sec}}, 10 * sec}
+	})
+	conflict := func(at time.Duration) bool { return run.Samples[at/judge.Every].Addresses[len(run.Addresses)-1].Conflict }
+	if healed := run.Faults[1].Until; !conflict(healed) || conflict(healed+2*sec) {
+		t.Errorf("a conflict is reported at the heal: %t, and 2 s later: %t", conflict(healed), conflict(healed+2*sec))
+	}
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()

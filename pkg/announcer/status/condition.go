@@ -129,7 +129,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 	if f.confidence.HearsNobody() && config.SameButStandIns(c.Message, observed.Message) {
 		return proposal{}, false // it is more likely this announcer that is away
 	}
-	if len(debugpage.ConflictsIn(c.Message)) < len(reported) {
+	if len(debugpage.ConflictsIn(c.Message)) < f.byOthers(reported) {
 		c.holdFor = max(c.holdFor, conflictOverAfter)
 	}
 	return c, c.Status == metav1.ConditionTrue || !f.confidence.InMinority() || needsNoMembers(c.Reason)

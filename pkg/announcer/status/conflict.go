@@ -3,6 +3,7 @@ package status
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -17,4 +18,15 @@ func (f facts) correctsConflict(svc *plan.Service, reported map[netip.Addr]strin
 		}
 		return seen != reported[address] && v.Answerer() == f.plan.Snapshot.Node
 	})
+}
+
+// byOthers counts the reported conflicts in which this node is not the claimant. Only those
+// can still be there once it owns the address.
+func (f facts) byOthers(reported map[netip.Addr]string) (n int) {
+	for _, text := range reported {
+		if !slices.ContainsFunc(f.plan.Snapshot.Links, func(l plan.Link) bool { return l.MAC != "" && strings.Contains(text, l.MAC) }) {
+			n++
+		}
+	}
+	return n
 }
