@@ -22,7 +22,7 @@ type apiTimes struct {
 	served  time.Time // since when most members have had one; zero: they have none
 	lacking time.Time // since when this node has had none; zero: it has one
 	apart   time.Time // since when it has been cut off; zero: it is not
-	blind   time.Time // when it had last been both cut off and without one for a while; zero: it has read since
+	blind   time.Time // when it had last been both cut off and without one for a while; zero: it is behind nobody
 
 	noUplink bool      // it has neither one nor a gateway
 	uplinked time.Time // when that last ended
@@ -31,7 +31,7 @@ type apiTimes struct {
 func (s *step) watchAPI() {
 	a := &s.api
 	switch {
-	case s.APILost.IsZero():
+	case s.APILost.IsZero(), s.allLackAPI():
 		a.blind = time.Time{}
 	case s.lacksAPI() && s.lasted(a.apart, plan.NoAPIAfter):
 		a.blind = s.now
@@ -60,6 +60,12 @@ func (a *apiTimes) staleAt() time.Time {
 func (s *step) lacksAPI() bool   { return s.lasted(s.APILost, plan.NoAPIAfter) }
 func (s *step) longBehind() bool { return s.lasted(s.api.staleAt(), 0) }
 func (s *step) stillStale() bool { return s.had.has(isStale) && s.lacksAPI() }
+
+// The outage is everybody's then, also for a node that has just rejoined. Each comes back by its own backoff.
+func (s *step) allLackAPI() bool {
+	hasAPI := func(m plan.Member) bool { return m.Name != s.World.Node && !m.Away && !m.NoAPI }
+	return !s.meetings.together.IsZero() && len(s.World.Members) > 1 && !slices.ContainsFunc(s.World.Members, hasAPI)
+}
 
 // The node cannot know what was written while it was cut off. A majority changes homes
 // within seconds, a half only once Kubernetes has given this node up.

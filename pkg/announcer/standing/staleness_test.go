@@ -27,6 +27,7 @@ func TestStaleness(t *testing.T) {
 		"another member dies while it is stale":            {{0, "nyy", false, false}, {30, "nyy", false, true}, {40, "ny-", false, true}, {50, "nn-", false, true}},
 		"it rejoins a majority, one after the other":       {{0, "n--", false, false}, {11, "ny-", true, false}, {12, "nyy", true, true}, {60, "nyy", false, true}},
 		"it rejoins a majority that has none either":       {{0, "n--", false, false}, {60, "nnn", true, false}, {71, "nyy", false, false}},
+		"the outage ends just after it has rejoined":       {{0, "n--", false, false}, {60, "nnn", true, false}, {63, "nyy", false, false}},
 		"it rejoins the only other after a short cut":      {{0, "n-", false, false}, {10, "ny", true, false}, {60, "ny", false, false}},
 		"it rejoins the only other after a long cut":       {{0, "n-", false, false}, {60, "ny", true, true}},
 		"the others reboot, and bring the API server back": {{0, "n--", false, false}, {60, "nyy", false, false}},
