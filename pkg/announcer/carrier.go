@@ -38,7 +38,8 @@ const (
 // linkOutage lasts from the loss of a link's carrier until the other nodes are back.
 type linkOutage struct {
 	phase  linkPhase
-	owners map[netip.Addr]string // before the outage
+	owners map[netip.Addr]string // before the outage, but for those that it has spared
+	known  time.Time             // when all that it has hit will have said so; zero: that has passed
 	back   time.Time             // since when the link has its carrier; zero: it has none
 	whole  time.Time             // since when all former owners are back; zero: they are not
 	taken  map[netip.Addr]bool   // as the owner since then, so there is nothing left to wait for
@@ -87,7 +88,7 @@ func (o *linkOutages) step(now time.Time, outage *linkOutage, l plan.Link) *link
 	wasUp := slices.ContainsFunc(o.links, func(was plan.Link) bool { return was.Index == l.Index && was.Up })
 	switch {
 	case outage == nil && wasUp && !l.Up:
-		outage = &linkOutage{owners: ownersOf(o.calm), taken: map[netip.Addr]bool{}}
+		outage = &linkOutage{owners: ownersOf(o.calm), known: now.Add(carrierLossKnownAfter), taken: map[netip.Addr]bool{}}
 		if l.Recovering {
 			outage.phase = reclaimed // it was over before any member could learn of it
 		}
@@ -139,6 +140,7 @@ func (o *linkOutage) needs(p Pass, index int) bool {
 // decided takes in the decision of a pass. It promotes the links that are needed, and tells whether
 // there is one. The next pass must then follow at once.
 func (o *linkOutages) decided(p Pass) (promoted bool) {
+	o.forgetSpared(p)
 	o.verdicts = p.Verdicts
 	failover := func(c plan.Change) bool { return c.Cause == plan.NoAnnouncer || c.Cause == plan.LinkDown }
 	if p.Started.Sub(o.failedOver) > carrierLossKnownAfter && slices.ContainsFunc(p.Changes, failover) {
@@ -157,14 +159,38 @@ func (o *linkOutages) decided(p Pass) (promoted bool) {
 	return promoted
 }
 
+// forgetSpared ends the wait for owners that went on serving while this node had no carrier. If
+// they fail later, that is another fault. The last verdicts have held until this pass.
+func (o *linkOutages) forgetSpared(p Pass) {
+	for _, outage := range o.byIndex {
+		if outage.known.IsZero() || p.Started.Before(outage.known) {
+			continue
+		}
+		brief := !outage.back.IsZero() && outage.back.Before(outage.known)
+		outage.known = time.Time{}
+		if brief || !o.gossipWorked(p.Snapshot) {
+			continue
+		}
+		for i := range o.verdicts {
+			if v := &o.verdicts[i]; v.Owner != p.Snapshot.Node && v.Owner == outage.owners[v.Address] && v.Behind[v.Owner] != plan.LinkDown {
+				delete(outage.owners, v.Address)
+			}
+		}
+	}
+}
+
+// gossipWorked tells whether the outages have left this node its view of the members.
+func (o *linkOutages) gossipWorked(s plan.Snapshot) bool {
+	return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NodeIP && l.Up && o.byIndex[l.Index] == nil })
+}
+
 // awaitsOwner tells whether the outage may be all that keeps an address from its former owner.
 func (o *linkOutages) awaitsOwner(outage *linkOutage, s plan.Snapshot, v *plan.Verdict) bool {
 	owner := outage.owners[v.Address]
 	if owner == "" || owner == s.Node || !v.LostByNetwork(owner) || slices.Contains(s.Left, owner) {
 		return false
 	}
-	gossipWorked := slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NodeIP && l.Up && o.byIndex[l.Index] == nil })
-	return !gossipWorked || s.Hears(owner)
+	return !o.gossipWorked(s) || s.Hears(owner)
 }
 
 // apply returns what the speakers are to do, given what the election wants of them.
