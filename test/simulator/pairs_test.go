@@ -1,6 +1,7 @@
 package simulator
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -421,10 +422,58 @@ func TestConflictEndsWhenTheClaimantBecomesTheOwner(t *testing.T) {
 		owner, other := c.nodesOfLocal()
 		return episode{[]span{{restart(c, other, nil), 0, 6 * sec}, {blockIP(c, owner, nil), 2 * sec, 20 * sec}}, 10 * sec}
 	})
-	conflict := func(at time.Duration) bool { return run.Samples[at/judge.Every].Addresses[len(run.Addresses)-1].Conflict }
+	conflict := func(at time.Duration) bool {
+		return run.Samples[at/judge.Every].Addresses[len(run.Addresses)-1].Conflict
+	}
 	if healed := run.Faults[1].Until; !conflict(healed) || conflict(healed+2*sec) {
 		t.Errorf("a conflict is reported at the heal: %t, and 2 s later: %t", conflict(healed), conflict(healed+2*sec))
 	}
+}
+
+// The first node has seen the second one serve, long after its own cable failed. So it was not the switch.
+func TestCableIsBackJustAfterTheNextOneFails(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 3, hash: true, secondLink: true}, func(c *cluster) episode {
+		owner, other := c.nodesOfLocal()
+		return episode{[]span{{serviceLinkDown(c, other, nil), 0, 14 * sec}, {serviceLinkDown(c, owner, nil), 13500 * ms, 30 * sec}}, 10 * sec}
+	})
+	answeredAfter(t, run, run.Faults[0].Until+sec)
+}
+
+// The outage ends for w3 a little later than for the others. They had no API server either when it rejoined.
+func TestNodeRejoinsShortlyBeforeTheAPIServerIsBack(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
+		w3 := c.nodes[2]
+		return episode{[]span{{apiOutage(c, nil), 0, 55 * sec}, {blockGossip(c, w3, nil), 40 * sec, 50 * sec}, {cutAPI(c, w3, nil), 45 * sec, 59 * sec}}, 10 * sec}
+	})
+	for _, m := range run.Moves {
+		if m.At >= run.Faults[0].From {
+			t.Errorf("%s moves at %s", run.Addresses[m.Address], m.At)
+		}
+	}
+}
+
+// w1 cannot tell a pause from a firewall, so it is no witness, and w2 is not told that it was dead.
+// docs/membership.md states this limit, and the judge does not allow for it.
+func TestNodeIsPausedWhileAnotherGetsNoEchoReplies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(newCluster(t, layout{workers: 3}, 6))
+		r.play(episode{[]span{{blockEcho(r.cluster, r.nodes[0], nil), 0, 40 * sec}, {pause(r.cluster, r.nodes[1], nil), 11 * sec, 24 * sec}}, 5 * sec})
+		r.finish()
+		paused, moves := r.run.Faults[1], map[int]int{}
+		for _, m := range r.run.Moves {
+			if m.At < paused.From {
+				continue
+			}
+			if moves[m.Address]++; moves[m.Address] > 2 {
+				t.Errorf("%s moves a third time at %s", r.run.Addresses[m.Address], m.At)
+			}
+		}
+		if len(moves) == 0 || slices.Max(slices.Collect(maps.Values(moves))) < 2 {
+			t.Error("no address has moved back, so the manual need not state this limit")
+		}
+		answeredAfter(t, &r.run, paused.From+5*sec)
+		answeredAfter(t, &r.run, paused.Until+sec)
+	})
 }
 
 // answeredAfter checks that all addresses are answered at a time.
