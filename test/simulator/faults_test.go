@@ -145,10 +145,14 @@ func cutOneWay(c *cluster, n *node, r *rand.Rand) fault {
 	case kind == 0:
 		return c.receivesNoIP(n)
 	case kind == 1, other == n:
-		return c.firewall(n, "sends no IP to other nodes", judge.BlockIP, func(from, _ *machine, _ protocol) bool { return from == n.machine })
+		return c.sendsNoIP(n)
 	default:
 		return c.cutTowards(n, other)
 	}
+}
+
+func (c *cluster) sendsNoIP(n *node) fault {
+	return c.firewall(n, "sends no IP to other nodes", judge.BlockIP, func(from, _ *machine, _ protocol) bool { return from == n.machine })
 }
 
 func (c *cluster) receivesNoIP(n *node) fault {

@@ -476,6 +476,28 @@ func TestNodeIsPausedWhileAnotherGetsNoEchoReplies(t *testing.T) {
 	})
 }
 
+// w1 hears w2 wake up, and has a quorum until it finds that nobody hears it. w3 may have given way to
+// it by then, and notices its silence with the next probe. docs/election.md allows 5 s for that, the judge less.
+func TestNodeThatNobodyHearsRegainsItsQuorumForAMoment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(newCluster(t, layout{workers: 3, majority: true, gateway: true}, 6))
+		r.play(episode{[]span{{pause(r.cluster, r.nodes[1], nil), 0, 52 * sec}, {r.sendsNoIP(r.nodes[0]), 40 * sec, 75 * sec}}, 5 * sec})
+		r.finish()
+		for i, address := range r.run.Addresses {
+			var dark, longest time.Duration
+			for _, sample := range r.run.Samples[r.run.Faults[0].Until/judge.Every:] {
+				if dark += judge.Every; sample.Addresses[i].Views[0].Answers != 0 {
+					dark = 0
+				}
+				longest = max(longest, dark)
+			}
+			if longest > 5*sec+judge.Every {
+				t.Errorf("%s is dark for %s after w2 has woken up", address, longest)
+			}
+		}
+	})
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()
