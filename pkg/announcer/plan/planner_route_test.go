@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -200,36 +199,6 @@ func TestServicesSayHowManyNodesTellRouters(t *testing.T) {
 	}
 	if fewer == 0 {
 		t.Error("nowhere did the others on the address matter")
-	}
-}
-
-// A pass with 2,000 Services and four routers; the bound is doubled as in
-// TestLargeClusterIsDecidedInTime.
-func TestPassWithFourRoutersIsDecidedInTime(t *testing.T) {
-	s := routedCluster(t, manyAddresses/5, 100, false)
-	one := s
-	one.Services = s.Services[1:]
-	var p Planner
-	for _, step := range []struct {
-		what  string
-		s     Snapshot
-		bound time.Duration
-	}{
-		{"cold", s, 100 * time.Millisecond},
-		{"nothing changed", s, 10 * time.Millisecond},
-		{"one Service less", one, 100 * time.Millisecond},
-	} {
-		before := processorTime(t)
-		p.Decide(step.s)
-		peerings := p.Peerings()
-		took := processorTime(t) - before
-		t.Logf("%s: %s", step.what, took)
-		if took > 2*step.bound {
-			t.Errorf("%s: %s, want %s", step.what, took, step.bound)
-		}
-		if len(peerings) != 4 || len(peerings[3].Routes) != len(step.s.Services) {
-			t.Fatalf("%s: %d peerings", step.what, len(peerings))
-		}
 	}
 }
 

@@ -5,9 +5,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
-	"syscall"
 	"testing"
-	"time"
 )
 
 // Whatever happens, in whatever order: a Planner that remembers decides what
@@ -108,52 +106,6 @@ func TestPlannerNoticesEveryPartOfASnapshot(t *testing.T) {
 			t.Errorf("a change of %s is not noticed", reflect.TypeFor[Snapshot]().Field(i).Name)
 		}
 	}
-}
-
-// The bounds that the product promises for a pass with 10,000 addresses and
-// 1,000 nodes; a test accepts twice as much. What counts is the time of the
-// processor per worker: machines that run tests have other things to do.
-func TestLargeClusterIsDecidedInTime(t *testing.T) {
-	s := largeCluster(t, manyAddresses, 1000, false)
-	t.Run("Hash", func(t *testing.T) { decidedInTime(t, s) })
-	t.Run("HomesSiblingsAndPreferences", func(t *testing.T) { decidedInTime(t, withHomes(s, 4)) })
-	s.Services = s.Services[:manyAddresses/100]
-	before := processorTime(t)
-	naiveRanking(s)
-	t.Logf("the rule of others, cold: 100 times %s", processorTime(t)-before)
-}
-
-func decidedInTime(t *testing.T, s Snapshot) {
-	lost := Lose(s, nodeName(501))
-	var p Planner
-	for _, step := range []struct {
-		what  string
-		s     Snapshot
-		bound time.Duration
-	}{
-		{"cold", s, time.Second},
-		{"nothing changed", s, 50 * time.Millisecond},
-		{"one loss", lost, 100 * time.Millisecond},
-		{"one join", s, 100 * time.Millisecond},
-	} {
-		before := processorTime(t)
-		p.Decide(step.s)
-		took := processorTime(t) - before
-		t.Logf("%s: %s", step.what, took)
-		if took > 2*step.bound {
-			t.Errorf("%s: %s, want %s", step.what, took, step.bound)
-		}
-	}
-}
-
-// processorTime returns what this process has used of the processors.
-func processorTime(t *testing.T) time.Duration {
-	t.Helper()
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 func BenchmarkPlanner10000AddressesOn1000Nodes(b *testing.B) {

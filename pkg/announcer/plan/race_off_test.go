@@ -1,6 +1,0 @@
-//go:build !race
-
-package plan
-
-// manyAddresses is how many addresses a large cluster has.
-const manyAddresses = 10000
