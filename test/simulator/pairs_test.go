@@ -498,6 +498,14 @@ func TestNodeThatNobodyHearsRegainsItsQuorumForAMoment(t *testing.T) {
 	})
 }
 
+// The cut looks like a firewall to w2 and w5 at first. If they held the machines behind it, they would have a quorum.
+func TestMinorityLosesItsEchoRepliesJustAfterTheCut(t *testing.T) {
+	keepsPromises(t, layout{workers: 5, majority: true, bareLinks: true}, func(c *cluster) episode {
+		far := []*node{c.nodes[1], c.nodes[4]}
+		return episode{[]span{{c.partition(far, true), 0, 30 * sec}, {blockEcho(c, far[0], nil), 600 * ms, 35 * sec}}, 5 * sec}
+	})
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()

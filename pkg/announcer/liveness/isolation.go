@@ -97,17 +97,22 @@ func (t *Table) unanswered(now time.Time) bool {
 	return !t.self.lastAnswered.IsZero() && now.Sub(t.self.lastAnswered) > 2*t.settings.Grace
 }
 
-// excuseMassLoss blames this node if it has lately lost several members, and half of all or
-// more. That excuses earlier losses too: the others may take those members back, unseen from here.
-// If the halves of an even split blamed each other, every node would settle after it.
-func (s *step) excuseMassLoss() {
+// lostHalf tells whether this node has lately lost several members, and half of all or more.
+func (s *step) lostHalf() bool {
 	gone := func(m *member) bool {
 		return (m.process == Lost || m.process == Missed) && s.now.Sub(m.since) <= lossCountsFor
 	}
-	if lost := s.count(gone); lost < 2 || lost < s.count((*member).live)+1 {
-		return
+	lost := s.count(gone)
+	return lost >= 2 && lost > s.count((*member).live)
+}
+
+// excuseMassLoss blames this node if it has lost half of the members. That excuses earlier losses
+// too: the others may take those members back, unseen from here. If the halves of an even split
+// blamed each other, every node would settle after it.
+func (s *step) excuseMassLoss() {
+	if s.lostHalf() {
+		s.excuseAll(majorityLost)
 	}
-	s.excuseAll(majorityLost)
 }
 
 // excuseAll spares all lost members their death notice.
@@ -167,8 +172,9 @@ func (s *step) echoCeased() bool {
 
 // borrowHolds lets a node without echo replies hold the machines that other members would. It
 // would otherwise take the addresses that they keep for a machine. They tell it when a hold ends.
+// If half of them are lost too, it is more likely a cut than a firewall, and the holds would fake a majority.
 func (s *step) borrowHolds() {
-	blocked, staying := s.echoBlocked(), s.Staying()
+	blocked, staying := s.echoBlocked() && !s.lostHalf(), s.Staying()
 	for c := range s.machines() {
 		hasThirdNode := staying > 1 || staying == 1 && c.away()
 		borrowed := blocked && hasThirdNode && s.now.Sub(c.vouched) < vouchedAtMost && s.now.Sub(c.reportedDead) >= vouchedAtMost
