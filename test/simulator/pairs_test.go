@@ -506,6 +506,25 @@ func TestMinorityLosesItsEchoRepliesJustAfterTheCut(t *testing.T) {
 	})
 }
 
+// w1 has had no echo replies since it rejoined, so gossip has to find the next cut. The judge allows less for that.
+func TestNodeIsCutOffAgainAsItRegainsItsQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(newCluster(t, layout{workers: 2, controlPlanes: 3, majority: true, hash: true}, 6))
+		w1, cp2 := r.nodes[0], r.nodes[3]
+		r.play(episode{[]span{
+			{blockIP(r.cluster, w1, nil), 0, 20 * sec},
+			{r.partition([]*node{w1, cp2}, false), 21020 * ms, 35 * sec}, {powerOff(r.cluster, cp2, nil), 21200 * ms, 22400 * ms},
+		}, 5 * sec})
+		r.finish()
+		at := r.run.Faults[1].From + 6*sec
+		for i, address := range r.run.Samples[at/judge.Every].Addresses {
+			if address.Views[1].Answers != 0 {
+				t.Errorf("the minority still answers for %s at %s", r.run.Addresses[i], at)
+			}
+		}
+	})
+}
+
 // answeredAfter checks that all addresses are answered at a time.
 func answeredAfter(t *testing.T, run *judge.Run, at time.Duration) {
 	t.Helper()
