@@ -236,11 +236,7 @@ func TestAPIServerFailsJustAfterTheSwitch(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, noStandIns: true, gateway: true}, func(c *cluster) episode {
 		return episode{spans: []span{{switchOff(c, nil), 0, 68 * sec}, {apiOutage(c, nil), 69500 * ms, 118 * sec}}}
 	})
-	for _, m := range run.Moves {
-		if m.At >= run.Faults[0].From {
-			t.Errorf("%s moves at %s", run.Addresses[m.Address], m.At)
-		}
-	}
+	staysPut(t, run)
 }
 
 // Three of the four members that cp2 gossips to cannot pass on that it has lost w1.
@@ -445,11 +441,7 @@ func TestNodeRejoinsShortlyBeforeTheAPIServerIsBack(t *testing.T) {
 		w3 := c.nodes[2]
 		return episode{[]span{{apiOutage(c, nil), 0, 55 * sec}, {blockGossip(c, w3, nil), 40 * sec, 50 * sec}, {cutAPI(c, w3, nil), 45 * sec, 59 * sec}}, 10 * sec}
 	})
-	for _, m := range run.Moves {
-		if m.At >= run.Faults[0].From {
-			t.Errorf("%s moves at %s", run.Addresses[m.Address], m.At)
-		}
-	}
+	staysPut(t, run)
 }
 
 // w1 cannot tell a pause from a firewall, so it is no witness, and w2 is not told that it was dead.
