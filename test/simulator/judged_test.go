@@ -15,12 +15,21 @@ import (
 const sec = time.Second
 
 // keepsPromises plays an episode on a cluster at rest with six Services, and judges the run.
-func keepsPromises(t *testing.T, l layout, plot func(*cluster) episode) (run *judge.Run) {
+func keepsPromises(t *testing.T, l layout, plot func(*cluster) episode) *judge.Run {
+	return recorded(t, l, plot, func(r *recorder) { r.verdict() })
+}
+
+// unjudged is keepsPromises without the judge, for a story of a limit that it does not allow for.
+func unjudged(t *testing.T, l layout, plot func(*cluster) episode) *judge.Run {
+	return recorded(t, l, plot, func(*recorder) {})
+}
+
+func recorded(t *testing.T, l layout, plot func(*cluster) episode, atEnd func(*recorder)) (run *judge.Run) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder(newCluster(t, l, 6))
 		r.play(plot(r.cluster))
 		r.finish()
-		r.verdict()
+		atEnd(r)
 		run = &r.run
 	})
 	return run

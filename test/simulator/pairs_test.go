@@ -287,20 +287,18 @@ func TestAnnouncerCrashesWhileItsStandInIsCutOff(t *testing.T) {
 // w3 takes an address from w1 and cannot become its home. So w1 keeps none when w2 has settled.
 // docs/membership.md states this limit, and the judge does not allow for it.
 func TestSettlingNodeWhoseSuccessorHasNoAPIServerHandsOverOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRecorder(newCluster(t, layout{workers: 3}, 6))
-		r.play(episode{[]span{
-			{powerOff(r.cluster, r.nodes[1], nil), 0, 5 * sec},
-			{r.partition(r.nodes[:1], false), 14 * sec, 14320 * ms}, {cutAPI(r.cluster, r.nodes[2], nil), 14270 * ms, 42 * sec},
-		}, 5 * sec})
-		r.finish()
-		calm := r.run.Faults[1].Until + 5*sec
-		for at := calm; at < r.run.Faults[2].Until; at += judge.Every {
-			answeredAfter(t, &r.run, at)
-		}
-		r.run.Moves = slices.DeleteFunc(r.run.Moves, func(m judge.Move) bool { return m.At < calm })
-		movesOnceAtMost(t, &r.run, r.now())
+	run := unjudged(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{[]span{
+			{powerOff(c, c.nodes[1], nil), 0, 5 * sec},
+			{c.partition(c.nodes[:1], false), 14 * sec, 14320 * ms}, {cutAPI(c, c.nodes[2], nil), 14270 * ms, 42 * sec},
+		}, 5 * sec}
 	})
+	calm := run.Faults[1].Until + 5*sec
+	for at := calm; at < run.Faults[2].Until; at += judge.Every {
+		answeredAfter(t, run, at)
+	}
+	run.Moves = slices.DeleteFunc(run.Moves, func(m judge.Move) bool { return m.At < calm })
+	movesOnceAtMost(t, run, time.Duration(len(run.Samples))*judge.Every)
 }
 
 // Two of four machines seem silent for a moment, as with heavy loss. So gossip has to decide.
@@ -314,13 +312,11 @@ func TestNodeIsCutOffWhileAnotherMissesEchoRequests(t *testing.T) {
 // The switch drops the answers of w3's stand-in, and their side has no third node to notice that.
 // docs/membership.md states this limit. The judge does not allow for it once w3's announcer runs again.
 func TestAnnouncerThatCannotSyncBehindARPInspectionRecoversAfterTheHeal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRecorder(newCluster(t, layout{workers: 4, hash: true, gateway: true, inspection: true}, 6))
-		far := []*node{r.nodes[0], r.nodes[2]}
-		r.play(episode{[]span{{r.partition(far, true), 0, 21 * sec}, {crash(r.cluster, r.nodes[2], nil), 400 * ms, 1600 * ms}}, 25 * sec})
-		r.finish()
-		answeredAfter(t, &r.run, r.run.Faults[0].Until+21*sec) // it tries the API server again within 20 s
+	run := unjudged(t, layout{workers: 4, hash: true, gateway: true, inspection: true}, func(c *cluster) episode {
+		far := []*node{c.nodes[0], c.nodes[2]}
+		return episode{[]span{{c.partition(far, true), 0, 21 * sec}, {crash(c, c.nodes[2], nil), 400 * ms, 1600 * ms}}, 25 * sec}
 	})
+	answeredAfter(t, run, run.Faults[0].Until+21*sec) // it tries the API server again within 20 s
 }
 
 // In each split the two sides overwrite each other's conditions. That is no fight with another writer.
@@ -385,23 +381,21 @@ func TestOnlyNodeMissesAChangeTwice(t *testing.T) {
 // Each side still goes by the good-bye of a node that has returned on the other, so both count a majority.
 // docs/membership.md states this limit, and the judge does not allow for it.
 func TestTwoAnnouncersReturnBehindAnEvenSplit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRecorder(newCluster(t, layout{workers: 6, majority: true, noStandIns: true}, 6))
-		r.play(episode{[]span{
-			{restart(r.cluster, r.nodes[0], nil), 0, 6 * sec}, {restart(r.cluster, r.nodes[5], nil), 0, 6 * sec},
-			{r.partition(r.nodes[3:], false), 5 * sec, 30 * sec},
-		}, 10 * sec})
-		r.finish()
-		if views := r.run.Samples[(r.run.Faults[2].Until-sec)/judge.Every].Addresses[0].Views; views[0].Answers == 0 || views[1].Answers == 0 {
-			t.Error("one side has withdrawn, so the manual need not state this limit")
-		}
-		at := r.run.Faults[2].Until + 2*sec
-		for i, address := range r.run.Samples[at/judge.Every].Addresses {
-			if answers := address.Views[0].Answers; answers.Len() != 1 {
-				t.Errorf("%d nodes answer for %s at %s", answers.Len(), r.run.Addresses[i], at)
-			}
-		}
+	run := unjudged(t, layout{workers: 6, majority: true, noStandIns: true}, func(c *cluster) episode {
+		return episode{[]span{
+			{restart(c, c.nodes[0], nil), 0, 6 * sec}, {restart(c, c.nodes[5], nil), 0, 6 * sec},
+			{c.partition(c.nodes[3:], false), 5 * sec, 30 * sec},
+		}, 10 * sec}
 	})
+	if views := run.Samples[(run.Faults[2].Until-sec)/judge.Every].Addresses[0].Views; views[0].Answers == 0 || views[1].Answers == 0 {
+		t.Error("one side has withdrawn, so the manual need not state this limit")
+	}
+	at := run.Faults[2].Until + 2*sec
+	for i, address := range run.Samples[at/judge.Every].Addresses {
+		if answers := address.Views[0].Answers; answers.Len() != 1 {
+			t.Errorf("%d nodes answer for %s at %s", answers.Len(), run.Addresses[i], at)
+		}
+	}
 }
 
 // The loss of w4 leaves the others a minority, so they do not tell it of its death. It is back at once.
@@ -447,47 +441,43 @@ func TestNodeRejoinsShortlyBeforeTheAPIServerIsBack(t *testing.T) {
 // w1 cannot tell a pause from a firewall, so it is no witness, and w2 is not told that it was dead.
 // docs/membership.md states this limit, and the judge does not allow for it.
 func TestNodeIsPausedWhileAnotherGetsNoEchoReplies(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRecorder(newCluster(t, layout{workers: 3}, 6))
-		r.play(episode{[]span{{blockEcho(r.cluster, r.nodes[0], nil), 0, 40 * sec}, {pause(r.cluster, r.nodes[1], nil), 11 * sec, 24 * sec}}, 5 * sec})
-		r.finish()
-		paused, moves := r.run.Faults[1], map[int]int{}
-		for _, m := range r.run.Moves {
-			if m.At < paused.From {
-				continue
-			}
-			if moves[m.Address]++; moves[m.Address] > 2 {
-				t.Errorf("%s moves a third time at %s", r.run.Addresses[m.Address], m.At)
-			}
-		}
-		if len(moves) == 0 || slices.Max(slices.Collect(maps.Values(moves))) < 2 {
-			t.Error("no address has moved back, so the manual need not state this limit")
-		}
-		answeredAfter(t, &r.run, paused.From+5*sec)
-		answeredAfter(t, &r.run, paused.Until+sec)
+	run := unjudged(t, layout{workers: 3}, func(c *cluster) episode {
+		return episode{[]span{{blockEcho(c, c.nodes[0], nil), 0, 40 * sec}, {pause(c, c.nodes[1], nil), 11 * sec, 24 * sec}}, 5 * sec}
 	})
+	paused, moves := run.Faults[1], map[int]int{}
+	for _, m := range run.Moves {
+		if m.At < paused.From {
+			continue
+		}
+		if moves[m.Address]++; moves[m.Address] > 2 {
+			t.Errorf("%s moves a third time at %s", run.Addresses[m.Address], m.At)
+		}
+	}
+	if len(moves) == 0 || slices.Max(slices.Collect(maps.Values(moves))) < 2 {
+		t.Error("no address has moved back, so the manual need not state this limit")
+	}
+	answeredAfter(t, run, paused.From+5*sec)
+	answeredAfter(t, run, paused.Until+sec)
 }
 
 // w1 hears w2 wake up, and has a quorum until it finds that nobody hears it. w3 may have given way to
 // it by then, and notices its silence with the next probe. docs/election.md allows 5 s for that, the judge less.
 func TestNodeThatNobodyHearsRegainsItsQuorumForAMoment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRecorder(newCluster(t, layout{workers: 3, majority: true, gateway: true}, 6))
-		r.play(episode{[]span{{pause(r.cluster, r.nodes[1], nil), 0, 52 * sec}, {r.sendsNoIP(r.nodes[0]), 40 * sec, 75 * sec}}, 5 * sec})
-		r.finish()
-		for i, address := range r.run.Addresses {
-			var dark, longest time.Duration
-			for _, sample := range r.run.Samples[r.run.Faults[0].Until/judge.Every:] {
-				if dark += judge.Every; sample.Addresses[i].Views[0].Answers != 0 {
-					dark = 0
-				}
-				longest = max(longest, dark)
-			}
-			if longest > 5*sec+judge.Every {
-				t.Errorf("%s is dark for %s after w2 has woken up", address, longest)
-			}
-		}
+	run := unjudged(t, layout{workers: 3, majority: true, gateway: true}, func(c *cluster) episode {
+		return episode{[]span{{pause(c, c.nodes[1], nil), 0, 52 * sec}, {c.sendsNoIP(c.nodes[0]), 40 * sec, 75 * sec}}, 5 * sec}
 	})
+	for i, address := range run.Addresses {
+		var dark, longest time.Duration
+		for _, sample := range run.Samples[run.Faults[0].Until/judge.Every:] {
+			if dark += judge.Every; sample.Addresses[i].Views[0].Answers != 0 {
+				dark = 0
+			}
+			longest = max(longest, dark)
+		}
+		if longest > 5*sec+judge.Every {
+			t.Errorf("%s is dark for %s after w2 has woken up", address, longest)
+		}
+	}
 }
 
 // The cut looks like a firewall to w2 and w5 at first. If they held the machines behind it, they would have a quorum.
@@ -500,21 +490,19 @@ func TestMinorityLosesItsEchoRepliesJustAfterTheCut(t *testing.T) {
 
 // w1 has had no echo replies since it rejoined, so gossip has to find the next cut. The judge allows less for that.
 func TestNodeIsCutOffAgainAsItRegainsItsQuorum(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRecorder(newCluster(t, layout{workers: 2, controlPlanes: 3, majority: true, hash: true}, 6))
-		w1, cp2 := r.nodes[0], r.nodes[3]
-		r.play(episode{[]span{
-			{blockIP(r.cluster, w1, nil), 0, 20 * sec},
-			{r.partition([]*node{w1, cp2}, false), 21020 * ms, 35 * sec}, {powerOff(r.cluster, cp2, nil), 21200 * ms, 22400 * ms},
-		}, 5 * sec})
-		r.finish()
-		at := r.run.Faults[1].From + 6*sec
-		for i, address := range r.run.Samples[at/judge.Every].Addresses {
-			if address.Views[1].Answers != 0 {
-				t.Errorf("the minority still answers for %s at %s", r.run.Addresses[i], at)
-			}
-		}
+	run := unjudged(t, layout{workers: 2, controlPlanes: 3, majority: true, hash: true}, func(c *cluster) episode {
+		w1, cp2 := c.nodes[0], c.nodes[3]
+		return episode{[]span{
+			{blockIP(c, w1, nil), 0, 20 * sec},
+			{c.partition([]*node{w1, cp2}, false), 21020 * ms, 35 * sec}, {powerOff(c, cp2, nil), 21200 * ms, 22400 * ms},
+		}, 5 * sec}
 	})
+	at := run.Faults[1].From + 6*sec
+	for i, address := range run.Samples[at/judge.Every].Addresses {
+		if address.Views[1].Answers != 0 {
+			t.Errorf("the minority still answers for %s at %s", run.Addresses[i], at)
+		}
+	}
 }
 
 // answeredAfter checks that all addresses are answered at a time.
