@@ -126,6 +126,21 @@ func (b *Balancer) Decide(svc *v1.Service, now time.Time) (Answer, error) {
 	if !b.restored {
 		return Answer{}, ErrNotReady
 	}
+	return b.decide(svc, now), nil
+}
+
+// reserve chooses the addresses of a Service, if it is ours, and keeps them for its next
+// Decide. Restore must have been called.
+func (b *Balancer) reserve(svc *v1.Service, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if asks(svc, b.config.Services) {
+		b.decide(svc, now)
+	}
+}
+
+// decide must be called with the lock held.
+func (b *Balancer) decide(svc *v1.Service, now time.Time) Answer {
 	key := keyOf(svc)
 	if uid, known := b.uids[key]; known && uid != svc.UID {
 		b.alloc.Release(key, now) // its namesake is gone
@@ -134,7 +149,7 @@ func (b *Balancer) Decide(svc *v1.Service, now time.Time) (Answer, error) {
 	if host := foreignHost(svc); host != "" {
 		b.alloc.Release(key, now)
 		message := config.Verdict(nil, fmt.Sprintf("the status names host %s, which another controller wrote", host), ipam.TakeOver(key))
-		return Answer{Decision: ipam.Decision{Foreign: true, Reason: ipam.ForeignAddress, Message: message}}, nil
+		return Answer{Decision: ipam.Decision{Foreign: true, Reason: ipam.ForeignAddress, Message: message}}
 	}
 	r := b.request(svc)
 	duplicate := b.duplicate(r)
@@ -142,7 +157,7 @@ func (b *Balancer) Decide(svc *v1.Service, now time.Time) (Answer, error) {
 	if duplicate.is(answer.Decision) && answer.Parted == "" {
 		answer.Duplicate = duplicate.String()
 	}
-	return answer, nil
+	return answer
 }
 
 // foreignHost returns a host name in the status that another load balancer

@@ -2,6 +2,8 @@ package service
 
 import (
 	"fmt"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -46,6 +48,47 @@ func TestReassignMovesOneServiceAfterTheOther(t *testing.T) {
 	l.stop()
 	lead(t, api, movers("0s")) // knows from the conditions that they have to move
 	eventually(t, "all have moved", func() bool { return moved() == 4 })
+}
+
+// People prepare DNS records and firewalls by what check-config foretells.
+func TestReassignMovesAsForetoldWhileAWriteIsUnderWay(t *testing.T) {
+	api := newAPIServer()
+	writing, written := make(chan struct{}), make(chan struct{})
+	stall := sync.OnceFunc(func() {
+		close(writing)
+		<-written
+	})
+	api.set(func(s *apiserver) {
+		s.onPatch = func(key string) error {
+			if key == "web/s0" {
+				stall()
+			}
+			return nil
+		}
+	})
+	l := lead(t, api, pool(4))
+	finish := sync.OnceFunc(func() { close(written) })
+	defer finish()
+	api.create(lb("s0"))
+	<-writing
+	api.create(lb("s1"))
+	api.awaitAddress(t, "web/s1")
+
+	next := load(t, movers("0s"))
+	foretold := l.balancer.Impact(next, l.list(), nil).Effects
+	if len(foretold) != 2 {
+		t.Fatalf("Impact says %v, want two moves", foretold)
+	}
+	moved := func(key string) bool { return strings.HasPrefix(api.address(t, key), "198.51.100.") }
+	l.Apply(next)
+	eventually(t, "s1 moves", func() bool { return moved("web/s1") })
+	finish()
+	eventually(t, "s0 moves", func() bool { return moved("web/s0") })
+	for _, e := range foretold {
+		if got := api.address(t, string(e.Service)); got != e.To.String() {
+			t.Errorf("%s has %s, but Impact said: %s", e.Service, got, e.Message)
+		}
+	}
 }
 
 func TestReassignDoesNotKeepAServiceOnAnAddressThatIsANodes(t *testing.T) {

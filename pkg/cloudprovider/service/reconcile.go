@@ -60,10 +60,7 @@ func (c *Controller) decideAll(ctx context.Context) {
 // nil if none.
 func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
 	if key == resyncKey {
-		c.configure()
-		for _, svc := range c.list() {
-			c.queue.Add(keyOf(svc))
-		}
+		c.resync(now)
 		return nil
 	}
 	svc := c.latest.get(key)
@@ -86,6 +83,22 @@ func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
 		return nil
 	}
 	return c.reconcile(svc, now)
+}
+
+// resync puts the configuration and the Nodes in force and queues all Services.
+//
+// It first has the balancer choose their addresses, oldest Service first, which is the order
+// that Impact foretells. The queue cannot keep that order: a Service may be in it already, or
+// be held back until its last write ends.
+func (c *Controller) resync(now time.Time) {
+	c.configure()
+	for _, listed := range c.list() {
+		key := keyOf(listed)
+		if svc := c.latest.get(key); svc != nil {
+			c.balancer.reserve(svc, now)
+		}
+		c.queue.Add(key)
+	}
 }
 
 // reconcile decides about one Service. No write is needed most of the time.
