@@ -127,7 +127,7 @@ func (o *linkOutage) needs(p Pass, index int) bool {
 			owns = true
 		case v.Behind[v.Owner] == plan.Unheard:
 			return true
-		case v.Behind[v.Owner] == plan.LinkDown && o.phase == demoted: // after a switch's reboot, the probes come first
+		case v.OwnerLinkDown() && o.phase == demoted: // after a switch's reboot, the probes come first
 			return true
 		case v.Home != v.Owner:
 			wouldTakeBack = true
@@ -172,7 +172,7 @@ func (o *linkOutages) forgetSpared(p Pass) {
 			continue
 		}
 		for i := range o.verdicts {
-			if v := &o.verdicts[i]; v.Owner != p.Snapshot.Node && v.Owner == outage.owners[v.Address] && v.Behind[v.Owner] != plan.LinkDown {
+			if v := &o.verdicts[i]; v.Owner != p.Snapshot.Node && v.Owner == outage.owners[v.Address] && !v.OwnerLinkDown() {
 				delete(outage.owners, v.Address)
 			}
 		}

@@ -61,10 +61,10 @@ func change(was, is Verdict) (Change, bool) {
 		return c, is.Reason != was.Reason && is.Reason != Released
 	case c.From == c.To:
 		c.Cause = LinksChanged
-		if is.down() {
+		if is.OwnerLinkDown() {
 			c.Cause = LinkDown
 		}
-		return c, is.Reason == Owner && (is.down() != was.down() || !slices.Equal(c.Links, linkNames(was.Links)))
+		return c, is.Reason == Owner && (is.OwnerLinkDown() != was.OwnerLinkDown() || !slices.Equal(c.Links, linkNames(was.Links)))
 	case c.To == "":
 		c.Cause = is.Reason
 	case c.From == "":
@@ -75,8 +75,9 @@ func change(was, is Verdict) (Change, bool) {
 	return c, true
 }
 
-// down tells whether the owner cannot be heard, nor could anybody else.
-func (v Verdict) down() bool { return v.Behind[v.Owner] == LinkDown }
+// OwnerLinkDown tells whether the owner's link is down. It is the owner only because no
+// other node has a better one.
+func (v Verdict) OwnerLinkDown() bool { return v.Behind[v.Owner] == LinkDown }
 
 // LostByNetwork tells whether a node is not the owner for a reason that an outage of the
 // network can explain.

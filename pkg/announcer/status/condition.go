@@ -241,7 +241,7 @@ func (f facts) layer2(v *plan.Verdict, svc *plan.Service) (addressState, bool) {
 	case f.plan.Snapshot.Node:
 		return f.own(v)
 	}
-	if v.Behind[v.Owner] == plan.LinkDown {
+	if v.OwnerLinkDown() {
 		return linkDown(v), true
 	}
 	return announced(v), true
@@ -265,7 +265,7 @@ func (f facts) own(v *plan.Verdict) (addressState, bool) {
 	if f.answers(v.Address) {
 		return announced(v), true
 	}
-	if v.Behind[v.Owner] == plan.LinkDown {
+	if v.OwnerLinkDown() {
 		return linkDown(v), true
 	}
 	return unanswered(v), true
