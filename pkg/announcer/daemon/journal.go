@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"net/netip"
-	"strings"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
@@ -53,9 +52,9 @@ func (l *conflictLookout) all(p announcer.Pass, own []status.Conflict) (out []jo
 		l.read, l.reported = p.Started, nil
 		for i := range p.Verdicts {
 			v := &p.Verdicts[i]
-			text := debugpage.ConflictsIn(l.observed(v.Services[0]).Message)[v.Address]
-			if text != "" && v.Owner != node && strings.Contains(text, " of "+v.Owner+":") {
-				l.reported = append(l.reported, journal.Conflict{Address: v.Address, Node: v.Owner, Text: text})
+			c, ok := debugpage.ConflictsIn(l.observed(v.Services[0]).Message)[v.Address]
+			if ok && v.Owner != node && c.Owner == v.Owner {
+				l.reported = append(l.reported, journal.Conflict{Address: v.Address, Node: v.Owner, Text: c.Text})
 			}
 		}
 	}

@@ -54,7 +54,7 @@ type Withheld struct {
 // Only the owner of an address sees the conflict. Everybody else reads it there.
 
 // conflictPart matches what Describe returns.
-var conflictPart = regexp.MustCompile(`^(\S+) of \S+: .*, claims it on \S+$`)
+var conflictPart = regexp.MustCompile(`^(\S+) of (\S+): .*, (\S*), claims it on \S+$`)
 
 // Describe puts a conflict into the words of the condition Announced. Owner is
 // the node that sees it. Other programs read this form: changing it is an API
@@ -71,17 +71,24 @@ func (c Conflict) Describe(owner string) string {
 	return fmt.Sprintf("%s of %s: %s, %s, claims it on %s", c.Address, owner, whose, c.MAC, c.Link)
 }
 
+// ReportedConflict is a conflict as the condition Announced describes it.
+type ReportedConflict struct {
+	Text  string // what Describe returned
+	Owner string // the node that sees it
+	MAC   string // of the station that claims the address
+}
+
 // ConflictsIn returns the conflicts that a message of the condition Announced
 // describes, by address.
-func ConflictsIn(message string) map[netip.Addr]string {
+func ConflictsIn(message string) map[netip.Addr]ReportedConflict {
 	if !strings.Contains(message, "claims it") { // each pass asks for each Service
 		return nil
 	}
-	found := map[netip.Addr]string{}
+	found := map[netip.Addr]ReportedConflict{}
 	for part := range strings.SplitSeq(message, "; ") {
 		if match := conflictPart.FindStringSubmatch(part); match != nil {
 			if address, err := netip.ParseAddr(match[1]); err == nil {
-				found[address] = part
+				found[address] = ReportedConflict{Text: part, Owner: match[2], MAC: match[3]}
 			}
 		}
 	}

@@ -71,7 +71,7 @@ func TestAnnouncedConflictsKeepTheirBytes(t *testing.T) {
 	} {
 		c.Address, c.MAC, c.Link = v4.String(), "02:00:00:00:00:99", "eth0"
 		wantBytes(t, c.Describe("n1"), message)
-		if got := debugpage.ConflictsIn(message); len(got) != 1 || got[v4] != message {
+		if got := debugpage.ConflictsIn(message); len(got) != 1 || got[v4].Text != message {
 			t.Errorf("%q is read as %v", message, got)
 		}
 	}

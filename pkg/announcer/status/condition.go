@@ -113,7 +113,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 		if slices.Contains(svc.Addresses[:i], address) {
 			continue
 		}
-		state, known := f.addressState(f.verdict(address), svc, reported[address])
+		state, known := f.addressState(f.verdict(address), svc, reported[address].Text)
 		if !known {
 			return proposal{}, false
 		}

@@ -76,7 +76,8 @@ func TestConflictsAreReadAsTheyAreWritten(t *testing.T) {
 		c.MAC, c.Link = "02:00:00:00:00:99", "bond0.7"
 		text := c.Describe("n1.example.com")
 		got := debugpage.ConflictsIn("announcing 192.0.2.9 from n1, eth0; " + text)
-		if len(got) != 1 || got[netip.MustParseAddr(c.Address)] != text {
+		want := debugpage.ReportedConflict{Text: text, Owner: "n1.example.com", MAC: c.MAC}
+		if len(got) != 1 || got[netip.MustParseAddr(c.Address)] != want {
 			t.Errorf("%s: %v", text, got)
 		}
 	}

@@ -111,7 +111,7 @@ func holders(answer []ask.Explanation) (keys []string) {
 
 // addService adds the findings about a Service, and a conflict that only another announcer sees.
 func addService(e *ask.Explanation, s gather.Service) {
-	if text := debugpage.ConflictsIn(s.Announced.Message)[e.Address]; text != "" && len(e.Conflicts) == 0 {
+	if text := debugpage.ConflictsIn(s.Announced.Message)[e.Address].Text; text != "" && len(e.Conflicts) == 0 {
 		e.Conflicts = []string{text}
 	}
 	for _, f := range s.Findings {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -133,7 +132,9 @@ func noteOwners(services []Service, p debugpage.Plan) {
 func ConflictsOf(services []Service) map[netip.Addr]string {
 	all := map[netip.Addr]string{}
 	for _, s := range services {
-		maps.Copy(all, debugpage.ConflictsIn(s.Announced.Message))
+		for address, c := range debugpage.ConflictsIn(s.Announced.Message) {
+			all[address] = c.Text
+		}
 	}
 	return all
 }
