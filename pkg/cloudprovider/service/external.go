@@ -100,8 +100,8 @@ func (b *Balancer) usedAs(a netip.Addr, but *v1.Service) string {
 	return ""
 }
 
-// externalConflicts returns the events about addresses that a Service was given just
-// now and that are external IPs of others.
+// externalConflicts returns the events about addresses that a Service is about to
+// get and that are external IPs of others.
 func externalConflicts(svc *v1.Service, given []netip.Addr, index cache.Indexer) []event {
 	var out []event
 	for _, a := range given {

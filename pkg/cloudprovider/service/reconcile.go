@@ -126,6 +126,8 @@ func (c *Controller) reconcile(svc *v1.Service, now time.Time) *write {
 		c.queue.AddAfter(key, pause)
 		return nil
 	}
+	// An external IP that appears from here on is reported on its own Service.
+	w.events = append(w.events, externalConflicts(svc, w.newAddresses(), c.serviceInformer.GetIndexer())...)
 	return &w
 }
 

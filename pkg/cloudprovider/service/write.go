@@ -141,22 +141,29 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 	c.log.Info("service status written", "service", key, "status", w.want.String())
 }
 
-// observeAllocated looks at the addresses that a Service did not have before a write.
+// observeAllocated ends the wait of a Service that has addresses after a write.
 func (c *Controller) observeAllocated(w write) {
 	if w.want.condition == nil || w.want.condition.Status != metav1.ConditionTrue {
 		return
 	}
-	before := held(w.svc)
-	var given []netip.Addr
-	for _, confirmed := range config.Confirmed(w.want.condition.Message) {
-		if !slices.Contains(before, confirmed.Address) {
-			given = append(given, confirmed.Address)
-		}
-	}
-	c.emit(w.svc, externalConflicts(w.svc, given, c.serviceInformer.GetIndexer()))
-	if since, waited := c.waitingSince.take(keyOf(w.svc)); waited && len(given) > 0 {
+	if since, waited := c.waitingSince.take(keyOf(w.svc)); waited && len(w.newAddresses()) > 0 {
 		c.latency.Observe(time.Since(since).Seconds())
 	}
+}
+
+// newAddresses returns the addresses that a write gives to a Service that did not have them.
+func (w write) newAddresses() []netip.Addr {
+	if w.want.condition == nil || w.want.condition.Status != metav1.ConditionTrue {
+		return nil
+	}
+	before := held(w.svc)
+	var out []netip.Addr
+	for _, confirmed := range config.Confirmed(w.want.condition.Message) {
+		if !slices.Contains(before, confirmed.Address) {
+			out = append(out, confirmed.Address)
+		}
+	}
+	return out
 }
 
 // refresh looks at a Service that has changed, so that the next pass need not
