@@ -7,13 +7,16 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/informers"
+	"k8s.io/client-go/util/workqueue"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/wish"
 	"github.com/ccm-baremetal/ccm-baremetal/test/events"
@@ -38,6 +41,40 @@ type leader struct {
 	api    *apiserver
 	events *events.Recorder
 	stop   func() // like kill -9, as far as the API server can tell
+
+	unfinished atomic.Int64 // keys that are queued, being decided about or being written
+}
+
+// countedStore counts a key from when it enters the work queue.
+type countedStore struct {
+	workqueue.Queue[ipam.Key]
+	unfinished *atomic.Int64
+}
+
+func (s countedStore) Push(key ipam.Key) {
+	s.unfinished.Add(1)
+	s.Queue.Push(key)
+}
+
+// countedQueue counts it until it is done. Len would leave it out once a worker has taken it.
+type countedQueue struct {
+	workqueue.TypedInterface[ipam.Key]
+	unfinished *atomic.Int64
+}
+
+func (q countedQueue) Done(key ipam.Key) {
+	q.TypedInterface.Done(key)
+	q.unfinished.Add(-1)
+}
+
+// countKeys replaces the Controller's queue by one that keeps l.unfinished.
+func (l *leader) countKeys() {
+	l.queue.ShutDown()
+	store := countedStore{workqueue.DefaultQueue[ipam.Key](), &l.unfinished}
+	counted := countedQueue{workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[ipam.Key]{Queue: store}), &l.unfinished}
+	l.queue = workqueue.NewTypedRateLimitingQueueWithConfig(l.retry, workqueue.TypedRateLimitingQueueConfig[ipam.Key]{
+		DelayingQueue: workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[ipam.Key]{Queue: counted}),
+	})
 }
 
 // lead starts a Controller; without a document it has no configuration.
@@ -47,6 +84,7 @@ func lead(t *testing.T, api *apiserver, document string) *leader {
 	l := &leader{api: api, events: &events.Recorder{}}
 	shared := informers.NewSharedInformerFactory(api, 0)
 	l.Controller = New(Options{Client: api, Shared: shared, Events: l.events, Log: slog.New(slog.DiscardHandler), Workers: 8})
+	l.countKeys()
 	if err := l.Watch(); err != nil {
 		t.Fatal(err)
 	}
@@ -171,8 +209,8 @@ func (s *apiserver) awaitReason(t *testing.T, key, reason string) {
 	eventually(t, key+": "+reason, func() bool { return s.reason(t, key) == reason })
 }
 
-// settle waits until everything that has happened so far has been looked at:
-// what is queued is served in its order, so a newcomer is served last.
+// settle waits until everything that has happened so far has been looked at, and all
+// writes have ended. Events arrive in their order, so a newcomer is queued last.
 func (l *leader) settle(t *testing.T) {
 	t.Helper()
 	marker := fmt.Sprintf("marker-%d", time.Now().UnixNano())
@@ -181,8 +219,8 @@ func (l *leader) settle(t *testing.T) {
 		svc.Spec.LoadBalancerClass = &class
 		svc.Annotations = map[string]string{wish.AnnotationPool: "no-such-pool"}
 	}))
-	eventually(t, "the queue is empty", func() bool {
-		return l.api.reason(t, "web/"+marker) != "" && l.queue.Len() == 0
+	eventually(t, "all work is done", func() bool {
+		return l.api.reason(t, "web/"+marker) != "" && l.unfinished.Load() == 0
 	})
 	l.api.remove(t, "web/"+marker)
 }

@@ -3,6 +3,7 @@ package service
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -166,7 +167,10 @@ func TestChangesThatMeanNothingCostNothing(t *testing.T) {
 		api.awaitAddress(t, fmt.Sprintf("web/s%d", i))
 	}
 	l.settle(t)
-	writes, before := api.writes(), len(l.events.With(""))
+	events := func() int {
+		return len(slices.DeleteFunc(l.events.With(""), func(e string) bool { return strings.Contains(e, "web/marker-") }))
+	}
+	writes, before := api.writes(), events()
 	for i := range 100 {
 		api.edit(t, fmt.Sprintf("web/s%d", i%20), func(svc *v1.Service) {
 			svc.Annotations = map[string]string{"example.com/touched": fmt.Sprint(i)}
@@ -176,13 +180,7 @@ func TestChangesThatMeanNothingCostNothing(t *testing.T) {
 		}
 	}
 	l.settle(t)
-	told := 0
-	for _, e := range l.events.With("") {
-		if !strings.Contains(e, "web/marker-") {
-			told++
-		}
-	}
-	if n := api.writes() - writes; n != 0 || told > before {
-		t.Errorf("%d writes, %d events, %d before", n, told, before)
+	if n := api.writes() - writes; n != 0 || events() != before {
+		t.Errorf("%d writes, %d events, %d before", n, events(), before)
 	}
 }
