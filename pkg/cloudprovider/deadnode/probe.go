@@ -102,7 +102,7 @@ func (m *Marker) probeRound(ctx context.Context) bool {
 	}
 	probes.Wait()
 	wake(m.act)
-	return sleep(ctx, probeTimeout-time.Since(began)) && ctx.Err() == nil
+	return sleep(ctx, probeTimeout-time.Since(began))
 }
 
 // portsToWatch returns the port of a machine that answered last. If the report allows for a
