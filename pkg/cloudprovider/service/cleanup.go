@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	v1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cloud-provider/service/helpers"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -53,11 +52,7 @@ func TracesOn(svc *v1.Service, rules config.Services) Traces {
 // confirmed tells whether our condition says that an address is ours, in the
 // way announcers understand it.
 func confirmed(svc *v1.Service, a netip.Addr) bool {
-	c := allocated(svc)
-	if c == nil || c.Status != metav1.ConditionTrue {
-		return false
-	}
-	return slices.ContainsFunc(config.Confirmed(c.Message), func(given config.Confirmation) bool { return given.Address == a })
+	return slices.Contains(confirmedBy(allocated(svc)), a)
 }
 
 // Service returns the Service, which must not be modified.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	v1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -203,13 +202,8 @@ func (b *Balancer) firstEffects(svc *v1.Service, given []netip.Addr, now time.Ti
 // givenTo returns the addresses that a Service of type LoadBalancer was given
 // by us, as its condition says, nil if none.
 func givenTo(svc *v1.Service) []netip.Addr {
-	c := allocated(svc)
-	if c == nil || c.Status != metav1.ConditionTrue || svc.Spec.Type != v1.ServiceTypeLoadBalancer || svc.DeletionTimestamp != nil {
+	if svc.Spec.Type != v1.ServiceTypeLoadBalancer || svc.DeletionTimestamp != nil {
 		return nil
 	}
-	var out []netip.Addr
-	for _, confirmed := range config.Confirmed(c.Message) {
-		out = append(out, confirmed.Address)
-	}
-	return out
+	return confirmedBy(allocated(svc))
 }

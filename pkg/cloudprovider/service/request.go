@@ -146,6 +146,18 @@ func allocated(svc *v1.Service) *metav1.Condition {
 	return meta.FindStatusCondition(svc.Status.Conditions, ConditionAllocated)
 }
 
+// confirmedBy returns the addresses that our condition confirms: none if it is nil or not True.
+func confirmedBy(c *metav1.Condition) []netip.Addr {
+	if c == nil || c.Status != metav1.ConditionTrue {
+		return nil
+	}
+	var out []netip.Addr
+	for _, confirmed := range config.Confirmed(c.Message) {
+		out = append(out, confirmed.Address)
+	}
+	return out
+}
+
 // announced returns the announcers' condition, nil if there is none.
 func announced(svc *v1.Service) *metav1.Condition {
 	return meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAnnounced)

@@ -153,17 +153,8 @@ func (c *Controller) observeAllocated(w write) {
 
 // newAddresses returns the addresses that a write gives to a Service that did not have them.
 func (w write) newAddresses() []netip.Addr {
-	if w.want.condition == nil || w.want.condition.Status != metav1.ConditionTrue {
-		return nil
-	}
 	before := held(w.svc)
-	var out []netip.Addr
-	for _, confirmed := range config.Confirmed(w.want.condition.Message) {
-		if !slices.Contains(before, confirmed.Address) {
-			out = append(out, confirmed.Address)
-		}
-	}
-	return out
+	return slices.DeleteFunc(confirmedBy(w.want.condition), func(a netip.Addr) bool { return slices.Contains(before, a) })
 }
 
 // refresh looks at a Service that has changed, so that the next pass need not
