@@ -85,10 +85,7 @@ lint: ## Run only the linters
 
 .PHONY: update
 update: ## Rewrite golden files and generated references
-	go test ./pkg/... ./internal/... ./cmd/announcer ./cmd/kubectl-baremetal ./test/docs ./test/names -update
-	cd tools/templates && CGO_ENABLED=0 go test . -update
-	cd tools/install && CGO_ENABLED=0 go test . -update
-	cd tools/monitoring && CGO_ENABLED=0 go test . -update
+	@scripts/update
 
 .PHONY: bench
 bench: ## Run the benchmarks, each beside what it is compared with

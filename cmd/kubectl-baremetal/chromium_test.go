@@ -34,8 +34,8 @@ const (
 // at rest.
 const browserTimeout = 4 * time.Minute
 
-// These tests need Chromium, and so a build tag: scripts/test ui runs them. They
-// rewrite their golden file as others do, by -update.
+// These tests need Chromium, and so a build tag: scripts/test ui runs them. With
+// CCM_UPDATE=1 they rewrite their golden file.
 
 // browser is a headless Chromium that reaches one page. All else that it asks
 // for, whatever the host, ends at a proxy that fetches nothing and remembers it.

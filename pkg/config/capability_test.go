@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
 // asking has, for each capability that not all backends have, peers that ask
@@ -124,7 +126,7 @@ func (c capability) exempt(fault string, b Backend) bool {
 // TestBackendReferenceIsUpToDate compares docs/reference/bgp-backends.md with
 // the table.
 func TestBackendReferenceIsUpToDate(t *testing.T) {
-	upToDate(t, "../../docs/reference/bgp-backends.md", renderBackends())
+	golden.Check(t, "../../docs/reference/bgp-backends.md", renderBackends())
 }
 
 // renderBackends lists what all backends do alike, and tabulates the rest.
@@ -159,7 +161,7 @@ func (c capability) cell(b Backend) string {
 	}
 }
 
-const backendsPage = `<!-- Generated from the source by: go test ./pkg/config -update -->
+const backendsPage = `<!-- Generated from the source by: make update -->
 # What the BGP backends can do
 
 ` + "`bgp.backend`" + ` chooses what speaks BGP. A configuration that needs more than its backend offers is

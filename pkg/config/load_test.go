@@ -2,9 +2,7 @@ package config_test
 
 import (
 	"errors"
-	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,9 +11,8 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
-
-var update = flag.Bool("update", false, "rewrite golden files and references")
 
 // head begins every document of these tests.
 const head = "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\n"
@@ -26,9 +23,8 @@ func TestGolden(t *testing.T) {
 	for name, archive := range goldens(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(name), ".txtar"), func(t *testing.T) {
 			got := outcome(archive.Files[0].Data)
-			want := string(archive.Files[1].Data)
 			archive.Files[1].Data = []byte(got)
-			golden(t, name, want, got, txtar.Format(archive))
+			golden.Check(t, name, string(txtar.Format(archive)))
 		})
 	}
 }
@@ -53,20 +49,6 @@ func goldens(t testing.TB) map[string]*txtar.Archive {
 		archives[name] = archive
 	}
 	return archives
-}
-
-// golden compares got with want, or rewrites the file that want comes from.
-func golden(t *testing.T, name, want, got string, file []byte) {
-	t.Helper()
-	if *update {
-		if err := os.WriteFile(name, file, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	if diff := cmp.Diff(strings.Split(want, "\n"), strings.Split(got, "\n")); diff != "" {
-		t.Errorf("%s: -want +got (go test ./pkg/config -update rewrites it):\n%s", name, diff)
-	}
 }
 
 // outcome is what Load makes of a document, as text.

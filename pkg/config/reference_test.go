@@ -3,15 +3,13 @@ package config
 import (
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
 // TestReferenceIsUpToDate compares docs/reference/configuration.md with what
@@ -19,25 +17,7 @@ import (
 // shape is nobody else's business.
 func TestReferenceIsUpToDate(t *testing.T) {
 	const name = "../../docs/reference/configuration.md"
-	upToDate(t, name, renderReference(everyKey(t)))
-}
-
-// upToDate compares a generated reference with what is generated now.
-func upToDate(t *testing.T, name, got string) {
-	t.Helper()
-	if flag.Lookup("update").Value.String() == "true" {
-		if err := os.WriteFile(name, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	want, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(got, "\n")); diff != "" {
-		t.Errorf("-want +got (go test ./pkg/config -update rewrites it):\n%s", diff)
-	}
+	golden.Check(t, name, renderReference(everyKey(t)))
 }
 
 // The examples in messages and in the reference are right themselves: they may
@@ -157,7 +137,7 @@ func plainText(value any) string {
 	return strings.NewReplacer(`"`, "", ",", ", ").Replace(string(text))
 }
 
-const referenceHead = `<!-- Generated from the source by: go test ./pkg/config -update -->
+const referenceHead = `<!-- Generated from the source by: make update -->
 # Configuration
 
 The configuration is ` + "`config.yaml`" + ` in the ConfigMap ` + "`ccm-baremetal`" + `, or the file of

@@ -2,7 +2,6 @@ package config_test
 
 import (
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
 var someSubnets = []config.PoolSubnet{
@@ -27,12 +27,7 @@ func TestResolveWritesPlainAddresses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const file = "testdata/host-parts-resolved.yaml"
-	want, err := os.ReadFile(file)
-	if err != nil && !*update {
-		t.Fatal(err)
-	}
-	golden(t, file, string(want), string(accepted), accepted)
+	golden.Check(t, "testdata/host-parts-resolved.yaml", string(accepted))
 	if got := c.Pools[0].HostParts[0].Renumbered(netip.MustParseAddr("2001:db8:1::110")); got.String() != "2001:db8:2::110" {
 		t.Errorf("the former address becomes %s", got)
 	}

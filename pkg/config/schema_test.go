@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -18,17 +17,13 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
 const references = "../../docs/reference"
 
 func TestSchemaFileIsUpToDate(t *testing.T) {
-	name := filepath.Join(references, "configuration.schema.json")
-	want, err := os.ReadFile(name)
-	if err != nil && !*update {
-		t.Fatal(err)
-	}
-	golden(t, name, string(want), string(config.Schema()), config.Schema())
+	golden.Check(t, filepath.Join(references, "configuration.schema.json"), string(config.Schema()))
 }
 
 // Whatever Load accepts is right by the schema too; what the schema knows to

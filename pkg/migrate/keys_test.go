@@ -1,14 +1,14 @@
 package migrate
 
 import (
-	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
 // trials are objects to which the examples of the tables are added, by table,
@@ -217,15 +217,7 @@ func TestReferenceOfKeysIsUpToDate(t *testing.T) {
 			fmt.Fprintf(&b, "\n### %s\n\n| Key | Becomes |\n|---|---|\n%s", strings.ToUpper(table.what[:1])+table.what[1:], table.rows())
 		}
 	}
-	if flag.Lookup("update").Value.String() == "true" {
-		if err := os.WriteFile(page, []byte(b.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	if is, err := os.ReadFile(page); err != nil || string(is) != b.String() {
-		t.Errorf("%s is not what the tables say (%v): go test ./pkg/migrate -update rewrites it", page, err)
-	}
+	golden.Check(t, page, b.String())
 }
 
 // becomes says what becomes of a key.
@@ -261,7 +253,7 @@ func (t table) rows() string {
 	return b.String()
 }
 
-const keysHead = `<!-- Generated from the source by: go test ./pkg/migrate -update -->
+const keysHead = `<!-- Generated from the source by: make update -->
 # What becomes of the keys of other products
 
 ` + "`ccm-baremetal import`" + ` converts these keys to [ours](configuration.md). [Moving here](../migrate.md)

@@ -2,9 +2,7 @@ package migrate
 
 import (
 	"errors"
-	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,9 +11,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/tools/txtar"
-)
 
-var update = flag.Bool("update", false, "rewrite golden files")
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
+)
 
 // sources returns the inputs of a golden file.
 func sources(a *txtar.Archive) []Source {
@@ -89,16 +87,7 @@ func TestGoldens(t *testing.T) {
 				}
 			}
 			got.Files = append(got.Files, shown(r, err)...)
-			want, is := string(txtar.Format(a)), string(txtar.Format(got))
-			if *update {
-				if err := os.WriteFile(name, []byte(is), 0o644); err != nil {
-					t.Fatal(err)
-				}
-				return
-			}
-			if diff := cmp.Diff(want, is); diff != "" {
-				t.Errorf("-want +got (go test ./pkg/migrate -update rewrites it):\n%s", diff)
-			}
+			golden.Check(t, name, string(txtar.Format(got)))
 		})
 	}
 }

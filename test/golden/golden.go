@@ -1,9 +1,8 @@
-// Package golden compares what tests get with files that people have read. A
-// test binary that imports it has the flag -update, which rewrites the files.
+// Package golden compares what tests get with files that people have read. With
+// CCM_UPDATE=1, which `make update` sets, it rewrites the files instead.
 package golden
 
 import (
-	"flag"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,25 +10,28 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files")
+// Updating reports whether this run rewrites the files. The switch is a variable of the
+// environment, because a flag would fail in every package that does not define it.
+func Updating() bool { return os.Getenv("CCM_UPDATE") != "" }
 
 // Check fails the test if got is not what the file says. The path is relative
 // to the package of the test.
 func Check(t testing.TB, file, got string) {
 	t.Helper()
-	if *update {
+	want, err := os.ReadFile(file)
+	switch {
+	case err == nil && string(want) == got:
+		// Not even an update writes: the tests of other packages may be reading the file.
+	case Updating():
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	}
-	want, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s (-want +got):\n%s", file, diff)
+	case err != nil:
+		t.Fatalf("%v (make update writes it)", err)
+	default:
+		t.Errorf("%s (-want +got; make update rewrites it):\n%s", file, cmp.Diff(string(want), got))
 	}
 }

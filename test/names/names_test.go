@@ -3,7 +3,6 @@
 package names
 
 import (
-	"flag"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -16,9 +15,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-)
 
-var update = flag.Bool("update", false, "rewrite docs/reference/names.md")
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
+)
 
 const (
 	root      = "../.."
@@ -250,7 +249,7 @@ func typed(t *testing.T, dir string) []constant {
 
 func TestReferenceOfNamesIsUpToDate(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("<!-- Generated from the source by: go test ./test/names -update -->\n# Names in objects of the API\n\n" +
+	b.WriteString("<!-- Generated from the source by: make update -->\n# Names in objects of the API\n\n" +
 		"Changing one of these is an API change. How Services use them: [Services](services.md); Nodes: [Nodes](../nodes.md), [election](../election.md). [Metrics](metrics.md) have a page of their own.\n" +
 		"Annotations of other products that are understood, and labels and taints of Kubernetes that count, are on those pages.\n\n" +
 		"## Annotations\n\n| annotation | on | written by | meaning |\n|---|---|---|---|\n")
@@ -272,12 +271,5 @@ func TestReferenceOfNamesIsUpToDate(t *testing.T) {
 	for _, c := range typed(t, "pkg/announcer/plan") {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", c.value, c.meaning())
 	}
-	if *update {
-		if err := os.WriteFile(reference, []byte(b.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if have, err := os.ReadFile(reference); err != nil || string(have) != b.String() {
-		t.Errorf("%s is not what the code says (%v): go test ./test/names -update rewrites it", reference, err)
-	}
+	golden.Check(t, reference, b.String())
 }

@@ -1,5 +1,5 @@
 // Package statetable keeps the state tables in a package's README.md equal to the code.
-// A test binary that imports it has the flag -update, which rewrites them.
+// `make update` rewrites them.
 package statetable
 
 import (
@@ -14,7 +14,7 @@ import (
 
 // Check fails the test unless the first table under a heading of the package's README.md
 // has exactly these rows. The heading is a whole line, such as "## Claims", and
-// the first row names the columns. With -update, Check rewrites the table, which
+// the first row names the columns. In `make update`, Check rewrites the table, which
 // must exist: a line with a single "|" will do.
 func Check(t testing.TB, heading string, rows [][]string) {
 	t.Helper()

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -17,7 +16,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-var update = flag.Bool("update", false, "rewrite the tables of values")
+// updating is the switch of test/golden, which this module cannot import.
+var updating = os.Getenv("CCM_UPDATE") != ""
 
 const reference = "../../docs/reference/chart.md"
 
@@ -93,7 +93,7 @@ func TestValuesAreDocumented(t *testing.T) {
 		have := string(must[[]byte](t)(os.ReadFile(page)))
 		prose, _, _ := strings.Cut(have, tableHead)
 		switch want := prose + b.String(); {
-		case *update:
+		case updating:
 			if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
 				t.Fatal(err)
 			}

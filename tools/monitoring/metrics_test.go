@@ -3,7 +3,6 @@ package monitoring
 import (
 	"bufio"
 	"bytes"
-	"flag"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -17,7 +16,8 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/reference/metrics.md")
+// updating is the switch of test/golden, which this module cannot import.
+var updating = os.Getenv("CCM_UPDATE") != ""
 
 const reference = "../../docs/reference/metrics.md"
 
@@ -87,13 +87,13 @@ func TestMetricsAreDocumented(t *testing.T) {
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", name, all[name].kind, all[name].help)
 	}
-	if *update {
+	if updating {
 		if err := os.WriteFile(reference, b.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if have, err := os.ReadFile(reference); err != nil || !bytes.Equal(have, b.Bytes()) {
-		t.Errorf("%s is not what the programs expose (%v): (cd tools/monitoring && go test . -update) rewrites it", reference, err)
+		t.Errorf("%s is not what the programs expose (%v): make update rewrites it", reference, err)
 	}
 }
 

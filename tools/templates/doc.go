@@ -2,5 +2,5 @@
 // the result against the types and programs that will read it. It is a module of its
 // own, because nobody else needs those.
 //
-//	go test . -update
+//	make update
 package templates

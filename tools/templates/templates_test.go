@@ -2,7 +2,6 @@ package templates
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -24,13 +23,12 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-var update = flag.Bool("update", false, "rewrite generated manifests")
-
-// With -update the files are written first, because all tests read them.
+// make update writes the files first, because all tests read them.
 func TestMain(m *testing.M) {
-	if flag.Parse(); *update {
+	if golden.Updating() {
 		files, err := Generate(manifests)
 		for name, text := range files {
 			path := filepath.Join(manifests, "capi", name)
@@ -52,7 +50,7 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 	for name, want := range files {
 		path := filepath.Join(manifests, "capi", name)
 		if got, err := os.ReadFile(path); string(got) != want {
-			t.Errorf("%s is outdated (%v): (cd tools/templates && go test . -update) rewrites it", path, err)
+			t.Errorf("%s is outdated (%v): make update rewrites it", path, err)
 		}
 	}
 }

@@ -2,26 +2,22 @@ package plan
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	gocmp "github.com/google/go-cmp/cmp"
 	"golang.org/x/tools/txtar"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
-
-var update = flag.Bool("update", false, "rewrite the verdicts in testdata")
 
 // TestScenarios decides what the files in testdata describe and compares with
 // what they say, first one node's verdicts, then what every node does.
@@ -53,16 +49,9 @@ func runScenario(t *testing.T, file string) {
 			archive.Files = append(archive.Files, txtar.File{Name: section})
 			i = len(archive.Files) - 1
 		}
-		if diff := gocmp.Diff(string(archive.Files[i].Data), got[section]); diff != "" && !*update {
-			t.Errorf("%s (-want +got):\n%s", section, diff)
-		}
 		archive.Files[i].Data = []byte(got[section])
 	}
-	if *update {
-		if err := os.WriteFile(file, txtar.Format(archive), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+	golden.Check(t, file, string(txtar.Format(archive)))
 }
 
 // deeds says what the announcer of each node does, all having the same view.

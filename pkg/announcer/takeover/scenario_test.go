@@ -24,7 +24,7 @@ import (
 // TestScenarios plays the stories in testdata, with the real election, as node n1 of three sees them.
 //
 // A line that begins with a time is input: the events of that moment, which are listed in events
-// below. The indented lines are what then changes, and -update rewrites them. Passes run only after
+// below. The indented lines are what then changes, and make update rewrites them. Passes run only after
 // events and at the times that State asks for.
 func TestScenarios(t *testing.T) {
 	for _, file := range scenarioFiles(t) {

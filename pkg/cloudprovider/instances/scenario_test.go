@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,7 +15,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"golang.org/x/tools/txtar"
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -31,9 +28,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
-
-var update = flag.Bool("update", false, "rewrite what scenarios want")
 
 // TestScenarios reads each scenario in testdata: a configuration, Nodes and
 // BareMetalHosts, and what Services hold, where that is known. What is answered about each Node, over a quarter of an hour
@@ -51,17 +47,8 @@ func TestScenarios(t *testing.T) {
 			}
 			var got string
 			synctest.Test(t, func(t *testing.T) { got = play(t, archive) })
-			last := &archive.Files[len(archive.Files)-1]
-			if *update {
-				last.Data = []byte(got)
-				if err := os.WriteFile(name, txtar.Format(archive), 0o644); err != nil {
-					t.Fatal(err)
-				}
-				return
-			}
-			if diff := cmp.Diff(strings.Split(string(last.Data), "\n"), strings.Split(got, "\n")); diff != "" {
-				t.Errorf("-want +got (go test ./pkg/cloudprovider/instances -update rewrites it):\n%s", diff)
-			}
+			archive.Files[len(archive.Files)-1].Data = []byte(got)
+			golden.Check(t, name, string(txtar.Format(archive)))
 		})
 	}
 }

@@ -1,7 +1,6 @@
 package ipam
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -12,14 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"go4.org/netipx"
 	"golang.org/x/tools/txtar"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
-
-var update = flag.Bool("update", false, "rewrite what is expected in testdata")
 
 // TestScenarios runs the scenarios in testdata. A file begins with the rule
 // that it shows and holds documents of pools and, in the section named
@@ -60,22 +57,11 @@ func TestScenarios(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i, f := range archive.Files {
-				if f.Name != "scenario" {
-					continue
-				}
-				want := string(f.Data)
-				got := play(t, archive, want)
-				if *update {
-					archive.Files[i].Data = []byte(got)
-				} else if diff := cmp.Diff(strings.Split(want, "\n"), strings.Split(got, "\n")); diff != "" {
-					t.Errorf("the scenario goes on another way (-want +got):\n%s", diff)
+				if f.Name == "scenario" {
+					archive.Files[i].Data = []byte(play(t, archive, string(f.Data)))
 				}
 			}
-			if *update {
-				if err := os.WriteFile(file, txtar.Format(archive), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
+			golden.Check(t, file, string(txtar.Format(archive)))
 		})
 	}
 }

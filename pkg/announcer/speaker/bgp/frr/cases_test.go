@@ -1,24 +1,19 @@
 package frr_test
 
 import (
-	"flag"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/frr"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
-
-var update = flag.Bool("update", false, "rewrite the golden files")
 
 // places are the ways to say where a peer is.
 var places = map[string]func(*config.Peer){
@@ -178,20 +173,7 @@ func goldens() map[string]string {
 func TestGolden(t *testing.T) {
 	all := goldens()
 	for name, got := range all {
-		path := filepath.Join("testdata", name+".conf")
-		if *update {
-			if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-				t.Fatal(err)
-			}
-			continue
-		}
-		want, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(got, "\n")); diff != "" {
-			t.Errorf("%s: -want +got (-update rewrites it):\n%s", name, diff)
-		}
+		golden.Check(t, filepath.Join("testdata", name+".conf"), got)
 	}
 	files, err := filepath.Glob("testdata/*.conf")
 	if err != nil || len(files) != len(all) {
