@@ -4,7 +4,7 @@ package promises
 var exact = []Claim{
 	{
 		Says: "An outage of the API server stops neither announcements nor failover.",
-		Page: "docs/design.md", Words: "stops neither announcements nor failover",
+		Page: "docs/promises.md", Words: "stops neither announcements nor failover",
 		Conditions: "The announcers were running when it began.",
 		Tests:      []string{"test/lab/e2e TestAPIServerDownChangesNothing"},
 	},
@@ -59,13 +59,13 @@ var exact = []Claim{
 	},
 	{
 		Says: "No Service's address is configured on a host's link, and no Node's own address is announced.",
-		Page: "docs/design.md", Words: "no Node's own address is announced",
+		Page: "docs/promises.md", Words: "no Node's own address is announced",
 		Conditions: "Always.",
 		Tests:      []string{"test/lab/e2e TestKilledAnnouncerLeavesNothingOnTheNode", "test/lab/e2e TestNodeAddressIsNeverAnnounced"},
 	},
 	{
 		Says: "No Node is deleted without consent and lasting evidence.",
-		Page: "docs/design.md", Words: "No Node is deleted without",
+		Page: "docs/promises.md", Words: "No Node is deleted without",
 		Conditions: "Always.",
 		Tests:      []string{"pkg/cloudprovider TestNothingUnknownIsDeleted", "pkg/cloudprovider/instances/decide TestBreakerBoundsMassDeletions"},
 	},

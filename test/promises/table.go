@@ -17,7 +17,7 @@ var (
 	Failover = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "An address moves in 0.3 s at the median when its node dies.",
-			Page: "docs/performance.md", Words: "0.3 s, 0.5 s at p99",
+			Page: "docs/promises.md", Words: "in about 0.3 s",
 			Conditions: "Layer 2, default settings, at least three nodes that can ping each other. The API server may be down.",
 			Tests:      []string{"test/simulator TestFailoverTime", "test/lab/e2e TestOwnerCutFromTheSwitchIsReplaced", "test/lab/scale TestFiftyMembers"},
 		},
@@ -27,7 +27,7 @@ var (
 	SlowestFailover = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "An address moves within 0.5 s in 99 of 100 failovers.",
-			Page: "docs/performance.md", Words: "0.5 s at p99",
+			Page: "docs/promises.md", Words: "0.5 s in 99 of 100",
 			Conditions: Failover.Conditions,
 			Tests:      []string{"test/lab/e2e TestOwnerCutFromTheSwitchIsReplaced", "test/lab/e2e TestAPIServerDownChangesNothing"},
 		},
@@ -60,7 +60,7 @@ var (
 	BFD = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "A router drops the routes of a dead node within 1.2 s.",
-			Page: "docs/performance.md", Words: "1.2 s",
+			Page: "docs/promises.md", Words: "within 1.2 s",
 			Conditions: "BGP with BFD at 3 × 300 ms.",
 			Tests:      []string{"pkg/announcer/speaker/bgp TestBFDWithdrawsTheRoutesOfADeadNode", "pkg/announcer/speaker/bgp/frrhost TestRouterLeavesADeadNodeByBFD"},
 		},
@@ -84,7 +84,7 @@ var (
 	DeadNodeRequests = Promise[int]{
 		Claim: Claim{
 			Says: "A dead node costs 60 failed requests at most.",
-			Page: "docs/performance.md", Words: "60 failed requests",
+			Page: "docs/development/testing.md", Words: "60 failed requests",
 			Conditions: DeadNodeOutage.Conditions + " One of four nodes dies, and a client makes 50 requests a second.",
 			Tests:      []string{"test/lab/installed TestMainPath", "test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
@@ -94,7 +94,7 @@ var (
 	DeadNodeStragglers = Promise[int]{
 		Claim: Claim{
 			Says: "After the outage that a dead node causes, 10 more requests fail at most.",
-			Page: "docs/performance.md", Words: "10 of them",
+			Page: "docs/development/testing.md", Words: "10 of them",
 			Conditions: DeadNodeRequests.Conditions,
 			Tests:      []string{"test/lab/installed TestMainPath", "test/lab/installed TestDeadNodeCostsFewRequests"},
 		},
@@ -104,7 +104,7 @@ var (
 	PodsMarked = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "The pods of a dead node are marked as not ready within 3 s.",
-			Page: "docs/performance.md", Words: "| 3 s |",
+			Page: "docs/promises.md", Words: "marked not ready within three seconds",
 			Conditions: DeadNodeOutage.Conditions,
 			Tests:      []string{"test/lab/installed TestMainPath", "test/lab/installed TestDeadNodeCostsFewRequests", "test/lab/scale TestDeadNodeAmongManyServices"},
 		},
@@ -216,7 +216,7 @@ var (
 	Allocation = Promise[time.Duration]{
 		Claim: Claim{
 			Says: "A new Service gets its address in 300 ms at the median.",
-			Page: "docs/performance.md", Words: "300 ms median",
+			Page: "docs/promises.md", Words: "300 ms at the median",
 			Conditions: "1,000 Services are created at once. Only make soak has that many, and judges the time.",
 			Tests:      []string{"test/lab/e2e TestStormOfServices"},
 		},
@@ -225,7 +225,7 @@ var (
 	AnnouncerMemory = Promise[int]{ // in MiB
 		Claim: Claim{
 			Says: "An announcer needs 64 MiB of memory at most.",
-			Page: "docs/performance.md", Words: "64 MiB",
+			Page: "docs/promises.md", Words: "64 MiB",
 			Conditions: "5,000 Services, 500 Nodes, Kubernetes 1.32 or newer. It owns ten addresses.",
 			Tests:      []string{"test/lab/scale TestAnnouncerOfABigCluster"},
 		},
