@@ -16,22 +16,12 @@ var known = []Fault{
 		When: "Fifty announcers share two cores of 2 GHz, and a node dies.",
 		What: "Failover takes 0.42 s at the median, where 0.3 s is promised.",
 	},
-	{
-		Name: "late-failures", Test: "test/lab/installed TestDeadNodeCostsFewRequests",
-		When: "A node dies, and its pods have been marked not ready.",
-		What: "Up to 29 more requests fail in the next minute, where 10 are promised. They probably reuse a port that conntrack still holds for a failed connection.",
-	},
 
 	// One fault is enough.
 	{
 		Name: "slow-network-manager",
 		When: "A network manager removes all of a node's own addresses for longer than the detection time, 0.25 s by default.",
 		What: "The node looks dead, so its addresses move. `netplan apply` usually needs less than 0.1 s.",
-	},
-	{
-		Name: "masqueraded-connections",
-		When: "A network manager removes a node's own address and adds it again, as `netplan apply` does.",
-		What: "No address moves, but the kernel forgets the connections that it masquerades. With `externalTrafficPolicy: Cluster`, most of those to pods on other nodes are reset.",
 	},
 	{
 		Name: "link-unheard-without-witnesses", Test: Story,
@@ -41,7 +31,7 @@ var known = []Fault{
 	{
 		Name: "arp-inspection-without-witness", Test: Story,
 		When: "An announcer is away, the switch inspects ARP, and no third announcer can hear the stand-in.",
-		What: "The node's addresses are unreachable until its announcer is back or `membership.standIn` has passed. With two nodes, set `standIn: 0s`.",
+		What: "The node's addresses are unreachable until its announcer is back or `membership.standIn` has passed. With two nodes, `standIn: 15s` limits that.",
 	},
 	{
 		Name: "smaller-side-counts-anew", Test: Story,
