@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"runtime"
@@ -99,15 +98,10 @@ func explore(t *testing.T, first uint64, long time.Duration) {
 	}
 }
 
-// rareSeeds and measuredSeeds give the measured rate of seeds that fail by a rare combination.
-// docs/development/testing.md describes the sample.
-const rareSeeds, measuredSeeds = 3, 557
-
-// tooManyRare returns how many failures among some seeds are three times the measured rate. In a
-// small sample chance alone would reach that, so it is ten at least. At the measured rate, at most
-// one run in 400 then fails by chance.
+// tooManyRare returns how many rare combinations among some seeds fail the test: one in a hundred.
+// In a small sample chance alone would reach that, so it is ten at least.
 func tooManyRare(seeds int) int {
-	return max(10, int(math.Ceil(3*rareSeeds*float64(seeds)/measuredSeeds)))
+	return max(10, seeds/100)
 }
 
 // failForBugs fails the test if one of the findings is a bug, and otherwise only prints them.
