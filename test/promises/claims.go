@@ -77,7 +77,7 @@ var exact = []Claim{
 	},
 	{
 		Says: "It passes 14 of Kubernetes' 17 tests for load balancers.",
-		Page: "docs/conformance.md", Words: "14 pass",
+		Page: "docs/reference/conformance.md", Words: "14 pass",
 		Conditions: "make conformance runs the specs. This test checks that each has its expected verdict on the page.",
 		Tests:      []string{"test/lab/conformance TestReferenceListsEachSpec"},
 	},
