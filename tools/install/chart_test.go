@@ -137,7 +137,7 @@ var effects = map[string]struct{ values, text string }{
 	"config":                        {"config: \"apiVersion: ccm-baremetal.io/v1alpha1\\nkind: CloudConfig\\n\"", "kind: CloudConfig"},
 	"image.pullPolicy":              {"image: {pullPolicy: Always}", "imagePullPolicy: Always"},
 	"image.pullSecrets":             {"image: {pullSecrets: [pull]}", "- name: pull"},
-	"image.registry":                {"image: {registry: registry.test/a}", "image: registry.test/a/announcer:v0.4.0"},
+	"image.registry":                {"image: {registry: registry.test/a}", "image: registry.test/a/announcer:v0.5.0"},
 	"image.tag":                     {"image: {tag: v9}", "image: ccm-baremetal:v9"},
 	"namespaceOverride":             {"namespaceOverride: lb", "- --namespace=lb"},
 	"networkPolicy":                 {"networkPolicy: false", "not kind: NetworkPolicy"},

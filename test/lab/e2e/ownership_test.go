@@ -188,13 +188,13 @@ func (f *fleet) testReleasesSideBySide(t *testing.T) {
 	f.judgeMove(t, mark, 2, f.watcher.Of)
 }
 
-// testReleasesStandInForEachOther runs a scenario in which an announcer of each of the last two
-// releases runs beside two of today's. The others hold the machine of each kind, and replace it
+// testReleasesStandInForEachOther runs a scenario in which an announcer of each of the last three
+// releases runs beside one of today's. The others hold the machine of each kind, and replace it
 // when it is cut off.
 func (f *fleet) testReleasesStandInForEachOther(t *testing.T) {
 	defer restarted(t, document)
 	programs := map[string]string{} // by node
-	for node, commit := range map[string]string{"n1": lab.PreviousRelease, "n3": lab.WithDatapath} {
+	for node, commit := range map[string]string{"n1": lab.PreviousRelease, "n3": lab.WithDatapath, "n4": lab.WithoutSubnets} {
 		release, err := lab.FormerRelease(t.Context(), commit)
 		must(t, err)
 		programs[node] = filepath.Join(release, "bin", product.Announcer)
@@ -205,12 +205,12 @@ func (f *fleet) testReleasesStandInForEachOther(t *testing.T) {
 			must(t, err)
 		}
 	}
-	kill(t)("n1", "n3")
-	startFormer("n1", "n3")
+	kill(t)("n1", "n3", "n4")
+	startFormer("n1", "n3", "n4")
 	for _, c := range []struct {
 		node  string
 		start func(...string)
-	}{{"n1", startFormer}, {"n2", revive(t)}, {"n3", startFormer}} {
+	}{{"n1", startFormer}, {"n2", revive(t)}, {"n3", startFormer}, {"n4", startFormer}} {
 		whole(t)
 		l := loss{owners: f.settled(t, time.Now(), healBound), at: time.Now()}
 		time.Sleep(time.Second) // until each has reviewed the other's machine

@@ -71,7 +71,7 @@ func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 		said := r.Enter(t, r.clone(), "! {\n"+r.block(t, "install.md", "Roll back", 0)+"}")
 		wantInOrder(t, said, `(?m)^1\s.*\s`+earlier+`\s`, `unknown key "keyOfALaterRelease"`)
 		expect.Must(t, product.Configure(expect.Bounded(t), c.Lab, product.Namespace, quickConfiguration))
-		wantInOrder(t, r.follow(t, "install.md", "Roll back", 0), "no faults")
+		wantInOrder(t, r.follow(t, "install.md", "Roll back", 0), "no errors")
 		web.unnoticed(t, func(t *testing.T) { r.follow(t, "install.md", "Roll back", 1) })
 		if images := c.kubectl(t, "-n", product.Namespace, "get", "deployments,daemonsets", "-o", "jsonpath={..containers[0].image}"); strings.Count(images, ":"+earlier) != 2 {
 			t.Errorf("the images are %s", images)
@@ -81,7 +81,7 @@ func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 }
 
 // earlier is the version of lab.PreviousRelease, to which the manual's example goes back.
-const earlier = "v0.3.0"
+const earlier = "v0.4.0"
 
 // newerConfiguration has a key that the earlier version does not know.
 const newerConfiguration = quickConfiguration + "datapath: {keyOfALaterRelease: true}\n"
