@@ -23,6 +23,10 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
+// timeoutTolerance is how early a watch may end, and still count as timed out. The API server
+// measures the timeout by its own clock.
+const timeoutTolerance = time.Second
+
 // A Kind is a client for one kind of object, as client-go has it.
 type Kind[L runtime.Object] interface {
 	List(context.Context, metav1.ListOptions) (L, error)
@@ -71,7 +75,7 @@ func New[L runtime.Object](kind Kind[L], example runtime.Object, o Options) cach
 			began := time.Now()
 			w, err := kind.Watch(ctx, narrow(lo))
 			if err == nil {
-				timeout = began.Add(time.Duration(*lo.TimeoutSeconds) * time.Second)
+				timeout = began.Add(time.Duration(*lo.TimeoutSeconds)*time.Second - timeoutTolerance)
 			}
 			return w, forceRelist(lo, err)
 		},

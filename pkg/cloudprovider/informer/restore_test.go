@@ -86,16 +86,19 @@ func TestInformerRecoversFromARestoreOfEtcd(t *testing.T) {
 	}
 }
 
-// throttlingServer refuses every watch because it is overloaded.
-type throttlingServer struct {
+// countingServer counts its lists.
+type countingServer struct {
 	restoredServer
 	lists atomic.Int32
 }
 
-func (s *throttlingServer) List(ctx context.Context, o metav1.ListOptions) (*v1.ConfigMapList, error) {
+func (s *countingServer) List(ctx context.Context, o metav1.ListOptions) (*v1.ConfigMapList, error) {
 	s.lists.Add(1)
 	return s.restoredServer.List(ctx, o)
 }
+
+// throttlingServer refuses every watch because it is overloaded.
+type throttlingServer struct{ countingServer }
 
 func (s *throttlingServer) Watch(context.Context, metav1.ListOptions) (watch.Interface, error) {
 	return nil, apierrors.NewTooManyRequests("overloaded", 1)
@@ -111,4 +114,40 @@ func TestThrottledWatchCausesNoList(t *testing.T) {
 			t.Errorf("it has listed %d times, want once", n)
 		}
 	})
+}
+
+// idleServer has a clock that runs fast, so its watches end just before their timeout.
+type idleServer struct {
+	countingServer
+	oldEtcd bool // it answers a request for a streamed list with an error event
+}
+
+func (s *idleServer) Watch(_ context.Context, o metav1.ListOptions) (watch.Interface, error) {
+	w := watch.NewRaceFreeFake()
+	time.AfterFunc(time.Duration(*o.TimeoutSeconds)*time.Second-300*time.Millisecond, w.Stop)
+	switch {
+	case o.SendInitialEvents == nil:
+	case s.oldEtcd:
+		w.Error(&metav1.Status{Status: metav1.StatusFailure, Reason: metav1.StatusReasonInternalError})
+	default:
+		s.lists.Add(1)
+		end := metav1.ObjectMeta{ResourceVersion: "1", Annotations: map[string]string{metav1.InitialEventsAnnotationKey: "true"}}
+		w.Action(watch.Bookmark, &v1.ConfigMap{ObjectMeta: end})
+	}
+	return w, nil
+}
+
+func TestInformerListsNothingAtRest(t *testing.T) {
+	for name, s := range map[string]*idleServer{"old etcd": {oldEtcd: true}, "new etcd": {}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				informer := New(s, &v1.ConfigMap{}, Options{Log: slog.New(slog.DiscardHandler)})
+				go informer.RunWithContext(t.Context())
+				time.Sleep(time.Hour)
+				if n := s.lists.Load(); n != 1 {
+					t.Errorf("it has listed %d times, want once", n)
+				}
+			})
+		})
+	}
 }

@@ -31,6 +31,7 @@ func follow(ctx context.Context, k lister, example runtime.Object, store cache.R
 	var relist relister
 	lw := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, lo metav1.ListOptions) (runtime.Object, error) {
+			relist.noteList()
 			list, err := withSelectors(ctx, &o, lo, k.get)
 			o.note(ctx, err)
 			return list, err

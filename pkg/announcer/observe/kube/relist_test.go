@@ -22,9 +22,30 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
+// streaming is how an API server answers a request for a streamed list.
+type streaming string
+
+const (
+	oldAPIServer streaming = "old API server" // refuses the request
+	oldEtcd      streaming = "old etcd"       // accepts it, and sends an error as the only event
+	newEtcd      streaming = "new etcd"       // streams the list
+)
+
+// withEachStreaming runs a test in a bubble, for each kind of API server.
+func withEachStreaming(t *testing.T, test func(*testing.T, streaming)) {
+	for _, s := range []streaming{oldAPIServer, oldEtcd, newEtcd} {
+		t.Run(string(s), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { test(t, s) })
+		})
+	}
+}
+
 // restorableAPI is the transport to an API server with one Node. Like a real one it accepts a
 // watch from a version that lies in the future, and lets a list of such a version time out.
 type restorableAPI struct {
+	streaming streaming
+	early     time.Duration // how long before its timeout a watch ends
+
 	mu      sync.Mutex
 	node    string
 	version int
@@ -34,8 +55,15 @@ type restorableAPI struct {
 	lists   []time.Time
 }
 
+const (
+	errorEvent   = `{"type": "ERROR", "object": {"apiVersion": "v1", "kind": "Status", "status": "Failure", %s}}`
+	streamedList = `{"type": "ADDED", "object": {"apiVersion": "v1", "kind": "Node", "metadata": {"name": %q}}}
+{"type": "BOOKMARK", "object": {"apiVersion": "v1", "kind": "Node", "metadata": {"resourceVersion": "%d", "annotations": {"k8s.io/initial-events-end": "true"}}}}`
+)
+
 func (a *restorableAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	query := r.URL.Query()
+	streams := query.Has("sendInitialEvents")
 	asked, _ := strconv.Atoi(query.Get("resourceVersion"))
 	a.mu.Lock()
 	down, busy, node, version := a.down, a.busy, a.node, a.version
@@ -46,12 +74,25 @@ func (a *restorableAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	case down != nil:
 		time.Sleep(2 * time.Second)
 		return nil, down
-	case query.Has("sendInitialEvents"):
+	case streams && a.streaming == oldAPIServer:
 		w.WriteHeader(http.StatusUnprocessableEntity)
+	case streams && a.streaming == oldEtcd:
+		fmt.Fprintf(w, errorEvent, `"code": 500, "reason": "InternalError"`)
+	case streams && asked > version:
+		time.Sleep(3 * time.Second)
+		fmt.Fprintf(w, errorEvent, `"code": 504, "reason": "Timeout", "details": {"causes": [{"reason": "ResourceVersionTooLarge"}]}`)
 	case query.Has("watch"):
+		if streams {
+			a.change(func() { a.lists = append(a.lists, time.Now()) })
+			fmt.Fprintf(w, streamedList, node, version)
+		}
 		response := w.Result()
 		seconds, _ := strconv.Atoi(query.Get("timeoutSeconds"))
-		response.Body = a.openWatch(time.Duration(seconds) * time.Second)
+		events := a.openWatch(time.Duration(seconds)*time.Second - a.early)
+		response.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(response.Body, events), events}
 		return response, nil
 	case time.Now().Before(busy):
 		w.Header().Set("Retry-After", "1")
@@ -130,8 +171,8 @@ func TestFollowRecoversFromARestoreOfEtcdWithinAMinute(t *testing.T) {
 		"the version has caught up": {syscall.ECONNREFUSED, 5 * time.Minute, 150},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				api := &restorableAPI{node: "undone", version: 100}
+			withEachStreaming(t, func(t *testing.T, s streaming) {
+				api := &restorableAPI{streaming: s, node: "undone", version: 100}
 				stores := api.followers(t, 50)
 				api.change(func() { api.node, api.version = "restored", c.version })
 				api.interrupt(c.outage, c.lasts)
@@ -147,9 +188,9 @@ func TestFollowRecoversFromARestoreOfEtcdWithinAMinute(t *testing.T) {
 }
 
 func TestFollowSpreadsTheListsAfterAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	withEachStreaming(t, func(t *testing.T, s streaming) {
 		const announcers = 200
-		api := &restorableAPI{node: "n1", version: 100}
+		api := &restorableAPI{streaming: s, node: "n1", version: 100}
 		api.followers(t, announcers)
 		api.interrupt(syscall.ECONNREFUSED, 3*time.Second)
 		time.Sleep(time.Hour)
@@ -167,9 +208,9 @@ func TestFollowSpreadsTheListsAfterAnOutage(t *testing.T) {
 	})
 }
 
-func TestFollowResumesAWatchThatEndsAtItsTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		api := &restorableAPI{node: "n1", version: 100}
+func TestFollowListsNothingAtRest(t *testing.T) {
+	withEachStreaming(t, func(t *testing.T, s streaming) {
+		api := &restorableAPI{streaming: s, node: "n1", version: 100, early: 300 * time.Millisecond}
 		api.followers(t, 1)
 		time.Sleep(time.Hour)
 		api.change(func() {
