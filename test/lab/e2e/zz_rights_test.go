@@ -16,9 +16,8 @@ import (
 )
 
 // This file's name makes its test the last: it judges what all others made the
-// two programs do. A right that is missing shows as a refused request, one that
-// nothing used is not needed. Of several groups the last to end judges that, by what
-// each of them leaves in the directory CCM_E2E_RIGHTS.
+// two programs do. A right that is missing shows as a refused request. Only a soak runs
+// all tests, so only a soak can tell that a right is not needed.
 func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
 	if chosenGroup == "" && flag.Lookup("test.run").Value.String() != "" {
 		t.Skip("with -run, most of what the programs can do was not asked of them")
@@ -37,11 +36,21 @@ func TestRightsAreExactlyThoseThatAreUsed(t *testing.T) {
 			grants = append(grants, audit.Grant{Account: account, Right: right, Used: used})
 		}
 	}
+	if soak() {
+		allWereUsed(t, grants)
+	}
+}
+
+// allWereUsed looks for rights that nothing has used. Of several groups the last to end judges
+// that, by what each of them leaves in the directory CCM_E2E_RIGHTS.
+func allWereUsed(t *testing.T, grants []audit.Grant) {
+	t.Helper()
 	if chosenGroup != "" {
 		dir := os.Getenv("CCM_E2E_RIGHTS")
 		if dir == "" {
 			t.Skip("without CCM_E2E_RIGHTS, nothing is known of the other groups")
 		}
+		var err error
 		grants, err = audit.Gather(dir, chosenGroup, slices.Collect(maps.Keys(groups)), grants)
 		must(t, err)
 		if grants == nil {
