@@ -133,6 +133,11 @@ soak-lab:
 	@scripts/need soak
 	@GOFLAGS="$$GOFLAGS -skip=TestRandomFaults|TestBusyMachineMovesNoAddress" CCM_SOAK=1 scripts/test $(PARTS)
 
+.PHONY: soak-faults
+soak-faults: ## Play fresh random faults in a real cluster (root, an hour)
+	@scripts/need soak
+	@cd test/lab && $(SOAK) CGO_ENABLED=0 go test -trimpath -vet=off -v -count=1 -timeout 2h -run '^TestRandomFaults$$' ./e2e
+
 .PHONY: clean
 clean: ## Remove what the build left here (not the control plane in the cache)
 	rm -rf bin dist

@@ -8,17 +8,18 @@ permissions:
 jobs:
   soak:
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
-        # This is make soak-short, spread over machines.
+        # This is make soak-short and make soak-faults, spread over machines.
         include:
           - { target: soak-packages, parts: "" }
           - { target: soak-simulator, parts: "" }
-          - { target: soak-lab, parts: lab-ownership }
-          - { target: soak-lab, parts: lab-machines lab-routes }
-          - { target: soak-lab, parts: lab-allocation lab-own lab-scale }
+          - { target: soak-faults, parts: "" }
+          # These share a machine, because the last one looks for permissions that none has used.
+          - { target: soak-lab, parts: lab-ownership lab-machines lab-routes lab-allocation }
+          - { target: soak-lab, parts: lab-own lab-scale }
           - { target: soak-lab, parts: lab-main lab-installed lab-datapath lab-overlays }
           - { target: soak-lab, parts: lab-oldest }
           - { target: soak-lab, parts: lab-bootstrap lab-clusterapi }
