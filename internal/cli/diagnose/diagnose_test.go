@@ -378,7 +378,9 @@ func TestChecks(t *testing.T) {
 		t.Run(tt.check+"/"+tt.name, func(t *testing.T) {
 			s := sound(t)
 			tt.change(s)
-			c := find(Doctor(s.read()), tt.check)
+			all := Doctor(s.read())
+			wantInHelp(t, all)
+			c := find(all, tt.check)
 			if c.Verdict != tt.verdict || !strings.Contains(c.Seen+" -> "+c.Do, tt.says) {
 				t.Errorf("%+v, want %q and %q", c, tt.verdict, tt.says)
 			}

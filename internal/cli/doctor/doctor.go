@@ -33,9 +33,11 @@ repeat it are left out.
   controller          is there a leader
   announcers          are all ready; if none is, do some still announce
   configuration       is the one in the ConfigMap active
+  host-parts          if pools have hostParts: which subnet each uses, or waits for
   exclude-label       which Nodes carry it, also with an empty value
   gossip              do all announcers see each other
   machines            who stands in for whom, who answers no echo requests
+  detection           would the pause of a virtual machine count as its death
   dead-nodes          which machines are dead; would their pods leave Services
   same-configuration  do all announcers use the active configuration
   kube-proxy          IPVS without strictARP answers for every address
