@@ -75,7 +75,7 @@ func TestDoctorBeforeTheInstallationSaysSoInALine(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/apis/apps/v1/namespaces/kube-system/daemonsets/announcer")
 	out, _ := command(t, "doctor", "--kubeconfig", a.serve(t))
-	if !strings.HasPrefix(out, "warn     installation        not installed in namespace kube-system\n") || strings.Contains(out, "gossip") || !strings.Contains(out, "kube-proxy") {
+	if !strings.HasPrefix(out, "warn     installation        not installed in namespace kube-system, nor in another\n") || strings.Contains(out, "gossip") || !strings.Contains(out, "kube-proxy") {
 		t.Error(out)
 	}
 }

@@ -237,7 +237,7 @@ var ours = map[string][]string{
 	},
 	"internal/cli/explain": {
 		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/model",
-		"internal/cli/query", "internal/cli/timeline", "pkg/announcer/report/debugapi",
+		"internal/cli/query", "internal/cli/timeline", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 	},
 	"internal/cli/fleet": {"internal/sanitize", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/gather": {
@@ -270,7 +270,7 @@ var ours = map[string][]string{
 	},
 	"internal/cli/status": {
 		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/fleet", "internal/cli/gather",
-		"internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/sanitize", "pkg/announcer/plan",
+		"internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/sanitize",
 	},
 	"internal/cli/timeline": {"internal/sanitize", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/ui": {

@@ -25,7 +25,7 @@ func unadvertised(f facts, svc *v1.Service, address netip.Addr) []Check {
 	if seen == "" {
 		return nil
 	}
-	return []Check{{ConfigFinding, Fail, seen, do + " in " + f.configMap()}}
+	return []Check{{ConfigFinding, Fail, seen, do + " in " + f.configSource()}}
 }
 
 // whyUnadvertised returns the two parts of that finding, for a Service with these labels.

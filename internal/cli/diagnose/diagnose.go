@@ -67,7 +67,7 @@ var checks = []struct {
 	doctor check // doctor shows every row
 	status check // nil: status does not show the row
 }{
-	{facts.absent, one(installation), one(installation)},
+	{facts.absent, one(beforeInstallation), one(installation)},
 	{facts.announcersCanRun, nodes, nodes},
 	{facts.installed, ownPods, ownPods},
 	{facts.controllerCanRun, one(controller), one(controller)},

@@ -56,6 +56,9 @@ func (f facts) absent() bool { return missing(f.Deployment) && missing(f.DaemonS
 
 func (f facts) installed() bool { return !f.absent() }
 
+// nowhereElse tells whether it is known that no other namespace has an installation.
+func (f facts) nowhereElse() bool { return f.InstalledIn.Why == "" && len(f.InstalledIn.Value) == 0 }
+
 // announcersWanted is false if there are no announcers and none are needed, because others
 // announce all pools.
 func (f facts) announcersWanted() bool {
@@ -83,11 +86,32 @@ func (f facts) dryRun() bool {
 // kubectl begins a command in the namespace of the installation.
 func (f facts) kubectl() string { return "kubectl -n " + f.Namespace }
 
-// configMap names the one that the user edits.
+// configMap names the one with the user's configuration.
 func (f facts) configMap() string { return "the ConfigMap " + f.Namespace + "/" + config.UserConfigMap }
 
-// editConfiguration is the command for that.
+// helmRelease returns NAMESPACE/NAME of the release that owns that ConfigMap, empty if none does.
+func (f facts) helmRelease() string {
+	name := f.Written.Value.Annotation("meta.helm.sh/release-name")
+	if name == "" {
+		return ""
+	}
+	return f.Written.Value.Annotation("meta.helm.sh/release-namespace") + "/" + name
+}
+
+// configSource names the place where the user changes the configuration. An edit of a ConfigMap
+// that Helm 4 has applied makes the next upgrade or rollback fail with a conflict.
+func (f facts) configSource() string {
+	if release := f.helmRelease(); release != "" {
+		return "the values of the Helm release " + release
+	}
+	return f.configMap()
+}
+
+// editConfiguration says how to change it.
 func (f facts) editConfiguration() string {
+	if f.helmRelease() != "" {
+		return "edit config in " + f.configSource() + ", and run helm upgrade"
+	}
 	return f.kubectl() + " edit configmap " + config.UserConfigMap
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -19,10 +20,25 @@ import (
 func installation(f facts) Check {
 	const name = "installation"
 	seen := "not installed in namespace " + f.Namespace
-	if len(f.InstalledIn) > 0 {
-		return Check{name, Warn, seen + ", but in " + sanitize.And(f.InstalledIn), "add --install-namespace " + f.InstalledIn[0]}
+	if others := f.InstalledIn.Value; len(others) > 0 {
+		return Check{name, Warn, seen + ", but in " + sanitize.And(others), "use --install-namespace " + others[0]}
 	}
-	return Check{name, Warn, seen, "if it is in another one: --install-namespace"}
+	if f.InstalledIn.Why != "" {
+		return Check{name, Warn, seen + ", and other namespaces could not be searched", "if it is in another one: --install-namespace"}
+	}
+	return Check{name, Warn, seen + ", nor in another", ""}
+}
+
+// beforeInstallation is installation for doctor, which is meant to be run beforehand. A missing
+// installation is a warning only if a Service depends on one.
+func beforeInstallation(f facts) Check {
+	c := installation(f)
+	unused := f.Services.Why == "" && !slices.ContainsFunc(f.Services.Value, func(svc v1.Service) bool { return balancer.Allocated(&svc) != nil })
+	if f.nowhereElse() && unused {
+		c.Verdict = OK
+		c.Seen += "; the checks below say whether the cluster is ready for it"
+	}
+	return c
 }
 
 // leader is who has the controllers' Lease.

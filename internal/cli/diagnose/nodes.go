@@ -115,7 +115,7 @@ func nodes(f facts) []Check {
 		c.Do = f.trouble.remedy()
 	case f.trouble.refusesKeys():
 		c.Verdict = Fail
-		c.Do = "that announcer is of an older release than the configuration: remove the key from " + f.configMap() + " while a newer controller still runs, " +
+		c.Do = "that announcer is of an older release than the configuration: remove the key from " + f.configSource() + " while a newer controller still runs, " +
 			"or else also from " + config.AcceptedConfigMap + "; or upgrade again"
 	case len(f.trouble.silent) > 0:
 		c.Do = "check power and cables of " + sanitize.Few(f.trouble.silent) + "; " + c.Do

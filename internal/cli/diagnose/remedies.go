@@ -1,6 +1,13 @@
 package diagnose
 
-import "strings"
+import (
+	"strings"
+
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+)
 
 // remedies has what to do by the reason of a condition that is not True, or the one that rules
 // out most nodes. The messages of the other reasons say it themselves, or another check does.
@@ -28,5 +35,33 @@ var remedies = map[string]string{
 
 // remedy returns that of a reason, empty if it has none.
 func (f facts) remedy(reason string) string {
-	return strings.ReplaceAll(remedies[reason], "CONFIGMAP", f.configMap())
+	return strings.ReplaceAll(remedies[reason], "CONFIGMAP", f.configSource())
+}
+
+// allocationRemedy is remedy for a Service without an address. It names annotations as the
+// Service spells them.
+func (f facts) allocationRemedy(svc *v1.Service, reason string) string {
+	sharing := lbrequest.SharingKey(svc.Annotations, f.config.Services.Compatibility)
+	return strings.NewReplacer(
+		lbrequest.AnnotationPool, sanitize.And(f.poolAnnotations(svc)),
+		lbrequest.AnnotationSharingKey, sanitize.And(annotationsToSet(sharing.Sources, lbrequest.AnnotationSharingKey)),
+	).Replace(f.remedy(reason))
+}
+
+// poolAnnotations returns those by which a Service can be given another pool.
+func (f facts) poolAnnotations(svc *v1.Service) []string {
+	pools := lbrequest.Pools(svc.Annotations, f.config.Services.Compatibility)
+	return annotationsToSet(pools.Sources, lbrequest.AnnotationPool)
+}
+
+// annotationsToSet returns those that a Service has, or else ours. Adding ours beside another
+// product's would make the two contradict each other.
+func annotationsToSet(has []lbrequest.Source, ours string) (names []string) {
+	if len(has) == 0 {
+		return []string{ours}
+	}
+	for _, source := range has {
+		names = append(names, source.Where)
+	}
+	return names
 }

@@ -7,6 +7,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
@@ -20,23 +21,25 @@ type Report struct {
 	Trouble  []Service // those that are not served
 	Idle     []Service // those that have no pod, as when scaled to zero
 	Warnings []Service // those that may be served, and have a finding
+	InDoubt  []Service // those of Warnings that at least some clients may not reach
 
-	InDoubt   int // how many of Warnings are
 	Unchecked int // how many Services another program announces
 }
 
 // newReport judges all Services, and sorts them into those in trouble, idle ones and those with
 // warnings.
 func newReport(f facts, checks []Check) Report {
-	r := Report{Checks: checks, Trouble: []Service{}, Idle: []Service{}, Warnings: []Service{}}
-	r.Services, r.Others = f.services()
+	r := Report{Checks: checks, Others: []Other{}, Trouble: []Service{}, Idle: []Service{}, Warnings: []Service{}}
+	if f.installed() || f.nowhereElse() {
+		r.Services, r.Others = f.services()
+	}
 	addRequests(f, r.Services)
 	for _, s := range r.Services {
 		if s.LeftToOthers() {
 			r.Unchecked++
 		}
 		if s.InDoubt() {
-			r.InDoubt++
+			r.InDoubt = append(r.InDoubt, s)
 		}
 		switch {
 		case s.Idle:
@@ -51,20 +54,31 @@ func newReport(f facts, checks []Check) Report {
 	return r
 }
 
+// ProbedServices judges those of ours, also by what the probes have found.
+func ProbedServices(c *model.Cluster) []Service {
+	f := factsOf(c)
+	services, _ := f.services()
+	addRequests(f, services)
+	return services
+}
+
 // addRequests adds a finding to each Service that seemed well, and did not answer a probe.
 func addRequests(f facts, services []Service) {
 	attempts := f.attempts(services)
 	for i := range services {
 		s := &services[i]
+		var first []Check // it speaks for the whole Service
 		for _, a := range attempts {
 			if !s.Well() || !slices.Contains(a.Verdict.Services, s.Service) {
 				continue
 			}
-			if found := requests(a, s.Service); found != nil {
-				s.Findings = append(found, s.Findings...)
-				break
+			found := requests(a, s.Service)
+			s.byAddress[a.Verdict.Address] = slices.Concat(found, s.byAddress[a.Verdict.Address])
+			if first == nil {
+				first = found
 			}
 		}
+		s.Findings = append(first, s.Findings...)
 	}
 }
 
@@ -74,8 +88,11 @@ const servicesCheck = "services"
 // served returns the check that sums up the Services, with the first cause.
 func (r Report) served(f facts) Check {
 	c := Check{Name: servicesCheck, Verdict: OK, Seen: fmt.Sprintf("%d of ours, %d not served", len(r.Services), len(r.Trouble))}
-	if r.InDoubt > 0 {
-		c.Seen += fmt.Sprintf(", %d in doubt", r.InDoubt)
+	if len(r.InDoubt) > 0 {
+		c.Seen += fmt.Sprintf(", %d in doubt", len(r.InDoubt))
+		if len(r.Trouble)+len(r.Warnings) > 1 { // a single one is named with its finding
+			c.Seen += " (" + sanitize.Few(keysOf(r.InDoubt)) + ")"
+		}
 	}
 	if r.Unchecked > 0 {
 		c.Seen += fmt.Sprintf(", %d announced by others and not checked", r.Unchecked)
@@ -87,6 +104,8 @@ func (r Report) served(f facts) Check {
 		c.Seen += fmt.Sprintf("; %d not ours, see kubectl baremetal services", len(r.Others))
 	}
 	switch {
+	case f.absent() && !f.nowhereElse():
+		c.Verdict, c.Seen = Unknown, "not checked, because no installation was read"
 	case len(r.Trouble) > 0:
 		c.Verdict = Fail
 		// If a check has failed, that is the cause unless the Service has one of its own.
@@ -95,8 +114,6 @@ func (r Report) served(f facts) Check {
 			c.Seen += "; " + r.Trouble[i].Service + ": " + r.Trouble[i].Why()
 			c.Do = r.Trouble[i].Remedy()
 		}
-	case f.absent() && len(r.Services) > 0:
-		c.Verdict, c.Seen = Unknown, fmt.Sprintf("%d of an installation in another namespace", len(r.Services))
 	case f.config.Hash == "":
 		c.Verdict, c.Seen = Unknown, "none gets an address before a configuration is active"
 	case f.Fleet.Silent:

@@ -241,7 +241,7 @@ func (f facts) judge(svc *v1.Service, owners plan.Outcome) Service {
 		s.conditionText = "no controller has processed it"
 	case s.Allocated.Status != string(metav1.ConditionTrue):
 		s.conditionText = s.Allocated.Message
-		s.remedy = f.remedy(s.Allocated.Reason)
+		s.remedy = f.allocationRemedy(svc, s.Allocated.Reason)
 		if writer := otherWriter(svc); writer != "" && s.Allocated.Reason == "ForeignAddress" {
 			s.conditionText += fmt.Sprintf("; the address was written by field manager %q", writer)
 		}
@@ -256,7 +256,7 @@ func (f facts) judge(svc *v1.Service, owners plan.Outcome) Service {
 // announcersDown tells whether it is known that no announcer is ready. Nobody is
 // left then to take the condition Announced back.
 func (f facts) announcersDown() bool {
-	removed := missing(f.DaemonSet) && len(f.InstalledIn) == 0
+	removed := missing(f.DaemonSet) && f.nowhereElse()
 	noneReady := f.DaemonSet.Value != nil && f.DaemonSet.Value.Status.NumberReady == 0
 	return f.Fleet.Err != nil && (removed || noneReady)
 }

@@ -9,7 +9,6 @@ import (
 	"go4.org/netipx"
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -92,7 +91,7 @@ func onlyBGPInSubnet(f facts, _ *v1.Service, address netip.Addr) []Check {
 	}
 	return []Check{{AddressFinding, Warn,
 		fmt.Sprintf("clients in %s cannot reach %s: they ask for it by ARP or NDP, and it is announced by BGP only", f.subnets[i], address),
-		"add layer2: {} to its advertisement in " + f.configMap() + ", or use an address outside that subnet"}}
+		"add layer2: {} to its advertisement in " + f.configSource() + ", or use an address outside that subnet"}}
 }
 
 // newAddressRemedy says how a Service gives up an address that is in no pool.
@@ -114,5 +113,9 @@ func newAddressRemedy(f facts, svc *v1.Service, address netip.Addr) string {
 	if len(pools) == 1 {
 		pool = pools[0]
 	}
-	return "to get a new address: " + kubectl + " annotate service " + svc.Name + " --overwrite " + lbrequest.AnnotationPool + "=" + pool + keep
+	annotate := kubectl + " annotate service " + svc.Name + " --overwrite"
+	for _, name := range f.poolAnnotations(svc) {
+		annotate += " " + name + "=" + pool
+	}
+	return "to get a new address: " + annotate + keep
 }

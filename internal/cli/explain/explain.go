@@ -19,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/timeline"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
@@ -82,20 +83,25 @@ func (l live) Confirm(ctx context.Context, p debugapi.Plan) fleet.Fleet {
 	return a.Confirm(ctx, p, nil)
 }
 
-// Amend asks the owners, the journals and the API server.
+// Amend asks the owners, the journals and the API server, and has the addresses tried.
 func (l live) Amend(ctx context.Context, f fleet.Fleet, answer []query.Explanation) {
 	r, err := gather.New(l.c)
 	if err != nil {
 		return
 	}
 	scope := gather.Scope{Services: holders(answer), Causes: true, History: true, Fleet: &f}
+	scope.Try = func(f fleet.Fleet, all []plan.Verdict) []plan.Verdict {
+		return gather.SampleIfAllRun(f, slices.DeleteFunc(all, func(v plan.Verdict) bool {
+			return !slices.ContainsFunc(answer, func(e query.Explanation) bool { return e.Address == v.Address })
+		}))
+	}
 	for _, e := range answer {
 		if e.StandIn == "" {
 			scope.Nodes = append(scope.Nodes, e.Owner)
 		}
 	}
 	m := r.Read(ctx, scope)
-	services, _ := diagnose.Services(m)
+	services := diagnose.ProbedServices(m)
 	moves := timeline.LastMoves(m.History)
 	for i := range answer {
 		e := &answer[i]

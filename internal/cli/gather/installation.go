@@ -43,7 +43,7 @@ func (x reading) programs(ctx context.Context) {
 			got, err := x.client.AppsV1().DaemonSets(x.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 			x.m.DaemonSet = object(got, err, "daemonset", x.namespace, config.AnnouncerName)
 			if apierrors.IsNotFound(err) {
-				x.m.InstalledIn = x.otherInstallations(ctx)
+				x.m.InstalledIn = model.KnownIf(inspect.OtherInstallations(ctx, x.client, x.namespace))
 			}
 		},
 		func() { x.m.OwnPods = model.KnownIf(x.lists.Pods()) },
@@ -60,20 +60,6 @@ func (x reading) events(ctx context.Context, namespace, kind, reason string) []v
 		return nil
 	}
 	return list.Items
-}
-
-// otherInstallations returns the other namespaces that have our DaemonSet, as far as it may look.
-func (x reading) otherInstallations(ctx context.Context) (namespaces []string) {
-	sets, err := x.client.AppsV1().DaemonSets("").List(ctx, metav1.ListOptions{LabelSelector: cluster.AnnouncerPods})
-	if err != nil {
-		return nil
-	}
-	for _, set := range sets.Items {
-		if set.Namespace != x.namespace && set.Name == config.AnnouncerName {
-			namespaces = append(namespaces, set.Namespace)
-		}
-	}
-	return namespaces
 }
 
 // documents reads our two ConfigMaps.

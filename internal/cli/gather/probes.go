@@ -32,6 +32,14 @@ const probeInterval = time.Minute
 // without one.
 const maxSpeakers = 8
 
+// SampleIfAllRun is Sample unless an announcer is missing: that would be the cause of every failure.
+func SampleIfAllRun(f fleet.Fleet, all []plan.Verdict) []plan.Verdict {
+	if slices.ContainsFunc(f.Troubles(time.Now()), func(t fleet.Trouble) bool { return t.Gone }) {
+		return nil
+	}
+	return Sample(f, all)
+}
+
 // Sample is a Scope.Try that chooses some addresses of each owner.
 func Sample(_ fleet.Fleet, all []plan.Verdict) (chosen []plan.Verdict) {
 	seen := map[string]bool{}

@@ -51,9 +51,9 @@ type Cluster struct {
 	Written    Known[Document] // the user's ConfigMap
 	Accepted   Known[Document] // the controller's copy of the active configuration
 
-	InstalledIn  []string   // the other namespaces with our DaemonSet, if this one has none
-	ConfiguredIn []string   // the other namespaces with the user's ConfigMap, if this one has none
-	NotCreated   []v1.Event // why the DaemonSet's pods are refused, if it has none
+	InstalledIn  Known[[]string] // the other namespaces with an installation, if this one has no DaemonSet
+	ConfiguredIn []string        // the other namespaces with the user's ConfigMap, if this one has none
+	NotCreated   []v1.Event      // why the DaemonSet's pods are refused, if it has none
 
 	// The announcers.
 	Fleet   fleet.Fleet

@@ -9,22 +9,18 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 const statusHelp = `Show on one screen whether everything is served. It begins with the first cause: nodes
@@ -101,16 +97,9 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	return cmd
 }
 
-// Scope returns what diagnose.Status needs. It has a sample of the addresses tried, unless an
-// announcer is missing: that would be the cause of every failure.
+// Scope returns what diagnose.Status needs.
 func Scope() gather.Scope {
-	try := func(f fleet.Fleet, all []plan.Verdict) []plan.Verdict {
-		if slices.ContainsFunc(f.Troubles(time.Now()), func(t fleet.Trouble) bool { return t.Gone }) {
-			return nil
-		}
-		return gather.Sample(f, all)
-	}
-	return gather.Scope{Pools: true, Causes: true, Installation: true, Try: try}
+	return gather.Scope{Pools: true, Causes: true, Installation: true, Try: gather.SampleIfAllRun}
 }
 
 // Read reads a cluster, and fails unless its Services and pools are known.

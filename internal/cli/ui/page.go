@@ -188,8 +188,8 @@ func headline(m *model.Cluster, r diagnose.Report) (text, class string) {
 		return "The installation needs attention", "bad"
 	case m.Fleet.Silent:
 		return "No announcer answers", "bad"
-	case r.InDoubt > 0:
-		return fmt.Sprintf("%d of %d Services may be unreachable", r.InDoubt, all), "doubt"
+	case len(r.InDoubt) > 0:
+		return fmt.Sprintf("%d of %d Services may be unreachable", len(r.InDoubt), all), "doubt"
 	case len(r.Idle) > 0:
 		return fmt.Sprintf("All Services with pods are served (%d)", all-len(r.Idle)), "good"
 	case all == 0:

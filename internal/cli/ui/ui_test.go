@@ -152,7 +152,7 @@ func TestHeadline(t *testing.T) {
 		"5 of 10 Services are not served bad":      {Services: some(10), Trouble: some(5)},
 		"The installation needs attention bad":     {Services: some(2), Checks: []diagnose.Check{{Verdict: diagnose.Fail}}},
 		"no announcer runs bad":                    {Checks: []diagnose.Check{{Name: diagnose.PodsCheck, Verdict: diagnose.Fail, Seen: "no announcer runs\nmore"}}},
-		"1 of 2 Services may be unreachable doubt": {Services: some(2), InDoubt: 1},
+		"1 of 2 Services may be unreachable doubt": {Services: some(2), InDoubt: some(1)},
 		"No Service asks for an address good":      {},
 		"All Services are served (2) good":         {Services: some(2)},
 	} {
