@@ -216,6 +216,8 @@ func (c *cluster) host(a *announcer) daemon.Host {
 		},
 		Addresses:  func() ([]net.Addr, error) { return []net.Addr{&net.IPNet{IP: a.machine.address.AsSlice()}}, nil },
 		Neighbours: c.neighbours,
+
+		ForwardingOff: a.forwardingOff,
 	}
 	if a.rules == 0 || a.rules >= firstStandInRules {
 		h.Echo = a.process

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 // network is the machines and the wires between them. Its mutex guards the
@@ -49,6 +50,8 @@ type machine struct {
 	noRules   bool     // kube-proxy has not written any since the machine booted
 	side      int      // of a partition; 0 without one
 	process   *process // nil: none runs
+
+	sysctlsOff plan.Sysctls // those that turn forwarding off, on all links
 
 	cpu  cpu
 	sent traffic // by all its processes

@@ -10,6 +10,8 @@ import (
 	"net/netip"
 	"slices"
 	"syscall"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
 // This file is what machines and the gateway do about the frames of package prober. The
@@ -112,6 +114,13 @@ func (c *cluster) forwards(m *machine, address netip.Addr) bool {
 		return !m.stopped
 	}
 	return m.management.up()
+}
+
+// forwardingOff reads the sysctls of the machine.
+func (p *process) forwardingOff(string) plan.Sysctls {
+	p.net.mu.Lock()
+	defer p.net.mu.Unlock()
+	return p.machine.sysctlsOff
 }
 
 // knock connects to a kubelet, or to a Service through the machine's own data path.

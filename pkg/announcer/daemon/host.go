@@ -13,6 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/ping"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/kube"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 )
@@ -38,6 +39,8 @@ type Host struct {
 	Addresses  func() ([]net.Addr, error)              // of all links
 	Neighbours func() (map[netip.Addr][]string, error) // the MACs in the neighbour table, by address
 
+	ForwardingOff func(link string) plan.Sysctls // see plan.Link
+
 	VirtualMachine bool // it runs under a hypervisor
 }
 
@@ -58,7 +61,7 @@ type Endpoints struct {
 func Serve(ctx context.Context, o Options, e Endpoints) error {
 	tuneCollector(ctx)
 	relaxTimers()
-	h := Host{Addresses: net.InterfaceAddrs, Neighbours: kernelNeighbours}
+	h := Host{Addresses: net.InterfaceAddrs, Neighbours: kernelNeighbours, ForwardingOff: kube.ForwardingOff}
 	h.VirtualMachine = virtualMachine(os.DirFS("/"))
 	var watcher *links.Watcher // Run makes it before it starts anything
 	h.WatchLinks = func(changed func()) LinkWatcher {

@@ -36,6 +36,7 @@ func newProbes(o Options, h Host, with prober.Options) *probes {
 	}
 	with.TCP = prober.NewTCP(dial)
 	with.Log = o.Log
+	with.ForwardingOff = h.ForwardingOff
 	with.Sockets = h.Sockets
 	if with.Sockets == nil {
 		with.Sockets = l2.KernelSockets()

@@ -248,6 +248,10 @@ type Link struct {
 	// there is none, and on the links of other nodes.
 	Address netip.Addr `json:",omitzero"`
 
+	// ForwardingOff names the sysctls that keep the node from forwarding what arrives on the link.
+	// It is zero on the links of other nodes.
+	ForwardingOff Sysctls `json:",omitzero"`
+
 	Findings
 }
 

@@ -42,6 +42,8 @@ type Options struct {
 	Pods        func(node string) []netip.AddrPort // where its pods listen
 	Answering   func() []plan.Announcement         // by this node's speaker
 
+	ForwardingOff func(link string) plan.Sysctls // see plan.Link
+
 	Release     func(node string, why detector.ReleaseReason) // ends a hold
 	Kick        func()                                        // the findings have changed; must not block
 	GoneChanged func()                                        // Gone returns something else; must not block
@@ -74,6 +76,8 @@ type Prober struct {
 	findings map[int]plan.Findings              // by the index of the link
 	gone     map[string]healthcheck.GoneFinding // by node
 	standIns map[standInKey]bool                // what the speaker stands in for
+
+	forwardingOff map[int]plan.Sysctls // by the index of the link
 }
 
 // standInKey is an address on a link, in the short form in which a hello names it.
@@ -99,6 +103,9 @@ func (p *Prober) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 // these are what other members say, or a restart would bring addresses back to a dead link.
 func (p *Prober) Annotate(s plan.Snapshot) plan.Snapshot {
 	starting := p.last.Load() == nil
+	if starting {
+		p.readSysctls(s.Links)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.Links = slices.Clone(s.Links)
@@ -108,6 +115,7 @@ func (p *Prober) Annotate(s plan.Snapshot) plan.Snapshot {
 			p.findings[l.Index] = plan.Findings{Unheard: lan.Accused && !healthcheck.AccusationRefuted(s, l), NoStandIn: lan.NoStandIn}
 		}
 		s.Links[i].Findings = p.findings[l.Index]
+		s.Links[i].ForwardingOff = p.forwardingOff[l.Index]
 	}
 	return s
 }
@@ -141,6 +149,8 @@ type runState struct {
 	links     map[int]*link                    // the links that could carry an address, by index
 	unplugged map[int]*healthcheck.LinkMonitor // the monitors of the links without a carrier, by index
 	trials    *trials
+
+	sysctlsRead time.Time // when refreshSysctls last read them
 }
 
 // applyDecision takes over the newest decision of the announcer's loop, and updates the node checks.
@@ -167,6 +177,7 @@ func (r *runState) round(ctx context.Context) {
 	}
 	if r.decision != nil {
 		r.publish(findings)
+		r.refreshSysctls(now)
 		r.startNodeTrials(ctx, now)
 		r.actOnGone()
 		r.startTrials(ctx, now)

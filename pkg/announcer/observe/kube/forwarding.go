@@ -1,0 +1,29 @@
+package kube
+
+import "github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+
+// ForwardingOff returns the sysctls that keep this host from forwarding what arrives on a link.
+// A sysctl that cannot be read counts as on.
+func ForwardingOff(link string) plan.Sysctls { return forwardingOff(netSysctls, link) }
+
+func forwardingOff(dir, link string) (off plan.Sysctls) {
+	is := func(name string, want int) bool {
+		value, err := readNumber(dir + "/" + name)
+		return err == nil && value == want
+	}
+
+	// IPv4 goes by the link alone. Writing ip_forward sets all links, so that is the usual cause.
+	if own := "ipv4/conf/" + link + "/forwarding"; is(own, 0) {
+		off.IPv4 = "net/" + own // with slashes, because the name of a VLAN has a dot
+		if is("ipv4/ip_forward", 0) {
+			off.IPv4 = "net.ipv4.ip_forward"
+		}
+	}
+
+	// In IPv6 a link's own "forwarding" only chooses between the roles of host and router.
+	// force_forwarding exists since Linux 6.17.
+	if is("ipv6/conf/all/forwarding", 0) && !is("ipv6/conf/"+link+"/force_forwarding", 1) {
+		off.IPv6 = "net.ipv6.conf.all.forwarding"
+	}
+	return off
+}
