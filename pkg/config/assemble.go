@@ -32,7 +32,7 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		s.wholes = append(s.wholes, whole)
 	}
 	d.checkPoolsDisjoint(doc.pools, c.Pools)
-	c.BGP = d.bgp(doc.bgp)
+	c.BGP = d.bgp(doc.bgp, c.Membership.Detection)
 	for _, p := range c.BGP.Peers {
 		s.peers.add(p.Name)
 	}

@@ -47,6 +47,10 @@ type Peer struct {
 	BFD             *BFDProfile   // nil: no BFD; shared by peers, and not to be changed
 	Families        []Family      // sorted, never empty
 	NodeSelector    Selector
+
+	HoldTimeWritten        bool // the document has holdTime or keepaliveTime
+	DisableGracefulRestart bool // no graceful restart is implied
+	Implied                ImpliedTimes
 }
 
 // PeerKind says on which side of the AS a peer is whose ASN is not given.

@@ -11,7 +11,7 @@ import (
 )
 
 // bgp makes the BGP, with the checks that need several values.
-func (d *decoder) bgp(doc bgpDoc) BGP {
+func (d *decoder) bgp(doc bgpDoc, detection Detection) BGP {
 	b := doc.BGP
 	b.Backend = doc.backend.value
 	profiles := d.profiles(doc.profiles)
@@ -22,6 +22,9 @@ func (d *decoder) bgp(doc bgpDoc) BGP {
 	for i, name := range d.names("peer", entities) {
 		p := d.peer(doc.peers[i], b, profiles)
 		p.Name = name
+		if b.Backend == Embedded {
+			p.Implied = impliedTimes(doc.peers[i].value, p, detection)
+		}
 		b.Peers = append(b.Peers, p)
 	}
 	d.checkDuplicatePeers(doc.peers, b.Peers)
@@ -80,6 +83,11 @@ func (d *decoder) location(doc placed[peerDoc], p Peer) {
 // times works out the times of a session.
 func (d *decoder) times(v peerDoc, p *Peer) {
 	p.HoldTime, p.KeepaliveTime = v.hold.value, v.keep.value
+	p.HoldTimeWritten = v.hold.path != "" || v.keep.path != ""
+	p.ConnectTime = v.connect.value
+	if p.DisableGracefulRestart && p.GracefulRestart > 0 {
+		d.fail(v.restart.place, "cannot be combined with disableGracefulRestart: remove one")
+	}
 	switch {
 	case p.KeepaliveTime == 0:
 		p.KeepaliveTime = p.HoldTime / 3

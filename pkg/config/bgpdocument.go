@@ -36,6 +36,7 @@ type peerDoc struct {
 	source   placed[netip.Addr]
 	hold     placed[time.Duration]
 	keep     placed[time.Duration]
+	connect  placed[time.Duration]
 	multihop placed[int]
 	security placed[int]
 	restart  placed[time.Duration]
@@ -83,7 +84,7 @@ var bgpShape = object(
 
 func defaultPeer() peerDoc {
 	return peerDoc{
-		Peer: Peer{ConnectTime: 30 * time.Second}, port: placed[int]{value: 179},
+		connect: placed[time.Duration]{value: 30 * time.Second}, port: placed[int]{value: 179},
 		hold: placed[time.Duration]{value: 90 * time.Second}, multihop: placed[int]{value: 1},
 	}
 }
@@ -109,11 +110,11 @@ var peerShape = anyOf(object(
 	field("sourceAddress", withPlace(address("192.0.2.11")), func(p *peerDoc) *placed[netip.Addr] { return &p.source },
 		"Nodes without this address have no session. Default: the kernel's choice."),
 	field("holdTime", withPlace(wholeSeconds(3*time.Second, math.MaxUint16*time.Second, "90s")), func(p *peerDoc) *placed[time.Duration] { return &p.hold },
-		"The shorter of both sides' values applies. Default: 90s."),
+		"The shorter of both sides' values applies. [Default](../bgp.md#timers): 9s or 90s."),
 	field("keepaliveTime", withPlace(wholeSeconds(time.Second, math.MaxUint16/2*time.Second, "30s")), func(p *peerDoc) *placed[time.Duration] { return &p.keep },
 		"Time between keepalives. At most, and by default, a third of the hold time."),
-	field("connectTime", wholeSeconds(time.Second, math.MaxUint16*time.Second, "30s"), func(p *peerDoc) *time.Duration { return &p.ConnectTime },
-		"Longest pause between connection attempts. Pauses double from 1s, less up to 25 % jitter."),
+	field("connectTime", withPlace(wholeSeconds(time.Second, math.MaxUint16*time.Second, "30s")), func(p *peerDoc) *placed[time.Duration] { return &p.connect },
+		"Longest pause between connection attempts. Pauses double from 1s, less up to 25 % jitter. [Default](../bgp.md#timers): 2s or 30s."),
 	field("multihop", withPlace(integer(1, 254, "2")), func(p *peerDoc) *placed[int] { return &p.multihop },
 		"Our TTL towards an external router. Default: 1."),
 	field("ttlSecurity", withPlace(integer(1, 254, "1")), func(p *peerDoc) *placed[int] { return &p.security },
@@ -121,7 +122,9 @@ var peerShape = anyOf(object(
 	field("passwordSecret", secretName(), func(p *peerDoc) *string { return &p.PasswordSecret },
 		"Secret in the announcer's namespace. Its key `password` is for TCP MD5 (RFC 2385)."),
 	field("gracefulRestart", withPlace(wholeSeconds(time.Second, 4095*time.Second, "120s")), func(p *peerDoc) *placed[time.Duration] { return &p.restart },
-		"How long the router keeps our routes during a restart (RFC 4724). Default: a stopping announcer withdraws them."),
+		"How long the router keeps our routes during a restart (RFC 4724). If set, also during a reboot. [Default](../bgp.md#timers): 30s or none."),
+	field("disableGracefulRestart", boolean(), func(p *peerDoc) *bool { return &p.DisableGracefulRestart },
+		"Routes end with the announcer, also when it only restarts."),
 	field("families", list("a list of families", "[IPv4, IPv6]", oneOf(IPv4, IPv6), listRules{empty: "remove the key for the family of the address", distinct: true}),
 		func(p *peerDoc) *[]Family { return &p.Families },
 		"Families to advertise. Default: that of `address`, or both with `interface`."),

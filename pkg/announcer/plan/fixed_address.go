@@ -14,11 +14,16 @@ func FixedLinks(links []Link, address netip.Addr, how config.Layer2) []Link {
 }
 
 // FixedPeerings returns the peerings of a node without labels that serves
-// addresses which belong to no Service.
+// addresses which belong to no Service. They have no implied times, because such an
+// address ends with the program that serves it.
 func FixedPeerings(c config.Config, addresses []netip.Addr) []Peering {
 	const self = "self"
-	return Peerings(Snapshot{
+	peerings := Peerings(Snapshot{
 		Node: self, Config: c, Nodes: []Node{{Name: self}}, Members: []Member{{Name: self}},
 		Services: []Service{{Addresses: addresses, Allocated: true, Endpoints: Endpoints{Ready: []string{self}}}},
 	})
+	for i := range peerings {
+		peerings[i].Peer.Implied = config.ImpliedTimes{}
+	}
+	return peerings
 }
