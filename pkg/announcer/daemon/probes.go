@@ -28,13 +28,17 @@ type probes struct {
 	observeOnly  bool        // an observer checks neither other nodes nor new addresses
 }
 
+// probeDial returns how this host connects to a port only to see whether it is open.
+func (h Host) probeDial() prober.Dial {
+	if h.Dial != nil {
+		return h.Dial
+	}
+	return prober.HalfOpen
+}
+
 // newProbes completes the options with the host's sockets.
 func newProbes(o Options, h Host, with prober.Options) *probes {
-	dial := prober.HalfOpen
-	if h.Dial != nil {
-		dial = h.Dial
-	}
-	with.TCP = prober.NewTCP(dial)
+	with.TCP = prober.NewTCP(h.probeDial())
 	with.Log = o.Log
 	with.ForwardingOff = h.ForwardingOff
 	with.Sockets = h.Sockets

@@ -30,9 +30,11 @@ func newSpeakers(o Options, h Host, cluster *kube.Watcher, kick func()) (layer2S
 		return &dryRunSpeaker{log: log}, silent
 	}
 	nodeOf := (&neighbourCache{nodes: cluster.Contacts, list: h.Neighbours}).node
+	shutdown := shutdownCheck{node: cluster.OwnNode, kubelet: cluster.Kubelet, dial: h.probeDial(), log: log}
 	return l2.New(l2.Options{Node: o.Node, Log: log, Kick: kick, Sockets: h.Sockets, NodeOf: nodeOf}), routers{
 		config.Embedded: bgp.New(bgp.Options{
-			Node: o.Node, Password: secrets{api, o.Namespace}.password, Dial: bgp.Dial, Log: log,
+			Node: o.Node, Password: secrets{api, o.Namespace}.password, Dial: bgp.Dial, NodeStays: shutdown.nodeStays, Log: log,
+			Refusals: refusalFiles{o.stateFilePath(), log},
 		}),
 		config.FRR: frrhost.New(frrhost.Options{Node: o.Node, Dir: o.FRRDir, Password: secrets{api, o.Namespace}.password, Log: log}),
 		config.FRRK8s: frrcluster.New(frrcluster.Options{

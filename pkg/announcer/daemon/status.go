@@ -6,6 +6,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/kube"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/journal"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/status"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
@@ -101,6 +102,11 @@ func sessions(all []bgp.Session) []status.BGPSession {
 		}
 		if s.Local.IsValid() {
 			shown.Local = s.Local.String()
+		}
+		if t := s.Timers; t != nil {
+			shown.Timers = &debugapi.BGPTimers{
+				HoldSeconds: t.Hold.Seconds(), KeepaliveSeconds: t.Keepalive.Seconds(), RestartSeconds: t.Restart.Seconds(), HoldRefused: t.HoldRefused,
+			}
 		}
 		shown.Uncounted, shown.Unknown = s.Uncounted, s.Unknown
 		out = append(out, shown)

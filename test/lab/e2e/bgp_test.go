@@ -237,12 +237,18 @@ func routedDrainLosesNothing(t *testing.T, router *frr, vip netip.Addr) {
 	f.lostNothing(t)
 }
 
+// routedEndLosesNothing stops the announcer of a cordoned node, which must not keep its routes.
 func routedEndLosesNothing(t *testing.T, router *frr, vip netip.Addr) {
+	kubectl(t, "cordon", "n2")
+	defer kubectl(t, "uncordon", "n2")
 	f := newFlows(t, vip)
 	time.Sleep(time.Second)
 	must(t, installed.Announcer("n2").Signal(syscall.SIGTERM))
 	router.waitForwards(vip, "n1", "n3")
 	must(t, installed.Announcer("n2").Wait(bounded(t)))
+	if said := installed.Announcer("n2").Log(); !strings.Contains(said, "the Node is cordoned") {
+		t.Errorf("the routes went for another reason:\n%s", said)
+	}
 	_, err := installed.StartAnnouncer("n2")
 	must(t, err)
 	router.waitForwards(vip, routed...)

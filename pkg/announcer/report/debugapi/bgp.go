@@ -32,8 +32,19 @@ type BGPSession struct {
 	BFD        string                   // up, down or another word; empty: there is none
 	Restarting bool                     // the router keeps the routes while the announcer restarts
 
+	// Timers is nil while the session is down. FRR and announcers before v0.5.0 report none.
+	Timers *BGPTimers `json:",omitempty"`
+
 	Times           uint64 // how often it has come up
 	UpdatesSent     uint64
 	UpdatesReceived uint64 // all dropped
 	Uncounted       bool   `json:",omitempty"` // what speaks BGP does not count them
+}
+
+// BGPTimers are the times that a node and its router have agreed on.
+type BGPTimers struct {
+	HoldSeconds      float64 `json:"holdSeconds"` // 0: the router never drops a silent node
+	KeepaliveSeconds float64 `json:"keepaliveSeconds"`
+	RestartSeconds   float64 `json:"restartSeconds"` // 0: no graceful restart
+	HoldRefused      bool    `json:"holdRefused"`    // the router has refused the default hold time
 }

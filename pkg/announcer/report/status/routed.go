@@ -47,6 +47,6 @@ func (f addressState) withoutSession(address netip.Addr) addressState {
 // routesMayBeKept tells whether routers may still use the routes of an announcer that restarts.
 // The plan does not count such a node.
 func routesMayBeKept(s plan.Snapshot) bool {
-	return slices.ContainsFunc(s.Config.BGP.Peers, func(p config.Peer) bool { return p.GracefulRestart > 0 }) &&
+	return slices.ContainsFunc(s.Config.BGP.Peers, func(p config.Peer) bool { return p.RestartTime() > 0 }) &&
 		slices.ContainsFunc(s.Members, func(m plan.Member) bool { return m.Away && !m.NoSession })
 }

@@ -92,7 +92,12 @@ func TestGracefulRestartOfTheLastSessionRaisesNoWarning(t *testing.T) {
 			s.Config.BGP.Peers[0].GracefulRestart = time.Minute
 			w.reports(s, time.Minute)
 			w.wantWritten(t)
-			w.reports(routedWorld(t, "{bgp: {}}", "..a"), time.Minute)
+			s = routedWorld(t, "{bgp: {}}", "..a")
+			w.reports(s, time.Minute)
+			w.wantWritten(t)
+			s = routedWorld(t, "{bgp: {}}", "..a")
+			s.Config.BGP.Peers[0].Implied.GracefulRestart = 0
+			w.reports(s, time.Minute)
 			w.wantWritten(t, "web/s101 False NoBGPSession: "+noSessionText)
 		})
 	})

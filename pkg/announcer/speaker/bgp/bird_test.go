@@ -30,7 +30,7 @@ func newBIRD(h *host, protocols string) *bird {
 	file := filepath.Join(dir, "bird.conf")
 	h.Must(os.WriteFile(file, []byte(`
 router id 10.0.0.1;
-protocol device {}
+protocol device { scan time 1; }
 protocol direct { ipv4; ipv6; }
 protocol kernel { ipv4 { export where source = RTS_BGP; }; merge paths on; }
 protocol kernel { ipv6 { export where source = RTS_BGP; }; merge paths on; }

@@ -1,6 +1,7 @@
 package bgp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,10 @@ const (
 	awaitingOpenDelay = 10 * time.Second
 
 	maxPasswordLength = 80 // bytes; the kernel's limit for TCP MD5
+
+	// passwordInterval is how often a peer that redials quickly reads its Secret. All nodes redial
+	// while a router is down, and the API server would get a request for each attempt.
+	passwordInterval = 10 * time.Second
 )
 
 // connect brings a session up and keeps it until it ends. The error says why.
@@ -37,7 +42,7 @@ func (p *peer) connect() error {
 	defer stop()
 	via, err := p.o.Dial(dialing, target)
 	if err != nil {
-		return p.unreachable(err, target)
+		return transportError{p.unreachable(err, target)}
 	}
 	defer via.disconnect()
 	local := via.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
@@ -49,11 +54,11 @@ func (p *peer) connect() error {
 	if err == nil {
 		stopWatching() // from here on the session shuts down gracefully by itself
 		err = s.serve()
-		restart := p.config.GracefulRestart
-		if !s.agreed.restart || errors.Is(err, errShutdown) {
+		restart := s.agreed.restart
+		if errors.Is(err, errShutdown) {
 			restart = 0
 		}
-		p.setRoutesKeptUntil(keptUntil(time.Now(), restart, s.holdTimeout()))
+		p.setRoutesKeptUntil(keptUntil(time.Now(), restart, cmp.Or(s.agreed.hold, p.config.HoldTime)))
 	}
 	if p.attemptCancelled(ctx) {
 		return errShutdown
@@ -105,6 +110,13 @@ func (p *peer) target(ctx context.Context) (Target, error) {
 	if c.PasswordSecret == "" {
 		return t, nil
 	}
+	w, _ := p.wanted()
+	fresh := p.password != "" && time.Since(p.passwordAskedAt) < passwordInterval
+	if fresh && w.Peer.Implied.RedialTime > 0 {
+		t.Password = p.password
+		return t, nil
+	}
+	p.passwordAskedAt = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	password, err := p.o.Password(ctx, c.PasswordSecret)
@@ -167,7 +179,8 @@ func (s *session) open() error {
 		return fmt.Errorf("set a deadline: %w", err)
 	}
 	defer time.AfterFunc(awaitingOpenDelay, p.showAwaitingOpen).Stop()
-	open, err := p.openMessage(p.neverEstablished)
+	ours := p.offer()
+	open, err := p.openMessage(ours, p.neverEstablished)
 	if err != nil {
 		return fmt.Errorf("build an OPEN: %w", err)
 	}
@@ -178,7 +191,7 @@ func (s *session) open() error {
 	if err != nil {
 		return err
 	}
-	if s.agreed, err = p.negotiate(body); err != nil {
+	if s.agreed, err = p.negotiate(ours, body); err != nil {
 		return err
 	}
 	if err := s.write(bgp.NewBGPKeepAliveMessage()); err != nil {

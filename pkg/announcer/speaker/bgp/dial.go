@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,6 +34,23 @@ type Transport struct {
 
 // disconnect closes the connection. The caller has no more use for it, so an error is ignored.
 func (t Transport) disconnect() { _ = t.Close() }
+
+// setAckTimeout makes the kernel end the connection when data stays unacknowledged for d.
+func (t Transport) setAckTimeout(d time.Duration) error {
+	socket, ok := t.Conn.(syscall.Conn)
+	if !ok {
+		return nil
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var optionErr error
+	err = raw.Control(func(fd uintptr) {
+		optionErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))
+	})
+	return errors.Join(err, optionErr)
+}
 
 var errNoMD5 = errors.New("MD5 is not supported by this kernel, so the session with a password stays down")
 

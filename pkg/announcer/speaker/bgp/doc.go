@@ -11,6 +11,9 @@
 // and never the caller. To leave a router means a graceful shutdown (RFC 8326): the routes get the
 // community GRACEFUL_SHUTDOWN, and are withdrawn after a pause.
 //
+// If a session is down when its node is drained, the router may still keep the routes. The peer
+// then reconnects to withdraw them, until hold time and restart time have passed. FRR does not.
+//
 // Settling and startup do not hold routes back. Otherwise a restarted announcer would withdraw what
 // its routers had kept.
 //

@@ -39,7 +39,7 @@ func fuzzedPeer() *peer {
 
 // An OPEN is either refused with a NOTIFICATION, or gives a session that can work.
 func FuzzOpen(f *testing.F) {
-	if _, err := fuzzedPeer().negotiate(openBody); err != nil {
+	if _, err := fuzzedPeer().negotiate(offer{hold: 9 * time.Second}, openBody); err != nil {
 		f.Fatalf("the seed is refused: %v", err)
 	}
 	f.Add(openBody)
@@ -51,7 +51,7 @@ func FuzzOpen(f *testing.F) {
 			return
 		}
 		var refusal *protocolError
-		switch n, err := fuzzedPeer().negotiate(m.body); {
+		switch n, err := fuzzedPeer().negotiate(offer{hold: 9 * time.Second}, m.body); {
 		case errors.As(err, &refusal):
 		case err != nil:
 			t.Fatalf("the router would not be told of %v", err)

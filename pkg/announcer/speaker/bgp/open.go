@@ -25,12 +25,34 @@ type negotiated struct {
 	fourByteASN     bool // AS numbers have four bytes
 	families        []config.Family
 	extendedNextHop bool // IPv4 routes may have an IPv6 next hop (RFC 8950)
-	restart         bool // it keeps our routes while we restart (RFC 4724)
+
+	// restart is how long the router keeps our routes while we restart (RFC 4724). 0: not at all.
+	restart time.Duration
+
+	// silence is how long the router may send nothing. The implied hold time does not shorten it,
+	// because some routers agree to that and still send KEEPALIVEs at their configured interval.
+	silence time.Duration
 }
 
-// openMessage returns our OPEN. restarting says that the announcer has just
+// offer is the times in our OPEN.
+type offer struct {
+	hold    time.Duration
+	restart time.Duration // 0: no graceful restart
+}
+
+// offer returns the times for the next session.
+func (p *peer) offer() offer {
+	w, _ := p.wanted()
+	o := offer{hold: w.Peer.OfferedHoldTime(), restart: w.Peer.RestartTime()}
+	if p.holdTimeRefused {
+		o.hold = w.Peer.HoldTime
+	}
+	return o
+}
+
+// openMessage returns our OPEN. restarted says that the announcer has just
 // started: a router that has kept our routes goes on doing so until End-of-RIB.
-func (p *peer) openMessage(restarting bool) (*bgp.BGPMessage, error) {
+func (p *peer) openMessage(ours offer, restarted bool) (*bgp.BGPMessage, error) {
 	c := p.config
 	var capabilities []bgp.ParameterCapabilityInterface
 	for _, f := range c.Families {
@@ -41,14 +63,14 @@ func (p *peer) openMessage(restarting bool) (*bgp.BGPMessage, error) {
 		capabilities = append(capabilities, bgp.NewCapExtendedNexthop(
 			[]*bgp.CapExtendedNexthopTuple{bgp.NewCapExtendedNexthopTuple(bgp.RF_IPv4_UC, bgp.AFI_IP6)}))
 	}
-	if c.GracefulRestart > 0 {
+	if ours.restart > 0 {
 		var kept []*bgp.CapGracefulRestartTuple
 		for _, f := range c.Families {
 			// The kernel forwards whether the announcer lives or not.
 			kept = append(kept, bgp.NewCapGracefulRestartTuple(families[f], true))
 		}
 		// Without the N bit (RFC 8538): a NOTIFICATION ends it, as leaves and dead nodes need.
-		capabilities = append(capabilities, bgp.NewCapGracefulRestart(restarting, false, uint16(c.GracefulRestart/time.Second), kept))
+		capabilities = append(capabilities, bgp.NewCapGracefulRestart(restarted, false, uint16(ours.restart/time.Second), kept))
 	}
 	capabilities = append(capabilities, bgp.NewCapFourOctetASNumber(c.LocalASN))
 	short := uint16(asTrans)
@@ -56,17 +78,17 @@ func (p *peer) openMessage(restarting bool) (*bgp.BGPMessage, error) {
 		short = uint16(c.LocalASN)
 	}
 	id := RouterID(p.o.Node, c)
-	return bgp.NewBGPOpenMessage(short, uint16(c.HoldTime/time.Second), id,
+	return bgp.NewBGPOpenMessage(short, uint16(ours.hold/time.Second), id,
 		[]bgp.OptionParameterInterface{bgp.NewOptionParameterCapability(capabilities)})
 }
 
 // negotiate returns what the router's OPEN and ours have in common, or a *protocolError.
-func (p *peer) negotiate(body []byte) (negotiated, error) {
+func (p *peer) negotiate(ours offer, body []byte) (negotiated, error) {
 	o, err := parseOpen(body)
 	if err != nil {
 		return negotiated{}, err
 	}
-	t := negotiated{asn: uint32(o.asn), hold: min(p.config.HoldTime, o.hold)}
+	t := negotiated{asn: uint32(o.asn), hold: min(ours.hold, o.hold), silence: min(p.config.HoldTime, o.hold)}
 	spoken := map[bgp.Family]bool{}
 	multiprotocol := false
 	for _, c := range o.capabilities {
@@ -74,7 +96,7 @@ func (p *peer) negotiate(body []byte) (negotiated, error) {
 			multiprotocol = true
 			spoken[mp.CapValue] = true
 		}
-		t.addCapability(c)
+		t.addCapability(ours, c)
 	}
 	// A router that speaks of no family means IPv4 (RFC 4760, section 8).
 	spoken[bgp.RF_IPv4_UC] = spoken[bgp.RF_IPv4_UC] || !multiprotocol
@@ -83,13 +105,12 @@ func (p *peer) negotiate(body []byte) (negotiated, error) {
 			t.families = append(t.families, f)
 		}
 	}
-	t.restart = t.restart && p.config.GracefulRestart > 0
 	t.keepalive = min(p.config.KeepaliveTime, t.hold/3)
 	return t, p.validateOpen(o, t)
 }
 
 // addCapability reads one capability.
-func (t *negotiated) addCapability(c bgp.ParameterCapabilityInterface) {
+func (t *negotiated) addCapability(ours offer, c bgp.ParameterCapabilityInterface) {
 	switch c := c.(type) {
 	case *bgp.CapFourOctetASNumber:
 		t.fourByteASN = true
@@ -99,7 +120,7 @@ func (t *negotiated) addCapability(c bgp.ParameterCapabilityInterface) {
 			return x.NLRIAFI == bgp.AFI_IP && x.NLRISAFI == uint16(bgp.SAFI_UNICAST) && x.NexthopAFI == bgp.AFI_IP6
 		})
 	case *bgp.CapGracefulRestart:
-		t.restart = true
+		t.restart = ours.restart
 	}
 }
 

@@ -53,7 +53,8 @@ func (o *Outage) Step(now time.Time, want []plan.Peering, sessions []Session) bo
 	return wanted && !now.Before(o.from)
 }
 
-// postpone notes that a session may be up now, and whether it may have graceful restart.
+// postpone notes that a session may be up now, and whether it may have graceful restart. An implied
+// one does not delay the report: a running announcer mostly loses its session with the router itself.
 func (o *Outage) postpone(now time.Time, w plan.Peering, restarts bool) {
 	if restarts {
 		now = keptUntil(now, w.Peer.GracefulRestart, w.Peer.HoldTime)

@@ -20,14 +20,15 @@ const (
 	notStopped stopReason = iota
 	removed               // the peer is no longer wanted
 	replaced              // the peer has changed, and another session with the router follows
-	stopping              // the announcer stops
+	stopping              // the announcer stops, and withdraws its routes
+	restarting            // the announcer stops, and a router that can is to keep the routes for the next one
 )
 
 // peer is one router, and connects to it again and again. Its goroutine does all that takes time;
 // mu is held for a few lines only.
 type peer struct {
 	o      Options
-	config config.Peer
+	config config.Peer // as it was at first; want has the settings that change without a new peer
 	ctx    context.Context
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -48,6 +49,8 @@ type peer struct {
 
 	// Only the peer's goroutine uses these.
 	password         string    // the last one that could be read
+	passwordAskedAt  time.Time // when the Secret was last asked for
+	holdTimeRefused  bool      // the router has refused the implied hold time since this node last left it
 	lastFailure      string    // the error that was logged last
 	neverEstablished bool      // no session of this peer has come up, so the OPEN sets the restart bit
 	establishedAt    time.Time // when the latest attempt brought a session up; zero: it did not
@@ -58,7 +61,7 @@ func newPeer(o Options, w plan.Peering) *peer {
 	p := &peer{
 		o: o, config: w.Peer, ctx: ctx, cancel: cancel, want: w, neverEstablished: true,
 		done: make(chan struct{}), kick: make(chan struct{}, 1),
-		routesKeptUntil: keptUntil(time.Now(), w.Peer.GracefulRestart, w.Peer.HoldTime), // of an earlier announcer
+		routesKeptUntil: earlierRoutesKeptUntil(time.Now(), w),
 	}
 	p.bfd = newPeerBFD(ctx, o, w.Peer)
 	p.state = Session{
@@ -66,6 +69,16 @@ func newPeer(o Options, w plan.Peering) *peer {
 		RouterID: RouterID(o.Node, w.Peer), State: Idle, Since: time.Now(),
 	}
 	return p
+}
+
+// earlierRoutesKeptUntil returns until when a router may keep the routes of an earlier announcer.
+func earlierRoutesKeptUntil(now time.Time, w plan.Peering) time.Time {
+	restart := w.Peer.RestartTime()
+	if w.Leaving == plan.ExcludeLabel {
+		// Most excluded nodes have never had a session, and their routers would refuse one.
+		restart = w.Peer.GracefulRestart
+	}
+	return keptUntil(now, restart, w.Peer.OfferedHoldTime())
 }
 
 func (p *peer) router() netip.Addr { return p.config.Address }
@@ -101,7 +114,7 @@ func (p *peer) finished() bool {
 		return false
 	case removed:
 		return !p.routerKeepsRoutes()
-	case stopping:
+	case stopping, restarting:
 		return p.want.Leaving == "" || !p.routerKeepsRoutes()
 	}
 	return true
@@ -109,6 +122,13 @@ func (p *peer) finished() bool {
 
 // routerKeepsRoutes tells whether the router may keep routes of ours. The mutex is held.
 func (p *peer) routerKeepsRoutes() bool { return time.Now().Before(p.routesKeptUntil) }
+
+// canRestart tells whether a session is up whose router would keep routes that are still wanted.
+func (p *peer) canRestart() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state.Restarting && p.want.Leaving == ""
+}
 
 // idle tells whether no session is needed for now: this node advertises nothing, and the router
 // keeps no earlier routes. The mutex is held.
@@ -184,6 +204,7 @@ func (p *peer) enter(s State, why string) {
 			x.Families = nil
 			x.OmittedFamilies = nil
 			x.Restarting = false
+			x.Timers = nil
 		}
 	})
 }
@@ -210,6 +231,7 @@ const (
 func (p *peer) run() {
 	defer p.cancel()
 	defer p.bfd.stop()
+	p.holdTimeRefused = p.o.Refusals != nil && p.o.Refusals.Has(p.router())
 	backoff := minBackoff
 	for {
 		w, over, idle := p.desired()
@@ -229,13 +251,36 @@ func (p *peer) run() {
 		if errors.Is(err, errShutdown) {
 			continue
 		}
+		if errors.Is(err, errHoldTimeRefused) && p.offer().hold < w.Peer.HoldTime {
+			p.setHoldTimeRefused(true)
+			p.o.Log.Warn("BGP router refuses the default hold time, offering a longer one", "peer", p.config.Name, "holdTime", w.Peer.HoldTime)
+			continue
+		}
 		p.fail(err)
+		if redial := w.Peer.Implied.RedialTime; redial > 0 && p.foundNoRouter(err) {
+			p.wait(time.After(Jitter(redial)))
+			continue
+		}
 		if !p.establishedAt.IsZero() && time.Since(p.establishedAt) >= backoffResetPeriod {
 			backoff = minBackoff
 		}
 		p.wait(time.After(Jitter(backoff)))
 		backoff = min(2*backoff, max(w.Peer.ConnectTime, minBackoff))
 	}
+}
+
+// setHoldTimeRefused changes holdTimeRefused, for the next announcer too.
+func (p *peer) setHoldTimeRefused(refused bool) {
+	if p.o.Refusals != nil && refused != p.holdTimeRefused {
+		p.o.Refusals.Set(p.router(), refused)
+	}
+	p.holdTimeRefused = refused
+}
+
+// foundNoRouter tells whether the latest attempt has failed in TCP, so that neither side has
+// rejected the other. That includes a router that accepts and hangs up, as one does while it starts.
+func (p *peer) foundNoRouter(err error) bool {
+	return p.establishedAt.IsZero() && errors.As(err, new(transportError))
 }
 
 // wait returns when the timer over fires, or when the backoff is to be skipped. With a nil timer it

@@ -4,8 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
@@ -20,11 +22,11 @@ func (s *session) read() {
 	for {
 		var deadline time.Time
 		if s.agreed.hold > 0 {
-			deadline = time.Now().Add(s.agreed.hold)
+			deadline = time.Now().Add(s.agreed.silence)
 		}
 		err := s.readOne(buffer, deadline)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			err = &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, fmt.Sprintf("hold timer expired: no message from the router for %s", s.agreed.hold)}
+			err = &protocolError{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0, nil, fmt.Sprintf("hold timer expired: no message from the router for %s", s.agreed.silence)}
 		}
 		if err != nil {
 			s.readErr = err
@@ -80,5 +82,11 @@ func connectionError(err error) error {
 	if errors.As(err, &f) {
 		return err
 	}
-	return fmt.Errorf("the router closed the connection: %w", withoutAddresses(err))
+	if errors.Is(err, syscall.ETIMEDOUT) {
+		return transportError{errors.New("the router no longer acknowledges our packets")}
+	}
+	if errors.Is(err, syscall.ECONNRESET) {
+		err = io.EOF // a router that hangs up causes either by chance, and each change would be logged
+	}
+	return transportError{fmt.Errorf("the router closed the connection: %w", withoutAddresses(err))}
 }

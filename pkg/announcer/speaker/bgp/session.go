@@ -113,7 +113,7 @@ func (s *session) writeBytes(b []byte) error {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return errors.New("the router has stopped reading")
 	case err != nil:
-		return fmt.Errorf("send to the router: %w", withoutAddresses(err))
+		return transportError{fmt.Errorf("send to the router: %w", withoutAddresses(err))}
 	}
 	return nil
 }
@@ -124,6 +124,7 @@ func (s *session) serve() error {
 	s.path = s.p.bfd.watch()
 	defer context.AfterFunc(s.path, s.limitWrite)()
 	s.up()
+	s.limitRetransmission()
 	s.reading = true
 	go s.read()
 	var keepalive <-chan time.Time
@@ -156,6 +157,18 @@ func (s *session) serve() error {
 	}
 }
 
+// limitRetransmission ends a session whose KEEPALIVEs have not reached the router for the hold
+// time, since the router has dropped it by then. TCP would retransmit ever more rarely, and learn
+// of that only long after the router is back.
+func (s *session) limitRetransmission() {
+	if s.agreed.silence == s.agreed.hold {
+		return // our own hold timer expires as soon
+	}
+	if err := s.via.setAckTimeout(s.agreed.hold); err != nil {
+		s.p.o.Log.Warn("cannot set TCP_USER_TIMEOUT, so routes return later after a router's outage", "peer", s.p.config.Name, "err", err)
+	}
+}
+
 // limitWrite ends a write that a dead router would block for the hold time.
 func (s *session) limitWrite() { _ = s.via.SetWriteDeadline(time.Now().Add(closeTimeout)) }
 
@@ -184,7 +197,8 @@ func (s *session) up() {
 		x.Why = ""
 		x.ASN = s.agreed.asn
 		x.Internal = s.send.internal
-		x.Restarting = s.agreed.restart
+		x.Restarting = s.agreed.restart > 0
+		x.Timers = &Timers{Hold: s.agreed.hold, Keepalive: s.agreed.keepalive, Restart: s.agreed.restart, HoldRefused: p.holdTimeRefused}
 		x.Families = nil
 		x.OmittedFamilies = s.skippedFamilies
 		for _, f := range p.config.Families {
@@ -194,7 +208,7 @@ func (s *session) up() {
 		}
 		x.TimesEstablished++
 	})
-	p.o.Log.Info("BGP session established", "peer", p.config.Name, "address", p.config.Address, "asn", s.agreed.asn, "holdTime", s.agreed.hold)
+	p.o.Log.Info("BGP session established", "peer", p.config.Name, "address", p.config.Address, "asn", s.agreed.asn, "holdTime", s.agreed.hold, "gracefulRestart", s.agreed.restart)
 	for f, why := range s.skippedFamilies {
 		p.o.Log.Warn("BGP session omits an address family", "peer", p.config.Name, "family", string(f), "reason", why)
 	}
@@ -208,7 +222,7 @@ func (s *session) step(first bool) error {
 		return !s.send.sends(config.FamilyOf(r.Prefix.Addr()))
 	})
 	leaving := ending != notStopped || w.Leaving != ""
-	gracefulRestart := ending == stopping && w.Leaving == "" && s.agreed.restart
+	gracefulRestart := ending == restarting && w.Leaving == "" && s.agreed.restart > 0
 	switch {
 	case gracefulRestart:
 		if err := s.sendRoutes(routes); err != nil {
@@ -218,6 +232,13 @@ func (s *session) step(first bool) error {
 			s.awaitClose() // FRR drops the routes if AdminDown overtakes the end of the connection
 		}
 		return errShutdown // a NOTIFICATION would end the graceful restart (RFC 4724, section 4)
+	case leaving && first && w.Peer.Implied.GracefulRestart > 0:
+		// The session only clears what the router may have kept. Most likely that is nothing, and
+		// routes would draw traffic to a drained node, even if they are marked.
+		if err := s.sendEndOfRIB(); err != nil {
+			return err
+		}
+		return s.finishShutdown()
 	case leaving && len(routes) == 0 && len(s.sent) == 0:
 		return s.finishShutdown()
 	case leaving:
@@ -267,6 +288,7 @@ func (s *session) finishShutdown() error {
 		subcode = bgp.BGP_ERROR_SUB_OTHER_CONFIGURATION_CHANGE
 	}
 	s.notify(bgp.BGP_ERROR_CEASE, subcode, nil)
+	s.p.setHoldTimeRefused(false) // the router has no routes to lose now, and its minimum may have changed
 	s.p.o.Log.Info("BGP session closed", "peer", s.p.config.Name, "address", s.p.config.Address, "reason", string(w.Leaving))
 	return errShutdown
 }
@@ -333,19 +355,14 @@ func (s *session) keepalive() error {
 // After an error the caller must not write. The reader aborts a write that is under way when it
 // ends, but not one that begins later.
 func (s *session) setWriteDeadline() error {
-	_ = s.via.SetWriteDeadline(time.Now().Add(s.holdTimeout())) // fails on a closed connection, and so does the write
+	timeout := cmp.Or(s.agreed.silence, s.p.config.HoldTime)
+	_ = s.via.SetWriteDeadline(time.Now().Add(timeout)) // fails on a closed connection, and so does the write
 	select {
 	case <-s.ended:
 		return s.readErr
 	default:
 		return context.Cause(s.path)
 	}
-}
-
-// holdTimeout is how long a silent side counts as alive: the negotiated hold time, or the
-// configured one if the negotiated one is 0.
-func (s *session) holdTimeout() time.Duration {
-	return cmp.Or(s.agreed.hold, s.p.config.HoldTime)
 }
 
 // difference returns the prefixes that are only in before, and the routes of after that are new or

@@ -12,9 +12,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bfd"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/peerset"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Options is what a Speaker is made of. All fields but DialBFD are required.
+// Options is what a Speaker is made of. All fields but DialBFD, NodeStays and Refusals are required.
 type Options struct {
 	Node string // whose name makes the router ID where none is configured
 
@@ -29,7 +30,21 @@ type Options struct {
 	// DialBFD opens the sockets of a BFD session. Default: bfd.Dial.
 	DialBFD func(local, remote netip.Addr) (bfd.Conn, error)
 
+	// NodeStays tells whether the node goes on forwarding after the announcer has stopped. Leave
+	// calls it at most once, and it may block until ctx ends. Nil: the node does not.
+	NodeStays func(ctx context.Context) bool
+
+	Refusals Refusals // nil: they end with the Speaker
+
 	Log *slog.Logger
+}
+
+// Refusals stores for the next announcer which routers have refused the implied hold time. If it
+// offered that time again, FRR would refuse it and drop the routes that it has kept. The methods
+// are called from the goroutines of all peers.
+type Refusals interface {
+	Has(router netip.Addr) bool
+	Set(router netip.Addr, refused bool)
 }
 
 // NoPasswordError is the error of Options.Password if the Secret has no usable password. It differs
@@ -57,6 +72,9 @@ func New(o Options) *Speaker {
 	if o.DialBFD == nil {
 		o.DialBFD = bfd.Dial
 	}
+	if o.NodeStays == nil {
+		o.NodeStays = func(context.Context) bool { return false }
+	}
 	return &Speaker{o: o, peers: map[string]*peer{}, retiring: map[*peer]bool{}}
 }
 
@@ -76,7 +94,7 @@ func (s *Speaker) Set(want []plan.Peering) {
 	}
 	var over []*peer
 	for name, p := range s.peers {
-		if w, ok := begin[name]; ok && peerset.SameSession(p.config, w.Peer) {
+		if w, ok := begin[name]; ok && p.continuesAs(w.Peer) {
 			p.set(w)
 			delete(begin, name)
 			continue
@@ -90,6 +108,17 @@ func (s *Speaker) Set(want []plan.Peering) {
 	for name, w := range begin {
 		s.peers[name] = s.start(w)
 	}
+}
+
+// continuesAs tells whether the peer's session survives a change of its settings. Implied times
+// that change as a side effect, of BFD or of membership.detection, wait for the next session:
+// all nodes would reset theirs at once.
+func (p *peer) continuesAs(next config.Peer) bool {
+	w, _ := p.wanted()
+	last := w.Peer
+	holdEdited := last.HoldTimeWritten != next.HoldTimeWritten && last.OfferedHoldTime() != next.OfferedHoldTime()
+	restartEdited := last.DisableGracefulRestart != next.DisableGracefulRestart && last.RestartTime() != next.RestartTime()
+	return peerset.SameSession(last, next) && !holdEdited && !restartEdited
 }
 
 // stopReasonOf says why a peer stops, given the peers that begin. One that is replaced must not
@@ -158,16 +187,33 @@ func (s *Speaker) retire(p *peer, how stopReason) {
 
 // Leave ends all sessions, and returns when they have ended or ctx has. With graceful restart the
 // connection closes without a NOTIFICATION, so the router keeps the routes. All other routers are
-// asked to avoid the routes, and lose them after a pause.
+// asked to avoid the routes, and lose them after a pause. A graceful restart that is only implied
+// is used only if the node stays, because no other node could withdraw its routes.
 func (s *Speaker) Leave(ctx context.Context) {
 	s.mu.Lock()
 	s.left = true
 	all := slices.Collect(maps.Keys(s.retiring))
+	var undecided []*peer
 	for _, p := range s.peers {
-		p.end(stopping)
 		all = append(all, p)
+		switch w, _ := p.wanted(); {
+		case w.Peer.GracefulRestart > 0:
+			p.end(restarting)
+		case w.Peer.Implied.GracefulRestart > 0 && p.canRestart():
+			undecided = append(undecided, p)
+		default:
+			p.end(stopping)
+		}
 	}
 	s.mu.Unlock()
+
+	how := stopping
+	if len(undecided) > 0 && s.o.NodeStays(ctx) {
+		how = restarting
+	}
+	for _, p := range undecided {
+		p.end(how)
+	}
 	for _, p := range all {
 		select {
 		case <-p.done:

@@ -55,6 +55,9 @@ type Session struct {
 	// announcer restarts.
 	Restarting bool
 
+	// Timers is nil while the session is down, and if the backend does not report them.
+	Timers *Timers
+
 	// BFD is "up", "down" or another state of the backend's BFD. It is empty without BFD.
 	BFD string
 
@@ -62,6 +65,14 @@ type Session struct {
 	// UPDATE messages; those received are dropped. Uncounted: the backend does not count them.
 	TimesEstablished, UpdatesSent, UpdatesReceived uint64
 	Uncounted                                      bool
+}
+
+// Timers are the times that both sides of a session have agreed on.
+type Timers struct {
+	Hold        time.Duration // 0: the router never drops a silent node
+	Keepalive   time.Duration // between our KEEPALIVEs
+	Restart     time.Duration // 0: no graceful restart
+	HoldRefused bool          // the router has refused the shorter hold time that was offered first
 }
 
 // WaitsForOthers is why a session has not begun that FRR cannot have beside one that is leaving.

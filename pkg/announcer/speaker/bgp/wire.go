@@ -31,6 +31,14 @@ type protocolError struct {
 
 func (f *protocolError) Error() string { return f.text }
 
+// transportError is a failure of the TCP connection.
+type transportError struct{ error }
+
+func (e transportError) Unwrap() error { return e.error }
+
+// errHoldTimeRefused is the NOTIFICATION of a router that has a minimum hold time.
+var errHoldTimeRefused = errors.New("the router closed the session: it does not accept our hold time")
+
 // unexpected is a message of a type that has no place in a state of the session
 // (RFC 6608).
 func unexpected(subcode, kind uint8, when string) error {
@@ -86,6 +94,9 @@ func notificationError(body []byte) error {
 	if len(body) < 2 {
 		return errors.New("the router closed the session")
 	}
+	if body[0] == bgp.BGP_ERROR_OPEN_MESSAGE_ERROR && body[1] == bgp.BGP_ERROR_SUB_UNACCEPTABLE_HOLD_TIME {
+		return errHoldTimeRefused
+	}
 	text := notifications[[2]uint8{body[0], body[1]}]
 	if text == "" {
 		text = bgp.NewNotificationErrorCode(body[0], body[1]).String()
@@ -108,7 +119,6 @@ var notifications = map[[2]uint8]string{
 	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_BAD_PEER_AS}:                         "Bad Peer AS, it expects a different localASN",
 	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER}:                  "Bad BGP Identifier, it or one of its other peers has our router ID",
 	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNSUPPORTED_OPTIONAL_PARAMETER}:      "it does not support capabilities (RFC 5492), which are required",
-	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_UNACCEPTABLE_HOLD_TIME}:              "it does not accept our hold time",
 	{bgp.BGP_ERROR_HOLD_TIMER_EXPIRED, 0}:                                                     "its hold timer expired",
 	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN}:                          "administrative shutdown",
 	{bgp.BGP_ERROR_CEASE, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_RESET}:                             "administrative reset",

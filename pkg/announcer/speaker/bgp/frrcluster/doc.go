@@ -10,4 +10,8 @@
 // BFD profiles after their values. Sessions with a new AS number or router ID
 // wait until the old ones have left. The object is written only when it differs,
 // and survives a restart only where routers would keep the routes.
+//
+// A stopping announcer cuts the pause of a graceful leave to 9 s. A changed session restarts 6 s
+// after its leave, and has no leave if it changed while no announcer ran. A prefix counts as sent
+// once FRR's configuration has it.
 package frrcluster

@@ -1,0 +1,218 @@
+package bgp_test
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"log/slog"
+	"net/netip"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	wire "github.com/osrg/gobgp/v4/pkg/packet/bgp"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// noImpliedTimes are the keys of a peer that turn all implied times off.
+const noImpliedTimes = "holdTime: 90s, connectTime: 30s, disableGracefulRestart: true"
+
+func configWithPeer(t *testing.T, keys string) config.Config {
+	t.Helper()
+	c, err := config.Load([]byte(`apiVersion: ccm-baremetal.io/v1alpha1
+kind: CloudConfig
+pools: [{addresses: [198.51.100.0/24]}]
+advertisements: [{bgp: {}}]
+bgp: {localASN: 64500, peers: [{address: 192.0.2.1, asn: 64501, ` + keys + `}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// written returns the peering of a peer that has only these optional keys, with a route to 198.51.100.1.
+func written(t *testing.T, keys string) []plan.Peering {
+	t.Helper()
+	w := peering("r1", "192.0.2.1", nil, "198.51.100.1/32")
+	w.Peer = configWithPeer(t, keys).BGP.Peers[0]
+	return []plan.Peering{w}
+}
+
+// expectHoldTime reads an OPEN, which must offer so many seconds.
+func (f *far) expectHoldTime(want uint16) {
+	f.t.Helper()
+	if got := binary.BigEndian.Uint16(f.expect(wire.BGP_MSG_OPEN)[3:]); got != want {
+		f.t.Errorf("the OPEN offers a hold time of %d s, want %d", got, want)
+	}
+}
+
+// establish brings a session up, and then only reads.
+func (f *far) establish(open []byte) {
+	f.t.Helper()
+	f.answer(open)
+	go func() { _, _ = io.Copy(io.Discard, f) }()
+	synctest.Wait()
+}
+
+func wantTimers(t *testing.T, s *bgp.Speaker, want bgp.Timers) {
+	t.Helper()
+	if got := s.Sessions()[0].Timers; got == nil || *got != want {
+		t.Errorf("agreed on %+v, want %+v", got, want)
+	}
+}
+
+func TestImpliedHoldTimeDoesNotShortenTheRoutersSilence(t *testing.T) {
+	for _, tt := range []struct {
+		keys    string
+		routers uint8
+		want    time.Duration
+	}{{"", 180, 90 * time.Second}, {"", 30, 30 * time.Second}, {"holdTime: 9s", 180, 9 * time.Second}} {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			s.Set(written(t, tt.keys))
+			(<-ends).establish(usual(tt.routers))
+			time.Sleep(tt.want - time.Millisecond)
+			wantTimers(t, s, bgp.Timers{Hold: 9 * time.Second, Keepalive: 3 * time.Second})
+			time.Sleep(2 * time.Millisecond)
+			if got := s.Sessions()[0]; got.State != bgp.Idle {
+				t.Errorf("%+v: the session is %s", tt, got.State)
+			}
+		})
+	}
+}
+
+func TestRefusedHoldTimeIsReplacedOnlyIfImplied(t *testing.T) {
+	for keys, offers := range map[string][]uint16{"": {9, 90, 90}, "holdTime: 9s": {9, 9}} {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			s.Set(written(t, keys))
+			var last uint16
+			for _, offer := range offers {
+				began := time.Now()
+				f := <-ends
+				if paused := time.Since(began) > 0; paused != (offer == last) {
+					t.Errorf("%q: %d s follow %d s after %s", keys, offer, last, time.Since(began))
+				}
+				f.expectHoldTime(offer)
+				f.write(framed(wire.BGP_MSG_NOTIFICATION, wire.BGP_ERROR_OPEN_MESSAGE_ERROR, wire.BGP_ERROR_SUB_UNACCEPTABLE_HOLD_TIME))
+				last = offer
+			}
+		})
+	}
+}
+
+func TestPauseBetweenAttemptsGrowsOnlyAfterRejections(t *testing.T) {
+	hangsUp := func(f *far) { _ = f.Close() }
+	rejects := func(f *far) {
+		f.write(framed(wire.BGP_MSG_NOTIFICATION, wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_CONNECTION_REJECTED))
+	}
+	for _, tt := range []struct {
+		keys   string
+		router func(*far)
+		want   time.Duration
+	}{{"", hangsUp, 2 * time.Second}, {"", rejects, 30 * time.Second}, {"connectTime: 30s", hangsUp, 30 * time.Second}} {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			s.Set(written(t, tt.keys))
+			var pause time.Duration
+			for range 10 {
+				began := time.Now()
+				f := <-ends
+				pause = time.Since(began)
+				f.expect(wire.BGP_MSG_OPEN)
+				tt.router(f)
+			}
+			if pause > tt.want || pause < tt.want*3/4 {
+				t.Errorf("%q: the pause has grown to %s, want %s", tt.keys, pause, tt.want)
+			}
+		})
+	}
+}
+
+func TestRedialsSpareTheAPIServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dials, reads atomic.Int32
+		s := bgp.New(bgp.Options{
+			Node: "n1", Log: slog.New(slog.DiscardHandler),
+			Password: func(context.Context, string) (string, error) {
+				reads.Add(1)
+				return "secret", nil
+			},
+			Dial: func(_ context.Context, to bgp.Target) (bgp.Transport, error) {
+				if to.Password == "secret" {
+					dials.Add(1)
+				}
+				return bgp.Transport{}, syscall.ECONNREFUSED
+			},
+		})
+		defer s.Close()
+		s.Set(written(t, "passwordSecret: tor"))
+		time.Sleep(time.Minute)
+		if dials.Load() < 30 || reads.Load() < 5 || reads.Load() > 7 {
+			t.Errorf("%d attempts and %d reads of the Secret in a minute", dials.Load(), reads.Load())
+		}
+	})
+}
+
+func TestAnnouncerThatStartsOnADrainedNodeAdvertisesNothing(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		w := written(t, "")
+		w[0].Leaving = plan.Draining
+		s.Set(w)
+		f := <-ends
+		f.answer(graceful())
+		if body := f.expect(wire.BGP_MSG_UPDATE); len(body) != 4 {
+			t.Errorf("got %x, want End-of-RIB", body)
+		}
+		f.expectNotification(wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
+	})
+}
+
+func TestAnnouncerThatStartsOnAnExcludedNodeDoesNotConnect(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		w := written(t, "")
+		w[0].Leaving = plan.ExcludeLabel
+		s.Set(w)
+		time.Sleep(time.Minute)
+		if len(ends) > 0 {
+			t.Errorf("%d attempts", len(ends))
+		}
+	})
+}
+
+func TestImpliedTimesResetASessionOnlyIfTheirKeysChange(t *testing.T) {
+	slowerDetection := written(t, "")
+	slowerDetection[0].Peer.Implied.HoldTime = 0
+	for _, tt := range []struct {
+		next   []plan.Peering
+		resets int
+	}{
+		{slowerDetection, 0},
+		{written(t, "connectTime: 30s"), 0},
+		{written(t, "holdTime: 90s"), 1},
+		{written(t, "disableGracefulRestart: true"), 1},
+	} {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			s.Set(written(t, ""))
+			(<-ends).establish(graceful())
+			s.Set(tt.next)
+			time.Sleep(10 * time.Second)
+			if len(ends) != tt.resets {
+				t.Errorf("%d new connections for %+v", len(ends), tt.next[0].Peer)
+			}
+		})
+	}
+}
+
+func TestSessionsWithoutImpliedTimes(t *testing.T) {
+	controlPlane := plan.FixedPeerings(configWithPeer(t, ""), []netip.Addr{netip.MustParseAddr("198.51.100.1")})
+	for _, w := range [][]plan.Peering{controlPlane, written(t, noImpliedTimes)} {
+		inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+			s.Set(w)
+			(<-ends).establish(graceful())
+			wantTimers(t, s, bgp.Timers{Hold: 90 * time.Second, Keepalive: 30 * time.Second})
+		})
+	}
+}
