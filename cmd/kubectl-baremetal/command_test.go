@@ -245,7 +245,7 @@ func TestDoctorSeesWhatRoutersNeed(t *testing.T) {
 	a.objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted"] = v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: `apiVersion: ccm-baremetal.io/v1alpha1
 kind: CloudConfig
 pools: [{addresses: [192.0.2.100]}]
-bgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, passwordSecret: bgp-tor}]}
+bgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, holdTime: 90s, passwordSecret: bgp-tor}]}
 `}}
 	p := samples.Plan(t)
 	p.BGP = []debugapi.BGPSession{{Peer: "tor", State: "Idle", Why: "the Secret kube-system/bgp-tor cannot be read"}}

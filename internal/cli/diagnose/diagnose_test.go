@@ -200,7 +200,7 @@ func TestChecks(t *testing.T) {
 		{"hold-time", "no peers", func(*scene) {}, OK, "no BGP peers"},
 		{"hold-time", "short", func(s *scene) { s.configure(routed(", holdTime: 30s")) }, OK, "at most 30s"},
 		{"hold-time", "BFD", func(s *scene) { s.configure(routed(", bfdProfile: fast")) }, OK, "at most 30s"},
-		{"hold-time", "long", func(s *scene) { s.configure(routed("")) }, Warn, "hold time: tor (90s)"},
+		{"hold-time", "long", func(s *scene) { s.configure(routed(", holdTime: 90s")) }, Warn, "hold time: tor (90s)"},
 		{"hold-time", "unseen", func(s *scene) { s.Accepted.Why = unseen }, Unknown, "no right"},
 		{"other-products", "MetalLB", func(s *scene) {
 			s.AllPods.Value = []model.Pod{{Namespace: "metallb-system", Name: "speaker-x", Images: []string{"quay.example/metallb/speaker:v1"}}}

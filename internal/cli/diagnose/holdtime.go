@@ -2,38 +2,87 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
 	"strings"
-	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// longHoldTime is the longest hold time that gets no warning without BFD.
-const longHoldTime = 30 * time.Second
+// longHoldSeconds is the longest hold time that gets no warning without BFD.
+const longHoldSeconds = 30
 
-// holdTimes warns of peers that may keep a dead node's routes for long. The router's
-// own hold time may be shorter, which cannot be seen from here.
+// holdTimes warns of peers that may keep a dead node's routes for long.
 func holdTimes(f facts) Check {
 	const name = "hold-time"
 	if f.Accepted.Why != "" {
 		return unknown(name, f.Accepted.Why, "")
 	}
-	var slow []string
-	for _, p := range f.config.BGP.Peers {
-		switch {
-		case p.HoldTime <= longHoldTime:
-		case p.BFD == nil:
-			slow = append(slow, fmt.Sprintf("%s (%.0fs)", p.Name, p.HoldTime.Seconds()))
-		case lacksBFD(f, p.Name):
-			slow = append(slow, fmt.Sprintf("%s (%.0fs, its BFD is down)", p.Name, p.HoldTime.Seconds()))
-		}
-	}
-	switch {
-	case len(slow) > 0:
-		return Check{
-			name, Warn, "without BFD, routers keep sending to a dead node for up to the hold time: " + strings.Join(slow, ", "),
-			"set holdTime: 9s on these peers, or a bfdProfile that the router answers; see docs/bgp.md",
-		}
-	case len(f.config.BGP.Peers) == 0:
+	if len(f.config.BGP.Peers) == 0 {
 		return Check{name, OK, "there are no BGP peers", ""}
 	}
-	return Check{name, OK, fmt.Sprintf("every peer has BFD or a hold time of at most %s", longHoldTime), ""}
+	var slow, remedies, withoutRestart []string
+	for _, p := range f.config.BGP.Peers {
+		timers := agreedTimers(f, p)
+		if p.RestartTime() > 0 && slices.ContainsFunc(timers, func(t debugapi.BGPTimers) bool { return t.RestartSeconds == 0 }) {
+			withoutRestart = append(withoutRestart, p.Name)
+		}
+		i := slices.IndexFunc(timers, func(t debugapi.BGPTimers) bool { return t.HoldSeconds == 0 || t.HoldSeconds > longHoldSeconds })
+		hasBFD := p.BFD != nil && !lacksBFD(f, p.Name)
+		if i < 0 || hasBFD {
+			continue
+		}
+		seen, remedy := describeLongHold(p, timers[i])
+		slow = append(slow, fmt.Sprintf("%s (%s)", p.Name, seen))
+		if !slices.Contains(remedies, remedy) {
+			remedies = append(remedies, remedy)
+		}
+	}
+	c := Check{name, OK, fmt.Sprintf("every peer has BFD or a hold time of at most %ds", longHoldSeconds), ""}
+	if len(slow) > 0 {
+		c = Check{
+			name, Warn, "without BFD, routers keep sending to a dead node for up to the hold time: " + strings.Join(slow, ", "),
+			strings.Join(remedies, "; ") + ", or a bfdProfile that the router answers; see docs/bgp.md",
+		}
+	}
+	if len(withoutRestart) > 0 {
+		c.Seen += "\nno graceful restart is agreed with " + sanitize.Few(withoutRestart) + ", so a restart of an announcer withdraws its routes"
+	}
+	return c
+}
+
+// agreedTimers returns the timers of each established session with a peer. If there is none, it
+// returns what the announcers offer.
+func agreedTimers(f facts, p config.Peer) []debugapi.BGPTimers {
+	var all []debugapi.BGPTimers
+	for _, s := range f.summaries {
+		for _, b := range s.BGP {
+			switch {
+			case b.Peer != p.Name || b.State != "Established":
+			case b.Timers != nil:
+				all = append(all, *b.Timers)
+			default: // FRR or an earlier release: no hold time is implied, and no refusal is known
+				all = append(all, debugapi.BGPTimers{HoldSeconds: p.HoldTime.Seconds(), RestartSeconds: p.RestartTime().Seconds()})
+			}
+		}
+	}
+	if len(all) == 0 {
+		return []debugapi.BGPTimers{{HoldSeconds: p.OfferedHoldTime().Seconds(), RestartSeconds: p.RestartTime().Seconds()}}
+	}
+	return all
+}
+
+// describeLongHold says why a session's hold time is long, and what shortens it.
+func describeLongHold(p config.Peer, t debugapi.BGPTimers) (seen, remedy string) {
+	seen = fmt.Sprintf("%.0fs", t.HoldSeconds)
+	switch {
+	case t.HoldSeconds == 0:
+		return "no limit, because the router's hold time is 0", "set a hold time on the router"
+	case t.HoldRefused:
+		return seen + ", the router refused the default", "set holdTime to the router's minimum"
+	case p.BFD != nil:
+		seen += ", its BFD is down"
+	}
+	return seen, "set holdTime: 9s on these peers"
 }

@@ -42,6 +42,8 @@ type Session struct {
 	BFD      string            `json:"bfd"`  // up, down or another word; empty: there is none
 	Wanted   int               `json:"wanted"`
 	Routes   []Route           `json:"routes"`
+
+	Timers *debugapi.BGPTimers `json:"timers,omitempty"` // absent: the session is down, or they are not known
 }
 
 // Route is what a router has been told of one prefix.
@@ -85,6 +87,7 @@ func NewSessions(p debugapi.Plan) Sessions {
 		s := Session{
 			Peer: b.Peer, Address: b.Address, Port: b.Port, ASN: b.ASN, LocalASN: b.LocalASN, RouterID: b.RouterID, Local: b.Local,
 			State: b.State, Since: b.Since, Why: b.Why, Families: []string{}, Mute: map[string]string{}, BFD: b.BFD, Wanted: b.Wanted, Routes: []Route{},
+			Timers: b.Timers,
 		}
 		for _, f := range b.Families {
 			s.Families = append(s.Families, string(f))
@@ -147,6 +150,9 @@ func (s Session) print(w io.Writer, now time.Time) {
 		here += ", router ID " + s.RouterID
 	}
 	line(w, "here", here)
+	if s.Timers != nil {
+		line(w, "agreed", describeTimers(*s.Timers))
+	}
 	if s.BFD != "" {
 		line(w, "BFD", s.BFD)
 	}
@@ -159,6 +165,20 @@ func (s Session) print(w io.Writer, now time.Time) {
 	if len(s.Routes) == 0 {
 		line(w, fmt.Sprintf("sent 0 of %d", s.Wanted), "nothing")
 	}
+}
+
+func describeTimers(t debugapi.BGPTimers) string {
+	hold := "no hold time"
+	if t.HoldSeconds > 0 {
+		hold = fmt.Sprintf("hold time %.0fs, keepalive %.0fs", t.HoldSeconds, t.KeepaliveSeconds)
+	}
+	if t.HoldRefused {
+		hold += " (the router refused the default hold time)"
+	}
+	if t.RestartSeconds == 0 {
+		return hold + ", no graceful restart"
+	}
+	return fmt.Sprintf("%s, graceful restart %.0fs", hold, t.RestartSeconds)
 }
 
 // String shows the route to people.

@@ -1,0 +1,37 @@
+package diagnose
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+)
+
+func TestHoldTimeIsJudgedByWhatWasAgreed(t *testing.T) {
+	type timers = debugapi.BGPTimers
+	for _, tt := range []struct {
+		name, keys string
+		agreed     *timers
+		verdict    Verdict
+		says       string
+	}{
+		{"defaults", "", &timers{HoldSeconds: 9, RestartSeconds: 30}, OK, "at most 30s -> "},
+		{"the router's is shorter", ", holdTime: 90s", &timers{HoldSeconds: 9, RestartSeconds: 30}, OK, "at most 30s"},
+		{"refused", "", &timers{HoldSeconds: 90, RestartSeconds: 30, HoldRefused: true}, Warn, "tor (90s, the router refused the default) -> set holdTime to the router's minimum"},
+		{"the router has none", "", &timers{RestartSeconds: 30}, Warn, "tor (no limit"},
+		{"an earlier release", "", nil, Warn, "tor (90s)"},
+		{"no graceful restart", "", &timers{HoldSeconds: 9}, OK, "no graceful restart is agreed with tor"},
+		{"none is wanted", ", disableGracefulRestart: true", &timers{HoldSeconds: 9}, OK, "at most 30s -> "},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := sound(t)
+			s.configure(routed(tt.keys))
+			s.pages[0].BGP = []debugapi.BGPSession{{Peer: "tor", State: "Established", Timers: &timers{HoldSeconds: 9, RestartSeconds: 30}}}
+			s.pages[1].BGP = []debugapi.BGPSession{{Peer: "tor", State: "Established", Timers: tt.agreed}}
+			c := find(Doctor(s.read()), "hold-time")
+			if c.Verdict != tt.verdict || !strings.Contains(c.Seen+" -> "+c.Do, tt.says) {
+				t.Errorf("got %+v, want %q and %q", c, tt.verdict, tt.says)
+			}
+		})
+	}
+}
