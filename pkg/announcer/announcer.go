@@ -102,8 +102,8 @@ type Pass struct {
 
 func (p Pass) outcome() plan.Outcome { return plan.Outcome{Snapshot: p.Snapshot, Verdicts: p.Verdicts} }
 
-// Options is what an Announcer is made of. Observe, Stays, Forwarded, History
-// and Remember are optional.
+// Options is what an Announcer is made of. Observe, Stays, Forwarded, History,
+// Remember and TableStarted are optional.
 type Options struct {
 	Source   Source
 	Speakers []Speaker
@@ -129,6 +129,10 @@ type Options struct {
 	// It must not block. If it is nil, no new address waits for kube-proxy.
 	Forwarded func() map[netip.Addr]bool
 
+	// TableStarted tells whether the nftables table has followed a pass that Observe got. It must not
+	// block, and a kick must follow when it turns true. It is nil if there is no table.
+	TableStarted func() bool
+
 	// History has this node's earlier starts and stops, for its settling. Remember stores each
 	// new version, and must not block.
 	History  settling.History
@@ -150,6 +154,8 @@ type Announcer struct {
 	repeatNow bool                // the last pass has changed this node's rank, so the next one follows at once
 	last      Pass
 	log       passLog
+
+	tableDeadline time.Time // when the wait for the nftables table ends; zero before the first decision
 }
 
 // New returns an Announcer that does nothing before Run.

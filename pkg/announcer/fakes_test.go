@@ -161,7 +161,8 @@ type rig struct {
 	done  chan error
 	kicks chan struct{}
 
-	forwarded func() map[netip.Addr]bool // optional
+	forwarded    func() map[netip.Addr]bool // optional
+	tableStarted func() bool                // optional
 
 	mu      sync.Mutex
 	log     bytes.Buffer
@@ -243,8 +244,8 @@ func (r *rig) start(t *testing.T, more ...Speaker) {
 	}
 	r.Announcer = New(Options{
 		Source: r.world, Speakers: append(more, r.wire), Router: router, Kicks: r.kicks, Publish: r.publish, Observe: r.observe,
-		Forwarded: r.forwarded,
-		Log:       slog.New(slog.NewTextHandler(lockedWriter{r}, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
+		Forwarded: r.forwarded, TableStarted: r.tableStarted,
+		Log: slog.New(slog.NewTextHandler(lockedWriter{r}, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 	})
 	go func() { r.done <- r.Run(ctx) }()
 	synctest.Wait()

@@ -20,6 +20,9 @@ const (
 
 	// retryInterval replaces it after a pass that has failed.
 	retryInterval = time.Second
+
+	// tableTimeout is how long the first routes wait for the nftables table at most.
+	tableTimeout = 2 * time.Second
 )
 
 // passiveReasons says why an announcer that has read everything is still passive.
@@ -81,9 +84,29 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 
 	// Speak. The gossip comes after the speakers, because it lets a stand-in fall silent.
 	err = a.setSpeakers(ctx, out.Announcements)
+	a.updateTableDeadline(p.Started)
+	if p.Started.Before(a.tableDeadline) {
+		return err
+	}
 	a.publish(p.Verdicts)
 	a.setRoutes(p.Waiting)
 	return err
+}
+
+// updateTableDeadline begins the wait for the nftables table at the first decision, and ends it.
+//
+// Without its table, a node with BGP resets the connections of other nodes. Their packets come from
+// a router once it has the node's routes, and from other tables once the gossip shows the node as
+// active. So both wait. No session opens meanwhile: its End-of-RIB would make the router drop the
+// routes that it has kept through a graceful restart.
+func (a *Announcer) updateTableDeadline(now time.Time) {
+	lacksTable := a.o.TableStarted != nil && !a.o.TableStarted()
+	switch {
+	case !lacksTable || len(a.planner.Peerings()) == 0:
+		a.tableDeadline = now
+	case a.tableDeadline.IsZero():
+		a.tableDeadline = now.Add(tableTimeout)
+	}
 }
 
 // finishPass completes a pass, and gives it to the log and to Options.Observe: the stage "report".
@@ -107,7 +130,8 @@ func (a *Announcer) nextPass(p Pass) time.Time {
 	if p.Err != nil {
 		interval = retryInterval
 	}
-	return selfstate.EarliestAfter(p.Started, time.Now().Add(interval), a.self.Next, a.selfState.NextOfferDeadline(), a.takeover.Next(p.Started))
+	return selfstate.EarliestAfter(p.Started, time.Now().Add(interval),
+		a.self.Next, a.selfState.NextOfferDeadline(), a.takeover.Next(p.Started), a.tableDeadline)
 }
 
 // takeoverInput converts the decision of a pass into the input of package takeover.

@@ -130,6 +130,7 @@ func Run(ctx context.Context, o Options, h Host) error {
 		Publish:        gossip.Publish,
 		KeepsAddresses: gossip.Stays,
 		Forwarded:      probes.forwarded(),
+		TableStarted:   table.started,
 		Observe: func(p announcer.Pass) {
 			cluster.NoteReturns(p.Snapshot.Returns)
 			gone.observe(p)

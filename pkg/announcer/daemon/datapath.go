@@ -13,10 +13,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath"
 )
 
-// datapathTable is what the other parts call of the nftables table. Without one, works and report are nil.
+// datapathTable is what the other parts call of the nftables table. Without one, it has only run and observe.
 type datapathTable struct {
 	run     func(context.Context) error
 	observe func(announcer.Pass)
+	started func() bool
 	works   func() bool
 	report  func() *debugapi.Datapath
 }
@@ -38,5 +39,6 @@ func newDatapathTable(h Host, cluster *kube.Watcher, tcp *prober.TCP, gone *gone
 		return names
 	}
 	reconciler := datapath.New(datapath.Options{Host: h.Datapath, Pinger: h.DatapathEcho, Dead: dead, Kick: kick, Log: log})
-	return datapathTable{reconciler.Run, func(p announcer.Pass) { reconciler.Observe(p.Snapshot, p.Verdicts) }, reconciler.Works, reconciler.Report}
+	observe := func(p announcer.Pass) { reconciler.Observe(p.Snapshot, p.Verdicts) }
+	return datapathTable{reconciler.Run, observe, reconciler.Started, reconciler.Works, reconciler.Report}
 }

@@ -7,12 +7,13 @@
 // datapath.go first, then rules.go, which lists the parts.
 //
 // The Reconciler has its own goroutine, because a transaction may wait for kube-proxy's. Every node
-// has entries for every address, so no announcement waits for nftables. Nothing is gossiped: a new
-// process reads back from the table which nodes linger (connection draining).
+// has entries for every address, so no move waits for nftables. Only the first BGP routes of a
+// process do: see Started. Nothing is gossiped: a new process reads back from the table which nodes
+// linger (connection draining).
 //
 // Each feature is a part that stands alone, with its own sets and chains. If a write fails,
 // nft.Table.Try asks the kernel about each part. Those that it refuses are left out and named. A
-// new part is one function, and one line in rules.parts.
+// new part is one function, and one line in rules.parts. docs/reference/nftables.nft shows the result.
 package datapath
 
 import (
@@ -52,12 +53,12 @@ type Pinger interface {
 	Replies() []netip.Addr
 }
 
-// Options is what a Reconciler is made of. Only Echo is optional.
+// Options is what a Reconciler is made of. Only Pinger is optional.
 type Options struct {
 	Host   Host
 	Pinger Pinger // nil: a node lingers only while it is a member
 	Dead   DeadOptions
-	Kick   func() // called when Works changes; must not block
+	Kick   func() // called when Started or Works changes; must not block
 	Log    *slog.Logger
 }
 
@@ -210,16 +211,27 @@ func (k *Reconciler) step() <-chan time.Time {
 	err := k.o.Host.Set(now, table)
 	k.recordWrite(err) // first, so that no report has the table without its limits
 	k.mu.Lock()
+	first := k.node != k.snapshot.Node
 	k.table = table
 	k.node = k.snapshot.Node
 	k.applying = false
 	k.mu.Unlock()
+	if first {
+		k.o.Kick()
+	}
 	signal(k.recount)
 	signal(k.written)
 	if next := k.history.Next(); !next.IsZero() {
 		return time.After(time.Until(next))
 	}
 	return nil
+}
+
+// Started tells whether the first write has ended. It may have failed.
+func (k *Reconciler) Started() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.node != ""
 }
 
 // pingUnwatched sends a round of echo requests, and tells whether a node has fallen silent.

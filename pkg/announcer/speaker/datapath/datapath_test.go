@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,6 +88,7 @@ type rig struct {
 	cluster  fakeCluster
 	log      wire.Log
 	snapshot plan.Snapshot
+	kicks    atomic.Int32
 }
 
 func withKeeper(t *testing.T, test func(*testing.T, *rig)) {
@@ -103,7 +105,7 @@ func withKeeper(t *testing.T, test func(*testing.T, *rig)) {
 				{Name: "n2", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.12")}},
 			},
 		}}
-		r.Reconciler = New(Options{Host: &r.host, Pinger: &r.host, Dead: r.cluster.options(), Kick: func() {}, Log: slog.New(slog.NewTextHandler(&r.log, nil))})
+		r.Reconciler = New(Options{Host: &r.host, Pinger: &r.host, Dead: r.cluster.options(), Kick: func() { r.kicks.Add(1) }, Log: slog.New(slog.NewTextHandler(&r.log, nil))})
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- r.Run(ctx) }()
@@ -132,11 +134,14 @@ func (r *rig) relaysAfter(d time.Duration) (relays bool) {
 func TestKeeperWritesOnlyAfterAChange(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.Observe(plan.Snapshot{}, nil)
-		if synctest.Wait(); !r.Report().Starting {
+		if synctest.Wait(); !r.Report().Starting || r.Started() {
 			t.Error("it has followed a pass that knew nothing")
 		}
 		r.Observe(r.snapshot, r.pass("n1"))
 		time.Sleep(time.Hour)
+		if !r.Started() || r.kicks.Load() != 1 {
+			t.Errorf("Started is %t after %d kicks, want one for the first write", r.Started(), r.kicks.Load())
+		}
 		r.host.with(func() {
 			if r.host.writes != 1 {
 				t.Errorf("%d writes, want 1", r.host.writes)

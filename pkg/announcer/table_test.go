@@ -1,0 +1,56 @@
+package announcer
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+func TestFirstRoutesWaitForTheTable(t *testing.T) {
+	const routed = "bgp: {localASN: 64500, peers: [{name: tor, address: 203.0.113.1, asn: 64501}]}\nadvertisements: [{bgp: {}}]\n"
+	c, err := config.Load([]byte(config.Smallest + routed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for writeTakes, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: 2 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			var written atomic.Bool
+			r := newRig(t, "192.0.2.10")
+			r.world.state.Config = c
+			r.tableStarted = written.Load
+			r.start(t)
+			defer time.AfterFunc(writeTakes, func() { written.Store(true); r.kick() }).Stop()
+
+			sleep(want - time.Millisecond)
+			r.kickAndWait()
+			r.route.mu.Lock()
+			sets := r.route.sets // even one without routes would end a graceful restart
+			r.route.mu.Unlock()
+			if sets > 0 || !r.lastSaid().Passive {
+				t.Errorf("before %s: the router was set %d times, and the gossip has %+v", want, sets, r.lastSaid())
+			}
+			sleep(time.Millisecond)
+			if got := r.route.told(); got != "tor 192.0.2.10/32" || r.lastSaid().Passive {
+				t.Errorf("after %s: the router has %q, and the gossip %+v", want, got, r.lastSaid())
+			}
+			r.end()
+			<-r.done
+		})
+	}
+}
+
+func TestNodeWithoutPeersDoesNotWaitForTheTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "192.0.2.10")
+		r.tableStarted = func() bool { return false }
+		r.start(t)
+		if r.lastSaid().Passive {
+			t.Error("the node is still passive")
+		}
+		r.end()
+		<-r.done
+	})
+}
