@@ -90,6 +90,7 @@ var events = map[string]func(c *cluster, arg []string){
 	"nobody replies to the probes": func(c *cluster, _ []string) { c.probesEnd = true },
 
 	"NODE is lost":             func(c *cluster, arg []string) { c.lost[arg[0]] = true },
+	"NODE has said good-bye":   func(c *cluster, arg []string) { c.left = append(c.left, arg[0]) },
 	"NODE is back":             func(c *cluster, arg []string) { c.lost[arg[0]] = false },
 	"NODE rejoins":             func(c *cluster, _ []string) { c.in.Merged = c.now },
 	"NODE drains":              func(c *cluster, arg []string) { c.members[arg[0]].Draining = true },
@@ -124,6 +125,7 @@ type cluster struct {
 	services map[string]*plan.Service // by address
 	members  map[string]*plan.Member
 	lost     map[string]bool
+	left     []string
 	isolated bool
 	gossip   plan.GossipTimes
 	report   string // the message of every condition Announced
@@ -240,7 +242,7 @@ func (c *cluster) reportHome(arg []string) {
 }
 
 func (c *cluster) snapshot(links []plan.Link) plan.Snapshot {
-	s := plan.Snapshot{Node: "n1", Self: c.members["n1"].Standing, Config: c.config, Links: links, Isolated: c.isolated, Gossip: c.gossip}
+	s := plan.Snapshot{Node: "n1", Self: c.members["n1"].Standing, Config: c.config, Links: links, Isolated: c.isolated, Gossip: c.gossip, Left: c.left}
 	for _, name := range slices.Sorted(maps.Keys(c.members)) {
 		s.Nodes = append(s.Nodes, plan.Node{Name: name, Ready: true})
 		if !c.lost[name] {
