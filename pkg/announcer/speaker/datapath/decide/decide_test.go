@@ -99,6 +99,44 @@ func TestWhoLingers(t *testing.T) {
 	}
 }
 
+// The pod of n2 is marked not ready meanwhile, so n2 does not serve when it is back.
+func TestSilentNodeLingersOnceItIsBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		drained bool // before it fell silent
+		passive bool // when it is back
+		silence time.Duration
+		want    bool
+	}{
+		"after a pause":               {silence: 3 * time.Second, want: true},
+		"after a drain and a pause":   {drained: true, silence: 3 * time.Second, want: true},
+		"its announcer is starting":   {passive: true, silence: time.Minute},
+		"linger has passed meanwhile": {silence: 5 * time.Minute},
+	} {
+		s := cluster(t, 3, byBGP)
+		var h History
+		relaysToN2 := func(now time.Time, silent bool, ready ...string) bool {
+			s.Services[0].Endpoints.Ready = ready
+			h = h.Step(now, planOf(s), map[string]bool{"n2": silent})
+			return Want(planOf(s), h).Entries[0].First == nodeAddress(2)
+		}
+		relaysToN2(start, false, "n1", "n2")
+		if c.drained {
+			relaysToN2(start, false, "n1")
+		}
+		all := s.Members
+		s.Members = []plan.Member{all[0], all[2]}
+		s.Absent = []plan.Absence{{Name: "n2", Cause: plan.CauseMachineSilent}}
+		if relaysToN2(start, c.drained, "n1") || relaysToN2(start.Add(time.Second), false, "n1") {
+			t.Errorf("%s: n2 gets packets while it is silent", name)
+		}
+		all[1].Passive = c.passive
+		s.Members, s.Absent = all, nil
+		if got := relaysToN2(start.Add(c.silence), false, "n1"); got != c.want {
+			t.Errorf("%s: n2 gets packets: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 // follow returns the nodes that an unknown packet passes.
 func follow(entries map[netip.Addr]Entry, at netip.Addr) []netip.Addr {
 	path := []netip.Addr{at}

@@ -48,6 +48,7 @@ type Entry struct {
 	Ports    []plan.Port
 	Gateways []int // by number; egress takes the first
 	Served   bool  // by this node
+	Owned    bool  // by this node, in layer 2 mode
 
 	First, Next netip.Addr // of other nodes in this segment; invalid: none
 	Former      []Former   // sorted by node, this one included
@@ -73,7 +74,7 @@ func Want(p Plan, h History) Table {
 	near := newSegment(s)
 	t.Own = near.of[s.Node]
 	for _, a := range p.addresses {
-		if holders, ok := h[a.Address]; ok {
+		if holders := h[a.Address]; holders.inChain() {
 			t.Entries = append(t.Entries, near.entry(a, holders))
 		}
 	}
@@ -121,6 +122,7 @@ func (s segment) address(node string, family netip.Addr) netip.Addr {
 // entry returns the entry of an address, with this node's place in the chain of its holders.
 func (s segment) entry(a address, h Holders) Entry {
 	e := Entry{Address: a.Address, Ports: a.Ports, Gateways: a.Gateways, Served: slices.Contains(h.Serving, s.self)}
+	e.Owned = a.Owner == s.self
 	if a.Linger == 0 {
 		return e
 	}

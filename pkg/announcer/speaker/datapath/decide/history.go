@@ -1,7 +1,6 @@
 package decide
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -17,43 +16,68 @@ type History map[netip.Addr]Holders
 type Holders struct {
 	Serving []string             // sorted
 	Former  map[string]time.Time // those that have given it up, and until when they linger
+
+	// Suspended are those that would linger, but whose machine fell silent. They get no packets.
+	// One that was only paused still has its connections when it wakes.
+	Suspended map[string]time.Time
 }
+
+// inChain tells whether any node serves or lingers.
+func (h Holders) inChain() bool { return len(h.Serving)+len(h.Former) > 0 }
 
 // Step returns the next History, and leaves h as it is. silent names those of
 // Unwatched that answer no echo requests.
 //
-//	a node        when                                          becomes
-//	any           the plan lets it serve                        serving
-//	serving       it stops because its machine is silent        forgotten
-//	serving       it stops for any other reason                 former
-//	former        linger has passed, or its link is down        forgotten
-//	former        it is no member, and its machine is silent    forgotten
+//	a node               when                                          becomes
+//	any                  the plan lets it serve                        serving
+//	serving              it stops because its machine is silent        suspended
+//	serving              it stops for any other reason                 former
+//	former               it is no member, and its machine is silent    suspended
+//	suspended            its announcer is active again                 former
+//	former, suspended    linger has passed, or its link is down        forgotten
+//
+// An echo reply does not end a suspension. A machine that has rebooted replies before it has a
+// table, and would reset the connections of the nodes behind it in the chain.
 func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
-	members, died := memberNames(p.snapshot), silentMachines(p.snapshot)
+	members, active, died := memberNames(p.snapshot), activeNames(p.snapshot), silentMachines(p.snapshot)
 	next := make(History, len(p.addresses))
 	for _, a := range p.addresses {
 		end := now.Add(a.Linger)
-		former := map[string]time.Time{}
-		for _, node := range h[a.Address].Serving {
-			if !slices.Contains(a.Serving, node) && !died[node] {
-				former[node] = end
+		holders := Holders{Serving: a.Serving}
+		keep := func(node string, until time.Time, suspend bool) {
+			until = earlier(until, end) // linger may have been shortened
+			switch {
+			case slices.Contains(a.Serving, node), !until.After(now), a.Behind[node] == plan.LinkDown:
+			case suspend, !members[node] && silent[node]:
+				holders.Suspended = withNode(holders.Suspended, node, until)
+			default:
+				holders.Former = withNode(holders.Former, node, until)
 			}
 		}
-		for node, until := range h[a.Address].Former {
-			former[node] = earlier(until, end) // linger may have been shortened
+		before := h[a.Address]
+		for _, node := range before.Serving {
+			keep(node, end, died[node])
 		}
-		maps.DeleteFunc(former, func(node string, until time.Time) bool {
-			dead := !members[node] && silent[node] || a.Behind[node] == plan.LinkDown
-			return dead || !until.After(now) || slices.Contains(a.Serving, node)
-		})
-		if len(former) == 0 {
-			former = nil
+		for node, until := range before.Former {
+			keep(node, until, false)
 		}
-		if len(a.Serving)+len(former) > 0 {
-			next[a.Address] = Holders{a.Serving, former}
+		for node, until := range before.Suspended {
+			keep(node, until, !active[node])
+		}
+		if holders.inChain() || len(holders.Suspended) > 0 {
+			next[a.Address] = holders
 		}
 	}
 	return next
+}
+
+// withNode adds a node to a map, which may be nil.
+func withNode(nodes map[string]time.Time, node string, until time.Time) map[string]time.Time {
+	if nodes == nil {
+		nodes = map[string]time.Time{}
+	}
+	nodes[node] = until
+	return nodes
 }
 
 // Next returns when the first node stops lingering, and the zero time if none lingers.
@@ -128,6 +152,16 @@ func memberNames(s plan.Snapshot) map[string]bool {
 	out := make(map[string]bool, len(s.Members))
 	for i := range s.Members {
 		out[s.Members[i].Name] = true
+	}
+	return out
+}
+
+// activeNames returns the members whose announcer runs and takes part in the plan.
+func activeNames(s plan.Snapshot) map[string]bool {
+	out := make(map[string]bool, len(s.Members))
+	for i := range s.Members {
+		m := &s.Members[i]
+		out[m.Name] = !m.Passive && !m.Away
 	}
 	return out
 }
