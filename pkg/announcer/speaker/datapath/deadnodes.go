@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nft"
 )
@@ -42,7 +41,7 @@ func (r rules) addDeadNodes(l *nft.Layout) {
 		l.Add(c, nft.Meta(expr.MetaKeyPRIORITY), nft.Equals(label...), clearPriority(), r.destination(), in(setDeadEndpoints), nft.Jump(check.Name))
 	}
 	// Any other endpoint would reset a connection in mid-stream too, and a bare ACK is not sent again.
-	l.Add(check, nft.Protocol(unix.IPPROTO_TCP), nft.TCPFlags(nft.SYN), nft.Equals(0), nft.Reset())
+	l.Add(check, midStream(), nft.Reset())
 	l.Add(check, nft.Drop())
 }
 

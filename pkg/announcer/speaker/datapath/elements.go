@@ -59,6 +59,9 @@ func (r rules) addEntry(out nft.Elements, e decide.Entry, now time.Time) {
 	if e.Served {
 		out.Add(setServed, address, nil, elementTimeout)
 	}
+	if e.Owned {
+		out.Add(setOwned, address, nil, elementTimeout)
+	}
 	if e.First.IsValid() {
 		out.Add(mapFirst, address, e.First.AsSlice(), elementTimeout)
 		out.Add(setRelayed, address, nil, elementTimeout)

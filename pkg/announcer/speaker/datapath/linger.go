@@ -48,10 +48,9 @@ func (r rules) addLingering(l *nft.Layout) {
 	l.Declare(nft.Set{Name: setRelayed, Key: r.Address})
 	relay := nft.All(r.ours(), nft.Meta(expr.MetaKeyIIFNAME), in(setLinks), r.addRelay(l))
 	tcp, invalid := nft.Protocol(unix.IPPROTO_TCP), state(expr.CtStateBitINVALID)
-	midStream := nft.All(tcp, nft.TCPFlags(nft.SYN), nft.Equals(0))
-	l.Add(beforeNAT(), state(expr.CtStateBitNEW), midStream, lacksStatus(statusConfirmed), relay)
+	l.Add(beforeNAT(), state(expr.CtStateBitNEW), midStream(), lacksStatus(statusConfirmed), relay)
 	if r.host.strictTCP {
-		l.Add(beforeNAT(), invalid, midStream, relay)
+		l.Add(beforeNAT(), invalid, midStream(), relay)
 	} else { // other invalid packets may be of a connection here, which another node would reset
 		l.Add(beforeNAT(), invalid, tcp, nft.TCPFlags(nft.FIN|nft.RST), nft.Differs(0), relay)
 	}

@@ -14,7 +14,6 @@ import (
 const (
 	mapPings   = "pings"   // see pingKey : address
 	setPingers = "pingers" // the clients in it
-	setPorts   = "ports"   // address . protocol . port
 )
 
 // addPing readdresses an echo request to the node, so that the host's firewall judges it.
@@ -64,19 +63,4 @@ func (r rules) changePings(operation, address uint32) nft.Expr {
 		&expr.Payload{DestRegister: unix.NFT_REG_2, Base: nft.Network, Offset: address, Len: uint32(r.Size)},
 		&expr.Dynset{SetName: mapPings, Operation: operation, SrcRegKey: nft.Register, SrcRegData: unix.NFT_REG_2},
 	}
-}
-
-// addClosedPorts refuses what no NAT has taken. A declared port goes on: IPVS and transparent
-// proxies take it later. So does any port of a local address: IPVS may have it for a Service
-// that is not ours, and the kernel refuses the others. Only the node that a client has
-// reached refuses, because a pod may mean a foreign host that has the address too.
-func (r rules) addClosedPorts(l *nft.Layout) {
-	l.Declare(r.portSet(setPorts))
-	c := nft.Chain{Name: "requests"}
-	l.Add(afterNAT(), state(expr.CtStateBitNEW), r.ours(), nft.Jump(c.Name))
-	l.Add(c, r.destinationPort(), in(setPorts), nft.Return())
-	l.Add(c, nft.ToLocal(), nft.Return())
-	l.Add(c, nft.Meta(expr.MetaKeyIIFNAME), notIn(setLinks), nft.Return())
-	l.Add(c, nft.Protocol(unix.IPPROTO_TCP), nft.Reset())
-	l.Add(c, nft.Unreachable(r.PortUnreachable))
 }

@@ -30,10 +30,11 @@ const statusSeenReply, statusConfirmed, statusSNAT, statusDNAT = 1 << 1, 1 << 3,
 
 // beforeNAT and the next functions return the base chains, in the order of a packet's way.
 // conntrack has the priority -200, and kube-proxy translates destinations at -100. It and CNIs
-// translate sources at 100. firewalld checks the reverse path of IPv6 at 10.
+// translate sources at 100. firewalld checks the reverse path of IPv6 at 10. Firewalls filter from 0 on.
 func beforeNAT() nft.Chain       { return filter("before-nat", unix.NF_INET_PRE_ROUTING, -150) }
 func afterNAT() nft.Chain        { return filter("after-nat", unix.NF_INET_PRE_ROUTING, -90) }
 func afterFirewall() nft.Chain   { return filter("after-firewall", unix.NF_INET_PRE_ROUTING, 20) }
+func forward() nft.Chain         { return filter("forward", unix.NF_INET_FORWARD, -10) }
 func untrackedOutput() nft.Chain { return filter("untracked-output", unix.NF_INET_LOCAL_OUT, -350) }
 func outputBeforeNAT() nft.Chain { return filter("output-before-nat", unix.NF_INET_LOCAL_OUT, -150) }
 
@@ -141,6 +142,11 @@ func mapped(name string) nft.Expr {
 // remember adds the key that is loaded to a dynamic set, or starts its timeout again.
 func remember(set string) nft.Expr {
 	return nft.Expr{&expr.Dynset{SetName: set, Operation: unix.NFT_DYNSET_OP_UPDATE, SrcRegKey: nft.Register}}
+}
+
+// midStream matches a TCP packet without SYN.
+func midStream() nft.Expr {
+	return nft.All(nft.Protocol(unix.IPPROTO_TCP), nft.TCPFlags(nft.SYN), nft.Equals(0))
 }
 
 func arrivesBy(link string) nft.Expr {

@@ -20,7 +20,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
-const byBGP = "bgp: {localASN: 64512, peers: [{name: tor, address: 192.0.2.1, asn: 64513, families: [IPv4, IPv6]}]}\nadvertisements: [{bgp: {}}]\n"
+const (
+	withPeer = "bgp: {localASN: 64512, peers: [{name: tor, address: 192.0.2.1, asn: 64513, families: [IPv4, IPv6]}]}\n"
+	byBGP    = withPeer + "advertisements: [{bgp: {}}]\n"
+)
 
 func (l *lan) reset(when string, talks []*talk) {
 	l.t.Helper()
@@ -127,6 +130,20 @@ func TestConnectionsSurviveARouterThatHashesAnew(t *testing.T) {
 	talks = append(talks, l.open(10)...)
 	l.moveTo(l.nodes...)
 	l.alive("with n1 again", talks)
+}
+
+func TestConnectionsSurviveAPauseOfTheirNode(t *testing.T) {
+	l := newLAN(t, 2, byBGP)
+	n1, n2 := l.nodes[0], l.nodes[1]
+	l.moveTo(n2)
+	talks := l.open(1)
+	awake := l.snapshot
+	l.snapshot.Members = awake.Members[:1]
+	l.snapshot.Absent = []plan.Absence{{Name: n2.Name, Cause: plan.CauseMachineSilent}}
+	l.apply(time.Now(), n1)
+	l.snapshot = awake
+	l.moveTo(n1) // n2 finds its pod marked not ready, and withdraws its route
+	l.alive("after the pause", talks)
 }
 
 func TestPathMTUIsFoundThroughTheRelay(t *testing.T) {
@@ -333,8 +350,8 @@ func TestChangeAmongManyAddressesWritesOnlyItsEntries(t *testing.T) {
 	written := countElementChanges(n)
 	l.snapshot.Services[1].Endpoints.Ready = []string{"n1"}
 	timed("one move, with the election", func() { l.apply(now.Add(renewInterval), n) })
-	if got := written(); got != 2 { // in served and in former
-		t.Errorf("the move has changed %d elements, want 2", got)
+	if got := written(); got != 3 { // in served, owned and former
+		t.Errorf("the move has changed %d elements, want 3", got)
 	}
 	l.apply(now.Add(renewInterval), n)
 	var err error
