@@ -21,7 +21,7 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		Placement:    doc.placement,
 		ExcludeLabel: doc.excludeLabel, DataPathCheck: doc.dataPathCheck, DrainOnCordon: doc.drainOnCordon, SYNCheck: doc.synCheck,
 	}
-	s := scope{aliases: doc.bgp.aliases}
+	s := scope{aliases: doc.bgp.aliases, backend: doc.bgp.backend.value}
 	names := d.poolNames(doc.pools)
 	d.resolveHostParts(doc.pools, names)
 	for i, name := range names {
@@ -58,6 +58,7 @@ type scope struct {
 	pools, peers directory
 	wholes       [][]netipx.IPRange // of each pool, what it has before anything is excluded
 	aliases      map[string]Community
+	backend      Backend
 	partial      map[aggregation][]partialAggregate
 }
 

@@ -94,6 +94,7 @@ type BGPAdvertisement struct {
 	Peers               []string    // empty: all
 	Communities         []Community // sorted, each once
 	LocalPref           *uint32     // told to internal peers; nil: no opinion
+	ASPathPrepend       int         // extra copies of our AS number in the path that external peers get
 	AggregationLength   int         // of IPv4 prefixes; 32: every address on its own
 	AggregationLengthV6 int         // of IPv6 prefixes; 128: every address on its own
 }

@@ -13,6 +13,8 @@ import (
 func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, s *scope) *BGPAdvertisement {
 	a := doc.BGPAdvertisement
 	a.AggregationLength, a.AggregationLengthV6 = doc.length4.value, doc.length6.value
+	a.ASPathPrepend = doc.prepend.value
+	d.checkRouteCapabilities(doc, s.backend)
 	if len(s.peers.known) == 0 && !d.hasErrorIn("bgp") {
 		d.fail(at, "there are no peers to advertise to: list them in bgp.peers")
 	}

@@ -217,11 +217,31 @@ func bgpWarnings(c Config) []Error {
 		}
 	}
 	for i, a := range c.Advertisements {
-		if a.BGP != nil && a.BGP.LocalPref != nil && !slices.ContainsFunc(c.BGP.Peers, func(p Peer) bool {
-			return p.Internal() && (len(a.BGP.Peers) == 0 || slices.Contains(a.BGP.Peers, p.Name))
-		}) {
-			out = append(out, Error{Path: fmt.Sprintf("advertisements[%d] (%s).bgp.localPref", i, a.Name), Message: "has no effect: no peer is in the local AS"})
+		if a.BGP == nil {
+			continue
+		}
+		if key, why := idlePreference(*a.BGP, c.BGP.Peers); key != "" {
+			out = append(out, Error{Path: fmt.Sprintf("advertisements[%d] (%s).bgp.%s", i, a.Name, key), Message: "has no effect: " + why})
 		}
 	}
 	return out
+}
+
+// idlePreference returns the key by which an advertisement ranks its routes, if none of its peers
+// gets that attribute. An advertisement with both keys suits any peer.
+func idlePreference(a BGPAdvertisement, peers []Peer) (key, why string) {
+	reaches := func(internal bool) bool {
+		return slices.ContainsFunc(peers, func(p Peer) bool {
+			return p.Internal() == internal && (len(a.Peers) == 0 || slices.Contains(a.Peers, p.Name))
+		})
+	}
+	forInternal, forExternal := a.LocalPref != nil, a.ASPathPrepend > 0
+	switch {
+	case forInternal && forExternal:
+	case forInternal && !reaches(true):
+		return "localPref", "no peer is in the local AS"
+	case forExternal && !reaches(false):
+		return "asPathPrepend", "all peers are in the local AS; use localPref"
+	}
+	return "", ""
 }

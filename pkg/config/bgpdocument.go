@@ -48,9 +48,13 @@ type bgpAdvertisementDoc struct {
 	BGPAdvertisement
 	peers       []placed[string]
 	communities []placed[string]
+	prepend     placed[int]
 	length4     placed[int]
 	length6     placed[int]
 }
+
+// maxASPathPrepend keeps a path well below the lengths that routers commonly filter.
+const maxASPathPrepend = 10
 
 // maxLeavePause bounds a pause before addresses are withdrawn: a pod has 20 s to end.
 const maxLeavePause = 15 * time.Second
@@ -149,6 +153,8 @@ var bgpAdvertisementShape = object(
 		"A route gets the communities of all its advertisements."),
 	field("localPref", pointer(localPreference()), func(a *bgpAdvertisementDoc) **uint32 { return &a.LocalPref },
 		"Sent to internal peers only. Default: 100."),
+	field("asPathPrepend", withPlace(integer(0, maxASPathPrepend, "3")), func(a *bgpAdvertisementDoc) *placed[int] { return &a.prepend },
+		"Extra copies of our AS number in the path, for external peers. Of a route's advertisements, the highest value counts. Default: 0."),
 	field("aggregationLength", withPlace(integer(1, 32, "24")), func(a *bgpAdvertisementDoc) *placed[int] { return &a.length4 },
 		"IPv4 prefix length. A prefix must lie within the pool, and is advertised while any of its addresses is. Default: 32."),
 	field("aggregationLengthV6", withPlace(integer(1, 128, "64")), func(a *bgpAdvertisementDoc) *placed[int] { return &a.length6 },

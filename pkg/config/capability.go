@@ -19,9 +19,10 @@ type capability struct {
 	// it without more ado.
 	note, lacks map[Backend]string
 
-	// asked tells whether a peer asks for it, and where. It is nil for what all
-	// backends can do.
-	asked func(q peerInContext) (place, bool)
+	// asked tells whether a peer asks for it, and where. askedForRoutes does so for an
+	// advertisement. Both are nil for what all backends can do.
+	asked          func(q peerInContext) (place, bool)
+	askedForRoutes func(a bgpAdvertisementDoc) (place, bool)
 }
 
 // peerInContext is one peer of a document among the others.
@@ -48,6 +49,19 @@ func (d *decoder) checkCapabilities(doc bgpDoc, b BGP) {
 				d.fail(at, "the backend %s %s", b.Backend, why)
 				said[why] = true
 			}
+		}
+	}
+}
+
+// checkRouteCapabilities is checkCapabilities for an advertisement.
+func (d *decoder) checkRouteCapabilities(doc bgpAdvertisementDoc, backend Backend) {
+	for _, c := range capabilities {
+		why, lacks := c.lacks[backend]
+		if !lacks || c.askedForRoutes == nil {
+			continue
+		}
+		if at, asked := c.askedForRoutes(doc); asked {
+			d.fail(at, "the backend %s %s", backend, why)
 		}
 	}
 }
@@ -233,6 +247,11 @@ var capabilities = []capability{
 	},
 	{keys: "communities, communityAliases", what: "standard, large and well-known communities"},
 	{keys: "localPref", what: "local preference for internal routers"},
+	{
+		keys: "asPathPrepend", what: "AS-path prepending for external routers",
+		lacks:          map[Backend]string{FRRK8s: "cannot prepend to the AS path: remove the key and let routers choose by a community, or use another backend"},
+		askedForRoutes: func(a bgpAdvertisementDoc) (place, bool) { return a.prepend.place, a.prepend.value > 0 },
+	},
 	{keys: "aggregationLength, aggregationLengthV6", what: "aggregation of both families"},
 	{keys: "leavePause", what: "leaving with `graceful-shutdown`, a pause and a withdrawal"},
 	{keys: "", what: "routes that routers offer are dropped", note: map[Backend]string{

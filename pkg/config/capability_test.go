@@ -63,7 +63,7 @@ func faultsFor(t *testing.T, backend Backend, peers string) []string {
 // asks for, with the table's reason.
 func TestEveryCellOfTheCapabilityTableHolds(t *testing.T) {
 	for _, c := range capabilities {
-		if (c.asked == nil) != (len(c.lacks) == 0) {
+		if (c.asked == nil && c.askedForRoutes == nil) != (len(c.lacks) == 0) {
 			t.Errorf("%s: a question without backends that lack it, or the reverse", c.what)
 		}
 		if c.asked == nil {

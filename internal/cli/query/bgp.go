@@ -51,6 +51,7 @@ type Route struct {
 	Prefix         string   `json:"prefix"`
 	Communities    []string `json:"communities"`
 	LocalPref      uint32   `json:"localPref"` // internal routers only are told
+	ASPathPrepend  int      `json:"asPathPrepend,omitempty"`
 	Services       []string `json:"services"`
 	Advertisements []string `json:"advertisements"`
 	Conflict       []string `json:"conflict"` // advertisements whose localPref does not count
@@ -105,7 +106,7 @@ func NewSessions(p debugapi.Plan) Sessions {
 
 func newRoute(r plan.Route) Route {
 	out := Route{
-		Prefix: r.Prefix.String(), Communities: []string{}, LocalPref: r.LocalPref,
+		Prefix: r.Prefix.String(), Communities: []string{}, LocalPref: r.LocalPref, ASPathPrepend: r.ASPathPrepend,
 		Services: append([]string{}, r.Services...), Advertisements: append([]string{}, r.Advertisements...), Conflict: append([]string{}, r.Conflict...),
 	}
 	for _, c := range r.Communities {
@@ -189,6 +190,9 @@ func (r Route) String() string {
 	}
 	if r.LocalPref != 100 {
 		text += fmt.Sprintf(", preference %d", r.LocalPref)
+	}
+	if r.ASPathPrepend > 0 {
+		text += fmt.Sprintf(", AS path longer by %d", r.ASPathPrepend)
 	}
 	if len(r.Conflict) > 0 {
 		text += "; the preference of " + strings.Join(r.Conflict, ", ") + " does not count"

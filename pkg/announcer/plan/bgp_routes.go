@@ -31,6 +31,9 @@ type Route struct {
 	Communities []config.Community // sorted, each once
 	LocalPref   uint32             // for internal peers
 
+	// ASPathPrepend is how many extra copies of our AS number the path has. It is 0 for an internal peer.
+	ASPathPrepend int
+
 	// Services hold an address in the prefix that this node advertises;
 	// Advertisements select one of them for this peer. Both are sorted.
 	Services       []string
@@ -43,7 +46,8 @@ type Route struct {
 
 // Same tells whether both routes have the same prefix and attributes.
 func (r Route) Same(other Route) bool {
-	return r.Prefix == other.Prefix && r.LocalPref == other.LocalPref && slices.Equal(r.Communities, other.Communities)
+	return r.Prefix == other.Prefix && r.LocalPref == other.LocalPref && r.ASPathPrepend == other.ASPathPrepend &&
+		slices.Equal(r.Communities, other.Communities)
 }
 
 // Avoided returns the route marked for graceful shutdown, so that routers use it last (RFC 8326).
@@ -122,7 +126,7 @@ func (v *view) peerings(s Snapshot) []Peering {
 
 // getSameRoutes tells whether two peers get the same routes, as a node's routers mostly do.
 func (v *view) getSameRoutes(p, q config.Peer) bool {
-	return slices.Equal(p.Families, q.Families) &&
+	return slices.Equal(p.Families, q.Families) && p.Internal() == q.Internal() &&
 		!slices.ContainsFunc(v.config.Advertisements, func(a config.Advertisement) bool { return isFor(a, p) != isFor(a, q) })
 }
 
@@ -293,7 +297,7 @@ func (v *view) routes(p config.Peer, local []advertisedAddress) []Route {
 	}
 	out := make([]Route, 0, len(builders))
 	for prefix, d := range builders {
-		out = append(out, d.route(prefix, v.config.Advertisements))
+		out = append(out, d.route(prefix, p, v.config.Advertisements))
 	}
 	slices.SortFunc(out, byPrefix)
 	return out
@@ -355,15 +359,18 @@ func (d *routeBuilder) add(advertisement int, service string) {
 	}
 }
 
-// route unites what the advertisements say. Of several local preferences the
-// first in the configuration counts.
-func (d *routeBuilder) route(prefix netip.Prefix, all []config.Advertisement) Route {
+// route unites what the advertisements say to a peer. Of several local preferences the
+// first in the configuration counts, and of several AS paths the longest.
+func (d *routeBuilder) route(prefix netip.Prefix, to config.Peer, all []config.Advertisement) Route {
 	r := Route{Prefix: prefix, LocalPref: defaultLocalPref, Services: sortedUnique(d.services)}
 	chosen := false
 	for _, i := range sortedUniqueInts(d.advertisements) {
 		a := all[i]
 		r.Advertisements = append(r.Advertisements, a.Name)
 		r.Communities = append(r.Communities, a.BGP.Communities...)
+		if !to.Internal() {
+			r.ASPathPrepend = max(r.ASPathPrepend, a.BGP.ASPathPrepend)
+		}
 		switch pref := a.BGP.LocalPref; {
 		case pref == nil:
 		case !chosen:

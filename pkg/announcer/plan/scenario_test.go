@@ -120,6 +120,9 @@ func routes(s Snapshot) string {
 				if len(r.Communities) > 0 || r.LocalPref != 100 {
 					fmt.Fprintf(&b, ": %v, preference %d", r.Communities, r.LocalPref)
 				}
+				if r.ASPathPrepend > 0 {
+					fmt.Fprintf(&b, ", prepend %d", r.ASPathPrepend)
+				}
 				if len(r.Conflict) > 0 {
 					fmt.Fprintf(&b, ", against %s", strings.Join(r.Conflict, ", "))
 				}

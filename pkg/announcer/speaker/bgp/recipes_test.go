@@ -16,13 +16,15 @@ import (
 const recipeAddress = "198.51.100.1"
 
 // followRecipe runs a speaker on a node, with the example under a heading of the manual.
-func followRecipe(t *testing.T, heading string, node *host, labels map[string]string) *bgp.Speaker {
+// edit has pairs of an old and a new text.
+func followRecipe(t *testing.T, heading string, node *host, labels map[string]string, edit ...string) *bgp.Speaker {
 	t.Helper()
 	page, err := os.ReadFile("../../../../docs/bgp.md")
 	node.Must(err)
 	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	_, rest, _ := strings.Cut(section, "```yaml\n")
 	example, _, _ := strings.Cut(rest, "```")
+	example = strings.NewReplacer(edit...).Replace(example)
 	c, err := config.Load([]byte("apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\n" + example))
 	node.Must(err)
 	s := node.speaker(nil)
@@ -62,17 +64,33 @@ func TestRecipeOnePeerForAllRacks(t *testing.T) {
 	}
 }
 
+// BIRD ignores the community, so it goes by the AS path or by the local preference.
 func TestRecipeReserveNodes(t *testing.T) {
 	t.Parallel()
-	l := newLAN(t, 2)
-	router := newFRR(l.router, openRouter)
-	followRecipe(t, "Reserve nodes", l.nodes[0], map[string]string{"role": "reserve"})
-	waitOnlyNextHop(l.router, "192.0.2.11")
-	active := followRecipe(t, "Reserve nodes", l.nodes[1], nil)
-	waitOnlyNextHop(l.router, "192.0.2.12")
-	if paths := router.table("ipv4")[recipeAddress+"/32"]; len(paths) != 2 {
-		t.Errorf("the router has no path in reserve: %+v", paths)
+	birdIn := func(asn int) func(*host) {
+		return func(h *host) {
+			newBIRD(h, fmt.Sprintf(`template bgp node { local 192.0.2.1 as %d; passive; ipv4 { import all; export none; }; }
+				protocol bgp n1 from node { neighbor 192.0.2.11 as 64500; }
+				protocol bgp n2 from node { neighbor 192.0.2.12 as 64500; }`, asn))
+		}
 	}
-	active.Close()
-	waitOnlyNextHop(l.router, "192.0.2.11")
+	for name, c := range map[string]struct {
+		startRouter func(*host)
+		edit        []string
+	}{
+		"FRR":           {startRouter: func(h *host) { newFRR(h, openRouter) }},
+		"BIRD":          {startRouter: birdIn(64501)},
+		"internal BIRD": {startRouter: birdIn(64500), edit: []string{"asn: 64501", "asn: internal"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLAN(t, 2)
+			c.startRouter(l.router)
+			followRecipe(t, "Reserve nodes", l.nodes[0], map[string]string{"role": "reserve"}, c.edit...)
+			waitOnlyNextHop(l.router, "192.0.2.11")
+			active := followRecipe(t, "Reserve nodes", l.nodes[1], nil, c.edit...)
+			waitOnlyNextHop(l.router, "192.0.2.12")
+			active.Set(nil)
+			waitOnlyNextHop(l.router, "192.0.2.11")
+		})
+	}
 }

@@ -101,15 +101,11 @@ func (s sender) withdrawal(f config.Family, prefixes []netip.Prefix) ([]byte, er
 // attributes share one, as far as they fit.
 func (s sender) announcements(routes []plan.Route) ([][]byte, error) {
 	routes = slices.Clone(routes)
-	slices.SortStableFunc(routes, func(a, b plan.Route) int {
-		return cmp.Or(
-			cmp.Compare(config.FamilyOf(a.Prefix.Addr()), config.FamilyOf(b.Prefix.Addr())),
-			cmp.Compare(a.LocalPref, b.LocalPref), slices.CompareFunc(a.Communities, b.Communities, config.Community.Compare))
-	})
+	slices.SortStableFunc(routes, compareAttributes)
 	var out [][]byte
 	for len(routes) > 0 {
 		n := 1
-		for n < len(routes) && sameAttributes(routes[0], routes[n]) {
+		for n < len(routes) && compareAttributes(routes[0], routes[n]) == 0 {
 			n++
 		}
 		some, err := s.announcement(routes[0], prefixesOf(routes[:n]))
@@ -121,10 +117,13 @@ func (s sender) announcements(routes []plan.Route) ([][]byte, error) {
 	return out, nil
 }
 
-// sameAttributes tells whether two routes can share a message.
-func sameAttributes(a, b plan.Route) bool {
-	return config.FamilyOf(a.Prefix.Addr()) == config.FamilyOf(b.Prefix.Addr()) &&
-		a.LocalPref == b.LocalPref && slices.Equal(a.Communities, b.Communities)
+// compareAttributes returns 0 if two routes can share a message.
+func compareAttributes(a, b plan.Route) int {
+	return cmp.Or(
+		cmp.Compare(config.FamilyOf(a.Prefix.Addr()), config.FamilyOf(b.Prefix.Addr())),
+		cmp.Compare(a.LocalPref, b.LocalPref),
+		cmp.Compare(a.ASPathPrepend, b.ASPathPrepend),
+		slices.CompareFunc(a.Communities, b.Communities, config.Community.Compare))
 }
 
 // announcement returns the messages for prefixes that all have the attributes of the route like.
@@ -182,7 +181,7 @@ func ordered(some []bgp.PathAttributeInterface, another bgp.PathAttributeInterfa
 // attributes are all but the next hop. They are equal on every node, so that
 // routers can share the traffic among them.
 func (s sender) attributes(r plan.Route) []bgp.PathAttributeInterface {
-	out := append([]bgp.PathAttributeInterface{bgp.NewPathAttributeOrigin(bgp.BGP_ORIGIN_ATTR_TYPE_IGP)}, s.path()...)
+	out := append([]bgp.PathAttributeInterface{bgp.NewPathAttributeOrigin(bgp.BGP_ORIGIN_ATTR_TYPE_IGP)}, s.path(1+r.ASPathPrepend)...)
 	if s.internal {
 		// RFC 4271, section 5.1.5: it must be sent to internal peers, and must not to others.
 		out = append(out, bgp.NewPathAttributeLocalPref(r.LocalPref))
@@ -205,25 +204,27 @@ func (s sender) attributes(r plan.Route) []bgp.PathAttributeInterface {
 	return out
 }
 
-// path returns the AS path: our number for an external peer, and empty for an internal one. A
-// router without four-byte AS numbers gets a long number in AS4_PATH (RFC 6793, section 4.2.2).
-func (s sender) path() []bgp.PathAttributeInterface {
+// path returns the AS path: length copies of our number for an external peer, and empty for an
+// internal one. A router without four-byte AS numbers gets a long number in AS4_PATH
+// (RFC 6793, section 4.2.2).
+func (s sender) path(length int) []bgp.PathAttributeInterface {
+	numbers := slices.Repeat([]uint32{s.localASN}, length)
 	switch {
 	case s.internal:
 		return []bgp.PathAttributeInterface{bgp.NewPathAttributeAsPath(nil)}
 	case s.fourByteASN:
 		return []bgp.PathAttributeInterface{bgp.NewPathAttributeAsPath(
-			[]bgp.AsPathParamInterface{bgp.NewAs4PathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, []uint32{s.localASN})})}
+			[]bgp.AsPathParamInterface{bgp.NewAs4PathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, numbers)})}
 	}
 	short := uint16(asTrans)
 	if s.localASN <= math.MaxUint16 {
 		short = uint16(s.localASN)
 	}
 	out := []bgp.PathAttributeInterface{bgp.NewPathAttributeAsPath(
-		[]bgp.AsPathParamInterface{bgp.NewAsPathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, []uint16{short})})}
+		[]bgp.AsPathParamInterface{bgp.NewAsPathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, slices.Repeat([]uint16{short}, length))})}
 	if short == asTrans {
 		out = append(out, bgp.NewPathAttributeAs4Path(
-			[]*bgp.As4PathParam{bgp.NewAs4PathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, []uint32{s.localASN})}))
+			[]*bgp.As4PathParam{bgp.NewAs4PathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, numbers)}))
 	}
 	return out
 }

@@ -121,6 +121,9 @@ func setCommands(p config.Peer, r plan.Route) string {
 		}
 	}
 	var out []string
+	if r.ASPathPrepend > 0 {
+		out = append(out, "as-path prepend"+strings.Repeat(" "+strconv.FormatUint(uint64(p.LocalASN), 10), r.ASPathPrepend))
+	}
 	if standard != nil {
 		out = append(out, "community "+strings.Join(standard, " "))
 	}
