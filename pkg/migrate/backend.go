@@ -125,6 +125,7 @@ func (im *importer) chooseBackend() {
 	if len(needs) == 0 && slices.ContainsFunc(im.peers, func(p peer) bool { return p.BFDProfile != "" }) {
 		im.note(Remark{Path: "the new configuration: bgp.bfdProfiles", Message: embeddedBFD})
 	}
+	im.fitPrepending()
 	im.passwords()
 }
 
@@ -178,6 +179,22 @@ func (im *importer) passwords() {
 		case p.PasswordSecret != "":
 			r.Message = "the Secret " + p.PasswordSecret + " is read in the namespace of " + by + ": copy it there" + form
 			im.note(r)
+		}
+	}
+}
+
+// fitPrepending cuts asPathPrepend down to what a configuration with the chosen backend may have.
+func (im *importer) fitPrepending() {
+	const most = 10
+	for _, a := range im.adverts {
+		switch {
+		case a.BGP == nil || a.BGP.ASPathPrepend == 0:
+		case im.backend == config.FRRK8s:
+			a.from.lose("asPathPrepend", "the backend frr-k8s cannot prepend to the AS path: let routers choose by a community")
+			a.BGP.ASPathPrepend = 0
+		case a.BGP.ASPathPrepend > most:
+			a.from.lose("asPathPrepend", "is lowered to the limit of %d: check that routers still prefer the other routes", most)
+			a.BGP.ASPathPrepend = most
 		}
 	}
 }

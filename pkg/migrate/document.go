@@ -82,6 +82,7 @@ type bgpRule struct {
 	Peers               []string `yaml:"peers,omitempty,flow"`
 	Communities         []string `yaml:"communities,omitempty,flow"`
 	LocalPref           uint64   `yaml:"localPref,omitempty"`
+	ASPathPrepend       uint64   `yaml:"asPathPrepend,omitempty"`
 	AggregationLength   uint64   `yaml:"aggregationLength,omitempty"`
 	AggregationLengthV6 uint64   `yaml:"aggregationLengthV6,omitempty"`
 }

@@ -29,7 +29,7 @@ var metallbTables = []table{
 		{"spec.localPref", kept, "advertisements[].bgp.localPref", "200", "localPref: 200"},
 		{"spec.aggregationLength", kept, "advertisements[].bgp.aggregationLength; lost if a route would exceed the pool", "30", "aggregationLength: 30"},
 		{"spec.aggregationLengthV6", kept, "advertisements[].bgp.aggregationLengthV6", "126", "aggregationLengthV6: 126"},
-		{"spec.asPathPrepend", lost, "the path is not lengthened here: let routers choose by a community or by localPref", "2", ""},
+		{"spec.asPathPrepend", kept, "advertisements[].bgp.asPathPrepend; up to 10, and not with frr-k8s", "2", "asPathPrepend: 2"},
 	})},
 	{"BGPPeer", "BGPPeer", []key{
 		{"spec.myASN", kept, "bgp.localASN", "64999", "localASN: 64999"},

@@ -346,6 +346,7 @@ func (im *importer) bgpAdvertisement(o *object) {
 	named := spec.stringList("peers")
 	a.BGP.Peers = im.peersCalled(spec, "peers")
 	im.route(spec, a.BGP, "aggregationLength", "aggregationLengthV6", "localPref")
+	a.BGP.ASPathPrepend = spec.number("asPathPrepend", 255)
 	finish(o, spec)
 	if len(named) > 0 && len(a.BGP.Peers) == 0 {
 		spec.note("peers", "none of its peers exists, so it advertises nothing")
