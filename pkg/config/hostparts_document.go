@@ -15,21 +15,21 @@ type subnetDoc struct {
 }
 
 var subnetShape = object(
-	"a mapping", `{within: ["fd00::/8"]}`, func() subnetDoc { return subnetDoc{} },
+	"a mapping", `{within: ["fd12:3456:789a::/48"]}`, func() subnetDoc { return subnetDoc{} },
 	field("interface", interfacePattern(), func(s *subnetDoc) *string { return &s.interfaceName },
 		"The interface that has the subnet, as a name or a glob. Default: that of the Node's InternalIP, or any with `within`."),
-	field("within", list("a list of CIDRs", `["fd00::/8"]`, withPlace(enclosingPrefix()), listRules{empty: "remove the key to use the subnet of the Nodes"}),
+	field("within", list("a list of CIDRs", `["fd12:3456:789a::/48"]`, withPlace(enclosingPrefix()), listRules{empty: "remove the key to use the subnet of the Nodes"}),
 		func(s *subnetDoc) *[]placed[string] { return &s.within },
 		"A prefix that encloses the subnet, one per family. Default for IPv6: `2000::/3`."),
 )
 
 func enclosingPrefix() shape[string] {
-	return text("a CIDR", `"fd00::/8"`, checkEnclosingPrefix, map[string]any{"pattern": `^[0-9A-Fa-f.:]+/[0-9]+$`})
+	return text("a CIDR", `"fd12:3456:789a::/48"`, checkEnclosingPrefix, map[string]any{"pattern": `^[0-9A-Fa-f.:]+/[0-9]+$`})
 }
 
 func checkEnclosingPrefix(s string) string {
 	if prefix, _ := netip.ParsePrefix(s); prefix.Bits() == 0 && prefix.Addr().Is6() {
-		return "encloses both global and unique local addresses: write 2000::/3 or fc00::/7"
+		return "encloses both global and unique local addresses: write 2000::/3, or the /48 of your unique local addresses"
 	}
 	return checkCIDR(s)
 }
@@ -62,12 +62,16 @@ type selectedHostPart struct {
 // resolveHostParts turns the pools into ones with plain addresses. Host parts without a
 // subnet are checked, and then left out.
 func (d *decoder) resolveHostParts(pools []placed[poolDoc], names []string) {
+	subnets := map[string][]PoolSubnet{}
+	for _, s := range d.subnets {
+		subnets[s.Pool] = append(subnets[s.Pool], s)
+	}
 	var all []selectedHostPart
 	for i := range pools {
 		doc := &pools[i].value
 		hostParts := d.separateHostParts(doc)
 		ranges, _ := d.pool(hostParts, "not in the pool's hostParts")
-		doc.HostParts = d.hostPartsByFamily(*doc, ranges.Ranges, names[i])
+		doc.HostParts = d.hostPartsByFamily(*doc, ranges.Ranges, subnets[names[i]])
 		for _, h := range doc.HostParts {
 			all = append(all, h.selected(doc.hostParts.items)...)
 			if h.Subnet.IsValid() && d.fit(doc.hostParts.items, h.Subnet) {
@@ -113,7 +117,7 @@ func (d *decoder) separateHostParts(doc *poolDoc) poolDoc {
 
 // hostPartsByFamily splits the ranges that exclude leaves, and gives each family its
 // selector and its subnet.
-func (d *decoder) hostPartsByFamily(doc poolDoc, ranges []netipx.IPRange, pool string) []HostParts {
+func (d *decoder) hostPartsByFamily(doc poolDoc, ranges []netipx.IPRange, subnets []PoolSubnet) []HostParts {
 	var out []HostParts
 	for _, f := range []Family{IPv4, IPv6} {
 		h := HostParts{Family: f, Selector: SubnetSelector{Interface: doc.subnet.value.interfaceName}}
@@ -136,8 +140,8 @@ func (d *decoder) hostPartsByFamily(doc poolDoc, ranges []netipx.IPRange, pool s
 				h.Ranges = append(h.Ranges, r)
 			}
 		}
-		for _, s := range d.subnets {
-			if s.Pool == pool && FamilyOf(s.Subnet.Addr()) == f {
+		for _, s := range subnets {
+			if FamilyOf(s.Subnet.Addr()) == f {
 				h.Subnet, h.Former = s.Subnet, s.Former
 			}
 		}
@@ -183,11 +187,15 @@ func (doc *poolDoc) addInSubnet(hostParts poolDoc, subnet netip.Prefix) {
 	}
 }
 
-// selected returns the ranges, each with the place of the first item that it comes from.
+// selected returns the ranges, each with the place of the item in which it begins.
 func (h HostParts) selected(written []item) []selectedHostPart {
+	ascending := slices.SortedFunc(slices.Values(written), func(a, b item) int { return a.span.From().Compare(b.span.From()) })
 	var out []selectedHostPart
 	for _, r := range h.Ranges {
-		it := written[slices.IndexFunc(written, func(it item) bool { return it.span.Overlaps(r) })]
+		for ascending[0].span.To().Less(r.From()) {
+			ascending = ascending[1:]
+		}
+		it := ascending[0]
 		it.span = r
 		out = append(out, selectedHostPart{it, h.Selector})
 	}

@@ -94,6 +94,9 @@ func TestLargestDocumentsAreReadSoon(t *testing.T) {
 		"advertisements of all pools": start + "pools:\n" + pools + bgp + "advertisements:\n" + repeated(5_000, func(i int) string {
 			return fmt.Sprintf("- {name: a%d, bgp: {peers: [r%d], localPref: %d, aggregationLength: 24}}\n", i, i%2_000, i%2_000)
 		}),
+		"single host parts": start + "pools:\n- hostParts: [" + repeated(65_000, func(i int) string {
+			return fmt.Sprintf("'::%x:1',", i)
+		}) + "]",
 		"machines": start + "pools:\n" + pools + "nodes:\n  inventory:\n" + repeated(10_000, func(i int) string {
 			return fmt.Sprintf("  - {name: n%d, addresses: [172.16.%d.%d]}\n", i, i/250, i%250)
 		}),
