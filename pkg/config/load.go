@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"regexp"
+	"slices"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -89,16 +90,31 @@ func (d *decoder) foreign(root node) bool {
 // toImport says what to do with the configuration of another product.
 const toImport = "; ccm-baremetal import FILE converts it"
 
-// products are the ends of the API groups whose objects import reads.
-var products = regexp.MustCompile(`(^|\.)(metallb\.io|cilium\.io|purelb\.io)/`)
+// productGroups are the ends of the API groups whose objects import reads.
+const productGroups = `(metallb\.io|cilium\.io|purelb\.io)/`
+
+var (
+	products = regexp.MustCompile(`(^|\.)` + productGroups)
+
+	// productObject finds such an object in a file.
+	productObject = regexp.MustCompile(`apiVersion"?: *["']?(\w+\.)?` + productGroups)
+)
 
 // importHint says what to do with an object that is no document.
 func importHint(root node, apiVersion string) string {
 	switch {
-	case products.MatchString(apiVersion):
+	case products.MatchString(apiVersion), listsProducts(root):
 		return toImport
 	case scalarUnder(root.Node, "kind") == "ConfigMap":
 		return "; this is a ConfigMap: the configuration is the text under its key " + ConfigMapKey
 	}
 	return ""
+}
+
+// listsProducts tells whether a List, as kubectl prints it, has an object that import reads.
+func listsProducts(root node) bool {
+	items := root.under("items")
+	return len(items) > 0 && slices.ContainsFunc(items[0].Content, func(item *yaml.Node) bool {
+		return products.MatchString(scalarUnder(item, "apiVersion"))
+	})
 }

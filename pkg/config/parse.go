@@ -49,6 +49,9 @@ func (d *decoder) parse(document []byte) (node, bool) {
 			d.reject(err, lines)
 			return node{}, false
 		case (node{Node: root.Content[0]}).isNull():
+		case found.Node != nil && scalarUnder(found.Node, "apiVersion") != APIVersion && productObject.Match(document):
+			d.fail(found.place(), "this file has objects of another load balancer%s", toImport)
+			return node{}, false
 		case found.Node != nil:
 			d.fail(place{line: root.Line}, "a second YAML document begins here: the configuration must be one document")
 			return node{}, false
@@ -112,6 +115,22 @@ var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 // about, but has the right line in its text.
 const missingColon = "could not find expected ':'"
 
+// missingValue is the complaint about an unquotedAddress, as in [::100-::1ff].
+const missingValue = "did not find expected node content"
+
+var unquotedAddress = regexp.MustCompile(`^(?:[^#]*?[\[,])??\s*(::[0-9A-Fa-f:./-]*)`)
+
+// findUnquotedAddress returns the first one and its line. The parser may have read further.
+func findUnquotedAddress(text []byte) (line int, address string) {
+	for l := range bytes.Lines(text) {
+		line++
+		if found := unquotedAddress.FindSubmatch(l); found != nil {
+			return line, string(found[1])
+		}
+	}
+	return 0, ""
+}
+
 // reject records the parser's complaint, or what led to it.
 func (d *decoder) reject(err error, lines *lineReader) {
 	at := place{line: max(lines.count, 1)}
@@ -127,6 +146,10 @@ func (d *decoder) reject(err error, lines *lineReader) {
 	}
 	if number, cause := pasteDamage(lines.text[:lines.end]); cause != "" {
 		d.fail(place{line: number}, "%s", cause)
+		return
+	}
+	if number, address := findUnquotedAddress(lines.text[:lines.end]); address != "" && parts[2] == missingValue {
+		d.fail(place{line: number}, "invalid YAML: a value in brackets cannot begin with a colon: quote it, as in [%s]", quote(address))
 		return
 	}
 	d.fail(at, "invalid YAML: %s", parts[2])

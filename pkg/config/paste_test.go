@@ -7,6 +7,7 @@ import (
 )
 
 func TestPastedAndForeignTextsAreNamed(t *testing.T) {
+	const metalLB = "{apiVersion: metallb.io/v1beta1, kind: IPAddressPool}\n"
 	for name, tt := range map[string]struct {
 		text string
 		line int
@@ -19,6 +20,13 @@ func TestPastedAndForeignTextsAreNamed(t *testing.T) {
 		"fence":                              {"```yaml\n" + Smallest + "```\n", 1, "Markdown code fence"},
 		"closing fence":                      {Smallest + "```\n", 5, "Markdown code fence"},
 		"fence of tildes":                    {"~~~yaml\n" + Smallest + "~~~\n", 1, "Markdown code fence"},
+		"host parts without quotes":          {Smallest + "  hostParts: [::100-::1ff]\n  name: lan\n", 5, `quote it, as in ["::100-::1ff"]`},
+		"the second without quotes":          {Smallest + "  hostParts: [0.0.0.9, ::9]\n", 5, `quote it, as in ["::9"]`},
+		"one a line without quotes":          {Smallest + "  hostParts: [\n    ::9\n  ]\n", 6, `quote it, as in ["::9"]`},
+		"MetalLB's objects":                  {metalLB + "---\n" + metalLB, 1, "import FILE"},
+		"the same after others":              {"kind: Namespace\n---\nkind: Secret\n---\n" + metalLB, 1, "import FILE"},
+		"the same in a List":                 {"apiVersion: v1\nkind: List\nitems:\n- " + metalLB, 1, "import FILE"},
+		"the same after ours":                {Smallest + "---\n" + metalLB, 5, "a second YAML document"},
 		"keepalived":                         {"global_defs {\n}\nvrrp_instance api {\n  state MASTER\n}\n", 1, "docs/control-plane.md"},
 	} {
 		var faults Errors

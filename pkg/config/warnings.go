@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"go4.org/netipx"
 )
 
 // Warnings returns what is allowed in a configuration and yet may not be what
@@ -97,6 +99,9 @@ func (p Pool) warnings() []string {
 	var out []string
 	if len(p.Ranges) == 0 && len(p.HostParts) == 0 {
 		out = append(out, "all addresses are excluded: none can be allocated")
+	}
+	if i := slices.IndexFunc(p.Ranges, func(r netipx.IPRange) bool { return IsHostPart(r.From()) }); i >= 0 {
+		out = append(out, show(p.Ranges[i])+" has no network part, so no client can reach it: move it from addresses to hostParts")
 	}
 	switch p.State {
 	case Draining:
