@@ -27,7 +27,14 @@ type Source struct {
 // InSpec is the place where Kubernetes itself has room for one address.
 const InSpec = "spec.loadBalancerIP"
 
-// An Result is one thing that a Service requests, such as its pools, read from all sources.
+// The limits of one source. One goroutine decides about all Services, so none may take long.
+const (
+	MaxBytes     = 16 << 10
+	MaxPools     = 256
+	MaxAddresses = 2 * config.MaxAddressCount
+)
+
+// A Result is one thing that a Service requests, such as its pools, read from all sources.
 type Result[T any] struct {
 	Value   T             // the value that all sources agree on; zero if there are errors
 	Sources []Source      // our own annotations first, then in the order of the dialects
@@ -114,7 +121,15 @@ func parseCount(value string) (Count, []string) {
 // Pools returns the names of the pools that a Service may have addresses from.
 func Pools(annotations map[string]string, dialects []config.Dialect) Result[[]string] {
 	all := findSources(annotations, dialects, func(v annotationSet) []string { return v.pools })
-	return parseAll(all, func(value string) ([]string, []string) { return List(value), nil }, slices.Equal[[]string])
+	return parseAll(all, parsePools, slices.Equal[[]string])
+}
+
+func parsePools(value string) (names, problems []string) {
+	names = List(value)
+	if len(names) > MaxPools {
+		return nil, []string{fmt.Sprintf("too many pools: name at most %d", MaxPools)}
+	}
+	return names, nil
 }
 
 // SharingKey returns the key of the Services with which one may share an address.
@@ -143,6 +158,11 @@ func parseAll[T any](all []Source, parse func(string) (T, []string), equal func(
 	out := Result[T]{Sources: all}
 	var first Source // the first source that could be parsed
 	for _, s := range all {
+		if len(s.Value) > MaxBytes {
+			problem := fmt.Sprintf("the value has %d bytes: write at most %d", len(s.Value), MaxBytes)
+			out.Errors = append(out.Errors, SourceError{Source: s, problem: problem})
+			continue
+		}
 		value, problems := parse(s.Value)
 		switch {
 		case len(problems) > 0:
@@ -174,14 +194,15 @@ func List(value string) []string {
 
 // parseAddresses reads a list of addresses, each at most once.
 func parseAddresses(value string) (out []netip.Addr, problems []string) {
-	for _, item := range List(value) {
+	items := List(value)
+	if len(items) > MaxAddresses {
+		return nil, []string{fmt.Sprintf("too many addresses: name at most %d of each family", config.MaxAddressCount)}
+	}
+	for _, item := range items {
 		a, problem := parseAddress(item)
 		if problem != "" {
 			problems = append(problems, problem)
 			continue
-		}
-		if len(out) == 2*config.MaxAddressCount {
-			return nil, append(problems, fmt.Sprintf("too many addresses: name at most %d of each family", config.MaxAddressCount))
 		}
 		if slices.Contains(out, a) {
 			problems = append(problems, fmt.Sprintf("%s is named twice", a))

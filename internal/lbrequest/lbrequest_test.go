@@ -2,9 +2,11 @@ package lbrequest
 
 import (
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -122,22 +124,70 @@ func TestDialectsShareNoAnnotation(t *testing.T) {
 	}
 }
 
-func FuzzAddresses(f *testing.F) {
-	for _, seed := range []string{"", ",", "192.0.2.1", "192.0.2.1,2001:db8::1", "::ffff:192.0.2.1", "fe80::1%eth0", "0.0.0.0", "::ffff:0.0.0.0", "192.0.2.1,192.0.2.1"} {
-		f.Add(seed, "")
-	}
-	f.Add("192.0.2.1,2001:db8::1", "2001:db8::1")
-	f.Fuzz(func(t *testing.T, text, spec string) {
-		asked := Addresses(map[string]string{AnnotationAddresses: text}, spec, nil)
-		got := asked.Value
-		if len(asked.Errors) > 0 && got != nil {
-			t.Fatalf("both %v and %v", got, asked.Errors)
+func TestLimitsAreExact(t *testing.T) {
+	for _, over := range []int{0, 1} {
+		annotations := map[string]string{
+			"metallb.io/address-pool": strings.Repeat("p,", MaxPools+over),
+			AnnotationSharingKey:      strings.Repeat("k", MaxBytes+over),
 		}
-		if len(got) > 2*config.MaxAddressCount || len(slices.Compact(sorted(got))) < len(got) {
-			t.Fatalf("too many addresses, or one twice: %v", got)
+		for _, err := range []error{Pools(annotations, config.Dialects()).Err(), SharingKey(annotations, nil).Err()} {
+			if (err != nil) != (over > 0) {
+				t.Errorf("%d over the limit: %v", over, err)
+			}
+		}
+	}
+}
+
+// FuzzAnnotations gives every parser a text, repeated to reach the limits, and a second source.
+func FuzzAnnotations(f *testing.F) {
+	for _, seed := range []string{
+		"", ",", "192.0.2.1", "192.0.2.1,2001:db8::1", "::ffff:192.0.2.1", "fe80::1%eth0", "0.0.0.0", "::ffff:0.0.0.0",
+		"192.0.2.1,192.0.2.1", "::100", "16", "+1", "per-pool", "a, b,,", "\xff\n\u202e",
+	} {
+		f.Add(seed, uint16(1), "", "")
+	}
+	f.Add("192.0.2.1,2001:db8::1", uint16(1), "2001:DB8::1, 192.0.2.1", "2001:db8::1")
+	f.Add("p,", uint16(MaxPools+1), "p", "")
+	f.Add("p,", uint16(50_000), "", "")
+	f.Add("\x00", uint16(MaxBytes), "k", "x")
+	f.Fuzz(func(t *testing.T, text string, times uint16, second, spec string) {
+		annotations := map[string]string{"purelb.io/addresses": second, "purelb.io/service-group": second, "purelb.io/allow-shared-ip": second}
+		text = strings.Repeat(text, min(int(times), 8*MaxBytes/(len(text)+1)))
+		for _, name := range AnnotationNames(nil) {
+			annotations[name] = text
+		}
+		got := valueOf(t, Addresses(annotations, spec, config.Dialects()))
+		if len(got) > MaxAddresses || len(slices.Compact(sorted(got))) < len(got) {
+			t.Errorf("too many addresses, or one twice: %v", got)
 		}
 		if slices.ContainsFunc(got, func(a netip.Addr) bool { return !a.IsValid() || a.Is4In6() || a.Zone() != "" || a.IsUnspecified() }) {
-			t.Fatalf("%v are no addresses for a Service", got)
+			t.Errorf("%v are no addresses for a Service", got)
+		}
+		if pools := valueOf(t, Pools(annotations, config.Dialects())); len(pools) > MaxPools || slices.Contains(pools, "") {
+			t.Errorf("pools %q", pools)
+		}
+		if key := valueOf(t, SharingKey(annotations, config.Dialects())); len(key) > MaxBytes {
+			t.Errorf("a key of %d bytes", len(key))
+		}
+		if n := valueOf(t, AddressCount(annotations)).PerFamily; n < 0 || n > config.MaxAddressCount {
+			t.Errorf("count %d", n)
 		}
 	})
+}
+
+// valueOf checks that a result has a value or errors, and that these are few and fit a condition.
+func valueOf[T any](t *testing.T, r Result[T]) T {
+	t.Helper()
+	if r.Err() != nil && !reflect.ValueOf(r.Value).IsZero() {
+		t.Errorf("both %v and %v", r.Value, r.Err())
+	}
+	if len(r.Errors) > MaxAddresses*len(r.Sources) {
+		t.Errorf("%d errors", len(r.Errors))
+	}
+	for _, err := range r.Errors {
+		if text := err.Error(); len(text) > 2<<10 || !utf8.ValidString(text) || strings.Contains(text, "\n") {
+			t.Errorf("error %q", text)
+		}
+	}
+	return r.Value
 }
