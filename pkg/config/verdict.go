@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net/netip"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -38,6 +39,7 @@ const (
 	partSeparator = "; "
 	fromPool      = " from pool "
 	sharingEndsAt = "sharing ends at "
+	joinedAs      = ", joined another namespace as number "
 )
 
 // A Confirmation is an address that a Service was given.
@@ -45,6 +47,10 @@ type Confirmation struct {
 	Address netip.Addr
 	Pool    string // the pool it was given from; empty: not known
 	Note    string // what else there is to say of it, if anything; only KeptIfRoutedVia is read
+
+	// Joined is positive if another namespace had the address when the Service got it. Of two
+	// Services on an address, the one with the higher number came later.
+	Joined int
 }
 
 // String returns for example `192.0.2.10 from pool "public", kept though pool
@@ -53,6 +59,9 @@ func (c Confirmation) String() string {
 	out := c.Address.String()
 	if c.Pool != "" {
 		out += fmt.Sprintf("%s%q", fromPool, c.Pool)
+	}
+	if c.Joined > 0 {
+		out += joinedAs + strconv.Itoa(c.Joined)
 	}
 	if c.Note != "" {
 		out += ", " + c.Note
@@ -141,6 +150,11 @@ func confirmation(part string) (Confirmation, bool) {
 		if name, ok := strings.CutPrefix(quoted, `"`); ok {
 			c.Pool, _, _ = strings.Cut(name, `"`)
 		}
+	}
+	if before, after, ok := strings.Cut(part, joinedAs); ok && before == c.String() {
+		number, _, _ := strings.Cut(after, ",")
+		joined, _ := strconv.ParseUint(number, 10, 30) // 0 stands for unknown
+		c.Joined = int(joined)
 	}
 	return c, true
 }

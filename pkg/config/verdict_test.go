@@ -78,3 +78,18 @@ func FuzzVerdict(f *testing.F) {
 		}
 	})
 }
+
+func TestJoinedIsReadBackFromItsOwnPlaceOnly(t *testing.T) {
+	for _, c := range []Confirmation{
+		{Joined: 1},
+		{Pool: "lan", Joined: 12, Note: KeptIfRoutedVia},
+		{Pool: "lan", Note: "kept though x" + joinedAs + "3"},
+	} {
+		c.Address = netip.MustParseAddr("192.0.2.1")
+		message := Verdict([]Confirmation{c}, "a remark"+joinedAs+"4")
+		c.Note = ""
+		if got := Confirmed(message); len(got) != 1 || got[0] != c {
+			t.Errorf("%s: got %#v", message, got)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -106,6 +107,10 @@ func (b *Balancer) request(svc *v1.Service) ipam.Request {
 	r := RequestOf(svc, b.labels(svc.Namespace), b.config.Services.Compatibility)
 	if len(r.Addresses)+len(r.Pools) == 0 && IsManaged(svc, b.config.Services) {
 		r.Addresses = b.requestedExternalIPs(svc, r)
+	}
+	if len(r.Addresses) > lbrequest.MaxAddresses {
+		r.Addresses = nil
+		r.Invalid = fmt.Sprintf("spec.externalIPs: too many addresses of pools: name at most %d of each family", config.MaxAddressCount)
 	}
 	return r
 }
@@ -227,6 +232,14 @@ func (b *Balancer) Assigned(key ipam.Key) []netip.Addr {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.alloc.Assigned(key)
+}
+
+// EarlierHolders returns the Services of other namespaces that had an address before a Service
+// joined it.
+func (b *Balancer) EarlierHolders(key ipam.Key, a netip.Addr) []ipam.Key {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.alloc.EarlierHolders(key, a)
 }
 
 // Holds tells whether a Service has an address from us. What others wrote into

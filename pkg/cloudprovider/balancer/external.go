@@ -48,19 +48,27 @@ func (b *Balancer) requestedExternalIPs(svc *v1.Service, r ipam.Request) []netip
 	return out
 }
 
-// UsedAs says what an address is to anybody but one Service, "" if nothing.
-func (b *Balancer) UsedAs(a netip.Addr, but *v1.Service) string {
+// ExternalIPConflicts returns a sentence for each of some external IPs of a Service that is, or
+// may become, the address of another Service. Those that are in use come first.
+func (b *Balancer) ExternalIPConflicts(svc *v1.Service, addresses []netip.Addr) []string {
+	if len(addresses) == 0 {
+		return nil
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	holders := b.alloc.Holders(a)
-	others := slices.DeleteFunc(slices.Clone(holders), func(key ipam.Key) bool { return key == KeyOf(but) })
-	if len(others) > 0 {
-		return "is the address of " + joinKeys(others)
+	requested := b.request(svc).Addresses
+	var inUse, free []string
+	for _, a := range addresses {
+		holders := b.alloc.Holders(a)
+		others := slices.DeleteFunc(slices.Clone(holders), func(key ipam.Key) bool { return key == KeyOf(svc) })
+		switch pool, inPool := b.config.PoolOf(a); {
+		case len(others) > 0:
+			inUse = append(inUse, fmt.Sprintf("external IP %s is the address of %s", a, joinKeys(others)))
+		case inPool && len(holders) == 0 && !slices.Contains(requested, a):
+			free = append(free, fmt.Sprintf("external IP %s lies in pool %q and may be given to another Service", a, pool.Name))
+		}
 	}
-	if pool, ok := b.config.PoolOf(a); ok && len(holders) == 0 && !slices.Contains(b.request(but).Addresses, a) {
-		return fmt.Sprintf("lies in pool %q and may be given to another Service", pool.Name)
-	}
-	return ""
+	return append(inUse, free...)
 }
 
 func joinKeys(keys []ipam.Key) string {

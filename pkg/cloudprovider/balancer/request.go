@@ -80,6 +80,8 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 		Local:           svc.Spec.ExternalTrafficPolicy == v1.ServiceExternalTrafficPolicyLocal,
 		Selector:        labels.Set(svc.Spec.Selector).String(),
 		Held:            Held(svc),
+
+		SharingKeyInvalid: key.Err() != nil,
 	}
 	if c := Allocated(svc); c != nil && (c.Status == metav1.ConditionTrue || c.Reason == string(ipam.NodeAddress)) {
 		r.Given, r.HeldSince = config.Confirmed(c.Message), c.LastTransitionTime.Time

@@ -116,6 +116,7 @@ func (a *Allocator) drop(s *service, addr netip.Addr) {
 	s.held = without(s.held, addr)
 	s.dropped = append(s.dropped, addr)
 	s.forgetHistory(addr)
+	a.setJoinNumber(s, addr, 0)
 	a.unshare(s, addr)
 	a.markChanged(addr, true)
 }

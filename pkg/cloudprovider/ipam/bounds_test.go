@@ -3,6 +3,7 @@ package ipam
 import (
 	"net/netip"
 	"runtime"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
@@ -150,5 +151,26 @@ func TestBatchCostsOnePassOverTheWaiting(t *testing.T) {
 	t.Logf("the batch takes %v", got)
 	if bound := slowdown * 500 * time.Millisecond; got > bound {
 		t.Errorf("the batch takes %v, more than %v", got, bound)
+	}
+}
+
+func TestLongListsInARequestCostLinearTime(t *testing.T) {
+	const n = 50_000
+	requests := wishes(2)
+	for i := range requests {
+		r := &requests[i]
+		r.SharingKey = "k"
+		r.Ports = nil
+		for j := range n {
+			r.Ports = append(r.Ports, Port{[]string{"TCP", "UDP"}[i], uint16(j)})
+		}
+	}
+	ofPools := wishes(3)[2]
+	for j := range n {
+		ofPools.Pools = append(ofPools.Pools, strconv.Itoa(j))
+	}
+	got := spent(t, func() { filled(t, slash16("lowest"), requests).Decide(ofPools, epoch) })
+	if bound := slowdown * time.Second; got > bound {
+		t.Errorf("%d ports and pools take %v, more than %v", n, got, bound)
 	}
 }

@@ -60,6 +60,7 @@ func (a *Allocator) decide(s *service) Decision {
 		full := a.findAddresses(s, slots)
 		a.assign(s, slots)
 		if !slices.ContainsFunc(slots, slot.gains) || !slices.ContainsFunc(slots, slot.unmet) {
+			a.displaceJoiners(s)
 			a.updateSharingGrace(s)
 			d := a.answer(s, slots)
 			a.setWaiting(s, d, full)
@@ -110,7 +111,7 @@ func (a *Allocator) foreign(s *service) (netip.Addr, bool) {
 // showed an address that was theirs.
 func (a *Allocator) lost(s *service, addr netip.Addr) bool {
 	return a.mustStopSharing(s, addr) || slices.ContainsFunc(a.conflictingUsers(s, addr), func(u *service) bool {
-		givenToOther := u.ours && !s.mayShareDuringGrace(u)
+		givenToOther := u.ours && !s.mayShareDuringGrace(u) && !a.yields(u, s, addr)
 		otherIsSenior := !s.ours && seniority(u.precedence, s.precedence) < 0
 		return givenToOther || otherIsSenior
 	})
@@ -223,8 +224,12 @@ func (a *Allocator) assign(s *service, slots []slot) {
 		}
 	}
 	for _, addr := range want {
-		if !slices.Contains(s.held, addr) {
+		switch {
+		case !slices.Contains(s.held, addr):
+			a.recordJoin(s, addr)
 			a.acquire(s, addr)
+		case !s.ours:
+			a.recordAdoption(s, addr)
 		}
 	}
 	switch {

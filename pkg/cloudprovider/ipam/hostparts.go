@@ -79,6 +79,7 @@ func (a *Allocator) followSubnet(s *service) {
 		held := slices.Clone(s.held)
 		for i, old := range held {
 			if addr := a.renumbered(old); a.isAvailableTo(s, addr) {
+				a.setJoinNumber(s, addr, a.joinNumber(s, old))
 				a.drop(s, old)
 				a.acquire(s, addr)
 				held[i] = addr

@@ -35,7 +35,8 @@
 // A Service loses an address without replacement only if it drops the family, asks
 // for fewer addresses, or no longer fits the Services that it shares with; or if
 // another Service turns out to have held the address for longer. Services that share
-// an address have 30 s to fit again, unless their ports clash.
+// an address have 30 s to fit again, unless their ports clash. A Service that requests its address
+// keeps it against one of another namespace that requests nothing and joined later (joined.go).
 //
 // A Service moves off an address that a node reports as its next hop, whatever its pool
 // says. It stays if it has requested or reserved the address, or has served it for a
@@ -109,6 +110,10 @@ type Request struct {
 	Ports      []Port
 	Local      bool   // externalTrafficPolicy: Local
 	Selector   string // canonical text of the selector; compared for Local only
+
+	// SharingKeyInvalid says that Invalid is also about the sharing key. The Service then stays
+	// with those that it shares an address with, whatever their key is.
+	SharingKeyInvalid bool
 
 	// Count is how many addresses of each family it wants, Addresses included, up
 	// to config.MaxAddressCount. Zero: those of Addresses, or else as many as it
@@ -224,6 +229,7 @@ type Allocator struct {
 	allocations   map[netip.Addr]*allocation
 	origins       map[netip.Addr]string                        // the pool that an address in no pool lay in last
 	sharingGroups map[string]map[sharingGroup]*sharedAddresses // by sharing key
+	joinNumbers   map[holding]int                              // see joined.go; none are zero
 
 	now           time.Time // of the last call that told it
 	cooling       map[netip.Addr]time.Time
@@ -246,6 +252,7 @@ func New() *Allocator {
 		allocations:   map[netip.Addr]*allocation{},
 		origins:       map[netip.Addr]string{},
 		sharingGroups: map[string]map[sharingGroup]*sharedAddresses{},
+		joinNumbers:   map[holding]int{},
 		cooling:       map[netip.Addr]time.Time{},
 		released:      map[Key]releasedService{},
 		requesters:    newRequesters(),

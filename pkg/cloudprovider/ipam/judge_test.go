@@ -108,10 +108,18 @@ func (l *life) judgeLosses(key Key, before []netip.Addr) {
 			requested = requested || p != nil && asksFor(o.spec, p, got)
 		}
 		parted := !l.parting[key].IsZero() && !l.parting[key].After(l.now)
-		if !replace && !requested && !parted {
+		if !replace && !requested && !parted && !l.displaced(o.spec, addr) {
 			l.t.Errorf("%s lost %s and has %v: %s", key, addr, o.answer.Addresses, o.answer.Message)
 		}
 	}
+}
+
+// displaced tells whether a Service requests nothing, and cannot share an address with one of
+// another namespace that requests it. The scenarios judge the order in which they joined.
+func (l *life) displaced(r Request, addr netip.Addr) bool {
+	return len(r.Addresses)+len(r.Pools)+r.Count == 0 && slices.ContainsFunc(l.others(r.Key, addr), func(other Request) bool {
+		return other.Namespace != r.Namespace && slices.Contains(other.Addresses, addr) && !compatible(r, other)
+	})
 }
 
 // judgeGains looks for addresses that were given against the rules, or out of

@@ -117,7 +117,7 @@ const noteBudget = 4 << 10
 // describe says where an address that a Service holds is from, and what is
 // wrong with it.
 func (a *Allocator) describe(s *service, addr netip.Addr) config.Confirmation {
-	c := config.Confirmation{Address: addr, Pool: a.origins[addr]}
+	c := config.Confirmation{Address: addr, Pool: a.origins[addr], Joined: a.joinNumber(s, addr)}
 	if seg := a.allocations[addr].segment; seg != nil {
 		c.Pool = seg.pool.Name
 	}

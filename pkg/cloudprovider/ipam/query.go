@@ -228,6 +228,7 @@ func (a *Allocator) copy() *Allocator {
 		out.services[key], clones[s] = clone, clone
 	}
 	out.origins = maps.Clone(a.origins)
+	out.joinNumbers = maps.Clone(a.joinNumbers)
 	for addr, h := range a.allocations {
 		if h.segment != nil {
 			out.origins[addr] = h.segment.pool.Name

@@ -72,6 +72,9 @@ func (a *Allocator) register(s *service, r Request) {
 	case s.ours && s.sharing != nil && r.Overruled:
 		s.graceEnds = justEdited // the next decision takes that back if it matches the others
 	}
+	for _, c := range r.Given {
+		a.setJoinNumber(s, c.Address, c.Joined)
+	}
 	for _, addr := range distinct(shown) {
 		conflicting := a.conflictingUsers(s, addr)
 		if s.graceEnds == 0 && slices.ContainsFunc(conflicting, func(u *service) bool { return u.graceEnds == 0 && s.mayShareDuringGrace(u) }) {
@@ -81,7 +84,8 @@ func (a *Allocator) register(s *service, r Request) {
 		// The address is about to become free, so a status that only shows it does not get it.
 		late := !s.ours && len(conflicting) == 0 && a.firstConflict(s, addr) != nil
 		a.acquire(s, addr)
-		outranked := s.ours && slices.ContainsFunc(conflicting, func(u *service) bool { return seniority(u.precedence, s.precedence) < 0 })
+		a.resolveRequest(s)
+		outranked := s.ours && slices.ContainsFunc(conflicting, func(u *service) bool { return a.outranks(u, s, addr) })
 		if outranked || late {
 			a.drop(s, addr)
 			continue
@@ -97,6 +101,14 @@ func (a *Allocator) register(s *service, r Request) {
 		s.restoreHistories(r)
 	}
 	a.restoreOrigins(r.Given)
+}
+
+// outranks tells whether s keeps an address that the statuses of two Services show.
+func (a *Allocator) outranks(s, other *service, addr netip.Addr) bool {
+	if a.yields(s, other, addr) {
+		return false
+	}
+	return a.yields(other, s, addr) || seniority(s.precedence, other.precedence) < 0
 }
 
 // restoreOrigins notes from which pools addresses were given that are in none now.
@@ -151,8 +163,10 @@ func (a *Allocator) Release(key Key, now time.Time) {
 func distinct[T comparable](list []T) []T {
 	var out []T
 	var zero T
+	seen := map[T]bool{}
 	for _, item := range list {
-		if item != zero && !slices.Contains(out, item) {
+		if item != zero && !seen[item] {
+			seen[item] = true
 			out = append(out, item)
 		}
 	}

@@ -65,7 +65,7 @@ type explicitRequest struct {
 
 // sharing is what Services must have in common to share an address.
 type sharing struct {
-	key      string
+	key      string // empty: the Service has a key, which is invalid
 	local    bool
 	selector string // for local only: elsewhere any node serves any Service
 }
@@ -78,7 +78,7 @@ func specOf(r Request) spec {
 		require:         r.Policy == RequireDualStack,
 		ports:           slices.Clip(r.Ports),
 	}
-	if r.SharingKey != "" {
+	if r.SharingKey != "" || r.SharingKeyInvalid {
 		t.sharing = &sharing{key: r.SharingKey, local: r.Local}
 		if r.Local {
 			t.sharing.selector = r.Selector
@@ -237,6 +237,20 @@ func (s *service) mayShareWith(other *service) bool {
 	return !taken
 }
 
+func (s *service) hasInvalidKey() bool { return s.sharing != nil && s.sharing.key == "" }
+
+// mayStayWith is mayShareWith for Services that have the address already. An invalid key then
+// matches any key, because an error in an annotation must not cost an address.
+func (s *service) mayStayWith(other *service) bool {
+	keyUnknown := s.hasInvalidKey() || other.hasInvalidKey()
+	bothShare := s.ours && other.ours && s.sharing != nil && other.sharing != nil
+	if !keyUnknown || !bothShare {
+		return s.mayShareWith(other)
+	}
+	_, clash := s.commonPort(other)
+	return !clash && s.sharing.local == other.sharing.local && s.sharing.selector == other.sharing.selector
+}
+
 // explainConflict says, from the side of s, why two Services may not have addr
 // together.
 func (s *service) explainConflict(addr netip.Addr, other *service) *refusal {
@@ -257,9 +271,21 @@ func (s *service) explainConflict(addr netip.Addr, other *service) *refusal {
 	return refuse(SharingRefused, "%s: for externalTrafficPolicy Local both need the same selector", inUse)
 }
 
+// maxScannedPorts is the length up to which scanning a list of ports is faster than making a set
+// of it. A Service can have tens of thousands.
+const maxScannedPorts = 32
+
+// commonPort returns the first port of s that the other Service has too.
 func (s *service) commonPort(other *service) (Port, bool) {
+	var set map[Port]bool
+	if min(len(s.ports), len(other.ports)) > maxScannedPorts {
+		set = make(map[Port]bool, len(other.ports))
+		for _, port := range other.ports {
+			set[port] = true
+		}
+	}
 	for _, port := range s.ports {
-		if slices.Contains(other.ports, port) {
+		if set[port] || (set == nil && slices.Contains(other.ports, port)) {
 			return port, true
 		}
 	}

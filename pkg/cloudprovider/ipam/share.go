@@ -138,11 +138,11 @@ func (a *Allocator) firstConflict(s *service, addr netip.Addr) *service {
 	return first
 }
 
-// conflictingUsers returns the Services that hold an address and cannot share it with s.
+// conflictingUsers returns the Services that hold an address and cannot keep it together with s.
 func (a *Allocator) conflictingUsers(s *service, addr netip.Addr) []*service {
 	var out []*service
 	for u := range a.users(addr) {
-		if u != s && !s.mayShareWith(u) {
+		if u != s && !s.mayStayWith(u) {
 			out = append(out, u)
 		}
 	}

@@ -67,22 +67,31 @@ func (a *Allocator) updateSharingGrace(s *service) {
 	s.graceEnds = at
 }
 
+// graceIsOver tells whether a Service was edited, and its grace period has ended.
+func (a *Allocator) graceIsOver(s *service) bool {
+	return s.graceEnds != 0 && microsOf(a.now) >= s.graceEnds
+}
+
 // mustStopSharing tells whether the time of an edited Service is up, and the address stays with
 // Services that it does not match. It stays with those that were not edited, or else
 // with the longest holder.
 func (a *Allocator) mustStopSharing(s *service, addr netip.Addr) bool {
-	if s.graceEnds == 0 || microsOf(a.now) < s.graceEnds {
+	if !a.graceIsOver(s) {
 		return false
 	}
 	winner := s
 	for u := range a.users(addr) {
+		matchesAnyKey := u.hasInvalidKey() && s.mayStayWith(u)
+		if matchesAnyKey || a.yields(u, s, addr) {
+			continue
+		}
 		winnerWasEdited := winner.graceEnds != 0
 		ranksHigher := u.graceEnds == 0 || seniority(u.precedence, winner.precedence) < 0
 		if u.ours && winnerWasEdited && ranksHigher {
 			winner = u
 		}
 	}
-	return winner != s && !s.mayShareWith(winner)
+	return winner != s && !s.mayStayWith(winner)
 }
 
 // sharingGraceRemark says when and why an edited Service stops sharing. It is empty for others.

@@ -296,7 +296,9 @@ func (r *Request) ask(word string) error {
 	case "invalid":
 		r.Invalid = strings.ReplaceAll(value, "_", " ")
 	case "key":
-		r.SharingKey = value
+		r.SharingKey, r.SharingKeyInvalid = value, false
+	case "invalidkey":
+		r.SharingKey, r.SharingKeyInvalid, r.Invalid = "", true, "the key is too long"
 	case "ports":
 		r.Ports = nil
 		for _, p := range list {

@@ -17,19 +17,26 @@ import (
 // Reasons of events on Services, besides those of the Allocated condition.
 // Changing one is an API change.
 const (
-	reasonReleased      = "Released"            // not ours any more
-	reasonDuplicate     = "DuplicateAddress"    // another Service holds the address that this one shows
-	reasonSharingEnded  = "SharingEnded"        // it has left a shared address, because it no longer matches the other Services
-	reasonRenumbered    = "Renumbered"          // its pool has a new subnet, and the message names the old and the new address
-	reasonRangesIgnored = "SourceRangesIgnored" // its source ranges may not shut anybody out
-	reasonUnknown       = "UnknownAnnotation"   // an annotation under our prefix that means nothing
-	reasonNotWritten    = "StatusNotWritten"    // the API server refused the status
-	reasonExternalIP    = "ExternalIPConflict"  // an external IP of one Service is, or may become, the address of another
+	reasonReleased      = "Released"             // not ours any more
+	reasonDuplicate     = "DuplicateAddress"     // another Service holds the address that this one shows
+	reasonSharingEnded  = "SharingEnded"         // it has left a shared address, because it no longer matches the other Services
+	reasonJoined        = "OtherNamespaceJoined" // a Service of another namespace has the same sharing key, and now shares its address
+	reasonRenumbered    = "Renumbered"           // its pool has a new subnet, and the message names the old and the new address
+	reasonRangesIgnored = "SourceRangesIgnored"  // its source ranges may not shut anybody out
+	reasonUnknown       = "UnknownAnnotation"    // an annotation under our prefix that means nothing
+	reasonNotWritten    = "StatusNotWritten"     // the API server refused the status
+	reasonExternalIP    = "ExternalIPConflict"   // an external IP of one Service is, or may become, the address of another
 )
 
 // An event is a Kubernetes event about a Service.
 type event struct {
 	kind, reason, message string
+}
+
+// firstFew cuts a list of things to report, so that one Service cannot crowd out the events of others.
+func firstFew[T any](list []T) []T {
+	const maxReported = 20
+	return list[:min(len(list), maxReported)]
 }
 
 // eventsFor returns the events for a change of a Service's status: none if only

@@ -36,14 +36,13 @@ func externalIPEvents(b *balancer.Balancer, was, is *v1.Service) []event {
 	if was != nil {
 		before = balancer.ExternalIPs(was)
 	}
+	added := slices.DeleteFunc(balancer.ExternalIPs(is), func(a netip.Addr) bool {
+		_, found := slices.BinarySearchFunc(before, a, netip.Addr.Compare)
+		return found
+	})
 	var out []event
-	for _, a := range balancer.ExternalIPs(is) {
-		if slices.Contains(before, a) {
-			continue
-		}
-		if why := b.UsedAs(a, is); why != "" {
-			out = append(out, event{v1.EventTypeWarning, reasonExternalIP, fmt.Sprintf("external IP %s %s", a, why)})
-		}
+	for _, conflict := range firstFew(b.ExternalIPConflicts(is, added)) {
+		out = append(out, event{v1.EventTypeWarning, reasonExternalIP, conflict})
 	}
 	return out
 }

@@ -1,7 +1,10 @@
 package service
 
 import (
+	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	v1 "k8s.io/api/core/v1"
 
@@ -78,4 +81,24 @@ func TestExternalIPStaysAWishOnceItIsGranted(t *testing.T) {
 	if got := api.address(t, "web/gateway"); got != "198.51.100.1" {
 		t.Errorf("the gateway has %s", got)
 	}
+}
+
+func TestThousandsOfExternalIPsAreRefusedWithFewEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		l := lead(t, api, pool(1)+"- {name: large, addresses: [10.0.0.0/16]}\n")
+		time.Sleep(time.Second)
+		api.create(lb("many", func(svc *v1.Service) {
+			for i := range 20_000 {
+				svc.Spec.ExternalIPs = append(svc.Spec.ExternalIPs, fmt.Sprintf("10.0.%d.%d", i/256, i%256))
+			}
+		}))
+		time.Sleep(time.Second)
+		if got := l.events.With("Warning InvalidRequest web/many: spec.externalIPs: too many"); len(got) != 1 {
+			t.Errorf("the Service has the reason %s, and the events %q", api.reason(t, "web/many"), got)
+		}
+		if got := l.events.With("Warning ExternalIPConflict"); len(got) != 20 {
+			t.Errorf("%d events", len(got))
+		}
+	})
 }

@@ -20,7 +20,7 @@ func notices(svc *v1.Service, addresses []netip.Addr) []event {
 	if open := openDespiteRanges(svc, addresses); open != "" {
 		out = append(out, event{v1.EventTypeWarning, reasonRangesIgnored, open})
 	}
-	if unknown := unknownAnnotations(svc); len(unknown) > 0 {
+	if unknown := firstFew(unknownAnnotations(svc)); len(unknown) > 0 {
 		for i, name := range unknown {
 			unknown[i] += annotationHint(name)
 		}

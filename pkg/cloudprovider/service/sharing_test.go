@@ -1,6 +1,7 @@
 package service
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,4 +79,54 @@ func TestEditedServiceLeavesInTimeUnderANewLeader(t *testing.T) {
 			t.Errorf("warnings: %q", got)
 		}
 	})
+}
+
+func TestRequestedAddressIsKeptAgainstAnotherNamespace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		first := lead(t, api, pool(3))
+		api.create(lb("shop", func(svc *v1.Service) {
+			svc.Annotations = map[string]string{lbrequest.AnnotationSharingKey: "web", lbrequest.AnnotationAddresses: "192.0.2.12"}
+			svc.Spec.Ports = []v1.ServicePort{{Port: 443}}
+		}))
+		api.awaitAddress(t, "web/shop")
+		api.create(lb("blog", func(svc *v1.Service) {
+			svc.Namespace = "blog"
+			svc.Annotations = map[string]string{lbrequest.AnnotationSharingKey: "web"}
+			svc.Spec.Ports = []v1.ServicePort{{Port: 80}}
+		}))
+		time.Sleep(time.Minute)
+		api.wantAddress(t, "blog/blog", "192.0.2.12")
+		if got := first.events.With("Warning"); len(got) != 1 || !strings.Contains(got[0], "OtherNamespaceJoined web/shop: blog/blog now shares 192.0.2.12") {
+			t.Errorf("warnings: %q", got)
+		}
+		first.stop()
+
+		second := lead(t, api, pool(3))
+		time.Sleep(time.Minute)
+		api.edit(t, "web/shop", func(svc *v1.Service) { svc.Spec.Ports = append(svc.Spec.Ports, v1.ServicePort{Port: 80}) })
+		time.Sleep(time.Second)
+		api.wantAddress(t, "web/shop", "192.0.2.12")
+		api.wantAddress(t, "blog/blog", "192.0.2.10")
+		if got := second.events.With("Warning"); len(got) != 1 || !strings.Contains(got[0], "SharingEnded blog/blog") {
+			t.Errorf("warnings: %q", got)
+		}
+	})
+}
+
+func TestAnnotationPastItsLimitCostsNoAddress(t *testing.T) {
+	for _, name := range lbrequest.AnnotationNames(nil) {
+		synctest.Test(t, func(t *testing.T) {
+			api := newAPIServer()
+			l := lead(t, api, pool(3))
+			sharingPair(t, api)
+			api.edit(t, "web/udp", func(svc *v1.Service) { svc.Annotations[name] = strings.Repeat("p,", 50_000) })
+			time.Sleep(time.Minute)
+			api.wantAddress(t, "web/tcp", "192.0.2.10")
+			api.wantAddress(t, "web/udp", "192.0.2.10")
+			if got := l.events.With("Warning InvalidRequest web/udp"); len(got) != 1 || !strings.Contains(got[0], name+": the value has 100000 bytes") {
+				t.Errorf("%s: warnings: %.300q", name, l.events.With("Warning"))
+			}
+		})
+	}
 }

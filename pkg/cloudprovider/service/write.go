@@ -129,6 +129,7 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 		}
 	}
 	c.emit(w.svc, w.events)
+	c.warnEarlierHolders(w)
 	if w.warning != nil && slices.Contains(w.events, *w.warning) {
 		c.serviceWarnings.allow(key, w.warning.reason, time.Now()) // starts the wait for its repetition
 	}
@@ -141,6 +142,19 @@ func (c *Controller) wrote(w write, fresh *v1.Service) {
 		}
 	}
 	c.log.Info("service status written", "service", key, "status", w.want.String())
+}
+
+// warnEarlierHolders tells the Services of other namespaces that a Service has joined their address.
+func (c *Controller) warnEarlierHolders(w write) {
+	joiner := balancer.KeyOf(w.svc)
+	for _, a := range w.newAddresses() {
+		for _, key := range firstFew(c.balancer.EarlierHolders(joiner, a)) {
+			if holder := c.latest.get(key); holder != nil {
+				c.events.Eventf(holder, v1.EventTypeWarning, reasonJoined,
+					"%s now shares %s, because it has the same sharing key: if that is not intended, give it another key", joiner, a)
+			}
+		}
+	}
 }
 
 // observeAllocated ends the wait of a Service that has addresses after a write.
