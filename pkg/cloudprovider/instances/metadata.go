@@ -1,7 +1,6 @@
 package instances
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,12 +57,14 @@ func (i *Instances) metadata(c config.Config, node *v1.Node) (*cloudprovider.Ins
 	if err != nil {
 		return nil, err
 	}
-	d, own := m.describe(c, node), decide.Own(node.Labels)
+	// The Node's own zone, region and type are left out. The framework would write them to the beta
+	// labels too, and from then on copy those over each correction.
+	d := m.describe(c, node)
 	return &cloudprovider.InstanceMetadata{
 		ProviderID:       m.providerID,
-		InstanceType:     cmp.Or(d.InstanceType, own.InstanceType),
-		Zone:             cmp.Or(d.Zone, own.Zone),
-		Region:           cmp.Or(d.Region, own.Region),
+		InstanceType:     d.InstanceType,
+		Zone:             d.Zone,
+		Region:           d.Region,
 		AdditionalLabels: d.Labels,
 		NodeAddresses:    addresses,
 	}, nil
@@ -118,6 +119,9 @@ func providedIPs(node *v1.Node) ([]netip.Addr, error) {
 	text, ok := node.Annotations[cloudapi.AnnotationAlphaProvidedIPAddr]
 	if !ok {
 		return nil, nil
+	}
+	if strings.Count(text, ",") > 1 {
+		return nil, fmt.Errorf("annotation %s: name at most one address of each family", cloudapi.AnnotationAlphaProvidedIPAddr)
 	}
 	var out []netip.Addr
 	for part := range strings.SplitSeq(text, ",") {

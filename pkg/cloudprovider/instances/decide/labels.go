@@ -149,9 +149,3 @@ func (c LabelChange) KeepAll(owned []string) LabelChange {
 	c.Owned = slices.Compact(c.Owned)
 	return c
 }
-
-// Own returns the value of zone, region and type labels that a Node has
-// already, in the present spelling.
-func Own(labels map[string]string) Description {
-	return Description{Zone: labels[zoneKeys[0]], Region: labels[regionKeys[0]], InstanceType: labels[typeKeys[0]]}
-}
