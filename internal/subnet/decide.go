@@ -44,10 +44,14 @@ type State struct {
 
 	Verdict Verdict `json:"verdict"`
 	Message string  `json:"message,omitempty"` // what was seen; empty for InUse
+
+	// RuledOut is a subnet that the pool could move to without subnet.within. Only NoSuccessor has one.
+	RuledOut netip.Prefix `json:"ruledOut,omitzero"`
 }
 
 // Decide returns the state after a survey. The selector is the one that the pool has now.
 func Decide(s State, selector config.SubnetSelector, survey Survey) State {
+	survey = survey.narrowedTo(s.Subnet)
 	seen := survey.candidates(s.Family, selector)
 	if len(seen) == 0 {
 		return s.with(NoReports, "%s", cmp.Or(survey.Problem, "no announcer has reported its subnets"))
@@ -106,11 +110,11 @@ func (s State) choose(seen candidates, selector config.SubnetSelector, survey Su
 	chosen := common[0]
 	isFirst := !s.Subnet.IsValid()
 	if isFirst && survey.Awaited != "" && selector.Within != chosen {
-		return s.with(NoReports, "%s, or set the pool's subnet.within to %s", survey.Awaited, chosen)
+		return s.with(NoReports, "%s, or set the pool's subnet.within to %s and remove it afterwards", survey.Awaited, chosen)
 	}
 	votersDeleted := !isFirst && len(s.Voters) == 0 && allowsPrefix(selector, s.Subnet)
 	if votersDeleted && len(nodes) <= len(survey.Nodes)/2 {
-		return s.with(NoSuccessor, "no node reports %s, and too few have %s: to move there, set the pool's subnet.within", s.Subnet, chosen)
+		return s.with(NoSuccessor, "no node reports %s, and too few have %s: to move there, set the pool's subnet.within and remove it afterwards", s.Subnet, chosen)
 	}
 	return s.moveTo(chosen, selector, survey)
 }
@@ -138,7 +142,8 @@ func (s State) follow(voters []string, selector config.SubnetSelector, survey Su
 	if len(lost) >= majority {
 		switch successors := seen.preferredBy(lost, majority); len(successors) {
 		case 0:
-			return s.with(NoSuccessor, "most nodes have lost or deprecated %s, and agree on no other subnet", s.Subnet)
+			unconfined := sameLAN.candidates(s.Family, config.SubnetSelector{Interface: "*"})
+			return s.withoutSuccessor(selector, unconfined.preferredBy(lost, majority))
 		case 1:
 			return s.moveTo(successors[0], selector, survey)
 		default:
@@ -153,6 +158,18 @@ func (s State) follow(voters []string, selector config.SubnetSelector, survey Su
 		return s.with(SecondPrefix, "the nodes have two preferred prefixes, %s and %s: the pool stays until the first is deprecated", s.Subnet, others[0])
 	}
 	return s.with(InUse, "")
+}
+
+// withoutSuccessor says why a pool stays in a lost subnet. The others are what the nodes prefer on
+// the same interfaces, whatever subnet.within says. They include no ULA, and are no successors of one.
+func (s State) withoutSuccessor(selector config.SubnetSelector, others []netip.Prefix) State {
+	isULA := !allowsPrefix(config.SubnetSelector{}, s.Subnet)
+	if !selector.Within.IsValid() || isULA || len(others) == 0 {
+		return s.with(NoSuccessor, "most nodes have lost or deprecated %s, and agree on no other subnet", s.Subnet)
+	}
+	s = s.with(NoSuccessor, "most nodes have lost or deprecated %s, and the pool's subnet.within rules out %s", s.Subnet, others[0])
+	s.RuledOut = others[0]
+	return s
 }
 
 const selectorHint = "choose one with the pool's subnet.within or subnet.interface"
@@ -175,6 +192,7 @@ func (s State) moveTo(prefix netip.Prefix, selector config.SubnetSelector, surve
 
 func (s State) with(v Verdict, format string, args ...any) State {
 	s.Verdict, s.Message = v, fmt.Sprintf(format, args...)
+	s.RuledOut = netip.Prefix{}
 	return s
 }
 

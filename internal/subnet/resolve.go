@@ -23,12 +23,13 @@ func Restore(c config.Config, accepted []byte, stored string) Resolution {
 	if json.Unmarshal([]byte(stored), &known) != nil {
 		known = nil
 	}
+	states := indexOf(known)
 	r := Resolution{Config: c, Accepted: accepted}
 	for _, p := range c.Pools {
 		for _, h := range p.HostParts {
-			s := stateOf(known, p.Name, h.Family)
+			s := states.of(p.Name, h.Family)
 			if s.Subnet != h.Subnet {
-				s = stateOf(nil, p.Name, h.Family)
+				s = State{Pool: p.Name, Family: h.Family}
 			}
 			s.Subnet, s.Former = h.Subnet, h.Former
 			r.States = append(r.States, s)
@@ -65,8 +66,15 @@ func (r Resolution) Follow(survey Survey) Resolution {
 		return r
 	}
 	document := []byte(r.Config.Origin.Document)
+	decided := decideAll(r.Config, r.States, survey)
+	// Each resolve reads the whole document, so pools move one by one only to find an error.
+	if !slices.EqualFunc(decided, r.States, func(a, b State) bool { return a.Subnet == b.Subnet }) {
+		if moved, err := resolve(document, decided); err == nil {
+			return moved
+		}
+	}
 	r.States = slices.Clone(r.States)
-	for i, next := range decideAll(r.Config, r.States, survey) {
+	for i, next := range decided {
 		before := r.States[i]
 		r.States[i] = next
 		if next.Subnet == before.Subnet {
@@ -84,19 +92,31 @@ func (r Resolution) Follow(survey Survey) Resolution {
 }
 
 func decideAll(c config.Config, before []State, survey Survey) []State {
+	states := indexOf(before)
 	var out []State
 	for _, p := range c.Pools {
 		for _, h := range p.HostParts {
-			out = append(out, Decide(stateOf(before, p.Name, h.Family), h.Selector, survey))
+			out = append(out, Decide(states.of(p.Name, h.Family), h.Selector, survey))
 		}
 	}
 	return out
 }
 
-// stateOf returns the state of one family of a pool, or else that of a new pool.
-func stateOf(states []State, pool string, f config.Family) State {
+// index has states by the name of their pool.
+type index map[string][]State
+
+func indexOf(states []State) index {
+	out := index{}
 	for _, s := range states {
-		if s.Pool == pool && s.Family == f {
+		out[s.Pool] = append(out[s.Pool], s)
+	}
+	return out
+}
+
+// of returns the state of one family of a pool, or else that of a new pool.
+func (i index) of(pool string, f config.Family) State {
+	for _, s := range i[pool] {
+		if s.Family == f {
 			return s
 		}
 	}
@@ -119,8 +139,9 @@ func resolve(document []byte, states []State) (Resolution, error) {
 
 // withWaiting lets the pools in Config say why they wait.
 func (r Resolution) withWaiting() Resolution {
+	states := indexOf(r.States)
 	r.Config = r.Config.WithWaiting(func(pool string, f config.Family) string {
-		if s := stateOf(r.States, pool, f); s.Waits() {
+		if s := states.of(pool, f); s.Waits() {
 			return s.Message
 		}
 		return ""

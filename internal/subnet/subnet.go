@@ -11,6 +11,7 @@ package subnet
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 )
@@ -22,6 +23,9 @@ type Subnet struct {
 	Prefix    netip.Prefix `json:"prefix"`
 	Preferred bool         `json:"preferred,omitempty"` // an address in it is not deprecated
 	Virtual   bool         `json:"virtual,omitempty"`   // the interface leads to no other machine
+
+	// wider is what the node has reported, if Survey.narrowedTo has replaced Prefix.
+	wider netip.Prefix
 }
 
 // Report is what one announcer says of its node.
@@ -46,12 +50,19 @@ type Address struct {
 
 // Subnets returns the subnets of the interface, sorted. A subnet is preferred while any
 // address in it is: temporary addresses (RFC 8981) are deprecated one after the other.
+//
+// A /128 counts only if the subnet has no other address. A router's advertisement deprecates the
+// addresses of SLAAC at once, but a lease of DHCPv6 stays preferred until it is renewed.
 func (i Interface) Subnets() []Subnet {
-	preferred := map[netip.Prefix]bool{}
+	preferred, notLeased := map[netip.Prefix]bool{}, map[netip.Prefix]bool{}
 	for _, a := range i.Addresses {
 		prefix := i.subnetOf(a.Prefix)
 		preferred[prefix] = preferred[prefix] || !a.Deprecated
+		if !a.Prefix.IsSingleIP() {
+			notLeased[prefix] = notLeased[prefix] || !a.Deprecated
+		}
 	}
+	maps.Copy(preferred, notLeased)
 	var out []Subnet
 	for prefix := range preferred {
 		out = append(out, Subnet{Interface: i.Name, Prefix: prefix, Preferred: preferred[prefix], Virtual: i.Virtual})

@@ -1,6 +1,7 @@
 package subnet
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -91,7 +92,9 @@ func allowsInterface(selector config.SubnetSelector, name string) bool {
 	return matches || selector.Interface == ""
 }
 
-func (n Node) hasAddressIn(s Subnet) bool { return slices.ContainsFunc(n.Addresses, s.Prefix.Contains) }
+func (n Node) hasAddressIn(s Subnet) bool {
+	return slices.ContainsFunc(n.Addresses, cmp.Or(s.wider, s.Prefix).Contains)
+}
 
 func encloses(outer, inner netip.Prefix) bool {
 	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
@@ -106,7 +109,24 @@ func (n Node) interfacesWith(prefix netip.Prefix, selector config.SubnetSelector
 		}
 	}
 	slices.Sort(out)
-	return out
+	return slices.Compact(out)
+}
+
+// narrowedTo returns the survey with a pool's subnet in place of each that contains it. After a
+// netmask was widened, the pool's addresses are still in the LAN.
+func (s Survey) narrowedTo(prefix netip.Prefix) Survey {
+	s.Nodes = slices.Clone(s.Nodes)
+	for i, n := range s.Nodes {
+		subnets := slices.Clone(n.Subnets)
+		for j, reported := range subnets {
+			if encloses(reported.Prefix, prefix) {
+				subnets[j].Prefix = prefix
+				subnets[j].wider = reported.Prefix
+			}
+		}
+		s.Nodes[i].Subnets = subnets
+	}
+	return s
 }
 
 // onInterfaces returns the survey with only the subnets of some interfaces, given by node.

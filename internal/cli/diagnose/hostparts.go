@@ -25,7 +25,7 @@ func hostParts(f facts) []Check {
 		if s.Message != "" {
 			c.Verdict = Warn
 			c.Seen += "\n" + s.Message
-			c.Do = f.subnetRemedy(s.Verdict)
+			c.Do = f.subnetRemedy(s)
 		}
 		if !s.Subnet.IsValid() {
 			c.Verdict = Fail
@@ -35,10 +35,16 @@ func hostParts(f facts) []Check {
 	return found
 }
 
-func (f facts) subnetRemedy(v subnet.Verdict) string {
-	switch v {
+func (f facts) subnetRemedy(s subnet.State) string {
+	if s.RuledOut.IsValid() {
+		return fmt.Sprintf("if %s is the new subnet, remove the pool's subnet.within: %s", s.RuledOut, f.editConfiguration())
+	}
+	switch s.Verdict {
 	case subnet.SecondPrefix:
-		return "if the router has renumbered, move at once by setting the pool's subnet.within to the new prefix: " + f.editConfiguration()
+		return "if the router has renumbered, move at once by setting the pool's subnet.within to the new prefix, " +
+			"and remove it afterwards so that the pool follows the next change: " + f.editConfiguration()
+	case subnet.Ambiguous:
+		return "if you set subnet.within to a prefix that can change, remove it afterwards: " + f.editConfiguration()
 	case subnet.NoSuccessor:
 		return "check the router; the pool follows as soon as the nodes have a new subnet"
 	case subnet.NoReports:

@@ -13,7 +13,7 @@ import (
 )
 
 func TestHostPartsShowTheSubnetAndTheVerdict(t *testing.T) {
-	const text = "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools: [{name: lan, hostParts: ['::100-::1ff']}]\n"
+	const text = "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\npools: [{name: lan, hostParts: ['::100-::1ff'], subnet: {within: ['2001:db8::/40']}}]\n"
 	written, err := config.Load([]byte(text))
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +36,9 @@ func TestHostPartsShowTheSubnetAndTheVerdict(t *testing.T) {
 	}{
 		{subnet.Survey{Problem: "no permission"}, Fail, "not known yet\nno permission", "says why"},
 		{survey("2001:db8:a::/64"), OK, "pool lan has host parts ::100-::1ff in 2001:db8:a::/64", ""},
-		{survey("2001:db8:a::/64", "2001:db8:b::/64"), Warn, "two preferred prefixes", "subnet.within"},
+		{survey("2001:db8:a::/64", "2001:db8:b::/64"), Warn, "two preferred prefixes", "remove it afterwards"},
+		{survey("2001:db8:f00::/64"), Warn, "rules out 2001:db8:f00::/64", "remove the pool's subnet.within"},
+		{survey(), Warn, "agree on no other", "check the router"},
 	} {
 		r = r.Follow(step.survey)
 		s := sound(t)
