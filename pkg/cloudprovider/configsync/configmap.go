@@ -133,6 +133,8 @@ type follower struct {
 	refused        *string       // the document that was refused last, so that it is told once
 	massChangeHash string        // the hash of that document if it would change too much; empty: none
 	loggedMissing  bool          // the log says that there is no configuration
+
+	subnetWarnings map[string]bool // the messages of the last survey, so that each is emitted once
 }
 
 // pass reconciles the active configuration and the accepted ConfigMap with the user's. It reads

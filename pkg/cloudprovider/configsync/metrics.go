@@ -1,13 +1,17 @@
 package configsync
 
-import "k8s.io/component-base/metrics"
+import (
+	"k8s.io/component-base/metrics"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
+)
 
 // A collector renders the state of a Keeper at scrape.
 type collector struct {
 	metrics.BaseStableCollector
 
-	reconciler  *Reconciler
-	stale, info *metrics.Desc
+	reconciler           *Reconciler
+	stale, info, waiting *metrics.Desc
 }
 
 // Collector returns what renders the Keeper's metrics; the caller registers
@@ -19,6 +23,8 @@ func (k *Reconciler) Collector() metrics.StableCollector {
 			"Whether the newest configuration was refused and an older one applies.", nil, nil, metrics.ALPHA, ""),
 		info: metrics.NewDesc("ccm_baremetal_config_info",
 			"Hash of the active configuration; absent without one.", []string{"hash"}, nil, metrics.ALPHA, ""),
+		waiting: metrics.NewDesc("ccm_baremetal_pool_subnet_waiting",
+			"Whether a pool with host parts has no subnet, or cannot tell which one to follow.", []string{"pool", "family"}, nil, metrics.ALPHA, ""),
 	}
 }
 
@@ -26,6 +32,7 @@ func (k *Reconciler) Collector() metrics.StableCollector {
 func (c *collector) DescribeWithStability(ch chan<- *metrics.Desc) {
 	ch <- c.stale
 	ch <- c.info
+	ch <- c.waiting
 }
 
 // CollectWithStability reads the state.
@@ -33,12 +40,18 @@ func (c *collector) CollectWithStability(ch chan<- metrics.Metric) {
 	c.reconciler.mu.Lock()
 	stale, hash := c.reconciler.stale, c.reconciler.current.Config.Hash
 	c.reconciler.mu.Unlock()
-	value := 0.0
-	if stale {
-		value = 1
-	}
-	ch <- metrics.NewLazyConstMetric(c.stale, metrics.GaugeValue, value)
+	ch <- metrics.NewLazyConstMetric(c.stale, metrics.GaugeValue, oneIf(stale))
 	if hash != "" {
 		ch <- metrics.NewLazyConstMetric(c.info, metrics.GaugeValue, 1, hash)
 	}
+	for _, s := range c.reconciler.active().States {
+		ch <- metrics.NewLazyConstMetric(c.waiting, metrics.GaugeValue, oneIf(s.Verdict != subnet.InUse), s.Pool, string(s.Family))
+	}
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
 }

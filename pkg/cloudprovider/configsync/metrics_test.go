@@ -22,7 +22,14 @@ const stale = `# HELP ccm_baremetal_config_stale [ALPHA] Whether the newest conf
 # TYPE ccm_baremetal_config_stale gauge
 ccm_baremetal_config_stale `
 
+const waiting = `# HELP ccm_baremetal_pool_subnet_waiting [ALPHA] Whether a pool with host parts has no subnet, or cannot tell which one to follow.
+# TYPE ccm_baremetal_pool_subnet_waiting gauge
+ccm_baremetal_pool_subnet_waiting{family="IPv4",pool="lan"} 0
+ccm_baremetal_pool_subnet_waiting{family="IPv6",pool="lan"} 1
+`
+
 func TestMetrics(t *testing.T) {
+	states := []subnet.State{{Pool: "lan", Family: config.IPv4, Verdict: subnet.InUse}, {Pool: "lan", Family: config.IPv6, Verdict: subnet.SecondPrefix}}
 	k := NewReconciler(&File{}, &target{}, slog.New(slog.DiscardHandler))
 	registry := metrics.NewKubeRegistry()
 	registry.CustomMustRegister(k.Collector())
@@ -34,6 +41,7 @@ func TestMetrics(t *testing.T) {
 		{func() { k.apply(subnet.Resolution{Config: config.Config{Hash: "0123456789ab"}}) }, info + stale + "0\n"},
 		{func() { k.markRefused(errors.New("no")) }, info + stale + "1\n"},
 		{func() { k.markCurrent() }, info + stale + "0\n"},
+		{func() { k.update(subnet.Resolution{States: states}) }, stale + "0\n" + waiting},
 	} {
 		step.do()
 		if err := testutil.GatherAndCompare(registry, strings.NewReader(step.want)); err != nil {

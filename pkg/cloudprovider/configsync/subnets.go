@@ -2,6 +2,7 @@ package configsync
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	v1 "k8s.io/api/core/v1"
@@ -14,8 +15,11 @@ import (
 // unless a pool has host parts.
 const surveyInterval = 2 * time.Second
 
-// reasonSubnetChanged is that of an event on the user's ConfigMap. Changing it is an API change.
-const reasonSubnetChanged = "SubnetChanged" // a pool with host parts has a new subnet
+// Reasons of events on the user's ConfigMap. Changing one is an API change.
+const (
+	reasonSubnetChanged = "SubnetChanged" // a pool with host parts has a new subnet
+	reasonSubnetWaiting = "SubnetWaiting" // a pool with host parts has no subnet, or cannot tell which one to follow
+)
 
 // A Surveyor asks the announcers for the subnets of their nodes.
 type Surveyor interface {
@@ -56,6 +60,7 @@ func (f *follower) followSubnets(ctx context.Context) error {
 	}
 	before := f.reconciler.active()
 	next := before.Follow(survey)
+	f.warnOfWaiting(next.States)
 	if next.Stored() == before.Stored() {
 		return nil
 	}
@@ -70,6 +75,28 @@ func (f *follower) followSubnets(ctx context.Context) error {
 		f.logChange(before.States[i], s)
 	}
 	return nil
+}
+
+// warnOfWaiting emits a Warning for each pool that waits for a new reason. A pool that has a subnet
+// gets none for missing reports, which every restart of the announcers causes.
+func (f *follower) warnOfWaiting(states []subnet.State) {
+	user := f.userConfigMap()
+	if user == nil {
+		return
+	}
+	warned := map[string]bool{}
+	for _, s := range states {
+		lacksOnlyReports := s.Verdict == subnet.NoReports && s.Subnet.IsValid()
+		if s.Verdict == subnet.InUse || lacksOnlyReports {
+			continue
+		}
+		message := fmt.Sprintf("pool %s (%s): %s", sanitize.Quote(s.Pool), s.Family, s.Message)
+		if !f.subnetWarnings[message] {
+			f.Events.Event(user, v1.EventTypeWarning, reasonSubnetWaiting, sanitize.Event(message))
+		}
+		warned[message] = true
+	}
+	f.subnetWarnings = warned
 }
 
 // logChange logs a change of one state. A new subnet also gets an event.

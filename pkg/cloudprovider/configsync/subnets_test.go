@@ -173,3 +173,19 @@ func TestFileCannotHaveHostParts(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestWaitingPoolGetsOneWarningForEachReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, l := newClient(configMap(config.UserConfigMap, hostPartsDocument)), &lan{}
+		r := lead(t, c, l)
+		for _, address := range []string{"192.168.1.1/24", "192.168.2.1/32", "192.168.1.1/24"} {
+			sleep(time.Minute)
+			l.renumber(address)
+		}
+		sleep(time.Minute)
+		got := r.events.With("Warning SubnetWaiting")
+		if len(got) != 2 || !strings.Contains(got[0], `pool "lan" (IPv4): nobody answers`) || !strings.Contains(got[1], "lost or deprecated 192.168.1.0/24") {
+			t.Errorf("events: %q", got)
+		}
+	})
+}
