@@ -10,6 +10,7 @@ labels:
 resources:
 - ccm-rbac.yaml
 - ccm-dead-nodes.yaml
+- ccm-policy.yaml
 - ccm-deployment.yaml
 - ccm-protection.yaml
 - announcer-rbac.yaml

@@ -18,13 +18,3 @@ $patch: delete
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {name: ccm-baremetal-dead-nodes}
----
-$patch: delete
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata: {name: ccm-baremetal-dead-nodes}
----
-$patch: delete
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata: {name: ccm-baremetal-dead-nodes}

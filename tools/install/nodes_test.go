@@ -16,30 +16,32 @@ import (
 type footprint struct {
 	Permissions []string // each as "verb resource", in Roles and ClusterRoles
 	Controllers []string // of --controllers; nil if all run
-	PodPolicy   bool     // an admission policy confines the permissions over pods
+}
+
+// convert fills a typed object from one of an installation.
+func convert(t *testing.T, object map[string]any, into any) {
+	t.Helper()
+	if err := yaml.Unmarshal(must[[]byte](t)(yaml.Marshal(object)), into); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // footprintOf returns the footprint of the controller among the objects of an installation.
 func footprintOf(t *testing.T, all map[string]map[string]any) footprint {
 	t.Helper()
-	convert := func(object map[string]any, into any) {
-		if err := yaml.Unmarshal(must[[]byte](t)(yaml.Marshal(object)), into); err != nil {
-			t.Fatal(err)
-		}
-	}
-	f := footprint{PodPolicy: all["ValidatingAdmissionPolicyBinding /ccm-baremetal-dead-nodes"] != nil}
+	var f footprint
 	for key, object := range all {
 		if !strings.Contains(key, "Role ") || !strings.Contains(key, "/ccm-baremetal") {
 			continue
 		}
 		var role rbacv1.Role // the rules are at the same place in a ClusterRole
-		convert(object, &role)
+		convert(t, object, &role)
 		f.Permissions = append(f.Permissions, permissionsOf(role.Rules)...)
 	}
 	slices.Sort(f.Permissions)
 
 	var controller appsv1.Deployment
-	convert(all["Deployment kube-system/ccm-baremetal"], &controller)
+	convert(t, all["Deployment kube-system/ccm-baremetal"], &controller)
 	for _, arg := range controller.Spec.Template.Spec.Containers[0].Args {
 		if list, found := strings.CutPrefix(arg, "--controllers="); found {
 			f.Controllers = strings.Split(list, ",")
@@ -64,7 +66,6 @@ func (f footprint) with(feature footprint) footprint {
 	return footprint{
 		Permissions: slices.Sorted(slices.Values(slices.Concat(f.Permissions, feature.Permissions))),
 		Controllers: slices.Concat(f.Controllers, feature.Controllers),
-		PodPolicy:   f.PodPolicy || feature.PodPolicy,
 	}
 }
 
@@ -79,7 +80,6 @@ func TestNodeValuesGrantOnlyWhatTheirFeatureNeeds(t *testing.T) {
 			"list pods", "patch pods/status", "create pods/eviction", "list endpointslices", "get leases", "list secrets", "watch secrets",
 		},
 		Controllers: []string{"dead-node-controller", "replica-spread-controller"},
-		PodPolicy:   true,
 	}
 	both := neither.with(initializing).with(marking)
 	both.Controllers = nil

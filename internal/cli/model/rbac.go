@@ -117,6 +117,7 @@ func Policies(i Installation) []Policy {
 	out := []Policy{
 		{Name: "ccm-baremetal-announcer", Permission: Permission{Account: announcer, Verb: "patch", Resource: "services/status"}},
 		{Name: "ccm-baremetal-dead-nodes", Permission: Permission{Account: ccm, Verb: "patch", Resource: "pods/status"}},
+		{Name: "ccm-baremetal-dead-nodes", Permission: Permission{Account: ccm, Verb: "create", Resource: "secrets", Namespace: i.Namespace}},
 	}
 	if i.FRRK8s != "" {
 		out = append(out, Policy{Name: "ccm-baremetal-announcer-frr-k8s", Permission: Permission{

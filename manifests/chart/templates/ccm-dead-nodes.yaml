@@ -1,6 +1,6 @@
 {{- if include "ccm-baremetal.marksDeadPods" . }}
-# The permissions with which ccm-baremetal takes the pods of a dead node out of Services, and
-# the policy that confines them. All else works without this file.
+# The permissions with which ccm-baremetal takes the pods of a dead node out of Services.
+# ccm-policy.yaml confines them. All else works without this file.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -53,59 +53,4 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ccm-baremetal-dead-nodes}
 subjects:
 - {kind: ServiceAccount, name: ccm-baremetal, namespace: {{ include "ccm-baremetal.namespace" $ }}}
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: ccm-baremetal-dead-nodes
-  labels: {app.kubernetes.io/part-of: ccm-baremetal}
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-    - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [pods/status]}
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction, secrets]}
-  matchConditions:
-  - name: is-controller
-    # In any namespace: kustomize would not change one in here.
-    expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:ccm-baremetal$')
-  variables: # dyn lets an expression compare all fields, also those of later releases
-  - {name: kind, expression: request.kind.kind}
-  - {name: old, expression: dyn(oldObject)}
-  - {name: new, expression: dyn(object)}
-  validations:
-  - expression: >-
-      variables.kind != 'Pod' ||
-      variables.old.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True') &&
-      variables.new.status.conditions.filter(c, c.type == 'Ready').map(c, c.status + ' ' + c.?reason.orValue('')) == ['False CCMBaremetalNodeDead']
-    message: ccm-baremetal only changes a pod's Ready from True to False, with the reason CCMBaremetalNodeDead
-  - expression: >-
-      variables.kind != 'Pod' ||
-      variables.new.status.conditions.filter(c, c.type != 'Ready') == variables.old.status.conditions.filter(c, c.type != 'Ready')
-    message: ccm-baremetal changes no other condition of a pod
-  - expression: >-
-      variables.kind != 'Pod' ||
-      size(variables.new.status) == size(variables.old.status) &&
-      variables.new.status.all(k, k == 'conditions' || k in variables.old.status && variables.new.status[k] == variables.old.status[k])
-    message: ccm-baremetal changes nothing else in the status of a pod
-  - expression: >-
-      variables.kind != 'Pod' ||
-      ['labels', 'annotations', 'finalizers', 'ownerReferences'].all(k, variables.new.metadata[?k] == variables.old.metadata[?k])
-    message: ccm-baremetal does not change the metadata of a pod
-  - expression: >-
-      variables.kind != 'Eviction' ||
-      request.name in request.userInfo.?extra[?'authentication.kubernetes.io/pod-name'].orValue([])
-    message: a replica of ccm-baremetal evicts only its own pod
-  # Kubernetes would fill a Secret of another type with the token of any account.
-  - expression: variables.kind != 'Secret' || variables.new.type == 'Opaque'
-    message: ccm-baremetal creates only Opaque Secrets
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: ccm-baremetal-dead-nodes
-  labels: {app.kubernetes.io/part-of: ccm-baremetal}
-spec:
-  policyName: ccm-baremetal-dead-nodes
-  validationActions: [Deny]
 {{- end }}

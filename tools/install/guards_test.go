@@ -1,0 +1,101 @@
+package main
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	rbacv1 "k8s.io/api/rbac/v1"
+)
+
+// guards are the admission policies, by the account and the permission that each confines.
+var guards = map[string]string{
+	"ccm-baremetal create secrets":       "ccm-baremetal-dead-nodes",
+	"ccm-baremetal patch pods/status":    "ccm-baremetal-dead-nodes",
+	"ccm-baremetal create pods/eviction": "ccm-baremetal-dead-nodes",
+	"announcer patch services/status":    "ccm-baremetal-announcer",
+	"announcer patch frrconfigurations":  "ccm-baremetal-announcer-frr-k8s",
+}
+
+func TestEveryInstallationHasTheGuardsOfItsPermissions(t *testing.T) {
+	whole := kustomized(t, "bgp-frr-k8s") // the lab tests what its policies deny
+	met := map[string]bool{}
+	for name, all := range everyInstallation(t) {
+		for _, grant := range grantsOf(t, all) {
+			policy, guarded := guards[grant]
+			if !guarded {
+				continue
+			}
+			met[grant] = true
+			for _, key := range []string{"ValidatingAdmissionPolicy /" + policy, "ValidatingAdmissionPolicyBinding /" + policy} {
+				if all[key] == nil || !reflect.DeepEqual(all[key]["spec"], whole[key]["spec"]) {
+					t.Errorf("%s grants %q, but %s is missing or differs", name, grant, key)
+				}
+			}
+		}
+	}
+	if len(met) != len(guards) {
+		t.Errorf("only these permissions were found: %v", met)
+	}
+}
+
+// everyInstallation returns the objects of each kustomization, of the add-on for Cluster API, and of
+// the chart with each combination of the values that add or remove a guarded permission.
+func everyInstallation(t *testing.T) map[string]map[string]map[string]any {
+	t.Helper()
+	out := map[string]map[string]map[string]any{}
+	err := fs.WalkDir(os.DirFS(manifests), ".", func(path string, _ fs.DirEntry, err error) error {
+		dir, file := filepath.Split(path)
+		if file == "kustomization.yaml" && filepath.Base(dir) != "component" {
+			out[dir] = kustomized(t, dir)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, configMap := range objects(t, must[[]byte](t)(os.ReadFile(filepath.Join(manifests, "capi/addons/install.yaml")))) {
+		for key, text := range configMap["data"].(map[string]any) {
+			out["capi "+key] = objects(t, []byte(text.(string)))
+		}
+	}
+	const switches = "{nodes: {manage: %t, markDeadPods: %t}, announcer: {enabled: %t}, bgp: {frrK8s: {enabled: %t}}, observeOnly: %t}"
+	count := strings.Count(switches, "%t")
+	for combination := range 1 << count {
+		var on []any
+		for bit := range count {
+			on = append(on, combination&(1<<bit) != 0)
+		}
+		values := fmt.Sprintf(switches, on...)
+		out[values] = charted(t, "kube-system", values)
+	}
+	return out
+}
+
+// grantsOf returns what the bindings of an installation grant, each as "account verb resource".
+func grantsOf(t *testing.T, all map[string]map[string]any) []string {
+	t.Helper()
+	var out []string
+	for key, object := range all {
+		if !strings.Contains(key, "RoleBinding ") {
+			continue
+		}
+		var binding rbacv1.RoleBinding // the cluster-wide kinds have the same fields
+		var role rbacv1.Role
+		convert(t, object, &binding)
+		if binding.RoleRef.Kind == "ClusterRole" {
+			binding.Namespace = ""
+		}
+		convert(t, all[binding.RoleRef.Kind+" "+binding.Namespace+"/"+binding.RoleRef.Name], &role)
+		for _, subject := range binding.Subjects {
+			for _, permission := range permissionsOf(role.Rules) {
+				out = append(out, subject.Name+" "+permission)
+			}
+		}
+	}
+	return out
+}
