@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"maps"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -37,32 +38,24 @@ func same(a, b *yaml.Node) bool {
 		return false
 	}
 	if a.Kind == yaml.MappingNode {
-		return includes(a, b) && includes(b, a)
+		return maps.EqualFunc(compared(a), compared(b), same)
 	}
 	return slices.EqualFunc(a.Content, b.Content, same)
 }
 
-// includes tells whether a has all that b has.
-func includes(a, b *yaml.Node) bool {
-	for i := 0; i+1 < len(b.Content); i += 2 {
-		key, value := b.Content[i].Value, b.Content[i+1]
-		if key == "status" || isNull(resolved(value)) {
-			continue
-		}
-		other := under(a, key)
-		if key == "metadata" {
-			value, other = orNothing(under(value, "labels")), orNothing(under(other, "labels"))
-		}
-		if other == nil || !same(value, other) {
-			return false
+// compared returns the values of a mapping that count for same, by key.
+func compared(n *yaml.Node) map[string]*yaml.Node {
+	out := map[string]*yaml.Node{}
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key, value := n.Content[i].Value, merged(resolved(n.Content[i+1]))
+		if key != "status" && !isNull(value) {
+			out[key] = value
 		}
 	}
-	return true
-}
-
-func orNothing(n *yaml.Node) *yaml.Node {
-	if n == nil {
-		return &yaml.Node{Kind: yaml.MappingNode}
+	labels := under(out["metadata"], "labels")
+	delete(out, "metadata")
+	if labels != nil && len(labels.Content) > 0 {
+		out["metadata"] = labels
 	}
-	return n
+	return out
 }

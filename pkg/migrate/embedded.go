@@ -85,7 +85,7 @@ func (im *importer) searchText(at place, n *yaml.Node) bool {
 	if n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
 		t.before, t.inline = n.Line, false
 	}
-	roots, invalidYAML := t.documents()
+	roots, invalidYAML := im.documents(t)
 	if invalidYAML != nil && hereDocument.MatchString(n.Value) {
 		im.lose(Remark{Source: at.source, Line: at.line, Path: at.path, Message: "a script writes load balancer configuration, and scripts are not read: if it has been applied, import from the cluster"})
 		return false

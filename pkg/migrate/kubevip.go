@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+	"go4.org/netipx"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -186,11 +187,13 @@ func (o *object) shadowed(key, by string) {
 // ends returns the first and last addresses of CIDRs that have more than two,
 // unless another one of them has them in its midst.
 func (o *object) ends(key string, addresses []string) []string {
+	interior, seen := interiorOf(addresses), map[string]bool{}
 	var out []string
 	for _, text := range addresses {
 		first, last, _ := edges(text)
 		for _, end := range []string{first, last} {
-			if end != "" && !slices.Contains(out, end) && !isInterior(addresses, end) {
+			if end != "" && !seen[end] && !interior.Contains(netip.MustParseAddr(end)) {
+				seen[end] = true
 				out = append(out, end)
 			}
 		}
@@ -201,12 +204,13 @@ func (o *object) ends(key string, addresses []string) []string {
 	return out
 }
 
-// isInterior tells whether a CIDR has an address that is neither its first nor its
-// last.
-func isInterior(cidrs []string, text string) bool {
-	address, err := netip.ParseAddr(text)
-	return err == nil && slices.ContainsFunc(cidrs, func(cidr string) bool {
-		first, last, ok := edges(cidr)
-		return ok && text != first && text != last && within(cidr, address)
-	})
+// interiorOf returns the addresses of CIDRs without the first and the last of each.
+func interiorOf(cidrs []string) *netipx.IPSet {
+	var inner []string
+	for _, cidr := range cidrs {
+		if first, last, ok := edges(cidr); ok {
+			inner = append(inner, netip.MustParseAddr(first).Next().String()+"-"+netip.MustParseAddr(last).Prev().String())
+		}
+	}
+	return setOf(inner)
 }

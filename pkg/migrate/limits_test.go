@@ -32,3 +32,29 @@ func TestSourcesThatAreTooLargeAreRefusedBeforeTheyAreConverted(t *testing.T) {
 		})
 	}
 }
+
+func TestTooManyValuesAreRefusedWithOneError(t *testing.T) {
+	poolOf := func(items int) string {
+		return "{apiVersion: metallb.io/v1beta1, kind: IPAddressPool, metadata: {name: a}, spec: {addresses: [" + strings.Repeat("x,", items) + "]}}"
+	}
+	aliased := "---\na: &a [" + strings.Repeat("x,", 300) + "]\nb: [" + strings.Repeat("*a,", 300) + "]\n"
+	for name, c := range map[string]struct{ text, want string }{
+		"a file":                    {poolOf(8_000_000), "f: too large"},
+		"aliases of many documents": {strings.Repeat(aliased, 100), "f: too large"},
+		"a pool":                    {poolOf(maxSettings), "f: IPAddressPool a: the sources are too large"},
+	} {
+		_, err := Import([]Source{{Name: "f", Text: []byte(c.text)}})
+		if err == nil || !strings.HasPrefix(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("%s: %.300v", name, err)
+		}
+	}
+}
+
+// Comparing two mappings in both directions would double the work with each level.
+func TestDeepCopiesOfAnObjectAreCompared(t *testing.T) {
+	deep := strings.Repeat("{a: ", 100) + "x" + strings.Repeat("}", 100)
+	object := "---\n{apiVersion: metallb.io/v1beta1, kind: IPAddressPool, metadata: {name: a}, spec: {addresses: [192.0.2.0/28], x: " + deep + "}}\n"
+	if _, err := Import([]Source{{Name: "f", Text: []byte(object + object)}}); err != nil {
+		t.Error(err)
+	}
+}

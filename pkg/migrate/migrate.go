@@ -74,8 +74,10 @@ type Result struct {
 // of sources, and of objects in them, does not matter; equal sources give equal
 // results. The error is a Faults.
 func Import(sources []Source) (Result, error) {
-	im := &importer{poolOrigins: map[poolKey]*object{}, peerNames: map[string]bool{}}
-	im.read(sources)
+	im := &importer{poolOrigins: map[poolKey]*object{}, peerNames: map[string]bool{}, lostPeers: map[string]bool{}}
+	if err := im.read(sources); err != nil {
+		return Result{}, err
+	}
 	sortObjects(im.objects)
 	slices.SortStableFunc(im.bare, func(a, b *object) int { return cmp.Compare(a.source, b.source) })
 	im.dropDuplicates()
@@ -126,17 +128,21 @@ type importer struct {
 	bare    []*object // values of charts, and configurations by themselves
 	empty   []Remark  // places without configuration
 
+	sourceValues int // of the source that is being read, with its aliases and embedded texts
+
 	pools              []pool
 	adverts            []advertisement
 	peers              []peer
 	profiles           []bfdProfile
 	communities        map[string]string // what names for them stand for
 	class              string
+	handleUnclassed    bool // beside class
 	ignoreExcludeLabel bool // Nodes with the label that excludes them announce all the same
 
 	poolOrigins map[poolKey]*object // where each of the pools is defined
 	poolBytes   int                 // how long the pools are in the document at least
 	peerNames   map[string]bool
+	lostPeers   map[string]bool // routers that are not carried over, by their names in the sources
 
 	kubeVIPTaken spans // the addresses of the pools of kube-vip
 

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,25 +14,38 @@ import (
 // maxDepth is how many lists of objects may be in one another.
 const maxDepth = 8
 
-// read takes the sources apart into objects.
-func (im *importer) read(sources []Source) {
+// read takes the sources apart into objects. It stops with an error if they are too large.
+func (im *importer) read(sources []Source) error {
 	for _, s := range sources {
-		t := file(s)
-		roots, invalidYAML := t.documents()
-		switch hint := config.KeepalivedHint(s.Text); {
-		case hint != "":
-			im.noConfiguration(Remark{Source: s.Name, Message: hint})
-			continue
-		case invalidYAML != nil && configures.MatchString(t.yaml):
-			im.addError(*invalidYAML)
-		case invalidYAML != nil:
-			im.noConfiguration(*invalidYAML)
-		case len(roots) == 0:
-			im.noConfiguration(Remark{Source: s.Name, Message: "there is nothing in it"})
+		im.sourceValues = 0
+		im.readSource(s)
+		if im.sourceIsTooLarge() {
+			return Faults{{Source: s.Name, Message: fmt.Sprintf(
+				"too large: it has more than %d lines and values. Import only the load balancer's objects and the Services", maxSourceValues)}}
 		}
-		for _, n := range roots {
-			im.add(s.Name, n, 0)
-		}
+	}
+	return im.checkSettings()
+}
+
+func (im *importer) readSource(s Source) {
+	t := file(s)
+	roots, invalidYAML := im.documents(t)
+	if im.sourceIsTooLarge() {
+		return
+	}
+	switch hint := config.KeepalivedHint(s.Text); {
+	case hint != "":
+		im.noConfiguration(Remark{Source: s.Name, Message: hint})
+		return
+	case invalidYAML != nil && configures.MatchString(t.yaml):
+		im.addError(*invalidYAML)
+	case invalidYAML != nil:
+		im.noConfiguration(*invalidYAML)
+	case len(roots) == 0:
+		im.noConfiguration(Remark{Source: s.Name, Message: "there is nothing in it"})
+	}
+	for _, n := range roots {
+		im.add(s.Name, n, 0)
 	}
 }
 

@@ -68,11 +68,15 @@ func decoded(raw []byte) string {
 var foreign = regexp.MustCompile("(?m)^(?:%YAML|```)[^\\n]*")
 
 // documents returns the documents of a text, without empty ones, with the lines
-// of their file; or why it is none.
-func (t text) documents() ([]*yaml.Node, *Remark) {
+// of their file; or why it is none. It returns neither once the source is too large.
+func (im *importer) documents(t text) ([]*yaml.Node, *Remark) {
+	im.sourceValues += estimateValues(t.yaml)
+	if im.sourceIsTooLarge() {
+		return nil, nil
+	}
 	yamls := yaml.NewDecoder(strings.NewReader(config.RewriteJSONEscapes(foreign.ReplaceAllString(t.yaml, "#"))))
 	var out []*yaml.Node
-	for {
+	for !im.sourceIsTooLarge() {
 		var root yaml.Node
 		err := yamls.Decode(&root)
 		if errors.Is(err, io.EOF) {
@@ -85,12 +89,16 @@ func (t text) documents() ([]*yaml.Node, *Remark) {
 		if len(root.Content) == 0 || isNull(root.Content[0]) {
 			continue
 		}
-		if line, why := checkAliases(root.Content[0]); why != "" {
-			return nil, &Remark{Source: t.source, Line: t.line(line), Path: t.path, Message: why}
+		a := aliases{sizes: map[*yaml.Node]int{}}
+		a.size(root.Content[0])
+		if a.firstError != "" {
+			return nil, &Remark{Source: t.source, Line: t.line(a.line), Path: t.path, Message: a.firstError}
 		}
+		im.sourceValues += a.count
 		t.number(root.Content[0])
 		out = append(out, root.Content[0])
 	}
+	return nil, nil
 }
 
 // number gives nodes the lines of the file.
@@ -144,13 +152,8 @@ func invalid(text string, err error) (int, string) {
 // few bytes of aliases of lists of aliases stand for more than anybody can read.
 const maxAliasedValues = 100_000
 
-// checkAliases says in which line the aliases of a document go wrong, and how;
-// empty: nowhere.
-func checkAliases(root *yaml.Node) (int, string) {
-	a := aliases{sizes: map[*yaml.Node]int{}}
-	a.size(root)
-	return a.line, a.firstError
-}
+// bytesPerValue makes a long text count as many values: it is searched once for each alias.
+const bytesPerValue = 32
 
 // aliases counts what the aliases of a document stand for.
 type aliases struct {
@@ -167,7 +170,7 @@ func (a *aliases) size(n *yaml.Node) int {
 		return known
 	}
 	a.sizes[n] = 0
-	total := 1
+	total := 1 + len(n.Value)/bytesPerValue
 	for _, c := range n.Content {
 		if c.Kind == yaml.AliasNode {
 			total += a.follow(c)
