@@ -110,6 +110,7 @@ func (o *object) ciliumRestart(p *peer) {
 			p.GracefulRestart = defaultGracefulRestart
 		}
 	}
+	p.NoRestart = !restart.boolean("enabled", true)
 	restart.skip("restartTimeSeconds")
 	restart.done()
 }
@@ -144,7 +145,7 @@ func (o *object) ciliumFamilies() []string {
 
 // ciliumSession is a peer with the selectors of the advertisements that it gets.
 type ciliumSession struct {
-	peer      string
+	peer      string // empty: the router is not carried over
 	selectors []string
 }
 
@@ -162,7 +163,7 @@ func (im *importer) ciliumBGP() {
 		for _, instance := range spec.items("bgpInstances") {
 			local := instance.asn("localASN")
 			for _, p := range instance.items("peers") {
-				sessions = append(sessions, im.ciliumPeer(p, local, nodes, configs)...)
+				sessions = append(sessions, im.ciliumPeer(p, local, nodes, configs))
 			}
 			instance.done()
 		}
@@ -179,7 +180,7 @@ func (im *importer) ciliumBGP() {
 	}
 }
 
-func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs map[string]*object) []ciliumSession {
+func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs map[string]*object) ciliumSession {
 	p := peer{sourceName: o.text("name"), LocalASN: local, ASN: o.asn("peerASN"), Address: o.text("peerAddress"), NodeSelector: nodes}
 	o.ciliumRouter(&p)
 	ref := o.object("peerConfigRef")
@@ -197,11 +198,10 @@ func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs 
 	}
 	before := len(im.peers)
 	im.addPeer(o, p)
-	var out []ciliumSession
-	for _, added := range im.peers[before:] {
-		out = append(out, ciliumSession{added.Name, selectors})
+	if len(im.peers) == before {
+		return ciliumSession{selectors: selectors}
 	}
-	return out
+	return ciliumSession{im.peers[before].Name, selectors}
 }
 
 // ciliumRouter reads which router a session is with, where that is not said by
@@ -261,8 +261,13 @@ func (o *object) ciliumSettings(p *peer) []string {
 
 func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 	var peers []string
+	whyNone := "no session selects it by its labels, so it advertises nothing"
 	for _, s := range sessions {
-		if matches(s.selectors, o.labels) {
+		switch {
+		case !matches(s.selectors, o.labels):
+		case s.peer == "":
+			whyNone = routersAreLost
+		default:
 			peers = append(peers, s.peer)
 		}
 	}
@@ -281,7 +286,7 @@ func (im *importer) ciliumAdvertisement(o *object, sessions []ciliumSession) {
 		item.ciliumAttributes(a.BGP)
 		item.done()
 		if len(peers) == 0 {
-			item.note("", "no session selects it by its labels, so it advertises nothing")
+			item.note("", "%s", whyNone)
 		}
 		if advertised && len(peers) > 0 {
 			im.adverts = append(im.adverts, a)

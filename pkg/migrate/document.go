@@ -110,6 +110,7 @@ type peer struct {
 	Multihop        uint64   `yaml:"multihop,omitempty"`
 	PasswordSecret  string   `yaml:"passwordSecret,omitempty"`
 	GracefulRestart string   `yaml:"gracefulRestart,omitempty"`
+	NoRestart       bool     `yaml:"disableGracefulRestart,omitempty"`
 	BFDProfile      string   `yaml:"bfdProfile,omitempty"`
 	Families        []string `yaml:"families,omitempty,flow"`
 	NodeSelector    []string `yaml:"nodeSelector,omitempty,flow"`
@@ -135,7 +136,7 @@ func (im *importer) document() ([]byte, written, error) {
 	im.fitRoutes(d.Advertisements)
 	w := written{d.Pools, d.Advertisements, im.peers, im.profiles}
 	if im.class != "" {
-		d.Services = &services{Class: im.class}
+		d.Services = &services{Class: im.class, HandleUnclassed: im.handleUnclassed}
 	}
 	if reserved := im.reserved(); len(reserved) > 0 {
 		d.Nodes = &nodes{Exclude: reserved}
@@ -190,7 +191,7 @@ func (im *importer) routers() *bgp {
 // or kube-router. A pool that is left out beside announced ones was more likely forgotten.
 func (im *importer) leaveToOthers() {
 	ofMetalLB := func(a advertisement) bool { return a.product == config.MetalLB }
-	if len(im.peers) > 0 || slices.ContainsFunc(im.adverts, ofMetalLB) {
+	if len(im.peers)+len(im.lostPeers) > 0 || slices.ContainsFunc(im.adverts, ofMetalLB) {
 		return
 	}
 	for i := range im.pools {
@@ -200,6 +201,9 @@ func (im *importer) leaveToOthers() {
 		}
 	}
 }
+
+// routersAreLost is the note on an advertisement that works in the source.
+const routersAreLost = "it is left out, because none of its routers is carried over: give them addresses, and import again"
 
 // announcing returns the advertisements. One that was for all pools of its
 // product is for all pools if there is no other product.
@@ -219,7 +223,11 @@ func (im *importer) announcing() []advertisement {
 			}
 		}
 		if a.BGP != nil && len(im.peers) == 0 {
-			a.from.note("", "the sources have no router, so it advertises nothing: import the routers (BGPPeers, for MetalLB) too")
+			why := "the sources have no router, so it advertises nothing: import the routers (BGPPeers, for MetalLB) too"
+			if len(im.lostPeers) > 0 {
+				why = routersAreLost
+			}
+			a.from.note("", "%s", why)
 			continue
 		}
 		if len(names) == 0 {
@@ -234,7 +242,11 @@ func (im *importer) announcing() []advertisement {
 		if slices.ContainsFunc(im.pools, func(p pool) bool { return p.AnnouncedByOthers }) {
 			remove = "the keys advertisements and announcedByOthers"
 		}
-		im.note(Remark{Message: "the sources announce nothing, so the configuration has an advertisement that selects no Node. " +
+		why := "the sources announce nothing"
+		if len(im.lostPeers) > 0 {
+			why = "no advertisement is carried over"
+		}
+		im.note(Remark{Message: why + ", so the configuration has an advertisement that selects no Node. " +
 			"To announce every pool by layer 2 from all nodes, remove " + remove})
 	}
 	return out

@@ -34,7 +34,7 @@ var kubevipTables = []table{
 		{"cp_enable, address, vip_address", kept, "nodes.excludeAddresses; if a pool has the address", "", ""},
 		{"svc_namespace", lost, "all namespaces are served: pools[].namespaces limits who gets addresses", "web", ""},
 		{"enable_service_security", lost, "packets to other ports reach the node: filter them there", `"true"`, ""},
-		{"enable_upnp", lost, "write the port forwarding of the router by hand", `"true"`, ""},
+		{"enableUPNP, enable_upnp", lost, "write the port forwarding of the router by hand", `"true"`, ""},
 		{"vip_routingtable, vip_wireguard, zebra_enable", lost, "addresses are announced by layer 2 or BGP here", `"true"`, ""},
 		{"mirror_dest_interface", lost, "traffic is not copied here", "eth2", ""},
 		{"disable_service_updates", lost, "the status of a Service always has its address here", `"true"`, ""},

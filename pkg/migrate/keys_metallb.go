@@ -49,7 +49,7 @@ var metallbTables = []table{
 		{"spec.passwordSecret.name", kept, "bgp.peers[].passwordSecret; copy the Secret", "tor-password", "passwordSecret: tor-password"},
 		{"spec.passwordSecret.namespace", needless, "the Secret is beside what speaks BGP", "metallb-system", ""},
 		{"spec.bfdProfile", kept, "bgp.peers[].bfdProfile", "fast", "bfdProfile: fast"},
-		{"spec.enableGracefulRestart", kept, "bgp.peers[].gracefulRestart; 120s", "true", "gracefulRestart: 120s"},
+		{"spec.enableGracefulRestart", kept, "bgp.peers[].gracefulRestart; 120s, and `disableGracefulRestart` for false", "true", "gracefulRestart: 120s"},
 		{"spec.ebgpMultiHop", kept, "bgp.peers[].multihop; 254", "true", "multihop: 254"},
 		{"spec.vrf", kept, "bgp.peers[].vrf", "red", "vrf: red"},
 		{"spec.dualStackAddressFamily", kept, "bgp.peers[].families", "true", "families: [IPv4, IPv6]"},

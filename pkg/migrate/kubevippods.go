@@ -69,6 +69,12 @@ func kubeVIPLink(name string) string {
 // fromElsewhere are the variables whose value may be in another place.
 var fromElsewhere = []string{"bgp_routerid", "bgp_peerpass"}
 
+// secondSession is the loss of a kube-vip that has to keep its BGP sessions.
+const secondSession = "kube-vip keeps its sessions for the control plane's address, and a router takes one session per source address: " +
+	"beside the announcers' sessions from the same nodes, the API server or the Services would lose their routes. " +
+	`Run kube-vip only on the control-plane nodes, give each peer nodeSelector: "!node-role.kubernetes.io/control-plane", and let the router accept the other nodes. ` +
+	"Or give each node a second address, and a peer with that sourceAddress"
+
 func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	env := w.env
 	for _, name := range env.keys() {
@@ -89,6 +95,9 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	}
 	if how.bgp {
 		im.kubeVIPRouters(env, nodes)
+	}
+	if how.bgp && w.servesControlPlane() {
+		env.lose("bgp_enable", secondSession)
 	}
 	env.skip("svc_enable", "cp_enable", "address", "vip_address", "bgp_as", "bgp_peers", "bgp_peeraddress", "bgp_peeras", "bgp_peerpass", "bgp_multihop", "bgp_routerid", "bgp_sourceip", "bgp_hold_time", "bgp_keepalive_interval")
 	env.done()

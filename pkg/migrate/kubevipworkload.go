@@ -58,6 +58,10 @@ func (w kubeVIPWorkload) on(name string) bool {
 
 func (w kubeVIPWorkload) servesServices() bool { return w.on("svc_enable") || w.on("--services") }
 
+func (w kubeVIPWorkload) servesControlPlane() bool {
+	return w.on("cp_enable") || w.on("--controlplane")
+}
+
 // nodes returns the node selectors of the workload, of which any may match; nil
 // selects all nodes.
 func (w kubeVIPWorkload) nodes() []string {
@@ -93,7 +97,7 @@ func selectsControlPlane(selector string) bool {
 
 // kubeVIPControlPlane notes the control plane's address, if the workload holds one.
 func (im *importer) kubeVIPControlPlane(w kubeVIPWorkload) {
-	if !w.on("cp_enable") && !w.on("--controlplane") {
+	if !w.servesControlPlane() {
 		return
 	}
 	text := cmp.Or(scalarUnder(w.env.node, "address"), scalarUnder(w.env.node, "vip_address"), scalarUnder(w.env.node, "--address"))

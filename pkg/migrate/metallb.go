@@ -142,6 +142,7 @@ func (im *importer) metallbPeers() {
 		if spec.boolean("enableGracefulRestart", false) {
 			p.GracefulRestart = defaultGracefulRestart
 		}
+		p.NoRestart = !spec.boolean("enableGracefulRestart", true)
 		im.metallbFamilies(spec, &p)
 		spec.passwords(&p, spec.object("passwordSecret").secretName())
 		p.NodeSelector = spec.selectors("nodeSelectors")
@@ -188,7 +189,8 @@ func (o *object) times(p *peer, hold, keepalive string) {
 	k, _ := time.ParseDuration(p.KeepaliveTime)
 	switch {
 	case h == 0 && o.has(hold):
-		o.note(hold, "0 is read as the default of 90s; newer versions of MetalLB read it as no hold timer")
+		p.HoldTime = "90s"
+		o.note(hold, "0 is read as MetalLB's default of 90s; newer versions of MetalLB read it as no hold timer")
 	case k > 0 && h == 0:
 		p.HoldTime = fmt.Sprintf("%ds", int(3*k.Seconds()))
 	case 3*k > h:
@@ -260,6 +262,7 @@ func (im *importer) addPeer(o *object, p peer) {
 	switch {
 	case p.Address == "" && p.Interface == "":
 		o.lose("", "the router has no address, so there is no session with it")
+		im.lostPeers[p.sourceName] = true
 		return
 	case p.Address != "" && p.Interface != "":
 		o.errorf("interface", "peerAddress is set too: remove one")
@@ -281,11 +284,12 @@ func (im *importer) peersCalled(o *object, key string) []string {
 	var out []string
 	for _, name := range o.stringList(key) {
 		i := slices.IndexFunc(im.peers, func(p peer) bool { return p.sourceName == name })
-		if i < 0 {
+		switch {
+		case i >= 0:
+			out = append(out, im.peers[i].Name)
+		case !im.lostPeers[name]:
 			o.note(key, "there is no peer %q: the source ignores that name, and so does the configuration", name)
-			continue
 		}
-		out = append(out, im.peers[i].Name)
 	}
 	return out
 }
@@ -298,13 +302,15 @@ func (im *importer) selectPools(spec *object, a *advertisement) {
 		selectors = append(selectors, s.selector())
 	}
 	a.allPools = slices.Contains(selectors, "") || len(names)+len(selectors) == 0
+	slices.Sort(names)
 	for _, p := range im.pools {
-		if p.product == config.MetalLB && (slices.Contains(names, p.sourceName) || matches(selectors, p.labels)) {
+		_, named := slices.BinarySearch(names, p.sourceName)
+		if p.product == config.MetalLB && (named || matches(selectors, p.labels)) {
 			a.Pools = append(a.Pools, p.sourceName)
 		}
 	}
 	for _, name := range names {
-		if !slices.Contains(a.Pools, name) {
+		if im.poolOrigins[poolKey{config.MetalLB, name}] == nil {
 			spec.note("ipAddressPools", "there is no pool %q in the sources: the source ignores that name, and so does the configuration", name)
 		}
 	}
@@ -349,7 +355,7 @@ func (im *importer) bgpAdvertisement(o *object) {
 	a.BGP.ASPathPrepend = spec.number("asPathPrepend", 255)
 	finish(o, spec)
 	if len(named) > 0 && len(a.BGP.Peers) == 0 {
-		spec.note("peers", "none of its peers exists, so it advertises nothing")
+		spec.note("peers", "none of its peers is in the configuration, so it advertises nothing")
 		return
 	}
 	im.adverts = append(im.adverts, a)

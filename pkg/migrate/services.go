@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"go4.org/netipx"
+
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -37,6 +39,8 @@ func (o *object) loseAnnotations(annotations *object) {
 // ask for that nobody will understand, and whether what they hold is in the
 // new pools.
 func (im *importer) services() {
+	pooled := im.pooledAddresses()
+	var balancers []*object
 	for _, o := range im.of("v1", "Service") {
 		o.skip("spec", "status", "metadata")
 		if o.part("spec").text("type") != "LoadBalancer" {
@@ -46,19 +50,35 @@ func (im *importer) services() {
 		for _, s := range lbrequest.SharingKey(o.labels, config.Dialects()).Sources {
 			o.note("label "+s.Where, "has no effect as a label, even in the source: it must be an annotation")
 		}
-		im.checkHeldAddresses(o)
+		for _, address := range o.heldAddresses() {
+			if !pooled.Contains(address) {
+				o.lose("status", "has the address %s, which is in no pool of the configuration: it will be left alone and not announced", address)
+			}
+		}
 		im.allowEgress(o)
+		balancers = append(balancers, o)
 	}
+	im.serveClasses(balancers, pooled)
 }
 
-// checkHeldAddresses tells of addresses of a Service that are in none of the pools.
-func (im *importer) checkHeldAddresses(o *object) {
+// pooledAddresses returns the addresses of all pools.
+func (im *importer) pooledAddresses() *netipx.IPSet {
+	var all []string
+	for _, p := range im.pools {
+		all = append(all, ranges(without(setOf(p.Addresses), setOf(p.Exclude)))...)
+	}
+	return setOf(all)
+}
+
+// heldAddresses returns the addresses in the status of a Service.
+func (o *object) heldAddresses() []netip.Addr {
+	var out []netip.Addr
 	for _, i := range o.object("status").object("loadBalancer").items("ingress") {
-		address, err := netip.ParseAddr(i.text("ip"))
-		if err == nil && !slices.ContainsFunc(im.pools, func(p pool) bool { return p.has(address) }) {
-			o.lose("status", "has the address %s, which is in no pool of the configuration: it will be left alone and not announced", address)
+		if address, err := netip.ParseAddr(i.text("ip")); err == nil {
+			out = append(out, address)
 		}
 	}
+	return out
 }
 
 // allowEgress lets the pools of a Service give it the egress that it has by kube-vip: those
@@ -68,11 +88,7 @@ func (im *importer) allowEgress(o *object) {
 		return
 	}
 	held := lbrequest.Addresses(o.requestAnnotations(), "", config.Dialects()).Value
-	for _, i := range o.object("status").object("loadBalancer").items("ingress") {
-		if address, err := netip.ParseAddr(i.text("ip")); err == nil {
-			held = append(held, address)
-		}
-	}
+	held = append(held, o.heldAddresses()...)
 	named := func(p pool) bool { return slices.Contains(p.Namespaces, o.namespace) }
 	hasOwn := slices.ContainsFunc(im.pools, named)
 	for i, p := range im.pools {
