@@ -142,6 +142,7 @@ var groups = map[string]group{
 		},
 		soak: []string{
 			"TestPoolFollowsARouterThatOnlyAdvertisesANewPrefix",
+			"TestPoolFollowsARouterWithSLAACAndDHCPv6",
 			"TestServiceByARunningFRRK8s",
 		},
 	},

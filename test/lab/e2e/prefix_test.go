@@ -37,8 +37,8 @@ const hostPartPools = `- name: global
 `
 
 func TestPoolFollowsARouterThatDeprecatesItsPrefix(t *testing.T) {
-	s := newSite(t, "deprecating", "DeprecatePrefix on;")
-	must(t, s.radvd.Stop(bounded(t))) // its last advertisement deprecates the prefix
+	s := newSite(t, "deprecating", func(s *site) { s.advertise(firstPrefix, "DeprecatePrefix on;") })
+	must(t, s.router.Stop(bounded(t))) // its last advertisement deprecates the prefix
 	s.advertise(secondPrefix, "")
 	s.follows(patience)
 	s.plugin.says([]string{"explain", secondPrefix + "180"}, "global, with host parts ::100-::1ff in "+secondPrefix+"/64")
@@ -49,8 +49,8 @@ func TestPoolFollowsARouterThatOnlyAdvertisesANewPrefix(t *testing.T) {
 		t.Skip("waits for a preferred lifetime: make soak runs it")
 	}
 	const lifetime = time.Minute
-	s := newSite(t, "cheap", fmt.Sprintf("AdvPreferredLifetime %.0f;", lifetime.Seconds()))
-	must(t, s.radvd.Kill())
+	s := newSite(t, "cheap", func(s *site) { s.advertise(firstPrefix, fmt.Sprintf("AdvPreferredLifetime %.0f;", lifetime.Seconds())) })
+	must(t, s.router.Kill())
 	killed := time.Now()
 	s.advertise(secondPrefix, "")
 	eventually(t, "status to warn", func(context.Context) error {
@@ -67,28 +67,59 @@ func TestPoolFollowsARouterThatOnlyAdvertisesANewPrefix(t *testing.T) {
 	}
 }
 
+func TestPoolFollowsARouterWithSLAACAndDHCPv6(t *testing.T) {
+	if !soak() {
+		t.Skip("needs dnsmasq and dhclient: make soak runs it")
+	}
+	for _, prefix := range []string{firstPrefix, secondPrefix, ulaPrefix} { // dnsmasq serves only its own subnets
+		ipOn(t, lab.Router, "address add "+prefix+"1/64 dev eth0 nodad")
+		t.Cleanup(func() { ipOn(t, lab.Router, "address del "+prefix+"1/64 dev eth0") })
+	}
+	s := newSite(t, "leasing", func(s *site) { s.startDnsmasq(map[string]string{firstPrefix: "12h"}) })
+	for _, node := range names() {
+		s.startDHClient(node)
+	}
+	eventually(t, "each node to have a lease", haveLeases)
+
+	must(t, s.router.Stop(bounded(t)))
+	s.startDnsmasq(map[string]string{firstPrefix: "deprecated", secondPrefix: "12h"})
+	s.follows(patience)
+	must(t, haveLeases(bounded(t)))
+}
+
+// haveLeases checks that each node has a preferred /128 in the first prefix.
+func haveLeases(ctx context.Context) error {
+	for _, node := range names() {
+		out, err := cluster.Run(ctx, node, "ip", "-6", "address", "show", "dev", "eth0", "to", firstPrefix+"/64", "-deprecated")
+		if err != nil {
+			return err
+		}
+		if !strings.Contains(out, "/128") {
+			return fmt.Errorf("%s has no preferred lease: %s", node, out)
+		}
+	}
+	return nil
+}
+
 // A site is the lab's LAN with a router that advertises a global prefix and a ULA, and with
 // a Service in each.
 type site struct {
 	t      *testing.T
 	plugin *plugin
-	radvd  *lab.Process
+	router *lab.Process // sends the advertisements
 
 	global, ula *corev1.Service
 	connections []func() error // to the IPv4 address of global
 	moved       time.Time      // when global was first seen with its new address
 }
 
-// newSite returns when the client reaches both Services. The options are radvd's for the first prefix.
-func newSite(t *testing.T, namespace, options string) *site {
-	if _, err := exec.LookPath("radvd"); err != nil {
-		lab.Missing(t, err)
-	}
+// newSite returns when the client reaches both Services. Its router begins with the first prefix.
+func newSite(t *testing.T, namespace string, startRouter func(*site)) *site {
 	atRest(t)
 	t.Cleanup(func() { tellLogs(t) })
 	s := &site{t: t, plugin: newPlugin(t)}
 	acceptAdvertisements(t)
-	s.advertise(firstPrefix, options)
+	startRouter(s)
 	restore(t)
 	must(t, installed.Configure(bounded(t), document+hostPartPools))
 
@@ -147,14 +178,45 @@ func (s *site) advertise(prefix, options string) {
 	prefix %s/64 {};
 };
 `, prefix, options, ulaPrefix), 0o600))
-	radvd, err := cluster.Start(lab.Router, "radvd", []string{"radvd", "--nodaemon", "--logmethod=stderr", "--config=" + file, "--pidfile=" + filepath.Join(dir, "pid")}, nil)
+	s.router = s.start(lab.Router, "radvd", "--nodaemon", "--logmethod=stderr", "--config="+file, "--pidfile="+filepath.Join(dir, "pid"))
+}
+
+// startDnsmasq advertises the ULA, and global prefixes with both SLAAC and DHCPv6.
+func (s *site) startDnsmasq(leaseTimes map[string]string) {
+	command := []string{
+		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--leasefile-ro", "--interface=eth0",
+		"--ra-param=eth0,4,0", "--dhcp-range=" + ulaPrefix + ",ra-only",
+	}
+	for prefix, leaseTime := range leaseTimes {
+		command = append(command, fmt.Sprintf("--dhcp-range=%[1]s1000,%[1]s1fff,slaac,64,%s", prefix, leaseTime))
+	}
+	s.router = s.start(lab.Router, command...)
+}
+
+// startDHClient has a node lease an address. Debian's script would also write this machine's resolv.conf.
+func (s *site) startDHClient(node string) {
+	dir := s.t.TempDir()
+	script := filepath.Join(dir, "script")
+	must(s.t, os.WriteFile(script, []byte(`#!/bin/sh
+[ "$reason" = BOUND6 ] || exit 0
+ip address add "$new_ip6_address/$new_ip6_prefixlen" dev "$interface" valid_lft "$new_max_life" preferred_lft "$new_preferred_life"
+`), 0o700))
+	s.start(node, "dhclient", "-6", "-d", "--no-pid", "-cf", "/dev/null", "-lf", filepath.Join(dir, "leases"), "-sf", script, "eth0")
+}
+
+// start runs a program on a host until the test ends.
+func (s *site) start(host string, command ...string) *lab.Process {
+	if _, err := exec.LookPath(command[0]); err != nil {
+		lab.Missing(s.t, err)
+	}
+	process, err := cluster.Start(host, command[0], command, nil)
 	must(s.t, err)
-	s.radvd = radvd
 	s.t.Cleanup(func() {
-		if radvd.Running() {
-			must(s.t, radvd.Stop(context.Background()))
+		if process.Running() {
+			must(s.t, process.Stop(context.Background()))
 		}
 	})
+	return process
 }
 
 // servedAt waits until a Service has just these addresses, and the client reaches each. It
@@ -168,7 +230,7 @@ func (s *site) servedAt(limit time.Duration, service *corev1.Service, addresses 
 			has = append(has, ingress.IP)
 		}
 		if !slices.Equal(has, addresses) {
-			return fmt.Errorf("it has %v: %+v\nradvd says:\n%s", has, condition(now), s.radvd.Log())
+			return fmt.Errorf("it has %v: %+v\nthe router says:\n%s", has, condition(now), s.router.Log())
 		}
 		return nil
 	})
