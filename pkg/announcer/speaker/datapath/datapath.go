@@ -11,6 +11,9 @@
 // process do: see Started. Nothing is gossiped: a new process reads back from the table which nodes
 // linger (connection draining).
 //
+// A move writes only the elements of its address. Rules match the first packet of a connection
+// before they look anything up, so later packets meet no set, except on a gateway's link.
+//
 // Each feature is a part that stands alone, with its own sets and chains. If a write fails,
 // nft.Table.Try asks the kernel about each part. Those that it refuses are left out and named. A
 // new part is one function, and one line in rules.parts. docs/reference/nftables.nft shows the result.
