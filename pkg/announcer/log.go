@@ -15,11 +15,13 @@ type passLog struct {
 	*slog.Logger
 	failure    string         // the error of the last pass; empty if it succeeded
 	rank       string         // why this node ranks lower than others; empty if it does not
+	forwarding string         // see plan.Standing.ForwardingFault
 	standingIn map[string]int // for how many addresses this node stands in, by owner
 }
 
 func (l *passLog) pass(p Pass) {
 	l.outcome(p.Err, p.Snapshot.Node != "")
+	l.forwardingFault(p.Snapshot.Self.ForwardingFault)
 	l.changes(p)
 	l.standIns(p)
 }
@@ -62,6 +64,18 @@ func (l *passLog) rankChanges(s selfstate.SelfState) {
 	default:
 		l.Info("other nodes are preferred", "because", l.rank)
 	}
+}
+
+// forwardingFault logs when such a fault begins, changes and ends.
+func (l *passLog) forwardingFault(fault string) {
+	switch fault {
+	case l.forwarding:
+	case "":
+		l.Info("the forwarding fault of this node has ended")
+	default:
+		l.Warn("this node does not forward", "seen", fault)
+	}
+	l.forwarding = fault
 }
 
 // changes logs the addresses that this node has gained or lost. Of all nodes, only one logs an

@@ -95,7 +95,7 @@ var ours = map[string][]string{
 		"pkg/announcer/health/detector", "pkg/announcer/health/healthcheck", "pkg/announcer/observe/links",
 		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/speaker/l2", "pkg/config",
 	},
-	"pkg/announcer/health/selfstate": {"pkg/announcer/health/settling", "pkg/announcer/plan", "pkg/config"},
+	"pkg/announcer/health/selfstate": {"pkg/announcer/health/healthcheck", "pkg/announcer/health/settling", "pkg/announcer/plan", "pkg/config"},
 	"pkg/announcer/health/settling":  {},
 	"pkg/announcer/health/statefile": {"pkg/announcer/health/settling"},
 

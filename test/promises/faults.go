@@ -25,8 +25,14 @@ var known = []Fault{
 	},
 	{
 		Name: "link-unheard-without-witnesses", Test: Story,
-		When: "A node's port lands in the wrong VLAN. Half of the announcers or fewer can report that, as with two nodes, or an older release runs.",
+		When: "A node's port lands in the wrong VLAN. Half of the announcers or fewer can report that, as with two nodes and no gateway on that interface, or an older release runs.",
 		What: "Its addresses are unreachable until the port is repaired, and `Announced` stays True.",
+	},
+	{
+		Name: "not-forwarding-without-witnesses", Test: Story,
+		When: "A firewall stops an owner's forwarding, and the evidence is incomplete: there are only two announcers, no TCP Service has answered through it before, " +
+			"another node is `NotForwarding` already, or a second fault hits the witnesses.",
+		What: "Its addresses are unreachable until it is repaired or drained, and `Announced` stays True. `kubectl baremetal check` finds that for TCP Services.",
 	},
 	{
 		Name: "arp-inspection-without-witness", Test: Story,

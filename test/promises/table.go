@@ -5,6 +5,7 @@ import "time"
 // figures lists the promises of this file.
 var figures = []row{
 	Failover, SlowestFailover, FailoverByGossip, SwitchReboot, BFD,
+	OwnerStopsForwarding, SysctlStopsForwarding,
 	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink, MarksOfTwo,
 	DeadNodeWithTable, DeadNodeOfTwoWithTable, DeadNodeReset,
 	ControlPlaneFailover, ControlPlaneHandOver,
@@ -69,6 +70,29 @@ var (
 	}
 )
 
+// A node that lives and does not serve.
+var (
+	OwnerStopsForwarding = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "The addresses of an owner that stops forwarding move within 20 s.",
+			Page: "docs/membership.md", Words: "within 20 s",
+			Conditions: "Layer 2, and three announcers in its network. A TCP Service answered through the owner before, none does now, " +
+				"and one answers through another candidate. No other node is NotForwarding.",
+			Tests: []string{"test/simulator TestOwnerThatDropsPacketsLosesItsAddresses"},
+		},
+		Figure: 20 * time.Second, Multiple: 1,
+	}
+	SysctlStopsForwarding = Promise[time.Duration]{
+		Claim: Claim{
+			Says: "A node whose sysctls turn forwarding off gives up its addresses and routes within 10 s.",
+			Page: "docs/membership.md", Words: "within 10 s",
+			Conditions: "Forwarding is off for every family and interface on which it would serve, a Service needs it, and another candidate has it on.",
+			Tests:      []string{"test/simulator TestOwnerWithForwardingOffNeedsNoWitness"},
+		},
+		Figure: 10 * time.Second, Multiple: 1,
+	}
+)
+
 // A dead node's pods.
 var (
 	DeadNodeOutage = Promise[time.Duration]{
@@ -125,7 +149,7 @@ var (
 		Claim: Claim{
 			Says: "A node that loses only its management link costs its clients 5 s at most.",
 			Page: "docs/nodes.md", Words: "5 s after the link",
-			Conditions: CleanReboot.Conditions + " Only make soak measures requests.",
+			Conditions: CleanReboot.Conditions + " Up to 32 Nodes. Only make soak measures requests.",
 			Tests:      []string{"test/lab/installed TestDeadManagementLink", "test/simulator TestManagementLinkDies"},
 		},
 		Figure: 5 * time.Second, Multiple: 1,

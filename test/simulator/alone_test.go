@@ -9,7 +9,14 @@ import (
 // TestEachFaultAlone lets each fault that a seed can draw hit an owner in a cluster at rest. A few
 // fixed seeds would not meet them all.
 func TestEachFaultAlone(t *testing.T) {
-	l := layout{workers: 3, secondLink: true, gateway: true}
+	eachFaultAlone(t, layout{workers: 3, secondLink: true, gateway: true})
+}
+
+func TestSlowGossipWithEachFault(t *testing.T) {
+	eachFaultAlone(t, layout{workers: 3, bystanders: slowGossipNodes - 3, secondLink: true, gateway: true})
+}
+
+func eachFaultAlone(t *testing.T, l layout) {
 	alone := func(name string, draw func(*cluster, *rand.Rand) fault) {
 		t.Run(name, func(t *testing.T) {
 			keepsPromises(t, l, func(c *cluster) episode {

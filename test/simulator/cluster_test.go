@@ -38,6 +38,8 @@ type cluster struct {
 	services  []*service
 	addresses []netip.Addr // of the Services
 
+	broken bool // no pod of any Service answers
+
 	lastRoster roster
 }
 

@@ -71,6 +71,7 @@ var (
 		{"blockGossip", 1, blockGossip}, {"blockIP", 1, blockIP}, {"cutOneWay", 2, cutOneWay}, {"blockEcho", 1, blockEcho},
 		{"cutAPI", 1, cutAPI}, {"drain", 1, drain}, {"cordon", 1, cordon}, {"taint", 1, taint},
 		{"noNetwork", 1, noNetwork}, {"proxyUnhealthy", 1, proxyUnhealthy},
+		{"forwardingOff", 1, forwardingOff}, {"dropForwarded", 1, dropForwarded}, {"shutOut", 1, shutOut}, {"podsRefuse", 1, podsRefuse},
 	}
 	separateLinkFaults = []choice[nodeFault]{
 		{"serviceLinkDown", 2, serviceLinkDown}, {"serviceLinkDeaf", 2, serviceLinkDeaf}, {"managementLinkDown", 2, managementLinkDown},
@@ -79,6 +80,7 @@ var (
 	// Only one of these lasts at a time.
 	clusterFaults = []choice[clusterFault]{
 		{"partition", 3, partition}, {"switchOff", 1, switchOff}, {"apiOutage", 1, apiOutage}, {"moveEndpoints", 1, moveEndpoints},
+		{"brokenEverywhere", 1, brokenEverywhere}, {"forwardingOffEverywhere", 1, forwardingOffEverywhere},
 	}
 )
 

@@ -88,6 +88,13 @@ var faultStories = map[string]faultStory{
 		},
 	},
 
+	"not-forwarding-without-witnesses": {
+		layout: layout{workers: 2},
+		plot: func(c *cluster) episode {
+			return episode{spans: []span{{dropForwarded(c, c.nodes[0], nil), 0, 30 * sec}}}
+		},
+	},
+
 	// w3's new announcer cannot read the cluster, and w1 is the only other node on its side.
 	"arp-inspection-without-witness": {
 		layout: layout{workers: 4, hash: true, gateway: true, inspection: true},

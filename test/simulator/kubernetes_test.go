@@ -113,6 +113,9 @@ func (c *cluster) putService(s *service) {
 	if !c.onlyUDP {
 		o.Spec.Ports = []corev1.ServicePort{{Port: servicePort}}
 	}
+	if c.sourceRanges {
+		o.Spec.LoadBalancerSourceRanges = []string{"203.0.113.0/24"}
+	}
 	if s.local {
 		o.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	}

@@ -29,6 +29,9 @@ type layout struct {
 	ipv6       bool // the Services have IPv6 addresses; gossip and the Nodes stay on IPv4
 	gateway    bool // the clients' LAN has one
 
+	sourceRanges bool   // all Services have some
+	settings     string // more lines of the configuration
+
 	drainOnCordon bool
 	preferred     int              // so many of the first workers
 	detection     config.Detection // the preset
@@ -68,6 +71,9 @@ func drawLayout(r *rand.Rand) layout {
 	return l
 }
 
+// slowGossipNodes is a number of Nodes with which announcers choose the slow gossip.
+const slowGossipNodes = 40
+
 // drawOptions draws what few clusters have. It has its own generator, so that a new option leaves
 // the faults of a seed as they are.
 func (l *layout) drawOptions(r *rand.Rand) {
@@ -78,7 +84,10 @@ func (l *layout) drawOptions(r *rand.Rand) {
 		l.detection = [...]config.Detection{config.Rapid, config.Rapid, config.VM, config.VM, config.LAN, config.WAN}[r.IntN(6)]
 	}
 	if l.inspection = r.IntN(6) == 0 && !l.ipv6; l.inspection && (l.bareLinks || l.workers+l.controlPlanes < 3) {
-		l.noStandIns = true // as docs/membership.md says
+		l.noStandIns = true // no third node could end a stand-in that is not heard
+	}
+	if r.IntN(8) == 0 {
+		l.bystanders = slowGossipNodes - l.workers - l.controlPlanes
 	}
 }
 
@@ -119,7 +128,7 @@ func (l layout) document() string {
 	if l.bystanders+l.gossipers > 0 {
 		advertisement += ", nodeSelector: " + edgeLabel
 	}
-	return text + fmt.Sprintf("membership: {%s}\nadvertisements: [{%s}]\n", strings.Join(membership, ", "), advertisement)
+	return text + l.settings + fmt.Sprintf("membership: {%s}\nadvertisements: [{%s}]\n", strings.Join(membership, ", "), advertisement)
 }
 
 // lanAddress returns an address of the clients' LAN, in the family of the Services.

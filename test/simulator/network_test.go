@@ -51,7 +51,12 @@ type machine struct {
 	side      int      // of a partition; 0 without one
 	process   *process // nil: none runs
 
-	sysctlsOff plan.Sysctls // those that turn forwarding off, on all links
+	sysctlsOff     plan.Sysctls // those that turn forwarding off, on all links
+	hardened       bool         // all of them do
+	dropsForwarded bool         // by its firewall
+	resets         bool         // that firewall answers with a TCP reset
+	podsRefuse     bool         // the pods that it forwards to do not listen
+	shutOut        bool         // its own SYNs to other nodes get no answer
 
 	cpu  cpu
 	sent traffic // by all its processes

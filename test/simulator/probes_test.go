@@ -41,6 +41,7 @@ type wiring struct {
 
 	forwards func(*machine, netip.Addr) bool // by its data path
 	frames   map[*machine]int                // that each has sent; nil: not counted
+	hardened bool                            // all machines are
 }
 
 func (n *network) carries(lan int, from, to *machine, frame []byte) bool {
@@ -76,20 +77,28 @@ func (n *network) answerForHosts(from *machine, lan int, frame []byte) (done boo
 }
 
 func (n *network) answerSYN(from *machine, lan int, frame []byte) {
-	const syn, synAck = 0x02, 0x12
-	sourceAt, size := 26, net.IPv4len
+	const syn, synAck, rstAck = 0x02, 0x12, 0x14
+	hopsAt, sourceAt, size := 22, 26, net.IPv4len
 	if etherType(frame) == etherTypeIPv6 {
-		sourceAt, size = 22, net.IPv6len
+		hopsAt, sourceAt, size = 21, 22, net.IPv6len
 	}
 	tcpAt := sourceAt + 2*size
 	to, source, target, tcp := n.withMAC(frame), frame[sourceAt:sourceAt+size], frame[sourceAt+size:tcpAt], frame[tcpAt:]
 	address, _ := netip.AddrFromSlice(target) // it has the length of one
-	if tcp[13] != syn || int(frame[4]) != lan || !n.connectsOnLAN(from, to, other) || !n.wiring.forwards(to, address) {
+	if tcp[13] != syn || int(frame[4]) != lan || !n.connectsOnLAN(from, to, other) || from.shutOut {
 		return
 	}
 	reply := slices.Concat(frame[6:12], frame[:6], frame[12:sourceAt], target, source, tcp[2:4], tcp[:2], tcp[4:])
 	binary.BigEndian.PutUint32(reply[tcpAt+8:], binary.BigEndian.Uint32(tcp[4:])+1)
 	reply[tcpAt+13] = synAck
+	if to.podsRefuse || to.resets {
+		reply[tcpAt+13] = rstAck
+	}
+	if n.wiring.forwards(to, address) {
+		reply[hopsAt]--
+	} else if !to.resets {
+		return
+	}
 	if !n.carries(lan, from, to, frame) || !n.carries(lan, to, from, reply) {
 		return
 	}
@@ -103,6 +112,9 @@ func (n *network) answerSYN(from *machine, lan int, frame []byte) {
 // forwards tells whether a machine's data path serves an address. Traffic to the pods of other
 // nodes takes the management link.
 func (c *cluster) forwards(m *machine, address netip.Addr) bool {
+	if c.broken || m.dropsForwarded || c.sysctlsOf(m).For(address) != "" {
+		return false
+	}
 	if i := slices.IndexFunc(c.services, func(s *service) bool { return s.clusterIP() == address }); i >= 0 {
 		return !m.gutted && !m.noRules && m.management.up() && len(c.services[i].endpoints) > 0
 	}
@@ -120,7 +132,14 @@ func (c *cluster) forwards(m *machine, address netip.Addr) bool {
 func (p *process) forwardingOff(string) plan.Sysctls {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
-	return p.machine.sysctlsOff
+	return p.net.sysctlsOf(p.machine)
+}
+
+func (n *network) sysctlsOf(m *machine) plan.Sysctls {
+	if m.hardened || n.wiring.hardened {
+		return hardened
+	}
+	return m.sysctlsOff
 }
 
 // knock connects to a kubelet, or to a Service through the machine's own data path.

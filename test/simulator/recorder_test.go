@@ -37,7 +37,8 @@ func newRecorder(c *cluster) *recorder {
 		Quorum: c.majority, Hash: c.hash, BareLinks: c.bareLinks, Gateway: c.gateway, OnlyUDP: c.onlyUDP,
 		Settle: c.config.Membership.Settle, StandIn: c.config.Membership.StandIn,
 	}
-	for _, n := range c.nodes {
+	r.run.SlowGossip = len(c.nodes) >= slowGossipNodes
+	for _, n := range r.recorded() {
 		r.run.Nodes = append(r.run.Nodes, n.name)
 	}
 	for _, a := range c.addresses {
@@ -47,6 +48,9 @@ func newRecorder(c *cluster) *recorder {
 	r.watch(c.config.Membership.Settle + 3*time.Second)
 	return r
 }
+
+// recorded returns the nodes that fit into a sample. Only bystanders may follow them.
+func (r *recorder) recorded() []*node { return r.nodes[:min(len(r.nodes), judge.MaxNodes)] }
 
 func (r *recorder) now() time.Duration { return time.Since(r.timeline.began) }
 
@@ -171,7 +175,7 @@ func (r *recorder) sample() judge.Sample {
 		Behind:      r.where(func(n *node) bool { return n.announcer != nil && n.announcer.behind() }),
 		NotReady:    r.where(func(n *node) bool { return n.unreachable }),
 	}
-	for i, n := range r.nodes {
+	for i, n := range r.recorded() {
 		s.Gossip[i] = r.where(func(o *node) bool { return r.connects(n.machine, o.machine, gossipPackets) })
 		s.MissedNode[i] = r.missed("nodes", n.version)
 	}
@@ -211,7 +215,7 @@ func (r *recorder) set(machines ...*machine) judge.Set {
 }
 
 func (r *recorder) where(is func(*node) bool) (nodes judge.Set) {
-	for i, n := range r.nodes {
+	for i, n := range r.recorded() {
 		if is(n) {
 			nodes |= judge.Node(i)
 		}

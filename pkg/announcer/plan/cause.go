@@ -211,6 +211,8 @@ var causeByReason = map[Reason]Cause{
 	NodeNotReady:       CauseNodeNotReady,
 	NetworkUnavailable: CauseNodeNotReady,
 	DataPathDown:       CauseNotForwarding,
+	ForwardingOff:      CauseNotForwarding,
+	NotForwarding:      CauseNotForwarding,
 	NoLocalEndpoint:    CauseNoLocalPod,
 	LinkDown:           CauseLinkDown,
 	Stale:              CauseNoAPIServer,

@@ -28,6 +28,9 @@ type Findings struct {
 	// no carrier, each with its MAC here. It is not gossiped.
 	Unplugged map[string]string `json:",omitempty"`
 
+	// Forwarding has what the node has seen of its SYNs through other nodes. It is empty while they are answered.
+	Forwarding []ForwardingReport `json:",omitempty"`
+
 	// DropsIPv4: the link has no IPv4 address or route, and rp_filter is on.
 	DropsIPv4 bool `json:",omitempty"`
 }

@@ -55,6 +55,8 @@ const (
 	NodeNotReady       Reason = "NodeNotReady"       // its Node has been NotReady for a minute
 	NetworkUnavailable Reason = "NetworkUnavailable" // its Node says so: for a minute, if it had addresses
 	DataPathDown       Reason = "DataPathDown"       // its kube-proxy is unhealthy
+	ForwardingOff      Reason = "ForwardingOff"      // a sysctl turns its IP forwarding off
+	NotForwarding      Reason = "NotForwarding"      // Services stopped answering through it, and answered through another node
 	NodeDeleting       Reason = "NodeDeleting"       // its Node object is being deleted
 	Draining           Reason = "Draining"           // it is leaving, and there is another candidate
 )
@@ -134,6 +136,10 @@ func (r Reason) ofNode() string {
 		return "its Node has been NotReady for a minute"
 	case DataPathDown:
 		return "its kube-proxy is unhealthy"
+	case ForwardingOff:
+		return "a sysctl turns its IP forwarding off"
+	case NotForwarding:
+		return "Services stopped answering through it, and answered through another node"
 	case NodeMissing:
 		return "there is no such Node"
 	case NodeDeleting:

@@ -181,6 +181,12 @@ func (v *view) filter(all []demand, g group, s admission) *selection {
 // describe fills in the parts of a selection that only explain it, and returns it.
 func (v *view) describe(o *selection) *selection {
 	o.behind = o.candidates.behind()
+	for _, name := range o.candidates.tiers[dataPathDown] {
+		// Several reasons share this tier.
+		if unfit := v.nodes[v.index(name)].member.Unfit; unfit == ForwardingOff || unfit == NotForwarding {
+			o.behind[name] = unfit
+		}
+	}
 	o.leftOut = o.countLeftOut()
 	for i, name := range o.eligibility.names {
 		if len(o.excluded) >= v.maxListed {

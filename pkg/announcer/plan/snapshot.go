@@ -118,6 +118,9 @@ type Service struct {
 	// ClusterIP decides nothing either. A node tests its own data path with it.
 	ClusterIP netip.Addr `json:"-"`
 
+	// HostNetwork: each endpoint has an address of its Node. See NeedsForwarding.
+	HostNetwork bool `json:",omitempty"`
+
 	StayWithPod bool  `json:",omitempty"` // see config.AnnotationStayWithPod
 	Egress      bool  `json:",omitempty"` // see config.AnnotationEgress
 	Pods        []Pod `json:",omitempty"` // only with Egress; sorted by address
@@ -211,8 +214,16 @@ type Standing struct {
 	// That feeds reports only. The node goes on trying, and no other node acts on it.
 	NoSession bool `json:",omitempty"`
 
-	// Unfit is why it cannot serve: NodeNotReady, NetworkUnavailable, DataPathDown
-	// or, by layer 2 only, NoQuorum. It is empty if it can.
+	// SysctlsOff: its sysctls turn forwarding off wherever it would serve. By itself that decides
+	// nothing, but a node becomes ForwardingOff only while another one does not say this.
+	SysctlsOff bool `json:",omitempty"`
+
+	// ForwardingFault names the sysctls that stop some of its traffic, or says what a witness has
+	// seen. It is for people, and is not gossiped.
+	ForwardingFault string `json:",omitempty"`
+
+	// Unfit is why it cannot serve: NodeNotReady, NetworkUnavailable, DataPathDown, ForwardingOff
+	// or, by layer 2 only, NoQuorum or NotForwarding. It is empty if it can.
 	Unfit Reason
 }
 

@@ -119,6 +119,8 @@ func (v *Verdict) CouldServe(node string) bool {
 	switch v.whyNot(node) {
 	case NotOwner, Settling, Stale, Draining, NodeDeleting, Tainted, ExcludeLabel, NotSelected, NextHop:
 		return true
+	case NotForwarding: // the witnesses may be wrong
+		return true
 	}
 	return false
 }

@@ -42,6 +42,7 @@ var tierReasons = [...]Reason{
 }
 
 // unfitTier returns the tier for a value of Standing.Unfit. An unknown one ranks as DataPathDown.
+// So do ForwardingOff and NotForwarding, on which releases that do not know them therefore agree.
 func unfitTier(unfit Reason) tier {
 	switch unfit {
 	case "":
@@ -54,9 +55,9 @@ func unfitTier(unfit Reason) tier {
 	return dataPathDown
 }
 
-// bgpUnfitTier is unfitTier for BGP, which needs no quorum.
+// bgpUnfitTier is unfitTier for BGP, which needs no quorum. Witnesses have tested only layer 2.
 func bgpUnfitTier(unfit Reason) tier {
-	if unfit == NoQuorum {
+	if unfit == NoQuorum || unfit == NotForwarding {
 		return normal
 	}
 	return unfitTier(unfit)

@@ -41,6 +41,9 @@ const (
 	// strandedAfter is how long nodes take to find that they reach neither their gateway nor the API server.
 	strandedAfter = 12 * time.Second
 
+	// accusedFor is how long a node ranks lower after it forwards again, at most.
+	accusedFor = 10*time.Minute + regroupWithin
+
 	// proxyClears is a healthy minute, and the wait for a look at kube-proxy before and after it.
 	proxyClears = 70 * time.Second
 
@@ -121,7 +124,7 @@ var admitted = []exemption{
 		},
 	},
 	{ // The hold ends within 3 s when the node is gone, or gives no sign of forwarding.
-		name: "kubernetes-dies", page: "placement.md#when-an-address-moves", slower: (*Cluster).slowerGossip,
+		name: "kubernetes-dies", page: "placement.md#when-an-address-moves", slower: (*Cluster).slowerPreset,
 		allows: allowances{Dark: 3 * time.Second, Moved: times(1)}, after: byGossip,
 		covers: func(o outage, f Fault) bool {
 			return o.touches(f) && f.is(KubernetesDies, Shutdown)
@@ -138,6 +141,16 @@ var admitted = []exemption{
 		covers: func(o outage, f Fault) bool {
 			return f.is(ServiceLinkDeaf) && (o.touches(f) || o.symptom == Dark && o.hitsCandidate(f))
 		},
+	},
+	{ // A node reads its own sysctls.
+		name: "forwarding-off", page: "membership.md#a-node-that-does-not-forward",
+		allows: allowances{Dark: promises.SysctlStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool { return f.is(ForwardingOff) && o.touches(f) },
+	},
+	{ // Two other nodes get no answer through the owner.
+		name: "not-forwarding", page: "membership.md#a-node-that-does-not-forward",
+		allows: allowances{Dark: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) },
 	},
 	{ // With the policy Local the address follows the pods, at the start and at the end of the fault.
 		name: "pod-goes", page: "placement.md#when-an-address-moves",

@@ -27,6 +27,17 @@ func (c *Cluster) slowerPing() time.Duration { return max(0, 2*presets[c.Detecti
 
 // slowerGossip is the same for byGossip.
 func (c *Cluster) slowerGossip() time.Duration {
+	if c.SlowGossip {
+		return max(c.slowerPreset(), 2*amongForty-byGossip)
+	}
+	return c.slowerPreset()
+}
+
+// amongForty is how long gossip needs among 40 Nodes, by the same page.
+const amongForty = 8 * time.Second
+
+// slowerPreset is slowerGossip for what does not depend on the size of the cluster.
+func (c *Cluster) slowerPreset() time.Duration {
 	return max(0, 2*presets[c.Detection].byGossip-byGossip)
 }
 

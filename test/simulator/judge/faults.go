@@ -210,7 +210,19 @@ func (o outage) returns(f Fault) bool {
 	if o.StandIn == 0 || o.BareLinks || o.Inspection || o.within(wait, func(p place) bool { return p.now().Echoless != 0 }) {
 		wait = time.Hour
 	}
-	return !f.is(Cordon, BlockEcho) && o.at() <= f.Until+wait && (o.over(f) || f.disturbs())
+	if f.is(DropForwarded) {
+		wait = max(wait, accusedFor)
+	}
+	return !f.is(Cordon, BlockEcho, Decoy) && o.at() <= f.Until+wait && (o.over(f) || f.disturbs())
+}
+
+// lacksEvidence tells whether a condition is missing under which witnesses accuse an owner: a TCP
+// Service, links that they can pair, three announcers, no other fault, and no other node that is accused.
+func (o outage) lacksEvidence(f Fault) bool {
+	otherAccused := o.lately(accusedFor, func(other Fault) bool { return other.is(DropForwarded) && other.Hits != f.Hits })
+	witnesses := o.now().Running &^ o.now().Older &^ f.Hits
+	ownedBefore := o.before(f).ago(atOnce).view().Answers == f.Hits
+	return o.OnlyUDP || o.BareLinks || witnesses.Len() < 2 || !ownedBefore || otherAccused || o.meetsAnother(f)
 }
 
 // settled tells whether the nodes of a fault may have come to the end of their settling.

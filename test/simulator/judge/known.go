@@ -15,6 +15,11 @@ var knownFaults = []exemption{
 			return f.is(ServiceLinkDeaf) && o.hitsCandidate(f) && o.within(unheardAfter+o.slowerGossip(), func(p place) bool { return !p.hasWitnesses(f.Hits) })
 		},
 	},
+	{ // An owner drops what it should forward, and the evidence for a move is incomplete.
+		name: "not-forwarding-without-witnesses", known: true,
+		allows: allowances{Dark: whileItLasts},
+		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) && o.lacksEvidence(f) },
+	},
 	{ // All other announcers have started since the fault began, so none has ever heard the link.
 		name: "link-never-heard", known: true,
 		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts},

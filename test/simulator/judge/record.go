@@ -47,6 +47,7 @@ type Cluster struct {
 	Lossy      bool   // the network loses packets all the time
 	Inspection bool   // the switch drops the answers of stand-ins
 	Detection  string // the preset; empty: the default
+	SlowGossip bool   // there are more than 32 Nodes
 
 	Settle, StandIn time.Duration // as in the configuration
 }
@@ -86,6 +87,10 @@ const (
 	NoNetwork      Kind = "NetworkUnavailable"
 	ProxyUnhealthy Kind = "kube-proxy unhealthy"
 	MoveEndpoints  Kind = "endpoints move"
+
+	ForwardingOff Kind = "forwarding sysctls off"
+	DropForwarded Kind = "forwarded packets dropped"
+	Decoy         Kind = "SYNs fail, and no owner is to blame"
 )
 
 // Fault is something that was done to the cluster for a time.

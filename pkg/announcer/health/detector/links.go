@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/hex"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,6 +24,7 @@ const (
 	maxMAC        = 32
 	maxMisses     = 8         // per link
 	maxRoutesVia  = 512       // of all links together
+	maxReports    = 8         // likewise
 	maxNumber     = 1<<31 - 1 // an index or a metric
 	maxTableBytes = 64 << 10  // encoded
 	maxStateBytes = 8 << 20   // all tables, encoded; memberlist takes 20 MiB in all
@@ -99,9 +101,12 @@ func truncateLinks(links []plan.Link) []plan.Link {
 		return cmp.Or(trueFirst(a.NodeIP, b.NodeIP), trueFirst(a.Default, b.Default), cmp.Compare(a.Index, b.Index))
 	})
 	room := maxRoutesVia
+	reports := maxReports
 	for i := range links {
 		links[i].RoutesVia = links[i].RoutesVia[:min(len(links[i].RoutesVia), room)]
 		room -= len(links[i].RoutesVia)
+		links[i].Forwarding = links[i].Forwarding[:min(len(links[i].Forwarding), reports)]
+		reports -= len(links[i].Forwarding)
 	}
 	return links
 }
@@ -152,19 +157,30 @@ func encodeLink(l plan.Link) []byte {
 		b = appendChunk(b, p.Addr().AsSlice())
 	}
 	misses := l.Misses[:min(len(l.Misses), maxMisses)]
-	if len(misses)+len(l.RoutesVia) == 0 {
+	if len(misses)+len(l.RoutesVia)+len(l.Forwarding) == 0 {
 		return b
 	}
 	b = binary.AppendUvarint(b, uint64(len(misses)))
 	for _, mac := range misses {
 		b = appendChunk(b, parseMAC(mac))
 	}
-	if len(l.RoutesVia) == 0 {
+	if len(l.RoutesVia)+len(l.Forwarding) == 0 {
 		return b
 	}
 	b = binary.AppendUvarint(b, uint64(len(l.RoutesVia)))
 	for _, address := range l.RoutesVia {
 		b = appendChunk(b, address.AsSlice())
+	}
+	if len(l.Forwarding) == 0 {
+		return b
+	}
+	b = binary.AppendUvarint(b, uint64(len(l.Forwarding)))
+	for _, report := range l.Forwarding {
+		b = appendChunk(b, string(report.Kind))
+		b = appendChunk(b, report.Node)
+		b = appendChunk(b, report.Control)
+		b = appendChunk(b, report.Target.Addr().AsSlice())
+		b = binary.AppendUvarint(b, uint64(report.Target.Port()))
 	}
 	return b
 }
@@ -202,7 +218,20 @@ func decodeLink(b []byte) (plan.Link, error) {
 			l.RoutesVia = append(l.RoutesVia, address)
 		}
 	}
+	if len(r.buf) > 0 {
+		for range r.number(maxReports) {
+			l.Forwarding = append(l.Forwarding, r.report())
+		}
+	}
 	return l, r.err()
+}
+
+// report reads a forwarding report. It keeps a kind that it does not know, which then matches nothing.
+func (r *reader) report() plan.ForwardingReport {
+	report := plan.ForwardingReport{Kind: plan.ReportKind(r.alphanumeric(maxUnfit)), Node: r.text(MaxName), Control: r.text(MaxName)}
+	address, _ := netip.AddrFromSlice(r.chunk(maxAddress)) // a report may have none
+	report.Target = netip.AddrPortFrom(address, uint16(r.number(math.MaxUint16)))
+	return report
 }
 
 // prefix reads a prefix: its length in bits, then its address.

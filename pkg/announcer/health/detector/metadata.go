@@ -43,6 +43,7 @@ const (
 	flagNoSession   byte = 1 << 2
 	flagDigest      byte = 1 << 3 // that field follows the bond delay
 	flagKeeping     byte = 1 << 4
+	flagSysctlsOff  byte = 1 << 5
 	flagTerminating byte = 1 << 7
 )
 
@@ -65,7 +66,7 @@ type metadata struct {
 	padding int // how many zero bytes encode adds
 
 	// See plan.Standing.
-	settling, stale, noAPI, keeping, noSession bool
+	settling, stale, noAPI, keeping, noSession, sysctlsOff bool
 
 	established bool // the announcer is settled, and has taken part for the time of settling
 
@@ -116,7 +117,8 @@ func (md metadata) flags() byte {
 // moreFlags returns the second byte of flags.
 func (md metadata) moreFlags() byte {
 	return flag(md.watchesMachines, flagWatches) | flag(md.bondDelay > 0, flagBondDelay) | flag(md.noSession, flagNoSession) |
-		flag(md.digest != 0, flagDigest) | flag(md.keeping, flagKeeping) | flag(md.terminating, flagTerminating)
+		flag(md.digest != 0, flagDigest) | flag(md.keeping, flagKeeping) | flag(md.terminating, flagTerminating) |
+		flag(md.sysctlsOff, flagSysctlsOff)
 }
 
 // active tells whether the announcer answers for its addresses.
@@ -175,6 +177,7 @@ func decodeMetadata(b []byte) (metadata, error) {
 		md.keeping = more&flagKeeping != 0
 		md.terminating = more&flagTerminating != 0
 		md.noSession = more&flagNoSession != 0
+		md.sysctlsOff = more&flagSysctlsOff != 0
 		md.echoAddress, _ = netip.AddrFromSlice(r.chunk(maxAddress))
 		if more&flagBondDelay != 0 {
 			md.bondDelay = time.Duration(min(r.uvarint(), uint64(maxBondDelay.Milliseconds()))) * time.Millisecond
@@ -205,6 +208,7 @@ func (r *reader) alphanumeric(limit int) string {
 func (md metadata) standing() plan.Standing {
 	return plan.Standing{
 		Settling: md.settling, Keeping: md.keeping, Stale: md.stale, NoAPI: md.noAPI, NoSession: md.noSession, Unfit: plan.Reason(md.unfit),
+		SysctlsOff: md.sysctlsOff,
 	}
 }
 

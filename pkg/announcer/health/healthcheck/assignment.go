@@ -2,6 +2,7 @@ package healthcheck
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -27,6 +28,10 @@ type Owner struct {
 	Away    bool     // true: the owner is held, and this node judges the hold; false: this node takes the baseline
 	Stopped bool     // its announcer said that it ends
 	Targets []Target // none if no SYN can tell
+
+	// Answered is the target that last answered through this node, also before it lost its
+	// addresses or rebooted. It is invalid if none has. Package prober remembers it.
+	Answered netip.AddrPort
 
 	MACs []OwnerMAC // where a MACCheck probes
 }
@@ -168,38 +173,43 @@ func StandIns(s plan.Snapshot, verdicts []plan.Verdict) []StandIn {
 }
 
 // Asker returns the node that asks for an address as a client, and is neither its owner nor
-// the stand-in: the next candidate, or else the first member with a working link in the
-// owner's LAN. One whose link is surely in that LAN comes before one that may be. It is empty if
-// there is none.
+// the stand-in. It is empty if there is none.
 func Asker(s plan.Snapshot, v *plan.Verdict) string {
+	for name := range askers(s, v) {
+		if name != v.Owner && name != v.StandIn {
+			return name
+		}
+	}
+	return ""
+}
+
+// askers yields the nodes that can probe in the LAN of an address's owner, some of them repeatedly.
+// One whose link is surely in that LAN comes before one that may be, and candidates come before
+// other members.
+func askers(s plan.Snapshot, v *plan.Verdict) iter.Seq[string] {
 	surely := func(owners plan.Link, links []plan.Link) bool {
 		return slices.ContainsFunc(owners.Facing(links), func(l plan.Link) bool { return len(l.Prefixes) > 0 || l.Name == owners.Name })
 	}
 	maybe := func(owners plan.Link, links []plan.Link) bool { return owners.Facing(links) != nil }
-	return cmp.Or(firstAsker(s, v, surely), firstAsker(s, v, maybe))
-}
-
-// firstAsker returns the first candidate, or else member, that can ask for an address. inLAN
-// decides whether one of a member's links is in the LAN of a link of the owner.
-func firstAsker(s plan.Snapshot, v *plan.Verdict, inLAN func(owners plan.Link, links []plan.Link) bool) string {
-	fits := func(m plan.Member) bool {
-		working := slices.DeleteFunc(slices.Clone(m.Links), func(l plan.Link) bool { return !l.Up || l.Unheard })
-		isThirdNode := m.Name != v.Owner && m.Name != v.StandIn
-		canProbe := !idle(&m) && m.Rules >= plan.HearingRules
-		if !isThirdNode || !canProbe {
-			return false
+	return func(yield func(string) bool) {
+		for _, inLAN := range []func(plan.Link, []plan.Link) bool{surely, maybe} {
+			fits := func(m plan.Member) bool {
+				working := slices.DeleteFunc(slices.Clone(m.Links), func(l plan.Link) bool { return !l.Up || l.Unheard })
+				canProbe := !idle(&m) && m.Rules >= plan.HearingRules
+				return canProbe && slices.ContainsFunc(v.OwnersLinks(), func(l plan.Link) bool { return inLAN(l, working) })
+			}
+			for _, name := range v.Candidates {
+				if fits(member(s, name)) && !yield(name) {
+					return
+				}
+			}
+			for _, m := range s.Members {
+				if fits(m) && !yield(m.Name) {
+					return
+				}
+			}
 		}
-		return slices.ContainsFunc(v.OwnersLinks(), func(l plan.Link) bool { return inLAN(l, working) })
 	}
-	for _, name := range v.Candidates {
-		if fits(member(s, name)) {
-			return name
-		}
-	}
-	if i := slices.IndexFunc(s.Members, fits); i >= 0 {
-		return s.Members[i].Name
-	}
-	return ""
 }
 
 // WithoutStandIn returns the members that say that no stand-in is heard on a link of theirs.

@@ -126,7 +126,11 @@ func (h *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (wh
 		h.syn.due = now.Add(h.syn.retryDelay())
 	case state == unproven:
 		h.lastTarget = netip.AddrPort{}
-		h.syn.due = now.Add(h.syn.retryDelay())
+		delay := h.syn.retryDelay()
+		if _, suspects := h.Suspects(o); suspects {
+			delay = min(delay, baselineInterval) // a suspicion must end soon after its cause
+		}
+		h.syn.due = now.Add(delay)
 	case forwards, kubernetesIsSign: // the owner is held, and gave a sign
 		h.noSigns = 0
 		h.syn.due = now.Add(heldInterval)
@@ -139,6 +143,17 @@ func (h *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (wh
 		return h.verdict(o, s)
 	}
 	return "", false
+}
+
+// Suspects tells whether an owner that has its announcer has stopped answering, and returns a target
+// that answered before. A WitnessCheck on another node then finds out whose fault that is.
+func (h *ForwardingCheck) Suspects(o Owner) (Target, bool) {
+	i := slices.IndexFunc(o.Targets, func(t Target) bool { return t.To == o.Answered })
+	lostBaseline := h.syn.state == unproven && h.syn.failures > 1
+	if i < 0 || !lostBaseline {
+		return Target{}, false
+	}
+	return o.Targets[i], true
 }
 
 // verdict judges a held owner that gave no sign in the last trial.

@@ -5,10 +5,11 @@ type PortResult uint8
 
 // The outcomes.
 const (
-	Silent PortResult = iota // there was no reply in time, or there was nothing to ask
-	Open                     // the connection was accepted
-	Closed                   // the connection was refused
-	Unsent                   // the attempt was given up before its turn came, so it proves nothing
+	Silent   PortResult = iota // there was no reply in time, or there was nothing to ask
+	Open                       // the connection was accepted
+	Closed                     // the connection was refused
+	Unsent                     // the attempt was given up before its turn came, so it proves nothing
+	Rejected                   // a SYN through another node was refused by that host itself, and not by a pod behind it
 )
 
 // silenceThreshold is how many attempts in a row must go unanswered before a port that was open
@@ -24,7 +25,7 @@ type PortHistory struct {
 // Record takes in the outcome of an attempt.
 func (h *PortHistory) Record(p PortResult) {
 	switch p {
-	case Open, Closed:
+	case Open, Closed, Rejected:
 		*h = PortHistory{lastReply: p}
 	case Silent:
 		h.silences++

@@ -206,7 +206,7 @@ func (w *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, to ne
 	}
 	p.Sent = synsPerPort
 	p.Opened = counts[healthcheck.Open]
-	p.Refused = counts[healthcheck.Closed]
+	p.Refused = counts[healthcheck.Closed] + counts[healthcheck.Rejected]
 	switch {
 	case p.Opened > 0:
 		p.State = debugapi.PortOpen

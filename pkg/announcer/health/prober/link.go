@@ -82,6 +82,7 @@ func (r *runState) stepLink(now time.Time, l *link) {
 	}
 	next := l.monitor.Findings()
 	next.DropsIPv4 = l.findings.DropsIPv4
+	next.Forwarding = r.trials.reportsOn(l.Index)
 	next.Unplugged = l.unpluggedNodes.Step(now, r.decision.Nodes, unplugged)
 	r.setFindings(l, next)
 }

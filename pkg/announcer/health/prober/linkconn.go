@@ -280,6 +280,8 @@ func (w *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort,
 		switch {
 		case !ok || i < 0: // the frame is no reply to these SYNs
 		case outcomes[i] != healthcheck.Silent: // the reply is a duplicate
+		case reply.flags&flagRST != 0 && !reply.routed:
+			outcomes[i] = healthcheck.Rejected
 		case reply.flags&flagRST != 0:
 			outcomes[i] = healthcheck.Closed
 		case reply.flags&flagSYN != 0:

@@ -181,6 +181,7 @@ func (r *runState) round(ctx context.Context) {
 		r.startNodeTrials(ctx, now)
 		r.actOnGone()
 		r.startTrials(ctx, now)
+		r.startWitnessTrial(ctx, now)
 	}
 }
 

@@ -23,6 +23,8 @@ const (
 	flagSYN = 0x02
 	flagRST = 0x04
 	flagACK = 0x10
+
+	hopLimit = 64 // with which Linux sends, too
 )
 
 // segment is a TCP header with the addresses around it.
@@ -30,6 +32,7 @@ type segment struct {
 	from, to netip.AddrPort
 	seq, ack uint32
 	flags    byte
+	routed   bool // a received segment has another hop limit, so it comes from behind the neighbour
 }
 
 func etherType(a netip.Addr) int {
@@ -41,7 +44,7 @@ func etherType(a netip.Addr) int {
 
 // frame returns the segment as it goes from one host to another.
 func (s segment) frame(from, to net.HardwareAddr) []byte {
-	const hopLimit, window = 64, 1024
+	const window = 1024
 	put16, put32 := binary.BigEndian.AppendUint16, binary.BigEndian.AppendUint32
 	addresses := slices.Concat(s.from.Addr().AsSlice(), s.to.Addr().AsSlice())
 
@@ -78,6 +81,7 @@ func parseSegment(frame []byte) (segment, bool) {
 		return segment{}, false
 	}
 	var from, to netip.Addr
+	var hops byte
 	ip := frame[ethernetLen:]
 	length := 0 // of the IP header; it stays 0 if the frame has no TCP
 	switch kind := binary.BigEndian.Uint16(frame[12:]); {
@@ -85,21 +89,24 @@ func parseSegment(frame []byte) (segment, bool) {
 		from = netip.AddrFrom4([4]byte(ip[12:]))
 		to = netip.AddrFrom4([4]byte(ip[16:]))
 		length = int(ip[0]&0xf) * 4
+		hops = ip[8]
 	case kind == etherTypeIPv6 && ip[6] == protocolTCP:
 		from = netip.AddrFrom16([16]byte(ip[8:]))
 		to = netip.AddrFrom16([16]byte(ip[24:]))
 		length = ipv6Len
+		hops = ip[7]
 	}
 	if length < ipv4Len || len(ip) < length+tcpLen {
 		return segment{}, false
 	}
 	tcp := ip[length:]
 	return segment{
-		from:  netip.AddrPortFrom(from, binary.BigEndian.Uint16(tcp)),
-		to:    netip.AddrPortFrom(to, binary.BigEndian.Uint16(tcp[2:])),
-		seq:   binary.BigEndian.Uint32(tcp[4:]),
-		ack:   binary.BigEndian.Uint32(tcp[8:]),
-		flags: tcp[13],
+		from:   netip.AddrPortFrom(from, binary.BigEndian.Uint16(tcp)),
+		to:     netip.AddrPortFrom(to, binary.BigEndian.Uint16(tcp[2:])),
+		seq:    binary.BigEndian.Uint32(tcp[4:]),
+		ack:    binary.BigEndian.Uint32(tcp[8:]),
+		flags:  tcp[13],
+		routed: hops != hopLimit,
 	}, true
 }
 

@@ -24,6 +24,7 @@ type trials struct {
 	forwardingChecks []*forwardingCheck
 	macChecks        []*macCheck
 	standInChecks    []*standInCheck
+	witnessChecks    []*witnessCheck
 	standsIn         bool // this node stands in for some address
 
 	// These go over nodeChecks.
@@ -31,6 +32,8 @@ type trials struct {
 
 	// These go over forwardingChecks, macChecks and standInChecks, as one list in that order.
 	heldCursor, baselineCursor cursor
+
+	witnessCursor cursor // goes over witnessChecks
 
 	running sync.WaitGroup // the trials that wait for answers
 	done    chan func()    // a finished trial sends the function that records its result
@@ -72,11 +75,13 @@ func newTrials() *trials { return &trials{done: make(chan func())} }
 // keeps its state.
 func (t *trials) update(d *decision) {
 	t.updateNodeChecks(d)
+	t.updateWitnessChecks(d)
 	var forwardingChecks []*forwardingCheck
 	var macChecks []*macCheck
 	for _, o := range healthcheck.Owners(d.Snapshot, d.verdicts) {
 		h := findOrNew(t.forwardingChecks, func(h *forwardingCheck) bool { return h.owner.Name == o.Name })
 		h.owner = o
+		h.owner.Answered = t.nodeCheckOf(o.Name).answered
 		forwardingChecks = append(forwardingChecks, h)
 		macChecks = append(macChecks, t.macChecksOf(h)...)
 	}
@@ -180,9 +185,15 @@ func (r *runState) startForwardingTrial(ctx context.Context, now time.Time, h *f
 	name := h.owner.Name
 	own := r.decision.ownAddresses()
 	r.trials.start(ctx, &h.busy, func(ctx context.Context) func() {
-		forwarded := r.probeForwarding(ctx, syns, own)
+		outcomes := r.probeTargets(ctx, syns, own)
 		return func() {
-			signs := healthcheck.ForwardingResult{Forwarded: forwarded, Kubernetes: r.trials.nodeCheckOf(name).LastResult()}
+			node := r.trials.nodeCheckOf(name)
+			signs := healthcheck.ForwardingResult{Kubernetes: node.LastResult()}
+			if i := slices.Index(outcomes, healthcheck.Open); i >= 0 {
+				signs.Forwarded = syns[i].To
+				node.answered = syns[i].To
+				h.owner.Answered = syns[i].To
+			}
 			why, ends := h.Record(time.Now(), h.owner, signs)
 			// A newer decision may have taken this check from this node during the trial.
 			if ends && slices.Contains(r.trials.forwardingChecks, h) {
@@ -193,9 +204,8 @@ func (r *runState) startForwardingTrial(ctx context.Context, now time.Time, h *f
 	return true
 }
 
-// probeForwarding sends SYNs, and returns a target that answered, if one did. It returns when all
-// answers are there, or ctx ends.
-func (p *Prober) probeForwarding(ctx context.Context, syns []healthcheck.Target, own []netip.Addr) netip.AddrPort {
+// probeTargets sends SYNs, and returns their outcomes when all answers are there, or ctx ends.
+func (p *Prober) probeTargets(ctx context.Context, syns []healthcheck.Target, own []netip.Addr) []healthcheck.PortResult {
 	var asking sync.WaitGroup
 	outcomes := make([]healthcheck.PortResult, len(syns))
 	for i, target := range syns {
@@ -204,10 +214,7 @@ func (p *Prober) probeForwarding(ctx context.Context, syns []healthcheck.Target,
 		}
 	}
 	asking.Wait()
-	if i := slices.Index(outcomes, healthcheck.Open); i >= 0 {
-		return syns[i].To
-	}
-	return netip.AddrPort{}
+	return outcomes
 }
 
 // startStandInTrial probes a stand-in if a trial is due, and tells whether it started one.

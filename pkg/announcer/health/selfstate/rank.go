@@ -20,7 +20,9 @@ const (
 	isNotReady
 	hasProxyDown
 	hasNoNetwork
+	hasForwardingOff
 	hasNoQuorum
+	isNotForwarding
 	isStale
 	isSettling
 	isKeeping
@@ -49,7 +51,10 @@ var rules = []rule{
 	{hasProxyDown, "kube-proxy was down, and has not been healthy for a minute yet", (*step).proxyRecovers},
 	{hasNoNetwork, "its pod network has been down for a minute", (*step).longWithoutNetwork},
 	{hasNoNetwork, "its pod network is down, and it has no connections to lose", (*step).idleWithoutNetwork},
+	{hasForwardingOff, "sysctls have turned all its forwarding off for 5 s, a Service needs it, and another node has it on", (*step).longForwardingOff},
+	{hasForwardingOff, "it ranked lower for its sysctls, and they have not changed", (*step).forwardingStillOff},
 	{hasNoQuorum, "it is in a minority, and the configuration requires a majority", (*step).lacksQuorum},
+	{isNotForwarding, "a witness has accused it, and it has not been cleared after 10 minutes or more", (*step).accused},
 	{isStale, "most members have had an API server for 30 s, and it has not", (*step).longStale},
 	{isStale, "it was cut off, and has rejoined without the API server that the others have", (*step).rejoinedStale},
 	{isStale, "it was stale, and still has no API server", (*step).stillStale},
@@ -78,8 +83,12 @@ func (f findings) standing() plan.Standing {
 		s.Unfit = plan.DataPathDown
 	case f.has(hasNoNetwork):
 		s.Unfit = plan.NetworkUnavailable
+	case f.has(hasForwardingOff):
+		s.Unfit = plan.ForwardingOff
 	case f.has(hasNoQuorum):
 		s.Unfit = plan.NoQuorum
+	case f.has(isNotForwarding):
+		s.Unfit = plan.NotForwarding
 	}
 	return s
 }
@@ -87,6 +96,8 @@ func (f findings) standing() plan.Standing {
 // rank applies the table of ranks.
 func (s *step) rank() {
 	s.updateHealth()
+	s.updateSysctls()
+	s.updateAccusation()
 	s.updateAPITimes()
 	s.self.Settled = s.settling.Step(s.now, s.settlingFacts())
 	s.found = 0
@@ -102,6 +113,8 @@ func (s *step) rank() {
 		}
 	}
 	s.self.Standing = s.found.standing()
+	s.self.SysctlsOff = s.sysctlsOff()
+	s.self.ForwardingFault = s.forwardingFault()
 	s.deferPromotion()
 }
 

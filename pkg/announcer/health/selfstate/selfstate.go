@@ -8,6 +8,7 @@ package selfstate
 
 import (
 	"net/netip"
+	"reflect"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
@@ -96,11 +97,15 @@ type State struct {
 	notReadySince  time.Time // since when the own Node is NotReady; zero: it is not
 	noNetworkSince time.Time // since when the own Node says that its pod network is down; zero: it does not
 
+	sysctlsOffSince time.Time  // since when the sysctls are a reason to rank lower; zero: they are not
+	accusation      accusation // zero: the node is not accused
+
 	// The last decision, from RecordDecision.
 	decided  bool // there is one
 	verdicts []plan.Verdict
 	peerings []plan.Peering
 	mayKeep  bool // see plan.MayKeep
+	sysctls  plan.SysctlEffect
 }
 
 // New returns the state of an announcer that starts with a history. It is Syncing.
@@ -145,7 +150,7 @@ func (s *State) Step(now time.Time, f Facts) SelfState {
 }
 
 // RecordDecision takes in what was decided from the last Snapshot. It reports whether the next step
-// is due at once, because the node can now say that it is Keeping.
+// is due at once, because the node can now say that it is Keeping, or something new of its sysctls.
 func (s *State) RecordDecision(verdicts []plan.Verdict, peerings []plan.Peering) (due bool) {
 	if !s.decided {
 		s.verdicts = verdicts // no owner has changed
@@ -156,7 +161,9 @@ func (s *State) RecordDecision(verdicts []plan.Verdict, peerings []plan.Peering)
 	s.decided = true
 	onlySettling := s.found.has(isSettling) && !s.found.has(isKeeping)
 	s.mayKeep = onlySettling && plan.MayKeep(s.self.Snapshot, verdicts)
-	return s.mayKeep
+	before := s.sysctls
+	s.sysctls = plan.EffectOfSysctls(s.self.Snapshot, verdicts)
+	return s.mayKeep || !reflect.DeepEqual(before, s.sysctls)
 }
 
 // Stop takes in that the process is to end. Holdable tells whether the other nodes can
@@ -184,6 +191,8 @@ func (s *step) nextDeadline() time.Time {
 		deadline(s.APILostAt, plan.NoAPIAfter),                   // NoAPI begins
 		deadline(s.notReadySince, notReadyGrace),                 // NodeNotReady begins
 		deadline(s.noNetworkSince, podNetworkGrace),              // NetworkUnavailable begins
+		deadline(s.sysctlsOffSince, sysctlGrace),                 // ForwardingOff begins
+		deadline(s.accusation.since, accusationHoldDown),         // NotForwarding may end
 		deadline(s.self.PromotionPendingSince, promotionTimeout), // a promotion stops waiting for its gossip ping
 		deadline(s.api.uplinkReturned, rejoinPeriod),             // Stranded ends
 	)

@@ -1,6 +1,10 @@
 package kube
 
-import "github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+import (
+	"slices"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
 
 // ForwardingOff returns the sysctls that keep this host from forwarding what arrives on a link.
 // A sysctl that cannot be read counts as on.
@@ -26,4 +30,18 @@ func forwardingOff(dir, link string) (off plan.Sysctls) {
 		off.IPv6 = "net.ipv6.conf.all.forwarding"
 	}
 	return off
+}
+
+// usesHostNetwork tells whether a Service has endpoints, and each has an address of its Node. The
+// caller holds the mutex.
+func (w *Watcher) usesHostNetwork(service string) (uses bool) {
+	for part := range w.slicesFor(service) {
+		for _, e := range part.endpoints {
+			if !slices.Contains(w.nodes.rows[e.Node].Addresses, e.Address) {
+				return false
+			}
+			uses = true
+		}
+	}
+	return uses
 }

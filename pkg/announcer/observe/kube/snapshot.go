@@ -192,6 +192,7 @@ func (w *Watcher) service(key string, c config.Config) (plan.Service, bool) {
 		return plan.Service{}, false
 	}
 	s.Endpoints = merge(w.slicesFor(key))
+	s.HostNetwork = w.usesHostNetwork(key)
 	s.Egress = s.egress.enabled(c.Services)
 	if s.Egress && s.hasSelector {
 		s.Pods = mergePods(w.slicesFor(key))
