@@ -137,6 +137,12 @@ func (d *Detector) Live(name string) bool {
 	return m != nil && m.live() && !d.mayRefute(m)
 }
 
+// WasMember tells whether this process has ever met an announcer on a Node.
+func (d *Detector) WasMember(name string) bool {
+	m := d.find(name)
+	return m != nil && m.process != Unknown
+}
+
 // Staying returns how many other announcers are live and have not said good-bye.
 func (d *Detector) Staying() int { return d.count((*member).staying) }
 

@@ -21,6 +21,10 @@ const (
 	maxPingsAlone = 9
 	maxJoinsAlone = 3
 
+	// maxPingsAtStart is for the first search. Most Nodes may run no announcer, and a process that
+	// has met none after 2 s decides without knowing that its machine is held.
+	maxPingsAtStart = 64
+
 	// refuteDelay is the time that a member gets to refute its death, before the second exchange.
 	refuteDelay = 50 * time.Millisecond
 )
@@ -42,11 +46,11 @@ func (m *Members) Run(ctx context.Context) error {
 	tick := time.NewTicker(joinInterval)
 	defer tick.Stop()
 	logged := &loggedFailures{joins: map[string]bool{}}
-	for {
+	for first := true; ; first = false {
 		done := make(chan struct{})
 		started := m.tasks.run(func() {
 			defer close(done)
-			m.joinMissing(ctx, logged)
+			m.joinMissing(ctx, logged, first)
 		})
 		if !started {
 			return nil // after Leave
@@ -68,7 +72,7 @@ func (m *Members) Run(ctx context.Context) error {
 // joinMissing joins some of the contacts that are missing. memberlist alone never heals
 // a partition. A switched-off contact costs a connection attempt of a second, so
 // some are pinged first, at once, and only who answers is joined.
-func (m *Members) joinMissing(ctx context.Context, logged *loggedFailures) {
+func (m *Members) joinMissing(ctx context.Context, logged *loggedFailures, first bool) {
 	contacts, err := m.opts.Contacts()
 	switch {
 	case err != nil && !logged.contacts:
@@ -87,9 +91,12 @@ func (m *Members) joinMissing(ctx context.Context, logged *loggedFailures) {
 		pingLimit = maxPingsAlone
 		joinLimit = maxJoinsAlone
 	}
-	absent := pickRandom(read(m, func(t *detector.Detector, now time.Time) []detector.Contact {
-		return t.ToJoin(now, contacts, uint16(m.opts.Port))
-	}), pingLimit)
+	if first {
+		pingLimit = maxPingsAtStart
+	}
+	absent := read(m, func(t *detector.Detector, now time.Time) []detector.Contact {
+		return pickRandom(t.ToJoin(now, contacts, uint16(m.opts.Port)), pingLimit, t.WasMember)
+	})
 	attempts := m.joinAnswering(ctx, absent, joinLimit)
 	if len(absent) > 0 && len(attempts) == 0 {
 		m.joinInBackground(absent[0])
@@ -102,10 +109,19 @@ func (m *Members) joinMissing(ctx context.Context, logged *loggedFailures) {
 	}
 }
 
-// pickRandom returns up to n of the missing contacts, at random.
-func pickRandom(absent []detector.Contact, n int) []detector.Contact {
+// pickRandom returns up to n of the missing contacts, at random. Former members are preferred to
+// Nodes that may never run an announcer, except for the first place, so that those get a turn too.
+func pickRandom(absent []detector.Contact, n int, wasMember func(string) bool) []detector.Contact {
 	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] })
-	return absent[:min(n, len(absent))]
+	var preferred, others []detector.Contact
+	for i, c := range absent {
+		if i == 0 || wasMember(c.Name) {
+			preferred = append(preferred, c)
+		} else {
+			others = append(others, c)
+		}
+	}
+	return append(preferred, others...)[:min(n, len(absent))]
 }
 
 // joinAnswering pings all at once, and joins the first that answer, up to limit. No join waits
