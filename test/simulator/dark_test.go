@@ -178,6 +178,7 @@ func TestUnheardStandInEndsAndIsNotTriedAgain(t *testing.T) {
 func TestUnheardOwnerRanksLast(t *testing.T) {
 	for name, l := range map[string]layout{
 		"three nodes":  {workers: 3, bareLinks: true},
+		"two nodes":    {workers: 2, secondLink: true, gateway: true},
 		"with gateway": {workers: 5, bareLinks: true, gateway: true},
 		"twenty nodes": {workers: 20, bareLinks: true, gateway: true},
 	} {
@@ -251,6 +252,7 @@ func TestChecksMoveNothingWithoutACause(t *testing.T) {
 	}{
 		{"all ports isolated", 4, false, isolated(4), 0},
 		{"all ports isolated, with gateway", 4, true, isolated(4), 0},
+		{"two nodes with isolated ports", 2, true, isolated(2), 0},
 		{"some ports isolated", 7, true, isolated(3), 0},
 		{"half lose their uplink", 4, false, uplink(2), 0},
 		{"half lose their uplink, with gateway", 6, true, uplink(3), 0},

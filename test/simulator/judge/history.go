@@ -83,7 +83,8 @@ func (p place) hasWitnesses(of Set) bool {
 	for i := range of.all {
 		witnesses &= s.Gossip[i]
 	}
-	return s.Older == 0 && 2*witnesses.Len() > p.Announcers.Len()
+	gatewayBreaksTie := p.Gateway && p.Announcers.Len() == 2 && witnesses&^s.Far != 0
+	return s.Older == 0 && (gatewayBreaksTie || 2*witnesses.Len() > p.Announcers.Len())
 }
 
 // hasThirdNode tells whether each possible stand-in for some nodes has another announcer that

@@ -33,8 +33,10 @@ type LAN struct {
 	Neighbours []Neighbour
 
 	// Accused: two members miss this node's link, and fewer than half of the members in
-	// the LAN are missed so.
+	// the LAN are missed so. In a Pair one is enough, unless this node misses that one too.
 	Accused bool
+
+	Pair bool // the LAN has only one other member, so the gateway has to break the tie
 
 	TellUnplugged []string // the MACs to which this node is to send its UnpluggedNote
 
@@ -99,6 +101,10 @@ func DescribeLAN(s plan.Snapshot, own plan.Link) LAN {
 		}
 	}
 	lan.Accused = missedBy[own.MAC] >= accuserThreshold && 2*missed < members
+	lan.Pair = members == 2
+	if lan.Pair {
+		lan.Accused = missedBy[own.MAC] > 0 && len(own.Misses) == 0
+	}
 
 	slices.SortStableFunc(ring, func(a, b ringEntry) int { return cmp.Compare(a.distance, b.distance) })
 	for _, p := range ring[:min(len(ring), maxNeighbours)] {

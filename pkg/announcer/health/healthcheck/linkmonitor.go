@@ -104,7 +104,7 @@ type LinkMonitor struct {
 
 	missedSince map[string]time.Time // since when some member misses a neighbour, by MAC
 	anySilent   bool                 // a neighbour is silent
-	healthy     bool                 // most neighbours answer, and the gateway is not silent
+	healthy     bool                 // most neighbours answer, and the gateway is not silent; see also LAN.Pair
 	misses      []string             // the MACs that this node accuses, sorted
 	own         ownLink              // whether other nodes hear this link
 	noStandIn   bool                 // the network drops the answers of stand-ins
@@ -148,7 +148,8 @@ func (h *LinkMonitor) Step(now time.Time, lan LAN, answered LinkProbes) LinkProb
 	}
 	majority := answering+1 > silent // this node counts as answering
 	h.anySilent = silent > 0
-	h.healthy = majority && !h.gateway.silent()
+	winsTie := lan.Pair && h.gateway.answers()
+	h.healthy = winsTie || (majority && !h.gateway.silent())
 	h.updateMisses(lan)
 
 	neighboursAnswer := majority && answering > 0
