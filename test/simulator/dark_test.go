@@ -101,6 +101,7 @@ func TestKubernetesKilledOnAnOwner(t *testing.T) {
 		{name: "with an API server", layout: layout{workers: 4}},
 		{name: "without", layout: layout{workers: 4}, apiDown: true},
 		{name: "two nodes", layout: layout{workers: 2}},
+		{name: "slow gossip", layout: layout{workers: 4, bystanders: slowGossipNodes - 4}},
 		{name: "only UDP", layout: layout{workers: 3, onlyUDP: true}},
 		{name: "IPv6", layout: layout{workers: 3, ipv6: true}},
 		{name: "during a hold", layout: layout{workers: 3}, held: true},

@@ -258,3 +258,12 @@ func TestNodeWithoutAPIServerAnnouncesByItsOldView(t *testing.T) {
 		t.Errorf("after 25 s the answers are %b, want w3 alone", seen.Answers)
 	}
 }
+
+// The hold ends before the slow gossip has confirmed that the announcer is gone.
+func TestKubernetesIsKilledAmongFortyNodes(t *testing.T) {
+	for _, onlyUDP := range []bool{false, true} {
+		keepsPromises(t, layout{workers: 4, bystanders: slowGossipNodes - 4, onlyUDP: onlyUDP}, func(c *cluster) episode {
+			return episode{[]span{{killKubernetes(c, c.ownerOfLocal(), nil), 0, 20 * sec}}, 5 * sec}
+		})
+	}
+}

@@ -103,7 +103,7 @@ func (s *step) mergeHold(h sharedHold, tables []linkTable) {
 	case s.self.passive && !mach.misses.suspect():
 		s.moveMachine(m, vouchedFor)
 		mach.limit.Refused = ""
-	case mach.hold == Released && away: // the sender has missed the release
+	case mach.released() && away: // the sender has missed the release
 		s.self.pendingReleases = append(s.self.pendingReleases, release)
 	case away && s.Isolated(s.now):
 		// Gossip would need a second to agree, and the others already leave the addresses to this node.

@@ -1,6 +1,7 @@
 package detector
 
 import (
+	"cmp"
 	"iter"
 	"net/netip"
 	"slices"
@@ -63,9 +64,12 @@ func (mach *machine) missing() bool { return mach.monitored() && mach.misses.sus
 // away tells whether gossip has no active announcer for the machine.
 func (mach *machine) away() bool { return mach.hold == Away || mach.hold == Released }
 
+// released tells whether the machine's hold has ended.
+func (mach *machine) released() bool { return mach.hold == Released || mach.hold == Abandoned }
+
 // finished tells whether the verdict is final. The machine gets no echo requests until its announcer
 // is back.
-func (mach *machine) finished() bool { return mach.hold == Released || mach.state == Dead }
+func (mach *machine) finished() bool { return mach.released() || mach.state == Dead }
 
 // message returns a message of some kind about the machine.
 func (mach *machine) message(k kind) message {
@@ -168,6 +172,10 @@ func (s *step) syncInactive(m *member) {
 	if forgotten {
 		m.silentSince = mach.suspectedAt
 		return
+	}
+	if mach.hold == Abandoned && (mach.watched || mach.reason != memberReleased) {
+		// Releases before v0.5.0 have ignored the first message, because their hold had not begun.
+		s.self.pendingReleases = append(s.self.pendingReleases, mach.releaseMessage(cmp.Or(mach.remoteReason, mach.reason)))
 	}
 	becameAway := s.moveHold(m, announcerGone)
 	if !becameAway {

@@ -36,10 +36,11 @@ type Hold uint8
 
 // The states of a hold.
 const (
-	Attended Hold = iota // its announcer is active
-	Exited               // its announcer's process has ended, and gossip does not know yet
-	Away                 // gossip has no active announcer for it
-	Released             // it is held no more, until its announcer is back
+	Attended  Hold = iota // its announcer is active
+	Exited                // its announcer's process has ended, and gossip does not know yet
+	Away                  // gossip has no active announcer for it
+	Released              // it is held no more, until its announcer is back
+	Abandoned             // it was released while Exited, and gossip still has its announcer
 )
 
 // Presence is how a node counts in the election. It follows from the three states above:
@@ -56,7 +57,7 @@ const (
 // presence is the one answer to whether a node is a member, and how.
 func (d *Detector) presence(m *member) Presence {
 	mach := m.machine
-	down := mach != nil && (mach.state == Dead || mach.state == Unreachable)
+	down := mach != nil && (mach.state == Dead || mach.state == Unreachable || mach.hold == Abandoned)
 	switch {
 	case d.holds(mach) && mach.hold != Attended:
 		return Held
@@ -70,7 +71,7 @@ func (d *Detector) presence(m *member) Presence {
 
 // holds tells whether a machine is held, or would be if its announcer went. It is false for nil.
 func (d *Detector) holds(mach *machine) bool {
-	return mach != nil && mach.hold != Released && d.holdRefusal(mach) == ""
+	return mach != nil && !mach.released() && d.holdRefusal(mach) == ""
 }
 
 // String returns the name of the state.
@@ -84,4 +85,6 @@ func (m Machine) String() string {
 }
 
 // String returns the name of the state.
-func (h Hold) String() string { return [...]string{"Attended", "Exited", "Away", "Released"}[h] }
+func (h Hold) String() string {
+	return [...]string{"Attended", "Exited", "Away", "Released", "Abandoned"}[h]
+}

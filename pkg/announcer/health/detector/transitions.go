@@ -122,6 +122,12 @@ var (
 		heardSinceDeath := s.connectivity.lastPacketFrom[m.address.Addr()].After(m.machine.diedAt)
 		return m.live() && m.deathNotice == nil && heardSinceDeath
 	}}
+	abandonedReturns = guard{"its hold is Abandoned, and it has a new instance or incarnation", func(_ *step, m *member) bool {
+		return m.machine.hold == Abandoned && m.machine.meta.supersededBy(m.meta)
+	}}
+	abandonedWrongly = guard{"its hold is Abandoned, and gossip has not confirmed the exit", func(s *step, m *member) bool {
+		return m.machine.hold == Abandoned && s.overdue(m.machine.holdSince)
+	}}
 	nothingLeft = guard{"its announcer is gone, and it has no Node or never replies", func(_ *step, m *member) bool {
 		hasNoNode := m.machine.limit.Refused == nodeDeleted
 		neverReplies := m.machine.noEcho() && !m.machine.borrowed
@@ -153,6 +159,8 @@ var machineTable = []row[Machine]{
 	{[]Machine{Unreachable}, announcerGone, always, Forgotten},
 	{notDead, addressChanged, always, Unverified},
 	{notDead, announcerActive, holdReleased, Forgotten},
+	{notDead, announcerActive, abandonedReturns, Forgotten},
+	{notDead, reviewed, abandonedWrongly, Forgotten},
 	{[]Machine{Dead}, announcerActive, newIncarnation, Forgotten},
 	{[]Machine{Dead}, missedReturned, always, Forgotten},
 	{[]Machine{Dead}, reviewed, deathUnconfirmed, Forgotten},
@@ -196,6 +204,13 @@ var holdTable = []row[Hold]{
 	{[]Hold{Away}, event(MACUnanswered), always, Released},
 	{[]Hold{Away}, event(StandInUnheard), always, Released},
 	{[]Hold{Away}, event(memberReleased), always, Released},
+
+	// The slow gossip needs seconds to confirm an exit. A node that serves nobody does not wait for that.
+	{[]Hold{Exited}, event(NodeGone), always, Abandoned},
+	{[]Hold{Exited}, event(NotForwarding), always, Abandoned},
+	{[]Hold{Exited}, event(NoSign), always, Abandoned},
+	{[]Hold{Exited}, event(memberReleased), always, Abandoned},
+	{[]Hold{Abandoned}, announcerGone, always, Released},
 }
 
 // releaseRow returns a row from Away to Released.
@@ -243,11 +258,12 @@ func (s *step) moveMachine(m *member, on event) bool {
 // moveHold does the same for the hold of a member's machine, and notes why it is Released.
 func (s *step) moveHold(m *member, on event) bool {
 	mach := m.machine
+	wasReleased := mach.released()
 	r, fits := firstRow(holdTable, mach.hold, on, s, m)
 	if fits {
 		mach.hold = r.to
 	}
-	if r.to == Released {
+	if mach.released() && !wasReleased {
 		mach.reason = ReleaseReason(cmp.Or(r.when.text, string(on)))
 	}
 	return fits
