@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -21,8 +22,8 @@ import (
 )
 
 // newCommand returns the whole command line.
-func newCommand() *cobra.Command {
-	c := cluster.New()
+func newCommand(stderr io.Writer) *cobra.Command {
+	c := cluster.New(stderr)
 	cmd := &cobra.Command{
 		Use:           "kubectl-baremetal",
 		Short:         "See what ccm-baremetal does, and take nodes out of service",
@@ -33,6 +34,7 @@ func newCommand() *cobra.Command {
 		SilenceUsage:  true, // it would hide the error
 		SilenceErrors: true, // main prints it
 	}
+	cmd.SetErr(stderr)
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; see %s --help", err, c.CommandPath())
 	})

@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/ccm-baremetal/ccm-baremetal/test/commands"
 )
 
 func TestCommandsInTheDocsAreOurs(t *testing.T) {
-	commands.Check(t, "../..", "^[\\s`]*kubectl baremetal ", 40, newCommand)
+	commands.Check(t, "../..", "^[\\s`]*kubectl baremetal ", 40, func() *cobra.Command { return newCommand(t.Output()) })
 }
 
 func TestEveryCommandIsDocumented(t *testing.T) {
@@ -17,7 +19,7 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, cmd := range newCommand().Commands() {
+	for _, cmd := range newCommand(t.Output()).Commands() {
 		if cmd.Example == "" || len(cmd.Long) < 80 {
 			t.Errorf("the help of %s teaches nothing", cmd.Name())
 		}

@@ -178,6 +178,12 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNotFound)
 		object = apierrors.NewNotFound(v1.Resource("any"), r.URL.Path).Status()
 	}
+	if refusal, is := object.(*apierrors.StatusError); is {
+		w.WriteHeader(int(refusal.Status().Code))
+		status := refusal.Status()
+		status.Kind, status.APIVersion = "Status", "v1"
+		object = status
+	}
 	if text, is := object.(string); is {
 		_, _ = io.WriteString(w, text)
 		return

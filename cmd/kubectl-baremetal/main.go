@@ -39,10 +39,9 @@ func main() {
 
 // run executes the command line until it is done or ctx ends.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	cmd := newCommand()
+	cmd := newCommand(sanitize.NewWriter(stderr))
 	cmd.SetArgs(args)
 	cmd.SetIn(input.Until(ctx, os.Stdin))
 	cmd.SetOut(sanitize.NewWriter(stdout))
-	cmd.SetErr(sanitize.NewWriter(stderr))
 	return cmd.ExecuteContext(ctx)
 }

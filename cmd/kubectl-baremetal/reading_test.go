@@ -33,7 +33,7 @@ func urlOf(t *testing.T, h http.HandlerFunc) string {
 
 // readerOf returns what status --watch and ui read a cluster with.
 func readerOf(t *testing.T, a *api, announcers string) *gather.Reader {
-	c, flags := cluster.New(), pflag.NewFlagSet("", pflag.ContinueOnError)
+	c, flags := cluster.New(t.Output()), pflag.NewFlagSet("", pflag.ContinueOnError)
 	c.AddGlobalFlags(flags)
 	if err := flags.Parse([]string{"--kubeconfig", a.serve(t), "--announcer-url", announcers, "--request-timeout", "30s"}); err != nil {
 		t.Fatal(err)

@@ -277,7 +277,7 @@ func TestRepeatedReadingTriesAddressesOnlyNowAndThen(t *testing.T) {
 	s := newStage(t)
 	var probes atomic.Int32
 	s.answer = func(*debugapi.CheckedLink) { probes.Add(1) }
-	c, flags := cluster.New(), pflag.NewFlagSet("", pflag.ContinueOnError)
+	c, flags := cluster.New(t.Output()), pflag.NewFlagSet("", pflag.ContinueOnError)
 	c.AddGlobalFlags(flags)
 	if err := flags.Parse(s.serve()); err != nil {
 		t.Fatal(err)

@@ -75,6 +75,9 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, output string) e
 	if len(args) > 0 {
 		wanted = byName(c.Names(args[0]))
 	}
+	if _, err := c.Connect(ctx); err != nil {
+		return err
+	}
 	r, err := gather.New(c)
 	if err != nil {
 		return err

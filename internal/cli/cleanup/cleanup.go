@@ -31,7 +31,8 @@ Without --yes it changes nothing, and only shows what it would remove.
              Your own ConfigMap ccm-baremetal stays.
 
 A Service is ours if it carries a condition of ours or names our class. No other
-Service is touched.
+Service is touched. The objects are those in kube-system, unless you name the
+namespace of the installation: cleanup never searches for it.
 
 Stop the controller and the announcers first: they would restore what is removed,
 and an announcer withdraws the address of a Service without the condition. So
@@ -122,7 +123,8 @@ type report struct {
 	Services []cleanedService `json:"services"`
 	Objects  []cleanedObject  `json:"objects"`
 
-	releases bool
+	releases  bool
+	namespace string // in which objects were looked for
 }
 
 type cleanedService struct {
@@ -143,7 +145,7 @@ type cleanedObject struct {
 // run finds out what there is to remove and, if that is wanted and nothing of
 // ours runs, removes it. The result says how far it came, also with an error.
 func (c *cleaner) run(ctx context.Context) (report, error) {
-	result := report{Services: []cleanedService{}, Objects: []cleanedObject{}, releases: c.release}
+	result := report{Services: []cleanedService{}, Objects: []cleanedObject{}, releases: c.release, namespace: c.namespace}
 	var err error
 	if result.Running, err = c.stillRunning(ctx); err != nil {
 		return result, err

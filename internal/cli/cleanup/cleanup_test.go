@@ -195,9 +195,10 @@ func TestCleanupIsPrinted(t *testing.T) {
 		result report
 		want   string
 	}{
-		{report{}, "Nothing of ours is left.\n"},
-		{report{Services: []cleanedService{{Service: "shop/web", Conditions: []string{"c"}, Finalizer: true, Kept: []string{"192.0.2.1"}}}},
+		{report{namespace: "lb"}, "Nothing of ours is left on Services or in namespace lb.\n"},
+		{report{namespace: "lb", Services: []cleanedService{{Service: "shop/web", Conditions: []string{"c"}, Finalizer: true, Kept: []string{"192.0.2.1"}}}},
 			"SERVICE   REMOVED           KEPT\nshop/web  c, the finalizer  192.0.2.1\n" +
+				"No object of ours is in namespace lb. If you installed into another, name it; see --help.\n" +
 				"Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, but are not announced.\n"},
 		{report{Done: true, Services: []cleanedService{{Service: "shop/web", Conditions: []string{"c"}, Released: []string{"192.0.2.1"}, Error: "no right"}},
 			Objects: []cleanedObject{{Kind: "Lease", Name: "kube-system/x"}}},

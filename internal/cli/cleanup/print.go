@@ -22,6 +22,9 @@ func printCleanup(w io.Writer, c report) error {
 	for _, o := range c.Objects {
 		fmt.Fprintf(&b, "%s %s%s\n", o.Kind, o.Name, inspect.IfWide(c.Done, ": "+outcome(o.Error)))
 	}
+	if len(c.Objects) == 0 && len(c.Services) > 0 {
+		fmt.Fprintf(&b, "No object of ours is in namespace %s. If you installed into another, name it; see --help.\n", c.namespace)
+	}
 	for _, r := range c.Running {
 		fmt.Fprintf(&b, "still runs: %s\n", r)
 	}
@@ -40,7 +43,7 @@ func outcome(failure string) string {
 func (c report) conclusion() string {
 	switch {
 	case len(c.Services)+len(c.Objects) == 0:
-		return "Nothing of ours is left."
+		return "Nothing of ours is left on Services or in namespace " + c.namespace + "."
 	case c.Done:
 		return fmt.Sprintf("Processed: %s, %s.", sanitize.Count(len(c.Services), "Service", "Services"), sanitize.Count(len(c.Objects), "object", "objects"))
 	case len(c.Running) > 0:

@@ -41,7 +41,7 @@ type Announcers struct {
 	confirmTimeout time.Duration // the same for one that is likely dead
 }
 
-// Lists return the objects by which announcers are found. Only one of the two is called.
+// Lists return the objects by which announcers are found. At most one of the two is called.
 type Lists struct {
 	Pods  func() ([]v1.Pod, error) // of the installation; other pods may be among them
 	Nodes func() ([]v1.Node, error)
@@ -49,7 +49,10 @@ type Lists struct {
 
 // Announcers finds them by their Pods or, with --announcer-url, by the Nodes.
 func (c *Cluster) Announcers(ctx context.Context) (*Announcers, error) {
-	client, err := c.Client()
+	if c.asksOneAnnouncer() {
+		return c.AnnouncersIn(Lists{})
+	}
+	client, err := c.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -63,25 +66,29 @@ func (c *Cluster) Announcers(ctx context.Context) (*Announcers, error) {
 func (c *Cluster) AnnouncersIn(lists Lists) (*Announcers, error) {
 	a := &Announcers{idleTimeout: c.RequestTimeout(IdleTimeout), confirmTimeout: c.RequestTimeout(confirmTimeout)}
 	var err error
+	if c.asksOneAnnouncer() {
+		a.transport, a.Targets = direct(c.announcerURL), []Target{{}}
+		return a, nil
+	}
 	if c.announcerURL != "" {
 		a.transport = direct(c.announcerURL)
-		a.Targets, err = byNodes(lists.Nodes, c.announcerURL)
+		a.Targets, err = byNodes(lists.Nodes)
 		return a, err
 	}
-	a.transport, err = c.forwardTo(c.installNamespace, debugPort)
+	a.transport, err = c.forwardTo(c.Namespace(), debugPort)
 	if err != nil {
 		return nil, err
 	}
-	a.Targets, err = byPods(lists.Pods, c.installNamespace)
+	a.Targets, err = byPods(lists.Pods, c.Namespace())
 	return a, err
 }
 
 // OwnPods lists the pods of the controller and of the announcer.
 func (c *Cluster) OwnPods(ctx context.Context, client kubeclient.Client) ([]v1.Pod, error) {
 	selector := fmt.Sprintf("%s in (%s, %s)", config.LabelName, config.AnnouncerName, config.ControllerName)
-	pods, err := client.CoreV1().Pods(c.installNamespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
+	pods, err := client.CoreV1().Pods(c.Namespace()).List(ctx, metav1.ListOptions{LabelSelector: selector})
 	if err != nil {
-		return nil, fmt.Errorf("list our pods in namespace %s: %w", c.installNamespace, err)
+		return nil, fmt.Errorf("list our pods in namespace %s: %w", c.Namespace(), err)
 	}
 	return pods.Items, nil
 }
@@ -162,12 +169,15 @@ func readyFirst(p *v1.Pod) int {
 	return 1
 }
 
-// byNodes returns a target for each Node. A URL that names none is that of one
+// asksOneAnnouncer tells whether --announcer-url names no node. It is then the URL of one
 // announcer, which says itself where it is.
-func byNodes(list func() ([]v1.Node, error), url string) ([]Target, error) {
-	if !strings.Contains(url, "{node}") && !strings.Contains(url, "{address}") {
-		return []Target{{}}, nil
-	}
+func (c *Cluster) asksOneAnnouncer() bool {
+	url := c.announcerURL
+	return url != "" && !strings.Contains(url, "{node}") && !strings.Contains(url, "{address}")
+}
+
+// byNodes returns a target for each Node.
+func byNodes(list func() ([]v1.Node, error)) ([]Target, error) {
 	nodes, err := list()
 	if err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -38,9 +39,12 @@ import (
 // Cluster is how the commands reach a cluster: by the flags of kubectl.
 type Cluster struct {
 	flags            *genericclioptions.ConfigFlags
-	installNamespace string // namespace of our own objects
+	installNamespace string // empty: Connect finds it
 	announcerURL     string // empty: through the API server
+	stderr           io.Writer
 
+	found        atomic.Pointer[string] // the namespace of the installation; nil: Connect has found none
+	loginFailure atomic.Pointer[loginFailure]
 	lastResponse atomic.Pointer[time.Time] // see firstResponseTransport
 }
 
@@ -50,13 +54,16 @@ const apiTimeout = 30 * time.Second
 
 var _ inspect.Cluster = (*Cluster)(nil)
 
-// New returns a Cluster with the default flags.
-func New() *Cluster { return &Cluster{flags: genericclioptions.NewConfigFlags(true)} }
+// New returns a Cluster with the default flags. It names on stderr an installation that it has
+// found outside kube-system.
+func New(stderr io.Writer) *Cluster {
+	return &Cluster{flags: genericclioptions.NewConfigFlags(true), stderr: stderr}
+}
 
 // AddGlobalFlags adds the flags of kubectl, and those that find the installation.
 func (c *Cluster) AddGlobalFlags(fs *pflag.FlagSet) {
 	fs.SortFlags = false
-	fs.StringVar(&c.installNamespace, "install-namespace", "kube-system", "namespace in which ccm-baremetal is installed")
+	fs.StringVar(&c.installNamespace, "install-namespace", "", "namespace in which ccm-baremetal is installed; default: kube-system, or else the only one that has it")
 	fs.StringVar(&c.announcerURL, "announcer-url", "", "reach the debug pages of announcers at this `URL` instead of by port-forward; {node} in it stands for the name of a Node, {address} for its address")
 	c.flags.AddFlags(fs)
 }
@@ -64,14 +71,14 @@ func (c *Cluster) AddGlobalFlags(fs *pflag.FlagSet) {
 // AddFlags adds nothing: the flags are those of every command.
 func (c *Cluster) AddFlags(*pflag.FlagSet) {}
 
-// Namespace is where our own objects are.
-func (c *Cluster) Namespace() string { return c.installNamespace }
-
-// Client returns a client for the API server. It does not connect.
+// Client returns a client for the API server. It logs in, but does not connect.
 func (c *Cluster) Client() (kubeclient.Client, error) { return c.WrappedClient(nil) }
 
 // WrappedClient returns a client whose requests go through wrap, unless that is nil.
 func (c *Cluster) WrappedClient(wrap func(http.RoundTripper) http.RoundTripper) (kubeclient.Client, error) {
+	if err := c.LogIn(); err != nil {
+		return nil, err
+	}
 	config, err := c.RESTConfig()
 	if err != nil {
 		return nil, err

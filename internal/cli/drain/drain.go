@@ -100,7 +100,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			if !o.wait && o.requireEmpty {
 				return errors.New("--require-empty cannot be combined with --wait=false")
 			}
-			client, err := c.Client()
+			client, err := c.Connect(cmd.Context())
 			if err != nil {
 				return err
 			}

@@ -70,7 +70,7 @@ func NewRebalanceCommand(c *cluster.Cluster) *cobra.Command {
 }
 
 func (o rebalanceOptions) rebalance(ctx context.Context, c *cluster.Cluster, w io.Writer) error {
-	client, err := c.Client()
+	client, err := c.Connect(ctx)
 	if err != nil {
 		return err
 	}

@@ -144,7 +144,7 @@ func (d *dump) add(name string, value any, err error) {
 
 // pack returns the archive, and how many files are in it.
 func pack(ctx context.Context, c *cluster.Cluster) ([]byte, int, error) {
-	client, err := c.Client()
+	client, err := c.Connect(ctx)
 	if err != nil {
 		return nil, 0, err
 	}

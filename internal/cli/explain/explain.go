@@ -59,8 +59,11 @@ func extendExplain(c *cluster.Cluster, cmd *cobra.Command) {
 // the API server knows. It returns nil if it knows no reason.
 func WhyUnanswered(ctx context.Context, c *cluster.Cluster, question string) error {
 	keys := slices.DeleteFunc(c.Names(question), func(name string) bool { return !strings.Contains(name, "/") })
-	r, err := gather.New(c)
-	if err != nil || len(keys) == 0 {
+	if len(keys) == 0 {
+		return nil
+	}
+	r, err := reader(ctx, c)
+	if err != nil {
 		return nil
 	}
 	m := r.Read(ctx, gather.Scope{Services: keys, Causes: true, Fleet: &fleet.Fleet{Err: errors.New("not asked again")}})
@@ -69,6 +72,18 @@ func WhyUnanswered(ctx context.Context, c *cluster.Cluster, question string) err
 		meant = model.Key(&m.Services.Value[0])
 	}
 	return diagnose.WhyUnanswered(m, meant)
+}
+
+// reader returns one for the installation. The answer of an announcer does not wait long for it.
+func reader(ctx context.Context, c *cluster.Cluster) (*gather.Reader, error) {
+	r, err := gather.New(c)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.RequestTimeout(cluster.OptionalRequestTimeout))
+	defer cancel()
+	_, err = c.Connect(ctx)
+	return r, err
 }
 
 // live implements query.Cluster.
@@ -85,7 +100,7 @@ func (l live) Confirm(ctx context.Context, p debugapi.Plan) fleet.Fleet {
 
 // Amend asks the owners, the journals and the API server, and has the addresses tried.
 func (l live) Amend(ctx context.Context, f fleet.Fleet, answer []query.Explanation) {
-	r, err := gather.New(l.c)
+	r, err := reader(ctx, l.c)
 	if err != nil {
 		return
 	}

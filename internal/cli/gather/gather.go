@@ -50,10 +50,9 @@ type Scope struct {
 
 // Reader reads one cluster, as often as it is asked. It is for one goroutine at a time.
 type Reader struct {
-	cluster   *cluster.Cluster
-	client    kubeclient.Client
-	namespace string // of the installation
-	clock     *clockRecorder
+	cluster *cluster.Cluster
+	client  kubeclient.Client
+	clock   *clockRecorder
 
 	// probes are the last that were made, at probedAt.
 	probes   []model.Probe
@@ -64,26 +63,38 @@ type Reader struct {
 
 // New returns a Reader for a cluster. It sends no request yet.
 func New(c *cluster.Cluster) (*Reader, error) {
-	r := &Reader{cluster: c, namespace: c.Namespace(), clock: &clockRecorder{}}
+	r := &Reader{cluster: c, clock: &clockRecorder{}}
 	var err error
 	r.client, err = c.WrappedClient(r.clock.wrap)
 	return r, err
 }
 
-// Ping fails unless the API server answers.
-func (r *Reader) Ping(ctx context.Context) error { return cluster.Ping(ctx, r.client) }
+// Ping fails unless the API server answers. It renews a login that has expired, and finds the
+// installation.
+func (r *Reader) Ping(ctx context.Context) error {
+	if err := r.cluster.LogIn(); err != nil {
+		return err
+	}
+	if err := cluster.Ping(ctx, r.client); err != nil {
+		return err
+	}
+	_, err := r.cluster.Connect(ctx)
+	return err
+}
 
 // reading is one call of Read. Its tasks run at once, and each fills in other fields of m.
 type reading struct {
 	*Reader
-	scope Scope
-	m     *model.Cluster
-	lists cluster.Lists // read when they are first needed
+	scope     Scope
+	namespace string // of the installation
+	m         *model.Cluster
+	lists     cluster.Lists // read when they are first needed
 }
 
-// Read returns the model of the cluster as it is now.
+// Read returns the model of the cluster as it is now. Call Ping or Cluster.Connect before it.
 func (r *Reader) Read(ctx context.Context, scope Scope) *model.Cluster {
-	x := reading{Reader: r, scope: scope, m: &model.Cluster{Now: time.Now(), Plugin: version.String(), Namespace: r.namespace}}
+	namespace := r.cluster.Namespace()
+	x := reading{Reader: r, scope: scope, namespace: namespace, m: &model.Cluster{Now: time.Now(), Plugin: version.String(), Namespace: namespace}}
 	objects := ctx
 	if len(scope.Services) > 0 { // they only add to an answer that the command has already
 		var cancel context.CancelFunc

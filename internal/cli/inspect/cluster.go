@@ -40,6 +40,9 @@ type Cluster interface {
 	// Client returns a client. It does not connect.
 	Client() (kubeclient.Client, error)
 
+	// Connect is Client, and may search for the installation. Namespace then returns its own.
+	Connect(ctx context.Context) (kubeclient.Client, error)
+
 	// Namespace is where our own objects are.
 	Namespace() string
 }
@@ -80,6 +83,9 @@ func (c *Connection) Client() (kubeclient.Client, error) {
 	}
 	return client, nil
 }
+
+// Connect does not search: --namespace says where the installation is.
+func (c *Connection) Connect(context.Context) (kubeclient.Client, error) { return c.Client() }
 
 // ActiveConfig returns the active configuration: that of the file if one is named, or else the
 // accepted one. It returns nil if there is none.

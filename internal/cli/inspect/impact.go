@@ -53,7 +53,7 @@ type impactChecker struct {
 }
 
 func newImpactChecker(ctx context.Context, connection Cluster, file string) (impactChecker, error) {
-	client, err := connection.Client()
+	client, err := connection.Connect(ctx)
 	if err != nil {
 		return impactChecker{}, err
 	}
@@ -62,6 +62,9 @@ func newImpactChecker(ctx context.Context, connection Cluster, file string) (imp
 		return impactChecker{}, err
 	}
 	surveyed, err := inventory.Read(ctx, client)
+	if err == nil && c == nil {
+		err = refuseUnreadInstallation(ctx, client, connection.Namespace(), surveyed.Services)
+	}
 	j := impactChecker{survey: surveyed, activeConfig: c, controlPlane: FindControlPlane(ctx, client)}
 	j.election = electionOf(ctx, client, surveyed)
 	if c != nil {

@@ -5,11 +5,27 @@ import (
 	"fmt"
 	"slices"
 
+	v1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
+
+// IsInstalled tells whether a namespace has our DaemonSet or our Deployment.
+func IsInstalled(ctx context.Context, client kubeclient.Client, namespace string) (bool, error) {
+	_, err := client.AppsV1().DaemonSets(namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		_, err = client.AppsV1().Deployments(namespace).Get(ctx, config.ControllerName, metav1.GetOptions{})
+	}
+	if apierrors.IsNotFound(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
 
 // OtherInstallations returns the namespaces besides one that have our Deployment or our DaemonSet,
 // sorted. ConfigMaps do not count, because an uninstall leaves them.
@@ -34,4 +50,24 @@ func OtherInstallations(ctx context.Context, client kubeclient.Client, besides s
 	}
 	slices.Sort(namespaces)
 	return slices.DeleteFunc(slices.Compact(namespaces), func(namespace string) bool { return namespace == besides }), nil
+}
+
+// refuseUnreadInstallation is for a namespace without an active configuration. It fails if Services
+// may have their addresses from an installation elsewhere: without that one's configuration, every
+// change would look harmless.
+func refuseUnreadInstallation(ctx context.Context, client kubeclient.Client, namespace string, services []*v1.Service) error {
+	if !slices.ContainsFunc(services, func(svc *v1.Service) bool { return balancer.Allocated(svc) != nil }) {
+		return nil
+	}
+	// The chart's hook may not read workloads, and always names the right namespace.
+	if installed, err := IsInstalled(ctx, client, namespace); installed || apierrors.IsForbidden(err) {
+		return nil
+	}
+	switch others, err := OtherInstallations(ctx, client, namespace); {
+	case err != nil:
+		return fmt.Errorf("ccm-baremetal is not installed in namespace %s, and other namespaces cannot be searched, so name its namespace (see --help): %w", namespace, err)
+	case len(others) > 0:
+		return fmt.Errorf("ccm-baremetal is not installed in namespace %s, but in %s: name that namespace; see --help", namespace, sanitize.And(others))
+	}
+	return nil
 }
