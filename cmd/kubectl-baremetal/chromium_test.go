@@ -35,19 +35,20 @@ const (
 const browserTimeout = 4 * time.Minute
 
 // These tests need Chromium, and so a build tag: scripts/test ui runs them. With
-// CCM_UPDATE=1 they rewrite their golden file.
+// CCM_UPDATE=1 they rewrite their golden file, and the README's screenshot.
 
 // browser is a headless Chromium that reaches one page. All else that it asks
 // for, whatever the host, ends at a proxy that fetches nothing and remembers it.
 type browser struct {
-	mu    sync.Mutex
-	asked []string // URLs, and of TLS host and port only
-	proxy *httptest.Server
+	mu     sync.Mutex
+	asked  []string // URLs, and of TLS host and port only
+	proxy  *httptest.Server
+	window image.Point
 }
 
 func newBrowser(t *testing.T) *browser {
 	t.Helper()
-	b := &browser{}
+	b := &browser{window: image.Pt(windowWidth, windowHeight)}
 	b.proxy = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -71,14 +72,15 @@ func (b *browser) askedFor(host string) []string {
 func (b *browser) open(t *testing.T, url string, flags ...string) (*html.Node, image.Image) {
 	t.Helper()
 	dir := profile(t)
+	host, _, _ := strings.Cut(strings.TrimPrefix(url, "http://"), "/")
 	picture := filepath.Join(t.ArtifactDir(), "screenshot.png")
 	ctx, cancel := context.WithTimeout(t.Context(), browserTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-breakpad",
 		"--user-data-dir="+filepath.Join(dir, "profile"),
-		"--proxy-server="+b.proxy.URL, "--proxy-bypass-list=<-loopback>;"+strings.Trim(strings.TrimPrefix(url, "http:"), "/"),
-		fmt.Sprintf("--window-size=%d,%d", windowWidth, windowHeight), "--force-device-scale-factor=1", "--hide-scrollbars",
+		"--proxy-server="+b.proxy.URL, "--proxy-bypass-list=<-loopback>;"+host,
+		fmt.Sprintf("--window-size=%d,%d", b.window.X, b.window.Y), "--force-device-scale-factor=1", "--hide-scrollbars",
 		"--screenshot="+picture, "--dump-dom", url)
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = append(os.Environ(), "HOME="+dir, "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)

@@ -18,7 +18,7 @@ func TestServiceWithTooFewAddressesSaysSo(t *testing.T) {
 	for args, want := range map[string]string{
 		"services -o wide": "192.0.2.101,192.0.2.102 Allocated Announced lan ",
 		"pools":            "shop/web AddressNotInPool",
-		"ui --once":        "192.0.2.101<br>192.0.2.102<br>",
+		"ui --once":        `192.0.2.101</span><br><span class="name">192.0.2.102<`,
 	} {
 		out, err := command(t, append(strings.Fields(args), "--kubeconfig", a.serve(t))...)
 		if text := strings.Join(strings.Fields(out), " "); err != nil || !strings.Contains(text, want) || !strings.Contains(text, "it has 2 of 3") {

@@ -4,22 +4,25 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"image"
 	"image/color"
+	"image/png"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"net/netip"
+	"net/url"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"golang.org/x/net/html"
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -78,20 +81,6 @@ func scene(t *testing.T) (*api, debugapi.Plan) {
 		waiting("team", "odd", hostile["reason"], hostile["allocated"]),
 	}}
 	return a, scenePlan(t)
-}
-
-var sceneTime = time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
-
-// served returns a Service that is announced.
-func served(namespace, name, pool, address, message string) v1.Service {
-	s := v1.Service{ObjectMeta: meta(namespace, name), Spec: v1.ServiceSpec{Type: v1.ServiceTypeLoadBalancer}}
-	s.Annotations = map[string]string{"ccm-baremetal.io/pool": pool}
-	s.Status.LoadBalancer.Ingress = []v1.LoadBalancerIngress{{IP: address}}
-	s.Status.Conditions = []metav1.Condition{
-		{Type: config.ConditionAllocated, Status: metav1.ConditionTrue, Reason: "Allocated", Message: fmt.Sprintf("%s from pool %q", address, pool), LastTransitionTime: metav1.NewTime(sceneTime)},
-		{Type: config.ConditionAnnounced, Status: metav1.ConditionTrue, Reason: "Announced", Message: message, LastTransitionTime: metav1.NewTime(sceneTime.Add(time.Second))},
-	}
-	return s
 }
 
 // waiting returns a Service that wants an address of the full pool.
@@ -196,9 +185,7 @@ func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 	a, p := scene(t)
 	document, picture := b.open(t, startUI(t, a, p, sceneHistory()))
 	shown := outline(t, document)
-	shown = regexp.MustCompile(`\d\w+ ago`).ReplaceAllString(shown, "AGE")
-	shown = regexp.MustCompile(`[\d-]{10}[ T][\d:]{8}(Z| [A-Z]+)?`).ReplaceAllString(shown, "TIME")
-	golden.Check(t, filepath.Join("testdata", "ui.txt"), regexp.MustCompile(`plugin .*`).ReplaceAllString(shown, "plugin VERSION"))
+	golden.Check(t, filepath.Join("testdata", "ui.txt"), timeless(shown))
 	for where, text := range hostile {
 		if !strings.Contains(shown, text) {
 			t.Errorf("the page does not show as it is the hostile string in %s: %s", where, text)
@@ -210,63 +197,15 @@ func TestChromiumShowsThePageAndTakesNoStringForMarkup(t *testing.T) {
 	checkPicture(t, picture)
 }
 
-// With a thousand Services, the dead node and the drawing are on the first screen, light or dark.
-func TestChromiumShowsADeadNodeAmongAThousandServices(t *testing.T) {
-	a, p, history := newAPI(t), samples.Plan(t), samples.Night(time.Now())
-	p.Document = strings.Replace(samples.Document, "192.0.2.100-192.0.2.103", "10.1.0.0/21", 1)
-	a.objects[userPath] = v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: p.Document}}
-	a.objects[acceptedPath] = a.objects[userPath]
-	death := &history[len(history)-1]
-	death.Addresses, p.World.Services, p.World.Members = nil, nil, p.World.Members[:2]
-	p.Outages = []debugapi.Outage{{Node: "n3", Cause: death.Cause, Since: death.Time}}
-	a.lastHeartbeat(2, death.Time)
-	var services v1.ServiceList
-	for i, address := 0, netip.MustParseAddr("10.1.0.1"); i < 1000; i, address = i+1, address.Next() {
-		name := fmt.Sprintf("s%03d", i)
-		services.Items = append(services.Items, served("shop", name, "lan", address.String(), "announcing "+address.String()+" from n2, eth0"))
-		p.World.Services = append(p.World.Services, plan.Service{Namespace: "shop", Name: name, Allocated: true, Addresses: []netip.Addr{address}, Endpoints: plan.Endpoints{Ready: []string{"n2"}}})
-		if i%2 == 0 {
-			death.Addresses = append(death.Addresses, debugapi.Held{Address: address, Services: []string{"shop/" + name}})
-			p.Outages[0].Addresses = append(p.Outages[0].Addresses, address)
-		}
-	}
-	a.objects["/api/v1/services"] = services
-	samples.Redecide(t, &p)
-	url := startUI(t, a, p, history)
-	for name, c := range map[string]struct {
-		flag        string
-		paper, mark color.RGBA
-	}{
-		"light": {"--blink-settings=preferredColorScheme=1", color.RGBA{0xff, 0xff, 0xff, 0xff}, color.RGBA{0x2f, 0x6f, 0xb4, 0xff}},
-		"dark":  {"--blink-settings=preferredColorScheme=0", color.RGBA{0x14, 0x18, 0x1d, 0xff}, color.RGBA{0x74, 0xae, 0xf0, 0xff}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			document, picture := newBrowser(t).open(t, url, c.flag)
-			if h1 := textOf(find(document, "h1")); !strings.HasPrefix(h1, "n3: machine silent since") || !strings.HasSuffix(h1, "its 500 addresses are on n2") {
-				t.Errorf("the headline is %q", h1)
-			}
-			widest := 0
-			for y := range 600 {
-				widest = max(widest, longestRun(picture, y, c.mark))
-			}
-			if paper := at(picture, 1, 1); paper != c.paper || widest < 12 || widest > 20 {
-				t.Errorf("the paper is %v, the largest mark has %d pixels", paper, widest)
-			}
-		})
-	}
-}
-
-// The headline of a healthy cluster is green, and that of each mistake names it in another colour.
+// Each mistake changes the headline and its colour, and has its remedy on the page.
 func TestChromiumShowsTheMistakesOfTheFirstHour(t *testing.T) {
 	for name, c := range map[string]struct {
 		make            func(*stage)
 		headline, class string
 		remedy          string
 	}{
-		"Healthy":              {func(*stage) {}, "All Services are served (1)", "good", ""},
 		"CorrectedPool":        {correctedPool, "1 of 1 Services may be unreachable", "doubt", "What to do: to get a new address"},
-		"ImagesCannotBePulled": {imagesCannotBePulled, "no controller runs: 2 pods cannot pull the image", "bad", "What to do: load the images"},
-		"PortIsRefused":        {portIsRefused, "1 of 1 Services is not served", "bad", "targetPort"},
+		"ImagesCannotBePulled": {imagesCannotBePulled, "1 of 1 Services is not served", "bad", "What to do: load the images"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStage(t)
@@ -276,7 +215,7 @@ func TestChromiumShowsTheMistakesOfTheFirstHour(t *testing.T) {
 			if !strings.HasPrefix(textOf(h1), c.headline) || attribute(h1, "class") != c.class {
 				t.Errorf("the headline is %q, of class %q", textOf(h1), attribute(h1, "class"))
 			}
-			if !strings.Contains(shown, c.remedy) || strings.Contains(shown, "What to do") != (c.remedy != "") {
+			if !strings.Contains(shown, c.remedy) {
 				t.Errorf("want the remedy %q:\n%s", c.remedy, shown)
 			}
 		})
@@ -317,7 +256,7 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 		policy, title string
 		asked         int
 	}{
-		"with the policy":    {ui.Policy, "quiet", 0},
+		"with the policy":    {ui.Policy(), "quiet", 0},
 		"without any policy": {"", "ran", 4},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -343,95 +282,90 @@ func TestChromiumObeysThePolicy(t *testing.T) {
 	}
 }
 
-// elements and attributes are all that the template of the page has, and none of
-// them makes a browser ask for or run anything. (Its style is in the golden file of
-// TestUIPage.)
-var (
-	elements   = strings.Fields("html head meta title style body h1 h2 p div table tbody tr th td progress br time svg g line circle rect text")
-	attributes = strings.Fields("lang charset name content class colspan max value datetime title width height role aria-label x y dy x1 x2 y1 y2 cx cy r")
-)
+// A small window shows the dead node. Pixels depend on the time and the fonts, so the README's
+// picture is rewritten, and never compared.
+func TestChromiumScreenshot(t *testing.T) {
+	s := fiveServices(t)
+	thirdNodeDies(s)
+	b := newBrowser(t)
+	b.window = image.Pt(1000, 645)
+	_, picture := b.open(t, serveUI(t, s.serve()))
+	if len(bars(picture, color.RGBA{0xfd, 0xec, 0xea, 0xff})) == 0 {
+		t.Error("no card is red")
+	}
+	if golden.Updating() {
+		var file bytes.Buffer
+		if err := (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&file, picture); err != nil {
+			t.Fatal(err)
+		}
+		golden.Check(t, "../../docs/status-page.png", file.String())
+	}
+}
 
-// outline returns the text of a page, a line for each heading, paragraph and row
-// of a table, with the class of what has one. It fails the test if the page has an
-// element or an attribute that the template has not.
-func outline(t *testing.T, page *html.Node) string {
-	t.Helper()
-	var out strings.Builder
-	for n := range page.Descendants() {
-		if n.Type != html.ElementNode {
-			continue
-		}
-		if !slices.Contains(elements, n.Data) {
-			t.Errorf("the page has an element %s", n.Data)
-		}
-		for _, a := range n.Attr {
-			if !slices.Contains(attributes, a.Key) {
-				t.Errorf("an element %s has an attribute %s=%q", n.Data, a.Key, a.Val)
+// The dead node is on the first screen, light or dark, and the filter finds Services.
+func TestChromiumShowsAThousandServices(t *testing.T) {
+	var keys []string
+	for i := range 1000 {
+		keys = append(keys, fmt.Sprintf("shop/s%03d", i))
+	}
+	s := stageWith(t, "10.1.0.0/21", keys...)
+	thirdNodeDies(s)
+	page := serveUI(t, s.serve())
+	const light, dark = "--blink-settings=preferredColorScheme=1", "--blink-settings=preferredColorScheme=0"
+	deadCard := map[string]color.RGBA{light: {0xfd, 0xec, 0xea, 0xff}, dark: {0x3a, 0x1d, 0x1b, 0xff}}
+	for name, c := range map[string]struct {
+		scheme, filter string
+		rows           int
+	}{
+		"All":          {dark, "", 1000},
+		"Words":        {light, "SERVED+s99", 10},
+		"WholeAddress": {light, "10.1.0.1", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBrowser(t)
+			b.window.Y = 720
+			document, picture := b.open(t, page+"#q="+c.filter, c.scheme)
+			if h1 := textOf(find(document, "h1")); h1 != "All Services are served (1000), but 1 node needs attention" {
+				t.Errorf("the headline is %q", h1)
 			}
-		}
-		switch n.Data {
-		case "title", "h1", "p":
-			fmt.Fprintf(&out, "%s: %s\n", n.Data, shownIn(n))
-		case "h2":
-			fmt.Fprintf(&out, "\n%s\n", shownIn(n))
-		case "tr":
-			var cells []string
-			for cell := range n.ChildNodes() {
-				cells = append(cells, shownIn(cell))
+			if rows := strings.Count(outline(t, document), "\nshop/s"); rows != c.rows {
+				t.Errorf("it shows %d Services, want %d", rows, c.rows)
 			}
-			fmt.Fprintln(&out, strings.TrimSpace(strings.Join(cells, " | ")))
-		}
+			if red := bars(picture, deadCard[c.scheme]); !slices.ContainsFunc(red, func(width int) bool { return width > 250 }) {
+				t.Errorf("no card is red: %v", red)
+			}
+		})
 	}
-	return out.String()
 }
 
-// shownIn returns the text in an element, marked if it is good or bad, and its bar.
-func shownIn(n *html.Node) string {
-	text := textOf(n)
-	if bar := find(n, "progress"); bar != nil {
-		text = fmt.Sprintf("[%s] %s", strings.TrimSpace(attribute(bar, "class")+" "+attribute(bar, "value")), text)
+// An open page follows the cluster and keeps its filter. If it cannot, it no longer says "served".
+func TestChromiumRefreshesThePage(t *testing.T) {
+	pageOf := func(s *stage) http.HandlerFunc {
+		target, err := url.Parse(serveUI(t, s.serve()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return (&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}).ServeHTTP
 	}
-	if moment := find(n, "time"); moment != nil {
-		text += " [" + attribute(moment, "title") + "]"
-	}
-	for _, class := range strings.Fields(attribute(n, "class")) {
-		if class == "good" || class == "bad" || class == "alarm" {
-			text = class + "(" + text + ")"
+	broken := fiveServices(t)
+	apiRefusesItsPort(broken)
+	healthy := pageOf(fiveServices(t))
+	for headline, later := range map[string]http.HandlerFunc{
+		"1 of 5 Services is not served: shop/api": pageOf(broken),
+		"This page is out of date: no cluster":    func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no cluster", http.StatusBadGateway) },
+	} {
+		var loaded atomic.Bool
+		page := urlOf(t, func(w http.ResponseWriter, r *http.Request) {
+			if loaded.Swap(true) {
+				later(w, r)
+			} else {
+				healthy(w, r)
+			}
+		})
+		document, _ := newBrowser(t).open(t, page+"/#q=shop", "--virtual-time-budget=15000")
+		shown := outline(t, document)
+		if !strings.Contains(shown, "h1: bad("+headline+")") || !strings.Contains(shown, "\nshop/web") || strings.Contains(shown, "\nmail/smtp") {
+			t.Errorf("want %q, and only the Services of shop:\n%s", headline, shown)
 		}
 	}
-	return text
-}
-
-// textOf returns the text in an element, with a space for each end of a line, and
-// without what stands for a bar where none can be drawn.
-func textOf(n *html.Node) string {
-	var out strings.Builder
-	for d := range n.Descendants() {
-		switch {
-		case d.Type == html.TextNode && d.Parent.Data != "progress":
-			out.WriteString(d.Data)
-		case d.Data == "br":
-			out.WriteString(" ")
-		}
-	}
-	return strings.TrimSpace(out.String())
-}
-
-// find returns the first element of a kind in another, nil if there is none.
-func find(in *html.Node, kind string) *html.Node {
-	for n := range in.Descendants() {
-		if n.Type == html.ElementNode && n.Data == kind {
-			return n
-		}
-	}
-	return nil
-}
-
-func attribute(n *html.Node, key string) string {
-	for _, a := range n.Attr {
-		if a.Key == key {
-			return a.Val
-		}
-	}
-	return ""
 }

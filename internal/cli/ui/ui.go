@@ -1,6 +1,7 @@
 // Package ui has the command ui, which serves a read-only status page on a loopback address. For
-// each request it reads the cluster as the command status does, and renders ui.html. Read ui.go
-// first; page.go fills in the template's data, and lanes.go draws the history.
+// each request it reads the cluster as the command status does, and renders page.html. Read ui.go
+// first; page.go fills in the template's data from nodes.go, services.go and lanes.go (the history).
+// page.js only filters and refreshes, so the page can be read without it.
 package ui
 
 import (
@@ -22,22 +23,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/status"
 )
 
-const uiHelp = `Serve a read-only status page on this machine. It shows what status finds, a timeline
-of the last day for each node, and all Services, Nodes, pools and BGP
-sessions. Once a minute it tries a sample of the addresses, as status does.
+const uiHelp = `Serve a read-only status page on this machine. It says whether everything is served,
+and shows the nodes with their addresses, the Services with a filter, the pools, BGP
+sessions and the last day's moves. Once a minute it tries a sample of the addresses,
+as status does.
 
 The page refreshes every 10 seconds, from the API server and up to 64 announcers
 (by port-forward), with your permissions. It listens on a loopback address only.
-Anyone who can log in to this machine can see it. It needs no script, and loads no
+Anyone who can log in to this machine can see it. It is one file, and loads no
 other resources. Stop it with Ctrl-C.
 
 Exit code: 0 when it is stopped, 1 if it cannot listen.`
 
 const uiExamples = `  kubectl baremetal ui
   kubectl baremetal ui --once > status.html`
-
-// Policy lets the page load nothing and send nothing; its style is its own.
-const Policy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // refreshSeconds is how often a browser loads the page again.
 const refreshSeconds = 10
@@ -130,9 +129,9 @@ func serve(ctx context.Context, listener net.Listener, read func(context.Context
 func handler(host string, read func(context.Context) (uiPage, error)) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Refresh", strconv.Itoa(refreshSeconds)) // also after an error, so the page comes back
 		p, err := read(r.Context())
 		if err != nil {
+			w.Header().Set("Refresh", strconv.Itoa(refreshSeconds)) // a page refreshes itself, and an error cannot
 			http.Error(w, err.Error(), http.StatusBadGateway)
 			return
 		}
@@ -144,7 +143,7 @@ func handler(host string, read func(context.Context) (uiPage, error)) http.Handl
 	names := []string{host, "localhost:" + port}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Content-Security-Policy", Policy)
+		h.Set("Content-Security-Policy", Policy())
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")

@@ -61,9 +61,9 @@ func TestUIPage(t *testing.T) {
 	if err := render(&out, newPage(m)); err != nil {
 		t.Fatal(err)
 	}
-	golden.Check(t, filepath.Join("testdata", "ui.html"), out.String())
+	golden.Check(t, filepath.Join("testdata", "ui.html"), markup(out.String()))
 	wellFormed(t, out.String())
-	for _, never := range []string{"<script", "http://", "https://", "url(", "<refused>"} {
+	for _, never := range []string{" src=", "http://", "https://", "url(", "<refused>"} {
 		if strings.Contains(out.String(), never) {
 			t.Errorf("the page has %q", never)
 		}
@@ -87,10 +87,15 @@ func TestUIPage(t *testing.T) {
 	}
 }
 
+// markup returns a page without its style and its script.
+func markup(page string) string {
+	return strings.NewReplacer(string(style), "page.css", string(script), "page.js").Replace(page)
+}
+
 // wellFormed fails the test unless every element of a page ends where it has to.
 func wellFormed(t *testing.T, page string) {
 	t.Helper()
-	closed := regexp.MustCompile(`<(meta|br)([^>]*)>`).ReplaceAllString(page, "<$1$2/>") // they have no end in HTML
+	closed := regexp.MustCompile(`<(meta|br|input)([^>]*)>`).ReplaceAllString(markup(page), "<$1$2/>") // they have no end in HTML
 	d := xml.NewDecoder(strings.NewReader(closed))
 	depth := map[string]int{}
 	for {
@@ -118,10 +123,10 @@ func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 		r.Host = host
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
-		if w.Header().Get("Content-Security-Policy") != Policy {
+		if w.Header().Get("Content-Security-Policy") != Policy() {
 			t.Errorf("%s %s: no policy", method, path)
 		}
-		if refresh := w.Header().Get("Refresh"); (refresh == "10") != (w.Code == http.StatusOK || w.Code == http.StatusBadGateway) {
+		if refresh := w.Header().Get("Refresh"); (refresh == "10") != (w.Code == http.StatusBadGateway) {
 			t.Errorf("%d: refresh %q", w.Code, refresh)
 		}
 		return w
@@ -147,22 +152,39 @@ func TestUIIsReadOnlyAndAnswersToItsOwnNameOnly(t *testing.T) {
 }
 
 func TestHeadline(t *testing.T) {
-	some := func(n int) []diagnose.Service { return make([]diagnose.Service, n) }
-	for want, r := range map[string]diagnose.Report{
-		"5 of 10 Services are not served bad":      {Services: some(10), Trouble: some(5)},
-		"The installation needs attention bad":     {Services: some(2), Checks: []diagnose.Check{{Verdict: diagnose.Fail}}},
-		"no announcer runs bad":                    {Checks: []diagnose.Check{{Name: diagnose.PodsCheck, Verdict: diagnose.Fail, Seen: "no announcer runs\nmore"}}},
-		"1 of 2 Services may be unreachable doubt": {Services: some(2), InDoubt: some(1)},
-		"No Service asks for an address good":      {},
-		"All Services are served (2) good":         {Services: some(2)},
+	for want, c := range map[string]struct {
+		states []state
+		report diagnose.Report
+	}{
+		"2 of 3 Services are not served: s0 and s1 bad":             {states: []state{notServed, notServed, inDoubt}},
+		"The installation needs attention bad":                      {report: diagnose.Report{Checks: []diagnose.Check{{Verdict: diagnose.Fail}}}},
+		"1 of 2 Services may be unreachable: s0 doubt":              {states: []state{inDoubt, served}},
+		"It is not known whether all Services are served doubt":     {states: []state{notChecked}},
+		"1 Service is served, and another program announces 1 good": {[]state{served, notChecked}, diagnose.Report{Unchecked: 1}},
+		"No Service asks for an address good":                       {},
+		"All Services with pods are served (1) good":                {states: []state{served, noPods}},
+		"All Services are served (2) good":                          {states: []state{servedWithWarning, served}},
 	} {
 		m := &model.Cluster{}
 		m.Written.Value.Config.Hash = "aa"
-		if got := fmt.Sprintln(headline(m, r)); got != want+"\n" {
+		var services []uiService
+		for i, s := range c.states {
+			services = append(services, uiService{service: service{Service: fmt.Sprint("s", i)}, State: s})
+		}
+		if got := fmt.Sprintln(headline(m, c.report, services)); got != want+"\n" {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	if got, _ := headline(&model.Cluster{}, diagnose.Report{}); got != "No configuration is active" {
+	if got, _ := headline(&model.Cluster{Namespace: "lb"}, diagnose.Report{}, nil); got != "No configuration is active in namespace lb" {
 		t.Errorf("without a configuration: %q", got)
+	}
+}
+
+func TestServiceIsServedOnlyIfAnAnnouncerConfirmsIt(t *testing.T) {
+	s := service{Allocated: diagnose.Condition{Status: "True"}, Announced: diagnose.Condition{Status: "True"}}
+	for want, owners := range map[state][]string{served: {"n1"}, inDoubt: {"n1", nobody}, notChecked: nil} {
+		if got := stateOf(s, owners); got != want {
+			t.Errorf("with the owners %q it is %s, want %s", owners, got, want)
+		}
 	}
 }

@@ -194,7 +194,7 @@ func (term terminal) everyCommandNames(t *testing.T, trouble string) {
 	commands := map[string]string{
 		"status": `nodes +\w+ +` + trouble, "doctor": `\w+ +nodes +` + trouble, "explain web0 -n shop": trouble, "members": trouble,
 		"check": trouble, "history": trouble, "services -o wide": trouble, "pools": trouble, "rebalance --dry-run": trouble,
-		"ui --once": `(?s).*<h1 class="bad">` + trouble, "dump -f " + filepath.Join(t.TempDir(), "dump"): `\S+ \d+ files`,
+		"ui --once": `(?s).*>nodes: ` + trouble, "dump -f " + filepath.Join(t.TempDir(), "dump"): `\S+ \d+ files`,
 	}
 	time.Sleep(3 * time.Second)
 	err := canary.Trial(t, canary.Detection, func() (all error) {

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/net/html"
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
+	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
+)
+
+var sceneTime = time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
+
+// served returns a Service that is announced.
+func served(namespace, name, pool, address, message string) v1.Service {
+	s := v1.Service{ObjectMeta: meta(namespace, name), Spec: v1.ServiceSpec{Type: v1.ServiceTypeLoadBalancer}}
+	s.Annotations = map[string]string{"ccm-baremetal.io/pool": pool}
+	s.Status.LoadBalancer.Ingress = []v1.LoadBalancerIngress{{IP: address}}
+	s.Status.Conditions = []metav1.Condition{
+		{Type: config.ConditionAllocated, Status: metav1.ConditionTrue, Reason: "Allocated", Message: fmt.Sprintf("%s from pool %q", address, pool), LastTransitionTime: metav1.NewTime(sceneTime)},
+		{Type: config.ConditionAnnounced, Status: metav1.ConditionTrue, Reason: "Announced", Message: message, LastTransitionTime: metav1.NewTime(sceneTime.Add(time.Second))},
+	}
+	return s
+}
+
+// stageWith returns a healthy cluster whose Services have the first addresses of a subnet.
+func stageWith(t *testing.T, subnet string, keys ...string) *stage {
+	s, prefix := newStage(t), netip.MustParsePrefix(subnet)
+	s.configure("pools: [{name: lan, addresses: [" + subnet + "]}]\nadvertisements: [{layer2: {interfaces: [eth0]}}]\n")
+	s.plan.World.Services = nil
+	address := prefix.Addr()
+	for _, key := range keys {
+		address = address.Next()
+		namespace, name, _ := strings.Cut(key, "/")
+		s.plan.World.Services = append(s.plan.World.Services, plan.Service{
+			Namespace: namespace, Name: name, Allocated: true, Addresses: []netip.Addr{address}, Endpoints: plan.Endpoints{Ready: []string{"n2"}},
+		})
+	}
+	s.reportOwners()
+	return s
+}
+
+func fiveServices(t *testing.T) *stage {
+	return stageWith(t, "192.0.2.96/28", "dns/resolver", "ingress/traefik", "mail/smtp", "shop/api", "shop/web")
+}
+
+// reportOwners elects again, and writes the result into the conditions of the Services.
+func (s *stage) reportOwners() {
+	samples.Redecide(s.t, &s.plan)
+	var list v1.ServiceList
+	for _, v := range s.plan.Verdicts {
+		namespace, name, _ := strings.Cut(v.Services[0], "/")
+		svc := served(namespace, name, "lan", v.Address.String(), fmt.Sprintf("announcing %s from %s, eth0", v.Address, v.Owner))
+		svc.Status.Conditions[1].LastTransitionTime.Time = time.Now().Add(-72 * time.Hour)
+		list.Items = append(list.Items, svc)
+	}
+	s.objects["/api/v1/services"] = list
+}
+
+// thirdNodeDies moves the addresses of n3 to the other nodes, and writes that into their journals.
+func thirdNodeDies(s *stage) {
+	outage := debugapi.Outage{Node: "n3", Cause: plan.CauseMachineSilent, Since: time.Now().Add(-77 * time.Second)}
+	before := s.plan.Verdicts
+	s.plan.World.Members = s.plan.World.Members[:2]
+	s.lastHeartbeat(2, outage.Since)
+	s.reportOwners()
+	history := []debugapi.Entry{{Time: outage.Since, Kind: debugapi.Down, Node: "n3", Cause: outage.Cause}}
+	for _, heir := range []string{"n1", "n2"} {
+		move := debugapi.Entry{Time: outage.Since, Kind: debugapi.Moved, From: "n3", To: heir, Cause: outage.Cause}
+		for i, v := range s.plan.Verdicts {
+			if before[i].Owner == "n3" && v.Owner == heir {
+				outage.Addresses = append(outage.Addresses, v.Address)
+				move.Addresses = append(move.Addresses, debugapi.Held{Address: v.Address, Services: v.Services})
+			}
+		}
+		if len(move.Addresses) > 0 {
+			history = append(history, move)
+		}
+	}
+	s.plan.Outages = []debugapi.Outage{outage}
+	s.pages = samples.PagesOf(s.plan, history)
+}
+
+func apiRefusesItsPort(s *stage) {
+	s.answer = func(l *debugapi.CheckedLink) {
+		if l.Ports[0].Service == "shop/api" {
+			l.Ports[0].State = debugapi.PortClosed
+		}
+	}
+}
+
+// Each golden file has the text of the page from top to bottom.
+func TestPageAnswersAtAGlance(t *testing.T) {
+	for name, change := range map[string]func(*stage){
+		"healthy":        func(*stage) {},
+		"dead-node":      thirdNodeDies,
+		"broken-service": apiRefusesItsPort,
+		"bgp": func(s *stage) {
+			s.configure("pools: [{name: lan, addresses: [203.0.113.0/28]}]\n" + onePeer)
+			s.plan.World.Services = s.plan.World.Services[4:]
+			s.holds("203.0.113.1")
+			s.announced("True", "BGP", "advertising 203.0.113.1 from 3 nodes")
+			s.objects["/api/v1/services"] = v1.ServiceList{Items: []v1.Service{*s.service}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := fiveServices(t)
+			change(s)
+			page, err := command(t, append(s.serve(), "ui", "--once")...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			document, err := html.Parse(strings.NewReader(page))
+			if err != nil {
+				t.Fatal(err)
+			}
+			// Any announcer may be the first to answer.
+			shown := askedAnnouncer.ReplaceAllString(timeless(outline(t, document)), "$1 NODE")
+			golden.Check(t, filepath.Join("testdata", "screens", "page-"+name+".txt"), shown)
+		})
+	}
+}
+
+var askedAnnouncer = regexp.MustCompile(`(announcer on|Sessions of) n\d`)

@@ -1,0 +1,164 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// addressesShown is how many fit on the card of a node.
+const addressesShown = 5
+
+// uiNode is the card of a node.
+type uiNode struct {
+	Name    string
+	State   string // as members says it, or what is wrong
+	Tone    tone
+	LeftOut []string // reasons, each with the number of addresses
+
+	links     []query.Link
+	addresses []*uiAddress // the gravest first
+}
+
+// uiAddress is an address that a node announces.
+type uiAddress struct {
+	Address  netip.Addr
+	Services string
+	State    state // the gravest of its Services
+	ByBGP    bool  // the node does not answer ARP or NDP for it
+}
+
+// Shown returns the addresses that fit on the card.
+func (n uiNode) Shown() []*uiAddress { return n.addresses[:min(len(n.addresses), addressesShown)] }
+
+// More counts the other addresses.
+func (n uiNode) More() int { return len(n.addresses) - len(n.Shown()) }
+
+// Owns tells whether it answers ARP or NDP for an address. Only then does a Service's row name it.
+func (n uiNode) Owns() bool {
+	return slices.ContainsFunc(n.addresses, func(a *uiAddress) bool { return !a.ByBGP })
+}
+
+// Summary counts the addresses, and names the interfaces.
+func (n uiNode) Summary() string {
+	parts := []string{sanitize.Addresses(len(n.addresses))}
+	for _, l := range n.links {
+		parts = append(parts, l.String())
+	}
+	return strings.Join(parts, " · ")
+}
+
+// nodesOf returns a card for each Node, those in trouble first.
+func nodesOf(f fleet.Fleet, troubles []fleet.Trouble, services []uiService) []uiNode {
+	p := f.Corrected()
+	cards := map[string]uiNode{}
+	for _, n := range p.World.Nodes {
+		cards[n.Name] = uiNode{State: "no announcer", Tone: idle}
+	}
+	for _, m := range query.NewMembers(p).Members {
+		card := uiNode{State: m.StateText(), Tone: idle, links: m.Links}
+		if m.State == "active" {
+			card.Tone = good
+		}
+		cards[m.Name] = card
+	}
+	for _, t := range troubles {
+		// The sentence about it is above the cards.
+		cards[t.Node] = uiNode{State: cmp.Or(string(t.Cause), "in trouble"), Tone: bad, links: cards[t.Node].links}
+		for _, node := range t.Partitioned {
+			cards[node] = uiNode{State: "not heard by " + p.World.Node, Tone: bad}
+		}
+	}
+
+	addresses, leftOut := addressesByNode(f, services), leftOutByNode(p)
+	var inTrouble, others []uiNode
+	for _, name := range slices.Sorted(maps.Keys(cards)) {
+		card := cards[name]
+		card.Name = name
+		card.addresses = addresses[name]
+		if card.Tone == bad {
+			inTrouble = append(inTrouble, card)
+			continue
+		}
+		card.LeftOut = leftOut[name]
+		others = append(others, card)
+	}
+	return append(inTrouble, others...)
+}
+
+// addressesByNode returns what each node announces, by layer 2 or by BGP.
+func addressesByNode(f fleet.Fleet, services []uiService) map[string][]*uiAddress {
+	states := map[string]state{}
+	for _, s := range services {
+		states[s.Service] = s.State
+	}
+	routed := plan.Routed(f.Snapshot)
+	withoutSession := debugapi.NodeSet{Names: f.WithoutSession()}
+	byNode := map[string][]*uiAddress{}
+	for _, v := range f.Corrected().Verdicts {
+		owned := uiAddress{Address: v.Address, Services: sanitize.Few(v.Services), State: notChecked}
+		for _, key := range v.Services {
+			if s, known := states[key]; known {
+				owned.State = min(owned.State, s)
+			}
+		}
+		byNode[v.Owner] = append(byNode[v.Owner], &owned)
+		advertised := owned
+		advertised.ByBGP = true
+		for _, node := range routed[v.Address] {
+			if node != v.Owner && !withoutSession.Has(node) {
+				byNode[node] = append(byNode[node], &advertised)
+			}
+		}
+	}
+	for _, addresses := range byNode {
+		slices.SortStableFunc(addresses, func(a, b *uiAddress) int { return cmp.Compare(a.State, b.State) })
+	}
+	return byNode
+}
+
+// leftOutByNode says why each node is no candidate for some addresses.
+func leftOutByNode(p debugapi.Plan) map[string][]string {
+	counts := map[string]map[plan.Reason]int{}
+	for _, v := range p.Verdicts {
+		for _, x := range v.Excluded {
+			if counts[x.Node] == nil {
+				counts[x.Node] = map[plan.Reason]int{}
+			}
+			counts[x.Node][x.Reason]++
+		}
+	}
+	byNode := map[string][]string{}
+	for node, count := range counts {
+		for _, reason := range slices.Sorted(maps.Keys(count)) {
+			byNode[node] = append(byNode[node], fmt.Sprintf("%s: %s%s", sanitize.Addresses(count[reason]), reason, meaning(reason, node, p)))
+		}
+	}
+	return byNode
+}
+
+// meaning says of the exclude label what its value is: an empty one is easily missed.
+func meaning(r plan.Reason, node string, p debugapi.Plan) string {
+	if r != plan.ExcludeLabel {
+		return ""
+	}
+	for _, n := range p.World.Nodes {
+		if value, present := n.Labels[config.LabelExclude]; n.Name == node && present {
+			if value == "" {
+				return " (present and empty)"
+			}
+			return " (" + value + ")"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,45 @@
+package ui
+
+import (
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"fmt"
+	"html/template"
+	"io"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+)
+
+// The style and the script are written into the page, so that it is one file.
+var (
+	//go:embed page.html
+	pageTemplate string
+	//go:embed page.css
+	style template.CSS
+	//go:embed page.js
+	script template.JS
+)
+
+// Policy returns the Content-Security-Policy. The page may run only its own script, and may
+// request nothing from another server.
+func Policy() string {
+	hash := sha256.Sum256([]byte(script))
+	return "default-src 'none'; script-src 'sha256-" + base64.StdEncoding.EncodeToString(hash[:]) + "'; connect-src 'self'; " +
+		"style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+}
+
+func render(w io.Writer, p uiPage) error {
+	page, err := template.New("ui").Funcs(template.FuncMap{
+		"age":     func(then time.Time) string { return display.Age(then, p.Time) },
+		"instant": inspect.FormatTime,
+		"style":   func() template.CSS { return style },
+		"script":  func() template.JS { return script },
+	}).Parse(pageTemplate)
+	if err != nil {
+		return fmt.Errorf("read the template of the page: %w", err)
+	}
+	return page.Execute(w, p)
+}

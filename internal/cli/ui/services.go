@@ -1,0 +1,122 @@
+package ui
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// state says whether clients reach a Service. The page sorts by it, so the gravest comes first.
+type state int
+
+const (
+	notServed state = iota
+	inDoubt
+	servedWithWarning
+	served
+	notChecked // another program announces it, or no announcer could be asked
+	noPods
+)
+
+// String returns the words on its badge.
+func (s state) String() string {
+	return [...]string{"not served", "in doubt", "served, with a warning", "served", "not checked", "no pods"}[s]
+}
+
+// Tone returns the colour of its badge.
+func (s state) Tone() tone { return [...]tone{bad, doubt, doubt, good, idle, idle}[s] }
+
+// nobody is the owner of an address that no node announces.
+const nobody = "nobody"
+
+// service is embedded by this name, because a Service has a field Service.
+type service = diagnose.Service
+
+// uiService is a row of the table of Services.
+type uiService struct {
+	service
+	State  state
+	Owners []string // who announces each address
+}
+
+// servicesOf returns the rows, the gravest first.
+func servicesOf(services []diagnose.Service, elected plan.Outcome) (rows []uiService) {
+	for _, s := range services {
+		owners := ownersOf(s, elected)
+		rows = append(rows, uiService{s, stateOf(s, owners), owners})
+	}
+	slices.SortStableFunc(rows, func(a, b uiService) int { return cmp.Compare(a.State, b.State) })
+	return rows
+}
+
+// stateOf says served only if an announcer confirms the conditions, which may be out of date.
+func stateOf(s diagnose.Service, owners []string) state {
+	switch {
+	case s.Idle:
+		return noPods
+	case !s.Well():
+		return notServed
+	case s.InDoubt() || slices.Contains(owners, nobody):
+		return inDoubt
+	case s.LeftToOthers() || len(owners) == 0:
+		return notChecked
+	case len(s.Findings) > 0:
+		return servedWithWarning
+	}
+	return served
+}
+
+// Reason returns that of the first condition that is not True, empty if there is none.
+func (s uiService) Reason() string {
+	for _, c := range []diagnose.Condition{s.Allocated, s.Announced} {
+		if c.Status != "True" {
+			return c.Reason
+		}
+	}
+	return ""
+}
+
+// Since returns when it came into its state. That is not known of a fault that no condition shows.
+func (s uiService) Since() time.Time {
+	if s.State <= inDoubt && s.Reason() == "" {
+		return time.Time{}
+	}
+	return s.service.Since()
+}
+
+// Problems returns the cause if it is not served, or else its findings.
+func (s uiService) Problems() []diagnose.Check {
+	switch {
+	case s.State == noPods:
+		return nil
+	case s.State == notServed:
+		return []diagnose.Check{{Seen: s.Why(), Do: s.Remedy()}}
+	case s.State == inDoubt && !s.InDoubt():
+		return []diagnose.Check{{Seen: "its condition says that it is announced, but the announcers name no node", Do: "kubectl baremetal explain " + s.Service}}
+	}
+	return s.Findings
+}
+
+// ownersOf says who announces each address of a Service that the announcers know.
+func ownersOf(s diagnose.Service, elected plan.Outcome) (owners []string) {
+	for _, text := range s.Addresses {
+		address, _ := netip.ParseAddr(text) // nonsense has no verdict
+		switch v := elected.Verdict(address); {
+		case !v.Address.IsValid():
+		case v.Owner != "":
+			owners = append(owners, v.Owner)
+		case v.Routed[s.Service] > v.WithoutSession[s.Service]:
+			owners = append(owners, sanitize.Count(v.Routed[s.Service]-v.WithoutSession[s.Service], "node", "nodes")+" by BGP")
+		case v.Reason == plan.AnnouncedByOthers:
+			owners = append(owners, "another program")
+		default:
+			owners = append(owners, nobody)
+		}
+	}
+	return owners
+}
