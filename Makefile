@@ -87,6 +87,10 @@ lint: ## Run only the linters
 update: ## Rewrite golden files and generated references
 	@scripts/update
 
+.PHONY: screenshot
+screenshot: ## Rewrite the README's picture of the status page (needs chromium)
+	CCM_UPDATE=1 CGO_ENABLED=0 go test -trimpath -vet=off -count=1 -tags chromium -run ChromiumScreenshot ./cmd/kubectl-baremetal
+
 .PHONY: bench
 bench: ## Run the benchmarks, each beside what it is compared with
 	go test -run '^$$' -bench . -benchmem ./pkg/... ./internal/...
