@@ -1,0 +1,26 @@
+package detector
+
+import (
+	"bytes"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+func TestForwardingReportsTravelBehindWhatEarlierReleasesRead(t *testing.T) {
+	l := plan.Link{Name: "eth0", RoutesVia: []netip.Addr{netip.MustParseAddr("192.0.2.7")}}
+	without := encodeLink(l)
+	l.Forwarding = slices.Repeat([]plan.ForwardingReport{
+		{Kind: plan.ReportAccused, Node: "n1", Control: "n3", Target: netip.MustParseAddrPort("[2001:db8::1]:443")},
+		{Kind: plan.ReportCleared, Node: "n2"},
+	}, 3)
+	if !bytes.HasPrefix(encodeLink(l), without) {
+		t.Error("reports change the fields before them")
+	}
+	got := newLinkTable("n4", 1, 1, []plan.Link{l, l}).links
+	if !slices.Equal(got[0].Forwarding, l.Forwarding) || len(got[1].Forwarding) != maxReports-len(l.Forwarding) {
+		t.Errorf("got %+v", got)
+	}
+}

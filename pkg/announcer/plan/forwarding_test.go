@@ -1,0 +1,86 @@
+package plan
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// forwardingPair returns the view of node a, which has forwarding off on eth0 and on on eth1.
+func forwardingPair(t *testing.T, advertisement string) Snapshot {
+	t.Helper()
+	c, err := config.Load([]byte("apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + `
+pools: [{name: lan, addresses: [192.0.2.100-192.0.2.199]}]
+bgp: {localASN: 64512, peers: [{name: tor, address: 192.0.2.254, asn: 64513}]}
+advertisements: [` + advertisement + "]\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	links := []Link{
+		{Name: "eth0", Index: 2, Up: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}},
+		{Name: "eth1", Index: 3, Up: true},
+	}
+	s := Snapshot{Node: "a", Config: c, Links: slices.Clone(links)}
+	s.Links[0].ForwardingOff = Sysctls{IPv4: "four", IPv6: "six"}
+	for _, name := range []string{"a", "b"} {
+		s.Nodes = append(s.Nodes, Node{Name: name, Ready: true})
+		s.Members = append(s.Members, Member{Name: name, Rules: election.Rules, Links: links})
+	}
+	s.Services = []Service{{
+		Namespace: "shop", Name: "web", Allocated: true, Local: true,
+		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")}, Endpoints: Endpoints{Ready: []string{"a", "b"}},
+	}}
+	return s
+}
+
+func TestEffectOfSysctls(t *testing.T) {
+	off := []string{"four"}
+	whole := SysctlEffect{Off: off, Everywhere: true, Needed: true, Replaceable: true}
+	for name, test := range map[string]struct {
+		change func(*Snapshot)
+		want   SysctlEffect
+	}{
+		"one node":           {func(*Snapshot) {}, whole},
+		"ranked down":        {func(s *Snapshot) { s.Members[0].Unfit = ForwardingOff }, whole},
+		"all alike":          {func(s *Snapshot) { s.Members[1].SysctlsOff = true }, SysctlEffect{Off: off, Everywhere: true, Needed: true}},
+		"host network":       {func(s *Snapshot) { s.Services[0].HostNetwork = true }, SysctlEffect{Off: off, Everywhere: true, Replaceable: true}},
+		"other hosts too":    {func(s *Snapshot) { s.Services[0].HostNetwork, s.Services[0].Local = true, false }, whole},
+		"no pod here":        {func(s *Snapshot) { s.Services[0].Endpoints.Ready = []string{"b"} }, SysctlEffect{}},
+		"only unused family": {func(s *Snapshot) { s.Links[0].ForwardingOff.IPv4 = "" }, SysctlEffect{}},
+	} {
+		for _, advertisement := range []string{"{name: l, layer2: {}}", "{name: r, bgp: {}}"} {
+			s := forwardingPair(t, advertisement)
+			test.change(&s)
+			if got := EffectOfSysctls(s, Decide(s)); !reflect.DeepEqual(got, test.want) {
+				t.Errorf("%s, %s: got %+v, want %+v", name, advertisement, got, test.want)
+			}
+		}
+	}
+	s := forwardingPair(t, "{name: l, layer2: {interfaces: [eth0, eth1]}}")
+	if got := EffectOfSysctls(s, Decide(s)); got.Everywhere || !slices.Equal(got.Off, off) {
+		t.Errorf("with a second link that forwards: got %+v", got)
+	}
+}
+
+// Earlier releases know neither reason, so the owner must be the same as with an unknown one.
+func TestForwardingFaultsMoveTheOwnerAndOnlySysctlsWithdrawRoutes(t *testing.T) {
+	for reason, routes := range map[Reason]int{ForwardingOff: 0, NotForwarding: 1, "Unknown": 0} {
+		s := forwardingPair(t, "{name: l, layer2: {}}, {name: r, bgp: {}}")
+		s.Self.Unfit = reason
+		s.Members[0].Unfit = reason
+		if got := Decide(s)[0].Candidates; !slices.Equal(got, []string{"b"}) || unfitTier(reason) != dataPathDown {
+			t.Errorf("%s: the candidates are %v, and the tier is %d", reason, got, unfitTier(reason))
+		}
+		if got := Peerings(s)[0].Routes; len(got) != routes {
+			t.Errorf("%s: the routes are %v, want %d", reason, got, routes)
+		}
+		s.Services[0].Endpoints.Ready = []string{"a"}
+		if owner := Decide(s)[0].Owner; owner != "a" || len(Peerings(s)[0].Routes) != 1 {
+			t.Errorf("%s: the only node with a pod does not serve", reason)
+		}
+	}
+}
