@@ -85,6 +85,12 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "an announcer sees {{ $value }} announcers, fewer than there should be"
+  - alert: AnnouncerNodeNotForwarding
+    expr: announcer_forwarding_fault == 1
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.instance }} does not forward traffic to Services: {{ $labels.cause }}"
   - alert: AnnouncerAddressesWander
     expr: max(sum by (instance) (increase(announcer_moves_total[1h]))) > 3 * max(announcer_services)
     for: 5m

@@ -77,6 +77,7 @@ var events = map[string]about{
 	"ExternalIPConflict":    {"Service", "Warning"},
 	"Metal3Unavailable":     {"ConfigMap `ccm-baremetal-accepted`", "Warning"},
 	"Metal3Available":       {"ConfigMap `ccm-baremetal-accepted`", "Normal"},
+	"ForwardingFault":       {"Node", "Warning"},
 	"NodeDead":              {"Node", "Warning"},
 	"NodeNotInitialized":    {"Node", "Warning"},
 	"PossibleNodeDeletion":  {"Node", "Warning"},

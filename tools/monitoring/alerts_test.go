@@ -90,6 +90,11 @@ var scenes = []scene{
 		announcer_members{instance="a"} 3x90
 		kube_daemonset_status_desired_number_scheduled{daemonset="announcer"} 3x90
 		kube_daemonset_status_desired_number_scheduled{daemonset="other"} 9x90`, nil},
+	{"a hardening file", "AnnouncerNodeNotForwarding", `
+		announcer_forwarding_fault{cause="net.ipv4.ip_forward",instance="n1"} 1x90
+		announcer_forwarding_fault{cause="unanswered",instance="n1"} 0x90`, []string{"n1 does not forward traffic to Services: net.ipv4.ip_forward"}},
+	{"a firewall was repaired", "AnnouncerNodeNotForwarding", `
+		announcer_forwarding_fault{cause="unanswered",instance="n1"} 1x80 0x9`, nil},
 	{"a move each minute for ten Services", "AnnouncerAddressesWander", `
 		announcer_moves_total{cause="dead",instance="a"} 0+1x90
 		announcer_services{instance="a"} 10x90`, []string{"60 moves of addresses in an hour: more than three for each Service"}},

@@ -76,6 +76,7 @@ var checks = []struct {
 	{facts.installed, hostParts, hostParts},
 	{facts.announcersWanted, one(excludeLabel), failures(one(excludeLabel))},
 	{facts.announcersCanRun, one(gossip), oneSidedGossip},
+	{facts.announcersCanRun, forwardingFaults, forwardingFaults},
 	{facts.announcersCanRun, one(machines), nil},
 	{facts.announcersCanRun, one(detection), nil},
 	{facts.announcersCanRun, one(marking), deadNodes},

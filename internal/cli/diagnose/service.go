@@ -35,7 +35,7 @@ const (
 // serviceChecks are made of each Service of ours, and addressChecks of each of its addresses.
 var (
 	serviceChecks = []func(facts, *v1.Service) []Check{withoutPods, podsOnSilentNodes, overwritten, misspelt}
-	addressChecks = []func(facts, *v1.Service, netip.Addr) []Check{unadvertised, inNoPool, onlyBGPInSubnet}
+	addressChecks = []func(facts, *v1.Service, netip.Addr) []Check{ownerDoesNotForward, unadvertised, inNoPool, onlyBGPInSubnet}
 )
 
 // examine makes all checks of a Service.

@@ -36,6 +36,7 @@ repeat it are left out.
   host-parts          if pools have hostParts: which subnet each uses, or waits for
   exclude-label       which Nodes carry it, also with an empty value
   gossip              do all announcers see each other
+  forwarding          only if a node says that it does not forward
   machines            who stands in for whom, who answers no echo requests
   detection           would the pause of a virtual machine count as its death
   dead-nodes          which machines are dead; would their pods leave Services

@@ -115,6 +115,7 @@ func (l live) Amend(ctx context.Context, f fleet.Fleet, answer []query.Explanati
 			scope.Nodes = append(scope.Nodes, e.Owner)
 		}
 	}
+	scope.Nodes = append(scope.Nodes, diagnose.NotForwarding(f.Plan.World.Members)...)
 	m := r.Read(ctx, scope)
 	services := diagnose.ProbedServices(m)
 	moves := timeline.LastMoves(m.History)
@@ -128,6 +129,9 @@ func (l live) Amend(ctx context.Context, f fleet.Fleet, answer []query.Explanati
 			if slices.Contains(e.Services, s.Service) {
 				addService(e, s)
 			}
+		}
+		for _, c := range diagnose.PassedOver(m, e.Address) {
+			e.Findings = append(e.Findings, query.Finding{Service: e.Services[0], Seen: c.Seen, Do: c.Do})
 		}
 	}
 }

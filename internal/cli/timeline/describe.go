@@ -34,6 +34,11 @@ func Describe(e debugapi.Entry, most int) string {
 		return e.Node + ": hears half of the announcers or fewer"
 	case debugapi.Rejoined:
 		return e.Node + ": hears a majority again"
+	case debugapi.Forwarding:
+		if e.Detail == "" {
+			return e.Node + ": forwarding fault ended"
+		}
+		return e.Node + ": does not forward: " + e.Detail
 	case debugapi.Conflicted:
 		return "conflict: " + e.Detail
 	case debugapi.ConflictEnded:

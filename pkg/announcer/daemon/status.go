@@ -63,6 +63,7 @@ func newStatus(p statusSources) (*status.Status, func(announcer.Pass)) {
 		p.journal.Observe(pass, conflicts.collect(pass, p.speaker.Conflicts()), withheldAddresses(p.speaker)...)
 		page.Observe(status.Pass(pass))
 		if !p.observeOnly { // what Services say is up to those who announce
+			p.events.NoteForwarding(pass.Snapshot.Self)
 			p.conditions.Observe(status.Pass(pass), p.speaker.Answering(), p.speaker.Conflicts())
 		}
 	}

@@ -186,5 +186,10 @@ func (r *runState) setFindings(l *link, next plan.Findings) {
 	case len(next.Misses) > len(was.Misses):
 		r.o.Log.Warn("no ARP reply from these nodes on this interface", "link", l.Name, "macs", next.Misses)
 	}
+	for _, report := range next.Forwarding {
+		if !slices.Contains(l.findings.Forwarding, report) {
+			r.o.Log.Info("telling the members what became of SYNs through a node", "member", report.Node, "report", string(report.Kind), "link", l.Name)
+		}
+	}
 	l.findings = next
 }

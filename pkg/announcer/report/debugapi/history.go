@@ -34,6 +34,7 @@ const (
 	Conflicted    Kind = "conflict"       // Node saw another host answer for Addresses; Detail says who
 	ConflictEnded Kind = "conflict-ended" // no longer
 	Configured    Kind = "configuration"  // the one with the hash Detail became active
+	Forwarding    Kind = "forwarding"     // Node does not forward, and Detail says why; without Detail that has ended
 )
 
 // Entry is one thing that happened. It is a line of the journal's file too.

@@ -32,6 +32,7 @@ type differ struct {
 
 	// What the entries say, also those of earlier processes.
 	configHash string                      // of the last configuration that became active
+	forwarding string                      // this node's last forwarding fault; empty: it has ended
 	down       map[string]*debugapi.Outage // the nodes whose announcer is missing
 }
 
@@ -39,11 +40,13 @@ func newDiffer() differ {
 	return differ{down: map[string]*debugapi.Outage{}, pendingMoves: map[netip.Addr]plan.Change{}}
 }
 
-// remember updates configHash and down from an entry of this or an earlier process.
+// remember updates what the entries say, from an entry of this or an earlier process.
 func (d *differ) remember(e debugapi.Entry) {
 	switch e.Kind {
 	case debugapi.Configured:
 		d.configHash = e.Detail
+	case debugapi.Forwarding:
+		d.forwarding = e.Detail
 	case debugapi.Up:
 		delete(d.down, e.Node)
 	case debugapi.Down:
@@ -87,10 +90,14 @@ func (d *differ) diff(p announcer.Pass, conflicts []Conflict, withheld []netip.A
 	return entries
 }
 
-// diffSelf notes a new configuration, and when this node is cut off or rejoins.
+// diffSelf notes a new configuration, a forwarding fault, and when this node is cut off or rejoins.
 func (d *differ) diffSelf(s plan.Snapshot) (out []debugapi.Entry) {
 	if s.Config.Hash != d.configHash {
 		out = append(out, debugapi.Entry{Kind: debugapi.Configured, Detail: s.Config.Hash})
+	}
+	// The first pass of a process does not know yet what the sysctls mean.
+	if fault := s.Self.ForwardingFault; fault != d.forwarding && d.sawPass {
+		out = append(out, debugapi.Entry{Kind: debugapi.Forwarding, Node: s.Node, Detail: fault})
 	}
 	if cutOff := s.CutOff(); cutOff != d.cutOff {
 		d.cutOff = cutOff

@@ -44,14 +44,16 @@ type EventOptions struct {
 }
 
 // Events writes an event on the Services of an address when this node begins to announce it, and
-// Warnings about Services. It keeps only the newest of each, and limits the rate.
+// Warnings about Services and its Node. It keeps only the newest of each, and limits the rate.
 type Events struct {
 	o    EventOptions
 	wake chan struct{}
 
+	forwardingFault string // of the last call of NoteForwarding
+
 	mu       sync.Mutex
 	pending  map[netip.Addr]Note
-	warnings map[string]warning // by Service
+	warnings map[string]warning // by Service, or ownNode
 }
 
 // warning is what is wrong with a Service.
@@ -160,6 +162,10 @@ func (e *Events) next() (Note, bool) {
 }
 
 func (e *Events) reference(service string) *corev1.ObjectReference {
+	if service == ownNode {
+		// The kubelet gives the name as the UID too, and kubectl describe looks for that.
+		return &corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: e.o.Node, UID: types.UID(e.o.Node)}
+	}
 	namespace, name, _ := strings.Cut(service, "/")
 	return &corev1.ObjectReference{
 		APIVersion: "v1", Kind: "Service", Namespace: namespace, Name: name, UID: types.UID(e.o.UID(service)),

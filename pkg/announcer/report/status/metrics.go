@@ -87,6 +87,7 @@ func (s collector) Collect(ch chan<- prometheus.Metric) {
 	s.collectPlan(ch, p)
 	s.collectAnswering(ch)
 	s.collectGossip(ch, p)
+	s.collectForwarding(ch, p)
 	s.collectLayer2(ch)
 	s.collectBGP(ch, p)
 	s.collectDatapath(ch)

@@ -1,0 +1,100 @@
+package diagnose
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+const (
+	forwardingCheck = "forwarding"
+
+	sysctlRemedy     = "set that sysctl to 1, and look in /etc/sysctl.d and the network manager for what has set it to 0"
+	unansweredAdvice = "check the node's firewall (forward chain), kube-proxy, pod network and load; " +
+		"it gets addresses again once it forwards, after 10 minutes at the earliest, or at once with synCheck: off"
+)
+
+// forwardingFaults names the nodes that say that they do not forward.
+func forwardingFaults(f facts) []Check {
+	faults := byText{}
+	var do []string
+	for _, s := range f.summaries {
+		if s.Member.ForwardingFault != "" {
+			text, remedy := describeForwarding(s.Member.Standing)
+			faults.add(text, s.Node)
+			do = append(do, remedy)
+		}
+	}
+	if len(faults) == 0 {
+		return nil
+	}
+	return []Check{{forwardingCheck, Warn, lines(faults.sentences("%s: %s")), strings.Join(distinct(do), "; ")}}
+}
+
+// describeForwarding says what a node has found, what follows from it, and what to do.
+func describeForwarding(s plan.Standing) (text, remedy string) {
+	text = s.ForwardingFault
+	if ranksLowerForForwarding(s) {
+		text += ", so other nodes are preferred"
+	}
+	if strings.HasSuffix(s.ForwardingFault, " is 0") {
+		return text, sysctlRemedy
+	}
+	return text, unansweredAdvice
+}
+
+func ranksLowerForForwarding(s plan.Standing) bool {
+	return s.Unfit == plan.ForwardingOff || s.Unfit == plan.NotForwarding
+}
+
+// ownerDoesNotForward finds an address that has stayed on a node which does not forward it.
+func ownerDoesNotForward(f facts, svc *v1.Service, address netip.Addr) []Check {
+	v := plan.Outcome{Verdicts: f.Fleet.Plan.Verdicts}.Verdict(address)
+	owner := f.Fleet.Summaries[v.Owner].Member
+	if owner.ForwardingFault == "" {
+		return nil
+	}
+	needed := slices.ContainsFunc(f.Fleet.Plan.World.Services, func(s plan.Service) bool {
+		return s.Namespace == svc.Namespace && s.Name == svc.Name && s.NeedsForwarding(v.Owner)
+	})
+	announces := v.Owner + " announces " + address.String()
+	for _, l := range owner.Links {
+		sysctl := l.ForwardingOff.For(address)
+		stopsIt := needed && sysctl != ""
+		if stopsIt && slices.Contains(v.OwnerLinks, l.Name) {
+			return []Check{{forwardingCheck, Fail, announces + ", but does not forward it: " + sysctl + " is 0", sysctlRemedy}}
+		}
+	}
+	if owner.Unfit == plan.NotForwarding { // it may have been repaired since
+		return []Check{{forwardingCheck, Warn, announces + " because no other node can; " + owner.ForwardingFault, unansweredAdvice}}
+	}
+	return nil
+}
+
+// NotForwarding returns the members that rank lower because they do not forward.
+func NotForwarding(members []plan.Member) (nodes []string) {
+	for i := range members {
+		if ranksLowerForForwarding(members[i].Standing) {
+			nodes = append(nodes, members[i].Name)
+		}
+	}
+	return nodes
+}
+
+// PassedOver says why such members are no candidates for an address. It needs their summaries.
+func PassedOver(c *model.Cluster, address netip.Addr) (found []Check) {
+	v := plan.Outcome{Verdicts: c.Fleet.Plan.Verdicts}.Verdict(address)
+	for _, node := range NotForwarding(c.Fleet.Plan.World.Members) {
+		s := c.Fleet.Summaries[node].Member.Standing
+		if s.ForwardingFault != "" && (v.LeftOut[s.Unfit] > 0 || v.Routed != nil) {
+			text, remedy := describeForwarding(s)
+			found = append(found, Check{forwardingCheck, Warn, node + " does not forward: " + text, remedy})
+		}
+	}
+	return found
+}

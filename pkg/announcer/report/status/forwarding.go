@@ -1,0 +1,33 @@
+package status
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// reasonForwardingFault is the reason of a Warning. Changing it is an API change.
+const reasonForwardingFault = "ForwardingFault" // a sysctl turns the node's forwarding off, or Services do not answer through it
+
+// ownNode stands for this announcer's Node where Events expect the name of a Service.
+const ownNode = ""
+
+// NoteForwarding writes a Warning on the Node when its forwarding fault begins or changes. It is
+// for the loop's goroutine, and does not block.
+func (e *Events) NoteForwarding(self plan.Standing) {
+	fault := self.ForwardingFault
+	if fault != "" && fault != e.forwardingFault {
+		e.Warn(ownNode, reasonForwardingFault, "this node does not forward traffic to Services: "+fault)
+	}
+	e.forwardingFault = fault
+}
+
+func (collector) collectForwarding(ch chan<- prometheus.Metric, p *Pass) {
+	var samples []sample
+	for _, sysctl := range plan.EffectOfSysctls(p.Snapshot, p.Verdicts).Off {
+		samples = append(samples, value(1, sysctl))
+	}
+	samples = append(samples, boolSample(p.Snapshot.Self.Unfit == plan.NotForwarding, "unanswered"))
+	emit(ch, prometheus.GaugeValue, "forwarding_fault", "Whether this node fails to forward to Services. The cause is a sysctl that is 0, or unanswered for the SYNs of other nodes.",
+		[]string{"cause"}, samples...)
+}
