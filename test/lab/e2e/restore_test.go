@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/audit"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
 // The announcers run on, and so may the leading controller.
@@ -18,6 +22,7 @@ func TestProgramsRecoverFromARestoreOfEtcd(t *testing.T) {
 	data, backup := filepath.Join(cluster.Dir(), "etcd"), filepath.Join(t.TempDir(), "etcd")
 	withoutEtcd(t, func() { must(t, os.CopyFS(backup, os.DirFS(data))) })
 
+	listsEnd(t) // or a list that was due anyway would show the restore
 	undone := create(t, asking("restored", "undone", "addresses", "198.51.100.150"))
 	formerAddress := watch(t, address(t, undone))
 	for i := range 200 { // the resourceVersion runs ahead of the backup
@@ -59,4 +64,23 @@ func withoutEtcd(t *testing.T, do func()) {
 	must(t, cluster.StartEtcd(bounded(t)))
 	must(t, cluster.StartAPI(bounded(t)))
 	keepCCMs(t)
+}
+
+// listsEnd waits until neither program has listed anything for longer than announcers spread their
+// lists after an outage.
+func listsEnd(t *testing.T) {
+	t.Helper()
+	const quiet = 40 * time.Second
+	time.Sleep(quiet)
+	eventuallyWithin(t, 3*quiet, "nothing to be listed", func(context.Context) error {
+		log, err := cluster.Audit(time.Now().Add(-quiet))
+		must(t, err)
+		lists := log.Where(func(e audit.Event) bool { return e.Verb == "list" || strings.Contains(e.URI, "sendInitialEvents") })
+		for _, account := range []string{product.CCM, product.Announcer} {
+			if own := lists.User(product.Namespace + "/" + account); len(own) > 0 {
+				return fmt.Errorf("in the last %s:\n%s", quiet, own)
+			}
+		}
+		return nil
+	})
 }
