@@ -160,6 +160,7 @@ type ConflictDetection string
 const (
 	ConflictOff    ConflictDetection = "off"
 	ConflictWarn   ConflictDetection = "warn"
+	ConflictAuto   ConflictDetection = "auto"
 	ConflictRefuse ConflictDetection = "refuse"
 )
 

@@ -230,7 +230,7 @@ var advertisementShape = anyOf(object(
 ), "layer2", "bgp")
 
 func defaultLayer2() Layer2 {
-	return Layer2{GratuitousRefresh: time.Minute, ConflictDetection: ConflictWarn}
+	return Layer2{GratuitousRefresh: time.Minute, ConflictDetection: ConflictAuto}
 }
 
 var layer2Shape = object(
@@ -243,8 +243,8 @@ var layer2Shape = object(
 		"One node selector, or several with weights. Other nodes announce only when none of these can."),
 	field("gratuitousRefresh", duration(5*time.Second, time.Hour, "60s"), func(l *Layer2) *time.Duration { return &l.GratuitousRefresh },
 		"How often an owner repeats its announcement. It does so at least every 10 s while clients may be cut off."),
-	field("conflictDetection", oneOf(ConflictOff, ConflictWarn, ConflictRefuse), func(l *Layer2) *ConflictDetection { return &l.ConflictDetection },
-		"What to do if a foreign MAC answers for an address. `refuse` does not announce it."),
+	field("conflictDetection", oneOf(ConflictOff, ConflictWarn, ConflictAuto, ConflictRefuse), func(l *Layer2) *ConflictDetection { return &l.ConflictDetection },
+		"What to do if [another machine](../layer2.md#conflict-detection) answers for a new address. `warn` announces it, `refuse` does not, and `auto` does unless the controller chose it."),
 	field("gateways", gateways(), func(l *Layer2) *[]Gateway { return &l.Gateways },
 		"The router for [replies](../datapath.md#replies-by-the-link-of-the-request), one per family. A prefix length names the subnet of an interface without addresses."),
 )

@@ -55,6 +55,10 @@ const (
 	AnnotationStayWithPod = "ccm-baremetal.io/stay-with-pod" // "true": with policy Local, its layer 2 address stays with a terminating pod while that serves
 )
 
+// AnnotationDecline is named after DHCP's message for an address that turns out to be in use.
+// Changing it is an API change.
+const AnnotationDecline = "ccm-baremetal.io/decline" // one IP address: replace it if it is [withheld](../layer2.md#conflict-detection)
+
 // AnnotationRefused is set on the accepted ConfigMap while the user's document is refused
 // because it would change too much. Changing it is an API change.
 const AnnotationRefused = "ccm-baremetal.io/refused" // the hash of a configuration refused as a mass change

@@ -37,6 +37,7 @@ var annotations = map[string]about{
 	domain + "ignore":         {"Service", "you"},
 	domain + "mark-dead-pods": {"Service", "you"},
 	domain + "egress":         {"Service", "you"},
+	domain + "decline":        {"Service", "you"},
 	domain + "stay-with-pod":  {"Service", "you"},
 	domain + "drain":          {"Node", "you, or `kubectl baremetal drain`"},
 	domain + "node-labels":    {"Node", "`ccm-baremetal`"},

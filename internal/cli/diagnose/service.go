@@ -289,7 +289,7 @@ func (f facts) announcement(svc *v1.Service, announced Condition, owners plan.Ou
 // remarks returns what the condition Allocated says besides the addresses.
 func remarks(svc *v1.Service) []string {
 	return slices.DeleteFunc(config.VerdictParts(conditionOf(balancer.Allocated(svc)).Message), func(part string) bool {
-		return part == "" || len(config.Confirmed(part)) > 0
+		return part == "" || len(config.Confirmed(part))+len(config.UnannouncedIn(part)) > 0
 	})
 }
 

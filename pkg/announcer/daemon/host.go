@@ -32,7 +32,7 @@ type Host struct {
 	Datapath               datapath.Host
 	DatapathEcho, DeadEcho datapath.Pinger
 
-	// Dial connects to this node's kube-proxy, to kubelets, pods and Services. Nil: the kernel's.
+	// Dial connects to this node's kube-proxy, to kubelets, pods, Services and next hops. Nil: the kernel's.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	WatchLinks func(changed func()) LinkWatcher

@@ -31,7 +31,8 @@ func newSpeakers(o Options, h Host, cluster *kube.Watcher, kick func()) (layer2S
 	}
 	nodeOf := (&neighbourCache{nodes: cluster.Contacts, list: h.Neighbours}).node
 	shutdown := shutdownCheck{node: cluster.OwnNode, kubelet: cluster.Kubelet, dial: h.probeDial(), log: log}
-	return l2.New(l2.Options{Node: o.Node, Log: log, Kick: kick, Sockets: h.Sockets, NodeOf: nodeOf}), routers{
+	mayProxy := (&proxies{host: h, cluster: cluster}).has
+	return l2.New(l2.Options{Node: o.Node, Log: log, Kick: kick, Sockets: h.Sockets, NodeOf: nodeOf, MayProxy: mayProxy}), routers{
 		config.Embedded: bgp.New(bgp.Options{
 			Node: o.Node, Password: secrets{api, o.Namespace}.password, Dial: bgp.Dial, NodeStays: shutdown.nodeStays, Log: log,
 			Refusals: refusalFiles{o.stateFilePath(), log},

@@ -90,5 +90,5 @@ func mergeLayer2(settings []config.Layer2) config.Layer2 {
 }
 
 func strictness(c config.ConflictDetection) int {
-	return slices.Index([]config.ConflictDetection{config.ConflictOff, config.ConflictWarn, config.ConflictRefuse}, c)
+	return slices.Index([]config.ConflictDetection{config.ConflictOff, config.ConflictWarn, config.ConflictAuto, config.ConflictRefuse}, c)
 }

@@ -62,6 +62,10 @@ type Announcement struct {
 	// hand-over, where the former owner would answer the probe.
 	First bool
 
+	// Unannounced: the controller chose the address, and no node has ever announced it. Unlike
+	// First, that holds over moves and restarts. A foreign host that answers may keep it.
+	Unannounced bool `json:",omitempty"`
+
 	// Ask repeats that the Action probes first, for readers of any release's debug page.
 	Ask bool
 
@@ -135,6 +139,7 @@ func (b *Briefing) Announcement(v *Verdict, action Action) Announcement {
 	a.Address = v.Address
 	a.Links = v.Links
 	a.Layer2 = v.Layer2
+	a.Unannounced = v.unannounced
 	a.Successor = b.Successor(v)
 	if action.StandsIn() {
 		a.OwnerMACs = v.ownerMACs

@@ -52,6 +52,7 @@ func (v *view) fillCandidates(d *Verdict, address netip.Addr) {
 	held := v.held[address]
 	d.Address = address
 	d.Services = held.services
+	d.unannounced = len(held.by) == 1 && slices.Contains(held.by[0].Unannounced, address)
 	d.Holders = make([]Holder, len(held.by))
 	demands := v.demands(address, d.Holders, nil)
 	v.fillAdvertisers(d, address, held.by)

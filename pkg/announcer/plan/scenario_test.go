@@ -78,7 +78,7 @@ func deeds(s Snapshot) string {
 			if a.Ask {
 				b.WriteString(", asking first")
 			}
-			if a.Layer2.GratuitousRefresh != time.Minute || a.Layer2.ConflictDetection != config.ConflictWarn {
+			if a.Layer2.GratuitousRefresh != time.Minute || a.Layer2.ConflictDetection != config.ConflictAuto {
 				fmt.Fprintf(&b, ", refresh %s, conflicts %s", a.Layer2.GratuitousRefresh, a.Layer2.ConflictDetection)
 			}
 			b.WriteString("\n")

@@ -29,6 +29,8 @@ type Verdict struct {
 	// route to it there.
 	NoSubnet bool
 
+	unannounced bool // one Service holds the address, and has it in Service.Unannounced
+
 	// LostSubnet is set with NoSubnet if a member that has departed was in the
 	// address's subnet. Clients most likely still look for the address there.
 	LostSubnet netip.Prefix `json:",omitzero"`

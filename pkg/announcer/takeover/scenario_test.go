@@ -107,6 +107,9 @@ var events = map[string]func(c *cluster, arg []string){
 	"NODE gossips no digest":                    func(c *cluster, arg []string) { c.members[arg[0]].Claims = 0 },
 	"NODE reports the home of IP as unsuitable": (*cluster).reportHome,
 
+	"IP is marked as unannounced":       func(c *cluster, arg []string) { c.services[arg[0]].Unannounced = c.services[arg[0]].Addresses },
+	"NODE reports that it announces IP": func(c *cluster, arg []string) { c.report = "announcing " + arg[1] + " from " + arg[0] },
+
 	"gossip is slow": func(c *cluster, _ []string) { c.gossip.Spread = time.Second },
 
 	"n1 hears nobody":     func(c *cluster, _ []string) { c.isolated = true },
@@ -333,6 +336,9 @@ func describeOrder(order Order, v plan.Verdict, out Output) string {
 	for _, a := range out.Announcements {
 		if a.Address == order.Address && a.Known {
 			text += ", without announcing"
+		}
+		if a.Address == order.Address && a.Unannounced && !a.Yield {
+			text += ", unless a foreign host has it"
 		}
 	}
 	for _, target := range out.Untested {

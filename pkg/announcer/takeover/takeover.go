@@ -23,6 +23,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/selfstate"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // Input is a decision of the election, and what else the table asks about.
@@ -164,9 +165,19 @@ func (a *address) announcement(action plan.Action) plan.Announcement {
 	an.Links = a.links
 	an.Returns = a.Repeats
 	an.First = a.elected && a.hadNoOwner()
+	an.Unannounced = an.Unannounced && (an.First || !a.reportedAsTaken())
 	an.Known = action.StandsIn() && a.clientsKnowOwner()
 	an.Layer2.GratuitousRefresh = min(an.Layer2.GratuitousRefresh, a.refreshInterval)
 	return an
+}
+
+// reportedAsTaken tells whether the Service says that a node announces the address. So a failover
+// waits for no probe, even if no controller runs to remove the mark of an unannounced address.
+func (a *address) reportedAsTaken() bool {
+	if a.Announced == nil {
+		return false
+	}
+	return slices.Contains(config.TakenIn(a.Announced(a.verdict.Services[0]).Message), a.verdict.Address)
 }
 
 // testPort returns the port at which this node tests a new address, and zero if it does not. A node

@@ -94,6 +94,7 @@ func RequestOf(svc *v1.Service, namespace map[string]string, dialects []config.D
 		if c.Status == metav1.ConditionTrue {
 			r.Evidence.Since = config.ServedSince(r.HeldSince, c.LastTransitionTime.Time)
 		}
+		r.Declined = declined(svc, c.Message)
 		r.Overruled = config.OverruledIn(c.Message)
 	}
 	return r

@@ -29,6 +29,7 @@ func (a *Allocator) Decide(r Request, now time.Time) Decision {
 	s := a.upsert(r)
 	a.updateHistories(s, r.Evidence)
 	a.learnNextHops(s, r.NextHops)
+	a.learnDeclined(s, r)
 	d := a.decide(s)
 	d.Renumbered = a.describeRenumbering(r.Held, d.Addresses)
 	delete(a.woken, s)
@@ -127,6 +128,9 @@ func (a *Allocator) mismatch(s *service, addr netip.Addr) (text string, move boo
 	}
 	if a.mustLeaveNextHop(s, addr) {
 		return "a node uses it as a next hop", true
+	}
+	if s.history(addr).declined {
+		return "it is declined", true
 	}
 	if a.renumbered(addr).IsValid() {
 		return "its pool has a new subnet", true
@@ -244,7 +248,8 @@ func (a *Allocator) assign(s *service, slots []slot) {
 	s.held = want
 	for _, t := range slots {
 		if t.gains() && t.keeps() {
-			s.reassigned = !t.requestsOther && !a.renumbered(t.kept[0]).IsValid()
+			askedToMove := t.requestsOther || a.declined[t.kept[0]]
+			s.reassigned = !askedToMove && !a.renumbered(t.kept[0]).IsValid()
 		}
 	}
 }

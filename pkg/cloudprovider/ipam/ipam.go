@@ -135,6 +135,9 @@ type Request struct {
 	// NextHops are those of Held that announcers report as next hops of their nodes.
 	NextHops []netip.Addr
 
+	// Declined is one of Held that a foreign host uses, and that the Service wants to leave.
+	Declined netip.Addr
+
 	// Evidence is what announcers say of how Held is served. KeptNextHops are those that
 	// stay although nodes route via them, as the condition Allocated stores it.
 	Evidence     config.Evidence
@@ -236,6 +239,8 @@ type Allocator struct {
 	released      map[Key]releasedService
 	cooldownQueue []cooldownEntry // oldest first; stale where cooling or departures differ
 
+	declined map[netip.Addr]bool // are given out last
+
 	requesters requesters
 	waiting    map[*service]Waiter
 	woken      map[*service]struct{} // their answer has changed since Wake
@@ -255,6 +260,7 @@ func New() *Allocator {
 		joinNumbers:   map[holding]int{},
 		cooling:       map[netip.Addr]time.Time{},
 		released:      map[Key]releasedService{},
+		declined:      map[netip.Addr]bool{},
 		requesters:    newRequesters(),
 		waiting:       map[*service]Waiter{},
 		woken:         map[*service]struct{}{},

@@ -30,6 +30,7 @@ type addressHistory struct {
 	established bool   // it was served for long enough, and no foreign host has answered since
 	routed      bool   // a node has routed via it while it was established
 	reported    bool   // a node reports it as a next hop now, and it is not established
+	declined    bool   // see Request.Declined
 }
 
 // isEstablished tells whether the address is established by now.
@@ -172,9 +173,5 @@ func (a *Allocator) learnNextHops(s *service, reported []netip.Addr) {
 
 // mustLeaveNextHop tells whether a Service has a next hop that it did not ask for.
 func (a *Allocator) mustLeaveNextHop(s *service, addr netip.Addr) bool {
-	if !s.history(addr).reported || slices.Contains(s.request().addresses, addr) {
-		return false
-	}
-	seg := a.allocations[addr].segment
-	return seg == nil || seg.owner != s.key
+	return s.history(addr).reported && a.Chose(s.key, addr)
 }

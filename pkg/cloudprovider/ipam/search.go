@@ -18,7 +18,7 @@ type search struct {
 	preferredPool *pool        // the pool of its first other address, if it has one
 
 	trial   bool    // it only asks whether the Service could be served, so it passes nothing over
-	passed  [2]bool // by family: it has passed over an address that another Service requests
+	passed  [2]bool // by family: it has passed over an address, see passesOver
 	noOther [2]bool // by family: only such addresses are free, so it takes one
 
 	pools  [2][]*pool    // by family: may be asked for addresses, in this order
@@ -268,7 +268,7 @@ func (q *search) mayShare(addr netip.Addr) bool {
 }
 
 // fromPools takes the next free addresses of the pools. It takes one that another Service
-// requests only if no pool has another.
+// requests, or that was declined, only if no pool has another.
 func (q *search) fromPools(families []Family) {
 	found, refused, preferred := q.found, q.refused, q.preferredPool
 	q.passed = [2]bool{}
@@ -283,10 +283,13 @@ func (q *search) fromPools(families []Family) {
 	}
 }
 
-// passesOver tells whether a free address is left to another Service, and notes it if so.
+// passesOver tells whether a free address is left to another Service or was declined, and notes it if so.
 func (q *search) passesOver(addr netip.Addr) bool {
 	i := familyOf(addr).index()
-	if q.trial || q.noOther[i] || !q.neededByOther(addr) {
+	if q.trial || q.noOther[i] {
+		return false
+	}
+	if !q.declined[addr] && !q.neededByOther(addr) {
 		return false
 	}
 	q.passed[i] = true

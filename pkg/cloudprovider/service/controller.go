@@ -83,6 +83,8 @@ type Controller struct {
 	serviceWarnings *warningLimiter // of Services that have not what they ask for
 	counts          counts
 
+	assumptions map[ipam.Key]assumption // only for the goroutine that decides
+
 	latency *metrics.Histogram // from wanting an address to having it
 
 	listed     chan struct{} // closed when everything has been listed once
@@ -131,6 +133,7 @@ func New(o Options) *Controller {
 		waitingSince:    newWaitingSince(),
 		writeWarnings:   newWarningLimiter(),
 		serviceWarnings: newWarningLimiter(),
+		assumptions:     map[ipam.Key]assumption{},
 		latency:         newLatency(),
 		listed:          make(chan struct{}),
 		configured:      make(chan struct{}),

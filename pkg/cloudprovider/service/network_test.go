@@ -105,7 +105,7 @@ func TestSourceRangesThatShutNobodyOutAreReported(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				api := newAPIServer()
 				l := lead(t, api, pool(1))
-				api.create(lb("s"))
+				api.create(lb("s", showing("192.0.2.10")))
 				api.awaitAddress(t, "web/s")
 				api.edit(t, "web/s", func(svc *v1.Service) {
 					svc.Annotations, svc.Spec.LoadBalancerSourceRanges, svc.Spec.ExternalIPs = c.annotations, c.ranges, c.externalIPs

@@ -35,8 +35,11 @@ func annotationHint(annotation string) string {
 	if slices.Contains(choices, annotation) {
 		return ` (its value must be "true" or "false")`
 	}
+	if annotation == config.AnnotationDecline {
+		return " (its value must be one IP address)"
+	}
 	var names []string
-	for _, known := range slices.Concat(lbrequest.AnnotationNames(nil), choices, []string{config.AnnotationIgnore}) {
+	for _, known := range slices.Concat(lbrequest.AnnotationNames(nil), choices, []string{config.AnnotationIgnore, config.AnnotationDecline}) {
 		names = append(names, strings.TrimPrefix(known, balancer.Prefix))
 	}
 	if name := config.Suggest(strings.TrimPrefix(annotation, balancer.Prefix), names); name != "" {
@@ -73,6 +76,9 @@ func unknownAnnotations(svc *v1.Service) []string {
 		if value := svc.Annotations[name]; value == "true" || value == "false" {
 			known = append(known, name)
 		}
+	}
+	if _, ok := balancer.DeclineAnnotation(svc); ok {
+		known = append(known, config.AnnotationDecline)
 	}
 	var out []string
 	for name := range svc.Annotations {

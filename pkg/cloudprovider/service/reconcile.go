@@ -9,6 +9,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // A write is one patch that has to be made, and what to tell when it is.
@@ -74,6 +75,7 @@ func (c *Controller) processKey(key ipam.Key, now time.Time) *write {
 		c.waitingSince.take(key)
 		c.writeWarnings.forget(key)
 		c.serviceWarnings.forget(key)
+		delete(c.assumptions, key)
 		c.takeRefused(key)
 		c.queue.Forget(key)
 		return nil
@@ -191,6 +193,7 @@ func (c *Controller) decide(svc *v1.Service, now time.Time) (w write, stays bool
 	}
 	c.counts.decided(answer.Reason)
 	want := grantedStatus(svc, answer.Decision, now)
+	want.condition.Message = config.WithUnannounced(want.condition.Message, c.unannounced(svc, now))
 	want.placed = c.place(svc, answer.Decision, now)
 	c.setAnnouncedByOthers(svc, answer, &want, now)
 	if answer.PartsAt.After(now) {

@@ -42,6 +42,7 @@ func TestServicesEditedOneAfterTheOtherKeepTheirAddress(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		api.wantAddress(t, "web/tcp", "192.0.2.10")
 		api.edit(t, "web/udp", toLocal)
+		api.edit(t, "web/tcp", announcerSays("True", "Layer2", "announcing 192.0.2.10 from n1, eth0"))
 		time.Sleep(time.Hour)
 		for _, key := range []string{"web/tcp", "web/udp"} {
 			api.wantAddress(t, key, "192.0.2.10")

@@ -75,9 +75,7 @@ func guarded(t *testing.T, namespace string, n int) (text string, services []*co
 		s.Annotations = map[string]string{"ccm-baremetal.io/pool": "guard"}
 		services = append(services, create(t, s))
 	}
-	for _, s := range services {
-		address(t, s)
-	}
+	unmarked(t, services...)
 	return text, services
 }
 

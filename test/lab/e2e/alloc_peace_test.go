@@ -19,7 +19,8 @@ import (
 
 func TestStaleIsToldAndEnds(t *testing.T) {
 	atRest(t)
-	_, a, o := serving(t, "stale-config")
+	s, a, o := serving(t, "stale-config")
+	unmarked(t, s)
 	mark := time.Now()
 	temporarily(t, document) // again, when all is over
 	must(t, installed.Configure(bounded(t), document+"bogus: 1\n"))
@@ -31,7 +32,7 @@ func TestStaleIsToldAndEnds(t *testing.T) {
 	must(t, maps.Delete(bounded(t), product.ConfigMap, metav1.DeleteOptions{}))
 	time.Sleep(2 * time.Second)
 	inForce(t, document)
-	address(t, create(t, lab.LoadBalancer("stale-config", "meanwhile", "web"))) // by the last configuration
+	address(t, create(t, lab.LoadBalancer("stale-config", "meanwhile", "no-pods"))) // by the last configuration
 	must(t, installed.Configure(bounded(t), document))
 	stale(t, "0")
 	answered(t, o, mark)

@@ -132,6 +132,7 @@ var groups = map[string]group{
 			"TestPolicyConfinesTheRightToMarkPods",
 			"TestPolicyLetsAControllerEvictOnlyItself",
 			"TestPoolFollowsARouterThatDeprecatesItsPrefix",
+			"TestPoolOverlapsARunningMachine",
 			"TestPoolThatOthersAnnounce",
 			"TestReportsAgreeWithTheClient",
 			"TestReportsFollowTheBGPSessions",
@@ -141,6 +142,7 @@ var groups = map[string]group{
 			"TestTwoSubnetsWithARouterBetween",
 		},
 		soak: []string{
+			"TestProxyARPWithholdsNoAddress",
 			"TestPoolFollowsARouterThatOnlyAdvertisesANewPrefix",
 			"TestPoolFollowsARouterWithSLAACAndDHCPv6",
 			"TestServiceByARunningFRRK8s",

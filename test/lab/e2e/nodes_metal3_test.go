@@ -99,6 +99,7 @@ func frozen(name, annotation string) host {
 func TestMachinesOfMetal3(t *testing.T) {
 	atRest(t)
 	s, a, o := serving(t, "metal3")
+	unmarked(t, s)
 	restore(t)
 	management, client := managed(t)
 	for _, r := range table {

@@ -120,7 +120,8 @@ func newThreeAddresses(t *testing.T) threeAddresses {
 			t.Errorf("homes: %s\n%s", homes, web.seen[a])
 		}
 	}
-	if n := serviceWrites(t, began); n != 1 {
+	unmarked(t, s)
+	if n := serviceWrites(t, began); n != 2 { // the second removes the mark
 		t.Errorf("the controller wrote %d times", n)
 	}
 	return web

@@ -116,10 +116,11 @@ func TestTwoHundredServicesAtOnce(t *testing.T) {
 	t.Logf("all are answered %.1f s after the last was created", time.Since(created).Seconds())
 	must(t, w.Close())
 
+	unmarked(t, services...)
 	log, err := cluster.Audit(mark)
 	must(t, err)
 	patches := log.User("kube-system/ccm-baremetal").On("services/status").Verb("patch").Succeeded()
-	if len(patches) != n {
+	if len(patches) != 2*n { // the second of each removes the mark
 		t.Errorf("%d patches of services/status for %d Services", len(patches), n)
 	}
 
@@ -133,7 +134,7 @@ func restartWritesNothing(t *testing.T, namespace string) {
 	must(t, installed.CCM(1).Kill())
 	mark := time.Now()
 	restartCCM(t)
-	probe := create(t, lab.LoadBalancer(namespace, "after-restart", "web"))
+	probe := create(t, lab.LoadBalancer(namespace, "after-restart", "no-pods"))
 	address(t, probe) // it leads, has restored, and decides
 	if n := serviceWrites(t, mark); n != 1 {
 		t.Errorf("%d writes to Services after the restart, want only the one for the new Service", n)

@@ -21,6 +21,7 @@ func TestServicesSayThatNoAnnouncerIsLeft(t *testing.T) {
 	svc := create(t, lab.LoadBalancer("watchdog", "web", "web"))
 	vip := address(t, svc)
 	saysAnnounced(t, svc, metav1.ConditionTrue, "Layer2", vip.String())
+	unmarked(t, svc)
 	readyAnnouncers(t, nodes)
 
 	t.Cleanup(func() { keepAnnouncers(t) })
@@ -29,7 +30,7 @@ func TestServicesSayThatNoAnnouncerIsLeft(t *testing.T) {
 		must(t, installed.Announcer(n).Kill())
 	}
 	readyAnnouncers(t, 0)
-	late := create(t, lab.LoadBalancer("watchdog", "late", "web"))
+	late := create(t, asking("watchdog", "late", "addresses", "198.51.100.159"))
 	address(t, late)
 	saysAnnounced(t, svc, metav1.ConditionUnknown, "NoAnnouncer", "describe daemonset announcer")
 	if took := time.Since(began); took < time.Minute {

@@ -72,6 +72,7 @@ func convertService(o *corev1.Service) (service, bool) {
 			s.hasAllocatedCondition = true
 			allocatedAt = c.LastTransitionTime.UTC()
 			s.Parting = !config.SharingEndsIn(c.Message).IsZero()
+			s.Unannounced = config.UnannouncedIn(c.Message)
 			s.KeptNextHops = config.KeptNextHopsIn(c.Message)
 		case config.ConditionPlaced:
 			s.Homes = config.ParseHomes(c.Message)

@@ -18,6 +18,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
@@ -26,6 +27,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -264,4 +266,48 @@ func (w *Watcher) Announced(service string) Announced {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.services.rows[service].announced
+}
+
+// ClaimsServedAddress tells whether any node reports a conflict with a MAC for an address that it
+// announces.
+func (w *Watcher) ClaimsServedAddress(mac string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, s := range w.services.rows {
+		if !strings.Contains(s.announced.Message, mac) {
+			continue
+		}
+		conflicts := debugapi.ConflictsIn(s.announced.Message)
+		for _, address := range config.TakenIn(s.announced.Message) {
+			if conflicts[address].MAC == mac {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// NextHops returns the gateways of this node's routes, and those in the configuration. A
+// link-local one has its link as its zone.
+func (w *Watcher) NextHops() []netip.Addr {
+	table, err := w.o.Links.Table()
+	if err != nil {
+		return nil
+	}
+	hops := slices.Clone(table.NextHops)
+	for _, l := range table.Links {
+		if l.Gateway.IsLinkLocalUnicast() {
+			hops = append(hops, l.Gateway.WithZone(l.Name))
+		}
+	}
+	c, _, _ := w.activeConfig.current()
+	for _, a := range c.Advertisements {
+		if a.Layer2 == nil {
+			continue
+		}
+		for _, g := range a.Layer2.Gateways {
+			hops = append(hops, g.Address)
+		}
+	}
+	return hops
 }

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // Layer2 is what the layer 2 speaker counts and knows.
@@ -101,6 +103,9 @@ func (c Conflict) Describe(owner string) string {
 		whose = "the announcer of node " + c.Node
 	default:
 		whose = "the kernel of node " + c.Node + " (kube-proxy in IPVS mode without strictARP?)"
+	}
+	if c.Refused {
+		whose = config.WithheldNote + whose
 	}
 	return fmt.Sprintf("%s of %s: %s, %s, claims it on %s", c.Address, owner, whose, c.MAC, c.Link)
 }

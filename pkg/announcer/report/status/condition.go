@@ -54,7 +54,9 @@ func newFacts(p Pass, answering []plan.Announcement, conflicts []Conflict) facts
 	f.reporters = plan.ReportersAmong(p.Snapshot.Members)
 	f.restarting = routesMayBeKept(p.Snapshot)
 	for _, c := range conflicts {
-		f.conflicts[c.Address] = c
+		if !f.conflicts[c.Address].Refused { // of several hosts, name the one that keeps the address
+			f.conflicts[c.Address] = c
+		}
 	}
 	return f
 }
@@ -130,6 +132,10 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 	}
 	if note, asked := f.egress[svc.Namespace+"/"+svc.Name]; asked {
 		c.Message += "; " + note.text
+	}
+	if command := config.DeclineCommand(svc.Namespace, svc.Name, svc.Unannounced, c.Message); command != "" {
+		c.Message += "; it is announced once that machine is silent, or with layer2.conflictDetection: warn"
+		c.Message += "; for another address: " + command
 	}
 	if f.confidence.HearsNobody() && config.SameButStandIns(c.Message, observed.Message) {
 		return proposal{}, false // it is more likely this announcer that is away

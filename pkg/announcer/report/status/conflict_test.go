@@ -82,3 +82,19 @@ func TestConflictsAreReadAsTheyAreWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestWithheldAddressNamesItsRemedies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		withPair(t, func(one, _ *writer, see func(plan.Snapshot, time.Duration)) {
+			s := world(t)
+			s.Services = s.Services[:1]
+			s.Services[0].Unannounced = s.Services[0].Addresses
+			one.conflicts = append(foreignClaim("192.0.2.101"), foreignClaim("192.0.2.101")...)
+			one.conflicts[0].Refused = true
+			see(s, time.Minute)
+			one.wantWritten(t, "web/s101 False AddressConflict: 192.0.2.101 of n1: withheld"+claimed+
+				"; it is announced once that machine is silent, or with layer2.conflictDetection: warn"+
+				"; for another address: kubectl -n web annotate service s101 --overwrite ccm-baremetal.io/decline=192.0.2.101")
+		})
+	})
+}

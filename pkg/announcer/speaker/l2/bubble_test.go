@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +25,7 @@ type bench struct {
 	kicks chan struct{}
 	start time.Time
 	nodes map[string]string // by MAC, that only the speaker's owner knows
+	proxy atomic.Bool       // every foreign host may do proxy ARP
 }
 
 // inBubble runs a test with a speaker. Everything that the speaker started must
@@ -33,10 +35,11 @@ func inBubble(t *testing.T, f func(b *bench)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &bench{t: t, net: newNetwork(), log: &journal{}, kicks: make(chan struct{}, 1000), start: time.Now()}
 		b.s = New(Options{
-			Log:     slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
-			Kick:    func() { b.kicks <- struct{}{} },
-			NodeOf:  func(mac string) string { return b.nodes[mac] },
-			Sockets: b.net,
+			Log:      slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
+			Kick:     func() { b.kicks <- struct{}{} },
+			NodeOf:   func(mac string) string { return b.nodes[mac] },
+			MayProxy: func(string) bool { return b.proxy.Load() },
+			Sockets:  b.net,
 		})
 		defer b.s.Close()
 		f(b)

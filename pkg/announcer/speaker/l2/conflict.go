@@ -22,6 +22,7 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 	}
 	by := remoteHost{mac: seen.by, node: s.identify(now, c, cmp.Or(seen.standIn, seen.by))}
 	isMember := by.node != ""
+	by.proxy = !isMember && c.sparesHosts() && s.mayProxy(by.mac.String())
 
 	// A hand-over ends when a member answers its probe. A member's announcement gets here only if
 	// the reader did not know the MAC, or the claim was not yielding.
@@ -60,6 +61,11 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 	if c.in(probePhases...) && c.defersTo(by) {
 		s.deferTo(now, c, by)
 		c.redirectClients(now, by)
+	}
+
+	// The holder has turned out to be a node or a proxy.
+	if by.mac == c.doubt.holder.mac && !c.defersTo(by) {
+		c.step(now, holderChanged)
 	}
 
 	// A member is no conflict while this node leaves the address to it.

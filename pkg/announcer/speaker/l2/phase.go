@@ -29,7 +29,7 @@ const (
 	unanswered                    // the probes have timed out
 	probeInvalidated              // the link came up or an answer was lost, so silence proves nothing
 	reprobeDue                    // it is time to check on the holder
-	holderChanged                 // the holder's conflict has expired, or it has become a member
+	holderChanged                 // the holder's conflict has expired, or it turns out to be a member or a proxy
 	doubtEnded                    // the reason to probe or to defer is gone
 	splitBrainLost                // another member has the address too, and this node gives way
 	lost                          // the plan names another owner

@@ -1,6 +1,7 @@
 package l2
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -58,6 +59,10 @@ type doubt struct {
 type remoteHost struct {
 	mac  mac
 	node string // empty if it is no node of this cluster
+
+	// proxy is set for a foreign host that may answer for addresses which it does not have: see
+	// Options.MayProxy. It is looked up only for a claim that spares hosts.
+	proxy bool
 }
 
 func (c *claim) detection() config.ConflictDetection { return c.want.Layer2.ConflictDetection }
@@ -68,13 +73,23 @@ func (c *claim) detectsConflicts() bool {
 }
 
 // mustProbe reports whether the address may be announced only if no host answers for it.
-func (c *claim) mustProbe() bool { return c.defersToAnyone() || c.refuses() }
+func (c *claim) mustProbe() bool { return c.defersToAnyone() || c.refuses() || c.sparesHosts() }
 
 // defersToAnyone reports whether the address stays with any host that answers for it.
 func (c *claim) defersToAnyone() bool { return c.want.Action.ProbesFirst() || c.doubt.gaveWay }
 
 // refuses reports whether the address stays with a foreign host that answers for it.
 func (c *claim) refuses() bool { return c.doubt.first && c.detection() == config.ConflictRefuse }
+
+// sparesHosts reports whether the address stays with a foreign host that answers for it and is no
+// proxy. Outside of the link's subnets, a host that answers is most likely one.
+func (c *claim) sparesHosts() bool {
+	neverAnnounced := c.want.Unannounced && c.takenAt.IsZero()
+	if !neverAnnounced || !c.detection().SparesHosts() {
+		return false
+	}
+	return slices.ContainsFunc(c.link.Prefixes, func(p netip.Prefix) bool { return p.Contains(c.address) })
+}
 
 // defersTo reports whether the address stays with a host that answers for it. A claim that is sure
 // of the members defers to none of them: that member is about to hand over, or its kernel answers
@@ -83,7 +98,8 @@ func (c *claim) defersTo(by remoteHost) bool {
 	if c.defersToAnyone() {
 		return true
 	}
-	return c.refuses() && by.node == ""
+	spared := c.sparesHosts() && !by.proxy
+	return by.node == "" && (c.refuses() || spared)
 }
 
 // doubtIsOver reports whether a withheld claim may announce now.
@@ -120,11 +136,12 @@ func (c *claim) startReprobes(time.Time) { c.doubt.probes = 0 }
 // probeSent schedules the next probe of a withheld claim, or the end of its wait for an answer.
 func (c *claim) probeSent(now time.Time) {
 	c.doubt.probes++
+	repeats := c.defersToAnyone() || c.sparesHosts()
 	switch {
 	case c.in(deferred):
 		// The address is refused. Its probes only keep the conflict from expiring.
-		c.schedule(now.Add(c.refreshInterval()))
-	case c.defersToAnyone() && c.doubt.probes < probeCount:
+		c.awaitReprobe(now)
+	case repeats && c.doubt.probes < probeCount:
 		c.schedule(now.Add(probeInterval))
 	default:
 		// That was the last probe. The timeout counts from the first one.
@@ -174,13 +191,17 @@ func (c *claim) deferTo(now time.Time, to remoteHost) (isNew bool) {
 // awaitReprobe schedules the next probe of a deferred claim. A refused address is
 // probed as often as an announced one.
 func (c *claim) awaitReprobe(now time.Time) {
+	// Waiting as long as the holder has had the address so far doubles the pause.
+	doubled := max(now.Sub(c.doubt.since), minNodeReprobeDelay)
 	wait := c.refreshInterval()
 	switch {
 	case c.defersToAnyone() && c.doubt.holder.node != "":
-		// Waiting as long as the node has held the address so far doubles the pause.
-		wait = min(max(now.Sub(c.doubt.since), minNodeReprobeDelay), reprobePause)
+		wait = min(doubled, reprobePause)
 	case c.defersToAnyone():
 		wait = reprobePause
+	case c.sparesHosts():
+		// It may take seconds to learn that the holder is a node or a proxy.
+		wait = min(doubled, wait)
 	}
 	c.next = firstProbe
 	c.schedule(now.Add(wait))

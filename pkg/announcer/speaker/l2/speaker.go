@@ -27,17 +27,22 @@ type Options struct {
 	// one goroutine, which waits for it. It may be nil.
 	NodeOf func(mac string) string
 
+	// MayProxy tells whether the host with a MAC may do proxy ARP, so that its answer does not
+	// show that an address is in use. It is called as NodeOf is, and may be nil.
+	MayProxy func(mac string) bool
+
 	Sockets Sockets // nil: the host's
 }
 
 // Speaker announces addresses by ARP and NDP. Its methods may be called at the
 // same time from any goroutine.
 type Speaker struct {
-	self    string // this node
-	log     *slog.Logger
-	kick    func()
-	nodeOf  func(mac string) string
-	sockets Sockets
+	self     string // this node
+	log      *slog.Logger
+	kick     func()
+	nodeOf   func(mac string) string
+	mayProxy func(mac string) bool
+	sockets  Sockets
 
 	calls     chan func()   // to be run by the loop
 	sightings chan sighting // from the readers
@@ -66,7 +71,7 @@ const sightingQueueSize = 256
 // New starts a Speaker that announces nothing. The caller ends it with Close.
 func New(o Options) *Speaker {
 	s := &Speaker{
-		self: o.Node, log: o.Log, kick: o.Kick, nodeOf: o.NodeOf, sockets: o.Sockets,
+		self: o.Node, log: o.Log, kick: o.Kick, nodeOf: o.NodeOf, mayProxy: o.MayProxy, sockets: o.Sockets,
 		calls:     make(chan func()),
 		sightings: make(chan sighting, sightingQueueSize),
 		wake:      make(chan struct{}, 1),
@@ -84,6 +89,9 @@ func New(o Options) *Speaker {
 	}
 	if s.nodeOf == nil {
 		s.nodeOf = func(string) string { return "" }
+	}
+	if s.mayProxy == nil {
+		s.mayProxy = func(string) bool { return false }
 	}
 	if s.sockets == nil {
 		s.sockets = systemSockets{}

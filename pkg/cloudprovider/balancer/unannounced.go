@@ -1,0 +1,53 @@
+package balancer
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// Unannounced returns those of a Service's addresses that announcers must not take from another
+// machine, unless they have announced them by now: see config.WithUnannounced. An address gets
+// the mark when it is new to the Service, and no other Service holds it.
+func (b *Balancer) Unannounced(svc *v1.Service) []netip.Addr {
+	var marked []netip.Addr
+	if c := Allocated(svc); c != nil {
+		marked = config.UnannouncedIn(c.Message)
+	}
+	had := append(Held(svc), ConfirmedBy(Allocated(svc))...)
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	key := KeyOf(svc)
+	var out []netip.Addr
+	for _, a := range b.alloc.Assigned(key) {
+		isNew := !slices.Contains(had, a) && len(b.alloc.Holders(a)) == 1
+		if !isNew && !slices.Contains(marked, a) {
+			continue
+		}
+		if b.alloc.Chose(key, a) && b.config.SparesHostsAt(a) {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// DeclineAnnotation returns the address in config.AnnotationDecline, and whether it has one.
+func DeclineAnnotation(svc *v1.Service) (netip.Addr, bool) {
+	address, err := netip.ParseAddr(strings.TrimSpace(svc.Annotations[config.AnnotationDecline]))
+	return address, err == nil
+}
+
+// declined returns the address that a Service declines, if announcers report it as withheld. So an
+// annotation that was left behind never moves an address that works.
+func declined(svc *v1.Service, announced string) netip.Addr {
+	address, ok := DeclineAnnotation(svc)
+	if !ok || !slices.Contains(config.WithheldIn(announced), address) {
+		return netip.Addr{}
+	}
+	return address
+}

@@ -1,0 +1,132 @@
+package service
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	v1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+func (s *apiserver) wantUnannounced(t *testing.T, key, want string) {
+	t.Helper()
+	s.awaitAddress(t, key)
+	synctest.Wait()
+	svc, _ := s.get(key)
+	message := balancer.Allocated(svc).Message
+	if got := fmt.Sprint(config.UnannouncedIn(message)); got != "["+want+"]" {
+		t.Fatalf("%s says %q, want the mark on [%s]", key, message, want)
+	}
+}
+
+// ourAnnotation sets an annotation under our prefix.
+func ourAnnotation(name, value string) func(*v1.Service) {
+	return func(svc *v1.Service) { metav1.SetMetaDataAnnotation(&svc.ObjectMeta, balancer.Prefix+name, value) }
+}
+
+const byAHost = "a foreign station, 02:00:00:00:00:99, claims it on eth0"
+
+func withholds(address string) func(*v1.Service) {
+	return announcerSays(metav1.ConditionFalse, "AddressConflict", address+" of n1: withheld: "+byAHost)
+}
+
+func TestMarkIsOnlyOnChosenUnsharedAddresses(t *testing.T) {
+	shares := ourAnnotation("sharing-key", "key")
+	otherPort := func(svc *v1.Service) { svc.Spec.Ports[0].Port = 443 }
+	for name, c := range map[string]struct {
+		document string
+		service  *v1.Service
+		want     string
+	}{
+		"chosen":               {"", lb("s"), "192.0.2.11"},
+		"from a named pool":    {"", lb("s", ourAnnotation("pool", "public")), "192.0.2.11"},
+		"requested":            {"", lb("s", ourAnnotation("addresses", "192.0.2.11")), ""},
+		"adopted":              {"", lb("s", showing("192.0.2.11")), ""},
+		"of a former release":  {"", lb("s", given(time.Hour, "192.0.2.11")), ""},
+		"shared":               {"", lb("s", shares, otherPort), ""},
+		"reserved":             {"  reservations: [{service: web/s, addresses: [192.0.2.11]}]\n", lb("s"), ""},
+		"warn is written down": {"advertisements: [{layer2: {conflictDetection: warn}}]\n", lb("s"), ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				api := newAPIServer()
+				api.create(lb("other", shares, given(time.Hour, "192.0.2.10")))
+				api.create(c.service)
+				lead(t, api, pool(5)+c.document)
+				api.wantUnannounced(t, "web/s", c.want)
+			})
+		})
+	}
+}
+
+func TestMarkLastsUntilTheAddressIsTaken(t *testing.T) {
+	for name, end := range map[string]func(*v1.Service){
+		"announced":                announcerSays(metav1.ConditionTrue, "Layer2", "announcing 192.0.2.10 from n1, eth0"),
+		"announced beside a proxy": announcerSays(metav1.ConditionFalse, "AddressConflict", "192.0.2.10 of n1: "+byAHost),
+		"requested":                ourAnnotation("addresses", "192.0.2.10"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				api := newAPIServer()
+				first := lead(t, api, pool(5))
+				api.create(lb("s"))
+				api.awaitAddress(t, "web/s")
+				api.edit(t, "web/s", withholds("192.0.2.10"))
+				first.stop()
+				lead(t, api, pool(5))
+				time.Sleep(time.Hour)
+				api.wantUnannounced(t, "web/s", "192.0.2.10")
+
+				api.edit(t, "web/s", end)
+				api.wantUnannounced(t, "web/s", "")
+				api.edit(t, "web/s", announcerSays(metav1.ConditionFalse, "NoEndpoints", "not announcing 192.0.2.10"))
+				api.wantUnannounced(t, "web/s", "")
+				if n := api.writes(); n != 2 {
+					t.Errorf("%d writes, want one with the mark and one without", n)
+				}
+			})
+		})
+	}
+}
+
+func TestMarkWaitsForTheOwnerOfASecondAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		lead(t, api, pool(5))
+		api.create(lb("s", ourAnnotation("address-count", "2")))
+		api.awaitAddress(t, "web/s")
+		const first = "announcing 192.0.2.10 from n1, eth0; "
+		api.edit(t, "web/s", announcerSays(metav1.ConditionTrue, "Layer2", first+"announcing 192.0.2.11 from n2, eth0"))
+		time.Sleep(10 * time.Second)
+		api.edit(t, "web/s", announcerSays(metav1.ConditionFalse, "PartlyAnnounced", first+"192.0.2.11 of n2: withheld: "+byAHost))
+		time.Sleep(time.Minute)
+		api.wantUnannounced(t, "web/s", "192.0.2.11")
+	})
+}
+
+func TestDeclineReplacesOnlyAWithheldAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPIServer()
+		l := lead(t, api, pool(3))
+		api.create(lb("s"))
+		for _, address := range []string{"192.0.2.10", "192.0.2.11"} {
+			api.edit(t, "web/s", ourAnnotation("decline", address))
+			time.Sleep(time.Hour) // the address before has cooled down
+			api.wantUnannounced(t, "web/s", address)
+			api.edit(t, "web/s", withholds(address))
+			synctest.Wait()
+		}
+		api.wantUnannounced(t, "web/s", "192.0.2.12")
+
+		api.create(lb("last", ourAnnotation("decline", "true")))
+		api.wantUnannounced(t, "web/last", "192.0.2.10") // no other one is free
+		if got := l.events.With("Warning UnknownAnnotation"); len(got) != 1 {
+			t.Errorf("warnings %q, want one for the value that is no address", got)
+		}
+	})
+}
