@@ -64,6 +64,11 @@ func newCommand(ctx context.Context) (*cobra.Command, error) {
 		if c.SecureServing != nil && o.SecureServing.PermitPortSharing {
 			c.SecureServing.Listener = p.PreferLeader(c.SecureServing.Listener)
 		}
+		if c.SecureServing != nil {
+			ready := &readiness{}
+			ready.install(&c.Authentication, &c.Authorization)
+			go ready.await(ctx, c.Client.Discovery().RESTClient())
+		}
 		go p.RunReplica(ctx)
 		return p
 	}

@@ -1,8 +1,8 @@
 // Command ccm-baremetal is a cloud controller manager for clusters on bare
 // metal. It gives Services of type LoadBalancer addresses from pools.
 //
-// This package only reads the command line and the environment. Package cloudprovider builds the
-// controllers. Read command.go first.
+// This package reads the command line and the environment, and sets up the framework. Package
+// cloudprovider builds the controllers. Read command.go first.
 package main
 
 import (

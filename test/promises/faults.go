@@ -19,6 +19,11 @@ var known = []Fault{
 
 	// One fault is enough.
 	{
+		Name: "probe-on-a-shared-port",
+		When: "A new controller cannot reach the API server, and starts on the node of an old one, as it must with one or two nodes.",
+		What: "The two share a port, so the old one may answer the readiness probe, and the rollout goes on. New Services wait until you undo it.",
+	},
+	{
 		Name: "slow-network-manager",
 		When: "A network manager removes all of a node's own addresses for longer than the detection time, 0.25 s by default.",
 		What: "The node looks dead, so its addresses move. `netplan apply` usually needs less than 0.1 s.",
