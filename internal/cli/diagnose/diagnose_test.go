@@ -50,6 +50,9 @@ func TestChecks(t *testing.T) {
 			s.service(claim("n1"))
 			s.pages[1].Layer2.Conflicts = []debugapi.Conflict{conflict}
 		}, Fail, "of n2"},
+		{"conflicts", "withheld", func(s *scene) {
+			s.service(claim("n1: withheld")).Status.Conditions[0].Message += "; not announced yet: 192.0.2.101"
+		}, Fail, "--overwrite ccm-baremetal.io/decline="},
 		{"conflicts", "unseen", func(s *scene) { s.Services.Why = unseen }, Unknown, "no right"},
 		{"rp_filter", "no IPv4 address", func(s *scene) { s.sideLink(plan.Link{Findings: plan.Findings{DropsIPv4: true}}) }, Fail, "all IPv4 is dropped"},
 		{"rp_filter", "only a route", func(s *scene) { s.sideLink(plan.Link{}, host{ReversePath: 2, NoIPv4: true}) }, Warn, "n1 (eth1)"},
@@ -77,6 +80,10 @@ func TestChecks(t *testing.T) {
 		{"subnets", "links not told", func(s *scene) { s.pages[0].World.Members[1].Links = nil }, Unknown, "no announcer"},
 		{"controller", "nobody", func(s *scene) { s.Lease.Value = nil }, Fail, "no controller leads"},
 		{"controller", "silent", func(s *scene) { s.Lease.Value.Spec.RenewTime.Time = s.Now.Add(-time.Minute) }, Fail, "has not renewed the Lease for 1m0s"},
+		{"controller", "a replica is not ready", func(s *scene) {
+			state := v1.ContainerState{Running: &v1.ContainerStateRunning{StartedAt: metav1.NewTime(s.Now.Add(-time.Minute))}}
+			s.pod("ccm-baremetal", "n2", v1.PodStatus{ContainerStatuses: []v1.ContainerStatus{{State: state}}})
+		}, Warn, "kubectl -n lb logs ccm-baremetal-n2"},
 		{"controller", "dry run", func(s *scene) { s.dryRun() }, Warn, "the controller only observes: it does not lead or allocate addresses"},
 		{"controller", "dry run beside one that leads", func(s *scene) { s.Deployment.Value.Spec.Template = withFlags("--observe-only") }, OK, "ccm-1 leads"},
 		{"controller", "no Deployment is seen", func(s *scene) {

@@ -96,7 +96,28 @@ func controller(f facts) Check {
 	case slices.Contains(f.trouble.silent, l.node(f.Cluster)):
 		return Check{name, Warn, "the leader was on " + l.node(f.Cluster) + ", which is silent: new Services wait until another controller has the Lease", ""}
 	}
+	if pod := unreadyController(f); pod != "" {
+		return Check{name, Warn, l.identity + " leads, but " + pod + " runs and is not ready: it may not reach the API server", f.kubectl() + " logs " + pod + " says why"}
+	}
 	return Check{name, OK, l.identity + " leads", ""}
+}
+
+// unreadyController names a replica that is not ready although it has had time, and a
+// configuration exists. It is empty if there is none.
+func unreadyController(f facts) string {
+	const startupTime = 30 * time.Second
+	if f.Accepted.Value.ConfigMap == nil {
+		return ""
+	}
+	for _, p := range f.PodsOf(config.ControllerName) {
+		for _, c := range p.Status.ContainerStatuses {
+			hasHadTime := c.State.Running != nil && f.Now.Sub(c.State.Running.StartedAt.Time) > startupTime
+			if hasHadTime && !c.Ready && isAlive(p) {
+				return p.Name
+			}
+		}
+	}
+	return ""
 }
 
 // announcers checks that the DaemonSet's pods are ready, and not in a dry run.

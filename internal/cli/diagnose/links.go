@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	v1 "k8s.io/api/core/v1"
+
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -157,15 +159,25 @@ func gatewaysByLink(c config.Config, links []plan.Link) map[string][]netip.Addr 
 	return out
 }
 
+// declineCommand returns the command that replaces a withheld address of a Service, if there is one.
+func declineCommand(svc *v1.Service, announced string) string {
+	marked := config.UnannouncedIn(conditionOf(balancer.Allocated(svc)).Message)
+	return config.DeclineCommand(svc.Namespace, svc.Name, marked, announced)
+}
+
 // conflicts lists the addresses for which another host answers too. The announcers know of a
 // conflict first, and the conditions still have it while a new owner has not probed yet.
 func conflicts(f facts) Check {
 	const name = "conflicts"
 	all := map[string]string{} // by address
+	remedy := foreignRemedy
 	for i := range f.Services.Value {
 		if announced := balancer.Announced(&f.Services.Value[i]); announced != nil {
 			for address, c := range debugapi.ConflictsIn(announced.Message) {
 				all[address.String()] = c.Text
+			}
+			if command := declineCommand(&f.Services.Value[i], announced.Message); command != "" {
+				remedy = "no pool may overlap a DHCP range; for another address: " + command
 			}
 		}
 	}
@@ -176,7 +188,7 @@ func conflicts(f facts) Check {
 	}
 	switch {
 	case len(all) > 0:
-		return Check{name, Fail, strings.Join(slices.Sorted(maps.Values(all)), "\n"), foreignRemedy}
+		return Check{name, Fail, strings.Join(slices.Sorted(maps.Values(all)), "\n"), remedy}
 	case f.Services.Why != "":
 		return unknown(name, f.Services.Why, "")
 	}
