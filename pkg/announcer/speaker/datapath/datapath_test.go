@@ -164,6 +164,17 @@ func TestKeeperEndsLingeringOnTimeAndCountsItsOwn(t *testing.T) {
 	})
 }
 
+func TestKeeperReportsNoCountWithCalicosEBPF(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		r.snapshot.Links = append(r.snapshot.Links, plan.Link{Name: "bpfin.cali"})
+		r.pass("n1")
+		r.pass("n2")
+		if l := r.Report().Lingering; len(l) != 1 || l[0].Connections != nil {
+			t.Errorf("lingering: %+v", l)
+		}
+	})
+}
+
 func TestKeeperCountsAnAddressAsSoonAsItLingers(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		addresses := []netip.Addr{service[0], service[0].Next()}

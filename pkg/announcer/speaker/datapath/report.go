@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
@@ -62,10 +63,13 @@ func (k *Reconciler) awaitCount(ctx context.Context, counted []netip.Addr, again
 	}
 }
 
-// lingering returns the addresses whose connections this node finishes, and its links.
+// lingering returns the addresses whose connections this node finishes and can count, and its links.
 func (k *Reconciler) lingering() (addresses []netip.Addr, links []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if serviceproxy.OfLinks(k.latest.Links).WhyNot(serviceproxy.CountConnections) != "" {
+		return nil, nil // conntrack would say that none is left
+	}
 	for _, e := range k.lingerEntries() {
 		if slices.ContainsFunc(e.Former, func(f decide.Former) bool { return f.Node == k.node }) {
 			addresses = append(addresses, e.Address)

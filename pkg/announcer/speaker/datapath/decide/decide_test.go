@@ -243,6 +243,7 @@ func TestWhichPodsHaveEgress(t *testing.T) {
 		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Pods = append(svc.Pods, pod(2)) }, "for 1 of 2 pods: the others are not on n1"},
 		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Pods[0].Address = nodeAddress(1) }, "for 0 of 1 pods"},
 		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Pods = nil }, "it needs a selector, and a pod that matches it"},
+		{"", func(s *plan.Snapshot, _ *plan.Service) { s.Links = append(s.Links, plan.Link{Name: "bpfin.cali"}) }, "cuts a pod off with Calico"},
 		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Local = false }, "it needs externalTrafficPolicy: Local"},
 		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Endpoints.Ready = nil }, "the address is not announced"},
 		{"", func(_ *plan.Snapshot, svc *plan.Service) { svc.Addresses = []netip.Addr{nodeAddress(110)} }, "its pool lacks egress: true"},

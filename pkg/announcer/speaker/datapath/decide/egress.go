@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -53,6 +54,9 @@ func Egresses(s plan.Snapshot, verdicts []plan.Verdict) map[string][]Egress {
 			e := Egress{Address: svc.Addresses[at]}
 			verdict, _ := plan.FindVerdict(verdicts, e.Address)
 			e.Node, e.Refusal = egressNode(s.Config, svc, &verdicts[verdict])
+			if why := serviceproxy.OfLinks(s.Links).WhyNot(serviceproxy.AllowEgress); why != "" {
+				e.Node, e.Refusal = "", why
+			}
 			e.take(svc.Pods, taken)
 			out[keyOf(svc)] = append(out[keyOf(svc)], e)
 		}
