@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
 // netSysctls is where the kernel shows its settings for the network.
@@ -31,10 +33,40 @@ func (w *Watcher) HostLinks() []debugapi.HostLink {
 				NoIPv4:          !slices.ContainsFunc(l.Addresses, netip.Addr.Is4),
 				NeighbourLimit4: neighbourLimit(netSysctls, "ipv4"),
 				NeighbourLimit6: neighbourLimit(netSysctls, "ipv6"),
+				Kind:            l.Kind,
+				Addresses:       l.Addresses,
+				Sysctls:         linkSysctls(netSysctls, l),
+				DefaultRoutes:   defaultRoutes(from),
 			})
 		}
 	}
 	return out
+}
+
+func defaultRoutes(t *links.Table) (families []config.Family) {
+	if t.Default4 {
+		families = append(families, config.IPv4)
+	}
+	if t.Default6 {
+		families = append(families, config.IPv6)
+	}
+	return families
+}
+
+// linkSysctls returns the settings that apply to a link, without those that cannot be read.
+func linkSysctls(dir string, l links.Link) map[debugapi.Sysctl]int {
+	paths := map[debugapi.Sysctl]string{debugapi.AcceptRA: "ipv6/conf/" + l.Name + "/accept_ra"}
+	if l.Kind == "bridge" {
+		paths[debugapi.BridgeFilter4] = "bridge/bridge-nf-call-iptables"
+		paths[debugapi.BridgeFilter6] = "bridge/bridge-nf-call-ip6tables"
+	}
+	values := map[debugapi.Sysctl]int{}
+	for name, path := range paths {
+		if value, err := readNumber(dir + "/" + path); err == nil {
+			values[name] = value
+		}
+	}
+	return values
 }
 
 // ReversePath returns the rp_filter that counts for a link of this host, -1 if it is not known.

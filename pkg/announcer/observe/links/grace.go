@@ -41,7 +41,7 @@ func (g *gracePeriods) extend(r reading, now time.Time) (reading, time.Time) {
 func addressKey(a netlink.Addr) string { return fmt.Sprint(a.LinkIndex, a.IPNet) }
 
 func routeKey(r netlink.Route) string {
-	return fmt.Sprint(r.LinkIndex, r.Dst, r.Gw, r.Priority, r.MultiPath)
+	return fmt.Sprint(r.Family, r.LinkIndex, r.Dst, r.Gw, r.Priority, r.MultiPath)
 }
 
 // recent is the items of the last reading, and those that were removed within Grace.

@@ -274,3 +274,21 @@ func openFiles(t *testing.T) int {
 	}
 	return len(entries)
 }
+
+func TestTableKnowsDefaultRoutesByFamilyAlsoOfLinksThatAreLeftOut(t *testing.T) {
+	if !inNamespace(t) {
+		return
+	}
+	k := &namespace{t: t}
+	lo, err := netlink.LinkByName("lo")
+	k.must(err)
+	k.must(netlink.LinkSetUp(lo))
+	all, err := netlink.ParseIPNet("0.0.0.0/0")
+	k.must(err)
+	k.must(netlink.RouteAdd(&netlink.Route{LinkIndex: lo.Attrs().Index, Dst: all}))
+	r, err := readLinks()
+	k.must(err)
+	if table := r.table(); !table.Default4 || table.Default6 {
+		t.Errorf("want only that of IPv4: %+v", table)
+	}
+}

@@ -62,7 +62,7 @@ func staticOnLink(message []byte) bool {
 
 // parseRoute reads where a route goes, by which links, and its metric.
 func parseRoute(message []byte) (netlink.Route, error) {
-	r := netlink.Route{Type: unix.RTN_UNICAST}
+	r := netlink.Route{Family: int(message[0]), Type: unix.RTN_UNICAST}
 	attributes, err := nl.ParseRouteAttr(message[unix.SizeofRtMsg:])
 	if err != nil {
 		return r, err

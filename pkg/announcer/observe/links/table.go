@@ -33,11 +33,15 @@ type Table struct {
 	LeftOut  map[string]Cause
 	NextHops []netip.Addr    // of this node's routes, sorted: see nextHopsOf
 	Subnets  []subnet.Subnet // of Links, in their order
+
+	// Default4 and Default6: the main table has a default route, maybe by a link that is left out.
+	Default4, Default6 bool
 }
 
 // Link is a link that may carry announcements, with its own addresses.
 type Link struct {
 	plan.Link
+	Kind      string // as ip link names it
 	MTU       int
 	Addresses []netip.Addr
 	Gateway   netip.Addr     // of its first default route; invalid without one
@@ -113,7 +117,13 @@ func (r reading) table() *Table {
 	for _, l := range t.Links {
 		t.Subnets = append(t.Subnets, r.subnets(l)...)
 	}
+	t.Default4 = r.hasDefaultRoute(netlink.FAMILY_V4)
+	t.Default6 = r.hasDefaultRoute(netlink.FAMILY_V6)
 	return t
+}
+
+func (r reading) hasDefaultRoute(family int) bool {
+	return slices.ContainsFunc(r.routes, func(route netlink.Route) bool { return route.Family == family && route.Dst == nil })
 }
 
 // newTable returns the links that can carry announcements, and the cause for each of the others.
@@ -126,7 +136,7 @@ func newTable(links []netlink.Link, addresses []netlink.Addr, routes []netlink.R
 			t.LeftOut[attrs.Name] = cause
 			continue
 		}
-		t.Links = append(t.Links, Link{MTU: attrs.MTU, Link: plan.Link{
+		t.Links = append(t.Links, Link{Kind: l.Type(), MTU: attrs.MTU, Link: plan.Link{
 			Name:  attrs.Name,
 			Index: attrs.Index,
 			MAC:   attrs.HardwareAddr.String(),

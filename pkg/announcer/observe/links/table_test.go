@@ -139,12 +139,12 @@ func TestLinkAddressesAndRoutes(t *testing.T) {
 			{Priority: 300, Type: unix.RTN_UNICAST, MultiPath: []*netlink.NexthopInfo{{LinkIndex: 3}, {LinkIndex: 4}}},
 		})
 	want := []Link{
-		{Link: plan.Link{Name: "eth0", Index: 2, MAC: "02:00:00:00:00:02", Up: true, Default: true, Metric: 90, Address: addrs("192.0.2.12")[0],
+		{Kind: "device", Link: plan.Link{Name: "eth0", Index: 2, MAC: "02:00:00:00:00:02", Up: true, Default: true, Metric: 90, Address: addrs("192.0.2.12")[0],
 			Prefixes: prefixes("192.0.2.0/24", "2001:db8::/64")}, Addresses: addrs("192.0.2.11", "192.0.2.12", "2001:db8::11")},
-		{Link: plan.Link{Name: "eth1", Index: 3, MAC: "02:00:00:00:00:03", Up: true, Default: true, Metric: 200, Address: addrs("198.51.100.11")[0],
+		{Kind: "device", Link: plan.Link{Name: "eth1", Index: 3, MAC: "02:00:00:00:00:03", Up: true, Default: true, Metric: 200, Address: addrs("198.51.100.11")[0],
 			Prefixes: prefixes("198.51.100.0/25")}, Addresses: addrs("198.51.100.11")},
-		{Link: plan.Link{Name: "eth2", Index: 4, MAC: "02:00:00:00:00:04", Up: true, Default: true, Metric: 300}},
-		{Link: plan.Link{Name: "eth3", Index: 5, MAC: "02:00:00:00:00:05", Up: true}},
+		{Kind: "device", Link: plan.Link{Name: "eth2", Index: 4, MAC: "02:00:00:00:00:04", Up: true, Default: true, Metric: 300}},
+		{Kind: "device", Link: plan.Link{Name: "eth3", Index: 5, MAC: "02:00:00:00:00:05", Up: true}},
 	}
 	if diff := cmp.Diff(want, table.Links, compareNet, cmp.AllowUnexported(Link{})); diff != "" {
 		t.Error(diff)

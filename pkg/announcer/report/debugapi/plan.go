@@ -62,23 +62,6 @@ type Move struct {
 	Why      plan.Cause
 }
 
-// HostLink is a link that may carry announcements, as the node has set it up.
-type HostLink struct {
-	Name string
-	MTU  int // bytes
-
-	// ReversePath is the greater of net.ipv4.conf.all.rp_filter and the link's
-	// own, which is what counts: 0 off, 1 strict, 2 loose; -1 if it is not known.
-	ReversePath int
-
-	NoIPv4 bool `json:",omitempty"` // it has no address of that family
-
-	// NeighbourLimit4 and NeighbourLimit6 are gc_thresh3 of IPv4 and IPv6: the most entries of
-	// the neighbour table, which all links of the host share. Zero: not known.
-	NeighbourLimit4 int `json:",omitempty"`
-	NeighbourLimit6 int `json:",omitempty"`
-}
-
 // Snapshot puts together what the decisions were made from, so that they can
 // be made again anywhere.
 func (p Plan) Snapshot() (plan.Snapshot, error) {
