@@ -144,7 +144,7 @@ func TestCommandsNameWhatIsWrongWithBGP(t *testing.T) {
 		{routedCase{sessions: "sb", peer: ", bfdProfile: fast"}, "doctor", "tor: BFD is not up (n3) -> turn on single-hop BFD at the router: BIRD needs `direct`", "every peer has BFD"},
 		{routedCase{sessions: "ss", peer: ", bfdProfile: fast"}, "doctor", "every peer has BFD", "single-hop"},
 		{routedCase{sessions: "ss"}, "doctor", "unknown bgp-paths large replies may hang", "ok bgp-paths"},
-		{routedCase{sessions: "s."}, "doctor", "ok bgp-paths not checked: a router that keeps state", "large replies"},
+		{routedCase{sessions: "s."}, "doctor", "unknown bgp-paths not checked: a router that keeps state", "large replies"},
 	} {
 		if said, _, _ := tt.run(t, tt.line); !strings.Contains(said, tt.want) || strings.Contains(said, tt.not) {
 			t.Errorf("%+v says: %s", tt, said)

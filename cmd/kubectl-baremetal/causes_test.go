@@ -92,7 +92,7 @@ func alone(t *testing.T, node string, answers ...int) http.HandlerFunc {
 
 func TestAnnouncersThatDoNotHearEachOtherAreAskedOneByOne(t *testing.T) {
 	a, _ := sound(t)
-	const cause = "n1, n2 and n3: the announcers run, but do not hear each other: port 7956 is probably closed; "
+	const cause = "n1, n2 and n3: the announcers run, but do not hear each other on port 7956; "
 	flags := []string{"--kubeconfig", a.serve(t), "--request-timeout", "30s", "--announcer-url", samples.ByNode(t, alone(t, "n1", 0), alone(t, "n2", 1, 2), alone(t, "n3", 3))}
 	says(t, flags, "status", "nodes warn "+cause+"one node still answers for each address -> open port 7956", "!announcer lost", "!fail ")
 	for _, node := range []string{"n1", "n2", "n3"} {
@@ -143,7 +143,7 @@ func TestDeadNodeIsOneFinding(t *testing.T) {
 	p.World.Members = p.World.Members[:2]
 	p.Outages = []debugapi.Outage{{Node: "n3", Cause: plan.CauseMachineSilent, Since: died}}
 	p.Moves = []debugapi.Move{{From: "n3", Why: plan.CauseStandInEnded, Time: died}}
-	p.Host = []debugapi.HostLink{{Name: "eth0", MTU: 1500}}
+	p.Host = []debugapi.HostLink{plainHost("n2")}
 	samples.Redecide(t, &p)
 	first := p
 	first.World.Node = "n1"
@@ -165,22 +165,23 @@ func TestDeadNodeIsOneFinding(t *testing.T) {
 	}
 }
 
-func TestCheckCountsSYNsAndNamesTheLikelyCause(t *testing.T) {
+func TestCheckCountsSYNsAndLooksAtNetworkPolicies(t *testing.T) {
 	policy := func(rules ...networking.NetworkPolicyIngressRule) []networking.NetworkPolicy {
 		return []networking.NetworkPolicy{{ObjectMeta: meta("shop", "deny"), Spec: networking.NetworkPolicySpec{PolicyTypes: []networking.PolicyType{"Ingress"}, Ingress: rules}}}
 	}
+	const passes = " Not tested: the way between your clients and the nodes. If a client fails, see docs/troubleshooting.md#what-no-node-can-see error: <nil>"
 	clients := networking.NetworkPolicyIngressRule{From: []networking.NetworkPolicyPeer{{IPBlock: &networking.IPBlock{CIDR: "203.0.113.0/24"}}}}
 	for _, c := range []struct {
 		opened        int
 		policies      []networking.NetworkPolicy
 		check, status string
 	}{
-		{9, nil, "9 of 9 SYNs answered error: <nil>", "services ok"},
-		{8, nil, "8 of 9 SYNs answered -> check again: one packet may have been lost error: <nil>", "services ok"},
-		{3, nil, "3 of 9 SYNs answered -> only some pods are reached; the pod network", "services warn 1 of ours, 0 not served, 1 in doubt"},
+		{9, nil, "9 of 9 SYNs answered" + passes, "services ok"},
+		{8, nil, "8 of 9 SYNs answered -> check again: one packet may have been lost" + passes, "services ok"},
+		{3, nil, "3 of 9 SYNs answered -> the cause is not known: requests get through n3 to at least one pod", "services warn 1 of ours, 0 not served, 1 in doubt"},
 		{3, policy(networking.NetworkPolicyIngressRule{}), "the pod network", "services warn"},
 		{0, policy(), "NetworkPolicy deny admits nobody from outside the cluster: add an ingress rule for your clients error: a step failed", "services warn"},
-		{0, policy(clients), "try it from a client error: <nil>", "services ok"},
+		{0, policy(clients), "try it from a client" + passes, "services ok"},
 	} {
 		a, _ := sound(t)
 		a.objects["/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies"] = networking.NetworkPolicyList{Items: c.policies}

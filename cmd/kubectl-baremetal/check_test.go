@@ -54,16 +54,16 @@ func TestCheckNamesTheStepAndTheCause(t *testing.T) {
 		fails        bool
 	}{
 		"served":        {func(*link) {}, `ok +owner +n\d announces it on eth0\nok +arp .*\nok +tcp/80 +shop/s1 opens`, "ok", false},
-		"no data path":  {func(l *link) { l.Ports[0].State = debugapi.PortSilent }, `fail +tcp/80 .*no reply.*\n.*kube-proxy`, "warn", true},
-		"closed":        {func(l *link) { l.Ports[0].State = debugapi.PortClosed }, `refused.*\n.*targetPort`, "warn", true},
-		"ARP filtered":  {func(l *link) { l.Answers = nil }, `fail +arp .*\n.*ARP inspection`, "warn", true},
+		"no data path":  {func(l *link) { l.Ports[0].State = debugapi.PortSilent }, `fail +tcp/80 .*no reply.*\n.*not known(?s:.*)service proxy`, "warn", true},
+		"closed":        {func(l *link) { l.Ports[0].State = debugapi.PortClosed }, `refused.*\n.*not known\n.*targetPort`, "warn", true},
+		"ARP filtered":  {func(l *link) { l.Answers = nil }, `fail +arp .*\n.*not known\n.*ARP inspection`, "warn", true},
 		"second holder": {func(l *link) { l.Answers = append(l.Answers, debugapi.Responder{MAC: "x"}) }, `fail +arp +x \(no node\)`, "warn", true},
 		"proxy ARP":     {func(l *link) { l.Answers[0] = debugapi.Responder{MAC: "x"} }, `warn +arp .*\n.*proxy ARP`, "warn", false},
 		"isolated": {func(l *link) { l.Answers, l.Hello, l.Ports[0].State = nil, false, debugapi.PortSilent },
-			`warn +arp .*\n.*isolated.*\nunknown +tcp/80`, "warn", false},
+			`warn +arp .*\n.*not known(?s:.*isolated.*)\nunknown +tcp/80`, "warn", false},
 		"only UDP": {func(l *link) {
 			l.Ports[0] = debugapi.CheckedPort{Service: "shop/s1", State: debugapi.PortNotTried, Why: "it has no TCP port"}
-		}, `unknown +tcp +shop/s1 is not tried: it has no TCP port`, "ok", false},
+		}, `unknown +tcp +shop/s1 is not tried: it has no TCP port`, "unknown", false},
 	} {
 		flags := []string{"--kubeconfig", kubeconfig, "--announcer-url", checking(t, samples.Plan(t), test.found)}
 		out, err := command(t, append(flags, "check", "s1", "-n", "shop")...)

@@ -36,6 +36,7 @@ type stage struct {
 	service *v1.Service
 	plan    debugapi.Plan
 	answer  func(*debugapi.CheckedLink) // changes what a probe finds
+	edits   []func(*debugapi.Plan)      // change the page of each announcer
 	pages   http.HandlerFunc            // nil: those of the plan
 	direct  bool                        // the announcers are reached by --announcer-url
 }
@@ -48,7 +49,6 @@ func newStage(t *testing.T) *stage {
 	service.Name = "web"
 	a.objects["/api/v1/namespaces/shop/services/web"] = service
 	s.plan.Version = "v0.4.0"
-	s.plan.Host = []debugapi.HostLink{{Name: "eth0", MTU: 1500}}
 	s.plan.World.Nodes[0].Labels = nil
 	s.plan.World.Services = s.plan.World.Services[1:2]
 	s.plan.World.Services[0].Name = "web"
@@ -108,6 +108,10 @@ func (s *stage) serve() []string {
 		for _, w := range plan.Peerings(snapshot) {
 			p.BGP = append(p.BGP, debugapi.BGPSession{Peer: w.Peer.Name, State: "Established", Advertised: w.Routes})
 		}
+		p.Host = []debugapi.HostLink{plainHost(m.Name)}
+		for _, edit := range s.edits {
+			edit(&p)
+		}
 		handlers = append(handlers, probing(p, s.answer))
 	}
 	return append(flags, "--announcer-url", samples.ByNode(s.t, handlers...))
@@ -158,11 +162,14 @@ func portIsRefused(s *stage) {
 	s.answer = func(l *debugapi.CheckedLink) { l.Ports[0].State = debugapi.PortClosed }
 }
 
-// screens are mistakes of a user's first hour, with the commands that he then types.
-var screens = map[string]struct {
+// screen is a change to the stage, and the commands that show it.
+type screen struct {
 	make     func(*stage)
 	commands string
-}{
+}
+
+// screens are mistakes of a user's first hour, with the commands that he then types.
+var screens = map[string]screen{
 	"healthy":                 {func(*stage) {}, "status; doctor; explain shop/web; check"},
 	"corrected-pool":          {correctedPool, "status --exit-code; doctor; explain shop/web; check"},
 	"images-cannot-be-pulled": {imagesCannotBePulled, "status; doctor; explain shop/web; check"},
@@ -211,33 +218,37 @@ var screens = map[string]struct {
 // Each golden file is what the user sees on his screen.
 func TestScreens(t *testing.T) {
 	for name, screen := range screens {
-		t.Run(name, func(t *testing.T) {
-			s := newStage(t)
-			screen.make(s)
-			file := filepath.Join(t.TempDir(), "config.yaml")
-			if err := os.WriteFile(file, []byte(s.plan.Document), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			flags := s.serve()
-			var seen strings.Builder
-			for line := range strings.SplitSeq(screen.commands, "; ") {
-				out, err := command(t, append(strings.Fields(strings.Replace(line, "FILE", file, 1)), flags...)...)
-				if line == "doctor" && name != "healthy" {
-					out = okRow.ReplaceAllString(out, "")
-					line += " | grep -v ^ok"
-				}
-				fmt.Fprintf(&seen, "$ kubectl baremetal %s\n%s", line, strings.ReplaceAll(out, file, "FILE"))
-				if err != nil {
-					fmt.Fprintf(&seen, "kubectl baremetal: %v\n[exit code %d]\n", err, inspect.ExitCode(err))
-				}
-				seen.WriteString("\n")
-			}
-			golden.Check(t, filepath.Join("testdata", "screens", name+".txt"), pluginVersion.ReplaceAllString(seen.String(), "plugin VERSION"))
-		})
+		t.Run(name, func(t *testing.T) { screen.check(t, name) })
 	}
 }
 
+func (screen screen) check(t *testing.T, name string) {
+	s := newStage(t)
+	screen.make(s)
+	file := filepath.Join(t.TempDir(), "config.yaml")
+	if err := os.WriteFile(file, []byte(s.plan.Document), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	flags := s.serve()
+	var seen strings.Builder
+	for line := range strings.SplitSeq(screen.commands, "; ") {
+		out, err := command(t, append(strings.Fields(strings.Replace(line, "FILE", file, 1)), flags...)...)
+		if line == "doctor" && name != "healthy" {
+			out = okRow.ReplaceAllString(out, "")
+			line += " | grep -v ^ok"
+		}
+		fmt.Fprintf(&seen, "$ kubectl baremetal %s\n%s", line, strings.ReplaceAll(out, file, "FILE"))
+		if err != nil {
+			fmt.Fprintf(&seen, "kubectl baremetal: %v\n[exit code %d]\n", err, inspect.ExitCode(err))
+		}
+		seen.WriteString("\n")
+	}
+	text := pluginVersion.ReplaceAllString(seen.String(), "plugin VERSION")
+	golden.Check(t, filepath.Join("testdata", "screens", name+".txt"), timeOfRun.ReplaceAllString(text, "$1 TIME"))
+}
+
 var (
+	timeOfRun     = regexp.MustCompile(`(until|since|differ by) [^;,\n]*\d[:m]\d[^;,\n]*`)
 	okRow         = regexp.MustCompile(`(?m)^ok .*\n`)
 	pluginVersion = regexp.MustCompile(`plugin \S.*`)
 )
@@ -269,7 +280,7 @@ func TestPageCountsWhatStatusCounts(t *testing.T) {
 	portIsRefused(s)
 	flags := s.serve()
 	says(t, flags, "status", "1 of ours, 1 not served")
-	says(t, flags, "ui --once", "1 of 1 Services is not served", "What to do: does the pod listen")
+	says(t, flags, "ui --once", "1 of 1 Services is not served", "the pods do not listen on")
 }
 
 // A page that is left open must not send SYNs at each refresh, nor forget what they found.

@@ -28,6 +28,7 @@ var pure = []string{
 	"pkg/announcer/health/settling",
 	"pkg/announcer/plan",
 	"pkg/announcer/report/debugapi",
+	"pkg/announcer/serviceproxy",
 	"pkg/announcer/speaker/bfd/protocol",
 	"pkg/announcer/speaker/bgp/frr",
 	"pkg/announcer/speaker/bgp/frrk8s",
@@ -72,10 +73,11 @@ var ours = map[string][]string{
 	"pkg/migrate":         {"internal/lbrequest", "pkg/config"},
 
 	// The plan, whose types all stages of a pass use.
-	"internal/kubenode":      {"pkg/announcer/plan", "pkg/config"},
-	"internal/placement":     {"pkg/announcer/election", "pkg/announcer/plan", "pkg/config"},
-	"pkg/announcer/election": {"pkg/config"},
-	"pkg/announcer/plan":     {"pkg/announcer/election", "pkg/config"},
+	"pkg/announcer/serviceproxy": {"pkg/announcer/plan"},
+	"internal/kubenode":          {"pkg/announcer/plan", "pkg/config"},
+	"internal/placement":         {"pkg/announcer/election", "pkg/announcer/plan", "pkg/config"},
+	"pkg/announcer/election":     {"pkg/config"},
+	"pkg/announcer/plan":         {"pkg/announcer/election", "pkg/config"},
 
 	// Observe.
 	"pkg/announcer/observe/kube": {
@@ -125,9 +127,11 @@ var ours = map[string][]string{
 	"pkg/announcer/speaker/bgp/reconciler": {"pkg/announcer/plan", "pkg/announcer/speaker/bgp", "pkg/announcer/speaker/bgp/peerset"},
 	"pkg/announcer/speaker/datapath": {
 		"internal/nft", "pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
-		"pkg/announcer/speaker/datapath/decide", "pkg/config",
+		"pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
-	"pkg/announcer/speaker/datapath/decide": {"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/config"},
+	"pkg/announcer/speaker/datapath/decide": {
+		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/serviceproxy", "pkg/config",
+	},
 	"pkg/announcer/speaker/l2": {
 		"pkg/announcer/election", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},
@@ -219,17 +223,17 @@ var ours = map[string][]string{
 	"internal/cli/diagnose": {
 		"internal/cli/fleet", "internal/cli/model", "internal/cli/timeline", "internal/controlplane/report",
 		"internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/subnet", "pkg/announcer/plan",
-		"pkg/announcer/report/debugapi", "pkg/announcer/speaker/datapath/decide", "pkg/cloudprovider/balancer",
-		"pkg/cloudprovider/instances/decide", "pkg/config",
+		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide",
+		"pkg/cloudprovider/balancer", "pkg/cloudprovider/instances/decide", "pkg/config",
 	},
 	"internal/cli/display": {"internal/cli/diagnose", "internal/cli/query", "internal/sanitize"},
 	"internal/cli/doctor": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/gather", "internal/sanitize",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/gather",
 	},
 	"internal/cli/drain": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/kubeclient",
+		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/gather", "internal/cli/kubeclient", "internal/cli/model",
 		"internal/cli/query", "internal/sanitize", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
-		"pkg/cloudprovider/balancer", "pkg/config",
+		"pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/dump": {
 		"internal/cli/cluster", "internal/cli/doctor", "internal/cli/history", "internal/cli/kubeclient", "internal/cli/query",
@@ -243,8 +247,8 @@ var ours = map[string][]string{
 	"internal/cli/gather": {
 		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/model",
 		"internal/cli/timeline", "internal/controlplane/report", "internal/version", "pkg/announcer/health/healthcheck",
-		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/cloudprovider/balancer", "pkg/cloudprovider/inventory",
-		"pkg/config",
+		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer",
+		"pkg/cloudprovider/inventory", "pkg/config",
 	},
 	"internal/cli/history": {
 		"internal/cli/cluster", "internal/cli/display", "internal/cli/fleet", "internal/cli/gather", "internal/cli/query",
@@ -258,12 +262,12 @@ var ours = map[string][]string{
 	"internal/cli/kubeclient": {},
 	"internal/cli/model": {
 		"internal/cli/fleet", "internal/controlplane/report", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
-		"pkg/cloudprovider/balancer", "pkg/config",
+		"pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/query": {
 		"internal/cli/fleet", "internal/cli/replay", "internal/cli/timeline", "internal/input", "internal/placement",
 		"internal/sanitize", "internal/subnet", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
-		"pkg/announcer/speaker/datapath/decide", "pkg/config",
+		"pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
 	"internal/cli/replay": {
 		"pkg/announcer/election", "pkg/announcer/health/settling", "pkg/announcer/plan", "pkg/config",

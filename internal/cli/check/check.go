@@ -47,6 +47,10 @@ clients but no nodes.
 
 UDP ports, Services with source ranges and addresses that only BGP advertises
 are not tried, nor is the path through a router. synCheck: off allows no SYNs.
+With Calico in eBPF mode, no port can be tested from a node.
+
+A cause is named only if a fact shows it. Otherwise the step lists the possible
+causes, and one command that tells them apart.
 
 Exit code: 0; 1 if a step fails or the announcers cannot be asked.`
 
@@ -111,7 +115,7 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, output string) e
 	if err := display.Show(cmd, output, result); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(result.Addresses, func(t diagnose.Trace) bool { return t.Verdict == diagnose.Fail }) {
+	if result.failed() {
 		return errors.New("a step failed")
 	}
 	return nil
@@ -140,6 +144,10 @@ type traced struct {
 	Pending   []pending        `json:"pending"`
 }
 
+func (t traced) failed() bool {
+	return slices.ContainsFunc(t.Addresses, func(t diagnose.Trace) bool { return t.Verdict == diagnose.Fail })
+}
+
 // pending is a Service without an address. Changing a name in it is an API change.
 type pending struct {
 	Service string `json:"service"`
@@ -162,6 +170,9 @@ func (t traced) Print(w io.Writer) error {
 	for _, p := range t.Pending {
 		blocks = append(blocks, block("<pending>  "+p.Service, diagnose.Check{Name: "address", Verdict: diagnose.Warn, Seen: "it has none to try: " + p.Why, Do: p.Do}))
 	}
+	if len(t.Addresses) > 0 && !t.failed() {
+		blocks = append(blocks, "Not tested: the way between your clients and the nodes. If a client fails, see docs/troubleshooting.md#what-no-node-can-see\n")
+	}
 	_, err := io.WriteString(w, strings.Join(blocks, "\n"))
 	return err
 }
@@ -172,7 +183,7 @@ func block(title string, steps ...diagnose.Check) string {
 	for _, s := range steps {
 		fmt.Fprintf(&b, "%-7s  %-11s  %s\n", s.Verdict, s.Name, sanitize.Line(s.Seen))
 		if s.Do != "" {
-			fmt.Fprintf(&b, "%22s-> %s\n", "", sanitize.Line(s.Do))
+			fmt.Fprintf(&b, "%22s-> %s\n", "", display.SeenLines(s.Do, 25))
 		}
 	}
 	return b.String()

@@ -8,28 +8,25 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 )
 
 // ciliumManager is the name of its LB-IPAM in managedFields.
 const ciliumManager = "cilium-operator-lb-ipam"
 
-// CiliumResets says why no connection lingers if it ReplacesProxy.
-const CiliumResets = "Cilium serves Services in eBPF, which bypasses the nftables table"
-
 const ciliumIPAMRemedy = "set defaultLBServiceIPAM: none in Cilium's Helm values, or give the Services our loadBalancerClass"
 
 // cilium returns a check for each way in which Cilium can interfere, and none without Cilium.
 func cilium(f facts) []Check {
-	c := f.Cilium.Value
-	if !c.Installed {
+	if !f.Cilium.Value.Installed {
 		return nil
 	}
 	checks := []Check{ciliumIPAM(f)}
 	var bare []string
 	for _, s := range f.summaries {
 		for _, link := range linksWithoutDefaultRoute(s) {
-			if c.ReplacesProxy() && (link.DropsIPv4 || hostLink(s, link.Name).NoIPv4) {
+			if f.proxy == serviceproxy.Cilium && (link.DropsIPv4 || hostLink(s, link.Name).NoIPv4) {
 				bare = append(bare, onLink(s.Node, link.Name))
 			}
 		}
@@ -71,31 +68,4 @@ func ciliumIPAM(f facts) Check {
 		return Check{name, Fail, ciliumManager + " removes our addresses from " + list(rewritten), ciliumIPAMRemedy}
 	}
 	return Check{name, Warn, "Cilium's LB-IPAM has pools (" + strings.Join(c.Pools.Value, ", ") + "), so it removes our addresses from Services without a class", ciliumIPAMRemedy}
-}
-
-// bypassesNetfilter goes by the Pods if Cilium's settings were not found.
-func bypassesNetfilter(f facts) bool {
-	if f.Cilium.Value.Installed {
-		return f.Cilium.Value.ReplacesProxy()
-	}
-	runs := func(program string) bool {
-		return slices.ContainsFunc(f.AllPods.Value, func(p model.Pod) bool {
-			return strings.HasPrefix(p.Name, program) || slices.ContainsFunc(p.Images, func(image string) bool { return strings.Contains(image, program) })
-		})
-	}
-	return runs("cilium") && !runs("kube-proxy")
-}
-
-// bypassed judges the table in a cluster whose Services pass it by. needed is what needsTable returns.
-func bypassed(name string, c model.Cilium, needed []string) Check {
-	seen := CiliumResets + ": a move resets connections"
-	switch {
-	case slices.Contains(needed, "egress") && c.ClaimsUnclassed():
-		return Check{name, Fail, seen + ", and from Cilium 1.19 egress cuts a pod off, because Cilium drops the replies",
-			"remove the Service's egress annotation, and use Cilium's egress gateway"}
-	case len(needed) > 0:
-		return Check{name, Warn, seen + ", and " + strings.Join(needed, " and ") + " may have no effect",
-			"use ccm-baremetal.io/stay-with-pod for rollouts, and Cilium's egress gateway"}
-	}
-	return Check{name, Warn, seen, "use ccm-baremetal.io/stay-with-pod for rollouts"}
 }

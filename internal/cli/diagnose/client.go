@@ -143,8 +143,14 @@ func ownerStep(f facts, v *plan.Verdict) Check {
 	if v.StandIn != "" {
 		seen += ", and " + v.StandIn + " stands in for its announcer"
 	}
-	if why := v.Behind[v.Owner]; why == plan.LinkDown || why == plan.Unheard {
-		return Check{name, Fail, seen + "; " + why.Meaning(), "check its cable, switch port and VLAN"}
+	if twins := f.sameMAC(v.Owner, ownerLink(v)); twins != "" {
+		return Check{name, Fail, seen + "; " + twins, sameMACRemedy}
+	}
+	switch why := v.Behind[v.Owner]; why {
+	case plan.LinkDown:
+		return Check{name, Fail, seen + "; " + why.Meaning(), "check that the interface is up, its cable and its switch port"}
+	case plan.Unheard:
+		return Check{name, Fail, seen + "; " + why.Meaning(), f.whyUnheard(v.Owner, ownerLink(v))}
 	}
 	if l, drops := v.DroppingLink(); drops {
 		return Check{name, Fail, seen + "; " + l.Name + " has no IPv4 address, so rp_filter drops all IPv4 there", rpFilterRemedy(l.Name)}
@@ -189,29 +195,49 @@ func answerStep(a attempt, l debugapi.CheckedLink) Check {
 		return Check{name, Fail, fmt.Sprintf("%s answers %s, besides the owner", strings.Join(others, ", "), where), conflictRemedy(l.Answers)}
 	case len(l.Answers) > 0:
 		return Check{name, OK, fmt.Sprintf("the answer %s is %s, the MAC of %s", where, l.OwnerMAC, v.Owner), ""}
-	case l.Hello && v.StandIn != "":
-		return Check{name, Fail, "no answer " + where + ", although other packets of the stand-in arrive there",
-			"the network drops answers that name another MAC than their sender's: set membership.standIn: 0s"}
+	case a.heldBack() != "":
+		return Check{name, Fail, "no answer " + where + ": " + a.heldBack(), "check again in a few seconds; if it lasts: " + a.facts.announcerLog(v.Answerer())}
 	case l.Hello || opens:
-		return Check{name, Fail, fmt.Sprintf("no answer %s, although other packets of %s arrive there", where, v.Owner), unansweredRemedy(v)}
+		return Check{name, Fail, fmt.Sprintf("no answer %s, although other packets of %s arrive there", where, v.Answerer()), unansweredCauses(a).String()}
 	}
-	return Check{name, Warn, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()),
-		"check the cable, switch port and VLAN of both nodes; if their ports are isolated from each other, only a client can tell"}
+	return Check{name, Warn, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()), a.facts.whyUnheard(v.Answerer(), ownerLink(v))}
 }
 
-// unansweredRemedy is for an owner that is heard, while its answers to ARP or NDP are not. Either
-// the network drops the answers, or the requests never reach the announcer.
-func unansweredRemedy(v *plan.Verdict) string {
-	link := "INTERFACE"
-	if len(v.OwnerLinks) > 0 {
-		link = v.OwnerLinks[0]
+// ownerLink returns the first interface on which an address is announced, or a placeholder.
+func ownerLink(v *plan.Verdict) string {
+	if len(v.OwnerLinks) == 0 {
+		return "INTERFACE"
 	}
-	promiscuous := fmt.Sprintf("some drivers pass on requests for other addresses only in promiscuous mode, so run on %s: ip link set %s promisc on", v.Owner, link)
-	const filter = "a switch or hypervisor probably drops the answers: allow the address in its ARP inspection or port security"
+	return v.OwnerLinks[0]
+}
+
+// heldBack returns what the announcer has said, just before the probe, about not answering for the
+// address. It returns "" if it answered or was not asked.
+func (a attempt) heldBack() string {
+	if !a.facts.Fleet.Withholds(&a.Verdict) {
+		return ""
+	}
+	node := a.Verdict.Answerer()
+	if order, found := debugapi.FindOrder(a.facts.Fleet.Summaries[node].Orders, a.Verdict.Address); found {
+		return node + " still " + order.String()
+	}
+	return node + " says that it does not answer yet"
+}
+
+// unansweredCauses is for a node that is heard, while its answers to ARP or NDP are not.
+func unansweredCauses(a attempt) undecided {
+	node, link := a.Verdict.Answerer(), ownerLink(&a.Verdict)
+	filter := "a switch or hypervisor drops the answers (they leave " + node + "): allow the address in its ARP inspection or port security"
+	if a.Verdict.StandIn != "" {
+		filter = "the network drops answers that name another MAC than their sender's (they leave " + node + "): set membership.standIn: 0s"
+	}
+	driver := "the driver hides requests for other addresses, as some do on Wi-Fi (none arrives): ip link set " + link + " promisc on"
+	u := undecided{differences: a.facts.differences(node, link), possible: []string{filter, driver}, test: capture(node, link, "arp or icmp6")}
 	if strings.HasPrefix(link, "wl") {
-		return link + " is Wi-Fi: " + promiscuous + "; otherwise " + filter
+		slices.Reverse(u.possible)
 	}
-	return filter + "; if the interface is Wi-Fi, " + promiscuous
+	u.possible = append(u.possible, "the announcer does not answer (requests arrive, and nothing leaves): see its log")
+	return u
 }
 
 // foreignRemedy is for an address that a machine outside the cluster has too.
@@ -236,8 +262,8 @@ func clients(f facts) Check {
 		return unknown(name, f.Probes.Why, "")
 	}
 	var wrong []string
-	var do, open string
-	reached := 0
+	var do, open, whyUntested string
+	reached, untested := 0, 0
 	services, _ := f.services()
 	for _, a := range f.attempts(services) {
 		address := a.Verdict.Address.String()
@@ -250,12 +276,12 @@ func clients(f facts) Check {
 		switch {
 		case worst == Fail || worst == Warn:
 			wrong = append(wrong, address+": "+step.Seen)
-			do = "kubectl baremetal check " + address + " shows each step"
-			if step.Do != "" {
-				do = step.Do + "; " + do
-			}
-		case steps[0].Verdict == OK:
+			do = cmp.Or(do, strings.TrimSpace(step.Do+"\nkubectl baremetal check "+address+" shows each step"))
+		case slices.ContainsFunc(steps, func(c Check) bool { return c.Verdict == OK && strings.HasPrefix(c.Name, "tcp") }):
 			reached++
+		case steps[0].Verdict == OK:
+			untested++
+			whyUntested = address + " answers ARP or NDP, but " + step.Seen
 		default:
 			open = address + ": " + step.Seen
 		}
@@ -265,6 +291,10 @@ func clients(f facts) Check {
 		return Check{name, Warn, lines(wrong), do}
 	case open != "":
 		return unknown(name, open, "try it from a client")
+	case reached == 0 && untested > 0:
+		return unknown(name, whyUntested, "try it from a client")
+	case untested > 0:
+		return Check{name, OK, fmt.Sprintf("other nodes reach a sample of the addresses: %d; of %d more only ARP or NDP could be tested", reached, untested), ""}
 	case reached == 0:
 		return Check{name, OK, "no address is announced by layer 2", ""}
 	}

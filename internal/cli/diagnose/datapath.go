@@ -8,6 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -59,17 +60,42 @@ func datapath(f facts) []Check {
 	case len(filtered) > 0:
 		return []Check{{name, Fail, "rp_filter drops all requests on a gateway's interface without an address: " + list(filtered),
 			"set net.ipv4.conf.all.rp_filter and net.ipv4.conf.INTERFACE.rp_filter to 0, or give the interface an address and use 2"}}
-	case bypassesNetfilter(f):
-		return []Check{bypassed(name, f.Cilium.Value, needed)}
+	case f.proxy.WhyNot(serviceproxy.DrainConnections) != "":
+		return []Check{bypassed(name, f, needed)}
 	}
 	checks := limits(name, f.summaries, needed)
+	if why := f.proxy.WhyNot(serviceproxy.AllowEgress); why != "" && slices.Contains(needed, string(debugapi.PartEgress)) {
+		checks = append(checks, Check{name, Fail, why + ", so it is left out from v0.5.0 on", "remove the Service's egress annotation"})
+	}
 	if len(off) > 0 {
 		checks = append(checks, Check{name, Warn, "no nftables table on " + list(off) + ", so a move there resets connections", "finish the rollout"})
 	}
-	if len(checks) == 0 {
-		return []Check{{name, OK, "the nftables table is in place on every node that was asked", ""}}
+	if len(checks) > 0 {
+		return []Check{merged(checks)}
 	}
-	return []Check{merged(checks)}
+	c := Check{name, OK, "the nftables table is in place on every node that was asked", ""}
+	if why := f.proxy.WhyNot(serviceproxy.CountConnections); why != "" {
+		c.Seen += "; draining connections are not counted, because " + why
+	}
+	if f.proxy == serviceproxy.MaybeCilium {
+		c.Verdict = Unknown
+	}
+	return []Check{c}
+}
+
+// bypassed judges the table in a cluster whose Services pass it by. needed is what needsTable returns.
+func bypassed(name string, f facts, needed []string) Check {
+	c := Check{name, Warn, f.proxy.WhyNot(serviceproxy.DrainConnections) + ": a move resets connections", "use ccm-baremetal.io/stay-with-pod for rollouts"}
+	switch {
+	case slices.Contains(needed, string(debugapi.PartEgress)) && f.Cilium.Value.ClaimsUnclassed():
+		c.Verdict = Fail
+		c.Seen += ", and from Cilium 1.19 egress cuts a pod off, because Cilium drops the replies"
+		c.Do = "remove the Service's egress annotation, and use Cilium's egress gateway"
+	case len(needed) > 0:
+		c.Seen += ", and " + strings.Join(needed, " and ") + " may have no effect"
+		c.Do += ", and the egress feature of " + string(f.proxy)
+	}
+	return c
 }
 
 // limits returns a check for each cause that keeps a part of the table from working on some nodes.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
@@ -16,7 +17,7 @@ func (f facts) avoids(service string, nodes []string) (whyNot string, avoids boo
 	if len(outcomes) == 0 {
 		return "", false
 	}
-	if why := whyTableBypassed(f); why != "" {
+	if why := f.proxy.WhyNot(serviceproxy.AvoidDeadNodes); why != "" {
 		return why, false
 	}
 	for _, node := range nodes {
@@ -29,21 +30,10 @@ func (f facts) avoids(service string, nodes []string) (whyNot string, avoids boo
 
 // proxyModeCaveat returns what to add to a sentence that relies on kube-proxy's mode, if that is not known.
 func (f facts) proxyModeCaveat() string {
-	if f.KubeProxy.Why == "" {
+	if f.proxy == serviceproxy.IPTables || f.proxy == serviceproxy.NFTables {
 		return ""
 	}
 	return " (if kube-proxy runs in nftables or iptables mode)"
-}
-
-// whyTableBypassed says why the table cannot see which pod a connection is given to, if it cannot.
-func whyTableBypassed(f facts) string {
-	switch {
-	case bypassesNetfilter(f):
-		return "Cilium replaces kube-proxy"
-	case f.KubeProxy.Value.Mode == "ipvs":
-		return "kube-proxy runs in IPVS mode"
-	}
-	return ""
 }
 
 // deadNodeCost says for how long requests would fail if a node died now. It returns no check
@@ -91,7 +81,7 @@ func untilMarked(f facts, nodes int) string {
 // withoutAvoidance says why new connections would not avoid a dead node, and what to do. Both
 // are empty if they would.
 func withoutAvoidance(f facts, summaries []debugapi.Summary) (why, do string) {
-	if why := whyTableBypassed(f); why != "" {
+	if why := f.proxy.WhyNot(serviceproxy.AvoidDeadNodes); why != "" {
 		return why, ""
 	}
 	var off, lacking []string

@@ -6,6 +6,9 @@
 // doctor and status show. A check is left out when an earlier one has named its cause. A check
 // whose facts could not be read says Unknown, and how to find out.
 //
+// A finding names a cause only if a fact shows it. Otherwise it says how far a request got, what is
+// possible, and which command tells more: see undecided.
+//
 // # Adding a check to doctor
 //
 //  1. Write a function from facts to Check, or to []Check if it may have nothing to say.
@@ -41,7 +44,7 @@ type Check struct {
 	Name    string  `json:"name"`
 	Verdict Verdict `json:"verdict"`
 	Seen    string  `json:"seen"`
-	Do      string  `json:"do"` // empty: nothing
+	Do      string  `json:"do"` // empty: nothing; like Seen, it may have several lines
 }
 
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.
@@ -69,6 +72,7 @@ var checks = []struct {
 }{
 	{facts.absent, one(beforeInstallation), one(installation)},
 	{facts.announcersCanRun, nodes, nodes},
+	{facts.announcersCanRun, ofAllNodes(hosts), harmfulSettings},
 	{facts.installed, ownPods, ownPods},
 	{facts.controllerCanRun, one(controller), one(controller)},
 	{facts.announcersNotBlocked, one(announcers), one(announcers)},
@@ -77,10 +81,10 @@ var checks = []struct {
 	{facts.announcersWanted, one(excludeLabel), failures(one(excludeLabel))},
 	{facts.announcersCanRun, one(gossip), oneSidedGossip},
 	{facts.announcersCanRun, forwardingFaults, forwardingFaults},
-	{facts.announcersCanRun, one(machines), nil},
-	{facts.announcersCanRun, one(detection), nil},
+	{facts.announcersCanRun, ofAllNodes(machines), nil},
+	{facts.announcersCanRun, ofAllNodes(detection), nil},
 	{facts.announcersCanRun, one(marking), deadNodes},
-	{facts.announcersCanRun, one(sameConfiguration), otherConfigurations},
+	{facts.announcersCanRun, ofAllNodes(sameConfiguration), otherConfigurations},
 	{facts.announcersWanted, one(kubeProxy), failures(one(kubeProxy))},
 	{facts.announcersWanted, one(ports), nil},
 	{facts.installed, one(rbac), nil},
@@ -93,7 +97,7 @@ var checks = []struct {
 	{facts.announcersCanRun, one(subnets), warnings(one(subnets))},
 	{facts.announcersCanRun, one(bgpSessions), sessionOutage},
 	{facts.announcersCanRun, one(holdTimes), nil},
-	{facts.announcersCanRun, one(conflicts), failures(one(conflicts))},
+	{facts.announcersCanRun, ofAllNodes(conflicts), failures(one(conflicts))},
 	{facts.installed, servicesWithCauses, nil},
 	{facts.announcersCanRun, one(clients), nil},
 	{facts.announcersCanRun, replies, nil},
@@ -113,6 +117,21 @@ var checks = []struct {
 // one makes a check of a function that always has one thing to say.
 func one(find func(facts) Check) check {
 	return func(f facts) []Check { return []Check{find(f)} }
+}
+
+// ofAllNodes is like one, for a check that is OK only if every announcer was asked.
+func ofAllNodes(find func(facts) Check) check {
+	return one(func(f facts) Check {
+		c := find(f)
+		switch {
+		case c.Verdict != OK:
+		case len(f.summaries) == 0:
+			return unknown(c.Name, noAnnouncer, "")
+		case len(f.unread) > 0:
+			return unknown(c.Name, "not asked: "+list(f.unread)+"; of the others: "+c.Seen, "")
+		}
+		return c
+	})
 }
 
 // failures keeps the findings that fail. Nothing fails before the installation.

@@ -226,6 +226,12 @@ func TestChecks(t *testing.T) {
 		{"clocks", "ours", func(s *scene) { s.APIClock.Value.Ahead = time.Minute }, Warn, "differs from the one here by 1m0s"},
 		{"clocks", "no Lease", func(s *scene) { delete(s.Heartbeats, "n1") }, Unknown, "n1"},
 		{"mtu", "differs", func(s *scene) { s.pages[1].Host[0].MTU = 9000 }, Warn, "1500 on n1, n3; 9000 on n2"},
+		{"mtu", "differs between subnets", func(s *scene) {
+			s.pages[1].Host[0].MTU = 9000
+			s.pages[1].World.Links[0].Prefixes = []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")}
+		}, OK, "9000 on n2"},
+		{"conflicts", "one not asked", func(s *scene) { s.mute["n3"] = "no answer" }, Unknown, "not asked: n3"},
+		{"controller", "a Lease of the future", func(s *scene) { s.Lease.Value.Spec.RenewTime.Time = s.Now.Add(time.Hour) }, Unknown, "dated 1h0m0s ahead"},
 		{"mtu", "the same", func(*scene) {}, OK, "1500 on n1, n2, n3"},
 		{"mtu", "an old announcer", func(s *scene) { s.pages[1].Host = nil }, Unknown, "unknown: n2"},
 		{"mtu", "nobody asked", func(s *scene) { s.nobodyAnswers() }, Unknown, "no announcer"},
@@ -277,7 +283,7 @@ func TestChecks(t *testing.T) {
 		{"dead-node-cost", "all is there", func(s *scene) { s.tables() }, OK, "also without a control plane. Some take a second or more for about 3 s"},
 		{"dead-node-cost", "unknown proxy", func(s *scene) {
 			s.tables()
-			s.KubeProxy.Why = unseen
+			s.KubeProxy = model.Known[model.KubeProxy]{Why: unseen}
 		}, OK, "(if kube-proxy runs in nftables or iptables mode)"},
 		{"dead-node-cost", "no table", func(*scene) {}, OK, "fail for about 3 s, and longer if the control plane dies with it. Nothing avoids those pods sooner, because there is no nftables table on n1"},
 		{"dead-node-cost", "marks off", func(s *scene) { marksOff(s) }, OK, "fail for about 50 s (--controllers turns marks off)"},
@@ -526,7 +532,7 @@ func TestStrandedPodsFailRequestsUnlessTheTableAvoidsThem(t *testing.T) {
 		s.tables()
 		s.kill("n2", time.Second)
 		s.kill("n3", time.Second)
-		s.KubeProxy.Value.Mode = c.proxy
+		s.KubeProxy.Value = model.KubeProxy{Kind: "KubeProxyConfiguration", Mode: c.proxy}
 		for node, outcome := range c.table {
 			table := s.pages[0].Datapath
 			table.DeadNodes = append(table.DeadNodes, debugapi.DeadNode{Name: node, Services: outcomes{"shop/s1": outcome}})

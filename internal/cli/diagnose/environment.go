@@ -20,6 +20,8 @@ func kubeProxy(f facts) Check {
 		mode = "iptables (the default)"
 	}
 	switch {
+	case f.proxy.ReplacesKubeProxy() && !slices.Contains(f.Fleet.Plan.Interfaces(), "kube-ipvs0"): // with that, it still runs too
+		return Check{name, OK, "replaced by " + string(f.proxy), ""}
 	case f.KubeProxy.Why != "":
 		return unknown(name, f.KubeProxy.Why, "in IPVS mode it needs strictARP: true; other modes and replacements need nothing")
 	case p.Mode == "ipvs" && !p.IPVS.StrictARP:

@@ -13,6 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -24,6 +25,7 @@ type facts struct {
 	endpoints map[string][]discovery.Endpoint // by Service
 	subnets   []netip.Prefix                  // of the nodes; empty: not known
 
+	proxy   serviceproxy.Proxy
 	trouble nodeTrouble
 	stuck   map[string]stuckPods // by program
 
@@ -33,7 +35,7 @@ type facts struct {
 
 // factsOf derives the facts that many checks share.
 func factsOf(c *model.Cluster) facts {
-	f := facts{Cluster: c, config: c.Config(), endpoints: c.Endpoints(), subnets: c.Fleet.Subnets(), trouble: troubleOf(c)}
+	f := facts{Cluster: c, config: c.Config(), endpoints: c.Endpoints(), subnets: c.Fleet.Subnets(), proxy: c.Proxy(), trouble: troubleOf(c)}
 	f.stuck = map[string]stuckPods{config.ControllerName: stuckControllers(c), config.AnnouncerName: stuckAnnouncers(c)}
 	for _, node := range slices.Sorted(maps.Keys(c.Fleet.Summaries)) {
 		if s := c.Fleet.Summaries[node]; s.Waiting == "" && node != "" {

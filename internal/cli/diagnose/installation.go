@@ -46,18 +46,15 @@ type leader struct {
 	identity string        // empty: nobody
 	age      time.Duration // of its last renewal
 	expired  bool
+	skewed   bool // it renews, and its clock differs from the one here by about age
 }
 
 func leaderOf(c *model.Cluster) leader {
-	if c.Lease.Value == nil {
+	if !model.IsHeld(c.Lease.Value) {
 		return leader{}
 	}
-	s := c.Lease.Value.Spec
-	if s.HolderIdentity == nil || s.RenewTime == nil || s.LeaseDurationSeconds == nil {
-		return leader{}
-	}
-	age := c.Now.Sub(s.RenewTime.Time)
-	return leader{identity: *s.HolderIdentity, age: age, expired: age > time.Duration(*s.LeaseDurationSeconds)*time.Second}
+	age, current := model.LeaseAge(c.Lease.Value, c.Now)
+	return leader{identity: *c.Lease.Value.Spec.HolderIdentity, age: age, expired: !current && !c.LeaseRenewed, skewed: !current && c.LeaseRenewed}
 }
 
 func (l leader) leads() bool { return l.identity != "" && !l.expired }
@@ -91,6 +88,10 @@ func controller(f facts) Check {
 			"to end the dry run, remove --observe-only from the Deployment " + f.Namespace + "/" + config.ControllerName}
 	case l.identity == "":
 		return Check{name, Fail, "no controller leads: Services get no addresses", "does ccm-baremetal run? " + f.kubectl() + " get pods -l app.kubernetes.io/name=ccm-baremetal"}
+	case l.skewed:
+		return Check{name, Warn, fmt.Sprintf("%s leads, but its clock and the one here differ by %s", l.identity, l.age.Abs().Round(time.Second)), "check NTP here and on " + l.node(f.Cluster)}
+	case l.expired && l.age < 0:
+		return unknown(name, fmt.Sprintf("%s has the Lease, which is dated %s ahead, and was not seen to renew it", l.identity, (-l.age).Round(time.Second)), "check NTP, and "+f.controllerLog())
 	case l.expired:
 		return Check{name, Fail, fmt.Sprintf("%s was the leader, and has not renewed the Lease for %s", l.identity, l.age.Round(time.Second)), f.controllerLog() + " may say why"}
 	case slices.Contains(f.trouble.silent, l.node(f.Cluster)):

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -92,16 +93,20 @@ func mtu(f facts) Check {
 	const name = "mtu"
 	const do = "from a client: ping -M do -s 1472 NODE (1500 bytes); if that fails and smaller ones pass, the path has a smaller MTU"
 	sizes := map[int][]string{}
+	bySubnet := map[netip.Prefix]int{}
+	mixedLAN := false // between subnets, a router reports packets that are too big
 	unknownNodes := slices.Clone(f.unread)
 	for _, s := range f.summaries {
-		size := 0
-		if i := slices.IndexFunc(s.Member.Links, func(l plan.Link) bool { return l.NodeIP }); i >= 0 {
-			size = hostLink(s, s.Member.Links[i].Name).MTU
-		}
+		link := mainLink(s)
+		size := hostLink(s, link.Name).MTU
 		if size == 0 {
 			unknownNodes = append(unknownNodes, s.Node)
-		} else {
-			sizes[size] = append(sizes[size], s.Node)
+			continue
+		}
+		sizes[size] = append(sizes[size], s.Node)
+		for _, subnet := range link.Prefixes {
+			mixedLAN = mixedLAN || cmp.Or(bySubnet[subnet], size) != size
+			bySubnet[subnet] = size
 		}
 	}
 	var groups []string
@@ -109,12 +114,14 @@ func mtu(f facts) Check {
 		groups = append(groups, fmt.Sprintf("%d on %s", size, list(sizes[size])))
 	}
 	switch {
-	case len(sizes) > 1:
+	case mixedLAN:
 		return Check{name, Warn, "the interfaces with the Nodes' addresses differ: " + strings.Join(groups, "; "), "give all of them the MTU of the network; " + do}
 	case len(f.summaries) == 0:
 		return unknown(name, noAnnouncer, do)
 	case len(unknownNodes) > 0:
 		return unknown(name, strings.Join(append([]string{"the MTU is unknown: " + list(unknownNodes)}, groups...), "; "), do)
+	case len(sizes) > 1:
+		return Check{name, OK, "the nodes of each subnet have the same MTU: " + strings.Join(groups, "; "), ""}
 	}
 	return Check{name, OK, "all interfaces with a Node's address have the same MTU: " + groups[0] + "; the path between them is not checked", ""}
 }

@@ -11,10 +11,14 @@ import (
 func machines(f facts) Check {
 	const name = "machines"
 	var seen, do, noEcho, unheard, filtered []string
+	var whyUnheard string // of the first
 	for _, s := range f.summaries {
 		noEcho = append(noEcho, s.NoEcho...)
 		for _, l := range s.Member.Links {
 			if l.Unheard {
+				if unheard == nil {
+					whyUnheard = f.whyUnheard(s.Node, l.Name)
+				}
 				unheard = append(unheard, onLink(s.Node, l.Name))
 			}
 			if l.NoStandIn {
@@ -37,17 +41,14 @@ func machines(f facts) Check {
 	}
 	if len(unheard) > 0 {
 		seen = append(seen, "other nodes get no reply from "+list(unheard))
-		do = append(do, "check the cable, switch port and VLAN: the node ranks last for addresses there")
+		do = append(do, "the node ranks last for addresses there; "+whyUnheard)
 	}
 	if len(filtered) > 0 {
 		seen = append(seen, "stand-ins are off, because the network drops their answers at "+list(filtered))
 		do = append(do, "allow ARP and NDP that name another node's MAC, and change the configuration to try again; or set membership.standIn: 0s")
 	}
-	switch {
-	case len(f.summaries) == 0:
-		return unknown(name, noAnnouncer, "")
-	case len(seen) > 0:
-		return Check{name, Warn, strings.Join(seen, "; "), strings.Join(do, "; ")}
+	if len(seen) > 0 {
+		return Check{name, Warn, strings.Join(seen, "; "), strings.Join(do, "\n")}
 	}
 	if silent := f.trouble.silent; len(silent) > 0 {
 		return Check{name, OK, "silent: " + list(silent) + seeNodes, ""}

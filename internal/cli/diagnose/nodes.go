@@ -39,7 +39,7 @@ type nodeTrouble struct {
 
 // troubleOf sorts the nodes in trouble by their kind of problem.
 func troubleOf(c *model.Cluster) nodeTrouble {
-	n := nodeTrouble{all: c.Fleet.Troubles(c.Now)}
+	n := nodeTrouble{all: slices.Concat(lostAddresses(c), c.Fleet.Troubles(c.Now))}
 	for i := range n.all {
 		t := &n.all[i]
 		if t.Gone {
@@ -104,6 +104,9 @@ func nodes(f facts) []Check {
 	var seen []string
 	for _, t := range f.trouble.all {
 		seen = append(seen, t.Text)
+		if differs := f.differences(t.Node, mainLink(f.Fleet.Summaries[t.Node]).Name); differs != "" {
+			seen = append(seen, differs)
+		}
 		if t.Unannounced {
 			c.Verdict = Fail
 		}
@@ -118,7 +121,7 @@ func nodes(f facts) []Check {
 		c.Do = "that announcer is of an older release than the configuration: remove the key from " + f.configSource() + " while a newer controller still runs, " +
 			"or else also from " + config.AcceptedConfigMap + "; or upgrade again"
 	case len(f.trouble.silent) > 0:
-		c.Do = "check power and cables of " + sanitize.Few(f.trouble.silent) + "; " + c.Do
+		c.Do = "check power and cables of " + sanitize.Few(f.trouble.silent) + ", and that the Node's address has not changed; " + c.Do
 	case withoutAPI >= 0:
 		c.Do = f.announcerLog(f.trouble.all[withoutAPI].Node) + " | grep 'cannot read' has the error; for Unauthorized, delete that pod, so that it gets a new token"
 	}

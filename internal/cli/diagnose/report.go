@@ -100,6 +100,9 @@ func (r Report) served(f facts) Check {
 	if len(r.Idle) > 0 {
 		c.Seen += fmt.Sprintf(", %d without pods (%s)", len(r.Idle), sanitize.Few(keysOf(r.Idle)))
 	}
+	if untested := untestedServices(f); len(untested) > 0 && len(r.Trouble)+len(r.Warnings) == 0 {
+		c.Seen += "; no request could be tried for " + sanitize.Few(untested)
+	}
 	if len(r.Others) > 0 {
 		c.Seen += fmt.Sprintf("; %d not ours, see kubectl baremetal services", len(r.Others))
 	}

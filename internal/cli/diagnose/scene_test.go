@@ -50,7 +50,7 @@ func sound(t *testing.T) *scene {
 		p.World.Node = name
 		p.World.Services = p.World.Services[1:2]
 		p.World.Links = slices.Clone(p.World.Members[i].Links)
-		p.Host = []debugapi.HostLink{{Name: "eth0", MTU: 1500}}
+		p.Host = []debugapi.HostLink{{Name: "eth0", Kind: "device", MTU: 1500}}
 		samples.Redecide(t, &p)
 		s.pages = append(s.pages, p)
 	}

@@ -24,6 +24,7 @@ import (
 // Names of the findings about one Service. Changing one is an API change.
 const (
 	PodsFinding        = "pods"
+	PortsFinding       = "ports"
 	AvoidedFinding     = "avoided-pods"
 	ConfigFinding      = "config"
 	AnnotationsFinding = "annotations"
@@ -34,8 +35,8 @@ const (
 
 // serviceChecks are made of each Service of ours, and addressChecks of each of its addresses.
 var (
-	serviceChecks = []func(facts, *v1.Service) []Check{withoutPods, podsOnSilentNodes, overwritten, misspelt}
-	addressChecks = []func(facts, *v1.Service, netip.Addr) []Check{ownerDoesNotForward, unadvertised, inNoPool, onlyBGPInSubnet}
+	serviceChecks = []func(facts, *v1.Service) []Check{poolOfNodeAddresses, withoutPods, unnamedPorts, podsOnSilentNodes, overwritten, misspelt}
+	addressChecks = []func(facts, *v1.Service, netip.Addr) []Check{ownerDoesNotForward, unadvertised, inNoPool, onlyBGPInSubnet, takenByExternalIP, ownerWithoutDefaultRoute}
 )
 
 // examine makes all checks of a Service.
@@ -134,7 +135,7 @@ func (s Service) LeftToOthers() bool { return s.Announced.Reason == config.Annou
 // InDoubt tells whether a Service that seems Well has a finding that keeps at least some clients out.
 func (s Service) InDoubt() bool {
 	return s.Well() && slices.ContainsFunc(s.Findings, func(c Check) bool {
-		return c.Name == RequestsFinding || c.Name == AddressFinding || c.Name == StatusFinding
+		return c.Name == RequestsFinding || c.Name == PortsFinding || c.Name == AddressFinding || c.Name == StatusFinding
 	})
 }
 

@@ -149,7 +149,7 @@ func routedPaths(f facts) []Check {
 	case nodes == 0:
 		return nil
 	case nodes == 1 || withoutTable == 0 && nodes <= decide.MaxChain:
-		return []Check{{name, OK, "not checked: " + stateful + "; " + bgpTroubles + " has the remedy", ""}}
+		return []Check{unknown(name, "not checked: "+stateful, "try it from such a client; "+bgpTroubles+" has the remedy")}
 	}
 	return []Check{unknown(name,
 		"large replies may hang for clients behind a smaller MTU, because a router can send the ICMP error to the wrong node\n"+stateful,

@@ -16,7 +16,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
 const doctorHelp = `Check for problems that keep addresses from being announced, or will. It changes
@@ -29,6 +28,7 @@ repeat it are left out.
 
   installation        shown only if ccm-baremetal is not installed
   nodes               if a node is in trouble: since when, and where its addresses are
+  hosts               where the nodes' network settings differ; do two have one MAC
   pods                if our pods do not run: why
   controller          is there a leader
   announcers          are all ready; if none is, do some still announce
@@ -41,7 +41,7 @@ repeat it are left out.
   detection           would the pause of a virtual machine count as its death
   dead-nodes          which machines are dead; would their pods leave Services
   same-configuration  do all announcers use the active configuration
-  kube-proxy          IPVS without strictARP answers for every address
+  kube-proxy          what serves Services; IPVS needs strictARP
   ports               Pods on the host's network that have our ports
   rights              RBAC permissions that our service accounts lack
   policies            do admission policies confine our accounts, in this namespace
@@ -112,7 +112,7 @@ func (d Diagnosis) Print(w io.Writer) error {
 	for _, c := range d.Checks {
 		fmt.Fprintf(&b, "%-7s  %-18s  %s\n", c.Verdict, c.Name, display.SeenLines(c.Seen, 29))
 		if c.Do != "" && c.Verdict != diagnose.OK {
-			fmt.Fprintf(&b, "%29s-> %s\n", "", sanitize.Line(c.Do))
+			fmt.Fprintf(&b, "%29s-> %s\n", "", display.SeenLines(c.Do, 32))
 		}
 	}
 	_, err := io.WriteString(w, b.String())

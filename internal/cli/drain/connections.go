@@ -3,17 +3,18 @@ package drain
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
 // countTimeout is how long a drain that does not wait for connections waits for their number.
@@ -23,30 +24,46 @@ const countTimeout = 5 * time.Second
 type lingering struct {
 	known       bool
 	connections int
+	uncountable string    // why the service proxy hides their number; empty: it does not
 	until       time.Time // when the last of them is reset
 }
 
-func lingeringOn(d *debugapi.Datapath, node string) lingering {
-	l := lingering{known: !d.Starting && !d.Behind}
+// lingering reads the node's page, which must have a Datapath.
+func (n drainedNode) lingering(p debugapi.Plan) lingering {
+	d := p.Datapath
+	l := lingering{known: !d.Starting && !d.Behind, uncountable: n.proxy(p).WhyNot(serviceproxy.CountConnections)}
 	for _, one := range d.Lingering {
 		switch {
-		case one.Node != node:
+		case one.Node != n.name:
+		case l.uncountable != "":
+			l.extendTo(one.Until)
 		case one.Connections == nil:
 			l.known = false
 		case *one.Connections > 0:
 			l.connections += *one.Connections
-			if one.Until.After(l.until) {
-				l.until = one.Until
-			}
+			l.extendTo(one.Until)
 		}
 	}
 	return l
 }
 
+func (l *lingering) extendTo(until time.Time) {
+	if until.After(l.until) {
+		l.until = until
+	}
+}
+
+// over tells whether it is known that the node serves no connection any more.
+func (l lingering) over() bool { return l.known && l.connections == 0 && l.until.IsZero() }
+
 func (l lingering) String() string {
 	switch {
 	case !l.known:
 		return "its connections are not counted yet"
+	case l.uncountable != "" && l.over():
+		return "connection draining has ended; its connections were not counted"
+	case l.uncountable != "":
+		return "its connections are not counted, because " + l.uncountable + "; they may last until " + sanitize.Clock(l.until, time.Now())
 	case l.connections == 0:
 		return "no connection is left"
 	case l.connections == 1:
@@ -58,26 +75,23 @@ func (l lingering) String() string {
 // drainedNode is a node whose connections are watched.
 type drainedNode struct {
 	name   string
-	bypass string // why its table sees no connection; empty: nothing is known against it
+	cilium model.Known[model.Cilium]
 }
 
-// bypassOf returns drainedNode.bypass. It is empty if the user may not read Cilium's settings.
-func bypassOf(ctx context.Context, client kubeclient.Client) string {
-	if c, err := gather.CiliumSettings(ctx, client); err == nil && c.ReplacesProxy() {
-		return diagnose.CiliumResets
-	}
-	return ""
+// proxy returns what serves Services on the node, whose page p is.
+func (n drainedNode) proxy(p debugapi.Plan) serviceproxy.Proxy {
+	return (&model.Cluster{Fleet: fleet.Fleet{Plan: p}, Cilium: n.cilium}).Proxy()
 }
 
 // whyReset returns why none of the node's connections lingers, or "" if they may.
-func (n drainedNode) whyReset(d *debugapi.Datapath) string {
-	switch {
-	case n.bypass != "":
-		return n.bypass
-	case d == nil:
+func (n drainedNode) whyReset(p debugapi.Plan) string {
+	if why := n.proxy(p).WhyNot(serviceproxy.DrainConnections); why != "" {
+		return why
+	}
+	if p.Datapath == nil {
 		return "--wait-connections needs manifests/datapath"
 	}
-	return sanitize.Line(d.Lacks(debugapi.PartLingering))
+	return sanitize.Line(p.Datapath.Lacks(debugapi.PartLingering))
 }
 
 // watchConnections prints how many connections a drained node has left. It waits up to
@@ -93,10 +107,10 @@ func watchConnections(ctx context.Context, a *cluster.Announcers, n drainedNode,
 		case err != nil: // its announcer may be restarting
 		case d == nil && waitTimeout == 0:
 			return nil
-		case n.whyReset(d) != "" && waitTimeout > 0:
-			return fmt.Errorf("the node is drained, but its connections were reset: %s", n.whyReset(d))
-		case n.whyReset(d) != "":
-			fmt.Fprintf(w, "node %s: its connections were reset: %s\n", node, n.whyReset(d))
+		case n.whyReset(p) != "" && waitTimeout > 0:
+			return fmt.Errorf("the node is drained, but its connections were reset: %s", n.whyReset(p))
+		case n.whyReset(p) != "":
+			fmt.Fprintf(w, "node %s: its connections were reset: %s\n", node, n.whyReset(p))
 			return nil
 		case d.Error != "" && waitTimeout > 0:
 			return fmt.Errorf("node %s is drained, but its connections may be reset: %s", node, sanitize.Line(d.Error))
@@ -108,17 +122,21 @@ func watchConnections(ctx context.Context, a *cluster.Announcers, n drainedNode,
 				fmt.Fprintf(w, "node %s: some connections may be reset: %s\n", node, sanitize.Line(strings.Join(d.Resets, ". ")))
 				warned = true
 			}
-			l := lingeringOn(d, node)
+			l := n.lingering(p)
 			if l.known && l.String() != last.String() {
 				fmt.Fprintf(w, "node %s: %s\n", node, l)
 				last = l
 			}
-			if l.known && (l.connections == 0 || waitTimeout == 0) {
+			if l.over() || l.known && waitTimeout == 0 {
 				return nil
 			}
 		}
 		select {
 		case <-ctx.Done():
+			if last.uncountable != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				fmt.Fprintf(w, "node %s: waited %s; its connections were not counted, so some may be left\n", node, waitTimeout)
+				return nil
+			}
 			if waitTimeout > 0 {
 				return fmt.Errorf("node %s is drained, but %s", node, last)
 			}

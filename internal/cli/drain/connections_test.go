@@ -8,9 +8,27 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
+
+func TestDrainWaitsUntilLingeringEndsWhereNothingIsCounted(t *testing.T) {
+	url := samples.Announcer(t, func(asked int) debugapi.Plan {
+		p := samples.Plan(t)
+		p.World.Links = []plan.Link{{Name: "bpfin.cali"}}
+		p.Datapath = &debugapi.Datapath{}
+		if asked < 3 {
+			p.Datapath.Lingering = []debugapi.Lingering{{Node: "n2", Until: time.Now()}}
+		}
+		return p
+	})
+	var out bytes.Buffer
+	err := watchConnections(t.Context(), cluster.AnnouncerAt(url, time.Minute), drainedNode{name: "n2"}, time.Minute, &out)
+	if err != nil || !strings.HasSuffix(out.String(), "connection draining has ended; its connections were not counted\n") {
+		t.Errorf("%v: %s", err, &out)
+	}
+}
 
 func TestDrainSaysAndAwaitsWhatLingers(t *testing.T) {
 	left := func(counts ...*int) *debugapi.Datapath {

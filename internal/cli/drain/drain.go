@@ -19,7 +19,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -32,7 +34,8 @@ const drainHelp = `Move all addresses away from a node before it is rebooted or 
 New connections succeed throughout. Open TCP connections are reset, unless the
 nftables table is installed (manifests/datapath; in the chart: datapath: true).
 With it the node finishes them: the command says how many are left, and
---wait-connections waits for them.
+--wait-connections waits for them. With Calico in eBPF mode they cannot be counted:
+it then waits until connection draining or its own time ends, and succeeds.
 
 It sets the annotation ccm-baremetal.io/drain of the Node to true. The announcer
 there informs the others, and answers for each address until it hears the new
@@ -188,11 +191,13 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 		return fmt.Errorf("the node is draining, but its progress is unknown: %w", err)
 	}
 	stage, err := o.watch(moving, a, node, w)
+	n := drainedNode{name: node}
 	if err == nil && stage != gone && stage != dead {
-		err = watchConnections(ctx, a, drainedNode{node, bypassOf(ctx, client)}, o.connectionsTimeout, w)
+		n.cilium = model.KnownIf(gather.CiliumSettings(ctx, client))
+		err = watchConnections(ctx, a, n, o.connectionsTimeout, w)
 	}
 	if err == nil {
-		fmt.Fprintf(w, "node %s: %s\n", node, rebootAdvice(ctx, a, node, stage))
+		fmt.Fprintf(w, "node %s: %s\n", node, rebootAdvice(ctx, a, n, stage))
 	}
 	return err
 }

@@ -9,7 +9,8 @@ import (
 )
 
 // rebootAdvice is the last line of a drain: whether the node may be rebooted.
-func rebootAdvice(ctx context.Context, a *cluster.Announcers, node string, stage drainStage) string {
+func rebootAdvice(ctx context.Context, a *cluster.Announcers, n drainedNode, stage drainStage) string {
+	node := n.name
 	evict := fmt.Sprintf("kubectl drain %s --ignore-daemonsets", node)
 	may := "may be rebooted once its pods are evicted: " + evict
 	switch stage {
@@ -21,17 +22,16 @@ func rebootAdvice(ctx context.Context, a *cluster.Announcers, node string, stage
 		return fmt.Sprintf("do not reboot it yet: first run %s, and then %s drain %s --require-empty", evict, cluster.Program, node)
 	}
 	p, err := a.Plan(ctx, node)
-	if err == nil && hasConnections(p, node) {
+	if err != nil {
+		return may + ". Whether connections are left is not known"
+	}
+	if n.hasConnections(p) {
 		return may + ". The reboot resets the connections that are left; --wait-connections waits for them"
 	}
 	return may
 }
 
 // hasConnections tells whether a node finishes connections, or has not counted them.
-func hasConnections(p debugapi.Plan, node string) bool {
-	if p.Datapath == nil || p.Datapath.Error != "" {
-		return false
-	}
-	l := lingeringOn(p.Datapath, node)
-	return !l.known || l.connections > 0
+func (n drainedNode) hasConnections(p debugapi.Plan) bool {
+	return n.whyReset(p) == "" && p.Datapath.Error == "" && !n.lingering(p).over()
 }

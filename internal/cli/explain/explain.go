@@ -122,6 +122,7 @@ func (l live) Amend(ctx context.Context, f fleet.Fleet, answer []query.Explanati
 	for i := range answer {
 		e := &answer[i]
 		e.Confirm(m.Fleet)
+		e.LimitTo(m.Proxy())
 		if move, ok := moves[e.Address]; ok && move.To == e.Owner {
 			e.LastMove = &move
 		}

@@ -115,6 +115,13 @@ func (f Fleet) Answerers(address netip.Addr) (nodes []string) {
 	return nodes
 }
 
+// Withholds tells whether the node that is to answer for an address says that it does not.
+func (f Fleet) Withholds(v *plan.Verdict) bool {
+	s, asked := f.Summaries[v.Answerer()]
+	_, answers := s.Answers[v.Address]
+	return asked && !answers
+}
+
 // OwnerUncertain tells whether the plan's owner of an address is only the view of one side of a
 // partition. The view of a majority counts if that owner alone answers.
 func (f Fleet) OwnerUncertain(address netip.Addr, owner string) bool {

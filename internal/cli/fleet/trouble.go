@@ -139,7 +139,7 @@ func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Trouble {
 	return t
 }
 
-// partition says which announcers do not hear each other, the likely cause, and who answers meanwhile.
+// partition says which announcers do not hear each other, and who answers meanwhile.
 func (f Fleet) partition(partitioned []string) Trouble {
 	t := Trouble{Node: partitioned[0], Partitioned: partitioned}
 	port := f.Snapshot.Config.Membership.Port
@@ -154,8 +154,9 @@ func (f Fleet) partition(partitioned []string) Trouble {
 		t.Text += fmt.Sprintf(": neither port %d nor ping gets through", port)
 		t.Do = "check the network and the firewalls between these nodes"
 	} else {
-		t.Text += fmt.Sprintf(": port %d is probably closed", port)
-		t.Do = fmt.Sprintf("open port %d, TCP and UDP, between all nodes; until then a failover is not reliable", port)
+		t.Text += fmt.Sprintf(" on port %d", port)
+		t.Do = fmt.Sprintf("open port %d, TCP and UDP, between all nodes, unless their logs say 'refused a gossip packet': then their keys differ. "+
+			"Until then a failover is not reliable", port)
 	}
 	var outcome string
 	outcome, t.Unannounced = f.outcome()

@@ -3,7 +3,6 @@ package gather
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
@@ -31,9 +30,7 @@ func (x reading) announcers(ctx context.Context) {
 		return
 	}
 	cluster.Parallel(
-		func() {
-			a.AddSummaries(ctx, x.m.Fleet, func(node string) bool { return slices.Contains(x.scope.Nodes, node) })
-		},
+		func() { x.addSummaries(ctx, a, x.scope.Nodes) },
 		func() {
 			if x.scope.History {
 				x.m.History = x.recent(ctx, a)
@@ -43,6 +40,29 @@ func (x reading) announcers(ctx context.Context) {
 	if x.scope.Try != nil {
 		x.m.Probes = model.KnownIf(x.probe(ctx, a))
 	}
+}
+
+// comparedNodes is how many other nodes are asked, so that a node can be compared with them.
+const comparedNodes = 3
+
+// addSummaries asks some nodes, and a few others.
+func (x reading) addSummaries(ctx context.Context, a *cluster.Announcers, nodes []string) {
+	wanted := map[string]bool{}
+	for _, node := range nodes {
+		if node != "" {
+			wanted[node] = true
+		}
+	}
+	if len(wanted) == 0 {
+		return
+	}
+	limit := len(wanted) + comparedNodes
+	for _, m := range x.m.Fleet.Plan.World.Members {
+		if len(wanted) < limit && !m.Away {
+			wanted[m.Name] = true
+		}
+	}
+	a.AddSummaries(ctx, x.m.Fleet, func(node string) bool { return wanted[node] })
 }
 
 // readFleet reads a plan and the summaries. A thorough reading goes on waiting for the announcers

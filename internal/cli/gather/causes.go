@@ -17,6 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -40,13 +41,22 @@ func (x reading) causes(ctx context.Context) {
 			x.backends(ctx)
 		},
 	}
+	if x.anyService(isOurs) {
+		tasks = append(tasks, func() { x.externalIPs(limited) })
+	}
+	if (silent || x.m.Proxy() == serviceproxy.MaybeCilium) && !x.scope.Environment {
+		tasks = append(tasks, func() { x.cilium(limited) })
+	}
 	if silent && !x.scope.Environment {
-		tasks = append(tasks, func() { x.cilium(limited) }, func() { x.deniedMarking(limited) })
+		tasks = append(tasks, func() { x.deniedMarking(limited) })
 	}
 	if silent && !x.scope.Installation {
 		tasks = append(tasks, func() { x.kubeProxy(limited) }, func() { x.heartbeats(limited) })
 	}
 	cluster.Parallel(tasks...)
+	if x.anyService(model.LacksFamily) {
+		x.m.Nodes = model.KnownIf(x.lists.Nodes())
+	}
 }
 
 // otherWriters reads whether another controller writes the status of a Service, and if so,
@@ -105,7 +115,8 @@ func (x reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice,
 type wants struct{ workloads, policies bool }
 
 // wanted returns the namespaces in which a Service was asked for by name, has no ready pod,
-// has one on a silent machine, or did not answer every SYN.
+// has one on a silent machine, or did not answer every SYN. A thorough reading adds those in which
+// one has a named targetPort, because not every port is probed.
 func (x reading) wanted() map[string]wants {
 	unanswered := map[string]bool{}
 	for _, probe := range x.m.Probes.Value {
@@ -125,7 +136,8 @@ func (x reading) wanted() map[string]wants {
 		svc := &x.m.Services.Value[i]
 		key := model.Key(svc)
 		stranded := isOurs(svc) && slices.ContainsFunc(endpoints[key], onSilentMachine)
-		if len(x.scope.Services) > 0 || model.LacksEndpoints(svc) || stranded || unanswered[key] {
+		looksClosely := len(x.scope.Services) > 0 || x.scope.Thorough && isOurs(svc) && model.NamesTargetPort(svc)
+		if looksClosely || model.LacksEndpoints(svc) || stranded || unanswered[key] {
 			w := out[svc.Namespace]
 			w.workloads = w.workloads || model.LacksEndpoints(svc)
 			w.policies = w.policies || unanswered[key]

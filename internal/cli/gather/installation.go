@@ -35,10 +35,7 @@ func (x reading) programs(ctx context.Context) {
 			got, err := x.client.AppsV1().Deployments(x.namespace).Get(ctx, config.ControllerName, metav1.GetOptions{})
 			x.m.Deployment = object(got, err, "deployment", x.namespace, config.ControllerName)
 		},
-		func() {
-			got, err := x.client.CoordinationV1().Leases(x.namespace).Get(ctx, config.LeaseName, metav1.GetOptions{})
-			x.m.Lease = object(got, err, "lease", x.namespace, config.LeaseName)
-		},
+		func() { x.lease(ctx) },
 		func() {
 			got, err := x.client.AppsV1().DaemonSets(x.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
 			x.m.DaemonSet = object(got, err, "daemonset", x.namespace, config.AnnouncerName)

@@ -71,7 +71,9 @@ func (x reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Prob
 	chosen := x.scope.Try(f, plan.Decide(f.Snapshot))
 	probes := make([]model.Probe, len(chosen))
 	byAsker := map[string][]*model.Probe{}
+	var answerers []string
 	for i, v := range chosen {
+		answerers = append(answerers, v.Answerer())
 		p := &probes[i]
 		p.Verdict = v
 		if !f.OwnerUncertain(v.Address, v.Owner) {
@@ -80,6 +82,9 @@ func (x reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Prob
 		if p.Asker != "" {
 			byAsker[p.Asker] = append(byAsker[p.Asker], p)
 		}
+	}
+	if !x.wholePages {
+		x.addSummaries(ctx, a, answerers) // first, because an owner's wait may end during the probe
 	}
 	var g errgroup.Group
 	g.SetLimit(cluster.MaxConcurrentRequests)
@@ -96,7 +101,8 @@ func (x reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Prob
 	if err := cluster.Interrupted(ctx); err != nil {
 		return nil, err
 	}
-	x.probes = probes
+	// A later reading would no longer know that the owner was waiting.
+	x.probes = slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return f.Withholds(&p.Verdict) })
 	x.probedAt = time.Now()
 	return probes, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -34,6 +35,23 @@ func (x reading) services(ctx context.Context) {
 	}
 	slices.SortFunc(list.Items, byKey)
 	x.m.Services.Value = list.Items
+}
+
+// externalIPs finds the Services that have some. They may be in any namespace, so a command that has
+// read only some Services lists all now, if it may.
+func (x reading) externalIPs(ctx context.Context) {
+	all := x.m.Services.Value
+	if x.scope.Namespace != "" || len(x.scope.Services) > 0 {
+		if list, err := x.client.CoreV1().Services("").List(ctx, metav1.ListOptions{}); err == nil {
+			all = list.Items
+		}
+	}
+	x.m.ExternalIPs = map[netip.Addr][]*v1.Service{}
+	for i := range all {
+		for _, address := range balancer.ExternalIPs(&all[i]) {
+			x.m.ExternalIPs[address] = append(x.m.ExternalIPs[address], &all[i])
+		}
+	}
 }
 
 func byKey(a, b v1.Service) int { return cmp.Compare(model.Key(&a), model.Key(&b)) }

@@ -51,6 +51,9 @@ type Cluster struct {
 	Written    Known[Document] // the user's ConfigMap
 	Accepted   Known[Document] // the controller's copy of the active configuration
 
+	// LeaseRenewed: the Lease did not look current, and its holder has renewed it since.
+	LeaseRenewed bool
+
 	InstalledIn  Known[[]string] // the other namespaces with an installation, if this one has no DaemonSet
 	ConfiguredIn []string        // the other namespaces with the user's ConfigMap, if this one has none
 	NotCreated   []v1.Event      // why the DaemonSet's pods are refused, if it has none
@@ -62,8 +65,9 @@ type Cluster struct {
 
 	// Services, and what is behind them. The maps have only the namespaces in which a Service
 	// needs an explanation, and that could be read.
-	Services        Known[[]v1.Service] // sorted by namespace and name
-	NoSuchService   []string            // of those that were asked for by name
+	Services        Known[[]v1.Service]          // sorted by namespace and name
+	NoSuchService   []string                     // of those that were asked for by name
+	ExternalIPs     map[netip.Addr][]*v1.Service // those of any namespace, by their spec.externalIPs
 	Allocations     Known[balancer.Allocations]
 	Overwritten     []v1.Event // by which the controller says that another one writes a status
 	EndpointSlices  Known[[]discovery.EndpointSlice]
@@ -166,8 +170,8 @@ type Cilium struct {
 	Pools     Known[[]string] // read only if it ClaimsUnclassed
 }
 
-// ReplacesProxy tells whether it serves Services in eBPF, ahead of netfilter.
-func (c Cilium) ReplacesProxy() bool {
+// replacesKubeProxy tells whether it serves Services in eBPF, ahead of netfilter.
+func (c Cilium) replacesKubeProxy() bool {
 	mode := c.Settings["kube-proxy-replacement"]
 	return mode == "true" || mode == "strict"
 }

@@ -7,9 +7,11 @@ import (
 	"strings"
 	"time"
 
+	coordination "k8s.io/api/coordination/v1"
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -52,6 +54,32 @@ func LacksEndpoints(svc *v1.Service) bool {
 	announced := balancer.Announced(svc)
 	hasAddress := meta.IsStatusConditionTrue(svc.Status.Conditions, config.ConditionAllocated)
 	return hasAddress && announced != nil && announced.Reason == string(plan.NoEndpoints)
+}
+
+// LacksFamily tells whether a Service waits because no pool has an address of its family to give.
+func LacksFamily(svc *v1.Service) bool {
+	allocated := balancer.Allocated(svc)
+	return allocated != nil && allocated.Reason == "FamilyUnavailable"
+}
+
+// NamesTargetPort tells whether a Service refers to a port of its pods by name.
+func NamesTargetPort(svc *v1.Service) bool {
+	return slices.ContainsFunc(svc.Spec.Ports, func(p v1.ServicePort) bool { return p.TargetPort.Type == intstr.String })
+}
+
+// IsHeld tells whether a Lease names a holder and its times. The Lease may be nil.
+func IsHeld(l *coordination.Lease) bool {
+	if l == nil || l.Spec.HolderIdentity == nil {
+		return false
+	}
+	return *l.Spec.HolderIdentity != "" && l.Spec.RenewTime != nil && l.Spec.LeaseDurationSeconds != nil
+}
+
+// LeaseAge returns how long ago a Lease that IsHeld was renewed, and whether that is within its
+// duration. The holder's clock has written the time, so the age may be wrong or negative.
+func LeaseAge(l *coordination.Lease, now time.Time) (age time.Duration, current bool) {
+	age = now.Sub(l.Spec.RenewTime.Time)
+	return age, age.Abs() <= time.Duration(*l.Spec.LeaseDurationSeconds)*time.Second
 }
 
 // ShowsOtherAddresses tells whether the status of a Service has other addresses than our

@@ -14,6 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -228,6 +229,7 @@ func Explain(p debugapi.Plan, what string) (Answer, error) {
 				e.Conflicts = append(e.Conflicts, c.Describe(s.Node))
 			}
 		}
+		e.LimitTo(serviceproxy.OfLinks(s.Links))
 		out.Addresses = append(out.Addresses, e)
 	}
 	return out, nil

@@ -34,7 +34,9 @@ func (e Explanation) print(w io.Writer, node string) {
 	}
 	for _, f := range e.Findings {
 		line(w, "problem", f.Service+": "+f.Seen)
-		line(w, "", "-> "+f.Do)
+		for i, text := range strings.Split(f.Do, "\n") {
+			line(w, "", fmt.Sprintf("%2s %s", title(i, "->"), text))
+		}
 	}
 	if e.partitioned && len(e.AnsweredBy) > 0 { // the rest is the view of one side
 		line(w, "announced by", strings.Join(append([]string{e.Owner}, e.OwnerLinks...), ", "))

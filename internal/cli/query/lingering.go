@@ -9,6 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
 // Lingering is a former owner that still serves its open connections (connection draining).
@@ -16,6 +17,7 @@ type Lingering struct {
 	Node        string    `json:"node"`
 	Until       time.Time `json:"until"`
 	Connections *int      `json:"connections,omitempty"` // only if that node was asked
+	NotCounted  string    `json:"notCounted,omitempty"`  // why no node can count them
 }
 
 func lingering(p debugapi.Plan, address netip.Addr) (out []Lingering) {
@@ -25,7 +27,7 @@ func lingering(p debugapi.Plan, address netip.Addr) (out []Lingering) {
 	for _, l := range p.Datapath.Lingering {
 		dead := slices.ContainsFunc(p.Outages, func(o debugapi.Outage) bool { return o.Node == l.Node && o.Cause == plan.CauseMachineSilent })
 		if l.Address == address && !dead {
-			out = append(out, Lingering{l.Node, l.Until, l.Connections})
+			out = append(out, Lingering{Node: l.Node, Until: l.Until, Connections: l.Connections})
 		}
 	}
 	return out
@@ -33,8 +35,29 @@ func lingering(p debugapi.Plan, address netip.Addr) (out []Lingering) {
 
 func (l Lingering) String() string {
 	text := fmt.Sprintf("%s finishes its connections until %s", l.Node, sanitize.Clock(l.Until, time.Now()))
+	if l.NotCounted != "" {
+		return text + "; they are not counted, because " + l.NotCounted
+	}
 	if l.Connections == nil {
 		return text + "; the announcer on " + l.Node + " counts them"
 	}
 	return fmt.Sprintf("%s: %d left", text, *l.Connections)
+}
+
+// LimitTo removes what the nftables table reports, but cannot do or know with a service proxy.
+func (e *Explanation) LimitTo(proxy serviceproxy.Proxy) {
+	if proxy.WhyNot(serviceproxy.DrainConnections) != "" {
+		e.Lingering = nil
+	}
+	if why := proxy.WhyNot(serviceproxy.CountConnections); why != "" {
+		for i := range e.Lingering {
+			e.Lingering[i].Connections = nil
+			e.Lingering[i].NotCounted = why
+		}
+	}
+	if proxy.WhyNot(serviceproxy.AvoidDeadNodes) != "" {
+		for i := range e.Endpoints {
+			e.Endpoints[i].DeadNodes = nil
+		}
+	}
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
 const statusHelp = `Show on one screen whether everything is served. It begins with the first cause: nodes
@@ -136,7 +135,7 @@ func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer) error) er
 	for _, c := range s.rows {
 		fmt.Fprintf(&b, "%-14s %-8s %s\n", c.Name, c.Verdict, display.SeenLines(c.Seen, 24))
 		if c.Do != "" && c.Verdict != diagnose.OK {
-			fmt.Fprintf(&b, "%24s-> %s\n", "", sanitize.Line(c.Do))
+			fmt.Fprintf(&b, "%24s-> %s\n", "", display.SeenLines(c.Do, 27))
 		}
 	}
 	if len(s.Pools) > 0 {

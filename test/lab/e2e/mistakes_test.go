@@ -57,6 +57,14 @@ var mistakes = []mistake{
 		requests: noneWorks, announced: "Layer2", status: `services fail .* is refused .* port 3000, the Service's targetPort`, check: `fail tcp/80 .*9 of 9 SYNs were reset .* port 3000`,
 	},
 	{
+		name: "TargetPortMisnamed", quick: true,
+		make: func(s *scene) {
+			s.service.Spec.Ports[0].TargetPort = intstr.FromString("www")
+			s.expose()
+		},
+		requests: noneWorks, announced: "Layer2", everywhere: `no pod has a port named www`,
+	},
+	{
 		name: "AnnotationMistyped", quick: true, make: func(s *scene) { s.annotate("adresses", "198.51.100.150"); s.expose() },
 		requests: allWork, announced: "Layer2", everywhere: `ccm-baremetal.io/adresses \(did you mean ccm-baremetal.io/addresses\?\)`,
 	},
@@ -189,7 +197,7 @@ var mistakes = []mistake{
 			s.breakNetwork(func(ctx context.Context) error { return cluster.CutPort(ctx, product.GossipPort, names()...) })
 		},
 		requests: allWork, announced: "Layer2", stays: true,
-		everywhere: `n1, n2, n3 and n4: the announcers run, but do not hear each other: port 7956 is probably closed; one node still answers for each address`,
+		everywhere: `n1, n2, n3 and n4: the announcers run, but do not hear each other on port 7956; one node still answers for each address`,
 	},
 	{
 		name: "GossipPortClosedWithPolicyLocal",
@@ -200,7 +208,7 @@ var mistakes = []mistake{
 			s.served()
 			s.breakNetwork(func(ctx context.Context) error { return cluster.CutPort(ctx, product.GossipPort, names()...) })
 		},
-		requests: allWork, announced: "Layer2", stays: true, everywhere: `port 7956 is probably closed; one node still answers for each address`,
+		requests: allWork, announced: "Layer2", stays: true, everywhere: `do not hear each other on port 7956; one node still answers for each address`,
 	},
 	{
 		name: "GossipPortClosedBeforeTheService",
@@ -209,7 +217,7 @@ var mistakes = []mistake{
 			s.plugin.shows([]string{"status"}, 0, "n1, n2, n3 and n4: the announcers run")
 			s.expose()
 		},
-		requests: allWork, announced: "Layer2", everywhere: `port 7956 is probably closed; one node still answers for each address`,
+		requests: allWork, announced: "Layer2", everywhere: `do not hear each other on port 7956; one node still answers for each address`,
 	},
 	{
 		name: "PodNetworkBlocked", quick: true,

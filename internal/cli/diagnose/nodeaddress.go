@@ -1,0 +1,51 @@
+package diagnose
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+)
+
+// lostAddresses returns a Trouble for each node that has another address in its subnet than its Node
+// says. Nothing reaches such a node, so the evidence is what it has last gossiped. A node that can be
+// asked is left alone: it may have the address on an interface that it does not gossip, such as lo.
+func lostAddresses(c *model.Cluster) (out []fleet.Trouble) {
+	world := c.Fleet.Plan.World
+	for _, m := range slices.Concat(world.Members, world.Departed) {
+		if c.Fleet.Unread[m.Name] == "" || slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NodeIP }) {
+			continue
+		}
+		address := internalIP(c.Nodes.Value, m.Name)
+		i := slices.IndexFunc(m.Links, func(l plan.Link) bool {
+			return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(address) })
+		})
+		if i >= 0 {
+			out = append(out, fleet.Trouble{
+				Node: m.Name,
+				Text: fmt.Sprintf("%s: it does not answer at its Node's address %s, and has reported that %s does not have that address", m.Name, address, m.Links[i].Name),
+				Do:   "give " + m.Name + " that address again, with DHCP by a reservation; or change the kubelet's --node-ip",
+			})
+		}
+	}
+	return out
+}
+
+// internalIP returns the first of a Node, which is invalid if it is not known.
+func internalIP(nodes []v1.Node, name string) netip.Addr {
+	i := slices.IndexFunc(nodes, func(n v1.Node) bool { return n.Name == name })
+	if i < 0 {
+		return netip.Addr{}
+	}
+	for _, a := range nodes[i].Status.Addresses {
+		if address, err := netip.ParseAddr(a.Address); err == nil && a.Type == v1.NodeInternalIP {
+			return address
+		}
+	}
+	return netip.Addr{}
+}

@@ -1,0 +1,65 @@
+package diagnose
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// takenByExternalIP warns of another Service that has an address and a port of this one in its
+// externalIPs. The proxy gives the requests to one of the two, so a probe succeeds either way.
+func takenByExternalIP(f facts, svc *v1.Service, address netip.Addr) (found []Check) {
+	for _, other := range f.ExternalIPs[address] {
+		samePods := other.Namespace == svc.Namespace && len(svc.Spec.Selector) > 0 && maps.Equal(other.Spec.Selector, svc.Spec.Selector)
+		ports := commonPorts(svc, other)
+		if model.Key(other) == model.Key(svc) || samePods || len(ports) == 0 {
+			continue
+		}
+		found = append(found, Check{AddressFinding, Warn,
+			fmt.Sprintf("the Service %s has %s in its externalIPs, and also has port %s, so it may get the requests", model.Key(other), address, sanitize.Few(ports)),
+			"remove the address there: kubectl -n " + other.Namespace + " edit service " + other.Name})
+	}
+	return found
+}
+
+func commonPorts(a, b *v1.Service) (ports []string) {
+	for _, p := range a.Spec.Ports {
+		if slices.ContainsFunc(b.Spec.Ports, func(q v1.ServicePort) bool { return q.Port == p.Port && q.Protocol == p.Protocol }) {
+			ports = append(ports, fmt.Sprintf("%d/%s", p.Port, p.Protocol))
+		}
+	}
+	return ports
+}
+
+// poolOfNodeAddresses explains a pool that the controller calls empty because Nodes have its addresses.
+func poolOfNodeAddresses(f facts, svc *v1.Service) []Check {
+	if !model.LacksFamily(svc) {
+		return nil
+	}
+	var taken []string
+	for i := range f.Nodes.Value {
+		n := kubenode.Convert(&f.Nodes.Value[i])
+		for _, address := range n.Addresses {
+			pool, pooled := f.config.PoolOf(address)
+			empty := fmt.Sprintf("pool %q has no %s addresses", pool.Name, config.FamilyOf(address))
+			if pooled && strings.Contains(balancer.Allocated(svc).Message, empty) {
+				taken = append(taken, fmt.Sprintf("%s of pool %q is the address of Node %s", address, pool.Name, n.Name))
+			}
+		}
+	}
+	if len(taken) == 0 {
+		return nil
+	}
+	return []Check{{ConfigFinding, Fail, sanitize.Few(taken) + ", and no Service gets a Node's address",
+		"give the pool an address that no machine has; if you have none, use the Node's address by a hostPort or a NodePort"}}
+}

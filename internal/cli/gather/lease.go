@@ -1,0 +1,46 @@
+package gather
+
+import (
+	"context"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+)
+
+// A leader renews its Lease every 2 s by default.
+const (
+	renewalTimeout      = 2500 * time.Millisecond
+	renewalPollInterval = 250 * time.Millisecond
+)
+
+// lease reads the controllers' Lease. If it does not look current, the leader may be gone, or a
+// clock may be wrong. Only a renewal tells those apart, so a command that shows the leader waits for one.
+func (x reading) lease(ctx context.Context) {
+	leases := x.client.CoordinationV1().Leases(x.namespace)
+	first, err := leases.Get(ctx, config.LeaseName, metav1.GetOptions{})
+	x.m.Lease = object(first, err, "lease", x.namespace, config.LeaseName)
+	if !x.scope.Installation || !model.IsHeld(x.m.Lease.Value) {
+		return
+	}
+	if _, current := model.LeaseAge(first, x.m.Now); current {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewalTimeout)
+	defer cancel()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(renewalPollInterval):
+		}
+		next, err := leases.Get(ctx, config.LeaseName, metav1.GetOptions{})
+		if err == nil && model.IsHeld(next) && !next.Spec.RenewTime.Equal(first.Spec.RenewTime) {
+			x.m.Lease.Value = next
+			x.m.LeaseRenewed = true
+			return
+		}
+	}
+}

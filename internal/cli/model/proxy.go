@@ -1,0 +1,30 @@
+package model
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
+)
+
+// Proxy returns what serves Services, as far as that was read.
+func (c *Cluster) Proxy() serviceproxy.Proxy {
+	e := serviceproxy.Evidence{Interfaces: c.Fleet.Plan.Interfaces(), KubeProxyMode: c.KubeProxy.Value.Mode}
+	if e.KubeProxyMode == "" && c.KubeProxy.Value.Kind != "" {
+		e.KubeProxyMode = "iptables" // its default
+	}
+	if cilium := c.Cilium.Value; cilium.Installed {
+		e.CiliumReplacesKubeProxy = cilium.replacesKubeProxy()
+		e.CiliumKeepsKubeProxy = !cilium.replacesKubeProxy()
+	} else {
+		e.CiliumReplacesKubeProxy = c.runs("cilium") && !c.runs("kube-proxy")
+	}
+	return serviceproxy.Detect(e)
+}
+
+// runs tells whether a pod has a program in its name or in that of an image.
+func (c *Cluster) runs(program string) bool {
+	return slices.ContainsFunc(c.AllPods.Value, func(p Pod) bool {
+		return strings.HasPrefix(p.Name, program) || slices.ContainsFunc(p.Images, func(image string) bool { return strings.Contains(image, program) })
+	})
+}
