@@ -6,6 +6,7 @@ namespaceOverride: ""
 image:
   registry: ""
   tag: ""
+  digests: {}
   pullPolicy: IfNotPresent
   pullSecrets: []
 config: null
@@ -40,7 +41,7 @@ announcer:
 bgp:
   backend: embedded
   frr:
-    image: frr:8.4.4
+    image: frr:8.4.4 # a placeholder: name your own
     resources:
       requests: {cpu: 20m, memory: 96Mi}
   passwordSecrets: []

@@ -220,6 +220,9 @@ func TestReleaseIsReproducibleAndNamesItsImages(t *testing.T) {
 	for name, directory := range released {
 		plain := must[[]byte](t)(overlay(filepath.Join(manifests, directory), release{}))
 		want := ours.ReplaceAllString(string(plain), "image: registry.test/a/$1:v7.8.9")
+		if directory == "bgp-frr" {
+			want = "# The image frr:8.4.4 is a placeholder: replace it with one that your nodes have or can pull.\n" + want
+		}
 		if _, got, _ := strings.Cut(read(first, name), "\n"); got != want {
 			t.Errorf("%s is not manifests/%s with the release's images:\n%s", name, directory, diff.Diff(want, got))
 		}

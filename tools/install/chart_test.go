@@ -103,6 +103,8 @@ func TestValuesAreDocumented(t *testing.T) {
 	}
 }
 
+var digest = "sha256:" + strings.Repeat("a", 64)
+
 // effects has for each value one setting, and what is in the objects with it and
 // not without it (after "not ": the other way around).
 var effects = map[string]struct{ values, text string }{
@@ -135,6 +137,7 @@ var effects = map[string]struct{ values, text string }{
 	"ccm.resources":                 {"ccm: {resources: {limits: {cpu: 321m}}}", "cpu: 321m"},
 	"ccm.tolerations":               {"ccm: {tolerations: [{key: edge, operator: Exists}]}", "- key: edge"},
 	"config":                        {"config: \"apiVersion: ccm-baremetal.io/v1alpha1\\nkind: CloudConfig\\n\"", "kind: CloudConfig"},
+	"image.digests":                 {"image: {tag: v9, digests: {'announcer:v9': " + digest + "}}", "image: announcer:v9@" + digest},
 	"image.pullPolicy":              {"image: {pullPolicy: Always}", "imagePullPolicy: Always"},
 	"image.pullSecrets":             {"image: {pullSecrets: [pull]}", "- name: pull"},
 	"image.registry":                {"image: {registry: registry.test/a}", "image: registry.test/a/announcer:v0.5.0"},
@@ -183,6 +186,14 @@ func TestEveryValueHasItsEffect(t *testing.T) {
 		if strings.Contains(changed, text) == gone || strings.Contains(plain, text) != gone {
 			t.Errorf("%s: %s does not do it:\n%s", path, e.values, changed)
 		}
+	}
+}
+
+// helm upgrade --reuse-values keeps even the defaults of the former chart.
+func TestDigestOfAnotherVersionPinsNothing(t *testing.T) {
+	got := print(t, charted(t, "kube-system", "image: {tag: v10, digests: {'announcer:v9': "+digest+"}}"))
+	if strings.Contains(got, digest) {
+		t.Errorf("v10 would run the image of v9:\n%s", got)
 	}
 }
 

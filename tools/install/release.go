@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -46,7 +47,7 @@ func (r release) write(manifests, dir string) error {
 		if err != nil {
 			return err
 		}
-		title := fmt.Sprintf("# ccm-baremetal %s, made of manifests/%s.\n", r.version, released[name])
+		title := fmt.Sprintf("# ccm-baremetal %s, made of manifests/%s.\n", r.version, released[name]) + r.placeholderNotes(text)
 		if err := os.WriteFile(filepath.Join(dir, name), append([]byte(title), text...), 0o644); err != nil {
 			return err
 		}
@@ -58,6 +59,20 @@ func (r release) write(manifests, dir string) error {
 		return fmt.Errorf("pack the chart: %w", err)
 	}
 	return nil
+}
+
+var imageLine = regexp.MustCompile(`(?m)^[ -]*image: (\S+)$`)
+
+// placeholderNotes returns a comment for each image in a manifest that the release does not push.
+func (r release) placeholderNotes(manifest []byte) string {
+	var notes []string
+	for _, match := range imageLine.FindAllSubmatch(manifest, -1) {
+		if image := string(match[1]); !strings.HasPrefix(image, r.registry+"/") {
+			notes = append(notes, fmt.Sprintf("# The image %s is a placeholder: replace it with one that your nodes have or can pull.\n", image))
+		}
+	}
+	slices.Sort(notes)
+	return strings.Join(slices.Compact(notes), "")
 }
 
 func (r release) chartVersion() string { return strings.TrimPrefix(r.version, "v") }

@@ -36,9 +36,12 @@ configuration-controller,gossip-key-controller,service-lb-controller
 {{- end -}}
 {{- end -}}
 
+{{- /* A digest belongs to a full name, so one that is left in the values cannot hold an upgrade back. */ -}}
 {{- define "ccm-baremetal.image" -}}
 {{- $v := .root.Values.image -}}
-{{- if $v.registry }}{{ $v.registry }}/{{ end }}{{ .name }}:{{ $v.tag | default .root.Chart.AppVersion }}
+{{- $image := printf "%s:%s" .name ($v.tag | default .root.Chart.AppVersion) -}}
+{{- if $v.registry }}{{ $image = printf "%s/%s" $v.registry $image }}{{ end -}}
+{{ $image }}{{ with get (get $v "digests" | default dict) $image }}@{{ . }}{{ end }}
 {{- end -}}
 
 {{- /* The two programs look into kube-system unless they are told otherwise. */ -}}
