@@ -1,23 +1,21 @@
-# Set the variable REGISTRY, such as registry.example/platform, and the secrets
-# REGISTRY_USER and REGISTRY_PASSWORD. A tag then makes a draft release, if the tests pass.
+# A tag publishes a release if the tests pass. The images go to GitHub's registry. For another
+# one, set the variable REGISTRY and the secrets REGISTRY_USER and REGISTRY_PASSWORD.
 name: release
 on:
   push:
     tags: ["v*"]
 permissions:
-  contents: write
+  contents: read
 jobs:
   test:
     uses: ./.github/workflows/test.yaml
-    permissions:
-      contents: read
   release:
     needs: test
     runs-on: ubuntu-latest
     timeout-minutes: 60
-    env:
-      REGISTRY: ${{ vars.REGISTRY }}
-      VERSION: ${{ github.ref_name }}
+    permissions:
+      contents: write
+      packages: write
     steps:
       - uses: actions/checkout@v5
         with:
@@ -26,12 +24,10 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
-      - uses: docker/login-action@v3
-        with:
-          registry: ${{ vars.REGISTRY }}
-          username: ${{ secrets.REGISTRY_USER }}
-          password: ${{ secrets.REGISTRY_PASSWORD }}
-      - run: make release PLUGIN_URL="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$VERSION"
-      - run: gh release create "$VERSION" --draft --verify-tag --notes "See CHANGELOG.md." dist/release/*
+      - run: scripts/publish
         env:
           GH_TOKEN: ${{ github.token }}
+          SITE_REGISTRY: ghcr.io
+          REGISTRY: ${{ vars.REGISTRY }}
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
