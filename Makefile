@@ -36,10 +36,20 @@ PLUGINS ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
 PLUGIN_URL ?= .
 dist = $(abspath $(DIST))
 SETTINGS = VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' PLAIN_HTTP='$(or $(PLAIN_HTTP),false)' DIST='$(dist)'
+# Empty unless the user has chosen: the scripts then ask the cluster.
+CHOSEN_ARCHITECTURES = ARCHITECTURES='$(if $(filter file,$(origin ARCHITECTURES)),,$(ARCHITECTURES))'
+
+.PHONY: deploy
+deploy: ## Install or upgrade in kubectl's current cluster: POOL=192.0.2.100-192.0.2.150, or see docs/install.md
+	@$(SETTINGS) $(CHOSEN_ARCHITECTURES) scripts/deploy
+
+.PHONY: undeploy
+undeploy: ## Remove the installation from kubectl's current cluster
+	@scripts/undeploy
 
 .PHONY: prepare
 prepare: ## Build what an installation needs (two images, the chart, the plugin), and push the images to REGISTRY
-	@$(SETTINGS) ARCHITECTURES='$(if $(filter file,$(origin ARCHITECTURES)),,$(ARCHITECTURES))' scripts/prepare
+	@$(SETTINGS) $(CHOSEN_ARCHITECTURES) scripts/prepare
 
 .PHONY: release
 release: ## Build all of VERSION, push images and chart to REGISTRY, and leave the files to publish in dist/release

@@ -333,3 +333,10 @@ func TestCommandLineIsChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestNarrowArchitectureIsRefusedBeforeTheCompiler(t *testing.T) {
+	err := run(t.Context(), []string{"-version", tested, "-arch", "amd64,arm", "-out", t.TempDir()}, io.Discard)
+	if err == nil || !strings.HasPrefix(err.Error(), `cannot build for "arm"`) {
+		t.Errorf("got %v", err)
+	}
+}

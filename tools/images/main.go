@@ -17,6 +17,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -48,6 +49,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	registry := fs.String("push", "", "build nothing, and push the images in -out to this `registry`")
 	chart := fs.String("chart", "", "with -push: also push the chart's archive in this `file`")
 	plainHTTP := fs.Bool("plain-http", false, "with -push: let the registry speak HTTP without TLS")
+	byDigest := fs.Bool("by-digest", false, "with -push: write no tag, and use no login")
 	dryRun := fs.Bool("dry-run", false, "with -push: only say what would be pushed, which need not be built yet")
 	describe := fs.String("describe", "", "build nothing, and print the bill of materials of the program in this `file`")
 	if err := fs.Parse(args); err != nil {
@@ -65,7 +67,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			to.announce(out)
 			return nil
 		}
-		return to.publish(ctx, files{*dir, *chart, *version}, out)
+		all := files{*dir, *chart, *version}
+		if *byDigest {
+			return to.pushByDigest(ctx, all)
+		}
+		return to.publish(ctx, all, out)
+	}
+	architectures := strings.Split(*arch, ",")
+	if err := checkArchitectures(architectures); err != nil {
+		return err
 	}
 	chosen, err := choose(*program, *built != "")
 	if err != nil {
@@ -79,10 +89,21 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return b.describe(*describe, out)
 	}
 	for _, p := range chosen {
-		if err := b.write(ctx, p, strings.Split(*arch, ",")); err != nil {
+		if err := b.write(ctx, p, architectures); err != nil {
 			return fmt.Errorf("make the image of %s: %w", p.name, err)
 		}
 		fmt.Fprintf(out, "%s:%s for %s in %s\n", p.name, *version, *arch, filepath.Join(*dir, p.name))
+	}
+	return nil
+}
+
+// checkArchitectures refuses those for which the compiler would fail: the programs need 64 bits.
+func checkArchitectures(architectures []string) error {
+	wide := []string{"amd64", "arm64", "loong64", "mips64", "mips64le", "ppc64", "ppc64le", "riscv64", "s390x"}
+	for _, arch := range architectures {
+		if !slices.Contains(wide, arch) {
+			return fmt.Errorf("cannot build for %q: name 64-bit architectures as Go does, such as ARCHITECTURES=%s", arch, platforms)
+		}
 	}
 	return nil
 }

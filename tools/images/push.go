@@ -42,6 +42,25 @@ func (d destination) publish(ctx context.Context, f files, out io.Writer) error 
 	return nil
 }
 
+// pushByDigest fills the registry of a trial. Anyone on its node can write a tag there, so tags
+// are neither written nor checked.
+func (d destination) pushByDigest(ctx context.Context, f files) error {
+	all, err := d.uploads(f)
+	if err != nil {
+		return err
+	}
+	for _, u := range all {
+		digest, err := u.content.Digest()
+		if err != nil {
+			return err
+		}
+		if err := remote.Push(u.tag.Digest(digest.String()), u.content, remote.WithContext(ctx)); err != nil {
+			return fmt.Errorf("push %s: %w", u.tag.Repository, err)
+		}
+	}
+	return nil
+}
+
 // uploads reads the images, and the chart if the destination takes one.
 func (d destination) uploads(f files) ([]upload, error) {
 	var all []upload

@@ -1,0 +1,39 @@
+# shellcheck shell=bash
+# How prepare and deploy build an installation. It reads VERSION, REGISTRY, DIST and ARCHITECTURES.
+
+images_tool() { CGO_ENABLED=0 go -C tools/images run . -version "$VERSION" -out "$DIST/images" "$@"; }
+
+push() { images_tool -push "$REGISTRY" -plain-http="$PLAIN_HTTP" "$@"; }
+
+# choose_architectures sets ARCHITECTURES to those of the cluster's Linux Nodes, unless it is set.
+choose_architectures() {
+	local nodes others
+	if [ -n "$ARCHITECTURES" ]; then
+		echo "will build for $ARCHITECTURES"
+		return
+	fi
+	nodes=$(kubectl get nodes --selector kubernetes.io/os=linux --request-timeout 5s \
+		--output 'jsonpath={range .items[*]}{.metadata.name} {.status.nodeInfo.architecture}{"\n"}{end}' 2>/dev/null | awk 'NF == 2') || true
+	if [ -z "$nodes" ]; then
+		ARCHITECTURES=amd64,arm64
+		echo "will build for $ARCHITECTURES, because kubectl lists no Nodes; ARCHITECTURES=amd64 is quicker"
+		return
+	fi
+	others=$(awk '$2 != "amd64" && $2 != "arm64" {print "The Node " $1 " has the architecture " $2 "."}' <<<"$nodes")
+	if [ -n "$others" ]; then
+		printf '%s\n' "$others" "ccm-baremetal is built for amd64 and arm64. A Raspberry Pi needs a 64-bit system." \
+			"To install it on your other Nodes, see docs/install.md#architectures" >&2
+		exit 1
+	fi
+	ARCHITECTURES=$(cut -d ' ' -f 2 <<<"$nodes" | sort -u | paste -s -d , -)
+	echo "will build for $ARCHITECTURES, which the cluster's Nodes have"
+}
+
+# build_images_and_chart fills DIST. The chart's defaults name the images in REGISTRY.
+build_images_and_chart() {
+	rm -rf "$DIST/images" "$DIST/chart"
+	images_tool -arch "$ARCHITECTURES"
+	cp -RL manifests/chart "$DIST/chart"
+	sed "s|^appVersion: .*|appVersion: \"$VERSION\"|" manifests/chart/Chart.yaml >"$DIST/chart/Chart.yaml"
+	sed "s|^  registry: \"\"|  registry: \"$REGISTRY\"|" manifests/chart/values.yaml >"$DIST/chart/values.yaml"
+}
