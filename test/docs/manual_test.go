@@ -74,18 +74,6 @@ func TestIndexLinksToEveryPage(t *testing.T) {
 	}
 }
 
-// test/lab/installed runs the README's blocks, and so those of docs/getting-started.md too.
-func TestGettingStartedHasTheBlocksOfTheReadme(t *testing.T) {
-	all := pages(t)
-	_, section, _ := strings.Cut(all[root+"/README.md"], "\n## Install\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	_, want := split(section)
-	_, got := split(all[root+"/docs/getting-started.md"])
-	if len(want) == 0 || !slices.Equal(got, want) {
-		t.Errorf("docs/getting-started.md has the blocks\n%v\nand the README\n%v", got, want)
-	}
-}
-
 // The README's table repeats three measurements.
 func TestReadmeQuotesMeasuredFigures(t *testing.T) {
 	all := pages(t)

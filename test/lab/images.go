@@ -74,6 +74,21 @@ func (l *Lab) LoadImages(ctx context.Context, archives ...string) error {
 	return errors.Join(errs...)
 }
 
+// LoadWebImage gives every node an image with the name that the README's Deployment runs. Like
+// that one, it serves HTTP on port 80. Its answers are those of PodImage.
+func (l *Lab) LoadWebImage(ctx context.Context) error {
+	image := Image{
+		Names:      []string{"nginx:stable"},
+		Files:      map[string]string{"/server": l.state.Binaries[nodeProgram]},
+		Entrypoint: []string{"/server", "pod", "80"},
+	}
+	archive := filepath.Join(l.Dir(), "web.tar")
+	if err := image.Write(ctx, archive); err != nil {
+		return err
+	}
+	return l.LoadImages(ctx, archive)
+}
+
 func (l *Lab) loadImages(ctx context.Context, node string, archives []string) error {
 	socket := filepath.Join(l.machineDir(node), socketFile)
 	for _, a := range archives {

@@ -7,4 +7,4 @@ spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
   selector: {app: web}
-  ports: [{port: 80, targetPort: http}]
+  ports: [{port: 80}]

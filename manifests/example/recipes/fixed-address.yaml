@@ -2,10 +2,10 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: web
+  name: fixed
   annotations:
-    ccm-baremetal.io/addresses: 198.51.100.50
+    ccm-baremetal.io/addresses: 192.0.2.140
 spec:
   type: LoadBalancer
   selector: {app: web}
-  ports: [{port: 80, targetPort: http}]
+  ports: [{port: 80}]

@@ -5,6 +5,6 @@ metadata:
   name: gateway
 spec:
   type: LoadBalancer
-  externalIPs: [198.51.100.52]
-  selector: {app: gateway}
-  ports: [{port: 80, targetPort: http}]
+  externalIPs: [192.0.2.142]
+  selector: {app: web}
+  ports: [{port: 80}]

@@ -4,11 +4,9 @@ kind: Service
 metadata:
   name: ingress
   annotations:
-    ccm-baremetal.io/addresses: 198.51.100.51
+    ccm-baremetal.io/addresses: 192.0.2.141
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
-  selector: {app: ingress}
-  ports:
-  - {name: http, port: 80, targetPort: http}
-  - {name: https, port: 443, targetPort: https}
+  selector: {app: web}
+  ports: [{port: 80}]

@@ -3,6 +3,15 @@ apiVersion: v1
 kind: Namespace
 metadata: {name: shop}
 ---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: cart, namespace: shop}
+spec:
+  selector: {matchLabels: {app: cart}}
+  template:
+    metadata: {labels: {app: cart}}
+    spec: {containers: [{name: web, image: "nginx:stable"}]}
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,4 +20,4 @@ metadata:
 spec:
   type: LoadBalancer
   selector: {app: cart}
-  ports: [{port: 80, targetPort: http}]
+  ports: [{port: 80}]

@@ -8,4 +8,4 @@ metadata:
 spec:
   type: LoadBalancer
   selector: {app: web}
-  ports: [{port: 80, targetPort: http}]
+  ports: [{port: 80}]

@@ -1,24 +1,24 @@
-# Two Services on one address, for TCP and UDP 53.
+# Two Services on one address.
 apiVersion: v1
 kind: Service
 metadata:
-  name: dns-tcp
+  name: first
   annotations:
-    ccm-baremetal.io/addresses: 198.51.100.53
-    ccm-baremetal.io/sharing-key: dns
+    ccm-baremetal.io/addresses: 192.0.2.143
+    ccm-baremetal.io/sharing-key: web
 spec:
   type: LoadBalancer
-  selector: {app: dns}
-  ports: [{port: 53, protocol: TCP, targetPort: tcp}]
+  selector: {app: web}
+  ports: [{port: 80}]
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: dns-udp
+  name: second
   annotations:
-    ccm-baremetal.io/addresses: 198.51.100.53
-    ccm-baremetal.io/sharing-key: dns
+    ccm-baremetal.io/addresses: 192.0.2.143
+    ccm-baremetal.io/sharing-key: web
 spec:
   type: LoadBalancer
-  selector: {app: dns}
-  ports: [{port: 53, protocol: UDP, targetPort: udp}]
+  selector: {app: web}
+  ports: [{port: 8080, targetPort: 80}]

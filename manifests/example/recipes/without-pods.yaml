@@ -4,7 +4,7 @@ kind: Service
 metadata:
   name: floating
   annotations:
-    ccm-baremetal.io/addresses: 198.51.100.59
+    ccm-baremetal.io/addresses: 192.0.2.149
 spec:
   type: LoadBalancer
   allocateLoadBalancerNodePorts: false
@@ -17,4 +17,4 @@ metadata:
   labels: {kubernetes.io/service-name: floating}
 addressType: IPv4
 ports: []
-endpoints: [{addresses: [192.0.2.1]}]
+endpoints: [{addresses: [203.0.113.1]}]

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -28,32 +27,9 @@ const helm3, helm4 = "3.19", "4.2"
 // The manual's blocks run as they are written, but for the names that a reader replaces too.
 func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 2})
-	r := reader{terminal: c.newWorkstation(t, helm4), home: t.TempDir(), registry: c.startRegistry(t) + "/platform"}
-	r.origin = commitCheckout(t)
-	running := []string{"-n", product.Namespace, "get", "pods", "-o", "jsonpath={..imageID}"}
-
-	step(t, "Readme", func(t *testing.T) {
-		const readme = "../README.md" // from docs
-		said := r.Enter(t, r.home, r.block(t, readme, "Install", 0))
-		wantInOrder(t, said, "will push the image "+r.registry+"/announcer:", "will build for "+runtime.GOARCH+", which", "pushed "+r.registry+"/announcer:")
-		expect.Must(t, os.WriteFile(filepath.Join(r.clone(), "config.yaml"), []byte(quickConfiguration), 0o600))
-		r.follow(t, readme, "Install", 1)
-		wantInOrder(t, r.follow(t, readme, "Install", 2), `pod web-\S+`, "announced by +n[12]")
-		c.waitPrinted(t, r.registry+"/announcer@sha256:", running...)
-	})
-	step(t, "Remove", func(t *testing.T) {
-		r.follow(t, "install.md", "Remove", 0)
-		kinds := "all,configmaps,secrets,leases,serviceaccounts,roles,clusterroles,validatingadmissionpolicies"
-		for name := range strings.Lines(c.kubectl(t, "-n", product.Namespace, "get", kinds, "-o", "name")) {
-			if strings.Contains(name, product.CCM) || strings.Contains(name, product.Announcer) {
-				t.Errorf("%s is left", strings.TrimSpace(name))
-			}
-		}
-	})
-	step(t, "RefusedConfiguration", func(t *testing.T) {
-		r.refuses(t, "install ccm-baremetal "+filepath.Join(r.clone(), "dist", "chart"), quickConfiguration+"synChek: off\n", `config.yaml:\d+: synChek: unknown key`)
-		r.Enter(t, r.home, "helm -n kube-system uninstall ccm-baremetal")
-	})
+	r := c.newReader(t, helm4)
+	step(t, "Readme", r.deployAsTheReadmeSays)
+	step(t, "Undeploy", r.undeploy)
 
 	r.installEarlier(t)
 	c.runApplication(t)
@@ -61,8 +37,7 @@ func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 	step(t, "Upgrade", func(t *testing.T) {
 		web.unnoticed(t, func(t *testing.T) {
 			today := strings.TrimSpace(runIn(t, r.clone(), "git", "describe", "--always"))
-			r.follow(t, "install.md", "Upgrade", 0)
-			wantInOrder(t, r.follow(t, "install.md", "Upgrade", 1), "versions +ok +controller "+today+".*; announcers "+today)
+			wantInOrder(t, r.follow(t, "install.md", "Upgrade", 0), "versions +ok +controller "+today+".*; announcers "+today)
 			c.waitPrinted(t, "--datapath", "-n", product.Namespace, "get", "daemonset", product.Announcer, "-o", "yaml")
 		})
 	})
@@ -78,6 +53,24 @@ func TestManualFromCloneToUpgradeAndBack(t *testing.T) {
 		}
 		c.expose(t, "after").waitServed(t)
 	})
+	step(t, "Remove", func(t *testing.T) {
+		r.follow(t, "install.md", "Remove", 0)
+		r.wantRemoved(t)
+	})
+	step(t, "RefusedConfiguration", func(t *testing.T) {
+		r.refuses(t, "install ccm-baremetal "+filepath.Join(r.clone(), "dist", "chart"), quickConfiguration+"synChek: off\n", `config.yaml:\d+: synChek: unknown key`)
+	})
+}
+
+// wantRemoved checks that no object of ours is left.
+func (c *cluster) wantRemoved(t *testing.T) {
+	t.Helper()
+	kinds := "all,configmaps,secrets,leases,serviceaccounts,roles,clusterroles,validatingadmissionpolicies"
+	for name := range strings.Lines(c.kubectl(t, "-n", product.Namespace, "get", kinds, "-o", "name")) {
+		if strings.Contains(name, product.CCM) || strings.Contains(name, product.Announcer) {
+			t.Errorf("%s is left", strings.TrimSpace(name))
+		}
+	}
 }
 
 // earlier is the version of lab.PreviousRelease, to which the manual's example goes back.
@@ -94,6 +87,13 @@ type reader struct {
 	registry string
 }
 
+func (c *cluster) newReader(t *testing.T, helmVersion string) reader {
+	t.Helper()
+	term := c.newWorkstation(t, helmVersion)
+	c.loadStockImages(t)
+	return reader{terminal: term, home: t.TempDir(), origin: "file://" + commitCheckout(t), registry: c.startRegistry(t) + "/platform"}
+}
+
 func (r reader) clone() string { return filepath.Join(r.home, "ccm-baremetal") }
 
 // block returns commands of the manual, with the lab's names.
@@ -102,8 +102,7 @@ func (r reader) block(t *testing.T, page, heading string, n int) string {
 	return strings.NewReplacer(
 		"https://github.com/ccm-baremetal/ccm-baremetal", r.origin,
 		"registry.example/platform", r.registry,
-		"--image=nginx --replicas=3", "--image="+lab.PodImage+" --replicas=3 -- /lab-node pod",
-		"--port 80", fmt.Sprint("--port 80 --target-port ", lab.PodHTTPPort),
+		"192.0.2.100-192.0.2.150", labPool,
 	).Replace(manual.Blocks(t, page, heading)[n])
 }
 
@@ -123,6 +122,7 @@ func (r reader) installEarlier(t *testing.T) {
 	expect.Must(t, lab.PackImages(t.Context(), dir, filepath.Join(source, "bin"), earlier, ""))
 	runIn(t, filepath.Join(checkout(t), "tools", "images"), "env", "CGO_ENABLED=0", "DOCKER_CONFIG="+dir,
 		"go", "run", ".", "-version", earlier, "-out", dir, "-push", r.registry)
+	expect.Must(t, os.WriteFile(filepath.Join(r.clone(), "config.yaml"), []byte(quickConfiguration), 0o600))
 	r.Enter(t, r.clone(), fmt.Sprintf(`cp -RL %[1]s/manifests/chart %[2]s/chart
 sed -i 's|^appVersion: .*|appVersion: "%[3]s"|; s|registry: ""|registry: %[4]s|' %[2]s/chart/*.yaml
 kubectl -n kube-system create configmap ccm-baremetal --from-file config.yaml

@@ -22,7 +22,7 @@ const (
 )
 
 func TestGateways(t *testing.T) {
-	installForRecipes(t, "gateways", filepath.Join(root, "manifests", "example", "recipes", "config.yaml"))
+	installForRecipes(t, "gateways")
 	proxy := runPod(t, "default", "proxy")
 	t.Run("Services of Envoy Gateway and NGINX Gateway Fabric", gatewayServicesGetTheirWishes)
 	t.Run("Traefik", func(t *testing.T) { traefikFollowsItsService(t, proxy) })

@@ -16,26 +16,32 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
 // recipe matches a file that docs/recipes.md shows, and the rows of the output below it.
-var recipe = regexp.MustCompile("recipes/([\\w-]+\\.yaml)\\):\n\n```yaml\n[^`]+```\n\n```text\nNAME +EXTERNAL-IP\n([^`]+)```")
+var recipe = regexp.MustCompile("recipes/([\\w-]+\\.yaml)\\):\n\n```yaml\n[^`]+```\n\n```text\n([^`]+)```")
+
+const recipesDir = "manifests/example/recipes"
+
+// labAddresses moves the pools of the recipes into the lab's network, as a reader does.
+var labAddresses = strings.NewReplacer("192.0.2.14", "198.51.100.5", "192.0.2.", "198.51.100.")
 
 func TestRecipesGetTheAddressesShownAndAnswer(t *testing.T) {
-	dir := filepath.Join(root, "manifests", "example", "recipes")
 	page, err := os.ReadFile(filepath.Join(root, "docs", "recipes.md"))
 	expect.Must(t, err)
-	files, err := os.ReadDir(dir)
+	files, err := os.ReadDir(filepath.Join(root, recipesDir))
 	expect.Must(t, err)
-	recipes := recipe.FindAllStringSubmatch(string(page), -1)
+	recipes := recipe.FindAllStringSubmatch(labAddresses.Replace(string(page)), -1)
 	if want := len(files) - 1; len(recipes) != want { // one file is the configuration
 		t.Fatalf("the page has %d recipes with output, want %d", len(recipes), want)
 	}
-	installForRecipes(t, "recipes", filepath.Join(dir, "config.yaml"))
+	installForRecipes(t, "recipes")
+	runWebOfTheReadme(t)
 	var services []*corev1.Service
 	for _, r := range recipes {
-		applyRecipe(t, filepath.Join(dir, r[1]))
+		applyRecipe(t, recipeForTheLab(t, r[1]))
 		for row := range strings.Lines(r[2]) {
 			name, addresses, _ := strings.Cut(row, " ")
 			s := allocatedAsShown(t, name, strings.TrimSpace(addresses))
@@ -47,11 +53,34 @@ func TestRecipesGetTheAddressesShownAndAnswer(t *testing.T) {
 		}
 	}
 	for _, s := range services {
-		runPod(t, s.Namespace, s.Spec.Selector[lab.AppLabel])
-	}
-	for _, s := range services {
 		answersEverywhere(t, s)
 	}
+}
+
+// recipeForTheLab returns the path of a copy with the lab's addresses.
+func recipeForTheLab(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, recipesDir, name))
+	expect.Must(t, err)
+	path := filepath.Join(t.TempDir(), name)
+	expect.Must(t, os.WriteFile(path, []byte(labAddresses.Replace(string(text))), 0o600))
+	return path
+}
+
+// runWebOfTheReadme has the README's Deployment and its Service until the test ends.
+func runWebOfTheReadme(t *testing.T) {
+	t.Helper()
+	expect.Must(t, cluster.LoadWebImage(t.Context()))
+	block := manual.Blocks(t, "../README.md", "Install")[1]
+	for _, command := range regexp.MustCompile(`(create|expose) deployment .*`).FindAllString(block, -1) {
+		_, err := cluster.Kubectl(expect.Bounded(t), strings.Fields(command)...)
+		expect.Must(t, err)
+	}
+	t.Cleanup(func() {
+		_, err := cluster.Kubectl(context.Background(), "delete", "deployment/web", "service/web")
+		expect.Must(t, err)
+	})
+	allocatedAsShown(t, "web", "198.51.100.100")
 }
 
 // answersARP waits until one machine answers the client's ARP requests for an address.
@@ -87,9 +116,9 @@ func answersEverywhere(t *testing.T, s *corev1.Service) {
 
 // installForRecipes runs the product in its own namespace, so that other tests
 // meet neither its Lease nor its configuration.
-func installForRecipes(t *testing.T, namespace, configFile string) {
+func installForRecipes(t *testing.T, namespace string) {
 	t.Helper()
-	config, err := os.ReadFile(configFile)
+	config, err := os.ReadFile(recipeForTheLab(t, "config.yaml"))
 	expect.Must(t, err)
 	makeNamespace(t, namespace)
 	objects := rendered(t, namespace, "{}")
@@ -133,9 +162,6 @@ func allocatedAsShown(t *testing.T, name, want string) *corev1.Service {
 func useFirstPort(ctx context.Context, s *corev1.Service, address netip.Addr) error {
 	port := s.Spec.Ports[0]
 	target := netip.AddrPortFrom(address, uint16(port.Port))
-	if protocol := port.TargetPort.String(); protocol != "http" {
-		return echoOnce(ctx, protocol, target)
-	}
 	client, err := cluster.Host(lab.Client)
 	if err != nil {
 		return err
@@ -149,14 +175,5 @@ func useFirstPort(ctx context.Context, s *corev1.Service, address netip.Addr) er
 	if err == nil && local && !strings.HasPrefix(seen, want+":") {
 		return fmt.Errorf("the pod sees %q, want %s", seen, want)
 	}
-	return err
-}
-
-// echoOnce sends a byte from the client by tcp or udp, and waits for it to return.
-func echoOnce(ctx context.Context, protocol string, target netip.AddrPort) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	script := fmt.Sprintf("exec 3<>/dev/%s/%s/%d && printf x >&3 && read -r -n 1 -u 3", protocol, target.Addr(), target.Port())
-	_, err := cluster.Run(ctx, lab.Client, "bash", "-c", script)
 	return err
 }

@@ -20,15 +20,19 @@ const (
 )
 
 // pod serves on all addresses of its container: HTTP that says who answers, and TCP
-// and UDP that send back what they get.
-func pod(ctx context.Context, _ []string) error {
+// and UDP that send back what they get. An argument is another port for HTTP.
+func pod(ctx context.Context, args []string) error {
+	address := fmt.Sprint(":", httpPort)
+	if len(args) > 0 {
+		address = ":" + args[0]
+	}
 	name, err := os.Hostname()
 	if err != nil {
 		return err
 	}
 	failed := make(chan error)
 	go func() {
-		failed <- http.ListenAndServe(fmt.Sprint(":", httpPort), handler(name, os.Getenv("NODE_NAME")))
+		failed <- http.ListenAndServe(address, handler(name, os.Getenv("NODE_NAME")))
 	}()
 	go func() { failed <- echoTCP() }()
 	go func() { failed <- echoUDP() }()

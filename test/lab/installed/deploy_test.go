@@ -1,0 +1,222 @@
+package installed
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+const (
+	readme        = "../README.md" // from docs
+	labPool       = "198.51.100.100-198.51.100.159"
+	trialRegistry = "ccm-baremetal-trial-registry"
+)
+
+func TestDeployFromTrialToRegistry(t *testing.T) {
+	c := newCluster(t, lab.Options{Nodes: 3})
+	r := c.newReader(t, helm4)
+	step(t, "Readme", r.deployAsTheReadmeSays)
+	c.runApplication(t)
+	web := c.expose(t, "web")
+
+	step(t, "RebootOfAllNodes", func(t *testing.T) {
+		for _, n := range c.Nodes() {
+			_, err := c.ShutDownNode(expect.Bounded(t), n.Name, time.Second)
+			expect.Must(t, err)
+		}
+		// A kubelet with a shutdownGracePeriod has its pods replaced.
+		c.kubectl(t, "-n", product.Namespace, "delete", "pods", "--all", "--force")
+		for _, n := range c.Nodes() {
+			expect.Must(t, c.ReviveNode(expect.Bounded(t), n.Name))
+		}
+		r.Enter(t, r.home, "kubectl -n kube-system rollout status deployment/ccm-baremetal daemonset/announcer daemonset/"+trialRegistry)
+		web.waitServed(t)
+		image := c.kubectl(t, "-n", product.Namespace, "get", "deployment", product.CCM, "-o", "jsonpath={..containers[0].image}")
+		c.kubectl(t, "run", "pulled", "--image", strings.TrimSpace(image), "--image-pull-policy=Always", "--restart=Never", "--", "--version")
+		c.waitPrinted(t, "Completed", "get", "pod", "pulled")
+	})
+	step(t, "AnotherConfiguration", func(t *testing.T) {
+		r.stops(t, "make deploy YES=true POOL=198.51.100.200-198.51.100.209", "in no pool", `\+.*198.51.100.200`, "REPLACE_CONFIG=true")
+		said := r.Enter(t, r.clone(), "make deploy YES=true REPLACE_CONFIG=true SET=ccm.replicas=3 CONFIG="+writeFile(t, quickConfiguration))
+		wantSaved(t, said, `"`+labPool+`"`)
+		c.waitPrinted(t, "settle: 0s", "-n", product.Namespace, "get", "configmap", product.ConfigMap+"-accepted", "-o", "yaml")
+	})
+	step(t, "Registry", func(t *testing.T) {
+		web.unnoticed(t, func(t *testing.T) {
+			said := r.Enter(t, r.clone(), "make deploy YES=true REGISTRY="+r.registry)
+			wantInOrder(t, said, `"announcer" successfully rolled out`, trialRegistry+`" deleted`, "helm rollback", "3 of 3 ready")
+		})
+	})
+	step(t, "UpgradeKeepsRegistryAndValues", func(t *testing.T) {
+		web.unnoticed(t, func(t *testing.T) { r.Enter(t, r.clone(), "make deploy YES=true VERSION=next") })
+		objects := c.kubectl(t, "-n", product.Namespace, "get", "deployments,daemonsets", "-o", "yaml")
+		wantInOrder(t, objects, "replicas: 3", "--datapath", "image: "+r.registry+"/announcer:next\n")
+	})
+	step(t, "Undeploy", func(t *testing.T) {
+		r.stops(t, "echo n | make undeploy", "shop/web "+web.address.String(), "Nothing was changed")
+		r.undeploy(t)
+		web.checkAddress(t)
+		wantInOrder(t, r.Enter(t, r.clone(), "make undeploy"), "is not installed")
+	})
+}
+
+func TestDeployStopsBeforeAnyChange(t *testing.T) {
+	c := newCluster(t, lab.Options{Nodes: 1})
+	r := c.newReader(t, helm3)
+	r.Enter(t, r.home, "git clone "+r.origin)
+	const deploy = "make deploy YES=true POOL=" + labPool
+	node := func(info string) string {
+		return "{apiVersion: v1, kind: Node, metadata: {name: odd, labels: {kubernetes.io/os: linux}}, status: {nodeInfo: {" + info + "}}}"
+	}
+	const metalLB = `{apiVersion: v1, kind: Pod, metadata: {name: lb}, spec: {nodeSelector: {rack: none}, containers: [{name: c, image: "metallb/controller:v1"}]}}`
+	const k3s = `{apiVersion: v1, kind: Node, metadata: {name: k3s, annotations: {k3s.io/node-args: '["server"]'}}}`
+	for _, s := range []struct{ name, objects, command, want string }{
+		{"NoAnswer", "", "make deploy POOL=" + labPool, `(?s)in the cluster \S+ \(https://.*YES=true`},
+		{"NoTools", "", `tools=$(mktemp -d -p ..); for p in bash dirname mktemp rm make; do ln -s $(which $p) $tools; done; PATH=$tools ` + deploy, "Not on your PATH: go kubectl helm"},
+		{"NoCluster", "", `kubectl config view --raw | sed 's|server: .*|server: https://127.0.0.1:1|' >../closed; KUBECONFIG=../closed ` + deploy, "Cannot reach the cluster"},
+		{"NoPool", "", "make deploy YES=true", "Name unused addresses"},
+		{"PoolBackwards", "", "make deploy YES=true POOL=198.51.100.150-198.51.100.100", "Correct the pool"},
+		{"PoolOfAnotherNetwork", "", "make deploy YES=true POOL=192.0.2.100-192.0.2.150", "(?s)in no node's subnet.*CONFIG=dist/pool.yaml"},
+		{"PoolWithTheNodes", "", "make deploy YES=true POOL=198.51.100.0/24", "addresses of the cluster itself"},
+		{"UnknownValue", "", deploy + " SET=datapth=true", "(?s)datapth.*Helm refuses"},
+		{"TwoConfigurations", "", deploy + " VALUES=" + configValues(t, configuration), "in the Helm value config"},
+		{"ARM", node("architecture: arm"), deploy, "The Node odd has the architecture arm"},
+		{"ARMAndPrepare", node("architecture: arm"), "make prepare", "The Node odd has the architecture arm"},
+		{"CRI-O", node("containerRuntimeVersion: 'cri-o://1.34.0'"), deploy, "(?s)odd runs cri-o.*REGISTRY="},
+		{"ServiceLB", k3s, deploy, "(?s)ServiceLB.*IGNORE_OTHER_LB"},
+		{"MetalLB", metalLB, deploy, "(?s)MetalLB's controller.*IGNORE_OTHER_LB"},
+		{"MetalLBIgnored", metalLB, "make deploy IGNORE_OTHER_LB=true POOL=" + labPool, `Go on\?`},
+		{"Kustomize", withoutNodes(c.kubectl(t, "kustomize", manifests(t, "base"))), deploy, "Helm does not own it"},
+	} {
+		t.Run(s.name, func(t *testing.T) {
+			if s.objects != "" {
+				file := writeFile(t, s.objects)
+				c.kubectl(t, "create", "-f", file)
+				defer c.kubectl(t, "delete", "-f", file)
+			}
+			r.stops(t, s.command, s.want)
+		})
+	}
+}
+
+// withoutNodes keeps the pods of a manifest from being scheduled.
+func withoutNodes(manifest string) string {
+	return strings.ReplaceAll(manifest, "kubernetes.io/os: linux", "kubernetes.io/os: none")
+}
+
+func TestDeployContinues(t *testing.T) {
+	c := newCluster(t, lab.Options{Nodes: 1})
+	r := c.newReader(t, helm3)
+	r.Enter(t, r.home, "git clone "+r.origin)
+
+	step(t, "AfterCtrlC", func(t *testing.T) {
+		deploy := "make deploy YES=true NAMESPACE=lb VALUES=" + configValues(t, quickConfiguration)
+		r.interrupt(t, deploy, "grep -q 'copying the images' ../said")
+		r.interrupt(t, deploy, "kubectl -n lb get job ccm-baremetal-check-config") // Helm waits for it
+		wantInOrder(t, r.Enter(t, r.clone(), deploy), "1 of 1 ready", "--install-namespace lb")
+		c.waitPrinted(t, "--datapath", "-n", "lb", "get", "daemonset", product.Announcer, "-o", "yaml")
+		r.stops(t, "make deploy YES=true NAMESPACE=kube-system", "is installed in lb")
+		r.stops(t, "make deploy", "namespace lb", "will keep the configuration")
+		wantSaved(t, r.Enter(t, r.clone(), "make undeploy YES=true"), labPool)
+		c.waitPrinted(t, "Active", "get", "namespace", "lb")
+	})
+	step(t, "AfterTheSingleSteps", func(t *testing.T) {
+		const page = "getting-started.md"
+		r.home = t.TempDir()
+		said := r.Enter(t, r.home, r.block(t, page, "1. Build", 0))
+		wantInOrder(t, said, "will build for "+runtime.GOARCH+", which", "will push the image "+r.registry+"/announcer:", "pushed "+r.registry+"/announcer:")
+		expect.Must(t, os.WriteFile(filepath.Join(r.clone(), "config.yaml"), []byte(quickConfiguration), 0o600))
+		r.follow(t, page, "3. Install", 0)
+		wantInOrder(t, r.follow(t, page, "4. Create a Service", 0), `pod web-\S+`, "announced by +n1")
+
+		// Values that name the old images must not hold the upgrade back.
+		r.Enter(t, r.clone(), "helm -n kube-system upgrade ccm-baremetal dist/chart --reuse-values --set-string image.tag=$(git describe --always),image.registry="+r.registry)
+		r.Enter(t, r.clone(), "make deploy YES=true VERSION=next REGISTRY="+r.registry+"/other")
+		c.waitPrinted(t, r.registry+"/other/announcer:next", "-n", product.Namespace, "get", "daemonsets", "-o", "wide")
+	})
+}
+
+// loadStockImages gives the nodes what they would pull from Docker Hub. Debian's registry is
+// the program of the stock image.
+func (c *cluster) loadStockImages(t *testing.T) {
+	t.Helper()
+	program, err := lab.DebianProgram(t.Context(), "docker-registry")
+	expect.Must(t, err)
+	manifest, err := os.ReadFile(manifests(t, "trial/registry.yaml"))
+	expect.Must(t, err)
+	image := lab.Image{
+		Names:    regexp.MustCompile(`image: (\S+)`).FindStringSubmatch(string(manifest))[1:],
+		Programs: map[string]string{"/usr/local/bin/registry": program},
+	}
+	archive := filepath.Join(t.TempDir(), "registry.tar")
+	expect.Must(t, image.Write(t.Context(), archive))
+	expect.Must(t, c.LoadImages(t.Context(), archive))
+	expect.Must(t, c.LoadWebImage(t.Context()))
+}
+
+// deployAsTheReadmeSays clones, deploys without a registry, and calls a Service.
+func (r reader) deployAsTheReadmeSays(t *testing.T) {
+	said := r.Enter(t, r.home, "echo y | {\n"+r.block(t, readme, "Install", 0)+"}")
+	wantInOrder(t, said, "will build for "+runtime.GOARCH+", which", `Go on\?`, "copying the images to n1", "controller +ok", "announcers +ok", "for trials", "Try next")
+	wantInOrder(t, r.follow(t, readme, "Install", 1), `pod web-\S+`, `announced by +n\d`)
+	images := r.kubectl(t, "-n", product.Namespace, "get", "deployments,daemonsets", "-o", "jsonpath={..containers[0].image}")
+	wantInOrder(t, images, `/ccm-baremetal:\S+@sha256:`, `/announcer:\S+@sha256:`)
+	if values := r.Enter(t, r.home, "helm -n kube-system get values ccm-baremetal"); strings.Contains(values, "127.0.0.1") {
+		t.Errorf("an upgrade would reuse the trial's images:\n%s", values)
+	}
+}
+
+// undeploy removes what deployAsTheReadmeSays has installed.
+func (r reader) undeploy(t *testing.T) {
+	said := r.Enter(t, r.clone(), "echo y | make undeploy")
+	wantInOrder(t, said, "default/web 198.51.100.100", "--cloud-provider=external", `\[y/N\]`)
+	wantSaved(t, said, labPool)
+	r.wantRemoved(t)
+}
+
+// wantSaved checks that a command has named a file with a configuration that contains a text.
+func wantSaved(t *testing.T, said, text string) {
+	t.Helper()
+	match := regexp.MustCompile(`Saved the configuration .* as (\S+)`).FindStringSubmatch(said)
+	if match == nil {
+		t.Fatal("it has saved no configuration")
+	}
+	saved, err := os.ReadFile(match[1])
+	expect.Must(t, err)
+	wantInOrder(t, string(saved), "kind: CloudConfig", text)
+}
+
+// stops checks that a command fails with a message, and has changed nothing in the cluster.
+func (r reader) stops(t *testing.T, command string, message ...string) {
+	t.Helper()
+	state := func() string {
+		return r.kubectl(t, "get", "namespaces,configmaps,secrets,deployments,daemonsets", "-A", "-o",
+			`jsonpath={range .items[*]}{.metadata.name} {.metadata.generation} {.data.config\.yaml}{"\n"}{end}`)
+	}
+	before := state()
+	wantInOrder(t, r.Enter(t, r.clone(), "if "+command+"; then exit 1; fi"), message...)
+	if after := state(); after != before {
+		t.Errorf("the cluster had\n%s\nand has\n%s", before, after)
+	}
+}
+
+// interrupt sends SIGINT to all processes of a command, as Ctrl-C does, once another command
+// succeeds. That one can read the output so far in ../said.
+func (r reader) interrupt(t *testing.T, command, when string) {
+	t.Helper()
+	script := writeFile(t, `set -m
+`+command+` >../said 2>&1 &
+until `+when+` 2>/dev/null; do kill -0 $! || break; sleep 0.1; done
+kill -INT -- -$!
+wait
+cat ../said`)
+	wantInOrder(t, r.Enter(t, r.clone(), "bash "+script), "Interrupted")
+}
