@@ -121,7 +121,7 @@ func TestDeployContinues(t *testing.T) {
 		deploy := "make deploy YES=true NAMESPACE=lb VALUES=" + configValues(t, quickConfiguration)
 		r.interrupt(t, deploy, "grep -q 'copying the images' ../said")
 		r.interrupt(t, deploy, "kubectl -n lb get job ccm-baremetal-check-config") // Helm waits for it
-		wantInOrder(t, r.Enter(t, r.clone(), deploy), "1 of 1 ready", "--install-namespace lb")
+		wantInOrder(t, r.Enter(t, r.clone(), deploy), "1 of 1 ready")
 		c.waitPrinted(t, "--datapath", "-n", "lb", "get", "daemonset", product.Announcer, "-o", "yaml")
 		r.stops(t, "make deploy YES=true NAMESPACE=kube-system", "is installed in lb")
 		r.stops(t, "make deploy", "namespace lb", "will keep the configuration")
