@@ -26,7 +26,7 @@ import (
 
 var frrBackendDocument = document + `advertisements:
 - {name: lan, pools: [lan], layer2: {}}
-- {name: tor, pools: [wide], bgp: {communities: ["64500:7"]}}
+- {name: tor, pools: [wide], bgp: {communities: ["64500:7"], asPathPrepend: 2}}
 bgp:
   backend: frr
   localASN: 64500
@@ -36,8 +36,8 @@ bgp:
 `
 
 // A Service whose sessions an FRR beside each announcer has, run as
-// manifests/bgp-frr does. The tables of the router's own FRR judge. Slow, because each
-// change has three FRRs reload their configuration.
+// manifests/bgp-frr does. The tables of the router's own FRR judge. The changes are left to
+// the soak, because each has three FRRs reload their configuration.
 func TestServiceByFRR(t *testing.T) {
 	atRest(t)
 	router := newFRR(t)
@@ -52,6 +52,14 @@ func TestServiceByFRR(t *testing.T) {
 	vip := address(t, create(t, wideService("web", "web")))
 	router.waitForwards(vip, routed...)
 	reachable(t, vip)
+	paths, err := router.show(bounded(t), "show bgp ipv4 unicast "+vip.String())
+	must(t, err)
+	if strings.Count(paths, "  64500 64500 64500\n") != len(routed) || strings.Count(paths, "64500:7") != len(routed) {
+		t.Errorf("want a path from each node, with the longer AS path and the community:\n%s", paths)
+	}
+	if !soak() {
+		return
+	}
 
 	t.Run("NothingHappensAtRest", func(t *testing.T) { nothingHappensAtRest(t, router) })
 	t.Run("ServicesComeAndGoWithoutAReset", func(t *testing.T) { servicesComeAndGoByFRR(t, router, vip) })
