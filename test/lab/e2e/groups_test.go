@@ -145,6 +145,7 @@ var groups = map[string]group{
 			"TestProxyARPWithholdsNoAddress",
 			"TestPoolFollowsARouterThatOnlyAdvertisesANewPrefix",
 			"TestPoolFollowsARouterWithSLAACAndDHCPv6",
+			"TestRepeatedEventsArePatched",
 			"TestServiceByARunningFRRK8s",
 		},
 	},
