@@ -24,6 +24,11 @@ var known = []Fault{
 		What: "The two share a port, so the old one may answer the readiness probe, and the rollout goes on. New Services wait until you undo it.",
 	},
 	{
+		Name: "route-before-kube-proxy",
+		When: "With BGP and `externalTrafficPolicy: Local`, a node advertises its first pod of a Service before kube-proxy knows that pod.",
+		What: "The node drops SYNs for up to a second, and clients repeat them. The route does not wait, because a rollout may withdraw all others meanwhile.",
+	},
+	{
 		Name: "slow-network-manager",
 		When: "A network manager removes all of a node's own addresses for longer than the detection time, 0.25 s by default.",
 		What: "The node looks dead, so its addresses move. `netplan apply` usually needs less than 0.1 s.",
