@@ -211,11 +211,7 @@ func (s *site) start(host string, command ...string) *lab.Process {
 	}
 	process, err := cluster.Start(host, command[0], command, nil)
 	must(s.t, err)
-	s.t.Cleanup(func() {
-		if process.Running() {
-			must(s.t, process.Stop(context.Background()))
-		}
-	})
+	s.t.Cleanup(func() { must(s.t, process.Kill()) })
 	return process
 }
 
