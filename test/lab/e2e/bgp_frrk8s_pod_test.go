@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 )
 
 // frrK8sRelease is an frr-k8s as its Go module has it: programs, scripts and
@@ -35,7 +36,7 @@ type frrK8sRelease struct {
 // buildFRRK8s builds the programs of its DaemonSet.
 func buildFRRK8s(t *testing.T) *frrK8sRelease {
 	t.Helper()
-	if _, err := os.Stat(frrLibrary + "frr-reload.py"); err != nil {
+	if _, err := os.Stat(ecmp.Library + "frr-reload.py"); err != nil {
 		t.Fatalf("frr-k8s reloads FRR by that: %v; scripts/need installs it", err)
 	}
 	root, err := lab.Root(t.Context())

@@ -10,43 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
 )
-
-// waitBoth waits until the router's kernel has so many next hops for both
-// addresses of a Service.
-func (f *frr) waitBoth(addrs []netip.Addr, want int) {
-	f.t.Helper()
-	for _, a := range addrs {
-		eventually(f.t, fmt.Sprintf("the router to send packets for %s to %d nodes", a, want), func(ctx context.Context) error {
-			hops, err := f.hops(ctx, a)
-			if err == nil && len(hops) != want {
-				err = fmt.Errorf("it sends them to %v", hops)
-			}
-			return err
-		})
-	}
-}
-
-// hops returns the next hops that the kernel of the router has for an address,
-// sorted, each once. Those of IPv6 may be link-local.
-func (f *frr) hops(ctx context.Context, a netip.Addr) ([]string, error) {
-	family := "-4"
-	if a.Is6() {
-		family = "-6"
-	}
-	out, err := cluster.Output(ctx, lab.Router, "ip", family, "route", "show", a.String())
-	if err != nil {
-		return nil, err
-	}
-	var hops []string
-	for _, match := range gateway.FindAllStringSubmatch(out, -1) {
-		hops = append(hops, match[1])
-	}
-	slices.Sort(hops)
-	return slices.Compact(hops), nil
-}
 
 // waitCeases waits until a node has ended so many sessions with the word that the
 // peer is not configured any more (RFC 4486).
@@ -56,7 +20,7 @@ func (f *frr) waitCeases(node string, want int) {
 	must(f.t, err)
 	word := fmt.Sprintf("received from neighbor %s 6/3 ", host.IPv4)
 	eventually(f.t, fmt.Sprintf("%s to say %d times that it leaves", node, want), func(context.Context) error {
-		if n := strings.Count(f.bgpd.Log(), word); n != want {
+		if n := strings.Count(f.BGPD.Log(), word); n != want {
 			return fmt.Errorf("it has %d times", n)
 		}
 		return nil
@@ -100,7 +64,7 @@ func routesFollowALabel(t *testing.T, router *frr, vip netip.Addr) {
 		router.waitNeighbours(routed...)
 	}()
 	both, addrs := dualStack(t)
-	router.waitBoth(addrs, len(routed))
+	router.WaitNextHops(t, len(routed), addrs...)
 	for _, a := range addrs {
 		reachable(t, a)
 	}
@@ -110,15 +74,15 @@ func routesFollowALabel(t *testing.T, router *frr, vip netip.Addr) {
 		label("true")
 		router.waitNeighbours(everybody...)
 		router.waitForwards(vip, everybody...)
-		router.waitBoth(addrs, len(everybody))
+		router.WaitNextHops(t, len(everybody), addrs...)
 		label("")
 		router.waitNeighbours(routed...)
 		router.waitForwards(vip, routed...)
-		router.waitBoth(addrs, len(routed))
+		router.WaitNextHops(t, len(routed), addrs...)
 		router.waitCeases(node, 1+round)
 	}
 	remove(t, both)
-	router.waitBoth(addrs, 0)
+	router.WaitNextHops(t, 0, addrs...)
 	sameSessions(t, before, router.waitNeighbours(routed...))
 }
 

@@ -4,32 +4,23 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
-	"os"
-	"os/exec"
-	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
 )
 
-const (
-	frrLibrary  = "/usr/lib/frr/"
-	hashByPorts = "/proc/sys/net/ipv4/fib_multipath_hash_policy"
-	bgpPassword = "not-a-secret"
-)
+const bgpPassword = "not-a-secret"
 
 // frrDocument accepts a session from every host of the LAN.
 const frrDocument = `
@@ -55,31 +46,14 @@ router bgp 64501
 // frr is FRR on the lab's router. Its tables, and those of the kernel under it,
 // are the judge of what the announcers say.
 type frr struct {
-	t    *testing.T
-	dir  string
-	bgpd *lab.Process
+	*ecmp.Router
+	t *testing.T
 }
 
 // newFRR runs zebra and bgpd until the test ends.
 func newFRR(t *testing.T) *frr {
 	t.Helper()
-	if _, err := os.Stat(frrLibrary + "bgpd"); err != nil {
-		t.Fatalf("no FRR: %v; scripts/need installs it", err)
-	}
-	dir, err := os.MkdirTemp("", "frr") // not t.TempDir, whose name is too long for a socket
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	f := &frr{t: t, dir: dir}
-	f.own(dir)
-	f.file("zebra.conf", "")
-	f.file("bgpd.conf", frrDocument)
-	f.hash("1")
-	f.daemon("zebra")
-	eventually(t, "zebra to listen", func(context.Context) error {
-		_, err := os.Stat(filepath.Join(dir, "zserv.api"))
-		return err
-	})
-	f.bgpd = f.daemon("bgpd", "-p", "179")
+	f := &frr{ecmp.Start(t, cluster, frrDocument), t}
 	eventually(t, "bgpd to answer", func(ctx context.Context) error {
 		_, err := f.show(ctx, "show bgp summary")
 		return err
@@ -87,64 +61,10 @@ func newFRR(t *testing.T) *frr {
 	return f
 }
 
-// file writes a file for FRR.
-func (f *frr) file(name, text string) {
-	f.t.Helper()
-	path := filepath.Join(f.dir, name)
-	must(f.t, os.WriteFile(path, []byte(text), 0o600))
-	f.own(path)
-}
-
-// own gives a path to the user that FRR runs as.
-func (f *frr) own(path string) {
-	f.t.Helper()
-	u, err := user.Lookup("frr")
-	must(f.t, err)
-	uid, err := strconv.Atoi(u.Uid)
-	must(f.t, err)
-	gid, err := strconv.Atoi(u.Gid)
-	must(f.t, err)
-	must(f.t, os.Chown(path, uid, gid))
-}
-
-// hash makes the router choose a next hop also by ports ("1"), until the test
-// ends.
-func (f *frr) hash(policy string) {
-	f.t.Helper()
-	before, err := cluster.Run(bounded(f.t), lab.Router, "cat", hashByPorts)
-	must(f.t, err)
-	set := func(ctx context.Context, policy string) error {
-		_, err := cluster.Run(ctx, lab.Router, "sh", "-c", "echo "+policy+" > "+hashByPorts)
-		return err
-	}
-	must(f.t, set(bounded(f.t), policy))
-	f.t.Cleanup(func() { must(f.t, set(context.Background(), strings.TrimSpace(before))) })
-}
-
-// daemon runs a part of FRR. It takes its routes with it when it ends.
-func (f *frr) daemon(name string, args ...string) *lab.Process {
-	f.t.Helper()
-	argv := append([]string{
-		frrLibrary + name, "-f", filepath.Join(f.dir, name+".conf"), "-i", filepath.Join(f.dir, name+".pid"),
-		"-z", filepath.Join(f.dir, "zserv.api"), "--vty_socket", f.dir, "--log", "stdout",
-	}, args...)
-	p, err := cluster.Start(lab.Router, name, argv, nil)
-	must(f.t, err)
-	f.t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		defer cancel()
-		var exit *exec.ExitError
-		if err := p.Stop(ctx); err != nil && !errors.As(err, &exit) {
-			f.t.Error(err)
-		}
-	})
-	return p
-}
-
 // show gives bgpd a command as vtysh does, which takes too much CPU to be polled. A NUL
 // ends the command; three and a status end the answer.
 func (f *frr) show(ctx context.Context, command string) (string, error) {
-	conn, err := net.Dial("unix", filepath.Join(f.dir, "bgpd.vty"))
+	conn, err := net.Dial("unix", filepath.Join(f.Dir, "bgpd.vty"))
 	if err != nil {
 		return "", err
 	}
@@ -274,25 +194,15 @@ func (f *frr) paths(ctx context.Context, a netip.Addr) (map[string]bool, error) 
 	return found, nil
 }
 
-var gateway = regexp.MustCompile(`via (\S+)`)
-
 // forwards returns the nodes that the kernel of the router sends packets for an
 // address to, sorted.
 func (f *frr) forwards(ctx context.Context, a netip.Addr) ([]string, error) {
-	out, err := cluster.Output(ctx, lab.Router, "ip", "-4", "route", "show", a.String())
-	if err != nil {
-		return nil, err
+	hops, err := f.NextHops(ctx, a)
+	var nodes []string
+	for _, hop := range hops {
+		nodes = append(nodes, nodeAt(hop))
 	}
-	hops := []string{}
-	for _, match := range gateway.FindAllStringSubmatch(out, -1) {
-		hop, err := netip.ParseAddr(match[1])
-		if err != nil {
-			return nil, fmt.Errorf("%w in %s", err, out)
-		}
-		hops = append(hops, nodeAt(hop))
-	}
-	slices.Sort(hops)
-	return hops, nil
+	return nodes, err
 }
 
 // waitForwards waits until the kernel of the router sends packets for an address

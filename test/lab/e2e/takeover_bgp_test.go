@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
 )
 
 // speakers are the nodes that MetalLB's BGPPeer selects.
@@ -58,7 +59,7 @@ func TestTakeOverRoutesFromMetalLB(t *testing.T) {
 	}
 	a.router.waitForwards(a.vip, speakers...)
 	reachable(t, a.vip)
-	a.monitor()
+	a.routes = a.router.Monitor(t)
 	defer func() {
 		a.t = t // a step that has failed is over
 		a.neverGone()
@@ -86,7 +87,7 @@ func (a *advertised) speak(node string) {
 	a.t.Helper()
 	dir, err := os.MkdirTemp("", "frr") // not t.TempDir, whose name is too long for a socket
 	must(a.t, err)
-	a.router.own(dir)
+	ecmp.Own(a.t, dir)
 	host, err := cluster.Host(node)
 	must(a.t, err)
 	conf := filepath.Join(dir, "bgpd.conf")
@@ -102,9 +103,9 @@ router bgp 64500
   network %s/32
  exit-address-family
 `, host.IPv4, bgpPassword, a.vip)), 0o600))
-	a.router.own(conf)
+	ecmp.Own(a.t, conf)
 	p, err := cluster.Start(node, "speaker", []string{
-		frrLibrary + "bgpd", "-f", conf, "-i", filepath.Join(dir, "bgpd.pid"), "--vty_socket", dir, "--log", "stdout", "--no_zebra", "--no_kernel", "-p", "0",
+		ecmp.Library + "bgpd", "-f", conf, "-i", filepath.Join(dir, "bgpd.pid"), "--vty_socket", dir, "--log", "stdout", "--no_zebra", "--no_kernel", "-p", "0",
 	}, nil)
 	must(a.t, err)
 	a.old[node] = p
@@ -126,14 +127,6 @@ func (a *advertised) end(p *lab.Process) {
 	if err := p.Stop(bounded(a.t)); err != nil && !errors.As(err, &exit) {
 		a.t.Fatal(err)
 	}
-}
-
-// monitor lets the router tell of every change of its routes, until the test ends.
-func (a *advertised) monitor() {
-	p, err := cluster.Start(lab.Router, "routes", []string{"ip", "-4", "-timestamp", "monitor", "route"}, nil)
-	must(a.t, err)
-	a.routes = p
-	a.t.Cleanup(func() { must(a.t, p.Kill()) })
 }
 
 // neverGone fails the test if the router was without a route in the meantime.
