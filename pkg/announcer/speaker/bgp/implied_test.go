@@ -182,6 +182,19 @@ func TestAnnouncerThatStartsOnAnExcludedNodeDoesNotConnect(t *testing.T) {
 	})
 }
 
+func TestPeerThatWasAddedByMistakeGoesAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		s.Set(nil)
+		s.Set(written(t, ""))
+		_ = (<-ends).Close()
+		s.Set(nil)
+		synctest.Wait()
+		if got := s.Sessions(); len(got) > 0 {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
 func TestImpliedTimesResetASessionOnlyIfTheirKeysChange(t *testing.T) {
 	slowerDetection := written(t, "")
 	slowerDetection[0].Peer.Implied.HoldTime = 0

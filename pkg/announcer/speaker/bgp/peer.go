@@ -56,12 +56,13 @@ type peer struct {
 	establishedAt    time.Time // when the latest attempt brought a session up; zero: it did not
 }
 
-func newPeer(o Options, w plan.Peering) *peer {
+// newPeer returns a peer that does not run yet. atStart tells whether the announcer has started with it.
+func newPeer(o Options, w plan.Peering, atStart bool) *peer {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &peer{
 		o: o, config: w.Peer, ctx: ctx, cancel: cancel, want: w, neverEstablished: true,
 		done: make(chan struct{}), kick: make(chan struct{}, 1),
-		routesKeptUntil: earlierRoutesKeptUntil(time.Now(), w),
+		routesKeptUntil: earlierRoutesKeptUntil(time.Now(), w, atStart),
 	}
 	p.bfd = newPeerBFD(ctx, o, w.Peer)
 	p.state = Session{
@@ -72,10 +73,11 @@ func newPeer(o Options, w plan.Peering) *peer {
 }
 
 // earlierRoutesKeptUntil returns until when a router may keep the routes of an earlier announcer.
-func earlierRoutesKeptUntil(now time.Time, w plan.Peering) time.Time {
+func earlierRoutesKeptUntil(now time.Time, w plan.Peering, atStart bool) time.Time {
 	restart := w.Peer.RestartTime()
-	if w.Leaving == plan.ExcludeLabel {
-		// Most excluded nodes have never had a session, and their routers would refuse one.
+	if !atStart || w.Leaving == plan.ExcludeLabel {
+		// A new peer has had no session, and nor have most excluded nodes. Attempts to withdraw
+		// their routes would only show up as failures.
 		restart = w.Peer.GracefulRestart
 	}
 	return keptUntil(now, restart, w.Peer.OfferedHoldTime())

@@ -64,6 +64,7 @@ type Speaker struct {
 	mu       sync.Mutex
 	peers    map[string]*peer
 	retiring map[*peer]bool // no longer wanted, and still shutting down
+	started  bool           // Set was called
 	left     bool           // Leave or Close was called
 }
 
@@ -108,6 +109,7 @@ func (s *Speaker) Set(want []plan.Peering) {
 	for name, w := range begin {
 		s.peers[name] = s.start(w)
 	}
+	s.started = true
 }
 
 // continuesAs tells whether the peer's session survives a change of its settings. Implied times
@@ -137,7 +139,7 @@ func stopReasonOf(p *peer, begin map[string]plan.Peering) stopReason {
 // the router has kept.
 func (s *Speaker) start(w plan.Peering) *peer {
 	before := s.replaced(w)
-	p := newPeer(s.o, w)
+	p := newPeer(s.o, w, !s.started)
 	go func() {
 		defer close(p.done)
 		for _, old := range before {
