@@ -4,7 +4,7 @@ import "time"
 
 // figures lists the promises of this file.
 var figures = []row{
-	Failover, SlowestFailover, FailoverByGossip, SwitchReboot, BFD,
+	Failover, SlowestFailover, FailoverByGossip, SwitchReboot, BFD, HoldTime, RoutesReturn,
 	OwnerStopsForwarding, SysctlStopsForwarding,
 	DeadNodeOutage, DeadNodeRequests, DeadNodeStragglers, PodsMarked, CleanReboot, DeadManagementLink, MarksOfTwo,
 	DeadNodeWithTable, DeadNodeOfTwoWithTable, DeadNodeReset,
@@ -66,7 +66,7 @@ var (
 			Tests:      []string{"pkg/announcer/speaker/bgp TestBFDWithdrawsTheRoutesOfADeadNode", "pkg/announcer/speaker/bgp/frrhost TestRouterLeavesADeadNodeByBFD"},
 		},
 		Figure: 1200 * time.Millisecond, Multiple: 3,
-		Without: 89 * time.Second, Evidence: "Measured once with FRR, without BFD and with the default hold time.",
+		Without: 89 * time.Second, Evidence: "Measured once with FRR, without BFD and with a hold time of 90 s.",
 	}
 )
 

@@ -2,7 +2,7 @@
 // pods, and kubectl applies the manifests. It has the tests that need that: rollouts,
 // evictions, probes, dead machines. Package e2e starts the programs itself.
 //
-// Each test has a cluster of its own. The gate runs the four that scripts/test names, and
+// Each test has a cluster of its own. The gate runs those that scripts/test names, and
 // make soak all. To run one:
 //
 //	cd test/lab && CGO_ENABLED=0 GOFLAGS=-trimpath go test -vet=off -v -run TestTwoNodes ./installed
