@@ -266,3 +266,23 @@ func TestForwardingOffForOneOfTwoFamiliesOnlyWarns(t *testing.T) {
 		s.logged(t, hardened.IPv6+" is 0")
 	})
 }
+
+// Reports and the witnesses' SYNs begin only with a suspicion, so they cost a healthy cluster nothing.
+func TestHealthyOwnersGetOnlyTheirBaselines(t *testing.T) {
+	const owners, askers, baselines = 4, 2, 6
+	atRest(t, "", layout{workers: owners}, func(t *testing.T, s *scene) {
+		syns := 0
+		s.change(func() {
+			s.wiring.forwards = func(m *machine, a netip.Addr) bool {
+				syns++
+				return s.forwards(m, a)
+			}
+		})
+		time.Sleep(baselines * 10 * sec)
+		s.change(func() {
+			if most := owners * askers * baselines; syns == 0 || syns > most {
+				t.Errorf("%d SYNs, want up to %d", syns, most)
+			}
+		})
+	})
+}

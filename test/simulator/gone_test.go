@@ -146,7 +146,11 @@ func TestNodeIsNotGoneWhileSomethingOfKubernetesAnswers(t *testing.T) {
 		kubeletStops  plot = func(_ *cluster, n *node) { restartKubelet(n) }
 		closesKubelet plot = func(c *cluster, n *node) { c.closePort(n, kubelet) }
 		closesGossip  plot = func(c *cluster, n *node) { blockGossip(c, n, nil).begin() }
-		deniesPods    plot = func(c *cluster, n *node) { c.closePort(n, other) }
+		deniesPods    plot = func(c *cluster, _ *node) { // a policy selects a workload's pods on all nodes
+			for _, n := range c.nodes {
+				c.closePort(n, other)
+			}
+		}
 	)
 	for _, test := range []struct {
 		name         string

@@ -32,7 +32,7 @@ const (
 	services = 4
 )
 
-// fixedSeeds run in every suite, with one try each.
+// fixedSeeds run in every suite, with one try each. The last has the slow gossip.
 var fixedSeeds = []uint64{49, 103, 127}
 
 // TestRandomFaults runs the fixed seeds, and in a soak also fresh ones for an hour. CCM_SEED runs

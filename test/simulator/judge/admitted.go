@@ -149,7 +149,7 @@ var admitted = []exemption{
 	},
 	{ // Two other nodes get no answer through the owner.
 		name: "not-forwarding", page: "membership.md#a-node-that-does-not-forward",
-		allows: allowances{Dark: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin,
+		allows: allowances{Dark: promises.OwnerStopsForwarding.Figure, Moved: times(1)}, after: regroupWithin, long: true,
 		covers: func(o outage, f Fault) bool { return f.is(DropForwarded) && o.touches(f) },
 	},
 	{ // With the policy Local the address follows the pods, at the start and at the end of the fault.

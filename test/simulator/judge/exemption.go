@@ -30,6 +30,9 @@ type exemption struct {
 	// eachOutage is set where the manual gives the time to each outage, and not to each fault.
 	// The outage then has to begin within the time after.
 	eachOutage bool
+
+	// long is set if two or three such outages would exceed darkInAll, which therefore leaves them out.
+	long bool
 }
 
 // knownAs returns the name of the known fault, or "" for an exemption of the manual.

@@ -217,7 +217,8 @@ func (o outage) returns(f Fault) bool {
 }
 
 // lacksEvidence tells whether a condition is missing under which witnesses accuse an owner: a TCP
-// Service, links that they can pair, three announcers, no other fault, and no other node that is accused.
+// Service, links that they can pair, three announcers, no other fault, and no other node
+// that is accused.
 func (o outage) lacksEvidence(f Fault) bool {
 	otherAccused := o.lately(accusedFor, func(other Fault) bool { return other.is(DropForwarded) && other.Hits != f.Hits })
 	witnesses := o.now().Running &^ o.now().Older &^ f.Hits

@@ -130,7 +130,7 @@ func (l *ledger) judgeOutage(o outage) place {
 const darkInAll = 30 * time.Second
 
 func (l *ledger) addDarkness(o outage, e exemption) {
-	if o.symptom != Dark || e.allows[Dark] == whileItLasts {
+	if o.symptom != Dark || e.allows[Dark] == whileItLasts || e.long {
 		return
 	}
 	sum := &l.darkness[o.address][o.client]
