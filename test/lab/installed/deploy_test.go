@@ -49,6 +49,7 @@ func TestDeployFromTrialToRegistry(t *testing.T) {
 		wantSaved(t, said, `"`+labPool+`"`)
 		c.waitPrinted(t, "settle: 0s", "-n", product.Namespace, "get", "configmap", product.ConfigMap+"-accepted", "-o", "yaml")
 	})
+	r.registry = c.startRegistry(t) + "/platform" // the nodes have new network namespaces
 	step(t, "Registry", func(t *testing.T) {
 		web.unnoticed(t, func(t *testing.T) {
 			said := r.Enter(t, r.clone(), "make deploy YES=true REGISTRY="+r.registry)
