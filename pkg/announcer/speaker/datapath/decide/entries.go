@@ -74,7 +74,7 @@ func Want(p Plan, h History) Table {
 	near := newSegment(s)
 	t.Own = near.of[s.Node]
 	for _, a := range p.addresses {
-		if holders := h[a.Address]; holders.inChain() {
+		if holders, ok := h[a.Address]; ok && !holders.allSuspended() {
 			t.Entries = append(t.Entries, near.entry(a, holders))
 		}
 	}

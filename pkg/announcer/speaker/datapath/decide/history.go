@@ -22,8 +22,10 @@ type Holders struct {
 	Suspended map[string]time.Time
 }
 
-// inChain tells whether any node serves or lingers.
-func (h Holders) inChain() bool { return len(h.Serving)+len(h.Former) > 0 }
+// allSuspended tells whether the address is remembered only for nodes that may wake.
+func (h Holders) allSuspended() bool {
+	return len(h.Suspended) > 0 && len(h.Serving)+len(h.Former) == 0
+}
 
 // Step returns the next History, and leaves h as it is. silent names those of
 // Unwatched that answer no echo requests.
@@ -64,7 +66,7 @@ func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 		for node, until := range before.Suspended {
 			keep(node, until, !active[node])
 		}
-		if holders.inChain() || len(holders.Suspended) > 0 {
+		if len(holders.Serving)+len(holders.Former)+len(holders.Suspended) > 0 {
 			next[a.Address] = holders
 		}
 	}
