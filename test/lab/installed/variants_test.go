@@ -68,7 +68,7 @@ func (c *cluster) baseBeforeItsConfiguration(t *testing.T) {
 }
 
 // chartUnderPodSecurity checks that a namespace that enforces the level baseline refuses the pods.
-// The label from docs/security.md admits them.
+// The label from docs/security.md admits them. The plugin finds that namespace by itself.
 func (c *cluster) chartUnderPodSecurity(t *testing.T) {
 	const namespace, enforce = "lb", "pod-security.kubernetes.io/enforce="
 	objects, err := product.RenderChart(t.Context(), namespace, writeFile(t, fmt.Sprintf("config: %q", quickConfiguration)))
@@ -78,5 +78,8 @@ func (c *cluster) chartUnderPodSecurity(t *testing.T) {
 	c.deploy(t, product.Options{Rendered: writeFile(t, objects), Namespace: namespace})
 	c.waitPrinted(t, `violates PodSecurity "baseline`, "-n", namespace, "get", "events")
 	c.kubectl(t, "label", "--overwrite", "namespace", namespace, enforce+"privileged")
+	c.waitReady(t)
+	said := c.newTerminal(t).Enter(t, t.TempDir(), "kubectl baremetal members 2>&1")
+	wantInOrder(t, said, "Using the installation in namespace lb", `n1 \*? +\w+`)
 	c.serveAndRemove(t)
 }
