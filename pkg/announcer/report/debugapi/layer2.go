@@ -74,6 +74,10 @@ type Conflict struct {
 	Cause   ConflictCause
 	Since   time.Time
 	Refused bool // the address is not announced on the link because of it
+
+	// Spared is set with Refused if no node has ever announced the address. A new owner of any
+	// other address may refuse it too, until the former owner has confirmed the move.
+	Spared bool `json:",omitempty"`
 }
 
 // Withheld is an address that is wanted on a link and not announced there: the speaker still
@@ -104,7 +108,7 @@ func (c Conflict) Describe(owner string) string {
 	default:
 		whose = "the kernel of node " + c.Node + " (kube-proxy in IPVS mode without strictARP?)"
 	}
-	if c.Refused {
+	if c.Spared {
 		whose = config.WithheldNote + whose
 	}
 	return fmt.Sprintf("%s of %s: %s, %s, claims it on %s", c.Address, owner, whose, c.MAC, c.Link)

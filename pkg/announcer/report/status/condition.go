@@ -54,7 +54,7 @@ func newFacts(p Pass, answering []plan.Announcement, conflicts []Conflict) facts
 	f.reporters = plan.ReportersAmong(p.Snapshot.Members)
 	f.restarting = routesMayBeKept(p.Snapshot)
 	for _, c := range conflicts {
-		if !f.conflicts[c.Address].Refused { // of several hosts, name the one that keeps the address
+		if !f.conflicts[c.Address].Spared { // of several hosts, name the one that keeps the address
 			f.conflicts[c.Address] = c
 		}
 	}

@@ -90,7 +90,7 @@ func TestWithheldAddressNamesItsRemedies(t *testing.T) {
 			s.Services = s.Services[:1]
 			s.Services[0].Unannounced = s.Services[0].Addresses
 			one.conflicts = append(foreignClaim("192.0.2.101"), foreignClaim("192.0.2.101")...)
-			one.conflicts[0].Refused = true
+			one.conflicts[0].Spared = true
 			see(s, time.Minute)
 			one.wantWritten(t, "web/s101 False AddressConflict: 192.0.2.101 of n1: withheld"+claimed+
 				"; it is announced once that machine is silent, or with layer2.conflictDetection: warn"+

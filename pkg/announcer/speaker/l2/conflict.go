@@ -208,9 +208,10 @@ func (s *Speaker) conflicts() []Conflict {
 		}
 		for by, v := range c.contenders {
 			if !v.conflictSince.IsZero() {
+				refused := c.doubt.holder.mac == by
 				out = append(out, Conflict{
 					Address: c.address, Link: c.link.Name, MAC: by.String(), Node: v.node,
-					Cause: v.cause, Since: v.conflictSince, Refused: c.doubt.holder.mac == by,
+					Cause: v.cause, Since: v.conflictSince, Refused: refused, Spared: refused && c.neverAnnounced(),
 				})
 			}
 		}

@@ -81,11 +81,13 @@ func (c *claim) defersToAnyone() bool { return c.want.Action.ProbesFirst() || c.
 // refuses reports whether the address stays with a foreign host that answers for it.
 func (c *claim) refuses() bool { return c.doubt.first && c.detection() == config.ConflictRefuse }
 
+// neverAnnounced reports whether the controller marks the address, and this claim has not taken it.
+func (c *claim) neverAnnounced() bool { return c.want.Unannounced && c.takenAt.IsZero() }
+
 // sparesHosts reports whether the address stays with a foreign host that answers for it and is no
 // proxy. Outside of the link's subnets, a host that answers is most likely one.
 func (c *claim) sparesHosts() bool {
-	neverAnnounced := c.want.Unannounced && c.takenAt.IsZero()
-	if !neverAnnounced || !c.detection().SparesHosts() {
+	if !c.neverAnnounced() || !c.detection().SparesHosts() {
 		return false
 	}
 	return slices.ContainsFunc(c.link.Prefixes, func(p netip.Prefix) bool { return p.Contains(c.address) })

@@ -47,8 +47,8 @@ func TestUnannouncedAddressIsWithheldUntilItsHostIsSilent(t *testing.T) {
 				if b.besideHost(address, 10*time.Minute) || len(b.s.Answering()) > 0 {
 					t.Errorf("%s: %s was taken from its host", a.Action, address)
 				}
-				if got := b.s.Conflicts(); len(got) != 1 || !got[0].Refused {
-					t.Errorf("%s: conflicts %+v, want one that refuses", a.Action, got)
+				if got := b.s.Conflicts(); len(got) != 1 || !got[0].Spared {
+					t.Errorf("%s: conflicts %+v, want one that spares the host", a.Action, got)
 				}
 				b.after(2*time.Minute + 2*time.Second)
 				if len(b.s.Answering()) != 1 {
@@ -83,4 +83,14 @@ func TestUnannouncedAddressIsTakenDespiteAnAnswer(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestMovedAddressIsNotReportedAsWithheld(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		b.set(own(vip, eth(1)).With(plan.ProbeThenAnswer))
+		b.besideHost(vip, time.Second)
+		if got := b.s.Conflicts(); len(got) != 1 || len(config.TakenIn(got[0].Describe("n1"))) != 1 {
+			t.Errorf("conflicts %+v, want one about an address that is taken", got)
+		}
+	})
 }
