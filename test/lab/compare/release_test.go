@@ -56,7 +56,7 @@ func TestAnnouncersBesideThePreviousRelease(t *testing.T) {
 	today := &figures{name: "today", start: func(node string) (*lab.Process, error) { return p.StartAnnouncer(node) }}
 	for _, release := range []*figures{previous, today, today, previous} {
 		release.replaceAnnouncers(t, p)
-		release.measureRest(t, p)
+		measureRest(t, l, map[string]*figures{product.Announcer: release})
 		release.measureFailovers(t, l, addresses)
 	}
 
@@ -80,23 +80,26 @@ func (f *figures) replaceAnnouncers(t *testing.T, p *product.Product) {
 	}
 }
 
-func (f *figures) measureRest(t *testing.T, p *product.Product) {
-	usage := func(node string) lab.Usage {
-		u, err := p.Announcer(node).Usage()
-		expect.Must(t, err)
-		return u
+// measureRest adds what programs use at rest on each node to their figures.
+func measureRest(t *testing.T, l *lab.Lab, programs map[string]*figures) {
+	each := func(add func(*figures, lab.Usage)) {
+		for _, n := range l.Nodes() {
+			for program, f := range programs {
+				p, _ := l.Process(n.Name, program)
+				u, err := p.Usage()
+				expect.Must(t, err)
+				add(f, u)
+			}
+		}
 	}
 	time.Sleep(warmUpTime)
-	for _, n := range p.Lab.Nodes() {
-		f.cpu -= usage(n.Name).CPU
-	}
+	each(func(f *figures, u lab.Usage) { f.cpu -= u.CPU })
 	time.Sleep(idleTime)
-	for _, n := range p.Lab.Nodes() {
-		u := usage(n.Name)
+	each(func(f *figures, u lab.Usage) {
 		f.cpu += u.CPU
 		f.memory += float64(u.Memory) / (1 << 20)
 		f.samples++
-	}
+	})
 }
 
 // measureFailovers pulls the cable of each node once.

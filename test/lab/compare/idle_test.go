@@ -1,0 +1,33 @@
+package compare
+
+import (
+	"os"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+)
+
+// Both products are measured in the same minute.
+func TestIdleBesideMetalLB(t *testing.T) {
+	if os.Getenv("CCM_SOAK") == "" {
+		t.Skip("builds MetalLB, and needs a quiet machine: set CCM_SOAK=1")
+	}
+	l := lab.New(t, lab.Options{Nodes: nodes})
+	for _, n := range l.Nodes() {
+		_, err := l.RunPods(expect.Bounded(t), "shop", "web", n.Name)
+		expect.Must(t, err)
+	}
+	owned(t, l, serveByMetalLB(t, l, servicesOf("metallb", "web")))
+	owned(t, l, serveByUs(t, l, configuration, servicesOf("ours", "web")))
+
+	ours, theirs := &figures{name: "announcer"}, &figures{name: "MetalLB's speaker"}
+	measureRest(t, l, map[string]*figures{product.Announcer: ours, "speaker": theirs})
+	for _, f := range []*figures{ours, theirs} {
+		t.Logf("%s: %.2f %% of a core, %.0f MiB", f.name, f.idlePercent(), f.memory/float64(f.samples))
+	}
+	if ours.memory >= theirs.memory {
+		t.Error("docs/performance.md says that an announcer needs less memory")
+	}
+}
