@@ -109,6 +109,10 @@ var faultScreens = map[string]screen{
 		s.backend("http")
 		s.opens(0)
 	}, allCommands},
+	"udp-target-port-has-no-such-name": {func(s *stage) {
+		s.backend("web")
+		s.service.Spec.Ports = append(s.service.Spec.Ports, v1.ServicePort{Protocol: v1.ProtocolUDP, Port: 53, TargetPort: intstr.Parse("dns")})
+	}, "check; doctor"},
 	"target-port-has-another-number": {func(s *stage) {
 		s.backend("3000")
 		portIsRefused(s)

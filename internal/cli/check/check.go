@@ -86,7 +86,7 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, output string) e
 	if err != nil {
 		return err
 	}
-	m := r.Read(ctx, gather.Scope{Namespace: c.SelectedNamespace(), Causes: true, Routes: true, Try: func(_ fleet.Fleet, all []plan.Verdict) []plan.Verdict {
+	m := r.Read(ctx, gather.Scope{Namespace: c.SelectedNamespace(), Causes: true, NamedPorts: true, Routes: true, Try: func(_ fleet.Fleet, all []plan.Verdict) []plan.Verdict {
 		return slices.DeleteFunc(all, func(v plan.Verdict) bool { return !wanted(v) })
 	}})
 	services, _ := diagnose.Services(m) // they only add causes

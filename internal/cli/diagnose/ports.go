@@ -148,7 +148,10 @@ func refused(name string, a attempt, p debugapi.CheckedPort) Check {
 // capture returns the command that shows the SYNs to a port before and after their translation.
 func (b backend) capture(owner string, port uint16) string {
 	filter := fmt.Sprint("tcp port ", port)
-	if target := targetOf(b.port, b.pods); target != 0 && target != int32(port) {
+	switch target := targetOf(b.port, b.pods); {
+	case target == 0:
+		filter += " or TARGETPORT"
+	case target != int32(port):
 		filter += fmt.Sprint(" or ", target)
 	}
 	return capture(owner, "any", filter)

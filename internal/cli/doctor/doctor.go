@@ -134,7 +134,7 @@ func Examine(ctx context.Context, c *cluster.Cluster) (Diagnosis, error) {
 	if err != nil {
 		return Diagnosis{}, err
 	}
-	checks := diagnose.Doctor(r.Read(ctx, gather.Scope{Causes: true, Installation: true, Environment: true, Thorough: true, Try: gather.Sample}))
+	checks := diagnose.Doctor(r.Read(ctx, gather.Scope{Causes: true, NamedPorts: true, Installation: true, Environment: true, Thorough: true, Try: gather.Sample}))
 	return Diagnosis{diagnose.Worst(checks), checks}, cluster.Interrupted(ctx)
 }
 

@@ -115,8 +115,7 @@ func (x reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice,
 type wants struct{ workloads, policies bool }
 
 // wanted returns the namespaces in which a Service was asked for by name, has no ready pod,
-// has one on a silent machine, or did not answer every SYN. A thorough reading adds those in which
-// one has a named targetPort, because not every port is probed.
+// has one on a silent machine, or did not answer every SYN. Scope.NamedPorts adds more.
 func (x reading) wanted() map[string]wants {
 	unanswered := map[string]bool{}
 	for _, probe := range x.m.Probes.Value {
@@ -136,8 +135,8 @@ func (x reading) wanted() map[string]wants {
 		svc := &x.m.Services.Value[i]
 		key := model.Key(svc)
 		stranded := isOurs(svc) && slices.ContainsFunc(endpoints[key], onSilentMachine)
-		looksClosely := len(x.scope.Services) > 0 || x.scope.Thorough && isOurs(svc) && model.NamesTargetPort(svc)
-		if looksClosely || model.LacksEndpoints(svc) || stranded || unanswered[key] {
+		namedPort := x.scope.NamedPorts && isOurs(svc) && model.NamesTargetPort(svc)
+		if len(x.scope.Services) > 0 || namedPort || model.LacksEndpoints(svc) || stranded || unanswered[key] {
 			w := out[svc.Namespace]
 			w.workloads = w.workloads || model.LacksEndpoints(svc)
 			w.policies = w.policies || unanswered[key]
