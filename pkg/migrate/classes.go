@@ -42,8 +42,10 @@ func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 		}
 		isKnown := im.isKnownClass(class)
 		for _, o := range unserved {
-			// Any other Service belongs to a load balancer that stays.
-			if isKnown || slices.ContainsFunc(o.heldAddresses(), pooled.Contains) {
+			// An unknown class may be that of a load balancer that stays, so only its addresses tell.
+			// For a cluster, the report lists the Services that lose one anyway.
+			losesAddress := o.source != Cluster && slices.ContainsFunc(o.heldAddresses(), pooled.Contains)
+			if isKnown || losesAddress {
 				o.part("spec").lose("loadBalancerClass", "the Service would not be served, because the configuration has the class %s: %s", served, remedy)
 			}
 		}
