@@ -146,7 +146,7 @@ var effects = map[string]struct{ values, text string }{
 	"networkPolicy":                 {"networkPolicy: false", "not kind: NetworkPolicy"},
 	"nodes.delete":                  {"nodes: {delete: true}", "name: ccm-baremetal-delete-nodes"},
 	"nodes.initialize":              {"nodes: {initialize: false}", "not - nodes/status"},
-	"nodes.markDeadPods":            {"nodes: {markDeadPods: false}", "not - pods/status"},
+	"nodes.markDeadPods":            {"nodes: {markDeadPods: false}", "not - pods/status\n  verbs:"},
 	"nodes.manage":                  {"nodes: {manage: false}", "- --controllers=configuration-controller,"},
 	"nodes.metal3.enabled":          {"nodes: {metal3: {enabled: true}}", "name: ccm-baremetal-metal3"},
 	"nodes.metal3.kubeconfigSecret": {"nodes: {metal3: {enabled: true, kubeconfigSecret: mine}}", "- mine"},

@@ -31,9 +31,9 @@ func TestEveryInstallationHasTheGuardsOfItsPermissions(t *testing.T) {
 				continue
 			}
 			met[grant] = true
-			for _, key := range []string{"ValidatingAdmissionPolicy /" + policy, "ValidatingAdmissionPolicyBinding /" + policy} {
-				if all[key] == nil || !reflect.DeepEqual(all[key]["spec"], whole[key]["spec"]) {
-					t.Errorf("%s grants %q, but %s is missing or differs", name, grant, key)
+			for _, kind := range []string{"ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"} {
+				if spec := specOf(all, kind, policy); spec == nil || !reflect.DeepEqual(spec, specOf(whole, kind, policy)) {
+					t.Errorf("%s grants %q, but the %s %s is missing or differs", name, grant, kind, policy)
 				}
 			}
 		}
@@ -41,6 +41,15 @@ func TestEveryInstallationHasTheGuardsOfItsPermissions(t *testing.T) {
 	if len(met) != len(guards) {
 		t.Errorf("only these permissions were found: %v", met)
 	}
+}
+
+// specOf returns the spec of a cluster-wide object, or nil. Plain kustomize gives policies a
+// namespace, which the API server ignores.
+func specOf(all map[string]map[string]any, kind, name string) any {
+	if object := all[kind+" kube-system/"+name]; object != nil {
+		return object["spec"]
+	}
+	return all[kind+" /"+name]["spec"]
 }
 
 // everyInstallation returns the objects of each kustomization, of the add-on for Cluster API, and of
