@@ -133,3 +133,9 @@ func TestPageAnswersAtAGlance(t *testing.T) {
 }
 
 var askedAnnouncer = regexp.MustCompile(`(announcer on|Sessions of) n\d`)
+
+func TestPageNamesServicesThatCouldNotBeTried(t *testing.T) {
+	s := newStage(t)
+	s.answer = func(l *debugapi.CheckedLink) { l.Ports[0].State = debugapi.PortNotTried }
+	says(t, s.serve(), "ui --once", "No request could be tried for shop/web")
+}

@@ -23,7 +23,8 @@ type Report struct {
 	Warnings []Service // those that may be served, and have a finding
 	InDoubt  []Service // those of Warnings that at least some clients may not reach
 
-	Unchecked int // how many Services another program announces
+	Unchecked int      // how many Services another program announces
+	Untested  []string // the Services of the sample for which no request could be tried
 }
 
 // newReport judges all Services, and sorts them into those in trouble, idle ones and those with
@@ -50,6 +51,7 @@ func newReport(f facts, checks []Check) Report {
 			r.Warnings = append(r.Warnings, s)
 		}
 	}
+	r.Untested = untestedServices(f)
 	r.Served = r.served(f)
 	return r
 }
@@ -100,8 +102,8 @@ func (r Report) served(f facts) Check {
 	if len(r.Idle) > 0 {
 		c.Seen += fmt.Sprintf(", %d without pods (%s)", len(r.Idle), sanitize.Few(keysOf(r.Idle)))
 	}
-	if untested := untestedServices(f); len(untested) > 0 && len(r.Trouble)+len(r.Warnings) == 0 {
-		c.Seen += "; no request could be tried for " + sanitize.Few(untested)
+	if len(r.Untested) > 0 && len(r.Trouble)+len(r.Warnings) == 0 {
+		c.Seen += "; no request could be tried for " + sanitize.Few(r.Untested)
 	}
 	if len(r.Others) > 0 {
 		c.Seen += fmt.Sprintf("; %d not ours, see kubectl baremetal services", len(r.Others))

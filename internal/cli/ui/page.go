@@ -30,7 +30,8 @@ type uiPage struct {
 	Time     time.Time
 	Refresh  int // seconds; 0: the page is a file
 	Headline string
-	Tone     tone // of the headline
+	Tone     tone   // of the headline
+	Untested string // names the Services for which no request could be tried
 	Problems []diagnose.Check
 	Hash     string
 	Pools    []uiPool
@@ -69,6 +70,9 @@ func newPage(m *model.Cluster) uiPage {
 	}
 	out.Services = servicesOf(report.Services, plan.Outcome{Verdicts: p.Verdicts})
 	out.Headline, out.Tone = headline(m, report, out.Services)
+	if len(report.Untested) > 0 {
+		out.Untested = sanitize.Few(report.Untested)
+	}
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
 	out.Problems = slices.DeleteFunc(report.Rows(), func(c diagnose.Check) bool {
 		return c.Verdict == diagnose.OK || c.Name == report.Served.Name // the Services have a table
