@@ -22,7 +22,7 @@ const (
 	CauseDrained          Cause = "drained"           // by annotation, cordon, label, taint or deletion of its Node
 	CauseNoLocalPod       Cause = "no local pod"      // policy Local, and it has no ready endpoint
 	CauseLinkDown         Cause = "link down"         // its link for the address has no carrier
-	CauseNotHeard         Cause = "not heard"         // two other nodes get no reply on its link for the address
+	CauseNotHeard         Cause = "not heard"         // other nodes get no reply on its link for the address
 	CauseLinksChanged     Cause = "links changed"     // a link or a subnet came or went
 	CauseNextHop          Cause = "next hop"          // it has got a route via the address
 	CauseNodeNotReady     Cause = "node not ready"    // by the conditions of its Node

@@ -12,7 +12,7 @@ type Findings struct {
 	// Misses has the MACs of other members that the node heard on the link, and no longer does.
 	Misses []string `json:",omitempty"`
 
-	// Unheard: two other members miss this link. The node ranks last for its addresses.
+	// Unheard: other members miss this link. The node ranks last for its addresses.
 	Unheard bool `json:",omitempty"`
 
 	// NoStandIn: the link's network has dropped the answers of a stand-in.

@@ -66,7 +66,7 @@ const (
 const (
 	Settling Reason = "Settling" // it returned recently
 	Stale    Reason = "Stale"    // it cannot reach the API server while other nodes can, so its data may be old
-	Unheard  Reason = "Unheard"  // two other nodes get no reply on its interface for the address
+	Unheard  Reason = "Unheard"  // other nodes get no reply on its interface for the address
 	LinkDown Reason = "LinkDown" // its interface for the address is down
 )
 
@@ -129,7 +129,7 @@ func (r Reason) ofNode() string {
 	case Stale:
 		return "it cannot reach the API server while other nodes can, so its data may be old"
 	case Unheard:
-		return "two other nodes get no reply on its interface for the address"
+		return "other nodes get no reply on its interface for the address"
 	case LinkDown:
 		return "its interface for the address is down"
 	case NodeNotReady:
