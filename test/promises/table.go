@@ -78,7 +78,7 @@ var (
 			Page: "docs/membership.md", Words: "within 20 s",
 			Conditions: "Layer 2, and three announcers in its network. A TCP Service answered through the owner before, none does now, " +
 				"and one answers through another candidate. No other node is NotForwarding.",
-			Tests: []string{"test/simulator TestOwnerThatDropsPacketsLosesItsAddresses"},
+			Tests: []string{"test/simulator TestOwnerThatDropsPacketsLosesItsAddresses", "test/lab/e2e TestOwnerThatDoesNotForward"},
 		},
 		Figure: 20 * time.Second, Multiple: 1,
 	}
@@ -87,7 +87,7 @@ var (
 			Says: "A node whose sysctls turn forwarding off gives up its addresses and routes within 10 s.",
 			Page: "docs/membership.md", Words: "within 10 s",
 			Conditions: "Forwarding is off for every family and interface on which it would serve, a Service needs it, and another candidate has it on.",
-			Tests:      []string{"test/simulator TestOwnerWithForwardingOffNeedsNoWitness"},
+			Tests:      []string{"test/simulator TestOwnerWithForwardingOffNeedsNoWitness", "test/lab/e2e TestOwnerThatDoesNotForward"},
 		},
 		Figure: 10 * time.Second, Multiple: 1,
 	}

@@ -245,11 +245,14 @@ func twoMACs(replies []observe.Reply) (from time.Time, long time.Duration) {
 
 // A busy machine, 5 % loss between the nodes and faults of up to 10 s that spare the owner's
 // machine are no reason for any move. A soak takes an hour, with twenty busy loops in the
-// place of the other labs.
+// place of the other labs. CCM_BUSY sets another duration.
 func TestBusyMachineMovesNoAddress(t *testing.T) {
 	r := seeded(t)
 	atRest(t)
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv("CCM_BUSY"), fmt.Sprint(times(25, 3600), "s")))
+	must(t, err)
 	f := launch(t, "busy")
+	suspectedBefore := suspicions()
 	owners, mark := f.settled(t, time.Now(), patience), time.Now()
 	defer heal(t, names()...)
 	lossy := func(node string) {
@@ -273,7 +276,7 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 	}
 	sparing := faults(t, nil)[1:]
 	stalls := sparing[slices.IndexFunc(sparing, func(f fault) bool { return f.name == "stall" })]
-	for i := 0; time.Since(mark) < time.Duration(times(25, 3600))*time.Second; i++ {
+	for i := 0; time.Since(mark) < duration; i++ {
 		fault, node, long := sparing[r.IntN(len(sparing))], names()[r.IntN(nodes)], 10*time.Second>>(i%5)
 		if !soak() { // a few rounds of the hardest kind
 			fault = stalls
@@ -288,4 +291,11 @@ func TestBusyMachineMovesNoAddress(t *testing.T) {
 		stayed(mark.Add(max(0, time.Since(mark)-time.Minute))) // while the logs still show the cause
 	}
 	stayed(mark)
+
+	// The loss makes baselines fail, so witnesses have to judge healthy owners under this load.
+	suspected := suspicions() - suspectedBefore
+	t.Logf("owners were suspected of not forwarding %d times", suspected)
+	if suspected == 0 && duration >= 20*time.Minute {
+		t.Error("want some, or the witnesses were not tested")
+	}
 }

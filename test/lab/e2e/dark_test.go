@@ -139,6 +139,11 @@ func killKubernetes(t *testing.T, a netip.Addr, before func()) {
 			_, err := cluster.Restart(proxy)
 			must(t, err)
 		}
+		// Nodes do not settle here. An owner without rules would rank lower for ten minutes.
+		eventually(t, "kube-proxy's rules on "+node, func(ctx context.Context) error {
+			_, err := cluster.Run(ctx, node, "nft", "list table ip kube-proxy")
+			return err
+		})
 		revive(t)(node)
 		whole(t)
 		eventually(t, "kube-proxy on "+node, func(ctx context.Context) error {
