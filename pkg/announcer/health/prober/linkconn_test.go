@@ -122,7 +122,7 @@ func TestSYNTellsPortsApartAndLeavesNothing(t *testing.T) {
 			want   healthcheck.PortResult
 		}{
 			{b.link.MAC, 80, 10 * time.Second, healthcheck.Open},
-			{b.link.MAC, 81, 10 * time.Second, healthcheck.Closed},
+			{b.link.MAC, 81, 10 * time.Second, healthcheck.Rejected},
 			{"02:00:00:00:00:99", 80, 200 * time.Millisecond, healthcheck.Silent},
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), test.within)
