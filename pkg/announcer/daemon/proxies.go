@@ -64,6 +64,6 @@ func (p *proxies) resolve(neighbour netip.Addr) {
 	if err != nil {
 		return // without a route, the kernel cannot find it
 	}
-	defer conn.Close()
 	_, _ = conn.Write(nil)
+	_ = conn.Close()
 }
