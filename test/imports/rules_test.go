@@ -21,6 +21,7 @@ var pure = []string{
 	"internal/placement",
 	"internal/sanitize",
 	"internal/subnet",
+	"internal/unannounced",
 	"pkg/announcer/election",
 	"pkg/announcer/health/detector",
 	"pkg/announcer/health/healthcheck",
@@ -61,16 +62,17 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "T
 // ours says which of our own packages a package may import.
 var ours = map[string][]string{
 	// What all programs share.
-	"internal/dryrun":     {},
-	"internal/input":      {},
-	"internal/lbrequest":  {"internal/sanitize", "pkg/config"},
-	"internal/nft":        {},
-	"internal/nodereport": {"internal/subnet"},
-	"internal/sanitize":   {},
-	"internal/subnet":     {"pkg/config"},
-	"internal/version":    {},
-	"pkg/config":          {"internal/sanitize"},
-	"pkg/migrate":         {"internal/lbrequest", "pkg/config"},
+	"internal/dryrun":      {},
+	"internal/input":       {},
+	"internal/lbrequest":   {"internal/sanitize", "pkg/config"},
+	"internal/nft":         {},
+	"internal/nodereport":  {"internal/subnet"},
+	"internal/sanitize":    {},
+	"internal/subnet":      {"pkg/config"},
+	"internal/unannounced": {"pkg/config"},
+	"internal/version":     {},
+	"pkg/config":           {"internal/sanitize"},
+	"pkg/migrate":          {"internal/lbrequest", "pkg/config"},
 
 	// The plan, whose types all stages of a pass use.
 	"pkg/announcer/serviceproxy": {"pkg/announcer/plan"},
@@ -81,8 +83,8 @@ var ours = map[string][]string{
 
 	// Observe.
 	"pkg/announcer/observe/kube": {
-		"internal/kubenode", "pkg/announcer/health/detector", "pkg/announcer/health/selfstate", "pkg/announcer/observe/links",
-		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
+		"internal/kubenode", "internal/unannounced", "pkg/announcer/health/detector", "pkg/announcer/health/selfstate",
+		"pkg/announcer/observe/links", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 	"pkg/announcer/observe/links": {"internal/subnet", "pkg/announcer/plan"},
 
@@ -103,7 +105,8 @@ var ours = map[string][]string{
 
 	// Take over.
 	"pkg/announcer/takeover": {
-		"pkg/announcer/health/healthcheck", "pkg/announcer/health/selfstate", "pkg/announcer/plan", "pkg/config",
+		"internal/unannounced", "pkg/announcer/health/healthcheck", "pkg/announcer/health/selfstate", "pkg/announcer/plan",
+		"pkg/config",
 	},
 
 	// Speak.
@@ -133,14 +136,16 @@ var ours = map[string][]string{
 		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/serviceproxy", "pkg/config",
 	},
 	"pkg/announcer/speaker/l2": {
-		"pkg/announcer/election", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
+		"internal/unannounced", "pkg/announcer/election", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 
 	// Report.
-	"pkg/announcer/report/debugapi": {"pkg/announcer/plan", "pkg/announcer/speaker/datapath/decide", "pkg/config"},
-	"pkg/announcer/report/journal":  {"pkg/announcer", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
+	"pkg/announcer/report/debugapi": {
+		"internal/unannounced", "pkg/announcer/plan", "pkg/announcer/speaker/datapath/decide", "pkg/config",
+	},
+	"pkg/announcer/report/journal": {"pkg/announcer", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"pkg/announcer/report/status": {
-		"internal/sanitize", "pkg/announcer", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
+		"internal/sanitize", "internal/unannounced", "pkg/announcer", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 		"pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
 
@@ -183,8 +188,8 @@ var ours = map[string][]string{
 	},
 	"pkg/cloudprovider/antiaffinity": {"pkg/config"},
 	"pkg/cloudprovider/balancer": {
-		"internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/subnet", "pkg/announcer/plan",
-		"pkg/cloudprovider/ipam", "pkg/config",
+		"internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/subnet", "internal/unannounced",
+		"pkg/announcer/plan", "pkg/cloudprovider/ipam", "pkg/config",
 	},
 	"pkg/cloudprovider/configsync": {
 		"internal/dryrun", "internal/sanitize", "internal/subnet", "pkg/cloudprovider/balancer", "pkg/cloudprovider/informer",
@@ -202,8 +207,8 @@ var ours = map[string][]string{
 	"pkg/cloudprovider/ipam":             {"internal/sanitize", "pkg/config"},
 	"pkg/cloudprovider/service": {
 		"internal/dryrun", "internal/kubenode", "internal/lbrequest", "internal/placement", "internal/sanitize",
-		"pkg/announcer/plan", "pkg/cloudprovider/balancer", "pkg/cloudprovider/informer", "pkg/cloudprovider/ipam",
-		"pkg/config",
+		"internal/unannounced", "pkg/announcer/plan", "pkg/cloudprovider/balancer", "pkg/cloudprovider/informer",
+		"pkg/cloudprovider/ipam", "pkg/config",
 	},
 	"pkg/cloudprovider/subnetsurvey": {"internal/nodereport", "internal/subnet", "pkg/cloudprovider/balancer", "pkg/config"},
 	"pkg/cloudprovider/watchdog":     {"pkg/config"},
@@ -222,9 +227,10 @@ var ours = map[string][]string{
 	},
 	"internal/cli/diagnose": {
 		"internal/cli/fleet", "internal/cli/model", "internal/cli/timeline", "internal/controlplane/report",
-		"internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/subnet", "pkg/announcer/plan",
-		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide",
-		"pkg/cloudprovider/balancer", "pkg/cloudprovider/instances/decide", "pkg/config",
+		"internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/subnet", "internal/unannounced",
+		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
+		"pkg/announcer/speaker/datapath/decide", "pkg/cloudprovider/balancer", "pkg/cloudprovider/instances/decide",
+		"pkg/config",
 	},
 	"internal/cli/display": {"internal/cli/diagnose", "internal/cli/query", "internal/sanitize"},
 	"internal/cli/doctor": {

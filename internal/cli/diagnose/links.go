@@ -10,6 +10,7 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -168,8 +169,8 @@ func gatewaysByLink(c config.Config, links []plan.Link) map[string][]netip.Addr 
 
 // declineCommand returns the command that replaces a withheld address of a Service, if there is one.
 func declineCommand(svc *v1.Service, announced string) string {
-	marked := config.UnannouncedIn(conditionOf(balancer.Allocated(svc)).Message)
-	return config.DeclineCommand(svc.Namespace, svc.Name, marked, announced)
+	marked := unannounced.MarkedIn(conditionOf(balancer.Allocated(svc)).Message)
+	return unannounced.DeclineCommand(svc.Namespace, svc.Name, marked, announced)
 }
 
 // conflicts lists the addresses for which another host answers too. The announcers know of a

@@ -16,6 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -290,7 +291,7 @@ func (f facts) announcement(svc *v1.Service, announced Condition, owners plan.Ou
 // remarks returns what the condition Allocated says besides the addresses.
 func remarks(svc *v1.Service) []string {
 	return slices.DeleteFunc(config.VerdictParts(conditionOf(balancer.Allocated(svc)).Message), func(part string) bool {
-		return part == "" || len(config.Confirmed(part))+len(config.UnannouncedIn(part)) > 0
+		return part == "" || len(config.Confirmed(part))+len(unannounced.MarkedIn(part)) > 0
 	})
 }
 

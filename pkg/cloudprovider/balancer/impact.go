@@ -150,13 +150,13 @@ func (b *Balancer) uncovered(c config.Config, services []*v1.Service, nodes []*v
 			continue
 		}
 		for _, svc := range holders {
-			out = append(out, unannounced(KeyOf(svc), h.Address))
+			out = append(out, losesAnnouncement(KeyOf(svc), h.Address))
 		}
 	}
 	return out
 }
 
-func unannounced(key ipam.Key, a netip.Addr) Effect {
+func losesAnnouncement(key ipam.Key, a netip.Addr) Effect {
 	return Effect{Service: key, Address: a, Fate: Unannounced,
 		Message: fmt.Sprintf("%s keeps %s, and nobody announces it: no advertisement for it selects a Node", key, a)}
 }

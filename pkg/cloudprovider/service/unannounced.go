@@ -7,6 +7,7 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -33,7 +34,7 @@ func (c *Controller) unannounced(svc *v1.Service, now time.Time) []netip.Addr {
 		return marked
 	}
 	var taken, others []netip.Addr
-	reported := config.TakenIn(announced.Message)
+	reported := unannounced.TakenIn(announced.Message)
 	for _, a := range marked {
 		if slices.Contains(reported, a) {
 			taken = append(taken, a)

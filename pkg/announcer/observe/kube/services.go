@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -72,7 +73,7 @@ func convertService(o *corev1.Service) (service, bool) {
 			s.hasAllocatedCondition = true
 			allocatedAt = c.LastTransitionTime.UTC()
 			s.Parting = !config.SharingEndsIn(c.Message).IsZero()
-			s.Unannounced = config.UnannouncedIn(c.Message)
+			s.Unannounced = unannounced.MarkedIn(c.Message)
 			s.KeptNextHops = config.KeptNextHopsIn(c.Message)
 		case config.ConditionPlaced:
 			s.Homes = config.ParseHomes(c.Message)

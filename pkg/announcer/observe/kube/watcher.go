@@ -27,6 +27,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -278,7 +279,7 @@ func (w *Watcher) ClaimsServedAddress(mac string) bool {
 			continue
 		}
 		conflicts := debugapi.ConflictsIn(s.announced.Message)
-		for _, address := range config.TakenIn(s.announced.Message) {
+		for _, address := range unannounced.TakenIn(s.announced.Message) {
 			if conflicts[address].MAC == mac {
 				return true
 			}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 )
 
 // Layer2 is what the layer 2 speaker counts and knows.
@@ -109,7 +109,7 @@ func (c Conflict) Describe(owner string) string {
 		whose = "the kernel of node " + c.Node + " (kube-proxy in IPVS mode without strictARP?)"
 	}
 	if c.Spared {
-		whose = config.WithheldNote + whose
+		whose = unannounced.WithheldNote + whose
 	}
 	return fmt.Sprintf("%s of %s: %s, %s, claims it on %s", c.Address, owner, whose, c.MAC, c.Link)
 }

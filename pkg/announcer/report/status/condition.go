@@ -11,6 +11,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -133,7 +134,7 @@ func (f facts) condition(svc *plan.Service, observed Condition) (proposal, bool)
 	if note, asked := f.egress[svc.Namespace+"/"+svc.Name]; asked {
 		c.Message += "; " + note.text
 	}
-	if command := config.DeclineCommand(svc.Namespace, svc.Name, svc.Unannounced, c.Message); command != "" {
+	if command := unannounced.DeclineCommand(svc.Namespace, svc.Name, svc.Unannounced, c.Message); command != "" {
 		c.Message += "; it is announced once that machine is silent, or with layer2.conflictDetection: warn"
 		c.Message += "; for another address: " + command
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -87,7 +88,7 @@ func (c *claim) neverAnnounced() bool { return c.want.Unannounced && c.takenAt.I
 // sparesHosts reports whether the address stays with a foreign host that answers for it and is no
 // proxy. Outside of the link's subnets, a host that answers is most likely one.
 func (c *claim) sparesHosts() bool {
-	if !c.neverAnnounced() || !c.detection().SparesHosts() {
+	if !c.neverAnnounced() || !unannounced.SparesHosts(c.detection()) {
 		return false
 	}
 	return slices.ContainsFunc(c.link.Prefixes, func(p netip.Prefix) bool { return p.Contains(c.address) })

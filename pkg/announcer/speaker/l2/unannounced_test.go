@@ -6,12 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/unannounced"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// unannounced is an address in the link's subnet that the controller has just chosen.
-func unannounced(address netip.Addr) plan.Announcement {
+// marked is an address in the link's subnet that the controller has just chosen.
+func marked(address netip.Addr) plan.Announcement {
 	a := own(address, eth(1))
 	a.Links[0].Prefixes = []netip.Prefix{netip.PrefixFrom(address, address.BitLen()-8).Masked()}
 	a.Layer2.ConflictDetection = config.ConflictAuto
@@ -37,9 +38,9 @@ func (b *bench) besideHost(address netip.Addr, d time.Duration) (announced bool)
 
 func TestUnannouncedAddressIsWithheldUntilItsHostIsSilent(t *testing.T) {
 	for _, address := range []netip.Addr{vip, vip6} {
-		standIn := unannounced(address).With(plan.StandIn)
+		standIn := marked(address).With(plan.StandIn)
 		standIn.OwnerMACs = map[string]string{"eth1": winnerMAC.String()}
-		for _, a := range []plan.Announcement{unannounced(address), standIn} {
+		for _, a := range []plan.Announcement{marked(address), standIn} {
 			inBubble(t, func(b *bench) {
 				b.set(a)
 				b.after(10 * time.Millisecond)
@@ -70,7 +71,7 @@ func TestUnannouncedAddressIsTakenDespiteAnAnswer(t *testing.T) {
 	} {
 		for _, withheldFor := range []time.Duration{0, 3 * time.Second} {
 			inBubble(t, func(b *bench) {
-				a := unannounced(vip)
+				a := marked(vip)
 				if withheldFor > 0 {
 					b.set(a)
 					b.besideHost(vip, withheldFor)
@@ -89,7 +90,7 @@ func TestMovedAddressIsNotReportedAsWithheld(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)).With(plan.ProbeThenAnswer))
 		b.besideHost(vip, time.Second)
-		if got := b.s.Conflicts(); len(got) != 1 || len(config.TakenIn(got[0].Describe("n1"))) != 1 {
+		if got := b.s.Conflicts(); len(got) != 1 || len(unannounced.TakenIn(got[0].Describe("n1"))) != 1 {
 			t.Errorf("conflicts %+v, want one about an address that is taken", got)
 		}
 	})
