@@ -25,7 +25,7 @@ const (
 // serveByMetalLB runs a speaker with default timers on each node, and returns the
 // addresses of their Services. MetalLB's controller has no part in a failover, so the
 // test assigns the addresses.
-func serveByMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses []netip.Addr) {
+func serveByMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service) []netip.Addr {
 	t.Helper()
 	speaker := filepath.Join(buildMetalLB(t, "speaker"), "speaker")
 	configureMetalLB(t, l)
@@ -36,12 +36,19 @@ func serveByMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service) (addresses 
 		}, []string{"KUBECONFIG=" + l.AdminKubeconfig()})
 		expect.Must(t, err)
 	}
-	for i, s := range all {
+	return createForMetalLB(t, l, all, netip.MustParseAddr("198.51.100.120"))
+}
+
+// createForMetalLB creates Services of its class, and gives them the addresses from next on.
+func createForMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service, next netip.Addr) (addresses []netip.Addr) {
+	t.Helper()
+	for _, s := range all {
 		s.Spec.LoadBalancerClass = new(metalLBClass)
 		s, err := l.CreateService(expect.Bounded(t), s)
 		expect.Must(t, err)
-		addresses = append(addresses, netip.AddrFrom4([4]byte{198, 51, 100, 120 + byte(i)}))
-		expect.Must(t, l.SetIngress(expect.Bounded(t), s, addresses[i]))
+		addresses = append(addresses, next)
+		expect.Must(t, l.SetIngress(expect.Bounded(t), s, next))
+		next = next.Next()
 	}
 	return addresses
 }

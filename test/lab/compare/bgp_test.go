@@ -1,0 +1,157 @@
+package compare
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/ecmp"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
+	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
+	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
+)
+
+const metalLBRoutedPool = `apiVersion: metallb.io/v1beta1
+kind: IPAddressPool
+metadata: {name: routed}
+spec: {addresses: [203.0.113.100-203.0.113.199]}
+---
+apiVersion: metallb.io/v1beta1
+kind: BGPAdvertisement
+metadata: {name: routed}
+`
+
+const metalLBPeer = `---
+apiVersion: metallb.io/v1beta2
+kind: BGPPeer
+metadata: {name: %[1]s}
+spec:
+  myASN: 64500
+  peerASN: 64501
+  peerAddress: 198.51.100.1
+  sourceAddress: %[2]s
+  nodeSelectors: [{matchLabels: {kubernetes.io/hostname: %[1]s}}]
+`
+
+// Both products advertise to one FRR with their default timers, MetalLB by its native BGP.
+func TestBGPBesideMetalLB(t *testing.T) {
+	if os.Getenv("CCM_SOAK") == "" {
+		t.Skip("builds MetalLB and waits for its hold time: set CCM_SOAK=1")
+	}
+	l := lab.New(t, lab.Options{Nodes: nodes, NodeLifecycle: true, DefaultTimers: true})
+	router := ecmp.Start(t, l, ecmp.RouterConfig)
+	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "metallb"))
+	expect.Must(t, l.RunDaemonSet(expect.Bounded(t), "shop", "ours"))
+	theirs, ours := routeByMetalLB(t, l, onePerPolicy("metallb")), serveByUs(t, l, ecmp.ProductConfig, onePerPolicy("ours"))
+	all := slices.Concat(ours, theirs)
+	waitServed := func() {
+		router.WaitNextHops(t, nodes, all...)
+		for _, a := range all {
+			expect.Must(t, l.WaitSteady(expect.Bounded(t), "http://"+a.String()+"/"))
+		}
+	}
+	waitServed()
+	if brokenByRestart(t, l, product.Announcer, ours) > 0 {
+		t.Error("docs/promises.md says that a restart resets no connection")
+	}
+	brokenByRestart(t, l, "speaker", theirs)
+	waitServed()
+
+	var clients []*observe.Series
+	for _, a := range all {
+		client := l.Visitors("http://" + a.String() + "/")
+		defer client.Stop()
+		clients = append(clients, client)
+	}
+	expect.Must(t, l.Cut(expect.Bounded(t), "n2"))
+	fault := time.Now()
+	expect.Must(t, l.KillNode(expect.Bounded(t), "n2"))
+	router.WaitNextHops(t, nodes-1, ours...)
+	gone := time.Since(fault)
+	router.WaitNextHops(t, nodes-1, theirs...)
+	t.Logf("our routes were gone after %.1f s, MetalLB's after %.1f s", gone.Seconds(), time.Since(fault).Seconds())
+	if err := promises.HoldTime.Check(gone); err != nil {
+		t.Error(err)
+	}
+	observe.StopAll(clients...)
+	for i, policy := range []string{"Cluster", "Local"} {
+		our, their := clients[i].Stop().Outage(fault), clients[len(ours)+i].Stop().Outage(fault)
+		t.Logf("%s: ours: %s; MetalLB: %s", policy, our, their)
+		later := slices.DeleteFunc(clients[i].Stop(), func(a observe.Attempt) bool { return a.Begin.Before(fault.Add(gone)) })
+		t.Logf("%s: ours after the route was gone: %s", policy, later)
+		if 5*our.Failed > their.Failed {
+			t.Errorf("%s: we lose more than a fifth of the requests that MetalLB loses", policy)
+		}
+	}
+}
+
+// onePerPolicy returns a Service with the policy Cluster, and one with Local.
+func onePerPolicy(app string) []*corev1.Service {
+	all := halfLocal(app)
+	return []*corev1.Service{all[0], all[len(all)-1]}
+}
+
+// routeByMetalLB is serveByMetalLB by BGP. Its sessions come from a second address of each node,
+// because a router has one session per address.
+func routeByMetalLB(t *testing.T, l *lab.Lab, all []*corev1.Service) []netip.Addr {
+	t.Helper()
+	serveByMetalLB(t, l, nil)
+	objects := metalLBRoutedPool
+	for i, n := range l.Nodes() {
+		source := fmt.Sprint("198.51.100.", 91+i)
+		_, err := l.Run(expect.Bounded(t), n.Name, "ip", "address", "add", source+"/24", "dev", lab.FirstLink)
+		expect.Must(t, err)
+		objects += fmt.Sprintf(metalLBPeer, n.Name, source)
+	}
+	file := filepath.Join(t.TempDir(), "bgp.yaml")
+	expect.Must(t, os.WriteFile(file, []byte(objects), 0o600))
+	kubectl(t, l, "delete", "-f", "testdata/metallb.yaml") // native BGP refuses its IPv6 pool
+	kubectl(t, l, "create", "-f", file)
+	return createForMetalLB(t, l, all, netip.MustParseAddr("203.0.113.100"))
+}
+
+// brokenByRestart stops a program on one node for as long as the replacement of a pod takes. It
+// returns how many downloads from the addresses that breaks.
+func brokenByRestart(t *testing.T, l *lab.Lab, program string, addresses []netip.Addr) int {
+	t.Helper()
+	var downloads []*lab.Download
+	for _, a := range slices.Repeat(addresses, 30) {
+		d, err := l.Download(t.Context(), lab.Client, a)
+		expect.Must(t, err)
+		downloads = append(downloads, d)
+	}
+	p, _ := l.Process("n1", program)
+	var exit *exec.ExitError
+	if err := p.Stop(expect.Bounded(t)); err != nil && !errors.As(err, &exit) {
+		t.Fatal(err)
+	}
+	time.Sleep(2 * time.Second)
+	_, err := l.Restart(p)
+	expect.Must(t, err)
+	time.Sleep(15 * time.Second)
+
+	var broken atomic.Int32
+	var stopping sync.WaitGroup
+	for _, d := range downloads {
+		stopping.Go(func() {
+			if _, err := d.Stop(); err != nil {
+				broken.Add(1)
+			}
+		})
+	}
+	stopping.Wait()
+	t.Logf("a restart of one %s broke %d of %d connections", program, broken.Load(), len(downloads))
+	return int(broken.Load())
+}
