@@ -11,7 +11,7 @@ var (
 			Conditions: "The embedded backend with default settings. The router accepts a hold time of 9 s, and BIRD has the manual's settings.",
 			Tests: []string{
 				"pkg/announcer/speaker/bgp TestSilentNodeLeavesTheRouterAndReturns",
-				"test/lab/installed TestBGPWithDefaults",
+				"test/lab/installed TestBGPWithDefaults", "test/lab/compare TestBGPBesideMetalLB",
 			},
 		},
 		Figure: 10 * time.Second, Multiple: 2,
