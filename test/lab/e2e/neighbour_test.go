@@ -31,7 +31,11 @@ func TestPoolOverlapsARunningMachine(t *testing.T) {
 	answerFor(t, machine.Name, "198.51.100.64/32")
 	switchOff := answerFor(t, machine.Name, "198.51.100.65/32")
 	connections := connectTo(t, machine, first)
-	seen := watch(t, first)
+	// The machine's replies to an observer on the client would repair the client's cache.
+	watcher, err := cluster.Watch(lab.Router, askEvery, first)
+	must(t, err)
+	t.Cleanup(func() { must(t, watcher.Close()) })
+	seen := watcher.Of(first)
 
 	serve(t, "overlap", "web")
 	s := create(t, asking("overlap", "web", "pool", "dhcp"))
@@ -123,10 +127,10 @@ func answerFor(t *testing.T, host, prefix string) (stop func()) {
 	return stop
 }
 
-// connectTo opens ten connections from the client to an echo server at an address of a host.
+// connectTo opens ten connections from the client to an echo server on a host, at the Service's port.
 func connectTo(t *testing.T, host lab.Host, a netip.Addr) (connections []net.Conn) {
 	t.Helper()
-	listener, err := netns.Listen(host.Namespace, "tcp", netip.AddrPortFrom(a, 0).String())
+	listener, err := netns.Listen(host.Namespace, "tcp", netip.AddrPortFrom(a, 80).String())
 	must(t, err)
 	defer listener.Close()
 	client, err := cluster.Host(lab.Client)
