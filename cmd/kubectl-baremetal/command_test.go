@@ -75,7 +75,7 @@ func TestCommandsThatAskAnAnnouncer(t *testing.T) {
 }
 
 // In a rehearsal nobody has written down that a document is in force.
-func TestPageOfARehearsal(t *testing.T) {
+func TestPageOfADryRun(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
 	p := samples.Plan(t)
@@ -92,7 +92,7 @@ func TestPageOfARehearsal(t *testing.T) {
 }
 
 // A rehearsal as it should be has nothing that fails.
-func TestARehearsalDoesNotLookBroken(t *testing.T) {
+func TestADryRunDoesNotLookBroken(t *testing.T) {
 	a := newAPI(t)
 	delete(a.objects, "/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted")
 	delete(a.objects, "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ccm-baremetal")

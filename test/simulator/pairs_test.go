@@ -358,7 +358,7 @@ func TestQuorumReturnsWithANodeThatWasUnpluggedForAMoment(t *testing.T) {
 }
 
 // A new announcer takes the node that it cannot hear for a foreign station. That node then wins the address.
-func TestConflictEndsWhenTheClaimantBecomesTheOwner(t *testing.T) {
+func TestConflictEndsWhenTheOtherNodeBecomesTheOwner(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 4, noStandIns: true, bareLinks: true}, func(c *cluster) episode {
 		owner, other := c.nodesOfLocal()
 		return episode{[]span{{restart(c, other, nil), 0, 6 * sec}, {blockIP(c, owner, nil), 2 * sec, 20 * sec}}, 10 * sec}

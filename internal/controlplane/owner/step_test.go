@@ -56,7 +56,7 @@ func TestCommonOutageMovesNothing(t *testing.T) {
 	}
 }
 
-func TestRetreat(t *testing.T) {
+func TestStepDown(t *testing.T) {
 	alone := View{Nodes: 3}
 	var r StepDown
 	for _, step := range []struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-func TestSessionWatchKicksTheLoopOnceAndNotInARehearsal(t *testing.T) {
+func TestSessionWatchKicksTheLoopOnceAndNotInADryRun(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	for name, tt := range map[string]struct {
 		backend backend

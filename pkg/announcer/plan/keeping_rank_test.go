@@ -6,7 +6,7 @@ import (
 )
 
 // The naive rules check homes that are Keeping among eight nodes. This has more nodes than a Verdict names.
-func TestKeeperRanksAsIfItHadSettled(t *testing.T) {
+func TestKeepingHomeRanksAsIfItHadSettled(t *testing.T) {
 	for _, oneSettledIn := range []int{3, 10, 1000} {
 		keeping := withHomes(largeCluster(t, 60, 60, false), 1)
 		for i := range keeping.Members {

@@ -124,7 +124,7 @@ func unfit(members []Member) {
 }
 
 // What a node says of all others is what they do.
-func TestHeraldsAreThoseWhoTellRouters(t *testing.T) {
+func TestAdvertisersAreThoseWhoTellRouters(t *testing.T) {
 	compared := 0
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 12))

@@ -62,7 +62,7 @@ func (a *Accepted) followFile(ctx context.Context) {
 	}
 }
 
-// load ignores an invalid document. The leader's Keeper reports it.
+// load ignores an invalid document. The leader's Reconciler reports it.
 func (a *Accepted) load(document []byte) {
 	if bytes.Equal(document, a.document) {
 		return

@@ -31,7 +31,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ControllerName is the name of a Keeper among the framework's controllers
+// ControllerName is the name of a Reconciler among the framework's controllers
 // and health checks. Changing it is an API change.
 const ControllerName = "configuration-controller"
 
@@ -50,7 +50,7 @@ type Target interface {
 	Impact(ctx context.Context, c config.Config) (lost []string, inUse int, err error)
 }
 
-// A Source is where a Keeper gets documents from.
+// A Source is where a Reconciler gets documents from.
 type Source interface {
 	// Run offers documents to the reconciler until ctx ends.
 	Run(ctx context.Context, k *Reconciler)
@@ -86,12 +86,12 @@ type Reconciler struct {
 	stale   bool              // the user's newest document was refused
 }
 
-// NewReconciler returns a Keeper that has no document yet.
+// NewReconciler returns a Reconciler that has no document yet.
 func NewReconciler(source Source, target Target, log *slog.Logger) *Reconciler {
 	return &Reconciler{source: source, target: target, log: log}
 }
 
-// Name returns the name under which the framework knows the Keeper.
+// Name returns the name under which the framework knows the Reconciler.
 func (k *Reconciler) Name() string { return ControllerName }
 
 // Run follows the source until ctx ends.

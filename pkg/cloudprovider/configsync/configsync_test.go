@@ -101,7 +101,7 @@ func doc(names ...string) string {
 	return text
 }
 
-// A run is a running Keeper.
+// A run is a running Reconciler.
 type run struct {
 	*Reconciler
 	target *target

@@ -6,7 +6,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 )
 
-// A collector renders the state of a Keeper at scrape.
+// A collector renders the state of a Reconciler at scrape.
 type collector struct {
 	metrics.BaseStableCollector
 
@@ -14,7 +14,7 @@ type collector struct {
 	stale, info, waiting *metrics.Desc
 }
 
-// Collector returns what renders the Keeper's metrics; the caller registers
+// Collector returns what renders the Reconciler's metrics; the caller registers
 // it, once. Changing a name is an API change.
 func (k *Reconciler) Collector() metrics.StableCollector {
 	return &collector{

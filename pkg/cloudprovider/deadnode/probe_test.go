@@ -7,7 +7,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 )
 
-func TestSurveyTriesOnlyTheFirstAddressesOfANode(t *testing.T) {
+func TestMarkerTriesOnlyTheFirstAddressesOfANode(t *testing.T) {
 	n := &v1.Node{}
 	n.Status.DaemonEndpoints.KubeletEndpoint.Port = 10250
 	for i := range 250 {

@@ -171,7 +171,7 @@ func TestInformerCatchesUpWithinTwoSeconds(t *testing.T) {
 	})
 }
 
-func TestMissingRightIsLoggedOnceAndRetriedSlowly(t *testing.T) {
+func TestMissingPermissionIsLoggedOnceAndRetriedSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{objects: map[string]v1.ConfigMap{}}
 		s.put("a")

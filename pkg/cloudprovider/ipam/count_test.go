@@ -24,7 +24,7 @@ func (m *model) wants(r Request, f Family, has []netip.Addr) (least, most int) {
 	return max(1, least), len(r.Pools)
 }
 
-// met returns how many of n wishes of a Service some addresses of a family meet.
+// met returns how many of n requests of a Service some addresses of a family meet.
 func (m *model) met(r Request, f Family, n int, list []netip.Addr) int {
 	named, others, pools := 0, 0, map[string]bool{}
 	for _, addr := range list {
@@ -43,7 +43,7 @@ func (m *model) met(r Request, f Family, n int, list []netip.Addr) int {
 }
 
 // better returns the addresses that a Service could have and that would meet one
-// more of its wishes.
+// more of its requests.
 func (m *model) better(r Request, f Family, has []netip.Addr) []netip.Addr {
 	n, _ := m.wants(r, f, has)
 	met := m.met(r, f, n, has)

@@ -45,7 +45,7 @@ func TestExternalIPsInConflictAreTold(t *testing.T) {
 	}
 }
 
-func TestExternalIPOfALoadBalancerIsAWish(t *testing.T) {
+func TestExternalIPOfALoadBalancerIsARequest(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(5))
 	ips := func(addresses ...string) func(*v1.Service) {
@@ -72,7 +72,7 @@ func TestExternalIPOfALoadBalancerIsAWish(t *testing.T) {
 
 // To ask for an address replaces being selected by its pool, also after the
 // Service has got it.
-func TestExternalIPStaysAWishOnceItIsGranted(t *testing.T) {
+func TestExternalIPStaysARequestOnceItIsGranted(t *testing.T) {
 	api := newAPIServer()
 	l := lead(t, api, pool(5)+"- {name: edge, addresses: [198.51.100.1], serviceSelector: tier=edge, onMismatch: reassign}\n")
 	api.create(lb("gateway", func(svc *v1.Service) { svc.Spec.ExternalIPs = []string{"198.51.100.1"} }))

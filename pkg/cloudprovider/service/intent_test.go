@@ -31,7 +31,7 @@ func TestOlderServiceLeavesARequestedAddressToTheYounger(t *testing.T) {
 	})
 }
 
-func TestSurveyForetellsThatARequestedAddressIsPassedOver(t *testing.T) {
+func TestSnapshotPredictsThatARequestedAddressIsPassedOver(t *testing.T) {
 	s, _ := surveyed(t, lb("dashboard", aged(2)), lb("dns", aged(1), requesting("192.0.2.12")))
 	waiting := s.Allocations(load(t, pool(90)), time.Now()).Waiting
 	if len(waiting) != 2 || !strings.HasSuffix(waiting[0].Message, verdict("192.0.2.13")) || !strings.HasSuffix(waiting[1].Message, verdict("192.0.2.12")) {

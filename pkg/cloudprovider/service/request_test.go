@@ -54,9 +54,9 @@ func TestRequestSaysAllThatMatters(t *testing.T) {
 	}
 }
 
-// TestWishes reads what Services of other products say. An empty want means
-// that the wish is not understood, and invalid is part of what is said then.
-func TestWishes(t *testing.T) {
+// TestRequestsOfServices reads what Services of other products say. An empty want means
+// that the request is not understood, and invalid is part of what is said then.
+func TestRequestsOfServices(t *testing.T) {
 	for name, c := range map[string]struct {
 		annotations map[string]string
 		spec        string // loadBalancerIP

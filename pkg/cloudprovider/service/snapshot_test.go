@@ -109,7 +109,7 @@ web/quota QuotaExceeded []
 	}
 }
 
-func TestSurveyReadsOnlyAndSaysWhatItCannotRead(t *testing.T) {
+func TestSnapshotReadsOnlyAndSaysWhatItCannotRead(t *testing.T) {
 	_, client := surveyed(t, lb("a"))
 	for _, a := range client.Actions() {
 		if a.GetVerb() != "list" && a.GetVerb() != "get" {

@@ -243,7 +243,7 @@ func TestCleanStopIsRememberedWhileHeld(t *testing.T) {
 	})
 }
 
-func TestBrokenLifelineStartsAHoldThatGossipMustConfirm(t *testing.T) {
+func TestProcessExitStartsAHoldThatGossipMustConfirm(t *testing.T) {
 	inLAN(t, 4, func(l *simLAN) {
 		a, b := l.hosts[0], l.hosts[1]
 		l.act(b, b.do(ProcessExited{Contact: a.gossip().Contact, InstanceID: a.self.instanceID}))

@@ -31,7 +31,7 @@ func threeNodes(t *testing.T, viewer int) plan.Snapshot {
 }
 
 // Silence on a link that others do not hear says nothing about the owner.
-func TestStationsAreNotAskedByAnUnheardLink(t *testing.T) {
+func TestOwnerMACsAreNotProbedByAnUnheardLink(t *testing.T) {
 	for unheard, want := range map[bool]int{false: 1, true: 0} {
 		s := threeNodes(t, 2)
 		s.Services[0].Endpoints.Ready = []string{"n1", "n2"}
@@ -43,7 +43,7 @@ func TestStationsAreNotAskedByAnUnheardLink(t *testing.T) {
 	}
 }
 
-func TestStandInsAreAuditedByTheThirdNode(t *testing.T) {
+func TestStandInsAreCheckedByTheThirdNode(t *testing.T) {
 	audits := 0
 	for _, viewer := range []int{2, 3} {
 		s := threeNodes(t, viewer)
@@ -64,7 +64,7 @@ func TestStandInsAreAuditedByTheThirdNode(t *testing.T) {
 	}
 }
 
-func TestNodeWhoseLinkDoesNotWorkAuditsNoStandIn(t *testing.T) {
+func TestNodeWhoseLinkDoesNotWorkChecksNoStandIn(t *testing.T) {
 	for what, spoil := range map[string]func(*plan.Link){
 		"down": func(l *plan.Link) { l.Up = false }, "unheard": func(l *plan.Link) { l.Unheard = true },
 	} {

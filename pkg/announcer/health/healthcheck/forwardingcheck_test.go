@@ -99,7 +99,7 @@ func TestBaselineIsFreshAndForgetsWhatNoLongerWorks(t *testing.T) {
 	}
 }
 
-func TestAuditCountsOnlySilenceWithAReply(t *testing.T) {
+func TestStandInCheckCountsOnlySilenceWithAReply(t *testing.T) {
 	// A letter per trial: heard, or unheard with no reply, a confirmation or a denial.
 	for trials, want := range map[string]struct{ ends, dropped bool }{
 		"cchnnncc": {}, "cchnnnccc": {true, true}, "nnnnnnnnnn": {}, "dddddhddddd": {}, "ddddcdd": {true, false},

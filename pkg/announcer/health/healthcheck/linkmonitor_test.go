@@ -34,7 +34,7 @@ func (l *listener) run(long time.Duration, answering string) {
 	}
 }
 
-func TestHearingAccusesOnlyWhileItsOwnLinkWorks(t *testing.T) {
+func TestLinkMonitorAccusesOnlyWhileItsOwnLinkWorks(t *testing.T) {
 	for name, test := range map[string]struct{ gateway, answering, want string }{
 		"one neighbour is silent":      {"gateway", "a b gateway", "c"},
 		"the gateway is silent too":    {"gateway", "a b", ""},
@@ -49,7 +49,7 @@ func TestHearingAccusesOnlyWhileItsOwnLinkWorks(t *testing.T) {
 	}
 }
 
-func TestHearingBelievesAnAccusationUnlessItsLinkWorks(t *testing.T) {
+func TestLinkMonitorBelievesAnAccusationUnlessItsLinkWorks(t *testing.T) {
 	for answering, want := range map[string]bool{"": true, "a": true, "a b": false, "gateway": false} {
 		l := newListener("gateway")
 		l.lan.Accused = true
@@ -60,7 +60,7 @@ func TestHearingBelievesAnAccusationUnlessItsLinkWorks(t *testing.T) {
 }
 
 // The neighbour has two links in this LAN. Its announcer stops before the unheard one was ever asked.
-func TestHearingIgnoresAnIdleLinkThatItHasNeverAsked(t *testing.T) {
+func TestLinkMonitorIgnoresAnIdleLinkThatItHasNeverAsked(t *testing.T) {
 	l := newListener("")
 	l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{MAC: "d", Idle: true, Unheard: true})
 	if l.run(10*time.Second, "a b c"); len(l.Findings().Misses) > 0 || l.Findings().NoNeighbour {
@@ -68,7 +68,7 @@ func TestHearingIgnoresAnIdleLinkThatItHasNeverAsked(t *testing.T) {
 	}
 }
 
-func TestHearingTrustsALinkAgainAfterHalfAMinute(t *testing.T) {
+func TestLinkMonitorTrustsALinkAgainAfterHalfAMinute(t *testing.T) {
 	l := newListener("gateway")
 	l.lan.Accused = true
 	l.run(10*time.Second, "")
@@ -82,7 +82,7 @@ func TestHearingTrustsALinkAgainAfterHalfAMinute(t *testing.T) {
 }
 
 // Switch ports may be isolated from each other.
-func TestHearingNeverAccusesANeighbourThatNeverAnswered(t *testing.T) {
+func TestLinkMonitorNeverAccusesANeighbourThatNeverAnswered(t *testing.T) {
 	l := newListener("gateway")
 	l.lan.Neighbours = append(l.lan.Neighbours, Neighbour{MAC: "d"})
 	if l.run(5*time.Minute, "a b c gateway"); len(l.Findings().Misses) > 0 {
@@ -92,7 +92,7 @@ func TestHearingNeverAccusesANeighbourThatNeverAnswered(t *testing.T) {
 
 // This process has just started, and another member misses d. On links without addresses, d may
 // be the link of a node in another LAN.
-func TestHearingBelievesThatOthersHaveHeardALink(t *testing.T) {
+func TestLinkMonitorBelievesThatOthersHaveHeardALink(t *testing.T) {
 	for node, want := range map[string]string{"unheard": "d", "heard": ""} {
 		l := newListener("")
 		l.lan.Neighbours[0].Node = "heard"

@@ -47,7 +47,7 @@ func TestUnicastEndsAHoldOnlyIfItHasWorked(t *testing.T) {
 	}
 }
 
-func TestStationIsAskedForAnAddressThatItHasThere(t *testing.T) {
+func TestOwnerIsProbedForAnAddressThatItHasThere(t *testing.T) {
 	v6, v4, second := netip.MustParseAddr("2001:db8::1"), address(1), netip.MustParseAddr("198.51.100.1")
 	for subnet, want := range map[string]netip.Addr{"2001:db8::/64": v6, "198.51.100.0/24": second, "203.0.113.0/24": v4} {
 		link := plan.Link{Prefixes: []netip.Prefix{netip.MustParsePrefix(subnet)}}

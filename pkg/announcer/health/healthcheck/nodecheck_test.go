@@ -48,7 +48,7 @@ func (v *NodeCheck) play(periods []period) (after time.Duration, trials int) {
 	return after, trials
 }
 
-func TestVitalsFindANodeGone(t *testing.T) {
+func TestNodeCheckFindsANodeGone(t *testing.T) {
 	var (
 		present   = NodeView{Member: true, FailureThreshold: 3, Sure: true}
 		held      = NodeView{Member: true, Away: true, FailureThreshold: 3, Sure: true}
@@ -86,7 +86,7 @@ func TestVitalsFindANodeGone(t *testing.T) {
 	}
 }
 
-func TestVitalsAskOneKubeletASecondAtMost(t *testing.T) {
+func TestNodeCheckAsksOneKubeletASecondAtMost(t *testing.T) {
 	for others, want := range map[int]int{2: 360, 10: 360, 600: 6} {
 		if _, trials := new(NodeCheck).play([]period{{time.Hour, NodeView{Member: true, Others: others}, Open, 0}}); trials != want {
 			t.Errorf("one of %d nodes is asked %d times in an hour, want %d", others, trials, want)
@@ -94,7 +94,7 @@ func TestVitalsAskOneKubeletASecondAtMost(t *testing.T) {
 	}
 }
 
-func TestSubjectsAreMembersAndFormerOnes(t *testing.T) {
+func TestNodeViewsAreMembersAndFormerOnes(t *testing.T) {
 	s := plan.Snapshot{
 		Node: "n1", Config: config.Config{Membership: config.Membership{Detection: config.Fast}},
 		Nodes:   []plan.Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}, {Name: "never-had-an-announcer"}},

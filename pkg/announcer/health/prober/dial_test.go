@@ -7,7 +7,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 )
 
-func TestHalfOpenKnockIsNeverAccepted(t *testing.T) {
+func TestHalfOpenConnectionIsNeverAccepted(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -75,7 +75,7 @@ func await(t *testing.T, w *linkConn, want answer, ask func()) {
 	t.Fatalf("no answer %+v", want)
 }
 
-func TestKernelAnswersQuestions(t *testing.T) {
+func TestKernelAnswersProbes(t *testing.T) {
 	a, b := pair(t)
 	bare, err := openLinkConn(a.sockets, links.Link{Link: a.link.Link}, func(note) bool { return false })
 	a.Must(err)

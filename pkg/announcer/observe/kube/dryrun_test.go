@@ -20,7 +20,7 @@ func allocations(s plan.Snapshot) string {
 	return strings.Join(out, " ")
 }
 
-func TestRehearsalConfirmsAdoptableAddresses(t *testing.T) {
+func TestDryRunConfirmsAdoptableAddresses(t *testing.T) {
 	for rehearse, want := range map[bool]string{
 		true:  "judged=false metallb=true outside=false shop=true waiting=false",
 		false: "judged=false metallb=false outside=false shop=true waiting=false",

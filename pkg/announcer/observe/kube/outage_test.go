@@ -80,7 +80,7 @@ func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 	})
 }
 
-func TestMissingRightIsNamed(t *testing.T) {
+func TestMissingPermissionIsNamed(t *testing.T) {
 	api := populated(t)
 	api.forbid("endpointslices", true)
 	r := run(t, api, nil)

@@ -131,7 +131,7 @@ func (r *rig) relaysAfter(d time.Duration) (relays bool) {
 	return relays
 }
 
-func TestKeeperWritesOnlyAfterAChange(t *testing.T) {
+func TestReconcilerWritesOnlyAfterAChange(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.Observe(plan.Snapshot{}, nil)
 		if synctest.Wait(); !r.Report().Starting || r.Started() {
@@ -150,7 +150,7 @@ func TestKeeperWritesOnlyAfterAChange(t *testing.T) {
 	})
 }
 
-func TestKeeperEndsLingeringOnTimeAndCountsItsOwn(t *testing.T) {
+func TestReconcilerEndsLingeringOnTimeAndCountsItsOwn(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.pass("n1")
 		r.pass("n2")
@@ -164,7 +164,7 @@ func TestKeeperEndsLingeringOnTimeAndCountsItsOwn(t *testing.T) {
 	})
 }
 
-func TestKeeperReportsNoCountWithCalicosEBPF(t *testing.T) {
+func TestReconcilerReportsNoCountWithCalicosEBPF(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.snapshot.Links = append(r.snapshot.Links, plan.Link{Name: "bpfin.cali"})
 		r.pass("n1")
@@ -175,7 +175,7 @@ func TestKeeperReportsNoCountWithCalicosEBPF(t *testing.T) {
 	})
 }
 
-func TestKeeperCountsAnAddressAsSoonAsItLingers(t *testing.T) {
+func TestReconcilerCountsAnAddressAsSoonAsItLingers(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		addresses := []netip.Addr{service[0], service[0].Next()}
 		for _, owners := range [][]string{{"n1", "n1"}, {"n2", "n1"}, {"n2", "n2"}} {
@@ -194,7 +194,7 @@ func TestKeeperCountsAnAddressAsSoonAsItLingers(t *testing.T) {
 	})
 }
 
-func TestKeeperWatchesAFormerOwnerWithoutAnnouncer(t *testing.T) {
+func TestReconcilerWatchesAFormerOwnerWithoutAnnouncer(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.pass("n2")
 		r.pass("n1")
@@ -209,7 +209,7 @@ func TestKeeperWatchesAFormerOwnerWithoutAnnouncer(t *testing.T) {
 	})
 }
 
-func TestKeeperReportsAnErrorUntilItIsOver(t *testing.T) {
+func TestReconcilerReportsAnErrorUntilItIsOver(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.host.with(func() { r.host.err = os.ErrPermission })
 		if r.pass("n1"); r.Works() || r.Report().Error == "" {
@@ -222,7 +222,7 @@ func TestKeeperReportsAnErrorUntilItIsOver(t *testing.T) {
 	})
 }
 
-func TestKeeperNamesALeftOutPartOnceAndClaimsNothingOfIt(t *testing.T) {
+func TestReconcilerNamesALeftOutPartOnceAndClaimsNothingOfIt(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		leaveOut := func(part debugapi.Part) {
 			r.host.with(func() {

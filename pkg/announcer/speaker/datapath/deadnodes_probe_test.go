@@ -112,7 +112,7 @@ func (r *rig) wantAfter(t *testing.T, d time.Duration, table, forgotten flows) {
 	})
 }
 
-func TestKeeperAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
+func TestReconcilerAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.snapshot.NextHops = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
 		verdicts := r.pass("n1")
@@ -140,7 +140,7 @@ func TestKeeperAvoidsADeadNodeAtOnceAndResetsLater(t *testing.T) {
 	})
 }
 
-func TestKeeperSparesTheConnectionsOfAPodThatRefusesNewOnes(t *testing.T) {
+func TestReconcilerSparesTheConnectionsOfAPodThatRefusesNewOnes(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.snapshot.NextHops = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
 		r.cluster.with(func() { r.cluster.refuses = true })
@@ -152,7 +152,7 @@ func TestKeeperSparesTheConnectionsOfAPodThatRefusesNewOnes(t *testing.T) {
 }
 
 // Marks have made the endpoint unready by the time of the reset.
-func TestKeeperLogsWhoseConnectionsItResets(t *testing.T) {
+func TestReconcilerLogsWhoseConnectionsItResets(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.snapshot.NextHops = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
 		r.cluster.with(func() { r.cluster.marked = true })
@@ -165,7 +165,7 @@ func TestKeeperLogsWhoseConnectionsItResets(t *testing.T) {
 	})
 }
 
-func TestKeeperAvoidsADeadNodeForAnAddressThatOnlyBGPAnnounces(t *testing.T) {
+func TestReconcilerAvoidsADeadNodeForAnAddressThatOnlyBGPAnnounces(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		var err error
 		r.snapshot.Config, err = config.Load([]byte(header +
@@ -192,7 +192,7 @@ func TestKeeperAvoidsADeadNodeForAnAddressThatOnlyBGPAnnounces(t *testing.T) {
 	})
 }
 
-func TestKeeperUsesAPodAgainWithinASecondOfItsAnswer(t *testing.T) {
+func TestReconcilerUsesAPodAgainWithinASecondOfItsAnswer(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.find(r.pass("n1"), map[string]bool{"n2": true})
 		r.wantAfter(t, 5*decide.DeadProbeInterval+time.Millisecond, flows{unanswered}, flows{unanswered}) // it has just been asked
@@ -202,7 +202,7 @@ func TestKeeperUsesAPodAgainWithinASecondOfItsAnswer(t *testing.T) {
 	})
 }
 
-func TestKeeperForgetsNothingUnlessTheTableAvoidsTheNode(t *testing.T) {
+func TestReconcilerForgetsNothingUnlessTheTableAvoidsTheNode(t *testing.T) {
 	for name, hinder := range map[string]func(*fakeHost){
 		"the write fails":      func(h *fakeHost) { h.err = errors.New("no memory") },
 		"the part is left out": func(h *fakeHost) { h.limits.LeftOut = []debugapi.LeftOut{{Part: debugapi.PartDeadNodes}} },
@@ -222,7 +222,7 @@ func TestKeeperForgetsNothingUnlessTheTableAvoidsTheNode(t *testing.T) {
 	}
 }
 
-func TestKeeperLeavesADeadNodeAloneIfThatIsTurnedOff(t *testing.T) {
+func TestReconcilerLeavesADeadNodeAloneIfThatIsTurnedOff(t *testing.T) {
 	withKeeper(t, func(t *testing.T, r *rig) {
 		r.snapshot.Config.Datapath.AvoidDeadNodes = false
 		r.find(r.pass("n1"), map[string]bool{"n2": true})

@@ -65,7 +65,7 @@ func TestConflictIsReportedDefendedAndForgotten(t *testing.T) {
 }
 
 // Whoever answers our probe says nothing to all, but has the address as well.
-func TestStationThatOnlyAnswersIsAConflict(t *testing.T) {
+func TestHostThatOnlyAnswersIsAConflict(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(own(vip, eth(1)))
 		b.after(time.Minute)

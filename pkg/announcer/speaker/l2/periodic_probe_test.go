@@ -91,7 +91,7 @@ func (b *bench) rivalAnswers(d time.Duration) (others []arpPacket) {
 }
 
 // The partition heals while rounds are still to come. The other side's MAC need not be known.
-func TestMinorityAnnouncesNothingWhileAnotherStationAnswers(t *testing.T) {
+func TestMinorityAnnouncesNothingWhileAnotherHostAnswers(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		a := own(vip, eth(1))
 		a = a.With(plan.ProbeAlways)
@@ -110,7 +110,7 @@ func TestMinorityAnnouncesNothingWhileAnotherStationAnswers(t *testing.T) {
 }
 
 // The partition heals in the middle of a takeover that is too large for a probe before each frame.
-func TestLargeTakeoverOfAMinorityStopsWhenAnotherStationAnswers(t *testing.T) {
+func TestLargeTakeoverOfAMinorityStopsWhenAnotherHostAnswers(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(inMinority(300)...)
 		b.after(2500 * time.Millisecond)
@@ -155,7 +155,7 @@ func inMinority(addresses int) (want []plan.Announcement) {
 
 func isAnnouncement(frame string) bool { return !strings.Contains(frame, "probe") }
 
-func TestPatrolSendsOnlyProbesAndBoundsThem(t *testing.T) {
+func TestPeriodicProbingSendsOnlyProbesAndBoundsThem(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.set(inMinority(300)...)
 		b.after(45 * time.Second)
@@ -168,7 +168,7 @@ func TestPatrolSendsOnlyProbesAndBoundsThem(t *testing.T) {
 	})
 }
 
-func TestHomeKeepsADisputedAddress(t *testing.T) {
+func TestHomeKeepsItsAddressInASplitBrain(t *testing.T) {
 	for _, agree := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newRivals(2)

@@ -154,7 +154,7 @@ func TestAddressIsTakenSoonWhenTheNodeThatAnsweredHandsOver(t *testing.T) {
 	})
 }
 
-func TestClaimInDoubtDefersToAStationThatAnswers(t *testing.T) {
+func TestClaimInDoubtDefersToAHostThatAnswers(t *testing.T) {
 	for _, by := range []remoteHost{{mac: winnerMAC, node: "n2"}, {mac: foreignMAC}} {
 		for _, a := range []plan.Announcement{doubted(own(vip, eth(1))), doubted(own(vip6, eth(1)))} {
 			inBubble(t, func(b *bench) {

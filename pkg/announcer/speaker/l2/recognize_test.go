@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestConflictEndsWhenTheStationTurnsOutToBeOurs(t *testing.T) {
+func TestConflictEndsWhenTheHostTurnsOutToBeOurs(t *testing.T) {
 	member, port := own(vip, eth(1)), own(vip, eth(1))
 	member.Peers = map[string]string{foreignMAC.String(): "n2"}
 	port.Links[0].PortMACs = []string{foreignMAC.String()}

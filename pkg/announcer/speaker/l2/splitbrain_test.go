@@ -116,7 +116,7 @@ func (d rivals) ranked() (first, second *disputant) {
 
 // The gossip between two parts of a cluster is cut, and the LAN is not. Each
 // part elects an owner, and which of them is in doubt when is a matter of luck.
-func TestDisputeLeavesOneOwner(t *testing.T) {
+func TestSplitBrainLeavesOneOwner(t *testing.T) {
 	for _, c := range []struct {
 		what                      string
 		firstDoubts, secondDoubts bool
@@ -222,7 +222,7 @@ func TestOneOwnerIsLeftWhateverTheGossipBelieves(t *testing.T) {
 
 // Who gave way takes the address back when the other is gone, and at once when
 // the gossip has brought them together: then the other waits to hear it.
-func TestLoserOfADisputeTakesTheAddressBack(t *testing.T) {
+func TestLoserOfASplitBrainTakesTheAddressBack(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newRivals(2)
@@ -248,7 +248,7 @@ func TestLoserOfADisputeTakesTheAddressBack(t *testing.T) {
 }
 
 // The loser probes only every few seconds, and must find the address free while it is still served.
-func TestAddressStaysAnsweredWhenTheWinnerOfADisputeHandsItOver(t *testing.T) {
+func TestAddressStaysAnsweredWhenTheWinnerOfASplitBrainHandsItOver(t *testing.T) {
 	for offset := time.Duration(0); offset < reprobeInterval; offset += 700 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			d := newRivals(2)
@@ -360,7 +360,7 @@ func TestReturnOfAMemberEndsItsConflict(t *testing.T) {
 	})
 }
 
-func TestHandOverSoonAfterADisputeIsNotFought(t *testing.T) {
+func TestHandOverSoonAfterASplitBrainIsNotFought(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		_, hear := disputed(b)
 		hear()
