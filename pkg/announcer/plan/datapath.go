@@ -40,7 +40,7 @@ type Pod struct {
 
 // layer2Eligible returns the nodes whose endpoints count in a layer 2 election.
 func (h holder) layer2Eligible(rules int) []int {
-	if h.StayWithPod && rules >= 4 {
+	if h.StayWithPod && rules >= stayWithPodRules {
 		return h.serving
 	}
 	return h.endpointNodes

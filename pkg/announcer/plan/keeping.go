@@ -32,7 +32,7 @@ func MayKeep(s Snapshot, verdicts []Verdict) bool {
 // newKeeping returns the members that are Keeping, if the rules know of that.
 func (v *view) newKeeping() map[string]bool {
 	keeping := map[string]bool{}
-	if v.rules < 4 || !v.spreads() {
+	if v.rules < keepingRules || !v.spreads() {
 		return keeping
 	}
 	for i := range v.nodes {

@@ -54,7 +54,7 @@ func chooseLinks(links []Link, address netip.Addr, settings []config.Layer2, rul
 // Rules before the fourth take all subnets that hold it as equal.
 func preference(address netip.Addr, rules int) func(a, b Link) int {
 	fit := func(l Link) int {
-		if rules < 4 {
+		if rules < narrowestSubnetRules {
 			return min(l.subnetBits(address), 0)
 		}
 		return l.subnetBits(address)

@@ -137,7 +137,7 @@ func newNodes(s Snapshot) []node {
 func (n *node) classify(label config.ExcludeLabel, rules int) {
 	n.excluded = n.filter(label, rules)
 	n.layer2Excluded = n.excluded
-	if rules < 3 {
+	if rules < removalRules {
 		// The oldest rules exclude a node that is about to be removed. Later ones rank it low.
 		n.layer2Excluded = cmp.Or(n.excluded, n.removalReason())
 	}
@@ -148,7 +148,7 @@ func (n *node) classify(label config.ExcludeLabel, rules int) {
 	m.Draining = m.Draining || n.removalReason() != ""
 	n.tier = m.tier()
 	n.lastResortTier = m.lastResortTier()
-	if rules >= 5 && m.Unfit == NoQuorum {
+	if rules >= quorumRankRules && m.Unfit == NoQuorum {
 		n.lastResortTier = noQuorum
 	}
 	switch {
@@ -169,7 +169,7 @@ func (n *node) filter(label config.ExcludeLabel, rules int) Reason {
 		return Passive
 	case n.object == nil:
 		return NodeMissing
-	case n.object.NetworkUnavailable && rules < 4:
+	case n.object.NetworkUnavailable && rules < podNetworkRules:
 		return NetworkUnavailable
 	case label.Excludes(n.object.Labels):
 		return ExcludeLabel

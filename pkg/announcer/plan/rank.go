@@ -48,7 +48,7 @@ func (c class) all() []string {
 
 // fillClasses sorts the candidates into classes, the best first.
 func (v *view) fillClasses(o *selection) {
-	prefers := v.rules >= 3 && slices.ContainsFunc(o.advertisements, func(i int) bool { return v.advertisements[i].weights != nil })
+	prefers := v.rules >= placementRules && slices.ContainsFunc(o.advertisements, func(i int) bool { return v.advertisements[i].weights != nil })
 	if prefers {
 		o.weights = map[string]int{}
 	}

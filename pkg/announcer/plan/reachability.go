@@ -54,7 +54,7 @@ func (v *view) linkReason(all, chosen []Link, address netip.Addr, settings []con
 	switch {
 	case len(chosen) == 0:
 		return NoInterface
-	case !chosen[0].Up, v.rules >= 4 && narrowerIsDown(all, chosen[0], address, settings):
+	case !chosen[0].Up, v.rules >= narrowestSubnetRules && narrowerIsDown(all, chosen[0], address, settings):
 		return LinkDown
 	case v.rules >= HearingRules && slices.ContainsFunc(chosen, func(l Link) bool { return l.Unheard }):
 		return Unheard

@@ -48,7 +48,7 @@ type eligibility struct {
 // selectCandidates divides the nodes into candidates for an address and excluded ones.
 func (v *view) selectCandidates(address netip.Addr, demands []demand) *selection {
 	o := v.selection(address, demands, false)
-	onlyCandidateIsUnaware := v.rules >= 5 && o.candidates.size == 1 && o.candidates.has(v.unaware[address])
+	onlyCandidateIsUnaware := v.rules >= unawareRules && o.candidates.size == 1 && o.candidates.has(v.unaware[address])
 	if onlyCandidateIsUnaware {
 		// That node will not announce the address, so elect needs a second candidate.
 		return v.selection(address, demands, true)
@@ -80,7 +80,7 @@ func (v *view) selection(address netip.Addr, demands []demand, lastResort bool) 
 //  4. The node serves a Service that still matches the others on the address.
 func (v *view) newSelection(demands []demand, lastResort bool) *selection {
 	for _, groups := range decidingGroups(demands, func(d demand) bool { return d.mismatched }) {
-		if v.rules >= 3 {
+		if v.rules >= subnetRules {
 			if o := v.selectBestTier(demands, groups, admission{lastResort: lastResort, inSubnet: true}); o != nil {
 				return v.describe(o)
 			}

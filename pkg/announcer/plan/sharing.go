@@ -11,13 +11,13 @@ import (
 
 // mismatched tells whether a Service was edited and no longer matches those that share its address.
 // See Service.Parting. Rules before the sixth ignore that.
-func (v *view) mismatched(h holder) bool { return v.rules >= 6 && h.Parting }
+func (v *view) mismatched(h holder) bool { return v.rules >= sharingRules && h.Parting }
 
 // sortDemands puts the demands of mismatched Services last. Otherwise those come first that the
 // home fits, so the address also stays where it is before the controller has seen an edit.
 // The oldest comes first among equals, and under rules before the sixth.
 func (v *view) sortDemands(address netip.Addr, demands []demand) {
-	if v.rules < 6 || len(demands) < 2 {
+	if v.rules < sharingRules || len(demands) < 2 {
 		return
 	}
 	home := v.index(v.held[address].home)

@@ -15,7 +15,9 @@ type siblings struct {
 }
 
 // spreads tells whether homes and siblings count.
-func (v *view) spreads() bool { return v.rules >= 3 && v.config.Placement == config.PlaceSpread }
+func (v *view) spreads() bool {
+	return v.rules >= placementRules && v.config.Placement == config.PlaceSpread
+}
 
 // active tells whether a Service has a say in where its addresses live.
 // Endpoints do not count: they come and go.
@@ -94,7 +96,7 @@ func (v *view) spread(group siblings, verdicts []Verdict) {
 // drained tells whether a node is giving its addresses away. Its homes change before its
 // announcer says that it drains, so it looks free for a moment.
 func (v *view) drained(node string) bool {
-	return v.rules >= 5 && v.nodes[v.index(node)].drainRequested
+	return v.rules >= drainedSiblingRules && v.nodes[v.index(node)].drainRequested
 }
 
 // avoidSiblings acts if the first candidate would also own a sibling. It then puts an equally good node

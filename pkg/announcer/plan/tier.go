@@ -88,6 +88,22 @@ func (m *Member) lastResortTier() tier {
 // oldestRules are those of the first release.
 const oldestRules = 2
 
+// These are the versions of election.Rules from which each rule applies.
+const (
+	removalRules         = 3 // a node that is about to be removed is a last resort
+	subnetRules          = 3 // nodes in an address's subnet exclude the others
+	placementRules       = 3 // preferences, homes and the other addresses of a Service count
+	podNetworkRules      = 4 // NetworkUnavailable excludes no node
+	keepingRules         = 4 // a settling node keeps the homes that it serves
+	narrowestSubnetRules = 4 // the link with the narrowest subnet wins
+	stayWithPodRules     = 4 // a terminating pod may count like a ready one
+	drainedSiblingRules  = 5 // a drained node is not free for a Service's other addresses
+	unawareRules         = 5 // a member that has missed a move is passed over
+	quorumRankRules      = 5 // a member without a quorum ranks below other unfit ones
+	nextHopRules         = 6 // a node that routes via an address is a last resort
+	sharingRules         = 6 // Services that still match decide for a shared address
+)
+
 // rulesOf returns the number of the rules to decide by: the lowest that a live
 // member knows, this one included. A member that tells none knows the oldest.
 func rulesOf(members []Member) int {

@@ -115,7 +115,7 @@ func reservedAddresses(s Snapshot) map[netip.Addr]Reason {
 func (v *view) nodesByNextHop() map[netip.Addr][]int {
 	out := map[netip.Addr][]int{}
 	for i := range v.nodes {
-		if v.rules < 6 || !v.nodes[i].linksKnown() {
+		if v.rules < nextHopRules || !v.nodes[i].linksKnown() {
 			continue
 		}
 		for _, l := range v.nodes[i].member.Links {
