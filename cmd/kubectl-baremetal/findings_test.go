@@ -96,8 +96,8 @@ func (s *stage) externalIP(port int32) {
 // renewedLease is a Lease that is served with the time that the function returns.
 type renewedLease func() time.Time
 
-func (at renewedLease) MarshalJSON() ([]byte, error) {
-	spec := coordination.LeaseSpec{HolderIdentity: new("n3_1"), LeaseDurationSeconds: new(int32(15)), RenewTime: &metav1.MicroTime{Time: at()}}
+func (l renewedLease) MarshalJSON() ([]byte, error) {
+	spec := coordination.LeaseSpec{HolderIdentity: new("n3_1"), LeaseDurationSeconds: new(int32(15)), RenewTime: &metav1.MicroTime{Time: l()}}
 	return json.Marshal(coordination.Lease{Spec: spec})
 }
 

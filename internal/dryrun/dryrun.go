@@ -60,11 +60,11 @@ func New(log *slog.Logger) *Filter {
 }
 
 // Withheld returns what was withheld since the start, sorted by resource and verb.
-func (r *Filter) Withheld() []Count {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	out := make([]Count, 0, len(r.counts))
-	for c, n := range r.counts {
+func (f *Filter) Withheld() []Count {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	out := make([]Count, 0, len(f.counts))
+	for c, n := range f.counts {
 		c.N = n
 		out = append(out, c)
 	}
@@ -75,8 +75,8 @@ func (r *Filter) Withheld() []Count {
 }
 
 // Wrap returns a transport that filters the requests to next.
-func (r *Filter) Wrap(next http.RoundTripper) http.RoundTripper {
-	return &transport{filter: r, next: next}
+func (f *Filter) Wrap(next http.RoundTripper) http.RoundTripper {
+	return &transport{filter: f, next: next}
 }
 
 type transport struct {
@@ -137,29 +137,29 @@ func readBody(r *http.Request) []byte {
 
 // withhold counts a write, and logs it if it is not the one that was withheld
 // before. Events have new names all the time, and are not remembered.
-func (r *Filter) withhold(request *http.Request, body []byte) {
+func (f *Filter) withhold(request *http.Request, body []byte) {
 	resource := ResourceOf(request.URL.Path)
 	count := Count{Verb: verbOf(request.Method), Resource: resource}
 	shown := loggableBody(request, resource, body)
 	key, content := request.Method+" "+request.URL.Path, volatile.ReplaceAllString(shown, "")
 	level := slog.LevelInfo
-	r.mu.Lock()
-	r.counts[count]++
-	before, known := r.lastLogged[key]
+	f.mu.Lock()
+	f.counts[count]++
+	before, known := f.lastLogged[key]
 	switch {
 	case resource == events:
 		level = slog.LevelDebug
 	case known && before == content:
-		r.mu.Unlock()
+		f.mu.Unlock()
 		return
 	default:
-		if len(r.lastLogged) >= maxRemembered {
-			clear(r.lastLogged)
+		if len(f.lastLogged) >= maxRemembered {
+			clear(f.lastLogged)
 		}
-		r.lastLogged[key] = content
+		f.lastLogged[key] = content
 	}
-	r.mu.Unlock()
-	r.log.Log(context.Background(), level, "only observing, would "+count.Verb, "resource", resource, "path", request.URL.Path, "body", shown)
+	f.mu.Unlock()
+	f.log.Log(context.Background(), level, "only observing, would "+count.Verb, "resource", resource, "path", request.URL.Path, "body", shown)
 }
 
 // volatile is what differs each time although the same is meant.

@@ -43,10 +43,10 @@ type contextReader struct {
 	from io.Reader
 }
 
-func (u contextReader) Read(p []byte) (int, error) {
-	text, err := Await(u.ctx, func() ([]byte, error) {
+func (r contextReader) Read(p []byte) (int, error) {
+	text, err := Await(r.ctx, func() ([]byte, error) {
 		text := make([]byte, len(p))
-		n, err := u.from.Read(text)
+		n, err := r.from.Read(text)
 		return text[:n], err
 	})
 	return copy(p, text), err

@@ -42,11 +42,11 @@ type Result[T any] struct {
 }
 
 // Err returns the first error, nil if there is none.
-func (a Result[T]) Err() error {
-	if len(a.Errors) == 0 {
+func (r Result[T]) Err() error {
+	if len(r.Errors) == 0 {
 		return nil
 	}
-	return a.Errors[0]
+	return r.Errors[0]
 }
 
 // A SourceError is a source whose value is invalid, or contradicts another source.
@@ -57,19 +57,19 @@ type SourceError struct {
 }
 
 // Error returns a sentence with all places that it is about.
-func (f SourceError) Error() string {
-	if f.problem != "" {
-		return f.Where + ": " + f.problem
+func (e SourceError) Error() string {
+	if e.problem != "" {
+		return e.Where + ": " + e.problem
 	}
-	return fmt.Sprintf("%s says %s, but %s says %s", f.other.Where, sanitize.Quote(f.other.Value), f.Where, sanitize.Quote(f.Value))
+	return fmt.Sprintf("%s says %s, but %s says %s", e.other.Where, sanitize.Quote(e.other.Value), e.Where, sanitize.Quote(e.Value))
 }
 
-// Why returns what to say to somebody who looks at f.Where.
-func (f SourceError) Why() string {
-	if f.problem != "" {
-		return f.problem
+// Why returns what to say to somebody who looks at e.Where.
+func (e SourceError) Why() string {
+	if e.problem != "" {
+		return e.problem
 	}
-	return fmt.Sprintf("says %s, and %s says %s", sanitize.Quote(f.Value), f.other.Where, sanitize.Quote(f.other.Value))
+	return fmt.Sprintf("says %s, and %s says %s", sanitize.Quote(e.Value), e.other.Where, sanitize.Quote(e.other.Value))
 }
 
 // Addresses returns the addresses that a Service asks for. Its

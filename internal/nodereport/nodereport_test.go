@@ -20,7 +20,7 @@ var somewhere = netip.MustParseAddrPort("192.0.2.1:7957") // never dialled
 // A transport answers requests in memory.
 type transport func(*http.Request) *http.Response
 
-func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f(r), nil }
+func (tr transport) RoundTrip(r *http.Request) (*http.Response, error) { return tr(r), nil }
 
 func serve(h http.Handler) transport {
 	return func(r *http.Request) *http.Response {

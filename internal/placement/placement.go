@@ -54,8 +54,8 @@ type holder struct {
 type holders []holder
 
 // deciding returns the one whose home counts, as the announcers see it.
-func (all holders) deciding() holder {
-	for _, c := range all {
+func (h holders) deciding() holder {
+	for _, c := range h {
 		if c.home != "" {
 			return c
 		}
@@ -63,11 +63,11 @@ func (all holders) deciding() holder {
 	return holder{}
 }
 
-func (all holders) home() string { return all.deciding().home }
+func (h holders) home() string { return h.deciding().home }
 
 // report returns the first one. A Service without endpoints has none.
-func (all holders) report() config.OwnerReport {
-	for _, c := range all {
+func (h holders) report() config.OwnerReport {
+	for _, c := range h {
 		if c.report.Owner != "" {
 			return c.report
 		}
@@ -75,19 +75,19 @@ func (all holders) report() config.OwnerReport {
 	return config.OwnerReport{}
 }
 
-func (all holders) of(service string) holder {
-	if i := slices.IndexFunc(all, func(c holder) bool { return c.service == service }); i >= 0 {
-		return all[i]
+func (h holders) of(service string) holder {
+	if i := slices.IndexFunc(h, func(c holder) bool { return c.service == service }); i >= 0 {
+		return h[i]
 	}
 	return holder{}
 }
 
-func (all holders) without(service string) holders {
-	return slices.DeleteFunc(slices.Clone(all), func(c holder) bool { return c.service == service })
+func (h holders) without(service string) holders {
+	return slices.DeleteFunc(slices.Clone(h), func(c holder) bool { return c.service == service })
 }
 
-func (all holders) with(c holder) holders {
-	others := all.without(c.service)
+func (h holders) with(c holder) holders {
+	others := h.without(c.service)
 	i, _ := slices.BinarySearchFunc(others, c, func(a, b holder) int {
 		return cmp.Or(a.created.Compare(b.created), cmp.Compare(a.service, b.service))
 	})

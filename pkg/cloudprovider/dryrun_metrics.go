@@ -19,11 +19,11 @@ type dryRunCollector struct {
 }
 
 // DescribeWithStability names the metric.
-func (w *dryRunCollector) DescribeWithStability(ch chan<- *metrics.Desc) { ch <- withheldWrites }
+func (d *dryRunCollector) DescribeWithStability(ch chan<- *metrics.Desc) { ch <- withheldWrites }
 
 // CollectWithStability reads the counts.
-func (w *dryRunCollector) CollectWithStability(ch chan<- metrics.Metric) {
-	for _, c := range w.filter.Withheld() {
+func (d *dryRunCollector) CollectWithStability(ch chan<- metrics.Metric) {
+	for _, c := range d.filter.Withheld() {
 		ch <- metrics.NewLazyConstMetric(withheldWrites, metrics.CounterValue, float64(c.N), c.Verb, c.Resource)
 	}
 }

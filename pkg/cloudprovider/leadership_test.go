@@ -64,7 +64,7 @@ type oneConnection struct {
 	conn net.Conn
 }
 
-func (l oneConnection) Accept() (net.Conn, error) { return l.conn, nil }
+func (c oneConnection) Accept() (net.Conn, error) { return c.conn, nil }
 
 func TestOnlyAStandbyHangsUpOnASharedPort(t *testing.T) {
 	for _, leads := range []bool{false, true} {

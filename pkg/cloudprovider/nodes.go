@@ -70,8 +70,8 @@ type resyncInformer struct {
 }
 
 // Informer returns an informer that remembers its handlers.
-func (k *resyncInformer) Informer() cache.SharedIndexInformer {
-	return handlerRecorder{k.NodeInformer.Informer(), k}
+func (i *resyncInformer) Informer() cache.SharedIndexInformer {
+	return handlerRecorder{i.NodeInformer.Informer(), i}
 }
 
 type handlerRecorder struct {
@@ -88,11 +88,11 @@ func (h handlerRecorder) AddEventHandler(handler cache.ResourceEventHandler) (ca
 }
 
 // resync has the handlers look at the Nodes that wait to be initialized.
-func (k *resyncInformer) resync() {
-	k.mu.Lock()
-	handlers := k.handlers
-	k.mu.Unlock()
-	nodes, _ := k.Lister().List(labels.Everything()) // reads from memory
+func (i *resyncInformer) resync() {
+	i.mu.Lock()
+	handlers := i.handlers
+	i.mu.Unlock()
+	nodes, _ := i.Lister().List(labels.Everything()) // reads from memory
 	for _, n := range nodes {
 		if !instances.Uninitialized(n) {
 			continue

@@ -68,12 +68,12 @@ type directory struct {
 	known map[string]bool
 }
 
-func (r *directory) add(name string) {
-	if r.names = append(r.names, name); name != "" {
-		if r.known == nil {
-			r.known = map[string]bool{}
+func (d *directory) add(name string) {
+	if d.names = append(d.names, name); name != "" {
+		if d.known == nil {
+			d.known = map[string]bool{}
 		}
-		r.known[name] = true
+		d.known[name] = true
 	}
 }
 

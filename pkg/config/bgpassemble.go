@@ -136,11 +136,11 @@ func (d *decoder) checkDuplicatePeers(docs []placed[peerDoc], peers []Peer) {
 }
 
 // location is the place of what says where the peer is.
-func (v peerDoc) location() place {
-	if v.link.path != "" {
-		return v.link.place
+func (d peerDoc) location() place {
+	if d.link.path != "" {
+		return d.link.place
 	}
-	return v.address.place
+	return d.address.place
 }
 
 // sameRouter tells whether two peers are at one place.

@@ -32,8 +32,8 @@ type peerInContext struct {
 	i     int
 }
 
-func (q peerInContext) doc() peerDoc { return q.docs[q.i].value }
-func (q peerInContext) peer() Peer   { return q.peers[q.i] }
+func (c peerInContext) doc() peerDoc { return c.docs[c.i].value }
+func (c peerInContext) peer() Peer   { return c.peers[c.i] }
 
 // checkCapabilities reports what the document asks for and the chosen backend cannot do.
 // What is not honoured must not look as if it was.
@@ -76,9 +76,9 @@ func given[T any](of func(peerDoc) placed[T]) func(peerInContext) (place, bool) 
 
 // beside tells whether an earlier peer in the same VRF, which a Node may have
 // together with this one, differs.
-func (q peerInContext) beside(differs func(a, b Peer) bool) bool {
-	p := q.peer()
-	return slices.ContainsFunc(q.peers[:q.i], func(other Peer) bool {
+func (c peerInContext) beside(differs func(a, b Peer) bool) bool {
+	p := c.peer()
+	return slices.ContainsFunc(c.peers[:c.i], func(other Peer) bool {
 		return p.VRF == other.VRF && differs(p, other) && !disjoint(p.NodeSelector, other.NodeSelector)
 	})
 }

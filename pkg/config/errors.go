@@ -65,7 +65,7 @@ type errorCollector struct {
 }
 
 // count returns how many errors there are.
-func (f *errorCollector) count() int { return len(f.list) + f.more }
+func (c *errorCollector) count() int { return len(c.list) + c.more }
 
 // positionedError is an Error with its column, by which errors of one line are sorted.
 type positionedError struct {
@@ -74,20 +74,20 @@ type positionedError struct {
 }
 
 // fail records an error.
-func (f *errorCollector) fail(at place, format string, args ...any) {
-	if len(f.list) == 10*maxErrors {
-		f.more++
+func (c *errorCollector) fail(at place, format string, args ...any) {
+	if len(c.list) == 10*maxErrors {
+		c.more++
 		return
 	}
-	f.list = append(f.list, positionedError{
+	c.list = append(c.list, positionedError{
 		Error:  Error{Path: at.path, Line: at.line, Message: sanitize.Cut(fmt.Sprintf(format, args...), maxMessageBytes)},
 		column: at.column,
 	})
 }
 
 // hasErrorIn tells whether something is wrong with a key of the document.
-func (f *errorCollector) hasErrorIn(key string) bool {
-	return slices.ContainsFunc(f.list, func(one positionedError) bool {
+func (c *errorCollector) hasErrorIn(key string) bool {
+	return slices.ContainsFunc(c.list, func(one positionedError) bool {
 		first, _, _ := strings.Cut(one.Path, ".")
 		return strings.EqualFold(first, key)
 	})
@@ -95,19 +95,19 @@ func (f *errorCollector) hasErrorIn(key string) bool {
 
 // sorted returns what was recorded, in the order of the document and each
 // error once; nil if there is none. The last of very many says how many there are.
-func (f *errorCollector) sorted() Errors {
-	slices.SortStableFunc(f.list, func(a, b positionedError) int {
+func (c *errorCollector) sorted() Errors {
+	slices.SortStableFunc(c.list, func(a, b positionedError) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.column, b.column))
 	})
 	var errs Errors
 	seen := map[Error]bool{}
-	for _, one := range f.list {
+	for _, one := range c.list {
 		if !seen[one.Error] {
 			seen[one.Error] = true
 			errs = append(errs, one.Error)
 		}
 	}
-	if rest := len(errs) - maxErrors + f.more; rest > 0 && len(errs) > maxErrors {
+	if rest := len(errs) - maxErrors + c.more; rest > 0 && len(errs) > maxErrors {
 		errs = append(errs[:maxErrors], Error{Line: errs[maxErrors].Line, Message: fmt.Sprintf("%d more errors not shown", rest)})
 	}
 	return errs

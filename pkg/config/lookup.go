@@ -71,12 +71,12 @@ func newPoolIndex(pools []Pool) poolIndex {
 	return out
 }
 
-func (x poolIndex) find(addr netip.Addr) (pool string, found bool) {
-	i := search(x.ranges, addr)
-	if i == len(x.ranges) || !x.ranges[i].Contains(addr) {
+func (p poolIndex) find(addr netip.Addr) (pool string, found bool) {
+	i := search(p.ranges, addr)
+	if i == len(p.ranges) || !p.ranges[i].Contains(addr) {
 		return "", false
 	}
-	return x.names[i], true
+	return p.names[i], true
 }
 
 // Size returns how many addresses of a family the pool has. It saturates at

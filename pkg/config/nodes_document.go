@@ -296,13 +296,13 @@ func prefixes(texts []string) []netip.Prefix {
 type firstUses map[string]place
 
 // take reports a claim that another entry has made before.
-func (c firstUses) take(d *decoder, what string, value placed[string]) {
+func (u firstUses) take(d *decoder, what string, value placed[string]) {
 	key := what + " " + value.value
-	if before, taken := c[key]; taken {
+	if before, taken := u[key]; taken {
 		d.fail(value.place, "the %s %s is already used by %s", what, quote(value.value), before)
 		return
 	}
-	c[key] = value.place
+	u[key] = value.place
 }
 
 // machine works out one entry of the inventory.

@@ -43,22 +43,22 @@ type length struct {
 
 // skip notes how long a log is now, and moves on to the first whole line that
 // may be of a request at or after since.
-func (k *lengths) skip(file *os.File, since time.Time) error {
+func (ls *lengths) skip(file *os.File, since time.Time) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err
 	}
 	now := length{time.Now(), info.Size()} // in this order: what comes later is behind it
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
 	var from int64
-	for _, l := range k.known {
+	for _, l := range ls.known {
 		if !l.at.After(since) {
 			from = l.bytes
 		}
 	}
-	if n := len(k.known); n == 0 || k.known[n-1].bytes != now.bytes {
-		k.known = append(k.known, now)
+	if n := len(ls.known); n == 0 || ls.known[n-1].bytes != now.bytes {
+		ls.known = append(ls.known, now)
 	}
 	return seekLine(file, from)
 }

@@ -76,10 +76,10 @@ type Link struct {
 }
 
 // lan names the bridge of the switch that the link belongs to.
-func (k Link) lan() string { return "lan-" + k.device }
+func (l Link) lan() string { return "lan-" + l.device }
 
 // island names the bridge that Split moves the link to.
-func (k Link) island() string { return "island-" + k.device }
+func (l Link) island() string { return "island-" + l.device }
 
 // links returns the links that a host has in this lab.
 func (l *Lab) links(h Host) []Link {

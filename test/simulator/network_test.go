@@ -90,8 +90,8 @@ type filter func(from, to *machine, p protocol) bool
 
 type filters map[*filter]bool
 
-func (all filters) drop(from, to *machine, p protocol) bool {
-	for drops := range all {
+func (f filters) drop(from, to *machine, p protocol) bool {
+	for drops := range f {
 		if from != to && (*drops)(from, to, p) {
 			return true
 		}

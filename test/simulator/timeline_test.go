@@ -36,33 +36,33 @@ const warningMark = "WARN "
 const shownEntries = 120
 
 // notes returns a function that adds entries in somebody's name.
-func (l *timeline) notes(who string) func(format string, args ...any) {
+func (tl *timeline) notes(who string) func(format string, args ...any) {
 	return func(format string, args ...any) {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.entries = append(l.entries, entry{time.Since(l.began), who, fmt.Sprintf(format, args...)})
+		tl.mu.Lock()
+		defer tl.mu.Unlock()
+		tl.entries = append(tl.entries, entry{time.Since(tl.began), who, fmt.Sprintf(format, args...)})
 	}
 }
 
 // insert adds an entry at an earlier time.
-func (l *timeline) insert(e entry) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.entries = append(l.entries, e)
-	slices.SortStableFunc(l.entries, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
+func (tl *timeline) insert(e entry) {
+	tl.mu.Lock()
+	defer tl.mu.Unlock()
+	tl.entries = append(tl.entries, e)
+	slices.SortStableFunc(tl.entries, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
 }
 
 // whole returns all entries.
-func (l *timeline) whole() string { return l.upTo(math.MaxInt64, math.MaxInt) }
+func (tl *timeline) whole() string { return tl.upTo(math.MaxInt64, math.MaxInt) }
 
 // text returns all faults, and the last few other entries.
-func (l *timeline) text(few int) string { return l.upTo(math.MaxInt64, few) }
+func (tl *timeline) text(few int) string { return tl.upTo(math.MaxInt64, few) }
 
 // upTo is text for the entries up to a time.
-func (l *timeline) upTo(end time.Duration, few int) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	entries := slices.DeleteFunc(slices.Clone(l.entries), func(e entry) bool { return e.at > end })
+func (tl *timeline) upTo(end time.Duration, few int) string {
+	tl.mu.Lock()
+	defer tl.mu.Unlock()
+	entries := slices.DeleteFunc(slices.Clone(tl.entries), func(e entry) bool { return e.at > end })
 	var out strings.Builder
 	for i, e := range entries {
 		if e.who == faultMark || len(entries)-i <= few {

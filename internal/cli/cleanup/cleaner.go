@@ -233,10 +233,10 @@ func (c *cleaner) describe(t balancer.Traces) cleanedService {
 }
 
 // what names what is removed from a Service.
-func (d cleanedService) what() string {
-	parts := append([]string{}, d.Conditions...)
-	if d.Finalizer {
+func (s cleanedService) what() string {
+	parts := append([]string{}, s.Conditions...)
+	if s.Finalizer {
 		parts = append(parts, "the finalizer")
 	}
-	return strings.Join(append(parts, d.Released...), ", ")
+	return strings.Join(append(parts, s.Released...), ", ")
 }

@@ -40,15 +40,15 @@ func outcome(failure string) string {
 	return "FAILED: " + failure
 }
 
-func (c report) conclusion() string {
+func (r report) conclusion() string {
 	switch {
-	case len(c.Services)+len(c.Objects) == 0:
-		return "Nothing of ours is left on Services or in namespace " + c.namespace + "."
-	case c.Done:
-		return fmt.Sprintf("Processed: %s, %s.", sanitize.Count(len(c.Services), "Service", "Services"), sanitize.Count(len(c.Objects), "object", "objects"))
-	case len(c.Running) > 0:
+	case len(r.Services)+len(r.Objects) == 0:
+		return "Nothing of ours is left on Services or in namespace " + r.namespace + "."
+	case r.Done:
+		return fmt.Sprintf("Processed: %s, %s.", sanitize.Count(len(r.Services), "Service", "Services"), sanitize.Count(len(r.Objects), "object", "objects"))
+	case len(r.Running) > 0:
 		return "Nothing has been changed. Stop what still runs (helm uninstall, or kubectl delete -k), or it would restore what is removed."
-	case c.releases:
+	case r.releases:
 		return "Nothing has been changed. With --yes all of this is removed, including the addresses, which stop working."
 	}
 	return "Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, but are not announced."

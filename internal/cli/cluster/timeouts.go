@@ -29,8 +29,8 @@ func (c *Cluster) RequestTimeout(fallback time.Duration) time.Duration {
 // idleTimeoutError is the error of a request that got no data for that long.
 type idleTimeoutError time.Duration
 
-func (s idleTimeoutError) Error() string {
-	return fmt.Sprintf("no answer within %s (see --request-timeout)", time.Duration(s))
+func (e idleTimeoutError) Error() string {
+	return fmt.Sprintf("no answer within %s (see --request-timeout)", time.Duration(e))
 }
 
 // idleTimeoutReader is a response body that fails when it stalls.

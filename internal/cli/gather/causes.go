@@ -27,83 +27,83 @@ const maxConcurrentReads = 8
 
 // causes reads what may explain why Services do not work. What it may not read, or not in
 // time, it leaves out.
-func (x reading) causes(ctx context.Context) {
-	limited, cancel := x.optional(ctx)
+func (rd reading) causes(ctx context.Context) {
+	limited, cancel := rd.optional(ctx)
 	defer cancel()
-	silent := len(x.m.SilentMachines()) > 0
+	silent := len(rd.m.SilentMachines()) > 0
 
 	tasks := []func(){
-		func() { x.otherWriters(limited) },
+		func() { rd.otherWriters(limited) },
 		func() {
-			if silent || x.anyService(model.LacksEndpoints) {
-				x.m.EndpointSlices = model.KnownIf(x.endpointSlices(limited))
+			if silent || rd.anyService(model.LacksEndpoints) {
+				rd.m.EndpointSlices = model.KnownIf(rd.endpointSlices(limited))
 			}
-			x.backends(ctx)
+			rd.backends(ctx)
 		},
 	}
-	if x.anyService(isOurs) {
-		tasks = append(tasks, func() { x.externalIPs(limited) })
+	if rd.anyService(isOurs) {
+		tasks = append(tasks, func() { rd.externalIPs(limited) })
 	}
-	if (silent || x.m.Proxy() == serviceproxy.MaybeCilium) && !x.scope.Environment {
-		tasks = append(tasks, func() { x.cilium(limited) })
+	if (silent || rd.m.Proxy() == serviceproxy.MaybeCilium) && !rd.scope.Environment {
+		tasks = append(tasks, func() { rd.cilium(limited) })
 	}
-	if silent && !x.scope.Environment {
-		tasks = append(tasks, func() { x.deniedMarking(limited) })
+	if silent && !rd.scope.Environment {
+		tasks = append(tasks, func() { rd.deniedMarking(limited) })
 	}
-	if silent && !x.scope.Installation {
-		tasks = append(tasks, func() { x.kubeProxy(limited) }, func() { x.heartbeats(limited) })
+	if silent && !rd.scope.Installation {
+		tasks = append(tasks, func() { rd.kubeProxy(limited) }, func() { rd.heartbeats(limited) })
 	}
 	cluster.Parallel(tasks...)
-	if x.anyService(model.LacksFamily) {
-		x.m.Nodes = model.KnownIf(x.lists.Nodes())
+	if rd.anyService(model.LacksFamily) {
+		rd.m.Nodes = model.KnownIf(rd.lists.Nodes())
 	}
 }
 
 // otherWriters reads whether another controller writes the status of a Service, and if so,
 // what shows which one that is.
-func (x reading) otherWriters(ctx context.Context) {
-	if !x.anyService(isOurs) {
+func (rd reading) otherWriters(ctx context.Context) {
+	if !rd.anyService(isOurs) {
 		return
 	}
-	events := func() { x.m.Overwritten = x.events(ctx, x.commonNamespace(), "Service", config.ReasonOverwritten) }
+	events := func() { rd.m.Overwritten = rd.events(ctx, rd.commonNamespace(), "Service", config.ReasonOverwritten) }
 	var readOthers []func()
-	if !x.scope.Environment {
-		readOthers = append(readOthers, func() { x.allPods(ctx) })
+	if !rd.scope.Environment {
+		readOthers = append(readOthers, func() { rd.allPods(ctx) })
 	}
-	if !x.scope.Installation {
-		readOthers = append(readOthers, func() { x.m.Nodes = model.KnownIf(x.lists.Nodes()) })
+	if !rd.scope.Installation {
+		readOthers = append(readOthers, func() { rd.m.Nodes = model.KnownIf(rd.lists.Nodes()) })
 	}
-	if x.anyService(model.ShowsOtherAddresses) {
+	if rd.anyService(model.ShowsOtherAddresses) {
 		cluster.Parallel(append(readOthers, events)...)
 		return
 	}
 	events()
-	if x.anyService(x.m.RecentlyOverwritten) {
+	if rd.anyService(rd.m.RecentlyOverwritten) {
 		cluster.Parallel(readOthers...)
 	}
 }
 
 func isOurs(svc *v1.Service) bool { return balancer.Allocated(svc) != nil }
 
-func (x reading) anyService(is func(*v1.Service) bool) bool {
-	return slices.ContainsFunc(x.m.Services.Value, func(s v1.Service) bool { return is(&s) })
+func (rd reading) anyService(is func(*v1.Service) bool) bool {
+	return slices.ContainsFunc(rd.m.Services.Value, func(s v1.Service) bool { return is(&s) })
 }
 
 // commonNamespace returns that of our Services if they are all in one, which may be the only
 // one that the user may read. Otherwise it returns the name for all.
-func (x reading) commonNamespace() string {
-	all := x.m.Services.Value
+func (rd reading) commonNamespace() string {
+	all := rd.m.Services.Value
 	first := slices.IndexFunc(all, func(s v1.Service) bool { return isOurs(&s) })
-	if first < 0 || x.anyService(func(s *v1.Service) bool { return isOurs(s) && s.Namespace != all[first].Namespace }) {
+	if first < 0 || rd.anyService(func(s *v1.Service) bool { return isOurs(s) && s.Namespace != all[first].Namespace }) {
 		return metav1.NamespaceAll
 	}
 	return all[first].Namespace
 }
 
-func (x reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice, error) {
-	list, err := x.client.DiscoveryV1().EndpointSlices("").List(ctx, metav1.ListOptions{})
-	if namespace := x.commonNamespace(); err != nil && namespace != "" {
-		list, err = x.client.DiscoveryV1().EndpointSlices(namespace).List(ctx, metav1.ListOptions{})
+func (rd reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice, error) {
+	list, err := rd.client.DiscoveryV1().EndpointSlices("").List(ctx, metav1.ListOptions{})
+	if namespace := rd.commonNamespace(); err != nil && namespace != "" {
+		list, err = rd.client.DiscoveryV1().EndpointSlices(namespace).List(ctx, metav1.ListOptions{})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list EndpointSlices: %w", err)
@@ -116,9 +116,9 @@ type wants struct{ workloads, policies bool }
 
 // wanted returns the namespaces in which a Service was asked for by name, has no ready pod,
 // has one on a silent machine, or did not answer every SYN. Scope.NamedPorts adds more.
-func (x reading) wanted() map[string]wants {
+func (rd reading) wanted() map[string]wants {
 	unanswered := map[string]bool{}
-	for _, probe := range x.m.Probes.Value {
+	for _, probe := range rd.m.Probes.Value {
 		for _, l := range probe.Check.Value.Links {
 			for _, p := range l.Ports {
 				fine := p.State == debugapi.PortNotTried || p.State == debugapi.PortOpen && p.Opened == p.Sent
@@ -126,17 +126,17 @@ func (x reading) wanted() map[string]wants {
 			}
 		}
 	}
-	silent := x.m.SilentMachines()
-	endpoints := x.m.Endpoints()
+	silent := rd.m.SilentMachines()
+	endpoints := rd.m.Endpoints()
 	onSilentMachine := func(e discovery.Endpoint) bool { return e.NodeName != nil && slices.Contains(silent, *e.NodeName) }
 
 	out := map[string]wants{}
-	for i := range x.m.Services.Value {
-		svc := &x.m.Services.Value[i]
+	for i := range rd.m.Services.Value {
+		svc := &rd.m.Services.Value[i]
 		key := model.Key(svc)
 		stranded := isOurs(svc) && slices.ContainsFunc(endpoints[key], onSilentMachine)
-		namedPort := x.scope.NamedPorts && isOurs(svc) && model.NamesTargetPort(svc)
-		if len(x.scope.Services) > 0 || namedPort || model.LacksEndpoints(svc) || stranded || unanswered[key] {
+		namedPort := rd.scope.NamedPorts && isOurs(svc) && model.NamesTargetPort(svc)
+		if len(rd.scope.Services) > 0 || namedPort || model.LacksEndpoints(svc) || stranded || unanswered[key] {
 			w := out[svc.Namespace]
 			w.workloads = w.workloads || model.LacksEndpoints(svc)
 			w.policies = w.policies || unanswered[key]
@@ -147,12 +147,12 @@ func (x reading) wanted() map[string]wants {
 }
 
 // backends reads the wanted namespaces, within a time of its own.
-func (x reading) backends(ctx context.Context) {
-	ctx, cancel := x.optional(ctx)
+func (rd reading) backends(ctx context.Context) {
+	ctx, cancel := rd.optional(ctx)
 	defer cancel()
-	x.m.Pods = map[string][]v1.Pod{}
-	x.m.Workloads = map[string][]model.Workload{}
-	x.m.NetworkPolicies = map[string][]networking.NetworkPolicy{}
+	rd.m.Pods = map[string][]v1.Pod{}
+	rd.m.Workloads = map[string][]model.Workload{}
+	rd.m.NetworkPolicies = map[string][]networking.NetworkPolicy{}
 	var mu sync.Mutex
 	store := func(err error, do func()) {
 		mu.Lock()
@@ -163,22 +163,22 @@ func (x reading) backends(ctx context.Context) {
 	}
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentReads)
-	for namespace, w := range x.wanted() {
+	for namespace, w := range rd.wanted() {
 		g.Go(func() error {
 			tasks := []func(){func() {
-				pods, err := x.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
-				store(err, func() { x.m.Pods[namespace] = pods.Items })
+				pods, err := rd.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
+				store(err, func() { rd.m.Pods[namespace] = pods.Items })
 			}}
 			if w.workloads {
 				tasks = append(tasks, func() {
-					workloads, err := x.workloads(ctx, namespace)
-					store(err, func() { x.m.Workloads[namespace] = workloads })
+					workloads, err := rd.workloads(ctx, namespace)
+					store(err, func() { rd.m.Workloads[namespace] = workloads })
 				})
 			}
 			if w.policies {
 				tasks = append(tasks, func() {
-					policies, err := x.client.NetworkingV1().NetworkPolicies(namespace).List(ctx, metav1.ListOptions{})
-					store(err, func() { x.m.NetworkPolicies[namespace] = policies.Items })
+					policies, err := rd.client.NetworkingV1().NetworkPolicies(namespace).List(ctx, metav1.ListOptions{})
+					store(err, func() { rd.m.NetworkPolicies[namespace] = policies.Items })
 				})
 			}
 			cluster.Parallel(tasks...)
@@ -189,8 +189,8 @@ func (x reading) backends(ctx context.Context) {
 }
 
 // workloads returns all that make pods in a namespace.
-func (x reading) workloads(ctx context.Context, namespace string) (out []model.Workload, err error) {
-	apps, all := x.client.AppsV1(), metav1.ListOptions{}
+func (rd reading) workloads(ctx context.Context, namespace string) (out []model.Workload, err error) {
+	apps, all := rd.client.AppsV1(), metav1.ListOptions{}
 	deployments, err1 := apps.Deployments(namespace).List(ctx, all)
 	statefulSets, err2 := apps.StatefulSets(namespace).List(ctx, all)
 	daemonSets, err3 := apps.DaemonSets(namespace).List(ctx, all)

@@ -15,27 +15,27 @@ type clockRecorder struct {
 	clock model.Clock
 }
 
-// wrap makes a client's answers known to w.
-func (w *clockRecorder) wrap(next http.RoundTripper) http.RoundTripper { return dateReader{next, w} }
+// wrap makes a client's answers known to r.
+func (r *clockRecorder) wrap(next http.RoundTripper) http.RoundTripper { return dateReader{next, r} }
 
-func (w *clockRecorder) note(date string, now time.Time) {
+func (r *clockRecorder) note(date string, now time.Time) {
 	at, err := http.ParseTime(date)
 	if err != nil {
 		return
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.clock = model.Clock{Time: at, Ahead: at.Sub(now)}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.clock = model.Clock{Time: at, Ahead: at.Sub(now)}
 }
 
 // seen returns the last that was noted.
-func (w *clockRecorder) seen() model.Known[model.Clock] {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.clock.Time.IsZero() {
+func (r *clockRecorder) seen() model.Known[model.Clock] {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.clock.Time.IsZero() {
 		return model.Known[model.Clock]{Why: "the API server did not send its time"}
 	}
-	return model.Known[model.Clock]{Value: w.clock}
+	return model.Known[model.Clock]{Value: r.clock}
 }
 
 // dateReader passes the date of each answer on to a clock.

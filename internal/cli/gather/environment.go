@@ -19,13 +19,13 @@ import (
 const podsPerRequest = 500
 
 // allPods reads of every pod that has not ended what may be in our way.
-func (x reading) allPods(ctx context.Context) {
+func (rd reading) allPods(ctx context.Context) {
 	var pods []model.Pod
 	options := metav1.ListOptions{Limit: podsPerRequest}
 	for {
-		list, err := x.client.CoreV1().Pods("").List(ctx, options)
+		list, err := rd.client.CoreV1().Pods("").List(ctx, options)
 		if err != nil {
-			x.m.AllPods.Why = "list Pods: " + err.Error()
+			rd.m.AllPods.Why = "list Pods: " + err.Error()
 			return
 		}
 		for i := range list.Items {
@@ -34,7 +34,7 @@ func (x reading) allPods(ctx context.Context) {
 			}
 		}
 		if list.Continue == "" {
-			x.m.AllPods.Value = pods
+			rd.m.AllPods.Value = pods
 			return
 		}
 		options.Continue = list.Continue
@@ -59,20 +59,20 @@ func reduce(p *v1.Pod) model.Pod {
 }
 
 // kubeProxy reads its configuration as kubeadm stores it.
-func (x reading) kubeProxy(ctx context.Context) {
-	m, err := x.client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, "kube-proxy", metav1.GetOptions{})
+func (rd reading) kubeProxy(ctx context.Context) {
+	m, err := rd.client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, "kube-proxy", metav1.GetOptions{})
 	if err != nil {
-		x.m.KubeProxy.Why = "get configmap kube-system/kube-proxy: " + err.Error()
+		rd.m.KubeProxy.Why = "get configmap kube-system/kube-proxy: " + err.Error()
 		return
 	}
 	var c model.KubeProxy
 	switch err := yaml.Unmarshal([]byte(m.Data["config.conf"]), &c); {
 	case err != nil:
-		x.m.KubeProxy.Why = "read config.conf of configmap kube-system/kube-proxy: " + err.Error()
+		rd.m.KubeProxy.Why = "read config.conf of configmap kube-system/kube-proxy: " + err.Error()
 	case c.Kind != "KubeProxyConfiguration":
-		x.m.KubeProxy.Why = "configmap kube-system/kube-proxy has no KubeProxyConfiguration under config.conf"
+		rd.m.KubeProxy.Why = "configmap kube-system/kube-proxy has no KubeProxyConfiguration under config.conf"
 	default:
-		x.m.KubeProxy.Value = c
+		rd.m.KubeProxy.Value = c
 	}
 }
 
@@ -92,18 +92,18 @@ func CiliumSettings(ctx context.Context, client kubeclient.Client) (model.Cilium
 	return model.Cilium{Installed: true, Settings: m.Data}, nil
 }
 
-func (x reading) cilium(ctx context.Context) {
-	c, err := CiliumSettings(ctx, x.client)
+func (rd reading) cilium(ctx context.Context) {
+	c, err := CiliumSettings(ctx, rd.client)
 	if c.ClaimsUnclassed() {
-		c.Pools = model.KnownIf(x.ciliumPools(ctx))
+		c.Pools = model.KnownIf(rd.ciliumPools(ctx))
 	}
-	x.m.Cilium = model.KnownIf(c, err)
+	rd.m.Cilium = model.KnownIf(c, err)
 }
 
 // ciliumPools returns their names. Cilium before 1.18 has them only as v2alpha1.
-func (x reading) ciliumPools(ctx context.Context) (names []string, err error) {
+func (rd reading) ciliumPools(ctx context.Context) (names []string, err error) {
 	for _, version := range []string{"v2", "v2alpha1"} {
-		body, err := x.client.Discovery().RESTClient().Get().AbsPath("/apis/cilium.io", version, "ciliumloadbalancerippools").
+		body, err := rd.client.Discovery().RESTClient().Get().AbsPath("/apis/cilium.io", version, "ciliumloadbalancerippools").
 			SetHeader("Accept", "application/json").DoRaw(ctx)
 		if apierrors.IsNotFound(err) {
 			continue

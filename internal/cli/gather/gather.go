@@ -123,37 +123,37 @@ func (r *Reader) optional(ctx context.Context) (context.Context, context.CancelF
 }
 
 // objects reads what the API server has.
-func (x reading) objects(ctx context.Context) {
+func (rd reading) objects(ctx context.Context) {
 	tasks := []func(){
-		func() { x.programs(ctx) },
-		func() { x.documents(ctx) },
-		func() { x.services(ctx) },
+		func() { rd.programs(ctx) },
+		func() { rd.documents(ctx) },
+		func() { rd.services(ctx) },
 	}
-	if x.scope.Installation {
+	if rd.scope.Installation {
 		tasks = append(tasks,
-			func() { x.m.Nodes = model.KnownIf(x.lists.Nodes()) },
-			func() { x.heartbeats(ctx) },
-			func() { x.declaredDead(ctx) },
-			func() { x.kubeProxy(ctx) },
+			func() { rd.m.Nodes = model.KnownIf(rd.lists.Nodes()) },
+			func() { rd.heartbeats(ctx) },
+			func() { rd.declaredDead(ctx) },
+			func() { rd.kubeProxy(ctx) },
 		)
 	}
 	cluster.Parallel(tasks...)
 
 	// These depend on the configuration.
 	tasks = nil
-	if x.scope.Installation {
-		tasks = append(tasks, func() { x.controlPlane(ctx) })
+	if rd.scope.Installation {
+		tasks = append(tasks, func() { rd.controlPlane(ctx) })
 	}
-	if x.scope.Pools {
-		tasks = append(tasks, func() { x.m.Allocations = model.KnownIf(x.allocations(ctx)) })
+	if rd.scope.Pools {
+		tasks = append(tasks, func() { rd.m.Allocations = model.KnownIf(rd.allocations(ctx)) })
 	}
-	if x.scope.Environment {
+	if rd.scope.Environment {
 		tasks = append(tasks,
-			func() { x.allPods(ctx) },
-			func() { x.cilium(ctx) },
-			func() { x.m.Denied = model.KnownIf(x.denied(ctx)) },
-			func() { x.deniedMarking(ctx) },
-			func() { x.m.Policies = model.KnownIf(x.policies(ctx)) },
+			func() { rd.allPods(ctx) },
+			func() { rd.cilium(ctx) },
+			func() { rd.m.Denied = model.KnownIf(rd.denied(ctx)) },
+			func() { rd.deniedMarking(ctx) },
+			func() { rd.m.Policies = model.KnownIf(rd.policies(ctx)) },
 		)
 	}
 	cluster.Parallel(tasks...)

@@ -29,30 +29,30 @@ func object[T any](got *T, err error, kind, namespace, name string) model.Known[
 }
 
 // programs reads the objects that run our two programs.
-func (x reading) programs(ctx context.Context) {
+func (rd reading) programs(ctx context.Context) {
 	cluster.Parallel(
 		func() {
-			got, err := x.client.AppsV1().Deployments(x.namespace).Get(ctx, config.ControllerName, metav1.GetOptions{})
-			x.m.Deployment = object(got, err, "deployment", x.namespace, config.ControllerName)
+			got, err := rd.client.AppsV1().Deployments(rd.namespace).Get(ctx, config.ControllerName, metav1.GetOptions{})
+			rd.m.Deployment = object(got, err, "deployment", rd.namespace, config.ControllerName)
 		},
-		func() { x.lease(ctx) },
+		func() { rd.lease(ctx) },
 		func() {
-			got, err := x.client.AppsV1().DaemonSets(x.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
-			x.m.DaemonSet = object(got, err, "daemonset", x.namespace, config.AnnouncerName)
+			got, err := rd.client.AppsV1().DaemonSets(rd.namespace).Get(ctx, config.AnnouncerName, metav1.GetOptions{})
+			rd.m.DaemonSet = object(got, err, "daemonset", rd.namespace, config.AnnouncerName)
 			if apierrors.IsNotFound(err) {
-				x.m.InstalledIn = model.KnownIf(inspect.OtherInstallations(ctx, x.client, x.namespace))
+				rd.m.InstalledIn = model.KnownIf(inspect.OtherInstallations(ctx, rd.client, rd.namespace))
 			}
 		},
-		func() { x.m.OwnPods = model.KnownIf(x.lists.Pods()) },
+		func() { rd.m.OwnPods = model.KnownIf(rd.lists.Pods()) },
 	)
-	if x.m.DaemonSet.Value != nil && x.m.OwnPods.Why == "" && len(x.m.PodsOf(config.AnnouncerName)) == 0 {
-		x.m.NotCreated = x.events(ctx, x.namespace, "DaemonSet", "FailedCreate")
+	if rd.m.DaemonSet.Value != nil && rd.m.OwnPods.Why == "" && len(rd.m.PodsOf(config.AnnouncerName)) == 0 {
+		rd.m.NotCreated = rd.events(ctx, rd.namespace, "DaemonSet", "FailedCreate")
 	}
 }
 
 // events returns those with a reason about objects of a kind, as far as it may read them.
-func (x reading) events(ctx context.Context, namespace, kind, reason string) []v1.Event {
-	list, err := x.client.CoreV1().Events(namespace).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.kind=" + kind + ",reason=" + reason})
+func (rd reading) events(ctx context.Context, namespace, kind, reason string) []v1.Event {
+	list, err := rd.client.CoreV1().Events(namespace).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.kind=" + kind + ",reason=" + reason})
 	if err != nil {
 		return nil
 	}
@@ -60,27 +60,27 @@ func (x reading) events(ctx context.Context, namespace, kind, reason string) []v
 }
 
 // documents reads our two ConfigMaps.
-func (x reading) documents(ctx context.Context) {
+func (rd reading) documents(ctx context.Context) {
 	cluster.Parallel(
-		func() { x.m.Written = x.written(ctx) },
-		func() { x.m.Accepted = x.accepted(ctx) },
+		func() { rd.m.Written = rd.written(ctx) },
+		func() { rd.m.Accepted = rd.accepted(ctx) },
 	)
-	if x.m.Written.Why == "" && x.m.Written.Value.ConfigMap == nil {
-		for _, m := range configMapsNamed(ctx, x.client, config.UserConfigMap) {
-			x.m.ConfiguredIn = append(x.m.ConfiguredIn, m.Namespace)
+	if rd.m.Written.Why == "" && rd.m.Written.Value.ConfigMap == nil {
+		for _, m := range configMapsNamed(ctx, rd.client, config.UserConfigMap) {
+			rd.m.ConfiguredIn = append(rd.m.ConfiguredIn, m.Namespace)
 		}
 	}
 }
 
-func (x reading) document(ctx context.Context, name string) model.Known[model.Document] {
-	got, err := x.client.CoreV1().ConfigMaps(x.namespace).Get(ctx, name, metav1.GetOptions{})
-	m := object(got, err, "configmap", x.namespace, name)
+func (rd reading) document(ctx context.Context, name string) model.Known[model.Document] {
+	got, err := rd.client.CoreV1().ConfigMaps(rd.namespace).Get(ctx, name, metav1.GetOptions{})
+	m := object(got, err, "configmap", rd.namespace, name)
 	return model.Known[model.Document]{Value: model.Document{ConfigMap: m.Value}, Why: m.Why}
 }
 
 // written reads the user's ConfigMap. Errors in the configuration are part of the result.
-func (x reading) written(ctx context.Context) model.Known[model.Document] {
-	d := x.document(ctx, config.UserConfigMap)
+func (rd reading) written(ctx context.Context) model.Known[model.Document] {
+	d := rd.document(ctx, config.UserConfigMap)
 	text, found := d.Value.Text()
 	if !found {
 		return d
@@ -95,15 +95,15 @@ func (x reading) written(ctx context.Context) model.Known[model.Document] {
 }
 
 // accepted reads the controller's copy of the active configuration.
-func (x reading) accepted(ctx context.Context) model.Known[model.Document] {
-	d := x.document(ctx, config.AcceptedConfigMap)
+func (rd reading) accepted(ctx context.Context) model.Known[model.Document] {
+	d := rd.document(ctx, config.AcceptedConfigMap)
 	if d.Value.ConfigMap == nil {
 		return d
 	}
 	text, _ := d.Value.Text() // without its key it is empty, which is an error
 	c, ignored, err := config.LoadAccepted([]byte(text))
 	if err != nil {
-		return model.Known[model.Document]{Why: fmt.Sprintf("read configmap %s/%s: %v", x.namespace, config.AcceptedConfigMap, err)}
+		return model.Known[model.Document]{Why: fmt.Sprintf("read configmap %s/%s: %v", rd.namespace, config.AcceptedConfigMap, err)}
 	}
 	d.Value.Config = c
 	d.Value.Ignored = ignored
@@ -120,14 +120,14 @@ func configMapsNamed(ctx context.Context, client kubeclient.Client, name string)
 }
 
 // controlPlane asks all static pods that keep the address of the control plane.
-func (x reading) controlPlane(ctx context.Context) {
-	found := inspect.FindControlPlane(ctx, x.client)
+func (rd reading) controlPlane(ctx context.Context) {
+	found := inspect.FindControlPlane(ctx, rd.client)
 	if len(found.Addresses) == 0 {
 		return
 	}
 	reports := map[string]model.Known[report.Report]{}
-	x.m.ControlPlane = model.ControlPlane{Addresses: found.Addresses, Exposed: found.Exposed(x.m.Accepted.Value.Config), Reports: reports}
-	pods, err := x.cluster.OnPods(found.Pods, report.Namespace, report.Port)
+	rd.m.ControlPlane = model.ControlPlane{Addresses: found.Addresses, Exposed: found.Exposed(rd.m.Accepted.Value.Config), Reports: reports}
+	pods, err := rd.cluster.OnPods(found.Pods, report.Namespace, report.Port)
 	if err != nil {
 		return // x.client was made in the same way
 	}

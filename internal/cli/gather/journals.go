@@ -79,11 +79,11 @@ func historyPath(since time.Duration, ownPart bool) string {
 }
 
 // recent returns the history by a few announcers that the plan knows to be alive.
-func (x reading) recent(ctx context.Context, a *cluster.Announcers) []debugapi.Entry {
-	ctx, cancel := context.WithTimeout(ctx, x.cluster.RequestTimeout(recentJournalsTimeout))
+func (rd reading) recent(ctx context.Context, a *cluster.Announcers) []debugapi.Entry {
+	ctx, cancel := context.WithTimeout(ctx, rd.cluster.RequestTimeout(recentJournalsTimeout))
 	defer cancel()
 	var targets []cluster.Target
-	for _, m := range x.m.Fleet.Plan.World.Members {
+	for _, m := range rd.m.Fleet.Plan.World.Members {
 		if len(targets) == recentJournals {
 			break
 		}

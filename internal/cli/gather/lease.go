@@ -18,14 +18,14 @@ const (
 
 // lease reads the controllers' Lease. If it does not look current, the leader may be gone, or a
 // clock may be wrong. Only a renewal tells those apart, so a command that shows the leader waits for one.
-func (x reading) lease(ctx context.Context) {
-	leases := x.client.CoordinationV1().Leases(x.namespace)
+func (rd reading) lease(ctx context.Context) {
+	leases := rd.client.CoordinationV1().Leases(rd.namespace)
 	first, err := leases.Get(ctx, config.LeaseName, metav1.GetOptions{})
-	x.m.Lease = object(first, err, "lease", x.namespace, config.LeaseName)
-	if !x.scope.Installation || !model.IsHeld(x.m.Lease.Value) {
+	rd.m.Lease = object(first, err, "lease", rd.namespace, config.LeaseName)
+	if !rd.scope.Installation || !model.IsHeld(rd.m.Lease.Value) {
 		return
 	}
-	if _, current := model.LeaseAge(first, x.m.Now); current {
+	if _, current := model.LeaseAge(first, rd.m.Now); current {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, renewalTimeout)
@@ -38,8 +38,8 @@ func (x reading) lease(ctx context.Context) {
 		}
 		next, err := leases.Get(ctx, config.LeaseName, metav1.GetOptions{})
 		if err == nil && model.IsHeld(next) && !next.Spec.RenewTime.Equal(first.Spec.RenewTime) {
-			x.m.Lease.Value = next
-			x.m.LeaseRenewed = true
+			rd.m.Lease.Value = next
+			rd.m.LeaseRenewed = true
 			return
 		}
 	}

@@ -13,16 +13,16 @@ import (
 )
 
 // heartbeats reads the kubelets' Leases, and the API server's clock with them.
-func (x reading) heartbeats(ctx context.Context) {
-	x.m.Heartbeats = map[string]time.Time{}
-	leases, err := x.client.CoordinationV1().Leases(v1.NamespaceNodeLease).List(ctx, metav1.ListOptions{})
-	x.m.APIClock = x.clock.seen()
+func (rd reading) heartbeats(ctx context.Context) {
+	rd.m.Heartbeats = map[string]time.Time{}
+	leases, err := rd.client.CoordinationV1().Leases(v1.NamespaceNodeLease).List(ctx, metav1.ListOptions{})
+	rd.m.APIClock = rd.clock.seen()
 	if err != nil {
 		return
 	}
 	for _, l := range leases.Items {
 		if l.Spec.RenewTime != nil {
-			x.m.Heartbeats[l.Name] = l.Spec.RenewTime.Time
+			rd.m.Heartbeats[l.Name] = l.Spec.RenewTime.Time
 		}
 	}
 }
@@ -35,15 +35,15 @@ func KubeletRunsSince(ctx context.Context, client kubeclient.Client, node string
 
 // declaredDead reads the pods that the controller may have marked. The events of the last
 // hour say where to look, so status does not list all pods.
-func (x reading) declaredDead(ctx context.Context) {
-	x.m.DeclaredDead = map[string][]v1.Pod{}
-	for _, e := range x.events(ctx, metav1.NamespaceDefault, "Node", config.ReasonNodeDead) {
+func (rd reading) declaredDead(ctx context.Context) {
+	rd.m.DeclaredDead = map[string][]v1.Pod{}
+	for _, e := range rd.events(ctx, metav1.NamespaceDefault, "Node", config.ReasonNodeDead) {
 		node := e.InvolvedObject.Name
-		if _, read := x.m.DeclaredDead[node]; read {
+		if _, read := rd.m.DeclaredDead[node]; read {
 			continue
 		}
-		if pods, err := x.client.CoreV1().Pods("").List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + node}); err == nil {
-			x.m.DeclaredDead[node] = pods.Items
+		if pods, err := rd.client.CoreV1().Pods("").List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + node}); err == nil {
+			rd.m.DeclaredDead[node] = pods.Items
 		}
 	}
 }

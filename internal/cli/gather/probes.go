@@ -55,20 +55,20 @@ func Sample(_ fleet.Fleet, all []plan.Verdict) (chosen []plan.Verdict) {
 }
 
 // probe has the chosen addresses tried, each by a node that does not answer for it.
-func (x reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Probe, error) {
-	f := x.m.Fleet
+func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Probe, error) {
+	f := rd.m.Fleet
 	switch {
 	case f.Plan.ObserveOnly:
 		return nil, errors.New("the announcers only observe, so they ask nobody")
 	case f.Snapshot.Node == "":
 		return nil, errors.New("the configuration in the announcer's plan cannot be read")
-	case x.scope.Repeated && time.Since(x.probedAt) < probeInterval:
+	case rd.scope.Repeated && time.Since(rd.probedAt) < probeInterval:
 		moved := func(p model.Probe) bool { return f.Verdict(p.Verdict.Address).Owner != p.Verdict.Owner }
-		return slices.DeleteFunc(slices.Clone(x.probes), moved), nil
+		return slices.DeleteFunc(slices.Clone(rd.probes), moved), nil
 	}
 
 	// A verdict that was read from JSON does not know the owner's links.
-	chosen := x.scope.Try(f, plan.Decide(f.Snapshot))
+	chosen := rd.scope.Try(f, plan.Decide(f.Snapshot))
 	probes := make([]model.Probe, len(chosen))
 	byAsker := map[string][]*model.Probe{}
 	var answerers []string
@@ -83,8 +83,8 @@ func (x reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Prob
 			byAsker[p.Asker] = append(byAsker[p.Asker], p)
 		}
 	}
-	if !x.wholePages {
-		x.addSummaries(ctx, a, answerers) // first, because an owner's wait may end during the probe
+	if !rd.wholePages {
+		rd.addSummaries(ctx, a, answerers) // first, because an owner's wait may end during the probe
 	}
 	var g errgroup.Group
 	g.SetLimit(cluster.MaxConcurrentRequests)
@@ -95,15 +95,15 @@ func (x reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Prob
 		})
 	}
 	_ = g.Wait() // each probe says what went wrong
-	if x.scope.Routes {
+	if rd.scope.Routes {
 		addSpeakers(ctx, a, f, probes)
 	}
 	if err := cluster.Interrupted(ctx); err != nil {
 		return nil, err
 	}
 	// A later reading would no longer know that the owner was waiting.
-	x.probes = slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return f.Withholds(&p.Verdict) })
-	x.probedAt = time.Now()
+	rd.probes = slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return f.Withholds(&p.Verdict) })
+	rd.probedAt = time.Now()
 	return probes, nil
 }
 

@@ -15,23 +15,23 @@ import (
 )
 
 // denied asks the API server which permissions of our accounts are missing.
-func (x reading) denied(ctx context.Context) ([]model.Permission, error) {
-	i, err := x.m.Installation()
+func (rd reading) denied(ctx context.Context) ([]model.Permission, error) {
+	i, err := rd.m.Installation()
 	if err != nil {
 		return nil, err
 	}
-	return x.missing(ctx, model.Permissions(i))
+	return rd.missing(ctx, model.Permissions(i))
 }
 
-func (x reading) deniedMarking(ctx context.Context) {
-	x.m.DeniedMarking = model.KnownIf(x.missing(ctx, model.MarkingPermissions(x.namespace)))
+func (rd reading) deniedMarking(ctx context.Context) {
+	rd.m.DeniedMarking = model.KnownIf(rd.missing(ctx, model.MarkingPermissions(rd.namespace)))
 }
 
 // missing returns those of the permissions that the API server denies.
-func (x reading) missing(ctx context.Context, permissions []model.Permission) ([]model.Permission, error) {
+func (rd reading) missing(ctx context.Context, permissions []model.Permission) ([]model.Permission, error) {
 	var denied []model.Permission
 	for _, r := range permissions {
-		allowed, err := x.allowed(ctx, r)
+		allowed, err := rd.allowed(ctx, r)
 		if err != nil {
 			return nil, fmt.Errorf("ask what %s may do: %w", r.Account, err)
 		}
@@ -43,15 +43,15 @@ func (x reading) missing(ctx context.Context, permissions []model.Permission) ([
 }
 
 // allowed asks the API server whether one of our accounts has a permission.
-func (x reading) allowed(ctx context.Context, r model.Permission) (bool, error) {
+func (rd reading) allowed(ctx context.Context, r model.Permission) (bool, error) {
 	attributes := &authorization.ResourceAttributes{Verb: r.Verb, Group: r.Group, Name: r.Name, Namespace: r.Namespace}
 	attributes.Resource, attributes.Subresource, _ = strings.Cut(r.Resource, "/")
 	review := &authorization.SubjectAccessReview{Spec: authorization.SubjectAccessReviewSpec{
-		User:               "system:serviceaccount:" + x.namespace + ":" + r.Account,
-		Groups:             []string{"system:serviceaccounts", "system:serviceaccounts:" + x.namespace, "system:authenticated"},
+		User:               "system:serviceaccount:" + rd.namespace + ":" + r.Account,
+		Groups:             []string{"system:serviceaccounts", "system:serviceaccounts:" + rd.namespace, "system:authenticated"},
 		ResourceAttributes: attributes,
 	}}
-	answer, err := x.client.AuthorizationV1().SubjectAccessReviews().Create(ctx, review, metav1.CreateOptions{})
+	answer, err := rd.client.AuthorizationV1().SubjectAccessReviews().Create(ctx, review, metav1.CreateOptions{})
 	if err != nil {
 		return false, err
 	}
@@ -59,21 +59,21 @@ func (x reading) allowed(ctx context.Context, r model.Permission) (bool, error) 
 }
 
 // policies reads the admission policies for those permissions that our accounts have.
-func (x reading) policies(ctx context.Context) ([]model.Policy, error) {
-	i, err := x.m.Installation()
+func (rd reading) policies(ctx context.Context) ([]model.Policy, error) {
+	i, err := rd.m.Installation()
 	if err != nil {
 		return nil, err
 	}
 	var out []model.Policy
 	for _, p := range model.Policies(i) {
-		granted, err := x.allowed(ctx, p.Permission)
+		granted, err := rd.allowed(ctx, p.Permission)
 		if err != nil {
 			return nil, fmt.Errorf("ask what %s may do: %w", p.Permission.Account, err)
 		}
 		if !granted {
 			continue
 		}
-		if err := x.readPolicy(ctx, &p); err != nil && !apierrors.IsNotFound(err) {
+		if err := rd.readPolicy(ctx, &p); err != nil && !apierrors.IsNotFound(err) {
 			return nil, fmt.Errorf("get the admission policy %s: %w", p.Name, err)
 		}
 		out = append(out, p)
@@ -82,8 +82,8 @@ func (x reading) policies(ctx context.Context) ([]model.Policy, error) {
 }
 
 // readPolicy fills in what exists of a policy and its binding.
-func (x reading) readPolicy(ctx context.Context, p *model.Policy) error {
-	client := x.client.AdmissionregistrationV1()
+func (rd reading) readPolicy(ctx context.Context, p *model.Policy) error {
+	client := rd.client.AdmissionregistrationV1()
 	policy, err := client.ValidatingAdmissionPolicies().Get(ctx, p.Name, metav1.GetOptions{})
 	if err != nil {
 		return err

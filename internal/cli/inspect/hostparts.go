@@ -58,11 +58,11 @@ func (f checkedFile) writeHostParts(w io.Writer) {
 
 // resolve puts the host parts of a valid file into the subnets that the controller would
 // choose. It tells whether the file is still valid.
-func (j impactChecker) resolve(f *checkedFile) bool {
+func (ic impactChecker) resolve(f *checkedFile) bool {
 	if !f.config.HasHostParts() {
 		return true
 	}
-	r, err := j.activeSubnets.Edit(f.config, f.document, j.reports())
+	r, err := ic.activeSubnets.Edit(f.config, f.document, ic.reports())
 	*f = newCheckedFile(f.File, f.document, f.linesBefore)
 	if err != nil {
 		f.fail(err)
@@ -74,12 +74,12 @@ func (j impactChecker) resolve(f *checkedFile) bool {
 
 // askForSubnets asks all announcers, if this program can. Without an answer, pools have the
 // subnets that the controller has stored.
-func (j impactChecker) askForSubnets(ctx context.Context, connection Cluster) subnet.Survey {
+func (ic impactChecker) askForSubnets(ctx context.Context, connection Cluster) subnet.Survey {
 	source, ok := connection.(SubnetReporter)
 	if !ok {
 		return subnet.Survey{Problem: "kubectl baremetal check-config --cluster asks the announcers for it"}
 	}
-	survey := subnet.Survey{Nodes: balancer.SubnetNodes(j.survey.Nodes), Complete: true}
+	survey := subnet.Survey{Nodes: balancer.SubnetNodes(ic.survey.Nodes), Complete: true}
 	reports := source.SubnetReports(ctx)
 	if len(reports) == 0 {
 		survey.Problem = "no announcer has reported its subnets, and kubectl baremetal doctor says why"

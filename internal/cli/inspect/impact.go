@@ -79,19 +79,19 @@ func newImpactChecker(ctx context.Context, connection Cluster, file string) (imp
 
 // check fills in the impact of a valid configuration, and adds the warnings that depend on the
 // cluster.
-func (j impactChecker) check(f *checkedFile) {
-	if !j.resolve(f) {
+func (ic impactChecker) check(f *checkedFile) {
+	if !ic.resolve(f) {
 		return
 	}
 	now := time.Now()
-	found := j.survey.Impact(j.activeConfig, f.config, now)
-	f.Warnings = append(f.Warnings, clusterWarnings(j.survey, f.config, found, now)...)
-	f.Warnings = append(f.Warnings, j.subnetWarnings(f.config)...)
-	f.Warnings = append(f.Warnings, j.controlPlane.warnings(f.config)...)
+	found := ic.survey.Impact(ic.activeConfig, f.config, now)
+	f.Warnings = append(f.Warnings, clusterWarnings(ic.survey, f.config, found, now)...)
+	f.Warnings = append(f.Warnings, ic.subnetWarnings(f.config)...)
+	f.Warnings = append(f.Warnings, ic.controlPlane.warnings(f.config)...)
 	affected := found.Addresses()
-	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent), Moves: j.ownerMoves(f.config)}
-	if j.activeConfig != nil {
-		i.ActiveHash = j.activeConfig.Hash
+	i := &impact{InUse: found.InUse, Affected: len(affected), Effects: effects(found.Effects), Silent: effects(found.Silent), Moves: ic.ownerMoves(f.config)}
+	if ic.activeConfig != nil {
+		i.ActiveHash = ic.activeConfig.Hash
 	}
 	if err := balancer.MassChange(found.Guarded(), found.InUse, f.config.Services.AllowMassChange); err != nil {
 		i.Refused = err.Error()

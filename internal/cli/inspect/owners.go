@@ -27,13 +27,13 @@ type ownerMove struct {
 }
 
 // ownerMoves runs the election under the active configuration and under another.
-func (j impactChecker) ownerMoves(c config.Config) []ownerMove {
+func (ic impactChecker) ownerMoves(c config.Config) []ownerMove {
 	moves := []ownerMove{}
-	if j.activeConfig == nil {
+	if ic.activeConfig == nil {
 		return moves
 	}
-	before, after := j.election, j.election
-	before.Config, after.Config = *j.activeConfig, c
+	before, after := ic.election, ic.election
+	before.Config, after.Config = *ic.activeConfig, c
 	for _, change := range plan.Changes(plan.Outcome{Snapshot: before, Verdicts: plan.Decide(before)}, plan.Outcome{Snapshot: after, Verdicts: plan.Decide(after)}) {
 		if change.From != "" && change.To != "" && change.From != change.To {
 			moves = append(moves, ownerMove{change.Address.String(), change.Services, change.From, change.To, change.Why})

@@ -21,9 +21,9 @@ type interrupting struct {
 	testEnded <-chan struct{}
 }
 
-func (r interrupting) Read([]byte) (int, error) {
-	r.interrupt()
-	<-r.testEnded
+func (i interrupting) Read([]byte) (int, error) {
+	i.interrupt()
+	<-i.testEnded
 	return 0, io.EOF
 }
 

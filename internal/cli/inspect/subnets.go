@@ -20,13 +20,13 @@ type SubnetSource interface {
 
 // subnetWarnings names the layer 2 pools outside the nodes' subnets, and the BGP-only pools inside. If the
 // subnets are not known, it goes by what announcers have written about the addresses in use, and by the Nodes.
-func (j impactChecker) subnetWarnings(c config.Config) []config.Error {
-	if len(j.subnets) > 0 {
-		return append(config.SubnetWarnings(c, j.subnets), config.BGPOnlyWarnings(c, j.subnets)...)
+func (ic impactChecker) subnetWarnings(c config.Config) []config.Error {
+	if len(ic.subnets) > 0 {
+		return append(config.SubnetWarnings(c, ic.subnets), config.BGPOnlyWarnings(c, ic.subnets)...)
 	}
 	var found []string
 	reported := map[string]bool{} // pools
-	for _, svc := range j.survey.Services {
+	for _, svc := range ic.survey.Services {
 		announced := meta.FindStatusCondition(svc.Status.Conditions, config.ConditionAnnounced)
 		if announced == nil {
 			continue
@@ -39,10 +39,10 @@ func (j impactChecker) subnetWarnings(c config.Config) []config.Error {
 			}
 		}
 	}
-	near := j.guessedSubnets()
-	warnings := j.farFromNodes(c, near, reported)
+	near := ic.guessedSubnets()
+	warnings := ic.farFromNodes(c, near, reported)
 	for _, w := range config.BGPOnlyWarnings(c, near) {
-		w.Message = "probably " + w.Message + ". The subnet is a guess from a Node's address; " + j.howToKnowSubnets()
+		w.Message = "probably " + w.Message + ". The subnet is a guess from a Node's address; " + ic.howToKnowSubnets()
 		warnings = append(warnings, w)
 	}
 	if len(found) == 0 {
@@ -54,9 +54,9 @@ func (j impactChecker) subnetWarnings(c config.Config) []config.Error {
 
 // guessedSubnets returns the /24 or /64 of each Node's address, sorted. A Node does not say
 // how large its subnet is.
-func (j impactChecker) guessedSubnets() []netip.Prefix {
+func (ic impactChecker) guessedSubnets() []netip.Prefix {
 	var near []netip.Prefix
-	for address := range j.survey.Cluster.NodeAddresses {
+	for address := range ic.survey.Cluster.NodeAddresses {
 		bits := 64
 		if address.Is4() {
 			bits = 24
@@ -68,8 +68,8 @@ func (j impactChecker) guessedSubnets() []netip.Prefix {
 }
 
 // howToKnowSubnets says what replaces a guess by the real subnets.
-func (j impactChecker) howToKnowSubnets() string {
-	if j.asked {
+func (ic impactChecker) howToKnowSubnets() string {
+	if ic.asked {
 		return "no announcer has reported the real subnets, and kubectl baremetal doctor says why"
 	}
 	return "kubectl baremetal check-config --cluster asks an announcer for the real subnets"
@@ -77,7 +77,7 @@ func (j impactChecker) howToKnowSubnets() string {
 
 // farFromNodes warns of the pools about which no announcer has reported, and that are in none
 // of the guessed subnets.
-func (j impactChecker) farFromNodes(c config.Config, near []netip.Prefix, reported map[string]bool) (out []config.Error) {
+func (ic impactChecker) farFromNodes(c config.Config, near []netip.Prefix, reported map[string]bool) (out []config.Error) {
 	for i, p := range c.Pools {
 		isNear := slices.ContainsFunc(p.Ranges, func(r netipx.IPRange) bool {
 			return slices.ContainsFunc(near, func(n netip.Prefix) bool { return r.Overlaps(netipx.RangeOfPrefix(n)) })
@@ -85,7 +85,7 @@ func (j impactChecker) farFromNodes(c config.Config, near []netip.Prefix, report
 		isFar := len(near) > 0 && !isNear && len(p.HostParts) == 0
 		if isFar && !reported[p.Name] && !p.AnnouncedByOthers && c.ChoosesLinkBySubnet(p.Name) {
 			out = append(out, config.Error{Path: fmt.Sprintf("pools[%d] (%s)", i, p.Name), Message: "may be in no node's subnet: no Node has an address in the same /24 or /64; " +
-				j.howToKnowSubnets()})
+				ic.howToKnowSubnets()})
 		}
 	}
 	return out

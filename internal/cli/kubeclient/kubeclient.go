@@ -68,20 +68,20 @@ type groups struct {
 	networking            networkingv1.NetworkingV1Interface
 }
 
-func (c groups) Discovery() discovery.DiscoveryInterfaces { return c.server }
+func (g groups) Discovery() discovery.DiscoveryInterfaces { return g.server }
 
-func (c groups) AdmissionregistrationV1() admissionregistrationv1.AdmissionregistrationV1Interface {
-	return c.admissionregistration
+func (g groups) AdmissionregistrationV1() admissionregistrationv1.AdmissionregistrationV1Interface {
+	return g.admissionregistration
 }
 
-func (c groups) AppsV1() appsv1.AppsV1Interface { return c.apps }
+func (g groups) AppsV1() appsv1.AppsV1Interface { return g.apps }
 
-func (c groups) AuthorizationV1() authorizationv1.AuthorizationV1Interface { return c.authorization }
+func (g groups) AuthorizationV1() authorizationv1.AuthorizationV1Interface { return g.authorization }
 
-func (c groups) CoordinationV1() coordinationv1.CoordinationV1Interface { return c.coordination }
+func (g groups) CoordinationV1() coordinationv1.CoordinationV1Interface { return g.coordination }
 
-func (c groups) CoreV1() corev1.CoreV1Interface { return c.core }
+func (g groups) CoreV1() corev1.CoreV1Interface { return g.core }
 
-func (c groups) DiscoveryV1() discoveryv1.DiscoveryV1Interface { return c.discovery }
+func (g groups) DiscoveryV1() discoveryv1.DiscoveryV1Interface { return g.discovery }
 
-func (c groups) NetworkingV1() networkingv1.NetworkingV1Interface { return c.networking }
+func (g groups) NetworkingV1() networkingv1.NetworkingV1Interface { return g.networking }

@@ -77,13 +77,13 @@ func Permissions(i Installation) []Permission {
 }
 
 // String says a permission in words.
-func (r Permission) String() string {
-	text := r.Account + " may not " + r.Verb + " " + r.Resource
-	if r.Name != "" {
-		text += " " + r.Name
+func (p Permission) String() string {
+	text := p.Account + " may not " + p.Verb + " " + p.Resource
+	if p.Name != "" {
+		text += " " + p.Name
 	}
-	if r.Group != "" {
-		text += " of " + r.Group
+	if p.Group != "" {
+		text += " of " + p.Group
 	}
 	return text
 }

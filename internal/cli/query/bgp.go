@@ -116,17 +116,17 @@ func newRoute(r plan.Route) Route {
 }
 
 // Print shows the sessions as they were at the time of the last pass.
-func (l Sessions) Print(w io.Writer) error {
-	if len(l.Sessions) == 0 {
-		_, err := fmt.Fprintf(w, "%s has no BGP session: no peer in the configuration selects it\n", l.Node)
+func (ss Sessions) Print(w io.Writer) error {
+	if len(ss.Sessions) == 0 {
+		_, err := fmt.Fprintf(w, "%s has no BGP session: no peer in the configuration selects it\n", ss.Node)
 		return err
 	}
 	var b strings.Builder
-	for i, s := range l.Sessions {
+	for i, s := range ss.Sessions {
 		if i > 0 {
 			fmt.Fprintln(&b)
 		}
-		s.print(&b, l.now)
+		s.print(&b, ss.now)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

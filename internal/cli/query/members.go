@@ -126,14 +126,14 @@ func describeLinks(links []plan.Link) []Link {
 }
 
 // Print shows a line for each announcer.
-func (l Members) Print(w io.Writer) error {
+func (ms Members) Print(w io.Writer) error {
 	var b strings.Builder
-	sanitize.Table(&b, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tINTERFACES", append(slices.Clone(l.Members), missing(l.Missing)...), func(m Member) string {
+	sanitize.Table(&b, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tINTERFACES", append(slices.Clone(ms.Members), missing(ms.Missing)...), func(m Member) string {
 		if m.State == noAnnouncer {
 			return m.Name + "\t" + noAnnouncer
 		}
 		name := m.Name
-		if name == l.Node {
+		if name == ms.Node {
 			name += " *"
 		}
 		return fmt.Sprintf("%s\t%s\t%d\t%d\t%s\t%s", name, m.StateText(), m.Owns, m.Rules, cmp.Or(m.Config, "?"), strings.Trim(fmt.Sprint(m.Links), "[]"))
@@ -157,9 +157,9 @@ func missing(nodes []string) []Member {
 }
 
 // Names returns the Nodes of the live announcers as kubectl names them.
-func (l Members) Names() []string {
+func (ms Members) Names() []string {
 	var names []string
-	for _, member := range l.Members {
+	for _, member := range ms.Members {
 		names = append(names, "node/"+member.Name)
 	}
 	return names

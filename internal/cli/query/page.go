@@ -128,8 +128,8 @@ func read(cmd *cobra.Command, pages Pages) (debugapi.Plan, error) {
 // NotSynced is the error of a page that shows nothing yet.
 type NotSynced struct{ Node, Why string }
 
-func (e NotSynced) Error() string {
-	return fmt.Sprintf("the announcer on %s has not synced yet: %s", e.Node, e.Why)
+func (s NotSynced) Error() string {
+	return fmt.Sprintf("the announcer on %s has not synced yet: %s", s.Node, s.Why)
 }
 
 // Read reads a page. One that shows nothing yet is an error.

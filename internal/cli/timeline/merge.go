@@ -144,44 +144,44 @@ func uptimeOf(node string, entries []debugapi.Entry) (l uptime) {
 
 // during returns how the announcer was at a time, and whether it is known to have run.
 // Nothing is known between the last entry of a process and the start of the next.
-func (l uptime) during(at time.Time) (m moment, ran bool) {
-	next := sort.Search(len(l), func(i int) bool { return l[i].at.After(at) })
-	if next == 0 || next < len(l) && l[next].started {
+func (u uptime) during(at time.Time) (m moment, ran bool) {
+	next := sort.Search(len(u), func(i int) bool { return u[i].at.After(at) })
+	if next == 0 || next < len(u) && u[next].started {
 		return moment{}, false
 	}
-	return l[next-1], true
+	return u[next-1], true
 }
 
 // wasConnected tells whether the announcer is known to have run at a time, and was not cut off.
-func (l uptime) wasConnected(at time.Time) bool {
-	m, ran := l.during(at)
+func (u uptime) wasConnected(at time.Time) bool {
+	m, ran := u.during(at)
 	return ran && !m.cutOff
 }
 
-// keptServing tells whether r says that an address lost its owner because the owner's announcer
+// keptServing tells whether o says that an address lost its owner because the owner's announcer
 // was missing, although that announcer ran and only heard no other.
-func (r observation) keptServing(uptimes map[string]uptime) bool {
-	missed := r.Cause == plan.CauseAnnouncerLost || r.Cause == plan.CauseStandInEnded
-	if r.Kind != debugapi.Moved || r.To != "" || r.From == r.observer || !missed {
+func (o observation) keptServing(uptimes map[string]uptime) bool {
+	missed := o.Cause == plan.CauseAnnouncerLost || o.Cause == plan.CauseStandInEnded
+	if o.Kind != debugapi.Moved || o.To != "" || o.From == o.observer || !missed {
 		return false
 	}
-	m, ran := uptimes[r.From].during(r.Time)
-	return ran && (m.cutOff || uptimes[r.From].cutOffSoonAfter(r.Time))
+	m, ran := uptimes[o.From].during(o.Time)
+	return ran && (m.cutOff || uptimes[o.From].cutOffSoonAfter(o.Time))
 }
 
-// refuted tells whether r blames a node whose own journal shows that it ran and was not cut off.
-func (r observation) refuted(uptimes map[string]uptime) bool {
-	blamed := r.Node
-	if r.Kind == debugapi.Moved {
-		blamed = r.From
+// refuted tells whether o blames a node whose own journal shows that it ran and was not cut off.
+func (o observation) refuted(uptimes map[string]uptime) bool {
+	blamed := o.Node
+	if o.Kind == debugapi.Moved {
+		blamed = o.From
 	}
-	unseen := r.Kind == debugapi.StandIn || slices.Contains(suspicionCauses, r.Cause)
-	return unseen && blamed != r.observer && uptimes[blamed].wasConnected(r.Time) && !uptimes[blamed].cutOffSoonAfter(r.Time)
+	unseen := o.Kind == debugapi.StandIn || slices.Contains(suspicionCauses, o.Cause)
+	return unseen && blamed != o.observer && uptimes[blamed].wasConnected(o.Time) && !uptimes[blamed].cutOffSoonAfter(o.Time)
 }
 
 // cutOffSoonAfter tells whether the announcer found itself cut off soon after a time.
-func (l uptime) cutOffSoonAfter(at time.Time) bool {
-	return slices.ContainsFunc(l, func(m moment) bool { return m.cutOff && m.at.After(at) && m.at.Sub(at) < duplicateWindow })
+func (u uptime) cutOffSoonAfter(at time.Time) bool {
+	return slices.ContainsFunc(u, func(m moment) bool { return m.cutOff && m.at.After(at) && m.at.Sub(at) < duplicateWindow })
 }
 
 // suspicionCauses are the causes that a node may give because it does not hear another.
@@ -194,13 +194,13 @@ type identity struct {
 	address          netip.Addr
 }
 
-func (r observation) identity() identity {
-	id := identity{kind: r.Kind, node: r.Node, to: r.To, address: r.held.Address}
-	switch r.Kind {
+func (o observation) identity() identity {
+	id := identity{kind: o.Kind, node: o.Node, to: o.To, address: o.held.Address}
+	switch o.Kind {
 	case debugapi.Configured:
-		id.detail = r.Detail
+		id.detail = o.Detail
 	case debugapi.Down:
-		id.detail = string(r.Cause)
+		id.detail = string(o.Cause)
 	}
 	return id
 }
@@ -222,12 +222,12 @@ func groupDuplicates(observations []observation) (all [][]observation) {
 }
 
 // authority returns the node that knows best, empty if any does.
-func (r observation) authority() string {
-	switch r.Kind {
+func (o observation) authority() string {
+	switch o.Kind {
 	case debugapi.Moved, debugapi.StandIn:
-		return r.To
+		return o.To
 	case debugapi.Conflicted, debugapi.ConflictEnded:
-		return r.Node
+		return o.Node
 	}
 	return ""
 }

@@ -74,13 +74,13 @@ type StepDown struct {
 }
 
 // Step tells whether the machine stays passive.
-func (r *StepDown) Step(now time.Time, self Machine, v View) bool {
+func (d *StepDown) Step(now time.Time, self Machine, v View) bool {
 	aloneInMinority := self.Term > 0 && v.Minority() && !v.HasSuccessor(self)
 	switch {
 	case self.Ready:
-		*r = StepDown{wasReady: true}
-	case aloneInMinority && (r.wasReady || self.Health.Best < Live):
-		*r = StepDown{until: now.Add(stepDownPeriod)}
+		*d = StepDown{wasReady: true}
+	case aloneInMinority && (d.wasReady || self.Health.Best < Live):
+		*d = StepDown{until: now.Add(stepDownPeriod)}
 	}
-	return now.Before(r.until)
+	return now.Before(d.until)
 }

@@ -63,9 +63,9 @@ func (o Options) gossipLabel() string {
 // that come while the loop is busy count as one.
 type notifier chan struct{}
 
-func (b notifier) notify() {
+func (n notifier) notify() {
 	select {
-	case b <- struct{}{}:
+	case n <- struct{}{}:
 	default:
 	}
 }

@@ -41,21 +41,21 @@ type conflictCollector struct {
 }
 
 // collect returns this node's own conflicts, and then those of the others.
-func (l *conflictCollector) collect(p announcer.Pass, own []status.Conflict) (out []journal.Conflict) {
+func (cc *conflictCollector) collect(p announcer.Pass, own []status.Conflict) (out []journal.Conflict) {
 	node := p.Snapshot.Node
 	for _, c := range own {
 		out = append(out, journal.Conflict{Address: c.Address, Node: node, Text: c.Describe(node)})
 	}
-	if p.Started.Sub(l.lastScan) >= conflictScanInterval {
-		l.lastScan = p.Started
-		l.reported = nil
+	if p.Started.Sub(cc.lastScan) >= conflictScanInterval {
+		cc.lastScan = p.Started
+		cc.reported = nil
 		for i := range p.Verdicts {
 			v := &p.Verdicts[i]
-			c, ok := debugapi.ConflictsIn(l.observed(v.Services[0]).Message)[v.Address]
+			c, ok := debugapi.ConflictsIn(cc.observed(v.Services[0]).Message)[v.Address]
 			if ok && v.Owner != node && c.Owner == v.Owner {
-				l.reported = append(l.reported, journal.Conflict{Address: v.Address, Node: v.Owner, Text: c.Text})
+				cc.reported = append(cc.reported, journal.Conflict{Address: v.Address, Node: v.Owner, Text: c.Text})
 			}
 		}
 	}
-	return append(out, l.reported...)
+	return append(out, cc.reported...)
 }

@@ -157,27 +157,27 @@ func newHasher(address netip.Addr) *hasher {
 	return b
 }
 
-// add hashes a node, and leaves the result in b.sum.
-func (b *hasher) add(node string) {
-	if len(node) == b.nameLength {
+// add hashes a node, and leaves the result in h.sum.
+func (h *hasher) add(node string) {
+	if len(node) == h.nameLength {
 		// Most names of a cluster are equally long, so the suffix and the padding can stay.
-		copy(b.padded, node)
+		copy(h.padded, node)
 	} else {
-		b.nameLength = len(node)
-		b.padded = pad(append(append(b.padded[:0], node...), b.suffix...))
+		h.nameLength = len(node)
+		h.padded = pad(append(append(h.padded[:0], node...), h.suffix...))
 	}
-	b.hash.Reset()
-	b.hash.Write(b.padded)
+	h.hash.Reset()
+	h.hash.Write(h.padded)
 	var err error
-	b.state, err = b.hash.AppendBinary(b.state[:0])
+	h.state, err = h.hash.AppendBinary(h.state[:0])
 	if err != nil {
 		panic(err) // SHA-256 has no state that it could not save
 	}
-	b.sum = b.state[stateHeaderSize:][:sha256.Size]
+	h.sum = h.state[stateHeaderSize:][:sha256.Size]
 }
 
 // score returns that of the node last added.
-func (b *hasher) score(node string) score { return score{[sha256.Size]byte(b.sum), node} }
+func (h *hasher) score(node string) score { return score{[sha256.Size]byte(h.sum), node} }
 
 // stateHeaderSize is how many bytes precede the sum in the state of a SHA-256.
 const stateHeaderSize = 4

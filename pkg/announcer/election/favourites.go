@@ -35,11 +35,11 @@ func newFavourite(sum []byte, node int32) favourite {
 	return favourite(binary.BigEndian.Uint32(sum))<<32 | favourite(node)
 }
 
-func (x favourite) sum() uint32 { return uint32(x >> 32) }
-func (x favourite) node() int32 { return int32(uint32(x)) }
+func (f favourite) sum() uint32 { return uint32(f >> 32) }
+func (f favourite) node() int32 { return int32(uint32(f)) }
 
 // withNode returns the same sum for another index in the list.
-func (x favourite) withNode(node int32) favourite { return x&^math.MaxUint32 | favourite(node) }
+func (f favourite) withNode(node int32) favourite { return f&^math.MaxUint32 | favourite(node) }
 
 // Renumbering says how one sorted list of nodes becomes another one.
 type Renumbering struct {

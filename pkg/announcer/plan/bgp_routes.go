@@ -352,19 +352,19 @@ type routeBuilder struct {
 	services       []string
 }
 
-func (d *routeBuilder) add(advertisement int, service string) {
-	d.advertisements = append(d.advertisements, advertisement)
-	if len(d.services) == 0 || d.services[len(d.services)-1] != service {
-		d.services = append(d.services, service)
+func (b *routeBuilder) add(advertisement int, service string) {
+	b.advertisements = append(b.advertisements, advertisement)
+	if len(b.services) == 0 || b.services[len(b.services)-1] != service {
+		b.services = append(b.services, service)
 	}
 }
 
 // route unites what the advertisements say to a peer. Of several local preferences the
 // first in the configuration counts, and of several AS paths the longest.
-func (d *routeBuilder) route(prefix netip.Prefix, to config.Peer, all []config.Advertisement) Route {
-	r := Route{Prefix: prefix, LocalPref: defaultLocalPref, Services: sortedUnique(d.services)}
+func (b *routeBuilder) route(prefix netip.Prefix, to config.Peer, all []config.Advertisement) Route {
+	r := Route{Prefix: prefix, LocalPref: defaultLocalPref, Services: sortedUnique(b.services)}
 	chosen := false
-	for _, i := range sortedUniqueInts(d.advertisements) {
+	for _, i := range sortedUniqueInts(b.advertisements) {
 		a := all[i]
 		r.Advertisements = append(r.Advertisements, a.Name)
 		r.Communities = append(r.Communities, a.BGP.Communities...)

@@ -109,92 +109,92 @@ type changeContext struct {
 }
 
 // cause returns the Cause of a change.
-func (m changeContext) cause(c Change) Cause {
+func (cc changeContext) cause(c Change) Cause {
 	switch {
 	case c.From == "" && c.To != "":
-		return m.ofFirstOwner(c.Cause)
+		return cc.ofFirstOwner(c.Cause)
 	case c.From != "" && c.Cause == NoEligibleNode:
-		return m.ofReason(c.From, m.is.whyNot(c.From))
+		return cc.ofReason(c.From, cc.is.whyNot(c.From))
 	case c.Cause == NotOwner:
-		return m.ofRank(c.From, c.To)
+		return cc.ofRank(c.From, c.To)
 	}
-	return m.ofReason(c.From, c.Cause)
+	return cc.ofReason(c.From, c.Cause)
 }
 
 // ofFirstOwner says why an address that nobody announced has an owner now.
-func (m changeContext) ofFirstOwner(was Reason) Cause {
+func (cc changeContext) ofFirstOwner(was Reason) Cause {
 	switch {
-	case m.before.Node == "", m.wasPassive[m.is.Owner]:
+	case cc.before.Node == "", cc.wasPassive[cc.is.Owner]:
 		return CauseAnnouncerStarted
 	case was == NoEndpoints:
 		return CauseEndpointsReady
 	case was == NoAdvertisement, was == OnlyBGP, was == AnnouncedByOthers:
-		return m.ofSelection()
+		return cc.ofSelection()
 	case was == NoEligibleNode, was == NoQuorum:
-		return m.ofNewCandidate(m.is.Owner)
+		return cc.ofNewCandidate(cc.is.Owner)
 	}
 	return CauseAllocated
 }
 
 // ofRank says why a node outranks an owner that could still serve.
-func (m changeContext) ofRank(from, to string) Cause {
+func (cc changeContext) ofRank(from, to string) Cause {
 	switch {
-	case m.is.Weights[to] > m.is.Weights[from]:
+	case cc.is.Weights[to] > cc.is.Weights[from]:
 		return CausePreferred
-	case m.is.DecidedBy == BySpread:
+	case cc.is.DecidedBy == BySpread:
 		return CauseSpread
-	case m.is.Home == to && m.was.Home != to && !m.reconfigured():
+	case cc.is.Home == to && cc.was.Home != to && !cc.reconfigured():
 		return CauseRebalanced
-	case m.was.DecidedBy == BySpread:
+	case cc.was.DecidedBy == BySpread:
 		return CauseSpread
 	}
-	return m.ofNewCandidate(to)
+	return cc.ofNewCandidate(to)
 }
 
 // ofNewCandidate says why a node that could not win the address before has won it now.
-func (m changeContext) ofNewCandidate(node string) Cause {
-	switch why := m.was.whyNot(node); {
-	case why == NotSelected, m.reconfigured():
-		return m.ofSelection()
+func (cc changeContext) ofNewCandidate(node string) Cause {
+	switch why := cc.was.whyNot(node); {
+	case why == NotSelected, cc.reconfigured():
+		return cc.ofSelection()
 	case why == NoLocalEndpoint:
 		return CauseEndpointsReady
 	}
 	return CauseNodeAvailable
 }
 
-func (m changeContext) reconfigured() bool { return m.before.Config.Hash != m.after.Config.Hash }
+func (cc changeContext) reconfigured() bool { return cc.before.Config.Hash != cc.after.Config.Hash }
 
 // ofSelection says why the advertisements select other nodes or Services now.
-func (m changeContext) ofSelection() Cause {
-	if m.reconfigured() {
+func (cc changeContext) ofSelection() Cause {
+	if cc.reconfigured() {
 		return CauseConfiguration
 	}
 	return CauseLabelsChanged
 }
 
 // ofReason says what is behind the reason that rules out a node or the address.
-func (m changeContext) ofReason(node string, reason Reason) Cause {
+func (cc changeContext) ofReason(node string, reason Reason) Cause {
 	switch reason {
 	case NoAnnouncer:
-		if cause, isAbsent := m.absent[node]; isAbsent {
+		if cause, isAbsent := cc.absent[node]; isAbsent {
 			return cause
 		}
 		fallthrough
 	case Passive: // a new process has replaced the owner
 		return CauseAnnouncerLost
 	case Draining:
-		if m.stopping[node] {
+		if cc.stopping[node] {
 			return CauseAnnouncerStopped
 		}
 		return CauseDrained
 	case NotSelected, NoAdvertisement, OnlyBGP, AnnouncedByOthers, Windows:
-		return m.ofSelection()
+		return cc.ofSelection()
 	case NextHop:
-		if slices.Contains(m.is.NextHopOf, node) {
+		if slices.Contains(cc.is.NextHopOf, node) {
 			return CauseNextHop
 		}
 	case NoInterface, NotInSubnet, LinksChanged:
-		if m.reconfigured() {
+		if cc.reconfigured() {
 			return CauseConfiguration
 		}
 		return CauseLinksChanged

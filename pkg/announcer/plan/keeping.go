@@ -47,13 +47,13 @@ func (v *view) newKeeping() map[string]bool {
 // that settles, it moves into the normal tier. Without this, the first of several nodes to finish
 // settling would take all addresses.
 //
-// After a power cut every node is Keeping. So the result shares all long lists with o.
-func (o *selection) withKeepingHome(home string) *selection {
-	from := slices.IndexFunc(o.classes, func(c class) bool { return c.tier == settling && c.has(home) })
+// After a power cut every node is Keeping. So the result shares all long lists with s.
+func (s *selection) withKeepingHome(home string) *selection {
+	from := slices.IndexFunc(s.classes, func(c class) bool { return c.tier == settling && c.has(home) })
 	if from < 0 {
-		return o
+		return s
 	}
-	classes := slices.Clone(o.classes)
+	classes := slices.Clone(s.classes)
 	classes[from].without = home
 
 	// Find the class of the normal tier with the home's weight, or insert it.
@@ -64,7 +64,7 @@ func (o *selection) withKeepingHome(home string) *selection {
 	}
 	classes[to].with = home
 
-	kept := *o
+	kept := *s
 	kept.keepingHome = home
 	kept.classes = slices.DeleteFunc(classes, func(c class) bool { return c.size() == 0 })
 	return &kept
@@ -73,11 +73,11 @@ func (o *selection) withKeepingHome(home string) *selection {
 // behindWithKeepingHome returns Verdict.Behind for a selection with a keepingHome, given Verdict.Candidates.
 // It names only the settling nodes that are shown: after a power cut every node is settling, and
 // each address would need its own map of all nodes.
-func (o *selection) behindWithKeepingHome(shown []string) map[string]Reason {
-	others := o.candidates
+func (s *selection) behindWithKeepingHome(shown []string) map[string]Reason {
+	others := s.candidates
 	others.tiers[settling] = nil
 	for _, node := range shown {
-		if o.whyBehind(node) == Settling {
+		if s.whyBehind(node) == Settling {
 			others.tiers[settling] = append(others.tiers[settling], node)
 		}
 	}
@@ -85,9 +85,9 @@ func (o *selection) behindWithKeepingHome(shown []string) map[string]Reason {
 }
 
 // whyBehind returns why a candidate is not in the normal tier, and nothing if it is.
-func (o *selection) whyBehind(node string) Reason {
-	if node == o.keepingHome {
+func (s *selection) whyBehind(node string) Reason {
+	if node == s.keepingHome {
 		return ""
 	}
-	return o.behind[node]
+	return s.behind[node]
 }

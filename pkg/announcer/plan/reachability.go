@@ -82,12 +82,12 @@ type linkChoice struct {
 }
 
 // up returns the links that have a carrier.
-func (p linkChoice) up() []Link {
-	if len(p.links) == 0 || p.links[0].Up {
-		return p.links
+func (c linkChoice) up() []Link {
+	if len(c.links) == 0 || c.links[0].Up {
+		return c.links
 	}
 	var links []Link
-	for _, l := range p.links {
+	for _, l := range c.links {
 		if l.Recovering {
 			links = append(links, l)
 		}

@@ -201,17 +201,17 @@ func (v *view) describe(o *selection) *selection {
 
 // countLeftOut counts the excluded nodes by reason. It corrects the counts of the shared
 // eligibility for the nodes without a local endpoint.
-func (o *selection) countLeftOut() map[Reason]int {
-	healthyWithoutEndpoint := len(o.eligibility.passing) - o.candidates.size
-	lastResortWithoutEndpoint := slices.DeleteFunc(slices.Clone(o.eligibility.lastResortOnly), o.serves)
+func (s *selection) countLeftOut() map[Reason]int {
+	healthyWithoutEndpoint := len(s.eligibility.passing) - s.candidates.size
+	lastResortWithoutEndpoint := slices.DeleteFunc(slices.Clone(s.eligibility.lastResortOnly), s.serves)
 	withoutEndpoint := healthyWithoutEndpoint + len(lastResortWithoutEndpoint)
 	if withoutEndpoint == 0 {
-		return o.eligibility.leftOut
+		return s.eligibility.leftOut
 	}
-	leftOut := maps.Clone(o.eligibility.leftOut)
+	leftOut := maps.Clone(s.eligibility.leftOut)
 	for _, i := range lastResortWithoutEndpoint {
 		// The missing endpoint replaces the reason under which the node was counted.
-		reason := o.eligibility.exclusions[i]
+		reason := s.eligibility.exclusions[i]
 		leftOut[reason]--
 		if leftOut[reason] == 0 {
 			delete(leftOut, reason)
@@ -223,10 +223,10 @@ func (o *selection) countLeftOut() map[Reason]int {
 
 // exclusion returns why a node is no candidate, or nothing if it is one. A missing local endpoint takes
 // precedence over leaving or being unfit.
-func (o *selection) exclusion(node int) Reason {
-	reason := o.eligibility.exclusions[node]
-	couldServe := reason == "" || contains(o.eligibility.lastResortOnly, node)
-	if couldServe && !o.serves(node) {
+func (s *selection) exclusion(node int) Reason {
+	reason := s.eligibility.exclusions[node]
+	couldServe := reason == "" || contains(s.eligibility.lastResortOnly, node)
+	if couldServe && !s.serves(node) {
 		return NoLocalEndpoint
 	}
 	return reason
@@ -234,16 +234,16 @@ func (o *selection) exclusion(node int) Reason {
 
 // outranked says why a candidate of the normal tier is not the owner. A drained node
 // loses its addresses to their new homes before its announcer says that it drains.
-func (o *selection) outranked(node string) Reason {
-	if o != nil && contains(o.eligibility.drainRequested, node) {
+func (s *selection) outranked(node string) Reason {
+	if s != nil && contains(s.eligibility.drainRequested, node) {
 		return Draining
 	}
 	return NotOwner
 }
 
 // serves tells whether a node has the endpoints that count.
-func (o *selection) serves(node int) bool {
-	return !slices.ContainsFunc(o.local, func(eligible []int) bool { return !contains(eligible, node) })
+func (s *selection) serves(node int) bool {
+	return !slices.ContainsFunc(s.local, func(eligible []int) bool { return !contains(eligible, node) })
 }
 
 // eligibility filters the nodes for demands, or has the result from the cache.

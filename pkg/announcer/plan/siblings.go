@@ -34,33 +34,33 @@ func homeOf(address netip.Addr, holders []holder) string {
 }
 
 // addSiblings records the siblings of Services with several addresses, the oldest Service first.
-func (t *addressIndex) addSiblings(holders []holder) {
+func (i *addressIndex) addSiblings(holders []holder) {
 	slices.SortFunc(holders, byAge)
 	for _, h := range holders {
 		all := distinct(h.Addresses)
 		firstV6, _ := slices.BinarySearchFunc(all, netip.IPv6Unspecified(), netip.Addr.Compare)
 		for _, family := range [][]netip.Addr{all[:firstV6], all[firstV6:]} {
 			if len(family) > 1 {
-				t.addFamily(h.key, family)
+				i.addFamily(h.key, family)
 			}
 		}
 	}
 }
 
 // addFamily records a Service's addresses of one family as siblings.
-func (t *addressIndex) addFamily(service string, family []netip.Addr) {
+func (i *addressIndex) addFamily(service string, family []netip.Addr) {
 	group := siblings{service: service}
 	for _, address := range family {
-		held := t.held[address]
+		held := i.held[address]
 		if held.siblings == 0 {
 			held.siblings = len(family) - 1
 			held.spreadBy = service
-			t.held[address] = held
+			i.held[address] = held
 		}
-		index, _ := slices.BinarySearchFunc(t.addresses, address, netip.Addr.Compare)
+		index, _ := slices.BinarySearchFunc(i.addresses, address, netip.Addr.Compare)
 		group.indices = append(group.indices, index)
 	}
-	t.siblings = append(t.siblings, group)
+	i.siblings = append(i.siblings, group)
 }
 
 // spread moves addresses that share a node with a sibling to equally good nodes

@@ -120,15 +120,15 @@ type tieredCandidates struct {
 	size  int                    // of all tiers together
 }
 
-func (f *tieredCandidates) add(t tier, node string) {
-	f.tiers[t] = append(f.tiers[t], node)
-	f.size++
+func (c *tieredCandidates) add(t tier, node string) {
+	c.tiers[t] = append(c.tiers[t], node)
+	c.size++
 }
 
 // best returns the best tier that has a candidate, and whether there is one.
-func (f *tieredCandidates) best() (tier, bool) {
-	for t := range f.tiers {
-		if len(f.tiers[t]) > 0 {
+func (c *tieredCandidates) best() (tier, bool) {
+	for t := range c.tiers {
+		if len(c.tiers[t]) > 0 {
 			return tier(t), true
 		}
 	}
@@ -136,14 +136,14 @@ func (f *tieredCandidates) best() (tier, bool) {
 }
 
 // hasHealthyBesides tells whether a candidate other than these nodes neither leaves nor is unfit.
-func (f *tieredCandidates) hasHealthyBesides(nodes []string) bool {
+func (c *tieredCandidates) hasHealthyBesides(nodes []string) bool {
 	isOther := func(name string) bool { return !slices.Contains(nodes, name) }
-	return slices.ContainsFunc(slices.Concat(f.tiers[:stale+1]...), isOther)
+	return slices.ContainsFunc(slices.Concat(c.tiers[:stale+1]...), isOther)
 }
 
 // has tells whether a node is a candidate.
-func (f *tieredCandidates) has(node string) bool {
-	for _, names := range f.tiers {
+func (c *tieredCandidates) has(node string) bool {
+	for _, names := range c.tiers {
 		if _, found := slices.BinarySearch(names, node); found {
 			return true
 		}
@@ -153,9 +153,9 @@ func (f *tieredCandidates) has(node string) bool {
 
 // behind returns all candidates that do not stand in the normal tier, each
 // with the reason; nil if there are none.
-func (f *tieredCandidates) behind() map[string]Reason {
+func (c *tieredCandidates) behind() map[string]Reason {
 	var out map[string]Reason
-	for t, names := range f.tiers {
+	for t, names := range c.tiers {
 		for _, name := range names {
 			if tier(t) == normal {
 				break

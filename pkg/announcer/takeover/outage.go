@@ -95,36 +95,36 @@ type outages struct {
 }
 
 // observe updates the outages from this node's links, and returns the links as they are to rank.
-func (all *outages) observe(now time.Time, links []plan.Link) []plan.Link {
-	all.expireBeforeFailover(now)
+func (outs *outages) observe(now time.Time, links []plan.Link) []plan.Link {
+	outs.expireBeforeFailover(now)
 	ranked := slices.Clone(links)
 	current := map[int]*outage{}
 	for i, l := range links {
-		o := all.update(now, l)
+		o := outs.update(now, l)
 		if o == nil {
 			continue
 		}
 		current[l.Index] = o
 		if o.carrierBack.Equal(now) && reachesNodes(l, links) {
-			all.othersDue = o.deadline()
+			outs.othersDue = o.deadline()
 		}
 		if o.phase == promoted && l.Recovering {
 			ranked[i].Up = true
 			ranked[i].Recovering = false
 		}
 	}
-	all.byIndex = current
-	all.links = links
+	outs.byIndex = current
+	outs.links = links
 	return ranked
 }
 
 // update begins, changes or ends the outage of one link. It returns nil if the link has none.
-func (all *outages) update(now time.Time, l plan.Link) *outage {
-	o := all.byIndex[l.Index]
-	wentDown := !l.Up && slices.ContainsFunc(all.links, func(was plan.Link) bool { return was.Index == l.Index && was.Up })
+func (outs *outages) update(now time.Time, l plan.Link) *outage {
+	o := outs.byIndex[l.Index]
+	wentDown := !l.Up && slices.ContainsFunc(outs.links, func(was plan.Link) bool { return was.Index == l.Index && was.Up })
 	switch {
 	case o == nil && wentDown:
-		o = all.begin(now, l)
+		o = outs.begin(now, l)
 	case o == nil:
 		return nil
 	case l.Up && o.isOver(now):
@@ -144,10 +144,10 @@ func (all *outages) update(now time.Time, l plan.Link) *outage {
 }
 
 // begin returns the outage of a link that has just gone down.
-func (all *outages) begin(now time.Time, l plan.Link) *outage {
-	o := &outage{formerOwners: make(map[netip.Addr]string, len(all.beforeFailover)), gossipDue: now.Add(carrierReportDelay)}
-	for i := range all.beforeFailover {
-		v := &all.beforeFailover[i]
+func (outs *outages) begin(now time.Time, l plan.Link) *outage {
+	o := &outage{formerOwners: make(map[netip.Addr]string, len(outs.beforeFailover)), gossipDue: now.Add(carrierReportDelay)}
+	for i := range outs.beforeFailover {
+		v := &outs.beforeFailover[i]
 		o.formerOwners[v.Address] = v.Owner
 		o.forAddresses = o.forAddresses || v.CouldUse(l.Index)
 	}
@@ -158,9 +158,9 @@ func (all *outages) begin(now time.Time, l plan.Link) *outage {
 }
 
 // expireBeforeFailover drops the older verdicts once a lost carrier can no longer explain the failover.
-func (all *outages) expireBeforeFailover(now time.Time) {
-	if now.Sub(all.failedOver) > carrierReportDelay {
-		all.beforeFailover = all.latest
+func (outs *outages) expireBeforeFailover(now time.Time) {
+	if now.Sub(outs.failedOver) > carrierReportDelay {
+		outs.beforeFailover = outs.latest
 	}
 }
 
@@ -171,10 +171,10 @@ func reachesNodes(l plan.Link, links []plan.Link) bool {
 }
 
 // reclaim tells what has become of this node's addresses in the outages.
-func (all *outages) reclaim() selfstate.Reclaim {
+func (outs *outages) reclaim() selfstate.Reclaim {
 	state := selfstate.NoReclaim
-	for _, l := range all.links {
-		o := all.byIndex[l.Index]
+	for _, l := range outs.links {
+		o := outs.byIndex[l.Index]
 		switch {
 		case o == nil || !o.forAddresses:
 		case o.phase == reclaiming && l.Recovering:
@@ -188,40 +188,40 @@ func (all *outages) reclaim() selfstate.Reclaim {
 
 // step updates the outages from a decision. It promotes and demotes links, and notes whether the
 // former owners are back.
-func (all *outages) step(s *step) {
-	for _, o := range all.byIndex {
-		all.forgetSparedOwners(s, o)
+func (outs *outages) step(s *step) {
+	for _, o := range outs.byIndex {
+		outs.forgetSparedOwners(s, o)
 	}
-	all.noteVerdicts(s)
-	for index, o := range all.byIndex {
+	outs.noteVerdicts(s)
+	for index, o := range outs.byIndex {
 		if !o.hasCarrier() {
 			continue
 		}
 		if o.phase != promoted && o.isNeeded(s, index) {
 			o.phase = promoted
-			all.rerank = true
+			outs.rerank = true
 		}
 		if !o.isOver(s.now) {
-			all.noteOthersBack(s, o)
+			outs.noteOthersBack(s, o)
 		}
 	}
-	all.demoteTakenOver(s)
+	outs.demoteTakenOver(s)
 }
 
 // forgetSparedOwners ends the wait for owners that went on serving while this node had no carrier.
 // If they fail later, that is another fault.
-func (all *outages) forgetSparedOwners(s *step, o *outage) {
+func (outs *outages) forgetSparedOwners(s *step, o *outage) {
 	if o.gossipDue.IsZero() || s.now.Before(o.gossipDue) {
 		return
 	}
 	tooBriefToTell := o.hasCarrier() && o.carrierBack.Before(o.gossipDue)
 	o.gossipDue = time.Time{}
-	if tooBriefToTell || !all.sparedManagementLink(&s.Snapshot) {
+	if tooBriefToTell || !outs.sparedManagementLink(&s.Snapshot) {
 		return
 	}
 	// The verdicts of the last step have held until now.
-	for i := range all.latest {
-		v := &all.latest[i]
+	for i := range outs.latest {
+		v := &outs.latest[i]
 		stillServes := v.Owner == o.formerOwners[v.Address] && !v.OwnerLinkDown()
 		if stillServes && v.Owner != s.Snapshot.Node {
 			delete(o.formerOwners, v.Address)
@@ -230,19 +230,19 @@ func (all *outages) forgetSparedOwners(s *step, o *outage) {
 }
 
 // sparedManagementLink tells whether the link that carries the gossip has had no outage.
-func (all *outages) sparedManagementLink(s *plan.Snapshot) bool {
-	return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NodeIP && l.Up && all.byIndex[l.Index] == nil })
+func (outs *outages) sparedManagementLink(s *plan.Snapshot) bool {
+	return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.NodeIP && l.Up && outs.byIndex[l.Index] == nil })
 }
 
 // noteVerdicts keeps the verdicts from which an outage would take its former owners.
-func (all *outages) noteVerdicts(s *step) {
-	all.latest = s.Verdicts
+func (outs *outages) noteVerdicts(s *step) {
+	outs.latest = s.Verdicts
 	failover := func(c plan.Change) bool { return c.Cause == plan.NoAnnouncer || c.Cause == plan.LinkDown }
-	noRecentFailover := s.now.Sub(all.failedOver) > carrierReportDelay
+	noRecentFailover := s.now.Sub(outs.failedOver) > carrierReportDelay
 	if noRecentFailover && slices.ContainsFunc(s.Changes, failover) {
-		all.failedOver = s.now
+		outs.failedOver = s.now
 	}
-	all.expireBeforeFailover(s.now)
+	outs.expireBeforeFailover(s.now)
 }
 
 // isNeeded tells whether an address has no better link than this recovering one.
@@ -269,8 +269,8 @@ func (o *outage) isNeeded(s *step, index int) bool {
 }
 
 // noteOthersBack records since when no former owner is awaited and this node is sure of the members.
-func (all *outages) noteOthersBack(s *step, o *outage) {
-	missing := slices.ContainsFunc(s.Verdicts, func(v plan.Verdict) bool { return all.awaitsFormerOwner(o, &s.Snapshot, &v) })
+func (outs *outages) noteOthersBack(s *step, o *outage) {
+	missing := slices.ContainsFunc(s.Verdicts, func(v plan.Verdict) bool { return outs.awaitsFormerOwner(o, &s.Snapshot, &v) })
 	if missing || s.briefing.Confidence != plan.Sure {
 		o.othersBack = time.Time{}
 		return
@@ -279,7 +279,7 @@ func (all *outages) noteOthersBack(s *step, o *outage) {
 }
 
 // awaitsFormerOwner tells whether an outage may be all that keeps an address from its former owner.
-func (all *outages) awaitsFormerOwner(o *outage, s *plan.Snapshot, v *plan.Verdict) bool {
+func (outs *outages) awaitsFormerOwner(o *outage, s *plan.Snapshot, v *plan.Verdict) bool {
 	former := o.formerOwners[v.Address]
 	if former == "" || former == s.Node {
 		return false
@@ -288,23 +288,23 @@ func (all *outages) awaitsFormerOwner(o *outage, s *plan.Snapshot, v *plan.Verdi
 		return false
 	}
 	// If the gossip has worked throughout, a node that it has lost has another fault.
-	return !all.sparedManagementLink(s) || s.Hears(former)
+	return !outs.sparedManagementLink(s) || s.Hears(former)
 }
 
 // demoteTakenOver ends the probes of a link if a member says that it has one of the link's
 // addresses. They might not reach that member: a switch port can block for a while.
-func (all *outages) demoteTakenOver(s *step) {
-	if len(all.byIndex) == 0 {
+func (outs *outages) demoteTakenOver(s *step) {
+	if len(outs.byIndex) == 0 {
 		return
 	}
 	for i := range s.Verdicts {
 		v := &s.Verdicts[i]
-		wasOwnAddress := all.of(v.Links).isRecoveringFor(s.Snapshot.Node, v.Address, v.Links)
+		wasOwnAddress := outs.of(v.Links).isRecoveringFor(s.Snapshot.Node, v.Address, v.Links)
 		if !wasOwnAddress || s.briefing.Successor(v) != plan.TakenOver {
 			continue
 		}
 		for _, l := range v.Links {
-			if o := all.byIndex[l.Index]; o.phase != promoted {
+			if o := outs.byIndex[l.Index]; o.phase != promoted {
 				o.phase = demoted
 				o.takenOver = true
 			}
@@ -324,13 +324,13 @@ func (o *outage) isRecoveringFor(node string, address netip.Addr, links []plan.L
 // reclaiming returns the outages of those links that probe for an address which they had. A demoted
 // link probes only if the successor has not taken the address: when the switch has failed twice,
 // that node is waiting for this one.
-func (all *outages) reclaiming(links []plan.Link, successor plan.Succession) (probing []*outage) {
+func (outs *outages) reclaiming(links []plan.Link, successor plan.Succession) (probing []*outage) {
 	if successor == plan.TakenOver {
 		return nil
 	}
-	firstReturn := all.of(links).phase == reclaiming
+	firstReturn := outs.of(links).phase == reclaiming
 	for _, l := range links {
-		o := all.byIndex[l.Index]
+		o := outs.byIndex[l.Index]
 		successorWaits := successor == plan.Pending && !o.takenOver
 		heldDown := l.Recovering && o.phase != promoted
 		if heldDown && (firstReturn || successorWaits) {
@@ -341,9 +341,9 @@ func (all *outages) reclaiming(links []plan.Link, successor plan.Succession) (pr
 }
 
 // of returns the outage of the link that came back first, or nil unless all links have one.
-func (all *outages) of(links []plan.Link) (first *outage) {
+func (outs *outages) of(links []plan.Link) (first *outage) {
 	for _, l := range links {
-		o := all.byIndex[l.Index]
+		o := outs.byIndex[l.Index]
 		switch {
 		case o == nil:
 			return nil
@@ -357,19 +357,19 @@ func (all *outages) of(links []plan.Link) (first *outage) {
 }
 
 // forget removes an address from the outages, because its former owner had it for another Service.
-func (all *outages) forget(address netip.Addr) {
-	for _, o := range all.byIndex {
+func (outs *outages) forget(address netip.Addr) {
+	for _, o := range outs.byIndex {
 		delete(o.formerOwners, address)
 	}
 }
 
 // confirm promotes the links that answer for all their former addresses again. It tells whether any
 // link was promoted since the last election.
-func (all *outages) confirm(owns func(netip.Addr) bool) (rerank bool) {
-	rerank = all.rerank
-	all.rerank = false
+func (outs *outages) confirm(owns func(netip.Addr) bool) (rerank bool) {
+	rerank = outs.rerank
+	outs.rerank = false
 	missing := func(address netip.Addr) bool { return !owns(address) }
-	for _, o := range all.byIndex {
+	for _, o := range outs.byIndex {
 		if len(o.probed) > 0 && !slices.ContainsFunc(o.probed, missing) {
 			o.phase = promoted
 			o.keptAll = !o.takenOver

@@ -45,9 +45,9 @@ func advertises(n *v1.Node, ad config.Advertisement, peers []config.Peer) bool {
 // has tells whether an address that these Services hold is announced. One
 // Service is enough: where not all can be announced together, the announcers
 // settle for some. An address in no pool is announced by all advertisements.
-func (a coverage) has(address netip.Addr, holders []*v1.Service) bool {
-	pool, _ := a.config.PoolOf(address)
-	return slices.ContainsFunc(a.advertisements, func(ad config.Advertisement) bool {
+func (c coverage) has(address netip.Addr, holders []*v1.Service) bool {
+	pool, _ := c.config.PoolOf(address)
+	return slices.ContainsFunc(c.advertisements, func(ad config.Advertisement) bool {
 		return slices.ContainsFunc(holders, func(svc *v1.Service) bool { return ad.Selects(pool.Name, svc.Labels) })
 	})
 }

@@ -92,15 +92,15 @@ func NewReconciler(source Source, target Target, log *slog.Logger) *Reconciler {
 }
 
 // Name returns the name under which the framework knows the Reconciler.
-func (k *Reconciler) Name() string { return ControllerName }
+func (rec *Reconciler) Name() string { return ControllerName }
 
 // Run follows the source until ctx ends.
-func (k *Reconciler) Run(ctx context.Context) { k.source.Run(ctx, k) }
+func (rec *Reconciler) Run(ctx context.Context) { rec.source.Run(ctx, rec) }
 
 // HealthChecker returns a check that fails while there is no configuration.
 // It is meant for readiness; a restart helps nobody, so a liveness probe should
 // leave it out: /healthz?exclude=configuration-controller.
-func (k *Reconciler) HealthChecker() healthz.UnnamedHealthChecker { return (*healthCheck)(k) }
+func (rec *Reconciler) HealthChecker() healthz.UnnamedHealthChecker { return (*healthCheck)(rec) }
 
 type healthCheck Reconciler
 
@@ -113,15 +113,15 @@ func (c *healthCheck) Check(*http.Request) error {
 }
 
 // active returns the active configuration, or else the resumed one. It is zero if there is none.
-func (k *Reconciler) active() subnet.Resolution {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.current
+func (rec *Reconciler) active() subnet.Resolution {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return rec.current
 }
 
 // activeDocument returns the user's document behind active, nil if there is none.
-func (k *Reconciler) activeDocument() []byte {
-	r := k.active()
+func (rec *Reconciler) activeDocument() []byte {
+	r := rec.active()
 	if r.Config.Origin != nil {
 		return []byte(r.Config.Origin.Document)
 	}
@@ -138,16 +138,16 @@ type store interface {
 // offer checks a document and activates it. The error is a *Refusal if
 // the document is to blame; any other means that it should be offered again.
 // Before the document counts, the store (if not nil) keeps it.
-func (k *Reconciler) offer(ctx context.Context, document []byte, store store) error {
-	if current := k.activeDocument(); current != nil && bytes.Equal(document, current) {
-		k.markCurrent()
+func (rec *Reconciler) offer(ctx context.Context, document []byte, store store) error {
+	if current := rec.activeDocument(); current != nil && bytes.Equal(document, current) {
+		rec.markCurrent()
 		return nil
 	}
-	r, err := k.resolve(ctx, document, store)
+	r, err := rec.resolve(ctx, document, store)
 	if err != nil {
 		return err
 	}
-	if err := k.checkMassChange(ctx, r.Config); err != nil {
+	if err := rec.checkMassChange(ctx, r.Config); err != nil {
 		return err
 	}
 	if store != nil {
@@ -155,12 +155,12 @@ func (k *Reconciler) offer(ctx context.Context, document []byte, store store) er
 			return err
 		}
 	}
-	k.apply(r)
+	rec.apply(r)
 	return nil
 }
 
 // resolve reads a document, and puts its host parts into the subnets of the nodes.
-func (k *Reconciler) resolve(ctx context.Context, document []byte, store store) (subnet.Resolution, error) {
+func (rec *Reconciler) resolve(ctx context.Context, document []byte, store store) (subnet.Resolution, error) {
 	c, err := config.Load(document)
 	if err != nil {
 		return subnet.Resolution{}, &Refusal{Err: err}
@@ -175,7 +175,7 @@ func (k *Reconciler) resolve(ctx context.Context, document []byte, store store) 
 			return subnet.Resolution{}, fmt.Errorf("ask the announcers for their subnets: %w", err)
 		}
 	}
-	r, err := k.active().Edit(c, document, survey)
+	r, err := rec.active().Edit(c, document, survey)
 	if err != nil {
 		return subnet.Resolution{}, &Refusal{Err: err}
 	}
@@ -183,8 +183,8 @@ func (k *Reconciler) resolve(ctx context.Context, document []byte, store store) 
 }
 
 // checkMassChange tells whether a configuration may replace the active one.
-func (k *Reconciler) checkMassChange(ctx context.Context, c config.Config) error {
-	lost, inUse, err := k.target.Impact(ctx, c)
+func (rec *Reconciler) checkMassChange(ctx context.Context, c config.Config) error {
+	lost, inUse, err := rec.target.Impact(ctx, c)
 	if err != nil {
 		return fmt.Errorf("check the configuration: %w", err)
 	}
@@ -196,62 +196,62 @@ func (k *Reconciler) checkMassChange(ctx context.Context, c config.Config) error
 
 // resume starts from the configuration that was active before this process. applyResumed
 // activates it again, unless a newer one is accepted first.
-func (k *Reconciler) resume(r subnet.Resolution) {
-	k.target.Resume(r.Config)
-	k.mu.Lock()
-	k.current = r
-	k.resumed = true
-	k.mu.Unlock()
+func (rec *Reconciler) resume(r subnet.Resolution) {
+	rec.target.Resume(r.Config)
+	rec.mu.Lock()
+	rec.current = r
+	rec.resumed = true
+	rec.mu.Unlock()
 }
 
 // applyResumed activates the resumed configuration, unless another one has been activated since.
-func (k *Reconciler) applyResumed() {
-	k.mu.Lock()
-	c, resumed := k.current.Config, k.resumed
-	k.resumed = false
-	k.mu.Unlock()
+func (rec *Reconciler) applyResumed() {
+	rec.mu.Lock()
+	c, resumed := rec.current.Config, rec.resumed
+	rec.resumed = false
+	rec.mu.Unlock()
 	if resumed {
-		k.target.Apply(c)
-		k.log.Info("configuration active", "hash", c.Hash, "was", c.Hash)
+		rec.target.Apply(c)
+		rec.log.Info("configuration active", "hash", c.Hash, "was", c.Hash)
 	}
 }
 
 // apply activates a new document.
-func (k *Reconciler) apply(r subnet.Resolution) {
-	k.target.Apply(r.Config)
-	k.mu.Lock()
-	was := k.current.Config.Hash
-	k.current = r
-	k.resumed = false
-	k.stale = false
-	k.mu.Unlock()
-	k.log.Info("configuration active", "hash", r.Config.Hash, "was", was)
+func (rec *Reconciler) apply(r subnet.Resolution) {
+	rec.target.Apply(r.Config)
+	rec.mu.Lock()
+	was := rec.current.Config.Hash
+	rec.current = r
+	rec.resumed = false
+	rec.stale = false
+	rec.mu.Unlock()
+	rec.log.Info("configuration active", "hash", r.Config.Hash, "was", was)
 }
 
 // update activates other subnets or verdicts, for the same document of the user.
-func (k *Reconciler) update(r subnet.Resolution) {
-	k.target.Apply(r.Config)
-	k.mu.Lock()
-	k.current = r
-	k.mu.Unlock()
+func (rec *Reconciler) update(r subnet.Resolution) {
+	rec.target.Apply(r.Config)
+	rec.mu.Lock()
+	rec.current = r
+	rec.mu.Unlock()
 }
 
 // markCurrent records that the active document is the one that the user wants.
-func (k *Reconciler) markCurrent() {
-	k.mu.Lock()
-	was := k.stale
-	k.stale = false
-	k.mu.Unlock()
+func (rec *Reconciler) markCurrent() {
+	rec.mu.Lock()
+	was := rec.stale
+	rec.stale = false
+	rec.mu.Unlock()
 	if was {
-		k.log.Info("configuration restored to the active one")
+		rec.log.Info("configuration restored to the active one")
 	}
 }
 
 // markRefused records that the user's document was refused, so the active one is stale.
-func (k *Reconciler) markRefused(err error) {
-	k.mu.Lock()
-	k.stale = true
-	hash := k.current.Config.Hash
-	k.mu.Unlock()
-	k.log.Warn("configuration refused, the last good one stays active", "in force", hash, "err", err)
+func (rec *Reconciler) markRefused(err error) {
+	rec.mu.Lock()
+	rec.stale = true
+	hash := rec.current.Config.Hash
+	rec.mu.Unlock()
+	rec.log.Warn("configuration refused, the last good one stays active", "in force", hash, "err", err)
 }

@@ -45,16 +45,16 @@ type target struct {
 	waits   bool // it never gets to know what an Impact would be
 }
 
-func (g *target) Resume(c config.Config) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.resumed = append(g.resumed, pools(c))
+func (tgt *target) Resume(c config.Config) {
+	tgt.mu.Lock()
+	defer tgt.mu.Unlock()
+	tgt.resumed = append(tgt.resumed, pools(c))
 }
 
-func (g *target) Apply(c config.Config) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.applied = append(g.applied, pools(c))
+func (tgt *target) Apply(c config.Config) {
+	tgt.mu.Lock()
+	defer tgt.mu.Unlock()
+	tgt.applied = append(tgt.applied, pools(c))
 }
 
 func pools(c config.Config) string {
@@ -65,14 +65,14 @@ func pools(c config.Config) string {
 	return strings.Join(names, "+")
 }
 
-func (g *target) Impact(ctx context.Context, c config.Config) (lost []string, total int, err error) {
-	if g.waits {
+func (tgt *target) Impact(ctx context.Context, c config.Config) (lost []string, total int, err error) {
+	if tgt.waits {
 		<-ctx.Done()
 		return nil, 0, ctx.Err()
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for name, n := range g.inUse {
+	tgt.mu.Lock()
+	defer tgt.mu.Unlock()
+	for name, n := range tgt.inUse {
 		total += n
 		if !slices.ContainsFunc(c.Pools, func(p config.Pool) bool { return p.Name == name }) {
 			for i := range n {
@@ -83,13 +83,13 @@ func (g *target) Impact(ctx context.Context, c config.Config) (lost []string, to
 	return lost, total, nil
 }
 
-func (g *target) last() string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.applied) == 0 {
+func (tgt *target) last() string {
+	tgt.mu.Lock()
+	defer tgt.mu.Unlock()
+	if len(tgt.applied) == 0 {
 		return ""
 	}
-	return g.applied[len(g.applied)-1]
+	return tgt.applied[len(tgt.applied)-1]
 }
 
 // doc is a document with these pools.

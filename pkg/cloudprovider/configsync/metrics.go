@@ -16,9 +16,9 @@ type collector struct {
 
 // Collector returns what renders the Reconciler's metrics; the caller registers
 // it, once. Changing a name is an API change.
-func (k *Reconciler) Collector() metrics.StableCollector {
+func (rec *Reconciler) Collector() metrics.StableCollector {
 	return &collector{
-		reconciler: k,
+		reconciler: rec,
 		stale: metrics.NewDesc("ccm_baremetal_config_stale",
 			"Whether the newest configuration was refused and an older one applies.", nil, nil, metrics.ALPHA, ""),
 		info: metrics.NewDesc("ccm_baremetal_config_info",

@@ -202,14 +202,14 @@ func (c *cluster) dial(ctx context.Context, _, address string) (net.Conn, error)
 // oneConnection is a listener that accepts once.
 type oneConnection struct{ conn net.Conn }
 
-func (l *oneConnection) Accept() (conn net.Conn, err error) {
-	if conn, l.conn = l.conn, nil; conn == nil {
+func (c *oneConnection) Accept() (conn net.Conn, err error) {
+	if conn, c.conn = c.conn, nil; conn == nil {
 		err = net.ErrClosed
 	}
 	return conn, err
 }
-func (l *oneConnection) Close() error   { return nil }
-func (l *oneConnection) Addr() net.Addr { return &net.TCPAddr{} }
+func (c *oneConnection) Close() error   { return nil }
+func (c *oneConnection) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (c *cluster) reported() (map[string]nodereport.Finding, error) {
 	c.mu.Lock()

@@ -106,48 +106,48 @@ type forwardingStore struct {
 }
 
 // list returns all objects. It waits until they are known.
-func (r *forwardingStore) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
-	r.startOnce.Do(func() {
-		go cache.NewReflectorWithOptions(r.source, r.example, r, cache.ReflectorOptions{
+func (s *forwardingStore) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
+	s.startOnce.Do(func() {
+		go cache.NewReflectorWithOptions(s.source, s.example, s, cache.ReflectorOptions{
 			Backoff: &wait.Backoff{Duration: minRetryDelay, Factor: 2, Jitter: 0.5, Steps: 10, Cap: maxRetryDelay},
 		}).RunWithContext(ctx)
 	})
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case <-r.listed:
+	case <-s.listed:
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	out := &metav1.List{ListMeta: metav1.ListMeta{ResourceVersion: r.version}}
-	for _, o := range r.objects {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := &metav1.List{ListMeta: metav1.ListMeta{ResourceVersion: s.version}}
+	for _, o := range s.objects {
 		out.Items = append(out.Items, runtime.RawExtension{Object: o})
 	}
-	r.next = newStream(ctx)
+	s.next = newStream(ctx)
 	return out, nil
 }
 
 // watch returns what has changed since the last list. It ends with ctx only.
-func (r *forwardingStore) watch(context.Context, metav1.ListOptions) (watch.Interface, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.next, nil
+func (s *forwardingStore) watch(context.Context, metav1.ListOptions) (watch.Interface, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.next, nil
 }
 
 // Add implements cache.ReflectorStore, as do the following methods.
-func (r *forwardingStore) Add(obj any) error { return r.record(watch.Added, obj) }
+func (s *forwardingStore) Add(obj any) error { return s.record(watch.Added, obj) }
 
 // Update notes a changed object.
-func (r *forwardingStore) Update(obj any) error { return r.record(watch.Modified, obj) }
+func (s *forwardingStore) Update(obj any) error { return s.record(watch.Modified, obj) }
 
 // Delete notes that an object is gone.
-func (r *forwardingStore) Delete(obj any) error { return r.record(watch.Deleted, obj) }
+func (s *forwardingStore) Delete(obj any) error { return s.record(watch.Deleted, obj) }
 
 // Resync does nothing: informers do that themselves.
-func (r *forwardingStore) Resync() error { return nil }
+func (s *forwardingStore) Resync() error { return nil }
 
 // Replace notes all objects that there are, and passes on what is new.
-func (r *forwardingStore) Replace(list []any, version string) error {
+func (s *forwardingStore) Replace(list []any, version string) error {
 	now := make(map[string]runtime.Object, len(list))
 	for _, obj := range list {
 		key, err := cache.MetaNamespaceKeyFunc(obj)
@@ -156,20 +156,20 @@ func (r *forwardingStore) Replace(list []any, version string) error {
 		}
 		now[key] = obj.(runtime.Object)
 	}
-	r.mu.Lock()
-	before, first := r.objects, !r.known
+	s.mu.Lock()
+	before, first := s.objects, !s.known
 	for key, o := range now {
 		if was := before[key]; was != nil && versionOf(was) == versionOf(o) {
 			now[key] = was // the informer keeps this one
 		}
 	}
-	r.objects = now
-	r.version = version
-	r.known = true
-	next := r.next
-	r.mu.Unlock()
+	s.objects = now
+	s.version = version
+	s.known = true
+	next := s.next
+	s.mu.Unlock()
 	if first {
-		close(r.listed)
+		close(s.listed)
 		return nil
 	}
 	for _, e := range difference(before, now) {
@@ -179,19 +179,19 @@ func (r *forwardingStore) Replace(list []any, version string) error {
 }
 
 // record applies one watch event to the store, and forwards it to the informer.
-func (r *forwardingStore) record(change watch.EventType, obj any) error {
+func (s *forwardingStore) record(change watch.EventType, obj any) error {
 	key, err := cache.MetaNamespaceKeyFunc(obj)
 	if err != nil {
 		return err
 	}
 	object := obj.(runtime.Object)
-	r.mu.Lock()
-	r.objects[key] = object
+	s.mu.Lock()
+	s.objects[key] = object
 	if change == watch.Deleted {
-		delete(r.objects, key)
+		delete(s.objects, key)
 	}
-	next := r.next
-	r.mu.Unlock()
+	next := s.next
+	s.mu.Unlock()
 	next.send(watch.Event{Type: change, Object: object})
 	return nil
 }

@@ -101,18 +101,18 @@ type told struct {
 	lines []string
 }
 
-func (h *told) note(what string, obj any) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.lines = append(h.lines, what+" "+obj.(*v1.ConfigMap).Name)
+func (td *told) note(what string, obj any) {
+	td.mu.Lock()
+	defer td.mu.Unlock()
+	td.lines = append(td.lines, what+" "+obj.(*v1.ConfigMap).Name)
 }
 
 // take returns what was heard since the last call.
-func (h *told) take() string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	out := strings.Join(h.lines, ", ")
-	h.lines = nil
+func (td *told) take() string {
+	td.mu.Lock()
+	defer td.mu.Unlock()
+	out := strings.Join(td.lines, ", ")
+	td.lines = nil
 	return out
 }
 

@@ -28,18 +28,18 @@ type retryingLister struct {
 
 // read returns a list. The error is one that another list would help against,
 // or that of ctx.
-func (p *retryingLister) read(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+func (l *retryingLister) read(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 	lastErr := ""
 	for pause := minRetryDelay; ; pause *= 2 {
-		list, err := p.list(ctx, o)
+		list, err := l.list(ctx, o)
 		if err == nil && lastErr != "" {
-			p.log.Info("can read again", "last error", lastErr)
+			l.log.Info("can read again", "last error", lastErr)
 		}
 		if err == nil || ctx.Err() != nil || outdated(err) {
 			return list, err
 		}
 		if lastErr == "" {
-			p.log.Warn("cannot read from the API server, using cached data", "err", err)
+			l.log.Warn("cannot read from the API server, using cached data", "err", err)
 		}
 		lastErr = err.Error()
 		pause = min(pause, maxDelayFor(err))

@@ -122,8 +122,8 @@ type cachedObject struct {
 }
 
 // same tells whether the fields that we read are equal.
-func (k *cachedObject) same(other *cachedObject) bool {
-	return reflect.DeepEqual(k.host, other.host) && reflect.DeepEqual(k.hardware, other.hardware)
+func (o *cachedObject) same(other *cachedObject) bool {
+	return reflect.DeepEqual(o.host, other.host) && reflect.DeepEqual(o.hardware, other.hardware)
 }
 
 // trimHost reduces a BareMetalHost to the fields that we read.

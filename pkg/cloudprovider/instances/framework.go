@@ -15,27 +15,27 @@ func (i *Instances) ForFramework() cloudprovider.InstancesV2 { return frameworkA
 type frameworkAdapter struct{ *Instances }
 
 // InstanceExists is true as well if that is not known.
-func (q frameworkAdapter) InstanceExists(ctx context.Context, node *v1.Node) (bool, error) {
-	exists, err := q.Instances.InstanceExists(ctx, node)
-	q.logUnknown(node, "whether its machine exists", err)
+func (a frameworkAdapter) InstanceExists(ctx context.Context, node *v1.Node) (bool, error) {
+	exists, err := a.Instances.InstanceExists(ctx, node)
+	a.logUnknown(node, "whether its machine exists", err)
 	return exists || err != nil, nil
 }
 
 // InstanceShutdown is false as well if that is not known.
-func (q frameworkAdapter) InstanceShutdown(ctx context.Context, node *v1.Node) (bool, error) {
-	off, err := q.Instances.InstanceShutdown(ctx, node)
-	q.logUnknown(node, "whether its machine is off", err)
+func (a frameworkAdapter) InstanceShutdown(ctx context.Context, node *v1.Node) (bool, error) {
+	off, err := a.Instances.InstanceShutdown(ctx, node)
+	a.logUnknown(node, "whether its machine is off", err)
 	return off && err == nil, nil
 }
 
 // InstanceMetadata has nothing to change if it is not known. For a Node that
 // waits to be initialized it is nil then, which lets it wait.
-func (q frameworkAdapter) InstanceMetadata(ctx context.Context, node *v1.Node) (*cloudprovider.InstanceMetadata, error) {
-	metadata, err := q.Instances.InstanceMetadata(ctx, node)
+func (a frameworkAdapter) InstanceMetadata(ctx context.Context, node *v1.Node) (*cloudprovider.InstanceMetadata, error) {
+	metadata, err := a.Instances.InstanceMetadata(ctx, node)
 	if Uninitialized(node) {
 		return metadata, nil // an event says why it waits
 	}
-	q.logUnknown(node, "which addresses it should have", err)
+	a.logUnknown(node, "which addresses it should have", err)
 	if err != nil {
 		return &cloudprovider.InstanceMetadata{ProviderID: node.Spec.ProviderID}, nil
 	}

@@ -46,8 +46,8 @@ func (a *Allocator) users(addr netip.Addr) iter.Seq[*service] {
 	}
 }
 
-func (h *allocation) inNamespace(namespace string) bool {
-	return slices.ContainsFunc(h.holders, func(s *service) bool { return s.namespace() == namespace })
+func (a *allocation) inNamespace(namespace string) bool {
+	return slices.ContainsFunc(a.holders, func(s *service) bool { return s.namespace() == namespace })
 }
 
 // bindToPool finds the segment of an allocation in the current pools, and counts

@@ -33,23 +33,23 @@ func exclusionsOf(c Cluster) exclusions {
 }
 
 // why tells why an address is never given out, and whether that is so.
-func (b exclusions) why(addr netip.Addr) (exclusion, bool) {
-	if why, ok := b.hosts[addr]; ok {
+func (e exclusions) why(addr netip.Addr) (exclusion, bool) {
+	if why, ok := e.hosts[addr]; ok {
 		return why, true
 	}
-	if what, ok := b.routers[addr]; ok {
+	if what, ok := e.routers[addr]; ok {
 		return exclusion{AddressInUse, what}, true
 	}
-	return exclusion{AddressInUse, "set aside by nodes.excludeAddresses"}, b.inRanges(addr)
+	return exclusion{AddressInUse, "set aside by nodes.excludeAddresses"}, e.inRanges(addr)
 }
 
-func (b exclusions) has(addr netip.Addr) bool {
-	_, has := b.why(addr)
+func (e exclusions) has(addr netip.Addr) bool {
+	_, has := e.why(addr)
 	return has
 }
 
-func (b exclusions) inRanges(addr netip.Addr) bool {
-	return slices.ContainsFunc(b.ranges, func(r netipx.IPRange) bool { return r.Contains(addr) })
+func (e exclusions) inRanges(addr netip.Addr) bool {
+	return slices.ContainsFunc(e.ranges, func(r netipx.IPRange) bool { return r.Contains(addr) })
 }
 
 // exclude removes the exclusions from the free ranges and from the pools' sizes.
@@ -71,8 +71,8 @@ func (l *layout) exclude(b exclusions) {
 }
 
 // excludes tells whether an address of a segment is not among those to choose from.
-func (b exclusions) excludes(seg *segment, addr netip.Addr) bool {
-	return b.has(addr) || b.nextHops[addr] && seg.owner == ""
+func (e exclusions) excludes(seg *segment, addr netip.Addr) bool {
+	return e.has(addr) || e.nextHops[addr] && seg.owner == ""
 }
 
 // exclude removes a part of the segment from what is given out.

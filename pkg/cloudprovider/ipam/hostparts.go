@@ -149,11 +149,11 @@ func (a *Allocator) poolOfHostPart(s *service, hostPart netip.Addr) *pool {
 }
 
 // unresolved says why a requested host part is no address. It returns nil for other addresses.
-func (q *search) unresolved(addr netip.Addr) *refusal {
-	if !q.hasHostParts || !config.IsHostPart(addr) {
+func (s *search) unresolved(addr netip.Addr) *refusal {
+	if !s.hasHostParts || !config.IsHostPart(addr) {
 		return nil
 	}
-	if no := q.poolOfHostPart(q.s, addr).awaitsSubnet(familyOf(addr)); no != nil {
+	if no := s.poolOfHostPart(s.s, addr).awaitsSubnet(familyOf(addr)); no != nil {
 		return no
 	}
 	return refuse(AddressNotInPool, "host part %s is in no pool that the Service may use", addr)

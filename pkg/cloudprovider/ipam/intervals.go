@@ -30,9 +30,9 @@ func (p packedRange) startsBefore(other packedRange) bool {
 	return netip.AddrFrom16(p.from).Less(netip.AddrFrom16(other.from))
 }
 
-func (s *intervals) unpack(p packedRange) netipx.IPRange {
+func (i *intervals) unpack(p packedRange) netipx.IPRange {
 	from, to := netip.AddrFrom16(p.from), netip.AddrFrom16(p.to)
-	if s.is4 {
+	if i.is4 {
 		return netipx.IPRangeFrom(from.Unmap(), to.Unmap())
 	}
 	return netipx.IPRangeFrom(from, to)
@@ -43,59 +43,59 @@ func single(addr netip.Addr) netipx.IPRange {
 }
 
 // add adds a range of which no address may be in the set yet.
-func (s *intervals) add(r netipx.IPRange) {
-	if s.tree == nil {
-		s.tree = btree.NewG(degree, packedRange.startsBefore)
-		s.is4 = r.From().Is4()
+func (i *intervals) add(r netipx.IPRange) {
+	if i.tree == nil {
+		i.tree = btree.NewG(degree, packedRange.startsBefore)
+		i.is4 = r.From().Is4()
 	}
 	from, to := r.From(), r.To()
-	if left, ok := s.upTo(from); ok && left.To().Next() == from {
-		s.tree.Delete(pack(left.From(), left.To()))
+	if left, ok := i.upTo(from); ok && left.To().Next() == from {
+		i.tree.Delete(pack(left.From(), left.To()))
 		from = left.From()
 	}
-	if right, ok := s.from(to); ok && to.Next() == right.From() {
-		s.tree.Delete(pack(right.From(), right.To()))
+	if right, ok := i.from(to); ok && to.Next() == right.From() {
+		i.tree.Delete(pack(right.From(), right.To()))
 		to = right.To()
 	}
-	s.tree.ReplaceOrInsert(pack(from, to))
+	i.tree.ReplaceOrInsert(pack(from, to))
 }
 
 // cut takes all addresses of a range out of the set, as far as they are in it.
-func (s *intervals) cut(r netipx.IPRange) {
+func (i *intervals) cut(r netipx.IPRange) {
 	for {
-		hit, ok := s.upTo(r.To())
+		hit, ok := i.upTo(r.To())
 		if !ok || hit.To().Less(r.From()) {
 			return
 		}
-		s.tree.Delete(pack(hit.From(), hit.To()))
+		i.tree.Delete(pack(hit.From(), hit.To()))
 		if hit.From().Less(r.From()) {
-			s.tree.ReplaceOrInsert(pack(hit.From(), r.From().Prev()))
+			i.tree.ReplaceOrInsert(pack(hit.From(), r.From().Prev()))
 		}
 		if r.To().Less(hit.To()) {
-			s.tree.ReplaceOrInsert(pack(r.To().Next(), hit.To()))
+			i.tree.ReplaceOrInsert(pack(r.To().Next(), hit.To()))
 		}
 	}
 }
 
 // upTo returns the last interval that begins at or before addr.
-func (s *intervals) upTo(addr netip.Addr) (found netipx.IPRange, ok bool) {
-	if s.tree == nil || addr.Is4() != s.is4 {
+func (i *intervals) upTo(addr netip.Addr) (found netipx.IPRange, ok bool) {
+	if i.tree == nil || addr.Is4() != i.is4 {
 		return found, false
 	}
-	s.tree.DescendLessOrEqual(pack(addr, addr), func(p packedRange) bool {
-		found, ok = s.unpack(p), true
+	i.tree.DescendLessOrEqual(pack(addr, addr), func(p packedRange) bool {
+		found, ok = i.unpack(p), true
 		return false
 	})
 	return found, ok
 }
 
 // from returns the first interval that begins at or after addr.
-func (s *intervals) from(addr netip.Addr) (found netipx.IPRange, ok bool) {
-	if s.tree == nil || addr.Is4() != s.is4 {
+func (i *intervals) from(addr netip.Addr) (found netipx.IPRange, ok bool) {
+	if i.tree == nil || addr.Is4() != i.is4 {
 		return found, false
 	}
-	s.tree.AscendGreaterOrEqual(pack(addr, addr), func(p packedRange) bool {
-		found, ok = s.unpack(p), true
+	i.tree.AscendGreaterOrEqual(pack(addr, addr), func(p packedRange) bool {
+		found, ok = i.unpack(p), true
 		return false
 	})
 	return found, ok
@@ -103,32 +103,32 @@ func (s *intervals) from(addr netip.Addr) (found netipx.IPRange, ok bool) {
 
 // pick returns the address that is next in an order. For config.Hashed that
 // is the first one from start on, and then from the beginning.
-func (s *intervals) pick(order config.Order, start netip.Addr) (netip.Addr, bool) {
-	if s.tree == nil || s.tree.Len() == 0 {
+func (i *intervals) pick(order config.Order, start netip.Addr) (netip.Addr, bool) {
+	if i.tree == nil || i.tree.Len() == 0 {
 		return netip.Addr{}, false
 	}
 	switch order {
 	case config.Highest:
-		last, _ := s.tree.Max()
-		return s.unpack(last).To(), true
+		last, _ := i.tree.Max()
+		return i.unpack(last).To(), true
 	case config.Hashed:
-		if seg, ok := s.upTo(start); ok && seg.Contains(start) {
+		if seg, ok := i.upTo(start); ok && seg.Contains(start) {
 			return start, true
 		}
-		if after, ok := s.from(start); ok {
+		if after, ok := i.from(start); ok {
 			return after.From(), true
 		}
 	}
-	first, _ := s.tree.Min()
-	return s.unpack(first).From(), true
+	first, _ := i.tree.Min()
+	return i.unpack(first).From(), true
 }
 
 // ranges returns the intervals in ascending order.
-func (s *intervals) ranges() []netipx.IPRange {
+func (i *intervals) ranges() []netipx.IPRange {
 	var out []netipx.IPRange
-	if s.tree != nil {
-		s.tree.Ascend(func(p packedRange) bool {
-			out = append(out, s.unpack(p))
+	if i.tree != nil {
+		i.tree.Ascend(func(p packedRange) bool {
+			out = append(out, i.unpack(p))
 			return true
 		})
 	}

@@ -71,14 +71,14 @@ func shortfalls(s *service, slots []slot) []string {
 }
 
 // explain says why a Service does not have what it should in this slot.
-func (t slot) explain(s *service) string {
+func (sl slot) explain(s *service) string {
 	switch {
-	case !s.has(t.family):
-		return t.refused.text
-	case t.requestsOther || !t.keeps():
-		return "the request cannot be met: " + t.refused.text
+	case !s.has(sl.family):
+		return sl.refused.text
+	case sl.requestsOther || !sl.keeps():
+		return "the request cannot be met: " + sl.refused.text
 	}
-	return "no other address is available: " + t.refused.text
+	return "no other address is available: " + sl.refused.text
 }
 
 func (a *Allocator) reason(s *service, slots []slot) Reason {

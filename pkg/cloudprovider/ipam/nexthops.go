@@ -34,8 +34,8 @@ type addressHistory struct {
 }
 
 // isEstablished tells whether the address is established by now.
-func (t addressHistory) isEstablished(now time.Time) bool {
-	return t.established || t.servedSince != 0 && now.Sub(t.servedSince.time()) >= config.EstablishedAfter
+func (h addressHistory) isEstablished(now time.Time) bool {
+	return h.established || h.servedSince != 0 && now.Sub(h.servedSince.time()) >= config.EstablishedAfter
 }
 
 // history returns the history of an address, the zero value if there is none.

@@ -7,30 +7,30 @@ import (
 
 // quota says, if the namespace has its share of a pool already, so: for an
 // address, which may be one that it shares, or for any that is free.
-func (q *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
+func (s *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
 	if p.MaxPerNamespace == 0 {
 		return nil
 	}
-	if h := q.allocations[addr]; h != nil && h.inNamespace(q.s.namespace()) {
+	if h := s.allocations[addr]; h != nil && h.inNamespace(s.s.namespace()) {
 		return nil
 	}
-	if !p.quotaReached(q.s.namespace(), q.givesBack(p, f)) {
+	if !p.quotaReached(s.s.namespace(), s.givesBack(p, f)) {
 		return nil
 	}
 	return refuse(QuotaExceeded, "namespace %s may not have more than %d addresses of pool %q",
-		q.s.namespace(), p.MaxPerNamespace, p.Name).noRoomIn(p)
+		s.s.namespace(), p.MaxPerNamespace, p.Name).noRoomIn(p)
 }
 
 // givesBack returns by how many addresses the namespace will have less of a
 // pool if the Service gets one of family f, that one not counted.
-func (q *search) givesBack(p *pool, f Family) int {
-	n := q.countExclusive(p, q.s.dropped) + q.countExclusive(p, q.gone) + q.countExclusive(p, q.slots[f.index()].kept)
-	for other, addr := range q.found {
+func (s *search) givesBack(p *pool, f Family) int {
+	n := s.countExclusive(p, s.s.dropped) + s.countExclusive(p, s.gone) + s.countExclusive(p, s.slots[f.index()].kept)
+	for other, addr := range s.found {
 		if !addr.IsValid() {
 			continue
 		}
-		n += q.countExclusive(p, q.slots[other].kept)
-		if h := q.allocations[addr]; q.segmentOf(addr).pool == p && (h == nil || !h.inNamespace(q.s.namespace())) {
+		n += s.countExclusive(p, s.slots[other].kept)
+		if h := s.allocations[addr]; s.segmentOf(addr).pool == p && (h == nil || !h.inNamespace(s.s.namespace())) {
 			n--
 		}
 	}
@@ -39,11 +39,11 @@ func (q *search) givesBack(p *pool, f Family) int {
 
 // countExclusive returns how many of some addresses are of a pool and not kept in the
 // namespace by another Service.
-func (q *search) countExclusive(p *pool, addresses []netip.Addr) int {
+func (s *search) countExclusive(p *pool, addresses []netip.Addr) int {
 	n := 0
 	for _, addr := range addresses {
-		h := q.allocations[addr]
-		another := func(u *service) bool { return u != q.s && u.namespace() == q.s.namespace() }
+		h := s.allocations[addr]
+		another := func(u *service) bool { return u != s.s && u.namespace() == s.s.namespace() }
 		if h.segment != nil && h.segment.pool == p && !slices.ContainsFunc(h.holders, another) {
 			n++
 		}

@@ -27,14 +27,14 @@ func (a *Allocator) rememberReleased(s *service) {
 
 // previousAddress returns a free address that a Service of the same name had a moment ago, if the
 // Service could also be given it as a new one.
-func (q *search) previousAddress(f Family) (netip.Addr, bool) {
-	for _, addr := range q.released[q.s.key].addresses {
-		seg := q.segmentOf(addr)
-		if familyOf(addr) != f || q.allocations[addr] != nil || seg == nil {
+func (s *search) previousAddress(f Family) (netip.Addr, bool) {
+	for _, addr := range s.released[s.s.key].addresses {
+		seg := s.segmentOf(addr)
+		if familyOf(addr) != f || s.allocations[addr] != nil || seg == nil {
 			continue
 		}
-		fits := seg.owner == "" && q.assignable(seg, addr) && slices.Contains(q.pools[f.index()], seg.pool)
-		if fits && q.quota(seg.pool, f, addr) == nil && !q.passesOver(addr) {
+		fits := seg.owner == "" && s.assignable(seg, addr) && slices.Contains(s.pools[f.index()], seg.pool)
+		if fits && s.quota(seg.pool, f, addr) == nil && !s.passesOver(addr) {
 			return addr, true
 		}
 	}

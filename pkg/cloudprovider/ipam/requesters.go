@@ -53,9 +53,9 @@ func (a *Allocator) Expect(r Request) {
 
 // neededByOther tells whether another Service requests a free address and could get it,
 // but not if the Service of this search takes it.
-func (q *search) neededByOther(addr netip.Addr) bool {
-	return slices.ContainsFunc(q.requesters.services[addr], func(other *service) bool {
-		return other.key != q.s.key && !q.s.mayShareWith(other) && q.couldGet(other, addr)
+func (s *search) neededByOther(addr netip.Addr) bool {
+	return slices.ContainsFunc(s.requesters.services[addr], func(other *service) bool {
+		return other.key != s.s.key && !s.s.mayShareWith(other) && s.couldGet(other, addr)
 	})
 }
 

@@ -137,8 +137,8 @@ func (s *service) namespace() string {
 
 // sameSharing tells whether two Services share by the same key and on the same
 // conditions.
-func (t *spec) sameSharing(other *spec) bool {
-	return t.sharing == other.sharing || t.sharing != nil && other.sharing != nil && *t.sharing == *other.sharing
+func (s *spec) sameSharing(other *spec) bool {
+	return s.sharing == other.sharing || s.sharing != nil && other.sharing != nil && *s.sharing == *other.sharing
 }
 
 // byAge orders waiting Services: the oldest first.

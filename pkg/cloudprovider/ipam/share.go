@@ -118,8 +118,8 @@ func (a *Allocator) unsharable(s *service, f Family) (lowest netip.Addr, holder 
 
 // portTakenEverywhere tells whether one of the ports is in use on every address: then
 // there is no need to look at each.
-func (c *sharedAddresses) portTakenEverywhere(ports []Port) bool {
-	return slices.ContainsFunc(ports, func(p Port) bool { return c.ports[p] >= len(c.addresses) })
+func (a *sharedAddresses) portTakenEverywhere(ports []Port) bool {
+	return slices.ContainsFunc(ports, func(p Port) bool { return a.ports[p] >= len(a.addresses) })
 }
 
 // firstConflict returns the first Service, by name, that does not let another one

@@ -26,9 +26,9 @@ type slot struct {
 	refused       *refusal     // why it found nothing
 }
 
-func (t slot) keeps() bool { return len(t.kept) > 0 }
-func (t slot) gains() bool { return t.got.IsValid() }
-func (t slot) unmet() bool { return t.needsSearch && !t.gains() }
+func (sl slot) keeps() bool { return len(sl.kept) > 0 }
+func (sl slot) gains() bool { return sl.got.IsValid() }
+func (sl slot) unmet() bool { return sl.needsSearch && !sl.gains() }
 
 // slots returns the slots of a Service, family by family, with what it holds in
 // them. It gives up an address that is in none.

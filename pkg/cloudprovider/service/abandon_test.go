@@ -11,9 +11,9 @@ import (
 )
 
 // left returns what a status says of us and of announcers.
-func (s *apiserver) left(t *testing.T, key string) []string {
+func (api *apiserver) left(t *testing.T, key string) []string {
 	t.Helper()
-	svc, err := s.get(key)
+	svc, err := api.get(key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,8 +50,8 @@ func newAPIServer(objects ...runtime.Object) *apiserver {
 }
 
 // CoreV1 is the fake's, but for Services.
-func (s *apiserver) CoreV1() coreclient.CoreV1Interface {
-	return core{s.Clientset.CoreV1(), s}
+func (api *apiserver) CoreV1() coreclient.CoreV1Interface {
+	return core{api.Clientset.CoreV1(), api}
 }
 
 type core struct {
@@ -98,26 +98,26 @@ func (c serviceClient) Patch(_ context.Context, name string, kind types.PatchTyp
 	return c.s.patch(c.namespace+"/"+name, patch)
 }
 
-func (s *apiserver) list() *v1.ServiceList {
-	s.mu.Lock()
-	wait := s.onList
-	s.mu.Unlock()
+func (api *apiserver) list() *v1.ServiceList {
+	api.mu.Lock()
+	wait := api.onList
+	api.mu.Unlock()
 	if wait != nil {
 		wait()
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	list := &v1.ServiceList{ListMeta: metav1.ListMeta{ResourceVersion: strconv.Itoa(s.version)}}
-	for key := range s.services { // in any order: nobody may rely on one
-		list.Items = append(list.Items, *s.services[key].DeepCopy())
+	api.mu.Lock()
+	defer api.mu.Unlock()
+	list := &v1.ServiceList{ListMeta: metav1.ListMeta{ResourceVersion: strconv.Itoa(api.version)}}
+	for key := range api.services { // in any order: nobody may rely on one
+		list.Items = append(list.Items, *api.services[key].DeepCopy())
 	}
 	return list
 }
 
-func (s *apiserver) get(key string) (*v1.Service, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	svc, ok := s.services[key]
+func (api *apiserver) get(key string) (*v1.Service, error) {
+	api.mu.Lock()
+	defer api.mu.Unlock()
+	svc, ok := api.services[key]
 	if !ok {
 		return nil, apierrors.NewNotFound(servicesResource, key)
 	}
@@ -125,33 +125,33 @@ func (s *apiserver) get(key string) (*v1.Service, error) {
 }
 
 // patch answers a patch of the status subresource as the real one does.
-func (s *apiserver) patch(key string, patch []byte) (*v1.Service, error) {
-	s.mu.Lock()
-	first := s.onPatch
-	s.mu.Unlock()
+func (api *apiserver) patch(key string, patch []byte) (*v1.Service, error) {
+	api.mu.Lock()
+	first := api.onPatch
+	api.mu.Unlock()
 	var err error
 	if first != nil {
 		err = first(key)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.patches = append(s.patches, key)
+	api.mu.Lock()
+	defer api.mu.Unlock()
+	api.patches = append(api.patches, key)
 	var out *v1.Service
 	if err == nil {
-		out, err = s.merge(key, patch)
+		out, err = api.merge(key, patch)
 	}
-	if err == nil && s.after != nil {
-		err = s.after(key)
+	if err == nil && api.after != nil {
+		err = api.after(key)
 	}
 	if err != nil {
-		s.refused++
+		api.refused++
 		return nil, err
 	}
 	return out, nil
 }
 
-func (s *apiserver) merge(key string, patch []byte) (*v1.Service, error) {
-	was, ok := s.services[key]
+func (api *apiserver) merge(key string, patch []byte) (*v1.Service, error) {
+	was, ok := api.services[key]
 	if !ok {
 		return nil, apierrors.NewNotFound(servicesResource, key)
 	}
@@ -171,31 +171,31 @@ func (s *apiserver) merge(key string, patch []byte) (*v1.Service, error) {
 		return nil, apierrors.NewConflict(servicesResource, key, fmt.Errorf("version %s, not %s", was.ResourceVersion, is.ResourceVersion))
 	}
 	is.Spec = was.Spec
-	s.record(watch.Modified, is)
+	api.record(watch.Modified, is)
 	return is.DeepCopy(), nil
 }
 
 // record gives an object its version and shows it to the watchers. It is gone
 // with its last finalizer if it is being deleted.
-func (s *apiserver) record(kind watch.EventType, svc *v1.Service) {
-	s.version++
-	svc.ResourceVersion = strconv.Itoa(s.version)
+func (api *apiserver) record(kind watch.EventType, svc *v1.Service) {
+	api.version++
+	svc.ResourceVersion = strconv.Itoa(api.version)
 	key := svc.Namespace + "/" + svc.Name
-	s.services[key] = svc
+	api.services[key] = svc
 	if kind != watch.Deleted && svc.DeletionTimestamp != nil && len(svc.Finalizers) == 0 {
 		kind = watch.Deleted
 	}
 	if kind == watch.Deleted {
-		delete(s.services, key)
+		delete(api.services, key)
 	}
-	s.log = append(s.log, watch.Event{Type: kind, Object: svc.DeepCopy()})
-	close(s.wake)
-	s.wake = make(chan struct{})
+	api.log = append(api.log, watch.Event{Type: kind, Object: svc.DeepCopy()})
+	close(api.wake)
+	api.wake = make(chan struct{})
 }
 
 // watch shows what happens after a version. Nothing is lost, however slow the
 // reader is.
-func (s *apiserver) watch(version string) (watch.Interface, error) {
+func (api *apiserver) watch(version string) (watch.Interface, error) {
 	from, err := strconv.Atoi(version)
 	if err != nil {
 		return nil, apierrors.NewBadRequest(err.Error())
@@ -205,9 +205,9 @@ func (s *apiserver) watch(version string) (watch.Interface, error) {
 	go func() {
 		defer close(events)
 		for next := 0; ; {
-			s.mu.Lock()
-			log, wake := s.log, s.wake
-			s.mu.Unlock()
+			api.mu.Lock()
+			log, wake := api.log, api.wake
+			api.mu.Unlock()
 			for ; next < len(log); next++ {
 				version, _ := strconv.Atoi(log[next].Object.(*v1.Service).ResourceVersion)
 				if version <= from {
@@ -230,25 +230,25 @@ func (s *apiserver) watch(version string) (watch.Interface, error) {
 }
 
 // create adds a Service as a user would.
-func (s *apiserver) create(svc *v1.Service) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (api *apiserver) create(svc *v1.Service) {
+	api.mu.Lock()
+	defer api.mu.Unlock()
 	svc = svc.DeepCopy()
 	if svc.UID == "" {
-		svc.UID = types.UID(fmt.Sprintf("uid-%d", s.version+1))
+		svc.UID = types.UID(fmt.Sprintf("uid-%d", api.version+1))
 	}
 	if svc.CreationTimestamp.IsZero() {
-		svc.CreationTimestamp = metav1.NewTime(time.Unix(1_700_000_000+int64(s.version), 0))
+		svc.CreationTimestamp = metav1.NewTime(time.Unix(1_700_000_000+int64(api.version), 0))
 	}
-	s.record(watch.Added, svc)
+	api.record(watch.Added, svc)
 }
 
 // edit changes a Service as a user would.
-func (s *apiserver) edit(t *testing.T, key string, change func(*v1.Service)) {
+func (api *apiserver) edit(t *testing.T, key string, change func(*v1.Service)) {
 	t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	was, ok := s.services[key]
+	api.mu.Lock()
+	defer api.mu.Unlock()
+	was, ok := api.services[key]
 	if !ok {
 		t.Fatalf("edit %s: no such service", key)
 	}
@@ -257,30 +257,30 @@ func (s *apiserver) edit(t *testing.T, key string, change func(*v1.Service)) {
 	if was.Spec.Type == v1.ServiceTypeLoadBalancer && is.Spec.Type != v1.ServiceTypeLoadBalancer {
 		is.Status.LoadBalancer = v1.LoadBalancerStatus{}
 	}
-	s.record(watch.Modified, is)
+	api.record(watch.Modified, is)
 }
 
 // remove deletes a Service as a user would.
-func (s *apiserver) remove(t *testing.T, key string) {
+func (api *apiserver) remove(t *testing.T, key string) {
 	t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	was, ok := s.services[key]
+	api.mu.Lock()
+	defer api.mu.Unlock()
+	was, ok := api.services[key]
 	if !ok {
 		t.Fatalf("delete %s: no such service", key)
 	}
 	is := was.DeepCopy()
 	now := metav1.Now()
 	is.DeletionTimestamp = &now
-	s.record(watch.Modified, is)
+	api.record(watch.Modified, is)
 }
 
 // patched returns how many patches were asked for, of all Services or of one.
-func (s *apiserver) patched(keys ...string) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (api *apiserver) patched(keys ...string) int {
+	api.mu.Lock()
+	defer api.mu.Unlock()
 	n := 0
-	for _, key := range s.patches {
+	for _, key := range api.patches {
 		if len(keys) == 0 || slices.Contains(keys, key) {
 			n++
 		}
@@ -289,8 +289,8 @@ func (s *apiserver) patched(keys ...string) int {
 }
 
 // set changes the callbacks.
-func (s *apiserver) set(change func(*apiserver)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	change(s)
+func (api *apiserver) set(change func(*apiserver)) {
+	api.mu.Lock()
+	defer api.mu.Unlock()
+	change(api)
 }

@@ -36,10 +36,10 @@ func newRepairBackoff() *repairBackoff {
 }
 
 // delay returns how long a write of want has to wait.
-func (p *repairBackoff) delay(key ipam.Key, want string, now time.Time) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	r := p.written[key]
+func (b *repairBackoff) delay(key ipam.Key, want string, now time.Time) time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := b.written[key]
 	if r == nil || r.want != want || r.inARow == 0 || now.Sub(r.last) > repairResetPeriod {
 		return 0
 	}
@@ -51,12 +51,12 @@ func (p *repairBackoff) delay(key ipam.Key, want string, now time.Time) time.Dur
 }
 
 // wrote records a write, and returns how many in a row were repairs.
-func (p *repairBackoff) wrote(key ipam.Key, want string, now time.Time) int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	r := p.written[key]
+func (b *repairBackoff) wrote(key ipam.Key, want string, now time.Time) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := b.written[key]
 	if r == nil || r.want != want {
-		p.written[key] = &repairs{want: want, last: now}
+		b.written[key] = &repairs{want: want, last: now}
 		return 0
 	}
 	if now.Sub(r.last) > repairResetPeriod {
@@ -68,8 +68,8 @@ func (p *repairBackoff) wrote(key ipam.Key, want string, now time.Time) int {
 }
 
 // forget drops the history of a Service that is gone.
-func (p *repairBackoff) forget(key ipam.Key) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.written, key)
+func (b *repairBackoff) forget(key ipam.Key) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.written, key)
 }

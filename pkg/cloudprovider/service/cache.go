@@ -28,18 +28,18 @@ func newMutationCache(lister corelisters.ServiceLister) *mutationCache {
 
 // get returns a Service, nil if the informer knows none: no single answer tells
 // that one is gone. It must not be modified.
-func (r *mutationCache) get(key ipam.Key) *v1.Service {
+func (c *mutationCache) get(key ipam.Key) *v1.Service {
 	namespace, name, _ := strings.Cut(string(key), "/")
 	// The lister reads from memory; its only error is that there is none.
-	listed, err := r.lister.Services(namespace).Get(name)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	newer, ok := r.newer[key]
+	listed, err := c.lister.Services(namespace).Get(name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	newer, ok := c.newer[key]
 	if !ok {
 		return listed
 	}
 	if err != nil || newer.UID != listed.UID || !older(listed, newer) {
-		delete(r.newer, key)
+		delete(c.newer, key)
 		return listed
 	}
 	return newer
@@ -53,8 +53,8 @@ func older(a, b *v1.Service) bool {
 }
 
 // put records what the API server answered.
-func (r *mutationCache) put(svc *v1.Service) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.newer[balancer.KeyOf(svc)] = svc
+func (c *mutationCache) put(svc *v1.Service) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.newer[balancer.KeyOf(svc)] = svc
 }

@@ -172,9 +172,9 @@ func verdict(addresses ...string) string {
 }
 
 // address returns the addresses in a Service's status, joined by commas.
-func (s *apiserver) address(t *testing.T, key string) string {
+func (api *apiserver) address(t *testing.T, key string) string {
 	t.Helper()
-	svc, err := s.get(key)
+	svc, err := api.get(key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -186,9 +186,9 @@ func (s *apiserver) address(t *testing.T, key string) string {
 }
 
 // reason returns the reason in our condition, "" without one.
-func (s *apiserver) reason(t *testing.T, key string) string {
+func (api *apiserver) reason(t *testing.T, key string) string {
 	t.Helper()
-	svc, err := s.get(key)
+	svc, err := api.get(key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,15 +199,15 @@ func (s *apiserver) reason(t *testing.T, key string) string {
 }
 
 // awaitAddress waits until a Service has an address, and returns it.
-func (s *apiserver) awaitAddress(t *testing.T, key string) string {
+func (api *apiserver) awaitAddress(t *testing.T, key string) string {
 	t.Helper()
-	eventually(t, key+" has an address", func() bool { return s.address(t, key) != "" && s.reason(t, key) == "Allocated" })
-	return s.address(t, key)
+	eventually(t, key+" has an address", func() bool { return api.address(t, key) != "" && api.reason(t, key) == "Allocated" })
+	return api.address(t, key)
 }
 
-func (s *apiserver) awaitReason(t *testing.T, key, reason string) {
+func (api *apiserver) awaitReason(t *testing.T, key, reason string) {
 	t.Helper()
-	eventually(t, key+": "+reason, func() bool { return s.reason(t, key) == reason })
+	eventually(t, key+": "+reason, func() bool { return api.reason(t, key) == reason })
 }
 
 // settle waits until everything that has happened so far has been looked at, and all
@@ -227,11 +227,11 @@ func (l *leader) settle(t *testing.T) {
 }
 
 // writes returns how many patches were asked for, but for those of markers.
-func (s *apiserver) writes() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (api *apiserver) writes() int {
+	api.mu.Lock()
+	defer api.mu.Unlock()
 	n := 0
-	for _, key := range s.patches {
+	for _, key := range api.patches {
 		if !strings.HasPrefix(key, "web/marker-") {
 			n++
 		}

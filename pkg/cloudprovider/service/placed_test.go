@@ -25,9 +25,9 @@ func readyNode(name string) *v1.Node {
 }
 
 // home returns that of 192.0.2.10 as a Service stores it.
-func (s *apiserver) home(t *testing.T, key string) string {
+func (api *apiserver) home(t *testing.T, key string) string {
 	t.Helper()
-	svc, err := s.get(key)
+	svc, err := api.get(key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,44 +25,44 @@ func newReassignLimiter() *reassignLimiter {
 }
 
 // delay returns how long a Service has to wait for its turn.
-func (t *reassignLimiter) delay(key ipam.Key, interval time.Duration, now time.Time) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if interval != t.interval {
-		clear(t.at)
-		t.interval, t.last = interval, t.done
+func (l *reassignLimiter) delay(key ipam.Key, interval time.Duration, now time.Time) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if interval != l.interval {
+		clear(l.at)
+		l.interval, l.last = interval, l.done
 	}
-	at, has := t.at[key]
+	at, has := l.at[key]
 	if !has {
 		at = now
-		if next := t.last.Add(interval); next.After(now) {
+		if next := l.last.Add(interval); next.After(now) {
 			at = next
 		}
-		t.at[key], t.last = at, at
+		l.at[key], l.last = at, at
 	}
 	if at.After(now) {
 		return at.Sub(now)
 	}
-	t.done = at
+	l.done = at
 	return 0
 }
 
 // forget takes back the turn of a Service that has moved, or need not move.
-func (t *reassignLimiter) forget(key ipam.Key) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.at, key)
-	if len(t.at) == 0 {
-		t.last = t.done // nobody waits any more for those who gave up
+func (l *reassignLimiter) forget(key ipam.Key) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.at, key)
+	if len(l.at) == 0 {
+		l.last = l.done // nobody waits any more for those who gave up
 	}
 }
 
 // waiting returns how many Services wait for their turn.
-func (t *reassignLimiter) waiting(now time.Time) int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (l *reassignLimiter) waiting(now time.Time) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	n := 0
-	for _, at := range t.at {
+	for _, at := range l.at {
 		if at.After(now) {
 			n++
 		}

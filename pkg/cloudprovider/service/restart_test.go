@@ -202,8 +202,8 @@ func TestFrozenLeaderCannotOverwriteItsSuccessor(t *testing.T) {
 }
 
 // picture shows what each Service has.
-func (s *apiserver) picture() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return picture(s.services)
+func (api *apiserver) picture() string {
+	api.mu.Lock()
+	defer api.mu.Unlock()
+	return picture(api.services)
 }

@@ -25,10 +25,10 @@ func sharingPair(t *testing.T, api *apiserver) {
 
 func toLocal(svc *v1.Service) { svc.Spec.ExternalTrafficPolicy = v1.ServiceExternalTrafficPolicyLocal }
 
-func (s *apiserver) wantAddress(t *testing.T, key, want string) {
+func (api *apiserver) wantAddress(t *testing.T, key, want string) {
 	t.Helper()
 	synctest.Wait()
-	if got, reason := s.address(t, key), s.reason(t, key); got != want || reason != "Allocated" {
+	if got, reason := api.address(t, key), api.reason(t, key); got != want || reason != "Allocated" {
 		t.Fatalf("%s has %q with reason %s, want %s", key, got, reason, want)
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 )
 
-func (s *apiserver) wantUnannounced(t *testing.T, key, want string) {
+func (api *apiserver) wantUnannounced(t *testing.T, key, want string) {
 	t.Helper()
-	s.awaitAddress(t, key)
+	api.awaitAddress(t, key)
 	synctest.Wait()
-	svc, _ := s.get(key)
+	svc, _ := api.get(key)
 	message := balancer.Allocated(svc).Message
 	if got := fmt.Sprint(unannounced.MarkedIn(message)); got != "["+want+"]" {
 		t.Fatalf("%s says %q, want the mark on [%s]", key, message, want)

@@ -32,22 +32,22 @@ func createdAt(svc *v1.Service, now time.Time) time.Time {
 
 // start records that a Service wants an address, unless it has one or has
 // wanted one before.
-func (b *waitingSince) start(svc *v1.Service, since time.Time) {
+func (s *waitingSince) start(svc *v1.Service, since time.Time) {
 	if svc.Spec.Type != v1.ServiceTypeLoadBalancer || len(svc.Status.LoadBalancer.Ingress) > 0 {
 		return
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if _, known := b.since[balancer.KeyOf(svc)]; !known {
-		b.since[balancer.KeyOf(svc)] = since
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, known := s.since[balancer.KeyOf(svc)]; !known {
+		s.since[balancer.KeyOf(svc)] = since
 	}
 }
 
 // take returns since when a Service has wanted an address, once.
-func (b *waitingSince) take(key ipam.Key) (since time.Time, ok bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	since, ok = b.since[key]
-	delete(b.since, key)
+func (s *waitingSince) take(key ipam.Key) (since time.Time, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	since, ok = s.since[key]
+	delete(s.since, key)
 	return since, ok
 }

@@ -26,23 +26,23 @@ type lastWarning struct {
 func newWarningLimiter() *warningLimiter { return &warningLimiter{last: map[ipam.Key]lastWarning{}} }
 
 // allow tells whether a warning is new or due again, and records it if so.
-func (t *warningLimiter) allow(key ipam.Key, what string, now time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if before, known := t.last[key]; known && before.what == what && now.Sub(before.at) < warningRepeatInterval {
+func (l *warningLimiter) allow(key ipam.Key, what string, now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if before, known := l.last[key]; known && before.what == what && now.Sub(before.at) < warningRepeatInterval {
 		return false
 	}
-	t.last[key] = lastWarning{what, now}
+	l.last[key] = lastWarning{what, now}
 	return true
 }
 
 // repeatDue tells whether a problem is due to be reported again, notes that it is,
 // and returns the time until the next report. If a former leader reported it,
 // only the report at since, when the condition changed, is certain.
-func (t *warningLimiter) repeatDue(key ipam.Key, what string, since, now time.Time) (due bool, next time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if before, known := t.last[key]; known && before.what == what {
+func (l *warningLimiter) repeatDue(key ipam.Key, what string, since, now time.Time) (due bool, next time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if before, known := l.last[key]; known && before.what == what {
 		since = before.at
 	}
 	age := max(now.Sub(since), 0) // that leader's clock may be ahead
@@ -50,13 +50,13 @@ func (t *warningLimiter) repeatDue(key ipam.Key, what string, since, now time.Ti
 	if due {
 		age = 0
 	}
-	t.last[key] = lastWarning{what, now.Add(-age)}
+	l.last[key] = lastWarning{what, now.Add(-age)}
 	return due, warningRepeatInterval - age
 }
 
 // forget drops the last warning about a Service.
-func (t *warningLimiter) forget(key ipam.Key) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.last, key)
+func (l *warningLimiter) forget(key ipam.Key) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.last, key)
 }

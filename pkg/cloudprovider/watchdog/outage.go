@@ -19,18 +19,18 @@ type outage struct {
 
 // next returns the outage that there is once something has been seen. A
 // DaemonSet that is to have no pods says nothing.
-func (s outage) next(seen podCounts, now time.Time) outage {
+func (o outage) next(seen podCounts, now time.Time) outage {
 	switch {
 	case seen.wanted == 0 || seen.ready > 0:
 		return outage{}
-	case s.since.IsZero():
+	case o.since.IsZero():
 		return outage{since: now}
 	}
-	return s
+	return o
 }
 
 // due returns when the outage has lasted long enough to be reported; ok is
 // false if there is none.
-func (s outage) due() (at time.Time, ok bool) {
-	return s.since.Add(outageThreshold), !s.since.IsZero()
+func (o outage) due() (at time.Time, ok bool) {
+	return o.since.Add(outageThreshold), !o.since.IsZero()
 }

@@ -128,10 +128,10 @@ func newThreeAddresses(t *testing.T) threeAddresses {
 }
 
 // owners returns who answers, and wants that to be three nodes.
-func (web threeAddresses) owners(t *testing.T) map[netip.Addr]string {
+func (ta threeAddresses) owners(t *testing.T) map[netip.Addr]string {
 	t.Helper()
 	out, now := map[netip.Addr]string{}, time.Now()
-	for a, o := range web.seen {
+	for a, o := range ta.seen {
 		out[a] = single(t, o, now, healBound)
 	}
 	if len(slices.Compact(slices.Sorted(maps.Values(out)))) != 3 {
@@ -141,16 +141,16 @@ func (web threeAddresses) owners(t *testing.T) map[netip.Addr]string {
 }
 
 // unplugUnderLoad pulls a plug while a client takes the addresses in turn.
-func (web threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving netip.Addr) {
+func (ta threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving netip.Addr) {
 	t.Helper()
 	var turn atomic.Int64
 	echoes := map[netip.Addr]func() error{}
-	for _, a := range web.addresses {
+	for _, a := range ta.addresses {
 		echoes[a] = dialEcho(t, a)
 	}
 	began := time.Now()
 	client := observe.Repeat(askEvery, 5*time.Second, func(context.Context) error {
-		a := web.addresses[turn.Add(1)%3]
+		a := ta.addresses[turn.Add(1)%3]
 		if err := echoes[a](); a != moving {
 			return err
 		}
@@ -158,7 +158,7 @@ func (web threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving ne
 	})
 	time.Sleep(time.Second)
 	must(t, cluster.Cut(bounded(t), victim))
-	_, err := web.seen[moving].WaitOther(bounded(t), time.Now(), macOf(victim))
+	_, err := ta.seen[moving].WaitOther(bounded(t), time.Now(), macOf(victim))
 	time.Sleep(3 * time.Second)
 	attempts := client.Stop()
 	must(t, err)
@@ -167,7 +167,7 @@ func (web threeAddresses) unplugUnderLoad(t *testing.T, victim string, moving ne
 	if failed := attempts.Failed(); len(failed) > 0 {
 		t.Errorf("requests to the other two addresses failed: %s", failed)
 	}
-	for a, o := range web.seen {
+	for a, o := range ta.seen {
 		if a != moving && (len(unanswered(o, began)) > 0 || len(o.Runs()) != 1) {
 			t.Errorf("%s was disturbed:\n%s", a, o)
 		}
@@ -201,14 +201,14 @@ func dialEcho(t *testing.T, a netip.Addr) func() error {
 }
 
 // rebalance wants four addresses to end on four nodes, without a lost ARP request.
-func (web threeAddresses) rebalance(t *testing.T, p *plugin, fourth *observe.Observation) {
+func (ta threeAddresses) rebalance(t *testing.T, p *plugin, fourth *observe.Observation) {
 	t.Helper()
 	began := time.Now()
 	p.says([]string{"rebalance"}, "1/1", "moved")
-	if owners := append(slices.Collect(maps.Values(web.owners(t))), owner(t, fourth)); !sameNames(owners, names()) {
+	if owners := append(slices.Collect(maps.Values(ta.owners(t))), owner(t, fourth)); !sameNames(owners, names()) {
 		t.Errorf("the owners are %v", owners)
 	}
-	for _, o := range append(slices.Collect(maps.Values(web.seen)), fourth) {
+	for _, o := range append(slices.Collect(maps.Values(ta.seen)), fourth) {
 		if lost := unanswered(o, began); len(lost) > 0 {
 			t.Errorf("%d requests were not answered:\n%s", len(lost), o)
 		}

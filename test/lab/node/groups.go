@@ -69,8 +69,8 @@ func parseGroups(text string) map[string]string {
 }
 
 // enter moves this process into a group below the root of every hierarchy.
-func (all hierarchies) enter(group string) error {
-	for _, h := range all {
+func (hs hierarchies) enter(group string) error {
+	for _, h := range hs {
 		dir := filepath.Join(h.dir, group)
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
@@ -86,9 +86,9 @@ func (all hierarchies) enter(group string) error {
 }
 
 // leave moves this process back to where it came from.
-func (all hierarchies) leave() error {
+func (hs hierarchies) leave() error {
 	var errs []error
-	for _, h := range all {
+	for _, h := range hs {
 		errs = append(errs, join(filepath.Join(h.dir, h.home)))
 	}
 	return errors.Join(errs...)

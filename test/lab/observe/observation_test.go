@@ -21,12 +21,12 @@ func newTape() tape {
 		[3]netip.Addr{addr("198.51.100.201"), addr("198.51.100.202"), addr("198.51.100.203")}}
 }
 
-func (x tape) at(ms int) time.Time { return x.zero.Add(time.Duration(ms) * time.Millisecond) }
+func (tp tape) at(ms int) time.Time { return tp.zero.Add(time.Duration(ms) * time.Millisecond) }
 
-func (x tape) ask(sender, ms int) { x.asked(x.senders[sender], x.at(ms)) }
+func (tp tape) ask(sender, ms int) { tp.asked(tp.senders[sender], tp.at(ms)) }
 
-func (x tape) hear(mac net.HardwareAddr, to netip.Addr, ms int) {
-	x.heard(answer{addr: x.addr, mac: mac, to: to}, x.at(ms))
+func (tp tape) hear(mac net.HardwareAddr, to netip.Addr, ms int) {
+	tp.heard(answer{addr: tp.addr, mac: mac, to: to}, tp.at(ms))
 }
 
 // TestObservation plays a take-over: the first owner answers, dies, a second

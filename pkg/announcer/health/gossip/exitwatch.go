@@ -61,8 +61,8 @@ func (w *watcher) reconcileExitWatches(ctx context.Context, watched []detector.W
 
 // awaitExit holds an exit watch until it ends. It reports whether the other side
 // confirmed it and closed it later.
-func (p sockets) awaitExit(ctx context.Context, address string) bool {
-	conn, err := p.dial(ctx, address, openTimeout)
+func (s sockets) awaitExit(ctx context.Context, address string) bool {
+	conn, err := s.dial(ctx, address, openTimeout)
 	if err != nil {
 		return false
 	}
@@ -82,23 +82,23 @@ func (p sockets) awaitExit(ctx context.Context, address string) bool {
 
 // routeStream keeps a connection that is an exit watch, and gives any other to
 // memberlist.
-func (g *authTransport) routeStream(conn net.Conn) {
+func (t *authTransport) routeStream(conn net.Conn) {
 	hangUp := func() { _ = conn.Close() }
-	defer context.AfterFunc(g.open, hangUp)()
+	defer context.AfterFunc(t.open, hangUp)()
 	peeked := peekedConn{conn, bufio.NewReaderSize(conn, 16)}
 	_ = conn.SetReadDeadline(time.Now().Add(openTimeout)) // if this fails, so does reading
 	first, err := peeked.reader.Peek(1)
 	_ = conn.SetReadDeadline(time.Time{})
 	if err == nil && first[0] != exitWatchMark {
 		select {
-		case g.streams <- peeked:
+		case t.streams <- peeked:
 			return
-		case <-g.open.Done():
+		case <-t.open.Done():
 		}
 	}
 	defer hangUp()
-	defer g.exitWatches.Add(-1)
-	accepted := g.exitWatches.Add(1)
+	defer t.exitWatches.Add(-1)
+	accepted := t.exitWatches.Add(1)
 	if accepted <= maxExitWatches && err == nil {
 		_, _ = io.CopyN(conn, peeked.reader, 2) // echoes the mark; a second byte never comes
 	}

@@ -60,19 +60,19 @@ func newLogAdapter(l *slog.Logger) *logAdapter {
 }
 
 // logger returns the adapter as memberlist wants it.
-func (b *logAdapter) logger() *log.Logger { return log.New(b, "", 0) }
+func (a *logAdapter) logger() *log.Logger { return log.New(a, "", 0) }
 
 // Write takes one line. It never fails.
-func (b *logAdapter) Write(line []byte) (int, error) {
+func (a *logAdapter) Write(line []byte) (int, error) {
 	level, text := parseLine(string(line))
 	if level < slog.LevelWarn || isExpected(text) {
-		b.log.Debug("memberlist message", "text", text)
+		a.log.Debug("memberlist message", "text", text)
 		return len(line), nil
 	}
-	if repeated, say := b.countWarning(text, time.Now()); say {
-		b.log.Warn("memberlist warning", "text", text, "repeated", repeated)
+	if repeated, say := a.countWarning(text, time.Now()); say {
+		a.log.Warn("memberlist warning", "text", text, "repeated", repeated)
 	} else {
-		b.log.Debug("memberlist warning repeated", "text", text)
+		a.log.Debug("memberlist warning repeated", "text", text)
 	}
 	return len(line), nil
 }
@@ -87,31 +87,31 @@ func isExpected(text string) bool {
 
 // countWarning counts a warning. It reports whether to log it as a warning, and
 // how often its kind was not since the last time.
-func (b *logAdapter) countWarning(text string, now time.Time) (repeated int, say bool) {
+func (a *logAdapter) countWarning(text string, now time.Time) (repeated int, say bool) {
 	if isRejection(text) {
-		b.mu.Lock()
-		b.rejected++
-		b.mu.Unlock()
+		a.mu.Lock()
+		a.rejected++
+		a.mu.Unlock()
 	}
-	return b.rateLimit(kindOf(text), now)
+	return a.rateLimit(kindOf(text), now)
 }
 
 // rateLimit reports whether to log a kind of warning, and how often it was not
 // since the last time. Beyond a number of kinds they share one.
-func (b *logAdapter) rateLimit(kind string, now time.Time) (repeated int, say bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	c, known := b.warnings[kind]
-	if !known && len(b.warnings) >= maxWarningKinds {
+func (a *logAdapter) rateLimit(kind string, now time.Time) (repeated int, say bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	c, known := a.warnings[kind]
+	if !known && len(a.warnings) >= maxWarningKinds {
 		kind = ""
-		c, known = b.warnings[kind]
+		c, known = a.warnings[kind]
 	}
 	if known && now.Sub(c.last) < warningInterval {
 		c.repeated++
-		b.warnings[kind] = c
+		a.warnings[kind] = c
 		return 0, false
 	}
-	b.warnings[kind] = repeatedWarning{last: now}
+	a.warnings[kind] = repeatedWarning{last: now}
 	return c.repeated, true
 }
 
@@ -126,18 +126,18 @@ func isRejection(text string) bool {
 
 // refused logs a packet that was not let in: of each source and cause the
 // first, and what follows within a minute is counted.
-func (b *logAdapter) refused(from netip.Addr, member, cause string) {
-	repeated, say := b.rateLimit("refused "+cause+" "+from.String(), time.Now())
+func (a *logAdapter) refused(from netip.Addr, member, cause string) {
+	repeated, say := a.rateLimit("refused "+cause+" "+from.String(), time.Now())
 	if say {
-		b.log.Warn("refused a gossip packet", "from", from, "member", member, "because", cause, "repeated", repeated)
+		a.log.Warn("refused a gossip packet", "from", from, "member", member, "because", cause, "repeated", repeated)
 	}
 }
 
 // rejections returns how many packets and streams were refused.
-func (b *logAdapter) rejections() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.rejected
+func (a *logAdapter) rejections() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.rejected
 }
 
 // parseLine splits a line such as "[WARN] memberlist: Refuting ...".

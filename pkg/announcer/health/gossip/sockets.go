@@ -61,29 +61,29 @@ func listen(network Network, address netip.AddrPort) (sockets, error) {
 	return sockets{address, network, udp, tcp}, err
 }
 
-func (p sockets) close() error { return errors.Join(p.tcp.Close(), p.udp.Close()) }
+func (s sockets) close() error { return errors.Join(s.tcp.Close(), s.udp.Close()) }
 
 // FinalAdvertiseAddr returns the bound address.
-func (p sockets) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	return p.address.Addr().AsSlice(), int(p.address.Port()), nil
+func (s sockets) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return s.address.Addr().AsSlice(), int(s.address.Port()), nil
 }
 
 // WriteTo sends a packet, and returns when it did.
-func (p sockets) WriteTo(packet []byte, address string) (time.Time, error) {
+func (s sockets) WriteTo(packet []byte, address string) (time.Time, error) {
 	to, err := netip.ParseAddrPort(address)
 	if err == nil {
-		_, err = p.udp.WriteToUDPAddrPort(packet, to)
+		_, err = s.udp.WriteToUDPAddrPort(packet, to)
 	}
 	return time.Now(), err
 }
 
 // DialTimeout connects to another member.
-func (p sockets) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
-	return p.dial(context.Background(), address, timeout)
+func (s sockets) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
+	return s.dial(context.Background(), address, timeout)
 }
 
-func (p sockets) dial(ctx context.Context, address string, timeout time.Duration) (net.Conn, error) {
+func (s sockets) dial(ctx context.Context, address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return p.network.DialContext(ctx, "tcp", address)
+	return s.network.DialContext(ctx, "tcp", address)
 }

@@ -56,68 +56,68 @@ func newAuthTransport(p sockets, c *memberlist.Config, keys *keys, note func(net
 }
 
 // PacketCh returns what is let in.
-func (g *authTransport) PacketCh() <-chan *memberlist.Packet { return g.packets }
+func (t *authTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // StreamCh returns the connections that are no exit watches.
-func (g *authTransport) StreamCh() <-chan net.Conn { return g.streams }
+func (t *authTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown closes the transport.
-func (g *authTransport) Shutdown() error {
-	err := g.close()
-	g.cancel()
-	g.readers.Wait()
+func (t *authTransport) Shutdown() error {
+	err := t.close()
+	t.cancel()
+	t.readers.Wait()
 	return err
 }
 
 // readPackets passes the packets of members to memberlist, until Shutdown.
-func (g *authTransport) readPackets() {
+func (t *authTransport) readPackets() {
 	buf := make([]byte, math.MaxUint16)
-	for g.open.Err() == nil {
-		n, from, err := g.udp.ReadFromUDPAddrPort(buf)
+	for t.open.Err() == nil {
+		n, from, err := t.udp.ReadFromUDPAddrPort(buf)
 		if err != nil {
-			g.backOff(err)
+			t.backOff(err)
 			continue
 		}
-		cause := g.refusalCause(buf[:n])
-		g.onPacket(from.Addr(), cause)
+		cause := t.refusalCause(buf[:n])
+		t.onPacket(from.Addr(), cause)
 		if cause != "" {
 			continue
 		}
 		p := &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: net.UDPAddrFromAddrPort(from), Timestamp: time.Now()}
 		select {
-		case g.packets <- p:
-		case <-g.open.Done():
+		case t.packets <- p:
+		case <-t.open.Done():
 		}
 	}
 }
 
 // acceptStreams accepts TCP connections, until Shutdown.
-func (g *authTransport) acceptStreams() {
-	for g.open.Err() == nil {
-		conn, err := g.tcp.Accept()
+func (t *authTransport) acceptStreams() {
+	for t.open.Err() == nil {
+		conn, err := t.tcp.Accept()
 		if err != nil {
-			g.backOff(err)
+			t.backOff(err)
 			continue
 		}
-		go g.routeStream(conn)
+		go t.routeStream(conn)
 	}
 }
 
 // backOff logs the error of a socket and waits.
-func (g *authTransport) backOff(err error) {
+func (t *authTransport) backOff(err error) {
 	if !errors.Is(err, net.ErrClosed) {
-		g.log.Printf("[ERR] memberlist: %v", err)
+		t.log.Printf("[ERR] memberlist: %v", err)
 	}
-	sleep(g.open, socketRetryDelay, nil)
+	sleep(t.open, socketRetryDelay, nil)
 }
 
 // refusalCause returns why a packet is not from a member, nothing if it is.
-func (g *authTransport) refusalCause(packet []byte) string {
+func (t *authTransport) refusalCause(packet []byte) string {
 	payload, label, err := memberlist.RemoveLabelHeaderFromPacket(packet)
 	switch {
-	case err != nil || label != g.label:
+	case err != nil || label != t.label:
 		return foreignLabel
-	case g.keys.ring != nil && !g.keys.authentic(payload, []byte(label)):
+	case t.keys.ring != nil && !t.keys.authentic(payload, []byte(label)):
 		return wrongKey
 	}
 	return ""

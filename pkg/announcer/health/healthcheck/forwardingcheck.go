@@ -58,49 +58,49 @@ type ForwardingCheck struct {
 
 // Next returns the SYNs of the trial that is due, if one is. The caller sends them all at once,
 // and reports the outcome before it asks again.
-func (h *ForwardingCheck) Next(now time.Time, o Owner) (syns []Target, due bool) {
-	h.update(o)
+func (c *ForwardingCheck) Next(now time.Time, o Owner) (syns []Target, due bool) {
+	c.update(o)
 	// A held owner gets a trial even without targets, because its kubelet or a pod may give a sign.
 	nothingToProbe := !o.Away && len(o.Targets) == 0
-	if now.Before(h.syn.due) || nothingToProbe {
+	if now.Before(c.syn.due) || nothingToProbe {
 		return nil, false
 	}
 	count := 1
-	if h.noSigns > 0 {
+	if c.noSigns > 0 {
 		count = synsPerRetry
 	}
-	if i := h.lastTargetIndex(o); i >= 0 {
+	if i := c.lastTargetIndex(o); i >= 0 {
 		syns = append(syns, o.Targets[i])
 	}
-	for ; len(syns) < count && len(o.Targets) > 0; h.cursor++ {
-		syns = append(syns, o.Targets[h.cursor%len(o.Targets)])
+	for ; len(syns) < count && len(o.Targets) > 0; c.cursor++ {
+		syns = append(syns, o.Targets[c.cursor%len(o.Targets)])
 	}
 	return syns, true
 }
 
 // lastTargetIndex returns the index of lastTarget among the owner's targets, or -1.
-func (h *ForwardingCheck) lastTargetIndex(o Owner) int {
-	return slices.IndexFunc(o.Targets, func(t Target) bool { return t.To == h.lastTarget })
+func (c *ForwardingCheck) lastTargetIndex(o Owner) int {
+	return slices.IndexFunc(o.Targets, func(t Target) bool { return t.To == c.lastTarget })
 }
 
 // update follows the owner: it starts anew when a hold begins, and drops a baseline that is outdated.
-func (h *ForwardingCheck) update(o Owner) {
+func (c *ForwardingCheck) update(o Owner) {
 	var first netip.AddrPort
 	if len(o.Targets) > 0 {
 		first = o.Targets[0].To
 	}
-	lastTargetGone := h.lastTarget.IsValid() && h.lastTargetIndex(o) < 0
+	lastTargetGone := c.lastTarget.IsValid() && c.lastTargetIndex(o) < 0
 	// New targets may work where the old ones did not, so they do not wait for the backoff.
-	worthRetrying := first != h.firstTarget && h.syn.state == unproven
+	worthRetrying := first != c.firstTarget && c.syn.state == unproven
 	if lastTargetGone || worthRetrying {
-		h.lastTarget = netip.AddrPort{}
-		h.syn.reset()
+		c.lastTarget = netip.AddrPort{}
+		c.syn.reset()
 	}
-	h.syn.setHeld(o.Away)
+	c.syn.setHeld(o.Away)
 	if !o.Away {
-		h.noSigns = 0
+		c.noSigns = 0
 	}
-	h.firstTarget = first
+	c.firstTarget = first
 }
 
 // ForwardingResult has the signs that one trial of a ForwardingCheck has found.
@@ -111,45 +111,45 @@ type ForwardingResult struct {
 
 // Record takes in the result of the last trial, and schedules the next one. It tells whether the
 // hold is to end, and why.
-func (h *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (why detector.ReleaseReason, ends bool) {
+func (c *ForwardingCheck) Record(now time.Time, o Owner, s ForwardingResult) (why detector.ReleaseReason, ends bool) {
 	forwards := s.Forwarded.IsValid()
-	h.syn.record(forwards)
+	c.syn.record(forwards)
 	if forwards {
-		h.lastTarget = s.Forwarded
+		c.lastTarget = s.Forwarded
 	}
-	state := h.syn.state
+	state := c.syn.state
 	kubernetesIsSign := state == heldUnproven && s.Kubernetes == Open
 	switch {
 	case state == proven && forwards:
-		h.syn.due = now.Add(baselineInterval)
+		c.syn.due = now.Add(baselineInterval)
 	case state == proven:
-		h.syn.due = now.Add(h.syn.retryDelay())
+		c.syn.due = now.Add(c.syn.retryDelay())
 	case state == unproven:
-		h.lastTarget = netip.AddrPort{}
-		delay := h.syn.retryDelay()
-		if _, suspects := h.Suspects(o); suspects {
+		c.lastTarget = netip.AddrPort{}
+		delay := c.syn.retryDelay()
+		if _, suspects := c.Suspects(o); suspects {
 			delay = min(delay, baselineInterval) // a suspicion must end soon after its cause
 		}
-		h.syn.due = now.Add(delay)
+		c.syn.due = now.Add(delay)
 	case forwards, kubernetesIsSign: // the owner is held, and gave a sign
-		h.noSigns = 0
-		h.syn.due = now.Add(heldInterval)
+		c.noSigns = 0
+		c.syn.due = now.Add(heldInterval)
 	default: // the owner is held, and gave no sign
-		h.noSigns++
+		c.noSigns++
 		if len(o.Targets) == 0 && s.Kubernetes == Silent {
 			// This trial sent nothing and ended at once. Wait as long as a trial of NodeCheck does.
-			h.syn.due = now.Add(TrialTimeout)
+			c.syn.due = now.Add(TrialTimeout)
 		}
-		return h.verdict(o, s)
+		return c.verdict(o, s)
 	}
 	return "", false
 }
 
 // Suspects tells whether an owner that has its announcer has stopped answering, and returns a target
 // that answered before. A WitnessCheck on another node then finds out whose fault that is.
-func (h *ForwardingCheck) Suspects(o Owner) (Target, bool) {
+func (c *ForwardingCheck) Suspects(o Owner) (Target, bool) {
 	i := slices.IndexFunc(o.Targets, func(t Target) bool { return t.To == o.Answered })
-	lostBaseline := h.syn.state == unproven && h.syn.failures > 1
+	lostBaseline := c.syn.state == unproven && c.syn.failures > 1
 	if i < 0 || !lostBaseline {
 		return Target{}, false
 	}
@@ -157,14 +157,14 @@ func (h *ForwardingCheck) Suspects(o Owner) (Target, bool) {
 }
 
 // verdict judges a held owner that gave no sign in the last trial.
-func (h *ForwardingCheck) verdict(o Owner, s ForwardingResult) (why detector.ReleaseReason, ends bool) {
+func (c *ForwardingCheck) verdict(o Owner, s ForwardingResult) (why detector.ReleaseReason, ends bool) {
 	switch {
-	case h.syn.state != heldUnproven:
-		return detector.NotForwarding, h.noSigns >= noSignThreshold
+	case c.syn.state != heldUnproven:
+		return detector.NotForwarding, c.noSigns >= noSignThreshold
 	case o.Stopped && s.Kubernetes == Silent:
-		return detector.NoSign, h.noSigns >= restartThreshold
+		return detector.NoSign, c.noSigns >= restartThreshold
 	}
-	return detector.NoSign, h.noSigns >= noSignThreshold
+	return detector.NoSign, c.noSigns >= noSignThreshold
 }
 
 // Reply is what a stand-in says to a hello that asks whether it answers for an address.
@@ -188,33 +188,33 @@ type StandInCheck struct {
 }
 
 // Due tells whether it is time for a trial.
-func (a *StandInCheck) Due(now time.Time) bool { return !now.Before(a.due) }
+func (c *StandInCheck) Due(now time.Time) bool { return !now.Before(c.due) }
 
 // Record takes in whether an answer for the address arrived, and the stand-in's reply on the same
 // link. Silence proves nothing without a reply. Record tells whether the hold is to end, and whether
 // that is because the network drops the answers of stand-ins.
-func (a *StandInCheck) Record(now time.Time, heard bool, reply Reply) (ends, dropped bool) {
+func (c *StandInCheck) Record(now time.Time, heard bool, reply Reply) (ends, dropped bool) {
 	switch {
 	case heard && reply == Denies: // another node has answered, such as an owner that is about to stop
-		*a = StandInCheck{due: now.Add(heldInterval)}
+		*c = StandInCheck{due: now.Add(heldInterval)}
 	case heard:
-		*a = StandInCheck{due: now.Add(standInInterval)}
+		*c = StandInCheck{due: now.Add(standInInterval)}
 	case reply == Confirms:
-		a.silences++
+		c.silences++
 	case reply == Denies:
-		a.denials++
+		c.denials++
 	default:
-		a.due = now.Add(TrialTimeout)
+		c.due = now.Add(TrialTimeout)
 	}
-	dropped = a.silences >= unheardThreshold
-	return dropped || a.denials >= failureThreshold, dropped
+	dropped = c.silences >= unheardThreshold
+	return dropped || c.denials >= failureThreshold, dropped
 }
 
 // ForwardsVia tells whether the last trial got an answer to a SYN through a MAC. That outweighs a
 // failed MACCheck: the owner may have begun to ignore its requests, as with strictARP.
-func (h *ForwardingCheck) ForwardsVia(o Owner, s OwnerMAC) bool {
-	i := h.lastTargetIndex(o)
-	if h.syn.failures != 0 || i < 0 {
+func (c *ForwardingCheck) ForwardsVia(o Owner, s OwnerMAC) bool {
+	i := c.lastTargetIndex(o)
+	if c.syn.failures != 0 || i < 0 {
 		return false
 	}
 	return o.Targets[i].MAC == s.MAC && o.Targets[i].Link.Index == s.Link.Index

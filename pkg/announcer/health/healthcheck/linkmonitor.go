@@ -48,44 +48,44 @@ type host struct {
 	trustedMisses int
 }
 
-func (s *host) answers() bool { return s.proven && s.misses < silentThreshold }
-func (s *host) silent() bool  { return s.proven && s.misses >= silentThreshold }
+func (h *host) answers() bool { return h.proven && h.misses < silentThreshold }
+func (h *host) silent() bool  { return h.proven && h.misses >= silentThreshold }
 
 // record takes in the outcome of the last round.
-func (s *host) record(answered bool) {
+func (h *host) record(answered bool) {
 	switch {
 	case answered:
-		*s = host{heard: true, proven: true, lastProbe: s.lastProbe}
-	case s.pending && s.proven:
-		s.misses++
-		s.trustedMisses++
+		*h = host{heard: true, proven: true, lastProbe: h.lastProbe}
+	case h.pending && h.proven:
+		h.misses++
+		h.trustedMisses++
 	}
-	s.pending = false
+	h.pending = false
 }
 
 // adoptMiss takes in whether other members miss a host that this node has never heard. They have
 // heard it on this link before, and one of them has waited long enough. So this node only has to
 // confirm the silence.
-func (s *host) adoptMiss(missed bool, threshold int) {
+func (h *host) adoptMiss(missed bool, threshold int) {
 	switch {
-	case s.heard: // this node has its own evidence
-	case missed == s.proven: // nothing has changed
+	case h.heard: // this node has its own evidence
+	case missed == h.proven: // nothing has changed
 	case missed:
-		*s = host{proven: true, trustedMisses: threshold - silentThreshold}
+		*h = host{proven: true, trustedMisses: threshold - silentThreshold}
 	default: // the other members no longer miss the host
-		*s = host{lastProbe: s.lastProbe}
+		*h = host{lastProbe: h.lastProbe}
 	}
 }
 
 // startProbe tells whether a probe is due, and if so records it as sent. With hurry, a proven host
 // is probed in every round.
-func (s *host) startProbe(now time.Time, hurry bool, interval time.Duration) bool {
-	everyRound := hurry && s.proven
-	if !everyRound && now.Sub(s.lastProbe) < interval {
+func (h *host) startProbe(now time.Time, hurry bool, interval time.Duration) bool {
+	everyRound := hurry && h.proven
+	if !everyRound && now.Sub(h.lastProbe) < interval {
 		return false
 	}
-	s.lastProbe = now
-	s.pending = true
+	h.lastProbe = now
+	h.pending = true
 	return true
 }
 
@@ -132,12 +132,12 @@ type LinkProbes struct {
 }
 
 // Step takes in the answers since the last step, and returns the probes to send now.
-func (h *LinkMonitor) Step(now time.Time, lan LAN, answered LinkProbes) LinkProbes {
-	active := h.updateHosts(now, lan)
-	h.gateway.record(answered.Gateway)
+func (m *LinkMonitor) Step(now time.Time, lan LAN, answered LinkProbes) LinkProbes {
+	active := m.updateHosts(now, lan)
+	m.gateway.record(answered.Gateway)
 	answering, silent := 0, 0
 	for _, mac := range active {
-		s := h.hosts[mac]
+		s := m.hosts[mac]
 		s.record(slices.Contains(answered.Neighbours, mac))
 		switch {
 		case s.answers():
@@ -147,49 +147,49 @@ func (h *LinkMonitor) Step(now time.Time, lan LAN, answered LinkProbes) LinkProb
 		}
 	}
 	majority := answering+1 > silent // this node counts as answering
-	h.anySilent = silent > 0
-	winsTie := lan.Pair && h.gateway.answers()
-	h.healthy = winsTie || (majority && !h.gateway.silent())
-	h.updateMisses(lan)
+	m.anySilent = silent > 0
+	winsTie := lan.Pair && m.gateway.answers()
+	m.healthy = winsTie || (majority && !m.gateway.silent())
+	m.updateMisses(lan)
 
 	neighboursAnswer := majority && answering > 0
 	needed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool {
-		s := h.hosts[n.MAC] // nil for some idle neighbours
+		s := m.hosts[n.MAC] // nil for some idle neighbours
 		isSilent := s != nil && s.silent()
 		return n.Unheard && isSilent
 	})
-	h.own.step(now, linkFacts{
+	m.own.step(now, linkFacts{
 		accused: lan.Accused,
-		works:   h.gateway.answers() || neighboursAnswer,
+		works:   m.gateway.answers() || neighboursAnswer,
 		alone:   len(active) == 0,
 		needed:  needed,
 	})
-	h.updateNoStandIn(now, lan)
-	return h.dueProbes(now, lan, active)
+	m.updateNoStandIn(now, lan)
+	return m.dueProbes(now, lan, active)
 }
 
 // updateHosts keeps a host for each neighbour, and returns the MACs of those that can answer.
-func (h *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
+func (m *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 	for _, n := range lan.Neighbours {
-		if h.hosts[n.MAC] == nil {
-			h.hosts[n.MAC] = &host{}
+		if m.hosts[n.MAC] == nil {
+			m.hosts[n.MAC] = &host{}
 		}
 		if n.Missed {
-			h.missedSince[n.MAC] = cmp.Or(h.missedSince[n.MAC], now)
+			m.missedSince[n.MAC] = cmp.Or(m.missedSince[n.MAC], now)
 		} else {
-			delete(h.missedSince, n.MAC)
+			delete(m.missedSince, n.MAC)
 		}
-		missedLately := n.Missed && now.Sub(h.missedSince[n.MAC]) < secondHandExpiry
+		missedLately := n.Missed && now.Sub(m.missedSince[n.MAC]) < secondHandExpiry
 		missedByOthers := n.Unheard || missedLately
 		// If another link of that node answers here, the missed one may be in another LAN.
-		h.hosts[n.MAC].adoptMiss(missedByOthers && !h.hearsNode(lan, n.Node), lan.MissThreshold)
+		m.hosts[n.MAC].adoptMiss(missedByOthers && !m.hearsNode(lan, n.Node), lan.MissThreshold)
 		if !n.Idle {
 			active = append(active, n.MAC)
 		}
 	}
 
 	// The misses of a host that cannot answer start anew, unless this node accuses it already.
-	for mac, s := range h.hosts {
+	for mac, s := range m.hosts {
 		listed := slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool { return n.MAC == mac })
 		staysAccused := listed && s.trustedMisses >= lan.MissThreshold
 		if !slices.Contains(active, mac) && !staysAccused {
@@ -197,8 +197,8 @@ func (h *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 		}
 	}
 
-	maps.DeleteFunc(h.missedSince, func(mac string, _ time.Time) bool { return h.hosts[mac] == nil })
-	maps.DeleteFunc(h.hosts, func(mac string, s *host) bool {
+	maps.DeleteFunc(m.missedSince, func(mac string, _ time.Time) bool { return m.hosts[mac] == nil })
+	maps.DeleteFunc(m.hosts, func(mac string, s *host) bool {
 		expired := now.Sub(s.lastProbe) > neighbourRetention && s.trustedMisses == 0
 		return !slices.Contains(active, mac) && expired
 	})
@@ -206,56 +206,56 @@ func (h *LinkMonitor) updateHosts(now time.Time, lan LAN) (active []string) {
 }
 
 // hearsNode tells whether any link of a node has answered on this one.
-func (h *LinkMonitor) hearsNode(lan LAN, node string) bool {
+func (m *LinkMonitor) hearsNode(lan LAN, node string) bool {
 	return slices.ContainsFunc(lan.Neighbours, func(n Neighbour) bool {
-		s := h.hosts[n.MAC]
+		s := m.hosts[n.MAC]
 		wasHeard := s != nil && s.heard
 		return n.Node == node && wasHeard
 	})
 }
 
 // updateMisses lists the neighbours that have been silent for long, while this node's link was healthy.
-func (h *LinkMonitor) updateMisses(lan LAN) {
-	h.misses = nil
-	for mac, s := range h.hosts {
-		if !h.healthy {
+func (m *LinkMonitor) updateMisses(lan LAN) {
+	m.misses = nil
+	for mac, s := range m.hosts {
+		if !m.healthy {
 			s.trustedMisses = 0
 		}
 		if s.trustedMisses >= lan.MissThreshold {
-			h.misses = append(h.misses, mac)
+			m.misses = append(m.misses, mac)
 		}
 	}
-	slices.Sort(h.misses)
+	slices.Sort(m.misses)
 }
 
 // updateNoStandIn takes over NoStandIn from other members, so that it outlasts a rollout. It
 // ends with the configuration.
-func (h *LinkMonitor) updateNoStandIn(now time.Time, lan LAN) {
-	if lan.Config != h.config {
-		h.config = lan.Config
-		h.configChanged = now
-		h.noStandIn = false
+func (m *LinkMonitor) updateNoStandIn(now time.Time, lan LAN) {
+	if lan.Config != m.config {
+		m.config = lan.Config
+		m.configChanged = now
+		m.noStandIn = false
 	}
-	if lan.NoStandIn && now.Sub(h.configChanged) >= configSpreadGrace {
-		h.noStandIn = true
+	if lan.NoStandIn && now.Sub(m.configChanged) >= configSpreadGrace {
+		m.noStandIn = true
 	}
 }
 
 // dueProbes returns the probes of this round, and records them as sent. Probes are rare at rest,
 // and go out in every round while a silence has to be judged.
-func (h *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkProbes {
+func (m *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkProbes {
 	// undecided tells whether a host has missed some probes, and more probes can still change the outcome.
 	undecided := func(s *host, minMisses int) bool {
-		mayBeAccused := h.healthy && s.trustedMisses < lan.MissThreshold
+		mayBeAccused := m.healthy && s.trustedMisses < lan.MissThreshold
 		worthProbing := s.misses < backOffThreshold || mayBeAccused
 		return s.misses >= minMisses && worthProbing
 	}
-	alert := h.own.state == accused ||
-		slices.ContainsFunc(active, func(mac string) bool { return undecided(h.hosts[mac], alertThreshold) })
+	alert := m.own.state == accused ||
+		slices.ContainsFunc(active, func(mac string) bool { return undecided(m.hosts[mac], alertThreshold) })
 
 	var q LinkProbes
 	for _, mac := range active {
-		s := h.hosts[mac]
+		s := m.hosts[mac]
 		due := s.startProbe(now, alert || undecided(s, 1), neighbourInterval)
 		if due {
 			q.Neighbours = append(q.Neighbours, mac)
@@ -267,29 +267,29 @@ func (h *LinkMonitor) dueProbes(now time.Time, lan LAN, active []string) LinkPro
 
 	// The gateway shows whose fault a silence is, so it is probed more often while anything is wrong.
 	interval := gatewayInterval
-	neighboursMissing := h.anySilent || lan.Incomplete
-	ownLinkInDoubt := lan.Accused || h.own.unheard() || h.gateway.silent()
+	neighboursMissing := m.anySilent || lan.Incomplete
+	ownLinkInDoubt := lan.Accused || m.own.unheard() || m.gateway.silent()
 	if neighboursMissing || ownLinkInDoubt {
 		interval = neighbourInterval
 	}
-	gatewayUndecided := h.gateway.misses > 0 && !h.gateway.silent()
-	q.Gateway = h.gateway.startProbe(now, alert || gatewayUndecided, interval)
+	gatewayUndecided := m.gateway.misses > 0 && !m.gateway.silent()
+	q.Gateway = m.gateway.startProbe(now, alert || gatewayUndecided, interval)
 	return q
 }
 
 // ForgetGateway is for when the link has another gateway, or none any more.
-func (h *LinkMonitor) ForgetGateway() { h.gateway = host{} }
+func (m *LinkMonitor) ForgetGateway() { m.gateway = host{} }
 
 // StandInUnheard notes that the answers of a stand-in do not arrive on this link.
-func (h *LinkMonitor) StandInUnheard() { h.noStandIn = true }
+func (m *LinkMonitor) StandInUnheard() { m.noStandIn = true }
 
 // Findings returns what to tell the other members.
-func (h *LinkMonitor) Findings() plan.Findings {
+func (m *LinkMonitor) Findings() plan.Findings {
 	return plan.Findings{
-		Misses:      h.misses,
-		Unheard:     h.own.unheard(),
-		NoStandIn:   h.noStandIn,
-		NoGateway:   h.gateway.silent(),
-		NoNeighbour: h.anySilent,
+		Misses:      m.misses,
+		Unheard:     m.own.unheard(),
+		NoStandIn:   m.noStandIn,
+		NoGateway:   m.gateway.silent(),
+		NoNeighbour: m.anySilent,
 	}
 }

@@ -69,22 +69,22 @@ type MACCheck struct{ arp baselineCheck }
 
 // Due tells whether it is time for a trial. held says whether the owner is held. The caller
 // records the result before it calls Due again.
-func (u *MACCheck) Due(now time.Time, held bool) bool {
-	u.arp.setHeld(held)
-	return !now.Before(u.arp.due)
+func (c *MACCheck) Due(now time.Time, held bool) bool {
+	c.arp.setHeld(held)
+	return !now.Before(c.arp.due)
 }
 
 // Record takes in whether a trial was answered, and schedules the next one. It tells whether the
 // hold is to end. An unanswered trial of a held, proven owner is repeated at once.
-func (u *MACCheck) Record(now time.Time, answered bool) (ends bool) {
-	u.arp.record(answered)
-	switch state := u.arp.state; {
+func (c *MACCheck) Record(now time.Time, answered bool) (ends bool) {
+	c.arp.record(answered)
+	switch state := c.arp.state; {
 	case answered && state == heldProven:
-		u.arp.due = now.Add(heldInterval)
+		c.arp.due = now.Add(heldInterval)
 	case answered:
-		u.arp.due = now.Add(maxBaselineInterval) // ForwardingCheck.ForwardsVia covers an outdated baseline
+		c.arp.due = now.Add(maxBaselineInterval) // ForwardingCheck.ForwardsVia covers an outdated baseline
 	case state != heldProven && state != failed:
-		u.arp.due = now.Add(u.arp.retryDelay())
+		c.arp.due = now.Add(c.arp.retryDelay())
 	}
-	return u.arp.state == failed
+	return c.arp.state == failed
 }

@@ -117,122 +117,122 @@ type NodeResult struct {
 }
 
 // Targets returns where the connections go, given where the node's kubelet listens.
-func (k NodeTrial) Targets(kubelet netip.AddrPort) []netip.AddrPort {
-	return append(slices.Repeat([]netip.AddrPort{kubelet}, k.Kubelet), k.Pods...)
+func (t NodeTrial) Targets(kubelet netip.AddrPort) []netip.AddrPort {
+	return append(slices.Repeat([]netip.AddrPort{kubelet}, t.Kubelet), t.Pods...)
 }
 
 // Result sums up the outcomes, which are in the order of Targets.
-func (k NodeTrial) Result(outcomes []PortResult) (a NodeResult) {
-	switch kubelet := outcomes[:k.Kubelet]; {
+func (t NodeTrial) Result(outcomes []PortResult) (a NodeResult) {
+	switch kubelet := outcomes[:t.Kubelet]; {
 	case slices.Contains(kubelet, Open):
 		a.Kubelet = Open
 	case slices.Contains(kubelet, Closed):
 		a.Kubelet = Closed
 	}
-	if i := slices.Index(outcomes[k.Kubelet:], Open); i >= 0 {
-		a.Pod = k.Pods[i]
+	if i := slices.Index(outcomes[t.Kubelet:], Open); i >= 0 {
+		a.Pod = t.Pods[i]
 	}
 	return a
 }
 
 // Update takes in what the members say of the node. It is called in every round.
-func (v *NodeCheck) Update(now time.Time, s NodeView) {
+func (c *NodeCheck) Update(now time.Time, s NodeView) {
 	// Earlier trials do not count once the announcer has left or returned, or while this node
 	// cannot probe.
-	if s.Away != v.view.Away || s.Unplugged {
-		v.last = NodeResult{}
-		v.failures = 0
-		v.due = time.Time{}
+	if s.Away != c.view.Away || s.Unplugged {
+		c.last = NodeResult{}
+		c.failures = 0
+		c.due = time.Time{}
 	}
 	if s.Member {
-		v.lastMember = now
+		c.lastMember = now
 	} else {
-		s.FailureThreshold = max(s.FailureThreshold, v.view.FailureThreshold) // only a member gossips the failover time of its bond
+		s.FailureThreshold = max(s.FailureThreshold, c.view.FailureThreshold) // only a member gossips the failover time of its bond
 	}
-	v.view = s
-	before := v.state
-	v.step(now, noTrial)
-	if before == reached && v.state == failing {
+	c.view = s
+	before := c.state
+	c.step(now, noTrial)
+	if before == reached && c.state == failing {
 		// The loss of the announcer counts as the first failure.
-		v.failures = 1
-		v.failingSince = now
+		c.failures = 1
+		c.failingSince = now
 	}
 }
 
 // step applies the first row of nodeTable that fits.
-func (v *NodeCheck) step(now time.Time, o outcome) {
-	v.state = nodeTable.next(v.state, nodeFacts{v.view, o, v.failures, now.Sub(v.lastMember)})
+func (c *NodeCheck) step(now time.Time, o outcome) {
+	c.state = nodeTable.next(c.state, nodeFacts{c.view, o, c.failures, now.Sub(c.lastMember)})
 }
 
 // Next returns the trial that is due, if one is. The caller records its result before it
 // calls Next again. pods returns where the pods of the node listen.
-func (v *NodeCheck) Next(now time.Time, pods func() []netip.AddrPort) (NodeTrial, bool) {
-	suspended := v.state == unwatched || v.view.Unplugged
-	if suspended || now.Before(v.due) {
+func (c *NodeCheck) Next(now time.Time, pods func() []netip.AddrPort) (NodeTrial, bool) {
+	suspended := c.state == unwatched || c.view.Unplugged
+	if suspended || now.Before(c.due) {
 		return NodeTrial{}, false
 	}
-	k := NodeTrial{Kubelet: 1, began: now, state: v.state}
-	switch v.state {
+	k := NodeTrial{Kubelet: 1, began: now, state: c.state}
+	switch c.state {
 	case podsAnswer:
-		k.Pods = []netip.AddrPort{v.lastPod}
+		k.Pods = []netip.AddrPort{c.lastPod}
 	case failing:
 		k.Kubelet = kubeletProbesPerRetry
 		fallthrough
 	case unknown, gone:
-		k.Pods = v.nextPods(pods())
+		k.Pods = c.nextPods(pods())
 	}
 	return k, true
 }
 
 // nextPods returns the next maxPodsPerTrial of some pods, and the one that accepted last.
-func (v *NodeCheck) nextPods(pods []netip.AddrPort) []netip.AddrPort {
+func (c *NodeCheck) nextPods(pods []netip.AddrPort) []netip.AddrPort {
 	if len(pods) <= maxPodsPerTrial {
 		return pods
 	}
-	v.cursor %= len(pods)
-	next := slices.Concat(pods[v.cursor:], pods[:v.cursor])[:maxPodsPerTrial]
-	v.cursor += maxPodsPerTrial
-	if slices.Contains(pods, v.lastPod) && !slices.Contains(next, v.lastPod) {
-		next = append(next, v.lastPod)
+	c.cursor %= len(pods)
+	next := slices.Concat(pods[c.cursor:], pods[:c.cursor])[:maxPodsPerTrial]
+	c.cursor += maxPodsPerTrial
+	if slices.Contains(pods, c.lastPod) && !slices.Contains(next, c.lastPod) {
+		next = append(next, c.lastPod)
 	}
 	return next
 }
 
 // Record takes in the answers to a trial. It ignores one that began in another state.
-func (v *NodeCheck) Record(now time.Time, k NodeTrial, a NodeResult) {
-	if k.state != v.state || v.view.Unplugged {
+func (c *NodeCheck) Record(now time.Time, k NodeTrial, a NodeResult) {
+	if k.state != c.state || c.view.Unplugged {
 		return
 	}
 	o := nothingAccepted
 	switch {
 	case a.Kubelet == Open:
 		o = kubeletAccepted
-		v.failures = 0
+		c.failures = 0
 	case a.Pod.IsValid():
 		o = podAccepted
-		v.failures = 0
-		v.lastPod = a.Pod
-	case v.failures == 0:
-		v.failures = 1
-		v.failingSince = k.began
+		c.failures = 0
+		c.lastPod = a.Pod
+	case c.failures == 0:
+		c.failures = 1
+		c.failingSince = k.began
 	default:
-		v.failures++
+		c.failures++
 	}
-	v.last = a
-	v.hasPods = len(k.Pods) > 0
-	v.step(now, o)
-	v.due = k.began.Add(v.interval(now))
+	c.last = a
+	c.hasPods = len(k.Pods) > 0
+	c.step(now, o)
+	c.due = k.began.Add(c.interval(now))
 }
 
 // interval returns the time from one trial to the next. All nodes probe, so in a big cluster
 // each probes less often.
-func (v *NodeCheck) interval(now time.Time) time.Duration {
-	others := time.Duration(v.view.Others)
-	longGone := v.state == gone && now.Sub(v.lastMember) >= absentCheckPeriod
+func (c *NodeCheck) interval(now time.Time) time.Duration {
+	others := time.Duration(c.view.Others)
+	longGone := c.state == gone && now.Sub(c.lastMember) >= absentCheckPeriod
 	switch {
-	case v.state == failing:
+	case c.state == failing:
 		return 0
-	case v.state == unreached, v.state == reached, longGone:
+	case c.state == unreached, c.state == reached, longGone:
 		return max(baselineInterval, others*time.Second)
 	}
 	return max(TrialTimeout, others*10*time.Millisecond)
@@ -248,25 +248,25 @@ type GoneFinding struct {
 }
 
 // Gone tells whether the node is gone.
-func (v *NodeCheck) Gone() (GoneFinding, bool) {
-	if v.state != gone {
+func (c *NodeCheck) Gone() (GoneFinding, bool) {
+	if c.state != gone {
 		return GoneFinding{}, false
 	}
-	return GoneFinding{Since: v.failingSince, MayBeCutOff: !v.view.Sure && v.last.Kubelet != Closed}, true
+	return GoneFinding{Since: c.failingSince, MayBeCutOff: !c.view.Sure && c.last.Kubelet != Closed}, true
 }
 
 // EndsHold tells whether the node is to lose its addresses at once. If it has no pods to probe,
 // k3s may only be restarting, and ForwardingCheck finds out whether it still forwards.
-func (v *NodeCheck) EndsHold() bool {
-	f, isGone := v.Gone()
+func (c *NodeCheck) EndsHold() bool {
+	f, isGone := c.Gone()
 	surelyGone := isGone && !f.MayBeCutOff
-	return surelyGone && v.hasPods
+	return surelyGone && c.hasPods
 }
 
 // LastResult returns what Kubernetes did in the last trial. It is Open if the kubelet or a pod accepted.
-func (v *NodeCheck) LastResult() PortResult {
-	if v.last.Pod.IsValid() {
+func (c *NodeCheck) LastResult() PortResult {
+	if c.last.Pod.IsValid() {
 		return Open
 	}
-	return v.last.Kubelet
+	return c.last.Kubelet
 }

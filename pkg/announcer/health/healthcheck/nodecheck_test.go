@@ -20,7 +20,7 @@ type period struct {
 
 // play returns how long after the start of the last period the node was gone, or zero if it is
 // not gone at its end. Each trial takes one round.
-func (v *NodeCheck) play(periods []period) (after time.Duration, trials int) {
+func (c *NodeCheck) play(periods []period) (after time.Duration, trials int) {
 	var pods []netip.AddrPort
 	for i := range 40 {
 		pods = append(pods, netip.AddrPortFrom(address(i+1), 80))
@@ -29,16 +29,16 @@ func (v *NodeCheck) play(periods []period) (after time.Duration, trials int) {
 	for _, p := range periods {
 		after = 0
 		for began := now; now.Sub(began) < p.long; now = now.Add(RoundInterval) {
-			v.Update(now, p.subject)
-			if k, due := v.Next(now, func() []netip.AddrPort { return pods }); due {
+			c.Update(now, p.subject)
+			if k, due := c.Next(now, func() []netip.AddrPort { return pods }); due {
 				a := NodeResult{Kubelet: p.kubelet}
 				if pod := netip.AddrPortFrom(address(p.pod), 80); slices.Contains(k.Pods, pod) {
 					a.Pod = pod
 				}
-				v.Record(now, k, a)
+				c.Record(now, k, a)
 				trials++
 			}
-			if _, is := v.Gone(); !is {
+			if _, is := c.Gone(); !is {
 				after = 0
 			} else if after == 0 {
 				after = now.Add(RoundInterval).Sub(began)

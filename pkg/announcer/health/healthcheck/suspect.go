@@ -105,14 +105,14 @@ func CanClear(s plan.Snapshot, verdicts []plan.Verdict) bool {
 
 // testable returns the indexes of the verdicts whose addresses should answer through the suspect.
 // Those that another candidate could serve come first.
-func (u *Suspect) testable(verdicts []plan.Verdict, ports []uint16) []int {
+func (sus *Suspect) testable(verdicts []plan.Verdict, ports []uint16) []int {
 	var shared, alone []int
 	for i := 0; i < len(verdicts) && len(shared) < maxTargets; i++ {
 		v := &verdicts[i]
-		serves := v.Owner == u.Name || (u.RankedDown && v.CouldOwn(u.Name))
+		serves := v.Owner == sus.Name || (sus.RankedDown && v.CouldOwn(sus.Name))
 		switch {
 		case !serves || ports[i] == 0:
-		case v.Owner == u.Name && v.Eligible == 1:
+		case v.Owner == sus.Name && v.Eligible == 1:
 			alone = append(alone, i)
 		default:
 			shared = append(shared, i)
@@ -123,12 +123,12 @@ func (u *Suspect) testable(verdicts []plan.Verdict, ports []uint16) []int {
 }
 
 // witnesses returns the nodes that examine the suspect. They are in the LAN of its first testable address.
-func (u *Suspect) witnesses(s plan.Snapshot, verdicts []plan.Verdict, testable []int) (names []string) {
+func (sus *Suspect) witnesses(s plan.Snapshot, verdicts []plan.Verdict, testable []int) (names []string) {
 	if len(testable) == 0 {
 		return nil
 	}
 	for name := range askers(s, &verdicts[testable[0]]) {
-		if name != u.Name && !slices.Contains(names, name) {
+		if name != sus.Name && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 		if len(names) == maxWitnesses {
@@ -139,25 +139,25 @@ func (u *Suspect) witnesses(s plan.Snapshot, verdicts []plan.Verdict, testable [
 }
 
 // addTargets adds the ways to one address: through the suspect, and through other candidates.
-func (u *Suspect) addTargets(s plan.Snapshot, v *plan.Verdict, port uint16) {
+func (sus *Suspect) addTargets(s plan.Snapshot, v *plan.Verdict, port uint16) {
 	to := netip.AddrPortFrom(v.Address, port)
-	paths := v.PathsTo(member(s, u.Name))
+	paths := v.PathsTo(member(s, sus.Name))
 	if len(paths) == 0 {
 		return
 	}
 	for _, path := range paths {
-		u.Targets = append(u.Targets, Target{path, to})
+		sus.Targets = append(sus.Targets, Target{path, to})
 	}
-	others := slices.DeleteFunc(slices.Clone(v.Candidates), func(name string) bool { return name == u.Name || name == s.Node })
+	others := slices.DeleteFunc(slices.Clone(v.Candidates), func(name string) bool { return name == sus.Name || name == s.Node })
 	for _, name := range others[:min(len(others), maxControls)] {
 		for _, path := range v.PathsTo(member(s, name)) {
-			u.Controls = append(u.Controls, Control{Target{path, to}, name})
+			sus.Controls = append(sus.Controls, Control{Target{path, to}, name})
 		}
 	}
-	if u.OnHost == nil {
-		u.OnHost = map[netip.Addr]bool{}
+	if sus.OnHost == nil {
+		sus.OnHost = map[netip.Addr]bool{}
 	}
-	u.OnHost[v.Address] = slices.ContainsFunc(s.Services, func(svc plan.Service) bool {
-		return slices.Contains(svc.Addresses, v.Address) && !svc.NeedsForwarding(u.Name)
+	sus.OnHost[v.Address] = slices.ContainsFunc(s.Services, func(svc plan.Service) bool {
+		return slices.Contains(svc.Addresses, v.Address) && !svc.NeedsForwarding(sus.Name)
 	})
 }

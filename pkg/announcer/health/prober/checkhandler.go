@@ -151,28 +151,28 @@ func portsOf(d *decision, v *plan.Verdict) []debugapi.CheckedPort {
 
 // resolve broadcasts queries for an address, and sends hellos to the node that should answer them.
 // It returns the hosts that answered, and whether that node replied to a hello.
-func (w *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict) (hosts []debugapi.Responder, helloAnswered bool) {
+func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict) (hosts []debugapi.Responder, helloAnswered bool) {
 	nodes := map[string]string{}
 	var answerers []string
 	for _, m := range d.Members {
 		for _, l := range m.Links {
 			nodes[l.MAC] = m.Name
 		}
-		for _, l := range w.link.Facing(m.Links) {
+		for _, l := range lc.link.Facing(m.Links) {
 			if m.Name == v.Answerer() {
 				answerers = append(answerers, l.MAC)
 			}
 		}
 	}
-	answers, stop := w.listen(func(a answer) bool {
+	answers, stop := lc.listen(func(a answer) bool {
 		isHelloReply := !a.address.IsValid() && slices.Contains(answerers, a.mac)
 		return a.address == v.Address || isHelloReply
 	})
 	defer stop()
 	for i := 0; i < queryAttempts && ctx.Err() == nil; i++ {
-		w.sendQuery("", v.Address)
+		lc.sendQuery("", v.Address)
 		for _, mac := range answerers {
-			w.sendHello(mac, note{})
+			lc.sendHello(mac, note{})
 		}
 		time.Sleep(queryInterval)
 	}
@@ -189,14 +189,14 @@ func (w *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict) (h
 }
 
 // probePort fills in what comes of the SYNs to a port, unless it is not to be tried.
-func (w *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, to netip.AddrPort, mac string, own []netip.Addr) {
+func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, to netip.AddrPort, mac string, own []netip.Addr) {
 	if p.Why != "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, synTimeout)
 	defer cancel()
 	var outcomes [synsPerPort]healthcheck.PortResult
-	if err := w.probeSYNs(ctx, mac, to, own, outcomes[:]); err != nil {
+	if err := lc.probeSYNs(ctx, mac, to, own, outcomes[:]); err != nil {
 		p.Why = err.Error()
 		return
 	}

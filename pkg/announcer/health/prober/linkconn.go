@@ -95,12 +95,12 @@ func parseMAC(text string) net.HardwareAddr {
 }
 
 // open opens a packet socket with a filter. The caller closes it.
-func (w *linkConn) open(link plan.Link, etherType int, filter []bpf.Instruction) (l2.Conn, error) {
+func (lc *linkConn) open(link plan.Link, etherType int, filter []bpf.Instruction) (l2.Conn, error) {
 	program, err := bpf.Assemble(filter)
 	if err != nil {
 		return nil, fmt.Errorf("assemble a filter: %w", err)
 	}
-	c, err := w.sockets.Packet(link, etherType, program)
+	c, err := lc.sockets.Packet(link, etherType, program)
 	if err != nil {
 		return nil, fmt.Errorf("open a packet socket: %w", err)
 	}
@@ -109,33 +109,33 @@ func (w *linkConn) open(link plan.Link, etherType int, filter []bpf.Instruction)
 
 // openUntil opens a socket that is closed when ctx ends. One that stays would cost each IP
 // packet of the node a copy.
-func (w *linkConn) openUntil(ctx context.Context, link plan.Link, etherType int, filter []bpf.Instruction) (l2.Conn, error) {
-	c, err := w.open(link, etherType, filter)
+func (lc *linkConn) openUntil(ctx context.Context, link plan.Link, etherType int, filter []bpf.Instruction) (l2.Conn, error) {
+	c, err := lc.open(link, etherType, filter)
 	if err == nil {
 		context.AfterFunc(ctx, func() { _ = c.Close() }) // nothing waits to be sent
 	}
 	return c, err
 }
 
-func (w *linkConn) close() error {
+func (lc *linkConn) close() error {
 	var errs []error
-	for _, c := range w.byEtherType {
+	for _, c := range lc.byEtherType {
 		errs = append(errs, c.Close())
 	}
 	return errors.Join(errs...)
 }
 
 // send sends ARP or NDP, by the socket of its EtherType: bonds go by that, and not by the frame.
-func (w *linkConn) send(frame []byte) {
-	send(w.byEtherType[int(binary.BigEndian.Uint16(frame[12:]))], frame)
+func (lc *linkConn) send(frame []byte) {
+	send(lc.byEtherType[int(binary.BigEndian.Uint16(frame[12:]))], frame)
 }
 
 // send sends a frame. One that cannot be sent is as good as lost.
 func send(c l2.Conn, frame []byte) { _ = c.Sender()(frame) }
 
 // read handles the frames of a socket until it is closed or fails.
-func (w *linkConn) read(c l2.Conn) {
-	defer w.broken.Store(true)
+func (lc *linkConn) read(c l2.Conn) {
+	defer lc.broken.Store(true)
 	read := c.Reader()
 	frame := make([]byte, maxFrameLen)
 	for {
@@ -143,35 +143,35 @@ func (w *linkConn) read(c l2.Conn) {
 		if err != nil {
 			return
 		}
-		w.handleFrame(frame[:n])
+		lc.handleFrame(frame[:n])
 	}
 }
 
 // handleFrame replies to a hello, and passes replies and answers on to the listeners.
-func (w *linkConn) handleFrame(frame []byte) {
+func (lc *linkConn) handleFrame(frame []byte) {
 	switch h, isHello := l2.ParseHello(frame); {
 	case isHello && h.Reply:
-		w.deliver(answer{mac: h.From.String(), note: h.Note})
+		lc.deliver(answer{mac: h.From.String(), note: h.Note})
 	case isHello:
 		if healthcheck.SaysUnplugged(h.Note) {
-			w.deliver(answer{mac: h.From.String(), note: h.Note})
+			lc.deliver(answer{mac: h.From.String(), note: h.Note})
 		}
-		if !w.standsIn(h.Note) {
+		if !lc.standsIn(h.Note) {
 			h.Note = note{}
 		}
-		w.send(l2.Hello{From: w.mac, To: h.From, Reply: true, Note: h.Note}.Frame())
+		lc.send(l2.Hello{From: lc.mac, To: h.From, Reply: true, Note: h.Note}.Frame())
 	default:
 		if address, mac, ok := l2.ParseReply(frame); ok {
-			w.deliver(answer{address: address, mac: mac.String()})
+			lc.deliver(answer{address: address, mac: mac.String()})
 		}
 	}
 }
 
 // deliver gives an answer to each listener that wants it and has room. It never blocks.
-func (w *linkConn) deliver(a answer) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for answers, wants := range w.listeners {
+func (lc *linkConn) deliver(a answer) {
+	lc.mu.Lock()
+	defer lc.mu.Unlock()
+	for answers, wants := range lc.listeners {
 		if wants(a) && len(answers) < cap(answers) {
 			answers <- a
 		}
@@ -179,15 +179,15 @@ func (w *linkConn) deliver(a answer) {
 }
 
 // listen returns the answers that are wanted from now on, until stop is called.
-func (w *linkConn) listen(wants func(answer) bool) (answers chan answer, stop func()) {
+func (lc *linkConn) listen(wants func(answer) bool) (answers chan answer, stop func()) {
 	answers = make(chan answer, answerBuffer)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.listeners[answers] = wants
+	lc.mu.Lock()
+	defer lc.mu.Unlock()
+	lc.listeners[answers] = wants
 	return answers, func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		delete(w.listeners, answers)
+		lc.mu.Lock()
+		defer lc.mu.Unlock()
+		delete(lc.listeners, answers)
 	}
 }
 
@@ -206,21 +206,21 @@ func nextAnswer(ctx context.Context, answers chan answer) (answer, bool) {
 }
 
 // sendHello sends a hello to the announcer at a MAC.
-func (w *linkConn) sendHello(to string, n note) {
+func (lc *linkConn) sendHello(to string, n note) {
 	if mac := parseMAC(to); mac != nil {
-		w.send(l2.Hello{From: w.mac, To: mac, Note: n}.Frame())
+		lc.send(l2.Hello{From: lc.mac, To: mac, Note: n}.Frame())
 	}
 }
 
 // sendQuery asks for an address by ARP or NDP: one host by its MAC, or all hosts if to is empty.
-func (w *linkConn) sendQuery(to string, address netip.Addr) {
-	w.send(l2.Request{From: w.mac, To: parseMAC(to), Source: w.source(address, nil), Address: address}.Frame())
+func (lc *linkConn) sendQuery(to string, address netip.Addr) {
+	lc.send(l2.Request{From: lc.mac, To: parseMAC(to), Source: lc.source(address, nil), Address: address}.Frame())
 }
 
 // source returns an address from which to ask for another: the link's main one, another one
 // of the link, or one of others. It is invalid if none is of the same family.
-func (w *linkConn) source(to netip.Addr, others []netip.Addr) netip.Addr {
-	addresses := slices.Concat([]netip.Addr{w.link.Address}, w.link.Addresses, others)
+func (lc *linkConn) source(to netip.Addr, others []netip.Addr) netip.Addr {
+	addresses := slices.Concat([]netip.Addr{lc.link.Address}, lc.link.Addresses, others)
 	if i := slices.IndexFunc(addresses, func(a netip.Addr) bool { return a.BitLen() == to.BitLen() }); i >= 0 {
 		return addresses[i]
 	}
@@ -230,18 +230,18 @@ func (w *linkConn) source(to netip.Addr, others []netip.Addr) netip.Addr {
 var errNoSource = errors.New("this node has no address of that family")
 
 // probeSYN is probeSYNs for one SYN.
-func (w *linkConn) probeSYN(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr) (healthcheck.PortResult, error) {
+func (lc *linkConn) probeSYN(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr) (healthcheck.PortResult, error) {
 	var outcome [1]healthcheck.PortResult
-	err := w.probeSYNs(ctx, mac, to, node, outcome[:])
+	err := lc.probeSYNs(ctx, mac, to, node, outcome[:])
 	return outcome[0], err
 }
 
 // probeSYNs sends a SYN for each of outcomes to a host by its MAC, past this node's own kube-proxy,
 // and fills in the replies until ctx ends. It resets what opens, so no pod accepts a connection.
 // The source is an address of the link, or else one of node.
-func (w *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr, outcomes []healthcheck.PortResult) error {
+func (lc *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort, node []netip.Addr, outcomes []healthcheck.PortResult) error {
 	ownerMAC := parseMAC(mac)
-	source := w.source(to.Addr(), node)
+	source := lc.source(to.Addr(), node)
 	if !source.IsValid() {
 		return errNoSource
 	}
@@ -251,21 +251,21 @@ func (w *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort,
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// This socket only sends, so its filter drops everything.
-	out, err := w.openUntil(ctx, w.link.Link, etherType(source), []bpf.Instruction{bpf.RetConstant{}})
+	out, err := lc.openUntil(ctx, lc.link.Link, etherType(source), []bpf.Instruction{bpf.RetConstant{}})
 	if err != nil {
 		return err
 	}
 	// The SYNs share a sequence number, by which the filter knows their replies, and differ in their ports.
 	seq := rand.Uint32()
 	first := firstSourcePort + rand.N(sourcePorts-len(outcomes)+1)
-	in, err := w.openUntil(ctx, plan.Link{}, etherType(source), replyFilter(source, seq)) // the reply may come by any link
+	in, err := lc.openUntil(ctx, plan.Link{}, etherType(source), replyFilter(source, seq)) // the reply may come by any link
 	if err != nil {
 		return err
 	}
 	sent := make([]segment, len(outcomes))
 	for i := range sent {
 		sent[i] = segment{from: netip.AddrPortFrom(source, uint16(first+i)), to: to, seq: seq, flags: flagSYN}
-		send(out, sent[i].frame(w.mac, ownerMAC))
+		send(out, sent[i].frame(lc.mac, ownerMAC))
 	}
 	read := in.Reader()
 	frame := make([]byte, maxFrameLen)
@@ -285,13 +285,13 @@ func (w *linkConn) probeSYNs(ctx context.Context, mac string, to netip.AddrPort,
 		case reply.flags&flagRST != 0:
 			outcomes[i] = healthcheck.Closed
 		case reply.flags&flagSYN != 0:
-			send(out, segment{from: sent[i].from, to: to, seq: seq + 1, flags: flagRST}.frame(w.mac, ownerMAC))
+			send(out, segment{from: sent[i].from, to: to, seq: seq + 1, flags: flagRST}.frame(lc.mac, ownerMAC))
 			outcomes[i] = healthcheck.Open
 		}
 		// If all others are answered, a packet was probably lost. conntrack gives the repeated
 		// SYN to the same pod, so one that cannot be reached still shows.
 		if i, only := onlySilent(outcomes); only && repeat == nil {
-			repeat = time.AfterFunc(synRetransmitDelay, func() { send(out, sent[i].frame(w.mac, ownerMAC)) })
+			repeat = time.AfterFunc(synRetransmitDelay, func() { send(out, sent[i].frame(lc.mac, ownerMAC)) })
 			defer repeat.Stop()
 		}
 	}

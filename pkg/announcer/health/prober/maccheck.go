@@ -62,11 +62,11 @@ func (r *runState) startMACTrial(ctx context.Context, now time.Time, check *macC
 
 // probeMAC asks a host for its address by unicast, and tells whether it answered. The MAC in the
 // answer does not matter: a balancing bond names that of any port.
-func (w *linkConn) probeMAC(ctx context.Context, s healthcheck.OwnerMAC) bool {
-	answers, stop := w.listen(func(a answer) bool { return a.address == s.Address })
+func (lc *linkConn) probeMAC(ctx context.Context, s healthcheck.OwnerMAC) bool {
+	answers, stop := lc.listen(func(a answer) bool { return a.address == s.Address })
 	defer stop()
 	for range healthcheck.ProbesPerTrial {
-		w.sendQuery(s.MAC, s.Address)
+		lc.sendQuery(s.MAC, s.Address)
 	}
 	_, answered := nextAnswer(ctx, answers)
 	return answered

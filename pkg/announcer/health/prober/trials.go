@@ -43,14 +43,14 @@ type trials struct {
 type cursor int
 
 // over yields each place in a list of n once, beginning where the last loop broke off.
-func (t *cursor) over(n int) iter.Seq[int] {
+func (c *cursor) over(n int) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for range n {
-			*t %= cursor(n)
-			if !yield(int(*t)) {
+			*c %= cursor(n)
+			if !yield(int(*c)) {
 				return
 			}
-			*t++
+			*c++
 		}
 	}
 }
@@ -245,15 +245,15 @@ func (r *runState) startStandInTrial(ctx context.Context, now time.Time, a *stan
 // probeStandIn asks a stand-in for an address, and by a hello whether it answers for it. If it
 // does not, another node may, so the query is broadcast. heard tells whether an answer for the
 // address arrived.
-func (w *linkConn) probeStandIn(ctx context.Context, s healthcheck.StandIn) (heard bool, reply healthcheck.Reply) {
+func (lc *linkConn) probeStandIn(ctx context.Context, s healthcheck.StandIn) (heard bool, reply healthcheck.Reply) {
 	confirmation := answer{mac: s.MAC, note: noteOf(s.Address)}
 	denial := answer{mac: s.MAC}
-	answers, stop := w.listen(func(a answer) bool { return a.address == s.Address || a == confirmation || a == denial })
+	answers, stop := lc.listen(func(a answer) bool { return a.address == s.Address || a == confirmation || a == denial })
 	defer stop()
 	for range healthcheck.ProbesPerTrial {
-		w.sendQuery(s.MAC, s.Address)
+		lc.sendQuery(s.MAC, s.Address)
 	}
-	w.sendHello(s.MAC, confirmation.note)
+	lc.sendHello(s.MAC, confirmation.note)
 	askedAll := false
 	for {
 		a, ok := nextAnswer(ctx, answers)
@@ -269,7 +269,7 @@ func (w *linkConn) probeStandIn(ctx context.Context, s healthcheck.StandIn) (hea
 		case reply == healthcheck.NoReply: // the reply to another hello looks the same
 			reply = healthcheck.Denies
 			askedAll = true
-			w.sendQuery("", s.Address)
+			lc.sendQuery("", s.Address)
 		}
 	}
 }

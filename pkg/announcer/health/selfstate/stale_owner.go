@@ -28,13 +28,13 @@ type offers map[netip.Addr]offer
 
 // update opens and closes offers by a decision and the one before it. A node that has not seen an
 // address change its owner, because it was away itself, goes by the owner's digest.
-func (all offers) update(now time.Time, s plan.Snapshot, before, after []plan.Verdict) {
+func (offered offers) update(now time.Time, s plan.Snapshot, before, after []plan.Verdict) {
 	owner := func(verdicts []plan.Verdict, a netip.Addr) string {
 		return plan.Outcome{Verdicts: verdicts}.Verdict(a).Owner
 	}
 	// The digest of these members differs from what the plan gives them.
 	dissenters := setOf(plan.Dissenters(after, s))
-	maps.DeleteFunc(all, func(address netip.Addr, o offer) bool {
+	maps.DeleteFunc(offered, func(address netip.Addr, o offer) bool {
 		current := owner(after, address)
 		if current == "" {
 			return true
@@ -48,11 +48,11 @@ func (all offers) update(now time.Time, s plan.Snapshot, before, after []plan.Ve
 	overlooked := setOf(plan.Overlooked(after, s.Members))
 	for i := range after {
 		v := &after[i]
-		if _, open := all[v.Address]; open || !dissenters[v.Owner] {
+		if _, open := offered[v.Address]; open || !dissenters[v.Owner] {
 			continue
 		}
 		if owner(before, v.Address) != v.Owner || overlooked[v.Address] {
-			all[v.Address] = offer{node: v.Owner, since: now}
+			offered[v.Address] = offer{node: v.Owner, since: now}
 		}
 	}
 }

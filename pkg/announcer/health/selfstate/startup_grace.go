@@ -40,14 +40,14 @@ type startupGrace struct {
 }
 
 // deadline returns when the wait ends, and zero if nobody is awaited.
-func (a *startupGrace) deadline() time.Time {
+func (g *startupGrace) deadline() time.Time {
 	switch {
-	case len(a.nodes) == 0:
+	case len(g.nodes) == 0:
 		return time.Time{}
-	case a.newNode:
-		return a.began.Add(newNodeGrace)
+	case g.newNode:
+		return g.began.Add(newNodeGrace)
 	}
-	return a.began.Add(restartGrace)
+	return g.began.Add(restartGrace)
 }
 
 // updateStartupGrace chooses the machines in the first step, and gives them up in later ones.

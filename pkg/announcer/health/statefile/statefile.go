@@ -29,25 +29,25 @@ func Open(path string, log *slog.Logger) (*File, settling.History) {
 }
 
 // Save has Run write a history. It does not block, and is for one goroutine at a time.
-func (r *File) Save(history settling.History) {
+func (f *File) Save(history settling.History) {
 	// Only the newest history matters, so it replaces one that is still pending.
 	select {
-	case <-r.pending:
+	case <-f.pending:
 	default:
 	}
-	r.pending <- history
+	f.pending <- history
 }
 
 // Run writes what is saved until ctx ends, and what is still pending then.
-func (r *File) Run(ctx context.Context) error {
+func (f *File) Run(ctx context.Context) error {
 	failing := false // the last write failed, and the log has said so
-	for ctx.Err() == nil || len(r.pending) > 0 {
+	for ctx.Err() == nil || len(f.pending) > 0 {
 		select {
 		case <-ctx.Done():
-		case history := <-r.pending:
-			err := store(r.path, history)
+		case history := <-f.pending:
+			err := store(f.path, history)
 			if err != nil && !failing {
-				r.log.Warn("cannot write this node's record, so a restart will forget its history", "file", r.path, "err", err)
+				f.log.Warn("cannot write this node's record, so a restart will forget its history", "file", f.path, "err", err)
 			}
 			failing = err != nil
 		}

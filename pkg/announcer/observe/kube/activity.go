@@ -25,13 +25,13 @@ type apiActivity struct {
 }
 
 // dial connects to the API server.
-func (p *apiActivity) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (a *apiActivity) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	d := &net.Dialer{Timeout: dialTimeout, KeepAlive: dialTimeout}
 	c, err := d.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	return activityConn{c, p}, nil
+	return activityConn{c, a}, nil
 }
 
 type activityConn struct {
@@ -48,7 +48,7 @@ func (c activityConn) Read(b []byte) (int, error) {
 }
 
 // wrap notes by which protocol answers come.
-func (p *apiActivity) wrap(next http.RoundTripper) http.RoundTripper { return activityTripper{next, p} }
+func (a *apiActivity) wrap(next http.RoundTripper) http.RoundTripper { return activityTripper{next, a} }
 
 type activityTripper struct {
 	next     http.RoundTripper
@@ -65,9 +65,9 @@ func (t activityTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // silentSince returns when the last bytes came from the API server. It is zero if that was within
 // the timeout, or if the connection does not use HTTP/2.
-func (p *apiActivity) silentSince(now time.Time) time.Time {
-	last := p.started.Add(time.Duration(p.lastRead.Load()))
-	if !p.usesHTTP2.Load() || now.Sub(last) < apiSilenceTimeout {
+func (a *apiActivity) silentSince(now time.Time) time.Time {
+	last := a.started.Add(time.Duration(a.lastRead.Load()))
+	if !a.usesHTTP2.Load() || now.Sub(last) < apiSilenceTimeout {
 		return time.Time{}
 	}
 	return last

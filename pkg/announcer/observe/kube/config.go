@@ -38,83 +38,83 @@ type activeConfig struct {
 
 // current returns the active configuration. If it is not known the error
 // says why, or is nil if there is no document at all.
-func (d *activeConfig) current() (config.Config, bool, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.config, d.known, d.err
+func (a *activeConfig) current() (config.Config, bool, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.config, a.known, a.err
 }
 
 // offer takes a document, or the error that came instead of one.
-func (d *activeConfig) offer(text []byte, err error) {
+func (a *activeConfig) offer(text []byte, err error) {
 	if err != nil {
-		d.refuse(err, [sha256.Size]byte{})
+		a.refuse(err, [sha256.Size]byte{})
 		return
 	}
 	sum := sha256.Sum256(text)
-	d.mu.Lock()
-	same := d.lastSum == sum
-	d.mu.Unlock()
+	a.mu.Lock()
+	same := a.lastSum == sum
+	a.mu.Unlock()
 	if same {
 		return
 	}
-	c, err := d.load(text)
+	c, err := a.load(text)
 	if err != nil {
-		d.refuse(err, sum)
+		a.refuse(err, sum)
 		return
 	}
-	d.accept(c, text, sum)
+	a.accept(c, text, sum)
 }
 
 // load reads a document. Only one that a controller has accepted may have unknown keys.
-func (d *activeConfig) load(text []byte) (config.Config, error) {
-	if !d.accepted {
+func (a *activeConfig) load(text []byte) (config.Config, error) {
+	if !a.accepted {
 		return config.Load(text)
 	}
 	c, ignored, err := config.LoadAccepted(text)
 	if err == nil && len(ignored) > 0 {
-		d.log.Warn("configuration has keys of a later release, ignoring them", "keys", ignored)
+		a.log.Warn("configuration has keys of a later release, ignoring them", "keys", ignored)
 	}
 	return c, err
 }
 
-func (d *activeConfig) accept(c config.Config, text []byte, sum [sha256.Size]byte) {
-	d.mu.Lock()
-	changed := !d.known || d.config.Hash != c.Hash
-	d.config = c
-	d.text = string(text)
-	d.known = true
-	d.lastSum = sum
-	d.err = nil
-	d.mu.Unlock()
+func (a *activeConfig) accept(c config.Config, text []byte, sum [sha256.Size]byte) {
+	a.mu.Lock()
+	changed := !a.known || a.config.Hash != c.Hash
+	a.config = c
+	a.text = string(text)
+	a.known = true
+	a.lastSum = sum
+	a.err = nil
+	a.mu.Unlock()
 	if changed {
-		d.log.Info("configuration active", "hash", c.Hash)
-		d.changed()
+		a.log.Info("configuration active", "hash", c.Hash)
+		a.changed()
 	}
 }
 
 // refuse records why a configuration is invalid, and logs each error once.
-func (d *activeConfig) refuse(err error, sum [sha256.Size]byte) {
-	d.mu.Lock()
-	again := d.err != nil && d.err.Error() == err.Error()
-	d.lastSum = sum
-	d.err = err
-	known, hash := d.known, d.config.Hash
-	d.mu.Unlock()
+func (a *activeConfig) refuse(err error, sum [sha256.Size]byte) {
+	a.mu.Lock()
+	again := a.err != nil && a.err.Error() == err.Error()
+	a.lastSum = sum
+	a.err = err
+	known, hash := a.known, a.config.Hash
+	a.mu.Unlock()
 	switch {
 	case again:
 	case known:
-		d.log.Warn("configuration refused, keeping the last good one", "hash", hash, "err", err)
+		a.log.Warn("configuration refused, keeping the last good one", "hash", hash, "err", err)
 	default:
-		d.log.Warn("configuration refused, waiting for a good one", "err", err)
+		a.log.Warn("configuration refused, waiting for a good one", "err", err)
 	}
 }
 
 // offerConfigMap offers what the accepted ConfigMap holds.
-func (d *activeConfig) offerConfigMap(o *corev1.ConfigMap) {
+func (a *activeConfig) offerConfigMap(o *corev1.ConfigMap) {
 	text, ok := o.Data[config.ConfigMapKey]
 	if !ok {
-		d.offer(nil, fmt.Errorf("ConfigMap %s/%s: %w", o.Namespace, o.Name, errNoKey))
+		a.offer(nil, fmt.Errorf("ConfigMap %s/%s: %w", o.Namespace, o.Name, errNoKey))
 		return
 	}
-	d.offer([]byte(text), nil)
+	a.offer([]byte(text), nil)
 }

@@ -37,8 +37,8 @@ func egressRequestOf(o *corev1.Service) egressRequest {
 	return noEgress
 }
 
-func (w egressRequest) enabled(c config.Services) bool {
-	return w == ownEgress || w == egressAsKubeVIP && slices.Contains(c.Compatibility, config.KubeVIP)
+func (r egressRequest) enabled(c config.Services) bool {
+	return r == ownEgress || r == egressAsKubeVIP && slices.Contains(c.Compatibility, config.KubeVIP)
 }
 
 // isSelectedPod tells whether Kubernetes has found an endpoint by a selector, in the slice's own

@@ -17,27 +17,27 @@ type texts struct {
 	err   error
 }
 
-func (x *texts) do(change func()) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (ts *texts) do(change func()) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
 	change()
 }
 
-func (x *texts) Replace(items map[string][]byte) { x.do(func() { x.items = items }) }
-func (x *texts) Put(name string, text []byte)    { x.do(func() { x.items[name] = text }) }
-func (x *texts) Delete(name string)              { x.do(func() { delete(x.items, name) }) }
-func (x *texts) tell(err error)                  { x.do(func() { x.err = err }) }
+func (ts *texts) Replace(items map[string][]byte) { ts.do(func() { ts.items = items }) }
+func (ts *texts) Put(name string, text []byte)    { ts.do(func() { ts.items[name] = text }) }
+func (ts *texts) Delete(name string)              { ts.do(func() { delete(ts.items, name) }) }
+func (ts *texts) tell(err error)                  { ts.do(func() { ts.err = err }) }
 
-func (x *texts) waitFor(t *testing.T, part string, names ...string) {
+func (ts *texts) waitFor(t *testing.T, part string, names ...string) {
 	t.Helper()
 	eventually(t, "the objects", func() string {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		has := slices.Sorted(maps.Keys(x.items))
+		ts.mu.Lock()
+		defer ts.mu.Unlock()
+		has := slices.Sorted(maps.Keys(ts.items))
 		if !slices.Equal(has, names) {
 			return "are " + strings.Join(has, ", ")
 		}
-		for name, text := range x.items {
+		for name, text := range ts.items {
 			if !strings.Contains(string(text), part) {
 				return name + " is " + string(text)
 			}

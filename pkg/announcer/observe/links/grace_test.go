@@ -26,9 +26,9 @@ func (k *fakeKernel) configure(gateway string, addresses ...string) {
 	k.socket.messages <- nil
 }
 
-func (l *Watcher) hasAddresses(t *testing.T, want ...string) Link {
+func (w *Watcher) hasAddresses(t *testing.T, want ...string) Link {
 	t.Helper()
-	table, err := l.Table()
+	table, err := w.Table()
 	if err != nil {
 		t.Fatal(err)
 	}

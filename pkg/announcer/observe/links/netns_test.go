@@ -70,52 +70,52 @@ func watchNamespace(t *testing.T) *namespace {
 	return k
 }
 
-func (k *namespace) must(err error) {
-	k.t.Helper()
+func (n *namespace) must(err error) {
+	n.t.Helper()
 	if err != nil {
-		k.t.Fatal(err)
+		n.t.Fatal(err)
 	}
 }
 
-func (k *namespace) link(name string) netlink.Link {
-	k.t.Helper()
+func (n *namespace) link(name string) netlink.Link {
+	n.t.Helper()
 	l, err := netlink.LinkByName(name)
-	k.must(err)
+	n.must(err)
 	return l
 }
 
 // veth adds a pair that is up.
-func (k *namespace) veth(name, peer string) {
-	k.t.Helper()
+func (n *namespace) veth(name, peer string) {
+	n.t.Helper()
 	a := netlink.NewLinkAttrs()
 	a.Name = name
-	k.must(netlink.LinkAdd(&netlink.Veth{LinkAttrs: a, PeerName: peer}))
-	k.must(netlink.LinkSetUp(k.link(peer)))
-	k.must(netlink.LinkSetUp(k.link(name)))
+	n.must(netlink.LinkAdd(&netlink.Veth{LinkAttrs: a, PeerName: peer}))
+	n.must(netlink.LinkSetUp(n.link(peer)))
+	n.must(netlink.LinkSetUp(n.link(name)))
 }
 
-func (k *namespace) address(name, address string) {
-	k.t.Helper()
+func (n *namespace) address(name, address string) {
+	n.t.Helper()
 	a, err := netlink.ParseAddr(address)
-	k.must(err)
-	k.must(netlink.AddrAdd(k.link(name), a))
+	n.must(err)
+	n.must(netlink.AddrAdd(n.link(name), a))
 }
 
 // shows waits until the link is described like that.
-func (k *namespace) shows(name, want string) {
-	k.t.Helper()
+func (n *namespace) shows(name, want string) {
+	n.t.Helper()
 	began := time.Now()
-	eventually(k.t, name, func() string {
-		if got := k.describe(name); got != want {
+	eventually(n.t, name, func() string {
+		if got := n.describe(name); got != want {
 			return fmt.Sprintf("is %q, want %q", got, want)
 		}
 		return ""
 	})
-	k.slowest = max(k.slowest, time.Since(began))
+	n.slowest = max(n.slowest, time.Since(began))
 }
 
-func (k *namespace) describe(name string) string {
-	table, err := k.links.Table()
+func (n *namespace) describe(name string) string {
+	table, err := n.links.Table()
 	if err != nil {
 		return err.Error()
 	}

@@ -128,9 +128,9 @@ func withLinks(t *testing.T, test func(t *testing.T, k *fakeKernel, l *Watcher, 
 	})
 }
 
-func (l *Watcher) name(t *testing.T) string {
+func (w *Watcher) name(t *testing.T) string {
 	t.Helper()
-	table, err := l.Table()
+	table, err := w.Table()
 	if err != nil {
 		t.Fatal(err)
 	}

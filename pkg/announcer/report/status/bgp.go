@@ -13,9 +13,9 @@ const sessionUpHelp = "Whether the session is established. Absent after a planne
 
 // shouldBeUp tells whether a session should be up: a node that is drained or left out
 // has none, and nor has one that only observes.
-func (s collector) shouldBeUp(b BGPSession) bool { return b.State != "Left" && !s.o.ObserveOnly }
+func (col collector) shouldBeUp(b BGPSession) bool { return b.State != "Left" && !col.o.ObserveOnly }
 
-func (s collector) collectBGP(ch chan<- prometheus.Metric, p *Pass) {
+func (col collector) collectBGP(ch chan<- prometheus.Metric, p *Pass) {
 	unadvertised := 0
 	for i := range p.Verdicts {
 		if p.Verdicts[i].LacksSessions() {
@@ -23,13 +23,13 @@ func (s collector) collectBGP(ch chan<- prometheus.Metric, p *Pass) {
 		}
 	}
 	emit(ch, prometheus.GaugeValue, "bgp_unadvertised_addresses", "Addresses that only BGP announces, and none of whose nodes has a session.", nil, value(unadvertised))
-	emit(ch, prometheus.CounterValue, "bgp_reloads_total", "FRR reconfigurations; 0 with other backends.", nil, value(s.o.Reloads()))
-	for _, b := range s.o.BGP() {
+	emit(ch, prometheus.CounterValue, "bgp_reloads_total", "FRR reconfigurations; 0 with other backends.", nil, value(col.o.Reloads()))
+	for _, b := range col.o.BGP() {
 		gauge := func(name, help string, labels []string, x sample) {
 			emit(ch, prometheus.GaugeValue, "bgp_"+name, help, labels, x)
 		}
 		peer := []string{"peer"}
-		if s.shouldBeUp(b) {
+		if col.shouldBeUp(b) {
 			gauge("session_up", sessionUpHelp, peer, boolSample(isSessionUp(b), b.Peer))
 		}
 		if isSessionUp(b) {

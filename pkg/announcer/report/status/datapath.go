@@ -20,8 +20,8 @@ func (s *Status) datapath() *debugapi.Datapath {
 	return s.o.Datapath()
 }
 
-func (s collector) collectDatapath(ch chan<- prometheus.Metric) {
-	d := s.datapath()
+func (col collector) collectDatapath(ch chan<- prometheus.Metric) {
+	d := col.datapath()
 	if d == nil {
 		return
 	}

@@ -38,8 +38,8 @@ func describeHost(mac, node string) string {
 	return mac + " of " + node
 }
 
-func (s collector) collectLayer2(ch chan<- prometheus.Metric) {
-	l := s.o.Layer2()
+func (col collector) collectLayer2(ch chan<- prometheus.Metric) {
+	l := col.o.Layer2()
 	for _, protocol := range slices.Sorted(maps.Keys(l.Frames)) {
 		collectFrames(ch, protocol, l.Frames[protocol])
 	}

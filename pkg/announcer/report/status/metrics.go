@@ -81,16 +81,16 @@ type collector struct{ *Status }
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect renders the state.
-func (s collector) Collect(ch chan<- prometheus.Metric) {
-	p := s.last.Load()
-	s.collectConfig(ch, p)
-	s.collectPlan(ch, p)
-	s.collectAnswering(ch)
-	s.collectGossip(ch, p)
-	s.collectForwarding(ch, p)
-	s.collectLayer2(ch)
-	s.collectBGP(ch, p)
-	s.collectDatapath(ch)
+func (col collector) Collect(ch chan<- prometheus.Metric) {
+	p := col.last.Load()
+	col.collectConfig(ch, p)
+	col.collectPlan(ch, p)
+	col.collectAnswering(ch)
+	col.collectGossip(ch, p)
+	col.collectForwarding(ch, p)
+	col.collectLayer2(ch)
+	col.collectBGP(ch, p)
+	col.collectDatapath(ch)
 }
 
 // emit sends samples of one metric.
@@ -115,18 +115,18 @@ func boolSample(set bool, labels ...string) sample {
 	return value(0, labels...)
 }
 
-func (s collector) collectConfig(ch chan<- prometheus.Metric, p *Pass) {
-	emit(ch, prometheus.GaugeValue, "ready", "Whether the announcer is ready, as /readyz reports.", nil, boolSample(s.Ready() == nil))
-	emit(ch, prometheus.GaugeValue, "observe_only", "Whether the announcer only observes.", nil, boolSample(s.o.ObserveOnly))
-	emit(ch, prometheus.GaugeValue, "config_refused", "Whether the newest configuration was refused.", nil, boolSample(s.o.ConfigError() != nil))
-	emit(ch, prometheus.GaugeValue, "restart_required", "Whether a change of the gossip's port, address or detection waits for a restart.", nil, boolSample(len(s.o.NeedsRestart()) > 0))
+func (col collector) collectConfig(ch chan<- prometheus.Metric, p *Pass) {
+	emit(ch, prometheus.GaugeValue, "ready", "Whether the announcer is ready, as /readyz reports.", nil, boolSample(col.Ready() == nil))
+	emit(ch, prometheus.GaugeValue, "observe_only", "Whether the announcer only observes.", nil, boolSample(col.o.ObserveOnly))
+	emit(ch, prometheus.GaugeValue, "config_refused", "Whether the newest configuration was refused.", nil, boolSample(col.o.ConfigError() != nil))
+	emit(ch, prometheus.GaugeValue, "restart_required", "Whether a change of the gossip's port, address or detection waits for a restart.", nil, boolSample(len(col.o.NeedsRestart()) > 0))
 	if p.known() {
 		emit(ch, prometheus.GaugeValue, "config_info", "The hash of the active configuration.", []string{"hash"}, value(1, p.Snapshot.Config.Hash))
 	}
-	emit(ch, prometheus.GaugeValue, "api_unreachable", "Kinds of object that cannot be read from the API server now.", nil, value(len(s.o.Unreachable())))
+	emit(ch, prometheus.GaugeValue, "api_unreachable", "Kinds of object that cannot be read from the API server now.", nil, value(len(col.o.Unreachable())))
 }
 
-func (s collector) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
+func (col collector) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
 	reasons, excluded := map[plan.Reason]int{}, map[plan.Reason]int{}
 	for _, v := range p.Verdicts {
 		reasons[v.Reason]++
@@ -139,7 +139,7 @@ func (s collector) collectPlan(ch chan<- prometheus.Metric, p *Pass) {
 	emit(ch, prometheus.GaugeValue, "excluded_candidates", "Nodes that cannot announce an address, summed over all addresses, by reason.",
 		[]string{"reason"}, byLabel(excluded)...)
 	emit(ch, prometheus.GaugeValue, "standing_in", "Addresses that this node answers for while the owner's announcer is not running.",
-		[]string{"owner"}, byLabel(plan.StandsInFor(p.Verdicts, s.o.Node))...)
+		[]string{"owner"}, byLabel(plan.StandsInFor(p.Verdicts, col.o.Node))...)
 	emit(ch, prometheus.GaugeValue, "services", "Services that we manage.", nil, value(len(p.Snapshot.Services)))
 	emit(ch, prometheus.GaugeValue, "nodes", "Node objects.", nil, value(len(p.Snapshot.Nodes)))
 }
@@ -153,10 +153,10 @@ func byLabel[L ~string](counts map[L]int) []sample {
 	return samples
 }
 
-func (s collector) collectAnswering(ch chan<- prometheus.Metric) {
+func (col collector) collectAnswering(ch chan<- prometheus.Metric) {
 	var announced []sample
 	var yielding int
-	for _, a := range s.o.Answering() {
+	for _, a := range col.o.Answering() {
 		if a.Yield {
 			yielding++
 		}
@@ -171,8 +171,8 @@ func (s collector) collectAnswering(ch chan<- prometheus.Metric) {
 	emit(ch, prometheus.GaugeValue, "handing_over", "Addresses that this node still answers for until their new owner announces them.", nil, value(yielding))
 }
 
-func (s collector) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
-	g := s.o.Gossip()
+func (col collector) collectGossip(ch chan<- prometheus.Metric, p *Pass) {
+	g := col.o.Gossip()
 	live := slices.DeleteFunc(slices.Clone(p.Snapshot.Members), func(m plan.Member) bool { return m.Away })
 	emit(ch, prometheus.GaugeValue, "members", "Live announcers, this one included.", nil, value(len(live)))
 	emit(ch, prometheus.GaugeValue, "member_states", "Members, by each state other than the normal one.",

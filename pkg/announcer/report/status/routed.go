@@ -14,7 +14,7 @@ import (
 const maxExactCount = 3
 
 // toRouters adds that some nodes advertise an address.
-func (f addressState) toRouters(address netip.Addr, nodes int) addressState {
+func (s addressState) toRouters(address netip.Addr, nodes int) addressState {
 	who := fmt.Sprintf("%d nodes advertise", nodes)
 	switch {
 	case nodes == 1:
@@ -23,25 +23,25 @@ func (f addressState) toRouters(address netip.Addr, nodes int) addressState {
 		who = fmt.Sprintf("more than %d nodes advertise", maxExactCount)
 	}
 	told := fmt.Sprintf("%s %s to routers", who, address)
-	f.layer2 = f.announced
-	f.announced = true
-	f.routers = true
-	if f.layer2 {
-		told = f.text + "; " + told
+	s.layer2 = s.announced
+	s.announced = true
+	s.routers = true
+	if s.layer2 {
+		told = s.text + "; " + told
 	}
-	f.text = told
-	return f
+	s.text = told
+	return s
 }
 
 // withoutSession adds that none of the nodes that should advertise an address can. If layer 2
 // is meant to announce it too, that decides the status and the reason.
-func (f addressState) withoutSession(address netip.Addr) addressState {
+func (s addressState) withoutSession(address netip.Addr) addressState {
 	text := fmt.Sprintf("not advertising %s to routers: no node that should advertise it has a BGP session (kubectl baremetal bgp says why)", address)
-	if f.reason == string(plan.OnlyBGP) {
+	if s.reason == string(plan.OnlyBGP) {
 		return notAnnounced(plan.NoBGPSession, text)
 	}
-	f.text += "; " + text
-	return f
+	s.text += "; " + text
+	return s
 }
 
 // routesMayBeKept tells whether routers may still use the routes of an announcer that restarts.

@@ -36,16 +36,16 @@ type spy struct {
 	site *site
 }
 
-func (c spy) Send(b []byte) error {
+func (s spy) Send(b []byte) error {
 	p, _ := protocol.Parse(b)
-	c.site.discriminator.Store(p.MyDiscriminator)
-	return c.Conn.Send(b)
+	s.site.discriminator.Store(p.MyDiscriminator)
+	return s.Conn.Send(b)
 }
 
-func (c spy) Receive(b []byte) (int, bfd.Arrival, error) {
-	n, via, err := c.Conn.Receive(b)
+func (s spy) Receive(b []byte) (int, bfd.Arrival, error) {
+	n, via, err := s.Conn.Receive(b)
 	if p, _ := protocol.Parse(b[:n]); p.DetectMult == strayMultiplier {
-		c.site.last.Store(p.MyDiscriminator)
+		s.site.last.Store(p.MyDiscriminator)
 	}
 	return n, via, err
 }

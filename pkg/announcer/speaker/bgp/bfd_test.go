@@ -33,48 +33,48 @@ type fakeBFD struct {
 	closed bool
 }
 
-func (c *fakeBFD) Local() netip.Addr { return c.local }
+func (f *fakeBFD) Local() netip.Addr { return f.local }
 
-func (c *fakeBFD) Send(b []byte) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (f *fakeBFD) Send(b []byte) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	p, err := protocol.Parse(b)
-	c.sent = append(c.sent, p)
+	f.sent = append(f.sent, p)
 	return err
 }
 
-func (c *fakeBFD) Receive(b []byte) (int, bfd.Arrival, error) {
-	d, ok := <-c.in
+func (f *fakeBFD) Receive(b []byte) (int, bfd.Arrival, error) {
+	d, ok := <-f.in
 	if !ok {
 		return 0, bfd.Arrival{}, net.ErrClosed
 	}
 	return copy(b, d[1:]), bfd.Arrival{TTL: int(d[0])}, nil
 }
 
-func (c *fakeBFD) Close() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.closed = true
-	close(c.in)
+func (f *fakeBFD) Close() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.closed = true
+	close(f.in)
 	return nil
 }
 
 // state returns the packets sent so far, and whether the Conn is closed.
-func (c *fakeBFD) state() ([]protocol.Packet, bool) {
+func (f *fakeBFD) state() ([]protocol.Packet, bool) {
 	synctest.Wait()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Clone(c.sent), c.closed
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.sent), f.closed
 }
 
 // receive delivers a packet of the router.
-func (c *fakeBFD) receive(state protocol.State, ttl byte) {
-	sent, _ := c.state()
+func (f *fakeBFD) receive(state protocol.State, ttl byte) {
+	sent, _ := f.state()
 	p := protocol.Packet{
 		State: state, MyDiscriminator: 7, YourDiscriminator: sent[0].MyDiscriminator,
 		Timers: protocol.Timers{DesiredMinTx: bfdInterval, RequiredMinRx: bfdInterval, DetectMult: 3},
 	}
-	c.in <- append([]byte{ttl}, p.Marshal()...)
+	f.in <- append([]byte{ttl}, p.Marshal()...)
 	synctest.Wait()
 }
 

@@ -110,17 +110,17 @@ func (p *peer) negotiate(ours offer, body []byte) (negotiated, error) {
 }
 
 // addCapability reads one capability.
-func (t *negotiated) addCapability(ours offer, c bgp.ParameterCapabilityInterface) {
+func (n *negotiated) addCapability(ours offer, c bgp.ParameterCapabilityInterface) {
 	switch c := c.(type) {
 	case *bgp.CapFourOctetASNumber:
-		t.fourByteASN = true
-		t.asn = c.CapValue
+		n.fourByteASN = true
+		n.asn = c.CapValue
 	case *bgp.CapExtendedNexthop:
-		t.extendedNextHop = slices.ContainsFunc(c.Tuples, func(x *bgp.CapExtendedNexthopTuple) bool {
+		n.extendedNextHop = slices.ContainsFunc(c.Tuples, func(x *bgp.CapExtendedNexthopTuple) bool {
 			return x.NLRIAFI == bgp.AFI_IP && x.NLRISAFI == uint16(bgp.SAFI_UNICAST) && x.NexthopAFI == bgp.AFI_IP6
 		})
 	case *bgp.CapGracefulRestart:
-		t.restart = ours.restart
+		n.restart = ours.restart
 	}
 }
 

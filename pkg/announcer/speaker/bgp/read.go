@@ -71,9 +71,9 @@ func (s *session) handle(m message) error {
 
 // refreshes tells whether a ROUTE-REFRESH is for a negotiated family. Any other is ignored (RFC
 // 2918, section 4).
-func (t negotiated) refreshes(body []byte) bool {
+func (n negotiated) refreshes(body []byte) bool {
 	asked := bgp.NewFamily(binary.BigEndian.Uint16(body), body[3])
-	return slices.ContainsFunc(t.families, func(f config.Family) bool { return families[f] == asked })
+	return slices.ContainsFunc(n.families, func(f config.Family) bool { return families[f] == asked })
 }
 
 // connectionError explains a failed read. A *protocolError is returned as it is.

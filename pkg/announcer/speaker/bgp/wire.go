@@ -29,7 +29,7 @@ type protocolError struct {
 	text          string
 }
 
-func (f *protocolError) Error() string { return f.text }
+func (e *protocolError) Error() string { return e.text }
 
 // transportError is a failure of the TCP connection.
 type transportError struct{ error }

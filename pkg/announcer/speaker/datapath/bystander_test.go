@@ -81,14 +81,14 @@ const watcher = `table FAMILY watch {
 }`
 
 // observe makes traffic that is not ours, and returns what n1 and the servers have seen of it.
-func (l *neighbourhood) observe() (seen []string) {
-	l.t.Helper()
-	n1, n2 := l.nodes[0], l.nodes[1]
+func (n *neighbourhood) observe() (seen []string) {
+	n.t.Helper()
+	n1, n2 := n.nodes[0], n.nodes[1]
 	ask := func(from *wire.Host, to []netip.Addr) {
 		for _, address := range to {
 			talk, err := connect(from, "tcp", address, 8080)
 			if err != nil {
-				l.t.Fatalf("from %s to %s: %v", from.Name, address, err)
+				n.t.Fatalf("from %s to %s: %v", from.Name, address, err)
 			}
 			seen = append(seen, fmt.Sprintf("at %s, %s sees %s as %s", address, talk.server, from.Name, talk.seenAs))
 			from.Must(errors.Join(talk.Conn.(*net.TCPConn).SetLinger(0), talk.Close())) // no packet of it comes later
@@ -97,25 +97,25 @@ func (l *neighbourhood) observe() (seen []string) {
 	for _, f := range [][]string{{"FAMILY", "ip", "TTL", "ttl", "ICMP", "icmp"}, {"FAMILY", "ip6", "TTL", "hoplimit", "ICMP", "icmpv6"}} {
 		load(n1.Host, strings.NewReplacer(f...).Replace(watcher))
 	}
-	for _, to := range [][]netip.Addr{n2.pods, l.byOverlay, l.byThirdLink, l.storage, n2.own} {
+	for _, to := range [][]netip.Addr{n2.pods, n.byOverlay, n.byThirdLink, n.storage, n2.own} {
 		ask(n1.pod, to)
 	}
 	ask(n2.pod, n1.pods)
 	for _, address := range n1.own {
-		seen = append(seen, fmt.Sprint(address, " answers ping: ", pings(l.client, address)))
+		seen = append(seen, fmt.Sprint(address, " answers ping: ", pings(n.client, address)))
 	}
 	for _, mark := range othersMarks {
 		load(n1.Host, fmt.Sprintf(`table inet marks; delete table inet marks; table inet marks {
 			chain out { type route hook output priority -200; meta l4proto tcp meta mark set %d; }
 			chain save { type filter hook output priority -150; meta l4proto tcp ct mark set %[1]d; }; }`, mark))
 		ask(n1.Host, outside)
-		ask(l.client, n1.own)
+		ask(n.client, n1.own)
 	}
 	listed := n1.Sh("for f in ip ip6; do nft list set $f watch routed; nft list set $f watch headers; done\n" +
 		"nft 'delete table ip watch; delete table ip6 watch; delete table inet marks'")
 	packets := regexp.MustCompile(`[0-9a-f.:]+ \. [^,}\n]*\w`).FindAllString(regexp.MustCompile(`typeof.*`).ReplaceAllString(listed, ""), -1)
 	if len(packets) < 4*len(othersMarks) {
-		l.t.Fatalf("too few packets were noted:\n%s", listed)
+		n.t.Fatalf("too few packets were noted:\n%s", listed)
 	}
 	slices.Sort(packets)
 	return append(seen, packets...)

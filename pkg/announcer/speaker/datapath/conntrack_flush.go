@@ -76,24 +76,24 @@ type ackSolicitor map[int]int
 // response sends nothing by itself, and it accepts a reset only with a sequence number that
 // conntrack does not tell. But it acknowledges any SYN in mid-stream (RFC 5961, 4.2). With the
 // flag ACK that SYN is invalid for conntrack here, so it leaves no entry.
-func (p ackSolicitor) solicitACK(client, server netip.AddrPort) error {
+func (s ackSolicitor) solicitACK(client, server netip.AddrPort) error {
 	family, to := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: client.Addr().As16()})
 	if client.Addr().Is4() {
 		family, to = unix.AF_INET, &unix.SockaddrInet4{Addr: client.Addr().As4()}
 	}
-	if _, open := p[family]; !open {
+	if _, open := s[family]; !open {
 		fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 		if err != nil {
 			return fmt.Errorf("open a raw socket: %w", err)
 		}
-		p[family] = fd
+		s[family] = fd
 	}
-	_ = unix.Sendto(p[family], synAck(server, client), 0, to) // if it is lost, the client's next packet meets the reset
+	_ = unix.Sendto(s[family], synAck(server, client), 0, to) // if it is lost, the client's next packet meets the reset
 	return nil
 }
 
-func (p ackSolicitor) close() {
-	for _, fd := range p {
+func (s ackSolicitor) close() {
+	for _, fd := range s {
 		_ = unix.Close(fd) // nothing is pending
 	}
 }

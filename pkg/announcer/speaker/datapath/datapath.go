@@ -106,22 +106,22 @@ func New(o Options) *Reconciler {
 
 // Observe takes the outcome of a pass. It does not block. Until there is a snapshot, the
 // table stays as an earlier process has left it.
-func (k *Reconciler) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
+func (rec *Reconciler) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 	var first *plan.Verdict
 	if len(verdicts) > 0 {
 		first = &verdicts[0]
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
 	if s.Node == "" {
 		return
 	}
-	k.latest = s
-	signal(k.passSeen)
-	if first == nil || first != k.verdicts {
-		k.pending = &pass{s, verdicts}
-		k.verdicts = first
-		signal(k.wake)
+	rec.latest = s
+	signal(rec.passSeen)
+	if first == nil || first != rec.verdicts {
+		rec.pending = &pass{s, verdicts}
+		rec.verdicts = first
+		signal(rec.wake)
 	}
 }
 
@@ -133,10 +133,10 @@ func signal(c chan<- struct{}) {
 }
 
 // Run follows the passes until ctx ends, and leaves the table as the last one wants it.
-func (k *Reconciler) Run(ctx context.Context) error {
+func (rec *Reconciler) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	for _, task := range []func(context.Context){k.count, k.watchDead, k.flushDeadFlows} {
+	for _, task := range []func(context.Context){rec.count, rec.watchDead, rec.flushDeadFlows} {
 		tasks.Go(func() { task(ctx) })
 	}
 	maintain := time.NewTicker(maintainInterval)
@@ -146,26 +146,26 @@ func (k *Reconciler) Run(ctx context.Context) error {
 		changed := false
 		select {
 		case <-ctx.Done():
-			if k.takePass() {
-				k.step()
+			if rec.takePass() {
+				rec.step()
 			}
 			return nil
-		case <-k.wake:
-			changed = k.takePass()
-		case <-k.retarget:
-			k.takePass() // it may be the first
+		case <-rec.wake:
+			changed = rec.takePass()
+		case <-rec.retarget:
+			rec.takePass() // it may be the first
 			changed = true
 		case <-expiry:
 			changed = true
 		case <-nextPing:
-			changed, nextPing = k.pingUnwatched(), nil
+			changed, nextPing = rec.pingUnwatched(), nil
 		case <-maintain.C:
-			k.recordWrite(k.o.Host.Maintain(time.Now()))
+			rec.recordWrite(rec.o.Host.Maintain(time.Now()))
 		}
 		if changed {
-			expiry = k.step()
+			expiry = rec.step()
 		}
-		if nextPing == nil && len(k.unwatched) > 0 {
+		if nextPing == nil && len(rec.unwatched) > 0 {
 			nextPing = time.After(pingInterval)
 		}
 	}
@@ -173,88 +173,88 @@ func (k *Reconciler) Run(ctx context.Context) error {
 
 // takePass turns the pending pass into the plan, and tells whether there was one. At the first pass
 // it restores the history from the kernel.
-func (k *Reconciler) takePass() bool {
-	k.mu.Lock()
-	p := k.pending
-	k.pending = nil
-	k.applying = p != nil
-	k.mu.Unlock()
+func (rec *Reconciler) takePass() bool {
+	rec.mu.Lock()
+	p := rec.pending
+	rec.pending = nil
+	rec.applying = p != nil
+	rec.mu.Unlock()
 	if p == nil {
 		return false
 	}
-	k.snapshot = p.snapshot
-	k.plan = decide.NewPlan(p.snapshot, p.verdicts)
-	if k.history == nil {
-		left, err := k.o.Host.Inherit(time.Now())
+	rec.snapshot = p.snapshot
+	rec.plan = decide.NewPlan(p.snapshot, p.verdicts)
+	if rec.history == nil {
+		left, err := rec.o.Host.Inherit(time.Now())
 		if err != nil {
-			k.o.Log.Warn("connections that were draining before this start are reset", "err", err)
+			rec.o.Log.Warn("connections that were draining before this start are reset", "err", err)
 		}
-		k.history = decide.Restore(p.snapshot, left)
+		rec.history = decide.Restore(p.snapshot, left)
 	}
 	return true
 }
 
 // step writes the table. It returns a timer for when the next node stops lingering, or nil.
-func (k *Reconciler) step() <-chan time.Time {
+func (rec *Reconciler) step() <-chan time.Time {
 	now, silent := time.Now(), map[string]bool{}
-	for node, misses := range k.misses {
+	for node, misses := range rec.misses {
 		silent[node] = misses > missedPingThreshold
 	}
-	k.history = k.history.Step(now, k.plan, silent)
-	k.unwatched = k.history.Unwatched(k.snapshot)
-	for node := range k.misses {
-		if _, still := k.unwatched[node]; !still {
-			delete(k.misses, node)
+	rec.history = rec.history.Step(now, rec.plan, silent)
+	rec.unwatched = rec.history.Unwatched(rec.snapshot)
+	for node := range rec.misses {
+		if _, still := rec.unwatched[node]; !still {
+			delete(rec.misses, node)
 		}
 	}
-	table := decide.Want(k.plan, k.history)
-	k.mu.Lock()
-	table.Dead = k.avoidance.Targets
-	k.mu.Unlock()
-	err := k.o.Host.Set(now, table)
-	k.recordWrite(err) // first, so that no report has the table without its limits
-	k.mu.Lock()
-	first := k.node != k.snapshot.Node
-	k.table = table
-	k.node = k.snapshot.Node
-	k.applying = false
-	k.mu.Unlock()
+	table := decide.Want(rec.plan, rec.history)
+	rec.mu.Lock()
+	table.Dead = rec.avoidance.Targets
+	rec.mu.Unlock()
+	err := rec.o.Host.Set(now, table)
+	rec.recordWrite(err) // first, so that no report has the table without its limits
+	rec.mu.Lock()
+	first := rec.node != rec.snapshot.Node
+	rec.table = table
+	rec.node = rec.snapshot.Node
+	rec.applying = false
+	rec.mu.Unlock()
 	if first {
-		k.o.Kick()
+		rec.o.Kick()
 	}
-	signal(k.recount)
-	signal(k.written)
-	if next := k.history.Next(); !next.IsZero() {
+	signal(rec.recount)
+	signal(rec.written)
+	if next := rec.history.Next(); !next.IsZero() {
 		return time.After(time.Until(next))
 	}
 	return nil
 }
 
 // Started tells whether the first write has ended. It may have failed.
-func (k *Reconciler) Started() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.node != ""
+func (rec *Reconciler) Started() bool {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return rec.node != ""
 }
 
 // pingUnwatched sends a round of echo requests, and tells whether a node has fallen silent.
-func (k *Reconciler) pingUnwatched() (silent bool) {
+func (rec *Reconciler) pingUnwatched() (silent bool) {
 	replied := map[netip.Addr]bool{}
-	if k.o.Pinger != nil {
-		for _, address := range k.o.Pinger.Replies() {
+	if rec.o.Pinger != nil {
+		for _, address := range rec.o.Pinger.Replies() {
 			replied[address] = true
 		}
 	}
-	for node, address := range k.unwatched {
+	for node, address := range rec.unwatched {
 		if replied[address] {
-			k.misses[node] = 0
+			rec.misses[node] = 0
 		}
-		if k.o.Pinger != nil && address.IsValid() {
-			k.o.Pinger.Request(address)
+		if rec.o.Pinger != nil && address.IsValid() {
+			rec.o.Pinger.Request(address)
 		}
-		k.misses[node]++ // this round's ping counts as missed until its reply arrives
-		if k.misses[node] > missedPingThreshold {
-			k.o.Log.Info("former owner does not answer, its draining connections are reset", "node", node)
+		rec.misses[node]++ // this round's ping counts as missed until its reply arrives
+		if rec.misses[node] > missedPingThreshold {
+			rec.o.Log.Info("former owner does not answer, its draining connections are reset", "node", node)
 			silent = true
 		}
 	}
@@ -262,30 +262,30 @@ func (k *Reconciler) pingUnwatched() (silent bool) {
 }
 
 // recordWrite keeps the outcome of a write, and logs what is new in it.
-func (k *Reconciler) recordWrite(err error) {
-	limits, worked := k.o.Host.Limits(), k.Works()
-	k.mu.Lock()
-	was, known := k.err, k.limits
-	k.err = err
-	k.limits = limits
-	k.mu.Unlock()
+func (rec *Reconciler) recordWrite(err error) {
+	limits, worked := rec.o.Host.Limits(), rec.Works()
+	rec.mu.Lock()
+	was, known := rec.err, rec.limits
+	rec.err = err
+	rec.limits = limits
+	rec.mu.Unlock()
 	switch {
 	case err != nil && (was == nil || was.Error() != err.Error()):
-		k.o.Log.Warn("cannot update the nftables table or its routes, will retry", "err", err)
+		rec.o.Log.Warn("cannot update the nftables table or its routes, will retry", "err", err)
 	case err == nil && was != nil:
-		k.o.Log.Info("nftables table and routes updated again")
+		rec.o.Log.Info("nftables table and routes updated again")
 	}
 	for _, l := range limits.LeftOut {
 		if !slices.Contains(known.LeftOut, l) {
-			k.o.Log.Warn("a part of the nftables table is left out, the others work", "part", l.Part, "cause", l.Cause)
+			rec.o.Log.Warn("a part of the nftables table is left out, the others work", "part", l.Part, "cause", l.Cause)
 		}
 	}
 	for _, cause := range limits.Resets {
 		if !slices.Contains(known.Resets, cause) {
-			k.o.Log.Warn("some draining connections end early", "cause", cause)
+			rec.o.Log.Warn("some draining connections end early", "cause", cause)
 		}
 	}
-	if k.Works() != worked {
-		k.o.Kick()
+	if rec.Works() != worked {
+		rec.o.Kick()
 	}
 }

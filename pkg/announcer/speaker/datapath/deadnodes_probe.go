@@ -28,49 +28,49 @@ type DeadOptions struct {
 }
 
 // watchDead steps decide.DeadNodes until ctx ends. It has its own goroutine, because it waits for answers.
-func (k *Reconciler) watchDead(ctx context.Context) {
+func (rec *Reconciler) watchDead(ctx context.Context) {
 	var nodes decide.DeadNodes
 	var replies map[netip.AddrPort]healthcheck.PortResult
 	for ctx.Err() == nil {
 		in := decide.DeadInput{Replies: replies}
-		if in.Snapshot, in.Gone = k.gone(); len(in.Gone) > 0 {
-			in.Backends = k.o.Dead.Backends(in.Gone)
-			in.OthersDue = k.o.Dead.OthersDue()
+		if in.Snapshot, in.Gone = rec.gone(); len(in.Gone) > 0 {
+			in.Backends = rec.o.Dead.Backends(in.Gone)
+			in.OthersDue = rec.o.Dead.OthersDue()
 		}
 		a := nodes.Step(time.Now(), in)
-		k.avoid(a)
-		replies = k.awaitRound(ctx, in.Gone, a)
+		rec.avoid(a)
+		replies = rec.awaitRound(ctx, in.Gone, a)
 	}
 }
 
 // gone returns the last snapshot, and the nodes to avoid.
-func (k *Reconciler) gone() (plan.Snapshot, map[string]bool) {
-	k.mu.Lock()
-	s := k.latest
-	k.mu.Unlock()
+func (rec *Reconciler) gone() (plan.Snapshot, map[string]bool) {
+	rec.mu.Lock()
+	s := rec.latest
+	rec.mu.Unlock()
 	if !s.Config.Datapath.AvoidDeadNodes {
 		return s, nil
 	}
-	return s, k.o.Dead.Gone()
+	return s, rec.o.Dead.Gone()
 }
 
 // avoid hands the targets to Run's goroutine, and logs what is new.
-func (k *Reconciler) avoid(a decide.Avoidance) {
-	k.mu.Lock()
-	was := k.avoidance
+func (rec *Reconciler) avoid(a decide.Avoidance) {
+	rec.mu.Lock()
+	was := rec.avoidance
 	if slices.Equal(a.Targets, was.Targets) {
 		a.Targets = was.Targets // the table has this list, and one copy is enough
 	} else {
-		signal(k.retarget)
+		signal(rec.retarget)
 	}
-	k.avoidance = a
-	k.mu.Unlock()
-	k.logDead(was.Nodes, a.Nodes)
+	rec.avoidance = a
+	rec.mu.Unlock()
+	rec.logDead(was.Nodes, a.Nodes)
 }
 
 // logDead logs each change of a state. It leaves out nodes without endpoints, about which
 // the table does nothing.
-func (k *Reconciler) logDead(was, is []decide.DeadNode) {
+func (rec *Reconciler) logDead(was, is []decide.DeadNode) {
 	before := map[string]decide.DeadState{}
 	for _, n := range was {
 		if n.Endpoints > 0 {
@@ -82,12 +82,12 @@ func (k *Reconciler) logDead(was, is []decide.DeadNode) {
 			continue
 		}
 		if before[n.Name] != n.State {
-			k.o.Log.Info(deadStateMessage(n.State), "node", n.Name, "endpoints", n.Endpoints)
+			rec.o.Log.Info(deadStateMessage(n.State), "node", n.Name, "endpoints", n.Endpoints)
 		}
 		delete(before, n.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		k.o.Log.Info("the table no longer avoids a node", "node", name)
+		rec.o.Log.Info("the table no longer avoids a node", "node", name)
 	}
 }
 
@@ -106,10 +106,10 @@ func deadStateMessage(s decide.DeadState) string {
 // awaitRound sends the probes of a, and returns the replies. It ends when decide.DeadProbeInterval
 // has passed and each connection has its outcome, or as soon as the set of gone nodes changes.
 // While no node is watched, only the latter ends it.
-func (k *Reconciler) awaitRound(ctx context.Context, gone map[string]bool, a decide.Avoidance) map[netip.AddrPort]healthcheck.PortResult {
+func (rec *Reconciler) awaitRound(ctx context.Context, gone map[string]bool, a decide.Avoidance) map[netip.AddrPort]healthcheck.PortResult {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	replies := k.probe(ctx, a.Probes)
+	replies := rec.probe(ctx, a.Probes)
 	if len(a.Nodes) > 0 {
 		timer := time.AfterFunc(decide.DeadProbeInterval, func() {
 			replies()
@@ -120,8 +120,8 @@ func (k *Reconciler) awaitRound(ctx context.Context, gone map[string]bool, a dec
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-k.passSeen:
-			if _, now := k.gone(); !maps.Equal(now, gone) {
+		case <-rec.passSeen:
+			if _, now := rec.gone(); !maps.Equal(now, gone) {
 				end()
 			}
 		}
@@ -131,8 +131,8 @@ func (k *Reconciler) awaitRound(ctx context.Context, gone map[string]bool, a dec
 
 // probe connects to each target, or pings it if its port is 0. The returned function waits for the
 // connections, which ctx ends, and returns the replies. It may be called more than once.
-func (k *Reconciler) probe(ctx context.Context, targets []netip.AddrPort) func() map[netip.AddrPort]healthcheck.PortResult {
-	pinger := k.o.Dead.Pinger
+func (rec *Reconciler) probe(ctx context.Context, targets []netip.AddrPort) func() map[netip.AddrPort]healthcheck.PortResult {
+	pinger := rec.o.Dead.Pinger
 	if pinger != nil {
 		pinger.Replies() // discards the replies to earlier rounds
 	}
@@ -145,7 +145,7 @@ func (k *Reconciler) probe(ctx context.Context, targets []netip.AddrPort) func()
 			pinger.Request(to.Addr())
 		}
 	}
-	wait := k.o.Dead.Probe(ctx, ports)
+	wait := rec.o.Dead.Probe(ctx, ports)
 	return sync.OnceValue(func() map[netip.AddrPort]healthcheck.PortResult {
 		replies := map[netip.AddrPort]healthcheck.PortResult{}
 		for i, outcome := range wait() {
@@ -162,27 +162,27 @@ func (k *Reconciler) probe(ctx context.Context, targets []netip.AddrPort) func()
 
 // flushDeadFlows deletes the conntrack entries of the targets whenever the table has got other
 // targets, until ctx ends. It has its own goroutine, because conntrack's table may be large.
-func (k *Reconciler) flushDeadFlows(ctx context.Context) {
+func (rec *Reconciler) flushDeadFlows(ctx context.Context) {
 	var done []decide.Target
 	var retry <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-k.written:
+		case <-rec.written:
 		case <-retry:
 		}
-		k.mu.Lock()
-		targets, active := k.table.Dead, k.avoids()
-		k.mu.Unlock()
+		rec.mu.Lock()
+		targets, active := rec.table.Dead, rec.avoids()
+		rec.mu.Unlock()
 		if len(targets) > 0 && !slices.Equal(targets, done) {
 			if !active { // kube-proxy could choose the same endpoints again
 				retry = time.After(maintainInterval)
 				continue
 			}
-			if err := k.o.Host.FlushFlows(targets); err != nil {
+			if err := rec.o.Host.FlushFlows(targets); err != nil {
 				if retry == nil {
-					k.o.Log.Warn("connections still lead to a dead node, will retry", "err", err)
+					rec.o.Log.Warn("connections still lead to a dead node, will retry", "err", err)
 				}
 				retry = time.After(maintainInterval)
 				continue
@@ -193,14 +193,14 @@ func (k *Reconciler) flushDeadFlows(ctx context.Context) {
 }
 
 // avoids tells whether the part for dead nodes is in the kernel. The caller holds the mutex.
-func (k *Reconciler) avoids() bool { return k.err == nil && !k.lacks(debugapi.PartDeadNodes) }
+func (rec *Reconciler) avoids() bool { return rec.err == nil && !rec.lacks(debugapi.PartDeadNodes) }
 
 // reportDead returns what holds now. The caller holds the mutex.
-func (k *Reconciler) reportDead() (out []debugapi.DeadNode) {
-	if !k.avoids() {
+func (rec *Reconciler) reportDead() (out []debugapi.DeadNode) {
+	if !rec.avoids() {
 		return nil
 	}
-	for _, n := range k.avoidance.Nodes {
+	for _, n := range rec.avoidance.Nodes {
 		out = append(out, debugapi.DeadNode{Name: n.Name, State: n.State, Services: n.Services})
 	}
 	return out

@@ -19,24 +19,24 @@ const (
 )
 
 // count keeps the counts up to date until ctx ends.
-func (k *Reconciler) count(ctx context.Context) {
+func (rec *Reconciler) count(ctx context.Context) {
 	failed := false
 	for {
 		began := time.Now()
-		addresses, links := k.lingering()
+		addresses, links := rec.lingering()
 		var counts map[netip.Addr]int
 		var again <-chan time.Time
 		if len(addresses) > 0 {
 			var err error
-			if counts, err = k.o.Host.Connections(addresses, links); err != nil && !failed {
-				k.o.Log.Warn("cannot count the draining connections, will retry", "err", err)
+			if counts, err = rec.o.Host.Connections(addresses, links); err != nil && !failed {
+				rec.o.Log.Warn("cannot count the draining connections, will retry", "err", err)
 			}
 			failed, again = err != nil, time.After(max(countInterval, countShare*time.Since(began)))
 		}
-		k.mu.Lock()
-		k.counts = counts
-		k.mu.Unlock()
-		if !k.awaitCount(ctx, addresses, again) {
+		rec.mu.Lock()
+		rec.counts = counts
+		rec.mu.Unlock()
+		if !rec.awaitCount(ctx, addresses, again) {
 			return
 		}
 	}
@@ -44,19 +44,19 @@ func (k *Reconciler) count(ctx context.Context) {
 
 // awaitCount waits until the next count is due, and returns false if ctx ends first. An
 // address that begins to linger is counted at once, because a drain waits for its number.
-func (k *Reconciler) awaitCount(ctx context.Context, counted []netip.Addr, again <-chan time.Time) bool {
+func (rec *Reconciler) awaitCount(ctx context.Context, counted []netip.Addr, again <-chan time.Time) bool {
 	for {
 		select {
 		case <-ctx.Done():
 			return false
 		case <-again:
 			return true
-		case <-k.recount:
+		case <-rec.recount:
 			known := map[netip.Addr]bool{}
 			for _, a := range counted {
 				known[a] = true
 			}
-			if now, _ := k.lingering(); slices.ContainsFunc(now, func(a netip.Addr) bool { return !known[a] }) {
+			if now, _ := rec.lingering(); slices.ContainsFunc(now, func(a netip.Addr) bool { return !known[a] }) {
 				return true
 			}
 		}
@@ -64,61 +64,61 @@ func (k *Reconciler) awaitCount(ctx context.Context, counted []netip.Addr, again
 }
 
 // lingering returns the addresses whose connections this node finishes and can count, and its links.
-func (k *Reconciler) lingering() (addresses []netip.Addr, links []string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if serviceproxy.OfLinks(k.latest.Links).WhyNot(serviceproxy.CountConnections) != "" {
+func (rec *Reconciler) lingering() (addresses []netip.Addr, links []string) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	if serviceproxy.OfLinks(rec.latest.Links).WhyNot(serviceproxy.CountConnections) != "" {
 		return nil, nil // conntrack would say that none is left
 	}
-	for _, e := range k.lingerEntries() {
-		if slices.ContainsFunc(e.Former, func(f decide.Former) bool { return f.Node == k.node }) {
+	for _, e := range rec.lingerEntries() {
+		if slices.ContainsFunc(e.Former, func(f decide.Former) bool { return f.Node == rec.node }) {
 			addresses = append(addresses, e.Address)
 		}
 	}
-	return addresses, k.table.Links
+	return addresses, rec.table.Links
 }
 
 // Works tells whether the last write has succeeded with egress in it, or there was none yet.
-func (k *Reconciler) Works() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.err == nil && !k.lacks(debugapi.PartEgress)
+func (rec *Reconciler) Works() bool {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return rec.err == nil && !rec.lacks(debugapi.PartEgress)
 }
 
 // lacks tells whether a part is left out. The caller holds the mutex.
-func (k *Reconciler) lacks(part debugapi.Part) bool {
-	return slices.ContainsFunc(k.limits.LeftOut, func(l debugapi.LeftOut) bool { return l.Part == part })
+func (rec *Reconciler) lacks(part debugapi.Part) bool {
+	return slices.ContainsFunc(rec.limits.LeftOut, func(l debugapi.LeftOut) bool { return l.Part == part })
 }
 
 // lingerEntries returns the entries of the table, or none if this node cannot pass packets on.
 // The caller holds the mutex.
-func (k *Reconciler) lingerEntries() []decide.Entry {
-	if k.lacks(debugapi.PartLingering) {
+func (rec *Reconciler) lingerEntries() []decide.Entry {
+	if rec.lacks(debugapi.PartLingering) {
 		return nil
 	}
-	return k.table.Entries
+	return rec.table.Entries
 }
 
 // Report returns what holds now.
-func (k *Reconciler) Report() *debugapi.Datapath {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	r := &debugapi.Datapath{Starting: k.node == "", Behind: k.pending != nil || k.applying, LeftOut: k.limits.LeftOut, Resets: k.limits.Resets}
-	r.AvoidsDeadNodes = k.table.AvoidDeadNodes && k.avoids()
-	r.DeadNodes = k.reportDead()
-	if k.err != nil {
-		r.Error = k.err.Error()
+func (rec *Reconciler) Report() *debugapi.Datapath {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	r := &debugapi.Datapath{Starting: rec.node == "", Behind: rec.pending != nil || rec.applying, LeftOut: rec.limits.LeftOut, Resets: rec.limits.Resets}
+	r.AvoidsDeadNodes = rec.table.AvoidDeadNodes && rec.avoids()
+	r.DeadNodes = rec.reportDead()
+	if rec.err != nil {
+		r.Error = rec.err.Error()
 	}
-	for _, e := range k.lingerEntries() {
+	for _, e := range rec.lingerEntries() {
 		for _, f := range e.Former {
 			l := debugapi.Lingering{Address: e.Address, Node: f.Node, Until: f.Until}
-			if n, counted := k.counts[e.Address]; counted && f.Node == k.node {
+			if n, counted := rec.counts[e.Address]; counted && f.Node == rec.node {
 				l.Connections = &n
 			}
 			r.Lingering = append(r.Lingering, l)
 		}
 	}
-	for _, g := range k.table.Gateways {
+	for _, g := range rec.table.Gateways {
 		r.Gateways = append(r.Gateways, debugapi.Gateway{Advertisement: g.Advertisement, Address: g.Address, Link: g.Link.Name, Unnumbered: g.Unnumbered})
 	}
 	return r

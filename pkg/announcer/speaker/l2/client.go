@@ -56,24 +56,24 @@ type Request struct {
 }
 
 // Frame returns the Ethernet frame. The MACs must have six bytes.
-func (q Request) Frame() []byte {
-	own := mac(q.From)
+func (r Request) Frame() []byte {
+	own := mac(r.From)
 	var frame []byte
-	if q.Address.Is4() {
-		p := arpPacket{dst: broadcast, src: own, operation: arpRequest, senderMAC: own, senderIP: q.Source, targetIP: q.Address}
-		if !q.Source.IsValid() {
+	if r.Address.Is4() {
+		p := arpPacket{dst: broadcast, src: own, operation: arpRequest, senderMAC: own, senderIP: r.Source, targetIP: r.Address}
+		if !r.Source.IsValid() {
 			p.senderIP = netip.IPv4Unspecified()
 		}
 		frame = p.appendTo(nil)
 	} else {
-		group := solicitedNode(q.Address)
-		p := ndpPacket{dst: groupMAC(group), src: own, sourceIP: q.Source, destIP: group, kind: neighborSolicitation, target: q.Address, option: own}
-		if !q.Source.IsValid() { // the answer to "::" would go to all nodes, as an announcement does
+		group := solicitedNode(r.Address)
+		p := ndpPacket{dst: groupMAC(group), src: own, sourceIP: r.Source, destIP: group, kind: neighborSolicitation, target: r.Address, option: own}
+		if !r.Source.IsValid() { // the answer to "::" would go to all nodes, as an announcement does
 			p.sourceIP = netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 8: own[0] ^ 2, own[1], own[2], 0xff, 0xfe, own[3], own[4], own[5]})
 		}
 		frame = p.appendTo(nil)
 	}
-	copy(frame, q.To)
+	copy(frame, r.To)
 	return frame
 }
 

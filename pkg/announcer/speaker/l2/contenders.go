@@ -36,15 +36,15 @@ type contender struct {
 
 // record notes that a host uses an address which this node took at takenAt. announced says that the
 // host's frame was an announcement. It reports whether that is a conflict, and whether a new one.
-func (r contenders) record(now time.Time, by remoteHost, announced bool, takenAt time.Time) (conflict, isNew bool) {
+func (c contenders) record(now time.Time, by remoteHost, announced bool, takenAt time.Time) (conflict, isNew bool) {
 	isMember := by.node != ""
-	v := r[by.mac]
+	v := c[by.mac]
 	if v == nil {
-		if len(r) == maxContenders {
+		if len(c) == maxContenders {
 			return !isMember, false
 		}
 		v = &contender{firstHeard: now}
-		r[by.mac] = v
+		c[by.mac] = v
 	}
 	v.lastHeard = now
 	v.node = by.node
@@ -75,9 +75,9 @@ func causeOf(v *contender, by remoteHost, announced bool) ConflictCause {
 
 // expire drops the contenders that have not been heard for the timeout, and returns the MACs of
 // those that were conflicts.
-func (r contenders) expire(now time.Time, timeout time.Duration) []mac {
+func (c contenders) expire(now time.Time, timeout time.Duration) []mac {
 	var ended []mac
-	maps.DeleteFunc(r, func(by mac, v *contender) bool {
+	maps.DeleteFunc(c, func(by mac, v *contender) bool {
 		gone := now.Sub(v.lastHeard) >= timeout
 		if gone && !v.conflictSince.IsZero() {
 			ended = append(ended, by)
@@ -88,9 +88,9 @@ func (r contenders) expire(now time.Time, timeout time.Duration) []mac {
 }
 
 // earliest returns when the contender that will expire first was last heard.
-func (r contenders) earliest() time.Time {
+func (c contenders) earliest() time.Time {
 	var out time.Time
-	for _, v := range r {
+	for _, v := range c {
 		if out.IsZero() || v.lastHeard.Before(out) {
 			out = v.lastHeard
 		}

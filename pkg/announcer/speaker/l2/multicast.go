@@ -95,31 +95,31 @@ type groupSet struct {
 
 // set leaves what is not in want, and joins what is missing. It goes on past errors, and returns
 // only the first, because they are all alike.
-func (m *groupSet) set(want []netip.Addr) error {
+func (s *groupSet) set(want []netip.Addr) error {
 	wanted := map[netip.Addr]bool{}
 	for _, group := range want {
 		wanted[group] = true
 	}
 	var first error
-	for group := range m.joined {
+	for group := range s.joined {
 		if wanted[group] {
 			continue
 		}
-		if err := m.leave(group); err != nil && !errors.Is(err, syscall.EADDRNOTAVAIL) {
+		if err := s.leave(group); err != nil && !errors.Is(err, syscall.EADDRNOTAVAIL) {
 			first = cmp.Or(first, fmt.Errorf("leave %s: %w", group, err))
 			continue
 		}
-		delete(m.joined, group)
+		delete(s.joined, group)
 	}
 	for _, group := range want {
-		if m.joined[group] {
+		if s.joined[group] {
 			continue
 		}
-		if err := m.join(group); err != nil {
+		if err := s.join(group); err != nil {
 			first = cmp.Or(first, fmt.Errorf("join %s: %w", group, err))
 			continue
 		}
-		m.joined[group] = true
+		s.joined[group] = true
 	}
 	return first
 }

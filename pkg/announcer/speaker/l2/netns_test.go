@@ -78,13 +78,13 @@ func newLAN(t testing.TB) lan {
 }
 
 // plug connects a host by a new link.
-func (sw lan) plug(h *host, link string) {
-	sw.T.Helper()
+func (l lan) plug(h *host, link string) {
+	l.T.Helper()
 	port := h.Name + "-" + link
-	cable(h, link, sw.host, port)
-	sw.Must(sw.Net.LinkSetMaster(sw.Link(port), sw.Link("br")))
-	sw.eventually("forwarding", func() bool {
-		p, err := sw.Net.LinkByName(port)
+	cable(h, link, l.host, port)
+	l.Must(l.Net.LinkSetMaster(l.Link(port), l.Link("br")))
+	l.eventually("forwarding", func() bool {
+		p, err := l.Net.LinkByName(port)
 		return err == nil && p.Attrs().OperState == netlink.OperUp
 	})
 }

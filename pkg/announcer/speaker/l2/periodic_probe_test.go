@@ -11,14 +11,14 @@ import (
 )
 
 // apart makes both nodes own the address while no frame passes between them.
-func (d rivals) apart(t *testing.T, inDoubt ...*disputant) {
+func (r rivals) apart(t *testing.T, inDoubt ...*disputant) {
 	t.Helper()
-	for _, x := range d {
+	for _, x := range r {
 		x.want.Members = []string{x.name}
 		x.claims(t, slices.Contains(inDoubt, x))
 	}
 	time.Sleep(10 * time.Second)
-	for _, x := range d {
+	for _, x := range r {
 		x.net.take(x.link.Index)
 	}
 }

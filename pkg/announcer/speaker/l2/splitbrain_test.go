@@ -37,52 +37,52 @@ func newRivals(n int) rivals {
 	return d
 }
 
-func (d rivals) close() {
-	for _, x := range d {
+func (r rivals) close() {
+	for _, x := range r {
 		x.s.Close()
 	}
 }
 
 // claims makes a node take itself for the owner, in doubt or not.
-func (x *disputant) claims(t *testing.T, doubt bool) {
+func (d *disputant) claims(t *testing.T, doubt bool) {
 	t.Helper()
 	switch {
-	case x.want.Action == plan.Yield:
-	case doubt && len(x.want.Members) > 0:
-		x.want = x.want.With(plan.ProbeAlways)
+	case d.want.Action == plan.Yield:
+	case doubt && len(d.want.Members) > 0:
+		d.want = d.want.With(plan.ProbeAlways)
 	case doubt:
-		x.want = x.want.With(plan.ProbeThenAnswer)
+		d.want = d.want.With(plan.ProbeThenAnswer)
 	default:
-		x.want = x.want.With(plan.Answer)
+		d.want = d.want.With(plan.Answer)
 	}
-	must(t, x.s.Set(t.Context(), []plan.Announcement{x.want}))
+	must(t, d.s.Set(t.Context(), []plan.Announcement{d.want}))
 	synctest.Wait()
 }
 
 // yields tells a node that another one owns the address.
-func (x *disputant) yields(t *testing.T) {
+func (d *disputant) yields(t *testing.T) {
 	t.Helper()
-	x.want = x.want.With(plan.Yield)
-	x.claims(t, false)
+	d.want = d.want.With(plan.Yield)
+	d.claims(t, false)
 }
 
 // dispute has two nodes claim the address for a while, and returns them as ranked does.
-func (d rivals) dispute(t *testing.T, long time.Duration) (first, second *disputant) {
+func (r rivals) dispute(t *testing.T, long time.Duration) (first, second *disputant) {
 	t.Helper()
-	first, second = d.ranked()
+	first, second = r.ranked()
 	second.claims(t, false)
 	first.claims(t, false)
-	d.pass(long)
+	r.pass(long)
 	return first, second
 }
 
 // pass carries frames over the wire for a while, and returns how many.
-func (d rivals) pass(long time.Duration) (frames int) {
+func (r rivals) pass(long time.Duration) (frames int) {
 	for end := time.Now().Add(long); time.Now().Before(end); {
-		for _, from := range d {
+		for _, from := range r {
 			for _, f := range from.net.take(from.link.Index) {
 				frames++
-				for _, to := range d {
+				for _, to := range r {
 					if to != from && (mac(f.frame).group() || mac(f.frame).String() == to.link.MAC) {
 						to.net.deliver(to.link.Index, f.frame)
 					}
@@ -96,9 +96,9 @@ func (d rivals) pass(long time.Duration) (frames int) {
 }
 
 // owners returns who answers.
-func (d rivals) owners() string {
+func (r rivals) owners() string {
 	out := ""
-	for _, x := range d {
+	for _, x := range r {
 		if len(x.s.Answering()) > 0 {
 			out += x.name + " "
 		}
@@ -107,11 +107,11 @@ func (d rivals) owners() string {
 }
 
 // ranked returns two nodes, the one that ranks first for the address first.
-func (d rivals) ranked() (first, second *disputant) {
-	if name, _ := election.Owner([]string{d[0].name, d[1].name}, vip); name == d[0].name {
-		return d[0], d[1]
+func (r rivals) ranked() (first, second *disputant) {
+	if name, _ := election.Owner([]string{r[0].name, r[1].name}, vip); name == r[0].name {
+		return r[0], r[1]
 	}
-	return d[1], d[0]
+	return r[1], r[0]
 }
 
 // The gossip between two parts of a cluster is cut, and the LAN is not. Each

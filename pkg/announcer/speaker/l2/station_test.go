@@ -114,16 +114,16 @@ func newTalker(h *host) talker {
 	return talker{h, c}
 }
 
-func (k talker) talkTo(a netip.Addr) {
-	_, _ = k.conn.WriteToUDPAddrPort([]byte("hello"), netip.AddrPortFrom(a, 9))
+func (tk talker) talkTo(a netip.Addr) {
+	_, _ = tk.conn.WriteToUDPAddrPort([]byte("hello"), netip.AddrPortFrom(a, 9))
 }
 
 // resolves waits until the kernel has found out the MAC of an address.
-func (k talker) resolves(link string, a netip.Addr, want mac) {
-	k.h.T.Helper()
-	k.h.eventually(fmt.Sprintf("%s at %s", a, want), func() bool {
-		k.talkTo(a)
-		got, state := k.h.neighbour(link, a)
+func (tk talker) resolves(link string, a netip.Addr, want mac) {
+	tk.h.T.Helper()
+	tk.h.eventually(fmt.Sprintf("%s at %s", a, want), func() bool {
+		tk.talkTo(a)
+		got, state := tk.h.neighbour(link, a)
 		return got == want && state&(netlink.NUD_REACHABLE|netlink.NUD_STALE|netlink.NUD_DELAY|netlink.NUD_PROBE) != 0
 	})
 }

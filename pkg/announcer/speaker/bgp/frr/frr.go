@@ -77,31 +77,31 @@ func Render(in Input) string {
 type writer struct{ strings.Builder }
 
 // line writes one line, indented by depth.
-func (b *writer) line(depth int, format string, args ...any) {
-	b.WriteString(strings.Repeat(" ", depth))
-	fmt.Fprintf(b, format, args...)
-	b.WriteByte('\n')
+func (w *writer) line(depth int, format string, args ...any) {
+	w.WriteString(strings.Repeat(" ", depth))
+	fmt.Fprintf(w, format, args...)
+	w.WriteByte('\n')
 }
 
 // profiles writes the BFD profiles of the peers. It omits FRR's defaults, as FRR's own output does.
-func (b *writer) profiles(all []Peering) {
+func (w *writer) profiles(all []Peering) {
 	seen := map[string]*config.BFDProfile{}
 	for _, p := range all {
 		if p.Peer.BFD != nil {
 			seen[p.Peer.BFD.Name] = p.Peer.BFD
 		}
 	}
-	b.line(0, "bfd") // also without any: FRR keeps the empty context once it has had one
+	w.line(0, "bfd") // also without any: FRR keeps the empty context once it has had one
 	for _, name := range sortedKeys(seen) {
-		b.profile(*seen[name])
+		w.profile(*seen[name])
 	}
-	b.line(0, "exit")
+	w.line(0, "exit")
 }
 
-func (b *writer) profile(p config.BFDProfile) {
-	b.line(1, "profile %s", p.Name)
+func (w *writer) profile(p config.BFDProfile) {
+	w.line(1, "profile %s", p.Name)
 	if p.DetectMultiplier != 3 {
-		b.line(2, "detect-multiplier %d", p.DetectMultiplier)
+		w.line(2, "detect-multiplier %d", p.DetectMultiplier)
 	}
 	for _, t := range []struct {
 		what         string
@@ -113,19 +113,19 @@ func (b *writer) profile(p config.BFDProfile) {
 		{"echo receive-interval", p.EchoInterval, 50 * time.Millisecond},
 	} {
 		if t.value != t.usual {
-			b.line(2, "%s %d", t.what, t.value.Milliseconds())
+			w.line(2, "%s %d", t.what, t.value.Milliseconds())
 		}
 	}
 	if p.EchoMode {
-		b.line(2, "echo-mode")
+		w.line(2, "echo-mode")
 	}
 	if p.PassiveMode {
-		b.line(2, "passive-mode")
+		w.line(2, "passive-mode")
 	}
 	if p.MinimumTTL != 254 {
-		b.line(2, "minimum-ttl %d", p.MinimumTTL)
+		w.line(2, "minimum-ttl %d", p.MinimumTTL)
 	}
-	b.line(1, "exit")
+	w.line(1, "exit")
 }
 
 // vrfs returns the VRFs of peers, in order.
@@ -191,7 +191,7 @@ func acceptsASN(asn uint32, peerings []Peering) bool {
 }
 
 // router writes the sessions of a VRF.
-func (b *writer) router(in Input, vrf string, tags map[vrfPrefix]uint32) {
+func (w *writer) router(in Input, vrf string, tags map[vrfPrefix]uint32) {
 	var peerings []Peering
 	for _, p := range in.Peerings {
 		if p.Peer.VRF == vrf {
@@ -203,40 +203,40 @@ func (b *writer) router(in Input, vrf string, tags map[vrfPrefix]uint32) {
 		suffix = " vrf " + vrf
 	}
 	asn := routerASN(peerings)
-	b.line(0, "router bgp %d%s", asn, suffix)
+	w.line(0, "router bgp %d%s", asn, suffix)
 	id := in.RouterID
 	if given := firstLeaving(peerings).Peer.RouterID; given.IsValid() {
 		id = given
 	}
-	b.line(1, "bgp router-id %s", id)
-	b.line(1, "no bgp default ipv4-unicast")
-	b.restart(peerings)
-	b.line(1, "no bgp network import-check") // no route of ours is in the kernel's table
+	w.line(1, "bgp router-id %s", id)
+	w.line(1, "no bgp default ipv4-unicast")
+	w.restart(peerings)
+	w.line(1, "no bgp network import-check") // no route of ours is in the kernel's table
 	for _, p := range peerings {
-		b.neighbour(p, asn, in.Passwords)
+		w.neighbour(p, asn, in.Passwords)
 	}
 	for _, f := range []config.Family{config.IPv4, config.IPv6} {
-		b.family(f, peerings, tags)
+		w.family(f, peerings, tags)
 	}
-	b.line(0, "exit")
+	w.line(0, "exit")
 }
 
 // restart writes the settings for graceful restart, from the first peer that has it.
-func (b *writer) restart(peerings []Peering) {
+func (w *writer) restart(peerings []Peering) {
 	for _, p := range peerings {
 		if t := p.Peer.GracefulRestart; t > 0 {
 			if t != defaultRestart {
-				b.line(1, "bgp graceful-restart restart-time %d", int(t.Seconds()))
+				w.line(1, "bgp graceful-restart restart-time %d", int(t.Seconds()))
 			}
-			b.line(1, "no bgp graceful-restart notification")   // else routes of a dead node stay as long (RFC 8538)
-			b.line(1, "bgp graceful-restart preserve-fw-state") // kube-proxy goes on meanwhile
+			w.line(1, "no bgp graceful-restart notification")   // else routes of a dead node stay as long (RFC 8538)
+			w.line(1, "bgp graceful-restart preserve-fw-state") // kube-proxy goes on meanwhile
 			return
 		}
 	}
 }
 
 // family writes what is advertised of a family, and to whom.
-func (b *writer) family(f config.Family, peerings []Peering, tags map[vrfPrefix]uint32) {
+func (w *writer) family(f config.Family, peerings []Peering, tags map[vrfPrefix]uint32) {
 	var prefixes []netip.Prefix
 	var speakers []Peering
 	for _, p := range peerings {
@@ -253,16 +253,16 @@ func (b *writer) family(f config.Family, peerings []Peering, tags map[vrfPrefix]
 		return
 	}
 	slices.SortFunc(prefixes, plan.ComparePrefixes)
-	b.line(1, "address-family %s unicast", keyword(f))
+	w.line(1, "address-family %s unicast", keyword(f))
 	for _, p := range slices.Compact(prefixes) {
-		b.line(2, "network %s route-map %s", p, tagMap(tags[vrfPrefix{peerings[0].Peer.VRF, p}]))
+		w.line(2, "network %s route-map %s", p, tagMap(tags[vrfPrefix{peerings[0].Peer.VRF, p}]))
 	}
 	for _, p := range speakers {
-		b.line(2, "neighbor %s activate", neighbour(p.Peer))
-		b.line(2, "neighbor %s route-map %s in", neighbour(p.Peer), denyAll)
-		b.line(2, "neighbor %s route-map %s out", neighbour(p.Peer), outMap(p.Peer))
+		w.line(2, "neighbor %s activate", neighbour(p.Peer))
+		w.line(2, "neighbor %s route-map %s in", neighbour(p.Peer), denyAll)
+		w.line(2, "neighbor %s route-map %s out", neighbour(p.Peer), outMap(p.Peer))
 	}
-	b.line(1, "exit-address-family")
+	w.line(1, "exit-address-family")
 }
 
 // keyword is the name of a family in address-family, and in match.

@@ -17,62 +17,62 @@ func neighbour(p config.Peer) string {
 }
 
 // neighbour writes a session.
-func (b *writer) neighbour(session Peering, routerASN uint32, passwords map[string]string) {
+func (w *writer) neighbour(session Peering, routerASN uint32, passwords map[string]string) {
 	p := session.Peer
 	n := neighbour(p)
 	if p.Interface != "" {
-		b.line(1, "neighbor %s interface v6only remote-as %s", n, remoteAS(p))
+		w.line(1, "neighbor %s interface v6only remote-as %s", n, remoteAS(p))
 	} else {
-		b.line(1, "neighbor %s remote-as %s", n, remoteAS(p))
+		w.line(1, "neighbor %s remote-as %s", n, remoteAS(p))
 	}
 	if p.LocalASN != routerASN {
-		b.line(1, "neighbor %s local-as %d no-prepend replace-as", n, p.LocalASN)
+		w.line(1, "neighbor %s local-as %d no-prepend replace-as", n, p.LocalASN)
 	}
-	b.line(1, "neighbor %s description %s", n, p.Name)
+	w.line(1, "neighbor %s description %s", n, p.Name)
 	if session.Closed {
-		b.line(1, "neighbor %s shutdown", n) // with a Cease, which FRR leaves out when it removes a router
+		w.line(1, "neighbor %s shutdown", n) // with a Cease, which FRR leaves out when it removes a router
 	}
 	if p.BFD != nil {
-		b.line(1, "neighbor %s bfd", n) // FRR shows both lines
-		b.line(1, "neighbor %s bfd profile %s", n, p.BFD.Name)
+		w.line(1, "neighbor %s bfd", n) // FRR shows both lines
+		w.line(1, "neighbor %s bfd profile %s", n, p.BFD.Name)
 	}
-	b.transport(n, p)
+	w.transport(n, p)
 	if password := passwords[p.PasswordSecret]; p.PasswordSecret != "" {
-		b.line(1, "neighbor %s password %s", n, password)
+		w.line(1, "neighbor %s password %s", n, password)
 	}
 	if p.GracefulRestart > 0 {
-		b.line(1, "neighbor %s graceful-restart", n)
+		w.line(1, "neighbor %s graceful-restart", n)
 	} else {
 		// FRR offers it by itself, and the router would keep the routes of a
 		// connection that ends without a NOTIFICATION.
-		b.line(1, "neighbor %s graceful-restart-disable", n)
+		w.line(1, "neighbor %s graceful-restart-disable", n)
 	}
-	b.line(1, "neighbor %s timers %d %d", n, int(p.KeepaliveTime.Seconds()), int(p.HoldTime.Seconds()))
-	b.line(1, "neighbor %s timers connect %d", n, int(p.ConnectTime.Seconds()))
+	w.line(1, "neighbor %s timers %d %d", n, int(p.KeepaliveTime.Seconds()), int(p.HoldTime.Seconds()))
+	w.line(1, "neighbor %s timers connect %d", n, int(p.ConnectTime.Seconds()))
 }
 
 // transport writes the options of a session's TCP connection.
-func (b *writer) transport(n string, p config.Peer) {
+func (w *writer) transport(n string, p config.Peer) {
 	if zone := p.Address.Zone(); zone != "" {
-		b.line(1, "neighbor %s interface %s", n, zone)
+		w.line(1, "neighbor %s interface %s", n, zone)
 	}
 	if p.Passive {
-		b.line(1, "neighbor %s passive", n)
+		w.line(1, "neighbor %s passive", n)
 	}
 	if p.Port != 179 {
-		b.line(1, "neighbor %s port %d", n, p.Port)
+		w.line(1, "neighbor %s port %d", n, p.Port)
 	}
 	if p.Multihop > 1 {
-		b.line(1, "neighbor %s ebgp-multihop %d", n, p.Multihop)
+		w.line(1, "neighbor %s ebgp-multihop %d", n, p.Multihop)
 	}
 	if p.TTLSecurity > 0 {
-		b.line(1, "neighbor %s ttl-security hops %d", n, p.TTLSecurity)
+		w.line(1, "neighbor %s ttl-security hops %d", n, p.TTLSecurity)
 	}
 	if p.SourceAddress.IsValid() {
-		b.line(1, "neighbor %s update-source %s", n, p.SourceAddress)
+		w.line(1, "neighbor %s update-source %s", n, p.SourceAddress)
 	}
 	if p.Address.Is6() && slices.Contains(p.Families, config.IPv4) {
-		b.line(1, "neighbor %s capability extended-nexthop", n) // RFC 8950
+		w.line(1, "neighbor %s capability extended-nexthop", n) // RFC 8950
 	}
 }
 

@@ -69,16 +69,16 @@ func routes(p Peering) []plan.Route {
 func tagMap(tag uint32) string { return "ccm-tag-" + strconv.FormatUint(uint64(tag), 10) }
 
 // tags writes the route maps that give routes their tags.
-func (b *writer) tags(of map[vrfPrefix]uint32) {
+func (w *writer) tags(of map[vrfPrefix]uint32) {
 	for _, tag := range slices.Compact(slices.Sorted(maps.Values(of))) {
-		b.line(0, "route-map %s permit 1", tagMap(tag))
-		b.line(1, "set tag %d", tag)
-		b.line(0, "exit")
+		w.line(0, "route-map %s permit 1", tagMap(tag))
+		w.line(1, "set tag %d", tag)
+		w.line(0, "exit")
 	}
 }
 
 // policy writes the outbound route map of a peer. It denies the routes with any other tag.
-func (b *writer) policy(p Peering, of map[vrfPrefix]uint32) {
+func (w *writer) policy(p Peering, of map[vrfPrefix]uint32) {
 	name := outMap(p.Peer)
 	sets := map[uint32]string{}
 	if !p.Closed {
@@ -86,18 +86,18 @@ func (b *writer) policy(p Peering, of map[vrfPrefix]uint32) {
 			sets[of[vrfPrefix{p.Peer.VRF, r.Prefix}]] = setCommands(p.Peer, effectiveRoute(p, r))
 		}
 	}
-	b.line(0, "route-map %s deny 65535", name)
-	b.line(0, "exit")
+	w.line(0, "route-map %s deny 65535", name)
+	w.line(0, "exit")
 	tags := slices.Sorted(maps.Keys(sets))
 	for i, number := range hashNumbers(tags, tagMap, maxMapNumber) {
-		b.line(0, "route-map %s permit %d", name, number)
-		b.line(1, "match tag %d", tags[i])
+		w.line(0, "route-map %s permit %d", name, number)
+		w.line(1, "match tag %d", tags[i])
 		for set := range strings.SplitSeq(sets[tags[i]], "\n") {
 			if set != "" {
-				b.line(1, "set %s", set)
+				w.line(1, "set %s", set)
 			}
 		}
-		b.line(0, "exit")
+		w.line(0, "exit")
 	}
 }
 

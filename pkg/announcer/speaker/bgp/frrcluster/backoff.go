@@ -25,34 +25,34 @@ type backoff struct {
 }
 
 // record takes the result of a pass. asked returns its request, and is called only after a failure.
-func (a *backoff) record(now time.Time, asked func() string, err error) {
+func (b *backoff) record(now time.Time, asked func() string, err error) {
 	if err == nil {
-		*a = backoff{}
+		*b = backoff{}
 		return
 	}
-	if this := asked(); this != a.request {
-		a.failures = 0
-		a.request = this
+	if this := asked(); this != b.request {
+		b.failures = 0
+		b.request = this
 	}
-	a.delay = bgp.Jitter(min(minBackoff<<min(a.failures, 6), maxBackoff))
-	a.failures++
-	a.last = now
+	b.delay = bgp.Jitter(min(minBackoff<<min(b.failures, 6), maxBackoff))
+	b.failures++
+	b.last = now
 }
 
 // next returns when to try again; zero: at any time. A request that differs from the failed one may
 // succeed, so it is tried sooner.
-func (a *backoff) next(asked func() string) time.Time {
+func (b *backoff) next(asked func() string) time.Time {
 	switch {
-	case a.failures == 0:
+	case b.failures == 0:
 		return time.Time{}
-	case a.request != asked():
-		return a.last.Add(min(a.delay, minBackoff))
+	case b.request != asked():
+		return b.last.Add(min(b.delay, minBackoff))
 	}
-	return a.last.Add(a.delay)
+	return b.last.Add(b.delay)
 }
 
 // waiting tells whether it is too early for another attempt.
-func (a *backoff) waiting(now time.Time, asked func() string) bool { return now.Before(a.next(asked)) }
+func (b *backoff) waiting(now time.Time, asked func() string) bool { return now.Before(b.next(asked)) }
 
 // requestKey returns a text that changes when the wanted object changes, or the error of its watch.
 func (s *Speaker) requestKey() string {

@@ -39,63 +39,63 @@ type watcherState struct {
 	err    error             // why the last attempt to read failed; nil: it did not
 }
 
-func (f *watcher) state() watcherState {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return watcherState{maps.Clone(f.items), f.synced, f.events, f.lists, f.err}
+func (w *watcher) state() watcherState {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return watcherState{maps.Clone(w.items), w.synced, w.events, w.lists, w.err}
 }
 
 // forget empties the cache. The watch must not be running.
-func (f *watcher) forget() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.items = nil
-	f.synced = false
-	f.err = nil
+func (w *watcher) forget() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.items = nil
+	w.synced = false
+	w.err = nil
 }
 
 // setError records the result of an attempt to read, and wakes the reconciler if that has changed.
-func (f *watcher) setError(err error) {
-	f.mu.Lock()
-	changed := fmt.Sprint(err) != fmt.Sprint(f.err)
-	f.err = err
+func (w *watcher) setError(err error) {
+	w.mu.Lock()
+	changed := fmt.Sprint(err) != fmt.Sprint(w.err)
+	w.err = err
 	if errors.Is(err, ErrAbsent) {
-		f.items, f.synced = nil, false // with its kind all of them are gone
+		w.items, w.synced = nil, false // with its kind all of them are gone
 	}
-	f.mu.Unlock()
+	w.mu.Unlock()
 	if changed {
-		f.kick()
+		w.kick()
 	}
 }
 
 // Replace takes all objects.
-func (f *watcher) Replace(items map[string][]byte) {
-	f.update(func() {
-		f.items = items
-		f.synced = true
-		f.lists++
+func (w *watcher) Replace(items map[string][]byte) {
+	w.update(func() {
+		w.items = items
+		w.synced = true
+		w.lists++
 	})
 }
 
 // Put takes an object.
-func (f *watcher) Put(name string, text []byte) {
-	f.update(func() {
-		if f.items != nil {
-			f.items[name] = text
+func (w *watcher) Put(name string, text []byte) {
+	w.update(func() {
+		if w.items != nil {
+			w.items[name] = text
 		}
 	})
 }
 
 // Delete forgets an object.
-func (f *watcher) Delete(name string) {
-	f.update(func() { delete(f.items, name) })
+func (w *watcher) Delete(name string) {
+	w.update(func() { delete(w.items, name) })
 }
 
 // update changes the cache, counts the event and wakes the reconciler.
-func (f *watcher) update(change func()) {
-	f.mu.Lock()
+func (w *watcher) update(change func()) {
+	w.mu.Lock()
 	change()
-	f.events++
-	f.mu.Unlock()
-	f.kick()
+	w.events++
+	w.mu.Unlock()
+	w.kick()
 }

@@ -35,8 +35,8 @@ type frrState struct {
 	BGP   map[string]map[string]json.RawMessage `json:"bgp"`   // VRF, neighbour
 }
 
-func (r frrState) age(now time.Time) time.Duration {
-	return now.Sub(time.UnixMilli(int64(r.At * 1000)))
+func (s frrState) age(now time.Time) time.Duration {
+	return now.Sub(time.UnixMilli(int64(s.At * 1000)))
 }
 
 func hashOf(text string) string {

@@ -32,55 +32,55 @@ type shared struct {
 	links [][]netip.Prefix
 }
 
-func (d *shared) path(name string) string { return filepath.Join(d.dir, name) }
+func (sh *shared) path(name string) string { return filepath.Join(sh.dir, name) }
 
-func (d *shared) speaker(password func(context.Context, string) (string, error)) *frrhost.Speaker {
+func (sh *shared) speaker(password func(context.Context, string) (string, error)) *frrhost.Speaker {
 	s := frrhost.New(frrhost.Options{
-		Node: "n1", Dir: d.dir, Password: password, Log: slog.New(slog.NewTextHandler(&d.log, nil)),
-		LinkAddresses: func() ([][]netip.Prefix, error) { return d.links, nil },
+		Node: "n1", Dir: sh.dir, Password: password, Log: slog.New(slog.NewTextHandler(&sh.log, nil)),
+		LinkAddresses: func() ([][]netip.Prefix, error) { return sh.links, nil },
 	})
-	d.t.Cleanup(s.Close)
+	sh.t.Cleanup(s.Close)
 	return s
 }
 
 // warnings returns how often something has been complained of.
-func (d *shared) warnings() int { return strings.Count(d.log.String(), "level=WARN") }
+func (sh *shared) warnings() int { return strings.Count(sh.log.String(), "level=WARN") }
 
-func (d *shared) conf() string {
-	text, err := os.ReadFile(d.path("frr.conf"))
+func (sh *shared) conf() string {
+	text, err := os.ReadFile(sh.path("frr.conf"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		d.t.Fatal(err)
+		sh.t.Fatal(err)
 	}
 	return string(text)
 }
 
 // answer says of what is in the file that FRR has it.
-func (d *shared) answer() {
-	sum := sha256.Sum256([]byte(d.conf()))
+func (sh *shared) answer() {
+	sum := sha256.Sum256([]byte(sh.conf()))
 	text, err := json.Marshal(map[string]string{"hash": hex.EncodeToString(sum[:]), "error": ""})
 	if err == nil {
-		err = os.WriteFile(d.path("result.json.new"), text, 0o644)
+		err = os.WriteFile(sh.path("result.json.new"), text, 0o644)
 	}
 	if err == nil {
-		err = os.Rename(d.path("result.json.new"), d.path("result.json"))
+		err = os.Rename(sh.path("result.json.new"), sh.path("result.json"))
 	}
 	if err != nil {
-		d.t.Error(err)
+		sh.t.Error(err)
 	}
 }
 
 // follow answers until the test ends.
-func (d *shared) follow() {
+func (sh *shared) follow() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			d.answer()
+			sh.answer()
 			time.Sleep(100 * time.Millisecond)
 		}
 	}()
-	d.t.Cleanup(func() { cancel(); <-done })
+	sh.t.Cleanup(func() { cancel(); <-done })
 }
 
 // pass lets time pass, and everybody do what is due.

@@ -147,8 +147,8 @@ func (s *Speaker) established(x *bgp.Session, m peerset.Entry, n neighbour) {
 
 // outOfDate tells whether FRR has run, and its state cannot be read now. Without any report
 // nothing has given FRR our configuration, so there is no session.
-func (r frrState) outOfDate(now time.Time) bool {
-	return r.At != 0 && (r.age(now) > staleThreshold || r.Error != "")
+func (s frrState) outOfDate(now time.Time) bool {
+	return s.At != 0 && (s.age(now) > staleThreshold || s.Error != "")
 }
 
 // neighbour returns what FRR says of a peer, or why it says nothing.

@@ -61,7 +61,7 @@ type Entry struct {
 }
 
 // Leaves tells whether the entry still has a session, and is leaving.
-func (m Entry) Leaves() bool { return m.Phase == Draining || m.Phase == Closing }
+func (e Entry) Leaves() bool { return e.Phase == Draining || e.Phase == Closing }
 
 // Set has the entries. It is for one goroutine.
 type Set struct {
@@ -74,57 +74,57 @@ func New(r Rules) Set { return Set{rules: r} }
 
 // Update takes what is wanted. With ending the announcer stops: all peers leave, except those with
 // graceful restart.
-func (r *Set) Update(want []plan.Peering, ending bool, now time.Time) {
+func (s *Set) Update(want []plan.Peering, ending bool, now time.Time) {
 	before := map[string]*Entry{}
-	for _, m := range r.entries {
+	for _, m := range s.entries {
 		before[Key(m.Peer)] = m
 	}
 	var next, inherited []*Entry
 	for _, w := range want {
 		was := before[Key(w.Peer)]
-		m := r.transition(was, w, ending, now)
+		m := s.transition(was, w, ending, now)
 		if was == nil && m.Leaves() {
 			inherited = append(inherited, m)
 		}
 		next = append(next, m)
 		delete(before, Key(w.Peer))
 	}
-	for _, m := range r.entries {
+	for _, m := range s.entries {
 		if before[Key(m.Peer)] == m && m.Phase != Left && m.Phase != Waiting {
-			r.leave(m, now)
+			s.leave(m, now)
 			next = append(next, m)
 		}
 	}
-	r.entries = next
-	r.expire(now)
+	s.entries = next
+	s.expire(now)
 	// A session that an earlier announcer may have left is not closed if that would cut another
 	// leave short.
 	for _, m := range inherited {
-		if slices.ContainsFunc(r.entries, func(o *Entry) bool { return !slices.Contains(inherited, o) && r.excludes(m, o) }) {
+		if slices.ContainsFunc(s.entries, func(o *Entry) bool { return !slices.Contains(inherited, o) && s.excludes(m, o) }) {
 			m.Phase = Left
 		}
 	}
-	for _, m := range r.entries {
-		if m.Phase == Waiting && !slices.ContainsFunc(r.entries, func(o *Entry) bool { return r.excludes(m, o) }) {
+	for _, m := range s.entries {
+		if m.Phase == Waiting && !slices.ContainsFunc(s.entries, func(o *Entry) bool { return s.excludes(m, o) }) {
 			m.Phase = Active
 		}
 	}
 }
 
-func (r *Set) excludes(m, other *Entry) bool {
-	return other.Leaves() && r.rules.Excludes != nil && r.rules.Excludes(m.Peering, other.Peering)
+func (s *Set) excludes(m, other *Entry) bool {
+	return other.Leaves() && s.rules.Excludes != nil && s.rules.Excludes(m.Peering, other.Peering)
 }
 
 // transition returns a peer's next entry, given its current one and what is wanted. m is nil for a
 // new peer.
-func (r *Set) transition(m *Entry, w plan.Peering, ending bool, now time.Time) *Entry {
+func (s *Set) transition(m *Entry, w plan.Peering, ending bool, now time.Time) *Entry {
 	leaves := w.Leaving != "" || ending && w.Peer.GracefulRestart == 0
-	same := m != nil && SameSession(m.Peer, w.Peer) && (r.rules.Excludes == nil || !r.rules.Excludes(w, m.Peering))
+	same := m != nil && SameSession(m.Peer, w.Peer) && (s.rules.Excludes == nil || !s.rules.Excludes(w, m.Peering))
 	switch {
 	case leaves && m == nil: // an earlier announcer may have left the session in FRR
 		m = &Entry{Peering: w, begun: now}
 		m.Leaving, m.Routes = cmp.Or(m.Leaving, plan.Draining), nil // a session that is closed needs none
-		r.close(m, now)
+		s.close(m, now)
 	case leaves && m.Phase == Waiting:
 		return &Entry{Peering: w, Phase: Left}
 	case leaves:
@@ -135,46 +135,46 @@ func (r *Set) transition(m *Entry, w plan.Peering, ending bool, now time.Time) *
 			w.Peer, w.ASN = m.Peer, m.ASN // it is that session that ends
 		}
 		m.Peering = w
-		r.leave(m, now)
-	case m == nil || m.Phase == Waiting || m.Phase == Left && (same || r.mayReconnect(m, now)):
+		s.leave(m, now)
+	case m == nil || m.Phase == Waiting || m.Phase == Left && (same || s.mayReconnect(m, now)):
 		return &Entry{Peering: w}
 	case same:
 		return &Entry{Peering: w, Phase: Active}
 	case !ending:
 		m.replaced = true
-		r.leave(m, now)
+		s.leave(m, now)
 	}
 	return m
 }
 
 // mayReconnect tells whether another session may begin where one has left.
-func (r *Set) mayReconnect(m *Entry, now time.Time) bool {
-	return !m.replaced || r.rules.ReconnectDelay == 0 || !m.removed.IsZero() && !now.Before(m.removed.Add(r.rules.ReconnectDelay))
+func (s *Set) mayReconnect(m *Entry, now time.Time) bool {
+	return !m.replaced || s.rules.ReconnectDelay == 0 || !m.removed.IsZero() && !now.Before(m.removed.Add(s.rules.ReconnectDelay))
 }
 
 // leave begins a leave, or goes on with it. A session without routes skips the phase Draining.
-func (r *Set) leave(m *Entry, now time.Time) {
+func (s *Set) leave(m *Entry, now time.Time) {
 	m.Leaving = cmp.Or(m.Leaving, plan.Draining)
 	if m.Phase == Active {
 		m.Phase = Draining
 		m.begun = now
 	}
 	if m.Phase == Draining && len(m.Routes) == 0 {
-		r.close(m, now)
+		s.close(m, now)
 	}
 }
 
-func (r *Set) close(m *Entry, now time.Time) {
+func (s *Set) close(m *Entry, now time.Time) {
 	m.Phase = Left
 	m.closed = now
-	if r.rules.Closes {
+	if s.rules.Closes {
 		m.Phase = Closing
 	}
 }
 
 // Applied says that the backend has confirmed what Configured last returned.
-func (r *Set) Applied(now time.Time) {
-	for _, m := range r.entries {
+func (s *Set) Applied(now time.Time) {
+	for _, m := range s.entries {
 		switch {
 		case m.Phase == Draining && m.confirmed.IsZero():
 			m.confirmed = now
@@ -187,12 +187,12 @@ func (r *Set) Applied(now time.Time) {
 }
 
 // expire ends the phases whose deadline has passed.
-func (r *Set) expire(now time.Time) {
-	for _, m := range r.entries {
+func (s *Set) expire(now time.Time) {
+	for _, m := range s.entries {
 		switch {
-		case !m.Leaves() || now.Before(r.deadline(m)):
+		case !m.Leaves() || now.Before(s.deadline(m)):
 		case m.Phase == Draining:
-			r.close(m, now)
+			s.close(m, now)
 		default:
 			m.Phase = Left
 		}
@@ -200,26 +200,26 @@ func (r *Set) expire(now time.Time) {
 }
 
 // deadline returns when the current phase of a leave ends.
-func (r *Set) deadline(m *Entry) time.Time {
+func (s *Set) deadline(m *Entry) time.Time {
 	switch {
 	case m.Phase == Closing:
-		return m.closed.Add(r.rules.ConfirmTimeout)
+		return m.closed.Add(s.rules.ConfirmTimeout)
 	case m.confirmed.IsZero():
-		return m.begun.Add(m.Pause + r.rules.PropagationDelay + r.rules.ConfirmTimeout)
+		return m.begun.Add(m.Pause + s.rules.PropagationDelay + s.rules.ConfirmTimeout)
 	}
-	return m.confirmed.Add(m.Pause + r.rules.PropagationDelay)
+	return m.confirmed.Add(m.Pause + s.rules.PropagationDelay)
 }
 
 // Next returns the first time after now at which Update has something to do; zero: never.
-func (r *Set) Next(now time.Time) time.Time {
+func (s *Set) Next(now time.Time) time.Time {
 	var next time.Time
-	for _, m := range r.entries {
+	for _, m := range s.entries {
 		var at time.Time
 		switch {
 		case m.Leaves():
-			at = r.deadline(m)
+			at = s.deadline(m)
 		case m.replaced && !m.removed.IsZero():
-			at = m.removed.Add(r.rules.ReconnectDelay)
+			at = m.removed.Add(s.rules.ReconnectDelay)
 		}
 		if at.After(now) && (next.IsZero() || at.Before(next)) {
 			next = at
@@ -229,8 +229,8 @@ func (r *Set) Next(now time.Time) time.Time {
 }
 
 // AbortLeaves ends all leaves at once.
-func (r *Set) AbortLeaves() {
-	for _, m := range r.entries {
+func (s *Set) AbortLeaves() {
+	for _, m := range s.entries {
 		if m.Leaves() {
 			m.Phase = Left
 		}
@@ -238,22 +238,22 @@ func (r *Set) AbortLeaves() {
 }
 
 // Entries returns all entries.
-func (r *Set) Entries() []Entry {
-	out := make([]Entry, len(r.entries))
-	for i, m := range r.entries {
+func (s *Set) Entries() []Entry {
+	out := make([]Entry, len(s.entries))
+	for i, m := range s.entries {
 		out[i] = *m
 	}
 	return out
 }
 
 // Configured returns the entries that the backend is to have.
-func (r *Set) Configured() []Entry {
-	return slices.DeleteFunc(r.Entries(), func(m Entry) bool { return m.Phase == Waiting || m.Phase == Left })
+func (s *Set) Configured() []Entry {
+	return slices.DeleteFunc(s.Entries(), func(m Entry) bool { return m.Phase == Waiting || m.Phase == Left })
 }
 
 // Leaving tells whether a leave is under way.
-func (r *Set) Leaving() bool {
-	return slices.ContainsFunc(r.entries, func(m *Entry) bool { return m.Leaves() })
+func (s *Set) Leaving() bool {
+	return slices.ContainsFunc(s.entries, func(m *Entry) bool { return m.Leaves() })
 }
 
 // Key identifies a router, whatever its peer is called.

@@ -47,110 +47,110 @@ func New(run func(context.Context)) *Reconciler {
 }
 
 // Started tells whether Set has started the goroutine.
-func (k *Reconciler) Started() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.started
+func (r *Reconciler) Started() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.started
 }
 
 // Set replaces the wanted peerings. It has no effect after Leave or Close.
-func (k *Reconciler) Set(want []plan.Peering) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.desired.Stopping || k.closed {
+func (r *Reconciler) Set(want []plan.Peering) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.desired.Stopping || r.closed {
 		return
 	}
-	k.desired.Peerings = want
-	if !k.started {
-		k.started = true
-		go k.runOnce()
+	r.desired.Peerings = want
+	if !r.started {
+		r.started = true
+		go r.runOnce()
 	}
-	k.Wake()
+	r.Wake()
 }
 
-func (k *Reconciler) runOnce() {
-	defer close(k.done)
-	defer k.cancel()
-	k.run(k.ctx)
+func (r *Reconciler) runOnce() {
+	defer close(r.done)
+	defer r.cancel()
+	r.run(r.ctx)
 }
 
 // Wake ends a Wait, or the next one.
-func (k *Reconciler) Wake() {
+func (r *Reconciler) Wake() {
 	select {
-	case k.kick <- struct{}{}:
+	case r.kick <- struct{}{}:
 	default:
 	}
 }
 
 // Wait returns after a time, 0 for no limit, or when something has changed.
-func (k *Reconciler) Wait(pause time.Duration) {
+func (r *Reconciler) Wait(pause time.Duration) {
 	var over <-chan time.Time
 	if pause > 0 {
 		over = time.After(pause)
 	}
 	select {
-	case <-k.ctx.Done():
-	case <-k.kick:
+	case <-r.ctx.Done():
+	case <-r.kick:
 	case <-over:
 	}
 }
 
 // Desired returns what is wanted now. The caller must not change the peerings.
-func (k *Reconciler) Desired() Desired {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.desired
+func (r *Reconciler) Desired() Desired {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.desired
 }
 
 // Leave says that the announcer stops, and returns when the goroutine or ctx has ended.
-func (k *Reconciler) Leave(ctx context.Context) {
+func (r *Reconciler) Leave(ctx context.Context) {
 	deadline, _ := ctx.Deadline()
-	if !k.end(deadline) {
+	if !r.end(deadline) {
 		return
 	}
-	k.Wake()
+	r.Wake()
 	select {
-	case <-k.done:
+	case <-r.done:
 	case <-ctx.Done():
 	}
 }
 
 // Close ends the goroutine at once. It does not change Desired: a pass that is under way must not
 // begin a leave.
-func (k *Reconciler) Close() {
-	k.mu.Lock()
-	k.closed = true
-	started := k.started
-	k.mu.Unlock()
-	k.cancel()
+func (r *Reconciler) Close() {
+	r.mu.Lock()
+	r.closed = true
+	started := r.started
+	r.mu.Unlock()
+	r.cancel()
 	if started {
-		<-k.done
+		<-r.done
 	}
 }
 
-func (k *Reconciler) end(deadline time.Time) (started bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.desired.Stopping = true
-	k.desired.Deadline = deadline
-	return k.started
+func (r *Reconciler) end(deadline time.Time) (started bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.desired.Stopping = true
+	r.desired.Deadline = deadline
+	return r.started
 }
 
 // Sessions returns what was last published.
-func (k *Reconciler) Sessions() []bgp.Session {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return slices.Clone(k.sessions)
+func (r *Reconciler) Sessions() []bgp.Session {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.sessions)
 }
 
 // Publish replaces what Sessions returns. It notes since when each has been in its
 // state, sorts them by the peer's name, and of several with one name keeps the
 // first.
-func (k *Reconciler) Publish(now time.Time, all []bgp.Session) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (r *Reconciler) Publish(now time.Time, all []bgp.Session) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	since := map[string]bgp.Session{}
-	for _, old := range k.sessions {
+	for _, old := range r.sessions {
 		since[old.Peer] = old
 	}
 	for i := range all {
@@ -160,7 +160,7 @@ func (k *Reconciler) Publish(now time.Time, all []bgp.Session) {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b bgp.Session) int { return strings.Compare(a.Peer, b.Peer) })
-	k.sessions = slices.CompactFunc(all, func(a, b bgp.Session) bool { return a.Peer == b.Peer })
+	r.sessions = slices.CompactFunc(all, func(a, b bgp.Session) bool { return a.Peer == b.Peer })
 }
 
 // States maps FRR's session states to ours.

@@ -139,13 +139,13 @@ func outcomeOf(service *plan.Backed, e plan.Endpoint, in DeadInput) Outcome {
 	return Protected
 }
 
-func (s *nodeBackends) addTargets(service *plan.Backed, endpoint netip.Addr) {
+func (b *nodeBackends) addTargets(service *plan.Backed, endpoint netip.Addr) {
 	for _, address := range service.Addresses {
 		if address.Is4() != endpoint.Is4() {
 			continue
 		}
 		for _, port := range service.Ports {
-			s.targets = append(s.targets, Target{Address: address, Port: port, Endpoint: endpoint})
+			b.targets = append(b.targets, Target{Address: address, Port: port, Endpoint: endpoint})
 		}
 	}
 }
