@@ -45,6 +45,7 @@ var elsewhere = map[string]string{
 	"kubeadm":    "read by kubeadm, whose own validation test/lab/kubeadm asks",
 	"monitoring": "read by Prometheus and Grafana, not by an API server: tools/monitoring",
 	"chart":      "the templates of what is applied below",
+	"trial":      "the registry that make deploy applies: test/lab/installed pulls the images from it",
 }
 
 func TestEveryDirectoryOfManifestsIsJudged(t *testing.T) {
