@@ -90,6 +90,7 @@ type Pass struct {
 	Untested        []netip.AddrPort    // where to probe those addresses: see Options.Forwarded
 	KubeletsToProbe []string            // the nodes whose kubelets are to be probed
 	ServicesToProbe []netip.AddrPort    // the Services to probe, to learn whether this node forwards
+	SysctlsOff      []string            // the forwarding sysctls that stop an address here
 
 	// OthersDue is when the other nodes should be back from the outage that this node's own
 	// link has last recovered from. Until then their silence may be a switch's reboot.

@@ -70,7 +70,7 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	if !a.self.Resuming {
 		p.Changes = plan.Changes(a.last.outcome(), p.outcome())
 	}
-	a.repeatNow = a.selfState.RecordDecision(p.Verdicts, a.planner.Peerings())
+	a.repeatNow = a.selfState.RecordDecision(p.Verdicts, a.planner.Peerings(), a.planner.Sysctls())
 
 	// Takeover: may this node answer now?
 	in := a.takeoverInput(*p)
@@ -114,6 +114,7 @@ func (a *Announcer) finishPass(p Pass) {
 	p.ReadyAt = a.self.Settled.ReadyAt
 	p.KubeletsToProbe = a.self.KubeletsToProbe
 	p.ServicesToProbe = a.self.ServicesToProbe
+	p.SysctlsOff = a.planner.Sysctls().Off
 	p.OthersDue = a.takeover.OthersDue()
 	p.Took = time.Since(p.Started)
 	a.last = p

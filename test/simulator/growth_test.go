@@ -50,7 +50,7 @@ var partsOfAPass = map[string]func(loop.Pass) func(){
 		return func() {
 			now = now.Add(time.Second)
 			state.Step(now, selfstate.Facts{World: p.Snapshot})
-			state.RecordDecision(p.Verdicts, nil)
+			state.RecordDecision(p.Verdicts, nil, plan.SysctlEffect{})
 		}
 	},
 	"decision": func(p loop.Pass) func() {

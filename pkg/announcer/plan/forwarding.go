@@ -84,8 +84,8 @@ type SysctlEffect struct {
 	Replaceable bool     // a node whose forwarding is not off could serve one of them
 }
 
-// EffectOfSysctls returns the SysctlEffect of s.Node, given the verdicts that were decided from s.
-func EffectOfSysctls(s Snapshot, verdicts []Verdict) SysctlEffect {
+// sysctlEffect returns that of s.Node, given the verdicts that were decided from the view of s.
+func (v *view) sysctlEffect(s Snapshot, verdicts []Verdict) SysctlEffect {
 	// This keeps the pass of a healthy node cheap. Many have forwarding off for a family that is not in use.
 	concerned := func(d Verdict) bool {
 		return slices.ContainsFunc(s.Links, func(l Link) bool { return l.ForwardingOff.For(d.Address) != "" })
@@ -94,7 +94,6 @@ func EffectOfSysctls(s Snapshot, verdicts []Verdict) SysctlEffect {
 		return SysctlEffect{}
 	}
 
-	v := newView(s, 0)
 	isReplacement := func(name string) bool {
 		return name != s.Node && !v.nodes[v.index(name)].member.SysctlsOff
 	}

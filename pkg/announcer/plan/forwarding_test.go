@@ -37,6 +37,12 @@ advertisements: [` + advertisement + "]\n"))
 	return s
 }
 
+func effectOfSysctls(s Snapshot) SysctlEffect {
+	var p Planner
+	p.Decide(s)
+	return p.Sysctls()
+}
+
 func TestEffectOfSysctls(t *testing.T) {
 	off := []string{"four"}
 	whole := SysctlEffect{Off: off, Everywhere: true, Needed: true, Replaceable: true}
@@ -55,13 +61,13 @@ func TestEffectOfSysctls(t *testing.T) {
 		for _, advertisement := range []string{"{name: l, layer2: {}}", "{name: r, bgp: {}}"} {
 			s := forwardingPair(t, advertisement)
 			test.change(&s)
-			if got := EffectOfSysctls(s, Decide(s)); !reflect.DeepEqual(got, test.want) {
+			if got := effectOfSysctls(s); !reflect.DeepEqual(got, test.want) {
 				t.Errorf("%s, %s: got %+v, want %+v", name, advertisement, got, test.want)
 			}
 		}
 	}
 	s := forwardingPair(t, "{name: l, layer2: {interfaces: [eth0, eth1]}}")
-	if got := EffectOfSysctls(s, Decide(s)); got.Everywhere || !slices.Equal(got.Off, off) {
+	if got := effectOfSysctls(s); got.Everywhere || !slices.Equal(got.Off, off) {
 		t.Errorf("with a second link that forwards: got %+v", got)
 	}
 }

@@ -17,13 +17,14 @@ type Planner struct {
 	last     Snapshot
 	verdicts []Verdict
 	peerings []Peering
+	sysctls  SysctlEffect
 
 	nodes        []string // the names to which node indices in addressIndex and favourites refer
 	addressIndex *addressIndex
 	favourites   []*election.Favourites // parallel to addressIndex.addresses; nil for an address without an election
 }
 
-// Decide returns Decide(s), and prepares what Peerings returns. Verdicts of
+// Decide returns Decide(s), and prepares what Peerings and Sysctls return. Verdicts of
 // passes share memory.
 func (p *Planner) Decide(s Snapshot) []Verdict {
 	if p.verdicts != nil && sameInputs(p.last, s) {
@@ -43,6 +44,7 @@ func (p *Planner) Decide(s Snapshot) []Verdict {
 	p.last = s
 	p.verdicts = verdicts
 	p.peerings = v.peerings(s)
+	p.sysctls = v.sysctlEffect(s, verdicts)
 	return p.verdicts
 }
 
@@ -60,6 +62,9 @@ func (p *Planner) view(s Snapshot) *view {
 
 // Peerings returns Peerings(s) for the snapshot of the last Decide. Results of passes share memory.
 func (p *Planner) Peerings() []Peering { return p.peerings }
+
+// Sysctls returns the effect of this node's forwarding sysctls in the snapshot of the last Decide.
+func (p *Planner) Sysctls() SysctlEffect { return p.sysctls }
 
 // pendingFavourites are an address's cached best nodes, with a change of the node list that has yet to be
 // applied. Applying it hashes, so that is left to the parallel part of the pass.

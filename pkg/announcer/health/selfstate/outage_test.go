@@ -15,10 +15,10 @@ func TestNodeWithoutAPIServerPassesNobodyOver(t *testing.T) {
 	n := newNode(t, "nny", nil)
 	n.World.Members[1].Claims = plan.DigestOf(nil)
 	n.after(time.Minute)
-	n.RecordDecision(nil, nil)
+	n.RecordDecision(nil, nil, plan.SysctlEffect{})
 	n.APILostAt = n.now
 	n.after(0)
-	n.RecordDecision([]plan.Verdict{{Address: address, Owner: "n1"}}, nil)
+	n.RecordDecision([]plan.Verdict{{Address: address, Owner: "n1"}}, nil, plan.SysctlEffect{})
 
 	n.now = n.now.Add(time.Minute)
 	if got := n.after(0).Snapshot.Unaware; got != nil {

@@ -151,7 +151,7 @@ func (s *State) Step(now time.Time, f Facts) SelfState {
 
 // RecordDecision takes in what was decided from the last Snapshot. It reports whether the next step
 // is due at once, because the node can now say that it is Keeping, or something new of its sysctls.
-func (s *State) RecordDecision(verdicts []plan.Verdict, peerings []plan.Peering) (due bool) {
+func (s *State) RecordDecision(verdicts []plan.Verdict, peerings []plan.Peering, sysctls plan.SysctlEffect) (due bool) {
 	if !s.decided {
 		s.verdicts = verdicts // no owner has changed
 	}
@@ -161,9 +161,9 @@ func (s *State) RecordDecision(verdicts []plan.Verdict, peerings []plan.Peering)
 	s.decided = true
 	onlySettling := s.found.has(isSettling) && !s.found.has(isKeeping)
 	s.mayKeep = onlySettling && plan.MayKeep(s.self.Snapshot, verdicts)
-	before := s.sysctls
-	s.sysctls = plan.EffectOfSysctls(s.self.Snapshot, verdicts)
-	return s.mayKeep || !reflect.DeepEqual(before, s.sysctls)
+	changed := !reflect.DeepEqual(s.sysctls, sysctls)
+	s.sysctls = sysctls
+	return s.mayKeep || changed
 }
 
 // Stop takes in that the process is to end. Holdable tells whether the other nodes can

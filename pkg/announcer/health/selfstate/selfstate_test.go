@@ -68,7 +68,7 @@ func TestNodeThatLeftCleanlyServesOnceItForwards(t *testing.T) {
 			if got := n.after(0).ServicesToProbe; len(got) != 1 || got[0].String() != "10.96.0.7:80" {
 				t.Errorf("it tries %v", got)
 			}
-			n.RecordDecision([]plan.Verdict{{Address: address, Owner: "n1"}}, nil)
+			n.RecordDecision([]plan.Verdict{{Address: address, Owner: "n1"}}, nil, plan.SysctlEffect{})
 			n.Forwards = true
 			c.edit(n)
 			n.says(sec, c.want)
@@ -143,12 +143,12 @@ func TestMissingPodNetworkCountsAtOnceOnlyWithoutClients(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, "yyy", nil)
 			n.after(0)
-			n.RecordDecision(c.verdicts, c.peerings)
+			n.RecordDecision(c.verdicts, c.peerings, plan.SysctlEffect{})
 			if n.World.Nodes[0].NetworkUnavailable = true; c.grace > 0 {
 				n.says(c.grace-1, "Serving")
 			}
 			n.says(1, "Serving NetworkUnavailable")
-			n.RecordDecision(atHome, nil) // as the last resort
+			n.RecordDecision(atHome, nil, plan.SysctlEffect{}) // as the last resort
 			n.says(0, "Serving NetworkUnavailable")
 		})
 	}
@@ -206,11 +206,11 @@ func TestKeepingBeginsWhenHeardAndEndsWithADeath(t *testing.T) {
 	n.unheard = true
 	n.after(0)
 	n.says(sec, "Serving Settling")
-	if !n.RecordDecision(atHome, nil) {
+	if !n.RecordDecision(atHome, nil, plan.SysctlEffect{}) {
 		t.Error("it asks for no step")
 	}
 	n.says(sec, "Serving Settling")
-	if n.RecordDecision(atHome, nil) {
+	if n.RecordDecision(atHome, nil, plan.SysctlEffect{}) {
 		t.Error("it asks for steps without end")
 	}
 	n.LastPingAnswered = n.now
@@ -223,7 +223,7 @@ func TestKeepingLastsWhileTheEndOfSettlingWaits(t *testing.T) {
 	n := returned(t)
 	n.after(0)
 	n.after(0)
-	n.RecordDecision(atHome, nil)
+	n.RecordDecision(atHome, nil, plan.SysctlEffect{})
 	n.says(sec, "Serving Keeping Settling")
 	n.unheard = true
 	n.says(30*sec, "Serving Keeping Settling")
@@ -238,12 +238,12 @@ func TestKeepingOutlivesARestart(t *testing.T) {
 func TestDrainWaitsForEachHome(t *testing.T) {
 	n := newNode(t, "yyy", nil)
 	n.after(0)
-	n.RecordDecision(slices.Repeat(atHome, 2), nil)
+	n.RecordDecision(slices.Repeat(atHome, 2), nil, plan.SysctlEffect{})
 	n.World.Nodes[0].Drain = true
 	n.says(rehomeTimeout-1, "Rehoming")
-	n.RecordDecision(atHome, nil)
+	n.RecordDecision(atHome, nil, plan.SysctlEffect{})
 	n.says(rehomeTimeout-1, "Rehoming")
-	n.RecordDecision(nil, nil)
+	n.RecordDecision(nil, nil, plan.SysctlEffect{})
 	n.says(homeSpreadDelay-1, "Rehoming")
 	n.says(1, "Drained")
 	n.World.Nodes[0].Drain = false

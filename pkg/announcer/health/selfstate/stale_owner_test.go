@@ -24,9 +24,9 @@ func TestMemberIsPassedOverOnlyWhileItHasNoAPIServer(t *testing.T) {
 		n := newNode(t, c.nodes, nil)
 		n.World.Members[1].Claims = c.claims
 		n.after(time.Minute)
-		n.RecordDecision(nil, nil)
+		n.RecordDecision(nil, nil, plan.SysctlEffect{})
 		n.after(0)
-		n.RecordDecision([]plan.Verdict{{Address: address, Owner: "n1"}}, nil)
+		n.RecordDecision([]plan.Verdict{{Address: address, Owner: "n1"}}, nil, plan.SysctlEffect{})
 		n.now = n.now.Add(offerTimeout - 1)
 		if early := n.after(0).Snapshot.Unaware; early != nil {
 			t.Errorf("%s: %v are passed over early", c.what, early)

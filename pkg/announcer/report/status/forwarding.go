@@ -24,7 +24,7 @@ func (e *Events) NoteForwarding(self plan.Standing) {
 
 func (collector) collectForwarding(ch chan<- prometheus.Metric, p *Pass) {
 	var samples []sample
-	for _, sysctl := range plan.EffectOfSysctls(p.Snapshot, p.Verdicts).Off {
+	for _, sysctl := range p.SysctlsOff {
 		samples = append(samples, value(1, sysctl))
 	}
 	samples = append(samples, boolSample(p.Snapshot.Self.Unfit == plan.NotForwarding, "unanswered"))
