@@ -65,13 +65,16 @@ func Owner(candidates []string, address netip.Addr) (string, bool) {
 // IsOwner tells whether Owner would return a node. It stops at the first better candidate, so it
 // hashes only about ln(n) of n candidates on average.
 func IsOwner(node string, candidates []string, address netip.Addr) bool {
-	b := newHasher(address)
-	b.add(node)
-	own := b.score(node)
+	// For so few sums, a hasher would cost more garbage than it saves time.
+	var buffer, suffixBuffer [2 * sha256.BlockSize]byte
+	suffix := address.AppendTo(append(suffixBuffer[:0], '#'))
+	scoreOf := func(name string) score {
+		return score{sum: sha256.Sum256(append(append(buffer[:0], name...), suffix...))}
+	}
+	own := scoreOf(node)
 	isCandidate := false
 	for _, candidate := range candidates {
-		b.add(candidate)
-		if bytes.Compare(b.sum, own.sum[:]) < 0 {
+		if compare(scoreOf(candidate), own) < 0 {
 			return false
 		}
 		isCandidate = isCandidate || candidate == node

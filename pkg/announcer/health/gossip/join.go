@@ -113,15 +113,14 @@ func (m *Members) joinMissing(ctx context.Context, logged *loggedFailures, first
 // Nodes that may never run an announcer, except for the first place, so that those get a turn too.
 func pickRandom(absent []detector.Contact, n int, wasMember func(string) bool) []detector.Contact {
 	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] })
-	var preferred, others []detector.Contact
+	preferred := 0
 	for i, c := range absent {
 		if i == 0 || wasMember(c.Name) {
-			preferred = append(preferred, c)
-		} else {
-			others = append(others, c)
+			absent[preferred], absent[i] = c, absent[preferred]
+			preferred++
 		}
 	}
-	return append(preferred, others...)[:min(n, len(absent))]
+	return absent[:min(n, len(absent))]
 }
 
 // joinAnswering pings all at once, and joins the first that answer, up to limit. No join waits
