@@ -15,11 +15,15 @@ import (
 const (
 	// minGCPercent is how much garbage a large heap may have before it is
 	// collected, in percent of what is in use. Go's own figure is 100.
-	minGCPercent = 20
+	minGCPercent = 10
 
-	// minGarbage is how much any heap may have. With a percentage alone, a small
-	// one is collected in the middle of each failover.
-	minGarbage = 5 << 20
+	// usualGarbage is how much a smaller heap may have. With a percentage alone, it would be
+	// collected in the middle of each failover.
+	usualGarbage = 5 << 20
+
+	// heapBudget is the size beyond which a heap gets only minGCPercent. The program's text and
+	// the runtime take most of the rest of the promised memory.
+	heapBudget = 23 << 20
 
 	// maxGCPercent bounds the goal of a heap that is not measured yet, or tiny: Go
 	// lets each grow to this percentage of 4 MiB.
@@ -51,7 +55,8 @@ func tuneCollector(ctx context.Context) {
 
 // gcPercent returns the value of GOGC for a heap with so many bytes in use.
 func gcPercent(live uint64) int {
-	return min(max(int(100*minGarbage/max(live, 1)), minGCPercent), maxGCPercent)
+	garbage := min(usualGarbage, heapBudget-int64(live))
+	return min(max(int(100*garbage/max(int64(live), 1)), minGCPercent), maxGCPercent)
 }
 
 func runtimeMetric(name string) uint64 {
