@@ -98,8 +98,8 @@ update: ## Rewrite golden files and generated references
 	@scripts/update
 
 .PHONY: screenshot
-screenshot: ## Rewrite the README's picture of the status page (needs chromium)
-	CCM_UPDATE=1 CGO_ENABLED=0 go test -trimpath -vet=off -count=1 -tags chromium -run ChromiumScreenshot ./cmd/kubectl-baremetal
+screenshot: ## Rewrite the README's picture of the status page, and its golden text (needs chromium)
+	CCM_UPDATE=1 CGO_ENABLED=0 go test -trimpath -vet=off -count=1 -tags chromium -run 'Chromium(Screenshot|ShowsThePage)' ./cmd/kubectl-baremetal
 
 .PHONY: bench
 bench: ## Run the benchmarks, each beside what it is compared with
