@@ -96,12 +96,16 @@ func (a *Allocator) renumbered(addr netip.Addr) netip.Addr {
 	return a.byName[a.origins[addr]].hostParts(familyOf(addr)).Renumbered(addr)
 }
 
+// isAvailableTo tells whether a Service can be renumbered to an address. Those that it shares with
+// may be there already, so the rule for staying together applies, and not that for joining.
 func (a *Allocator) isAvailableTo(s *service, addr netip.Addr) bool {
 	seg := a.segmentOf(addr)
 	if seg == nil || slices.Contains(s.held, addr) {
 		return false
 	}
-	return a.assignable(seg, addr) && a.firstConflict(s, addr) == nil
+	h := a.allocations[addr]
+	taken := h != nil && slices.ContainsFunc(h.holders, func(u *service) bool { return u != s && !s.mayStayWith(u) })
+	return a.assignable(seg, addr) && !taken
 }
 
 // resolveRequest puts the host parts that a Service requests into the subnets of their pools.
