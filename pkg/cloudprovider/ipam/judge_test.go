@@ -174,6 +174,9 @@ func (l *life) wasGrantable(r Request, addr netip.Addr, joining bool) bool {
 // leaves out pools where something cools down that came and went in one step,
 // which the model has not seen.
 func (l *life) judgeOrder(key Key, p *config.Pool, got netip.Addr) {
+	if l.getsBack(key, got) {
+		return
+	}
 	for _, u := range l.a.Usage(l.now) {
 		if u.Pool == p.Name && u.Family == familyOf(got) && u.Cooling != l.cooling(p, u.Family) {
 			return

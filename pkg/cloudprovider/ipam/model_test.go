@@ -18,10 +18,26 @@ type model struct {
 	freedAt map[netip.Addr]time.Time // when an address was seen free first, after it had been in use
 	inUse   map[netip.Addr]bool
 	lastIn  map[netip.Addr]string // the pool that an address in use was in last
+	deleted map[holding]time.Time // when a Service that had an address was deleted
 }
 
 func newModel(w *world) *model {
-	return &model{world: w, freedAt: map[netip.Addr]time.Time{}, inUse: map[netip.Addr]bool{}, lastIn: map[netip.Addr]string{}}
+	return &model{world: w, freedAt: map[netip.Addr]time.Time{}, inUse: map[netip.Addr]bool{}, lastIn: map[netip.Addr]string{},
+		deleted: map[holding]time.Time{}}
+}
+
+// remove deletes a Service, and remembers what it had.
+func (m *model) remove(key Key) {
+	for _, addr := range m.a.Assigned(key) {
+		m.deleted[holding{key, addr}] = m.now
+	}
+	m.world.remove(key)
+}
+
+// getsBack tells whether a Service of the same name had an address when it was deleted just now.
+func (m *model) getsBack(key Key, addr netip.Addr) bool {
+	at, ok := m.deleted[holding{key, addr}]
+	return ok && m.now.Sub(at) < 30*time.Second
 }
 
 // note remembers what is in use now; it is to be called after each step.
@@ -49,6 +65,7 @@ func (m *model) forget() {
 	clear(m.freedAt)
 	clear(m.inUse)
 	clear(m.lastIn)
+	clear(m.deleted)
 	for _, o := range m.objects {
 		for _, addr := range o.status {
 			m.inUse[addr] = true

@@ -27,7 +27,7 @@ var lives = flag.Int("lives", 60, "how many random lives to live")
 //   - nobody loses an address without a rule that says so,
 //   - nobody gets an address that the rules keep from him,
 //   - a Service that grows or shrinks keeps the addresses that can stay,
-//   - addresses are given out in order, those just freed last,
+//   - addresses are given out in order, those just freed last, but a recreated Service gets its own,
 //   - a new controller that reads the Services in any order writes nothing,
 //   - a patch of its predecessor that arrives late costs nobody an address.
 func TestRandomLives(t *testing.T) {
