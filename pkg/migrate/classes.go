@@ -12,6 +12,10 @@ import (
 // ownClass is the default of services.loadBalancerClass.
 const ownClass = "ccm-baremetal.io/announcer"
 
+// ciliumNodeClass is that of Cilium's Node IPAM, which gives a Service the addresses of nodes. It
+// uses no pool, and goes on running after the migration.
+const ciliumNodeClass = "io.cilium/node"
+
 // serveClasses lets the configuration serve the loadBalancerClass of the old product's Services,
 // because that field cannot be edited. It can serve one class, so other Services are losses.
 func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
@@ -55,5 +59,8 @@ func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 // isKnownClass tells whether a class is ours, or names a product whose pools are imported, as
 // io.cilium/l2-announcer does.
 func (im *importer) isKnownClass(class string) bool {
+	if class == ciliumNodeClass {
+		return false
+	}
 	return class == ownClass || slices.ContainsFunc(im.pools, func(p pool) bool { return strings.Contains(class, string(p.product)) })
 }
