@@ -42,6 +42,11 @@ func TestOwnerThatDoesNotForward(t *testing.T) {
 	t.Run("Sysctl", func(t *testing.T) {
 		node := breakOwner(t, a, promises.SysctlStopsForwarding, "sysctl net.ipv4.ip_forward=0", "sysctl net.ipv4.ip_forward=1")
 		isTold(t, node, "net.ipv4.ip_forward is 0")
+		page, err := layer2Metrics(t.Context(), node)
+		must(t, err)
+		if want := `announcer_forwarding_fault{cause="net.ipv4.ip_forward"} 1`; !strings.Contains(page, want) {
+			t.Errorf("the metrics of %s lack %s", node, want)
+		}
 	})
 	t.Run("Firewall", func(t *testing.T) {
 		t.Cleanup(func() {

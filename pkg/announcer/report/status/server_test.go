@@ -177,6 +177,7 @@ func TestMetrics(t *testing.T) {
 	r.answers(&second)
 	r.answering[1].Yield, second.Gained = true, nil
 	second.Verdicts[1].Owner, second.Verdicts[1].StandIn = "n2", "n1"
+	second.SysctlsOff = []string{"net.ipv4.ip_forward"}
 	r.Observe(second)
 	r.down = []string{"Nodes"}
 	r.gossip = Gossip{Joins: 3, JoinFailures: 1, Rejected: 4, Garbled: 5, Updates: 6, HealthScore: 2}
