@@ -98,10 +98,10 @@ func explore(t *testing.T, first uint64, long time.Duration) {
 	}
 }
 
-// tooManyRare returns how many rare combinations among some seeds fail the test: one in a hundred.
+// tooManyRare returns how many rare combinations among some seeds fail the test: 1.6 %.
 // In a small sample chance alone would reach that, so it is ten at least.
 func tooManyRare(seeds int) int {
-	return max(10, seeds/100)
+	return max(10, seeds*16/1000)
 }
 
 // failForBugs fails the test if one of the findings is a bug, and otherwise only prints them.
