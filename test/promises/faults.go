@@ -50,6 +50,12 @@ var known = []Fault{
 		What: "The node's addresses are unreachable until its announcer is back or `membership.standIn` has passed. With two nodes, `standIn: 15s` limits that.",
 	},
 	{
+		Name: "tie-without-announcers", Test: Story,
+		When: "With `quorum: majority`, exactly half of the selected nodes fail or are cut off, and many Nodes run no announcer.",
+		What: "All Nodes break the tie, and those without an announcer count for the other side. No node answers until the fault ends or the lost Nodes are NotReady, " +
+			"and `Announced` can stay True. Select an odd number of nodes, or run announcers on all.",
+	},
+	{
 		Name: "smaller-side-counts-anew", Test: Story,
 		When: "With `quorum: majority`, the network splits, and only the smaller side has the API server.",
 		What: "Both sides answer once the Nodes of the larger side are NotReady.",
@@ -130,6 +136,11 @@ var known = []Fault{
 		Name: "second-cut", Test: byChance,
 		When: "With `quorum: majority`, a node is cut off again just after it has rejoined.",
 		What: "Gossip has to find the cut, so both sides answer for about 3 s.",
+	},
+	{
+		Name: "late-write-of-a-sharer",
+		When: "A frozen leader's write lands after its successor has given that address to another Service. One of the two has a sharing key, and their ports differ.",
+		What: "That looks like an edit of Services that share, so both have the address for about 30 s. Then the late one loses it.",
 	},
 	{
 		Name: "control-plane-families-split",

@@ -107,6 +107,16 @@ var faultStories = map[string]faultStory{
 		},
 	},
 
+	"tie-without-announcers": {
+		layout: layout{workers: 2, controlPlanes: 3, bystanders: 3, majority: true},
+		plot: func(c *cluster) episode {
+			return episode{[]span{{powerOff(c, c.nodes[1], nil), 0, 70 * sec}}, 5 * sec}
+		},
+		bound: func(t *testing.T, run *judge.Run) {
+			answeredAfter(t, run, run.Faults[0].From+55*sec) // its Node is NotReady by then
+		},
+	},
+
 	"smaller-side-counts-anew": {
 		layout: layout{workers: 3, majority: true},
 		plot: func(c *cluster) episode {

@@ -33,6 +33,7 @@ func newRecorder(c *cluster) *recorder {
 		Announcers: r.where(func(n *node) bool { return n.role != bystander }),
 		Workers:    r.where(func(n *node) bool { return n.role == worker }),
 		Preferred:  r.where(func(n *node) bool { return n.preferred }),
+		Bystanders: c.bystanders,
 		Lossy:      c.losing > 0, Inspection: c.inspection, Detection: string(c.detection),
 		Quorum: c.majority, Hash: c.hash, BareLinks: c.bareLinks, Gateway: c.gateway, OnlyUDP: c.onlyUDP,
 		Settle: c.config.Membership.Settle, StandIn: c.config.Membership.StandIn,

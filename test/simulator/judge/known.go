@@ -42,6 +42,13 @@ var knownFaults = []exemption{
 			return o.BareLinks && f.cutsGossip() && o.neverMet(o.holders|o.move.To)
 		},
 	},
+	{ // A Node without an announcer cannot be told from one on the other side of a split.
+		name: "tie-without-announcers", known: true,
+		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts}, after: regroupWithin,
+		covers: func(o outage, f Fault) bool {
+			return o.Quorum && f.disturbs() && o.within(o.detected(), place.losesTie)
+		},
+	},
 	{ // Once Nodes are not Ready, a smaller side with the API server announces too.
 		name: "smaller-side-counts-anew", known: true,
 		allows: allowances{BothSides: whileItLasts},
@@ -144,4 +151,18 @@ var knownFaults = []exemption{
 			return (o.touches(f) || f.affects.Meets(o.holders|o.move.To)) && o.amongThree(f)
 		},
 	},
+}
+
+// losesTie tells whether a candidate gossips with half of the workers, and is in a minority only
+// because of the Nodes that run no announcer.
+func (p place) losesTie() bool {
+	for i := range p.candidates().all {
+		met := p.now().Gossip[i]&p.now().Running | Node(i)
+		tie := 2*(met&p.Workers).Len() == p.Workers.Len()
+		outvoted := 2*met.Len() <= p.Announcers.Len()+p.Bystanders
+		if tie && outvoted && p.inMajority(Node(i)) {
+			return true
+		}
+	}
+	return false
 }

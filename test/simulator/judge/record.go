@@ -37,6 +37,7 @@ type Cluster struct {
 	Announcers Set // the nodes that are meant to run one
 	Workers    Set // the nodes that may own addresses
 	Preferred  Set // the workers that the advertisement prefers
+	Bystanders int // how many Nodes run no announcer
 
 	Quorum    bool // membership.quorum is majority
 	Hash      bool // there are no homes
