@@ -209,3 +209,13 @@ func TestDoctorAcceptsWhatIsMeant(t *testing.T) {
 	s.externalIP(443)
 	says(t, s.serve(), "doctor", "ok hosts the nodes differ, which may be intended: kind is bridge on n1, device on n2 and n3", "!warn ", "!unknown ", "error: <nil>")
 }
+
+func TestDoctorIsOKOnAHealthyBGPCluster(t *testing.T) {
+	for _, table := range []*debugapi.Datapath{nil, {AvoidsDeadNodes: true}} {
+		s := newStage(t)
+		s.configure("pools: [{name: lan, addresses: [203.0.113.0/28]}]\n" + onePeer)
+		s.holds("203.0.113.1")
+		s.plan.Datapath = table
+		says(t, s.serve(), "doctor -o json", `"verdict": "ok", "checks"`, `"name": "bgp-paths", "verdict": "unknown"`)
+	}
+}

@@ -47,6 +47,12 @@ type Check struct {
 	Do      string  `json:"do"` // empty: nothing; like Seen, it may have several lines
 }
 
+// Overall returns the verdict on a cluster. It leaves out the paths beyond the routers, which are
+// Unknown in every cluster with BGP, whatever the user does.
+func Overall(checks []Check) Verdict {
+	return Worst(slices.DeleteFunc(slices.Clone(checks), func(c Check) bool { return c.Name == pathsCheck }))
+}
+
 // Worst returns the gravest verdict: Fail, then Warn, then Unknown.
 func Worst(checks []Check) Verdict {
 	worst := OK

@@ -131,6 +131,8 @@ func sessionOutage(f facts) []Check {
 	return []Check{c}
 }
 
+const pathsCheck = "bgp-paths"
+
 // routedPaths names what breaks routed traffic outside the nodes, where no node can see it.
 func routedPaths(f facts) []Check {
 	var nodes, withoutTable int
@@ -143,7 +145,7 @@ func routedPaths(f facts) []Check {
 			withoutTable++
 		}
 	}
-	const name = "bgp-paths"
+	const name = pathsCheck
 	const stateful = "a router that keeps state, such as pfSense, drops clients in the nodes' LAN, because replies bypass it"
 	switch {
 	case nodes == 0:

@@ -75,6 +75,7 @@ A check is unknown if you lack a permission for it.
 
 With -o json: {"verdict": "warn", "checks": [{"name": "gossip", "verdict": "ok",
 "seen": "3 announcers see each other", "do": ""}]}
+The first verdict is the gravest of all checks but bgp-paths, which is always unknown.
 
 Exit code: 0; 1 if a check failed or the API server cannot be reached.`
 
@@ -121,7 +122,7 @@ func (d Diagnosis) Print(w io.Writer) error {
 
 // Diagnosis is the output of doctor.
 type Diagnosis struct {
-	Verdict diagnose.Verdict `json:"verdict"` // the gravest
+	Verdict diagnose.Verdict `json:"verdict"` // see diagnose.Overall
 	Checks  []diagnose.Check `json:"checks"`
 }
 
@@ -135,7 +136,7 @@ func Examine(ctx context.Context, c *cluster.Cluster) (Diagnosis, error) {
 		return Diagnosis{}, err
 	}
 	checks := diagnose.Doctor(r.Read(ctx, gather.Scope{Causes: true, NamedPorts: true, Installation: true, Environment: true, Thorough: true, Try: gather.Sample}))
-	return Diagnosis{diagnose.Worst(checks), checks}, cluster.Interrupted(ctx)
+	return Diagnosis{diagnose.Overall(checks), checks}, cluster.Interrupted(ctx)
 }
 
 // Colours marks the verdicts of the checks.
