@@ -64,3 +64,10 @@ func TestDrainUnderCiliumSaysThatConnectionsWereReset(t *testing.T) {
 		t.Errorf("with --wait-connections: %v:\n%s", err, out)
 	}
 }
+
+func TestDrainTrustsACountIfCiliumsSettingsAreUnread(t *testing.T) {
+	s := newStage(t)
+	s.proxyInterface("cilium_host")
+	s.plan.Datapath.Lingering[0].Connections = new(30)
+	says(t, s.serve(), "drain n2 --wait-connections 3s", "error: node n2 is drained, but 30 connections are left", "!may be rebooted")
+}

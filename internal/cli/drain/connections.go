@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,7 +32,14 @@ type lingering struct {
 // lingering reads the node's page, which must have a Datapath.
 func (n drainedNode) lingering(p debugapi.Plan) lingering {
 	d := p.Datapath
-	l := lingering{known: !d.Starting && !d.Behind, uncountable: n.proxy(p).WhyNot(serviceproxy.CountConnections)}
+	l := lingering{known: !d.Starting && !d.Behind}
+	seesSome := slices.ContainsFunc(d.Lingering, func(one debugapi.Lingering) bool {
+		return one.Connections != nil && *one.Connections > 0
+	})
+	// Where kube-proxy may still serve, only a count of zero is in doubt.
+	if proxy := n.proxy(p); proxy.ReplacesKubeProxy() || !seesSome {
+		l.uncountable = proxy.WhyNot(serviceproxy.CountConnections)
+	}
 	for _, one := range d.Lingering {
 		switch {
 		case one.Node != n.name:
