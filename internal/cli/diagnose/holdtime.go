@@ -39,6 +39,9 @@ func holdTimes(f facts) Check {
 			remedies = append(remedies, remedy)
 		}
 	}
+	if len(slow) == 0 && len(f.summaries) == 0 {
+		return unknown(name, noAnnouncer, "")
+	}
 	c := Check{name, OK, fmt.Sprintf("every peer has BFD or a hold time of at most %ds", longHoldSeconds), ""}
 	if len(slow) > 0 {
 		c = Check{
