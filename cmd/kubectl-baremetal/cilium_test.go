@@ -71,3 +71,12 @@ func TestDrainTrustsACountIfCiliumsSettingsAreUnread(t *testing.T) {
 	s.plan.Datapath.Lingering[0].Connections = new(30)
 	says(t, s.serve(), "drain n2 --wait-connections 3s", "error: node n2 is drained, but 30 connections are left", "!may be rebooted")
 }
+
+// k3s has neither a pod nor a ConfigMap of kube-proxy.
+func TestDoctorDoesNotTakeTetragonForCilium(t *testing.T) {
+	s := newStage(t)
+	delete(s.objects, "/api/v1/namespaces/kube-system/configmaps/kube-proxy")
+	spec := v1.PodSpec{Containers: []v1.Container{{Image: "quay.io/cilium/tetragon:v1.4.0"}}}
+	s.objects["/api/v1/pods"] = v1.PodList{Items: []v1.Pod{{ObjectMeta: meta("kube-system", "tetragon-1"), Spec: spec}}}
+	says(t, s.serve(), "doctor", "unknown kube-proxy", "!Cilium")
+}

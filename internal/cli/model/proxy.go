@@ -1,6 +1,7 @@
 package model
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -22,9 +23,10 @@ func (c *Cluster) Proxy() serviceproxy.Proxy {
 	return serviceproxy.Detect(e)
 }
 
-// runs tells whether a pod has a program in its name or in that of an image.
+// runs tells whether a pod has a program in its name or in that of an image. The publisher does
+// not count: cilium/tetragon is not Cilium.
 func (c *Cluster) runs(program string) bool {
 	return slices.ContainsFunc(c.AllPods.Value, func(p Pod) bool {
-		return strings.HasPrefix(p.Name, program) || slices.ContainsFunc(p.Images, func(image string) bool { return strings.Contains(image, program) })
+		return strings.HasPrefix(p.Name, program) || slices.ContainsFunc(p.Images, func(image string) bool { return strings.Contains(path.Base(image), program) })
 	})
 }
