@@ -226,3 +226,9 @@ func TestHoldTimeIsUnknownIfNoAnnouncerAnswers(t *testing.T) {
 	s.direct = false
 	says(t, s.serve(), "doctor", "unknown hold-time no announcer could be asked")
 }
+
+func TestPageCountsANodeWithTwoFindingsOnce(t *testing.T) {
+	s := newStage(t)
+	faultScreens["node-gets-another-lease"].make(s)
+	says(t, s.serve(), "ui --once", "but 1 node needs attention")
+}

@@ -132,8 +132,12 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 	case len(names[noPods]) > 0:
 		text = fmt.Sprintf("All Services with pods are served (%d)", count)
 	}
-	if troubles := diagnose.Troubles(m); len(troubles) > 0 {
-		return text + ", but " + sanitize.Count(len(troubles), "node needs", "nodes need") + " attention", doubt
+	inTrouble := map[string]bool{}
+	for _, t := range diagnose.Troubles(m) {
+		inTrouble[t.Node] = true
+	}
+	if len(inTrouble) > 0 {
+		return text + ", but " + sanitize.Count(len(inTrouble), "node needs", "nodes need") + " attention", doubt
 	}
 	return text, good
 }
