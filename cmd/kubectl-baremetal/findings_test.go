@@ -232,3 +232,10 @@ func TestPageCountsANodeWithTwoFindingsOnce(t *testing.T) {
 	faultScreens["node-gets-another-lease"].make(s)
 	says(t, s.serve(), "ui --once", "but 1 node needs attention")
 }
+
+func TestMetal3AcceptsALeaderWithASlowClock(t *testing.T) {
+	s := newStage(t)
+	s.configure("pools: [{name: lan, addresses: [192.0.2.100-192.0.2.103]}]\nnodes: {source: metal3, metal3: {namespace: hosts}}\n")
+	faultScreens["leader-with-a-slow-clock"].make(s)
+	says(t, s.serve(), "doctor", "metal3 the controller has not reported", "!no leading controller")
+}

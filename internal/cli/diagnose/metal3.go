@@ -1,6 +1,8 @@
 package diagnose
 
 import (
+	"slices"
+
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/instances/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -11,10 +13,10 @@ import (
 func metal3(f facts) []Check {
 	const name = "metal3"
 	state := decide.SourceState(f.Accepted.Value.Annotation(decide.AnnotationSource))
-	switch {
+	switch l := leaderOf(f.Cluster); {
 	case f.Accepted.Value.Config.Nodes.Source != config.SourceMetal3:
 		return nil
-	case controller(f).Verdict != OK:
+	case !l.leads() || slices.Contains(f.trouble.silent, l.node(f.Cluster)):
 		return []Check{unknown(name, "no leading controller reports on the BareMetalHosts", "")}
 	case state == "":
 		return []Check{unknown(name, "the controller has not reported on the BareMetalHosts", "wait a minute; it reports only if it runs the controllers for Nodes")}
