@@ -169,3 +169,10 @@ func TestLoginHasNoTimeoutAndIsAskedForOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusFailsByConditionsWithoutAnInstallation(t *testing.T) {
+	s := newStage(t)
+	s.installedIn("lb")
+	s.pending("PoolExhausted", "no free address", nil)
+	says(t, s.serve(), "status --exit-code --install-namespace kube-system", "not served by their own conditions: shop/db", "!shop/web", "error: a check failed")
+}

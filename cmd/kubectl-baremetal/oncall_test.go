@@ -132,7 +132,7 @@ func TestStatusSaysWhatIsAmiss(t *testing.T) {
 		{"status", "without these keys of a later release: services.magic", both("services: {magic: true}\n")},
 		{"status", "2 of ours, 1 not served, 1 without pods (shop/web)", noEndpoints()},
 		{"status", "2 of ours, 2 not served", noEndpoints(discovery.Endpoint{})},
-		{"status --install-namespace kube-system", "but in lb -> use --install-namespace lb services unknown not checked", func(a *api, _ *debugapi.Plan) {
+		{"status --install-namespace kube-system", "but in lb -> use --install-namespace lb services fail no installation was read; not served", func(a *api, _ *debugapi.Plan) {
 			delete(a.objects, "/apis/apps/v1/namespaces/kube-system/daemonsets/announcer")
 			a.objects["/apis/apps/v1/daemonsets"] = appsv1.DaemonSetList{Items: []appsv1.DaemonSet{{ObjectMeta: meta("lb", "announcer")}}}
 		}},

@@ -110,7 +110,7 @@ func (r Report) served(f facts) Check {
 	}
 	switch {
 	case f.absent() && !f.nowhereElse():
-		c.Verdict, c.Seen = Unknown, "not checked, because no installation was read"
+		return servedByConditions(f)
 	case len(r.Trouble) > 0:
 		c.Verdict = Fail
 		// If a check has failed, that is the cause unless the Service has one of its own.
@@ -133,6 +133,23 @@ func (r Report) served(f facts) Check {
 		}
 	}
 	return c
+}
+
+// servedByConditions is served if no installation was read. It repeats only what Services say.
+func servedByConditions(f facts) Check {
+	const no = string(metav1.ConditionFalse)
+	services, _ := f.services()
+	var failed []string
+	for _, s := range services {
+		saysNo := s.Allocated.Status == no || s.Announced.Status == no
+		if saysNo && !s.Idle {
+			failed = append(failed, s.Service)
+		}
+	}
+	if len(failed) == 0 {
+		return unknown(servicesCheck, "not checked, because no installation was read", "")
+	}
+	return Check{servicesCheck, Fail, "no installation was read; not served by their own conditions: " + sanitize.Few(failed), ""}
 }
 
 func (s Service) hasOwnCause() bool {
