@@ -54,7 +54,7 @@ func ranksLowerForForwarding(s plan.Standing) bool {
 
 // ownerDoesNotForward finds an address that has stayed on a node which does not forward it.
 func ownerDoesNotForward(f facts, svc *v1.Service, address netip.Addr) []Check {
-	v := plan.Outcome{Verdicts: f.Fleet.Plan.Verdicts}.Verdict(address)
+	v := f.Fleet.Verdict(address)
 	owner := f.Fleet.Summaries[v.Owner].Member
 	if owner.ForwardingFault == "" {
 		return nil
@@ -88,7 +88,7 @@ func NotForwarding(members []plan.Member) (nodes []string) {
 
 // PassedOver says why such members are no candidates for an address. It needs their summaries.
 func PassedOver(c *model.Cluster, address netip.Addr) (found []Check) {
-	v := plan.Outcome{Verdicts: c.Fleet.Plan.Verdicts}.Verdict(address)
+	v := c.Fleet.Verdict(address)
 	for _, node := range NotForwarding(c.Fleet.Plan.World.Members) {
 		s := c.Fleet.Summaries[node].Member.Standing
 		if s.ForwardingFault != "" && (v.LeftOut[s.Unfit] > 0 || v.Routed != nil) {
