@@ -72,6 +72,8 @@ func newPage(m *model.Cluster) uiPage {
 	out.Headline, out.Tone = headline(m, report, out.Services)
 	if len(report.Untested) > 0 {
 		out.Untested = sanitize.Few(report.Untested)
+	} else if len(m.Probes.Value) == 0 && len(out.Services) > 0 {
+		out.Untested = "any Service"
 	}
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
 	out.Problems = slices.DeleteFunc(report.Rows(), func(c diagnose.Check) bool {
