@@ -417,6 +417,19 @@ func TestMinorityLosesItsEchoRepliesJustAfterTheCut(t *testing.T) {
 	})
 }
 
+// The control plane is not selected, so two of the three workers are the majority without it.
+func TestUnselectedAnnouncersDoNotOutvoteTheWorkers(t *testing.T) {
+	run := keepsPromises(t, layout{workers: 3, controlPlanes: 3, bystanders: 2, majority: true}, func(c *cluster) episode {
+		return episode{[]span{{c.partition(c.nodes[1:3], false), 0, 15 * sec}}, 5 * sec}
+	})
+	at := run.Faults[0].From + 10*sec
+	for i, address := range run.Samples[at/judge.Every].Addresses {
+		if address.Views[0].Answers != 0 || address.Views[1].Answers == 0 {
+			t.Errorf("at %s, want only the two workers to answer for %s: %+v", at, run.Addresses[i], address.Views)
+		}
+	}
+}
+
 // w1 has had no echo replies since it rejoined, so gossip has to find the next cut.
 func TestNodeIsCutOffAgainAsItRegainsItsQuorum(t *testing.T) {
 	run := keepsPromises(t, layout{workers: 2, controlPlanes: 3, majority: true, hash: true}, func(c *cluster) episode {

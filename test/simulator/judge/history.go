@@ -34,7 +34,7 @@ func (p place) feelsMinority(nodes Set) (minority Set) {
 		for back := time.Duration(0); back <= searchEvery+Every; back += Every {
 			met &= p.ago(back).now().Gossip[i] & p.ago(back).now().Running
 		}
-		if 2*(met|Node(i)).Len() <= p.Announcers.Len() {
+		if p.isMinority(met | Node(i)) {
 			minority |= Node(i)
 		}
 	}

@@ -93,10 +93,20 @@ func (p place) conditionIsWrong() bool {
 // inMajority tells whether each of some nodes, and at least one, gossips with most announcers.
 func (p place) inMajority(nodes Set) bool { return nodes != 0 && p.inMinority(nodes) == 0 }
 
-// inMinority returns those of some nodes that gossip with half of the announcers at most.
+// isMinority tells whether some announcers are half of the expected ones at most. With bystanders
+// the advertisement selects only the workers, and the other announcers only break a tie.
+func (c *Cluster) isMinority(side Set) bool {
+	lead := (side & c.Workers).Len() - (c.Workers &^ side).Len()
+	if c.Bystanders > 0 && lead != 0 {
+		return lead < 0
+	}
+	return 2*side.Len() <= c.Announcers.Len()
+}
+
+// inMinority returns those of some nodes that gossip only with a minority.
 func (p place) inMinority(nodes Set) (minority Set) {
 	for i := range nodes.all {
-		if 2*(p.now().Gossip[i]&p.now().Running|Node(i)).Len() <= p.Announcers.Len() {
+		if p.isMinority(p.now().Gossip[i]&p.now().Running | Node(i)) {
 			minority |= Node(i)
 		}
 	}
