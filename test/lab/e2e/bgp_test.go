@@ -74,7 +74,7 @@ func TestRoutedService(t *testing.T) {
 	t.Run("BothFamiliesOfANodeFollowItsLabel", func(t *testing.T) { routesFollowALabel(t, router, vip) })
 	t.Run("Layer2ComesAndGoesBeside", func(t *testing.T) { layer2ComesAndGoes(t, router, vip) })
 	t.Run("DrainLosesNothing", func(t *testing.T) { routedDrainLosesNothing(t, router, vip) })
-	t.Run("EndLosesNothing", func(t *testing.T) { routedEndLosesNothing(t, router, vip) })
+	t.Run("EndLosesNothing", func(t *testing.T) { cordonedEndLosesNothing(t, router, vip) })
 	t.Run("RestartLosesNothing", func(t *testing.T) { routedRestartLosesNothing(t, router, vip) })
 }
 
@@ -237,18 +237,24 @@ func routedDrainLosesNothing(t *testing.T, router *frr, vip netip.Addr) {
 	f.lostNothing(t)
 }
 
-// routedEndLosesNothing stops the announcer of a cordoned node, which must not keep its routes.
-func routedEndLosesNothing(t *testing.T, router *frr, vip netip.Addr) {
+// cordonedEndLosesNothing stops the announcer of a cordoned node, which must not keep its routes.
+func cordonedEndLosesNothing(t *testing.T, router *frr, vip netip.Addr) {
 	kubectl(t, "cordon", "n2")
 	defer kubectl(t, "uncordon", "n2")
+	stopped := installed.Announcer("n2")
+	routedEndLosesNothing(t, router, vip)
+	if said := stopped.Log(); !strings.Contains(said, "the Node is cordoned") {
+		t.Errorf("the routes went for another reason:\n%s", said)
+	}
+}
+
+// routedEndLosesNothing stops an announcer that withdraws its routes, and starts it again.
+func routedEndLosesNothing(t *testing.T, router *frr, vip netip.Addr) {
 	f := newFlows(t, vip)
 	time.Sleep(time.Second)
 	must(t, installed.Announcer("n2").Signal(syscall.SIGTERM))
 	router.waitForwards(vip, "n1", "n3")
 	must(t, installed.Announcer("n2").Wait(bounded(t)))
-	if said := installed.Announcer("n2").Log(); !strings.Contains(said, "the Node is cordoned") {
-		t.Errorf("the routes went for another reason:\n%s", said)
-	}
 	_, err := installed.StartAnnouncer("n2")
 	must(t, err)
 	router.waitForwards(vip, routed...)
