@@ -195,9 +195,11 @@ func (o outage) held(f Fault) bool {
 }
 
 // awaitsGossip tells whether only gossip can find the fault. An announcer that stops says so
-// itself, and the time for dead Kubernetes includes that of gossip.
+// itself, and the time for dead Kubernetes includes that of the fast gossip. The slow gossip is
+// bypassed only by the health checks of a stand-in.
 func (o outage) awaitsGossip(f Fault) bool {
-	quicker := f.is(Restart, ChangeRules, Shutdown, KubernetesDies)
+	unchecked := o.SlowGossip && !o.held(f)
+	quicker := f.is(Restart, ChangeRules, Shutdown) || f.is(KubernetesDies) && !unchecked
 	return o.touches(f) && o.undetected(f) && (f.cutsOff() && !o.echoDecides(f) || f.endsAnnouncer() && (!quicker || o.overlaps(f)))
 }
 

@@ -15,7 +15,7 @@ import (
 // An exit watch is an idle TCP connection to the gossip port of a watched announcer.
 // That announcer's kernel closes it the moment the process dies. So a stand-in begins
 // within milliseconds, instead of after the second that gossip takes. It needs no key:
-// all that it can cause is an answer with the owner's own MAC.
+// all that it can cause by itself is an answer with the owner's own MAC.
 
 const (
 	// exitWatchMark opens an exit watch, and confirms it. No stream of memberlist
