@@ -51,9 +51,9 @@ var known = []Fault{
 	},
 	{
 		Name: "tie-without-announcers", Test: Story,
-		When: "With `quorum: majority`, exactly half of the selected nodes fail or are cut off, and many Nodes run no announcer.",
-		What: "All Nodes break the tie, and those without an announcer count for the other side. No node answers until the fault ends or the lost Nodes are NotReady, " +
-			"and `Announced` can stay True. Select an odd number of nodes, or run announcers on all.",
+		When: "Exactly half of the selected nodes fail or are cut off, and many Nodes run no announcer.",
+		What: "All Nodes break the tie, and those without an announcer count for the other side. So both sides are minorities, and either may keep an address when a split heals. " +
+			"With `quorum: majority` no node answers until the fault ends or the lost Nodes are NotReady, and `Announced` can stay True. Select an odd number of nodes, or run announcers on all.",
 	},
 	{
 		Name: "smaller-side-counts-anew", Test: Story,

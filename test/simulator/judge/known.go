@@ -44,8 +44,11 @@ var knownFaults = []exemption{
 	},
 	{ // A Node without an announcer cannot be told from one on the other side of a split.
 		name: "tie-without-announcers", known: true,
-		allows: allowances{Dark: whileItLasts, WrongCondition: whileItLasts}, after: regroupWithin,
+		allows: allowances{Moved: times(1), Dark: whileItLasts, WrongCondition: whileItLasts}, after: regroupWithin,
 		covers: func(o outage, f Fault) bool {
+			if o.symptom == Moved {
+				return f.disturbs() && o.over(f) && o.within(o.regrouped(), place.losesTie)
+			}
 			return o.Quorum && f.disturbs() && o.within(o.detected(), place.losesTie)
 		},
 	},
