@@ -169,14 +169,32 @@ func (o observation) keptServing(uptimes map[string]uptime) bool {
 	return ran && (m.cutOff || uptimes[o.From].cutOffSoonAfter(o.Time))
 }
 
-// refuted tells whether o blames a node whose own journal shows that it ran and was not cut off.
+// refuted tells whether o blames a node whose own journal shows that it ran and was with the majority.
 func (o observation) refuted(uptimes map[string]uptime) bool {
 	blamed := o.Node
 	if o.Kind == debugapi.Moved {
 		blamed = o.From
 	}
 	unseen := o.Kind == debugapi.StandIn || slices.Contains(suspicionCauses, o.Cause)
-	return unseen && blamed != o.observer && uptimes[blamed].wasConnected(o.Time) && !uptimes[blamed].cutOffSoonAfter(o.Time)
+	if !unseen || blamed == o.observer {
+		return false
+	}
+	u := uptimes[blamed]
+	stayedConnected := u.wasConnected(o.Time) && !u.cutOffSoonAfter(o.Time)
+	return stayedConnected || u.wasRejoiningWithout(uptimes[o.observer], o.Time)
+}
+
+// wasRejoiningWithout tells whether the announcer was cut off at a time, and heard a majority soon
+// after, while another one stayed cut off.
+func (u uptime) wasRejoiningWithout(other uptime, at time.Time) bool {
+	then, _ := u.during(at)
+	i := slices.IndexFunc(u, func(m moment) bool { return m.at.After(at) && !m.cutOff })
+	if !then.cutOff || i < 0 {
+		return false
+	}
+	rejoinedSoon := !u[i].started && u[i].at.Sub(at) < duplicateWindow
+	later, _ := other.during(u[i].at.Add(skewThreshold))
+	return rejoinedSoon && later.cutOff
 }
 
 // cutOffSoonAfter tells whether the announcer found itself cut off soon after a time.
