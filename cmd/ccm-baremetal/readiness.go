@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -24,8 +23,6 @@ const (
 	contactInterval = time.Second
 	contactTimeout  = 10 * time.Second
 )
-
-var errNoContact = errors.New("not ready: the API server has not answered yet")
 
 // readiness fails the readiness probe until the API server has answered once. Otherwise a rollout
 // would replace working replicas by ones that cannot reach it. A later outage changes nothing,
@@ -51,7 +48,8 @@ func (r *readiness) await(ctx context.Context, api rest.Interface) {
 
 // install adds the check to /healthz. The framework takes health checks only from the controllers
 // of a leader, and its two filters are the only other way into its handler. The authenticator sees
-// the request, and the authorizer can fail it with status 500 and a reason.
+// the request, and the authorizer can fail it with status 403 and a reason. An error would give
+// 500, but the framework would log it as unhandled, also for the first probe of a healthy start.
 func (r *readiness) install(authn *server.AuthenticationInfo, authz *server.AuthorizationInfo) {
 	earlyProbe := &user.DefaultInfo{Name: user.Anonymous}
 	nextAuthn, nextAuthz := authn.Authenticator, authz.Authorizer
@@ -63,7 +61,7 @@ func (r *readiness) install(authn *server.AuthenticationInfo, authz *server.Auth
 	})
 	authz.Authorizer = authorizer.AuthorizerFunc(func(ctx context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
 		if a.GetUser() == earlyProbe {
-			return authorizer.DecisionDeny, "", errNoContact
+			return authorizer.DecisionDeny, "not ready: the API server has not answered yet", nil
 		}
 		return nextAuthz.Authorize(ctx, a)
 	})

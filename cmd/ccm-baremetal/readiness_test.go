@@ -38,7 +38,7 @@ func TestReadinessWaitsForTheFirstAnswer(t *testing.T) {
 	handler := controllerapp.BuildHandlerChain(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), authz, authn)
 
 	api := &statusTransport{}
-	for _, step := range []struct{ api, readiness int }{{0, 500}, {401, 500}, {502, 500}, {200, 200}, {0, 200}} {
+	for _, step := range []struct{ api, readiness int }{{0, 403}, {401, 403}, {502, 403}, {200, 200}, {0, 200}} {
 		api.code.Store(int64(step.api))
 		synctest.Test(t, func(t *testing.T) {
 			client := discovery.NewDiscoveryClientForConfigOrDie(&rest.Config{Host: "http://api.invalid", Transport: api})
