@@ -288,7 +288,7 @@ func TestChromiumScreenshot(t *testing.T) {
 	s := fiveServices(t)
 	thirdNodeDies(s)
 	b := newBrowser(t)
-	b.window = image.Pt(1000, 645)
+	b.window = image.Pt(1000, 671)
 	_, picture := b.open(t, serveUI(t, s.serve()))
 	if len(bars(picture, color.RGBA{0xfd, 0xec, 0xea, 0xff})) == 0 {
 		t.Error("no card is red")

@@ -32,6 +32,7 @@ type uiPage struct {
 	Headline string
 	Tone     tone   // of the headline
 	Untested string // names the Services for which no request could be tried
+	NoProbes bool   // no address was tried, as with a dead node or with BGP alone
 	Problems []diagnose.Check
 	Hash     string
 	Pools    []uiPool
@@ -72,9 +73,8 @@ func newPage(m *model.Cluster) uiPage {
 	out.Headline, out.Tone = headline(m, report, out.Services)
 	if len(report.Untested) > 0 {
 		out.Untested = sanitize.Few(report.Untested)
-	} else if len(m.Probes.Value) == 0 && len(out.Services) > 0 {
-		out.Untested = "any Service"
 	}
+	out.NoProbes = len(m.Probes.Value) == 0 && len(out.Services) > 0
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
 	out.Problems = slices.DeleteFunc(report.Rows(), func(c diagnose.Check) bool {
 		return c.Verdict == diagnose.OK || c.Name == report.Served.Name // the Services have a table
