@@ -1,6 +1,7 @@
 package instances
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -47,14 +49,28 @@ func (c *connector) connect(ctx context.Context, m config.Metal3) (dynamic.Inter
 }
 
 // fromKubeconfig refuses programs and files, or the Secret's author could run and
-// read them as the controller.
+// read them as the controller. It looks first, because ClientConfig already opens the files.
 func fromKubeconfig(text []byte) (dynamic.Interface, error) {
-	c, err := clientcmd.RESTConfigFromKubeConfig(text)
+	kubeconfig, err := clientcmd.Load(text)
 	if err != nil {
 		return nil, fmt.Errorf("parse it: %w", err)
 	}
-	if c.ExecProvider != nil || c.AuthProvider != nil || c.BearerTokenFile != "" || c.CAFile != "" || c.CertFile != "" || c.KeyFile != "" {
+	if usesProgramOrFile(kubeconfig) {
 		return nil, errors.New("it names a program or a file: embed the certificates and the token")
 	}
+	c, err := clientcmd.NewDefaultClientConfig(*kubeconfig, nil).ClientConfig()
+	if err != nil {
+		return nil, fmt.Errorf("parse it: %w", err)
+	}
 	return dynamic.NewForConfig(dynamic.ConfigFor(c))
+}
+
+// usesProgramOrFile looks at the current context. Without one, client-go takes the user and the
+// cluster that have no name.
+func usesProgramOrFile(k *clientcmdapi.Config) bool {
+	current := cmp.Or(k.Contexts[k.CurrentContext], clientcmdapi.NewContext())
+	user := cmp.Or(k.AuthInfos[current.AuthInfo], clientcmdapi.NewAuthInfo())
+	cluster := cmp.Or(k.Clusters[current.Cluster], clientcmdapi.NewCluster())
+	file := cmp.Or(user.TokenFile, user.ClientCertificate, user.ClientKey, cluster.CertificateAuthority)
+	return user.Exec != nil || user.AuthProvider != nil || file != ""
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -206,16 +207,23 @@ current-context: x
 
 func TestKubeconfigSecret(t *testing.T) {
 	with := func(user string) []byte { return []byte(strings.Replace(kubeconfigText, "USER", user, 1)) }
+	edited := func(old, text string) []byte { return []byte(strings.Replace(string(with("token: t")), old, text, 1)) }
+	missing := filepath.Join(t.TempDir(), "missing") // opening it would give another error
 	for name, test := range map[string]struct {
 		data  map[string][]byte
 		fault string
 	}{
-		"Cluster API's key": {map[string][]byte{"value": with("token: t")}, ""},
-		"the plain key":     {map[string][]byte{"kubeconfig": with("token: t")}, ""},
-		"no key":            {map[string][]byte{"admin.conf": with("token: t")}, "has no key value"},
-		"nonsense":          {map[string][]byte{"value": []byte("{")}, "parse it"},
-		"a program":         {map[string][]byte{"value": with(`exec: {apiVersion: client.authentication.k8s.io/v1, command: /bin/sh, interactiveMode: Never}`)}, "names a program or a file"},
-		"a file":            {map[string][]byte{"value": with("tokenFile: /etc/shadow")}, "names a program or a file"},
+		"Cluster API's key":  {map[string][]byte{"value": with("token: t")}, ""},
+		"the plain key":      {map[string][]byte{"kubeconfig": with("token: t")}, ""},
+		"no key":             {map[string][]byte{"admin.conf": with("token: t")}, "has no key value"},
+		"nonsense":           {map[string][]byte{"value": []byte("{")}, "parse it"},
+		"a program":          {map[string][]byte{"value": with(`exec: {apiVersion: client.authentication.k8s.io/v1, command: /bin/sh, interactiveMode: Never}`)}, "names a program or a file"},
+		"a token file":       {map[string][]byte{"value": with("tokenFile: " + missing)}, "names a program or a file"},
+		"a certificate file": {map[string][]byte{"value": with("client-certificate: " + missing)}, "names a program or a file"},
+		"a key file":         {map[string][]byte{"value": with("client-certificate-data: YQ==, client-key: " + missing)}, "names a program or a file"},
+		"a CA file":          {map[string][]byte{"value": edited("server:", "certificate-authority: "+missing+", server:")}, "names a program or a file"},
+		"no context":         {map[string][]byte{"value": []byte(`{clusters: [{cluster: {server: "https://192.0.2.1"}}], users: [{user: {tokenFile: ` + missing + `}}]}`)}, "names a program or a file"},
+		"an unused user":     {map[string][]byte{"value": edited("users: [", "users: [{name: other, user: {tokenFile: "+missing+"}}, ")}, ""},
 	} {
 		client := fake.NewClientset(&v1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "mgmt"}, Data: test.data})
 		c := &connector{client: client, namespace: "kube-system"}
