@@ -50,7 +50,8 @@ func (c *cluster) startScrapers(t *testing.T) []scraper {
 		expect.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	return []scraper{
-		c.startScraper(t, dir, "prometheus", "--web.listen-address", "127.0.0.1:9090", "--config.file=prometheus.yaml"),
+		c.startScraper(t, dir, "prometheus", "--web.listen-address", "127.0.0.1:9090", "--config.file=prometheus.yaml",
+			"--storage.tsdb.path=prometheus-data"), // Debian's default is in /var/lib, with the faults of earlier runs
 		c.startScraper(t, dir, "victoria-metrics", "-httpListenAddr", "127.0.0.1:8428", "-promscrape.config=victoria-metrics.yaml",
 			"-search.latencyOffset=1ms", "-search.disableCache"), // or queries would lag by half a minute
 	}
