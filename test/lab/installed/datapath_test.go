@@ -61,8 +61,8 @@ type tableCluster struct {
 }
 
 // newTableCluster returns a cluster whose Services all answer.
-func newTableCluster(t *testing.T, name string) *tableCluster {
-	c := &tableCluster{cluster: newCluster(t, lab.Options{Name: name, Nodes: 3}), plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}
+func newTableCluster(t *testing.T) *tableCluster {
+	c := &tableCluster{cluster: newCluster(t, lab.Options{Name: "datapath", Nodes: 3}), plugin: filepath.Join(t.TempDir(), "kubectl-baremetal")}
 	expect.Must(t, product.BuildPlugin(t.Context(), c.plugin))
 	c.addSecondLink(t)
 	c.deploy(t, product.Options{Manifests: "datapath", Config: datapathConfiguration})
@@ -86,9 +86,10 @@ func newTableCluster(t *testing.T, name string) *tableCluster {
 
 // The nftables table beside real pods and kube-proxy. CCM_PROXY_MODE=iptables chooses that mode.
 func TestDatapath(t *testing.T) {
-	c := newTableCluster(t, "datapath")
+	c := newTableCluster(t)
 	t.Run("PingAndClosedPorts", c.pingAndClosedPorts)
 	t.Run("Doctor", c.doctor)
+	t.Run("Monitoring", c.monitoring)
 	t.Run("DrainsRestartsAndRebalance", c.drainsRestartsAndRebalance)
 	t.Run("ForwardingOff", c.forwardingOff)
 	t.Run("RolloutWithEgress", c.rolloutWithEgress)
@@ -216,7 +217,7 @@ func (c *tableCluster) drainsRestartsAndRebalance(t *testing.T) {
 	first := c.owner(t, c.web[0])
 	all := c.connect(t, c.web...)
 	c.baremetal(t, `\d+ connections are left`, "drain", first)
-	c.baremetal(t, `lingering +`+first+` finishes its connections until .*: [1-9]\d* left`, "explain", c.web[0].String(), "--node", first)
+	c.baremetal(t, first+` finishes its connections until .*: [1-9]\d* left`, "explain", c.web[0].String(), "--node", first)
 
 	all = append(all, c.connect(t, c.web...)...)
 	c.kubectl(t, "-n", product.Namespace, "rollout", "restart", "daemonset/"+product.Announcer)

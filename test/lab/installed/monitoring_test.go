@@ -18,28 +18,43 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 )
 
-// Real scrapers watch a cluster whose pool dmz is full on purpose.
-func TestMonitoring(t *testing.T) {
-	c := newTableCluster(t, "monitoring")
+// monitoring has real scrapers watch the cluster, whose pool dmz is full on purpose. It comes
+// before any other fault, because VictoriaMetrics takes a counter's first value for an increase.
+func (c *tableCluster) monitoring(t *testing.T) {
 	c.waitSpread(t)
 	c.baremetal(t, "moved from|nothing to move", "rebalance")
-	scrapers := c.startScrapers(t)
-	each := func(what string, check func(context.Context, scraper) error) {
-		t.Helper()
-		for _, s := range scrapers {
-			expect.Eventually(t, s.name+": "+what, func(ctx context.Context) error { return check(ctx, s) })
-		}
-	}
-
-	each("both programs", func(ctx context.Context, s scraper) error {
+	all := c.startScrapers(t)
+	all.eventually(t, "both programs", func(ctx context.Context, s scraper) error {
 		up, err := s.query(ctx, "up", "job")
 		if err == nil && (up["announcer"] != float64(len(c.Nodes())) || up["ccm-baremetal"] != 2) {
 			err = fmt.Errorf("up are %v", up)
 		}
 		return err
 	})
-	each("no alert", func(ctx context.Context, s scraper) error { return s.holdsOnly(ctx, t) })
+	all.eventually(t, "no alert", func(ctx context.Context, s scraper) error { return s.holdsOnly(ctx, t) })
 
+	c.countDatagrams(t, all)
+	for _, s := range all {
+		expect.Must(t, s.holdsOnly(expect.Bounded(t), t))
+	}
+
+	const victim = "n3" // rebalance has given it addresses, and it has no pod that later steps need
+	expect.Must(t, c.KillNode(expect.Bounded(t), victim))
+	all.eventually(t, "the alert", func(ctx context.Context, s scraper) error { return s.holdsOnly(ctx, t, "CCMBaremetalNodeDied") })
+	all.eventually(t, "the panel of moves", func(ctx context.Context, s scraper) error {
+		return s.panelShows(ctx, t, "Moves in five minutes, by cause", "cause", "machine silent")
+	})
+
+	c.kubectl(t, "-n", "shop", "delete", "service", "counted", "another")
+	c.revive(t, victim)
+	c.waitReady(t)
+	for _, address := range c.web[:2] {
+		c.waitAnswerFrom(t, address, victim)
+	}
+}
+
+// countDatagrams sends to a new Service before and after another one is added.
+func (c *tableCluster) countDatagrams(t *testing.T, all scrapers) {
 	const datagrams = 25
 	counted := c.exposeBoth(t, "counted", "web", corev1.ServiceExternalTrafficPolicyCluster, nil)
 	owner := c.owner(t, counted[0])
@@ -55,25 +70,16 @@ func TestMonitoring(t *testing.T) {
 	c.owner(t, c.exposeBoth(t, "another", "web", corev1.ServiceExternalTrafficPolicyCluster, nil)[0])
 	c.sendDatagrams(t, counted, datagrams)
 	c.baremetal(t, fmt.Sprintf(`traffic +%s: %d packets from clients`, owner, 2*datagrams), "explain", counted[0].String())
-	each("the datagrams", func(ctx context.Context, s scraper) error {
+	all.eventually(t, "the datagrams", func(ctx context.Context, s scraper) error {
 		packets, err := s.query(ctx, `announcer_traffic_packets_total{services="shop/counted"}`, "address")
 		if err == nil && (packets[counted[0].String()] != 2*datagrams || packets[counted[1].String()] != 2*datagrams) {
 			err = fmt.Errorf("it has %v", packets)
 		}
 		return err
 	})
-	each("the panel of traffic", func(ctx context.Context, s scraper) error {
+	all.eventually(t, "the panel of traffic", func(ctx context.Context, s scraper) error {
 		c.sendDatagrams(t, counted, 1)
 		return s.panelShows(ctx, t, "Traffic from clients, by Service and node", "services", "shop/counted")
-	})
-	for _, s := range scrapers {
-		expect.Must(t, s.holdsOnly(expect.Bounded(t), t))
-	}
-
-	expect.Must(t, c.KillNode(expect.Bounded(t), owner))
-	each("the alert", func(ctx context.Context, s scraper) error { return s.holdsOnly(ctx, t, "CCMBaremetalNodeDied") })
-	each("the panel of moves", func(ctx context.Context, s scraper) error {
-		return s.panelShows(ctx, t, "Moves in five minutes, by cause", "cause", "machine silent")
 	})
 }
 

@@ -26,8 +26,18 @@ type scraper struct {
 	name, url string
 }
 
+type scrapers []scraper
+
+// eventually waits until a check passes with each scraper.
+func (all scrapers) eventually(t *testing.T, what string, check func(context.Context, scraper) error) {
+	t.Helper()
+	for _, s := range all {
+		expect.Eventually(t, s.name+": "+what, func(ctx context.Context) error { return check(ctx, s) })
+	}
+}
+
 // startScrapers follows docs/monitoring.md. The scrapers end with the test.
-func (c *cluster) startScrapers(t *testing.T) []scraper {
+func (c *cluster) startScrapers(t *testing.T) scrapers {
 	t.Helper()
 	if _, err := os.Stat(scraperPrograms); err != nil {
 		lab.Missing(t, fmt.Errorf("%w (scripts/need unpacks Prometheus and VictoriaMetrics)", err))
@@ -49,7 +59,7 @@ func (c *cluster) startScrapers(t *testing.T) []scraper {
 	} {
 		expect.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	return []scraper{
+	return scrapers{
 		c.startScraper(t, dir, "prometheus", "--web.listen-address", "127.0.0.1:9090", "--config.file=prometheus.yaml",
 			"--storage.tsdb.path=prometheus-data"), // Debian's default is in /var/lib, with the faults of earlier runs
 		c.startScraper(t, dir, "victoria-metrics", "-httpListenAddr", "127.0.0.1:8428", "-promscrape.config=victoria-metrics.yaml",
