@@ -54,10 +54,14 @@ func TestBGPBesideMetalLB(t *testing.T) {
 		t.Skip("builds MetalLB and waits for its hold time: set CCM_SOAK=1")
 	}
 	t.Run("DefaultHoldTimes", func(t *testing.T) {
-		for policy, failed := range compareBGP(t, "") {
-			if 5*failed.ours > failed.theirs {
-				t.Errorf("%s: we lose more than a fifth of the requests that MetalLB loses", policy)
-			}
+		failed := compareBGP(t, "")
+		if 5*failed["Cluster"].ours > failed["Cluster"].theirs {
+			t.Error("Cluster: we lose more than a fifth of the requests that MetalLB loses")
+		}
+		// With Local, MetalLB's outage ends when the router's ARP entry of the dead node fails. That
+		// takes 15 to 53 s by chance, so no ratio holds.
+		if failed["Local"].ours >= failed["Local"].theirs {
+			t.Error("Local: docs/performance.md says that we lose fewer requests")
 		}
 	})
 	t.Run("EqualHoldTimes", func(t *testing.T) {
