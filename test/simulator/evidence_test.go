@@ -106,11 +106,12 @@ func TestNodeThatNeverForwardedLosesItsFirstAddress(t *testing.T) {
 	}
 }
 
-// The first node comes back with a firewall, and gets addresses when the second one is drained.
+// A node gets a firewall after a reboot. It has settled when another one is drained, and gets
+// addresses that it has never answered for.
 func TestNodeThatBootsWithAFirewallKeepsNoAddress(t *testing.T) {
 	keepsPromises(t, layout{workers: 3}, func(c *cluster) episode {
 		return episode{spans: slices.Concat(c.reboot(c.nodes[2], drain, 0, 4*sec), []span{
-			{dropForwarded(c, c.nodes[2], nil), 8 * sec, 80 * sec}, {drain(c, c.nodes[0], nil), 30 * sec, 80 * sec},
+			{dropForwarded(c, c.nodes[2], nil), 25 * sec, 120 * sec}, {drain(c, c.nodes[1], nil), 60 * sec, 120 * sec},
 		})}
 	})
 }

@@ -111,10 +111,11 @@ func (o outage) overlaps(f Fault) bool {
 	return o.lately(linkReturns+o.regrouped(), func(other Fault) bool { return other != f && other.disturbs() })
 }
 
-// meetsAnother tells whether another fault has come at once with a fault so far.
-func (o outage) meetsAnother(f Fault) bool {
+// meetsAnother tells whether another fault has come at once with a fault so far. Harmless
+// kinds do not count.
+func (o outage) meetsAnother(f Fault, harmless ...Kind) bool {
 	return slices.ContainsFunc(o.Faults, func(other Fault) bool {
-		return other != f && other.From <= o.at() && other.From <= f.Until+atOnce && f.From <= other.Until+atOnce
+		return other != f && !other.is(harmless...) && other.From <= o.at() && other.From <= f.Until+atOnce && f.From <= other.Until+atOnce
 	})
 }
 
@@ -223,11 +224,11 @@ func (o outage) ownedBefore(f Fault) bool { return o.before(f).ago(atOnce).view(
 
 // lacksEvidence tells whether a condition is missing under which witnesses accuse an owner: a TCP
 // Service, links that they can pair, three announcers, no other fault, and no other node
-// that may have been accused in the last ten minutes.
+// that may have been accused in the last ten minutes. A drained or cordoned node is still a witness.
 func (o outage) lacksEvidence(f Fault) bool {
 	otherAccused := o.lately(accusedFor, func(other Fault) bool { return other.is(DropForwarded) && other.Hits != f.Hits })
 	witnesses := o.now().Running &^ o.now().Older &^ f.Hits
-	return o.OnlyUDP || o.BareLinks || witnesses.Len() < 2 || otherAccused || o.meetsAnother(f)
+	return o.OnlyUDP || o.BareLinks || witnesses.Len() < 2 || otherAccused || o.meetsAnother(f, Drain, Cordon)
 }
 
 // settled tells whether the nodes of a fault may have come to the end of their settling.
