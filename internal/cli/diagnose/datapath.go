@@ -127,9 +127,8 @@ func limits(name string, summaries []debugapi.Summary, needed []string) (checks 
 			}
 			add(limit{verdict, "the table works without " + sanitize.And(parts) + ", because " + cause, "docs/datapath.md says what each part needs of the kernel"}, s.Node)
 		}
-		for _, text := range s.Datapath.Resets {
-			cause, remedy, _ := strings.Cut(text, "; ")
-			add(limit{Warn, "some draining connections end early: " + cause, remedy}, s.Node)
+		for _, r := range s.Datapath.WhyResets() {
+			add(limit{Warn, "some draining connections end early: " + r.Cause, r.Remedy}, s.Node)
 		}
 	}
 	for _, l := range order {

@@ -361,6 +361,11 @@ func TestChecks(t *testing.T) {
 		}, Fail, "n2: the table works without egress"},
 		{"datapath", "resets", func(s *scene) {
 			s.tables()
+			cause := debugapi.ResetCause{Cause: "rp_filter is 1; so it drops them", Remedy: "set it to 2"}
+			s.pages[0].Datapath.ResetCauses, s.pages[0].Datapath.Resets = []debugapi.ResetCause{cause}, []string{cause.String()}
+		}, Warn, "n1: some draining connections end early: rp_filter is 1; so it drops them -> set it to 2"},
+		{"datapath", "resets on an announcer of v0.5.0", func(s *scene) {
+			s.tables()
 			s.pages[0].Datapath.Resets = []string{"rp_filter is 1; set it to 2"}
 		}, Warn, "n1: some draining connections end early: rp_filter is 1 -> set it to 2"},
 		{"datapath", "a rollout", func(s *scene) {

@@ -2,6 +2,7 @@ package debugapi
 
 import (
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
@@ -16,7 +17,11 @@ type Datapath struct {
 	Gateways  []Gateway   // that this node has a link for
 
 	LeftOut []LeftOut `json:",omitempty"` // sorted by part; the other parts work
-	Resets  []string  `json:",omitempty"` // why some lingering connections end early on this node, each as "cause; remedy"
+
+	// ResetCauses are why some lingering connections end early on this node. Read them with WhyResets.
+	// Resets has the same as text, which is all that releases before v0.6.0 write and read.
+	ResetCauses []ResetCause `json:",omitempty"`
+	Resets      []string     `json:",omitempty"`
 
 	AvoidsDeadNodes bool       `json:",omitempty"` // that part is turned on, and in the kernel
 	DeadNodes       []DeadNode `json:",omitempty"` // sorted by name
@@ -60,6 +65,28 @@ func (d *Datapath) Lacks(part Part) string {
 		}
 	}
 	return ""
+}
+
+// ResetCause is why some lingering connections end early, and what to do about it.
+type ResetCause struct{ Cause, Remedy string }
+
+// resetSeparator stands between the cause and the remedy in Datapath.Resets.
+const resetSeparator = "; "
+
+// String returns its entry in Datapath.Resets.
+func (c ResetCause) String() string { return c.Cause + resetSeparator + c.Remedy }
+
+// WhyResets returns the ResetCauses, also for an announcer before v0.6.0.
+func (d *Datapath) WhyResets() []ResetCause {
+	if len(d.ResetCauses) > 0 {
+		return d.ResetCauses
+	}
+	var causes []ResetCause
+	for _, text := range d.Resets {
+		cause, remedy, _ := strings.Cut(text, resetSeparator)
+		causes = append(causes, ResetCause{cause, remedy})
+	}
+	return causes
 }
 
 // OnDeadNodes returns the outcome for each dead node on which a Service has a ready endpoint.

@@ -286,7 +286,7 @@ func (rec *Reconciler) recordWrite(err error) {
 	}
 	for _, cause := range limits.Resets {
 		if !slices.Contains(known.Resets, cause) {
-			rec.o.Log.Warn("some draining connections end early", "cause", cause)
+			rec.o.Log.Warn("some draining connections end early", "cause", cause.String())
 		}
 	}
 	if rec.Works() != worked {

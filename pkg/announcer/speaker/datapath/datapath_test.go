@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -226,6 +227,17 @@ func TestReconcilerReportsAnErrorUntilItIsOver(t *testing.T) {
 		r.host.with(func() { r.host.err = nil })
 		if r.relaysAfter(maintainInterval); !r.Works() {
 			t.Error("the error stays")
+		}
+	})
+}
+
+func TestReportHasResetCausesAlsoAsTextForOlderPlugins(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		causes := []debugapi.ResetCause{{Cause: "rp_filter is 1", Remedy: "set it to 2"}}
+		r.host.with(func() { r.host.limits.Resets = causes })
+		r.pass("n1")
+		if d := r.Report(); !slices.Equal(d.ResetCauses, causes) || !slices.Equal(d.Resets, []string{"rp_filter is 1; set it to 2"}) {
+			t.Errorf("got %+v", d)
 		}
 	})
 }

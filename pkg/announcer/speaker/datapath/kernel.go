@@ -106,7 +106,7 @@ func (k *Kernel) Maintain(now time.Time) error {
 // Limits is what does not work on a host, although the last write has succeeded.
 type Limits struct {
 	LeftOut []debugapi.LeftOut
-	Resets  []string // see debugapi.Datapath
+	Resets  []debugapi.ResetCause
 }
 
 // Limits returns those that hold since the last Set.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nft"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
 // The sets of lingering. Rules fill all but the first.
@@ -112,17 +113,25 @@ func (r rules) addReversePathReset(l *nft.Layout) {
 }
 
 // resets returns why some lingering connections end early on this node.
-func (k *Kernel) resets() (causes []string) {
+func (k *Kernel) resets() (causes []debugapi.ResetCause) {
 	lingers := slices.ContainsFunc(k.tables(), func(t *table) bool { return t.layout.Has(setRelayed) })
 	if lingers && k.host.strictPath && k.want.ClientLink != "" {
-		causes = append(causes, fmt.Sprintf("rp_filter is 1 on %s, where other nodes pass packets on, so IPv4 clients behind %s are reset; set net/ipv4/conf/%[1]s/rp_filter to 2",
-			k.want.RelayLink, k.want.ClientLink))
+		causes = append(causes, debugapi.ResetCause{
+			Cause:  fmt.Sprintf("rp_filter is 1 on %s, where other nodes pass packets on, so IPv4 clients behind %s are reset", k.want.RelayLink, k.want.ClientLink),
+			Remedy: fmt.Sprintf("set net/ipv4/conf/%s/rp_filter to 2", k.want.RelayLink),
+		})
 	}
 	if k.hasElements(setBlocked) {
-		causes = append(causes, `within the last hour the host's firewall dropped packets that this node passed on; accept "ct state untracked" in its output rules`)
+		causes = append(causes, debugapi.ResetCause{
+			Cause:  "within the last hour the host's firewall dropped packets that this node passed on",
+			Remedy: `accept "ct state untracked" in its output rules`,
+		})
 	}
 	if k.hasElements(setFlooded) {
-		causes = append(causes, fmt.Sprintf("within the last hour packets arrived for more than %d unknown connections a second, and the excess was dropped; look for a flood of ACKs", flowRate))
+		causes = append(causes, debugapi.ResetCause{
+			Cause:  fmt.Sprintf("within the last hour packets arrived for more than %d unknown connections a second, and the excess was dropped", flowRate),
+			Remedy: "look for a flood of ACKs",
+		})
 	}
 	return causes
 }

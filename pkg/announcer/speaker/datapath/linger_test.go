@@ -18,7 +18,7 @@ func (n *node) tells(want ...string) {
 	got := n.maintain().Resets
 	ok := len(got) == len(want)
 	for i := 0; ok && i < len(want); i++ {
-		ok = strings.Contains(got[i], want[i])
+		ok = strings.Contains(got[i].String(), want[i])
 	}
 	if !ok {
 		n.T.Errorf("%s tells %q, want %q", n.Name, got, want)

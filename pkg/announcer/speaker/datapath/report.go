@@ -103,7 +103,10 @@ func (rec *Reconciler) lingerEntries() []decide.Entry {
 func (rec *Reconciler) Report() *debugapi.Datapath {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	r := &debugapi.Datapath{Starting: rec.node == "", Behind: rec.pending != nil || rec.applying, LeftOut: rec.limits.LeftOut, Resets: rec.limits.Resets}
+	r := &debugapi.Datapath{Starting: rec.node == "", Behind: rec.pending != nil || rec.applying, LeftOut: rec.limits.LeftOut, ResetCauses: rec.limits.Resets}
+	for _, cause := range r.ResetCauses {
+		r.Resets = append(r.Resets, cause.String())
+	}
 	r.AvoidsDeadNodes = rec.table.AvoidDeadNodes && rec.avoids()
 	r.DeadNodes, r.ForwardingOff = rec.reportDead()
 	if rec.err != nil {
