@@ -13,51 +13,54 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// serviceLB is the load balancer that is built into k3s.
-const serviceLB = "k3s servicelb"
-
-// disableServiceLB is the only remedy against it: it clears the status of a Service at each
-// change of its endpoints, whatever its class.
+// disableServiceLB is the only remedy against serviceLB, which clears the status of a Service at
+// each change of its endpoints, whatever its class.
 const disableServiceLB = "restart every k3s server with --disable=servicelb; a loadBalancerClass does not help"
 
-// products are known by a part of the names of their images or Pods.
-var products = []struct{ name, image, pod string }{
-	{"MetalLB", "metallb", ""},
-	{"kube-vip", "kube-vip", ""},
-	{"PureLB", "purelb", ""},
-	{"OpenELB", "openelb", ""},
-	{serviceLB, "klipper-lb", "svclb-"},
+// product is another load balancer. It is known by a part of the names of its images or Pods.
+type product struct{ name, image, pod string }
+
+var (
+	// serviceLB is the load balancer that is built into k3s.
+	serviceLB = product{"k3s servicelb", "klipper-lb", "svclb-"}
+
+	products = []product{
+		{"MetalLB", "metallb", ""},
+		{"kube-vip", "kube-vip", ""},
+		{"PureLB", "purelb", ""},
+		{"OpenELB", "openelb", ""},
+		serviceLB,
+	}
+)
+
+func (p product) owns(pod model.Pod) bool {
+	byName := p.pod != "" && strings.HasPrefix(pod.Name, p.pod)
+	return byName || slices.ContainsFunc(pod.Images, func(image string) bool { return strings.Contains(image, p.image) })
 }
 
 // RunsServiceLB tells whether k3s's own load balancer is active in a cluster.
-func RunsServiceLB(c *model.Cluster) bool { return namesServiceLB(factsOf(c).otherLoadBalancers()) }
+func RunsServiceLB(c *model.Cluster) bool {
+	return slices.ContainsFunc(c.AllPods.Value, serviceLB.owns) || slices.ContainsFunc(c.Nodes.Value, enablesServiceLB)
+}
 
 // otherLoadBalancers names the other load balancers that run, each with where it was seen.
 func (f facts) otherLoadBalancers() (found []string) {
 	for _, product := range products {
-		i := slices.IndexFunc(f.AllPods.Value, func(p model.Pod) bool {
-			return product.pod != "" && strings.HasPrefix(p.Name, product.pod) ||
-				slices.ContainsFunc(p.Images, func(image string) bool { return strings.Contains(image, product.image) })
-		})
-		if i >= 0 {
+		if i := slices.IndexFunc(f.AllPods.Value, product.owns); i >= 0 {
 			found = append(found, fmt.Sprintf("%s (Pod %s)", product.name, f.AllPods.Value[i].Key()))
 		}
 	}
 	// ServiceLB has pods only for Services without a class.
-	if i := slices.IndexFunc(f.Nodes.Value, runsServiceLB); i >= 0 && !namesServiceLB(found) {
-		found = append(found, fmt.Sprintf("%s (the server %s does not disable it)", serviceLB, f.Nodes.Value[i].Name))
+	if i := slices.IndexFunc(f.Nodes.Value, enablesServiceLB); i >= 0 && !slices.ContainsFunc(f.AllPods.Value, serviceLB.owns) {
+		found = append(found, fmt.Sprintf("%s (the server %s does not disable it)", serviceLB.name, f.Nodes.Value[i].Name))
 	}
 	return found
 }
 
-func namesServiceLB(names []string) bool {
-	return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, serviceLB) })
-}
-
-// runsServiceLB tells whether a Node is a k3s server that has not disabled it. k3s writes its
+// enablesServiceLB tells whether a Node is a k3s server that has not disabled it. k3s writes its
 // arguments onto its Node, those of its configuration file included, with each flag and each
 // value as an element of its own.
-func runsServiceLB(n v1.Node) bool {
+func enablesServiceLB(n v1.Node) bool {
 	var args []string
 	if json.Unmarshal([]byte(n.Annotations["k3s.io/node-args"]), &args) != nil || !slices.Contains(args, "server") {
 		return false
@@ -86,7 +89,7 @@ func otherProducts(f facts) Check {
 	}
 	const separate = "two products must not serve one Service: separate them by loadBalancerClass, or remove one"
 	switch {
-	case namesServiceLB(found):
+	case RunsServiceLB(f.Cluster):
 		return Check{name, Warn, strings.Join(found, ", "), disableServiceLB}
 	case len(found) > 0:
 		return Check{name, Warn, strings.Join(found, ", "), separate}
@@ -140,7 +143,7 @@ func overwritten(f facts, svc *v1.Service) []Check {
 	switch {
 	case writer == ciliumManager:
 		c.Do = ciliumIPAMRemedy
-	case writer == "k3s" || writer == "" && namesServiceLB(others):
+	case writer == "k3s" || writer == "" && RunsServiceLB(f.Cluster):
 		c.Do = disableServiceLB
 	default:
 		c.Do = "stop the other controller, or have it serve only Services of its own loadBalancerClass"
