@@ -66,7 +66,7 @@ func Troubles(c *model.Cluster) []fleet.Trouble { return troubleOf(c).all }
 // refusesKeys tells whether an announcer cannot begin because of a key that it does not know.
 // That stalls a rollback.
 func (n nodeTrouble) refusesKeys() bool {
-	return slices.ContainsFunc(n.all, func(t fleet.Trouble) bool { return t.Waiting.UnknownKey() })
+	return slices.ContainsFunc(n.all, func(t fleet.Trouble) bool { return t.Waiting.OldReleaseRefusesKey() })
 }
 
 // lacksPermission tells whether an announcer cannot begin because the API server denies its requests.

@@ -24,9 +24,10 @@ func (w Waiting) Denied() (resources []string) {
 	return slices.Compact(resources)
 }
 
-// UnknownKey tells whether the announcer refuses the configuration because of a key of a later
-// release. Only old releases do that, so these words no longer change.
-func (w Waiting) UnknownKey() bool { return strings.Contains(string(w), "unknown key") }
+// OldReleaseRefusesKey tells whether the announcer refuses the configuration because of a key of a
+// later release. It matches the words of released announcers, which have no field for that. Current
+// ones ignore such a key in the accepted configuration.
+func (w Waiting) OldReleaseRefusesKey() bool { return strings.Contains(string(w), "unknown key") }
 
 // String says it in one short line.
 func (w Waiting) String() string {
