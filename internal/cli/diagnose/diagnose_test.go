@@ -82,6 +82,10 @@ func TestChecks(t *testing.T) {
 		}, OK, ""},
 		{"subnets", "BGP and layer 2 inside", func(s *scene) { s.configure(peer("") + "advertisements: [{bgp: {}, layer2: {}}]\n") }, OK, ""},
 		{"subnets", "links not told", func(s *scene) { s.pages[0].World.Members[1].Links = nil }, Unknown, "no announcer"},
+		{"nodes", "the second with the same trouble differs", func(s *scene) {
+			s.everywhere(func(p *debugapi.Plan) { p.World.Members[1].NoAPI, p.World.Members[2].NoAPI = true, true })
+			s.pages[2].Host[0].MTU = 9000
+		}, Warn, "n3 (eth0) differs from other nodes"},
 		{"internal-ips", "shared", func(s *scene) { shareInternalIP(s) }, Fail, "n1 and n2 have the same InternalIP, 10.0.2.15"},
 		{"internal-ips", "before the installation", func(s *scene) {
 			shareInternalIP(s)

@@ -111,8 +111,10 @@ func nodes(f facts) []Check {
 	var seen []string
 	for _, t := range fleet.Merge(f.trouble.all) {
 		seen = append(seen, t.Text)
-		if differs := f.differences(t.Node, mainLink(f.Fleet.Summaries[t.Node]).Name); differs != "" {
-			seen = append(seen, differs)
+		for _, node := range append([]string{t.Node}, t.Others...) {
+			if differs := f.differences(node, mainLink(f.Fleet.Summaries[node]).Name); differs != "" {
+				seen = append(seen, differs)
+			}
 		}
 		if t.Unannounced {
 			c.Verdict = Fail

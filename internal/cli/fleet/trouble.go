@@ -31,6 +31,8 @@ type Trouble struct {
 	Waiting     Waiting  // why its announcer cannot begin
 	Do          string   // the remedy, if there is a particular one
 
+	Others []string // the further nodes that Merge has put into this Trouble
+
 	state string // Text without the name, if it is true of any node with this trouble
 }
 
@@ -52,6 +54,7 @@ func Merge(troubles []Trouble) (merged []Trouble) {
 	for i, t := range merged {
 		if t.state != "" {
 			merged[i].Text = sanitize.Few(nodes[t.state]) + ": " + t.state
+			merged[i].Others = nodes[t.state][1:]
 		}
 	}
 	return merged
