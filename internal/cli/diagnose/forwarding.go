@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -8,7 +9,9 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
 const (
@@ -22,18 +25,19 @@ const (
 // forwardingFaults names the nodes that say that they do not forward.
 func forwardingFaults(f facts) []Check {
 	faults := byText{}
-	var do []string
+	var do, drains []string
 	for _, s := range f.summaries {
 		if s.Member.ForwardingFault != "" {
 			text, remedy := describeForwarding(s.Member)
 			faults.add(text, s.Node)
 			do = append(do, remedy)
+			drains = append(drains, drainAdvice(f.Fleet.Plan, s.Member, netip.Addr{}))
 		}
 	}
 	if len(faults) == 0 {
 		return nil
 	}
-	return []Check{{forwardingCheck, Warn, lines(faults.sentences("%s: %s")), strings.Join(distinct(do), "; ")}}
+	return []Check{{forwardingCheck, Warn, lines(faults.sentences("%s: %s")), strings.Join(distinct(do), "; ") + strings.Join(drains, "")}}
 }
 
 // describeForwarding says what a node has found, what follows from it, and what to do.
@@ -47,6 +51,32 @@ func describeForwarding(m plan.Member) (text, remedy string) {
 		return text, sysctlRemedy
 	}
 	return text, unansweredAdvice
+}
+
+// drainAdvice returns a further line for the remedy of a node that does not forward, if requests
+// still go to its pods and these could run elsewhere. A valid address limits it to its Services.
+func drainAdvice(p debugapi.Plan, m plan.Member, address netip.Addr) string {
+	othersForward := slices.ContainsFunc(p.World.Members, func(other plan.Member) bool {
+		return other.Name != m.Name && !ranksLowerForForwarding(other.Standing)
+	})
+	if !ranksLowerForForwarding(m.Standing) || !othersForward {
+		return ""
+	}
+	tableAvoidsNode := m.Unfit == plan.ForwardingOff && p.Datapath != nil && p.Datapath.AvoidsDeadNodes
+	var services []string
+	for i := range p.World.Services {
+		s := &p.World.Services[i]
+		concerned := len(s.Addresses) > 0 && (!address.IsValid() || slices.Contains(s.Addresses, address))
+		hasPodThere := slices.Contains(s.Endpoints.Ready, m.Name) && !s.HostNetwork
+		onlyOtherPodsGetRequests := len(s.Endpoints.Ready) > 1 && (s.Local || tableAvoidsNode)
+		if concerned && hasPodThere && !onlyOtherPodsGetRequests {
+			services = append(services, s.Namespace+"/"+s.Name)
+		}
+	}
+	if len(services) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("\nrequests for %s still go to pods on %s; until it is repaired: kubectl drain %[2]s --ignore-daemonsets", sanitize.Few(distinct(services)), m.Name)
 }
 
 func ranksLowerForForwarding(s plan.Standing) bool {
@@ -64,15 +94,16 @@ func ownerDoesNotForward(f facts, svc *v1.Service, address netip.Addr) []Check {
 		return s.Namespace == svc.Namespace && s.Name == svc.Name && s.NeedsForwarding(v.Owner)
 	})
 	announces := v.Owner + " announces " + address.String()
+	drain := drainAdvice(f.Fleet.Plan, owner, address)
 	for _, l := range owner.Links {
 		sysctl := l.ForwardingOff.For(address)
 		stopsIt := needed && sysctl != ""
 		if stopsIt && slices.Contains(v.OwnerLinks, l.Name) {
-			return []Check{{forwardingCheck, Fail, announces + ", but does not forward it: " + sysctl + " is 0", sysctlRemedy}}
+			return []Check{{forwardingCheck, Fail, announces + ", but does not forward it: " + sysctl + " is 0", sysctlRemedy + drain}}
 		}
 	}
 	if owner.Unfit == plan.NotForwarding { // it may have been repaired since
-		return []Check{{forwardingCheck, Warn, announces + " because no other node can; " + owner.ForwardingFault, unansweredAdvice}}
+		return []Check{{forwardingCheck, Warn, announces + " because no other node can; " + owner.ForwardingFault, unansweredAdvice + drain}}
 	}
 	return nil
 }
@@ -94,7 +125,7 @@ func PassedOver(c *model.Cluster, address netip.Addr) (found []Check) {
 		m := c.Fleet.Summaries[node].Member
 		if m.ForwardingFault != "" && (v.LeftOut[m.Unfit] > 0 || v.Routed != nil) {
 			text, remedy := describeForwarding(m)
-			found = append(found, Check{forwardingCheck, Warn, node + " does not forward: " + text, remedy})
+			found = append(found, Check{forwardingCheck, Warn, node + " does not forward: " + text, remedy + drainAdvice(c.Fleet.Plan, m, address)})
 		}
 	}
 	return found

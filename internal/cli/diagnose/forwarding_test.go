@@ -39,7 +39,50 @@ func TestPassedOverSaysWhatAWitnessSaw(t *testing.T) {
 	s.pages[1].World.Members[1].ForwardingFault = seen
 	s.pages[1].World.Links[0].ForwardingOff.IPv6 = "net.ipv6.conf.all.forwarding" // no Service has that family
 	found := PassedOver(s.read(), s.pages[0].Verdicts[0].Address)
-	if len(found) != 1 || !strings.Contains(found[0].Seen, seen) || found[0].Do != unansweredAdvice {
+	if len(found) != 1 || !strings.Contains(found[0].Seen, seen) || !strings.HasPrefix(found[0].Do, unansweredAdvice) {
 		t.Errorf("got %+v", found)
+	}
+}
+
+func TestDrainIsAdvisedWhileRequestsGoToPodsOfANodeThatDoesNotForward(t *testing.T) {
+	const advice = "\nrequests for shop/s1 still go to pods on n2; until it is repaired: kubectl drain n2 --ignore-daemonsets"
+	table := func(p *debugapi.Plan) { p.Datapath = &debugapi.Datapath{AvoidsDeadNodes: true} }
+	local := func(p *debugapi.Plan) { p.World.Services[0].Local = true }
+	for _, test := range []struct {
+		name   string
+		rank   plan.Reason // of n2
+		podsOn string
+		change func(*debugapi.Plan)
+		want   bool
+	}{
+		{"policy Cluster", plan.ForwardingOff, "n2 n3", nil, true},
+		{"no pod there", plan.NotForwarding, "n3", nil, false},
+		{"the table avoids its pods", plan.ForwardingOff, "n2 n3", table, false},
+		{"the table has no other pod", plan.ForwardingOff, "n2", table, true},
+		{"the table and a firewall", plan.NotForwarding, "n2 n3", table, true},
+		{"policy Local", plan.NotForwarding, "n2 n3", local, false},
+		{"policy Local and no other pod", plan.NotForwarding, "n2", local, true},
+		{"pods on the host's network", plan.ForwardingOff, "n2 n3", func(p *debugapi.Plan) { p.World.Services[0].HostNetwork = true }, false},
+		{"it keeps its rank", "", "n2 n3", nil, false},
+		{"no node forwards", plan.ForwardingOff, "n2 n3", func(p *debugapi.Plan) {
+			p.World.Members[0].Unfit, p.World.Members[2].Unfit = plan.ForwardingOff, plan.ForwardingOff
+		}, false},
+	} {
+		s := sound(t)
+		s.everywhere(func(p *debugapi.Plan) {
+			p.World.Members[1].Unfit, p.World.Members[1].ForwardingFault = test.rank, "a fault"
+			p.World.Services[0].Endpoints.Ready = strings.Fields(test.podsOn)
+			p.Verdicts[0].LeftOut = map[plan.Reason]int{test.rank: 1}
+			if test.change != nil {
+				test.change(p)
+			}
+		})
+		m := s.read()
+		if c := Status(m).Check(forwardingCheck); strings.HasSuffix(c.Do, advice) != test.want {
+			t.Errorf("%s: status advises %q", test.name, c.Do)
+		}
+		if c := find(PassedOver(m, s.pages[0].Verdicts[0].Address), forwardingCheck); strings.HasSuffix(c.Do, advice) != test.want {
+			t.Errorf("%s: explain advises %q", test.name, c.Do)
+		}
 	}
 }
