@@ -150,6 +150,8 @@ func commonNodes(failed Trials) (Place, []string) {
 // connections fail only because they are direct.
 func (c Comparison) weigh(f Fault, getsRequests, compared bool) Fault {
 	served, refuses := c.served(), f.leg == inPod && f.trials.Sum().AllRefused()
+	// Among many attempts, some single ones may get lost in a healthy network.
+	repeated := served.failed() || slices.ContainsFunc(f.trials, Trial.failed)
 	switch {
 	case c.contradicts(f) && refuses:
 		f.Certainty = Suspected
@@ -159,7 +161,7 @@ func (c Comparison) weigh(f Fault, getsRequests, compared bool) Fault {
 		f.Certainty = Latent
 	case compared && refuses:
 		f.Certainty = Proven // also if no attempt at the address has happened to meet that pod
-	case compared && !served.clean():
+	case compared && repeated && !served.clean():
 		f.Certainty = Proven
 	default:
 		f.Certainty = Suspected

@@ -63,6 +63,8 @@ func TestLocate(t *testing.T) {
 	}{
 		{"nothing is wrong", "", nil, ""},
 		{"one packet is lost twice", "n2>n1=8 n1>p3=4", nil, ""},
+		{"single packets are lost on three ways", "n2>n1=8 n1>p3=4 n2>p4=4", nil, "everywhere suspected packets get lost"},
+		{"and the address is not tried", "n1>p3=4 n2>p4=4", withoutAddress, "everywhere suspected packets get lost"},
 		{"a worker", "*>p2=refused *>n?=6", nil, "pod proven pod p2 on n2 refuses connections to port 8080, even from the same node"},
 		{"a worker that no attempt at the address meets", "*>p2=refused", nil, "pod proven pod p2"},
 		{"a silent pod", "*>p4=0 *>n?=6", nil, "pod proven pod p4 on n4 gives no answer"},
