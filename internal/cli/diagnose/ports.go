@@ -58,6 +58,8 @@ func tallyStep(a attempt, c Comparison, way string, t Tally) Check {
 		step.Verdict, step.Do = Warn, "check again: one packet may have been lost"
 	case !t.failed() || c.Fault.Certainty == Intended:
 		step.Verdict = Warn
+	case c.Fault.Certainty == Latent:
+		step.Verdict = Warn // the asking node is at fault, and no request of a client goes through it
 	}
 	return step
 }
