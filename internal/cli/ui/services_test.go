@@ -5,6 +5,8 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
 )
 
 func TestReadyPodsCountsEachPodOnce(t *testing.T) {
@@ -23,5 +25,21 @@ func TestPortsOfShortensALongList(t *testing.T) {
 	ports := []v1.ServicePort{{Port: 53, Protocol: v1.ProtocolUDP}, {Port: 80, Protocol: v1.ProtocolTCP}, {Port: 81}, {Port: 82}, {Port: 83}}
 	if got := portsOf(&v1.Service{Spec: v1.ServiceSpec{Ports: ports}}); got != "53/UDP, 80, 81 and 2 more" {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestStateIsServedOnlyIfRequestsWereTried(t *testing.T) {
+	isTrue := diagnose.Condition{Status: "True"}
+	warning := []diagnose.Check{{Name: diagnose.AnnotationsFinding, Verdict: diagnose.Warn}}
+	for want, s := range map[state]diagnose.Service{
+		served:               {Tried: true},
+		servedWithWarning:    {Tried: true, Findings: warning},
+		announced:            {},
+		announcedWithWarning: {Findings: warning},
+	} {
+		s.Allocated, s.Announced = isTrue, isTrue
+		if got := stateOf(s, []string{"n1"}); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
