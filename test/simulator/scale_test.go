@@ -425,6 +425,9 @@ func TestStalledAnnouncerOfALargeClusterKeepsItsAddresses(t *testing.T) {
 // TestFailoverTimeByClusterSize holds the times for large clusters in docs/reference/timings.md.
 func TestFailoverTimeByClusterSize(t *testing.T) {
 	const small = config.SmallCluster
+	// memberlist probes in a random order, so up to one failover in ten takes 2 s longer than the
+	// median. The median of fewer would often be one of those.
+	const failovers = 9
 	for _, test := range []struct {
 		name          string
 		layout        layout
@@ -445,7 +448,7 @@ func TestFailoverTimeByClusterSize(t *testing.T) {
 				c.change(func() { c.filters[&noPing] = true })
 				time.Sleep(5 * time.Second)
 				var times []time.Duration
-				for range 5 {
+				for range failovers {
 					c.sleepUpTo(time.Second)
 					times = append(times, c.failOver(powerOff))
 				}
