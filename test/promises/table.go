@@ -33,7 +33,7 @@ var (
 			Tests:      []string{"test/lab/e2e TestOwnerCutFromTheSwitchIsReplaced", "test/lab/e2e TestAPIServerDownChangesNothing"},
 		},
 		Figure: 500 * time.Millisecond, Multiple: 6,
-		Without: 5800 * time.Millisecond, Evidence: "Measured in the same lab: MetalLB's median (docs/performance.md).",
+		Without: 5900 * time.Millisecond, Evidence: "Measured in the same lab: MetalLB's median (docs/performance.md).",
 	}
 	FailoverByGossip = Promise[time.Duration]{
 		Claim: Claim{
@@ -195,7 +195,7 @@ var (
 			},
 		},
 		Figure: mostFailures(1.0 / 3), Multiple: 5,
-		Without: 307, Evidence: "Measured in the same run: an address of MetalLB, which the table leaves alone (docs/performance.md).",
+		Without: 314, Evidence: "Measured in the same run: an address of MetalLB, which the table leaves alone (docs/performance.md).",
 	}
 	DeadNodeOfTwoWithTable = Promise[int]{
 		Claim: Claim{
