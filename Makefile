@@ -7,7 +7,8 @@ SHELL := /bin/bash
 
 VERSION ?= $(shell scripts/version)
 # Go notes the commit by itself, but in no worktree: so it is told, and notes nothing.
-COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null)$(if $(shell git status --porcelain 2>/dev/null),-dirty)
+# A tarball has none: without its own .git, Git would name that of a repository further up.
+COMMIT ?= $(if $(wildcard .git),$(shell git rev-parse HEAD 2>/dev/null)$(if $(shell git status --porcelain 2>/dev/null),-dirty))
 # Kubernetes' libraries choose their features by their own version, never by ours.
 KUBERNETES = $(patsubst v0.%,v1.%,$(shell go list -m -f '{{.Version}}' k8s.io/component-base))
 LDFLAGS = -s -w -X github.com/ccm-baremetal/ccm-baremetal/internal/version.release=$(VERSION) -X github.com/ccm-baremetal/ccm-baremetal/internal/version.commit=$(COMMIT) -X k8s.io/component-base/version.gitVersion=$(KUBERNETES)

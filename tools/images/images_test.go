@@ -283,13 +283,30 @@ func TestPackageURLEscapesThePlus(t *testing.T) {
 	}
 }
 
-// An image tag is never overwritten, so other source needs another version.
-func TestVersionOfAnArchiveFollowsItsSource(t *testing.T) {
+// archiveInARepository returns the source without its history, unpacked within another repository.
+func archiveInARepository(t *testing.T) string {
+	t.Helper()
 	dir := elsewhere(t)
-	// The archive is unpacked within another repository.
 	if err := os.Rename(filepath.Join(dir, ".git"), filepath.Join(dir, "..", ".git")); err != nil {
 		t.Fatal(err)
 	}
+	return dir
+}
+
+func TestArchiveHasNoCommit(t *testing.T) {
+	dir := archiveInARepository(t)
+	out := must[[]byte](t)(exec.Command("make", "-C", dir, "--no-print-directory", "--dry-run", "build").Output())
+	if !strings.Contains(string(out), "version.commit= ") {
+		t.Errorf("make build runs %s", out)
+	}
+	if head, _, err := source(t.Context(), dir); head != "" || err != nil {
+		t.Errorf("the images are of commit %q, %v", head, err)
+	}
+}
+
+// An image tag is never overwritten, so other source needs another version.
+func TestVersionOfAnArchiveFollowsItsSource(t *testing.T) {
+	dir := archiveInARepository(t)
 	version := func() string {
 		return string(must[[]byte](t)(exec.Command("bash", filepath.Join(dir, "scripts", "version")).Output()))
 	}
