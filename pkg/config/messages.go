@@ -12,10 +12,10 @@ import (
 
 const (
 	// InNoSubnet is the note on an address that is announced on the link of a default route.
-	InNoSubnet = " (in no candidate's subnet: clients need a route to it)"
+	InNoSubnet = condition.InNoSubnet
 
 	// KeptIfRoutedVia begins the Note of a Confirmation that KeptNextHopsIn reads.
-	KeptIfRoutedVia = "kept if nodes route via it"
+	KeptIfRoutedVia = condition.KeptIfRoutedVia
 )
 
 // Verdict returns a message of the condition Allocated that confirms these addresses and no
