@@ -35,6 +35,7 @@ type cleaner struct {
 // it works by.
 type activity struct {
 	running       []string
+	installed     bool     // one of the running pods is not deleted
 	terminatingOn []string // the Nodes of those running pods that are deleted already
 	stranded      []strandedPod
 }
@@ -63,6 +64,7 @@ func (c *cleaner) activity(ctx context.Context, now time.Time) (activity, error)
 			out.terminatingOn = append(out.terminatingOn, p.Spec.NodeName)
 		default:
 			out.running = append(out.running, "pod "+name)
+			out.installed = true
 		}
 	}
 	lease, err := c.lease(ctx)

@@ -130,8 +130,10 @@ type report struct {
 	Objects     []cleanedObject  `json:"objects"`
 
 	releases      bool
-	namespace     string   // in which objects were looked for
-	terminatingOn []string // see activity
+	namespace     string        // in which objects were looked for
+	unread        bool          // a read has failed, so more may be left than the lists show
+	terminatingOn []string      // the Nodes of the pods that still run, if all of them are deleted
+	waited        time.Duration // for those pods
 }
 
 // A strandedPod is deleted, and its Node is unreachable. So no kubelet confirms its end.
@@ -158,9 +160,14 @@ type cleanedObject struct {
 // run finds out what there is to remove and, if that is wanted and nothing of
 // ours runs, removes it. The result says how far it came, also with an error.
 func (c *cleaner) run(ctx context.Context) (report, error) {
-	result := report{Services: []cleanedService{}, Objects: []cleanedObject{}, releases: c.release, namespace: c.namespace}
+	result := report{Services: []cleanedService{}, Objects: []cleanedObject{}, releases: c.release, namespace: c.namespace, unread: true}
+	began := time.Now()
 	left, err := c.lastActivity(ctx)
-	result.Running, result.Unreachable, result.terminatingOn = left.running, left.stranded, left.terminatingOn
+	result.waited = time.Since(began)
+	result.Running, result.Unreachable = left.running, left.stranded
+	if !left.installed {
+		result.terminatingOn = left.terminatingOn
+	}
 	if err != nil {
 		return result, err
 	}
@@ -172,6 +179,7 @@ func (c *cleaner) run(ctx context.Context) (report, error) {
 	if err != nil {
 		return result, err
 	}
+	result.unread = false
 	for _, t := range traces {
 		result.Services = append(result.Services, c.describe(t))
 	}

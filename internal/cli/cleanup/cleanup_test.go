@@ -228,6 +228,23 @@ func TestCleanupWaitsForTheLeaseToRunOut(t *testing.T) {
 	})
 }
 
+// nodeWith returns a Node whose condition Ready has a status.
+func nodeWith(name string, ready v1.ConditionStatus) *v1.Node {
+	node := &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	node.Status.Conditions = []v1.NodeCondition{{Type: v1.NodeReady, Status: ready}}
+	return node
+}
+
+// announcerOn returns a running pod.
+func announcerOn(node string, deleted bool) *v1.Pod {
+	pod := &v1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "announcer-" + node, Labels: map[string]string{"app.kubernetes.io/name": "announcer"}}}
+	pod.Spec.NodeName, pod.Status.Phase = node, v1.PodRunning
+	if deleted {
+		pod.DeletionTimestamp = new(metav1.Now())
+	}
+	return pod
+}
+
 func TestCleanupDoesNotWaitForAnUnreachableNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		ready              v1.ConditionStatus
@@ -235,20 +252,15 @@ func TestCleanupDoesNotWaitForAnUnreachableNode(t *testing.T) {
 		done               bool
 		want               string
 	}{
-		"unreachable":         {ready: v1.ConditionUnknown, deleted: true, done: true, want: "stays: pod kube-system/announcer-x, until the unreachable Node n3"},
+		"unreachable":         {ready: v1.ConditionUnknown, deleted: true, done: true, want: "stays: pod kube-system/announcer-n3, until the unreachable Node n3"},
 		"still installed":     {ready: v1.ConditionUnknown, want: "helm uninstall"},
 		"not yet unreachable": {ready: v1.ConditionTrue, deleted: true, want: "still terminating on n3"},
 		"only not Ready":      {ready: v1.ConditionFalse, deleted: true, want: "still terminating on n3"},
 		"Nodes are forbidden": {ready: v1.ConditionUnknown, deleted: true, forbidden: true, want: "still terminating on n3"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			node := &v1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n3"}}
-			node.Status.Conditions = []v1.NodeCondition{{Type: v1.NodeReady, Status: c.ready}}
-			pod := &v1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "announcer-x", Labels: map[string]string{"app.kubernetes.io/name": "announcer"}}}
-			pod.Spec.NodeName, pod.Status.Phase = node.Name, v1.PodRunning
-			if c.deleted {
-				pod.DeletionTimestamp = new(metav1.Now())
-			}
+			node := nodeWith("n3", c.ready)
+			pod := announcerOn(node.Name, c.deleted)
 			client := leftovers(leaseOf(time.Hour))
 			if err := errors.Join(client.Tracker().Add(node), client.Tracker().Add(pod)); err != nil {
 				t.Fatal(err)
@@ -264,6 +276,64 @@ func TestCleanupDoesNotWaitForAnUnreachableNode(t *testing.T) {
 			if result.Done != c.done || (err == nil) != c.done || !strings.Contains(said.String(), c.want) {
 				t.Errorf("done: %t, %v, and it says:\n%s", result.Done, err, &said)
 			}
+		})
+	}
+}
+
+// failedCleanup runs cleanup, which must fail, and returns what it prints.
+func failedCleanup(t *testing.T, client *fake.Clientset, o options) string {
+	t.Helper()
+	result, err := clean(client, o)
+	if err == nil {
+		t.Error("cleanup has succeeded")
+	}
+	var b strings.Builder
+	if err := printCleanup(&b, result); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
+func TestCleanupClaimsNothingOfWhatItCouldNotRead(t *testing.T) {
+	for _, resource := range []string{"pods", "services", "secrets"} {
+		client := leftovers(leaseOf(time.Hour))
+		client.PrependReactor("*", resource, func(clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, apierrors.NewForbidden(v1.Resource(resource), "", errors.New("no"))
+		})
+		if got := failedCleanup(t, client, options{yes: true}); got != "Nothing has been changed.\n" {
+			t.Errorf("without the permission for %s it says: %s", resource, got)
+		}
+	}
+}
+
+func TestCleanupAdvisesWaitingOnlyIfThatCanHelp(t *testing.T) {
+	for name, c := range map[string]struct {
+		wait      time.Duration
+		installed bool
+		want      string
+	}{
+		"just uninstalled":    {want: "Run this again with --yes --wait 2m"},
+		"a short wait":        {wait: 10 * time.Second, want: "Run this again with --yes --wait 2m"},
+		"a pod that is stuck": {wait: 2 * time.Minute, want: "Check the kubelet"},
+		"during a rollout":    {installed: true, want: "helm uninstall"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client := leftovers(leaseOf(time.Hour))
+				objects := []runtime.Object{announcerOn("n3", true)}
+				if c.installed {
+					// A pod that is not deleted counts even on an unreachable Node.
+					objects = append(objects, announcerOn("n1", false), nodeWith("n1", v1.ConditionUnknown))
+				}
+				for _, o := range objects {
+					if err := client.Tracker().Add(o); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if got := failedCleanup(t, client, options{yes: true, wait: c.wait}); !strings.Contains(got, c.want) {
+					t.Errorf("it says:\n%s", got)
+				}
+			})
 		})
 	}
 }

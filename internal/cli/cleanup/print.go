@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
@@ -49,13 +50,14 @@ func outcome(failure string) string {
 
 func (r report) conclusion() string {
 	switch {
+	case r.unread:
+		return "Nothing has been changed."
 	case len(r.Services)+len(r.Objects) == 0:
 		return "Nothing of ours is left on Services or in namespace " + r.namespace + "."
 	case r.Done:
 		return fmt.Sprintf("Processed: %s, %s.", sanitize.Count(len(r.Services), "Service", "Services"), sanitize.Count(len(r.Objects), "object", "objects"))
 	case len(r.terminatingOn) > 0:
-		return "Nothing has been changed. Pods are still terminating on " + sanitize.Few(slices.Compact(slices.Sorted(slices.Values(r.terminatingOn)))) +
-			". Run this again with --yes --wait 2m: Kubernetes needs a minute to find that a Node is unreachable."
+		return "Nothing has been changed. " + r.terminatingAdvice()
 	case len(r.Running) > 0:
 		return "Nothing has been changed. Stop what still runs (helm uninstall, or kubectl delete -k), or it would restore what is removed. " +
 			"If you just have, add --wait 2m."
@@ -63,4 +65,14 @@ func (r report) conclusion() string {
 		return "Nothing has been changed. With --yes all of this is removed, including the addresses, which stop working."
 	}
 	return "Nothing has been changed. With --yes all of this is removed; the addresses stay in the status, but are not announced."
+}
+
+// terminatingAdvice says what to do about pods that are deleted and still run.
+func (r report) terminatingAdvice() string {
+	nodes := slices.Compact(slices.Sorted(slices.Values(r.terminatingOn)))
+	seen := "Pods are still terminating on " + sanitize.Few(nodes) + ". "
+	if r.waited >= 2*time.Minute {
+		return seen + "Check the kubelet and the container runtime there."
+	}
+	return seen + "Run this again with --yes --wait 2m: Kubernetes needs a minute to find that a Node is unreachable."
 }
