@@ -147,6 +147,11 @@ func TestRouterThatHangsUpAtOnceGetsARemedy(t *testing.T) {
 		f.expect(wire.BGP_MSG_OPEN)
 		wantRemedy(f, true)
 		f = <-ends
+		f.expect(wire.BGP_MSG_OPEN)
+		f.write(usual(90))
+		f.expect(wire.BGP_MSG_KEEPALIVE)
+		wantRemedy(f, false)
+		f = <-ends
 		f.establish(usual(90))
 		wantRemedy(f, false)
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -206,7 +207,9 @@ func TestEditClosesAsForARestartOnlyIfTheRouterSeesTheSameNeighbour(t *testing.T
 					f.expectNotification(wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_OTHER_CONFIGURATION_CHANGE)
 					return
 				}
-				f.expectSilentClose()
+				if age := f.expectSilentClose(); age != time.Second {
+					t.Errorf("the router had %s to process the routes", age)
+				}
 				began := time.Now()
 				refuseFor(5*time.Second, ends).accept()
 				if took := time.Since(began); took > 5250*time.Millisecond {
@@ -223,6 +226,7 @@ func TestEditWithdrawsUnwantedRoutesBeforeItCloses(t *testing.T) {
 		s.Set(written(t, ""))
 		f := <-ends
 		f.accept()
+		time.Sleep(2 * time.Second) // a younger session stays up, and sends the change anyway
 		w := written(t, "families: [IPv6]")
 		w[0].Routes = nil
 		s.Set(w)
@@ -266,6 +270,101 @@ func TestDrainJustAfterAnEditWithdrawsTheKeptRoutes(t *testing.T) {
 		f = refuseFor(time.Second, ends)
 		f.answer(graceful())
 		f.expect(wire.BGP_MSG_UPDATE) // End-of-RIB
+		f.expectNotification(wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
+	})
+}
+
+// halfCloser is a pipe that tells when the session closes its half.
+type halfCloser struct {
+	net.Conn
+	closed chan<- struct{}
+}
+
+func (h halfCloser) CloseWrite() error {
+	h.closed <- struct{}{}
+	return nil
+}
+
+// A router refuses a connection while it still has the previous one.
+func TestPlannedRestartReopensOnlyAfterTheRouterHasClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dial, ends := dialPipes(t)
+		closed := make(chan struct{}, 2)
+		s := bgp.New(bgp.Options{
+			Node: "n1", Log: slog.New(slog.DiscardHandler), NodeStays: func(context.Context) bool { return true },
+			Dial: func(ctx context.Context, target bgp.Target) (bgp.Transport, error) {
+				via, err := dial(ctx, target)
+				via.Conn = halfCloser{via.Conn, closed}
+				return via, err
+			},
+		})
+		defer s.Close()
+		s.Set(written(t, ""))
+		first := <-ends
+		first.accept()
+		time.Sleep(time.Second)
+		leave(t, s)
+		time.Sleep(500 * time.Millisecond)
+		if len(closed) != 1 || len(ends) > 0 {
+			t.Fatalf("%d half-closes and %d new connections, want 1 and 0", len(closed), len(ends))
+		}
+		_ = first.Close()
+		synctest.Wait()
+		if len(ends) != 1 {
+			t.Fatal("it has not connected again")
+		}
+		if got := (<-ends).accept(); got.seconds != 30 {
+			t.Errorf("the offer is %+v", got)
+		}
+	})
+}
+
+func TestEditThatAddsAPasswordNeverConnectsWithoutIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dial, ends := dialPipes(t)
+		passwords := make(chan string, 2)
+		s := bgp.New(bgp.Options{
+			Node: "n1", Log: slog.New(slog.DiscardHandler),
+			Password: func(context.Context, string) (string, error) { return "secret", nil },
+			Dial: func(ctx context.Context, target bgp.Target) (bgp.Transport, error) {
+				passwords <- target.Password
+				return dial(ctx, target)
+			},
+		})
+		defer s.Close()
+		s.Set(written(t, ""))
+		(<-ends).accept()
+		s.Set(written(t, "passwordSecret: tor"))
+		if before, after := <-passwords, <-passwords; before != "" || after != "secret" {
+			t.Errorf("the passwords are %q and %q", before, after)
+		}
+	})
+}
+
+// A written restart time can be longer than the pod's grace period.
+func TestPlannedRestartJustAfterAnEditGivesUpAfterTenSeconds(t *testing.T) {
+	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		s.Set(written(t, "gracefulRestart: 120s"))
+		(<-ends).accept()
+		s.Set(written(t, "gracefulRestart: 120s, holdTime: 12s"))
+		_ = (<-ends).Close()
+		synctest.Wait()
+		if took := <-leave(t, s); took > 10*time.Second {
+			t.Errorf("the stop took %s", took)
+		}
+	})
+}
+
+func TestWrittenRestartTimeNeedsARouterThatKeepsRoutes(t *testing.T) {
+	onStayingNode(t, func(t *testing.T, s *bgp.Speaker, ends <-chan *far) {
+		s.Set(written(t, "gracefulRestart: 20s"))
+		f := <-ends
+		f.answer(usual(90))
+		f.expect(wire.BGP_MSG_UPDATE)
+		f.expect(wire.BGP_MSG_UPDATE) // End-of-RIB
+		leave(t, s)
+		f.expect(wire.BGP_MSG_UPDATE) // to be avoided
+		f.expect(wire.BGP_MSG_UPDATE) // withdrawn
 		f.expectNotification(wire.BGP_ERROR_CEASE, wire.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN)
 	})
 }
