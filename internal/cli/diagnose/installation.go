@@ -90,7 +90,7 @@ func controller(f facts) Check {
 		return unknown(name, f.Lease.Why, "")
 	case f.dryRun() && !l.leads():
 		return Check{name, Warn, "the controller only observes: it does not lead or allocate addresses",
-			"to end the dry run, remove --observe-only from the Deployment " + f.Namespace + "/" + config.ControllerName}
+			endDryRun("Deployment " + f.Namespace + "/" + config.ControllerName)}
 	case l.identity == "":
 		return Check{name, Fail, "no controller leads: Services get no addresses", "does ccm-baremetal run? " + f.kubectl() + " get pods -l app.kubernetes.io/name=ccm-baremetal"}
 	case l.skewed:
@@ -153,7 +153,7 @@ func announcers(f facts) Check {
 		}
 	}
 	seen := fmt.Sprintf("%d of %d ready", ready, wanted)
-	endsDryRun := "to end the dry run, remove --observe-only from the " + daemonSet
+	endsDryRun := endDryRun(daemonSet)
 	switch {
 	case len(observers) > 0:
 		return Check{name, Warn, seen + "; " + list(observers) + " only observe: nothing is announced there", endsDryRun}
@@ -239,4 +239,9 @@ func running(program string, nodes map[string][]string) []string {
 		return nil
 	}
 	return []string{program + " " + strings.Join(words, ", ")}
+}
+
+// endDryRun is the advice for a workload that only observes.
+func endDryRun(workload string) string {
+	return "to end the dry run, set the Helm value observeOnly=false, or remove --observe-only from the " + workload
 }
