@@ -23,7 +23,7 @@ type ReportKind string
 // The kinds.
 const (
 	ReportSuspected  ReportKind = "Suspected"  // a Service has stopped answering through its owner
-	ReportUnanswered ReportKind = "Unanswered" // no Service has answered through a new owner yet
+	ReportUnanswered ReportKind = "Unanswered" // none answers, and the owner or the Service is new
 	ReportAccused    ReportKind = "Accused"    // a second node sees that too, and is answered through another candidate
 	ReportCleared    ReportKind = "Cleared"    // a node that is NotForwarding forwards again
 )

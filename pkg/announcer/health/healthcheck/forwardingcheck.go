@@ -59,6 +59,9 @@ type ForwardingCheck struct {
 	// suspicion is ReportSuspected or ReportUnanswered from the second unanswered baseline in a row
 	// until an answer or a hold. Otherwise it is empty.
 	suspicion plan.ReportKind
+
+	// unwitnessed is true if no Service has given evidence at some time during the suspicion.
+	unwitnessed bool
 }
 
 // Next returns the SYNs of the trial that is due, if one is. The caller sends them all at once,
@@ -107,6 +110,7 @@ func (c *ForwardingCheck) update(o Owner) {
 	} else {
 		c.noSigns = 0
 	}
+	c.unwitnessed = c.suspicion != "" && (c.unwitnessed || !o.Evidence.To.IsValid())
 	c.firstTarget = first
 }
 
@@ -169,7 +173,16 @@ func (c *ForwardingCheck) suspect() {
 // answer. A WitnessCheck on another node then finds out whose fault that is, so there is no report
 // if it would have nothing to compare.
 func (c *ForwardingCheck) Report(o Owner) (plan.ForwardingReport, bool) {
-	return plan.ForwardingReport{Kind: c.suspicion, Node: o.Name, Target: o.Evidence.To}, c.suspicion != "" && o.Evidence.To.IsValid()
+	if c.suspicion == "" || !o.Evidence.To.IsValid() {
+		return plan.ForwardingReport{}, false
+	}
+	kind := c.suspicion
+	// The evidence came after the silence began, with a new Service or a new pod. The owner's
+	// kube-proxy may not know of that yet, so the witness must give it time.
+	if c.unwitnessed {
+		kind = plan.ReportUnanswered
+	}
+	return plan.ForwardingReport{Kind: kind, Node: o.Name, Target: o.Evidence.To}, true
 }
 
 // verdict judges a held owner that gave no sign in the last trial.

@@ -117,6 +117,9 @@ func TestForwardingCheckReportsAnOwnerThatDoesNotAnswer(t *testing.T) {
 		{"it answers", owner(1, 2), 2, time.Minute, ""},
 		{"it stops answering", owner(1, 2), 0, time.Minute, plan.ReportSuspected},
 		{"no Service gives evidence", Owner{Targets: someTargets(1, 2)}, 0, time.Second, ""},
+		{"a new Service gives some", owner(1, 2, 3), 0, time.Second, plan.ReportUnanswered},
+		{"it answers again", owner(1, 2, 3), 2, time.Minute, ""},
+		{"it stops again", owner(1, 2, 3), 0, time.Minute, plan.ReportSuspected},
 		{"it is held", Owner{Away: true, Evidence: someTargets(1)[0]}, 0, time.Second, ""},
 	} {
 		w.run(step.long, step.owner, machine{forwards: step.forwards})
