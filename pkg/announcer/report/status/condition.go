@@ -223,11 +223,11 @@ func (f facts) addressState(v *plan.Verdict, svc *plan.Service, conflict string)
 	key := svc.Namespace + "/" + svc.Name
 	switch {
 	case v.Routed[key] == 0 || !known || local.reason == AddressConflict:
-		return local.awaitingRestart(f.pass.Snapshot, v.Address), known
+		return local.awaitingRestart(f.pass.Snapshot, svc, v.Address), known
 	case local.reason == NotAnswered || f.pass.Waiting[v.Address]: // it is about to be announced
 		return addressState{}, false
 	case v.Advertising(key) == 0:
-		return local.withoutSession(v.Address).awaitingRestart(f.pass.Snapshot, v.Address), true
+		return local.withoutSession(v.Address).awaitingRestart(f.pass.Snapshot, svc, v.Address), true
 	}
 	return local.toRouters(v.Address, v.Advertising(key)), true
 }

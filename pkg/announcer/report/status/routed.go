@@ -36,20 +36,21 @@ func (s addressState) withoutSession(address netip.Addr) addressState {
 
 // awaitingRestart delays a report that no node advertises an address, if an announcer that would
 // advertise it is restarting. The plan does not count such a node, but its routers keep the route.
-func (s addressState) awaitingRestart(snapshot plan.Snapshot, address netip.Addr) addressState {
+func (s addressState) awaitingRestart(snapshot plan.Snapshot, svc *plan.Service, address netip.Addr) addressState {
 	if s.reason == string(plan.NoEligibleNode) || s.reason == string(plan.NoBGPSession) {
-		s.delay += routeKeptFor(snapshot, address)
+		s.delay += routeKeptFor(snapshot, svc, address)
 	}
 	return s
 }
 
 // routeKeptFor returns the longest restart time of the peers to which restarting announcers would
-// advertise an address, or 0 if there is none.
-func routeKeptFor(s plan.Snapshot, address netip.Addr) time.Duration {
+// advertise an address of a Service, or 0 if there is none.
+func routeKeptFor(s plan.Snapshot, svc *plan.Service, address netip.Addr) time.Duration {
 	restarts := func(m plan.Member) bool { return m.Ending || m.Away || m.Passive }
-	if !slices.ContainsFunc(s.Members, restarts) {
+	if len(s.Config.BGP.Peers) == 0 || !slices.ContainsFunc(s.Members, restarts) {
 		return 0
 	}
+	s.Services = []plan.Service{*svc} // a pass may ask for each Service, so this must not read them all
 	s.Members = slices.Clone(s.Members)
 	for i := range s.Members {
 		m := &s.Members[i]

@@ -2,6 +2,8 @@ package status
 
 import (
 	"fmt"
+	"net/netip"
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -117,5 +119,33 @@ func TestAnnouncedOutlastsTheRestartOfTheOnlyAdvertiser(t *testing.T) {
 				})
 			})
 		})
+	}
+}
+
+// Allocated bytes measure the work, because the machine's load does not change them.
+func TestRestartOfTheOnlyAdvertiserCostsTheSameForEachService(t *testing.T) {
+	bytesPerService := func(services int) uint64 {
+		s := routedWorld(t, "{bgp: {}}", "da")
+		svc := s.Services[0]
+		s.Services = nil
+		for i := range services {
+			svc.Name = fmt.Sprintf("s%04d", i)
+			svc.Addresses = []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(i / 200), byte(1 + i%200)})}
+			s.Services = append(s.Services, svc)
+		}
+		f := newFacts(pass(s, nil), nil, nil)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for i := range s.Services {
+			svc := &s.Services[i]
+			if state, _ := f.addressState(f.verdict(svc.Addresses[0]), svc, ""); state.delay <= failureDelay {
+				t.Fatalf("%s does not wait for the restart: %+v", svc.Name, state)
+			}
+		}
+		runtime.ReadMemStats(&after)
+		return (after.TotalAlloc - before.TotalAlloc) / uint64(services)
+	}
+	if few, many := bytesPerService(100), bytesPerService(1000); many > 2*few {
+		t.Errorf("a Service costs %d bytes among 100, and %d among 1,000", few, many)
 	}
 }
