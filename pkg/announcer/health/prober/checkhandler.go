@@ -58,14 +58,24 @@ type request struct {
 	decision *decision
 	running  sync.WaitGroup
 
-	ownConns     map[int]*linkConn      // opened for this request, by the index of the link
-	heard        map[string]func() bool // whether a node answers at a MAC, so that it is asked once
-	throughPorts int                    // how many were tried, see maxThroughPorts
+	ownConns     map[int]*linkConn         // opened for this request, by the index of the link
+	heard        map[neighbour]func() bool // whether a node answers there, so that it is asked once
+	throughPorts int                       // how many were tried, see maxThroughPorts
+}
+
+// neighbour is a MAC on one link. The VLAN interfaces of a node share a MAC.
+type neighbour struct {
+	conn *linkConn
+	mac  string
+}
+
+func (p *Prober) newRequest(d *decision) *request {
+	return &request{Prober: p, decision: d, ownConns: map[int]*linkConn{}, heard: map[neighbour]func() bool{}}
 }
 
 // answer runs the probes of a request.
 func (p *Prober) answer(ctx context.Context, d *decision, questions []debugapi.Question) []debugapi.Check {
-	r := &request{Prober: p, decision: d, ownConns: map[int]*linkConn{}, heard: map[string]func() bool{}}
+	r := p.newRequest(d)
 	defer r.closeConns()
 	checks := make([]debugapi.Check, len(questions))
 	for i, q := range questions {

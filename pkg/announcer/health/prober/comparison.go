@@ -106,10 +106,11 @@ func (r *request) closeConns() {
 // startHearing finds out whether a node answers at a MAC for an address of its own. If it does
 // not, then its silence at a Service's address says nothing about that Service.
 func (r *request) startHearing(ctx context.Context, heard *bool, w *linkConn, node, mac string) {
-	if r.heard[mac] == nil {
-		r.heard[mac] = sync.OnceValue(func() bool { return w.hears(ctx, mac, r.decision.addressesOf(node)) })
+	at := neighbour{w, mac}
+	if r.heard[at] == nil {
+		r.heard[at] = sync.OnceValue(func() bool { return w.hears(ctx, mac, r.decision.addressesOf(node)) })
 	}
-	hears := r.heard[mac]
+	hears := r.heard[at]
 	r.running.Go(func() { *heard = hears() })
 }
 

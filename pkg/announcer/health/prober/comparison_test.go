@@ -95,3 +95,20 @@ func TestCheckHearsANodeAtItsOwnMACOnly(t *testing.T) {
 		}
 	}
 }
+
+// The VLAN interfaces of a node have one MAC, and a switch may carry only some of the VLANs.
+func TestCheckHearsANodeOnEachLinkSeparately(t *testing.T) {
+	a, b := pair(t)
+	elsewhere, _ := pair(t)
+	address := b.link.Addresses[0]
+	await(t, a.linkConn, answer{address: address, mac: b.link.MAC}, func() { a.sendQuery("", address) })
+	r := New(Options{}).newRequest(&decision{Snapshot: plan.Snapshot{Nodes: []plan.Node{{Name: "b", Addresses: b.link.Addresses}}}})
+	var heardElsewhere, heard bool
+	r.startHearing(t.Context(), &heardElsewhere, elsewhere.linkConn, "b", b.link.MAC)
+	r.running.Wait()
+	r.startHearing(t.Context(), &heard, a.linkConn, "b", b.link.MAC)
+	r.running.Wait()
+	if !heard || heardElsewhere {
+		t.Errorf("the node is heard on its link: %t, and on another: %t", heard, heardElsewhere)
+	}
+}
