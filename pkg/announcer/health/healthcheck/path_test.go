@@ -34,3 +34,15 @@ func TestPathThroughAnAdvertisingNodeNeedsACommonSubnet(t *testing.T) {
 		}
 	}
 }
+
+// A node cannot send a frame to itself, and no client comes through a node that nothing leads to.
+func TestPathThroughNeedsAnotherNodeAndAnAnnouncement(t *testing.T) {
+	links := []plan.Link{{Name: "eth0", Up: true, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}}
+	s := plan.Snapshot{Node: "n1", Links: links, Members: []plan.Member{{Name: "n1", Links: links}, {Name: "n2", Links: links}}}
+	if path, found := PathThrough(s, &plan.Verdict{Routed: map[string]int{"shop/web": 2}}, "n1", "n1"); found {
+		t.Errorf("through itself: got %+v", path)
+	}
+	if path, found := PathThrough(s, &plan.Verdict{}, "n1", "n2"); found {
+		t.Errorf("without a route: got %+v", path)
+	}
+}

@@ -45,3 +45,19 @@ func TestTopologyHintsThatLeadOnlyToADeadNodeAreReported(t *testing.T) {
 		}
 	}
 }
+
+// n1 and n2 are in zone a, n3 is in zone b. n2 dies, and the pod on n1 is the last one of zone a.
+func TestTopologyHintsThatLeadOnlyToANodeWithoutForwardingAreReported(t *testing.T) {
+	s := newDeadScene(t, 3)
+	for i, zone := range []string{"a", "a", "b"} {
+		s.Snapshot.Nodes[i].Labels = map[string]string{zoneLabel: zone}
+		s.Backends.Services[0].Endpoints[i].ForZones = []string{zone}
+	}
+	s.Snapshot.Node = "n3"
+	s.Snapshot.Members[0].Unfit = plan.ForwardingOff
+	s.Gone["n2"] = true
+	s.round()
+	if n := s.last.Nodes[1]; n.Name != "n2" || n.Services["web"] != TopologyHints {
+		t.Errorf("got %+v", n)
+	}
+}
