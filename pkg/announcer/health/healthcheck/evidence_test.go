@@ -85,7 +85,7 @@ func TestSettlingOwnerIsExaminedOnlyIfItHasAnswered(t *testing.T) {
 			s.Members[i].Settling = test.settling
 		}
 		got := Suspects(s, plan.Decide(s))
-		if (len(got) == 1) != test.want || (test.want && got[0].Stopped != (test.kind == plan.ReportSuspected)) {
+		if (len(got) == 1) != test.want || (test.want && got[0].HasAnswered != (test.kind == plan.ReportSuspected)) {
 			t.Errorf("%+v: got %+v", test, got)
 		}
 	}

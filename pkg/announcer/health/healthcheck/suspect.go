@@ -24,7 +24,7 @@ type Suspect struct {
 	Name        string
 	RankedDown  bool     // it is NotForwarding already, so the question is whether it forwards again
 	SuspectedBy []string // otherwise, the members that suspect it
-	Stopped     bool     // it has answered one of them before, since it got its addresses
+	HasAnswered bool     // one of them has had an answer through it, and gets none now
 
 	Targets  []Target  // through the suspect; never empty
 	Controls []Control // those of them that give evidence, through other candidates
@@ -66,7 +66,7 @@ func Suspects(s plan.Snapshot, verdicts []plan.Verdict) []Suspect {
 		m := &s.Members[i]
 		suspect := Suspect{
 			Name: m.Name, RankedDown: m.Unfit == plan.NotForwarding,
-			SuspectedBy: stopped[m.Name], Stopped: len(stopped[m.Name]) > 0,
+			SuspectedBy: stopped[m.Name], HasAnswered: len(stopped[m.Name]) > 0,
 		}
 		// A node that settles may have just booted, and kube-proxy and its pod network may come later.
 		if !m.Settling {

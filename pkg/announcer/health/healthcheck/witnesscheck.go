@@ -120,7 +120,7 @@ func (w *WitnessCheck) Record(now time.Time, t WitnessTrial, outcomes []PortResu
 
 // threshold returns how many trials in a row must speak against the suspect.
 func (w *WitnessCheck) threshold() int {
-	if w.suspect.Stopped && !w.allFailed {
+	if w.suspect.HasAnswered && !w.allFailed {
 		return failureThreshold
 	}
 	return slowThreshold

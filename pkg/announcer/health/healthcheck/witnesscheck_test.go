@@ -31,7 +31,7 @@ func TestWitnessCheckReports(t *testing.T) {
 	} {
 		var w WitnessCheck
 		w.Update(Suspect{
-			Name: "a", Stopped: true, RankedDown: test.rankedDown, OnHost: map[netip.Addr]bool{web.To.Addr(): test.onHost},
+			Name: "a", HasAnswered: true, RankedDown: test.rankedDown, OnHost: map[netip.Addr]bool{web.To.Addr(): test.onHost},
 			Targets: []Target{web, mail}, Controls: []Control{{web, "b"}, {mail, "b"}},
 		})
 		now := time.Unix(0, 0)
@@ -59,7 +59,7 @@ type witnessed struct {
 
 func newWitnessed(stopped bool) *witnessed {
 	w := &witnessed{now: time.Unix(0, 0)}
-	w.Update(Suspect{Name: "a", Stopped: stopped, Targets: someTargets(1), Controls: []Control{{someTargets(1)[0], "b"}}})
+	w.Update(Suspect{Name: "a", HasAnswered: stopped, Targets: someTargets(1), Controls: []Control{{someTargets(1)[0], "b"}}})
 	return w
 }
 
