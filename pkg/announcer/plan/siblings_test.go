@@ -220,6 +220,25 @@ func TestSurplusIsWhatANodeCouldGiveAway(t *testing.T) {
 	}
 }
 
+// Hashing leaves the nodes uneven, and no home can change that.
+func TestSurplusIsZeroWhileHomesAreIgnored(t *testing.T) {
+	for placement, want := range map[config.Placement]bool{config.PlaceSpread: true, config.PlaceByHash: false} {
+		s := oneRelease(largeCluster(t, 300, 3, false))
+		s.Config.Placement = placement
+		for i := range s.Nodes {
+			s.Nodes[i].Ready = true
+		}
+		verdicts, surplus := Decide(s), 0
+		for _, m := range s.Members {
+			s.Node = m.Name
+			surplus += Surplus(s, verdicts)
+		}
+		if (surplus > 0) != want {
+			t.Errorf("with the placement %v the surplus is %d", placement, surplus)
+		}
+	}
+}
+
 func TestSurplusIsThereExactlyIfRebalanceMovesSomething(t *testing.T) {
 	lopsided := 0
 	for seed := range uint64(seeds) {
