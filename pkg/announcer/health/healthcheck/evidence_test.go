@@ -90,3 +90,14 @@ func TestSettlingOwnerIsExaminedOnlyIfItHasAnswered(t *testing.T) {
 		}
 	}
 }
+
+// The fault may be on the way from this node to the owner.
+func TestNodeDoesNotConfirmItsOwnSuspicion(t *testing.T) {
+	for _, kind := range []plan.ReportKind{plan.ReportSuspected, plan.ReportUnanswered} {
+		s := suspectedOwner(t, kind, "n1 n2 n3")
+		s.Members[1].Links[0].Forwarding, s.Members[2].Links[0].Forwarding = s.Members[2].Links[0].Forwarding, nil
+		if got := Suspects(s, plan.Decide(s)); len(got) > 0 {
+			t.Errorf("%s: n2 examines %+v", kind, got)
+		}
+	}
+}
