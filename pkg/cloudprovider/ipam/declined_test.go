@@ -43,13 +43,12 @@ func TestAddressInUseIsReplacedOnlyIfChosenAndUnshared(t *testing.T) {
 }
 
 func TestAddressInUseIsReplacedAFewTimesAndNeverByOneInUse(t *testing.T) {
-	for poolSize, want := range map[int]string{20: "192.0.2.6", 2: "192.0.2.2"} {
+	// The lists have the last byte of its address after each report.
+	for poolSize, lasts := range map[int][]int{20: {2, 3, 4, 5, 6, 6}, 3: {2, 3, 3}} {
 		w := poolOfFirst(t, poolSize)
 		w.create(wish(t, "shop/web"))
-		for range maxInUseReplaced - 1 {
-			w.reportInUse("shop/web")
-		}
-		for range 2 {
+		for _, last := range lasts {
+			want := fmt.Sprint("192.0.2.", last)
 			if got := w.reportInUse("shop/web"); got != want {
 				t.Errorf("with a pool of %d it has %s, want %s", poolSize, got, want)
 			}
