@@ -213,8 +213,8 @@ type Decision struct {
 	Renumbered string
 
 	// Message is one sentence with counts and names, the same for the same
-	// state: a config.Verdict, which confirms just the Addresses, unless they
-	// are Foreign.
+	// state: that of the condition Allocated. It confirms just the Addresses,
+	// unless they are Foreign.
 	Message string
 }
 

@@ -20,7 +20,7 @@ type holding struct {
 	addr netip.Addr
 }
 
-// joinNumber returns config.Confirmation.Joined of an address that a Service holds.
+// joinNumber returns condition.Confirmation.Joined of an address that a Service holds.
 func (a *Allocator) joinNumber(s *service, addr netip.Addr) int {
 	return a.joinNumbers[holding{s.key, addr}]
 }
