@@ -104,7 +104,8 @@ type machine struct {
 	Daemons []daemon `json:"daemons"`
 	Private []string `json:"private,omitempty"`
 
-	GroupOptions string `json:"groupOptions,omitempty"`
+	Programs     []string `json:"programs,omitempty"`
+	GroupOptions string   `json:"groupOptions,omitempty"`
 }
 
 func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
@@ -145,10 +146,14 @@ func (l *Lab) machineFiles(h Host) (map[string][]byte, error) {
 	}
 	options := groupOptions(string(mounts))
 	socket := filepath.Join(dir, socketFile)
-	description, err := json.Marshal(machine{Name: h.Name, Dir: dir, Group: l.group(h.Name), GroupOptions: options, Private: private, Daemons: []daemon{
-		{Argv: []string{containerd, "-c", filepath.Join(dir, containerdFile)}, Socket: socket, Log: filepath.Join(l.LogDir(), h.Name+".containerd.log")},
-		{Argv: kubelet},
-	}})
+	description, err := json.Marshal(machine{
+		Name: h.Name, Dir: dir, Group: l.group(h.Name), GroupOptions: options, Private: private,
+		Programs: []string{filepath.Dir(l.state.Binaries["kubelet"]), filepath.Dir(l.state.Binaries[nodeProgram])},
+		Daemons: []daemon{
+			{Argv: []string{containerd, "-c", filepath.Join(dir, containerdFile)}, Socket: socket, Log: filepath.Join(l.LogDir(), h.Name+".containerd.log")},
+			{Argv: kubelet},
+		},
+	})
 	return map[string][]byte{
 		machineFile:    description,
 		containerdFile: fmt.Appendf(nil, containerdConfig, socket, PodImage, plugins, filepath.Join(dir, "cni")),

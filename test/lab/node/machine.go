@@ -24,6 +24,10 @@ type machine struct {
 	Daemons []*daemon `json:"daemons"`
 	Private []string  `json:"private"` // directories whose changes stay on the machine's disk
 
+	// Programs are directories of the real machine that stay visible even if they are below /var,
+	// as a home directory may be.
+	Programs []string `json:"programs"`
+
 	// GroupOptions are the options with which the host has mounted cgroup v2. They belong
 	// to the hierarchy, so a mount with other options would change them for the host.
 	GroupOptions string `json:"groupOptions"`
@@ -219,7 +223,29 @@ func (m machine) mountVar() error {
 	if err := os.Symlink("/run", filepath.Join(own, "run")); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
-	return mount(own, "/var", "", syscall.MS_BIND, "")
+	for _, dir := range m.Programs {
+		if err := keepVisible(dir, own); err != nil {
+			return err
+		}
+	}
+	return mount(own, "/var", "", syscall.MS_BIND|syscall.MS_REC, "")
+}
+
+// keepVisible mounts a directory into the machine's own /var, if it is below the real one.
+func keepVisible(dir, ownVar string) error {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return err
+	}
+	rest, hidden := strings.CutPrefix(dir, "/var/")
+	if !hidden {
+		return nil
+	}
+	target := filepath.Join(ownVar, rest)
+	if err := os.MkdirAll(target, 0o755); err != nil {
+		return err
+	}
+	return mount(dir, target, "", syscall.MS_BIND, "")
 }
 
 // mountFiles hides files of the real machine behind the machine's own.
