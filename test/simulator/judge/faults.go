@@ -241,9 +241,12 @@ func (o outage) prefersSuccessor() bool {
 	return o.Preferred.Meets(o.move.To) && !o.Preferred.Meets(o.move.From)
 }
 
-// leavesLastResort tells whether a move leads away from a node that wants no addresses, or counts as unheard.
+// leavesLastResort tells whether a move leads away from a node that wants no addresses, counts as
+// unheard, or may still be NotForwarding.
 func (o outage) leavesLastResort() bool {
-	return o.ago(2*Every).state().Unheard || o.lately(0, func(f Fault) bool { return f.is(Drain, Taint) && f.Hits.Meets(o.move.From) })
+	leaving := o.lately(0, func(f Fault) bool { return f.is(Drain, Taint) && f.Hits.Meets(o.move.From) })
+	accused := o.lately(accusedFor, func(f Fault) bool { return f.is(DropForwarded) && f.Hits.Meets(o.move.From) })
+	return leaving || accused || o.ago(2*Every).state().Unheard
 }
 
 // leftOutByOlderRules returns the nodes that have NetworkUnavailable or the autoscaler's taint.
