@@ -12,10 +12,10 @@ import (
 
 const (
 	// InNoSubnet is the note on an address that is announced on the link of a default route.
-	InNoSubnet = condition.InNoSubnet
+	InNoSubnet = " (in no candidate's subnet: clients need a route to it)"
 
 	// KeptIfRoutedVia begins the Note of a Confirmation that KeptNextHopsIn reads.
-	KeptIfRoutedVia = condition.KeptIfRoutedVia
+	KeptIfRoutedVia = "kept if nodes route via it"
 )
 
 // Verdict returns a message of the condition Allocated that confirms these addresses and no
