@@ -217,7 +217,8 @@ func (c *tableCluster) drainsRestartsAndRebalance(t *testing.T) {
 	first := c.owner(t, c.web[0])
 	all := c.connect(t, c.web...)
 	c.baremetal(t, `\d+ connections are left`, "drain", first)
-	c.baremetal(t, first+` finishes its connections until .*: [1-9]\d* left`, "explain", c.web[0].String(), "--node", first)
+	const lingering = `lingering +(\S+ finishes its connections .*\n +)*` // also nodes that an earlier rebalance has relieved
+	c.baremetal(t, lingering+first+` finishes its connections until .*: [1-9]\d* left`, "explain", c.web[0].String(), "--node", first)
 
 	all = append(all, c.connect(t, c.web...)...)
 	c.kubectl(t, "-n", product.Namespace, "rollout", "restart", "daemonset/"+product.Announcer)
