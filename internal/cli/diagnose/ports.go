@@ -56,10 +56,9 @@ func tallyStep(a attempt, c Comparison, way string, t Tally) Check {
 		step.Verdict, step.Do = Warn, "the nftables table drops the attempts that would go to the dead node; a client repeats them"
 	case !t.failed() && !c.Fault.found():
 		step.Verdict, step.Do = Warn, "check again: one packet may have been lost"
-	case !t.failed() || c.Fault.Certainty == Intended:
+	case !t.failed(), c.Fault.Certainty == Intended, c.Fault.Certainty == Latent:
+		// With Latent the asking node is at fault, and no request of a client goes through it.
 		step.Verdict = Warn
-	case c.Fault.Certainty == Latent:
-		step.Verdict = Warn // the asking node is at fault, and no request of a client goes through it
 	}
 	return step
 }
