@@ -57,9 +57,9 @@ type witnessed struct {
 	now time.Time
 }
 
-func newWitnessed(stopped bool) *witnessed {
+func newWitnessed(hasAnswered bool) *witnessed {
 	w := &witnessed{now: time.Unix(0, 0)}
-	w.Update(Suspect{Name: "a", HasAnswered: stopped, Targets: someTargets(1), Controls: []Control{{someTargets(1)[0], "b"}}})
+	w.Update(Suspect{Name: "a", HasAnswered: hasAnswered, Targets: someTargets(1), Controls: []Control{{someTargets(1)[0], "b"}}})
 	return w
 }
 
