@@ -35,6 +35,28 @@ func (p *process) spend(work time.Duration) {
 	}
 }
 
+// limitCPUs gives each node a share of a core.
+func (c *cluster) limitCPUs(percent int) {
+	c.change(func() {
+		for _, n := range c.nodes {
+			n.cpu.percent = percent
+		}
+	})
+}
+
+// liftCPULimits makes further work take no time. It waits for the work that the nodes have
+// queued before, and returns how long that took.
+func (c *cluster) liftCPULimits() (backlog time.Duration) {
+	c.change(func() {
+		for _, n := range c.nodes {
+			n.cpu.percent = 0
+			backlog = max(backlog, time.Until(n.cpu.busyUntil))
+		}
+	})
+	time.Sleep(backlog)
+	return backlog
+}
+
 // traffic counts what a machine has sent to other announcers.
 type traffic struct {
 	packets      int // of the gossip

@@ -237,16 +237,8 @@ func (s *story) reportDead() {
 
 func TestOverloadEndsByItself(t *testing.T) {
 	tell(t, layout{workers: 50, noSettling: true}, func(s *story) {
-		limit := func(percent int) {
-			s.change(func() {
-				for _, n := range s.nodes {
-					n.cpu.percent = percent
-				}
-			})
-		}
 		s.movesOnce(func() {
-			limit(3)
-			defer limit(0) // or the client would not wait for its answers
+			s.limitCPUs(3)
 			atRest := s.gossipRate(5 * sec)
 			s.strikeFor(stall, 3*sec, 0, s.nodes[:25]...)()
 			var rates []float64
@@ -256,6 +248,10 @@ func TestOverloadEndsByItself(t *testing.T) {
 			t.Logf("packets per node and second: %.1f at rest, and %.1f after the stall", atRest, rates)
 			if last := rates[len(rates)-1]; last > atRest*1.1 {
 				t.Errorf("%.1f packets per node and second a minute after the stall, and %.1f at rest", last, atRest)
+			}
+			// The client of movesOnce waits 10 ms for an answer. With 3 % of a core, one connection takes 33 ms.
+			if backlog := s.liftCPULimits(); backlog > sec {
+				t.Errorf("a node is %s behind with its work a minute after the stall", backlog)
 			}
 		})
 	})
