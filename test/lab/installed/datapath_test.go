@@ -95,6 +95,9 @@ func TestDatapath(t *testing.T) {
 	t.Run("RolloutWithEgress", c.rolloutWithEgress)
 	t.Run("OwnerIsTakenForDead", c.ownerIsTakenForDead)
 	t.Run("FormerOwnerDies", c.formerOwnerDies)
+	if t.Failed() {
+		return // after the last step, nobody could read the product's logs
+	}
 	if promises.Soak() {
 		t.Run("Lapse", c.lapse)
 		return
