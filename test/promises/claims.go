@@ -25,7 +25,11 @@ var exact = []Claim{
 		Says: "A drain, a rebalance and a Service's rollout reset no TCP connection.",
 		Page: "docs/reference/failover.md", Words: "TCP connections survive",
 		Conditions: "The nftables table is on, the Node addresses share a subnet, and the connection ends within linger.",
-		Tests:      []string{"test/lab/installed TestDatapath", "pkg/announcer/speaker/datapath TestConnectionsSurviveChainsOfMovesAndRestarts"},
+		Tests: []string{
+			"test/lab/installed TestDatapath",
+			"pkg/announcer/speaker/datapath TestConnectionsSurviveChainsOfMovesAndRestarts",
+			"pkg/announcer/speaker/datapath TestConnectionThatReusesAPortSurvivesTheNextMove",
+		},
 	},
 	{
 		Says: "An address leaves a node on which Kubernetes has died, or whose link the others no longer hear.",

@@ -1,6 +1,7 @@
 package datapath
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -72,9 +73,17 @@ func (f flow) protocol() uint8 {
 	return uint8(f.number(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM))
 }
 
-// established tells whether it is a TCP connection in that state.
-func (f flow) established() bool {
-	return f.number(nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE) == nl.TCP_CONNTRACK_ESTABLISHED
+// tcpState is TCP_CONNTRACK_NONE for other protocols.
+func (f flow) tcpState() uint32 {
+	return f.number(nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)
+}
+
+func (f flow) established() bool { return f.tcpState() == nl.TCP_CONNTRACK_ESTABLISHED }
+
+// closed tells whether it is a TCP connection that both ends have closed, or one has reset.
+func (f flow) closed() bool {
+	state := f.tcpState()
+	return state == nl.TCP_CONNTRACK_TIME_WAIT || state == nl.TCP_CONNTRACK_CLOSE
 }
 
 func (f flow) deletion() *nl.NetlinkRequest {
@@ -96,6 +105,33 @@ func eachFlow(do func(flow)) error {
 		}
 		return true
 	})
+}
+
+// deleteFlows deletes those that match while it reads them, and calls deleted for each, unless
+// that is nil. It goes on past an error. It is none that a flow has ended meanwhile.
+func deleteFlows(match func(flow) bool, deleted func(flow) error) error {
+	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER) // to nothing: one socket serves all requests
+	if err != nil {
+		return err
+	}
+	defer socket.Close()
+	shared := map[int]*nl.SocketHandle{unix.NETLINK_NETFILTER: {Socket: socket}}
+	var failed error
+	err = eachFlow(func(f flow) {
+		if !match(f) {
+			return
+		}
+		request := f.deletion()
+		request.Sockets = shared
+		_, err := request.Execute(unix.NETLINK_NETFILTER, 0)
+		if err == nil && deleted != nil {
+			err = deleted(f)
+		}
+		if !errors.Is(err, unix.ENOENT) {
+			failed = cmp.Or(failed, err)
+		}
+	})
+	return cmp.Or(err, failed)
 }
 
 // Connections counts the established TCP connections of some addresses that pass this node:

@@ -1,9 +1,7 @@
 package datapath
 
 import (
-	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -19,30 +17,15 @@ import (
 // FlushFlows deletes the conntrack entries of some sorted targets. kube-proxy then chooses
 // an endpoint for the next packet, and an established connection is reset.
 func (*Kernel) FlushFlows(targets []decide.Target) error {
-	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER) // to nothing: one socket serves all requests
-	if err != nil {
-		return fmt.Errorf("forget connections to dead nodes: %w", err)
-	}
-	defer socket.Close()
-	shared := map[int]*nl.SocketHandle{unix.NETLINK_NETFILTER: {Socket: socket}}
 	clients := ackSolicitor{}
 	defer clients.close()
-	var failed error
-	err = eachFlow(func(f flow) {
-		if !f.shouldFlush(targets) {
-			return
+	err := deleteFlows(func(f flow) bool { return f.shouldFlush(targets) }, func(f flow) error {
+		if !f.established() {
+			return nil
 		}
-		request := f.deletion()
-		request.Sockets = shared
-		_, err := request.Execute(unix.NETLINK_NETFILTER, 0)
-		if err == nil && f.established() {
-			err = clients.solicitACK(f.original())
-		}
-		if !errors.Is(err, unix.ENOENT) {
-			failed = cmp.Or(failed, err)
-		}
+		return clients.solicitACK(f.original())
 	})
-	if err := cmp.Or(err, failed); err != nil {
+	if err != nil {
 		return fmt.Errorf("forget connections to dead nodes: %w", err)
 	}
 	return nil

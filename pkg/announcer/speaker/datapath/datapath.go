@@ -51,6 +51,7 @@ type Host interface {
 	Limits() Limits
 	Connections(addresses []netip.Addr, links []string) (map[netip.Addr]int, error)
 	FlushFlows(targets []decide.Target) error
+	FlushClosed(addresses map[netip.Addr]bool) error
 	Traffic() (debugapi.Traffic, error)
 }
 
@@ -76,6 +77,7 @@ type Reconciler struct {
 	wake, retarget   chan struct{} // for Run: there is a new pass, or there are other targets
 	passSeen         chan struct{} // for watchDead: there was a pass
 	recount, written chan struct{} // for count and for flushDeadFlows: the table was set
+	moved            chan struct{} // for flushClosedFlows: toFlush has got addresses
 
 	// Only Run's goroutine uses these.
 	plan      decide.Plan
@@ -85,16 +87,17 @@ type Reconciler struct {
 	misses    map[string]int        // their unanswered pings in a row, the one under way included
 
 	mu        sync.Mutex
-	pending   *pass              // the newest pass, until Run takes it
-	applying  bool               // Run has taken a pass, and has not written its table yet
-	verdicts  *plan.Verdict      // the first of the last pass; the loop reuses the list while nothing changes
-	latest    plan.Snapshot      // of the last pass, also if that has changed no verdict
-	avoidance decide.Avoidance   // the last step of watchDead
-	table     decide.Table       // what was last given to Host.Set
-	node      string             // this node's name; empty before the first write
-	err       error              // of the last write
-	limits    Limits             // after the last write
-	counts    map[netip.Addr]int // draining connections on this node, by address
+	pending   *pass               // the newest pass, until Run takes it
+	applying  bool                // Run has taken a pass, and has not written its table yet
+	verdicts  *plan.Verdict       // the first of the last pass; the loop reuses the list while nothing changes
+	latest    plan.Snapshot       // of the last pass, also if that has changed no verdict
+	avoidance decide.Avoidance    // the last step of watchDead
+	table     decide.Table        // what was last given to Host.Set
+	node      string              // this node's name; empty before the first write
+	err       error               // of the last write
+	limits    Limits              // after the last write
+	counts    map[netip.Addr]int  // draining connections on this node, by address
+	toFlush   map[netip.Addr]bool // the addresses whose closed connections are still to be deleted
 }
 
 type pass struct {
@@ -105,7 +108,10 @@ type pass struct {
 // New returns a Reconciler that does nothing before Run.
 func New(o Options) *Reconciler {
 	one := func() chan struct{} { return make(chan struct{}, 1) }
-	return &Reconciler{o: o, wake: one(), retarget: one(), passSeen: one(), recount: one(), written: one(), misses: map[string]int{}}
+	return &Reconciler{
+		o: o, wake: one(), retarget: one(), passSeen: one(), recount: one(), written: one(), moved: one(),
+		misses: map[string]int{}, toFlush: map[netip.Addr]bool{},
+	}
 }
 
 // Observe takes the outcome of a pass. It does not block. Until there is a snapshot, the
@@ -140,7 +146,7 @@ func signal(c chan<- struct{}) {
 func (rec *Reconciler) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	for _, task := range []func(context.Context){rec.count, rec.watchDead, rec.flushDeadFlows} {
+	for _, task := range []func(context.Context){rec.count, rec.watchDead, rec.flushDeadFlows, rec.flushClosedFlows} {
 		tasks.Go(func() { task(ctx) })
 	}
 	maintain := time.NewTicker(maintainInterval)
@@ -204,7 +210,8 @@ func (rec *Reconciler) step() <-chan time.Time {
 	for node, misses := range rec.misses {
 		silent[node] = misses > missedPingThreshold
 	}
-	rec.history = rec.history.Step(now, rec.plan, silent)
+	before := rec.history
+	rec.history = before.Step(now, rec.plan, silent)
 	rec.unwatched = rec.history.Unwatched(rec.snapshot)
 	for node := range rec.misses {
 		if _, still := rec.unwatched[node]; !still {
@@ -228,6 +235,7 @@ func (rec *Reconciler) step() <-chan time.Time {
 	}
 	signal(rec.recount)
 	signal(rec.written)
+	rec.flushClosedSoon(rec.history.ClosedToFlush(rec.snapshot.Node, before))
 	if next := rec.history.Next(); !next.IsZero() {
 		return time.After(time.Until(next))
 	}

@@ -32,6 +32,10 @@ type fakeHost struct {
 
 	forgotten []decide.Target
 
+	flushes   []map[netip.Addr]bool // of closed connections
+	flushTime time.Duration
+	flushErr  error
+
 	trafficReads int
 	trafficErr   error
 }
@@ -75,6 +79,16 @@ func (h *fakeHost) Traffic() (t debugapi.Traffic, err error) {
 func (h *fakeHost) FlushFlows(targets []decide.Target) error {
 	h.with(func() { h.forgotten = append(h.forgotten, targets...) })
 	return nil
+}
+
+func (h *fakeHost) FlushClosed(addresses map[netip.Addr]bool) (err error) {
+	var takes time.Duration
+	h.with(func() {
+		h.flushes = append(h.flushes, addresses)
+		takes, err = h.flushTime, h.flushErr
+	})
+	time.Sleep(takes)
+	return err
 }
 
 func (h *fakeHost) Request(to netip.Addr) {

@@ -29,8 +29,8 @@ const (
 )
 
 // Kernel is the tables, routes and connections of the network namespace in which its
-// methods are called. Connections, FlushFlows and Traffic may be called beside the others, which
-// are for one goroutine.
+// methods are called. Connections, FlushFlows, FlushClosed and Traffic may be called beside the
+// others, which are for one goroutine.
 type Kernel struct {
 	ip     map[nft.Family]*table
 	arp    *table

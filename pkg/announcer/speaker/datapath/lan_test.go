@@ -194,6 +194,11 @@ func (l *lan) moveTo(nodes ...*node) {
 	}
 	l.snapshot.Services[0].Endpoints.Ready = names
 	l.apply(time.Now(), l.nodes...)
+	l.route(nodes...)
+}
+
+// route has the router send the Service's packets to some nodes.
+func (l *lan) route(nodes ...*node) {
 	for family, address := range service {
 		route := fmt.Sprint("route replace ", address)
 		for _, n := range nodes {
@@ -219,10 +224,17 @@ func (l *lan) apply(now time.Time, nodes ...*node) {
 				n.history = decide.Restore(s, left)
 			}
 			p := decide.NewPlan(s, plan.Decide(s))
-			n.history = n.history.Step(now, p, nil)
+			before := n.history
+			n.history = before.Step(now, p, nil)
 			want := decide.Want(p, n.history)
 			want.Dead = n.dead
-			err = n.kernel.Set(now, want)
+			toFlush := map[netip.Addr]bool{}
+			for _, a := range n.history.ClosedToFlush(n.Name, before) {
+				toFlush[a] = true
+			}
+			if err = n.kernel.Set(now, want); err == nil && len(toFlush) > 0 {
+				err = n.kernel.FlushClosed(toFlush)
+			}
 		})
 		n.Must(err)
 	}

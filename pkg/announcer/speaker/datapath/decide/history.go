@@ -15,11 +15,18 @@ type History map[netip.Addr]Holders
 // Holders are the nodes that may have connections of one address.
 type Holders struct {
 	Serving []string             // sorted
+	Moved   time.Time            // when Serving last changed, or was first seen; zero after Restore
 	Former  map[string]time.Time // those that have given it up, and until when they linger
 
 	// Suspended are those that would linger, but whose machine fell silent. They get no packets.
 	// One that was only paused still has its connections when it wakes.
 	Suspended map[string]time.Time
+}
+
+func (h Holders) includes(node string) bool {
+	_, former := h.Former[node]
+	_, suspended := h.Suspended[node]
+	return former || suspended || slices.Contains(h.Serving, node)
 }
 
 // allSuspended tells whether the address is remembered only for nodes that may wake.
@@ -45,7 +52,11 @@ func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 	next := make(History, len(p.addresses))
 	for _, a := range p.addresses {
 		end := now.Add(a.Linger)
-		holders := Holders{Serving: a.Serving}
+		before := h[a.Address]
+		holders := Holders{Serving: a.Serving, Moved: before.Moved}
+		if before.Moved.IsZero() || !slices.Equal(before.Serving, a.Serving) {
+			holders.Moved = now
+		}
 		keep := func(node string, until time.Time, suspend bool) {
 			until = earlier(until, end) // linger may have been shortened
 			switch {
@@ -56,7 +67,6 @@ func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 				holders.Former = withNode(holders.Former, node, until)
 			}
 		}
-		before := h[a.Address]
 		for _, node := range before.Serving {
 			keep(node, end, died[node])
 		}

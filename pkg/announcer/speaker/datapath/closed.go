@@ -1,0 +1,70 @@
+package datapath
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/vishvananda/netlink/nl"
+)
+
+// Between two flushes lies a pause, as between two counts. It has a limit, because a connection
+// may hang until the next flush.
+const maxFlushPause = 2 * time.Second
+
+// flushClosedFlows deletes closed connections from conntrack after a move, until ctx ends.
+// decide.History.ClosedToFlush says why. A flush that fails is not repeated, because the
+// entries soon lapse.
+func (rec *Reconciler) flushClosedFlows(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-rec.moved:
+		}
+		rec.mu.Lock()
+		addresses := rec.toFlush
+		rec.toFlush = map[netip.Addr]bool{}
+		rec.mu.Unlock()
+		if len(addresses) == 0 {
+			continue
+		}
+		began := time.Now()
+		if err := rec.o.Host.FlushClosed(addresses); err != nil {
+			rec.o.Log.Warn("a connection that reuses a client's port may hang if its address moves again within two minutes", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(min(countShare*time.Since(began), maxFlushPause)):
+		}
+	}
+}
+
+// flushClosedSoon hands addresses to flushClosedFlows.
+func (rec *Reconciler) flushClosedSoon(addresses []netip.Addr) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	for _, a := range addresses {
+		rec.toFlush[a] = true
+		signal(rec.moved)
+	}
+}
+
+// FlushClosed deletes the conntrack entries of the closed TCP connections of some addresses:
+// those of clients, and those that pods have made with egress.
+func (*Kernel) FlushClosed(addresses map[netip.Addr]bool) error {
+	err := deleteFlows(func(f flow) bool {
+		if !f.closed() {
+			return false
+		}
+		_, asked := f.ends(nl.CTA_TUPLE_ORIG)
+		_, leftWith := f.ends(nl.CTA_TUPLE_REPLY)
+		return addresses[asked] || addresses[leftWith]
+	}, nil)
+	if err != nil {
+		return fmt.Errorf("forget closed connections: %w", err)
+	}
+	return nil
+}

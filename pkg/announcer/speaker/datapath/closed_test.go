@@ -1,0 +1,190 @@
+package datapath
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/vishvananda/netlink/nl"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
+)
+
+// openFromOnePort connects to each address, always from the same port.
+func openFromOnePort(from *wire.Host, addresses []netip.Addr, port uint16) (talks []*talk) {
+	from.T.Helper()
+	reuse := func(_, _ string, c syscall.RawConn) (err error) {
+		failed := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
+		return errors.Join(failed, err)
+	}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: 20000}, Control: reuse, Timeout: waitTimeout}
+	for _, address := range addresses {
+		t := &talk{}
+		var err error
+		from.Do(func() { t.Conn, err = dialer.Dial("tcp", netip.AddrPortFrom(address, port).String()) })
+		from.Must(err)
+		from.T.Cleanup(func() { _ = t.Close() })
+		from.Must(t.greet(false))
+		talks = append(talks, t)
+	}
+	return talks
+}
+
+// closeBothEnds returns when the server has closed too.
+func (l *lan) closeBothEnds(talks []*talk) {
+	l.t.Helper()
+	for _, t := range talks {
+		l.client.Must(t.Conn.(*net.TCPConn).CloseWrite())
+		_, err := io.Copy(io.Discard, t)
+		l.client.Must(errors.Join(err, t.Close()))
+	}
+}
+
+// waitStates waits until conntrack has so many TCP connections in each state.
+func (n *node) waitStates(want map[uint32]int) {
+	n.T.Helper()
+	wire.Eventually(n.T, waitTimeout, 10*time.Millisecond, func() (err error) {
+		got := map[uint32]int{}
+		n.Do(func() { err = eachFlow(func(f flow) { got[f.tcpState()]++ }) })
+		delete(got, nl.TCP_CONNTRACK_NONE)
+		if err == nil && !maps.Equal(got, want) {
+			err = fmt.Errorf("by state, %s has the connections %v, want %v", n.Name, got, want)
+		}
+		return err
+	})
+}
+
+var bothInTimeWait = map[uint32]int{nl.TCP_CONNTRACK_TIME_WAIT: 2}
+
+func TestConnectionThatReusesAPortSurvivesTheNextMove(t *testing.T) {
+	for name, last := range map[string]int{"back to the first node": 0, "to a node that passes it on by the first": 2} {
+		t.Run(name, func(t *testing.T) {
+			l := newLAN(t, 3, "")
+			l.moveTo(l.nodes[0])
+			l.closeBothEnds(openFromOnePort(l.client, service, 80))
+			l.nodes[0].waitStates(bothInTimeWait)
+			l.moveTo(l.nodes[1])
+			talks := openFromOnePort(l.client, service, 80)
+			l.moveTo(l.nodes[last])
+			l.alive("after the second move", talks)
+		})
+	}
+}
+
+func TestConnectionThatReusesAPortSurvivesARouterThatHashesAnew(t *testing.T) {
+	l := newLAN(t, 2, byBGP)
+	n1, n2 := l.nodes[0], l.nodes[1]
+	l.moveTo(n1)
+	l.closeBothEnds(openFromOnePort(l.client, service, 80))
+	n1.waitStates(bothInTimeWait)
+	l.snapshot.Services[0].Endpoints.Ready = []string{n1.Name, n2.Name}
+	l.apply(time.Now().Add(time.Hour), l.nodes...)
+	l.route(n2) // as the hash of this port may
+	n1.waitStates(bothInTimeWait)
+	talks := openFromOnePort(l.client, service, 80)
+	l.snapshot.Services[0].Endpoints.Ready = []string{n1.Name}
+	l.apply(time.Now().Add(time.Hour), l.nodes...)
+	l.route(n1)
+	l.alive("after the second move", talks)
+}
+
+// The new process sees the same nodes serve as the last one did.
+func TestConnectionThatReusesAPortSurvivesTheReturnOfACrashedAnnouncer(t *testing.T) {
+	l := newLAN(t, 2, byBGP)
+	n1, n2 := l.nodes[0], l.nodes[1]
+	l.moveTo(n1, n2)
+	l.route(n1)
+	l.closeBothEnds(openFromOnePort(l.client, service, 80))
+	n1.waitStates(bothInTimeWait)
+	l.route(n2)
+	talks := openFromOnePort(l.client, service, 80)
+	l.restart()
+	l.route(n1)
+	l.alive("after the return", talks)
+}
+
+func TestEgressConnectionThatReusesAPortSurvivesTheNextMove(t *testing.T) {
+	l := newLAN(t, 2, "")
+	n1, n2 := l.nodes[0], l.nodes[1]
+	l.askForEgress()
+	l.moveTo(n1)
+	l.closeBothEnds(openFromOnePort(n1.pod, outside, 8080))
+	n1.waitStates(bothInTimeWait)
+	l.moveTo(n2)
+	talks := openFromOnePort(n2.pod, outside, 8080)
+	l.moveTo(n1)
+	l.alive("after the second move", talks)
+}
+
+func TestOnlyClosedConnectionsOfTheAddressAreFlushed(t *testing.T) {
+	l := newLAN(t, 1, "")
+	n := l.nodes[0]
+	l.moveTo(n)
+	open := l.open(1)
+	l.closeBothEnds(l.open(1))
+	for _, reset := range l.open(1) {
+		l.client.Must(errors.Join(reset.Conn.(*net.TCPConn).SetLinger(0), reset.Close()))
+	}
+	n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_ESTABLISHED: 2, nl.TCP_CONNTRACK_TIME_WAIT: 2, nl.TCP_CONNTRACK_CLOSE: 2})
+	var err error
+	n.Do(func() { err = n.kernel.FlushClosed(map[netip.Addr]bool{service[0]: true}) })
+	n.Must(err)
+	n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_ESTABLISHED: 2, nl.TCP_CONNTRACK_TIME_WAIT: 1, nl.TCP_CONNTRACK_CLOSE: 1})
+	l.alive("after the flush", open)
+}
+
+func (r *rig) flushesAfter(d time.Duration) (flushes int) {
+	time.Sleep(d)
+	synctest.Wait()
+	r.host.with(func() { flushes = len(r.host.flushes) })
+	return flushes
+}
+
+func TestReconcilerFlushesClosedConnectionsOnceForAMove(t *testing.T) {
+	withKeeper(t, func(t *testing.T, r *rig) {
+		r.host.with(func() { r.host.flushErr = os.ErrPermission })
+		r.pass("n1")
+		if got := r.flushesAfter(time.Hour); got != 0 {
+			t.Fatalf("%d flushes before a move", got)
+		}
+		r.pass("n2")
+		if atOnce, later := r.flushesAfter(0), r.flushesAfter(time.Hour); atOnce != 1 || later != 1 {
+			t.Fatalf("%d flushes at the move and %d an hour later, want one", atOnce, later)
+		}
+		if got := r.host.flushes[0]; !maps.Equal(got, map[netip.Addr]bool{service[0]: true}) {
+			t.Errorf("it flushes %v", got)
+		}
+		if log := r.log.String(); strings.Count(log, os.ErrPermission.Error()) != 1 {
+			t.Errorf("want the error once:\n%s", log)
+		}
+	})
+}
+
+func TestSlowFlushHoldsUpNoWriteAndIsFollowedByAPause(t *testing.T) {
+	for takes, pause := range map[time.Duration]time.Duration{10 * time.Millisecond: 200 * time.Millisecond, time.Second: 2 * time.Second} {
+		withKeeper(t, func(t *testing.T, r *rig) {
+			r.host.with(func() { r.host.flushTime = takes })
+			for _, owner := range []string{"n1", "n2", "n1", "n2", "n1"} {
+				r.pass(owner)
+			}
+			r.host.with(func() {
+				if r.host.writes != 5 {
+					t.Errorf("%d writes, want 5", r.host.writes)
+				}
+			})
+			early := r.flushesAfter(takes + pause - 1)
+			if due, later := r.flushesAfter(1), r.flushesAfter(time.Hour); early != 1 || due != 2 || later != 2 {
+				t.Errorf("%d flushes before a pause of %s ends, %d at its end and %d later, want 1, 2 and 2", early, pause, due, later)
+			}
+		})
+	}
+}

@@ -1,0 +1,42 @@
+package decide
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// timeWait is how long conntrack keeps the entry of a closed connection, by default.
+const timeWait = 2 * time.Minute
+
+// ClosedToFlush returns the addresses whose closed connections a node deletes from conntrack, after
+// the Step that led from before to h. They are sorted.
+//
+// After a move, a client may use the port of such a connection for a new one through another node.
+// The next move can lead its packets to this node. conntrack takes them for invalid packets of the
+// closed connection, so they are not passed on, and the new connection hangs.
+func (h History) ClosedToFlush(node string, before History) (addresses []netip.Addr) {
+	for address, was := range before {
+		if flushes(node, was, h[address]) {
+			addresses = append(addresses, address)
+		}
+	}
+	slices.SortFunc(addresses, netip.Addr.Compare)
+	return addresses
+}
+
+func flushes(node string, was, is Holders) bool {
+	switch {
+	case !was.includes(node):
+		return false
+	case was.Moved.IsZero(): // the address may have moved while no announcer ran here
+		return true
+	case slices.Equal(was.Serving, is.Serving):
+		return false
+	case slices.Contains(was.Serving, node) && slices.Contains(is.Serving, node):
+		// With BGP, the router may hash anew. One move does no harm, and a flush on a node
+		// that gets new connections could meet a client that is just reusing a port.
+		return is.Moved.Sub(was.Moved) < timeWait
+	}
+	return true
+}
