@@ -55,13 +55,16 @@ func (rec *Reconciler) flushClosedSoon(addresses []netip.Addr) {
 // FlushClosed deletes the conntrack entries of the closed TCP connections of some addresses:
 // those of clients, and those that pods have made with egress.
 func (*Kernel) FlushClosed(addresses map[netip.Addr]bool) error {
-	err := deleteFlows(func(f flow) bool {
+	err := changeFlows(func(f flow) *nl.NetlinkRequest {
 		if !f.closed() {
-			return false
+			return nil
 		}
 		_, asked := f.ends(nl.CTA_TUPLE_ORIG)
 		_, leftWith := f.ends(nl.CTA_TUPLE_REPLY)
-		return addresses[asked] || addresses[leftWith]
+		if !addresses[asked] && !addresses[leftWith] {
+			return nil
+		}
+		return f.deletion()
 	}, nil)
 	if err != nil {
 		return fmt.Errorf("forget closed connections: %w", err)

@@ -107,9 +107,10 @@ func eachFlow(do func(flow)) error {
 	})
 }
 
-// deleteFlows deletes those that match while it reads them, and calls deleted for each, unless
-// that is nil. It goes on past an error. It is none that a flow has ended meanwhile.
-func deleteFlows(match func(flow) bool, deleted func(flow) error) error {
+// changeFlows sends the request that change makes for each flow, if it makes one. After each that
+// succeeds it calls changed, unless that is nil. It goes on past an error, and returns the first.
+// It is no error that a flow has ended meanwhile.
+func changeFlows(change func(flow) *nl.NetlinkRequest, changed func(flow) error) error {
 	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER) // to nothing: one socket serves all requests
 	if err != nil {
 		return err
@@ -118,14 +119,14 @@ func deleteFlows(match func(flow) bool, deleted func(flow) error) error {
 	shared := map[int]*nl.SocketHandle{unix.NETLINK_NETFILTER: {Socket: socket}}
 	var failed error
 	err = eachFlow(func(f flow) {
-		if !match(f) {
+		request := change(f)
+		if request == nil {
 			return
 		}
-		request := f.deletion()
 		request.Sockets = shared
 		_, err := request.Execute(unix.NETLINK_NETFILTER, 0)
-		if err == nil && deleted != nil {
-			err = deleted(f)
+		if err == nil && changed != nil {
+			err = changed(f)
 		}
 		if !errors.Is(err, unix.ENOENT) {
 			failed = cmp.Or(failed, err)
@@ -199,22 +200,5 @@ func deleteUDPFlows(pods map[netip.Addr]bool) error {
 			return nil
 		}
 		return f.deletion()
-	})
-}
-
-// changeFlows sends the request that change makes for each flow, if it makes one. It is no
-// error that a flow has ended meanwhile.
-func changeFlows(change func(flow) *nl.NetlinkRequest) error {
-	var requests []*nl.NetlinkRequest
-	errs := []error{eachFlow(func(f flow) {
-		if request := change(f); request != nil {
-			requests = append(requests, request)
-		}
-	})}
-	for _, request := range requests {
-		if _, err := request.Execute(unix.NETLINK_NETFILTER, 0); !errors.Is(err, unix.ENOENT) {
-			errs = append(errs, err)
-		}
-	}
-	return joinDistinct(errs)
+	}, nil)
 }

@@ -19,13 +19,19 @@ import (
 func (*Kernel) FlushFlows(targets []decide.Target) error {
 	clients := ackSolicitor{}
 	defer clients.close()
-	err := deleteFlows(func(f flow) bool { return f.shouldFlush(targets) }, func(f flow) error {
+	flush := func(f flow) *nl.NetlinkRequest {
+		if !f.shouldFlush(targets) {
+			return nil
+		}
+		return f.deletion()
+	}
+	prompt := func(f flow) error {
 		if !f.established() {
 			return nil
 		}
 		return clients.solicitACK(f.original())
-	})
-	if err != nil {
+	}
+	if err := changeFlows(flush, prompt); err != nil {
 		return fmt.Errorf("forget connections to dead nodes: %w", err)
 	}
 	return nil

@@ -38,7 +38,7 @@ func (k *Kernel) upgradeMarks() error {
 		request.AddData(nl.NewRtAttr(nl.CTA_TUPLE_ORIG|unix.NLA_F_NESTED, slices.Clone(f.at(nl.CTA_TUPLE_ORIG))))
 		request.AddData(nl.NewRtAttr(nl.CTA_MARK, binary.BigEndian.AppendUint32(nil, has|ownBit)))
 		return request
-	})
+	}, nil)
 	if err != nil {
 		return fmt.Errorf("take over the marks of connections: %w", err)
 	}
