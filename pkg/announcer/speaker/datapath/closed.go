@@ -43,10 +43,10 @@ func (rec *Reconciler) flushClosedFlows(ctx context.Context) {
 }
 
 // flushClosedSoon hands addresses to flushClosedFlows.
-func (rec *Reconciler) flushClosedSoon(addresses []netip.Addr) {
+func (rec *Reconciler) flushClosedSoon(addresses map[netip.Addr]bool) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	for _, a := range addresses {
+	for a := range addresses {
 		rec.toFlush[a] = true
 		signal(rec.moved)
 	}

@@ -228,10 +228,7 @@ func (l *lan) apply(now time.Time, nodes ...*node) {
 			n.history = before.Step(now, p, nil)
 			want := decide.Want(p, n.history)
 			want.Dead = n.dead
-			toFlush := map[netip.Addr]bool{}
-			for _, a := range n.history.ClosedToFlush(n.Name, before) {
-				toFlush[a] = true
-			}
+			toFlush := n.history.ClosedToFlush(n.Name, before)
 			if err = n.kernel.Set(now, want); err == nil && len(toFlush) > 0 {
 				err = n.kernel.FlushClosed(toFlush)
 			}

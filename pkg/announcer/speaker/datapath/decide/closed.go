@@ -10,18 +10,18 @@ import (
 const timeWait = 2 * time.Minute
 
 // ClosedToFlush returns the addresses whose closed connections a node deletes from conntrack, after
-// the Step that led from before to h. They are sorted.
+// the Step that led from before to h.
 //
 // After a move, a client may use the port of such a connection for a new one through another node.
 // The next move can lead its packets to this node. conntrack takes them for invalid packets of the
 // closed connection, so they are not passed on, and the new connection hangs.
-func (h History) ClosedToFlush(node string, before History) (addresses []netip.Addr) {
+func (h History) ClosedToFlush(node string, before History) map[netip.Addr]bool {
+	addresses := map[netip.Addr]bool{}
 	for address, was := range before {
 		if flushes(node, was, h[address]) {
-			addresses = append(addresses, address)
+			addresses[address] = true
 		}
 	}
-	slices.SortFunc(addresses, netip.Addr.Compare)
 	return addresses
 }
 

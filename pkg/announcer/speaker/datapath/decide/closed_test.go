@@ -61,7 +61,7 @@ func TestWhoFlushesClosedConnections(t *testing.T) {
 			h = before.Step(now, planOf(s), nil)
 			var got []string
 			for _, n := range s.Nodes {
-				if slices.Contains(h.ClosedToFlush(n.Name, before), web) {
+				if h.ClosedToFlush(n.Name, before)[web] {
 					got = append(got, n.Name)
 				}
 			}
@@ -77,7 +77,7 @@ func TestNewProcessFlushesClosedConnectionsOnce(t *testing.T) {
 	s.Services[0].Endpoints.Ready = []string{"n1"}
 	restored := Restore(s, []Entry{{Address: web, Served: true}})
 	first := restored.Step(start, planOf(s), nil)
-	if got := first.ClosedToFlush("n1", restored); !slices.Contains(got, web) {
+	if got := first.ClosedToFlush("n1", restored); !got[web] {
 		t.Errorf("it flushes %v at its first step", got)
 	}
 	if got := first.Step(start.Add(time.Second), planOf(s), nil).ClosedToFlush("n1", first); len(got) > 0 {
