@@ -22,6 +22,11 @@ const (
 	SecondLink = "eth1"
 )
 
+// RouterBridgeMAC is for a bridge that a test gives the router. A bridge without its own MAC takes
+// the lowest of its ports, and tells nobody when that port leaves. The nodes then send their IPv6
+// replies to the former MAC for up to a minute.
+const RouterBridgeMAC = "02:03:00:00:00:01"
+
 // The networks of the first and of the second links, in both families.
 var (
 	LANv4 = netip.MustParsePrefix("198.51.100.0/24")

@@ -43,7 +43,7 @@ func TestRequestsOnUnusualNetworks(t *testing.T) {
 // addSecondLAN gives each node a link eth1 without addresses, to a LAN in which the router is
 // 192.0.2.1 and 2001:db8:2::1. The switch port of a node is the router's link to-NODE.
 func addSecondLAN(t *testing.T) {
-	ipOn(t, lab.Router, "link add second up type bridge", "address add 192.0.2.1/24 dev second", "address add 2001:db8:2::1/64 dev second nodad")
+	ipOn(t, lab.Router, "link add second up address "+lab.RouterBridgeMAC+" type bridge", "address add 192.0.2.1/24 dev second", "address add 2001:db8:2::1/64 dev second nodad")
 	t.Cleanup(func() { ipOn(t, lab.Router, "link delete second") })
 	reversePath(t, lab.Router, "eth0", 0) // replies come back by the first LAN
 	for _, n := range names() {

@@ -43,7 +43,7 @@ func addRack(t *testing.T) {
 	ipOn(t, "", "netns add @"+rackClient)
 	t.Cleanup(func() { ipOn(t, "", "netns delete @"+rackClient) })
 	ipOn(t, lab.Router,
-		"link add rack up type bridge", "address add 192.0.2.1/24 dev rack",
+		"link add rack up address "+lab.RouterBridgeMAC+" type bridge", "address add 192.0.2.1/24 dev rack",
 		"link add to-n4 up master rack type veth peer name eth1 netns @n4",
 		"link add to-client up master rack type veth peer name eth0 netns @"+rackClient)
 	t.Cleanup(func() { ipOn(t, lab.Router, "link delete to-n4", "link delete rack") })

@@ -146,7 +146,7 @@ func (c *cluster) run(t *testing.T, host, script string) string {
 // that link's addresses only from the router, which checks sources. The nodes also get a
 // CNI's masquerade rule.
 func (c *tableCluster) addSecondLink(t *testing.T) {
-	c.run(t, lab.Router, `ip link add dmz type bridge; ip link set dmz up; ip addr add 203.0.113.1/24 dev dmz; ip addr add 2001:db8:113::1/64 dev dmz
+	c.run(t, lab.Router, `ip link add dmz up address `+lab.RouterBridgeMAC+` type bridge; ip addr add 203.0.113.1/24 dev dmz; ip addr add 2001:db8:113::1/64 dev dmz
 		echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter`)
 	for _, n := range c.Nodes() {
 		c.run(t, lab.Router, fmt.Sprintf("ip link add to-%s type veth peer name eth1 netns %s; ip link set to-%[1]s master dmz up", n.Name, n.Namespace))
