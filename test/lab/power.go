@@ -27,10 +27,8 @@ func (l *Lab) KillNode(ctx context.Context, node string) error {
 	if err := l.killAll(h.Namespace); err != nil {
 		return err
 	}
-	var down []string // or its kernel would answer again after Heal or SwitchOn
-	for _, k := range l.links(h) {
-		down = append(down, "link set "+k.device+" down")
-	}
+	// Otherwise its kernel would answer after Heal or SwitchOn, and on the links that a test has added.
+	down := []string{"link set group default down"}
 	return errors.Join(ip(ctx, h.Namespace, down), l.removeGroups(h))
 }
 

@@ -51,6 +51,9 @@ func testKillNode(t *testing.T, l *Lab) {
 	}
 	expect.Must(t, l.SwitchOn(t.Context(), 0))
 	assertReach(t, l, "n1", "n3", false)
+	if up, err := l.Output(t.Context(), "n3", "ip", "-o", "link", "show", "up"); err != nil || up != "" {
+		t.Errorf("up on a dead node: %s, %v", up, err)
+	}
 
 	expect.Must(t, l.ReviveNode(t.Context(), "n3"))
 	if tracked(t, l, "n3") {
