@@ -143,19 +143,30 @@ func (c *cluster) run(t *testing.T, host, script string) string {
 }
 
 // addSecondLink gives the nodes a link without addresses to the router. The client takes
-// that link's addresses only from the router, which checks sources. The nodes also get a
-// CNI's masquerade rule.
+// that link's addresses only from the router, which checks sources.
 func (c *tableCluster) addSecondLink(t *testing.T) {
 	c.run(t, lab.Router, `ip link add dmz up address `+lab.RouterBridgeMAC+` type bridge; ip addr add 203.0.113.1/24 dev dmz; ip addr add 2001:db8:113::1/64 dev dmz
 		echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter`)
 	for _, n := range c.Nodes() {
-		c.run(t, lab.Router, fmt.Sprintf("ip link add to-%s type veth peer name eth1 netns %s; ip link set to-%[1]s master dmz up", n.Name, n.Namespace))
-		c.run(t, n.Name, `for link in all eth1; do echo 0 > /proc/sys/net/ipv4/conf/$link/rp_filter; done; ip link set eth1 up
-			iptables -t nat -A POSTROUTING -s 10.244.0.0/16 ! -d 10.244.0.0/16 -j MASQUERADE
-			ip6tables -t nat -A POSTROUTING -s fd00:244::/56 ! -d fd00:244::/56 -j MASQUERADE`)
+		c.configureNode(t, n)
 	}
 	c.run(t, lab.Client, fmt.Sprintf(`nft 'table inet sources { chain in { type filter hook prerouting priority 0
 		ip saddr 203.0.113.0/24 ether saddr != %s drop; ip6 saddr 2001:db8:113::/64 ether saddr != %[1]s drop; }; }'`, c.host(t, lab.Router).MAC))
+}
+
+// configureNode gives a node its second link, and a CNI's masquerade rule.
+func (c *tableCluster) configureNode(t *testing.T, n lab.Host) {
+	c.run(t, lab.Router, fmt.Sprintf("ip link add to-%s type veth peer name eth1 netns %s; ip link set to-%[1]s master dmz up", n.Name, n.Namespace))
+	c.run(t, n.Name, `for link in all eth1; do echo 0 > /proc/sys/net/ipv4/conf/$link/rp_filter; done; ip link set eth1 up
+		iptables -t nat -A POSTROUTING -s 10.244.0.0/16 ! -d 10.244.0.0/16 -j MASQUERADE
+		ip6tables -t nat -A POSTROUTING -s fd00:244::/56 ! -d fd00:244::/56 -j MASQUERADE`)
+}
+
+// reviveConfigured turns a node on. Its new kernel has nothing of configureNode, so that is repeated.
+func (c *tableCluster) reviveConfigured(t *testing.T, node string) {
+	c.run(t, lab.Router, "ip link delete to-"+node) // the kernel may keep the node's former namespace for minutes
+	c.revive(t, node)
+	c.configureNode(t, c.host(t, node))
 }
 
 func (c *tableCluster) exposeBoth(t *testing.T, name, app string, policy corev1.ServiceExternalTrafficPolicy, annotations map[string]string) []netip.Addr {
@@ -332,7 +343,7 @@ func (c *tableCluster) formerOwnerDies(t *testing.T) {
 		t.Errorf("the connection gets %v, want a reset", err)
 	}
 	t.Logf("it ends %.1f s after the death of %s", time.Since(died).Seconds(), former)
-	c.revive(t, former)
+	c.reviveConfigured(t, former)
 	c.baremetal(t, "is gone", "undrain", former)
 }
 

@@ -46,7 +46,7 @@ func (c *tableCluster) monitoring(t *testing.T) {
 	})
 
 	c.kubectl(t, "-n", "shop", "delete", "service", "counted", "another")
-	c.revive(t, victim)
+	c.reviveConfigured(t, victim)
 	c.waitReady(t)
 	for _, address := range c.web[:2] {
 		c.waitAnswerFrom(t, address, victim)
