@@ -23,9 +23,11 @@ const (
 	queryInterval = 100 * time.Millisecond
 
 	// kube-proxy chooses a pod for each SYN, so it takes several to see that only some pods
-	// are reached. They are sent at once, and a busy node has time to answer.
+	// are reached. They are sent at once.
 	synsPerPort = 9
-	synTimeout  = 1200 * time.Millisecond
+
+	// replyTimeout gives a busy node time to answer a query or a SYN.
+	replyTimeout = 1200 * time.Millisecond
 
 	maxPorts = 8 // of one address
 )
@@ -122,7 +124,7 @@ func (r *request) startAsClient(ctx context.Context, c *debugapi.Check, v *plan.
 		if w == nil {
 			continue
 		}
-		r.running.Go(func() { l.Answers, l.Hello = w.resolve(ctx, d, v) })
+		r.running.Go(func() { l.Answers, l.Hello = w.resolve(ctx, d, v, path.MAC) })
 		r.startHearing(ctx, &l.Heard, w, v.Owner, path.MAC)
 		r.startPorts(ctx, l.Ports, w, v.Address, path.MAC)
 	}
@@ -174,8 +176,9 @@ func portsOf(d *decision, v *plan.Verdict) []debugapi.CheckedPort {
 }
 
 // resolve broadcasts queries for an address, and sends hellos to the node that should answer them.
-// It returns the hosts that answered, and whether that node replied to a hello.
-func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict) (hosts []debugapi.Responder, helloAnswered bool) {
+// It returns the hosts that answered, and whether that node replied to a hello. It waits for an
+// answer with the owner's MAC until replyTimeout.
+func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict, ownerMAC string) (hosts []debugapi.Responder, helloAnswered bool) {
 	nodes := map[string]string{}
 	var answerers []string
 	for _, m := range d.Members {
@@ -193,6 +196,8 @@ func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict) (
 		return a.address == v.Address || isHelloReply
 	})
 	defer stop()
+	waiting, cancel := context.WithTimeout(ctx, replyTimeout)
+	defer cancel()
 	for i := 0; i < queryAttempts && ctx.Err() == nil; i++ {
 		lc.sendQuery("", v.Address)
 		for _, mac := range answerers {
@@ -200,13 +205,20 @@ func (lc *linkConn) resolve(ctx context.Context, d *decision, v *plan.Verdict) (
 		}
 		time.Sleep(queryInterval)
 	}
-	for range len(answers) {
-		a := <-answers
-		s := debugapi.Responder{MAC: a.mac, Node: nodes[a.mac]}
+	for range answerBuffer { // a flood of answers must not hold the request up
+		a, ok := nextAnswer(waiting, answers)
+		if !ok {
+			break
+		}
 		if !a.address.IsValid() {
 			helloAnswered = true
-		} else if !slices.Contains(hosts, s) {
+			continue
+		}
+		if s := (debugapi.Responder{MAC: a.mac, Node: nodes[a.mac]}); !slices.Contains(hosts, s) {
 			hosts = append(hosts, s)
+		}
+		if a.mac == ownerMAC {
+			cancel() // the answers that have arrived still count
 		}
 	}
 	return hosts, helloAnswered
@@ -217,7 +229,7 @@ func (lc *linkConn) probePort(ctx context.Context, p *debugapi.CheckedPort, to n
 	if p.Why != "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, synTimeout)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	var outcomes [synsPerPort]healthcheck.PortResult
 	if err := lc.probeSYNs(ctx, mac, to, own, outcomes[:]); err != nil {

@@ -5,11 +5,58 @@ import (
 	"net"
 	"net/netip"
 	"os/exec"
+	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/l2"
 	hosts "github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
+
+// sink is a socket that only takes frames.
+type sink struct{ l2.Conn }
+
+func (sink) Sender() func([]byte) error { return func([]byte) error { return nil } }
+
+func TestCheckWaitsForTheAnswerOfABusyOwner(t *testing.T) {
+	const owner, other, ms = "02:00:00:00:00:02", "02:00:00:00:00:03", time.Millisecond
+	for name, test := range map[string]struct {
+		answers map[string]time.Duration // when each MAC arrives
+		want    []string
+		takes   time.Duration
+	}{
+		"prompt owner":             {map[string]time.Duration{owner: ms}, []string{owner}, 300 * ms},
+		"busy owner":               {map[string]time.Duration{owner: 1100 * ms}, []string{owner}, 1100 * ms},
+		"silent owner":             {nil, nil, 1200 * ms},
+		"another after the owner":  {map[string]time.Duration{owner: ms, other: 250 * ms}, []string{owner, other}, 300 * ms},
+		"busy owner after another": {map[string]time.Duration{other: ms, owner: 700 * ms}, []string{other, owner}, 700 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				address := netip.MustParseAddr("192.0.2.100")
+				lc := &linkConn{
+					mac: parseMAC("02:00:00:00:00:01"), byEtherType: map[int]l2.Conn{0x0806: sink{}},
+					listeners: map[chan answer]func(answer) bool{},
+				}
+				for mac, after := range test.answers {
+					time.AfterFunc(after, func() { lc.deliver(answer{address: address, mac: mac}) })
+				}
+				began := time.Now()
+				responders, _ := lc.resolve(t.Context(), &decision{}, &plan.Verdict{Address: address}, owner)
+				var got []string
+				for _, r := range responders {
+					got = append(got, r.MAC)
+				}
+				if took := time.Since(began); !slices.Equal(got, test.want) || took != test.takes {
+					t.Errorf("got %v after %s, want %v after %s", got, took, test.want, test.takes)
+				}
+			})
+		})
+	}
+}
 
 func TestCheckCountsTheAnswersToItsSYNs(t *testing.T) {
 	hosts.Need(t, "nft")

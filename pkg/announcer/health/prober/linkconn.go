@@ -30,7 +30,7 @@ const (
 	sourcePorts     = 1<<16 - firstSourcePort
 
 	// synRetransmitDelay leaves most of a check's time for the reply.
-	synRetransmitDelay = synTimeout / 4
+	synRetransmitDelay = replyTimeout / 4
 )
 
 // note is what a hello says beyond that its sender is there. In a request it names an
