@@ -26,7 +26,7 @@ type repairBackoff struct {
 
 // repairs is the history of one Service.
 type repairs struct {
-	want   string // what was written last
+	want   string // what was written or accepted last
 	last   time.Time
 	inARow int
 }
@@ -65,6 +65,16 @@ func (b *repairBackoff) wrote(key ipam.Key, want string, now time.Time) int {
 	r.inARow++
 	r.last = now
 	return r.inARow
+}
+
+// accepted records a status that needs no write. If somebody else has changed it, as rebalance
+// does, then a later write of the former status is no repair.
+func (b *repairBackoff) accepted(key ipam.Key, status string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if r := b.written[key]; r != nil && r.want != status {
+		*r = repairs{want: status}
+	}
 }
 
 // forget drops the history of a Service that is gone.

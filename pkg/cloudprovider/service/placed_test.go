@@ -3,6 +3,7 @@ package service
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -74,6 +75,32 @@ func TestHomeComesWithTheAddressAndFollowsIt(t *testing.T) {
 
 	api.edit(t, "web/a", func(svc *v1.Service) { svc.Spec.Type = v1.ServiceTypeClusterIP })
 	eventually(t, "a released Service has no home", func() bool { return api.home(t, "web/a") == "" })
+}
+
+// Each time, the controller stores the same home that it has stored before.
+func TestFailoverAfterARebalanceIsNoRepair(t *testing.T) {
+	nodes := []string{"n1", "n2", "n3", "n4"}
+	api := newAPIServer(readyNode(nodes[0]), readyNode(nodes[1]), readyNode(nodes[2]), readyNode(nodes[3]))
+	l := lead(t, api, pool(1))
+	api.create(lb("a"))
+	api.awaitAddress(t, "web/a")
+	survivor := api.home(t, "web/a")
+	api.edit(t, "web/a", func(svc *v1.Service) {
+		meta.SetStatusCondition(&svc.Status.Conditions, metav1.Condition{Type: config.ConditionAnnounced, Message: "announcing 192.0.2.10 from " + survivor})
+	})
+	for _, node := range slices.DeleteFunc(nodes, func(n string) bool { return n == survivor }) {
+		api.edit(t, "web/a", func(svc *v1.Service) { balancer.Placed(svc).Message = "192.0.2.10 has its home on " + node })
+		l.settle(t)
+		lost := readyNode(node)
+		lost.Status.Conditions[0].Status = v1.ConditionUnknown
+		if _, err := api.CoreV1().Nodes().Update(t.Context(), lost, metav1.UpdateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the home follows the address", func() bool { return api.home(t, "web/a") == survivor })
+	}
+	if l.settle(t); l.counts.repairs.Load() != 0 || len(l.events.With("Warning StatusOverwritten web/a")) != 0 {
+		t.Errorf("%d writes count as repairs", l.counts.repairs.Load())
+	}
 }
 
 func TestCordonMovesHomesOnlyWithTheKey(t *testing.T) {

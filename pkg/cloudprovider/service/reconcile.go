@@ -125,6 +125,7 @@ func (c *Controller) reconcile(svc *v1.Service, now time.Time) *write {
 	if w.patch == nil {
 		c.queue.Forget(key)
 		c.writeWarnings.forget(key)
+		c.repairBackoff.accepted(key, w.want.String())
 		c.repeatWarning(w, now)
 		return nil
 	}
