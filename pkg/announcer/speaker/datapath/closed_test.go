@@ -142,6 +142,52 @@ func TestOnlyClosedConnectionsOfTheAddressAreFlushed(t *testing.T) {
 	l.alive("after the flush", open)
 }
 
+// A client may open a connection from the port of a closed one while that is being deleted.
+func TestConnectionThatReusesAPortDuringAFlushKeepsItsEntry(t *testing.T) {
+	const toAnotherEndpoint = `table ip other { chain c { type nat hook prerouting priority -110; tcp dport 80 dnat to 192.0.2.11:8080; }; }`
+	for name, c := range map[string]struct {
+		atLook int // at the entry
+		rules  string
+	}{
+		"after the dump": {atLook: 1},
+		"just before the deletion, to another endpoint": {atLook: 2, rules: toAnotherEndpoint},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLAN(t, 1, "")
+			n := l.nodes[0]
+			l.moveTo(n)
+			l.closeBothEnds(openFromOnePort(l.client, service[:1], 80))
+			n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_TIME_WAIT: 1})
+			load(n.Host, c.rules)
+			looking, opened, flushed := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+			looks := 0
+			go n.Do(func() {
+				flushed <- changeFlows(func(f flow) *nl.NetlinkRequest {
+					if !f.closed() {
+						return nil
+					}
+					if looks++; looks == c.atLook {
+						close(looking)
+						<-opened
+					}
+					return f.deletion()
+				}, nil)
+			})
+			select {
+			case <-looking:
+			case err := <-flushed:
+				t.Fatalf("the flush ends after %d looks: %v", looks, err)
+			}
+			func() {
+				defer close(opened)
+				openFromOnePort(l.client, service[:1], 80)
+			}()
+			n.Must(<-flushed)
+			n.waitStates(map[uint32]int{nl.TCP_CONNTRACK_ESTABLISHED: 1})
+		})
+	}
+}
+
 func (r *rig) flushesAfter(d time.Duration) (flushes int) {
 	time.Sleep(d)
 	synctest.Wait()

@@ -86,9 +86,17 @@ func (f flow) closed() bool {
 	return state == nl.TCP_CONNTRACK_TIME_WAIT || state == nl.TCP_CONNTRACK_CLOSE
 }
 
-func (f flow) deletion() *nl.NetlinkRequest {
-	request := conntrackRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, f.family)
-	request.AddRawData(slices.Clone(f.attributes))
+func (f flow) deletion() *nl.NetlinkRequest { return f.request(nl.IPCTNL_MSG_CT_DELETE) }
+
+// request returns one about this flow. It names the direction of the replies, which differs if the
+// client has reused its port meanwhile and got another endpoint or translated port. The entry's id
+// would not: it is a hash of the client's direction and of memory that the kernel reuses at once.
+func (f flow) request(kind int) *nl.NetlinkRequest {
+	request := conntrackRequest(kind, unix.NLM_F_ACK, f.family)
+	request.AddData(nl.NewRtAttr(nl.CTA_TUPLE_REPLY|unix.NLA_F_NESTED, slices.Clone(f.at(nl.CTA_TUPLE_REPLY))))
+	if zone := f.at(nl.CTA_ZONE); zone != nil {
+		request.AddData(nl.NewRtAttr(nl.CTA_ZONE, slices.Clone(zone)))
+	}
 	return request
 }
 
@@ -99,7 +107,12 @@ func conntrackRequest(kind, flags int, family byte) *nl.NetlinkRequest {
 }
 
 func eachFlow(do func(flow)) error {
-	return conntrackRequest(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP, unix.AF_UNSPEC).ExecuteIter(unix.NETLINK_NETFILTER, 0, func(m []byte) bool {
+	return execute(conntrackRequest(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP, unix.AF_UNSPEC), do)
+}
+
+// execute sends a request, and calls do with each flow of the answer.
+func execute(request *nl.NetlinkRequest, do func(flow)) error {
+	return request.ExecuteIter(unix.NETLINK_NETFILTER, 0, func(m []byte) bool {
 		if len(m) > nl.SizeofNfgenmsg {
 			do(flow{m[0], m[nl.SizeofNfgenmsg:]})
 		}
@@ -110,6 +123,9 @@ func eachFlow(do func(flow)) error {
 // changeFlows sends the request that change makes for each flow, if it makes one. After each that
 // succeeds it calls changed, unless that is nil. It goes on past an error, and returns the first.
 // It is no error that a flow has ended meanwhile.
+//
+// The kernel lists hundreds of flows ahead, and a new connection may take the place of one. So a
+// flow that is to change is read and judged again just before its request.
 func changeFlows(change func(flow) *nl.NetlinkRequest, changed func(flow) error) error {
 	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER) // to nothing: one socket serves all requests
 	if err != nil {
@@ -117,18 +133,29 @@ func changeFlows(change func(flow) *nl.NetlinkRequest, changed func(flow) error)
 	}
 	defer socket.Close()
 	shared := map[int]*nl.SocketHandle{unix.NETLINK_NETFILTER: {Socket: socket}}
-	var failed error
-	err = eachFlow(func(f flow) {
+	changeFlow := func(f flow) error {
+		send := func(request *nl.NetlinkRequest) error {
+			request.Sockets = shared
+			return execute(request, func(current flow) { f = flow{current.family, slices.Clone(current.attributes)} })
+		}
+		if err := send(f.request(nl.IPCTNL_MSG_CT_GET)); err != nil {
+			return err
+		}
 		request := change(f)
 		if request == nil {
+			return nil
+		}
+		if err := send(request); err != nil || changed == nil {
+			return err
+		}
+		return changed(f)
+	}
+	var failed error
+	err = eachFlow(func(f flow) {
+		if change(f) == nil {
 			return
 		}
-		request.Sockets = shared
-		_, err := request.Execute(unix.NETLINK_NETFILTER, 0)
-		if err == nil && changed != nil {
-			err = changed(f)
-		}
-		if !errors.Is(err, unix.ENOENT) {
+		if err := changeFlow(f); !errors.Is(err, unix.ENOENT) {
 			failed = cmp.Or(failed, err)
 		}
 	})

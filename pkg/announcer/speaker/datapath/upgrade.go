@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink/nl"
-	"golang.org/x/sys/unix"
 )
 
 // setOfFirstLayout is only in the tables of releases whose marks lacked ownBit.
@@ -34,8 +33,7 @@ func (k *Kernel) upgradeMarks() error {
 		if !ours[asked] && !ours[answered] || !slices.ContainsFunc(old, func(m mark) bool { return has&m.mask == m.value }) {
 			return nil
 		}
-		request := conntrackRequest(nl.IPCTNL_MSG_CT_NEW, unix.NLM_F_ACK, f.family)
-		request.AddData(nl.NewRtAttr(nl.CTA_TUPLE_ORIG|unix.NLA_F_NESTED, slices.Clone(f.at(nl.CTA_TUPLE_ORIG))))
+		request := f.request(nl.IPCTNL_MSG_CT_NEW)
 		request.AddData(nl.NewRtAttr(nl.CTA_MARK, binary.BigEndian.AppendUint32(nil, has|ownBit)))
 		return request
 	}, nil)
