@@ -16,7 +16,7 @@ import (
 	discovery "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -59,7 +59,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", url, "--request-timeout", "12s"}
 	var commands sync.WaitGroup
 	defer commands.Wait()
-	first := "n3: machine silent since " + sanitize.Clock(died.Time, now) + "; its 1 address is on n2"
+	first := "n3: machine silent since " + output.Clock(died.Time, now) + "; its 1 address is on n2"
 	for line, parts := range map[string][]string{
 		"status":                         {"nodes warn " + first, "2 of 3 ready; missing on n3", "the leader was on n3", "!readyz"},
 		"doctor":                         {"Something does not work", "ok. warn nodes " + first, "silent: n3", "!NTP", "!3 of 3"},
@@ -71,7 +71,7 @@ func TestCommandsNameADeadNode(t *testing.T) {
 		"drain n2 --dry-run":             {first},
 		"drain n3":                       {first, "node n3: drained, its announcer is gone node n3: may be rebooted error: <nil>"},
 		"services -o wide":               {first, "!d announcing"}, // since the move, not for days
-		"explain 192.0.2.101":            {first, "last move " + sanitize.Clock(died.Time, now) + ", n3 -> n2, machine silent error: <nil>"},
+		"explain 192.0.2.101":            {first, "last move " + output.Clock(died.Time, now) + ", n3 -> n2, machine silent error: <nil>"},
 		"history":                        {first, "n1 -> n3, drained: 192.0.2.101 (shop/s1)", "Without the journal of n3: no answer within 12s"},
 		"history s2 -n shop":             {first, "n2 -> nobody, no endpoints", "!drained"},
 		"history --node n1":              {first, "n1: drain requested", "!no endpoints"},

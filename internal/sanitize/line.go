@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
 )
@@ -12,6 +11,9 @@ import (
 // Line returns a text as one line: what breaks it, what a terminal would obey,
 // and what reorders letters is shown as an escape, \n or \u001b for instance.
 func Line(text string) string { return escape(text, "") }
+
+// Row is like Line, but keeps the tabs that separate the cells of a table row.
+func Row(text string) string { return escape(text, "\t") }
 
 // escape shows the harmful characters of a text as JSON does, but those in kept.
 func escape(text, kept string) string {
@@ -39,17 +41,6 @@ func escape(text, kept string) string {
 // characters, line separators, and marks that change the direction of text.
 func harmful(r rune) bool {
 	return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || unicode.Is(unicode.Bidi_Control, r)
-}
-
-// Table prints a line for each row under a head. Cells end with a tab; whatever
-// is in them, a row stays a line.
-func Table[T any](w io.Writer, head string, rows []T, line func(T) string) {
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, head)
-	for _, row := range rows {
-		fmt.Fprintln(t, escape(line(row), "\t"))
-	}
-	_ = t.Flush() // into memory, or to a reader who has gone
 }
 
 // Writer lets text through to a terminal and shows as escapes what that would

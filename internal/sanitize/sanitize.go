@@ -1,6 +1,6 @@
 // Package sanitize makes untrusted text safe to show: short, on one line, and without terminal
 // escapes. Text from objects and files goes in, and text for terminals, events and conditions
-// comes out. Read line.go first. phrases.go puts counts, lists and times into sentences.
+// comes out. Read line.go first.
 package sanitize
 
 import (

@@ -49,14 +49,6 @@ func TestTextOfOthersIsShownAndNotObeyed(t *testing.T) {
 	}
 }
 
-func TestARowStaysALine(t *testing.T) {
-	var b strings.Builder
-	Table(&b, "A\tB", []string{"x\ty\nz\tTrue"}, func(row string) string { return row })
-	if got := strings.Count(b.String(), "\n"); got != 2 {
-		t.Errorf("%d lines:\n%s", got, b.String())
-	}
-}
-
 func TestWriterKeepsCharactersThatComeInPieces(t *testing.T) {
 	const text = "é한👩\x1b[0m\u202e\tok\n"
 	var b strings.Builder

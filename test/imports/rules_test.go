@@ -20,6 +20,7 @@ var pure = []string{
 	"internal/controlplane/owner",
 	"internal/controlplane/report",
 	"internal/lbrequest",
+	"internal/output",
 	"internal/placement",
 	"internal/sanitize",
 	"internal/shell",
@@ -71,6 +72,7 @@ var ours = map[string][]string{
 	"internal/lbrequest":   {"internal/sanitize", "pkg/config"},
 	"internal/nft":         {},
 	"internal/nodereport":  {"internal/subnet"},
+	"internal/output":      {"internal/sanitize"},
 	"internal/quota":       {},
 	"internal/sanitize":    {},
 	"internal/shell":       {"internal/sanitize"},
@@ -154,7 +156,7 @@ var ours = map[string][]string{
 	},
 	"pkg/announcer/report/journal": {"pkg/announcer", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"pkg/announcer/report/status": {
-		"internal/condition", "internal/quota", "internal/sanitize", "internal/unannounced", "pkg/announcer", "pkg/announcer/plan",
+		"internal/condition", "internal/output", "internal/quota", "internal/unannounced", "pkg/announcer", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
 
@@ -206,7 +208,7 @@ var ours = map[string][]string{
 		"pkg/config",
 	},
 	"pkg/cloudprovider/deadnode": {
-		"internal/nodereport", "internal/sanitize", "pkg/cloudprovider/deadnode/decide", "pkg/config",
+		"internal/nodereport", "internal/output", "internal/sanitize", "pkg/cloudprovider/deadnode/decide", "pkg/config",
 	},
 	"pkg/cloudprovider/deadnode/decide":  {},
 	"pkg/cloudprovider/fence":            {"internal/dryrun"},
@@ -226,20 +228,21 @@ var ours = map[string][]string{
 	// The commands. Reading judges nothing, so gather never imports diagnose.
 	"internal/cli/check": {
 		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/explain", "internal/cli/fleet",
-		"internal/cli/gather", "internal/cli/locate", "internal/cli/query", "internal/sanitize", "pkg/announcer/plan",
+		"internal/cli/gather", "internal/cli/locate", "internal/cli/query", "internal/output", "internal/sanitize",
+		"pkg/announcer/plan",
 	},
 	"internal/cli/cleanup": {
-		"internal/cli/inspect", "internal/cli/kubeclient", "internal/sanitize", "pkg/cloudprovider/balancer", "pkg/config",
+		"internal/cli/inspect", "internal/cli/kubeclient", "internal/output", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/cluster": {
 		"internal/cli/fleet", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/query", "internal/input",
-		"internal/sanitize", "internal/subnet", "pkg/announcer/report/debugapi", "pkg/config",
+		"internal/output", "internal/subnet", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 	"internal/cli/diagnose": {
-		"internal/cli/fleet", "internal/cli/model", "internal/cli/poolcheck", "internal/cli/timeline", "internal/condition",
-		"internal/cli/locate", "internal/controlplane/report",
-		"internal/kubenode", "internal/lbrequest", "internal/sanitize", "internal/shell", "internal/subnet", "internal/unannounced",
-		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
+		"internal/cli/fleet", "internal/cli/locate", "internal/cli/model", "internal/cli/poolcheck", "internal/cli/timeline",
+		"internal/condition", "internal/controlplane/report", "internal/kubenode", "internal/lbrequest", "internal/output",
+		"internal/sanitize", "internal/shell", "internal/subnet", "internal/unannounced", "pkg/announcer/health/healthcheck",
+		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
 		"pkg/announcer/speaker/datapath/decide", "pkg/cloudprovider/balancer", "pkg/cloudprovider/instances/decide", "pkg/config",
 	},
 	"internal/cli/display": {"internal/cli/diagnose", "internal/cli/query", "internal/sanitize"},
@@ -248,8 +251,8 @@ var ours = map[string][]string{
 	},
 	"internal/cli/drain": {
 		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/gather", "internal/cli/kubeclient", "internal/cli/model",
-		"internal/cli/query", "internal/sanitize", "internal/shell", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
-		"pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
+		"internal/cli/query", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/plan",
+		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/dump": {
 		"internal/cli/cluster", "internal/cli/doctor", "internal/cli/gather", "internal/cli/history", "internal/cli/kubeclient",
@@ -259,7 +262,7 @@ var ours = map[string][]string{
 		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/model",
 		"internal/cli/query", "internal/cli/timeline", "internal/condition", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 	},
-	"internal/cli/fleet": {"internal/sanitize", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
+	"internal/cli/fleet": {"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/gather": {
 		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/model",
 		"internal/cli/poolcheck", "internal/cli/timeline", "internal/condition", "internal/controlplane/report", "internal/version",
@@ -271,37 +274,37 @@ var ours = map[string][]string{
 		"internal/cli/timeline", "internal/sanitize", "pkg/announcer/report/debugapi",
 	},
 	"internal/cli/inspect": {
-		"internal/cli/fleet", "internal/cli/poolcheck",
-		"internal/cli/kubeclient", "internal/condition", "internal/controlplane/report", "internal/input", "internal/kubenode",
-		"internal/sanitize", "internal/subnet", "pkg/announcer/election", "pkg/announcer/plan", "pkg/cloudprovider/balancer",
+		"internal/cli/fleet", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/condition",
+		"internal/controlplane/report", "internal/input", "internal/kubenode", "internal/output", "internal/sanitize",
+		"internal/subnet", "pkg/announcer/election", "pkg/announcer/plan", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/inventory", "pkg/config", "pkg/migrate",
 	},
 	"internal/cli/kubeclient": {},
-	"internal/cli/locate":     {"internal/sanitize", "pkg/announcer/health/healthcheck", "pkg/announcer/plan"},
+	"internal/cli/locate":     {"internal/output", "pkg/announcer/health/healthcheck", "pkg/announcer/plan"},
 	"internal/cli/model": {
 		"internal/cli/fleet", "internal/cli/poolcheck", "internal/controlplane/report", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 		"pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/poolcheck": {
-		"internal/sanitize", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/cloudprovider/balancer", "pkg/config",
+		"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/query": {
-		"internal/cli/fleet", "internal/cli/replay", "internal/cli/timeline", "internal/condition", "internal/input", "internal/placement",
-		"internal/sanitize", "internal/subnet", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
-		"pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
+		"internal/cli/fleet", "internal/cli/replay", "internal/cli/timeline", "internal/condition", "internal/input",
+		"internal/output", "internal/placement", "internal/sanitize", "internal/subnet", "pkg/announcer/plan",
+		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
 	"internal/cli/replay": {
 		"pkg/announcer/election", "pkg/announcer/health/settling", "pkg/announcer/plan", "pkg/config",
 	},
 	"internal/cli/status": {
 		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/fleet", "internal/cli/gather",
-		"internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/sanitize",
+		"internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/output",
 	},
-	"internal/cli/timeline": {"internal/condition", "internal/sanitize", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
+	"internal/cli/timeline": {"internal/condition", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/ui": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/fleet", "internal/cli/gather",
-		"internal/cli/history", "internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/cli/status",
-		"internal/cli/timeline", "internal/sanitize", "internal/shell", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/history",
+		"internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/cli/status", "internal/cli/timeline",
+		"internal/output", "internal/shell", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 	"internal/cli/usage": {"internal/version"},
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // table shows how many attempts were answered. It has a column for each node that requests enter
@@ -38,7 +38,7 @@ func table(address netip.Addr, c locate.Comparison) string {
 	}
 
 	var b strings.Builder
-	sanitize.Table(&b, strings.Join(head, "\t"), rows, func(row []string) string { return strings.Join(row, "\t") })
+	output.Table(&b, strings.Join(head, "\t"), rows, func(row []string) string { return strings.Join(row, "\t") })
 	return b.String()
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 func printCleanupJSON(w io.Writer, c report) error { return inspect.Encode(w, c) }
@@ -17,7 +17,7 @@ func printCleanupJSON(w io.Writer, c report) error { return inspect.Encode(w, c)
 func printCleanup(w io.Writer, c report) error {
 	var b strings.Builder
 	if len(c.Services) > 0 {
-		sanitize.Table(&b, "SERVICE\tREMOVED\tKEPT"+inspect.IfWide(c.Done, "\tRESULT"), c.Services, func(s cleanedService) string {
+		output.Table(&b, "SERVICE\tREMOVED\tKEPT"+inspect.IfWide(c.Done, "\tRESULT"), c.Services, func(s cleanedService) string {
 			return fmt.Sprintf("%s\t%s\t%s", s.Service, s.what(), inspect.OrNone(strings.Join(s.Kept, ", "))) + inspect.IfWide(c.Done, "\t"+outcome(s.Error))
 		})
 	}
@@ -55,7 +55,7 @@ func (r report) conclusion() string {
 	case len(r.Services)+len(r.Objects) == 0:
 		return "Nothing of ours is left on Services or in namespace " + r.namespace + "."
 	case r.Done:
-		return fmt.Sprintf("Processed: %s, %s.", sanitize.Count(len(r.Services), "Service", "Services"), sanitize.Count(len(r.Objects), "object", "objects"))
+		return fmt.Sprintf("Processed: %s, %s.", output.Count(len(r.Services), "Service", "Services"), output.Count(len(r.Objects), "object", "objects"))
 	case len(r.terminatingOn) > 0:
 		return "Nothing has been changed. " + r.terminatingAdvice()
 	case len(r.Running) > 0:
@@ -70,7 +70,7 @@ func (r report) conclusion() string {
 // terminatingAdvice says what to do about pods that are deleted and still run.
 func (r report) terminatingAdvice() string {
 	nodes := slices.Compact(slices.Sorted(slices.Values(r.terminatingOn)))
-	seen := "Pods are still terminating on " + sanitize.Few(nodes) + ". "
+	seen := "Pods are still terminating on " + output.ShortList(nodes) + ". "
 	if r.waited >= 2*time.Minute {
 		return seen + "Check the kubelet and the container runtime there."
 	}

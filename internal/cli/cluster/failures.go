@@ -10,7 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // Failed returns a Fleet that could not be asked.
@@ -48,7 +48,7 @@ func (a *Announcers) joinFailures(failed []PageResult) error {
 	for _, kind := range kinds[:min(len(kinds), maxErrors)] {
 		err := first[kind]
 		if nodes := others[kind]; len(nodes) > 0 {
-			err = fmt.Errorf("%w (the same on %s)", err, sanitize.Few(nodes))
+			err = fmt.Errorf("%w (the same on %s)", err, output.ShortList(nodes))
 		}
 		errs = append(errs, err)
 	}

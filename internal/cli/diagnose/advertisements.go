@@ -9,7 +9,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -57,7 +57,7 @@ func whyUnadvertised(s plan.Snapshot, v *plan.Verdict, labels map[string]string)
 		do = "label a Node, or correct the nodeSelector"
 	case ofAllNodes(plan.NoInterface) && !slices.ContainsFunc(byLayer2, func(ad config.Advertisement) bool { return len(ad.Layer2.Interfaces) == 0 }):
 		seen = "no node has an interface that matches layer2.interfaces of " + quoteEach(byLayer2, func(ad config.Advertisement) string { return strings.Join(ad.Layer2.Interfaces, ", ") })
-		do = "the nodes have " + sanitize.Few(linkNames(s)) + ": correct layer2.interfaces"
+		do = "the nodes have " + output.ShortList(linkNames(s)) + ": correct layer2.interfaces"
 	}
 	return seen, do
 }
@@ -68,7 +68,7 @@ func quoteEach(ads []config.Advertisement, value func(config.Advertisement) stri
 	for _, ad := range ads {
 		parts = append(parts, fmt.Sprintf("advertisement %q (%s)", ad.Name, value(ad)))
 	}
-	return sanitize.Few(parts)
+	return output.ShortList(parts)
 }
 
 func selectorText(s config.Selector) string {

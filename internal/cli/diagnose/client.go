@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -130,7 +130,7 @@ func partitionedOwnerStep(f fleet.Fleet, address netip.Addr) Check {
 	case len(answerers) == 1:
 		return Check{name, OK, answerers[0] + " announces it", ""}
 	case len(answerers) > 1:
-		return Check{name, Warn, sanitize.And(answerers) + " each announce it, so connections may break", ""}
+		return Check{name, Warn, output.List(answerers) + " each announce it, so connections may break", ""}
 	case f.Complete():
 		return Check{name, Fail, "no node answers for it", ""}
 	}

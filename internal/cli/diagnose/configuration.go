@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -45,7 +45,7 @@ func judgeConfiguration(f facts) Check {
 	create := f.kubectl() + " create configmap " + config.UserConfigMap + " --from-file " + config.ConfigMapKey + "=FILE"
 	switch {
 	case len(active.Ignored) > 0 && text == acceptedText:
-		return Check{name, Warn, describeActive(accepted) + " without these keys of a later release: " + sanitize.And(active.Ignored), "upgrade again, or remove them: no edit is accepted while they are there"}
+		return Check{name, Warn, describeActive(accepted) + " without these keys of a later release: " + output.List(active.Ignored), "upgrade again, or remove them: no edit is accepted while they are there"}
 	case user.ConfigMap != nil && !hasKey:
 		return Check{name, Fail, f.configMap() + " has no key " + config.ConfigMapKey + "; its keys: " + orNone(slices.Sorted(maps.Keys(user.ConfigMap.Data))),
 			"name the key " + config.ConfigMapKey + ": " + edit}
@@ -62,7 +62,7 @@ func judgeConfiguration(f facts) Check {
 	case accepted == "" && written != "":
 		return Check{name, Fail, describeActive("") + ": " + f.configMap() + " is valid, but no controller has accepted it", "if that lasts, " + f.controllerLog() + " says why"}
 	case accepted == "" && len(f.ConfiguredIn) > 0:
-		return Check{name, Fail, describeActive("") + ": the ConfigMap " + config.UserConfigMap + " is in namespace " + sanitize.And(f.ConfiguredIn) + ", but belongs in " + f.Namespace, create}
+		return Check{name, Fail, describeActive("") + ": the ConfigMap " + config.UserConfigMap + " is in namespace " + output.List(f.ConfiguredIn) + ", but belongs in " + f.Namespace, create}
 	case accepted == "":
 		return Check{name, Fail, describeActive("") + ": " + f.configMap() + " does not exist", create}
 	case written == "":

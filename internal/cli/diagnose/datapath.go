@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
@@ -125,7 +125,7 @@ func limits(name string, summaries []debugapi.Summary, needed []string) (checks 
 			if slices.ContainsFunc(parts, func(part string) bool { return slices.Contains(needed, part) }) {
 				verdict = Fail
 			}
-			add(limit{verdict, "the table works without " + sanitize.And(parts) + ", because " + cause, "docs/datapath.md says what each part needs of the kernel"}, s.Node)
+			add(limit{verdict, "the table works without " + output.List(parts) + ", because " + cause, "docs/datapath.md says what each part needs of the kernel"}, s.Node)
 		}
 		for _, r := range s.Datapath.WhyResets() {
 			add(limit{Warn, "some draining connections end early: " + r.Cause, r.Remedy}, s.Node)

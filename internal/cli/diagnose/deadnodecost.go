@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
@@ -108,9 +108,9 @@ func withoutAvoidance(f facts, summaries []debugapi.Summary) (why, do string) {
 	}
 	switch {
 	case len(off) > 0:
-		return "there is no nftables table on " + sanitize.Few(off), installTable
+		return "there is no nftables table on " + output.ShortList(off), installTable
 	case len(lacking) > 0:
-		return "that part of the nftables table does not work on " + sanitize.Few(lacking), "see the check datapath"
+		return "that part of the nftables table does not work on " + output.ShortList(lacking), "see the check datapath"
 	case turnedOff:
 		return "datapath.avoidDeadNodes is false, or an announcer is older than that key", ""
 	}

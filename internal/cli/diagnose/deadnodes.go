@@ -10,7 +10,7 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -45,7 +45,7 @@ func deadNodes(f facts) []Check {
 			seen = append(seen, fmt.Sprintf("%s: machine is back, pods still marked not ready: %d", node, len(marks)))
 			continue
 		}
-		since := sanitize.Clock(slices.MinFunc(marks, time.Time.Compare), f.Now)
+		since := output.Clock(slices.MinFunc(marks, time.Time.Compare), f.Now)
 		seen = append(seen, fmt.Sprintf("%s: pods marked not ready: %d, since %s, because the node does not answer", node, len(marks), since))
 	}
 	switch {

@@ -7,7 +7,7 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -71,7 +71,7 @@ func (f facts) withDefaultRoute(family config.Family) (nodes []string) {
 func (f facts) noDefaultRoute(name, node string, l debugapi.HostLink, family config.Family) Check {
 	c := Check{name, Warn, fmt.Sprintf("%s has no %s default route", node, family), "add the route on " + node}
 	if others := f.withDefaultRoute(family); len(others) > 0 {
-		c.Seen += ", unlike " + sanitize.Few(others)
+		c.Seen += ", unlike " + output.ShortList(others)
 	}
 	c.Seen += ", so clients behind a router get no reply from it unless another route covers them"
 	if ignoresRouters(l, family) {

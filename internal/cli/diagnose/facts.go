@@ -12,7 +12,7 @@ import (
 	discovery "k8s.io/api/discovery/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
@@ -187,7 +187,7 @@ func (b byText) add(text, node string) { b[text] = append(b[text], node) }
 func (b byText) sentences(format string) []string {
 	var out []string
 	for _, text := range slices.Sorted(maps.Keys(b)) {
-		out = append(out, fmt.Sprintf(format, sanitize.Few(b[text]), text))
+		out = append(out, fmt.Sprintf(format, output.ShortList(b[text]), text))
 	}
 	return out
 }

@@ -8,7 +8,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -39,7 +39,7 @@ func compareSteps(a attempt, c locate.Comparison) []Check {
 	case len(c.Through) == 0:
 		seen = "the pods answer"
 	}
-	return []Check{{compareCheck, OK, fmt.Sprintf("%s%s; tried %d of %s", port, seen, len(pods), sanitize.Count(c.ReadyPods, "ready pod", "ready pods")), ""}}
+	return []Check{{compareCheck, OK, fmt.Sprintf("%s%s; tried %d of %s", port, seen, len(pods), output.Count(c.ReadyPods, "ready pod", "ready pods")), ""}}
 }
 
 // remedy says what to look at in the place of a fault.
@@ -65,7 +65,7 @@ func (a attempt) placeRemedy(c locate.Comparison) string {
 	f := c.Fault
 	where := "the nodes"
 	if len(f.Nodes) > 0 {
-		where = sanitize.Few(f.Nodes)
+		where = output.ShortList(f.Nodes)
 	}
 	switch {
 	case f.Kind == locate.PodFails:
@@ -116,7 +116,7 @@ func (a attempt) podRemedy(c locate.Comparison) string {
 	case refuses:
 		return "narrow the Service's selector if it matches too much, or else give the pods a readinessProbe: " + look
 	}
-	return "check the pod's own firewall and load, and the pod network on " + sanitize.Few(f.Nodes) + ": " + look
+	return "check the pod's own firewall and load, and the pod network on " + output.ShortList(f.Nodes) + ": " + look
 }
 
 // targetPortRemedy is for a port that all pods refuse.

@@ -9,7 +9,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -135,7 +135,7 @@ func drainAdvice(p debugapi.Plan, m plan.Member, address netip.Addr) string {
 		return ""
 	}
 	return fmt.Sprintf("\nrequests for %s still go to pods on %s; until it is repaired: %s",
-		sanitize.Few(distinct(services)), m.Name, shell.Command("kubectl drain %s --ignore-daemonsets", m.Name))
+		output.ShortList(distinct(services)), m.Name, shell.Command("kubectl drain %s --ignore-daemonsets", m.Name))
 }
 
 func ranksLowerForForwarding(s plan.Standing) bool {

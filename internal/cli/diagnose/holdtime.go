@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -50,7 +50,7 @@ func holdTimes(f facts) Check {
 		}
 	}
 	if len(withoutRestart) > 0 {
-		c.Seen += "\nno graceful restart is agreed with " + sanitize.Few(withoutRestart) + ", so a restart of an announcer withdraws its routes"
+		c.Seen += "\nno graceful restart is agreed with " + output.ShortList(withoutRestart) + ", so a restart of an announcer withdraws its routes"
 	}
 	return c
 }

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -175,7 +175,7 @@ func (f facts) sameMAC(node, link string) string {
 	if len(twins) < 2 {
 		return ""
 	}
-	return sanitize.Few(twins) + " have the same MAC, " + own.MAC
+	return output.ShortList(twins) + " have the same MAC, " + own.MAC
 }
 
 // sharedMACs looks at the interfaces in the LANs in which addresses are announced. Others, such as

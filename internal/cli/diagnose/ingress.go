@@ -1,7 +1,7 @@
 package diagnose
 
 import (
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
@@ -20,7 +20,7 @@ func ingressBackends(f facts) []Check {
 		return nil
 	}
 	// The advice is part of Seen, because doctor prints no Do for a check that is OK.
-	seen := "Ingresses publish our IPs: " + sanitize.Few(distinct(ingresses)) + ". If a node dies, their backends on it get requests for about 50 s, " +
+	seen := "Ingresses publish our IPs: " + output.ShortList(distinct(ingresses)) + ". If a node dies, their backends on it get requests for about 50 s, " +
 		"unless their Service has " + config.AnnotationMarkDeadPods + "=true.\n" +
 		"Hint: set nodes.markPodsOf: allServices to have all backends marked not ready sooner (docs/recipes.md#an-ingress-controller)"
 	return []Check{{Name: "ingress-backends", Verdict: OK, Seen: seen}}

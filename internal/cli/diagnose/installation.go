@@ -11,6 +11,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -22,7 +23,7 @@ func installation(f facts) Check {
 	const name = "installation"
 	seen := "not installed in namespace " + f.Namespace
 	if others := f.InstalledIn.Value; len(others) > 0 {
-		return Check{name, Warn, seen + ", but in " + sanitize.And(others), "use --install-namespace " + shell.Quote(others[0])}
+		return Check{name, Warn, seen + ", but in " + output.List(others), "use --install-namespace " + shell.Quote(others[0])}
 	}
 	if len(f.HookRefused) > 0 {
 		return refusedHook(f, name)
@@ -47,7 +48,7 @@ func refusedHook(f facts, name string) Check {
 	for _, e := range f.HookRefused {
 		namespaces = append(namespaces, e.Namespace)
 	}
-	return Check{name, Warn, seen + sanitize.Few(distinct(namespaces)) + ", according to an event there",
+	return Check{name, Warn, seen + output.ShortList(distinct(namespaces)) + ", according to an event there",
 		"if you tried to install there, run this command again with --install-namespace and that name"}
 }
 
@@ -183,9 +184,9 @@ func announcers(f facts) Check {
 	case ready == 0:
 		return Check{name, Fail, seen, f.kubectl() + " describe daemonset announcer; " + waits + "; one that says Settling or MembershipIncomplete still announces"}
 	case ready < wanted && ready+len(gone) >= wanted:
-		return Check{name, OK, seen + "; missing on " + sanitize.Few(gone) + seeNodes, ""}
+		return Check{name, OK, seen + "; missing on " + output.ShortList(gone) + seeNodes, ""}
 	case ready < wanted && len(gone) > 0:
-		return Check{name, Warn, seen + "; missing on " + sanitize.Few(gone), ""}
+		return Check{name, Warn, seen + "; missing on " + output.ShortList(gone), ""}
 	case ready < wanted:
 		return Check{name, Warn, seen, waits}
 	}
@@ -204,7 +205,7 @@ func versions(f facts) []Check {
 		announcers = builds // one tag may stand for several builds
 	}
 	seen := slices.Concat(running("controller", controllers), running("announcers", announcers), []string{"plugin " + f.Plugin})
-	c := Check{VersionsCheck, OK, sanitize.ShortCommits(strings.Join(seen, "; ")), ""}
+	c := Check{VersionsCheck, OK, output.ShortCommits(strings.Join(seen, "; ")), ""}
 	mixed := len(announcers) > 1 || len(controllers) > 1
 	for tag := range controllers {
 		mixed = mixed || len(tags) > 0 && tags[tag] == nil && !strings.HasPrefix(tag, "@")
@@ -248,7 +249,7 @@ func running(program string, nodes map[string][]string) []string {
 	var words []string
 	for _, version := range slices.Sorted(maps.Keys(nodes)) {
 		if len(nodes) > 1 {
-			version += " on " + sanitize.Few(nodes[version])
+			version += " on " + output.ShortList(nodes[version])
 		}
 		words = append(words, version)
 	}

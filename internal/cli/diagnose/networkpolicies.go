@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // otherPolicyAPI returns an API group whose policies may admit or block connections besides the
@@ -91,7 +91,7 @@ func coversPort(rule networking.NetworkPolicyIngressRule, pod *v1.Pod, port int3
 // policyRemedy says what to do about a fault that a network policy causes, or may cause.
 func policyRemedy(c locate.Comparison) string {
 	f := c.Fault
-	otherCause := "check the service proxy and the firewall on " + sanitize.Few(f.Probes.Nodes())
+	otherCause := "check the service proxy and the firewall on " + output.ShortList(f.Probes.Nodes())
 	if f.FailsBetweenNodes() {
 		otherCause = podNetworkRemedy("the nodes")
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -136,7 +136,7 @@ func nodes(f facts) []Check {
 		c.Do = "that announcer is of an older release than the configuration: remove the key from " + f.configSource() + " while a newer controller still runs, " +
 			"or else also from " + config.AcceptedConfigMap + "; or upgrade again"
 	case len(f.trouble.silent) > 0:
-		c.Do = "check power and cables of " + sanitize.Few(f.trouble.silent) + ", and that the Node's address has not changed; " + c.Do
+		c.Do = "check power and cables of " + output.ShortList(f.trouble.silent) + ", and that the Node's address has not changed; " + c.Do
 	case withoutAPI >= 0:
 		c.Do = f.announcerLog(f.trouble.all[withoutAPI].Node) + " | grep 'cannot read' has the error; for Unauthorized, delete that pod, so that it gets a new token; " +
 			"for forbidden, see rights in kubectl baremetal doctor"
@@ -180,7 +180,7 @@ func gossipGaps(summaries []debugapi.Summary) (gaps []string) {
 			}
 		}
 		if len(missed) > 0 {
-			gaps = append(gaps, s.Node+" does not see "+sanitize.Few(missed))
+			gaps = append(gaps, s.Node+" does not see "+output.ShortList(missed))
 		}
 	}
 	return gaps
@@ -228,7 +228,7 @@ func oneSidedGossip(f facts) []Check {
 }
 
 func describeGossip(announcers int) string {
-	return sanitize.Count(announcers, "announcer answers", "announcers see each other")
+	return output.Count(announcers, "announcer answers", "announcers see each other")
 }
 
 // excludeLabel lists the Nodes with the label that excludes them from load balancers. An empty
@@ -292,7 +292,7 @@ func drained(f facts) []Check {
 	if len(names) == 0 {
 		return nil
 	}
-	return []Check{{"drained", Warn, sanitize.Few(names) + ": drained, so other nodes get the addresses", "when the work is done: kubectl baremetal undrain " + shell.Quote(names[0])}}
+	return []Check{{"drained", Warn, output.ShortList(names) + ": drained, so other nodes get the addresses", "when the work is done: kubectl baremetal undrain " + shell.Quote(names[0])}}
 }
 
 // spread advises a rebalance, unless a node is in trouble or still drained.
@@ -317,9 +317,9 @@ func spread(f facts) []Check {
 	nodes := slices.Sorted(maps.Keys(load))
 	byLoad := func(a, b string) int { return load[a] - load[b] }
 	most, least := slices.MaxFunc(nodes, byLoad), slices.MinFunc(nodes, byLoad)
-	do := "kubectl baremetal rebalance moves " + sanitize.Addresses(len(steps))
+	do := "kubectl baremetal rebalance moves " + output.Addresses(len(steps))
 	if slices.ContainsFunc(f.summaries, func(s debugapi.Summary) bool { return s.Datapath == nil }) {
 		do += "; each move resets connections"
 	}
-	return []Check{{"spread", Warn, fmt.Sprintf("uneven: %s has %s, %s has %d", most, sanitize.Addresses(load[most]), least, load[least]), do}}
+	return []Check{{"spread", Warn, fmt.Sprintf("uneven: %s has %s, %s has %d", most, output.Addresses(load[most]), least, load[least]), do}}
 }

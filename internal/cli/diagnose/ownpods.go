@@ -9,7 +9,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -115,7 +115,7 @@ func stuckAmong(pods []*v1.Pod) stuckPods {
 	if first.seen == "" {
 		return stuckPods{}
 	}
-	first.seen = sanitize.Count(count[first.seen], "pod", "pods") + " " + first.seen
+	first.seen = output.Count(count[first.seen], "pod", "pods") + " " + first.seen
 	return stuckPods{all: !runs, waitReason: first}
 }
 

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -65,7 +65,7 @@ func withoutPods(f facts, svc *v1.Service) []Check {
 		}
 		return []Check{{PodsFinding, Fail, "no pod matches " + selector, do}}
 	case wanted > 0:
-		return []Check{{PodsFinding, Fail, fmt.Sprintf("%s wants %s, and has none", workload, sanitize.Count(wanted, "pod", "pods")), kubectl + " describe " + shell.Quote(workload) + " says why"}}
+		return []Check{{PodsFinding, Fail, fmt.Sprintf("%s wants %s, and has none", workload, output.Count(wanted, "pod", "pods")), kubectl + " describe " + shell.Quote(workload) + " says why"}}
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func podsOnSilentNodes(f facts, svc *v1.Service) []Check {
 			}
 		}
 	}
-	where := sanitize.Few(distinct(nodes))
+	where := output.ShortList(distinct(nodes))
 	switch {
 	case len(nodes) == 0 || len(balancer.Held(svc)) == 0:
 		return nil

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
@@ -94,7 +94,7 @@ func (a attempt) comparison(service string, port uint16) locate.Comparison {
 }
 
 // servedWay names the serving nodes through which probes were sent.
-func servedWay(c locate.Comparison) string { return sanitize.Few(c.Served().Nodes()) }
+func servedWay(c locate.Comparison) string { return output.ShortList(c.Served().Nodes()) }
 
 // requests sums up an attempt for status, as a finding about one Service. A node is not a client,
 // and a firewall may keep just nodes out. So only a proven fault, or refusals at all ports, count

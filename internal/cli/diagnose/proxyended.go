@@ -3,7 +3,7 @@ package diagnose
 import (
 	"slices"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -25,7 +25,7 @@ func endedProxies(f facts) []Check {
 	}
 	c := Check{
 		Name: proxyEndedCheck, Verdict: Warn,
-		Seen: "kube-proxy has ended on " + sanitize.Few(ended) + ": port 10256 refuses connections. Requests fail there once a Service's pods change",
+		Seen: "kube-proxy has ended on " + output.ShortList(ended) + ": port 10256 refuses connections. Requests fail there once a Service's pods change",
 		Do:   "kubectl -n kube-system get pods -l k8s-app=kube-proxy -o wide; if you have replaced kube-proxy, set dataPathCheck: off",
 	}
 	if runsElsewhere {

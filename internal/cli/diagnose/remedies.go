@@ -6,7 +6,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 )
 
@@ -46,8 +46,8 @@ func (f facts) allocationRemedy(svc *v1.Service, reason string) string {
 	}
 	sharing := lbrequest.SharingKey(svc.Annotations, f.config.Services.Compatibility)
 	return strings.NewReplacer(
-		lbrequest.AnnotationPool, sanitize.And(f.poolAnnotations(svc)),
-		lbrequest.AnnotationSharingKey, sanitize.And(annotationsToSet(sharing.Sources, lbrequest.AnnotationSharingKey)),
+		lbrequest.AnnotationPool, output.List(f.poolAnnotations(svc)),
+		lbrequest.AnnotationSharingKey, output.List(annotationsToSet(sharing.Sources, lbrequest.AnnotationSharingKey)),
 	).Replace(f.remedy(reason))
 }
 

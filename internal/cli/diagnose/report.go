@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // Report is what status and the status page show.
@@ -96,20 +96,20 @@ func (r Report) served(f facts) Check {
 	if len(r.InDoubt) > 0 {
 		c.Seen += fmt.Sprintf(", %d in doubt", len(r.InDoubt))
 		if len(r.Trouble)+len(r.Warnings) > 1 { // a single one is named with its finding
-			c.Seen += " (" + sanitize.Few(keysOf(r.InDoubt)) + ")"
+			c.Seen += " (" + output.ShortList(keysOf(r.InDoubt)) + ")"
 		}
 	}
 	if r.Unchecked > 0 {
 		c.Seen += fmt.Sprintf(", %d announced by others and not checked", r.Unchecked)
 	}
 	if len(r.Idle) > 0 {
-		c.Seen += fmt.Sprintf(", %d without pods (%s)", len(r.Idle), sanitize.Few(keysOf(r.Idle)))
+		c.Seen += fmt.Sprintf(", %d without pods (%s)", len(r.Idle), output.ShortList(keysOf(r.Idle)))
 	}
 	if len(r.Services) > 0 {
 		c.Seen += "; " + f.describeTried(r.Services)
 	}
 	if len(r.Untested) > 0 && len(r.Trouble)+len(r.Warnings) == 0 {
-		c.Seen += "; no request could be tried for " + sanitize.Few(r.Untested)
+		c.Seen += "; no request could be tried for " + output.ShortList(r.Untested)
 	}
 	if len(r.Others) > 0 {
 		c.Seen += fmt.Sprintf("; %d not ours, see kubectl baremetal services", len(r.Others))
@@ -135,7 +135,7 @@ func (r Report) served(f facts) Check {
 		c.Seen += "; " + s.Service + ": " + s.Findings[0].Seen
 		c.Do = s.Findings[0].Do
 		if more := keysOf(r.Warnings[1:]); len(more) > 0 {
-			c.Seen += "\nkubectl baremetal check also has warnings for " + sanitize.Few(more)
+			c.Seen += "\nkubectl baremetal check also has warnings for " + output.ShortList(more)
 		}
 	}
 	return c
@@ -155,7 +155,7 @@ func servedByConditions(f facts) Check {
 	if len(failed) == 0 {
 		return unknown(servicesCheck, "not checked, because no installation was read", "")
 	}
-	return Check{servicesCheck, Fail, "no installation was read; not served by their own conditions: " + sanitize.Few(failed), ""}
+	return Check{servicesCheck, Fail, "no installation was read; not served by their own conditions: " + output.ShortList(failed), ""}
 }
 
 func (s Service) hasOwnCause() bool {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -34,7 +34,7 @@ func advertises(s model.Speaker, address netip.Addr) (Verdict, string) {
 	case len(byVerdict) == 0:
 		return Unknown, "it has no route for the address yet"
 	case byVerdict[OK] != nil:
-		return OK, sanitize.And(byVerdict[OK])
+		return OK, output.List(byVerdict[OK])
 	case byVerdict[Unknown] != nil:
 		return Unknown, strings.Join(byVerdict[Unknown], ", ")
 	}

@@ -10,7 +10,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -112,7 +112,7 @@ func sessionOutage(f facts) []Check {
 	if len(nodes) == 0 {
 		return nil
 	}
-	c := Check{"bgp", Warn, "no BGP session on " + sanitize.Few(nodes), seeSessions(nodes[0])}
+	c := Check{"bgp", Warn, "no BGP session on " + output.ShortList(nodes), seeSessions(nodes[0])}
 	var withoutRoute []string
 	for i := range f.Fleet.Plan.Verdicts {
 		if v := &f.Fleet.Plan.Verdicts[i]; v.LacksSessions() {
@@ -121,7 +121,7 @@ func sessionOutage(f facts) []Check {
 	}
 	if len(withoutRoute) > 0 {
 		c.Verdict = Fail
-		c.Seen += ", so no router has a route to " + sanitize.Few(withoutRoute)
+		c.Seen += ", so no router has a route to " + output.ShortList(withoutRoute)
 	}
 	for _, b := range f.Fleet.Summaries[nodes[0]].BGP {
 		if problem := sessionProblem(b); problem != "" {
@@ -173,7 +173,7 @@ func affinity(f facts) []Check {
 		return nil
 	}
 	return []Check{{
-		"session-affinity", Warn, "sessionAffinity: ClientIP does not hold by BGP if a router hashes on ports: " + sanitize.Few(sticky),
+		"session-affinity", Warn, "sessionAffinity: ClientIP does not hold by BGP if a router hashes on ports: " + output.ShortList(sticky),
 		"let the routers hash on addresses only, or announce these Services by layer 2",
 	}}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -26,10 +26,10 @@ func longStandIns(f facts) []Check {
 	lasting, ended := f.lastingStandIns(), f.endedStandIns()
 	switch {
 	case len(lasting) > 0:
-		return []Check{{name, Warn, "the stand-in for " + sanitize.Few(lasting) + " has lasted over 30s; " + harm,
+		return []Check{{name, Warn, "the stand-in for " + output.ShortList(lasting) + " has lasted over 30s; " + harm,
 			remedy + ", which also ends this one"}}
 	case len(ended) > 0:
-		return []Check{unknown(name, "within the last hour, the stand-in for "+sanitize.Few(ended)+" ended, and may have lasted over 30s; "+harm, remedy)}
+		return []Check{unknown(name, "within the last hour, the stand-in for "+output.ShortList(ended)+" ended, and may have lasted over 30s; "+harm, remedy)}
 	}
 	return nil
 }

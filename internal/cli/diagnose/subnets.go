@@ -11,7 +11,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -61,7 +61,7 @@ func subnetNames(subnets []netip.Prefix) string {
 			names = append(names, p.String())
 		}
 	}
-	return sanitize.Few(distinct(names))
+	return output.ShortList(distinct(names))
 }
 
 // inNoPool warns of an address that layer 2 announces although it is in no pool and in no

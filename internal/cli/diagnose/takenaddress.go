@@ -11,7 +11,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -26,7 +26,7 @@ func takenByExternalIP(f facts, svc *v1.Service, address netip.Addr) (found []Ch
 			continue
 		}
 		found = append(found, Check{AddressFinding, Warn,
-			fmt.Sprintf("the Service %s has %s in its externalIPs, and also has port %s, so it may get the requests", model.Key(other), address, sanitize.Few(ports)),
+			fmt.Sprintf("the Service %s has %s in its externalIPs, and also has port %s, so it may get the requests", model.Key(other), address, output.ShortList(ports)),
 			"remove the address there: " + editService(other)})
 	}
 	return found
@@ -62,7 +62,7 @@ func poolOfNodeAddresses(f facts, svc *v1.Service) []Check {
 	if len(taken) == 0 {
 		return nil
 	}
-	return []Check{{ConfigFinding, Fail, sanitize.Few(taken) + ", and no Service gets a Node's address",
+	return []Check{{ConfigFinding, Fail, output.ShortList(taken) + ", and no Service gets a Node's address",
 		"give the pool an address that no machine has; if you have none, use the Node's address by a hostPort or a NodePort"}}
 }
 

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // declaredPorts returns the ports of a protocol that some pods declare, those of sidecars included.
@@ -36,7 +36,7 @@ func describePorts(ports []v1.ContainerPort) string {
 		}
 		words = append(words, word)
 	}
-	return "the pods declare " + cmp.Or(sanitize.Few(distinct(words)), "none")
+	return "the pods declare " + cmp.Or(output.ShortList(distinct(words)), "none")
 }
 
 // targetOf returns the number of a Service port's targetPort, or 0 if no pod has its name.

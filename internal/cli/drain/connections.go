@@ -14,6 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
@@ -82,7 +83,7 @@ func (l lingering) String() string {
 	case l.uncountable != "" && l.over():
 		return "connection draining has ended; its connections were not counted"
 	case l.uncountable != "":
-		return "its connections are not counted, because " + l.uncountable + "; they may last until " + sanitize.Clock(l.until, time.Now())
+		return "its connections are not counted, because " + l.uncountable + "; they may last until " + output.Clock(l.until, time.Now())
 	case l.connections == 0:
 		return "no connection is left; " + l.ended.String()
 	}
@@ -90,7 +91,7 @@ func (l lingering) String() string {
 	if l.connections == 1 {
 		text = "1 connection is left"
 	}
-	text += ", and may last until " + sanitize.Clock(l.until, time.Now())
+	text += ", and may last until " + output.Clock(l.until, time.Now())
 	if l.ended.finished+l.ended.cut > 0 {
 		text += "; " + l.ended.String()
 	}

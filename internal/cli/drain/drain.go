@@ -23,6 +23,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -291,10 +292,10 @@ func progress(p debugapi.Plan, node string) (state string, stage drainStage) {
 		}
 	}
 	if n := len(p.Answering) - len(withPods); n > 0 {
-		left = append(left, "answers for "+sanitize.Addresses(n))
+		left = append(left, "answers for "+output.Addresses(n))
 	}
 	if len(stuck) > 0 {
-		left = append(left, "and no other node can serve "+sanitize.Few(stuck))
+		left = append(left, "and no other node can serve "+output.ShortList(stuck))
 	}
 	for _, b := range p.BGP {
 		if len(b.Advertised) > 0 {
@@ -308,7 +309,7 @@ func progress(p debugapi.Plan, node string) (state string, stage drainStage) {
 	case len(left) > 0:
 		return "still " + strings.Join(left, ", "), underWay
 	case len(withPods) > 0:
-		return "drained, except for " + sanitize.Few(withPods) + ": externalTrafficPolicy is Local and no other node has a pod. Evict the pods next: the addresses follow them", exceptLocal
+		return "drained, except for " + output.ShortList(withPods) + ": externalTrafficPolicy is Local and no other node has a pod. Evict the pods next: the addresses follow them", exceptLocal
 	}
 	return "drained, it announces nothing", drained
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -115,7 +116,7 @@ func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclien
 		if err != nil {
 			return p, err
 		}
-		switch coming := sanitize.Line(sanitize.Few(joiningNodes(ctx, client, p))); {
+		switch coming := sanitize.Line(output.ShortList(joiningNodes(ctx, client, p))); {
 		case coming == "":
 			return p, nil
 		case o.dryRun || o.settleTimeout == 0:

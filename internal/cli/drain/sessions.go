@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -33,7 +33,7 @@ func refuseLastSession(p debugapi.Plan, node string) error {
 		return nil
 	}
 	return fmt.Errorf("node %s has the last BGP session for %s, so a drain would cut clients off: "+
-		"bring up a session on another node (kubectl baremetal doctor shows why they are down), or drain with --force", node, sanitize.Few(lost))
+		"bring up a session on another node (kubectl baremetal doctor shows why they are down), or drain with --force", node, output.ShortList(lost))
 }
 
 func isAdvertised(v *plan.Verdict) bool {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -54,7 +54,7 @@ func Merge(troubles []Trouble) (merged []Trouble) {
 	}
 	for i, t := range merged {
 		if t.state != "" {
-			merged[i].Text = sanitize.Few(nodes[t.state]) + ": " + t.state
+			merged[i].Text = output.ShortList(nodes[t.state]) + ": " + t.state
 			merged[i].Others = nodes[t.state][1:]
 		}
 	}
@@ -140,7 +140,7 @@ func (f Fleet) unfitMembers() (out []Trouble) {
 // outage says since when a node is out, and what has become of its addresses.
 func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Trouble {
 	t := Trouble{Node: o.Node, Gone: true, Cause: o.Cause, Since: o.Since}
-	t.Text = fmt.Sprintf("%s: %s since %s", o.Node, o.Cause, sanitize.Clock(o.Since, now))
+	t.Text = fmt.Sprintf("%s: %s since %s", o.Node, o.Cause, output.Clock(o.Since, now))
 	owners, standIns := map[string]bool{}, map[string]bool{}
 	moved, held, unannounced := 0, 0, 0
 	for _, v := range p.Verdicts {
@@ -155,18 +155,18 @@ func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Trouble {
 			unannounced++
 		}
 	}
-	names := func(set map[string]bool) string { return sanitize.Few(slices.Sorted(maps.Keys(set))) }
+	names := func(set map[string]bool) string { return output.ShortList(slices.Sorted(maps.Keys(set))) }
 	if held > 0 {
-		t.Text += fmt.Sprintf("; its machine keeps %s (stand-in: %s)", sanitize.Addresses(held), names(standIns))
+		t.Text += fmt.Sprintf("; its machine keeps %s (stand-in: %s)", output.Addresses(held), names(standIns))
 	}
 	t.Unannounced = unannounced > 0
 	switch {
 	case t.Unannounced && moved > 0:
-		t.Text += fmt.Sprintf("; of its %d addresses nobody announces %d, and %s on %s", unannounced+moved, unannounced, sanitize.Count(moved, "is", "are"), names(owners))
+		t.Text += fmt.Sprintf("; of its %d addresses nobody announces %d, and %s on %s", unannounced+moved, unannounced, output.Count(moved, "is", "are"), names(owners))
 	case t.Unannounced:
-		t.Text += "; nobody announces its " + sanitize.Addresses(unannounced)
+		t.Text += "; nobody announces its " + output.Addresses(unannounced)
 	case moved > 0:
-		t.Text += fmt.Sprintf("; its %s on %s", sanitize.Count(moved, "address is", "addresses are"), names(owners))
+		t.Text += fmt.Sprintf("; its %s on %s", output.Count(moved, "address is", "addresses are"), names(owners))
 	}
 	return t
 }
@@ -176,9 +176,9 @@ func (f Fleet) partition(partitioned []string) Trouble {
 	t := Trouble{Node: partitioned[0], Partitioned: partitioned}
 	port := f.Snapshot.Config.Membership.Port
 	here := f.active()
-	t.Text = fmt.Sprintf("%s: cut off from %s; the announcers run, but do not hear each other", sanitize.Few(partitioned), sanitize.Few(here))
+	t.Text = fmt.Sprintf("%s: cut off from %s; the announcers run, but do not hear each other", output.ShortList(partitioned), output.ShortList(here))
 	if len(here) == 1 {
-		t.Text = sanitize.Few(slices.Sorted(slices.Values(append(here, partitioned...)))) + ": the announcers run, but do not hear each other"
+		t.Text = output.ShortList(slices.Sorted(slices.Values(append(here, partitioned...)))) + ": the announcers run, but do not hear each other"
 	}
 	if slices.ContainsFunc(f.Plan.Outages, func(o debugapi.Outage) bool {
 		return o.Cause == plan.CauseMachineSilent && slices.Contains(partitioned, o.Node)
@@ -217,10 +217,10 @@ func (f Fleet) outcome() (text string, unannounced bool) {
 	}
 	unannounced = len(none) > 0 && f.Complete()
 	if unannounced {
-		text = "; no node answers for " + sanitize.Few(none)
+		text = "; no node answers for " + output.ShortList(none)
 	}
 	if len(several) > 0 {
-		text += "; several nodes answer for " + sanitize.Few(several)
+		text += "; several nodes answer for " + output.ShortList(several)
 	}
 	return text, unannounced
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // Waiting is why an announcer has not synced, as its page says. It is empty if it has.
@@ -32,7 +32,7 @@ func (w Waiting) OldReleaseRefusesKey() bool { return strings.Contains(string(w)
 // String says it in one short line.
 func (w Waiting) String() string {
 	if denied := w.Denied(); len(denied) > 0 {
-		return "its service account has no permission to read " + sanitize.And(denied)
+		return "its service account has no permission to read " + output.List(denied)
 	}
 	return string(w)
 }

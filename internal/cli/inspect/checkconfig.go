@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -137,7 +138,7 @@ const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
 // the exit code (see ExitCode) and the summary; the errors are printed.
 func NewCheckConfigCommand(o Options) *cobra.Command {
 	connection := o.Cluster()
-	var output, activeFile string
+	var format, activeFile string
 	var schema, cluster bool
 	cmd := &cobra.Command{
 		Use:     "check-config FILE...",
@@ -155,9 +156,9 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 				_, err := cmd.OutOrStdout().Write(config.Schema())
 				return err
 			}
-			show, known := map[string]func(io.Writer, []checkedFile) error{"text": printText, "json": printJSON}[output]
+			show, known := map[string]func(io.Writer, []checkedFile) error{"text": printText, "json": printJSON}[format]
 			if !known {
-				return ExitError{ExitUnreadable, fmt.Errorf("unknown output %q: text or json", output)}
+				return ExitError{ExitUnreadable, fmt.Errorf("unknown output %q: text or json", format)}
 			}
 			checkImpact := func(*checkedFile) {}
 			if cluster {
@@ -170,7 +171,7 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 			return checkConfig(cmd, args, checkImpact, show)
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "text", "text or json")
+	cmd.Flags().StringVarP(&format, "output", "o", "text", "text or json")
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the configuration and check nothing")
 	cmd.Flags().BoolVar(&cluster, "cluster", false, "say what each configuration would do to the Services of a cluster")
 	cmd.Flags().StringVar(&activeFile, "cloud-config", "", "with --cluster: the `file` from which the controller reads its configuration, if it has that flag")
@@ -275,7 +276,7 @@ func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFi
 	case unreadable > 0:
 		return ExitError{ExitUnreadable, fmt.Errorf("cannot read %s", someOf(unreadable, names))}
 	case invalid > 0:
-		return ExitError{exitInvalid, fmt.Errorf("%s in %s", sanitize.Count(errorCount, "error", "errors"), someOf(invalid, names))}
+		return ExitError{exitInvalid, fmt.Errorf("%s in %s", output.Count(errorCount, "error", "errors"), someOf(invalid, names))}
 	case refused > 0:
 		return ExitError{exitRefused, fmt.Errorf("the controller would refuse %s", someOf(refused, names))}
 	}
@@ -394,10 +395,10 @@ func (f checkedFile) write(b *strings.Builder) {
 		return
 	}
 	fmt.Fprintf(b, "%s: no errors, hash %s\n", f.File, f.Hash)
-	sanitize.Table(b, "  POOL\tSTATE\tAUTO\tPRIORITY\tIPV4\tIPV6", f.Pools, func(p checkedPool) string {
+	output.Table(b, "  POOL\tSTATE\tAUTO\tPRIORITY\tIPV4\tIPV6", f.Pools, func(p checkedPool) string {
 		return fmt.Sprintf("  %s\t%s\t%t\t%d\t%s\t%s", p.Name, p.State, p.AutoAssign, p.Priority, FormatCount(p.IPv4), FormatCount(p.IPv6))
 	})
-	sanitize.Table(b, "  ADVERTISEMENT\tPOOLS\tBY", f.Advertisements, func(a checkedAdvertisement) string {
+	output.Table(b, "  ADVERTISEMENT\tPOOLS\tBY", f.Advertisements, func(a checkedAdvertisement) string {
 		pools := strings.Join(a.Pools, ", ")
 		if pools == "" {
 			pools = "all"
@@ -405,7 +406,7 @@ func (f checkedFile) write(b *strings.Builder) {
 		return fmt.Sprintf("  %s\t%s\t%s", a.Name, pools, a.by())
 	})
 	if len(f.Peers) > 0 {
-		sanitize.Table(b, "  PEER\tADDRESS\tPORT\tAS", f.Peers, checkedPeer.row)
+		output.Table(b, "  PEER\tADDRESS\tPORT\tAS", f.Peers, checkedPeer.row)
 	}
 	f.writeHostParts(b)
 	for _, warning := range f.Warnings {

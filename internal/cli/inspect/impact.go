@@ -10,7 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -126,7 +126,7 @@ func effects(from []balancer.Effect) []effect {
 // write prints the impact for people.
 func (i impact) write(w io.Writer, file string) {
 	if len(i.Effects) > 0 {
-		sanitize.Table(w, "  SERVICE\tADDRESS\tBECOMES", i.Effects, func(e effect) string {
+		output.Table(w, "  SERVICE\tADDRESS\tBECOMES", i.Effects, func(e effect) string {
 			return fmt.Sprintf("  %s\t%s\t%s", e.Service, e.Address, e.becomes())
 		})
 	}
@@ -147,11 +147,11 @@ func (i impact) write(w io.Writer, file string) {
 	moving := ""
 	if len(i.Moves) > 0 {
 		moving = fmt.Sprintf(", and %d would move to another node, which resets their connections unless the nftables table is installed", len(i.Moves))
-		sanitize.Table(w, "  SERVICE\tADDRESS\tFROM\tTO\tCAUSE", i.Moves, func(m ownerMove) string {
+		output.Table(w, "  SERVICE\tADDRESS\tFROM\tTO\tCAUSE", i.Moves, func(m ownerMove) string {
 			return fmt.Sprintf("  %s\t%s\t%s\t%s\t%s", strings.Join(m.Services, ", "), m.Address, m.From, m.To, m.Cause)
 		})
 	}
-	fmt.Fprintf(w, "%s: %s in use, %d would change%s\n", file, sanitize.Addresses(i.InUse), i.Affected, moving)
+	fmt.Fprintf(w, "%s: %s in use, %d would change%s\n", file, output.Addresses(i.InUse), i.Affected, moving)
 	if i.Refused != "" {
 		fmt.Fprintf(w, "%s: the controller would refuse it, because it changes more than 20 %%, and more than 5, of the addresses in use; if that is intended, set services.allowMassChange: true\n", file)
 	}

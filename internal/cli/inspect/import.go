@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inventory"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
@@ -231,7 +231,7 @@ func (i imported) text() string {
 		fmt.Fprintf(&b, "service: %s\n", e.Message)
 	}
 	if i.surveyed && len(i.Errors) == 0 {
-		fmt.Fprintf(&b, "%s in use, %d would be lost, changed or unannounced\n", sanitize.Addresses(i.InUse), len(i.Services))
+		fmt.Fprintf(&b, "%s in use, %d would be lost, changed or unannounced\n", output.Addresses(i.InUse), len(i.Services))
 	}
 	return b.String()
 }
@@ -244,11 +244,11 @@ func (i imported) exitError(f importFlags) error {
 	}
 	switch {
 	case len(i.Errors) > 0:
-		return ExitError{exitInvalid, fmt.Errorf("no configuration was written: see the %s %s", sanitize.Count(len(i.Errors), "error", "errors"), where)}
+		return ExitError{exitInvalid, fmt.Errorf("no configuration was written: see the %s %s", output.Count(len(i.Errors), "error", "errors"), where)}
 	case len(i.Services) > 0:
-		return ExitError{exitLosses, fmt.Errorf("%s address, or nobody would announce it", sanitize.Count(len(i.Services), "Service would not keep its", "Services would not keep their"))}
+		return ExitError{exitLosses, fmt.Errorf("%s address, or nobody would announce it", output.Count(len(i.Services), "Service would not keep its", "Services would not keep their"))}
 	case len(i.Losses) > 0 && !f.allowLoss:
-		return ExitError{exitLosses, fmt.Errorf("not everything was carried over: see the %s %s; --allow-loss accepts that", sanitize.Count(len(i.Losses), "loss", "losses"), where)}
+		return ExitError{exitLosses, fmt.Errorf("not everything was carried over: see the %s %s; --allow-loss accepts that", output.Count(len(i.Losses), "loss", "losses"), where)}
 	}
 	return nil
 }

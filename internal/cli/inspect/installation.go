@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -67,7 +67,7 @@ func refuseUnreadInstallation(ctx context.Context, client kubeclient.Client, nam
 	case err != nil:
 		return fmt.Errorf("ccm-baremetal is not installed in namespace %s, and other namespaces cannot be searched, so name its namespace (see --help): %w", namespace, err)
 	case len(others) > 0:
-		return fmt.Errorf("ccm-baremetal is not installed in namespace %s, but in %s: name that namespace; see --help", namespace, sanitize.And(others))
+		return fmt.Errorf("ccm-baremetal is not installed in namespace %s, but in %s: name that namespace; see --help", namespace, output.List(others))
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // Encode prints a value as JSON for people and tools.
@@ -28,18 +28,18 @@ func printAllocationsWide(w io.Writer, a Allocations) error { return a.print(w, 
 // there are any.
 func (a Allocations) print(w io.Writer, wide bool) error {
 	var b strings.Builder
-	sanitize.Table(&b, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING", a.Pools, func(p Pool) string {
+	output.Table(&b, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING", a.Pools, func(p Pool) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%s\t%d", p.Name, p.State, p.Family, FormatCount(p.Size), p.Used, FormatCount(p.Free), p.Waiting)
 	})
 	if len(a.Holders) > 0 {
 		head := "\nADDRESS\tPOOL\tSERVICE" + IfWide(wide, "\tSINCE\tREASON")
-		sanitize.Table(&b, head, a.Holders, func(h Holder) string {
+		output.Table(&b, head, a.Holders, func(h Holder) string {
 			return fmt.Sprintf("%s\t%s\t%s", h.Address, OrNone(h.Pool), h.Service) + IfWide(wide, "\t"+FormatTime(h.Since)+"\t"+h.Reason)
 		})
 	}
 	if len(a.Waiting) > 0 {
 		head := "\nWAITS\tREASON\tPOOLS" + IfWide(wide, "\tSINCE\tMESSAGE")
-		sanitize.Table(&b, head, a.Waiting, func(s Waiting) string {
+		output.Table(&b, head, a.Waiting, func(s Waiting) string {
 			return fmt.Sprintf("%s\t%s\t%s", s.Service, s.Reason, OrNone(strings.Join(s.Pools, ","))) + IfWide(wide, "\t"+FormatTime(s.Since)+"\t"+s.Message)
 		})
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -27,7 +27,7 @@ func clusterWarnings(survey balancer.Snapshot, c config.Config, found balancer.I
 	}
 	if len(outside) > 0 {
 		out = append(out, config.Error{Path: "pools", Message: fmt.Sprintf(
-			"%s in no pool: %s; a Service keeps such an address until it is deleted", sanitize.Count(len(outside), "address in use is", "addresses in use are"), firstOf(outside))})
+			"%s in no pool: %s; a Service keeps such an address until it is deleted", output.Count(len(outside), "address in use is", "addresses in use are"), firstOf(outside))})
 	}
 	return out
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // Describe returns one sentence that names the place of c.Fault.
@@ -37,7 +37,7 @@ func describePods(f Fault) string {
 	case f.Place == Everywhere:
 		subject = "every pod that was tried"
 	case len(f.Pods) > 1:
-		subject, ending = "the pods "+sanitize.Few(f.Pods)+" on "+sanitize.Few(f.Nodes), ""
+		subject, ending = "the pods "+output.ShortList(f.Pods)+" on "+output.ShortList(f.Nodes), ""
 	}
 	sum, own, port := f.Probes.Sum(), f.Probes.Where(Probe.OnOwnNode).Sum(), f.Probes[0].Target.Port()
 	text := fmt.Sprintf("%s answer%s only some connections to port %d", subject, ending, port)
@@ -63,16 +63,16 @@ func describePodNetwork(f Fault) string {
 	sources, nodes := f.Probes.sources(), f.Probes.Nodes()
 	switch {
 	case f.Place == PlaceUnknown:
-		return "the place is not known: pod " + f.Probes[0].Pod + " on " + nodes[0] + " is not reached from " + sanitize.Few(sources) + ", and its own node has not tried it"
+		return "the place is not known: pod " + f.Probes[0].Pod + " on " + nodes[0] + " is not reached from " + output.ShortList(sources) + ", and its own node has not tried it"
 	case f.Place == Everywhere:
 		return describeUnreached(f.Probes)
 	case f.Place == BetweenNodes:
 		peer := f.Nodes[1-slices.Index(f.Nodes, sources[0])]
-		return "the way between " + sanitize.And(f.Nodes) + " fails: " + sources[0] + " does not reach the pods on " + peer
+		return "the way between " + output.List(f.Nodes) + " fails: " + sources[0] + " does not reach the pods on " + peer
 	case len(sources) == 1:
-		return "node " + f.Nodes[0] + " does not reach the pods on " + sanitize.Few(nodes)
+		return "node " + f.Nodes[0] + " does not reach the pods on " + output.ShortList(nodes)
 	case len(nodes) == 1:
-		return "the pods on node " + f.Nodes[0] + " are not reached from " + sanitize.Few(sources)
+		return "the pods on node " + f.Nodes[0] + " are not reached from " + output.ShortList(sources)
 	}
 	return "node " + f.Nodes[0] + " does not reach the pods of other nodes, nor do those nodes reach its pods"
 }
@@ -82,7 +82,7 @@ func describeUnreached(direct Probes) string {
 	if sources := direct.sources(); len(sources) == 1 {
 		from = sources[0]
 	}
-	return "the pods on " + sanitize.Few(direct.Nodes()) + " are not reached from " + from
+	return "the pods on " + output.ShortList(direct.Nodes()) + " are not reached from " + from
 }
 
 func describeLoss(f Fault) string {
@@ -91,7 +91,7 @@ func describeLoss(f Fault) string {
 	case AtNode:
 		where = "to and from node " + f.Nodes[0]
 	case BetweenNodes:
-		where = "between " + sanitize.And(f.Nodes)
+		where = "between " + output.List(f.Nodes)
 	}
 	sum := f.Probes.Sum()
 	return fmt.Sprintf("packets get lost %s: %d of %d connection attempts failed there", where, sum.Failures(), sum.Sent)
@@ -114,13 +114,13 @@ func (c Comparison) describeForwarding() string {
 	case f.Place == Everywhere:
 		return requests + " to the address fail through every node"
 	}
-	text := requests + " fail through node " + sanitize.Few(f.Nodes)
+	text := requests + " fail through node " + output.ShortList(f.Nodes)
 	working := slices.DeleteFunc(c.Through.Nodes(), func(node string) bool {
 		sum := c.Through.To(node).Sum()
 		return sum.Failed() || slices.Contains(f.Nodes, node)
 	})
 	if len(working) > 0 {
-		text += ", and work through " + sanitize.Few(working)
+		text += ", and work through " + output.ShortList(working)
 	}
 	if c.PodsAnswer() {
 		text += "; the pods answer"
@@ -132,7 +132,7 @@ func (c Comparison) describePossiblePolicy() string {
 	f := c.Fault
 	direct := f.Probes.Where(func(p Probe) bool { return p.Pod != "" })
 	through := f.Probes.without(direct)
-	seen := "probes time out through " + sanitize.Few(through.Nodes())
+	seen := "probes time out through " + output.ShortList(through.Nodes())
 	if len(through) == 0 || f.Kind == PolicyMayBlockNodes && len(direct) > 0 {
 		seen = describeUnreached(direct)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -88,5 +88,5 @@ func namedInterfaces(ads []config.Advertisement) string {
 		names = append(names, ad.Layer2.Interfaces...)
 	}
 	slices.Sort(names)
-	return sanitize.Few(slices.Compact(names))
+	return output.ShortList(slices.Compact(names))
 }

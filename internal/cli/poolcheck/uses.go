@@ -13,7 +13,7 @@ import (
 	"go4.org/netipx"
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -58,12 +58,12 @@ func (u Uses) Describe(address netip.Addr) string {
 		uses = append(uses, "is the API server's address")
 	}
 	if where := u.Interfaces[address]; len(where) > 0 {
-		uses = append(uses, "is configured on "+sanitize.Few(where))
+		uses = append(uses, "is configured on "+output.ShortList(where))
 	}
 	if len(uses) == 0 {
 		return ""
 	}
-	return sanitize.And(uses)
+	return output.List(uses)
 }
 
 // InPools warns of each address in use that a Service has from a pool, or could get. It leaves out

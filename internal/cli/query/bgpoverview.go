@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -92,7 +93,7 @@ func newOverviewRow(node string, b debugapi.BGPSession) OverviewRow {
 // Print shows a table, and below it each reason once with the nodes that report it.
 func (o Overview) Print(w io.Writer) error {
 	var b strings.Builder
-	sanitize.Table(&b, "NODE\tPEER\tADDRESS\tSTATE\tAGE\tROUTES\tBFD", o.Rows, func(r OverviewRow) string {
+	output.Table(&b, "NODE\tPEER\tADDRESS\tSTATE\tAGE\tROUTES\tBFD", o.Rows, func(r OverviewRow) string {
 		sent := "?"
 		if r.Sent != nil {
 			sent = strconv.Itoa(*r.Sent)
@@ -124,13 +125,13 @@ func (o Overview) notes() (out []string) {
 		nodes[p] = append(nodes[p], r.Node)
 	}
 	for _, p := range problems {
-		out = append(out, fmt.Sprintf("%s on %s: %s", p.peer, sanitize.Few(nodes[p]), p.why))
+		out = append(out, fmt.Sprintf("%s on %s: %s", p.peer, output.ShortList(nodes[p]), p.why))
 	}
 	for _, u := range o.Unread {
 		out = append(out, fmt.Sprintf("The sessions of %s are unknown: %s", u.Node, u.Why))
 	}
 	if len(o.withoutPeer) > 0 {
-		out = append(out, "No matching peer selects "+sanitize.Few(o.withoutPeer)+".")
+		out = append(out, "No matching peer selects "+output.ShortList(o.withoutPeer)+".")
 	}
 	return out
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
@@ -166,7 +166,7 @@ func (e *Explanation) Confirm(f fleet.Fleet) {
 	switch _, asked := f.Summaries[e.Owner]; {
 	case e.ObserveOnly || e.Owner == "" || e.StandIn != "":
 	case len(e.AnsweredBy) > 1:
-		e.confirmed = sanitize.And(e.AnsweredBy) + " each say that they answer"
+		e.confirmed = output.List(e.AnsweredBy) + " each say that they answer"
 	case slices.Contains(e.AnsweredBy, e.Owner):
 		e.confirmed = e.Owner + " says that it answers on " + strings.Join(f.Summaries[e.Owner].Answers[e.Address].Links, ", ") +
 			"; kubectl baremetal check finds out whether requests get through"

@@ -11,6 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -68,7 +69,7 @@ func (e Explanation) print(w io.Writer, node string) {
 		line(w, title(i, "no say"), h.Service+": "+because(h.Reason))
 	}
 	if m := e.LastMove; m != nil && m.Cause != plan.CauseReleased { // that was by a former holder
-		line(w, "last move", sanitize.Clock(m.Time, time.Now())+", "+timeline.Move(*m))
+		line(w, "last move", output.Clock(m.Time, time.Now())+", "+timeline.Move(*m))
 	}
 }
 

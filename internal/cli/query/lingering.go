@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
@@ -34,7 +34,7 @@ func lingering(p debugapi.Plan, address netip.Addr) (out []Lingering) {
 }
 
 func (l Lingering) String() string {
-	text := fmt.Sprintf("%s finishes its connections until %s", l.Node, sanitize.Clock(l.Until, time.Now()))
+	text := fmt.Sprintf("%s finishes its connections until %s", l.Node, output.Clock(l.Until, time.Now()))
 	if l.NotCounted != "" {
 		return text + "; they are not counted, because " + l.NotCounted
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -128,7 +128,7 @@ func describeLinks(links []plan.Link) []Link {
 // Print shows a line for each announcer.
 func (ms Members) Print(w io.Writer) error {
 	var b strings.Builder
-	sanitize.Table(&b, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tINTERFACES", append(slices.Clone(ms.Members), missing(ms.Missing)...), func(m Member) string {
+	output.Table(&b, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tINTERFACES", append(slices.Clone(ms.Members), missing(ms.Missing)...), func(m Member) string {
 		if m.State == noAnnouncer {
 			return m.Name + "\t" + noAnnouncer
 		}

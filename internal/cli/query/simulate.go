@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/placement"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -183,13 +183,13 @@ func loadAfter(active config.Config, document []byte) (config.Config, error) {
 // Print shows a line for each move, and then for each address that other nodes
 // would tell routers of.
 func (s Simulation) Print(w io.Writer) error {
-	fmt.Fprintf(w, "%d of %s would move\n", len(s.Moves), sanitize.Addresses(s.Addresses))
+	fmt.Fprintf(w, "%d of %s would move\n", len(s.Moves), output.Addresses(s.Addresses))
 	s.printMoves(w)
 	if len(s.Routes) == 0 {
 		return nil
 	}
 	fmt.Fprintf(w, "\n%d would be advertised to routers by other nodes\n", len(s.Routes))
-	sanitize.Table(w, "ADDRESS\tNO LONGER BY\tNEWLY BY\tNODES\tSERVICES", s.Routes, func(r Rerouting) string {
+	output.Table(w, "ADDRESS\tNO LONGER BY\tNEWLY BY\tNODES\tSERVICES", s.Routes, func(r Rerouting) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%d\t%s", r.Address, orNone(r.Gone, "-"), orNone(r.Come, "-"), r.Nodes, strings.Join(r.Services, ", "))
 	})
 	return nil
@@ -199,7 +199,7 @@ func (s Simulation) printMoves(w io.Writer) {
 	if len(s.Moves) == 0 {
 		return
 	}
-	sanitize.Table(w, "ADDRESS\tFROM\tTO\tCAUSE\tSERVICES", s.Moves, func(m Move) string {
+	output.Table(w, "ADDRESS\tFROM\tTO\tCAUSE\tSERVICES", s.Moves, func(m Move) string {
 		to := cmp.Or(m.To, "nobody")
 		if m.Tier != "" && m.Tier != normal {
 			to = fmt.Sprintf("%s (%s)", to, m.Tier)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/replay"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -156,15 +157,15 @@ func parseEvent(fields, nodes []string) (replay.Event, error) {
 // Print shows how often each address moves.
 func (r replayed) Print(w io.Writer) error {
 	fmt.Fprintf(w, "%s of %s in %s, settling for %s; %d without stand-ins and settling\n",
-		sanitize.Count(len(r.Moves), "move", "moves"), sanitize.Addresses(r.Addresses), sanitize.Count(r.Events, "event", "events"), r.Settle, r.PlainHash)
+		output.Count(len(r.Moves), "move", "moves"), output.Addresses(r.Addresses), output.Count(r.Events, "event", "events"), r.Settle, r.PlainHash)
 	if len(r.ByAddress) == 0 {
 		return nil
 	}
-	sanitize.Table(w, "ADDRESS\tMOVES\tPLAIN HASH", r.ByAddress, func(a moveCounts) string {
+	output.Table(w, "ADDRESS\tMOVES\tPLAIN HASH", r.ByAddress, func(a moveCounts) string {
 		return fmt.Sprintf("%s\t%d\t%d", a.Address, a.Moves, a.PlainHash)
 	})
 	if len(r.Moves) > 0 {
-		sanitize.Table(w, "\nAT\tADDRESS\tFROM\tTO", r.Moves, func(m timedMove) string {
+		output.Table(w, "\nAT\tADDRESS\tFROM\tTO", r.Moves, func(m timedMove) string {
 			return fmt.Sprintf("%s\t%s\t%s\t%s", m.At, m.Address, cmp.Or(m.From, "nobody"), cmp.Or(m.To, "nobody"))
 		})
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
@@ -74,7 +74,7 @@ func (e Explanation) printTraffic(w io.Writer) {
 		line(w, title(i, "traffic"), t.String())
 	}
 	if unasked := len(e.receivers()) - maxTrafficNodes; unasked > 0 && len(e.Traffic) > 0 {
-		line(w, "", sanitize.Count(unasked, "more node was", "more nodes were")+" not asked")
+		line(w, "", output.Count(unasked, "more node was", "more nodes were")+" not asked")
 	}
 }
 
@@ -88,5 +88,5 @@ func (t Traffic) String() string {
 	if c.Packets == 0 {
 		return fmt.Sprintf("%s: no packet from a client in the last %s", t.Node, idle)
 	}
-	return fmt.Sprintf("%s: %s from clients, %d bytes, the last %s ago", t.Node, sanitize.Count(int(c.Packets), "packet", "packets"), c.Bytes, idle)
+	return fmt.Sprintf("%s: %s from clients, %d bytes, the last %s ago", t.Node, output.Count(int(c.Packets), "packet", "packets"), c.Bytes, idle)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 const poolsHelp = `Show how full the pools are, and which Services wait for an address, and why.
@@ -94,7 +94,7 @@ func (l PoolList) Print(w io.Writer) error {
 	}
 	printPools(&b, l.Pools)
 	if len(l.Waiting) > 0 {
-		sanitize.Table(&b, "\nWAITS\tREASON\tPOOLS\tMESSAGE", l.Waiting, func(s inspect.Waiting) string {
+		output.Table(&b, "\nWAITS\tREASON\tPOOLS\tMESSAGE", l.Waiting, func(s inspect.Waiting) string {
 			return strings.Join([]string{s.Service, s.Reason, inspect.OrNone(strings.Join(s.Pools, ",")), s.Message}, "\t")
 		})
 	}
@@ -103,7 +103,7 @@ func (l PoolList) Print(w io.Writer) error {
 }
 
 func printPools(w io.Writer, pools []inspect.Pool) {
-	sanitize.Table(w, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING\tUSAGE", pools, func(p inspect.Pool) string {
+	output.Table(w, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING\tUSAGE", pools, func(p inspect.Pool) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%s\t%d\t%s", p.Name, p.State, p.Family, inspect.FormatCount(p.Size), p.Used, inspect.FormatCount(p.Free), p.Waiting, bar(Percent(p)))
 	})
 }

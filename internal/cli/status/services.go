@@ -16,7 +16,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 const servicesHelp = `Show the Services of type LoadBalancer that are ours: their addresses, whether
@@ -86,12 +86,12 @@ func (l ServiceList) print(w io.Writer, head string, rest func(diagnose.Service)
 	if len(l.Services) == 0 {
 		fmt.Fprintln(&b, "No Service of ours.")
 	} else {
-		sanitize.Table(&b, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\t"+head, l.Services, func(s diagnose.Service) string {
+		output.Table(&b, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\t"+head, l.Services, func(s diagnose.Service) string {
 			return strings.Join([]string{s.Service, inspect.OrNone(strings.Join(s.Addresses, ",")), s.Allocated.ReasonOrDash(), s.Announced.ReasonOrDash(), rest(s)}, "\t")
 		})
 	}
 	if len(l.Others) > 0 {
-		sanitize.Table(&b, "\nNOT OURS\tADDRESSES\tWHY", l.Others, func(o diagnose.Other) string {
+		output.Table(&b, "\nNOT OURS\tADDRESSES\tWHY", l.Others, func(o diagnose.Other) string {
 			return strings.Join([]string{o.Service, inspect.OrNone(strings.Join(o.Addresses, ",")), o.Why}, "\t")
 		})
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -27,7 +27,7 @@ func Describe(e debugapi.Entry, most int) string {
 		if e.Detail == "" {
 			return e.Node + ": announcer back"
 		}
-		return e.Node + ": announcer started, " + sanitize.ShortCommits(e.Detail)
+		return e.Node + ": announcer started, " + output.ShortCommits(e.Detail)
 	case debugapi.Drained:
 		return e.Node + ": drain requested"
 	case debugapi.Undrained:
@@ -86,7 +86,7 @@ func addresses(e debugapi.Entry, most int) string {
 	if more := len(e.Addresses) - len(words); more > 0 {
 		words = append(words, fmt.Sprintf("%d more", more))
 	}
-	return sanitize.And(words)
+	return output.List(words)
 }
 
 // About returns the entries about some addresses, without their other addresses, and

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -51,7 +51,7 @@ func (n uiNode) Owns() bool {
 
 // Summary counts the addresses, and names the interfaces.
 func (n uiNode) Summary() string {
-	parts := []string{sanitize.Addresses(len(n.addresses))}
+	parts := []string{output.Addresses(len(n.addresses))}
 	for _, l := range n.links {
 		parts = append(parts, l.String())
 	}
@@ -106,7 +106,7 @@ func addressesByNode(f fleet.Fleet, services []uiService) map[string][]*uiAddres
 	withoutSession := debugapi.NodeSet{Names: f.WithoutSession()}
 	byNode := map[string][]*uiAddress{}
 	for _, v := range f.Corrected().Verdicts {
-		owned := uiAddress{Address: v.Address, Services: sanitize.Few(v.Services), State: notChecked}
+		owned := uiAddress{Address: v.Address, Services: output.ShortList(v.Services), State: notChecked}
 		for _, key := range v.Services {
 			if s, known := states[key]; known {
 				owned.State = min(owned.State, s)
@@ -141,7 +141,7 @@ func leftOutByNode(p debugapi.Plan) map[string][]string {
 	byNode := map[string][]string{}
 	for node, count := range counts {
 		for _, reason := range slices.Sorted(maps.Keys(count)) {
-			byNode[node] = append(byNode[node], fmt.Sprintf("%s: %s%s", sanitize.Addresses(count[reason]), reason, meaning(reason, node, p)))
+			byNode[node] = append(byNode[node], fmt.Sprintf("%s: %s%s", output.Addresses(count[reason]), reason, meaning(reason, node, p)))
 		}
 	}
 	return byNode

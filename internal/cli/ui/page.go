@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/status"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -73,7 +73,7 @@ func newPage(m *model.Cluster) uiPage {
 	out.Services = servicesOf(m, report.Services, plan.Outcome{Verdicts: p.Verdicts})
 	out.Headline, out.Tone = headline(m, report, out.Services)
 	if len(report.Untested) > 0 {
-		out.Untested = sanitize.Few(report.Untested)
+		out.Untested = output.ShortList(report.Untested)
 	}
 	out.Tried, out.Sampled = report.Tried, m.Sampled
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
@@ -106,7 +106,7 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 		if len(names[s]) == 1 {
 			many = one
 		}
-		return fmt.Sprintf("%d of %d Services %s: %s", len(names[s]), len(services), many, sanitize.Few(names[s]))
+		return fmt.Sprintf("%d of %d Services %s: %s", len(names[s]), len(services), many, output.ShortList(names[s]))
 	}
 	switch {
 	case len(names[notServed]) > 0:
@@ -136,7 +136,7 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 	case len(services) == 0:
 		text = "No Service asks for an address"
 	case r.Unchecked > 0:
-		text = fmt.Sprintf("%s %s, and another program announces %d", sanitize.Count(count, "Service is", "Services are"), word, r.Unchecked)
+		text = fmt.Sprintf("%s %s, and another program announces %d", output.Count(count, "Service is", "Services are"), word, r.Unchecked)
 	case len(names[noPods]) > 0:
 		text = fmt.Sprintf("All Services with pods are %s (%d)", word, count)
 	}
@@ -145,7 +145,7 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 		inTrouble[t.Node] = true
 	}
 	if len(inTrouble) > 0 {
-		return text + ", but " + sanitize.Count(len(inTrouble), "node needs", "nodes need") + " attention", doubt
+		return text + ", but " + output.Count(len(inTrouble), "node needs", "nodes need") + " attention", doubt
 	}
 	return text, good
 }

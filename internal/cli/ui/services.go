@@ -14,7 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -180,7 +180,7 @@ func ownersOf(s diagnose.Service, elected plan.Outcome) (owners []string) {
 		case v.Owner != "":
 			owners = append(owners, v.Owner)
 		case v.Routed[s.Service] > v.WithoutSession[s.Service]:
-			owners = append(owners, sanitize.Count(v.Routed[s.Service]-v.WithoutSession[s.Service], "node", "nodes")+" by BGP")
+			owners = append(owners, output.Count(v.Routed[s.Service]-v.WithoutSession[s.Service], "node", "nodes")+" by BGP")
 		case v.Reason == plan.AnnouncedByOthers:
 			owners = append(owners, "another program")
 		default:

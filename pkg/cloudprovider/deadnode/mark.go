@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/deadnode/decide"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -91,9 +92,9 @@ func (m *Marker) logMarks(node string, marked, spared []string, last bool) {
 	if len(marked) == 0 || i < 0 {
 		return
 	}
-	message := "Kubernetes does not answer on this node. Pods marked not ready: " + sanitize.Few(marked) + "."
+	message := "Kubernetes does not answer on this node. Pods marked not ready: " + output.ShortList(marked) + "."
 	if len(spared) > 0 {
-		message += " Left ready: " + sanitize.Few(spared) + "."
+		message += " Left ready: " + output.ShortList(spared) + "."
 	}
 	m.o.Events.Event(nodes[i], v1.EventTypeWarning, config.ReasonNodeDead, sanitize.Event(message))
 }

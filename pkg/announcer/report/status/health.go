@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -69,10 +69,10 @@ func checkMembership(s plan.Snapshot) error {
 	missing := s.Missing()
 	switch {
 	case len(missing) > 0 && !hasOtherMembers(s):
-		return fmt.Errorf("%s: has met no other announcer, but expects one on %s", MembershipIncomplete, sanitize.Few(missing))
+		return fmt.Errorf("%s: has met no other announcer, but expects one on %s", MembershipIncomplete, output.ShortList(missing))
 	case s.LacksQuorum():
 		return fmt.Errorf("%s: has no quorum without the announcers on %s; if none runs there, leave those Nodes out of "+
-			"the advertisements' nodeSelector", MembershipIncomplete, sanitize.Few(missing))
+			"the advertisements' nodeSelector", MembershipIncomplete, output.ShortList(missing))
 	}
 	return nil
 }

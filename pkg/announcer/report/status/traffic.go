@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
@@ -51,7 +51,7 @@ func (col collector) collectTraffic(ch chan<- prometheus.Metric, p *Pass) {
 		if len(services) == 0 {
 			continue // the counter has outlasted the address
 		}
-		labels := []string{a.Address.String(), sanitize.Few(services)}
+		labels := []string{a.Address.String(), output.ShortList(services)}
 		packets = append(packets, value(a.Packets, labels...))
 		bytes = append(bytes, value(a.Bytes, labels...))
 	}
