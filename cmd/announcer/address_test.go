@@ -8,6 +8,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -16,11 +17,11 @@ import (
 func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 	h := wire.NewHost(t, "n1")
 	h.Address("lo", "192.0.2.1/32")
-	var api *fakeAPI
+	var api *fakeapi.Server
 	var r *running
 	h.Do(func() {
 		api = newFakeAPI(t)
-		api.move("192.0.2.1")
+		api.Put(nodeAt("192.0.2.1"))
 		r = start(t, api.URL, "--insecure-membership")
 	})
 	says := func(text string) {
@@ -36,7 +37,7 @@ func TestAnAnnouncerWhoseNodeGetsAnotherAddressStartsAgain(t *testing.T) {
 
 	// As long as the host has the old address the gossip goes on.
 	h.Address("lo", "192.0.2.2/32")
-	api.move("192.0.2.2")
+	api.Put(nodeAt("192.0.2.2"))
 	time.Sleep(3 * time.Second) // it looks once a second
 	if log := r.log.String(); strings.Contains(log, "msg=leaving") {
 		t.Fatal("it leaves although others can reach it")

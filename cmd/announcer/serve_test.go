@@ -3,13 +3,12 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,9 +19,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
 
@@ -39,123 +40,24 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// fakeAPI is an API server of a cluster with one Node, on the loopback. What
-// it serves never changes but for the Secret and the Node's address.
-type fakeAPI struct {
-	*httptest.Server
-
-	mu     sync.Mutex
-	node   string // its address
-	secret *corev1.Secret
-	asked  map[string]int // requests by their first words
-}
-
-func newFakeAPI(t *testing.T) *fakeAPI {
-	f := &fakeAPI{node: "127.0.0.1", asked: map[string]int{}}
-	f.Server = httptest.NewServer(f)
-	t.Cleanup(func() {
-		f.CloseClientConnections()
-		f.Close()
+// newFakeAPI starts the API server of a cluster with one Node. Like the announcer's RBAC rules, it
+// denies access to all Secrets except the gossip key.
+func newFakeAPI(t *testing.T) *fakeapi.Server {
+	api := fakeapi.New(nodeAt("127.0.0.1"), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "kube-system", UID: "cluster-a"}})
+	api.SetFault(func(r fakeapi.Request) *apierrors.StatusError {
+		if strings.Contains(r.Path, "/secrets") && r.FieldSelector != "metadata.name=ccm-baremetal-gossip" {
+			return apierrors.NewForbidden(corev1.Resource("secrets"), "", errors.New("no permission"))
+		}
+		return nil
 	})
-	return f
+	return api.Start(t)
 }
 
-func (f *fakeAPI) put(s *corev1.Secret) {
-	s.Name, s.Namespace, s.ResourceVersion = "ccm-baremetal-gossip", "kube-system", "2"
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.secret = s
-}
-
-// move gives the Node another address. Whoever watches has to ask again.
-func (f *fakeAPI) move(address string) {
-	f.mu.Lock()
-	f.node = address
-	f.mu.Unlock()
-	f.CloseClientConnections()
-}
-
-// kubeconfig returns a file that leads to the server.
-func kubeconfig(t *testing.T, url string) string {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "kubeconfig")
-	text := fmt.Sprintf(`{"apiVersion": "v1", "kind": "Config", "current-context": "x",
-		"clusters": [{"name": "x", "cluster": {"server": %q}}], "contexts": [{"name": "x", "context": {"cluster": "x"}}]}`, url)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+func nodeAt(address string) *corev1.Node {
+	return &corev1.Node{
+		ObjectMeta: metav1.ObjectMeta{Name: "n1"},
+		Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}}},
 	}
-	return file
-}
-
-func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/json")
-	q := r.URL.Query()
-	f.mu.Lock()
-	f.asked[r.Method+" "+r.URL.Path+" by "+r.UserAgent()]++
-	secret, node := f.secret, f.node
-	f.mu.Unlock()
-	switch {
-	case q.Get("sendInitialEvents") != "":
-		refuse(w, http.StatusUnprocessableEntity, metav1.StatusReasonInvalid)
-	case strings.HasSuffix(r.URL.Path, "/secrets") && q.Get("watch") == "":
-		if q.Get("fieldSelector") != "metadata.name=ccm-baremetal-gossip" {
-			refuse(w, http.StatusForbidden, metav1.StatusReasonForbidden)
-			return
-		}
-		if secret == nil {
-			list[corev1.Secret](w, "v1", "SecretList")
-			return
-		}
-		list(w, "v1", "SecretList", *secret)
-	case strings.HasSuffix(r.URL.Path, "/secrets") && q.Get("watch") != "":
-		f.watchSecret(w, r, secret)
-	case q.Get("watch") != "":
-		w.WriteHeader(http.StatusOK)
-		w.(http.Flusher).Flush()
-		<-r.Context().Done()
-	case strings.HasSuffix(r.URL.Path, "/nodes"):
-		list(w, "v1", "NodeList", corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{Name: "n1"},
-			Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: node}}},
-		})
-	case strings.HasSuffix(r.URL.Path, "/services"):
-		list[corev1.Service](w, "v1", "ServiceList")
-	case strings.HasSuffix(r.URL.Path, "/endpointslices"):
-		list[corev1.Service](w, "discovery.k8s.io/v1", "EndpointSliceList")
-	case r.URL.Path == "/api/v1/namespaces/kube-system":
-		write(w, corev1.Namespace{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}, ObjectMeta: metav1.ObjectMeta{UID: "cluster-a"}})
-	default:
-		refuse(w, http.StatusNotFound, metav1.StatusReasonNotFound)
-	}
-}
-
-// watchSecret tells what has become of the Secret until the watcher goes.
-func (f *fakeAPI) watchSecret(w http.ResponseWriter, r *http.Request, told *corev1.Secret) {
-	w.WriteHeader(http.StatusOK)
-	w.(http.Flusher).Flush()
-	for ; r.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
-		f.mu.Lock()
-		now := f.secret
-		f.mu.Unlock()
-		if now != told {
-			write(w, map[string]any{"type": "MODIFIED", "object": now})
-			w.(http.Flusher).Flush()
-			told = now
-		}
-	}
-}
-
-func list[T any](w io.Writer, version, kind string, items ...T) {
-	write(w, map[string]any{"apiVersion": version, "kind": kind, "metadata": map[string]string{"resourceVersion": "1"}, "items": append([]T{}, items...)})
-}
-
-func refuse(w http.ResponseWriter, code int, reason metav1.StatusReason) {
-	w.WriteHeader(code)
-	write(w, metav1.Status{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}, Status: "Failure", Reason: reason, Code: int32(code)})
-}
-
-func write(w io.Writer, v any) {
-	_ = json.NewEncoder(w).Encode(v) // the client that has gone will ask again
 }
 
 // running is an announcer at work.
@@ -181,7 +83,7 @@ func start(t *testing.T, api string, args ...string) *running {
 	metrics := port(t)
 	r := &running{public: "127.0.0.1:" + metrics, debug: "127.0.0.1:" + port(t), ended: make(chan error, 1), log: &wire.Log{}}
 	cmd := exec.Command(self, append([]string{
-		"--node-name", "n1", "--kubeconfig", kubeconfig(t, api), "--cloud-config", file,
+		"--node-name", "n1", "--kubeconfig", fakeapi.Kubeconfig(t, api), "--cloud-config", file,
 		"--bind-address", "127.0.0.1", "--metrics-port", metrics, "--debug-address", r.debug,
 	}, args...)...)
 	cmd.Env = append(os.Environ(), asAnnouncer+"=1")
@@ -271,9 +173,9 @@ func TestMissingSecretIsWaitedFor(t *testing.T) {
 	r := start(t, api.URL)
 	r.says(t, "/readyz", "503 Service Unavailable NotSynced: waiting for the gossip key: there is no Secret kube-system/ccm-baremetal-gossip yet")
 	r.says(t, "/healthz", "200 OK ok")
-	api.put(&corev1.Secret{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, Data: map[string][]byte{}})
+	api.Put(&corev1.Secret{ObjectMeta: fakeapi.Ours("ccm-baremetal-gossip"), Data: map[string][]byte{}})
 	r.says(t, "/readyz", "the Secret kube-system/ccm-baremetal-gossip has no key")
-	api.put(&corev1.Secret{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, Data: map[string][]byte{"key": []byte("of any length")}})
+	api.Put(&corev1.Secret{ObjectMeta: fakeapi.Ours("ccm-baremetal-gossip"), Data: map[string][]byte{"key": []byte("of any length")}})
 	r.says(t, "/readyz", "200 OK ok")
 	r.says(t, "/metrics", "announcer_members 1\n")
 
@@ -284,10 +186,8 @@ func TestMissingSecretIsWaitedFor(t *testing.T) {
 	if got := strings.Join(strings.Fields(out.String()), " "); !strings.HasPrefix(got, fmt.Sprintf("NAME STATE OWNS RULES CONFIG INTERFACES n1 * active 0 %d ", election.Rules)) {
 		t.Errorf("members: %s", &out)
 	}
-	api.mu.Lock()
-	defer api.mu.Unlock()
-	for request := range api.asked {
-		if !strings.HasPrefix(request, "GET ") || !strings.HasSuffix(request, " by announcer") {
+	for _, request := range api.Requests() {
+		if request.Method != http.MethodGet || request.UserAgent != "announcer" {
 			t.Errorf("asked for %s", request)
 		}
 	}
@@ -297,10 +197,8 @@ func TestInsecureMembershipNeedsNoSecret(t *testing.T) {
 	api := newFakeAPI(t)
 	r := start(t, api.URL, "--insecure-membership")
 	r.says(t, "/readyz", "200 OK ok")
-	api.mu.Lock()
-	defer api.mu.Unlock()
-	for request := range api.asked {
-		if strings.Contains(request, "secrets") {
+	for _, request := range api.Requests() {
+		if strings.Contains(request.Path, "secrets") {
 			t.Errorf("asked for %s", request)
 		}
 	}
@@ -347,7 +245,7 @@ func TestWrongFlagsAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := []string{"--node-name", "n1", "--kubeconfig", kubeconfig(t, "http://127.0.0.1:1"), "--bind-address", "127.0.0.1"}
+	node := []string{"--node-name", "n1", "--kubeconfig", fakeapi.Kubeconfig(t, "http://127.0.0.1:1"), "--bind-address", "127.0.0.1"}
 	tests := map[string][]string{
 		"--debug-address: address nowhere: missing port":    {"--node-name", "n1", "--debug-address", "nowhere"},
 		`--log-format must be text or json, not "xml"`:      {"--node-name", "n1", "--log-format", "xml"},

@@ -157,10 +157,10 @@ func TestDeadNodeIsOneFinding(t *testing.T) {
 
 	slice := discovery.EndpointSlice{ObjectMeta: meta("shop", "s1-a"), Endpoints: []discovery.Endpoint{{NodeName: new("n2")}, {NodeName: new("n3")}}}
 	slice.Labels = map[string]string{discovery.LabelServiceName: "s1"}
-	a.mu.Lock()
-	a.objects["/apis/discovery.k8s.io/v1/endpointslices"] = discovery.EndpointSliceList{Items: []discovery.EndpointSlice{slice}}
-	a.deploy("--controllers=*,-dead-node-controller")
-	a.mu.Unlock()
+	a.Update(func() {
+		a.objects["/apis/discovery.k8s.io/v1/endpointslices"] = discovery.EndpointSliceList{Items: []discovery.EndpointSlice{slice}}
+		a.deploy("--controllers=*,-dead-node-controller")
+	})
 	for _, line := range []string{"status", "check shop/s1", "explain shop/s1"} {
 		says(t, flags, line, "they still go to n3, whose machine is silent and has 1 of the 2 pods", "but --controllers turns that off")
 	}

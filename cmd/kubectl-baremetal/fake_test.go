@@ -5,13 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -21,25 +15,22 @@ import (
 	coordination "k8s.io/api/coordination/v1"
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	apiversion "k8s.io/apimachinery/pkg/version"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
 // hidden is in every place where a secret could be.
 const hidden = "hunter2-in-clear"
 
-// api is an API server that holds objects by path, keeps what is written to
-// Nodes, and allows all rights but those denied.
+// api is a static API server whose responses tests edit through objects.
 type api struct {
-	mu      sync.Mutex
-	objects map[string]any
-	patches []string
-	denied  string // a resource
-	kubelet http.Handler
+	*fakeapi.Server
+	objects fakeapi.Responses
+	denied  string // the resource for which access reviews fail
 }
 
 func meta(namespace, name string) metav1.ObjectMeta {
@@ -50,7 +41,9 @@ func meta(namespace, name string) metav1.ObjectMeta {
 // label, with a Service that is announced and one that waits.
 func newAPI(t *testing.T) *api {
 	t.Helper()
-	a := &api{objects: map[string]any{}}
+	a := &api{objects: fakeapi.Responses{}}
+	a.Server = fakeapi.NewStatic(a.objects).Start(t)
+	a.objects["/apis/authorization.k8s.io/v1/subjectaccessreviews"] = http.HandlerFunc(a.reviewAccess)
 	now := metav1.NowMicro()
 	holder, lasts := "ccm-1", int32(3600)
 	lease := coordination.Lease{ObjectMeta: meta("kube-system", "ccm-baremetal"), Spec: coordination.LeaseSpec{HolderIdentity: &holder, LeaseDurationSeconds: &lasts, RenewTime: &now}}
@@ -155,66 +148,26 @@ func runs(args ...string) v1.PodTemplateSpec {
 	return v1.PodTemplateSpec{Spec: v1.PodSpec{Containers: []v1.Container{{Args: args}}}}
 }
 
-func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if strings.HasSuffix(r.URL.Path, "/portforward") && a.kubelet != nil {
-		a.kubelet.ServeHTTP(w, r)
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	w.Header().Set("Content-Type", "application/json")
-	body, _ := io.ReadAll(r.Body)
-	object, ok := a.objects[r.URL.Path]
-	switch {
-	case r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/subjectaccessreviews"):
-		var review authorization.SubjectAccessReview
-		_ = json.Unmarshal(body, &review)
-		review.Status.Allowed = review.Spec.ResourceAttributes.Resource != a.denied
-		object = review
-		w.WriteHeader(http.StatusCreated)
-	case r.Method == http.MethodPatch && ok:
-		a.patches = append(a.patches, r.URL.Path+" "+string(body))
-	case r.Method != http.MethodGet || !ok:
-		w.WriteHeader(http.StatusNotFound)
-		object = apierrors.NewNotFound(v1.Resource("any"), r.URL.Path).Status()
-	}
-	if refusal, is := object.(*apierrors.StatusError); is {
-		w.WriteHeader(int(refusal.Status().Code))
-		status := refusal.Status()
-		status.Kind, status.APIVersion = "Status", "v1"
-		object = status
-	}
-	if text, is := object.(string); is {
-		_, _ = io.WriteString(w, text)
-		return
-	}
-	_ = json.NewEncoder(w).Encode(object)
+func (a *api) reviewAccess(w http.ResponseWriter, r *http.Request) {
+	var review authorization.SubjectAccessReview
+	_ = json.NewDecoder(r.Body).Decode(&review)
+	review.Status.Allowed = review.Spec.ResourceAttributes.Resource != a.denied
+	w.WriteHeader(http.StatusCreated)
+	_ = json.NewEncoder(w).Encode(review)
 }
 
-func (a *api) writes() []string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return append([]string(nil), a.patches...)
+// writes returns the path and body of each patch so far.
+func (a *api) writes() (patches []string) {
+	for _, r := range a.Requests() {
+		if r.Method == http.MethodPatch {
+			patches = append(patches, r.Path+" "+r.Body)
+		}
+	}
+	return patches
 }
 
-// serve returns the kubeconfig of the cluster.
-func (a *api) serve(t *testing.T) string {
-	t.Helper()
-	server := httptest.NewServer(a)
-	t.Cleanup(server.Close)
-	path := filepath.Join(t.TempDir(), "kubeconfig")
-	text := fmt.Sprintf(`apiVersion: v1
-kind: Config
-current-context: here
-contexts: [{name: here, context: {cluster: here, user: me}}]
-clusters: [{name: here, cluster: {server: %q}}]
-users: [{name: me, user: {}}]
-`, server.URL)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
+// serve returns the path of a kubeconfig for the cluster.
+func (a *api) serve(t *testing.T) string { return fakeapi.Kubeconfig(t, a.URL) }
 
 // command runs a command line.
 func command(t *testing.T, args ...string) (string, error) {

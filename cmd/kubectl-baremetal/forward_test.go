@@ -75,7 +75,7 @@ func TestAnnouncersAreReachedThroughTheAPIServer(t *testing.T) {
 	p := samples.Plan(t)
 	page := samples.Announcer(t, func(int) debugapi.Plan { return p })
 	a := newAPI(t)
-	a.kubelet = kubelet(t, strings.TrimPrefix(page, "http://"))
+	a.objects["/api/v1/namespaces/kube-system/pods/a-n2/portforward"] = kubelet(t, strings.TrimPrefix(page, "http://"))
 	out, err := command(t, "members", "-o", "json", "--kubeconfig", a.serve(t))
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func TestPortForwardErrorsAreReported(t *testing.T) {
 
 func TestPortForwardToAFrozenKubeletEnds(t *testing.T) {
 	a := newAPI(t)
-	a.kubelet = samples.Frozen(t)
+	a.objects["/api/v1/namespaces/kube-system/pods/a-n2/portforward"] = samples.Frozen(t)
 	_, err := command(t, "members", "--request-timeout", "5s", "--kubeconfig", a.serve(t))
 	if err == nil || !strings.Contains(err.Error(), "the announcer on n2: no answer within 5s") {
 		t.Error(err)

@@ -21,6 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
@@ -81,15 +82,7 @@ func TestDoctorBeforeTheInstallationSaysSoInALine(t *testing.T) {
 }
 
 func TestFrozenAPIServerIsReported(t *testing.T) {
-	end := make(chan struct{})
-	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-end }))
-	defer server.Close()
-	defer close(end)
-	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
-	text := "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{name: a, context: {cluster: a}}]\nclusters: [{name: a, cluster: {server: " + server.URL + "}}]\n"
-	if err := os.WriteFile(kubeconfig, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	kubeconfig := fakeapi.Kubeconfig(t, urlOf(t, samples.Frozen(t)))
 	for _, name := range []string{"status", "doctor"} {
 		if _, err := command(t, name, "--kubeconfig", kubeconfig, "--request-timeout", "100ms"); err == nil || !strings.Contains(err.Error(), "reach the API server") {
 			t.Errorf("%s: %v", name, err)

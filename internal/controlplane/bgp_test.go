@@ -76,7 +76,7 @@ func TestRouterLearnsTheReadyMachines(t *testing.T) {
 
 func TestLeavingByBGPLosesNoRequest(t *testing.T) {
 	for name, leave := range map[string]func(*machine){
-		"stop": (*machine).stop, "cordon": func(m *machine) { m.set(cordoned) },
+		"stop": (*machine).stop, "cordon": func(m *machine) { m.setCordoned(true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			slow(t)

@@ -297,7 +297,7 @@ func replaceTheOwner(t testing.TB) {
 		l.agree(next, a, b, c)
 	})
 	l.losesNoRequest(a, hosts, func() { // apart, or a SYN that is sent again meets the second pause
-		l.each(func(m *machine) { m.set(func(s *server) { s.cordoned = m != a }) })
+		l.each(func(m *machine) { m.setCordoned(m != a) })
 		l.agree(a, a, b, c)
 	})
 	l.hasNoAddress(b)
@@ -308,7 +308,7 @@ func TestCordonsWithoutASuccessorMoveNothing(t *testing.T) {
 	slow(t)
 	l, a, _, c := newLAN(t)
 	c.name = "host13" // its Node is found by its address
-	l.each(func(m *machine) { m.set(func(s *server) { s.cordoned = m != a }) })
+	l.each(func(m *machine) { m.setCordoned(m != a) })
 	for _, m := range l.machines {
 		m.startAPI()
 		m.start()
@@ -320,7 +320,7 @@ func TestCordonsWithoutASuccessorMoveNothing(t *testing.T) {
 		}
 		return nil
 	})
-	a.set(cordoned)
+	a.setCordoned(true)
 	time.Sleep(6 * time.Second)
 	l.neverMoved()
 }

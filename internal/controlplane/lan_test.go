@@ -17,9 +17,11 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	corev1 "k8s.io/api/core/v1"
 	kubenet "k8s.io/apimachinery/pkg/util/net"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 	"github.com/ccm-baremetal/ccm-baremetal/test/wire"
 )
@@ -70,6 +72,7 @@ func slow(t *testing.T) {
 
 // lan is a switch with a client and three machines, on which nothing runs yet.
 type lan struct {
+	nodes       *fakeapi.Server // shared by the API servers of all machines
 	t           testing.TB
 	hub, client *wire.Host
 	machines    []*machine
@@ -78,6 +81,7 @@ type lan struct {
 type machine struct {
 	*wire.Host
 	guarded
+	node    corev1.Node
 	lan     *lan
 	number  int
 	flags   Flags
@@ -96,7 +100,7 @@ func newLAN(t *testing.T) (l *lan, a, b, c *machine) {
 // buildLAN is newLAN for a trial, and for a test that runs before the parallel ones.
 func buildLAN(t testing.TB) (l *lan, a, b, c *machine) {
 	wire.Need(t, "ip", "nft")
-	l = &lan{t: t, hub: wire.NewHost(t, "switch")}
+	l = &lan{t: t, nodes: fakeapi.New(), hub: wire.NewHost(t, "switch")}
 	for _, name := range []string{"eth0", "eth1"} { // each bridge is named after the links that it joins
 		l.hub.Must(l.hub.Net.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}, MulticastSnooping: new(false)}))
 		l.hub.Up(name)
@@ -166,7 +170,9 @@ func (l *lan) machine(number int) *machine {
 		Addresses: []string{shared4, shared6}, Port: 443, GossipPort: 7960, Detection: string(config.Fast),
 		Kubeconfig: l.kubeconfig(own, "first"), KeyFile: l.file("key", "secret"),
 	}}
-	m.s = server{bind: "[::]:6443", token: "first", nodeAddress: own}
+	m.s = server{bind: "[::]:6443", token: "first"}
+	m.node.Name = m.Name
+	m.setNodeAddress(own)
 	m.Sysctl("net/ipv4/ip_forward", "1")
 	l.machines = append(l.machines, m)
 	l.t.Cleanup(func() {

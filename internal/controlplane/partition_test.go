@@ -107,7 +107,7 @@ func TestMachinesWithoutGossipSettleATie(t *testing.T) {
 func TestMachinesMeetAgainWhenTheirNodesHaveOtherAddresses(t *testing.T) {
 	slow(t)
 	l, a, b, c := newLAN(t)
-	l.each(func(m *machine) { m.set(func(s *server) { s.nodeAddress = fmt.Sprint("203.0.113.", m.number) }) })
+	l.each(func(m *machine) { m.setNodeAddress(fmt.Sprint("203.0.113.", m.number)) })
 	l.boot()
 	l.unplug(a.Host, "eth0")
 	next := l.agree(nil, b, c)

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log"
@@ -18,22 +17,20 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
 // bigAnswer is the size of the page /big: many packets.
 const bigAnswer = 100_000
 
-// server is how a machine's API server behaves, and what its Node says.
+// server is how a machine's API server behaves.
 type server struct {
 	bind           string // address and port
 	token          string
 	unready, dying bool // /readyz fails, and /livez
 	hangs          bool // /readyz does
 	withoutNodes   bool // it lists none
-
-	nodeAddress string // empty: it has no Node
-	cordoned    bool
 
 	requests int // of the announcer
 }
@@ -55,10 +52,9 @@ func (g *guarded) get() (s server) {
 	return s
 }
 
-func unready(s *server)  { s.unready = true }
-func dying(s *server)    { s.unready, s.dying = true, true }
-func healthy(s *server)  { s.unready, s.dying = false, false }
-func cordoned(s *server) { s.cordoned = true }
+func unready(s *server) { s.unready = true }
+func dying(s *server)   { s.unready, s.dying = true, true }
+func healthy(s *server) { s.unready, s.dying = false, false }
 
 // ServeHTTP answers clients with the machine's name.
 func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -77,39 +73,21 @@ func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 	case path == "/readyz" && s.unready, path == "/livez" && s.dying:
 		w.WriteHeader(http.StatusInternalServerError)
-	case path == "/api/v1/nodes" && r.URL.Query().Has("watch"):
-		m.watchNodes(w, r)
+	case path == "/api/v1/nodes" && s.withoutNodes:
+		fakeapi.New().ServeHTTP(w, r)
 	case path == "/api/v1/nodes":
-		json.NewEncoder(w).Encode(corev1.NodeList{ListMeta: metav1.ListMeta{ResourceVersion: "1"}, Items: m.nodes()})
+		m.lan.nodes.ServeHTTP(w, r)
 	}
 }
 
-func (m *machine) nodes() (nodes []corev1.Node) {
-	for _, other := range m.lan.machines {
-		if s := other.get(); s.nodeAddress != "" && !m.get().withoutNodes {
-			nodes = append(nodes, corev1.Node{
-				ObjectMeta: metav1.ObjectMeta{Name: other.Name}, Spec: corev1.NodeSpec{Unschedulable: s.cordoned},
-				Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: s.nodeAddress}}},
-			})
-		}
-	}
-	return nodes
+func (m *machine) setCordoned(cordoned bool) {
+	m.node.Spec.Unschedulable = cordoned
+	m.lan.nodes.Put(&m.node)
 }
 
-func (m *machine) watchNodes(w http.ResponseWriter, r *http.Request) {
-	sent := map[string]bool{}
-	for {
-		for _, n := range m.nodes() {
-			if before, ok := sent[n.Name]; !ok || before != n.Spec.Unschedulable {
-				json.NewEncoder(w).Encode(map[string]any{"type": "MODIFIED", "object": n})
-				sent[n.Name] = n.Spec.Unschedulable
-			}
-		}
-		w.(http.Flusher).Flush()
-		if !sleep(r.Context(), 100*time.Millisecond) {
-			return
-		}
-	}
+func (m *machine) setNodeAddress(address string) {
+	m.node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}}
+	m.lan.nodes.Put(&m.node)
 }
 
 func (m *machine) startAPI() { m.api = m.listen(m.get().bind) }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -67,19 +66,18 @@ func newCluster(t *testing.T) *cluster {
 		n := &node{Host: c.plug(nodeObject(i).Name, "eth0", "eth1")}
 		n.bond("active-backup", nodeObject(i).Status.Addresses[0].Address+"/24")
 		ip(n.Host, "route add default via 192.0.2.254")
-		// The stub knows no selectors, and kube-proxy expects only its own Node.
-		n.start(proxyEnv, api(withoutStandIns, corev1.ProtocolTCP, i),
+		n.start(proxyEnv, api(withoutStandIns, corev1.ProtocolTCP),
 			"--hostname-override", n.Name, "--proxy-mode", "ipvs", "--ipvs-strict-arp", "--masquerade-all",
 			"--conntrack-max-per-core", "0", "--conntrack-tcp-timeout-established", "0", "--conntrack-tcp-timeout-close-wait", "0")
 		n.awaitProxy()
 		c.nodes = append(c.nodes, n)
 	}
-	c.startAnnouncers(api(withoutStandIns, corev1.ProtocolTCP, 0, 1, 2))
+	c.startAnnouncers(api(withoutStandIns, corev1.ProtocolTCP))
 	return c
 }
 
 // startAnnouncers returns when they have met, and the address has an owner.
-func (c *cluster) startAnnouncers(api stub) {
+func (c *cluster) startAnnouncers(api *fakeapi.Server) {
 	for _, n := range c.nodes {
 		n.announcer, n.log = n.start(announcerEnv, api, "--node-name", n.Name)
 	}
@@ -118,12 +116,9 @@ func (n *node) activePort() string {
 }
 
 // start runs the program that a variable names until the test ends, with an API server of its own.
-func (n *node) start(env string, api http.Handler, args ...string) (*os.Process, *wire.Log) {
-	listener := listen(n.Host, "127.0.0.1:0")
-	go func() { _ = http.Serve(listener, api) }() // until the listener is closed
-	kubeconfig := filepath.Join(n.T.TempDir(), "kubeconfig")
-	n.Must(os.WriteFile(kubeconfig, fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "x",
-		"clusters": [{"name": "x", "cluster": {"server": "http://%s"}}], "contexts": [{"name": "x", "context": {"cluster": "x"}}]}`, listener.Addr()), 0o600))
+func (n *node) start(env string, api *fakeapi.Server, args ...string) (*os.Process, *wire.Log) {
+	api.StartOn(n.T, listen(n.Host, "127.0.0.1:0"))
+	kubeconfig := fakeapi.Kubeconfig(n.T, api.URL)
 
 	cmd, log := exec.Command(os.Getenv(env), append(args, "--kubeconfig", kubeconfig)...), &wire.Log{}
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

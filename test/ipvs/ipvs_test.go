@@ -1,5 +1,5 @@
 // Package ipvs runs whole announcers on bonds, VLANs and VRFs, and beside kube-proxy in IPVS
-// mode. The API server is a stub, so that all of it fits into the emulated machine of
+// mode. The API server is a fake, so that all of it fits into the emulated machine of
 // test/kernel.
 package ipvs
 

@@ -156,7 +156,7 @@ func newSite(t *testing.T, protocol corev1.Protocol, keys string, connect func(n
 	}
 	s.client.Sysctl("net/ipv4/conf/all/rp_filter", "0")
 	s.client.Sysctl("net/ipv4/conf/default/rp_filter", "0")
-	s.startAnnouncers(api(fakeapi.Head+"membership: {settle: 0s}\n"+pools+keys, protocol, 0, 1, 2))
+	s.startAnnouncers(api(fakeapi.Head+"membership: {settle: 0s}\n"+pools+keys, protocol))
 	return s
 }
 

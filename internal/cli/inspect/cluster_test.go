@@ -156,7 +156,7 @@ func TestCheckConfigOfAClusterAsJSON(t *testing.T) {
 func TestCheckConfigSaysThatTheExcludeLabelLeavesNoNode(t *testing.T) {
 	node := v1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{config.LabelExclude: ""}}}
 	kubeconfig := fakeapi.Serve(t, map[string]any{
-		"/api/v1/nodes": v1.NodeList{Items: []v1.Node{node}}, "/api/v1/services": v1.ServiceList{}, "/api/v1/namespaces": v1.NamespaceList{},
+		"/api/v1/nodes": v1.NodeList{Items: []v1.Node{node}},
 	})
 	for output, want := range map[string]string{"json": `"nobodyAnnounces": "ExcludeLabel"`, "text": "set excludeLabel: ignore"} {
 		if r := checkConfigRun(t, fakeapi.LAN, "--cluster", "--kubeconfig", kubeconfig, "-o", output, "-"); r.code != 0 || !strings.Contains(r.stdout, want) {

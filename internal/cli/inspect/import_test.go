@@ -114,10 +114,9 @@ func TestImportFromAClusterSaysWhoKeepsItsAddress(t *testing.T) {
 	kubeconfig := fakeapi.Serve(t, map[string]any{
 		"/api/v1/services":                          v1.ServiceList{Items: []v1.Service{keeps, theirs}},
 		"/api/v1/nodes":                             v1.NodeList{Items: []v1.Node{{}}},
-		"/api/v1/namespaces":                        v1.NamespaceList{},
 		"/apis/metallb.io/v1beta1/ipaddresspools":   list("IPAddressPool", "lan", map[string]any{"addresses": []string{"192.0.2.0/29"}}),
 		"/apis/metallb.io/v1beta1/l2advertisements": list("L2Advertisement", "lan", map[string]any{}),
-		"/apis/metallb.io/v1beta1/bfdprofiles":      apierrors.NewForbidden(v1.Resource("bfdprofiles"), "", nil).Status(),
+		"/apis/metallb.io/v1beta1/bfdprofiles":      apierrors.NewForbidden(v1.Resource("bfdprofiles"), "", nil),
 	})
 	stdout, _, err := importRun(t, "", "--cluster", "--kubeconfig", kubeconfig, "-o", "json")
 	var got imported
@@ -152,9 +151,7 @@ func TestImportFromAClusterSeesWhichFRRMetalLBUses(t *testing.T) {
 	}
 	env := []any{map[string]any{"name": "METALLB_NODE_NAME"}, map[string]any{"name": "METALLB_BGP_TYPE", "value": "frr-k8s"}}
 	kubeconfig := fakeapi.Serve(t, map[string]any{
-		"/api/v1/services":                           v1.ServiceList{},
-		"/api/v1/nodes":                              v1.NodeList{Items: []v1.Node{{}}},
-		"/api/v1/namespaces":                         v1.NamespaceList{},
+		"/api/v1/nodes": v1.NodeList{Items: []v1.Node{{}}},
 		"/apis/metallb.io/v1beta1/ipaddresspools":    list("IPAddressPool", map[string]any{"addresses": []string{"192.0.2.0/29"}}),
 		"/apis/metallb.io/v1beta1/bgpadvertisements": list("BGPAdvertisement", map[string]any{}),
 		"/apis/metallb.io/v1beta2/bgppeers":          list("BGPPeer", map[string]any{"myASN": 64500, "peerASN": 64501, "peerAddress": "198.51.100.1", "bfdProfile": "one"}),
@@ -178,7 +175,7 @@ func TestImportFromAClusterSeesWhichFRRMetalLBUses(t *testing.T) {
 }
 
 func TestImportSaysWhenTheClusterCannotBeRead(t *testing.T) {
-	kubeconfig := fakeapi.Serve(t, nil)
+	kubeconfig := fakeapi.Kubeconfig(t, fakeapi.NewStatic(nil).Start(t).URL)
 	if _, _, err := importRun(t, "", "--cluster", "--kubeconfig", kubeconfig); ExitCode(err) != ExitUnreadable {
 		t.Errorf("%v", err)
 	}

@@ -18,7 +18,7 @@ func TestImportFromAClusterReportsOpenELB(t *testing.T) {
 			"items": []any{map[string]any{"apiVersion": apiVersion, "kind": kind, "metadata": map[string]any{"name": "lan"}, "spec": spec}}}
 	}
 	eips := list("network.kubesphere.io/v1alpha2", "Eip", map[string]any{"address": "198.51.100.0/29"})
-	denied := apierrors.NewForbidden(v1.Resource("eips"), "", nil).Status()
+	denied := apierrors.NewForbidden(v1.Resource("eips"), "", nil)
 	for name, c := range map[string]struct {
 		objects map[string]any
 		loss    string
@@ -28,9 +28,7 @@ func TestImportFromAClusterReportsOpenELB(t *testing.T) {
 		"not installed and denied": {map[string]any{api + "/eips": denied}, ""},
 	} {
 		objects := map[string]any{
-			"/api/v1/services":                          v1.ServiceList{},
-			"/api/v1/nodes":                             v1.NodeList{Items: []v1.Node{{}}},
-			"/api/v1/namespaces":                        v1.NamespaceList{},
+			"/api/v1/nodes": v1.NodeList{Items: []v1.Node{{}}},
 			"/apis/metallb.io/v1beta1/ipaddresspools":   list("metallb.io/v1beta1", "IPAddressPool", map[string]any{"addresses": []string{"192.0.2.0/29"}}),
 			"/apis/metallb.io/v1beta1/l2advertisements": list("metallb.io/v1beta1", "L2Advertisement", map[string]any{}),
 		}

@@ -38,9 +38,7 @@ func oneNodeCluster(t *testing.T, accepted bool) (kubeconfig string) {
 	node := v1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
 	node.Status.Addresses = []v1.NodeAddress{{Type: v1.NodeInternalIP, Address: "198.51.100.11"}}
 	objects := map[string]any{
-		"/api/v1/services":   v1.ServiceList{},
-		"/api/v1/nodes":      v1.NodeList{Items: []v1.Node{node}},
-		"/api/v1/namespaces": v1.NamespaceList{},
+		"/api/v1/nodes": v1.NodeList{Items: []v1.Node{node}},
 	}
 	if accepted {
 		objects["/api/v1/namespaces/kube-system/configmaps/ccm-baremetal-accepted"] = fakeapi.Accepted(fakeapi.LAN)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -19,11 +18,10 @@ import (
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/apistub"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/observe"
@@ -83,7 +81,7 @@ func TestAnnouncerOfABigCluster(t *testing.T) {
 	t.Run("LetsItsSleepsEndLate", a.hasTimerSlack)
 	t.Run("AnnouncesAllSoonButPaced", func(t *testing.T) {
 		began := time.Now()
-		api.Change("configmaps", 0, func(o apistub.Object) { o.(*corev1.ConfigMap).Data[product.ConfigKey] = allHere })
+		api.Put(fakeapi.Accepted(allHere))
 		a.fits(t, services, allBound)
 		judgePace(t, heard, began)
 	})
@@ -154,7 +152,7 @@ func judgePace(t *testing.T, heard *observe.Watcher, began time.Time) {
 
 func TestListsOfOlderServersFitToo(t *testing.T) {
 	api := bigCluster()
-	api.NoStreaming = true
+	api.StreamLists = false
 	start(t, network(t), api, 0).fits(t, share, plainBound)
 }
 
@@ -177,22 +175,14 @@ type announcer struct {
 	http      *http.Client
 }
 
-func start(t *testing.T, namespace string, api *apistub.Server, node int, flags ...string) announcer {
+func start(t *testing.T, namespace string, api *fakeapi.Server, node int, flags ...string) announcer {
 	t.Helper()
 	listener, err := netns.Listen(namespace, "tcp", "127.0.0.1:0")
 	must(t, err)
-	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: api}}
-	server.Start()
-	t.Cleanup(func() {
-		server.CloseClientConnections()
-		server.Close()
-	})
-	dir := t.TempDir()
-	kubeconfig := filepath.Join(dir, "kubeconfig")
-	must(t, os.WriteFile(kubeconfig, fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "x",
-		"clusters": [{"name": "x", "cluster": {"server": %q}}], "contexts": [{"name": "x", "context": {"cluster": "x"}}]}`, server.URL), 0o600))
+	api.StartOn(t, listener)
+	kubeconfig := fakeapi.Kubeconfig(t, api.URL)
 
-	log, err := os.Create(filepath.Join(dir, "log"))
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	must(t, err)
 	cmd := exec.Command("ip", "netns", "exec", namespace, filepath.Join(programs, product.Announcer), "--kubeconfig", kubeconfig, "--node-name", nodeName(node))
 	cmd.Args = append(cmd.Args, flags...)
@@ -273,15 +263,15 @@ func (a announcer) metrics() (string, error) {
 
 // idles measures how busy the announcer is while the Nodes of the cluster do
 // nothing but report, each once in five minutes, that they are well.
-func (a announcer) idles(t *testing.T, api *apistub.Server) {
+func (a announcer) idles(t *testing.T, api *fakeapi.Server) {
 	t.Helper()
 	const length = 20 * time.Second
 	begin, before := time.Now(), a.cpu(t)
 	for i := range int(length.Seconds() * nodes / 300) {
 		time.Sleep(300 * time.Second / nodes)
-		api.Change("nodes", i, func(o apistub.Object) {
-			o.(*corev1.Node).Status.Conditions[0].LastHeartbeatTime = metav1.Now()
-		})
+		n := node(i)
+		n.Status.Conditions[0].LastHeartbeatTime = metav1.Now()
+		api.Put(n)
 	}
 	share := float64(a.cpu(t)-before) / float64(time.Since(begin))
 	t.Logf("idle: %.2f %% of a core; %s", 100*share, a.memory(t))

@@ -8,12 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	corev1 "k8s.io/api/core/v1"
-
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/apistub"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/netns"
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 	"github.com/ccm-baremetal/ccm-baremetal/test/promises"
 )
 
@@ -34,7 +31,7 @@ func TestCountingTrafficInABigCluster(t *testing.T) {
 		a.fits(t, share, promises.AnnouncerMemory.Bound()<<20)
 	})
 	t.Run("AllAddresses", func(t *testing.T) {
-		api.Change("configmaps", 0, func(o apistub.Object) { o.(*corev1.ConfigMap).Data[product.ConfigKey] = allHere })
+		api.Put(fakeapi.Accepted(allHere))
 		a.counts(t, client, services)
 		a.fits(t, services, allCountedBound)
 	})

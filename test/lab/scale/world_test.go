@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/ccm-baremetal/ccm-baremetal/test/lab/apistub"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/product"
 )
 
@@ -42,27 +42,25 @@ pools:
 `
 )
 
-func bigCluster() *apistub.Server { return cluster(fewHere, services, nodes) }
+func bigCluster() *fakeapi.Server { return cluster(fewHere, services, nodes) }
 
-// cluster fills a stub of the API server.
-func cluster(configuration string, services, nodes int) *apistub.Server {
-	s := apistub.New()
-	s.Add("namespaces", &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "kube-system", UID: "big-cluster"}})
-	s.Add("configmaps", &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: product.Namespace, Name: product.Accepted},
-		Data:       map[string]string{product.ConfigKey: configuration},
-	})
-	s.Add("secrets", &corev1.Secret{
+// cluster returns a fake API server with the given numbers of Services and Nodes.
+func cluster(configuration string, services, nodes int) *fakeapi.Server {
+	s := fakeapi.New()
+	s.StreamLists = true
+	s.Put(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "kube-system", UID: "big-cluster"}})
+	s.Put(fakeapi.Accepted(configuration))
+	s.Put(&corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: product.Namespace, Name: product.Secret},
 		Data:       map[string][]byte{"key": []byte(strings.Repeat("k", 32))},
 	})
-	s.Add("services", kubernetes())
+	s.Put(kubernetes())
 	for i := range services {
-		s.Add("services", service(i))
-		s.Add("endpointslices", slice(i))
+		s.Put(service(i))
+		s.Put(slice(i))
 	}
 	for i := range nodes {
-		s.Add("nodes", node(i))
+		s.Put(node(i))
 	}
 	return s
 }

@@ -32,7 +32,7 @@ func TestInvalidDocumentKeepsTheLastGoodOneAndSaysSoOnce(t *testing.T) {
 	bad := accepted("pools: [nonsense]")
 	for i := range 3 {
 		bad.Annotations = map[string]string{"example.org/try": fmt.Sprint(i)}
-		r.api.put(bad)
+		r.api.Put(bad)
 	}
 	eventually(t, "the fault is noticed", func() string {
 		if r.ConfigError() == nil {
@@ -40,15 +40,15 @@ func TestInvalidDocumentKeepsTheLastGoodOneAndSaysSoOnce(t *testing.T) {
 		}
 		return ""
 	})
-	r.api.put(&corev1.ConfigMap{ObjectMeta: bad.ObjectMeta})
+	r.api.Put(&corev1.ConfigMap{ObjectMeta: bad.ObjectMeta})
 	eventually(t, "the missing key is noticed", func() string {
 		if err := r.ConfigError(); !strings.Contains(err.Error(), errNoKey.Error()) {
 			return err.Error()
 		}
 		return ""
 	})
-	r.api.remove(bad)
-	r.api.put(machine("later"))
+	r.api.Delete(bad)
+	r.api.Put(machine("later"))
 	r.has(t, "3", func(s plan.Snapshot) string { return fmt.Sprint(len(s.Nodes)) })
 	if c, err := r.Config(); err != nil || c.Hash != good.Hash {
 		t.Errorf("now %q in force (%v), want %q", c.Hash, err, good.Hash)
@@ -56,7 +56,7 @@ func TestInvalidDocumentKeepsTheLastGoodOneAndSaysSoOnce(t *testing.T) {
 	if got := r.log.count("configuration refused, keeping the last good one"); got != 2 {
 		t.Errorf("%d complaints, want one for each of two faults", got)
 	}
-	r.api.put(accepted(documentFor("198.51.100.0/24")))
+	r.api.Put(accepted(documentFor("198.51.100.0/24")))
 	r.has(t, "true", func(s plan.Snapshot) string { return fmt.Sprint(s.Config.Hash != good.Hash) })
 	if err := r.ConfigError(); err != nil {
 		t.Errorf("still at fault: %v", err)
@@ -65,7 +65,7 @@ func TestInvalidDocumentKeepsTheLastGoodOneAndSaysSoOnce(t *testing.T) {
 
 func TestWithoutValidConfigurationNothingIsKnown(t *testing.T) {
 	api := populated(t)
-	api.put(accepted("{}"))
+	api.Put(accepted("{}"))
 	r := run(t, api, nil)
 	eventually(t, "only the configuration is missing", func() string {
 		_, err := r.Watcher.snapshot()
@@ -82,7 +82,7 @@ func TestWithoutValidConfigurationNothingIsKnown(t *testing.T) {
 func TestConfigurationFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	api := populated(t)
-	api.put(accepted(documentFor("203.0.113.0/24"))) // must not matter
+	api.Put(accepted(documentFor("203.0.113.0/24"))) // must not matter
 	r := run(t, api, func(o *Options) { o.File = file })
 	eventually(t, "the missing file is named", func() string {
 		if _, err := r.Watcher.snapshot(); !strings.Contains(fmt.Sprint(err), file) || !strings.Contains(fmt.Sprint(err), "no such file") {
@@ -99,7 +99,7 @@ func TestConfigurationFile(t *testing.T) {
 	r.known(t).has(t, "192.0.2.0-192.0.2.127", pool)
 	write("192.0.2.128/25")
 	r.has(t, "192.0.2.128-192.0.2.255", pool)
-	if api.asked("/configmaps") != 0 {
+	if received(api, "/configmaps") {
 		t.Error("the ConfigMap was read although there is a file")
 	}
 }

@@ -29,11 +29,11 @@ func TestDryRunConfirmsAdoptableAddresses(t *testing.T) {
 		for name, addresses := range map[string][]string{"metallb": {"192.0.2.7"}, "outside": {"203.0.113.7"}, "waiting": nil} {
 			o := balancer("web", name, addresses...)
 			o.Status.Conditions = nil
-			api.put(o)
+			api.Put(o)
 		}
 		judged := balancer("web", "judged", "192.0.2.8")
 		judged.Status.Conditions[0].Status = "False"
-		api.put(judged)
+		api.Put(judged)
 		r := run(t, api, func(o *Options) { o.DryRun = rehearse }).known(t)
 		r.has(t, want, allocations)
 	}

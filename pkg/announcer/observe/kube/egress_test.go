@@ -29,12 +29,12 @@ func TestOnlyPodsThatKubernetesSelectsHaveEgress(t *testing.T) {
 			e.Addresses, e.TargetRef = []string{fmt.Sprintf("10.244.%d.%d", len(name), i)}, &corev1.ObjectReference{Kind: "Pod", Namespace: namespace}
 			o.Endpoints = append(o.Endpoints, e)
 		}
-		r.api.put(o)
+		r.api.Put(o)
 	}
 	annotate := func(selector, annotations map[string]string) {
 		svc := balancer("z", "mail", "192.0.2.110")
 		svc.Spec.Selector, svc.Annotations = selector, annotations
-		r.api.put(svc)
+		r.api.Put(svc)
 	}
 	selector := map[string]string{"app": "mail"}
 	put("by-hand", "somebody", "z")

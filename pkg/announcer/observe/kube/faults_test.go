@@ -18,7 +18,7 @@ func TestTheAPIServersServiceIsAnnouncedLikeAnyOther(t *testing.T) {
 	api := populated(t)
 	kubernetes := balancer("default", "kubernetes", "192.0.2.101")
 	kubernetes.Spec.ClusterIPs = []string{"10.96.0.1"}
-	api.put(kubernetes)
+	api.Put(kubernetes)
 	r := run(t, api, nil).known(t)
 	r.has(t, "[192.0.2.101] nodeless true, reserved [10.96.0.1 192.0.2.1]", func(s plan.Snapshot) string {
 		for _, svc := range s.Services {
@@ -28,7 +28,7 @@ func TestTheAPIServersServiceIsAnnouncedLikeAnyOther(t *testing.T) {
 		}
 		return "not there"
 	})
-	r.api.put(balancer("default", "kubernetes", "192.0.2.102"))
+	r.api.Put(balancer("default", "kubernetes", "192.0.2.102"))
 	r.has(t, "default/kubernetes[192.0.2.102][] web/shop[192.0.2.100][n2]", services)
 }
 

@@ -148,7 +148,7 @@ func TestOwnHealthIsAmongTheFacts(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	own := machine("n1", "192.0.2.11")
 	own.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionFalse}}
-	r.api.put(own)
+	r.api.Put(own)
 	eventually(t, "the facts", func() string {
 		if f, err := r.With(members{}).Facts(); err != nil || !f.NotReady || !f.APILostAt.IsZero() {
 			return fmt.Sprintf("say NotReady %t, API server lost at %s: %v", f.NotReady, f.APILostAt, err)
@@ -160,7 +160,7 @@ func TestOwnHealthIsAmongTheFacts(t *testing.T) {
 func TestDataPathIsFollowedAsConfigured(t *testing.T) {
 	api := populated(t)
 	r := &running{api: api, log: &journal{}}
-	r.Watcher = New(Options{Node: "n1", API: api.client(), Kick: func() {}, Log: r.log.logger()})
+	r.Watcher = New(Options{Node: "n1", API: clientOf(t, api), Kick: func() {}, Log: r.log.logger()})
 	looks := make(chan struct{}, 1)
 	r.probe = func(context.Context) probeResult {
 		looks <- struct{}{}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
 // bigService and the like are of the size that real clusters show.
@@ -45,9 +46,9 @@ func bigNode(i int) *corev1.Node {
 
 func TestBigClusterFitsIntoLittleMemory(t *testing.T) {
 	const services, endpointsEach, nodes = 5000, 4, 500
-	api := newFakeAPI(t) // never asked: the stores are filled directly
+	api := fakeapi.New().Start(t) // never asked: the stores are filled directly
 	w := New(Options{
-		Node: "node-0", API: api.client(), Namespace: "kube-system", Kick: func() {},
+		Node: "node-0", API: clientOf(t, api), Namespace: "kube-system", Kick: func() {},
 		Links: fixedLinks{&links.Table{}}, Log: (&journal{}).logger(),
 	})
 	before := heap()

@@ -7,20 +7,23 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
 func TestBrokenWatchesMissNothing(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	for i := range 6 {
 		name := fmt.Sprint("s", i)
-		r.api.put(balancer("web", name, "192.0.2.50"))
-		r.api.cutWatches()
+		r.api.Put(balancer("web", name, "192.0.2.50"))
+		r.api.CutWatches()
 		r.has(t, "web/"+name+"[192.0.2.50][] web/shop[192.0.2.100][n2]", services)
-		r.api.remove(balancer("web", name))
+		r.api.Delete(balancer("web", name))
 		if i%2 == 0 {
-			r.api.forget() // what happened before cannot be watched any more
+			r.api.Compact() // what happened before cannot be watched any more
 		}
-		r.api.cutWatches()
+		r.api.CutWatches()
 		r.has(t, "web/shop[192.0.2.100][n2]", services)
 	}
 }
@@ -28,14 +31,19 @@ func TestBrokenWatchesMissNothing(t *testing.T) {
 // Kubernetes 1.30 selects no Services by their type.
 func TestServicesAreReadWhereTheirTypeIsNoSelector(t *testing.T) {
 	api := populated(t)
-	api.strange = "spec.type"
+	api.SetFault(func(r fakeapi.Request) *apierrors.StatusError {
+		if strings.HasPrefix(r.FieldSelector, "spec.type=") {
+			return apierrors.NewBadRequest("spec.type is not a known field selector")
+		}
+		return nil
+	})
 	inner := balancer("web", "inner", "192.0.2.60")
 	inner.Spec.Type = corev1.ServiceTypeClusterIP
-	api.put(inner)
+	api.Put(inner)
 	r := run(t, api, nil).known(t)
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
-	r.api.put(balancer("web", "s1", "192.0.2.50"))
-	r.api.cutWatches()
+	r.api.Put(balancer("web", "s1", "192.0.2.50"))
+	r.api.CutWatches()
 	r.has(t, "web/s1[192.0.2.50][] web/shop[192.0.2.100][n2]", services)
 	if got := r.log.count("cannot read"); got != 0 {
 		t.Errorf("it was logged %d times that something cannot be read", got)
@@ -45,7 +53,7 @@ func TestServicesAreReadWhereTheirTypeIsNoSelector(t *testing.T) {
 func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	kicks := r.kicks.Load()
-	r.api.stop()
+	r.api.Stop()
 	eventually(t, "the outage is noticed", func() string {
 		if down := r.UnreadableResources(); len(down) < 5 {
 			return fmt.Sprint(down)
@@ -68,8 +76,8 @@ func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 	if got := r.log.count("cannot read"); got != 5 {
 		t.Errorf("the outage was logged %d times, want once for each of 5 kinds", got)
 	}
-	r.api.remove(balancer("web", "shop"))
-	r.api.start()
+	r.api.Delete(balancer("web", "shop"))
+	r.api.Start(t)
 	r.has(t, "", services)
 	eventually(t, "the end of the outage is noticed", func() string { return strings.Join(r.UnreadableResources(), " ") })
 	eventually(t, "the end of the outage is logged once for each of 5 kinds", func() string {
@@ -82,7 +90,7 @@ func TestOutageOfTheAPIServerTakesNothingAway(t *testing.T) {
 
 func TestMissingPermissionIsNamed(t *testing.T) {
 	api := populated(t)
-	api.forbid("endpointslices", true)
+	forbid(api, "endpointslices")
 	r := run(t, api, nil)
 	eventually(t, "the missing right is named", func() string {
 		_, err := r.Watcher.snapshot()
@@ -94,12 +102,12 @@ func TestMissingPermissionIsNamed(t *testing.T) {
 		}
 		return err.Error()
 	})
-	api.forbid("endpointslices", false)
+	api.SetFault(nil)
 	r.known(t)
 
 	// Taking it away later takes nothing else away.
-	api.forbid("endpointslices", true)
-	api.cutWatches()
-	api.put(balancer("web", "later", "192.0.2.101"))
+	forbid(api, "endpointslices")
+	api.CutWatches()
+	api.Put(balancer("web", "later", "192.0.2.101"))
 	r.has(t, "web/later[192.0.2.101][] web/shop[192.0.2.100][n2]", services)
 }

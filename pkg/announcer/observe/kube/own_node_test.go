@@ -7,7 +7,7 @@ func TestOwnNodeIsNotToldWithoutAnAPIServer(t *testing.T) {
 	if n, err := r.OwnNode(); err != nil || n.Name != "n1" {
 		t.Fatalf("got %+v, %v", n, err)
 	}
-	r.api.stop()
+	r.api.Stop()
 	eventually(t, "the Node is withheld", func() string {
 		if _, err := r.OwnNode(); err == nil {
 			return "it is still told"

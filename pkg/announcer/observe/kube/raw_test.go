@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
 // texts keeps what Follow reads, and how that last went.
@@ -47,28 +49,28 @@ func (ts *texts) waitFor(t *testing.T, part string, names ...string) {
 }
 
 func TestUntypedResourcesAreWatched(t *testing.T) {
-	api := newFakeAPI(t)
-	api.put(balancer("web", "a", "192.0.2.1"))
-	api.put(balancer("other", "b", "192.0.2.1"))
+	api := fakeapi.New().Start(t)
+	api.Put(balancer("web", "a", "192.0.2.1"))
+	api.Put(balancer("other", "b", "192.0.2.1"))
 	x := &texts{}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		api.client().Raw().Follow(t.Context(), Selection{Version: "v1", Resource: "services", Namespace: "web"}, x, x.tell)
+		clientOf(t, api).Raw().Follow(t.Context(), Selection{Version: "v1", Resource: "services", Namespace: "web"}, x, x.tell)
 	}()
 	t.Cleanup(func() {
-		api.stop()
+		api.Stop()
 		<-done
 	})
 	x.waitFor(t, `"192.0.2.1"`, "a")
-	api.put(balancer("web", "a", "192.0.2.2"))
-	api.put(balancer("web", "c", "192.0.2.2"))
+	api.Put(balancer("web", "a", "192.0.2.2"))
+	api.Put(balancer("web", "c", "192.0.2.2"))
 	x.waitFor(t, `"192.0.2.2"`, "a", "c")
-	api.remove(balancer("web", "a"))
+	api.Delete(balancer("web", "a"))
 	x.waitFor(t, `"192.0.2.2"`, "c")
 
-	api.forbid("services", true)
-	api.cutWatches()
+	forbid(api, "services")
+	api.CutWatches()
 	eventually(t, "the fault is told", func() string {
 		x.mu.Lock()
 		defer x.mu.Unlock()

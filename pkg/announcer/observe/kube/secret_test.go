@@ -33,7 +33,7 @@ func TestSecretIsFollowed(t *testing.T) {
 	go func() { done <- s.Run(ctx) }()
 	defer func() {
 		cancel()
-		api.cutWatches()
+		api.CutWatches()
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
@@ -53,25 +53,25 @@ func TestSecretIsFollowed(t *testing.T) {
 		})
 	}
 	says("there is no Secret kube-system/keys yet")
-	api.put(secret())
+	api.Put(secret())
 	says("")
-	api.put(secret("a"))
+	api.Put(secret("a"))
 	says("a")
 	o := secret("a")
 	o.Labels = map[string]string{"changed": "yes"}
-	api.put(o)
-	api.put(secret("a", "b"))
+	api.Put(o)
+	api.Put(secret("a", "b"))
 	says("a b")
 	if n := changes.Load(); n != 3 {
 		t.Errorf("%d changes were told, want 3", n)
 	}
-	api.remove(secret())
-	api.put(balancer("web", "later", "192.0.2.101"))
+	api.Delete(secret())
+	api.Put(balancer("web", "later", "192.0.2.101"))
 	says("a b")
-	api.stop()
+	api.Stop()
 	says("a b")
-	api.start()
-	api.put(secret("c"))
+	api.Start(t)
+	api.Put(secret("c"))
 	says("c")
 	if got := r.log.count("value of"); got != 0 {
 		t.Error("a value is in the log")

@@ -21,6 +21,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
+	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
 // journal is a log that tests read.
@@ -65,17 +66,17 @@ func (unmet) View() (detector.View, error) { return detector.View{}, errors.New(
 // running is a World at work, and what it did.
 type running struct {
 	*Watcher
-	api   *fakeAPI
+	api   *fakeapi.Server
 	log   *journal
 	kicks atomic.Int64
 }
 
 // run starts a World against api until the test ends.
-func run(t *testing.T, api *fakeAPI, change func(*Options)) *running {
+func run(t *testing.T, api *fakeapi.Server, change func(*Options)) *running {
 	t.Helper()
 	r := &running{api: api, log: &journal{}}
 	o := Options{
-		Node: "n1", API: api.client(), Namespace: "kube-system",
+		Node: "n1", API: clientOf(t, api), Namespace: "kube-system",
 		Links: fixedLinks{&links.Table{Links: []links.Link{{Link: plan.Link{Name: "eth0", Index: 2, Up: true}, MTU: 1450, Addresses: addrs("192.0.2.11")}}}},
 		Kick:  func() { r.kicks.Add(1) },
 		Log:   r.log.logger(),
@@ -89,7 +90,7 @@ func run(t *testing.T, api *fakeAPI, change func(*Options)) *running {
 	go func() { done <- r.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		api.cutWatches()
+		api.CutWatches()
 		select {
 		case err := <-done:
 			if err != nil {
@@ -142,17 +143,17 @@ func services(s plan.Snapshot) string {
 }
 
 // populated returns an API server with one of everything.
-func populated(t *testing.T) *fakeAPI {
-	api := newFakeAPI(t)
-	api.put(accepted(documentFor("192.0.2.0/24")))
-	api.put(machine("n1", "192.0.2.11"))
-	api.put(machine("n2", "192.0.2.12"))
-	api.put(balancer("web", "shop", "192.0.2.100"))
-	api.put(endpointSlice("web", "shop", "shop-1", endpoint("n2", isReady)))
+func populated(t *testing.T) *fakeapi.Server {
+	api := fakeapi.New().Start(t)
+	api.Put(accepted(documentFor("192.0.2.0/24")))
+	api.Put(machine("n1", "192.0.2.11"))
+	api.Put(machine("n2", "192.0.2.12"))
+	api.Put(balancer("web", "shop", "192.0.2.100"))
+	api.Put(endpointSlice("web", "shop", "shop-1", endpoint("n2", isReady)))
 	kubernetes := balancer("default", "kubernetes")
 	kubernetes.Spec = corev1.ServiceSpec{Type: corev1.ServiceTypeClusterIP, ClusterIPs: []string{"10.96.0.1", "fd00:96::1"}}
-	api.put(kubernetes)
-	api.put(endpointSlice("default", "kubernetes", "kubernetes", discoveryAPI("192.0.2.1")))
+	api.Put(kubernetes)
+	api.Put(endpointSlice("default", "kubernetes", "kubernetes", discoveryAPI("192.0.2.1")))
 	return api
 }
 
@@ -201,15 +202,15 @@ func TestSnapshot(t *testing.T) {
 		"GET /api/v1/namespaces/default/services?metadata.name=kubernetes",
 		"GET /api/v1/namespaces/kube-system/configmaps?metadata.name=ccm-baremetal-accepted",
 	} {
-		if r.api.asked(request) == 0 {
+		if !received(r.api, request) {
 			t.Errorf("%s was never asked", request)
 		}
 	}
 }
 
 func TestSnapshotNamesWhatIsMissing(t *testing.T) {
-	api := newFakeAPI(t)
-	api.stop()
+	api := fakeapi.New().Start(t)
+	api.Stop()
 	r := run(t, api, func(o *Options) { o.Links = links.NewWatcher(o.Kick, o.Log) })
 	const want = "waiting for EndpointSlices, Nodes, Service default/kubernetes, Services, a configuration in ConfigMap kube-system/ccm-baremetal-accepted, links"
 	if _, err := r.Watcher.snapshot(); err == nil || err.Error() != want {
@@ -240,8 +241,8 @@ func TestUnchangedWorldCostsNothing(t *testing.T) {
 func TestSnapshotsAreImmutable(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	before, _ := worldOf(r.With(members{}))
-	r.api.put(balancer("web", "shop", "192.0.2.101"))
-	r.api.put(endpointSlice("web", "shop", "shop-1", endpoint("n1", isReady)))
+	r.api.Put(balancer("web", "shop", "192.0.2.101"))
+	r.api.Put(endpointSlice("web", "shop", "shop-1", endpoint("n1", isReady)))
 	r.has(t, "web/shop[192.0.2.101][n1]", services)
 	if got := services(before); got != "web/shop[192.0.2.100][n2]" {
 		t.Errorf("the old snapshot has become %s", got)
@@ -255,17 +256,17 @@ func TestServicesThatAreNotOursAreLeftOut(t *testing.T) {
 	other.Spec.LoadBalancerClass = &class
 	ignore := balancer("web", "ignore", "192.0.2.102")
 	ignore.Annotations = map[string]string{config.AnnotationIgnore: "true"}
-	api.put(other)
-	api.put(ignore)
+	api.Put(other)
+	api.Put(ignore)
 	r := run(t, api, nil).known(t)
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
 
 	ignore.Annotations = nil
-	api.put(ignore)
+	api.Put(ignore)
 	r.has(t, "web/ignore[192.0.2.102][] web/shop[192.0.2.100][n2]", services)
 
 	// The configuration decides, so a new one sorts all Services again.
-	api.put(accepted(documentFor("192.0.2.0/24") + "services: {loadBalancerClass: example.org/other, handleUnclassed: false}\n"))
+	api.Put(accepted(documentFor("192.0.2.0/24") + "services: {loadBalancerClass: example.org/other, handleUnclassed: false}\n"))
 	r.has(t, "web/other[192.0.2.101][]", services)
 }
 
@@ -273,34 +274,34 @@ func TestServiceThatStopsBeingALoadBalancerIsForgotten(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	o := balancer("web", "shop", "192.0.2.100")
 	o.Spec.Type = corev1.ServiceTypeClusterIP
-	r.api.put(o)
+	r.api.Put(o)
 	r.has(t, "", services)
 }
 
 func TestEndpointsOfSeveralSlicesFollow(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	second := endpointSlice("web", "shop", "shop-2", endpoint("n3", isReady), endpoint("n2", isReady))
-	r.api.put(second)
+	r.api.Put(second)
 	r.has(t, "web/shop[192.0.2.100][n2 n3]", services)
 	moved := endpointSlice("web", "elsewhere", "shop-2", endpoint("n3", isReady))
-	r.api.put(moved)
+	r.api.Put(moved)
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
-	r.api.put(second)
+	r.api.Put(second)
 	r.has(t, "web/shop[192.0.2.100][n2 n3]", services)
-	r.api.remove(second)
+	r.api.Delete(second)
 	r.has(t, "web/shop[192.0.2.100][n2]", services)
 }
 
 func TestOnlyWhatMattersKicks(t *testing.T) {
 	r := run(t, populated(t), nil).known(t)
 	marker := func(name string) { // everything before it has been seen when it is there
-		r.api.put(machine(name))
+		r.api.Put(machine(name))
 		r.has(t, "true", func(s plan.Snapshot) string {
 			return fmt.Sprint(s.Nodes[len(s.Nodes)-1].Name == name)
 		})
-		r.api.put(balancer("z", name))
+		r.api.Put(balancer("z", name))
 		r.has(t, "z/"+name+"[][]", func(s plan.Snapshot) string { return services(plan.Snapshot{Services: s.Services[len(s.Services)-1:]}) })
-		r.api.put(endpointSlice("z", name, name, endpoint(name, isReady)))
+		r.api.Put(endpointSlice("z", name, name, endpoint(name, isReady)))
 		r.has(t, "z/"+name+"[]["+name+"]", func(s plan.Snapshot) string { return services(plan.Snapshot{Services: s.Services[len(s.Services)-1:]}) })
 	}
 	marker("x1")
@@ -308,15 +309,15 @@ func TestOnlyWhatMattersKicks(t *testing.T) {
 	for i := range 20 {
 		beat := machine("n2", "192.0.2.12")
 		beat.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, LastHeartbeatTime: metav1.NewTime(created.Add(time.Duration(i) * time.Second))}}
-		r.api.put(beat)
+		r.api.Put(beat)
 		rewritten := endpointSlice("web", "shop", "shop-1", endpoint("n2", isReady))
 		rewritten.Annotations = map[string]string{"example.org/rewritten": fmt.Sprint(i)}
-		r.api.put(rewritten)
-		r.api.put(endpointSlice("web", "cluster-ip", "other", endpoint(fmt.Sprint("n", i), isReady)))
+		r.api.Put(rewritten)
+		r.api.Put(endpointSlice("web", "cluster-ip", "other", endpoint(fmt.Sprint("n", i), isReady)))
 		noted := balancer("web", "shop", "192.0.2.100")
 		noted.Annotations = map[string]string{"example.org/note": fmt.Sprint(i)}
-		r.api.put(noted)
-		r.api.put(accepted(documentFor("192.0.2.0/24")))
+		r.api.Put(noted)
+		r.api.Put(accepted(documentFor("192.0.2.0/24")))
 	}
 	marker("x2")
 	if got := r.kicks.Load() - before; got != 3 {
@@ -343,7 +344,7 @@ func TestVirtualLinksAreLeftOutUnlessTheyAreMeant(t *testing.T) {
 	if diff := cmp.Diff(map[string]links.Cause{"lo": links.Loopback, "cali1": links.Virtual}, r.UnusableLinks()); diff != "" {
 		t.Error(diff)
 	}
-	api.put(accepted(documentFor("192.0.2.0/24") + "advertisements: [{name: lan, layer2: {interfaces: [cali1]}}]\n"))
+	api.Put(accepted(documentFor("192.0.2.0/24") + "advertisements: [{name: lan, layer2: {interfaces: [cali1]}}]\n"))
 	r.has(t, "cali1 eth0", shown)
 	if diff := cmp.Diff(map[string]links.Cause{"lo": links.Loopback}, r.UnusableLinks()); diff != "" {
 		t.Error(diff)
@@ -354,8 +355,8 @@ func TestPeersAreAllNodesOnWhichAnAnnouncerCanRun(t *testing.T) {
 	api := populated(t)
 	windows := machine("win", "192.0.2.13")
 	windows.Labels[corev1.LabelOSStable] = "windows"
-	api.put(windows)
-	api.put(machine("new"))
+	api.Put(windows)
+	api.Put(machine("new"))
 	r := run(t, api, nil).known(t)
 	got, err := r.Contacts()
 	want := map[string]netip.Addr{"n1": netip.MustParseAddr("192.0.2.11"), "n2": netip.MustParseAddr("192.0.2.12")}
@@ -370,8 +371,8 @@ func TestPeersAreAllNodesOnWhichAnAnnouncerCanRun(t *testing.T) {
 
 func TestPeersKeepToTheFamilyThatIsBound(t *testing.T) {
 	api := populated(t)
-	api.put(machine("n1", "192.0.2.11", "2001:db8::11"))
-	api.put(machine("n2", "192.0.2.12", "2001:db8::12"))
+	api.Put(machine("n1", "192.0.2.11", "2001:db8::11"))
+	api.Put(machine("n2", "192.0.2.12", "2001:db8::12"))
 	got, err := run(t, api, nil).known(t).ContactsOf(netip.MustParseAddr("2001:db8::11"))
 	if want := netip.MustParseAddr("2001:db8::12"); err != nil || got["n2"] != want {
 		t.Errorf("contacts are %v, %v; want n2 at %s", got, err, want)
@@ -390,7 +391,7 @@ func TestOwnConditionChangesNoSnapshot(t *testing.T) {
 	told.Status.Conditions = append(told.Status.Conditions, metav1.Condition{
 		Type: "ccm-baremetal.io/Announced", Status: metav1.ConditionTrue, Reason: "Layer2", Message: "from n1",
 	})
-	r.api.put(told)
+	r.api.Put(told)
 	eventually(t, "the condition", func() string {
 		if got, want := r.Announced("web/shop"), (Announced{Status: "True", Reason: "Layer2", Message: "from n1"}); got != want {
 			return fmt.Sprintf("is %v", got)
