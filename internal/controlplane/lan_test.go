@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -184,7 +185,14 @@ func (l *lan) machine(number int) *machine {
 }
 
 // only removes all other machines from the cluster.
-func (l *lan) only(machines ...*machine) { l.machines = machines }
+func (l *lan) only(machines ...*machine) {
+	for _, m := range l.machines {
+		if !slices.Contains(machines, m) {
+			l.nodes.Delete(&m.node)
+		}
+	}
+	l.machines = machines
+}
 
 func (l *lan) each(do func(*machine)) {
 	for _, m := range l.machines {
