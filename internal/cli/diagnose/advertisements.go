@@ -14,8 +14,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// unadvertised quotes the part of the configuration that keeps every node from announcing an
-// address of a Service. It returns no finding if the cause is another one.
+// unadvertised fails if the configuration prevents every node from announcing an IP of the Service,
+// and quotes the responsible setting. It returns nil if the IP is announced, or is unannounced for
+// another reason.
 func unadvertised(f facts, svc *v1.Service, address netip.Addr) []Check {
 	v := f.Fleet.Verdict(address)
 	if !v.Address.IsValid() || v.Owner != "" || !meta.IsStatusConditionFalse(svc.Status.Conditions, config.ConditionAnnounced) {
@@ -28,7 +29,9 @@ func unadvertised(f facts, svc *v1.Service, address netip.Addr) []Check {
 	return []Check{{ConfigFinding, Fail, seen, do + " in " + f.configSource()}}
 }
 
-// whyUnadvertised returns the two parts of that finding, for a Service with these labels.
+// whyUnadvertised returns the setting that prevents the IP of v from being announced (seen), and
+// the fix (do). labels are the Service's labels. Both results are empty if no such setting is
+// found.
 func whyUnadvertised(s plan.Snapshot, v *plan.Verdict, labels map[string]string) (seen, do string) {
 	pool, pooled := s.Config.PoolOf(v.Address)
 	ofPool := slices.DeleteFunc(slices.Clone(s.Config.Advertisements), func(ad config.Advertisement) bool {
@@ -62,7 +65,8 @@ func whyUnadvertised(s plan.Snapshot, v *plan.Verdict, labels map[string]string)
 	return seen, do
 }
 
-// quoteEach names advertisements, each with one of its values.
+// quoteEach formats ads as a short list of `advertisement "NAME" (VALUE)`, where value returns the
+// setting to show.
 func quoteEach(ads []config.Advertisement, value func(config.Advertisement) string) string {
 	var parts []string
 	for _, ad := range ads {
@@ -79,7 +83,7 @@ func selectorText(s config.Selector) string {
 	return strings.Join(choices, " or ")
 }
 
-// linkNames returns the names of all members' links, each once.
+// linkNames returns the interface names of all announcers' nodes, sorted and without duplicates.
 func linkNames(s plan.Snapshot) (names []string) {
 	links := slices.Clone(s.Links)
 	for i := range s.Members {

@@ -11,8 +11,9 @@ import (
 
 const asymmetricRouting = "docs/bgp.md#a-peer-on-a-second-interface"
 
-// bgpSideLinks returns the interfaces without a default route on which a node's routes attract
-// traffic, if counts accepts the interface and the traffic's family.
+// bgpSideLinks returns the interfaces of a node that have no default route, but receive Service
+// traffic from a BGP peer. An interface is included only if counts returns true for it and one of
+// the session's IP families.
 func bgpSideLinks(s debugapi.Summary, counts func(plan.Link, config.Family) bool) (links []plan.Link) {
 	for _, l := range s.Member.Links {
 		attractsTraffic := func(b debugapi.BGPSession) bool {
@@ -26,11 +27,12 @@ func bgpSideLinks(s debugapi.Summary, counts func(plan.Link, config.Family) bool
 	return links
 }
 
-// sessionLink returns the interface to which the router of a session sends traffic. It is empty if
-// that is unknown, as for a daemon on the node itself.
+// sessionLink returns the name of the interface on which traffic from the peer of session b
+// arrives. It returns "" if that is unknown, for example if the peer is a daemon on the node
+// itself.
 func sessionLink(links []plan.Link, b debugapi.BGPSession) string {
-	// The local address is the next hop of the routes. If it is on a loopback interface, the
-	// router's address decides. An unnumbered session has the interface's name as its address.
+	// The local address is the routes' next hop. If it is on a loopback interface, fall back to the
+	// peer's address. An unnumbered session has the interface name as its address.
 	for _, end := range []string{b.Local, b.Address} {
 		address, _ := netip.ParseAddr(end) // an invalid address is in no subnet
 		for _, l := range links {
@@ -43,8 +45,9 @@ func sessionLink(links []plan.Link, b debugapi.BGPSession) string {
 	return ""
 }
 
-// bgpReplies warns if requests arrive from a BGP peer on one interface, and replies leave by the
-// default route on another. Unlike with layer 2, every client is behind that router.
+// bgpReplies warns about asymmetric routing: requests arrive from a BGP peer on one interface, and
+// replies leave by the default route on another. Unlike with layer 2, this affects every client,
+// because all are behind that router.
 func bgpReplies(f facts) []Check {
 	var affected []string
 	for _, s := range f.summaries {

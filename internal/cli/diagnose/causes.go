@@ -4,14 +4,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 )
 
-// undecided is what a finding says to do when no evidence names its cause.
+// undecided is the advice for a failure whose cause the evidence does not identify.
 type undecided struct {
-	differences string   // see facts.differences; may be empty
-	possible    []string // causes that fit what was seen
-	test        string   // the one command that tells them apart
+	differences string   // how the node differs from the others; may be empty
+	possible    []string // the causes that fit the symptom
+	test        string   // a command that distinguishes these causes
 }
 
-// String returns it in several lines, for Check.Do.
+// String formats the advice as several lines, for Check.Do.
 func (u undecided) String() string {
 	text := "the cause is not known"
 	if u.differences != "" {
@@ -23,12 +23,14 @@ func (u undecided) String() string {
 	return text + "\nto tell them apart, " + u.test
 }
 
-// capture is an undecided.test that shows the ARP and NDP packets of the next check on a node.
+// capture returns the instruction to run tcpdump for ARP and NDP on a node's interface while the
+// check command runs.
 func capture(node, link string) string {
 	return "run this on " + node + " during kubectl baremetal check: " + shell.Command("tcpdump -pni %s arp or icmp6", link)
 }
 
-// whyUnheard says what to do about an interface that has a carrier, and whose frames other nodes miss.
+// whyUnheard returns the advice for a node's interface that has a carrier, but whose frames do not
+// reach the other nodes.
 func (f facts) whyUnheard(node, link string) string {
 	if twins := f.sameMAC(node, link); twins != "" {
 		return twins + ": " + sameMACRemedy

@@ -12,12 +12,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 )
 
-// ciliumManager is the name of its LB-IPAM in managedFields.
+// ciliumManager is the field manager name of Cilium's LB-IPAM.
 const ciliumManager = "cilium-operator-lb-ipam"
 
 const ciliumIPAMRemedy = "set defaultLBServiceIPAM: none in Cilium's Helm values, or give the Services our loadBalancerClass"
 
-// cilium returns a check for each way in which Cilium can interfere, and none without Cilium.
+// cilium checks whether Cilium interferes with our Services, through its LB-IPAM or by ignoring
+// interfaces without an address. It returns nil if Cilium is not installed.
 func cilium(f facts) []Check {
 	if !f.Cilium.Value.Installed {
 		return nil
@@ -39,8 +40,8 @@ func cilium(f facts) []Check {
 	return checks
 }
 
-// rewrittenByCilium returns the Services without a class that have our condition and Cilium's
-// LB-IPAM among their managers.
+// rewrittenByCilium returns NAMESPACE/NAME of the Services without a loadBalancerClass that both
+// our controller and Cilium's LB-IPAM have written to.
 func (f facts) rewrittenByCilium() (names []string) {
 	for i := range f.Services.Value {
 		s := &f.Services.Value[i]

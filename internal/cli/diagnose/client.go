@@ -17,22 +17,22 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// ownerCheck is the name of the step that says which node answers.
+// ownerCheck is the name of the step that shows which node announces the IP.
 const ownerCheck = "owner"
 
-// Trace says step by step how far a client gets. The names in it are those of the JSON output;
-// changing one is an API change.
+// Trace shows step by step how far a client's connection to one IP gets. Changing a JSON key is an
+// API change.
 type Trace struct {
 	Address  string   `json:"address"`
 	Services []string `json:"services"`
-	From     string   `json:"from"`    // the node that has asked; empty: none
-	Verdict  Verdict  `json:"verdict"` // the gravest
+	From     string   `json:"from"`    // the node that acted as the client, if any
+	Verdict  Verdict  `json:"verdict"` // the worst verdict of Steps
 	Steps    []Check  `json:"steps"`
 
 	Comparisons []locate.Comparison `json:"comparisons"`
 }
 
-// attempt is a probe, with what else is known of its Services.
+// attempt combines the probe results for one IP with the other findings about its Services.
 type attempt struct {
 	model.Probe
 	facts    facts
@@ -41,7 +41,8 @@ type attempt struct {
 	comparisons []locate.Comparison
 }
 
-// attempts returns the probes, with the findings about some Services.
+// attempts returns an attempt for each probed IP, with its faults already located. services
+// supplies the findings that were made without probes.
 func (f facts) attempts(services []Service) (out []attempt) {
 	byName := map[string]*Service{}
 	for i := range services {
@@ -61,7 +62,8 @@ func (f facts) attempts(services []Service) (out []attempt) {
 	return out
 }
 
-// Traces explains each probe. It begins with the findings about the Services of the address.
+// Traces returns a Trace for each probed IP. A Trace begins with the existing findings about the
+// IP's Services, which are taken from services.
 func Traces(c *model.Cluster, services []Service) []Trace {
 	traces := []Trace{}
 	for _, a := range factsOf(c).attempts(services) {
@@ -77,7 +79,8 @@ func Traces(c *model.Cluster, services []Service) []Trace {
 	return traces
 }
 
-// clientSteps returns the steps by which a client reaches an address, and then where its ports fail.
+// clientSteps returns a finding for each step that a client takes to reach the IP, followed by the
+// location of the fault for each failing port.
 func clientSteps(a attempt) []Check {
 	var steps []Check
 	if a.onlyRouted() {
@@ -91,7 +94,8 @@ func clientSteps(a attempt) []Check {
 	return steps
 }
 
-// layer2Steps returns the steps through the owner: who that is, ARP or NDP, and each port.
+// layer2Steps returns the findings for an IP that is announced by layer 2: which node owns it,
+// whether ARP or NDP resolves it, and whether each port accepts connections.
 func layer2Steps(a attempt) []Check {
 	v, c := &a.Verdict, a.Check.Value
 	if f := a.facts.Fleet; f.OwnerUncertain(v.Address, v.Owner) && (len(f.Answerers(v.Address)) > 0 || v.Owner != "") {
@@ -122,7 +126,8 @@ func layer2Steps(a attempt) []Check {
 	return steps
 }
 
-// partitionedOwnerStep goes by what the nodes say of themselves, because the plan is the view of one side.
+// partitionedOwnerStep reports which nodes announce address during a network partition. It uses
+// each node's own report, because one announcer's plan shows only its side of the partition.
 func partitionedOwnerStep(f fleet.Fleet, address netip.Addr) Check {
 	const name = ownerCheck
 	answerers := f.Answerers(address)
@@ -137,7 +142,8 @@ func partitionedOwnerStep(f fleet.Fleet, address netip.Addr) Check {
 	return unknown(name, "none of the nodes that could be asked answers for it", "")
 }
 
-// mostLeftOut returns the reason that rules out the most nodes, empty if the address has a candidate.
+// mostLeftOut returns the most common reason why nodes are not eligible to announce the IP of v. It
+// returns "" if a node is eligible.
 func mostLeftOut(v *plan.Verdict) plan.Reason {
 	if v.Reason != plan.NoEligibleNode || len(v.LeftOut) == 0 {
 		return ""
@@ -145,7 +151,8 @@ func mostLeftOut(v *plan.Verdict) plan.Reason {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(v.LeftOut)), func(a, b plan.Reason) int { return v.LeftOut[a] - v.LeftOut[b] })
 }
 
-// ownerStep says which node announces an address, or why none does.
+// ownerStep reports which node announces the IP of v, along with any problem of its interface, or
+// why no node does.
 func ownerStep(f facts, v *plan.Verdict) Check {
 	const name = ownerCheck
 	explain := shell.Command("kubectl baremetal explain %s", v.Address)
@@ -175,7 +182,7 @@ func ownerStep(f facts, v *plan.Verdict) Check {
 		return Check{name, Fail, seen + "; " + l.Name + " has no IPv4 address, so rp_filter drops all IPv4 there", rpFilterRemedy(l.Name)}
 	}
 	if _, pooled := f.Fleet.Snapshot.Config.PoolOf(v.Address); v.NoSubnet && !pooled {
-		return Check{name, Warn, seen + ", but the address is in no node's subnet", ""} // a finding about the Service has the remedy
+		return Check{name, Warn, seen + ", but the address is in no node's subnet", ""} // the Service's own finding has the advice
 	}
 	if v.NoSubnet {
 		return Check{name, Warn, seen + ", but the address is in no node's subnet: only clients with a route to it get through", outsideSubnetsRemedy}
@@ -183,12 +190,14 @@ func ownerStep(f facts, v *plan.Verdict) Check {
 	return Check{name, OK, seen, ""}
 }
 
-// rpFilterRemedy says how a link without an IPv4 address comes to take IPv4.
+// rpFilterRemedy returns the advice for an interface on which rp_filter drops all IPv4 traffic
+// because it has no IPv4 address.
 func rpFilterRemedy(link string) string {
 	return "give the interface an IPv4 address, or: sysctl net.ipv4.conf.all.rp_filter=0 net/ipv4/conf/" + shell.Quote(link) + "/rp_filter=0"
 }
 
-// answerStep judges the answers to ARP or NDP.
+// answerStep evaluates the ARP or NDP replies that the probing node received on interface l. The
+// result is OK if all replies carry the MAC of the IP's owner.
 func answerStep(a attempt, l debugapi.CheckedLink) Check {
 	v, name := &a.Verdict, "ndp"
 	if v.Address.Is4() {
@@ -230,8 +239,9 @@ func ownerLink(v *plan.Verdict) string {
 	return v.OwnerLinks[0]
 }
 
-// heldBack returns what the announcer has said, just before the probe, about not answering for the
-// address. It returns "" if it answered or was not asked.
+// heldBack returns why the responsible announcer was not yet responding to ARP or NDP for the IP,
+// as it reported just before the probe. It returns "" if the announcer was responding or was not
+// queried.
 func (a attempt) heldBack() string {
 	if !a.facts.Fleet.Withholds(&a.Verdict) {
 		return ""
@@ -243,7 +253,8 @@ func (a attempt) heldBack() string {
 	return node + " says that it does not answer yet"
 }
 
-// whyUnanswered is for a node that is heard, while its answers to ARP or NDP are not.
+// whyUnanswered returns the advice for an IP whose ARP or NDP replies do not arrive, although other
+// packets from the same node do.
 func whyUnanswered(a attempt) string {
 	repliesGetLost := slices.ContainsFunc(a.comparisons, func(c locate.Comparison) bool {
 		return c.PodsAnswer() && c.Served().Sum().AllTimedOut()
@@ -266,10 +277,10 @@ func whyUnanswered(a attempt) string {
 	return u.String()
 }
 
-// foreignRemedy is for an address that a machine outside the cluster has too.
+// foreignRemedy is the advice for a Service IP that a host outside the cluster also uses.
 const foreignRemedy = "find that MAC and take the address off its machine, or give the Service another address; no pool may overlap a DHCP range"
 
-// conflictRemedy says what to do about several hosts that answer for one address.
+// conflictRemedy returns the advice for an IP for which several hosts respond to ARP or NDP.
 func conflictRemedy(answers []debugapi.Responder) string {
 	if slices.ContainsFunc(answers, func(s debugapi.Responder) bool { return s.Node == "" }) {
 		return foreignRemedy
@@ -277,8 +288,8 @@ func conflictRemedy(answers []debugapi.Responder) string {
 	return "remove the address from that node's interfaces; kube-proxy in IPVS mode puts it there, and needs strictARP"
 }
 
-// clients sums up traces for doctor. A failure is only a warning there: a node is not a
-// client, and a policy may keep just nodes out.
+// clients summarizes the connection probes of all IPs as one finding for doctor. A failed probe is
+// only a warning, because probes come from nodes, and a policy may block nodes but admit clients.
 func clients(f facts) Check {
 	const name = "clients"
 	switch {
@@ -294,7 +305,7 @@ func clients(f facts) Check {
 	markTried(services, attempts)
 	for _, a := range attempts {
 		address := a.Verdict.Address.String()
-		steps := slices.DeleteFunc(clientSteps(a), func(c Check) bool { return c.Name == ownerCheck && c.Verdict != Fail }) // other checks have these
+		steps := slices.DeleteFunc(clientSteps(a), func(c Check) bool { return c.Name == ownerCheck && c.Verdict != Fail }) // other checks report these
 		step := mostTelling(steps)
 		switch {
 		case step.Verdict == Fail || step.Verdict == Warn:
@@ -320,8 +331,9 @@ func clients(f facts) Check {
 	return Check{name, OK, "no connection from another node has failed; " + f.describeTried(services), ""}
 }
 
-// mostTelling returns the first step that finds something and has a remedy, or else the first of
-// the gravest. It is zero if there are no steps.
+// mostTelling returns the most useful step to show: the first failure with advice, or else the
+// first warning with advice, or else the first step with the worst verdict. It returns the zero
+// Check if there are no steps.
 func mostTelling(steps []Check) Check {
 	worst := Worst(steps)
 	for _, wanted := range []func(Check) bool{

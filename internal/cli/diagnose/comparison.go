@@ -13,9 +13,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
-// This file sorts the answers of the announcers into comparisons, which package locate judges.
+// This file groups the announcers' probe results into comparisons, which package locate evaluates.
 
-// tallyOf also reads the result of an older announcer, which counts nothing.
+// tallyOf returns how many connection attempts to a port were sent, accepted and refused. An older
+// announcer reports only a state, which counts as one attempt.
 func tallyOf(p debugapi.CheckedPort) locate.Tally {
 	switch {
 	case p.Sent > 0 || p.State == debugapi.PortNotTried:
@@ -28,10 +29,12 @@ func tallyOf(p debugapi.CheckedPort) locate.Tally {
 	return locate.Tally{Sent: 1}
 }
 
-// ownerIsHeard tells whether anything of the owner has arrived on a link, besides replies to SYNs.
+// ownerIsHeard reports whether the probing node has received any packet from the IP's owner on
+// interface l, other than replies to its SYNs.
 func ownerIsHeard(l debugapi.CheckedLink) bool { return len(l.Answers) > 0 || l.Hello || l.Heard }
 
-// compare sorts the answers of all nodes by Service and port, and locates the faults.
+// compare groups the probe results of all nodes by Service and port, and locates the fault in each
+// group. It returns nil if the IP was moving to another node during the probe.
 func (a attempt) compare() (out []locate.Comparison) {
 	moving := a.Check.Value.Links != nil && a.Check.Value.Owner != a.Verdict.Owner
 	if moving {
@@ -69,7 +72,7 @@ func (a attempt) comparisonsOf(service string) map[uint16]*locate.Comparison {
 	addThrough := func(from, node string, heard bool, ports []debugapi.CheckedPort) {
 		for _, p := range ports {
 			t := locate.Probe{From: from, Node: node, Tally: tallyOf(p)}
-			arrived := heard || t.Opened+t.Refused > 0 // or else the two nodes may not share the link
+			arrived := heard || t.Opened+t.Refused > 0 // otherwise the two nodes may be on different LANs
 			if p.Service == service && a.tested(p) && arrived && isEntry(node) {
 				at(p.Port).Through = append(at(p.Port).Through, t)
 			}
@@ -97,7 +100,8 @@ func (a attempt) comparisonsOf(service string) map[uint16]*locate.Comparison {
 	return byPort
 }
 
-// emptyComparison returns what all comparisons of a Service have in common.
+// emptyComparison returns a Comparison without probes, in which only the fields that are the same
+// for all ports of the Service are set.
 func (a attempt) emptyComparison(service string) locate.Comparison {
 	c := locate.Comparison{Service: service, Serving: []string{}, Standby: []string{}, Through: locate.Probes{}, Pods: locate.Probes{}}
 	for _, s := range a.facts.Fleet.Plan.World.Services {
@@ -116,7 +120,7 @@ func (a attempt) emptyComparison(service string) locate.Comparison {
 	for _, e := range a.Entries {
 		lacksPod := c.Plan.Local && !slices.Contains(c.Plan.Endpoints.Ready, e.Node)
 		switch {
-		case lacksPod && e.Node != a.Verdict.Owner: // it is an entry for another Service of the address
+		case lacksPod && e.Node != a.Verdict.Owner: // it receives requests only for another Service on this IP
 		case e.Standby:
 			c.Standby = append(c.Standby, e.Node)
 		default:
@@ -126,7 +130,8 @@ func (a attempt) emptyComparison(service string) locate.Comparison {
 	return c
 }
 
-// podNames returns the names of a Service's pods by their addresses, as far as they were read.
+// podNames maps the IPs of a Service's pods to the pods' names. It is empty if the pods were not
+// read.
 func (f facts) podNames(service string) map[netip.Addr]string {
 	names := map[netip.Addr]string{}
 	for _, p := range f.backendOf(service, 0).pods {
@@ -139,8 +144,8 @@ func (f facts) podNames(service string) map[netip.Addr]string {
 	return names
 }
 
-// causeIsKnown tells whether another finding explains failures at a port. A comparison would only
-// show their symptoms.
+// causeIsKnown reports whether another finding already explains failures at the port of c. Locating
+// the fault would then only show a symptom.
 func (a attempt) causeIsKnown(c *locate.Comparison) bool {
 	b := a.facts.backendOf(c.Service, c.Port)
 	waits := a.heldBack() != "" && c.Served().Sum().Opened == 0
@@ -151,12 +156,13 @@ func (a attempt) avoidsDeadNode(service string) bool {
 	return slices.ContainsFunc(a.findings[service], func(c Check) bool { return c.Name == AvoidedFinding })
 }
 
-// tested tells whether SYNs went to a port as a client's do.
+// tested reports whether the probe result p is meaningful: SYNs were sent, and the service proxy
+// handles them like a client's.
 func (a attempt) tested(p debugapi.CheckedPort) bool {
 	return p.State != debugapi.PortNotTried && a.facts.proxy.WhyNot(serviceproxy.TestBySYN) == ""
 }
 
-// backend is what the API server says of one port of a Service.
+// backend is one port of a Service, and the pods behind it.
 type backend struct {
 	port v1.ServicePort // zero if the Service was not read
 	pods []*v1.Pod

@@ -15,8 +15,8 @@ import (
 
 const configurationCheck = "configuration"
 
-// configuration compares what the user has written with what is active. It returns no check
-// if only a controller that runs is missing.
+// configuration checks that the user's configuration is the active one. It returns nil if a valid
+// edit is pending only because no controller can run, which another check reports.
 func configuration(f facts) []Check {
 	written := f.Written.Value.Config.Hash
 	pending := written != "" && written != f.Accepted.Value.Config.WrittenHash()
@@ -26,8 +26,8 @@ func configuration(f facts) []Check {
 	return []Check{judgeConfiguration(f)}
 }
 
-// judgeConfiguration says which configuration is active, and why the user's ConfigMap is not if
-// it differs.
+// judgeConfiguration reports which configuration is active and, if the user's ConfigMap differs
+// from it, why the ConfigMap was not accepted.
 func judgeConfiguration(f facts) Check {
 	const name = configurationCheck
 	if why := cmp.Or(f.Written.Why, f.Accepted.Why); why != "" {
@@ -83,7 +83,8 @@ func describeActive(hash string) string {
 	return "hash " + hash + " is active"
 }
 
-// Unconfigured says why there is no configuration to go by, nil if there is one.
+// Unconfigured returns an error that explains why the cluster has no usable configuration, or nil
+// if it has one.
 func Unconfigured(c *model.Cluster) error {
 	f := factsOf(c)
 	switch {
@@ -95,7 +96,7 @@ func Unconfigured(c *model.Cluster) error {
 	return asError(judgeConfiguration(f))
 }
 
-// asError returns a finding for a command that cannot go on.
+// asError turns a finding and its advice into an error, for a command that cannot continue.
 func asError(c Check) error {
 	if c.Do == "" {
 		return errors.New(c.Seen)
@@ -105,8 +106,8 @@ func asError(c Check) error {
 
 const sameConfigurationCheck = "same-configuration"
 
-// wantedHash returns that of the configuration that announcers should act on: in a dry run the
-// one that was written, as nothing is accepted there.
+// wantedHash returns the hash of the configuration that the announcers should use. That is the
+// accepted configuration, or the user's in a dry run, where none is ever accepted.
 func (f facts) wantedHash() string {
 	if f.dryRun() {
 		return f.Written.Value.Config.Hash
@@ -114,7 +115,8 @@ func (f facts) wantedHash() string {
 	return f.Accepted.Value.Config.Hash
 }
 
-// otherConfigurations returns a check only if members act on another configuration.
+// otherConfigurations warns about running announcers that do not use the active configuration. It
+// returns nil if there are none.
 func otherConfigurations(f facts) []Check {
 	wanted := f.wantedHash()
 	var differ []string
@@ -132,8 +134,8 @@ func otherConfigurations(f facts) []Check {
 		"that is normal just after an edit; otherwise check that these announcers reach the API server"}}
 }
 
-// sameConfiguration checks that all announcers use the active configuration, and that none needs
-// a restart for it.
+// sameConfiguration checks that all announcers use the active configuration, and that none needs a
+// restart to apply it.
 func sameConfiguration(f facts) Check {
 	const name = sameConfigurationCheck
 	switch {

@@ -5,8 +5,8 @@ import "fmt"
 const conntrackRemedy = "find the source of the connections, or raise net.netfilter.nf_conntrack_max; " +
 	"kube-proxy sets that sysctl from its option conntrack.maxPerCore"
 
-// fullConntrack warns of nodes whose conntrack table is full. That is no proof of failed requests,
-// because the kernel first evicts entries that have seen no reply.
+// fullConntrack warns about nodes whose conntrack table is full. A full table does not prove that
+// requests fail, because the kernel first evicts entries that have seen no reply.
 func fullConntrack(f facts) []Check {
 	var seen []string
 	for _, s := range f.summaries {

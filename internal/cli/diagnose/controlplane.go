@@ -11,11 +11,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/report"
 )
 
-// ControlPlaneCheck is the name of the check of the control plane's address. The
-// first line of what it has seen names the address and its owner.
+// ControlPlaneCheck is the name of the finding about the control plane's virtual IP. The first line
+// of its Seen contains the IP and its owner.
 const ControlPlaneCheck = "control-plane"
 
-// controlPlane returns no check where the address is not ours.
+// controlPlane checks the static pods that announce the API server's virtual IP: they must agree on
+// one owner, and no pool may offer the IP to Services. It returns nil if there are no such pods.
 func controlPlane(f facts) []Check {
 	p := f.ControlPlane
 	if len(p.Addresses) == 0 {

@@ -12,10 +12,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// installTable says how to get the nftables table.
+// installTable is the advice for enabling the optional nftables rules.
 const installTable = "install with manifests/datapath, or with Helm's --set datapath=true"
 
-// needsTable returns the parts of the table that the configuration or a Service asks for.
+// needsTable returns the features in use that require the optional nftables rules: egress,
+// gateways, or both.
 func (f facts) needsTable() (parts []string) {
 	s := f.Fleet.Snapshot
 	if slices.ContainsFunc(s.Services, func(svc plan.Service) bool { return svc.Egress }) {
@@ -27,11 +28,12 @@ func (f facts) needsTable() (parts []string) {
 	return parts
 }
 
-// datapath makes a check only where the table is used or needed.
+// datapath checks that the optional nftables rules are installed and work on every node. It returns
+// nil if they are neither enabled nor needed.
 func datapath(f facts) []Check {
 	const name = "datapath"
 	var on, off, errs, filtered []string
-	var broken string // one of the nodes whose table has an error
+	var broken string // a node that reports an nftables error
 	for _, s := range f.summaries {
 		switch d := s.Datapath; {
 		case s.ObserveOnly:
@@ -83,7 +85,8 @@ func datapath(f facts) []Check {
 	return []Check{c}
 }
 
-// bypassed judges the table in a cluster whose Services pass it by. needed is what needsTable returns.
+// bypassed returns the finding, called name, for a cluster whose service proxy bypasses our
+// nftables rules, as eBPF proxies do. needed lists the features in use that require the rules.
 func bypassed(name string, f facts, needed []string) Check {
 	c := Check{name, Warn, f.proxy.WhyNot(serviceproxy.DrainConnections) + ": a move resets connections", "use ccm-baremetal.io/stay-with-pod for rollouts, if the pods accept connections while they terminate"}
 	switch {
@@ -98,7 +101,8 @@ func bypassed(name string, f facts, needed []string) Check {
 	return c
 }
 
-// limits returns a check for each cause that keeps a part of the table from working on some nodes.
+// limits returns one finding, called name, for each reason why some of the nftables rules do not
+// work on some nodes. It is a failure if it affects a feature in needed, and a warning otherwise.
 func limits(name string, summaries []debugapi.Summary, needed []string) (checks []Check) {
 	type limit struct {
 		verdict  Verdict
@@ -137,7 +141,8 @@ func limits(name string, summaries []debugapi.Summary, needed []string) (checks 
 	return checks
 }
 
-// merged makes one check of several with the same name.
+// merged combines findings of the same name into one, with the worst verdict. checks must not be
+// empty.
 func merged(checks []Check) Check {
 	var seen, do []string
 	for _, c := range checks {

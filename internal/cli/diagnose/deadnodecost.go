@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// avoids tells whether the nftables table keeps the new connections of a Service away from all
-// these dead nodes. If the table has tried and cannot, whyNot says why.
+// avoids reports whether the nftables rules keep a Service's new connections away from its pods on
+// all the given dead nodes. If they do not, whyNot is the reason, where one is known.
 func (f facts) avoids(service string, nodes []string) (whyNot string, avoids bool) {
 	outcomes := f.Fleet.Plan.Datapath.OnDeadNodes(service)
 	if len(outcomes) == 0 {
@@ -22,7 +22,7 @@ func (f facts) avoids(service string, nodes []string) (whyNot string, avoids boo
 	}
 	for _, node := range nodes {
 		if outcome := outcomes[node]; outcome != decide.Protected {
-			return outcome.Why(), false // empty for a node that the table does not know
+			return outcome.Why(), false // empty if the rules have no entry for the node
 		}
 	}
 	return "", true
@@ -34,7 +34,8 @@ func (f facts) retriesSYNs() bool {
 	return len(f.summaries) > 0 && !slices.ContainsFunc(f.summaries, onlyDrops)
 }
 
-// proxyModeCaveat returns what to add to a sentence that relies on kube-proxy's mode, if that is not known.
+// proxyModeCaveat returns a parenthesis to append to a statement that is true only in kube-proxy's
+// iptables and nftables modes. It returns "" if one of these modes is known to be in use.
 func (f facts) proxyModeCaveat() string {
 	if f.proxy == serviceproxy.IPTables || f.proxy == serviceproxy.NFTables {
 		return ""
@@ -42,8 +43,8 @@ func (f facts) proxyModeCaveat() string {
 	return " (if kube-proxy runs in nftables or iptables mode)"
 }
 
-// deadNodeCost says for how long requests would fail if a node died now. It returns no check
-// where nothing could take over, or no announcer was asked.
+// deadNodeCost estimates how long requests to a node's pods would fail if the node died now. It
+// returns nil if the cluster has only one node, or no active announcer was queried.
 func deadNodeCost(f facts) []Check {
 	active := slices.DeleteFunc(slices.Clone(f.summaries), func(s debugapi.Summary) bool { return s.ObserveOnly })
 	nodes := len(f.linuxNodes())
@@ -73,7 +74,8 @@ func deadNodeCost(f facts) []Check {
 	return []Check{c}
 }
 
-// untilMarked says for how long a dead node's pods stay in their Services.
+// untilMarked returns a phrase such as "for about 3 s": how long a dead node's pods would remain
+// ready endpoints in a cluster with that many nodes.
 func untilMarked(f facts, nodes int) string {
 	switch {
 	case f.markingUnknown() != "":
@@ -88,8 +90,8 @@ func untilMarked(f facts, nodes int) string {
 	return "for about 3 s"
 }
 
-// withoutAvoidance says why new connections would not avoid a dead node, and what to do. Both
-// are empty if they would.
+// withoutAvoidance returns why the nftables rules would not keep new connections away from a dead
+// node's pods, and the fix, if there is one. Both are empty if the rules would.
 func withoutAvoidance(f facts, summaries []debugapi.Summary) (why, do string) {
 	if why := f.proxy.WhyNot(serviceproxy.AvoidDeadNodes); why != "" {
 		return why, ""

@@ -16,7 +16,8 @@ import (
 
 const deadNodesCheck = "dead-nodes"
 
-// markedAt returns when the controller marked a pod, and whether the mark still stands.
+// markedAt returns when the controller marked a pod not ready because its node died. It returns
+// false if the pod is not currently marked.
 func markedAt(p *v1.Pod) (time.Time, bool) {
 	for _, c := range p.Status.Conditions {
 		if c.Type == v1.PodReady && c.Status == v1.ConditionFalse && c.Reason == config.DeadPodReason {
@@ -26,10 +27,11 @@ func markedAt(p *v1.Pod) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// deadNodes names the nodes whose pods are marked now. It returns no check if none is known.
+// deadNodes lists the nodes whose pods the controller has marked not ready because the node died.
+// It returns nil if there are none.
 func deadNodes(f facts) []Check {
 	var seen []string
-	told := true // by the check of the nodes
+	told := true // the nodes check already reports all of them
 	for _, node := range slices.Sorted(maps.Keys(f.DeclaredDead)) {
 		var marks []time.Time
 		for i := range f.DeclaredDead[node] {
@@ -57,7 +59,8 @@ func deadNodes(f facts) []Check {
 	return []Check{{deadNodesCheck, Warn, strings.Join(seen, "; "), "check power and cables; the kubelet makes its pods ready when it is back"}}
 }
 
-// markingOff returns the flag or key that turns the marking of pods off, empty if none is known to.
+// markingOff returns the flag or configuration key that stops the controller from marking a dead
+// node's pods not ready, or "" if none is known to be set.
 func (f facts) markingOff() string {
 	if f.dryRun() {
 		return "--observe-only"
@@ -71,7 +74,8 @@ func (f facts) markingOff() string {
 	return ""
 }
 
-// markingUnknown says why it cannot be told whether pods would be marked, empty if it can.
+// markingUnknown returns why the plugin cannot determine whether the controller would mark a dead
+// node's pods not ready, or "" if it can.
 func (f facts) markingUnknown() string {
 	switch {
 	case missing(f.Deployment):
@@ -82,7 +86,8 @@ func (f facts) markingUnknown() string {
 	return cmp.Or(f.Deployment.Why, f.Accepted.Why, f.DeniedMarking.Why, f.OwnPods.Why)
 }
 
-// marking says whether the pods of a dead node would leave Services.
+// marking checks that the controller could mark a dead node's pods not ready, which removes them
+// from their Services. If pods are marked now, it reports them instead.
 func marking(f facts) Check {
 	const name, late = deadNodesCheck, "the pods of a dead node get requests until it is NotReady"
 	if dead := deadNodes(f); dead != nil {

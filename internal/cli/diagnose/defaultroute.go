@@ -13,8 +13,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ownerWithoutDefaultRoute warns of an owner that cannot reply to clients behind a router. A LAN in
-// which no node has such a route is taken to be meant, unless the kernel is set up to lose it.
+// ownerWithoutDefaultRoute warns if the node that announces address has no default route, and so
+// cannot reply to clients behind a router. If no node has one, that counts as intended, unless the
+// IP is public and the kernel ignores router advertisements.
 func ownerWithoutDefaultRoute(f facts, _ *v1.Service, address netip.Addr) []Check {
 	v, family := f.Fleet.Verdict(address), config.FamilyOf(address)
 	owner := f.Fleet.Summaries[v.Owner]
@@ -31,7 +32,8 @@ func ownerWithoutDefaultRoute(f facts, _ *v1.Service, address netip.Addr) []Chec
 	return []Check{f.noDefaultRoute(AddressFinding, v.Owner, link, family)}
 }
 
-// speakersWithoutDefaultRoute is the same for nodes that advertise a family by BGP.
+// speakersWithoutDefaultRoute warns about each node that advertises an IP family by BGP but, unlike
+// other nodes, has no default route for that family.
 func speakersWithoutDefaultRoute(f facts) (found []Check) {
 	for _, family := range []config.Family{config.IPv4, config.IPv6} {
 		if len(f.withDefaultRoute(family)) == 0 {
@@ -52,13 +54,13 @@ func lacksDefaultRoute(l debugapi.HostLink, family config.Family) bool {
 	return l.Detailed() && !slices.Contains(l.DefaultRoutes, family)
 }
 
-// ignoresRouters tells whether the kernel would take a default route from router advertisements,
-// but for the forwarding that a node needs.
+// ignoresRouters reports whether the kernel ignores IPv6 router advertisements on an interface
+// because accept_ra is 1, which has no effect on a host that forwards. It is false for IPv4.
 func ignoresRouters(l debugapi.HostLink, family config.Family) bool {
 	return family == config.IPv6 && l.Sysctls[debugapi.AcceptRA] == 1
 }
 
-// withDefaultRoute returns the nodes that report one.
+// withDefaultRoute returns the nodes that report a default route for family.
 func (f facts) withDefaultRoute(family config.Family) (nodes []string) {
 	for i := range f.summaries {
 		if s := &f.summaries[i]; len(s.Host) > 0 && slices.Contains(s.Host[0].DefaultRoutes, family) {

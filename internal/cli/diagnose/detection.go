@@ -6,8 +6,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// detection says whether a pause of a virtual machine counts as its death, and which
-// machines get more time for their bonds.
+// detection shows the failure detection preset, and the nodes that get extra time for a bond
+// failover. It warns if the preset is so fast that a paused virtual machine counts as dead.
 func detection(f facts) Check {
 	const name = "detection"
 	preset := f.Fleet.Snapshot.Config.Membership.Detection

@@ -34,27 +34,28 @@ type Verdict string
 // The verdicts.
 const (
 	OK      Verdict = "ok"
-	Warn    Verdict = "warn"    // it works, and may not be meant
-	Fail    Verdict = "fail"    // something does not work because of it
-	Unknown Verdict = "unknown" // it cannot be seen from here
+	Warn    Verdict = "warn"    // it works, but may not be intended
+	Fail    Verdict = "fail"    // something is broken
+	Unknown Verdict = "unknown" // the plugin cannot determine it
 )
 
-// Check is one thing that was looked at. The names in it are those of the JSON
-// output; changing one is an API change.
+// Check is a finding: the name of a check, its verdict, the observation (Seen) and the advice (Do).
+// Changing a JSON key is an API change.
 type Check struct {
 	Name    string  `json:"name"`
 	Verdict Verdict `json:"verdict"`
 	Seen    string  `json:"seen"`
-	Do      string  `json:"do"` // empty: nothing; like Seen, it may have several lines
+	Do      string  `json:"do"` // may be empty; like Seen, it may have several lines
 }
 
-// Overall returns the verdict on a cluster. It leaves out the paths beyond the routers, which are
-// Unknown in every cluster with BGP, whatever the user does.
+// Overall returns the worst verdict of a cluster's findings. It ignores bgp-paths, which is Unknown
+// in every cluster that uses BGP, whatever the user does.
 func Overall(checks []Check) Verdict {
 	return Worst(slices.DeleteFunc(slices.Clone(checks), func(c Check) bool { return c.Name == pathsCheck }))
 }
 
-// Worst returns the gravest verdict: Fail, then Warn, then Unknown.
+// Worst returns the most severe verdict of checks, in the order Fail, Warn, Unknown, OK. It returns
+// OK if there are none.
 func Worst(checks []Check) Verdict {
 	worst := OK
 	rank := map[Verdict]int{OK: 0, Unknown: 1, Warn: 2, Fail: 3}
@@ -66,12 +67,11 @@ func Worst(checks []Check) Verdict {
 	return worst
 }
 
-// A check returns its findings. It may return none if it has nothing to say.
+// A check inspects the cluster and returns zero or more findings.
 type check func(facts) []Check
 
-// checks are all checks of a cluster, in the order in which they are worth reading. One is
-// left out if its precondition does not hold, because an earlier one has named the cause.
-// Findings about single Services are made by serviceChecks and addressChecks.
+// checks lists all cluster-wide checks in display order, causes before symptoms. A row is skipped
+// if its precondition is false, because an earlier row has then reported the cause.
 var checks = []struct {
 	when   func(facts) bool
 	doctor check // doctor shows every row
@@ -133,12 +133,13 @@ var checks = []struct {
 
 func always(facts) bool { return true }
 
-// one makes a check of a function that always has one thing to say.
+// one adapts a function that returns exactly one finding to the type check.
 func one(find func(facts) Check) check {
 	return func(f facts) []Check { return []Check{find(f)} }
 }
 
-// ofAllNodes is like one, for a check that is OK only if every announcer was asked.
+// ofAllNodes adapts a function that needs data from every announcer to the type check. It changes
+// an OK verdict to Unknown if an announcer could not be queried.
 func ofAllNodes(find func(facts) Check) check {
 	return one(func(f facts) Check {
 		c := find(f)
@@ -153,21 +154,22 @@ func ofAllNodes(find func(facts) Check) check {
 	})
 }
 
-// failures keeps the findings that fail. Nothing fails before the installation.
+// failures wraps c so that it returns only findings with the verdict Fail, and none if
+// ccm-baremetal is not installed.
 func failures(c check) check {
 	return func(f facts) []Check {
 		return slices.DeleteFunc(c(f), func(c Check) bool { return c.Verdict != Fail || f.absent() })
 	}
 }
 
-// warnings keeps the findings that warn.
+// warnings wraps c so that it returns only findings with the verdict Warn.
 func warnings(c check) check {
 	return func(f facts) []Check {
 		return slices.DeleteFunc(c(f), func(c Check) bool { return c.Verdict != Warn })
 	}
 }
 
-// Doctor makes all checks. The first that is not OK is the likeliest cause.
+// Doctor runs all checks. The first finding that is not OK is the most likely root cause.
 func Doctor(c *model.Cluster) (found []Check) {
 	f := factsOf(c)
 	for _, row := range checks {
@@ -178,7 +180,7 @@ func Doctor(c *model.Cluster) (found []Check) {
 	return configurationFirst(found)
 }
 
-// Status makes the checks that fit on one screen, and judges all Services.
+// Status runs the subset of checks that the status command shows, and evaluates all Services.
 func Status(c *model.Cluster) Report {
 	f := factsOf(c)
 	var found []Check
@@ -190,8 +192,8 @@ func Status(c *model.Cluster) Report {
 	return newReport(f, configurationFirst(found))
 }
 
-// configurationFirst moves a failed configuration to the top, unless nodes or our pods are in
-// trouble: without a configuration nothing else gets ready.
+// configurationFirst moves a failed configuration check to the front, because nothing becomes ready
+// without a configuration. It keeps the order if nodes or our own pods have a problem.
 func configurationFirst(found []Check) []Check {
 	i := slices.IndexFunc(found, func(c Check) bool { return c.Name == configurationCheck && c.Verdict == Fail })
 	graver := slices.ContainsFunc(found, func(c Check) bool {

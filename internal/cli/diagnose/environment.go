@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// kubeProxy fails for IPVS mode without strictARP, in which every node answers ARP for every
-// address. It is the first of the checks in this file, which concern the cluster around us.
+// kubeProxy reports kube-proxy's mode. It fails for IPVS mode without strictARP, in which every
+// node responds to ARP for every Service IP.
 func kubeProxy(f facts) Check {
 	const name = "kube-proxy"
 	p := f.KubeProxy.Value
@@ -20,7 +20,7 @@ func kubeProxy(f facts) Check {
 		mode = "iptables (the default)"
 	}
 	switch {
-	case f.proxy.ReplacesKubeProxy() && !slices.Contains(f.Fleet.Plan.Interfaces(), "kube-ipvs0"): // with that, it still runs too
+	case f.proxy.ReplacesKubeProxy() && !slices.Contains(f.Fleet.Plan.Interfaces(), "kube-ipvs0"): // that interface shows that kube-proxy runs too
 		return Check{name, OK, "replaced by " + string(f.proxy), ""}
 	case f.KubeProxy.Why != "":
 		return unknown(name, f.KubeProxy.Why, "in IPVS mode it needs strictARP: true; other modes and replacements need nothing")
@@ -89,8 +89,9 @@ const (
 	maxHeartbeatAge = 40 * time.Second // a kubelet renews every 10 s
 )
 
-// clocks judges by what nodes write with their own clock. Failover compares no
-// clocks, but certificates, tokens, the times in logs and the ages of conditions do.
+// clocks warns about clock skew, by comparing the kubelets' Lease renewal times and the local clock
+// with the API server's clock. Failover does not depend on synchronized clocks, but certificates,
+// tokens, log timestamps and the ages of conditions do.
 func clocks(f facts) Check {
 	const name = "clocks"
 	if f.Nodes.Why != "" {
@@ -102,7 +103,7 @@ func clocks(f facts) Check {
 		n := kubenode.Convert(&f.Nodes.Value[i])
 		heartbeat, known := f.Heartbeats[n.Name]
 		switch age := clock.Value.Time.Sub(heartbeat); {
-		case slices.Contains(f.trouble.gone, n.Name): // its heartbeat is old for a better reason
+		case slices.Contains(f.trouble.gone, n.Name): // an outage explains its old heartbeat
 		case !known || clock.Why != "":
 			unknownNodes = append(unknownNodes, n.Name)
 		case age < -maxClockSkew:

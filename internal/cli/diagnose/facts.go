@@ -19,23 +19,24 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// facts is the model, with the few findings that many checks refer to.
+// facts is the input of every check: the observed cluster, and derived values that many checks
+// share.
 type facts struct {
 	*model.Cluster
 	config config.Config // see model.Cluster.Config
 
 	endpoints map[string][]discovery.Endpoint // by Service
-	subnets   []netip.Prefix                  // of the nodes; empty: not known
+	subnets   []netip.Prefix                  // the nodes' subnets; empty if unknown
 
 	proxy   serviceproxy.Proxy
 	trouble nodeTrouble
 	stuck   map[string]stuckPods // by program
 
-	summaries []debugapi.Summary // of the announcers that have synced, by node
-	unread    []string           // the nodes whose summary is missing although they are not in trouble
+	summaries []debugapi.Summary // from the synced announcers, sorted by node
+	unread    []string           // nodes that sent no summary, and have no known problem
 }
 
-// factsOf derives the facts that many checks share.
+// factsOf computes the input of the checks from the observed cluster.
 func factsOf(c *model.Cluster) facts {
 	f := facts{Cluster: c, config: c.Config(), endpoints: c.Endpoints(), subnets: c.Fleet.Subnets(), proxy: c.Proxy(), trouble: troubleOf(c)}
 	f.stuck = map[string]stuckPods{config.ControllerName: stuckControllers(c), config.AnnouncerName: stuckAnnouncers(c)}
@@ -52,19 +53,20 @@ func factsOf(c *model.Cluster) facts {
 	return f
 }
 
-// missing tells whether it is known that there is no such object.
+// missing reports whether an object is known not to exist. It returns false if the read failed.
 func missing[T any](object model.Known[*T]) bool { return object.Why == "" && object.Value == nil }
 
-// absent tells whether nothing of ours is installed in the namespace.
+// absent reports whether the namespace is known to have neither the controller's Deployment nor the
+// announcer's DaemonSet.
 func (f facts) absent() bool { return missing(f.Deployment) && missing(f.DaemonSet) }
 
 func (f facts) installed() bool { return !f.absent() }
 
-// nowhereElse tells whether it is known that no other namespace has an installation.
+// nowhereElse reports whether ccm-baremetal is known not to be installed in any other namespace.
 func (f facts) nowhereElse() bool { return f.InstalledIn.Why == "" && len(f.InstalledIn.Value) == 0 }
 
-// announcersWanted is false if there are no announcers and none are needed, because others
-// announce all pools.
+// announcersWanted reports whether announcers are expected to run. It is false only if the
+// controller is installed without them, and other programs announce all pools.
 func (f facts) announcersWanted() bool {
 	accepted := f.Accepted.Value.Config
 	onlyOthers := accepted.Hash != "" && !accepted.NeedsAnnouncers()
@@ -73,8 +75,8 @@ func (f facts) announcersWanted() bool {
 
 func (f facts) controllerCanRun() bool { return f.installed() && !f.stuck[config.ControllerName].all }
 
-// announcersNotBlocked is false if it is known why no announcer answers: their pods do not
-// run, or they wait for a configuration.
+// announcersNotBlocked reports whether announcers can be expected to respond. It is false if they
+// are not installed, none of their pods can start, or they are waiting for the first configuration.
 func (f facts) announcersNotBlocked() bool {
 	unconfigured := f.Accepted.Why == "" && f.Accepted.Value.ConfigMap == nil && !f.dryRun()
 	return f.installed() && !f.stuck[config.AnnouncerName].all && (f.Fleet.Err == nil || !unconfigured)
@@ -82,12 +84,13 @@ func (f facts) announcersNotBlocked() bool {
 
 func (f facts) announcersCanRun() bool { return f.announcersNotBlocked() && f.announcersWanted() }
 
-// dryRun tells whether the controllers are known to write nothing.
+// dryRun reports whether the controller is known to run with --observe-only.
 func (f facts) dryRun() bool {
 	return f.Deployment.Value != nil && model.IsObserveOnly(f.Deployment.Value.Spec.Template)
 }
 
-// turnsOff tells whether the Deployment's flag --controllers is known to leave one out.
+// turnsOff reports whether the --controllers flag of our Deployment disables the named controller.
+// It returns false if the Deployment was not read.
 func (f facts) turnsOff(controller string) bool {
 	if f.Deployment.Value == nil {
 		return false
@@ -97,7 +100,8 @@ func (f facts) turnsOff(controller string) bool {
 	return given && !has(controller) && (!has("*") || has("-"+controller))
 }
 
-// kubectl begins a command in the namespace of the installation.
+// kubectl returns "kubectl -n NAMESPACE" for the installation's namespace, as the start of a
+// suggested command.
 func (f facts) kubectl() string { return shell.Command("kubectl -n %s", f.Namespace) }
 
 // editService returns the command that edits a Service.
@@ -105,10 +109,12 @@ func editService(svc *v1.Service) string {
 	return shell.Command("kubectl -n %s edit service %s", svc.Namespace, svc.Name)
 }
 
-// configMap names the one with the user's configuration.
+// configMap returns "the ConfigMap NAMESPACE/NAME" for the user's configuration, for use in
+// messages.
 func (f facts) configMap() string { return "the ConfigMap " + f.Namespace + "/" + config.UserConfigMap }
 
-// helmRelease returns NAMESPACE/NAME of the release that owns that ConfigMap, empty if none does.
+// helmRelease returns NAMESPACE/NAME of the Helm release that owns the user's ConfigMap, or "" if
+// none does.
 func (f facts) helmRelease() string {
 	name := f.Written.Value.Annotation("meta.helm.sh/release-name")
 	if name == "" {
@@ -117,8 +123,9 @@ func (f facts) helmRelease() string {
 	return f.Written.Value.Annotation("meta.helm.sh/release-namespace") + "/" + name
 }
 
-// configSource names the place where the user changes the configuration. An edit of a ConfigMap
-// that Helm 4 has applied makes the next upgrade or rollback fail with a conflict.
+// configSource describes where the user should change the configuration: in the Helm values if Helm
+// owns the ConfigMap, and otherwise in the ConfigMap. Editing a ConfigMap that Helm 4 has applied
+// makes the next upgrade or rollback fail with a conflict.
 func (f facts) configSource() string {
 	if release := f.helmRelease(); release != "" {
 		return "the values of the Helm release " + release
@@ -126,7 +133,8 @@ func (f facts) configSource() string {
 	return f.configMap()
 }
 
-// editConfiguration says how to change it.
+// editConfiguration returns the instruction for changing the configuration, with Helm or with
+// kubectl edit.
 func (f facts) editConfiguration() string {
 	if f.helmRelease() != "" {
 		return "edit config in " + f.configSource() + ", and run helm upgrade"
@@ -134,7 +142,7 @@ func (f facts) editConfiguration() string {
 	return f.kubectl() + " edit configmap " + config.UserConfigMap
 }
 
-// lastEvent returns the newest of the events about an object.
+// lastEvent returns the newest event whose involved object satisfies is.
 func lastEvent(events []v1.Event, is func(v1.ObjectReference) bool) (last v1.Event, found bool) {
 	for _, e := range events {
 		if is(e.InvolvedObject) && !e.LastTimestamp.Before(&last.LastTimestamp) {
@@ -144,15 +152,17 @@ func lastEvent(events []v1.Event, is func(v1.ObjectReference) bool) (last v1.Eve
 	return last, found
 }
 
-// noAnnouncer is what a check says that needs one. The check of the nodes says why.
+// noAnnouncer is the message of a check that needs data from an announcer and has none. The nodes
+// check reports the reason.
 const noAnnouncer = "no announcer could be asked"
 
-// seeNodes ends a check that is not a finding of its own, because that of the nodes has the cause.
+// seeNodes is appended to a finding whose cause the nodes check reports.
 const seeNodes = " (see nodes)"
 
 func unknown(name, why, do string) Check { return Check{name, Unknown, why, do} }
 
-// list joins things of which a large cluster may have thousands.
+// list joins the first ten items with commas, and counts the rest. A large cluster may have
+// thousands.
 func list(items []string) string {
 	const most = 10
 	if len(items) <= most {
@@ -163,7 +173,7 @@ func list(items []string) string {
 
 func orNone(items []string) string { return cmp.Or(list(items), "there is none") }
 
-// lines puts the first of some sentences on a line each.
+// lines joins the first five sentences with newlines, and counts the rest.
 func lines(sentences []string) string {
 	const most = 5
 	if len(sentences) <= most {
@@ -172,18 +182,20 @@ func lines(sentences []string) string {
 	return fmt.Sprintf("%s\nand %d more", strings.Join(sentences[:most], "\n"), len(sentences)-most)
 }
 
-// distinct returns names sorted, each once.
+// distinct returns a sorted copy of names without duplicates.
 func distinct(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
-// onLink names a link of a node.
+// onLink formats a node's interface as "NODE (INTERFACE)".
 func onLink(node, link string) string { return node + " (" + link + ")" }
 
-// byText has nodes by what is said of them, so that one cause is one sentence.
+// byText groups node names by a message about them, so that nodes with the same problem share one
+// sentence.
 type byText map[string][]string
 
 func (b byText) add(text, node string) { b[text] = append(b[text], node) }
 
-// sentences formats the nodes and the text of each group.
+// sentences returns one sentence per group, sorted by message. format receives a short list of the
+// nodes, and then the message.
 func (b byText) sentences(format string) []string {
 	var out []string
 	for _, text := range slices.Sorted(maps.Keys(b)) {
@@ -192,7 +204,7 @@ func (b byText) sentences(format string) []string {
 	return out
 }
 
-// first returns one of the nodes, empty if there is none.
+// first returns the first node of the group whose message sorts first, or "" if b is empty.
 func (b byText) first() string {
 	if len(b) == 0 {
 		return ""

@@ -13,12 +13,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// This file turns the fault of a comparison into a step of check, and says what to do about it.
+// This file turns a located fault into a step of the check command, with advice.
 
-// compareCheck is the name of the step that says where a port fails.
+// compareCheck is the name of the step that shows where connections to a port fail.
 const compareCheck = "compare"
 
-// compareSteps returns the step for a comparison, or none if it has nothing to add to the other steps.
+// compareSteps returns the finding that shows where connections to the port of c fail, or that no
+// faulty node or pod was found. Without a fault, it returns nil if no pod was probed or another
+// finding has the cause.
 func compareSteps(a attempt, c locate.Comparison) []Check {
 	port := fmt.Sprintf("port %d: ", c.Port)
 	if c.Fault.Found() {
@@ -42,7 +44,7 @@ func compareSteps(a attempt, c locate.Comparison) []Check {
 	return []Check{{compareCheck, OK, fmt.Sprintf("%s%s; tried %d of %s", port, seen, len(pods), output.Count(c.ReadyPods, "ready pod", "ready pods")), ""}}
 }
 
-// remedy says what to look at in the place of a fault.
+// remedy returns the advice for the fault that was located in c.
 func (a attempt) remedy(c locate.Comparison) string {
 	f := c.Fault
 	if a.Verdict.Owner != "" && a.facts.sameMAC(a.Verdict.Owner, ownerLink(&a.Verdict)) != "" {
@@ -88,13 +90,15 @@ func podNetworkRemedy(nodes string) string {
 	return "check the pod network on " + nodes + ": its agent, the routes or tunnels to other nodes, and the firewall"
 }
 
-// peculiarities returns the settings of a node that may explain why it fails.
+// peculiarities describes the host settings that may explain why requests fail through node. It
+// returns nil unless node owns the IP.
 func (a attempt) peculiarities(c locate.Comparison, node string) (found []string) {
 	if node != a.Verdict.Owner {
-		return nil // the interface of another node is not known
+		return nil // only the owner's interface is known
 	}
 	link := hostLink(a.facts.Fleet.Summaries[node], ownerLink(&a.Verdict))
-	// That is known to break only pod networks that are routed via the bridge, and no node reports that.
+	// Bridge netfilter is known to break only pod networks that are routed via the bridge. Nodes do
+	// not report whether theirs is, so this is only a hint.
 	if sysctl := debugapi.BridgeFilterOf(a.Verdict.Address); link.Sysctls[sysctl] == 1 && !c.Plan.Local {
 		found = append(found, fmt.Sprintf("%s is a bridge with net.bridge.%s=1, which breaks requests to pods that are routed via %s: "+
 			"check this first, by docs/troubleshooting.md#an-address-on-a-bridge", onLink(node, link.Name), sysctl, link.Name))
@@ -119,7 +123,7 @@ func (a attempt) podRemedy(c locate.Comparison) string {
 	return "check the pod's own firewall and load, and the pod network on " + output.ShortList(f.Nodes) + ": " + look
 }
 
-// targetPortRemedy is for a port that all pods refuse.
+// targetPortRemedy returns the advice for a Service port on which all pods refuse connections.
 func targetPortRemedy(b backend) string {
 	target, port := targetOf(b.port, b.pods), "the Service's targetPort"
 	if target != 0 {

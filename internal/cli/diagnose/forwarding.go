@@ -28,7 +28,8 @@ const (
 	hostnameOverrideAdvice = "check that kube-proxy's --hostname-override is the name of the Node"
 )
 
-// forwardingFaults names the nodes that report a forwarding fault that is not known to be over.
+// forwardingFaults warns about nodes that report that they do not forward packets, unless a later
+// probe has shown that they do again.
 func forwardingFaults(f facts) []Check {
 	faults := byText{}
 	var do, drains []string
@@ -45,7 +46,8 @@ func forwardingFaults(f facts) []Check {
 	return []Check{{forwardingCheck, Warn, lines(faults.sentences("%s: %s")), strings.Join(distinct(do), "; ") + strings.Join(drains, "")}}
 }
 
-// pastForwardingFaults names the nodes that forward again, and still rank lower.
+// pastForwardingFaults warns about nodes that forward packets again, but still rank lower in the
+// owner election because of the hold-down.
 func pastForwardingFaults(f facts) []Check {
 	faults := byText{}
 	for _, s := range f.summaries {
@@ -111,8 +113,9 @@ func forwardingRemedy(p debugapi.Plan, s debugapi.Summary) string {
 	return unansweredAdvice
 }
 
-// drainAdvice returns a further line for the remedy of a node that does not forward, if requests
-// still go to its pods and these could run elsewhere. A valid address limits it to its Services.
+// drainAdvice suggests kubectl drain for a node m that does not forward, as a line to append to
+// other advice. It returns "" unless requests still go to pods on m and another node forwards. If
+// address is valid, only the Services on that IP are considered.
 func drainAdvice(p debugapi.Plan, m plan.Member, address netip.Addr) string {
 	othersForward := slices.ContainsFunc(p.World.Members, func(other plan.Member) bool {
 		return other.Name != m.Name && !ranksLowerForForwarding(other.Standing)
@@ -142,7 +145,8 @@ func ranksLowerForForwarding(s plan.Standing) bool {
 	return s.Unfit == plan.ForwardingOff || s.Unfit == plan.NotForwarding
 }
 
-// ownerDoesNotForward finds an address that has stayed on a node which does not forward it.
+// ownerDoesNotForward returns a finding if the node that announces address does not forward the
+// Service's traffic.
 func ownerDoesNotForward(f facts, svc *v1.Service, address netip.Addr) []Check {
 	v := f.Fleet.Verdict(address)
 	owner := f.Fleet.Summaries[v.Owner].Member
@@ -168,7 +172,8 @@ func ownerDoesNotForward(f facts, svc *v1.Service, address netip.Addr) []Check {
 	return nil
 }
 
-// NotForwarding returns the members that rank lower because they do not forward.
+// NotForwarding returns the names of the nodes that rank lower in the owner election because they
+// do not forward packets.
 func NotForwarding(members []plan.Member) (nodes []string) {
 	for i := range members {
 		if ranksLowerForForwarding(members[i].Standing) {
@@ -178,7 +183,8 @@ func NotForwarding(members []plan.Member) (nodes []string) {
 	return nodes
 }
 
-// PassedOver says why such members are no candidates for an address. It needs their summaries.
+// PassedOver returns a warning for each node that is not a candidate for address because of a
+// forwarding fault. c must contain the summaries of the nodes that NotForwarding returns.
 func PassedOver(c *model.Cluster, address netip.Addr) (found []Check) {
 	v := c.Fleet.Verdict(address)
 	for _, node := range NotForwarding(c.Fleet.Plan.World.Members) {

@@ -13,7 +13,8 @@ import (
 // longHoldSeconds is the longest hold time that gets no warning without BFD.
 const longHoldSeconds = 30
 
-// holdTimes warns of peers that may keep a dead node's routes for long.
+// holdTimes warns about BGP peers that would keep a dead node's routes for a long time, because
+// they have a long hold time and no working BFD.
 func holdTimes(f facts) Check {
 	const name = "hold-time"
 	if f.Accepted.Why != "" {
@@ -55,8 +56,8 @@ func holdTimes(f facts) Check {
 	return c
 }
 
-// agreedTimers returns the timers of each established session with a peer. If there is none, it
-// returns what the announcers offer.
+// agreedTimers returns the negotiated timers of each established BGP session with peer p. If there
+// is none, it returns the timers that the announcers offer.
 func agreedTimers(f facts, p config.Peer) []debugapi.BGPTimers {
 	var all []debugapi.BGPTimers
 	for _, s := range f.summaries {
@@ -65,7 +66,7 @@ func agreedTimers(f facts, p config.Peer) []debugapi.BGPTimers {
 			case b.Peer != p.Name || b.State != "Established":
 			case b.Timers != nil:
 				all = append(all, *b.Timers)
-			default: // FRR or an earlier release: no hold time is implied, and no refusal is known
+			default: // FRR and earlier releases report no timers, so use the configured ones
 				all = append(all, debugapi.BGPTimers{HoldSeconds: p.HoldTime.Seconds(), RestartSeconds: p.RestartTime().Seconds()})
 			}
 		}
@@ -76,7 +77,8 @@ func agreedTimers(f facts, p config.Peer) []debugapi.BGPTimers {
 	return all
 }
 
-// describeLongHold says why a session's hold time is long, and what shortens it.
+// describeLongHold returns a session's long BGP hold time with its reason (seen), and how to
+// shorten it (remedy).
 func describeLongHold(p config.Peer, t debugapi.BGPTimers) (seen, remedy string) {
 	seen = fmt.Sprintf("%.0fs", t.HoldSeconds)
 	switch {

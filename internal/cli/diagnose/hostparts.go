@@ -10,8 +10,9 @@ import (
 
 const hostPartsCheck = "host-parts"
 
-// hostParts says what each pool with host parts resolves to, and passes on the controller's
-// verdict on its subnet.
+// hostParts returns a finding for each pool and IP family that is defined by host parts, such as
+// ::100, within the nodes' subnet. It shows the resulting range, and any problem that the
+// controller had in choosing the subnet.
 func hostParts(f facts) []Check {
 	active := f.Accepted.Value
 	if active.ConfigMap == nil {

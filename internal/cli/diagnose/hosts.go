@@ -14,13 +14,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// This file compares how the nodes are set up. A difference is only shown, unless it is known to
-// break clients.
+// This file compares the nodes' network settings. A difference is only informational, unless it is
+// known to break clients.
 
 const hostsCheck = "hosts"
 
-// settings returns the facts about an interface that should be equal on all nodes, by their names.
-// It leaves out those that the announcer does not report.
+// settings returns the settings of a node's interface that should be equal on all nodes, such as
+// the MTU and sysctls, by name. It omits settings that the announcer does not report.
 func settings(s debugapi.Summary, link string) map[string]string {
 	l := hostLink(s, link)
 	out := map[string]string{}
@@ -49,7 +49,7 @@ func settings(s debugapi.Summary, link string) map[string]string {
 	return out
 }
 
-// comparison has for each setting the nodes by its value.
+// comparison maps each setting's name to the nodes, grouped by their value for it.
 type comparison map[string]byText
 
 func (c comparison) add(s debugapi.Summary, link string) {
@@ -61,8 +61,8 @@ func (c comparison) add(s debugapi.Summary, link string) {
 	}
 }
 
-// differences says which settings of a node's interface no other node in its LAN has. It leaves out
-// nodes in trouble, and returns "" if there is no such setting.
+// differences describes the settings in which a node's interface differs from all other healthy
+// nodes on the same LAN. It returns "" if there are none.
 func (f facts) differences(node, link string) string {
 	own := f.Fleet.Summaries[node]
 	ownSettings := settings(own, link)
@@ -95,7 +95,8 @@ func (f facts) differences(node, link string) string {
 
 func valuesOn(values byText) string { return strings.Join(values.sentences("%[2]s on %[1]s"), ", ") }
 
-// linkNamed returns one of some links, or a link with only that name.
+// linkNamed returns the interface with the given name, or a Link with only Name set if there is
+// none.
 func linkNamed(links []plan.Link, name string) plan.Link {
 	if i := slices.IndexFunc(links, func(l plan.Link) bool { return l.Name == name }); i >= 0 {
 		return links[i]
@@ -103,8 +104,8 @@ func linkNamed(links []plan.Link, name string) plan.Link {
 	return plan.Link{Name: name}
 }
 
-// mainLink returns the link with the Node's address, or else one with a default route, or else the
-// zero Link.
+// mainLink returns the interface that has the Node's IP, or else one with a default route, or else
+// the zero Link.
 func mainLink(s debugapi.Summary) (main plan.Link) {
 	for _, l := range s.Member.Links {
 		if l.NodeIP || l.Default && main.Name == "" {
@@ -114,7 +115,8 @@ func mainLink(s debugapi.Summary) (main plan.Link) {
 	return main
 }
 
-// hosts reports the settings that break clients. Without any, it shows where the nodes differ.
+// hosts reports node settings that break clients. If there are none, it shows how the nodes'
+// network settings differ.
 func hosts(f facts) Check {
 	const name = hostsCheck
 	if harmful := harmfulSettings(f); harmful != nil {
@@ -142,7 +144,8 @@ func hosts(f facts) Check {
 	return Check{name, OK, "the nodes agree in forwarding, default routes, and the settings of their main interface", ""}
 }
 
-// harmfulSettings returns one check, or none if no setting is known to break clients.
+// harmfulSettings returns one finding for all node settings that are known to break clients:
+// duplicate MACs, and BGP nodes without a default route. It returns nil if there are none.
 func harmfulSettings(f facts) []Check {
 	found := slices.Concat(sharedMACs(f), speakersWithoutDefaultRoute(f))
 	if len(found) == 0 {
@@ -153,7 +156,8 @@ func harmfulSettings(f facts) []Check {
 
 const sameMACRemedy = "give each interface its own MAC; clones derive that of a bond or bridge from /etc/machine-id"
 
-// sameMAC says which nodes have the MAC of an interface in its LAN, or returns "" if only one has.
+// sameMAC returns a sentence that lists the nodes on one LAN that share the MAC of the given
+// interface, or "" if the MAC is unique.
 func (f facts) sameMAC(node, link string) string {
 	members := f.Fleet.Plan.World.Members
 	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == node })
@@ -178,8 +182,8 @@ func (f facts) sameMAC(node, link string) string {
 	return output.ShortList(twins) + " have the same MAC, " + own.MAC
 }
 
-// sharedMACs looks at the interfaces in the LANs in which addresses are announced. Others, such as
-// a bridge for local guests, may be equal on purpose.
+// sharedMACs fails if nodes share a MAC on a LAN where Service IPs are announced. Other interfaces,
+// such as a bridge for local guests, may share a MAC on purpose.
 func sharedMACs(f facts) []Check {
 	used := map[string][]string{} // the names of interfaces, by owner
 	for i := range f.Fleet.Plan.Verdicts {

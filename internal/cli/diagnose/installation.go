@@ -18,7 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// installation says that there is nothing to look at yet.
+// installation returns the warning that ccm-baremetal is not installed in the namespace, and points
+// to another namespace or a failed Helm hook if there is one.
 func installation(f facts) Check {
 	const name = "installation"
 	seen := "not installed in namespace " + f.Namespace
@@ -52,8 +53,9 @@ func refusedHook(f facts, name string) Check {
 		"if you tried to install there, run this command again with --install-namespace and that name"}
 }
 
-// beforeInstallation is installation for doctor, which is meant to be run beforehand. A missing
-// installation is a warning only if a Service depends on one.
+// beforeInstallation reports for doctor that ccm-baremetal is not installed. Users run doctor
+// before installing, so the verdict is OK, unless a Service depends on an installation, Helm's hook
+// was refused, or another namespace may have one.
 func beforeInstallation(f facts) Check {
 	c := installation(f)
 	unused := f.Services.Why == "" && !slices.ContainsFunc(f.Services.Value, func(svc v1.Service) bool { return balancer.Allocated(&svc) != nil })
@@ -64,12 +66,12 @@ func beforeInstallation(f facts) Check {
 	return c
 }
 
-// leader is who has the controllers' Lease.
+// leader describes the holder of the controllers' Lease.
 type leader struct {
-	identity string        // empty: nobody
-	age      time.Duration // of its last renewal
+	identity string        // empty if there is no holder
+	age      time.Duration // the time since the last renewal
 	expired  bool
-	skewed   bool // it renews, and its clock differs from the one here by about age
+	skewed   bool // it renews the Lease, but its clock differs from ours by about age
 }
 
 func leaderOf(c *model.Cluster) leader {
@@ -82,8 +84,8 @@ func leaderOf(c *model.Cluster) leader {
 
 func (l leader) leads() bool { return l.identity != "" && !l.expired }
 
-// node returns where the leader runs. Its identity begins with its host name, which is that of
-// its pod or, on the host's network, of its machine.
+// node returns the name of the node on which the leader runs. The Lease's identity begins with the
+// leader's host name, which is the pod's name or, with host networking, the node's.
 func (l leader) node(c *model.Cluster) string {
 	host, _, _ := strings.Cut(l.identity, "_")
 	for _, p := range c.PodsOf(config.ControllerName) {
@@ -94,7 +96,7 @@ func (l leader) node(c *model.Cluster) string {
 	return host
 }
 
-// controllerLog is the command that shows it.
+// controllerLog returns the kubectl command that prints the controller's log.
 func (f facts) controllerLog() string {
 	return f.kubectl() + " logs -l " + config.LabelName + "=" + config.ControllerName
 }
@@ -126,8 +128,8 @@ func controller(f facts) Check {
 	return Check{name, OK, l.identity + " leads", ""}
 }
 
-// unreadyController names a replica that is not ready although it has had time, and a
-// configuration exists. It is empty if there is none.
+// unreadyController returns the name of a controller pod that has run for over 30 s without
+// becoming ready. It returns "" if there is none, or if no configuration has been accepted yet.
 func unreadyController(f facts) string {
 	const startupTime = 30 * time.Second
 	if f.Accepted.Value.ConfigMap == nil {
@@ -159,7 +161,7 @@ func announcers(f facts) Check {
 	ready, wanted := int(set.Status.NumberReady), int(set.Status.DesiredNumberScheduled)
 	gone := distinct(slices.Concat(f.trouble.waiting, f.trouble.gone))
 	if len(gone) > 0 {
-		ready = min(ready, len(f.live())) // the DaemonSet learns of a dead node late
+		ready = min(ready, len(f.live())) // the DaemonSet's status lags behind a node's death
 	}
 	var observers, active []string
 	for _, s := range f.summaries {
@@ -193,7 +195,8 @@ func announcers(f facts) Check {
 	return Check{name, OK, seen, ""}
 }
 
-// versions shows what runs, and warns of a mix.
+// versions shows the versions of the controller, the announcers and the plugin. It warns if the
+// pods run different versions.
 func versions(f facts) []Check {
 	controllers, tags := f.imageTags(config.ControllerName), f.imageTags(config.AnnouncerName)
 	builds := byText{}
@@ -216,7 +219,7 @@ func versions(f facts) []Check {
 	return []Check{c}
 }
 
-// VersionsCheck is the name of the check that says what runs.
+// VersionsCheck is the name of the finding that lists the running versions.
 const VersionsCheck = "versions"
 
 // imageTags returns the nodes on which a program runs, by the tag of its image there.
@@ -244,7 +247,8 @@ func tagOf(image string) string {
 	return "latest"
 }
 
-// running names the versions of a program, with their nodes if there are several.
+// running formats the versions of program as a single element, or returns nil if it runs nowhere.
+// nodes maps each version to its nodes, which are listed only if there are several versions.
 func running(program string, nodes map[string][]string) []string {
 	var words []string
 	for _, version := range slices.Sorted(maps.Keys(nodes)) {
@@ -259,7 +263,7 @@ func running(program string, nodes map[string][]string) []string {
 	return []string{program + " " + strings.Join(words, ", ")}
 }
 
-// endDryRun is the advice for a workload that only observes.
+// endDryRun returns the advice for turning off --observe-only in the named workload.
 func endDryRun(workload string) string {
 	return "to end the dry run, set the Helm value observeOnly=false, or remove --observe-only from the " + workload
 }

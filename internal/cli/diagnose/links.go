@@ -18,7 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// hostLink returns how a node has set up a link, as far as its announcer says.
+// hostLink returns the settings that a node reports for the named interface. If it reports none,
+// only Name is set, and ReversePath is -1 (unknown).
 func hostLink(s debugapi.Summary, name string) debugapi.HostLink {
 	if i := slices.IndexFunc(s.Host, func(l debugapi.HostLink) bool { return l.Name == name }); i >= 0 {
 		return s.Host[i]
@@ -26,7 +27,8 @@ func hostLink(s debugapi.Summary, name string) debugapi.HostLink {
 	return debugapi.HostLink{Name: name, ReversePath: -1}
 }
 
-// sideLinks returns the links without a default route on which a node gives an answer that counts.
+// sideLinks returns the interfaces without a default route on which a node responds to ARP or NDP
+// for at least one IP that satisfies counts.
 func sideLinks(s debugapi.Summary, counts func(netip.Addr, debugapi.Answer, plan.Link) bool) (links []plan.Link) {
 	for _, l := range s.Member.Links {
 		for address, answer := range s.Answers {
@@ -52,9 +54,9 @@ func linksWithoutDefaultRoute(s debugapi.Summary) []plan.Link {
 	return links
 }
 
-// reversePath checks rp_filter. Strict filtering drops a request that arrives on another link
-// than the reply would leave by, which can happen only on a link without the default route. On a
-// link without an IPv4 address, loose filtering is strict too.
+// reversePath checks whether rp_filter drops requests. Strict mode drops a request whose reply
+// would leave by another interface, which can happen only on an interface without the default
+// route. On an interface without an IPv4 address, loose mode acts like strict mode.
 func reversePath(f facts) Check {
 	const name = "rp_filter"
 	const do = "on such a node: sysctl net.ipv4.conf.all.rp_filter net.ipv4.conf.INTERFACE.rp_filter; neither may be 1, nor 2 if the interface has no IPv4 address"
@@ -97,8 +99,8 @@ func reversePath(f facts) Check {
 	return Check{name, OK, "every address is announced on an interface with a default route, where strict filtering drops nothing", ""}
 }
 
-// mtu compares the links on which nodes speak with each other. What the path
-// between them lets through is not visible from anywhere that we ask.
+// mtu warns if nodes in one subnet have different MTUs on their main interfaces. It cannot check
+// the path MTU between them.
 func mtu(f facts) Check {
 	const name = "mtu"
 	const do = "from a client: ping -M do -s 1472 NODE (1500 bytes); if that fails and smaller ones pass, the path has a smaller MTU"
@@ -136,8 +138,9 @@ func mtu(f facts) Check {
 	return Check{name, OK, "all interfaces with a Node's address have the same MTU: " + groups[0] + "; the path between them is not checked", ""}
 }
 
-// replies warns that replies may leave by another link than the requests came in on. No node can
-// test that, because it takes a client behind a router. It returns one check at most.
+// replies returns at most one finding, about nodes whose replies may leave by another interface
+// than the requests arrived on. Nodes cannot test such asymmetric routing, because that needs a
+// client behind a router.
 func replies(f facts) []Check {
 	byBGP, byLayer2 := bgpReplies(f), layer2Replies(f)
 	if byBGP == nil {
@@ -171,7 +174,8 @@ func layer2Replies(f facts) []Check {
 		"try it from such a client: a router or firewall that checks sources drops them; then name the router of that interface in layer2.gateways (docs/datapath.md)")}
 }
 
-// gatewaysByLink returns those of the advertisements, by the name of the node's link.
+// gatewaysByLink returns the layer2.gateways of all advertisements, keyed by the name of the
+// interface in links that reaches each gateway.
 func gatewaysByLink(c config.Config, links []plan.Link) map[string][]netip.Addr {
 	out := map[string][]netip.Addr{}
 	for _, ad := range c.Advertisements {
@@ -187,14 +191,16 @@ func gatewaysByLink(c config.Config, links []plan.Link) map[string][]netip.Addr 
 	return out
 }
 
-// declineCommand returns the command that replaces a withheld address of a Service, if there is one.
+// declineCommand returns the kubectl command that gets a Service a new IP because another host
+// already uses the allocated one, or "" if there is no such IP. announced is the message of the
+// Service's Announced condition.
 func declineCommand(svc *v1.Service, announced string) string {
 	marked := condition.UnannouncedIn(conditionOf(balancer.Allocated(svc)).Message)
 	return unannounced.DeclineCommand(svc.Namespace, svc.Name, marked, announced)
 }
 
-// kernelRemedy is for a node whose kernel answers for an address. It guesses at IPVS only if the
-// address is on no interface that announcers report.
+// kernelRemedy returns the advice for a conflict in which a node's kernel responds to ARP or NDP
+// for a Service IP. It suspects IPVS only if no other use of the IP is known.
 func kernelRemedy(f facts, c debugapi.Conflict) string {
 	if use := f.Uses.Describe(c.Address); use != "" {
 		return c.Address.String() + " " + use + ": give the Service another address, unless that use is a leftover"
@@ -202,8 +208,9 @@ func kernelRemedy(f facts, c debugapi.Conflict) string {
 	return "look for the address on " + c.Node + "; kube-proxy in IPVS mode puts it on kube-ipvs0, and then needs strictARP: true"
 }
 
-// conflicts lists the addresses for which another host answers too. The announcers know of a
-// conflict first, and the conditions still have it while a new owner has not probed yet.
+// conflicts fails if another host responds to ARP or NDP for a Service IP. It uses both the
+// announcers' reports, which show a conflict first, and the Services' conditions, which still show
+// it until a new owner has probed.
 func conflicts(f facts) Check {
 	const name = "conflicts"
 	all := map[string]string{} // by address

@@ -6,12 +6,13 @@ import (
 	"strings"
 )
 
-// machines says who stands in for whom, which machines answer no echo requests, and where
-// links or stand-ins are not heard.
+// machines warns about active stand-ins (proxy ARP for a node whose announcer is down), nodes that
+// do not respond to pings, interfaces that other nodes cannot reach, and networks that drop a
+// stand-in's replies.
 func machines(f facts) Check {
 	const name = "machines"
 	var seen, do, noEcho, unheard, filtered []string
-	var whyUnheard string // of the first
+	var whyUnheard string // the advice for the first unreachable interface
 	for _, s := range f.summaries {
 		noEcho = append(noEcho, s.NoEcho...)
 		for _, l := range s.Member.Links {

@@ -14,15 +14,17 @@ import (
 )
 
 const (
-	// defaultNeighbourLimit is Linux's gc_thresh3. It is assumed for a host that tells none.
+	// defaultNeighbourLimit is Linux's default gc_thresh3, which is assumed for a node that reports
+	// no limit.
 	defaultNeighbourLimit = 1024
 
 	// entriesPerNode leaves as many entries to pods, clients and routers as the nodes take.
 	entriesPerNode = 2
 )
 
-// neighbours warns of hosts whose neighbour table is too small for the nodes in their subnet.
-// Gossip reaches every member, so each takes an entry. A full table drops packets of any program.
+// neighbours warns about nodes whose neighbour (ARP or NDP) table is too small for the number of
+// nodes in their subnet. Gossip contacts every node, so each takes an entry. A full table drops
+// packets of any program.
 func neighbours(f facts) []Check {
 	var seen, do []string
 	for _, subnet := range f.subnets {
@@ -69,8 +71,9 @@ func neighbourLimit(s debugapi.Summary, subnet netip.Prefix) int {
 	return cmp.Or(s.Host[0].NeighbourLimit6, defaultNeighbourLimit)
 }
 
-// neighbourSysctls returns a command that leaves room to grow. Above gc_thresh2 the kernel removes
-// entries after 5 s, so the nodes have to fit below that too.
+// neighbourSysctls returns the sysctl command that sizes the neighbour table for that many nodes in
+// subnet, with room to grow. Above gc_thresh2 the kernel removes entries after 5 s, so the nodes
+// have to fit below that limit too.
 func neighbourSysctls(subnet netip.Prefix, nodes int) string {
 	prefix := "net.ipv6.neigh.default"
 	if subnet.Addr().Is4() {

@@ -28,7 +28,8 @@ func (f facts) otherPolicyAPI() (group string, none bool) {
 	return "", len(f.APIGroups.Value) > 0
 }
 
-// backends returns the ready pods of a Service, each with the NetworkPolicy that restricts a port.
+// backends returns the ready pods of a Service, each with the NetworkPolicy, if any, that restricts
+// access to the given Service port.
 func (f facts) backends(service string, port uint16) (backends []locate.Backend) {
 	namespace, _, _ := strings.Cut(service, "/")
 	b := f.backendOf(service, port)
@@ -88,7 +89,7 @@ func coversPort(rule networking.NetworkPolicyIngressRule, pod *v1.Pod, port int3
 	})
 }
 
-// policyRemedy says what to do about a fault that a network policy causes, or may cause.
+// policyRemedy returns the advice for a fault that a network policy causes, or may cause.
 func policyRemedy(c locate.Comparison) string {
 	f := c.Fault
 	otherCause := "check the service proxy and the firewall on " + output.ShortList(f.Probes.Nodes())
@@ -115,7 +116,8 @@ func policyRemedy(c locate.Comparison) string {
 		"if that works, admit the nodes' addresses too, so that they can test the Service; if it fails, " + otherCause
 }
 
-// ingressRuleRemedy says which rule is missing if no client is admitted.
+// ingressRuleRemedy describes the ingress rule to add to a NetworkPolicy that admits no external
+// client.
 func ingressRuleRemedy(c locate.Comparison) string {
 	port := c.Fault.Restriction.Port
 	text := fmt.Sprintf("add an ingress rule that admits your clients to port %d", port)

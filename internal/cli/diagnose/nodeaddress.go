@@ -14,8 +14,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// sharedInternalIPs fails if running Nodes have the same address, because announcers find each other
-// by it. A Node whose kubelet is gone may be an earlier one of the same machine.
+// sharedInternalIPs fails if running Nodes have the same InternalIP, because announcers use it to
+// reach each other. It ignores a Node whose kubelet is unreachable, which may be a stale object for
+// the same host.
 func sharedInternalIPs(f facts) []Check {
 	if f.config.Membership.Advertise != "" || !f.announcersWanted() {
 		return nil
@@ -35,9 +36,9 @@ func sharedInternalIPs(f facts) []Check {
 		"start each kubelet with --node-ip and its own address in the nodes' LAN; desktop hypervisors give every VM the same address on its NAT interface"}}
 }
 
-// lostAddresses returns a Trouble for each node that has another address in its subnet than its Node
-// says. Nothing reaches such a node, so the evidence is what it has last gossiped. A node that can be
-// asked is left alone: it may have the address on an interface that it does not gossip, such as lo.
+// lostAddresses returns a problem for each unreachable node that no longer has its Node's
+// InternalIP, but another IP in that subnet. The evidence is the node's last gossip. Reachable
+// nodes are skipped, because they may have the IP on an interface that is not gossiped, such as lo.
 func lostAddresses(c *model.Cluster) (out []fleet.Trouble) {
 	world := c.Fleet.Plan.World
 	for _, m := range slices.Concat(world.Members, world.Departed) {
@@ -59,8 +60,9 @@ func lostAddresses(c *model.Cluster) (out []fleet.Trouble) {
 	return out
 }
 
-// explainSilentAddress adds to the Trouble of a silent machine that its kubelet reaches the API server.
-// So the machine runs, and either it is still starting or its Node's address does not lead to it.
+// explainSilentAddress updates the text and advice of t for a node that the announcers cannot
+// reach, although its kubelet reaches the API server. Either the node is still starting, or
+// address, its InternalIP, is wrong.
 func explainSilentAddress(t *fleet.Trouble, address netip.Addr) {
 	where := "its Node's InternalIP"
 	if address.IsValid() {
@@ -71,7 +73,7 @@ func explainSilentAddress(t *fleet.Trouble, address netip.Addr) {
 		"that other nodes reach it there, and that its announcer runs"
 }
 
-// internalIP returns the first of a Node, which is invalid if it is not known.
+// internalIP returns the first InternalIP of the named Node, or the zero Addr if it is unknown.
 func internalIP(nodes []v1.Node, name string) netip.Addr {
 	i := slices.IndexFunc(nodes, func(n v1.Node) bool { return n.Name == name })
 	if i < 0 {

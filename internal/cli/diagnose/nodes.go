@@ -21,24 +21,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// NodesCheck is the name of the check that says which nodes are in trouble.
+// NodesCheck is the name of the finding that lists the nodes with problems.
 const NodesCheck = "nodes"
 
 // clockSkewTolerance is how far the clocks of two nodes may differ.
 const clockSkewTolerance = 5 * time.Second
 
-// nodeTrouble lists the nodes in trouble. The announcers know of them within a second, and
-// Kubernetes only after a minute. The kubelets' heartbeats serve as a cross-check.
+// nodeTrouble lists the nodes with problems. It is based on the announcers, which detect a failure
+// within a second, while Kubernetes takes about a minute. The kubelets' heartbeats serve as a
+// cross-check.
 type nodeTrouble struct {
 	all []fleet.Trouble
 
-	gone        []string // the nodes whose announcer is missing
-	silent      []string // those of them whose machine is silent too
-	partitioned []string // the nodes whose announcer runs, and is not heard
-	waiting     []string // those whose announcer cannot begin
+	gone        []string // the announcer is missing
+	silent      []string // the announcer is missing, and the host is unreachable too
+	partitioned []string // the announcer runs, but its gossip does not arrive
+	waiting     []string // the announcer runs, but has not synced
 }
 
-// troubleOf sorts the nodes in trouble by their kind of problem.
+// troubleOf finds the nodes with problems, and groups them by the kind of problem.
 func troubleOf(c *model.Cluster) nodeTrouble {
 	n := nodeTrouble{all: slices.Concat(lostAddresses(c), c.Fleet.Troubles(c.Now))}
 	for i := range n.all {
@@ -61,28 +62,30 @@ func troubleOf(c *model.Cluster) nodeTrouble {
 	return n
 }
 
-// Troubles returns what is wrong with nodes.
+// Troubles returns the current problems of all nodes.
 func Troubles(c *model.Cluster) []fleet.Trouble { return troubleOf(c).all }
 
-// refusesKeys tells whether an announcer cannot begin because of a key that it does not know.
-// That stalls a rollback.
+// refusesKeys reports whether an older announcer cannot sync because the configuration has a key of
+// a later release. That stalls a rollback.
 func (n nodeTrouble) refusesKeys() bool {
 	return slices.ContainsFunc(n.all, func(t fleet.Trouble) bool { return t.Waiting.OldReleaseRefusesKey() })
 }
 
-// lacksPermission tells whether an announcer cannot begin because the API server denies its requests.
+// lacksPermission reports whether an announcer cannot sync because the API server denies its
+// requests.
 func (n nodeTrouble) lacksPermission() bool {
 	return slices.ContainsFunc(n.all, func(t fleet.Trouble) bool { return len(t.Waiting.Denied()) > 0 })
 }
 
 const restoreRBAC = "restore the announcers' RBAC objects by installing again; kubectl baremetal doctor lists what is missing under rights"
 
-// explains tells whether the check of the nodes says why one does not take part.
+// explains reports whether the announcer on node is known to be missing, partitioned or not synced.
+// Other checks then need not report the node again.
 func (n nodeTrouble) explains(node string) bool {
 	return slices.Contains(n.gone, node) || slices.Contains(n.partitioned, node) || slices.Contains(n.waiting, node)
 }
 
-// remedy returns the particular one of the first trouble that has one.
+// remedy returns the advice of the first problem that has any, or "".
 func (n nodeTrouble) remedy() (do string) {
 	for _, t := range n.all {
 		do = cmp.Or(do, t.Do)
@@ -90,7 +93,7 @@ func (n nodeTrouble) remedy() (do string) {
 	return do
 }
 
-// live returns the nodes whose announcer is there.
+// live returns the nodes whose announcer is running, according to gossip.
 func (f facts) live() (nodes []string) {
 	for _, m := range f.Fleet.Plan.World.Members {
 		if !m.Away {
@@ -100,7 +103,8 @@ func (f facts) live() (nodes []string) {
 	return nodes
 }
 
-// nodes returns no check if all nodes are well.
+// nodes returns one finding that lists all nodes with problems, or explains why no announcer could
+// be queried. It returns nil if all nodes are healthy.
 func nodes(f facts) []Check {
 	if f.Fleet.Err != nil {
 		return []Check{whyNoAnnouncer(f)}
@@ -144,7 +148,7 @@ func nodes(f facts) []Check {
 	return []Check{c}
 }
 
-// announcerLog is the command that shows that of a node.
+// announcerLog returns the kubectl command that prints the log of the announcer on node.
 func (f facts) announcerLog(node string) string {
 	pod := "POD"
 	for _, p := range f.PodsOf(config.AnnouncerName) {
@@ -155,7 +159,8 @@ func (f facts) announcerLog(node string) string {
 	return f.kubectl() + " logs " + shell.Quote(pod) + " -c " + config.AnnouncerName
 }
 
-// whyNoAnnouncer shows the first error, which stands for all. If a permission is missing, it says whose.
+// whyNoAnnouncer returns the finding for a cluster in which no announcer could be queried. It shows
+// the first error, and whether the user or the announcers lack a permission.
 func whyNoAnnouncer(f facts) Check {
 	why, _, _ := strings.Cut(f.Fleet.Err.Error(), "\n")
 	switch {
@@ -170,7 +175,8 @@ func whyNoAnnouncer(f facts) Check {
 
 const gossipCheck = "gossip"
 
-// gossipGaps says which of some announcers miss others of them.
+// gossipGaps returns a sentence for each announcer in summaries that receives no gossip from some
+// of the others.
 func gossipGaps(summaries []debugapi.Summary) (gaps []string) {
 	for _, s := range summaries {
 		var missed []string
@@ -191,7 +197,8 @@ func (f facts) gossipRemedy() string {
 	return cmp.Or(f.trouble.remedy(), open) + "; the logs name refused packets"
 }
 
-// gossip compares what the announcers see of each other.
+// gossip checks that every announcer receives gossip from every other, and that none is in a
+// minority.
 func gossip(f facts) Check {
 	const name = gossipCheck
 	if f.Fleet.Err != nil {
@@ -216,8 +223,9 @@ func gossip(f facts) Check {
 	return Check{name, OK, describeGossip(len(f.summaries)), ""}
 }
 
-// oneSidedGossip warns of gaps that the check of the nodes does not explain. The announcer
-// whose plan was read hears everybody then, so clients may well be served.
+// oneSidedGossip warns about announcers that miss each other's gossip although the nodes check
+// reports no problem with them. It is only a warning, because the announcer whose plan was read
+// sees all of them, so clients may well be served.
 func oneSidedGossip(f facts) []Check {
 	explained := func(s debugapi.Summary) bool { return f.trouble.explains(s.Node) }
 	gaps := gossipGaps(slices.DeleteFunc(slices.Clone(f.summaries), explained))
@@ -281,7 +289,7 @@ func (f facts) linuxNodes() (nodes []*v1.Node) {
 	return nodes
 }
 
-// drained reminds of nodes that are still drained.
+// drained warns about nodes that are still drained by kubectl baremetal drain.
 func drained(f facts) []Check {
 	var names []string
 	for i := range f.Nodes.Value {
@@ -295,16 +303,17 @@ func drained(f facts) []Check {
 	return []Check{{"drained", Warn, output.ShortList(names) + ": drained, so other nodes get the addresses", "when the work is done: kubectl baremetal undrain " + shell.Quote(names[0])}}
 }
 
-// spread advises a rebalance, unless a node is in trouble or still drained.
+// spread suggests a rebalance if the Service IPs are spread unevenly over the nodes. It returns nil
+// while a node has a problem or is drained.
 func spread(f facts) []Check {
 	if len(f.summaries) == 0 || f.Fleet.Plan.ObserveOnly || len(f.trouble.all) > 0 || drained(f) != nil {
 		return nil
 	}
-	steps, _ := plan.Rebalance(f.Fleet.Snapshot) // where it is refused, there is nothing to advise
+	steps, _ := plan.Rebalance(f.Fleet.Snapshot) // if a rebalance is refused, do not suggest one
 	if len(steps) == 0 {
 		return nil
 	}
-	load := map[string]int{} // of the nodes that it concerns
+	load := map[string]int{} // the number of IPs on each affected node
 	for _, step := range steps {
 		load[step.From] = 0
 		load[step.To] = 0

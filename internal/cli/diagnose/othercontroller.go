@@ -31,8 +31,8 @@ func blockedByFinalizer(f facts, svc *v1.Service) []Check {
 			shell.Command("kubectl -n %s patch service %s -p %s", svc.Namespace, svc.Name, removeFinalizer)}}
 }
 
-// runBothControllers is the remedy for a Service that another controller serves. The Service's
-// condition already explains how to take it over.
+// runBothControllers returns the advice for running ccm-baremetal alongside the other controller
+// that serves svc. The Service's condition already explains how to take it over.
 func (f facts) runBothControllers(svc *v1.Service) string {
 	ignore := shell.Command("kubectl -n %s annotate service %s --overwrite %s", svc.Namespace, svc.Name, config.AnnotationIgnore+"=true")
 	return "to leave this Service to the other controller, run: " + ignore + "\n" +

@@ -14,24 +14,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// PodsCheck is the name of the check that says why our own pods do not run.
+// PodsCheck is the name of the finding that explains why our own pods do not run.
 const PodsCheck = "pods"
 
-// stuckPods says why pods of one of our programs do not run. The zero value stands for none.
+// stuckPods describes why controller or announcer pods do not run. The zero value means that no pod
+// is stuck.
 type stuckPods struct {
 	all bool // the program runs nowhere
 	waitReason
 }
 
-// waitReason is why pods wait.
+// waitReason describes why a pod does not start.
 type waitReason struct {
-	seen      string // continues "2 pods"
-	detail    string // what Kubernetes says; may be empty
+	seen      string // completes a sentence such as "2 pods ..."
+	detail    string // the message from Kubernetes; may be empty
 	do        string
-	transient bool // a sound installation has such pods too, for a moment or for lack of nodes
+	transient bool // also occurs in a healthy installation, briefly or for lack of nodes
 }
 
-// ownPods returns no check unless pods of ours wait.
+// ownPods reports controller and announcer pods that cannot start, and fails if either program runs
+// nowhere. It returns nil if no pod is stuck.
 func ownPods(f facts) []Check {
 	c := Check{Name: PodsCheck, Verdict: Warn}
 	var seen []string
@@ -58,7 +60,7 @@ func ownPods(f facts) []Check {
 	return []Check{c}
 }
 
-// stuckControllers says why pods of the controller do not run.
+// stuckControllers returns why controller pods do not run, or the zero value if none is stuck.
 func stuckControllers(c *model.Cluster) stuckPods {
 	stuck := stuckAmong(c.PodsOf(config.ControllerName))
 	if d := c.Deployment.Value; d != nil && c.OwnPods.Why == "" && len(c.PodsOf(config.ControllerName)) == 0 {
@@ -72,7 +74,7 @@ func stuckControllers(c *model.Cluster) stuckPods {
 	return stuck
 }
 
-// stuckAnnouncers says why pods of the announcer do not run.
+// stuckAnnouncers returns why announcer pods do not run, or the zero value if none is stuck.
 func stuckAnnouncers(c *model.Cluster) stuckPods {
 	stuck := stuckAmong(c.PodsOf(config.AnnouncerName))
 	for _, e := range c.NotCreated {
@@ -84,7 +86,8 @@ func stuckAnnouncers(c *model.Cluster) stuckPods {
 	return stuck
 }
 
-// notCreated is for a workload whose pods the API server refuses.
+// notCreated describes a workload, given as KIND/NAME, whose pods the API server has rejected with
+// message.
 func notCreated(namespace, workload, message string) stuckPods {
 	return stuckPods{all: true, waitReason: waitReason{
 		seen: "its pods cannot be created", detail: message,
@@ -93,7 +96,8 @@ func notCreated(namespace, workload, message string) stuckPods {
 	}}
 }
 
-// stuckAmong returns the first reason that will not pass by itself, or else the first of all.
+// stuckAmong returns why some of pods do not start, and whether none of them runs. It picks the
+// first permanent reason, or else the first transient one.
 func stuckAmong(pods []*v1.Pod) stuckPods {
 	var first waitReason
 	count := map[string]int{}
@@ -119,7 +123,8 @@ func stuckAmong(pods []*v1.Pod) stuckPods {
 	return stuckPods{all: !runs, waitReason: first}
 }
 
-// waitReasonOf returns the zero value for a pod that does not wait, or does not say why.
+// waitReasonOf returns why a pod is not running, with advice. It returns the zero value if the pod
+// runs, or its status gives no reason.
 func waitReasonOf(p *v1.Pod) waitReason {
 	describe := shell.Command("kubectl -n %s describe pod %s", p.Namespace, p.Name)
 	for _, c := range p.Status.Conditions {
@@ -149,7 +154,8 @@ func waitReasonOf(p *v1.Pod) waitReason {
 	return waitReason{}
 }
 
-// WhyNoAnnouncer returns the first cause for which no announcer could be asked, nil if one could.
+// WhyNoAnnouncer returns an error that explains why no announcer could be queried, or nil if one
+// could. It prefers a root cause, such as pods that cannot start, to the request's error.
 func WhyNoAnnouncer(c *model.Cluster) error {
 	if pods := ownPods(factsOf(c)); c.Fleet.Err != nil && Worst(pods) == Fail {
 		return asError(pods[0])

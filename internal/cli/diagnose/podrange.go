@@ -11,14 +11,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// kube-proxy takes every client in its clusterCIDR for a pod. It sends a pod's requests to all
+// kube-proxy treats every client in its clusterCIDR as a pod. It sends a pod's requests to all
 // endpoints, whatever the externalTrafficPolicy, and with Local it does not masquerade them. A pod
 // on another node then replies straight to the client, from its own address.
 
 const podRangeRemedy = "set detectLocalMode: NodeCIDR or InterfaceNamePrefix, as fits your CNI, in the ConfigMap kube-system/kube-proxy and restart its pods; " +
 	"or use externalTrafficPolicy: Cluster; a new cluster needs a pod range outside the LAN"
 
-// podRangeWith returns the range that kube-proxy takes for pods, if an address lies in it.
+// podRangeWith returns the clusterCIDR of kube-proxy that contains address. It returns false if
+// there is none, or if kube-proxy has been replaced.
 func (f facts) podRangeWith(address netip.Addr) (netip.Prefix, bool) {
 	ranges := f.KubeProxy.Value.PodRanges()
 	i := slices.IndexFunc(ranges, func(p netip.Prefix) bool { return p.Contains(address) })
@@ -28,8 +29,9 @@ func (f facts) podRangeWith(address netip.Addr) (netip.Prefix, bool) {
 	return ranges[i], true
 }
 
-// podRange warns of Nodes whose LAN lies in that range. It needs no announcer, so it works before
-// the installation.
+// podRange warns about Nodes whose InternalIP lies in kube-proxy's clusterCIDR, because kube-proxy
+// then mistakes clients on their LAN for pods. It needs no announcer, so it works before the
+// installation.
 func podRange(f facts) []Check {
 	nodes := byText{}
 	for i := range f.Nodes.Value {
@@ -47,8 +49,9 @@ func podRange(f facts) []Check {
 		"so requests from there may fail with externalTrafficPolicy: Local")), podRangeRemedy}}
 }
 
-// lanInPodRange warns of a Service with the policy Local whose clients are in that range. Their
-// requests work as long as all pods are on one node.
+// lanInPodRange warns if a Service with externalTrafficPolicy Local has its IP on a LAN inside
+// kube-proxy's clusterCIDR, so that clients there are mistaken for pods. It returns nil while all
+// pods are on one node, because requests then work.
 func lanInPodRange(f facts, svc *v1.Service, address netip.Addr) []Check {
 	pods, inside := f.podRangeWith(address)
 	if !inside || svc.Spec.ExternalTrafficPolicy != v1.ServiceExternalTrafficPolicyLocal {

@@ -17,7 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// podsOf returns the pods that a Service selects and that have not ended, as far as they were read.
+// podsOf returns the pods that a Service selects, except terminating and finished ones. It returns
+// nil if the namespace's pods were not read.
 func (f facts) podsOf(svc *v1.Service) (pods []*v1.Pod) {
 	for i := range f.Pods[svc.Namespace] {
 		if p := &f.Pods[svc.Namespace][i]; len(svc.Spec.Selector) > 0 && isAlive(p) && matches(svc.Spec.Selector, p.Labels) {
@@ -39,8 +40,8 @@ func matches(selector, of map[string]string) bool {
 	return labels.SelectorFromValidatedSet(selector).Matches(labels.Set(of))
 }
 
-// withoutPods says why a Service has no ready endpoint. It returns no finding if its workload
-// is scaled to zero, if a pod has just become ready, or if the namespace could not be read.
+// withoutPods explains why a Service has no ready endpoint. It returns nil if the workload is
+// scaled to zero, a pod has just become ready, or the namespace could not be read.
 func withoutPods(f facts, svc *v1.Service) []Check {
 	all, podsRead := f.Pods[svc.Namespace]
 	workloads, workloadsRead := f.Workloads[svc.Namespace]
@@ -73,8 +74,8 @@ func withoutPods(f facts, svc *v1.Service) []Check {
 // addedLabels are the keys that controllers add to pods, and that no template has.
 var addedLabels = []string{"statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index", "controller-revision-hash", "pod-template-hash"}
 
-// workloadOf names a workload whose pods a selector would select, empty if there is none, and
-// counts the pods that all of those want.
+// workloadOf finds the workloads whose pod template matches selector. It returns the name of one of
+// them, or "" if there is none, and their total number of desired replicas.
 func workloadOf(selector map[string]string, workloads []model.Workload) (name string, wanted int) {
 	ofTemplate := maps.Clone(selector)
 	maps.DeleteFunc(ofTemplate, func(key, _ string) bool { return slices.Contains(addedLabels, key) })
@@ -85,15 +86,15 @@ func workloadOf(selector map[string]string, workloads []model.Workload) (name st
 		if name == "" || w.Wanted > 0 {
 			name = w.Name
 		}
-		if len(ofTemplate) == len(selector) { // otherwise its pods may all be others than the one that is meant
+		if len(ofTemplate) == len(selector) { // otherwise the selector may match none of its replicas
 			wanted += w.Wanted
 		}
 	}
 	return name, wanted
 }
 
-// suggestSelector returns the labels of a pod that a selector was probably meant to have, empty if
-// they are not alike.
+// suggestSelector corrects a likely typo in selector so that it matches the pod labels in of. It
+// returns the corrected selector, or "" if the labels are not similar.
 func suggestSelector(selector, of map[string]string) string {
 	meant := map[string]string{}
 	var pairs []string
@@ -114,8 +115,9 @@ func suggestSelector(selector, of map[string]string) string {
 	return labels.FormatLabels(meant)
 }
 
-// podsOnSilentNodes says how many requests fail because endpoints of a Service are still ready on silent
-// machines. With policy Local those get no requests, as long as a living node has one too.
+// podsOnSilentNodes reports that a Service still has ready endpoints on unreachable nodes, and
+// whether some or all requests fail as a result. With externalTrafficPolicy Local such endpoints
+// get no requests, as long as a live node has an endpoint too.
 func podsOnSilentNodes(f facts, svc *v1.Service) []Check {
 	var nodes []string // once for each such endpoint
 	var pod string
@@ -156,7 +158,8 @@ func podsOnSilentNodes(f facts, svc *v1.Service) []Check {
 	return []Check{{PodsFinding, Fail, seen, do}}
 }
 
-// whyUnmarked says why the controller has not marked a pod of a Service on a silent machine.
+// whyUnmarked explains why the controller has not yet marked the named pod of svc not ready,
+// although the pod's node is unreachable.
 func whyUnmarked(f facts, svc *v1.Service, pod string) string {
 	const annotation = config.AnnotationMarkDeadPods
 	choice, chosen := svc.Annotations[annotation]
@@ -183,7 +186,8 @@ func whyUnmarked(f facts, svc *v1.Service, pod string) string {
 	return "ccm-baremetal should do it within seconds; if it does not, the controller's log says why"
 }
 
-// markedPods returns the pods of a Service that the controller has marked, each as "POD on NODE".
+// markedPods returns the pods of a Service that the controller has marked not ready because their
+// node died, each as "POD on NODE".
 func (f facts) markedPods(svc *v1.Service) (found []string) {
 	for _, p := range f.podsOf(svc) {
 		if _, marked := markedAt(p); marked {

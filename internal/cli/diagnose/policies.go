@@ -7,8 +7,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 )
 
-// policyProblem says why a policy does not confine its account in a namespace, or returns "".
-// It knows the expressions of our own manifests, and evaluates none.
+// policyProblem returns why an admission policy does not confine our service account in namespace,
+// or "" if it does. It only recognizes the CEL expressions of our own manifests, and does not
+// evaluate them.
 func policyProblem(p model.Policy, namespace string) string {
 	misses := func(expression string) bool {
 		return !strings.Contains(expression, "'system:serviceaccount:"+namespace+":"+p.Permission.Account+"'") &&

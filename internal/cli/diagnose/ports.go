@@ -10,7 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
-// portName returns the name of the step for a port, which is zero if a Service has none to try.
+// portName returns the name of the step for a port, such as "tcp/80". Port 0 means that the Service
+// has no port to probe, and yields "tcp".
 func portName(port uint16) string {
 	if port == 0 {
 		return "tcp"
@@ -18,7 +19,8 @@ func portName(port uint16) string {
 	return fmt.Sprint("tcp/", port)
 }
 
-// portStep judges the SYNs to one port through the owner.
+// portStep evaluates the TCP probes of port p, which were sent on interface l through the node that
+// owns the IP.
 func portStep(a attempt, l debugapi.CheckedLink, p debugapi.CheckedPort) Check {
 	name := portName(p.Port)
 	unanswered := p.State == debugapi.PortSilent && len(l.Answers) == 0
@@ -37,7 +39,7 @@ func portStep(a attempt, l debugapi.CheckedLink, p debugapi.CheckedPort) Check {
 	return tallyStep(a, a.comparison(p.Service, p.Port), way, tallyOf(p))
 }
 
-// untestedStep says why a port was not tested.
+// untestedStep returns an Unknown finding that explains why a port was not probed.
 func untestedStep(a attempt, p debugapi.CheckedPort) Check {
 	if why := a.facts.proxy.WhyNot(serviceproxy.TestBySYN); why != "" {
 		return unknown(portName(p.Port), p.Service+" cannot be tested from a node: "+why, "try it from a client")
@@ -45,8 +47,9 @@ func untestedStep(a attempt, p debugapi.CheckedPort) Check {
 	return unknown(portName(p.Port), p.Service+" is not tried: "+p.Why, "try it from a client")
 }
 
-// tallyStep judges the attempts at a port through some nodes. One lost attempt is only a warning.
-// The place of a failure, and its remedy, are left to compareSteps or to the finding that has the cause.
+// tallyStep turns the counts t of connection attempts to the port of c into a finding. way lists
+// the nodes that they went through. A single lost attempt is only a warning. The fault's location
+// and the advice are left to compareSteps, or to the finding that has the cause.
 func tallyStep(a attempt, c locate.Comparison, way string, t locate.Tally) Check {
 	step := Check{portName(c.Port), Fail, c.Service + " " + describeTally(t, way), ""}
 	switch {
@@ -63,7 +66,8 @@ func tallyStep(a attempt, c locate.Comparison, way string, t locate.Tally) Check
 	return step
 }
 
-// describeTally says what came of the attempts through some nodes.
+// describeTally describes the outcome of connection attempts through the nodes listed in way, for
+// example "is refused through n1: 3 of 3 connection attempts were reset".
 func describeTally(t locate.Tally, way string) string {
 	verb, count := "opens only sometimes", fmt.Sprintf(": %d of %d connection attempts answered", t.Opened, t.Sent)
 	switch {
@@ -85,7 +89,8 @@ func describeTally(t locate.Tally, way string) string {
 	return verb + " through " + way + count
 }
 
-// comparison returns the comparison of a port. It has no probes if the port was not tried.
+// comparison returns the probe results for one port of a Service. It contains no probes if the port
+// was not probed.
 func (a attempt) comparison(service string, port uint16) locate.Comparison {
 	if i := slices.IndexFunc(a.comparisons, func(c locate.Comparison) bool { return c.Service == service && c.Port == port }); i >= 0 {
 		return a.comparisons[i]
@@ -93,12 +98,12 @@ func (a attempt) comparison(service string, port uint16) locate.Comparison {
 	return locate.Comparison{Service: service, Port: port}
 }
 
-// servedWay names the serving nodes through which probes were sent.
+// servedWay returns a short list of the probed nodes that currently receive the clients' requests.
 func servedWay(c locate.Comparison) string { return output.ShortList(c.Served().Nodes()) }
 
-// requests sums up an attempt for status, as a finding about one Service. A node is not a client,
-// and a firewall may keep just nodes out. So only a proven fault, or refusals at all ports, count
-// as a failure.
+// requests summarizes the failed probes of one Service as at most one finding, for status. Probes
+// come from nodes, and a firewall may block nodes but admit clients. So the verdict is Fail only
+// for a proven fault, or if all ports refuse connections.
 func requests(a attempt, service string) []Check {
 	var found []Check
 	if step, failed := failedAnswer(a); failed {
@@ -122,7 +127,8 @@ func requests(a attempt, service string) []Check {
 	return found[:min(len(found), 1)]
 }
 
-// failedAnswer returns the step of ARP or NDP if it has failed, or if nothing at all has answered.
+// failedAnswer returns the ARP or NDP step and true if that step failed, or if neither ARP or NDP
+// nor a TCP probe got a reply.
 func failedAnswer(a attempt) (Check, bool) {
 	if a.Check.Value.Owner != a.Verdict.Owner {
 		return Check{}, false
@@ -136,7 +142,8 @@ func failedAnswer(a attempt) (Check, bool) {
 	return Check{}, false
 }
 
-// tried tells whether requests for a Service have gone the way of those of its clients.
+// tried reports whether a Service was probed along the path that its clients use. Probes that a
+// NetworkPolicy may block on purpose do not count.
 func (a attempt) tried(service string) bool {
 	return slices.ContainsFunc(a.comparisons, func(c locate.Comparison) bool {
 		return c.Service == service && c.Served().Sum().Sent > 0 && c.Fault.Certainty != locate.Intended

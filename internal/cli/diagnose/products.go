@@ -12,7 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// product is another load balancer. It is known by a part of the names of its images or Pods.
+// product is another load balancer, recognized by a substring of its image names or a prefix of its
+// pod names.
 type product struct{ name, image, pod string }
 
 var products = []product{
@@ -28,7 +29,8 @@ func (p product) owns(pod model.Pod) bool {
 	return byName || slices.ContainsFunc(pod.Images, func(image string) bool { return strings.Contains(image, p.image) })
 }
 
-// otherLoadBalancers names the other load balancers that run, each with where it was seen.
+// otherLoadBalancers lists the other load balancers that run in the cluster, each with the Pod or
+// Node that revealed it.
 func (f facts) otherLoadBalancers() (found []string) {
 	for _, product := range products {
 		if product == serviceLB && !RunsServiceLB(f.Cluster) {
@@ -79,8 +81,8 @@ func otherWriter(svc *v1.Service) string {
 	return ""
 }
 
-// overwritten warns of another controller that writes the status of a Service. Its name in
-// managedFields is no evidence by itself: an address that we have adopted keeps it.
+// overwritten warns if another controller overwrites the IPs in a Service's status. An entry in
+// managedFields is not enough evidence, because it remains after we adopt an IP.
 func overwritten(f facts, svc *v1.Service) []Check {
 	differs := model.ShowsOtherAddresses(svc)
 	if !differs && !f.RecentlyOverwritten(svc) {

@@ -9,7 +9,8 @@ import (
 
 const proxyEndedCheck = "kube-proxy-running"
 
-// endedProxies names the nodes on which kube-proxy's health port has answered, and now refuses.
+// endedProxies warns about nodes on which kube-proxy has exited: its health port used to respond,
+// and now refuses connections.
 func endedProxies(f facts) []Check {
 	members := f.Fleet.Plan.World.Members
 	var ended []string

@@ -10,8 +10,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 )
 
-// remedies has what to do by the reason of a condition that is not True, or the one that rules
-// out most nodes. The messages of the other reasons say it themselves, or another check does.
+// remedies maps a reason to its advice. The reason comes from a condition that is not True, or is
+// why most nodes are ineligible. Other reasons have their advice in their message, or in another
+// check.
 var remedies = map[string]string{
 	"NoPool":              "compare the Service's annotation ccm-baremetal.io/pool, namespace and labels with the pools in CONFIGMAP",
 	"PoolExhausted":       "add unused addresses to the pool, or delete a Service that has one",
@@ -33,13 +34,14 @@ var remedies = map[string]string{
 	"NoInterface":         "compare layer2.interfaces in CONFIGMAP with the interfaces that kubectl baremetal members shows",
 }
 
-// remedy returns that of a reason, empty if it has none.
+// remedy returns the advice for a condition's reason, such as PoolExhausted, or "" if there is
+// none.
 func (f facts) remedy(reason string) string {
 	return strings.ReplaceAll(remedies[reason], "CONFIGMAP", f.configSource())
 }
 
-// allocationRemedy is remedy for a Service without an address. It names annotations as the
-// Service spells them.
+// allocationRemedy returns the advice for a Service that got no IP for the given reason. If the
+// Service uses another product's annotations, the advice refers to them instead of ours.
 func (f facts) allocationRemedy(svc *v1.Service, reason string) string {
 	if balancer.IsForeign(balancer.Allocated(svc)) {
 		return f.runBothControllers(svc)
@@ -51,14 +53,16 @@ func (f facts) allocationRemedy(svc *v1.Service, reason string) string {
 	).Replace(f.remedy(reason))
 }
 
-// poolAnnotations returns those by which a Service can be given another pool.
+// poolAnnotations returns the names of the annotations that a user must set to move svc to another
+// pool.
 func (f facts) poolAnnotations(svc *v1.Service) []string {
 	pools := lbrequest.Pools(svc.Annotations, f.config.Services.Compatibility)
 	return annotationsToSet(pools.Sources, lbrequest.AnnotationPool)
 }
 
-// annotationsToSet returns those that a Service has, or else ours. Adding ours beside another
-// product's would make the two contradict each other.
+// annotationsToSet returns the names of the annotations in has, which the Service already uses for
+// a setting, or ours if has is empty. Adding our annotation next to another product's would make
+// the two conflict.
 func annotationsToSet(has []lbrequest.Source, ours string) (names []string) {
 	if len(has) == 0 {
 		return []string{ours}

@@ -11,25 +11,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// Report is what status and the status page show.
+// Report contains the findings that the status command and the status page show.
 type Report struct {
-	Checks   []Check // of the installation, the likeliest cause first
+	Checks   []Check // cluster-wide findings, the most likely cause first
 	Services []Service
 	Others   []Other
-	Served   Check // judges the Services as a whole
+	Served   Check // the summary of all Services
 
-	Trouble  []Service // those that are not served
-	Idle     []Service // those that have no pod, as when scaled to zero
-	Warnings []Service // those that may be served, and have a finding
-	InDoubt  []Service // those of Warnings that at least some clients may not reach
+	Trouble  []Service // not served
+	Idle     []Service // without pods, for example scaled to zero
+	Warnings []Service // probably served, but with a finding
+	InDoubt  []Service // the subset of Warnings that some clients may not reach
 
 	Unchecked int      // how many Services another program announces
-	Tried     int      // how many Services nodes have tried as clients do
-	Untested  []string // the Services of the sample for which no request could be tried
+	Tried     int      // how many Services were probed along their clients' path
+	Untested  []string // the sampled Services that could not be probed
 }
 
-// newReport judges all Services, and sorts them into those in trouble, idle ones and those with
-// warnings.
+// newReport builds a Report from the cluster-wide findings in checks. It evaluates all Services,
+// and groups them into failing, idle and warned about.
 func newReport(f facts, checks []Check) Report {
 	r := Report{Checks: checks, Others: []Other{}, Trouble: []Service{}, Idle: []Service{}, Warnings: []Service{}}
 	if f.installed() || f.nowhereElse() {
@@ -59,7 +59,8 @@ func newReport(f facts, checks []Check) Report {
 	return r
 }
 
-// ProbedServices judges those of ours, also by what the probes have found.
+// ProbedServices evaluates the Services that ccm-baremetal manages, including the results of
+// connection probes.
 func ProbedServices(c *model.Cluster) []Service {
 	f := factsOf(c)
 	services, _ := f.services()
@@ -67,12 +68,13 @@ func ProbedServices(c *model.Cluster) []Service {
 	return services
 }
 
-// addRequests adds a finding to each Service that seemed well, and did not answer a probe.
+// addRequests adds a finding to each otherwise healthy Service whose connection probes failed, and
+// sets Tried for all.
 func addRequests(services []Service, attempts []attempt) {
 	markTried(services, attempts)
 	for i := range services {
 		s := &services[i]
-		var first []Check // it speaks for the whole Service
+		var first []Check // the finding that represents the whole Service
 		for _, a := range attempts {
 			if !s.Well() || !slices.Contains(a.Verdict.Services, s.Service) {
 				continue
@@ -90,7 +92,8 @@ func addRequests(services []Service, attempts []attempt) {
 // servicesCheck is the name of the check that sums up the Services.
 const servicesCheck = "services"
 
-// served returns the check that sums up the Services, with the first cause.
+// served returns the finding that summarizes all Services: how many are not served, and the cause
+// for the first of them.
 func (r Report) served(f facts) Check {
 	c := Check{Name: servicesCheck, Verdict: OK, Seen: fmt.Sprintf("%d of ours, %d not served", len(r.Services), len(r.Trouble))}
 	if len(r.InDoubt) > 0 {
@@ -141,7 +144,8 @@ func (r Report) served(f facts) Check {
 	return c
 }
 
-// servedByConditions is served if no installation was read. It repeats only what Services say.
+// servedByConditions summarizes the Services from their status conditions alone. It is the fallback
+// when the installation could not be found.
 func servedByConditions(f facts) Check {
 	const no = string(metav1.ConditionFalse)
 	services, _ := f.services()
@@ -170,7 +174,7 @@ func keysOf(services []Service) (keys []string) {
 	return keys
 }
 
-// Check returns one by its name, the zero Check if it was not made.
+// Check returns the finding with the given name, or the zero Check if there is none.
 func (r Report) Check(name string) Check {
 	if i := slices.IndexFunc(r.Checks, func(c Check) bool { return c.Name == name }); i >= 0 {
 		return r.Checks[i]
@@ -178,9 +182,9 @@ func (r Report) Check(name string) Check {
 	return Check{}
 }
 
-// Rows returns Checks and Served, so that the first that is not OK is the likeliest cause:
-// checks that only advise, or report a past problem, come after Services in trouble. No remedy is
-// given twice.
+// Rows returns Checks and Served in display order, in which the first finding that is not OK is the
+// most likely cause. Advisory findings and past problems therefore come after failing Services.
+// Repeated advice is removed.
 func (r Report) Rows() []Check {
 	var rows, advice []Check
 	for _, c := range r.Checks {
@@ -194,7 +198,8 @@ func (r Report) Rows() []Check {
 	return withoutRepeatedRemedies(slices.Concat(rows, []Check{r.Served}, advice))
 }
 
-// withoutRepeatedRemedies leaves a remedy only to the first finding that has it.
+// withoutRepeatedRemedies clears Do in each finding whose advice an earlier one already gives. It
+// modifies found.
 func withoutRepeatedRemedies(found []Check) []Check {
 	given := map[string]bool{}
 	for i, c := range found {
@@ -206,8 +211,8 @@ func withoutRepeatedRemedies(found []Check) []Check {
 	return found
 }
 
-// servicesWithCauses shows in doctor what is found of single Services. It only warns: the
-// installation is sound, whatever a Service asks of it.
+// servicesWithCauses lists the problems of individual Services as one finding for doctor. It only
+// warns, because a misconfigured Service does not mean that the installation is broken.
 func servicesWithCauses(f facts) []Check {
 	var seen []string
 	var do string

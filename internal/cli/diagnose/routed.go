@@ -17,8 +17,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// advertises tells whether a node has sent a route for an address to a router: OK, Fail or
-// Unknown. The text names these routers, or says why there is none.
+// advertises reports whether a node has sent a BGP route for address to at least one peer: OK, Fail
+// or Unknown. The text lists these peers, or explains why there is none.
 func advertises(s model.Speaker, address netip.Addr) (Verdict, string) {
 	if s.Why != "" {
 		return Unknown, s.Why
@@ -41,7 +41,8 @@ func advertises(s model.Speaker, address netip.Addr) (Verdict, string) {
 	return Fail, strings.Join(byVerdict[Fail], ", ")
 }
 
-// advertisesTo is advertises for one peer.
+// advertisesTo reports whether a node has sent a BGP route for address to the peer of w: OK, Fail
+// or Unknown. The text is the peer's name, followed by the reason unless the verdict is OK.
 func advertisesTo(s model.Speaker, w plan.Peering, address netip.Addr) (Verdict, string) {
 	peer := w.Peer.Name
 	i := slices.IndexFunc(s.Sessions, func(b debugapi.BGPSession) bool { return b.Peer == peer })
@@ -67,7 +68,8 @@ func covers(routes []plan.Route, address netip.Addr) bool {
 	return slices.ContainsFunc(routes, func(r plan.Route) bool { return r.Prefix.Contains(address) })
 }
 
-// withRoutes adds to the steps of a probe what the nodes say that should advertise its address.
+// withRoutes appends to steps a finding on whether the probed IP is advertised by BGP. It returns
+// steps unchanged if no node was queried for its BGP sessions.
 func withRoutes(steps []Check, p model.Probe) []Check {
 	if len(p.Speakers) == 0 {
 		return steps
@@ -82,10 +84,11 @@ func withRoutes(steps []Check, p model.Probe) []Check {
 	return append(steps, step)
 }
 
-// onlyRouted tells whether BGP alone announces the address.
+// onlyRouted reports whether the IP is announced by BGP only.
 func (a attempt) onlyRouted() bool { return a.Verdict.Owner == "" && len(a.Verdict.Routed) > 0 }
 
-// routedPortSteps judges each port by the SYNs through all tried nodes that advertise the address.
+// routedPortSteps returns a finding for each port of an IP that only BGP announces, based on the
+// TCP probes through the nodes that advertise it.
 func routedPortSteps(a attempt) (steps []Check) {
 	for _, c := range a.comparisons {
 		served := c.Served().Sum()
@@ -102,7 +105,7 @@ func routedPortSteps(a attempt) (steps []Check) {
 		steps = append(steps, step)
 	}
 	if len(a.Entries) == 0 {
-		return steps // routeStep says why no node advertises it
+		return steps // routeStep reports why no node advertises the IP
 	}
 	for _, service := range a.Verdict.Services {
 		if !slices.ContainsFunc(a.comparisons, func(c locate.Comparison) bool { return c.Service == service && c.Served().Sum().Sent > 0 }) {
@@ -112,7 +115,8 @@ func routedPortSteps(a attempt) (steps []Check) {
 	return steps
 }
 
-// untriedPort says why no SYN for a Service went through a node that advertises it.
+// untriedPort returns a port result whose Why explains why the Service was not probed through any
+// node that advertises it by BGP.
 func (a attempt) untriedPort(service string) debugapi.CheckedPort {
 	for _, from := range slices.Sorted(maps.Keys(a.Compared)) {
 		for _, n := range a.Compared[from].Through {

@@ -35,13 +35,14 @@ const (
 	StatusFinding      = "status"
 )
 
-// serviceChecks are made of each Service of ours, and addressChecks of each of its addresses.
+// serviceChecks run once for each Service that we manage, and addressChecks once for each of its
+// IPs.
 var (
 	serviceChecks = []func(facts, *v1.Service) []Check{blockedByFinalizer, poolOfNodeAddresses, requestsUsedAddress, withoutPods, unnamedPorts, podsOnSilentNodes, overwritten, notWritten, misspelt}
 	addressChecks = []func(facts, *v1.Service, netip.Addr) []Check{ownerDoesNotForward, unadvertised, inNoPool, onlyBGPInSubnet, lanInPodRange, takenByExternalIP, ownerWithoutDefaultRoute}
 )
 
-// examine makes all checks of a Service.
+// examine runs serviceChecks and addressChecks on svc, and stores the findings in s.
 func (s *Service) examine(f facts, svc *v1.Service) {
 	for _, check := range serviceChecks {
 		s.Findings = append(s.Findings, check(f, svc)...)
@@ -63,10 +64,11 @@ func (s *Service) examine(f facts, svc *v1.Service) {
 	s.Findings = gravestFirst(s.Findings)
 }
 
-// FindingsAbout returns the Findings without those about its other addresses.
+// FindingsAbout returns the findings that concern address or the Service as a whole.
 func (s Service) FindingsAbout(address netip.Addr) []Check { return s.byAddress[address] }
 
-// gravestFirst sorts findings in place. A misspelt annotation keeps no client out, so it comes last.
+// gravestFirst sorts findings in place, failures first. A misspelt annotation affects no client, so
+// it comes last.
 func gravestFirst(found []Check) []Check {
 	rank := func(c Check) int {
 		switch {
@@ -81,33 +83,33 @@ func gravestFirst(found []Check) []Check {
 	return found
 }
 
-// Service is what is found of a Service of ours. The names in it are those of the JSON
-// output; changing one is an API change. Lists are never null.
+// Service is the diagnosis of a Service that ccm-baremetal manages. Changing a JSON key is an API
+// change. Lists are never null.
 type Service struct {
 	Service   string    `json:"service"`
 	Addresses []string  `json:"addresses"`
 	Allocated Condition `json:"allocated"`
 	Announced Condition `json:"announced"`
 
-	// Findings are what the conditions do not say, the gravest first.
+	// Findings are the problems that the conditions do not show, the most severe first.
 	Findings []Check `json:"findings,omitempty"`
 
-	Idle   bool     `json:"-"` // it has no pod, and that is meant
-	Tried  bool     `json:"-"` // nodes have tried each of its addresses as clients do
-	Pools  []string `json:"-"` // of its addresses, or those that it waits for
-	Marked []string `json:"-"` // its pods on dead machines, each as "POD on NODE"
+	Idle   bool     `json:"-"` // it intentionally has no pods
+	Tried  bool     `json:"-"` // each of its IPs was probed along the clients' path
+	Pools  []string `json:"-"` // the pools of its IPs, or the pools it waits for
+	Marked []string `json:"-"` // its pods on dead nodes, each as "POD on NODE"
 
-	Remarks []string `json:"-"` // what the condition Allocated says besides its addresses
+	Remarks []string `json:"-"` // the notes in the message of the Allocated condition
 
 	byAddress map[netip.Addr][]Check
-	differs   bool // its status shows other addresses than it was given
+	differs   bool // its status shows other IPs than were allocated
 
-	moved         time.Time // when an address last came to its owner; zero: not known
-	conditionText string    // what the conditions say
-	remedy        string    // for that; empty if it is in there
+	moved         time.Time // when one of its IPs last changed nodes; zero if unknown
+	conditionText string    // the state according to the conditions
+	remedy        string    // the advice for conditionText, unless that contains it
 }
 
-// Condition is a condition of a Service; its status is empty if it has none.
+// Condition is a status condition of a Service. Status is empty if the Service lacks the condition.
 type Condition struct {
 	Status  string    `json:"status"`
 	Reason  string    `json:"reason"`
@@ -115,36 +117,39 @@ type Condition struct {
 	Since   time.Time `json:"since,omitzero"`
 }
 
-// ReasonOrDash returns the reason, which says more than the status, or "-" if there is none.
+// ReasonOrDash returns the reason for display in a table, or "-" if there is none.
 func (c Condition) ReasonOrDash() string {
 	return cmp.Or(c.Reason, "-")
 }
 
-// Other is a Service of type LoadBalancer that is not ours. The names in it are those
-// of the JSON output; changing one is an API change.
+// Other is a Service of type LoadBalancer that ccm-baremetal does not manage. Changing a JSON key
+// is an API change.
 type Other struct {
 	Service   string   `json:"service"`
 	Addresses []string `json:"addresses"`
 	Why       string   `json:"why"`
 }
 
-// Well tells whether clients are served, as far as that is known.
+// Well reports whether the Service appears to work: its IPs are allocated and announced, and no
+// finding is a failure.
 func (s Service) Well() bool {
 	announced := s.Announced.Status == string(metav1.ConditionTrue) || s.LeftToOthers()
 	return s.Allocated.Status == string(metav1.ConditionTrue) && announced && Worst(s.Findings) != Fail
 }
 
-// LeftToOthers tells whether another program announces the Service, which nothing checks.
+// LeftToOthers reports whether another program announces the Service's IPs. The plugin does not
+// check such announcements.
 func (s Service) LeftToOthers() bool { return s.Announced.Reason == config.AnnouncedByOthers }
 
-// InDoubt tells whether a Service that seems Well has a finding that keeps at least some clients out.
+// InDoubt reports whether a Service appears to work, but has a warning that some clients may not
+// reach it.
 func (s Service) InDoubt() bool {
 	return s.Well() && slices.ContainsFunc(s.Findings, func(c Check) bool {
 		return c.Name == RequestsFinding || c.Name == PortsFinding || c.Name == AddressFinding || c.Name == StatusFinding
 	})
 }
 
-// cause returns the finding that explains why a Service is not Well, if there is one.
+// cause returns the finding that explains why the Service does not work, if there is one.
 func (s Service) cause() (Check, bool) {
 	i := slices.IndexFunc(s.Findings, func(c Check) bool { return c.Verdict == Fail || c.Name == StatusFinding && s.differs })
 	if i < 0 {
@@ -153,7 +158,8 @@ func (s Service) cause() (Check, bool) {
 	return s.Findings[i], true
 }
 
-// Why is the message that is most worth reading.
+// Why describes the Service's state: the finding that explains a failure, or else the message of
+// its conditions.
 func (s Service) Why() string {
 	if cause, found := s.cause(); found {
 		return cause.Seen
@@ -161,7 +167,8 @@ func (s Service) Why() string {
 	return s.conditionText
 }
 
-// Remedy says what to do about a Service that is not Well, empty if Why says it.
+// Remedy returns the advice for a Service that does not work. It is empty if the result of Why
+// already contains the advice.
 func (s Service) Remedy() string {
 	if cause, found := s.cause(); found {
 		return cause.Do
@@ -169,7 +176,8 @@ func (s Service) Remedy() string {
 	return s.remedy
 }
 
-// Since returns when the Service came into its state or to its owner, zero if that is not known.
+// Since returns when the Service entered its current state or, if it works and that is later, when
+// one of its IPs last changed nodes. It returns the zero time if that is unknown.
 func (s Service) Since() time.Time {
 	if s.Allocated.Status != string(metav1.ConditionTrue) {
 		return s.Allocated.Since
@@ -180,7 +188,8 @@ func (s Service) Since() time.Time {
 	return s.Announced.Since
 }
 
-// Services judges those of ours, and lists the other load balancers.
+// Services evaluates the Services that ccm-baremetal manages, without probe results. It also
+// returns the other Services of type LoadBalancer.
 func Services(c *model.Cluster) ([]Service, []Other) { return factsOf(c).services() }
 
 func (f facts) services() ([]Service, []Other) {
@@ -194,7 +203,7 @@ func (f facts) services() ([]Service, []Other) {
 	moves := timeline.LastMoves(f.History)
 	owners := plan.Outcome{Verdicts: f.Fleet.Corrected().Verdicts}
 	if f.Fleet.Plan.ObserveOnly {
-		owners = plan.Outcome{} // they are only who would be
+		owners = plan.Outcome{} // in a dry run the owners are hypothetical
 	}
 
 	ours, others := []Service{}, []Other{}
@@ -219,7 +228,7 @@ func (f facts) services() ([]Service, []Other) {
 	return ours, others
 }
 
-// service returns one by its key, nil if it was not read.
+// service returns the Service with the key NAMESPACE/NAME, or nil if it was not read.
 func (f facts) service(key string) *v1.Service {
 	for i := range f.Services.Value {
 		if svc := &f.Services.Value[i]; model.Key(svc) == key {
@@ -229,7 +238,8 @@ func (f facts) service(key string) *v1.Service {
 	return nil
 }
 
-// judge returns what is found of one Service of ours.
+// judge runs all checks on one Service and interprets its conditions. owners contains the node that
+// currently announces each IP.
 func (f facts) judge(svc *v1.Service, owners plan.Outcome) Service {
 	s := Service{
 		Service: model.Key(svc), Addresses: addressesOf(svc),
@@ -262,16 +272,17 @@ func (f facts) judge(svc *v1.Service, owners plan.Outcome) Service {
 	return s
 }
 
-// announcersDown tells whether it is known that no announcer is ready. Nobody is
-// left then to take the condition Announced back.
+// announcersDown reports whether it is known that no announcer is ready. The Announced conditions
+// may then be stale, because no announcer is left to update them.
 func (f facts) announcersDown() bool {
 	removed := missing(f.DaemonSet) && f.nowhereElse()
 	noneReady := f.DaemonSet.Value != nil && f.DaemonSet.Value.Status.NumberReady == 0
 	return f.Fleet.Err != nil && (removed || noneReady)
 }
 
-// announcement adds to the condition Announced why nodes are left out, the moves that it will
-// show only in some seconds, and what the Service still lacks.
+// announcement returns the message of the Announced condition for display, and the matching advice.
+// It appends why nodes are ineligible, recent moves in owners that the condition does not show yet,
+// and the notes of the Allocated condition.
 func (f facts) announcement(svc *v1.Service, announced Condition, owners plan.Outcome) (said, remedy string) {
 	var leftOut plan.Reason
 	for _, address := range balancer.Held(svc) {
@@ -295,12 +306,13 @@ func (f facts) announcement(svc *v1.Service, announced Condition, owners plan.Ou
 	return said, f.remedy(announced.Reason)
 }
 
-// remarks returns what the condition Allocated says besides the addresses.
+// remarks returns the notes that follow the IPs in the message of the Allocated condition.
 func remarks(svc *v1.Service) []string {
 	return condition.RemarksIn(conditionOf(balancer.Allocated(svc)).Message)
 }
 
-// notWritten explains a Service without a status by the controller's last event about it.
+// notWritten fails if the controller could not write a Service's status, and quotes the
+// controller's latest event about that.
 func notWritten(f facts, svc *v1.Service) []Check {
 	e, found := lastEvent(f.NotWritten, func(about v1.ObjectReference) bool { return about.UID == svc.UID && about.Name == svc.Name })
 	if !found || !f.IsUnprocessed(svc) {
@@ -310,7 +322,8 @@ func notWritten(f facts, svc *v1.Service) []Check {
 		"if an admission webhook or policy is the cause, repair it, or let it skip services/status; the controller keeps trying"}}
 }
 
-// misspelt warns of annotations that have no effect, as the controller has remarked.
+// misspelt warns about annotations that the controller has reported as unrecognized, and that have
+// no effect.
 func misspelt(_ facts, svc *v1.Service) (found []Check) {
 	if names := condition.NotUnderstoodIn(conditionOf(balancer.Allocated(svc)).Message); names != "" {
 		found = append(found, Check{AnnotationsFinding, Warn, "this annotation is not understood, and has no effect: " + names,
@@ -351,8 +364,9 @@ func newOther(svc *v1.Service) Other {
 	return o
 }
 
-// WhyUnanswered says why the announcers cannot explain a Service: it has no address of ours, or
-// they do not run. It returns nil if neither is so, or if the Service could not be read.
+// WhyUnanswered returns an error that explains why the announcers have no information about the
+// Service NAMESPACE/NAME: it does not exist, is not ours or has no IP, or our pods do not run. It
+// returns nil if none of these applies, or the Service could not be read.
 func WhyUnanswered(c *model.Cluster, key string) error {
 	f := factsOf(c)
 	svc := f.service(key)

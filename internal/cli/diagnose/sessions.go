@@ -17,18 +17,18 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// isDown tells whether a session advertises no routes, and should. One that has taken leave is
-// as it should be: the node serves nothing.
+// isDown reports whether a BGP session is down unexpectedly. A session that the node closes on
+// purpose, because it serves nothing, does not count.
 func isDown(b debugapi.BGPSession) bool {
 	return b.State != "Established" && b.State != "Leaving" && b.State != "Left"
 }
 
-// bfdIsDown tells whether a session is up, and its BFD is not.
+// bfdIsDown reports whether a BGP session is established while its BFD session is not up.
 func bfdIsDown(b debugapi.BGPSession) bool {
 	return b.State == "Established" && (b.BFD == "down" || b.BFD == "init")
 }
 
-// sessionProblem says what is wrong with a session, empty if nothing is.
+// sessionProblem describes what is wrong with a BGP session, or returns "" if it is healthy.
 func sessionProblem(b debugapi.BGPSession) string {
 	if isDown(b) {
 		return cmp.Or(b.Why, b.State)
@@ -49,14 +49,15 @@ func sessionProblem(b debugapi.BGPSession) string {
 	return strings.Join(wrong, ", ")
 }
 
-// lacksBFD tells whether a node has a session with a peer whose BFD is down.
+// lacksBFD reports whether any node has an established BGP session with the named peer while BFD is
+// down.
 func lacksBFD(f facts, peer string) bool {
 	return slices.ContainsFunc(f.summaries, func(s debugapi.Summary) bool {
 		return slices.ContainsFunc(s.BGP, func(b debugapi.BGPSession) bool { return b.Peer == peer && bfdIsDown(b) })
 	})
 }
 
-// bfdRemedy is for sessions that are up while their BFD is not.
+// bfdRemedy is the advice for BGP sessions that are established while BFD is down.
 const bfdRemedy = "turn on single-hop BFD at the router: BIRD needs `direct` on an internal session, and FRR must not have `ebgp-multihop`; see docs/bgp.md#bfd"
 
 // bgpSessions reports the sessions that are down or impaired, grouped by peer and problem.
@@ -106,7 +107,8 @@ func bgpSessions(f facts) Check {
 	return Check{name, OK, fmt.Sprintf("all sessions are up: %d", sessions), ""}
 }
 
-// sessionOutage makes a check only if a node has had no session at all for a while.
+// sessionOutage reports the nodes that have had no BGP session at all for a while. It fails if that
+// leaves an IP without a route, and returns nil if there is no such node.
 func sessionOutage(f facts) []Check {
 	nodes := f.Fleet.WithoutSession()
 	if len(nodes) == 0 {
@@ -133,7 +135,9 @@ func sessionOutage(f facts) []Check {
 
 const pathsCheck = "bgp-paths"
 
-// routedPaths names what breaks routed traffic outside the nodes, where no node can see it.
+// routedPaths returns an Unknown finding about the problems with BGP that nodes cannot detect:
+// stateful routers, and ICMP errors that reach the wrong node. It returns nil if no node advertises
+// routes.
 func routedPaths(f facts) []Check {
 	var nodes, withoutTable int
 	for _, s := range f.summaries {

@@ -8,12 +8,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// longStandIn is how long a stand-in is safe with EVPN and an anycast gateway. A leaf checks
-// its neighbour entry after about that time, and asks only the owner, which is mute.
+// longStandIn is how long a stand-in (proxy ARP by another node) is safe with EVPN and an anycast
+// gateway. After about that time, a leaf switch refreshes its neighbour entry by probing only the
+// owner, whose announcer is down.
 const longStandIn = 30 * time.Second
 
-// longStandIns hints at what a long stand-in does to routed clients. No node can try it, nor
-// tell such a network from another.
+// longStandIns reports current or recent stand-ins (proxy ARP for a node whose announcer is down)
+// that lasted over 30 s, which breaks routed clients in EVPN networks. Nodes can neither test that
+// nor detect such a network.
 func longStandIns(f facts) []Check {
 	const (
 		name   = "stand-ins"
@@ -34,7 +36,8 @@ func longStandIns(f facts) []Check {
 	return nil
 }
 
-// standIns returns for each node the owners that it answers for, once for each address.
+// standIns maps each node that acts as a stand-in (proxy ARP) to the nodes on whose behalf it
+// responds, with one entry per IP.
 func (f facts) standIns() map[string][]string {
 	owners := map[string][]string{}
 	for _, v := range f.Fleet.Plan.Verdicts {
@@ -45,7 +48,8 @@ func (f facts) standIns() map[string][]string {
 	return owners
 }
 
-// lastingStandIns returns the owners whose stand-in has lasted long by now.
+// lastingStandIns returns the nodes whose announcer has been down for longer than longStandIn, and
+// for which another node still responds to ARP or NDP.
 func (f facts) lastingStandIns() (owners []string) {
 	p := f.Fleet.Plan
 	for _, o := range p.Outages {
@@ -57,10 +61,11 @@ func (f facts) lastingStandIns() (owners []string) {
 	return owners
 }
 
-// endedStandIns returns the nodes that lost their addresses within the last hour because a
-// long stand-in ran out.
+// endedStandIns returns the nodes that lost their IPs within the last hour because their announcer
+// stayed down until the stand-in (proxy ARP by another node) expired.
 func (f facts) endedStandIns() (owners []string) {
-	// A stand-in that is not heard ends at once, with the same cause. So does one for a machine that dies.
+	// A stand-in also ends, at once and with the same cause, if the network drops its replies or
+	// the owner dies. Neither case counts.
 	for _, m := range f.Fleet.Plan.World.Members {
 		if slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NoStandIn }) {
 			return nil

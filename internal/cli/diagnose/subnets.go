@@ -64,16 +64,16 @@ func subnetNames(subnets []netip.Prefix) string {
 	return output.ShortList(distinct(names))
 }
 
-// inNoPool warns of an address that layer 2 announces although it is in no pool and in no
-// node's subnet. A Service keeps its address when its pool is corrected. While the address is
-// in a pool, the check of the subnets speaks for it.
+// inNoPool warns if layer 2 announces an IP that is in no pool and in no node's subnet. That
+// happens because a Service keeps its IP when the pool is corrected. The subnets check covers IPs
+// that are still in a pool.
 func inNoPool(f facts, svc *v1.Service, address netip.Addr) []Check {
 	if _, pooled := f.config.PoolOf(address); pooled || f.config.Hash == "" {
 		return nil
 	}
 	v := f.Fleet.Verdict(address)
 	noSubnet := v.NoSubnet && !v.LostSubnet.IsValid() && len(v.Routed) == 0
-	if f.Fleet.Err != nil { // the condition does not tell whether routers have it too
+	if f.Fleet.Err != nil { // fall back to the condition, which does not show BGP routes
 		noSubnet = condition.OwnersIn(conditionOf(balancer.Announced(svc)).Message)[address].NoSubnet && len(f.config.BGP.Peers) == 0
 	}
 	if !noSubnet {
@@ -84,7 +84,8 @@ func inNoPool(f facts, svc *v1.Service, address netip.Addr) []Check {
 		newAddressRemedy(f, svc, address)}}
 }
 
-// onlyBGPInSubnet warns of an address in a subnet of the nodes that only BGP announces.
+// onlyBGPInSubnet warns if an IP in a node subnet is announced by BGP only. Clients in that subnet
+// use ARP or NDP, and cannot reach it.
 func onlyBGPInSubnet(f facts, _ *v1.Service, address netip.Addr) []Check {
 	v := f.Fleet.Verdict(address)
 	if v.Reason != plan.OnlyBGP || len(v.Routed) == 0 {
@@ -99,7 +100,8 @@ func onlyBGPInSubnet(f facts, _ *v1.Service, address netip.Addr) []Check {
 		"add layer2: {} to its advertisement in " + f.configSource() + ", or use an address outside that subnet"}}
 }
 
-// newAddressRemedy says how a Service gives up an address that is in no pool.
+// newAddressRemedy returns the advice for replacing a Service's IP that is in no pool with one from
+// a pool.
 func newAddressRemedy(f facts, svc *v1.Service, address netip.Addr) string {
 	const keep = "; to keep a routed address that no machine has, put it into a pool and name the interface in layer2.interfaces"
 	request := balancer.RequestOf(svc, nil, f.config.Services.Compatibility)

@@ -16,8 +16,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// takenByExternalIP warns of another Service that has an address and a port of this one in its
-// externalIPs. The proxy gives the requests to one of the two, so a probe succeeds either way.
+// takenByExternalIP warns about other Services that list address in spec.externalIPs and share a
+// port with svc. The service proxy sends the requests to one of the two, so a probe succeeds either
+// way.
 func takenByExternalIP(f facts, svc *v1.Service, address netip.Addr) (found []Check) {
 	for _, other := range f.ExternalIPs[address] {
 		samePods := other.Namespace == svc.Namespace && len(svc.Spec.Selector) > 0 && maps.Equal(other.Spec.Selector, svc.Spec.Selector)
@@ -41,7 +42,8 @@ func commonPorts(a, b *v1.Service) (ports []string) {
 	return ports
 }
 
-// poolOfNodeAddresses explains a pool that has no address to give because Nodes have them all.
+// poolOfNodeAddresses fails if a Service gets no IP because every IP of its family in the pool
+// belongs to a Node.
 func poolOfNodeAddresses(f facts, svc *v1.Service) []Check {
 	if !model.LacksFamily(svc) {
 		return nil
@@ -66,7 +68,8 @@ func poolOfNodeAddresses(f facts, svc *v1.Service) []Check {
 		"give the pool an address that no machine has; if you have none, use the Node's address by a hostPort or a NodePort"}}
 }
 
-// nodeAddressesIn returns a sentence for each address of a Node in one family of a pool.
+// nodeAddressesIn returns a sentence for each IP of the given family in pool that belongs to a
+// Node.
 func (f facts) nodeAddressesIn(pool config.Pool, family config.Family) (sentences []string) {
 	named := map[netip.Addr]bool{}
 	for i := range f.Nodes.Value {

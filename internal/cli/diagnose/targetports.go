@@ -12,7 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// declaredPorts returns the ports of a protocol that some pods declare, those of sidecars included.
+// declaredPorts returns the container ports that pods declare for protocol, including the ports of
+// sidecars.
 func declaredPorts(pods []*v1.Pod, protocol v1.Protocol) (ports []v1.ContainerPort) {
 	for _, p := range pods {
 		for _, c := range slices.Concat(p.Spec.Containers, p.Spec.InitContainers) {
@@ -26,7 +27,7 @@ func declaredPorts(pods []*v1.Pod, protocol v1.Protocol) (ports []v1.ContainerPo
 	return ports
 }
 
-// describePorts says which ports the pods declare.
+// describePorts returns a phrase such as "the pods declare 8080 (http)".
 func describePorts(ports []v1.ContainerPort) string {
 	var words []string
 	for _, p := range ports {
@@ -39,7 +40,8 @@ func describePorts(ports []v1.ContainerPort) string {
 	return "the pods declare " + cmp.Or(output.ShortList(distinct(words)), "none")
 }
 
-// targetOf returns the number of a Service port's targetPort, or 0 if no pod has its name.
+// targetOf resolves a Service port's targetPort to a number. It returns 0 if targetPort is a name
+// that none of pods declares.
 func targetOf(port v1.ServicePort, pods []*v1.Pod) int32 {
 	if port.TargetPort.Type == intstr.Int {
 		return port.TargetPort.IntVal
@@ -52,8 +54,8 @@ func targetOf(port v1.ServicePort, pods []*v1.Pod) int32 {
 	return 0
 }
 
-// unnamedPort returns a finding if a targetPort is a name that no pod has. The pods are ready
-// endpoints all the same, so the address is announced.
+// unnamedPort warns if a targetPort is a name that none of pods declares. The pods still count as
+// ready endpoints, so the IP is announced.
 func unnamedPort(port v1.ServicePort, pods []*v1.Pod) []Check {
 	if len(pods) == 0 || port.TargetPort.Type != intstr.String || targetOf(port, pods) != 0 {
 		return nil
@@ -63,7 +65,8 @@ func unnamedPort(port v1.ServicePort, pods []*v1.Pod) []Check {
 		"set targetPort to the pods' port number, or give their port that name; " + describePorts(declaredPorts(pods, port.Protocol))}}
 }
 
-// unnamedPorts checks all ports of a Service. It fails only if none is left.
+// unnamedPorts warns about each port of a Service whose named targetPort no pod declares. The
+// findings are failures if all ports are affected.
 func unnamedPorts(f facts, svc *v1.Service) (found []Check) {
 	if !model.NamesTargetPort(svc) {
 		return nil

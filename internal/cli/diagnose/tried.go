@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// markTried sets Tried of each Service.
+// markTried sets Tried for each Service whose IPs were all probed along the clients' path.
 func markTried(services []Service, attempts []attempt) {
-	addresses := map[string]int{} // that were tried, by Service
+	addresses := map[string]int{} // the number of probed IPs, by Service
 	for _, a := range attempts {
 		for _, service := range a.Verdict.Services {
 			if a.tried(service) {
@@ -30,7 +30,8 @@ func countTried(services []Service) (n int) {
 	return n
 }
 
-// describeTried says how many Services were tried, and how to try more.
+// describeTried returns a phrase such as "tried 8 of 20" for the probed Services, and mentions
+// --try-all if they were a sample.
 func (f facts) describeTried(services []Service) string {
 	text := fmt.Sprintf("tried %d of %d", countTried(services), len(services))
 	if f.Sampled {
@@ -39,7 +40,8 @@ func (f facts) describeTried(services []Service) string {
 	return text
 }
 
-// untestedServices returns those of the probed Services of which no port could be tested.
+// untestedServices returns the Services that were selected for probing, but of which no port could
+// be probed.
 func untestedServices(attempts []attempt) (names []string) {
 	tested := map[string]bool{}
 	for _, a := range attempts {

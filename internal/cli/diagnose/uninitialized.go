@@ -11,7 +11,8 @@ import (
 // initializationTime is how long a new Node may wait for its cloud provider without a warning.
 const initializationTime = 30 * time.Second
 
-// uninitialized names the Nodes that keep the taint of the cloud provider, with the controller's reason.
+// uninitialized warns about Nodes that still have the cloud provider's uninitialized taint after
+// initializationTime, and quotes the controller's reason.
 func uninitialized(f facts) []Check {
 	nodes := byText{}
 	do := "fix the cause; the controller keeps trying"

@@ -40,7 +40,8 @@ func warningTexts(warnings []poolcheck.Warning) (seen, do []string) {
 	return seen, do
 }
 
-// requestsUsedAddress replaces the advice to add an address to a pool, if something else uses it.
+// requestsUsedAddress fails if a Service requests an IP outside the pools that a node or the API
+// server already uses. It overrides the usual advice to add that IP to a pool.
 func requestsUsedAddress(f facts, svc *v1.Service) []Check {
 	if !model.RequestsOutsidePools(svc) {
 		return nil
