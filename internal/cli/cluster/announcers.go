@@ -24,21 +24,22 @@ const (
 	debugPort = 7958
 )
 
-// Target is an announcer that can be asked.
+// Target identifies an announcer to query.
 type Target struct{ Node, address, pod string }
 
-// A transport returns the URL of a target's pages. It is valid until ctx ends.
+// A transport returns the base URL of a target's debug pages. The URL is valid until ctx is
+// cancelled.
 type transport interface {
 	reach(ctx context.Context, t Target) (url string, err error)
 }
 
-// Announcers are all announcers of a cluster.
+// Announcers is a client for the debug pages of all announcers in a cluster.
 type Announcers struct {
-	Targets     []Target // by node, those that are Ready first
+	Targets     []Target // Ready pods first, then sorted by node
 	transport   transport
-	idleTimeout time.Duration // for how long one may be silent
+	idleTimeout time.Duration // how long a request may receive no data
 
-	confirmTimeout time.Duration // the same for one that is likely dead
+	confirmTimeout time.Duration // the idle timeout for a node that is probably dead
 }
 
 // Lists return the objects by which announcers are found. At most one of the two is called.
@@ -47,7 +48,8 @@ type Lists struct {
 	Nodes func() ([]v1.Node, error)
 }
 
-// Announcers finds them by their Pods or, with --announcer-url, by the Nodes.
+// Announcers returns a client for the cluster's announcers. It finds them by listing their Pods or,
+// with --announcer-url, the Nodes.
 func (c *Cluster) Announcers(ctx context.Context) (*Announcers, error) {
 	if c.asksOneAnnouncer() {
 		return c.AnnouncersIn(Lists{})
@@ -62,7 +64,8 @@ func (c *Cluster) Announcers(ctx context.Context) (*Announcers, error) {
 	})
 }
 
-// AnnouncersIn is Announcers for a caller that reads the objects anyway.
+// AnnouncersIn returns a client for the cluster's announcers. It finds them through lists, so that
+// a caller that also needs the Pods or Nodes lists them only once.
 func (c *Cluster) AnnouncersIn(lists Lists) (*Announcers, error) {
 	a := &Announcers{idleTimeout: c.RequestTimeout(IdleTimeout), confirmTimeout: c.RequestTimeout(confirmTimeout)}
 	var err error
@@ -103,7 +106,7 @@ func Nodes(ctx context.Context, client kubeclient.Client) ([]v1.Node, error) {
 	return nodes.Items, nil
 }
 
-// forwardTo returns the way to a port of the pods in a namespace.
+// forwardTo returns a transport that port-forwards to the given port of pods in namespace.
 func (c *Cluster) forwardTo(namespace string, port int) (*portForward, error) {
 	config, err := c.RESTConfig()
 	if err != nil {
@@ -116,12 +119,13 @@ func (c *Cluster) forwardTo(namespace string, port int) (*portForward, error) {
 	return &portForward{config: config, client: client, namespace: namespace, port: port}, nil
 }
 
-// AnnouncerAt returns the one announcer at a URL.
+// AnnouncerAt returns a client for the single announcer at url.
 func AnnouncerAt(url string, idleTimeout time.Duration) *Announcers {
 	return &Announcers{Targets: []Target{{}}, transport: direct(url), idleTimeout: idleTimeout}
 }
 
-// OnPods returns other pods that serve pages on a loopback port, as the announcers do.
+// OnPods returns a client that port-forwards to the given port of pods. It is for pods that are not
+// announcers, but also serve HTTP on a loopback port.
 func (c *Cluster) OnPods(pods []v1.Pod, namespace string, port int) (*Announcers, error) {
 	way, err := c.forwardTo(namespace, port)
 	if err != nil {
@@ -169,8 +173,8 @@ func readyFirst(p *v1.Pod) int {
 	return 1
 }
 
-// asksOneAnnouncer tells whether --announcer-url names no node. It is then the URL of one
-// announcer, which says itself where it is.
+// asksOneAnnouncer reports whether --announcer-url is set and has no {node} or {address}
+// placeholder, so that it refers to a single announcer.
 func (c *Cluster) asksOneAnnouncer() bool {
 	url := c.announcerURL
 	return url != "" && !strings.Contains(url, "{node}") && !strings.Contains(url, "{address}")
@@ -195,7 +199,7 @@ func byNodes(list func() ([]v1.Node, error)) ([]Target, error) {
 	return targets, nil
 }
 
-// direct reaches announcers by a URL of their own.
+// direct is a transport that expands a URL template, without port-forwarding.
 type direct string
 
 func (d direct) reach(_ context.Context, t Target) (string, error) {
@@ -206,7 +210,8 @@ func (d direct) reach(_ context.Context, t Target) (string, error) {
 	return strings.NewReplacer("{node}", t.Node, "{address}", address).Replace(string(d)), nil
 }
 
-// On returns the announcer on a node. A URL that names no node stands for any.
+// On returns the announcer on node, and whether there is one. A single announcer given by URL
+// matches every node.
 func (a *Announcers) On(node string) (Target, bool) {
 	i := slices.IndexFunc(a.Targets, func(t Target) bool { return t.Node == node || t == Target{} })
 	if i < 0 {
@@ -215,7 +220,7 @@ func (a *Announcers) On(node string) (Target, bool) {
 	return a.Targets[i], true
 }
 
-// WrapError adds to an error which announcer it is about, unless it says so already.
+// WrapError prefixes err with the announcer that it came from, unless err already identifies it.
 func (t Target) WrapError(err error) error {
 	switch {
 	case errors.As(err, new(query.NotSynced)):

@@ -12,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 )
 
-// APIServerAddresses returns those by which this user reaches the API server, and those that kubeadm
-// publishes for joining nodes, if the user may read them.
+// APIServerAddresses resolves the API server's addresses from the user's kubeconfig and, if the
+// user may read it, from the cluster-info ConfigMap that kubeadm publishes for joining nodes.
 func (c *Cluster) APIServerAddresses(ctx context.Context, client kubeclient.Client) []netip.AddrPort {
 	ctx, cancel := context.WithTimeout(ctx, c.RequestTimeout(OptionalRequestTimeout))
 	defer cancel()

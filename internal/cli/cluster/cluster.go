@@ -1,20 +1,19 @@
-// Package cluster connects the plugin's commands to the API server and the announcers. The flags
-// of kubectl go in, and clients and debug pages come out. It uses the caller's permissions, and
-// reaches announcers by port-forward unless --announcer-url is set. Read cluster.go first, then
-// requests.go and fleet.go.
+// Package cluster connects the plugin's commands to the API server and the announcers' debug pages,
+// using kubectl's flags and the user's permissions. It reaches announcers by port-forward unless
+// --announcer-url is set. Start with Cluster, then Announcers.
 //
-// A dead node refuses no connection, so announcers are asked in parallel, and each request has an
+// Connections to a dead node hang, so announcers are queried in parallel, and each request has an
 // idle timeout. The total duration has no limit, because a large page may take long.
 //
-// A plan covers the whole cluster, so all plans together grow with the square of the number of
-// nodes. The plugin therefore reads one whole plan, and only a short summary of other nodes
-// (debugapi.NodeScope). An announcer before v0.4.0 ignores that query, and the plugin shortens
-// its page itself. The commands status and ui stop after 16 such pages. From then on they ask
-// only the nodes that the plan misses or that have no BGP session. The command doctor asks all.
+// A plan covers the whole cluster, so the size of all plans grows with the square of the number of
+// nodes. The plugin therefore reads one full plan, and only a short summary from the other nodes
+// (debugapi.NodeScope). An announcer before v0.4.0 sends its full plan anyway, and the plugin
+// summarizes it. The commands status and ui stop after 16 such pages. From then on they query only
+// the nodes that appear to be down or have no BGP session. The command doctor queries all.
 //
-// One announcer's plan is not a fact, because that announcer may be cut off. So the plugin also
-// asks the announcers that the plan misses. If one of them runs, it asks all, and the owner of an
-// address is the node that says that it answers.
+// One announcer's plan may be wrong, because that announcer may be cut off. So the plugin also
+// queries the announcers that the plan shows as down. If one of them runs, it queries all, and
+// takes the owner of each IP from the nodes' own reports.
 package cluster
 
 import (
@@ -36,7 +35,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 )
 
-// Cluster is how the commands reach a cluster: by the flags of kubectl.
+// Cluster gives the commands access to the cluster that kubectl's flags select.
 type Cluster struct {
 	flags            *genericclioptions.ConfigFlags
 	installNamespace string // empty: Connect finds it
@@ -48,19 +47,18 @@ type Cluster struct {
 	lastResponse atomic.Pointer[time.Time] // see firstResponseTransport
 }
 
-// apiTimeout is how long the API server may take for an answer, unless
-// --request-timeout says something else.
+// apiTimeout is the timeout for API requests, unless --request-timeout is set.
 const apiTimeout = 30 * time.Second
 
 var _ inspect.Cluster = (*Cluster)(nil)
 
-// New returns a Cluster with the default flags. It names on stderr an installation that it has
-// found outside kube-system.
+// New returns a Cluster with the default flags. If Connect later finds the installation outside
+// kube-system, it prints a notice to stderr.
 func New(stderr io.Writer) *Cluster {
 	return &Cluster{flags: genericclioptions.NewConfigFlags(true), stderr: stderr}
 }
 
-// AddGlobalFlags adds the flags of kubectl, and those that find the installation.
+// AddGlobalFlags adds kubectl's flags, --install-namespace and --announcer-url to fs.
 func (c *Cluster) AddGlobalFlags(fs *pflag.FlagSet) {
 	fs.SortFlags = false
 	fs.StringVar(&c.installNamespace, "install-namespace", "", "namespace in which ccm-baremetal is installed; default: kube-system, or else the only one that has it")
@@ -68,7 +66,8 @@ func (c *Cluster) AddGlobalFlags(fs *pflag.FlagSet) {
 	c.flags.AddFlags(fs)
 }
 
-// AddFlags adds nothing: the flags are those of every command.
+// AddFlags implements inspect.Cluster. It adds nothing, because the plugin's connection flags are
+// global.
 func (c *Cluster) AddFlags(*pflag.FlagSet) {}
 
 // Client returns a client for the API server. It logs in, but does not connect.
@@ -101,8 +100,8 @@ func (c *Cluster) RESTConfig() (*rest.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the cluster: %w", err)
 	}
-	config = rest.CopyConfig(config)             // the flags keep theirs
-	config.ContentType = runtime.ContentTypeJSON // what is asked for is little, and can be read in a trace
+	config = rest.CopyConfig(config)             // the flags cache the original
+	config.ContentType = runtime.ContentTypeJSON // responses are small, and JSON is readable in a trace
 	config.AcceptContentTypes = runtime.ContentTypeJSON
 	config.UserAgent = "kubectl-baremetal"
 	if config.Timeout == 0 {
@@ -111,7 +110,7 @@ func (c *Cluster) RESTConfig() (*rest.Config, error) {
 	return config, nil
 }
 
-// SelectedNamespace returns the namespace that -n names; empty: all.
+// SelectedNamespace returns the value of -n, or "" for all namespaces.
 func (c *Cluster) SelectedNamespace() string {
 	if c.flags.Namespace == nil {
 		return ""
@@ -119,7 +118,7 @@ func (c *Cluster) SelectedNamespace() string {
 	return *c.flags.Namespace
 }
 
-// currentNamespace returns the namespace of -n, or else that of the context.
+// currentNamespace returns the value of -n, or else the namespace of the kubeconfig context.
 func (c *Cluster) currentNamespace() string {
 	namespace, _, err := c.flags.ToRawKubeConfigLoader().Namespace()
 	if err != nil {
@@ -128,8 +127,8 @@ func (c *Cluster) currentNamespace() string {
 	return namespace
 }
 
-// Ping fails unless the API server answers. A command that goes on past errors
-// calls it first, or it would wait once for each of its requests.
+// Ping returns an error unless the API server responds. A command that continues after errors calls
+// it first, to avoid waiting for one timeout per request.
 func Ping(ctx context.Context, client kubeclient.Client) error {
 	if err := client.Discovery().RESTClient().Get().AbsPath("/version").Do(ctx).Error(); err != nil {
 		return fmt.Errorf("reach the API server: %w", err)

@@ -17,8 +17,9 @@ import (
 // completer is the name under which kubectl runs a plugin for completions.
 const completer = "kubectl_complete-baremetal"
 
-// Arguments returns the command line without the program. Under the name of the
-// completer it asks for completions, so a symbolic link is all that is needed.
+// Arguments returns argv without the program name. If the program was invoked as
+// kubectl_complete-baremetal, it prepends cobra's completion command, so that a symbolic link is
+// enough to enable shell completion.
 func Arguments(argv []string) []string {
 	if filepath.Base(argv[0]) == completer {
 		return append([]string{cobra.ShellCompRequestCmd}, argv[1:]...)
@@ -26,11 +27,11 @@ func Arguments(argv []string) []string {
 	return argv[1:]
 }
 
-// A lister returns the names that a word may become.
+// A lister returns the candidates for completing word in a shell.
 type lister func(ctx context.Context, client kubeclient.Client, word string) ([]string, error)
 
-// Complete offers the listed names that begin with the word. It offers none if
-// the cluster does not answer soon.
+// Complete returns a shell completion function that offers the names from list that begin with the
+// typed word. It offers none after an error or a short timeout.
 func (c *Cluster) Complete(list lister) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 		ctx, cancel := context.WithTimeout(cmd.Context(), OptionalRequestTimeout)
@@ -44,7 +45,7 @@ func (c *Cluster) Complete(list lister) cobra.CompletionFunc {
 	}
 }
 
-// OnlyFirst completes the first argument and no other.
+// OnlyFirst wraps complete so that it completes only the first positional argument.
 func OnlyFirst(complete cobra.CompletionFunc) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
@@ -59,7 +60,7 @@ func OnlyFirst(complete cobra.CompletionFunc) cobra.CompletionFunc {
 func (c *Cluster) CompleteFlags(root *cobra.Command) {
 	register := func(cmd *cobra.Command, complete cobra.CompletionFunc, flags ...string) {
 		for _, flag := range flags {
-			_ = cmd.RegisterFlagCompletionFunc(flag, complete) // it has no such flag
+			_ = cmd.RegisterFlagCompletionFunc(flag, complete) // fails only if the command has no such flag
 		}
 	}
 	register(root, c.Complete(namespaceNames), "namespace", "install-namespace")
@@ -71,7 +72,7 @@ func (c *Cluster) CompleteFlags(root *cobra.Command) {
 	}
 }
 
-// NodeNames lists the Nodes.
+// NodeNames returns the names of all Nodes, for shell completion.
 func NodeNames(ctx context.Context, client kubeclient.Client, _ string) (names []string, err error) {
 	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -94,8 +95,8 @@ func namespaceNames(ctx context.Context, client kubeclient.Client, _ string) (na
 	return names, nil
 }
 
-// ServiceNames lists Services of type LoadBalancer in the form that the word has:
-// NAME, service/NAME or NAMESPACE/NAME.
+// ServiceNames lists the Services of type LoadBalancer for shell completion, in the same form as
+// the partly typed word: NAME, service/NAME or NAMESPACE/NAME.
 func (c *Cluster) ServiceNames(ctx context.Context, client kubeclient.Client, word string) (names []string, err error) {
 	namespace, prefix := c.currentNamespace(), ""
 	if before, _, ok := strings.Cut(word, "/"); ok {

@@ -13,14 +13,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// Failed returns a Fleet that could not be asked.
+// Failed returns empty announcer reports that carry err, classified as a timeout, a missing
+// permission or an announcer that has not synced.
 func Failed(err error) fleet.Fleet {
 	f := fleet.Fleet{Err: err, Silent: errors.As(err, new(idleTimeoutError))}
 	var notSynced query.NotSynced
 	if errors.As(err, &notSynced) {
 		f.Waiting = notSynced.Why
 	} else {
-		// These are the API server's words. client-go keeps only the text of a port-forward's error.
+		// Match the API server's message, because client-go keeps only the text of a port-forward's
+		// error.
 		f.Forbidden = strings.Contains(err.Error(), "is forbidden")
 	}
 	return f
@@ -29,7 +31,8 @@ func Failed(err error) fleet.Fleet {
 // maxErrors is how many different errors of announcers are shown.
 const maxErrors = 3
 
-// joinFailures returns the errors of some announcers. One that several of them share stands once.
+// joinFailures combines the errors of several announcers. Equivalent errors appear once, with a
+// list of their nodes, and at most maxErrors are included.
 func (a *Announcers) joinFailures(failed []PageResult) error {
 	slices.SortFunc(failed, func(a, b PageResult) int { return cmp.Compare(a.Node, b.Node) })
 	var kinds []string
@@ -58,8 +61,8 @@ func (a *Announcers) joinFailures(failed []PageResult) error {
 // wordOrName matches a word of an error, or a name or an IPv4 address.
 var wordOrName = regexp.MustCompile(`[\w-]+(\.[\w-]+)*`)
 
-// kindOf returns the text of an error without what differs between announcers anyway: the names of
-// node and pod, addresses and ports.
+// kindOf returns a key for grouping equivalent errors: the text of err without node and pod names,
+// addresses and ports.
 func (t Target) kindOf(err error) string {
 	return wordOrName.ReplaceAllStringFunc(err.Error(), func(word string) string {
 		if word == t.Node || word == t.pod || strings.ContainsAny(word, "0123456789") {

@@ -14,21 +14,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// confirmTimeout is how long a node may be silent when it is asked to confirm what another
-// says of it. Most such nodes are dead, so this is short.
+// confirmTimeout is the idle timeout for querying a node that another announcer reports as down.
+// Most such nodes are dead, so it is short.
 const confirmTimeout = 1500 * time.Millisecond
 
 // maxWholePages is how many whole plans of older announcers are read before optional nodes are
 // skipped.
 const maxWholePages = largeCluster
 
-// ExtraNodes names the nodes that are asked besides those that a plan misses.
+// ExtraNodes lists the nodes to query in addition to those that a plan shows as down.
 type ExtraNodes struct {
 	Needed   []string
-	Optional []string // only as long as their pages are short
+	Optional []string // skipped after maxWholePages full plans from older announcers
 }
 
-// ReadFleet finds the announcers, and reads their Fleet.
+// ReadFleet finds the announcers and reads their reports. An error is returned in the result's Err.
 func (c *Cluster) ReadFleet(ctx context.Context) fleet.Fleet {
 	a, err := c.Announcers(ctx)
 	if err != nil {
@@ -37,7 +37,8 @@ func (c *Cluster) ReadFleet(ctx context.Context) fleet.Fleet {
 	return a.ReadFleet(ctx)
 }
 
-// ReadFleet reads the plan of the best announcer, and confirms it without extra nodes.
+// ReadFleet reads one announcer's plan, and the summaries of the announcers that it shows as down.
+// An error is returned in the result's Err.
 func (a *Announcers) ReadFleet(ctx context.Context) fleet.Fleet {
 	p, err := a.Plan(ctx, "")
 	if err != nil {
@@ -46,7 +47,8 @@ func (a *Announcers) ReadFleet(ctx context.Context) fleet.Fleet {
 	return a.Confirm(ctx, p, nil)
 }
 
-// ReadHosts is ReadFleet with the summaries of all nodes.
+// ReadHosts reads one announcer's plan and the summaries of all nodes, which include their
+// interfaces. An error is returned in the result's Err.
 func (a *Announcers) ReadHosts(ctx context.Context) fleet.Fleet {
 	p, err := a.Plan(ctx, "")
 	if err != nil {
@@ -59,9 +61,10 @@ func (a *Announcers) ReadHosts(ctx context.Context) fleet.Fleet {
 	return a.Confirm(ctx, p, func(fleet.Fleet) ExtraNodes { return all })
 }
 
-// Confirm returns the Fleet of a plan. It adds the summaries of the announcers that the plan
-// misses, and of those that extra names, unless extra is nil. If one of them runs and is not
-// heard, the cluster is partitioned, and Confirm asks all others too.
+// Confirm cross-checks the plan p, and returns it with the summaries that it has read. It queries
+// the announcers that p shows as down, and the nodes that extra returns, unless extra is nil. If an
+// announcer that p shows as down is running, the cluster is partitioned, and Confirm queries all
+// the others too.
 func (a *Announcers) Confirm(ctx context.Context, p debugapi.Plan, extra func(fleet.Fleet) ExtraNodes) fleet.Fleet {
 	f := fleet.Of(p)
 	suspects := debugapi.NodeSet{Names: f.Suspects()}
@@ -88,19 +91,21 @@ func (a *Announcers) Confirm(ctx context.Context, p debugapi.Plan, extra func(fl
 	return f
 }
 
-// AddSummaries adds to f the summaries of the wanted nodes that have not been asked yet.
+// AddSummaries adds to f the summaries of the wanted nodes that have not been queried yet. It uses
+// a short timeout.
 func (a *Announcers) AddSummaries(ctx context.Context, f fleet.Fleet, wanted func(node string) bool) {
 	addSummaries(f, a.withConfirmTimeout().summaries(ctx, f, wanted, math.MaxInt))
 }
 
-// AddAllSummaries adds to f the summaries of all nodes that have not been asked yet. Unlike
-// AddSummaries, it gives them the full timeout.
+// AddAllSummaries adds to f the summaries of all nodes that have not been queried yet. Unlike
+// AddSummaries, it uses the full timeout.
 func (a *Announcers) AddAllSummaries(ctx context.Context, f fleet.Fleet) {
 	addSummaries(f, a.summaries(ctx, f, func(string) bool { return true }, math.MaxInt))
 }
 
-// AwaitSuspects begins to ask the announcers that a plan misses, and gives them the full time,
-// which Confirm does not. The function that it returns waits, and adds the late answers to a Fleet.
+// AwaitSuspects queries the announcers that p shows as down, in the background and, unlike Confirm,
+// with the full timeout. The returned function waits for the replies, and adds them to its argument
+// for the nodes whose earlier request failed.
 func (a *Announcers) AwaitSuspects(ctx context.Context, p debugapi.Plan) func(fleet.Fleet) {
 	results := make(chan []summaryResult, 1)
 	go func() {
@@ -113,7 +118,8 @@ func (a *Announcers) AwaitSuspects(ctx context.Context, p debugapi.Plan) func(fl
 	}
 }
 
-// withConfirmTimeout returns the same announcers with the shorter idle timeout.
+// withConfirmTimeout returns a copy of a that uses the shorter idle timeout for nodes that are
+// probably dead.
 func (a *Announcers) withConfirmTimeout() *Announcers {
 	short := *a
 	short.idleTimeout = a.confirmTimeout
@@ -124,12 +130,12 @@ func (a *Announcers) withConfirmTimeout() *Announcers {
 type summaryResult struct {
 	node    string
 	summary debugapi.Summary
-	whole   bool // it was made of a whole plan
+	whole   bool // the announcer sent its full plan
 	err     error
 }
 
-// summaries asks the wanted nodes that f has not asked yet. It leaves out the rest once it
-// has read maxWhole whole plans.
+// summaries fetches the summaries of the wanted nodes for which f has neither a summary nor an
+// error. It stops once maxWhole older announcers have sent their full plan instead.
 func (a *Announcers) summaries(ctx context.Context, f fleet.Fleet, wanted func(node string) bool, maxWhole int) (results []summaryResult) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -157,7 +163,8 @@ func (a *Announcers) summaries(ctx context.Context, f fleet.Fleet, wanted func(n
 	return results
 }
 
-// readSummary reads a short plan, or the whole one that an older announcer serves instead.
+// readSummary parses an announcer's summary page. An older announcer sends its full plan instead,
+// which is then summarized, and whole is true.
 func readSummary(page []byte) (_ debugapi.Summary, whole bool, _ error) {
 	var short debugapi.ShortPlan
 	if json.Unmarshal(page, &short) == nil && short.Summary != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 )
 
-// Namespace is where our own objects are: that of --install-namespace, or the one that Connect
-// has found, or else kube-system.
+// Namespace returns the namespace in which ccm-baremetal is installed: --install-namespace, or the
+// namespace that Connect has found, or else kube-system.
 func (c *Cluster) Namespace() string {
 	if found := c.found.Load(); found != nil {
 		return *found
@@ -23,8 +23,8 @@ func (c *Cluster) Namespace() string {
 	return cmp.Or(c.installNamespace, metav1.NamespaceSystem)
 }
 
-// Connect is Client for a command that reads our own objects: it also finds the installation.
-// Several are an error. If there is none, the next call searches again.
+// Connect returns a client for the API server, and finds the namespace in which ccm-baremetal is
+// installed. Several installations are an error. If there is none, the next call searches again.
 func (c *Cluster) Connect(ctx context.Context) (kubeclient.Client, error) {
 	client, err := c.Client()
 	if err != nil || c.installNamespace != "" || c.found.Load() != nil {
@@ -33,9 +33,9 @@ func (c *Cluster) Connect(ctx context.Context) (kubeclient.Client, error) {
 	namespaces, err := search(ctx, client)
 	switch {
 	case errors.As(err, new(*apierrors.StatusError)):
-		// The caller may not search. The command reads kube-system, and says what it finds there.
+		// The user is not allowed to search. The command falls back to kube-system.
 	case err != nil && c.asksOneAnnouncer():
-		// That announcer answers without the API server.
+		// That announcer can be queried without the API server.
 	case err != nil:
 		return nil, fmt.Errorf("reach the API server: %w", err)
 	case len(namespaces) > 1:

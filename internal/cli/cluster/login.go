@@ -8,8 +8,8 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// loginRetryInterval is for how long a failed login is not repeated. So a command asks once, and
-// one that watches recovers from a passing failure.
+// loginRetryInterval is how long a failed login is cached. A one-shot command therefore prompts
+// once, and a watching command recovers from a transient failure.
 const loginRetryInterval = time.Minute
 
 // loginFailure is the last login that failed.
@@ -37,8 +37,8 @@ func (c *Cluster) LogIn() error {
 	return nil
 }
 
-// fetchCredentials has client-go authenticate a request that is never sent. It keeps the
-// credentials for all clients of this process.
+// fetchCredentials makes client-go run the credential plugin, by authenticating a request that is
+// never sent. client-go caches the credentials for all clients in this process.
 func fetchCredentials(config *rest.Config) error {
 	authenticator, err := rest.HTTPWrappersForConfig(config, discard{})
 	if err != nil {
@@ -55,10 +55,10 @@ func fetchCredentials(config *rest.Config) error {
 	return response.Body.Close()
 }
 
-// discard answers each request itself.
+// discard is an http.RoundTripper that never uses the network.
 type discard struct{}
 
-// RoundTrip sends nothing.
+// RoundTrip returns an empty 200 response without sending the request.
 func (discard) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }

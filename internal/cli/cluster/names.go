@@ -6,9 +6,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// Names returns what a question may mean: a Service by its name alone or as
-// kubectl takes it, service/NAME, is in the namespace of -n or of the context.
-// Since Kubernetes 1.36 its name may begin with a digit.
+// Names returns the possible meanings of a command-line argument: the argument itself and, if it
+// has the form NAME or service/NAME, also NAMESPACE/NAME in the current namespace. Since Kubernetes
+// 1.36, a Service's name may begin with a digit.
 func (c *Cluster) Names(question string) []string {
 	kind, name, typed := strings.Cut(question, "/")
 	if !typed {

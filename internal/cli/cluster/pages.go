@@ -10,13 +10,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 )
 
-// pages are the pages of the announcers of a cluster, and saved ones.
+// pages reads a /debug/plan page from one of a cluster's announcers, or from a file.
 type pages struct {
 	cluster    *Cluster
 	node, file string
 }
 
-// NewPages returns the pages that the flags --node and --file choose from.
+// NewPages returns a source of /debug/plan pages, which reads from the announcer or file that the
+// flags --node and --file select.
 func NewPages(c *Cluster) query.Pages { return &pages{cluster: c} }
 
 // AddFlags adds --node and --file.
@@ -25,7 +26,8 @@ func (p *pages) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&p.file, "file", "", "read a saved /debug/plan instead; - is the standard input")
 }
 
-// Open returns the page that the flags name.
+// Open returns the /debug/plan page from --file, or else from the announcer on --node, or else from
+// any announcer.
 func (p *pages) Open(ctx context.Context, stdin io.Reader) (io.ReadCloser, error) {
 	if p.file != "" {
 		return query.OpenFile(p.file, stdin)

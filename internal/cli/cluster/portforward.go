@@ -35,8 +35,8 @@ func (f *portForward) reach(ctx context.Context, t Target) (string, error) {
 		return "", err
 	}
 	ready := make(chan struct{})
-	var errOut strings.Builder                   // read after the end only
-	quiet := klog.NewContext(ctx, klog.Logger{}) // it would log each answer that is no longer wanted
+	var errOut strings.Builder                   // read only after ForwardPorts has returned
+	quiet := klog.NewContext(ctx, klog.Logger{}) // client-go would log each cancelled request
 	ports, err := portforward.NewOnAddressesForStreamingWithContext(quiet, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", f.port)}, ready, io.Discard, &errOut)
 	if err != nil {
 		return "", fmt.Errorf("forward a port to %s: %w", t.pod, err)
@@ -57,8 +57,8 @@ func (f *portForward) reach(ctx context.Context, t Target) (string, error) {
 	return fmt.Sprintf("http://127.0.0.1:%d", local[0].Local), nil
 }
 
-// dialer speaks SPDY within a web socket, as API servers have it since 1.31,
-// else SPDY.
+// dialer returns a port-forward dialer for pod. It uses SPDY over WebSocket, which API servers
+// support since 1.31, and falls back to plain SPDY.
 func (f *portForward) dialer(pod string) (httpstream.Dialer, error) {
 	url := f.client.CoreV1().RESTClient().Post().Resource("pods").Namespace(f.namespace).Name(pod).SubResource("portforward").URL()
 	round, upgrader, err := spdy.RoundTripperFor(f.config)

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// hedgeDelay is how long the plugin waits for one announcer before it asks more of them.
+	// hedgeDelay is how long the plugin waits for one announcer before it queries more.
 	hedgeDelay = 250 * time.Millisecond
 
 	// Many requests wait in parallel, so that all dead nodes together cost one timeout.
@@ -40,7 +40,7 @@ func (a *Announcers) open(ctx context.Context, t Target, path string) (io.ReadCl
 		if err != nil {
 			return nil, err
 		}
-		return query.Get(ctx, &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, url, path) // no proxy knows the way
+		return query.Get(ctx, &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, url, path) // bypass any HTTP proxy
 	})
 }
 
@@ -49,7 +49,8 @@ func (a *Announcers) Get(ctx context.Context, t Target, path string) ([]byte, er
 	return ReadAll(a.open(ctx, t, path))
 }
 
-// ReadAll reads and closes a page that may have failed to open.
+// ReadAll reads page up to a size limit, and closes it. If err, the error from opening the page, is
+// not nil, it returns that error instead.
 func ReadAll(page io.ReadCloser, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
@@ -62,7 +63,7 @@ func ReadAll(page io.ReadCloser, err error) ([]byte, error) {
 type Reply struct {
 	Page  []byte
 	Err   error
-	Began time.Time // when its first bytes came; it may have waited to be read
+	Began time.Time // when the response began to arrive; it may be read later
 }
 
 // Each gets a page from several announcers in parallel. It calls handle for one reply at a time.
@@ -84,7 +85,7 @@ func (a *Announcers) Each(ctx context.Context, targets []Target, path string, ha
 			return nil
 		})
 	}
-	_ = g.Wait() // handle has had the errors
+	_ = g.Wait() // errors were passed to handle
 }
 
 // PageResult is an announcer's plan, or why there is none.
@@ -102,7 +103,7 @@ func newPageResult(t Target, page []byte, err error) PageResult {
 	}
 	h.Plan, h.Err = query.Read(bytes.NewReader(page))
 	if says := h.Plan.World.Node; h.Node == "" && len(validation.IsDNS1123Subdomain(says)) == 0 {
-		h.Node = says // it alone knows where it is
+		h.Node = says // with a single URL, only the page identifies the node
 	}
 	return h
 }
@@ -113,13 +114,14 @@ func (a *Announcers) All(ctx context.Context, handle func(PageResult)) {
 	a.Each(ctx, a.Targets, debugapi.PlanPath, func(t Target, r Reply) { handle(newPageResult(t, r.Page, r.Err)) })
 }
 
-// Plan returns the plan of the announcer on a node, of any if that is empty.
+// Plan fetches the plan of the announcer on node. If node is empty, it uses any announcer,
+// preferably one that sees a majority.
 func (a *Announcers) Plan(ctx context.Context, node string) (debugapi.Plan, error) {
 	h := a.one(ctx, node)
 	return h.Plan, h.Err
 }
 
-// one asks the announcer on a node, or any if that is empty.
+// one fetches the plan page of the announcer on node, or of any announcer if node is empty.
 func (a *Announcers) one(ctx context.Context, node string) PageResult {
 	if node == "" {
 		return a.best(ctx)
@@ -140,9 +142,9 @@ func (a *Announcers) fetch(ctx context.Context, t Target) PageResult {
 	return h
 }
 
-// fetchInTurn is fetch for one of many announcers that are asked at once. A slow connection
-// must not bring in megabytes from each, so in a large cluster it first asks for the short
-// page, which shows that the announcer is there, and then waits for a turn.
+// fetchInTurn fetches the plan of t while other announcers are queried too. In a large cluster, it
+// first requests the short summary to see that t responds, and then waits for a slot in the
+// semaphore turns. That avoids downloading megabytes from every announcer over a slow connection.
 func (a *Announcers) fetchInTurn(ctx context.Context, t Target, turns chan struct{}) PageResult {
 	if len(a.Targets) <= largeCluster {
 		return a.fetch(ctx, t)
@@ -157,8 +159,9 @@ func (a *Announcers) fetchInTurn(ctx context.Context, t Target, turns chan struc
 	return a.fetch(ctx, t)
 }
 
-// best returns the first plan of an announcer that sees a majority. An announcer that is cut off
-// takes all others for dead, so its plan counts only if there is no better one.
+// best queries the announcers, and returns the first plan from one that sees a majority, or else
+// the plan with the most members. An announcer that is cut off considers all others dead, so its
+// plan is the last resort.
 func (a *Announcers) best(ctx context.Context) PageResult {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -191,8 +194,8 @@ func (a *Announcers) best(ctx context.Context) PageResult {
 	return best
 }
 
-// inWaves starts do for each target: one first, and four times as many after each pause. A signal
-// on skipPause ends a pause, and so does the end of ctx.
+// inWaves calls do in a goroutine for each target, in waves of 1, 4, 16 and so on that are
+// hedgeDelay apart. A signal on skipPause, or cancelling ctx, cuts the pause short.
 func inWaves(ctx context.Context, targets []Target, skipPause <-chan struct{}, do func(Target)) {
 	for size := 1; len(targets) > 0; size *= 4 {
 		size = min(size, len(targets))

@@ -9,7 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Hosts implements inspect.HostSource.
+// Hosts reads the reports of all announcers, which include their nodes' interfaces. It implements
+// inspect.HostSource.
 func (c *Cluster) Hosts(ctx context.Context) fleet.Fleet {
 	a, err := c.Announcers(ctx)
 	if err != nil {
@@ -18,8 +19,9 @@ func (c *Cluster) Hosts(ctx context.Context) fleet.Fleet {
 	return a.ReadHosts(ctx)
 }
 
-// SubnetReports implements inspect.SubnetReporter. It hides errors, because check-config
-// has to work without the permission to port-forward.
+// SubnetReports returns the subnets that each announcer reports, by node. It ignores errors,
+// because check-config has to work without the permission to port-forward. It implements
+// inspect.SubnetReporter.
 func (c *Cluster) SubnetReports(ctx context.Context) map[string][]subnet.Subnet {
 	a, err := c.Announcers(ctx)
 	if err != nil {

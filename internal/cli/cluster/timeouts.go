@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// A dead or frozen machine refuses no connection: it is silent. These timeouts keep a command
-// under five seconds. They limit the time without data, so a large response may take longer.
+// Connections to a dead or frozen host hang. These timeouts keep a command under five seconds. They
+// limit the time without data, so a large response may take longer.
 const (
 	IdleTimeout             = 3 * time.Second // an announcer or a kubelet
 	apiFirstResponseTimeout = 4 * time.Second // the API server, until it has answered
@@ -77,10 +77,11 @@ func (r *idleTimeoutReader) Close() error {
 type firstResponseTransport struct {
 	next         http.RoundTripper
 	timeout      time.Duration
-	lastResponse *atomic.Pointer[time.Time] // when last, to any client of this process
+	lastResponse *atomic.Pointer[time.Time] // the time of the last response to any client in this process
 }
 
-// RoundTrip sends a request.
+// RoundTrip sends the request, with the short idle timeout unless the API server has responded
+// recently.
 func (f firstResponseTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	var response *http.Response
 	send := func(ctx context.Context) (_ io.ReadCloser, err error) {
@@ -105,7 +106,8 @@ func (f firstResponseTransport) RoundTrip(r *http.Request) (*http.Response, erro
 // WrappedRoundTripper lets client-go cancel a request without a warning.
 func (f firstResponseTransport) WrappedRoundTripper() http.RoundTripper { return f.next }
 
-// APIIsSilent tells whether err comes from an API server that has never answered.
+// APIIsSilent reports whether err is a timeout and the API server has not responded to any request
+// yet.
 func (c *Cluster) APIIsSilent(err error) bool {
 	return errors.As(err, new(idleTimeoutError)) && c.lastResponse.Load() == nil
 }
@@ -113,7 +115,8 @@ func (c *Cluster) APIIsSilent(err error) bool {
 // OptionalRequestTimeout bounds a request that a command can do without.
 const OptionalRequestTimeout = 3 * time.Second
 
-// Parallel runs tasks at once, so that the waits for a dead node overlap.
+// Parallel runs tasks concurrently and waits for all of them, so that their timeouts for a dead
+// node overlap.
 func Parallel(tasks ...func()) {
 	var wg sync.WaitGroup
 	for _, task := range tasks {
@@ -122,7 +125,7 @@ func Parallel(tasks ...func()) {
 	wg.Wait()
 }
 
-// Interrupted returns an error if ctx has ended, as after Ctrl-C.
+// Interrupted returns an error if ctx is done, for example after Ctrl-C.
 func Interrupted(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted: %w", ctx.Err())

@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Traffic returns what some nodes have counted for some addresses, by node. It leaves out the
-// nodes that give no such page soon.
+// Traffic returns the traffic counters for addresses from each of nodes, by node. It omits nodes
+// that fail or do not respond within a short timeout.
 func (a *Announcers) Traffic(ctx context.Context, nodes []string, addresses []netip.Addr) map[string]debugapi.Traffic {
 	query := url.Values{}
 	for _, address := range addresses {

@@ -1,7 +1,7 @@
-// Package fleet combines what the announcers say: the whole plan of one, and the summaries of
-// others. From these it tells who answers for an address, and which nodes are in trouble. It is
-// the part of the model of a cluster that needs no API server, so the announcer's own commands
-// use it too. It is pure. Read fleet.go first.
+// Package fleet combines the announcers' reports: the full plan of one announcer, and short
+// summaries from the others. From these it derives which node announces an IP, and which nodes have
+// problems. It needs no API server, so the announcer's own commands use it too. The package is
+// pure.
 package fleet
 
 import (
@@ -12,36 +12,38 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Fleet is what the announcers of a cluster say. The Plan is one announcer's view, and that
-// announcer may have lost contact with a node that still serves. The Summaries are what other
-// nodes say of themselves, and they take precedence.
+// Fleet contains the reports of a cluster's announcers. Plan is one announcer's view, and that
+// announcer may have lost contact with a node that still serves traffic. Summaries are the nodes'
+// reports about themselves, and take precedence.
 type Fleet struct {
-	Err       error   // why no announcer has given its plan; then the plan and all after it are empty
-	Silent    bool    // Err is that none has answered in time
-	Forbidden bool    // Err is that the user lacks a permission
-	Waiting   Waiting // Err is that an announcer has not synced, and this is why
+	Err       error   // why no plan was read; if set, Plan and the later fields are empty
+	Silent    bool    // Err is a timeout
+	Forbidden bool    // Err means that the user lacks a permission
+	Waiting   Waiting // set if Err means that an announcer has not synced
 
 	Plan     debugapi.Plan
-	Snapshot plan.Snapshot // of the Plan; zero if its configuration cannot be read
+	Snapshot plan.Snapshot // the inputs of Plan; zero if its configuration cannot be read
 
-	Summaries map[string]debugapi.Summary // of the nodes that have answered, the Plan's included
-	Unread    map[string]string           // why others that were asked have not, by node
+	Summaries map[string]debugapi.Summary // by node, including the node that served Plan
+	Unread    map[string]string           // the errors of failed requests, by node
 
 	WholePages bool // an older announcer has served its whole plan instead of a summary
 }
 
-// Of returns what one plan alone says.
+// Of returns the reports that follow from a single announcer's plan, before any other announcer is
+// queried.
 func Of(p debugapi.Plan) Fleet {
 	snapshot, _ := p.Snapshot() // the check of the configuration reports an invalid one
 	return Fleet{Plan: p, Snapshot: snapshot, Summaries: map[string]debugapi.Summary{p.World.Node: p.Summary()}, Unread: map[string]string{}}
 }
 
-// Verdict returns the plan's verdict on an address, the zero Verdict if it has none.
+// Verdict returns the plan's election result for address, or the zero Verdict if it has none.
 func (f Fleet) Verdict(address netip.Addr) *plan.Verdict {
 	return plan.Outcome{Verdicts: f.Plan.Verdicts}.Verdict(address)
 }
 
-// Suspects returns the nodes whose announcer is missing or has not synced, by the plan.
+// Suspects returns the sorted names of the nodes whose announcer is missing or has not synced,
+// according to the plan.
 func (f Fleet) Suspects() []string {
 	nodes := f.Snapshot.Missing()
 	for _, o := range f.Plan.Outages {
@@ -56,7 +58,7 @@ func (f Fleet) Suspects() []string {
 	return slices.Compact(nodes)
 }
 
-// WithoutSession names the members that report no BGP session, sorted.
+// WithoutSession returns the sorted names of the live announcers' nodes that report no BGP session.
 func (f Fleet) WithoutSession() (nodes []string) {
 	for _, m := range f.Plan.World.Members {
 		if m.NoSession && !m.Away {
@@ -67,7 +69,8 @@ func (f Fleet) WithoutSession() (nodes []string) {
 	return nodes
 }
 
-// Subnets returns those of all live members, none until each has told its links.
+// Subnets returns the subnets of all live announcers, or nil if one has not reported its interfaces
+// yet.
 func (f Fleet) Subnets() []netip.Prefix {
 	w := f.Plan.World
 	if slices.ContainsFunc(w.Members, func(m plan.Member) bool { return m.Links == nil && m.Name != w.Node }) {
@@ -76,7 +79,8 @@ func (f Fleet) Subnets() []netip.Prefix {
 	return plan.Subnets(append([]plan.Member{{Links: w.Links}}, w.Members...))
 }
 
-// active returns the announcers that take part by the plan, sorted.
+// active returns the sorted names of the nodes whose announcer is running and synced, according to
+// the plan.
 func (f Fleet) active() (nodes []string) {
 	for _, m := range f.Plan.World.Members {
 		if !m.Away && !m.Passive {
@@ -87,9 +91,9 @@ func (f Fleet) active() (nodes []string) {
 	return nodes
 }
 
-// Partitioned returns the nodes whose announcer runs, but neither hears the plan's announcer nor is
-// heard by it. If only one of the two misses the other, their pages may just be from different
-// moments.
+// Partitioned returns the nodes whose announcer runs, but exchanges no gossip in either direction
+// with the announcer that served the plan. A gap in one direction does not count, because the two
+// reports may be from different moments.
 func (f Fleet) Partitioned() (nodes []string) {
 	here := f.Plan.World.Node
 	heard := debugapi.NodeSet{Names: f.active()}
@@ -106,7 +110,8 @@ func (f Fleet) Partitioned() (nodes []string) {
 	return nodes
 }
 
-// Answerers returns the nodes that say that they answer for an address as its owner, sorted.
+// Answerers returns the sorted names of the nodes that report that they own address and respond to
+// ARP or NDP for it.
 func (f Fleet) Answerers(address netip.Addr) (nodes []string) {
 	for node, s := range f.Summaries {
 		if s.Answers[address].Owns {
@@ -117,15 +122,17 @@ func (f Fleet) Answerers(address netip.Addr) (nodes []string) {
 	return nodes
 }
 
-// Withholds tells whether the node that is to answer for an address says that it does not.
+// Withholds reports whether the node that should respond to ARP or NDP for the IP of v reports that
+// it does not. It returns false if that node was not queried.
 func (f Fleet) Withholds(v *plan.Verdict) bool {
 	s, asked := f.Summaries[v.Answerer()]
 	_, answers := s.Answers[v.Address]
 	return asked && !answers
 }
 
-// OwnerUncertain tells whether the plan's owner of an address is only the view of one side of a
-// partition. The view of a majority counts if that owner alone answers.
+// OwnerUncertain reports whether a network partition makes it doubtful that owner, the plan's
+// choice, announces address. The plan is still trusted if it comes from the majority and only owner
+// announces the IP.
 func (f Fleet) OwnerUncertain(address netip.Addr, owner string) bool {
 	if len(f.Partitioned()) == 0 {
 		return false
@@ -133,7 +140,8 @@ func (f Fleet) OwnerUncertain(address netip.Addr, owner string) bool {
 	return f.Snapshot.Confidence() != plan.Sure || !slices.Equal(f.Answerers(address), []string{owner})
 }
 
-// Complete tells whether every announcer that one of them hears has answered too.
+// Complete reports whether there is a summary from every announcer that any queried announcer
+// receives gossip from.
 func (f Fleet) Complete() bool {
 	for _, n := range f.Plan.World.Nodes {
 		if _, answered := f.Summaries[n.Name]; answered {
@@ -148,8 +156,8 @@ func (f Fleet) Complete() bool {
 	return true
 }
 
-// Corrected returns a plan in which the owners are the nodes that say that they answer. While
-// the announcers hear each other, that is the plan itself.
+// Corrected returns the plan with each IP's owner replaced by the node that reports that it
+// announces the IP. Without a network partition, it returns the plan unchanged.
 func (f Fleet) Corrected() debugapi.Plan {
 	p := f.Plan
 	if len(f.Partitioned()) == 0 {

@@ -13,37 +13,39 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// removedThreshold is when an announcer that has stopped on a Ready Node counts as removed.
+// removedThreshold is the time after which a stopped announcer on a Ready Node counts as removed on
+// purpose.
 const removedThreshold = time.Hour
 
-// Trouble is what is wrong with one node.
+// Trouble describes a problem of one node.
 type Trouble struct {
 	Node string
 	Text string // a sentence that begins with the node's name
 
 	Gone        bool       // it has no announcer
-	Cause       plan.Cause // why, if that is known
-	Since       time.Time  // likewise
-	Unannounced bool       // nobody announces an address that it had
+	Cause       plan.Cause // why the announcer is gone, if known
+	Since       time.Time  // since when, if known
+	Unannounced bool       // one of its former IPs is not announced
 
-	Partitioned []string    // the nodes whose announcer runs, and is not heard
+	Partitioned []string    // the nodes whose announcer runs, but is cut off from gossip
 	Unfit       plan.Reason // why it ranks below other nodes
 	NoAPI       bool        // its announcer cannot read from the API server
-	Waiting     Waiting     // why its announcer cannot begin
-	Do          string      // the remedy, if there is a particular one
+	Waiting     Waiting     // why its announcer has not synced
+	Do          string      // specific advice, if any
 
-	Others []string // the further nodes that Merge has put into this Trouble
+	Others []string // further nodes with the same problem; set by Merge
 
-	state string // Text without the name, if it is true of any node with this trouble
+	state string // Text without the node's name, if other nodes can share it
 }
 
-// inState returns a Trouble that several nodes may have in common.
+// inState returns a problem with the text "NODE: STATE", which Merge can combine with other nodes
+// in the same state.
 func inState(node, state string) Trouble {
 	return Trouble{Node: node, Text: node + ": " + state, state: state}
 }
 
-// Merge makes one Trouble of those that differ only in their node. It is that of the first
-// node, and its Text names all.
+// Merge combines problems that differ only in their node. The result keeps the first node's fields,
+// and its Text lists all the nodes.
 func Merge(troubles []Trouble) (merged []Trouble) {
 	nodes := map[string][]string{}
 	for _, t := range troubles {
@@ -61,11 +63,11 @@ func Merge(troubles []Trouble) (merged []Trouble) {
 	return merged
 }
 
-// Troubles returns what is wrong with nodes: first announcers that do not hear each other or
-// cannot begin, then missing ones, then unfit ones. Times are put into words in the zone of now.
+// Troubles returns the problems of all nodes: first partitioned and unsynced announcers, then
+// missing announcers, then unhealthy nodes. Times are formatted in the time zone of now.
 func (f Fleet) Troubles(now time.Time) []Trouble {
 	var out []Trouble
-	reported := map[string]bool{} // what a node says itself counts more than what the plan says of it
+	reported := map[string]bool{} // a node's own report takes precedence over the plan
 	if partitioned := f.Partitioned(); len(partitioned) > 0 {
 		out = append(out, f.partition(partitioned))
 		reported[f.Plan.World.Node] = true
@@ -85,7 +87,8 @@ func (f Fleet) Troubles(now time.Time) []Trouble {
 	return append(out, slices.DeleteFunc(byPlan, func(t Trouble) bool { return reported[t.Node] })...)
 }
 
-// isolation warns that the plan is that of an announcer which hears nobody.
+// isolation returns a problem if the announcer that served the plan receives no gossip from any
+// other, so that its view may be wrong.
 func (f Fleet) isolation() []Trouble {
 	if !f.Snapshot.Confidence().HearsNobody() {
 		return nil
@@ -93,7 +96,8 @@ func (f Fleet) isolation() []Trouble {
 	return []Trouble{{Node: f.Snapshot.Node, Text: f.Snapshot.Node + ": hears no other announcer and may be cut off; this is its view"}}
 }
 
-// missingAnnouncers names the nodes whose announcer is missing.
+// missingAnnouncers returns a problem for each node whose announcer is missing, unless it appears
+// to have been removed on purpose.
 func (f Fleet) missingAnnouncers(now time.Time) (out []Trouble) {
 	p := f.Plan
 	for _, n := range p.World.Nodes {
@@ -109,7 +113,8 @@ func (f Fleet) missingAnnouncers(now time.Time) (out []Trouble) {
 	return out
 }
 
-// unfitMembers says what keeps live members from serving.
+// unfitMembers returns a problem for each node whose announcer runs, but which is unhealthy, ranks
+// lower for an IP because of a fault, or cannot read from the API server.
 func (f Fleet) unfitMembers() (out []Trouble) {
 	behind := map[string]string{} // why a node ranks behind others, for its first such address
 	for _, v := range f.Plan.Verdicts {
@@ -137,7 +142,7 @@ func (f Fleet) unfitMembers() (out []Trouble) {
 	return out
 }
 
-// outage says since when a node is out, and what has become of its addresses.
+// outage describes a node's outage: its cause, its start, and what has happened to the node's IPs.
 func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Trouble {
 	t := Trouble{Node: o.Node, Gone: true, Cause: o.Cause, Since: o.Since}
 	t.Text = fmt.Sprintf("%s: %s since %s", o.Node, o.Cause, output.Clock(o.Since, now))
@@ -171,7 +176,8 @@ func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Trouble {
 	return t
 }
 
-// partition says which announcers do not hear each other, and who answers meanwhile.
+// partition describes a network partition between the partitioned nodes and the rest, and its
+// effect on the Service IPs.
 func (f Fleet) partition(partitioned []string) Trouble {
 	t := Trouble{Node: partitioned[0], Partitioned: partitioned}
 	port := f.Snapshot.Config.Membership.Port
@@ -196,7 +202,8 @@ func (f Fleet) partition(partitioned []string) Trouble {
 	return t
 }
 
-// outcome says which addresses have no node that answers, or several.
+// outcome returns a clause for the description of a partition, which lists the IPs that no node
+// announces or that several do. unannounced is true if some IP is certainly not announced.
 func (f Fleet) outcome() (text string, unannounced bool) {
 	var elected []netip.Addr
 	for _, s := range f.Summaries {
@@ -225,11 +232,11 @@ func (f Fleet) outcome() (text string, unannounced bool) {
 	return text, unannounced
 }
 
-// DescribeReason says a reason, what it means, and what led to it. The note may be empty.
+// DescribeReason formats r as "REASON (MEANING: NOTE)". note adds detail, and may be empty.
 func DescribeReason(r plan.Reason, note string) string {
 	text := r.Meaning()
 	switch {
-	case strings.HasPrefix(note, text): // it says the same, and more
+	case strings.HasPrefix(note, text): // the note already includes the meaning
 		text = note
 	case note != "":
 		text += ": " + note

@@ -8,11 +8,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-// Waiting is why an announcer has not synced, as its page says. It is empty if it has.
+// Waiting is the reason why an announcer has not synced, from its debug page. It is empty if the
+// announcer has synced.
 type Waiting string
 
-// denial matches the words in which the API server denies a request. Announcers of every release
-// pass them on.
+// denial matches the API server's error for a forbidden request. Announcers of every release pass
+// it on unchanged.
 var denial = regexp.MustCompile(`is forbidden: User "[^"]*" cannot \w+ resource "([^"]+)"`)
 
 // Denied returns the resources that the announcer has no permission to read, sorted.
@@ -24,12 +25,12 @@ func (w Waiting) Denied() (resources []string) {
 	return slices.Compact(resources)
 }
 
-// OldReleaseRefusesKey tells whether the announcer refuses the configuration because of a key of a
-// later release. It matches the words of released announcers, which have no field for that. Current
-// ones ignore such a key in the accepted configuration.
+// OldReleaseRefusesKey reports whether the announcer rejects the configuration because of a key
+// from a later release. It matches the error text, because older announcers have no field for this.
+// Current announcers ignore such a key in the accepted configuration.
 func (w Waiting) OldReleaseRefusesKey() bool { return strings.Contains(string(w), "unknown key") }
 
-// String says it in one short line.
+// String returns the reason, with RBAC errors shortened to a list of the denied resources.
 func (w Waiting) String() string {
 	if denied := w.Denied(); len(denied) > 0 {
 		return "its service account has no permission to read " + output.List(denied)

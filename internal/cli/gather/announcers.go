@@ -9,7 +9,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 )
 
-// announcers reads a plan and the summaries, and then what depends on them.
+// announcers reads one announcer's plan and the other announcers' summaries into the model. It then
+// adds the traffic counters, history and probes that the scope requests.
 func (rd reading) announcers(ctx context.Context) {
 	if given := rd.scope.Fleet; given != nil && given.Err != nil {
 		rd.m.Fleet = *given
@@ -44,10 +45,11 @@ func (rd reading) announcers(ctx context.Context) {
 	}
 }
 
-// comparedNodes is how many other nodes are asked, so that a node can be compared with them.
+// comparedNodes is how many additional nodes are queried, to compare a node's settings with theirs.
 const comparedNodes = 3
 
-// addSummaries asks some nodes, and a few others.
+// addSummaries adds the announcer summaries of nodes to the model, and those of a few other nodes
+// for comparison.
 func (rd reading) addSummaries(ctx context.Context, a *cluster.Announcers, nodes []string) {
 	wanted := map[string]bool{}
 	for _, node := range nodes {
@@ -67,8 +69,9 @@ func (rd reading) addSummaries(ctx context.Context, a *cluster.Announcers, nodes
 	a.AddSummaries(ctx, rd.m.Fleet, func(node string) bool { return wanted[node] })
 }
 
-// readFleet reads a plan and the summaries. A thorough reading goes on waiting for the announcers
-// that the plan misses until finish returns, so that a dead node does not hold up the probes.
+// readFleet reads one announcer's plan and the other announcers' summaries into the model. With
+// Scope.Thorough, requests to announcers that appear to be down continue in the background, so that
+// a dead node does not delay the probes. finish waits for them and adds their replies.
 func (rd reading) readFleet(ctx context.Context, a *cluster.Announcers) (finish func()) {
 	finish = func() {}
 	p, err := a.Plan(ctx, "")
@@ -85,7 +88,8 @@ func (rd reading) readFleet(ctx context.Context, a *cluster.Announcers) (finish 
 	return finish
 }
 
-// summariesWanted names the nodes that are asked besides those that the plan misses.
+// summariesWanted returns the nodes whose summary the scope needs, in addition to the nodes that
+// appear to be down, which are always queried.
 func (rd reading) summariesWanted(a *cluster.Announcers, f fleet.Fleet) (nodes cluster.ExtraNodes) {
 	if !rd.scope.Installation {
 		return nodes
@@ -97,7 +101,7 @@ func (rd reading) summariesWanted(a *cluster.Announcers, f fleet.Fleet) (nodes c
 	if rd.scope.Thorough {
 		return cluster.ExtraNodes{Needed: all}
 	}
-	nodes.Needed = f.WithoutSession() // only they can say why
+	nodes.Needed = f.WithoutSession() // only their own summaries have the reason
 	if !rd.wholePages {
 		nodes.Optional = all
 	}

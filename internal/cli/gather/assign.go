@@ -12,35 +12,37 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// This file decides which node tries what.
+// This file decides which node sends which probes. An entry is a node through which requests for an
+// IP enter the cluster.
 
 const (
-	// minEntries is through how many nodes an address is tried if it has enough candidates. Of
-	// three nodes, the one that differs is at fault.
+	// minEntries is the number of nodes through which an IP is probed, if it has enough candidates.
+	// With three, the node whose result differs is at fault.
 	minEntries = 3
 
-	// askersPerEntry is how many nodes try an address through one. With two, the fault of an asking
-	// node differs from that of the entry.
+	// askersPerEntry is the number of nodes that probe an IP through each entry. With two, a fault
+	// of a probing node can be distinguished from a fault of the entry.
 	askersPerEntry = 2
 )
 
-// question is what one node is asked about the address of a probe.
+// question is the set of probes that one node is to send for one IP, and their result.
 type question struct {
 	debugapi.Question
 	probe  *model.Probe
 	answer model.Known[debugapi.Check]
 }
 
-// assignment collects the questions of one reading.
+// assignment distributes the probes of one Read over the nodes.
 type assignment struct {
 	fleet     fleet.Fleet
-	reachable []string                       // the nodes whose announcer can be asked, sorted
-	services  map[netip.Addr][]*plan.Service // by their addresses
+	reachable []string                       // the nodes whose announcer can be queried, sorted
+	services  map[netip.Addr][]*plan.Service // by IP
 	byNode    map[string][]*question
 }
 
-// assign fills in the Asker and the Entries of each probe, and returns the questions by node.
-// Routed has the nodes that should advertise each address.
+// assign chooses, for each element of probes, the node that acts as the client and the nodes to
+// probe through, and stores them in the element. It returns the probes that each node must send.
+// routed maps each IP to the nodes that should advertise it by BGP.
 func assign(f fleet.Fleet, routed map[netip.Addr][]string, probes []model.Probe) map[string][]*question {
 	a := assignment{fleet: f, reachable: reachableNodes(f), services: servicesByAddress(f.Snapshot), byNode: map[string][]*question{}}
 	for i := range probes {
@@ -72,7 +74,8 @@ func servicesByAddress(s plan.Snapshot) map[netip.Addr][]*plan.Service {
 	return services
 }
 
-// reachableNodes leaves out the nodes that would make a command wait for a timeout.
+// reachableNodes returns the sorted names of the Ready nodes whose announcer runs and has not
+// failed a request. Querying any other node would probably end in a timeout.
 func reachableNodes(f fleet.Fleet) (nodes []string) {
 	ready := map[string]bool{}
 	for _, n := range f.Snapshot.Nodes {
@@ -93,8 +96,8 @@ func (a assignment) canAsk(node string) bool {
 	return found
 }
 
-// question returns that of a node about a probe, and adds it if there is none. The probes are
-// assigned one after the other, so it can only be the last.
+// question returns the probes assigned to node for the IP of p, and adds an empty set if there is
+// none. IPs are assigned one at a time, so only the node's last element can match.
 func (a assignment) question(node string, p *model.Probe) *question {
 	questions := a.byNode[node]
 	if len(questions) > 0 && questions[len(questions)-1].probe == p {
@@ -105,7 +108,8 @@ func (a assignment) question(node string, p *model.Probe) *question {
 	return q
 }
 
-// entries returns the owner, some nodes that advertise the address, and then healthy candidates.
+// entries chooses the nodes through which the IP of v is probed: its layer 2 owner, some of the
+// nodes advertising it by BGP, and then healthy failover candidates.
 func (a assignment) entries(v *plan.Verdict, advertising []string) (entries []model.Entry) {
 	add := func(e model.Entry, limit int) {
 		known := slices.ContainsFunc(entries, func(other model.Entry) bool { return other.Node == e.Node })
@@ -129,8 +133,8 @@ func (a assignment) entries(v *plan.Verdict, advertising []string) (entries []mo
 	return entries
 }
 
-// someOf returns at most limit nodes, in their order. Different addresses get different ones, so
-// that a sample of addresses covers a large cluster.
+// someOf picks at most limit of the sorted nodes. The choice depends on address, so that a sample
+// of IPs covers a large cluster.
 func someOf(nodes []string, limit int, address netip.Addr) []string {
 	if len(nodes) <= limit {
 		return nodes
@@ -141,8 +145,9 @@ func someOf(nodes []string, limit int, address netip.Addr) []string {
 	return some
 }
 
-// tryThroughEntries has each entry tried by the entries that follow it, or else by other nodes. A
-// node that tries several entries shows by their difference that it is not at fault itself.
+// tryThroughEntries assigns nodes to probe the IP through each of p.Entries. It prefers the other
+// entries as sources: if one node gets different results through different entries, it is not at
+// fault itself.
 func (a assignment) tryThroughEntries(p *model.Probe) {
 	var nodes []string
 	for _, e := range p.Entries {
@@ -151,7 +156,7 @@ func (a assignment) tryThroughEntries(p *model.Probe) {
 	for i, entry := range nodes {
 		var askers []string
 		if entry == p.Verdict.Owner && p.Asker != "" {
-			askers = append(askers, p.Asker) // it does so as a client
+			askers = append(askers, p.Asker) // its client probe already goes through the owner
 		}
 		for _, node := range slices.Concat(nodes[i+1:], nodes[:i], a.reachable) {
 			if len(askers) == askersPerEntry {
@@ -169,7 +174,8 @@ func (a assignment) tryThroughEntries(p *model.Probe) {
 	}
 }
 
-// tryPods has each entry try the pods to which it sends requests, and each pod tried by its own node.
+// tryPods assigns the direct probes of pods: each of p.Entries probes the pods to which it
+// forwards, and each pod is also probed from its own node.
 func (a assignment) tryPods(p *model.Probe) {
 	var shared []string // the nodes with a pod to which every entry sends requests
 	for _, svc := range a.services[p.Verdict.Address] {

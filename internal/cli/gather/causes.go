@@ -27,8 +27,8 @@ import (
 // maxConcurrentReads is how many namespaces or single Services are read at a time.
 const maxConcurrentReads = 8
 
-// causes reads what may explain why Services do not work. What it may not read, or not in
-// time, it leaves out.
+// causes reads the endpoints, pods, events and other objects that may explain why Services fail. It
+// skips reads that are forbidden or time out.
 func (rd reading) causes(ctx context.Context) {
 	limited, cancel := rd.optional(ctx)
 	defer cancel()
@@ -72,8 +72,8 @@ func (rd reading) causes(ctx context.Context) {
 	}
 }
 
-// otherWriters reads whether another product writes the status of a Service or announces its IP,
-// and if so, what shows which product that is.
+// otherWriters reads the events about overwritten Service statuses. If another product overwrites a
+// status or announces a Service IP, it also reads the pods and Nodes, which identify the product.
 func (rd reading) otherWriters(ctx context.Context) {
 	if !rd.anyService(isOurs) {
 		return
@@ -122,8 +122,8 @@ func (rd reading) anyService(is func(*v1.Service) bool) bool {
 	return slices.ContainsFunc(rd.m.Services.Value, func(s v1.Service) bool { return is(&s) })
 }
 
-// commonNamespace returns that of some Services if they are all in one, which may be the only
-// one that the user may read. Otherwise it returns the name for all.
+// commonNamespace returns the namespace of the Services that satisfy is, if they share one, and
+// NamespaceAll otherwise. The user may have access only to that namespace.
 func (rd reading) commonNamespace(is func(*v1.Service) bool) string {
 	all := rd.m.Services.Value
 	first := slices.IndexFunc(all, func(s v1.Service) bool { return is(&s) })
@@ -144,11 +144,11 @@ func (rd reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice
 	return list.Items, nil
 }
 
-// wants is what is to be read of a namespace besides its pods.
+// wants selects the objects to read from a namespace in addition to its pods.
 type wants struct{ workloads, policies bool }
 
-// wanted returns the namespaces in which a Service was asked for by name, has no ready pod,
-// has one on a silent machine, or did not answer every probe. Scope.NamedPorts and
+// wanted returns the namespaces whose pods must be read: where a Service was requested by name, has
+// no ready pod, has a pod on an unreachable node, or failed a probe. Scope.NamedPorts and
 // Scope.TriedPods add more.
 func (rd reading) wanted() map[string]wants {
 	unanswered := unansweredServices(rd.m.Probes.Value)
@@ -174,7 +174,8 @@ func (rd reading) wanted() map[string]wants {
 	return out
 }
 
-// unansweredServices tells for each Service of the probes whether an attempt has not opened its port.
+// unansweredServices maps each probed Service to whether any connection attempt to it or its pods
+// failed.
 func unansweredServices(probes []model.Probe) map[string]bool {
 	unanswered := map[string]bool{}
 	for _, probe := range probes {
@@ -191,7 +192,8 @@ func unansweredServices(probes []model.Probe) map[string]bool {
 	return unanswered
 }
 
-// backends reads the wanted namespaces, within a time of its own.
+// backends reads the pods, and if needed the workloads and NetworkPolicies, of the namespaces that
+// wanted returns. It has its own timeout, and skips failed reads.
 func (rd reading) backends(ctx context.Context) {
 	ctx, cancel := rd.optional(ctx)
 	defer cancel()
@@ -237,16 +239,17 @@ func (rd reading) backends(ctx context.Context) {
 			return nil
 		})
 	}
-	_ = g.Wait() // what could not be read is left out
+	_ = g.Wait() // failed reads are skipped
 }
 
-// workloads returns all that make pods in a namespace.
+// workloads lists the Deployments, StatefulSets and DaemonSets of a namespace, and the ReplicaSets
+// that no Deployment owns.
 func (rd reading) workloads(ctx context.Context, namespace string) (out []model.Workload, err error) {
 	apps, all := rd.client.AppsV1(), metav1.ListOptions{}
 	deployments, err1 := apps.Deployments(namespace).List(ctx, all)
 	statefulSets, err2 := apps.StatefulSets(namespace).List(ctx, all)
 	daemonSets, err3 := apps.DaemonSets(namespace).List(ctx, all)
-	replicaSets, err4 := apps.ReplicaSets(namespace).List(ctx, all) // of other rollout controllers too
+	replicaSets, err4 := apps.ReplicaSets(namespace).List(ctx, all) // other rollout controllers use them too
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return nil, err
 	}

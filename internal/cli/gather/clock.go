@@ -8,14 +8,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 )
 
-// clockRecorder takes the time from the answers of the API server. They have it by
-// the second only.
+// clockRecorder records the API server's time from the Date header of its responses, which has a
+// resolution of one second.
 type clockRecorder struct {
 	mu    sync.Mutex
 	clock model.Clock
 }
 
-// wrap makes a client's answers known to r.
+// wrap returns a transport that records the Date header of each response in r.
 func (r *clockRecorder) wrap(next http.RoundTripper) http.RoundTripper { return dateReader{next, r} }
 
 func (r *clockRecorder) note(date string, now time.Time) {
@@ -28,7 +28,7 @@ func (r *clockRecorder) note(date string, now time.Time) {
 	r.clock = model.Clock{Time: at, Ahead: at.Sub(now)}
 }
 
-// seen returns the last that was noted.
+// seen returns the API server's time from the latest response, or the reason why it is unknown.
 func (r *clockRecorder) seen() model.Known[model.Clock] {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -38,13 +38,13 @@ func (r *clockRecorder) seen() model.Known[model.Clock] {
 	return model.Known[model.Clock]{Value: r.clock}
 }
 
-// dateReader passes the date of each answer on to a clock.
+// dateReader passes the Date header of each response to a clockRecorder.
 type dateReader struct {
 	next  http.RoundTripper
 	clock *clockRecorder
 }
 
-// RoundTrip sends a request.
+// RoundTrip sends the request, and records the response's Date header.
 func (d dateReader) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := d.next.RoundTrip(r)
 	if err == nil {

@@ -18,7 +18,8 @@ import (
 // podsPerRequest bounds the memory that the pods of a large cluster take.
 const podsPerRequest = 500
 
-// allPods reads of every pod that has not ended what may be in our way.
+// allPods lists the pods of all namespaces, except finished ones, and stores the fields that reveal
+// port conflicts and other load balancers.
 func (rd reading) allPods(ctx context.Context) {
 	var pods []model.Pod
 	options := metav1.ListOptions{Limit: podsPerRequest}
@@ -61,7 +62,8 @@ func reduce(p *v1.Pod) model.Pod {
 	return out
 }
 
-// kubeProxy reads its configuration as kubeadm stores it.
+// kubeProxy reads kube-proxy's configuration into the model, from the ConfigMap that kubeadm
+// creates.
 func (rd reading) kubeProxy(ctx context.Context) {
 	m, err := rd.client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, "kube-proxy", metav1.GetOptions{})
 	if err != nil {
@@ -103,7 +105,8 @@ func (rd reading) cilium(ctx context.Context) {
 	rd.m.Cilium = model.KnownIf(c, err)
 }
 
-// ciliumPools returns their names. Cilium before 1.18 has them only as v2alpha1.
+// ciliumPools returns the names of all CiliumLoadBalancerIPPools. Cilium before 1.18 serves them
+// only as v2alpha1.
 func (rd reading) ciliumPools(ctx context.Context) (names []string, err error) {
 	for _, version := range []string{"v2", "v2alpha1"} {
 		body, err := rd.client.Discovery().RESTClient().Get().AbsPath("/apis/cilium.io", version, "ciliumloadbalancerippools").

@@ -59,7 +59,8 @@ func hasProbes(q debugapi.Question) bool {
 	return q.AsClient || len(q.Through) > 0 || len(q.PodsOn) > 0
 }
 
-// allTimedOut reports whether each check has a timeout, and the announcer was not too slow.
+// allTimedOut reports whether every element of checks contains a probe that timed out, and none was
+// discarded because the announcer itself was too slow.
 func allTimedOut(checks []debugapi.Check) bool {
 	for _, c := range checks {
 		if !hasProbes(timedOutPaths(c)) || wasTooSlow(c) {
@@ -76,7 +77,7 @@ func wasTooSlow(c debugapi.Check) bool {
 		slices.ContainsFunc(c.Pods, func(p debugapi.CheckedPod) bool { return p.Why == debugapi.TooSlow })
 }
 
-// timedOutPaths returns the question that repeats each path of a check on which a probe timed out.
+// timedOutPaths returns a probe request that repeats each path of c on which a probe timed out.
 func timedOutPaths(c debugapi.Check) debugapi.Question {
 	q := debugapi.Question{Address: c.Address, AsClient: clientTimedOut(c)}
 	for _, n := range c.Through {
@@ -131,7 +132,9 @@ func replaceTimeouts(c *debugapi.Check, repeated model.Known[debugapi.Check]) {
 	}
 }
 
-// replaceClientTimeouts is replaceTimeouts for the probes that a node has sent as a client.
+// replaceClientTimeouts replaces the timed-out results of the probes that a node sent as a client
+// (ARP or NDP, and SYNs through the owner) with their repetition in again. A probe that was not
+// repeated is marked as not tried, with the reason why.
 func replaceClientTimeouts(c *debugapi.Check, again debugapi.Check, why string) {
 	sameName := func(a, b debugapi.CheckedLink) bool { return a.Name == b.Name }
 	switch {

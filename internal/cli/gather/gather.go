@@ -1,7 +1,6 @@
-// Package gather reads a cluster into its model. A Scope goes in, which says what a command
-// needs, and a model.Cluster comes out. It reads each object and each debug page once, and judges
-// nothing: what it cannot read becomes a model.Known that says why. Read Reader.Read in gather.go
-// first.
+// Package gather reads the state of a cluster into a model.Cluster. A Scope selects the data that a
+// command needs. Each object and debug page is read once, and nothing is evaluated here: a failed
+// read becomes a model.Known with the error. Start with Reader.Read.
 package gather
 
 import (
@@ -20,62 +19,62 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
 )
 
-// Scope says how much of a cluster a command needs. Our own objects, the Services and the
-// plan of one announcer are always read.
+// Scope selects the data that a command needs. Our own objects, the Services and one announcer's
+// plan are always read.
 type Scope struct {
-	Namespace string   // only the Services of this one; empty: all
-	Services  []string // only these, each as NAMESPACE/NAME
+	Namespace string   // read only this namespace's Services; empty for all
+	Services  []string // read only these Services, each as NAMESPACE/NAME
 
-	Pools        bool // who has and who waits for addresses
+	Pools        bool // the allocated IPs, and the Services that wait for one
 	Causes       bool // pods, endpoints and events, for the Services that need an explanation
 	NamedPorts   bool // with Causes, also the pods of each Service that has a named targetPort
 	Endpoints    bool // with Causes, the endpoints of every Service
 	Installation bool // Nodes, the summary of each announcer, the addresses of the API server
-	Environment  bool // other programs, and what our accounts may do
-	History      bool // a few journals
+	Environment  bool // other programs, and our service accounts' permissions
+	History      bool // the journals of a few announcers
 
 	SessionHistory bool // with History, the journals of more nodes if the cluster uses BGP
 
-	// Try chooses the addresses that nodes are to try as clients; nil: none. With Routes, some
-	// of the nodes that should advertise them by BGP are asked for their sessions. With Causes
-	// and TriedPods, their pods are read even if all answer.
+	// Try chooses the IPs that nodes probe as clients, or is nil for no probes. Routes also reads
+	// the BGP sessions of some nodes that should advertise these IPs. TriedPods, with Causes, reads
+	// the pods behind them even if all probes succeed.
 	Try       Chooser
 	Routes    bool
 	TriedPods bool
 
-	// PodsAfterFailure spares the announcers the direct probes of pods whose address works.
+	// PodsAfterFailure skips the direct probes of pods whose Service IP works.
 	PodsAfterFailure bool
 
-	// Fleet is used instead of reading a plan, unless it is nil. The summaries of Nodes are added to it.
+	// Fleet, if not nil, is used instead of reading a plan. The summaries of Nodes are added to it.
 	Fleet *fleet.Fleet
 	Nodes []string
 
-	// Traffic asks TrafficNodes what they have counted for these addresses.
+	// Traffic lists the IPs whose traffic counters are read from TrafficNodes.
 	Traffic      []netip.Addr
 	TrafficNodes []string
 
-	// Repeated: the command reads every few seconds. It then asks only some announcers of a
-	// large cluster, and has addresses tried only now and then.
+	// Repeated is set by commands that read every few seconds. Only some announcers of a large
+	// cluster are then queried, and probes run at most once per probeInterval.
 	Repeated bool
 
-	// Thorough: every announcer is asked, however large its page is, and has the full time to answer.
+	// Thorough queries every announcer with the full timeout, however large its page is.
 	Thorough bool
 }
 
-// Reader reads one cluster, as often as it is asked. It is for one goroutine at a time.
+// Reader reads one cluster, once or repeatedly. It is not safe for concurrent use.
 type Reader struct {
 	cluster *cluster.Cluster
 	client  kubeclient.Client
 	clock   *clockRecorder
 
-	// probes are the last that were made, at probedAt.
+	// probes caches the latest probe results, which date from probedAt.
 	probes   []model.Probe
 	probedAt time.Time
 	sampled  bool // see model.Cluster
 
 	apiServer []netip.AddrPort // nil: not read yet
 
-	wholePages bool // see fleet.Fleet; it holds for all later readings
+	wholePages bool // an older announcer was seen; stays set for later reads
 }
 
 // New returns a Reader for a cluster. It sends no request yet.
@@ -86,8 +85,8 @@ func New(c *cluster.Cluster) (*Reader, error) {
 	return r, err
 }
 
-// Ping fails unless the API server answers. It renews a login that has expired, and finds the
-// installation.
+// Ping returns an error unless the API server responds. It also renews an expired login, and finds
+// the installation's namespace.
 func (r *Reader) Ping(ctx context.Context) error {
 	if err := r.cluster.LogIn(); err != nil {
 		return err
@@ -99,7 +98,8 @@ func (r *Reader) Ping(ctx context.Context) error {
 	return err
 }
 
-// reading is one call of Read. Its tasks run at once, and each fills in other fields of m.
+// reading is the state of one call to Read. Its tasks run concurrently, and each fills in different
+// fields of m.
 type reading struct {
 	*Reader
 	scope     Scope
@@ -116,7 +116,7 @@ func (r *Reader) Read(ctx context.Context, scope Scope) *model.Cluster {
 	x := reading{Reader: r, scope: scope, namespace: namespace, m: &model.Cluster{Now: time.Now(), Plugin: version.String(), Namespace: namespace}}
 	x.changed = &changeTimes{read: make(chan struct{})}
 	objects := ctx
-	if len(scope.Services) > 0 { // they only add to an answer that the command has already
+	if len(scope.Services) > 0 { // the objects only add detail to the command's output
 		var cancel context.CancelFunc
 		objects, cancel = r.optional(ctx)
 		defer cancel()
@@ -139,12 +139,12 @@ func (r *Reader) Read(ctx context.Context, scope Scope) *model.Cluster {
 	return x.m
 }
 
-// optional returns a context for requests that a command can do without.
+// optional returns a context with a short timeout, for requests that a command can do without.
 func (r *Reader) optional(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, r.cluster.RequestTimeout(cluster.OptionalRequestTimeout))
 }
 
-// objects reads what the API server has.
+// objects reads the Kubernetes objects that the scope selects into the model.
 func (rd reading) objects(ctx context.Context) {
 	tasks := []func(){
 		func() { rd.programs(ctx) },

@@ -18,7 +18,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// object returns one that was got by its name, nil if there is none.
+// object converts the result of a Get into a Known. NotFound yields a nil value without an error.
+// kind, namespace and name are used in the message for other errors.
 func object[T any](got *T, err error, kind, namespace, name string) model.Known[*T] {
 	switch {
 	case apierrors.IsNotFound(err):
@@ -29,7 +30,8 @@ func object[T any](got *T, err error, kind, namespace, name string) model.Known[
 	return model.Known[*T]{Value: got}
 }
 
-// programs reads the objects that run our two programs.
+// programs reads the controller's Deployment and Lease, the announcer's DaemonSet, and their pods.
+// If the DaemonSet or its pods are missing, it also looks for the reason.
 func (rd reading) programs(ctx context.Context) {
 	cluster.Parallel(
 		func() {
@@ -52,15 +54,17 @@ func (rd reading) programs(ctx context.Context) {
 	}
 }
 
-// hookRefused returns the events about the Job with which the chart checks its configuration. Helm
-// installs nothing else until that has run, so no other object shows the namespace.
+// hookRefused returns the FailedCreate events of the Helm hook Job that checks the configuration,
+// from all namespaces. Helm installs nothing else until the Job has run, so no other object reveals
+// the namespace.
 func (rd reading) hookRefused(ctx context.Context) []v1.Event {
 	return slices.DeleteFunc(rd.events(ctx, metav1.NamespaceAll, "Job", "FailedCreate"), func(e v1.Event) bool {
 		return e.InvolvedObject.Name != "ccm-baremetal-check-config"
 	})
 }
 
-// events returns those with a reason about objects of a kind, as far as it may read them.
+// events lists the events in namespace with the given reason and kind of involved object. It
+// returns nil on any error.
 func (rd reading) events(ctx context.Context, namespace, kind, reason string) []v1.Event {
 	list, err := rd.client.CoreV1().Events(namespace).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.kind=" + kind + ",reason=" + reason})
 	if err != nil {
@@ -69,7 +73,8 @@ func (rd reading) events(ctx context.Context, namespace, kind, reason string) []
 	return list.Items
 }
 
-// documents reads our two ConfigMaps.
+// documents reads the user's ConfigMap and the controller's accepted copy. If the user's is
+// missing, it searches the other namespaces for it.
 func (rd reading) documents(ctx context.Context) {
 	cluster.Parallel(
 		func() { rd.m.Written = rd.written(ctx) },
@@ -120,7 +125,8 @@ func (rd reading) accepted(ctx context.Context) model.Known[model.Document] {
 	return d
 }
 
-// configMapsNamed looks in all namespaces. Few users may, so it returns no error.
+// configMapsNamed returns the ConfigMaps with the given name in all namespaces. Few users are
+// allowed to list them, so it returns nil on any error.
 func configMapsNamed(ctx context.Context, client kubeclient.Client, name string) []v1.ConfigMap {
 	list, err := client.CoreV1().ConfigMaps("").List(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + name})
 	if err != nil {
@@ -129,7 +135,7 @@ func configMapsNamed(ctx context.Context, client kubeclient.Client, name string)
 	return list.Items
 }
 
-// controlPlane asks all static pods that keep the address of the control plane.
+// controlPlane reads the status of each static pod that announces the API server's virtual IP.
 func (rd reading) controlPlane(ctx context.Context) {
 	found := inspect.FindControlPlane(ctx, rd.client)
 	if len(found.Addresses) == 0 {
@@ -139,7 +145,7 @@ func (rd reading) controlPlane(ctx context.Context) {
 	rd.m.ControlPlane = model.ControlPlane{Addresses: found.Addresses, Exposed: found.Exposed(rd.m.Accepted.Value.Config), Reports: reports}
 	pods, err := rd.cluster.OnPods(found.Pods, report.Namespace, report.Port)
 	if err != nil {
-		return // x.client was made in the same way
+		return // cannot happen: rd.client was built from the same configuration
 	}
 	pods.Each(ctx, pods.Targets, report.Path, func(t cluster.Target, got cluster.Reply) {
 		var r report.Report

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// wholeJournals is how many journals a history reads whole. Each covers the whole cluster,
-	// so of the others it needs only the entries that their own node knows best.
+	// wholeJournals is how many journals ReadJournals reads in full. Each covers the whole cluster,
+	// so from the others it needs only the entries about their own node.
 	wholeJournals = 8
 
-	// recentJournals is how many are read for a command that only adds to its answer by
-	// them. They get no more time than recentJournalsTimeout.
+	// recentJournals is how many journals are read, within recentJournalsTimeout, for a command in
+	// which history is only a detail.
 	recentJournals        = 5
 	recentJournalsTimeout = 1500 * time.Millisecond
 
@@ -29,15 +29,17 @@ const (
 	sessionJournals = 24
 )
 
-// Journals are those that could be read, sorted by node, and why the others could not.
+// Journals contains the journals that were read, sorted by node, and the errors of the other
+// announcers.
 type Journals struct {
 	Read   []timeline.Journal
 	Unread map[cluster.Target]error
 }
 
-// ReadJournals asks some announcers. If since is not zero, older entries about addresses are left out.
+// ReadJournals fetches the journals (the history of IP moves and BGP sessions) of targets. If since
+// is not zero, entries about IPs that are older than since are omitted.
 func ReadJournals(ctx context.Context, a *cluster.Announcers, targets []cluster.Target, since time.Duration) Journals {
-	// Neighbours by name often share a rack, so the whole journals are spread over the list.
+	// Nodes with adjacent names often share a rack, so spread the full reads over the list.
 	var whole, own []cluster.Target
 	for i, t := range targets {
 		if len(whole)*len(targets) <= i*wholeJournals {
@@ -82,7 +84,7 @@ func historyPath(since time.Duration, ownPart bool) string {
 	return debugapi.HistoryPath + "?" + strings.Join(query, "&")
 }
 
-// recent returns the history by a few announcers that the plan knows to be alive.
+// recent returns the merged journals of a few live announcers, read with a short timeout.
 func (rd reading) recent(ctx context.Context, a *cluster.Announcers) []debugapi.Entry {
 	ctx, cancel := context.WithTimeout(ctx, rd.cluster.RequestTimeout(recentJournalsTimeout))
 	defer cancel()

@@ -16,8 +16,9 @@ const (
 	renewalPollInterval = 250 * time.Millisecond
 )
 
-// lease reads the controllers' Lease. If it does not look current, the leader may be gone, or a
-// clock may be wrong. Only a renewal tells those apart, so a command that shows the leader waits for one.
+// lease reads the controllers' Lease. If it looks expired, either the leader is gone or a clock is
+// wrong. Only a renewal distinguishes the two, so with Scope.Installation it waits up to
+// renewalTimeout for one.
 func (rd reading) lease(ctx context.Context) {
 	leases := rd.client.CoordinationV1().Leases(rd.namespace)
 	first, err := leases.Get(ctx, config.LeaseName, metav1.GetOptions{})

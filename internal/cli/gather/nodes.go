@@ -13,7 +13,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// nodes reads them, and why some are not initialized.
+// nodes reads the Nodes and, if some are uninitialized, the events that explain why.
 func (rd reading) nodes(ctx context.Context) {
 	rd.m.Nodes = model.KnownIf(rd.lists.Nodes())
 	if slices.ContainsFunc(rd.m.Nodes.Value, model.IsUninitialized) {
@@ -36,14 +36,15 @@ func (rd reading) heartbeats(ctx context.Context) {
 	}
 }
 
-// KubeletRunsSince reads one Lease for model.KubeletRunsSince.
+// KubeletRunsSince reports whether the kubelet on node has renewed its Lease after since and within
+// the last minute. It returns false if the Lease cannot be read.
 func KubeletRunsSince(ctx context.Context, client kubeclient.Client, node string, since time.Time) bool {
 	l, err := client.CoordinationV1().Leases(v1.NamespaceNodeLease).Get(ctx, node, metav1.GetOptions{})
 	return err == nil && l.Spec.RenewTime != nil && model.KubeletRunsSince(l.Spec.RenewTime.Time, since, time.Now())
 }
 
-// declaredDead reads the pods that the controller may have marked. The events of the last
-// hour say where to look, so status does not list all pods.
+// declaredDead reads the pods on the nodes that the controller has recently declared dead. It finds
+// these nodes in the last hour's events, so that status need not list all pods.
 func (rd reading) declaredDead(ctx context.Context) {
 	rd.m.DeclaredDead = map[string][]v1.Pod{}
 	for _, e := range rd.events(ctx, metav1.NamespaceDefault, "Node", config.ReasonNodeDead) {

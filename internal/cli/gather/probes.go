@@ -17,14 +17,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// probeInterval is how often a repeated reading has addresses tried.
+// probeInterval is the minimum time between probes with Scope.Repeated.
 const probeInterval = time.Minute
 
-// maxSpeakers is how many nodes with a session are asked about an address, and how many
-// without one.
+// maxSpeakers limits how many nodes are queried for their BGP routes to an IP. It applies
+// separately to nodes with and without a session.
 const maxSpeakers = 8
 
-// probe has the chosen addresses and their pods tried, by the nodes that assign names.
+// probe has the announcers probe the IPs that Scope.Try chooses, and the pods behind them. With
+// Scope.Repeated it returns cached results until probeInterval has passed.
 func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Probe, error) {
 	f := rd.m.Fleet
 	switch {
@@ -37,7 +38,7 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 		return slices.DeleteFunc(slices.Clone(rd.probes), moved), nil
 	}
 
-	// A verdict that was read from JSON does not know the owner's links.
+	// Recompute the verdicts, because their JSON form lacks details of the owner's interfaces.
 	all := plan.Decide(f.Snapshot)
 	if len(all) > sampleFirst {
 		rd.changed.sortNewestFirst(all)
@@ -69,13 +70,14 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 	if err := cluster.Interrupted(ctx); err != nil {
 		return nil, err
 	}
-	// A later reading would no longer know that the owner was waiting.
+	// Do not cache the probes of IPs whose owner was not responding yet. A later Read could no
+	// longer explain their failure.
 	rd.probes = slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return f.Withholds(&p.Verdict) })
 	rd.probedAt = time.Now()
 	return probes, nil
 }
 
-// advertisers returns the nodes that should advertise each of some addresses by BGP.
+// advertisers maps each IP in verdicts to the nodes that should advertise it by BGP.
 func advertisers(s plan.Snapshot, verdicts []plan.Verdict) map[netip.Addr][]string {
 	wanted := map[netip.Addr]bool{}
 	for i := range verdicts {
@@ -87,8 +89,9 @@ func advertisers(s plan.Snapshot, verdicts []plan.Verdict) map[netip.Addr][]stri
 	return plan.Routed(s)
 }
 
-// addSpeakers adds to the probes of addresses that BGP announces what their nodes say. Only
-// a whole plan has a node's routes.
+// addSpeakers sets Speakers in each probe to the BGP state of some of the nodes that should
+// advertise its IP, according to routed. It reads these nodes' full plans, because summaries
+// contain no routes.
 func addSpeakers(ctx context.Context, a *cluster.Announcers, f fleet.Fleet, routed map[netip.Addr][]string, probes []model.Probe) {
 	down := debugapi.NodeSet{Names: f.WithoutSession()}
 	chosen := make([][]string, len(probes))
@@ -109,7 +112,7 @@ func addSpeakers(ctx context.Context, a *cluster.Announcers, f fleet.Fleet, rout
 			return nil
 		})
 	}
-	_ = g.Wait() // each speaker says what went wrong
+	_ = g.Wait() // errors are stored in Speaker.Why
 	for i := range probes {
 		for _, node := range chosen[i] {
 			probes[i].Speakers = append(probes[i].Speakers, *speakers[node])
@@ -117,8 +120,8 @@ func addSpeakers(ctx context.Context, a *cluster.Announcers, f fleet.Fleet, rout
 	}
 }
 
-// chooseSpeakers returns the nodes to ask: some with a session, and some without. It counts
-// the others that may have a session.
+// chooseSpeakers picks up to maxSpeakers nodes with a BGP session, and as many that are in down,
+// which have none. unasked is the number of remaining nodes with a session.
 func chooseSpeakers(nodes []string, down debugapi.NodeSet) (chosen []string, unasked int) {
 	count := map[bool]int{} // by whether they are down
 	for _, node := range nodes {
@@ -131,7 +134,8 @@ func chooseSpeakers(nodes []string, down debugapi.NodeSet) (chosen []string, una
 	return chosen, max(0, count[false]-maxSpeakers)
 }
 
-// askSpeaker fills in the peerings and sessions of a node from its whole plan.
+// askSpeaker fetches the full plan of speaker.Node, and copies its BGP peerings and sessions into
+// speaker.
 func askSpeaker(ctx context.Context, a *cluster.Announcers, speaker *model.Speaker) error {
 	p, err := a.Plan(ctx, speaker.Node)
 	if err != nil {

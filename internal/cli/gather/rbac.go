@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 )
 
-// denied asks the API server which permissions of our accounts are missing.
+// denied returns the permissions that our service accounts need but do not have.
 func (rd reading) denied(ctx context.Context) ([]model.Permission, error) {
 	i, err := rd.m.Installation()
 	if err != nil {
@@ -27,7 +27,7 @@ func (rd reading) deniedMarking(ctx context.Context) {
 	rd.m.DeniedMarking = model.KnownIf(rd.missing(ctx, model.MarkingPermissions(rd.namespace)))
 }
 
-// missing returns those of the permissions that the API server denies.
+// missing returns the subset of permissions that the API server denies.
 func (rd reading) missing(ctx context.Context, permissions []model.Permission) ([]model.Permission, error) {
 	var denied []model.Permission
 	for _, r := range permissions {
@@ -42,7 +42,8 @@ func (rd reading) missing(ctx context.Context, permissions []model.Permission) (
 	return denied, nil
 }
 
-// allowed asks the API server whether one of our accounts has a permission.
+// allowed reports whether one of our service accounts has a permission, using a
+// SubjectAccessReview.
 func (rd reading) allowed(ctx context.Context, r model.Permission) (bool, error) {
 	attributes := &authorization.ResourceAttributes{Verb: r.Verb, Group: r.Group, Name: r.Name, Namespace: r.Namespace}
 	attributes.Resource, attributes.Subresource, _ = strings.Cut(r.Resource, "/")
@@ -58,7 +59,8 @@ func (rd reading) allowed(ctx context.Context, r model.Permission) (bool, error)
 	return answer.Status.Allowed, nil
 }
 
-// policies reads the admission policies for those permissions that our accounts have.
+// policies reads the admission policies that should confine our service accounts. It skips a policy
+// if the account does not have the permission that it restricts.
 func (rd reading) policies(ctx context.Context) ([]model.Policy, error) {
 	i, err := rd.m.Installation()
 	if err != nil {
@@ -81,7 +83,8 @@ func (rd reading) policies(ctx context.Context) ([]model.Policy, error) {
 	return out, nil
 }
 
-// readPolicy fills in what exists of a policy and its binding.
+// readPolicy reads the ValidatingAdmissionPolicy p.Name and its binding into p. If either is
+// missing, it returns NotFound and leaves the remaining fields unset.
 func (rd reading) readPolicy(ctx context.Context, p *model.Policy) error {
 	client := rd.client.AdmissionregistrationV1()
 	policy, err := client.ValidatingAdmissionPolicies().Get(ctx, p.Name, metav1.GetOptions{})

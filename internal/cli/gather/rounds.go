@@ -15,15 +15,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// This file sends the questions to the announcers. followup.go decides what the later rounds contain.
+// This file sends the probe requests to the announcers. followup.go decides what the later rounds
+// contain.
 
 // repeatBatchSize is how many addresses an announcer probes at once when it repeats timeouts. The
 // first round may have overloaded it.
 const repeatBatchSize = 4
 
-// runProbes sends the questions in up to three rounds, and stores the answers in their probes:
+// runProbes has each node send the probes that byNode assigns to it, and stores the results in each
+// model.Probe. There are up to three rounds:
 //
-//  1. All probes. With Scope.PodsAfterFailure, only the probes of the addresses.
+//  1. All probes. With Scope.PodsAfterFailure, only the probes of the Service IPs.
 //  2. With Scope.PodsAfterFailure, the probes of the pods that are still needed.
 //  3. The probes that have timed out, a few at a time.
 func (rd reading) runProbes(ctx context.Context, a *cluster.Announcers, byNode map[string][]*question) {
@@ -34,7 +36,8 @@ func (rd reading) runProbes(ctx context.Context, a *cluster.Announcers, byNode m
 	rd.repeatRound().run(ctx, a, byNode)
 }
 
-// firstRound returns the round that every reading begins with.
+// firstRound returns the round that sends all assigned probes, except the direct probes of pods if
+// Scope.PodsAfterFailure is set.
 func (rd reading) firstRound() round {
 	r := round{batchSize: debugapi.MaxChecks}
 	r.choose = func(_ string, q *question) debugapi.Question {
@@ -48,7 +51,8 @@ func (rd reading) firstRound() round {
 	return r
 }
 
-// podRound returns the round that probes pods after their addresses.
+// podRound returns the round that probes pods directly, for the IPs whose first round failed or was
+// inconclusive.
 func (rd reading) podRound(byNode map[string][]*question) round {
 	services := servicesByAddress(rd.m.Fleet.Snapshot)
 	failedNodes := map[string]bool{} // another request would probably wait for a timeout again
@@ -88,7 +92,7 @@ func (rd reading) repeatRound() round {
 	return r
 }
 
-// round sends a part of each question.
+// round is one round of probes. It sends a part of the probes that are assigned to each node.
 type round struct {
 	batchSize int // addresses per HTTP request
 
@@ -99,7 +103,7 @@ type round struct {
 	merge func(q *question, answer model.Known[debugapi.Check])
 }
 
-// request is the part of a question that one round sends.
+// request contains the probes that one node sends for one IP in one round.
 type request struct {
 	debugapi.Question
 	whole  *question
@@ -134,7 +138,7 @@ func (r round) run(ctx context.Context, a *cluster.Announcers, byNode map[string
 	}
 }
 
-// store copies the answer of a node into the probe.
+// store copies the result of q, which node has reported, into the IP's model.Probe.
 func (q *question) store(node string) {
 	if q.AsClient {
 		q.probe.Check = q.answer
@@ -144,7 +148,8 @@ func (q *question) store(node string) {
 	}
 }
 
-// send fills in the answers of one announcer. It sends no further batch after an error.
+// send sends requests to the announcer on node in batches, and stores each result in its request.
+// After an error, the remaining requests get that error without being sent.
 func (r round) send(ctx context.Context, a *cluster.Announcers, node string, requests []*request) {
 	// A batch takes longer if it includes ARP or NDP, so those requests go together.
 	asClient := slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return !q.AsClient })
@@ -171,7 +176,8 @@ func (r round) send(ctx context.Context, a *cluster.Announcers, node string, req
 	}
 }
 
-// answerFor returns the part of a batch's result that is about one address.
+// answerFor returns the element of checks for address. The result is unknown if err, the error of
+// the batch, is set or the address is missing.
 func answerFor(address netip.Addr, checks []debugapi.Check, err error) model.Known[debugapi.Check] {
 	check, found := find(checks, func(c debugapi.Check) bool { return c.Address == address })
 	if err == nil && !found {
@@ -180,7 +186,7 @@ func answerFor(address netip.Addr, checks []debugapi.Check, err error) model.Kno
 	return model.KnownIf(check, err)
 }
 
-// askForChecks has the announcer on a node probe some addresses.
+// askForChecks has the announcer on node run a batch of probes, and returns the results.
 func askForChecks(ctx context.Context, a *cluster.Announcers, node string, batch []*request) ([]debugapi.Check, error) {
 	t, ok := a.On(node)
 	if !ok {

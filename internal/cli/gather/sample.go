@@ -13,25 +13,27 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// A sample has the most recently changed addresses, and then one of each further owner, link and family.
+// A sample contains the sampleFirst most recently changed IPs, and then one IP for each further
+// combination of owner, interface and family, up to maxSample.
 const (
 	sampleFirst = debugapi.MaxChecks
 	maxSample   = 4 * debugapi.MaxChecks
 )
 
-// A Chooser returns the addresses to try. It gets all, the most recently changed first, and may
-// change that list.
+// A Chooser selects the IPs to probe. It receives the election results for all IPs, the most
+// recently changed first, and may modify that slice.
 type Chooser func(fleet.Fleet, []plan.Verdict) []plan.Verdict
 
 // TryAllUsage describes the flag --try-all, by which a command takes All instead of a sample.
 const TryAllUsage = "try every address, and not only a sample"
 
-// All is a Chooser of every address that a node announces.
+// All is a Chooser that selects every announced IP for probing.
 func All(_ fleet.Fleet, all []plan.Verdict) []plan.Verdict {
 	return slices.DeleteFunc(all, func(v plan.Verdict) bool { return !isAnnounced(v) })
 }
 
-// SampleIfAllRun is Sample unless an announcer is missing: that would be the cause of every failure.
+// SampleIfAllRun is a Chooser that selects the same IPs for probing as Sample, or none if an
+// announcer is missing, because that outage would explain every failure.
 func SampleIfAllRun(f fleet.Fleet, all []plan.Verdict) []plan.Verdict {
 	if slices.ContainsFunc(f.Troubles(time.Now()), func(t fleet.Trouble) bool { return t.Gone }) {
 		return nil
@@ -39,7 +41,8 @@ func SampleIfAllRun(f fleet.Fleet, all []plan.Verdict) []plan.Verdict {
 	return Sample(f, all)
 }
 
-// Sample is a Chooser of some addresses of each owner, and some that BGP advertises.
+// Sample is a Chooser that selects a limited number of announced IPs for probing: the most recently
+// changed, and then one for each further combination of owner, interface and family.
 func Sample(_ fleet.Fleet, all []plan.Verdict) (chosen []plan.Verdict) {
 	seen := map[string]bool{}
 	for _, v := range all {
@@ -64,8 +67,8 @@ func countAnnounced(verdicts []plan.Verdict) (n int) {
 	return n
 }
 
-// changeTimes says when each Service was last written. The task that reads the Services sets it,
-// and the one that chooses the sample waits for it.
+// changeTimes records when each Service was last written. The task that reads the Services sets it,
+// and the task that chooses the sample waits for it.
 type changeTimes struct {
 	read      chan struct{} // closed by set
 	byService map[string]time.Time
@@ -79,8 +82,8 @@ func (c *changeTimes) set(services []v1.Service) {
 	close(c.read)
 }
 
-// lastChange returns the time of the last write. That includes a move of the address, which
-// changes a condition.
+// lastChange returns when a Service was last written, according to its managedFields. A move of its
+// IP to another node counts, because that changes a condition.
 func lastChange(svc *v1.Service) time.Time {
 	times := []time.Time{svc.CreationTimestamp.Time}
 	for _, write := range svc.ManagedFields {

@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inventory"
 )
 
-// services reads those of the scope.
+// services reads the Services that the scope selects into the model.
 func (rd reading) services(ctx context.Context) {
 	if len(rd.scope.Services) > 0 {
 		rd.namedServices(ctx)
@@ -37,8 +37,8 @@ func (rd reading) services(ctx context.Context) {
 	rd.m.Services.Value = list.Items
 }
 
-// externalIPs finds the Services that have some. They may be in any namespace, so a command that has
-// read only some Services lists all now, if it may.
+// externalIPs indexes the Services by their spec.externalIPs. Such Services may be in any
+// namespace, so if the scope is narrower, it tries to list all Services first.
 func (rd reading) externalIPs(ctx context.Context) {
 	all := rd.m.Services.Value
 	if rd.scope.Namespace != "" || len(rd.scope.Services) > 0 {
@@ -56,8 +56,8 @@ func (rd reading) externalIPs(ctx context.Context) {
 
 func byKey(a, b v1.Service) int { return cmp.Compare(model.Key(&a), model.Key(&b)) }
 
-// probedServices adds those that were tried and are not in the list, which may have been
-// forbidden or of another namespace. What it may not read, or not in time, it leaves out.
+// probedServices fetches the probed Services that the model lacks, because the list was forbidden
+// or covered another namespace. It skips reads that are forbidden or time out.
 func (rd reading) probedServices(ctx context.Context) {
 	ctx, cancel := rd.optional(ctx)
 	defer cancel()
@@ -86,7 +86,7 @@ func (rd reading) probedServices(ctx context.Context) {
 			return nil
 		})
 	}
-	_ = g.Wait() // what could not be read is left out
+	_ = g.Wait() // failed reads are skipped
 	slices.SortFunc(rd.m.Services.Value, byKey)
 }
 
@@ -106,9 +106,9 @@ func (rd reading) namedServices(ctx context.Context) {
 	}
 }
 
-// allocations works out with the controller's own code who has and who waits for addresses.
-// There are none without a configuration. It then drops the Services of other namespaces
-// than that of the scope.
+// allocations computes, with the controller's own code, which Services have IPs and which wait for
+// one. The result is empty without a configuration. It then removes the Services outside
+// Scope.Namespace from the model.
 func (rd reading) allocations(ctx context.Context) (out balancer.Allocations, err error) {
 	if why := cmp.Or(rd.m.Accepted.Why, rd.m.Services.Why); why != "" {
 		return out, errors.New(why)

@@ -6,7 +6,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
 )
 
-// apiServerAddresses reads them once for each Reader, because that may take a DNS lookup.
+// apiServerAddresses stores the API server's addresses in the model. The Reader caches them,
+// because resolving them may take a DNS lookup.
 func (rd reading) apiServerAddresses(ctx context.Context) {
 	if rd.apiServer == nil {
 		rd.apiServer = rd.cluster.APIServerAddresses(ctx, rd.client)
@@ -14,7 +15,8 @@ func (rd reading) apiServerAddresses(ctx context.Context) {
 	rd.m.Uses.APIServer = rd.apiServer
 }
 
-// uses reads what else has addresses, for a command that has not asked all announcers.
+// uses reads the IPs that the API server and the nodes' interfaces use, for a command that has not
+// already queried all announcers.
 func (rd reading) uses(ctx context.Context) {
 	rd.apiServerAddresses(ctx)
 	if a, err := rd.cluster.AnnouncersIn(rd.lists); err == nil {

@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/util/flowcontrol"
 )
 
-// Client is a part of kubernetes.Interface, so a fake clientset is one too.
+// Client is a subset of kubernetes.Interface, so a fake clientset implements it too.
 type Client interface {
 	Discovery() discovery.DiscoveryInterfaces
 	AdmissionregistrationV1() admissionregistrationv1.AdmissionregistrationV1Interface
@@ -29,7 +29,7 @@ type Client interface {
 	NetworkingV1() networkingv1.NetworkingV1Interface
 }
 
-// How many requests a command may send.
+// The client-side rate limit for API requests.
 const (
 	requestsPerSecond = 50
 	burst             = 100

@@ -7,8 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Comparison has all probes of one port of an IP. The names in it are those of the JSON output;
-// changing one is an API change. Lists are never null.
+// Comparison contains all probes of one port of an IP. Changing a JSON key is an API change. Lists
+// are never null.
 type Comparison struct {
 	Service string   `json:"service"`
 	Port    uint16   `json:"port"`
@@ -51,7 +51,7 @@ type Backend struct {
 // Restriction is a NetworkPolicy that limits who may connect to a port of a pod.
 type Restriction struct {
 	Policy string
-	Port   int32 // of the pod
+	Port   int32 // the pod's port
 	Closed bool  // no NetworkPolicy admits any address outside the cluster to the port
 }
 
@@ -59,9 +59,9 @@ type Restriction struct {
 // directly to a pod.
 type Probe struct {
 	From   string         `json:"from"`
-	Node   string         `json:"node"`            // that the attempts went through, or that runs the pod
-	Pod    string         `json:"pod,omitempty"`   // its name, or its address if the pods were not read
-	Target netip.AddrPort `json:"target,omitzero"` // of the pod
+	Node   string         `json:"node"`            // the forwarding node, or the pod's node
+	Pod    string         `json:"pod,omitempty"`   // the pod's name, or its IP if the pods were not read
+	Target netip.AddrPort `json:"target,omitzero"` // the pod's IP and port
 	Tally
 }
 
@@ -85,7 +85,8 @@ func (t Tally) Failures() int { return t.Sent - t.Opened }
 // Clean reports whether there were attempts, and all succeeded.
 func (t Tally) Clean() bool { return t.Sent > 0 && t.Opened == t.Sent }
 
-// Failed reports whether more is wrong than one lost packet.
+// Failed reports whether more than one attempt failed, or the only attempt did. One lost packet
+// among several does not count.
 func (t Tally) Failed() bool { return t.Failures() > 1 || t.Sent > 0 && t.Opened == 0 }
 
 // AllRefused reports whether there were attempts, and all were refused.
@@ -116,7 +117,7 @@ func (ps Probes) without(others Probes) Probes {
 	return ps.Where(func(p Probe) bool { return !slices.Contains(others, p) })
 }
 
-// Sum adds up the attempts.
+// Sum returns the total counts of connection attempts over all probes.
 func (ps Probes) Sum() (sum Tally) {
 	for _, p := range ps {
 		sum.Sent += p.Sent

@@ -73,9 +73,9 @@ func (c Comparison) podNetworkFault(direct Probes) Fault {
 	return c.withCertainty(f, overlap(f.Probes.sources(), c.Serving), compared)
 }
 
-// withCertainty sets the certainty of a fault that direct probes have shown. compared reports
-// whether a similar probe has succeeded. The result is zero if the probes to the IP show that only
-// direct connections fail.
+// withCertainty sets the certainty of a fault that direct probes of pods have shown. getsRequests
+// is whether clients use the failing path, and compared is whether a similar probe has succeeded.
+// It returns the zero Fault if the probes to the IP show that only direct connections fail.
 func (c Comparison) withCertainty(f Fault, getsRequests, compared bool) Fault {
 	served := c.Served().Sum()
 	refuses := f.Kind == PodFails && f.Probes.Sum().AllRefused()

@@ -8,7 +8,8 @@ import (
 
 // This file explains failed probes to the IP that no pod, pod network or policy explains.
 
-// entryFault finds the nodes that do not forward. through has the probes that are still unexplained.
+// entryFault finds the nodes that receive requests for the IP but do not forward them. through
+// contains the probes to the IP that no other fault explains.
 func (c Comparison) entryFault(through Probes) Fault {
 	f := Fault{Kind: ForwardingFails, Probes: through.Where(Probe.Failed), Certainty: Suspected}
 	if len(f.Probes) == 0 {
@@ -37,8 +38,9 @@ func (c Comparison) entryFault(through Probes) Fault {
 	return f
 }
 
-// mayBeAnUntriedPod reports whether a pod that was not probed directly could explain the failures
-// through the suspects.
+// mayBeAnUntriedPod reports whether a pod that was not probed directly could explain the failures.
+// suspects are the probes through the failing nodes, and others the probes through the remaining
+// nodes.
 func (c Comparison) mayBeAnUntriedPod(suspects, others Probes) bool {
 	nodes := suspects.Nodes()
 	if !slices.ContainsFunc(nodes, func(node string) bool { return !c.triedAllPods(node) }) {
@@ -63,7 +65,8 @@ func (c Comparison) triedAllPods(node string) bool {
 	return len(c.Pods.From(node)) >= max(pods, 1)
 }
 
-// isProven reports whether only a fault of a node explains why probes through it fail.
+// isProven reports whether a fault of node is the only explanation for the failed probes through
+// it.
 func (c Comparison) isProven(node string) bool {
 	failed := c.Through.To(node).Where(Probe.Failed)
 	if len(failed) == 1 && failed.Sum().Opened > 0 {
@@ -88,7 +91,8 @@ func (c Comparison) isProven(node string) bool {
 	return false
 }
 
-// lanFault is for a node that forwards the probes of one source, but not of another.
+// lanFault reclassifies f as packet loss on the LAN, and locates it. It applies when a node
+// forwards the probes of one source, but not of another.
 func (c Comparison) lanFault(f Fault) Fault {
 	f.Kind = LANFails
 	f.Place, f.Nodes = commonNodes(f.Probes)

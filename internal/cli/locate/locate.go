@@ -15,7 +15,7 @@ import (
 	"slices"
 )
 
-// Place says what kind of thing is at fault. Changing a value is an API change.
+// Place is the kind of location at which a fault lies. Changing a value is an API change.
 type Place string
 
 // The places.
@@ -27,7 +27,7 @@ const (
 	PlaceUnknown Place = "unknown"
 )
 
-// Certainty says what a fault means for clients. Changing a value is an API change.
+// Certainty is how sure it is that a fault affects clients. Changing a value is an API change.
 type Certainty string
 
 // The certainties.
@@ -38,7 +38,7 @@ const (
 	Latent    Certainty = "latent"    // no client takes the failing path now
 )
 
-// Kind says which step of a connection fails.
+// Kind identifies the step of a connection that fails.
 type Kind int
 
 // The kinds.
@@ -59,11 +59,11 @@ type Fault struct {
 	Certainty Certainty `json:"certainty"`
 	Nodes     []string  `json:"nodes,omitempty"`
 	Pods      []string  `json:"pods,omitempty"`
-	Policy    string    `json:"networkPolicy,omitempty"` // one that may be the cause
+	Policy    string    `json:"networkPolicy,omitempty"` // a NetworkPolicy that may be the cause
 
 	Kind        Kind        `json:"-"`
 	Probes      Probes      `json:"-"` // the failed probes that it explains
-	Restriction Restriction `json:"-"` // by Policy
+	Restriction Restriction `json:"-"` // the restriction that Policy imposes
 }
 
 // Found reports whether there is a fault.

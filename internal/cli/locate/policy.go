@@ -15,7 +15,7 @@ import (
 //	to the IP, masqueraded to a remote pod       the forwarding node's         the same
 //	to the IP, otherwise                         the probing node's LAN IP     the client's IP
 
-// filter holds the evidence from the probes about the policies of a Service's pods.
+// filter contains the evidence from the probes about the network policies of a Service's pods.
 type filter struct {
 	c Comparison
 
@@ -87,7 +87,8 @@ func (f filter) blockedBehind(node string) []Backend {
 	return blocked
 }
 
-// policyFault explains the direct probes that a policy may have blocked, and the probes to the IP.
+// policyFault returns the fault that a network policy may cause, or the zero Fault. It considers
+// the failed probes to the IP, and direct, the probes to pods that a policy may have blocked.
 func (c Comparison) policyFault(filter filter, direct Probes) Fault {
 	f := Fault{Place: Everywhere, Probes: direct}
 

@@ -1,7 +1,6 @@
-// Package model holds what the plugin knows of a cluster after it has read it once: objects of
-// the API server, and pages of the announcers. All commands share this one model. Package gather
-// fills it in and judges nothing, and package diagnose judges it and reads nothing. It is pure.
-// Read Cluster in model.go first.
+// Package model defines the observed state of a cluster that all of the plugin's commands share:
+// Kubernetes objects, and the announcers' debug pages. Package gather fills it in, and package
+// diagnose evaluates it. The package is pure. Start with Cluster.
 package model
 
 import (
@@ -24,13 +23,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Known is a fact, or the reason why it could not be read.
+// Known is a value that was read from the cluster, or the reason why it could not be read.
 type Known[T any] struct {
 	Value T
-	Why   string // empty: it was read
+	Why   string // the error; empty if the read succeeded
 }
 
-// KnownIf returns a value, or the error as the reason why there is none.
+// KnownIf returns a Known that contains value or, if err is not nil, only the error's text.
 func KnownIf[T any](value T, err error) Known[T] {
 	if err != nil {
 		return Known[T]{Why: err.Error()}
@@ -38,8 +37,8 @@ func KnownIf[T any](value T, err error) Known[T] {
 	return Known[T]{Value: value}
 }
 
-// Cluster is a cluster at one moment. A pointer to an object is nil if there is no such
-// object. What a command has not asked for is zero: see gather.Scope.
+// Cluster is the state of a cluster at one moment. A pointer to an object is nil if the object does
+// not exist. Fields that the command's gather.Scope does not select are zero.
 type Cluster struct {
 	Now       time.Time
 	Plugin    string // the version of this program
@@ -48,12 +47,12 @@ type Cluster struct {
 	// Our own objects.
 	Deployment Known[*appsv1.Deployment]
 	DaemonSet  Known[*appsv1.DaemonSet]
-	OwnPods    Known[[]v1.Pod] // of both
+	OwnPods    Known[[]v1.Pod] // the controller's and the announcer's
 	Lease      Known[*coordination.Lease]
 	Written    Known[Document] // the user's ConfigMap
 	Accepted   Known[Document] // the controller's copy of the active configuration
 
-	// LeaseRenewed: the Lease did not look current, and its holder has renewed it since.
+	// LeaseRenewed is true if the Lease looked expired, but its holder then renewed it.
 	LeaseRenewed bool
 
 	InstalledIn  Known[[]string] // the other namespaces with an installation, if this one has no DaemonSet
@@ -63,24 +62,24 @@ type Cluster struct {
 
 	// The announcers.
 	Fleet   fleet.Fleet
-	History []debugapi.Entry // by a few journals
+	History []debugapi.Entry // merged from a few announcers' journals
 	Probes  Known[[]Probe]
 	Sampled bool                        // the Probes leave out some announced addresses, because there are many
-	Traffic map[string]debugapi.Traffic // by node, of those that were asked and have answered
+	Traffic map[string]debugapi.Traffic // by node, for the queried nodes that responded
 
-	// Services, and what is behind them. The maps have only the namespaces in which a Service
-	// needs an explanation, and that could be read.
+	// Services and their backends. The maps by namespace contain only the namespaces in which a
+	// Service needs an explanation, and that could be read.
 	Services        Known[[]v1.Service]          // sorted by namespace and name
-	NoSuchService   []string                     // of those that were asked for by name
-	ExternalIPs     map[netip.Addr][]*v1.Service // those of any namespace, by their spec.externalIPs
+	NoSuchService   []string                     // requested by name, but not found
+	ExternalIPs     map[netip.Addr][]*v1.Service // Services of all namespaces, by spec.externalIPs
 	Allocations     Known[balancer.Allocations]
-	Overwritten     []v1.Event // by which the controller says that another one writes a status
-	NotWritten      []v1.Event // by which it says that it cannot write one
+	Overwritten     []v1.Event // events: another controller overwrites a Service's status
+	NotWritten      []v1.Event // events: our controller cannot write a Service's status
 	EndpointSlices  Known[[]discovery.EndpointSlice]
 	Pods            map[string][]v1.Pod
 	Workloads       map[string][]Workload
 	NetworkPolicies map[string][]networking.NetworkPolicy
-	APIGroups       Known[[]string] // that the API server serves; read only if a probe has failed
+	APIGroups       Known[[]string] // the served API groups; read only if a probe has failed
 
 	// Nodes.
 	Nodes          Known[[]v1.Node]     // sorted by name
@@ -91,27 +90,28 @@ type Cluster struct {
 	ControlPlane   ControlPlane
 	Uses           poolcheck.Uses // the addresses of interfaces and of the API server
 
-	// What else runs in the cluster, and what our accounts may do.
+	// Other programs in the cluster, and our service accounts' permissions.
 	KubeProxy     Known[KubeProxy]
 	Cilium        Known[Cilium]
 	AllPods       Known[[]Pod]
-	Denied        Known[[]Permission] // of Rights
-	DeniedMarking Known[[]Permission] // of MarkingPermissions
+	Denied        Known[[]Permission] // the missing subset of Permissions
+	DeniedMarking Known[[]Permission] // the missing subset of MarkingPermissions
 	Policies      Known[[]Policy]     // for the permissions that are granted
 
 	// Ingresses has NAMESPACE/NAME of the Ingresses that could be read, by the IPs in their status.
 	Ingresses map[netip.Addr][]string
 }
 
-// Document is one of our two ConfigMaps, with the configuration in it.
+// Document is the user's or the accepted ConfigMap, with its parsed configuration.
 type Document struct {
 	ConfigMap *v1.ConfigMap
 	Config    config.Config // zero if there is none, or if it has Errors
 	Errors    string
-	Ignored   []string // the keys of a later release in an accepted one
+	Ignored   []string // keys of a later release in the accepted configuration
 }
 
-// Text returns the configuration as it is written, and whether the ConfigMap has its key.
+// Text returns the unparsed configuration, and whether the ConfigMap exists and has the key
+// config.yaml.
 func (d Document) Text() (text string, found bool) {
 	if d.ConfigMap == nil {
 		return "", false
@@ -120,7 +120,7 @@ func (d Document) Text() (text string, found bool) {
 	return text, found
 }
 
-// Annotation returns one of the ConfigMap, empty if there is none.
+// Annotation returns the value of an annotation on the ConfigMap, or "" if either does not exist.
 func (d Document) Annotation(name string) string {
 	if d.ConfigMap == nil {
 		return ""
@@ -128,8 +128,8 @@ func (d Document) Annotation(name string) string {
 	return d.ConfigMap.Annotations[name]
 }
 
-// Config returns the active configuration. If no controller has accepted one, as in a dry
-// run, it returns the one that is written. Its Hash is empty if there is neither.
+// Config returns the active configuration. If no controller has accepted one, as in a dry run, it
+// returns the configuration in the user's ConfigMap. Hash is empty if there is neither.
 func (c *Cluster) Config() config.Config {
 	if c.Accepted.Value.ConfigMap != nil || c.Accepted.Why != "" {
 		return c.Accepted.Value.Config
@@ -137,31 +137,31 @@ func (c *Cluster) Config() config.Config {
 	return c.Written.Value.Config
 }
 
-// Clock is the time of the API server, which it tells by the second.
+// Clock is the API server's time, with a resolution of one second.
 type Clock struct {
 	Time  time.Time
-	Ahead time.Duration // of ours
+	Ahead time.Duration // relative to the local clock
 }
 
-// KubeletRunsSince tells whether a kubelet whose last heartbeat is known has run after a
-// time, and lately.
+// KubeletRunsSince reports whether a kubelet's last heartbeat is later than since, and less than a
+// minute old.
 func KubeletRunsSince(heartbeat, since, now time.Time) bool {
 	return heartbeat.After(since) && now.Sub(heartbeat) < time.Minute
 }
 
-// Workload is an object that makes pods.
+// Workload is a Deployment, StatefulSet, DaemonSet or ReplicaSet.
 type Workload struct {
 	Name   string            // KIND/NAME
 	Labels map[string]string // of its pods
 	Wanted int
 }
 
-// Pod is what is kept of each pod of a cluster.
+// Pod contains the few fields that are kept for every pod in the cluster.
 type Pod struct {
 	Namespace, Name string
 	Program         string // its label config.LabelName
 	Node            string
-	DaemonSet       string // its controller; empty if that is no DaemonSet
+	DaemonSet       string // the owning DaemonSet, if any
 	HostPorts       []int
 	Images          []string
 }
@@ -179,7 +179,8 @@ type KubeProxy struct {
 	DetectLocalMode string
 }
 
-// PodRanges returns the ranges by which it tells pods from other clients, none if it has another way.
+// PodRanges returns the CIDRs by which kube-proxy distinguishes pods from external clients, or nil
+// if its detectLocalMode uses another method.
 func (p KubeProxy) PodRanges() (ranges []netip.Prefix) {
 	if p.DetectLocalMode != "" && p.DetectLocalMode != "ClusterCIDR" {
 		return nil
@@ -192,46 +193,48 @@ func (p KubeProxy) PodRanges() (ranges []netip.Prefix) {
 	return ranges
 }
 
-// Cilium is its ConfigMap, and the names of its CiliumLoadBalancerIPPools.
+// Cilium contains the settings in Cilium's ConfigMap, and the names of its
+// CiliumLoadBalancerIPPools.
 type Cilium struct {
 	Installed bool
 	Settings  map[string]string
-	Pools     Known[[]string] // read only if it ClaimsUnclassed
+	Pools     Known[[]string] // read only if ClaimsUnclassed is true
 }
 
-// replacesKubeProxy tells whether it serves Services in eBPF, ahead of netfilter.
+// replacesKubeProxy reports whether Cilium handles Services in eBPF, ahead of netfilter.
 func (c Cilium) replacesKubeProxy() bool {
 	mode := c.Settings["kube-proxy-replacement"]
 	return mode == "true" || mode == "strict"
 }
 
-// ClaimsUnclassed tells whether its LB-IPAM is for Services without a loadBalancerClass. It is
-// idle while there are no Pools.
+// ClaimsUnclassed reports whether Cilium's LB-IPAM is set to manage Services without a
+// loadBalancerClass. LB-IPAM is idle while there are no Pools.
 func (c Cilium) ClaimsUnclassed() bool {
 	ipam := c.Settings["default-lb-service-ipam"]
 	return c.Installed && c.Settings["enable-lb-ipam"] != "false" && (ipam == "" || ipam == "lbipam")
 }
 
-// ControlPlane is the address that static pods keep for the API servers.
+// ControlPlane describes the API server's virtual IP, and the static pods that announce it.
 type ControlPlane struct {
-	Addresses []netip.Addr                    // none: no such pod was seen
-	Exposed   []netip.Addr                    // those that are in a pool, and not excluded
+	Addresses []netip.Addr                    // empty if no such pod was found
+	Exposed   []netip.Addr                    // the Addresses that are in a pool, and not excluded
 	Reports   map[string]Known[report.Report] // of the pods, by node
 }
 
-// Probe is an attempt to reach an address as a client does, and to reach its pods.
+// Probe contains the results of probing one Service IP as a client would, and of probing its pods
+// directly.
 type Probe struct {
 	Verdict plan.Verdict // as plan.Decide returns it
-	Asker   string       // empty: no node could be it
+	Asker   string       // the node that acted as the client; empty if none could
 	Check   Known[debugapi.Check]
 
-	// Entries are the nodes through which the address is tried, the owner first. Compared has
-	// the answer of each node that took part, by its name.
+	// Entries are the nodes through which the IP is probed, the owner first. Compared contains the
+	// results, by probing node.
 	Entries  []Entry
 	Compared map[string]debugapi.Check
 
-	// Speakers are some of the nodes that should advertise the address by BGP. Unasked counts
-	// the others, without those that report no session.
+	// Speakers are some of the nodes that should advertise the IP by BGP. Unasked counts the
+	// remaining nodes, except those that report no session.
 	Speakers []Speaker
 	Unasked  int
 }
@@ -242,10 +245,10 @@ type Entry struct {
 	Standby bool // it is a candidate for layer 2, and gets requests only after a failover
 }
 
-// Speaker is what a node says of its BGP sessions.
+// Speaker is the BGP state that one node reports.
 type Speaker struct {
 	Node      string
-	Why       string // it could not be asked; empty: it was
+	Why       string // why the node could not be queried; empty on success
 	Peerings  []plan.Peering
 	Sessions  []debugapi.BGPSession
 	NoSession bool // it reports that it has no BGP session

@@ -18,15 +18,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// IsObserveOnly tells whether the Pods of a template run with --observe-only.
+// IsObserveOnly reports whether the Pods of a template run with --observe-only.
 func IsObserveOnly(template v1.PodTemplateSpec) bool {
 	value, given := Flag(template, "observe-only")
 	on, err := strconv.ParseBool(value)
 	return given && (value == "" || err == nil && on)
 }
 
-// Flag returns the value of a flag that the Pods of a template run with, empty
-// if it has none, and whether it is given at all. The last one counts.
+// Flag looks for the flag --name in the containers of a pod template. It returns the flag's value,
+// which is empty for a bare flag, and whether the flag is present. The last occurrence wins.
 func Flag(template v1.PodTemplateSpec, name string) (value string, given bool) {
 	for _, c := range template.Spec.Containers {
 		args := slices.Concat(c.Command, c.Args)
@@ -49,42 +49,45 @@ func Flag(template v1.PodTemplateSpec, name string) (value string, given bool) {
 // Key returns NAMESPACE/NAME of a Service.
 func Key(svc *v1.Service) string { return string(balancer.KeyOf(svc)) }
 
-// LacksEndpoints tells whether a Service has an address that is not announced because no pod is ready.
+// LacksEndpoints reports whether a Service has an IP that is not announced because no pod is ready.
 func LacksEndpoints(svc *v1.Service) bool {
 	announced := balancer.Announced(svc)
 	hasAddress := meta.IsStatusConditionTrue(svc.Status.Conditions, config.ConditionAllocated)
 	return hasAddress && announced != nil && announced.Reason == string(plan.NoEndpoints)
 }
 
-// IsUnprocessed tells whether a Service is ours, and no controller has written its status.
+// IsUnprocessed reports whether ccm-baremetal should manage a Service, but has not written its
+// status yet.
 func (c *Cluster) IsUnprocessed(svc *v1.Service) bool {
 	active := c.Accepted.Value.Config
 	return active.Hash != "" && balancer.Allocated(svc) == nil && balancer.IsManaged(svc, active.Services)
 }
 
-// LacksFamily tells whether a Service waits because no pool has an address of its family to give.
+// LacksFamily reports whether a Service is pending because no pool offers its IP family.
 func LacksFamily(svc *v1.Service) bool {
 	allocated := balancer.Allocated(svc)
 	return allocated != nil && allocated.Reason == "FamilyUnavailable"
 }
 
-// RequestsOutsidePools tells whether a Service waits because it asks for an address of no pool.
+// RequestsOutsidePools reports whether a Service is pending because it requests an IP that is in no
+// pool.
 func RequestsOutsidePools(svc *v1.Service) bool {
 	allocated := balancer.Allocated(svc)
 	return allocated != nil && allocated.Reason == "AddressNotInPool"
 }
 
-// NamesTargetPort tells whether a Service refers to a port of its pods by name.
+// NamesTargetPort reports whether a Service has a targetPort that is a name.
 func NamesTargetPort(svc *v1.Service) bool {
 	return slices.ContainsFunc(svc.Spec.Ports, func(p v1.ServicePort) bool { return p.TargetPort.Type == intstr.String })
 }
 
-// IsUninitialized tells whether a Node waits for a cloud provider.
+// IsUninitialized reports whether a Node still has the cloud provider's uninitialized taint.
 func IsUninitialized(n v1.Node) bool {
 	return slices.ContainsFunc(n.Spec.Taints, func(t v1.Taint) bool { return t.Key == "node.cloudprovider.kubernetes.io/uninitialized" })
 }
 
-// IsHeld tells whether a Lease names a holder and its times. The Lease may be nil.
+// IsHeld reports whether a Lease has a holder, a renewal time and a duration. It does not check
+// expiry. l may be nil.
 func IsHeld(l *coordination.Lease) bool {
 	if l == nil || l.Spec.HolderIdentity == nil {
 		return false
@@ -92,15 +95,16 @@ func IsHeld(l *coordination.Lease) bool {
 	return *l.Spec.HolderIdentity != "" && l.Spec.RenewTime != nil && l.Spec.LeaseDurationSeconds != nil
 }
 
-// LeaseAge returns how long ago a Lease that IsHeld was renewed, and whether that is within its
-// duration. The holder's clock has written the time, so the age may be wrong or negative.
+// LeaseAge returns how long ago a Lease was renewed, and whether that is within its duration.
+// IsHeld(l) must be true. The renewal time comes from the holder's clock, so the age may be wrong
+// or negative.
 func LeaseAge(l *coordination.Lease, now time.Time) (age time.Duration, current bool) {
 	age = now.Sub(l.Spec.RenewTime.Time)
 	return age, age.Abs() <= time.Duration(*l.Spec.LeaseDurationSeconds)*time.Second
 }
 
-// ShowsOtherAddresses tells whether the status of a Service has other addresses than our
-// condition confirms.
+// ShowsOtherAddresses reports whether the ingress IPs in a Service's status differ from the IPs in
+// our Allocated condition.
 func ShowsOtherAddresses(svc *v1.Service) bool {
 	given := balancer.ConfirmedBy(balancer.Allocated(svc))
 	shown := balancer.Held(svc)
@@ -109,19 +113,20 @@ func ShowsOtherAddresses(svc *v1.Service) bool {
 	return svc.Spec.Type == v1.ServiceTypeLoadBalancer && len(given) > 0 && !slices.Equal(given, shown)
 }
 
-// overwrittenPeriod is how long the event of an overwritten status counts: about as long as the
-// controller slows down its repairs. The API server keeps it for an hour.
+// overwrittenPeriod is how long an event about an overwritten status stays relevant: about as long
+// as the controller throttles its repairs. The API server keeps the event for an hour.
 const overwrittenPeriod = 5 * time.Minute
 
-// RecentlyOverwritten tells whether the controller has just said that another one keeps changing
-// the status of a Service.
+// RecentlyOverwritten reports whether an event within overwrittenPeriod shows that another
+// controller keeps changing the Service's status.
 func (c *Cluster) RecentlyOverwritten(svc *v1.Service) bool {
 	return slices.ContainsFunc(c.Overwritten, func(e v1.Event) bool {
 		return e.InvolvedObject.UID == svc.UID && e.InvolvedObject.Name == svc.Name && c.Now.Sub(e.LastTimestamp.Time) < overwrittenPeriod
 	})
 }
 
-// SilentMachines returns the nodes whose machine the announcers miss.
+// SilentMachines returns the nodes that the announcers report as unreachable, as opposed to nodes
+// on which only the announcer is down.
 func (c *Cluster) SilentMachines() (nodes []string) {
 	for _, o := range c.Fleet.Plan.Outages {
 		if o.Cause == plan.CauseMachineSilent {
@@ -131,7 +136,8 @@ func (c *Cluster) SilentMachines() (nodes []string) {
 	return nodes
 }
 
-// PodsOf returns the pods of one of our programs that are not being deleted.
+// PodsOf returns the pods of program, which is config.ControllerName or config.AnnouncerName,
+// except terminating ones.
 func (c *Cluster) PodsOf(program string) (pods []*v1.Pod) {
 	for i := range c.OwnPods.Value {
 		if p := &c.OwnPods.Value[i]; p.Labels[config.LabelName] == program && p.DeletionTimestamp == nil {
@@ -141,7 +147,8 @@ func (c *Cluster) PodsOf(program string) (pods []*v1.Pod) {
 	return pods
 }
 
-// Endpoints returns those of each Service in its first family, by Key.
+// Endpoints returns the endpoints of each Service, by NAMESPACE/NAME. For a dual-stack Service,
+// only the primary IP family is included.
 func (c *Cluster) Endpoints() map[string][]discovery.Endpoint {
 	second := map[string]string{}
 	for i := range c.Services.Value {

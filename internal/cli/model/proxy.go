@@ -8,7 +8,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
-// Proxy returns what serves Services, as far as that was read.
+// Proxy detects the cluster's service proxy, such as kube-proxy in IPVS mode or Cilium, from the
+// data that was read.
 func (c *Cluster) Proxy() serviceproxy.Proxy {
 	e := serviceproxy.Evidence{Interfaces: c.Fleet.Plan.Interfaces(), KubeProxyMode: c.KubeProxy.Value.Mode}
 	if e.KubeProxyMode == "" && c.KubeProxy.Value.Kind != "" {
@@ -23,8 +24,8 @@ func (c *Cluster) Proxy() serviceproxy.Proxy {
 	return serviceproxy.Detect(e)
 }
 
-// runs tells whether a pod has a program in its name or in that of an image. The publisher does
-// not count: cilium/tetragon is not Cilium.
+// runs reports whether any pod's name begins with program, or its image name contains it. Only the
+// image's last path element counts: cilium/tetragon is not Cilium.
 func (c *Cluster) runs(program string) bool {
 	return slices.ContainsFunc(c.AllPods.Value, func(p Pod) bool {
 		return strings.HasPrefix(p.Name, program) || slices.ContainsFunc(p.Images, func(image string) bool { return strings.Contains(path.Base(image), program) })

@@ -8,12 +8,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Installation is what is installed where, as far as permissions depend on it.
+// Installation contains the details of an installation that determine which permissions it needs.
 type Installation struct {
-	Namespace string   // of ours
-	FRRK8s    string   // the namespace of the frr-k8s that has the sessions; empty: none has
-	Sidecar   bool     // an FRR of our own has the sessions
-	Passwords []string // Secrets with passwords of routers
+	Namespace string   // ccm-baremetal's namespace
+	FRRK8s    string   // frr-k8s's namespace, if it runs the BGP sessions
+	Sidecar   bool     // our FRR sidecar runs the BGP sessions
+	Passwords []string // the names of the Secrets with BGP passwords
 }
 
 // Permission is a verb on a resource that one of our service accounts needs (RBAC).
@@ -21,13 +21,13 @@ type Permission struct {
 	Account               string
 	Verb, Group, Resource string // a subresource after a slash
 	Name                  string // of the object; empty: any
-	Namespace             string // empty: in all, or in none
-	Manifests             string // the directory that gives it
+	Namespace             string // empty if cluster-wide
+	Manifests             string // the directory whose manifests grant it
 }
 
-// Permissions returns the permissions that our accounts need, as the roles in manifests grant them. It
-// leaves out those of the controllers for Nodes, which an installation for load balancers alone
-// does not have.
+// Permissions returns the permissions that our service accounts need, as the roles in manifests
+// grant them. It omits the permissions of the Node controllers, which an installation for load
+// balancers only does not have.
 func Permissions(i Installation) []Permission {
 	const ccm, announcer = config.ControllerName, config.AnnouncerName
 	var out []Permission
@@ -76,7 +76,7 @@ func Permissions(i Installation) []Permission {
 	return out
 }
 
-// String says a permission in words.
+// String describes the permission as missing, for example "announcer may not list nodes".
 func (p Permission) String() string {
 	text := p.Account + " may not " + p.Verb + " " + p.Resource
 	if p.Name != "" {
@@ -88,7 +88,8 @@ func (p Permission) String() string {
 	return text
 }
 
-// MarkingPermissions returns what the controller needs for dead nodes besides Rights.
+// MarkingPermissions returns the permissions that the controller needs, in addition to Permissions,
+// to mark a dead node's pods not ready.
 func MarkingPermissions(namespace string) []Permission {
 	const ccm, manifests = "ccm-baremetal", "manifests/base"
 	return []Permission{
@@ -111,7 +112,8 @@ type Policy struct {
 	Conditions     []string // the expressions of its matchConditions
 }
 
-// Policies returns those of manifests/base, and of manifests/bgp-frr-k8s where it is used.
+// Policies returns the admission policies that an installation should have, from manifests/base
+// and, with frr-k8s, manifests/bgp-frr-k8s.
 func Policies(i Installation) []Policy {
 	const ccm, announcer = config.ControllerName, config.AnnouncerName
 	out := []Policy{
@@ -127,7 +129,8 @@ func Policies(i Installation) []Policy {
 	return out
 }
 
-// Installation returns what the active configuration makes our accounts need.
+// Installation returns the details that determine which permissions our service accounts need. It
+// returns an error if the active configuration or, with frr-k8s, the DaemonSet could not be read.
 func (c *Cluster) Installation() (Installation, error) {
 	out := Installation{Namespace: c.Namespace}
 	if c.Accepted.Why != "" {

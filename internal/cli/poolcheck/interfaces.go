@@ -12,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// OnOtherInterfaces warns of each pool that lies in the subnet of one interface, and that layer 2
-// announces only on others. The hosts of that subnet then ask for its addresses in vain.
+// OnOtherInterfaces warns about each pool that lies in the subnet of one interface, but that layer
+// 2 announces only on other interfaces. ARP and NDP requests from that subnet then get no reply.
 func OnOtherInterfaces(c config.Config, members []plan.Member) (warnings []Warning) {
 	var links []plan.Link
 	for i := range members {
@@ -43,8 +43,9 @@ func OnOtherInterfaces(c config.Config, members []plan.Member) (warnings []Warni
 	return warnings
 }
 
-// mayReach tells whether an advertisement may announce a range in the LAN of its subnet. An
-// interface without a subnet may be in any LAN, so it counts if it was chosen for this pool.
+// mayReach reports whether ad may announce the range r on the LAN whose subnet contains r.
+// Interfaces without a subnet may be on any LAN, so for them it returns meantForPool: whether ad
+// was written for this particular pool.
 func mayReach(ad config.Layer2, r netipx.IPRange, links []plan.Link, meantForPool bool) bool {
 	if len(ad.Interfaces) == 0 {
 		return true
@@ -64,7 +65,7 @@ func mayReach(ad config.Layer2, r netipx.IPRange, links []plan.Link, meantForPoo
 	return slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return r.Overlaps(netipx.RangeOfPrefix(p)) })
 }
 
-// linkOf returns the first interface with a subnet that has addresses of a range.
+// linkOf returns the first interface with a subnet that overlaps r, and that subnet.
 func linkOf(r netipx.IPRange, links []plan.Link) (name string, subnet netip.Prefix, found bool) {
 	for _, l := range links {
 		for _, p := range l.Prefixes {
@@ -76,8 +77,8 @@ func linkOf(r netipx.IPRange, links []plan.Link) (name string, subnet netip.Pref
 	return "", netip.Prefix{}, false
 }
 
-// isLAN tells whether a prefix says in which LAN an interface is. A default route without a
-// gateway does not, nor does a single address or a link-local prefix.
+// isLAN reports whether a prefix identifies the LAN of an interface. A /0, a single IP and a
+// link-local prefix do not.
 func isLAN(p netip.Prefix) bool {
 	return p.Bits() > 0 && !p.IsSingleIP() && !p.Addr().IsLinkLocalUnicast()
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Warning is what is wrong with one pool, and what to do about it.
+// Warning describes a problem with one pool, and how to fix it.
 type Warning struct {
 	config.Error
 	Do string
@@ -29,16 +29,17 @@ func newWarning(index int, pool config.Pool, message, do string) Warning {
 	return Warning{config.Error{Path: fmt.Sprintf("pools[%d] (%s)", index, pool.Name), Message: message}, do}
 }
 
-// Uses says what has an address without being a Service.
+// Uses lists the IPs that the API server and the nodes' interfaces use.
 type Uses struct {
-	APIServer []netip.AddrPort // by which clients reach it
+	APIServer []netip.AddrPort // the addresses at which clients reach it
 
-	// Interfaces has for each address of the nodes where it is, as "NODE (INTERFACE)".
+	// Interfaces maps each IP of a node to where it is configured, as "NODE (INTERFACE)".
 	// Announcers before v0.5.0 report none.
 	Interfaces map[netip.Addr][]string
 }
 
-// InterfacesOf returns Uses.Interfaces from the summaries of announcers.
+// InterfacesOf maps each interface IP in the announcers' summaries to where it is configured, as
+// "NODE (INTERFACE)".
 func InterfacesOf(summaries map[string]debugapi.Summary) map[netip.Addr][]string {
 	out := map[netip.Addr][]string{}
 	for _, node := range slices.Sorted(maps.Keys(summaries)) {
@@ -51,7 +52,8 @@ func InterfacesOf(summaries map[string]debugapi.Summary) map[netip.Addr][]string
 	return out
 }
 
-// Describe continues a sentence that begins with an address. It returns "" if no use is known.
+// Describe returns how address is used, as a phrase such as "is the API server's address". It
+// returns "" if no use is known.
 func (u Uses) Describe(address netip.Addr) string {
 	var uses []string
 	if slices.ContainsFunc(u.APIServer, func(a netip.AddrPort) bool { return a.Addr() == address }) {
@@ -66,8 +68,8 @@ func (u Uses) Describe(address netip.Addr) string {
 	return output.List(uses)
 }
 
-// InPools warns of each address in use that a Service has from a pool, or could get. It leaves out
-// the reserved ones, which the controller knows and gives to no Service.
+// InPools warns about each IP in u that a pool has allocated to a Service, or could allocate. It
+// skips the IPs in reserved, which the controller never allocates.
 func (u Uses) InPools(c config.Config, services []*v1.Service, reserved []netip.Addr) (warnings []Warning) {
 	holders := map[netip.Addr][]*v1.Service{}
 	for _, svc := range services {
@@ -95,7 +97,7 @@ func (u Uses) InPools(c config.Config, services []*v1.Service, reserved []netip.
 	return warnings
 }
 
-// addresses returns all that are in use, sorted.
+// addresses returns all IPs in u, sorted.
 func (u Uses) addresses() []netip.Addr {
 	all := slices.Collect(maps.Keys(u.Interfaces))
 	for _, a := range u.APIServer {
@@ -105,7 +107,8 @@ func (u Uses) addresses() []netip.Addr {
 	return slices.Compact(all)
 }
 
-// intended tells whether the use of an address is that of a Service which holds it.
+// intended reports whether the other use of address is deliberate, given holders, the Services with
+// that IP: another product serves one of them, or one of them fronts the API server.
 func (u Uses) intended(address netip.Addr, holders []*v1.Service) bool {
 	return slices.ContainsFunc(holders, func(svc *v1.Service) bool {
 		// Another product serves it, as before a migration. kube-vip puts its addresses on an interface.
@@ -119,14 +122,15 @@ func (u Uses) intended(address netip.Addr, holders []*v1.Service) bool {
 	})
 }
 
-// mayBeGiven tells whether a Service could get an address of a pool without much bad luck.
+// mayBeGiven reports whether pool could realistically allocate address: the pool is active, and the
+// IP is neither excluded nor a SLAAC address in a whole /64.
 func mayBeGiven(c config.Config, pool config.Pool, address netip.Addr) bool {
 	excluded := slices.ContainsFunc(c.Nodes.Exclude, func(r netipx.IPRange) bool { return r.Contains(address) })
 	return pool.State == config.Active && !excluded && !isAutoconfigured(pool, address)
 }
 
-// isAutoconfigured tells whether an IPv6 address looks like one that a host has chosen itself, in a
-// pool that has its whole /64. Such addresses may change every day, so nobody can exclude them.
+// isAutoconfigured reports whether address looks like an IPv6 SLAAC address, and pool covers its
+// whole /64. Such addresses may change every day, so users cannot exclude them.
 func isAutoconfigured(pool config.Pool, address netip.Addr) bool {
 	bytes := address.As16()
 	if !address.Is6() || cmp.Or(bytes[8:12]...) == 0 {
