@@ -11,16 +11,15 @@ import (
 	"go4.org/netipx"
 )
 
-// item is one entry of a list of addresses, with its place and as it was
-// written.
+// item is one address, CIDR or range from an address list, with its position and original text.
 type item struct {
 	place
 	text string
 	span netipx.IPRange
 }
 
-// itemList is a list of addresses. resolveHostParts marks it as broken if it could
-// not be read completely; then there is no telling what is in it and what is not.
+// itemList is a decoded address list. resolveHostParts marks it as broken if part of it failed to
+// decode, which means that items may be missing.
 type itemList struct {
 	items  []item
 	broken bool
@@ -31,18 +30,21 @@ const addressList = "a list of addresses, CIDRs or ranges"
 const acceptedForms = "expected an IPv4 or IPv6 address, CIDR or range, " +
 	"such as 192.0.2.10, 192.0.2.0/28 or 192.0.2.10-192.0.2.20"
 
-// addresses is a list of addresses, CIDRs and ranges. An entry with commas is
-// as many entries.
+// addresses returns the shape of a list of addresses, CIDRs and ranges. One entry may contain
+// several of them, separated by commas. example is a valid value, for error messages and the
+// reference.
 func addresses(example string, rules listRules) shape[itemList] {
 	return itemsOf(list(addressList, example, entry(parseItem, acceptedForms), rules))
 }
 
-// excludeList is like addresses, but may have host parts. separateHostParts checks it.
+// excludeList returns the shape of a pool's exclude list. It is like addresses, but also accepts
+// host parts, so the check for special-purpose addresses is left to separateHostParts.
 func excludeList(example string) shape[itemList] {
 	return itemsOf(list(addressList, example, entry(parseSpan, acceptedForms), listRules{}))
 }
 
-// itemsOf joins the items of all entries.
+// itemsOf wraps the shape of an address list so that the items of all entries are flattened into
+// one itemList.
 func itemsOf(entries shape[[][]item]) shape[itemList] {
 	return shape[itemList]{spec: entries.spec, read: func(d *decoder, n node) (itemList, bool) {
 		read, ok := entries.from(d, n)
@@ -54,7 +56,8 @@ func itemsOf(entries shape[[][]item]) shape[itemList] {
 	}}
 }
 
-// entry is one string of a list of addresses. An error of parse is followed by forms.
+// entry returns the shape of one string in an address list. It splits the string at commas and
+// calls parse on each part. forms describes the accepted syntax, and is appended to parse errors.
 func entry(parse func(string) (netipx.IPRange, error), forms string) shape[[]item] {
 	s := spec{
 		what: "an address, a CIDR or a range", example: "192.0.2.10-192.0.2.20",
@@ -79,8 +82,9 @@ func entry(parse func(string) (netipx.IPRange, error), forms string) shape[[]ite
 	}}
 }
 
-// unquotedIPv6 makes the example of s what was meant by an address that ends
-// in a colon: without quotes it is a key for YAML.
+// unquotedIPv6 improves the example in s if n is an unquoted IPv6 address that ends in a colon,
+// which YAML parses as a mapping key. The example becomes that address in quotes. Otherwise s is
+// returned unchanged.
 func (s spec) unquotedIPv6(n node) spec {
 	if n.Kind == yaml.MappingNode && len(n.Content) == 2 && (node{Node: n.Content[1]}).isNull() {
 		if _, err := netip.ParseAddr(n.Content[0].Value + ":"); err == nil {
@@ -90,8 +94,8 @@ func (s spec) unquotedIPv6(n node) spec {
 	return s
 }
 
-// parseItem reads an address, a CIDR or a range. The error says why it is
-// none, or none that could be given out, without quoting it.
+// parseItem parses an address, CIDR or range, and rejects special-purpose addresses such as
+// loopback. The error gives only the reason, so callers should quote text.
 func parseItem(text string) (netipx.IPRange, error) {
 	span, err := parseSpan(text)
 	if err != nil {
@@ -100,7 +104,8 @@ func parseItem(text string) (netipx.IPRange, error) {
 	return span, checkNotSpecial(span)
 }
 
-// parseSpan reads an address, a CIDR or a range, whatever its purpose.
+// parseSpan parses an address, CIDR or range. Unlike parseItem, it accepts special-purpose
+// addresses.
 func parseSpan(text string) (netipx.IPRange, error) {
 	if err := checkSpelling(text); err != nil {
 		return netipx.IPRange{}, err
@@ -120,8 +125,8 @@ func parseSpan(text string) (netipx.IPRange, error) {
 	return span, err
 }
 
-// checkSpelling finds what is not meant to be an address, or looks like one only to
-// people.
+// checkSpelling returns an error for common mistakes in an address entry: an empty string, a
+// template placeholder, a Unicode dash, or two addresses without a proper separator.
 func checkSpelling(text string) error {
 	switch {
 	case text == "":
@@ -161,8 +166,9 @@ func parseRange(text string) (netipx.IPRange, error) {
 	return netipx.IPRangeFrom(first, last), nil
 }
 
-// wholeLast completes the short form of a range, to follow a complaint about
-// it.
+// wholeLast returns an error suffix that spells out an abbreviated range, such as ": write
+// 10.0.0.1-10.0.0.9" for first "10.0.0.1" and last "9". It returns "" if that yields no valid
+// address.
 func wholeLast(first, last string) string {
 	cut := strings.LastIndexAny(first, ".:") + 1
 	whole, err := netip.ParseAddr(first[:cut] + last)
@@ -211,7 +217,8 @@ func parseAddr(text string) (netip.Addr, error) {
 	return addr, nil
 }
 
-// reasonOf takes from netip's error what it adds to our own words.
+// reasonOf extracts the specific reason from a netip parse error, prefixed with ": ". It returns ""
+// if the error is only the generic "unable to parse IP".
 func reasonOf(err error) string {
 	_, reason, found := strings.Cut(err.Error(), "): ")
 	if !found || strings.Contains(reason, "unable to parse IP") {
@@ -220,7 +227,7 @@ func reasonOf(err error) string {
 	return ": " + reason
 }
 
-// show writes a range as the user would.
+// show formats r as "first-last", or as a single address if both ends are equal.
 func show(r netipx.IPRange) string {
 	if r.From() == r.To() {
 		return r.From().String()
@@ -228,8 +235,8 @@ func show(r netipx.IPRange) string {
 	return r.String()
 }
 
-// CheckAddress says why a text is not an address, CIDR or range that a pool may
-// have; nil if it is one. The error does not quote the text.
+// CheckAddress returns an error unless text is an address, CIDR or range that is allowed in a pool.
+// The error gives only the reason, so callers should quote text.
 func CheckAddress(text string) error {
 	_, err := parseItem(text)
 	return err

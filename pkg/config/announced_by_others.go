@@ -13,7 +13,8 @@ const AnnouncedByOthers = "AnnouncedByOthers"
 // NoNode is a label selector that matches nothing.
 const NoNode = "kubernetes.io/hostname,!kubernetes.io/hostname"
 
-// OthersAnnounce tells whether an address is in a pool with announcedByOthers.
+// OthersAnnounce reports whether address is in a pool with announcedByOthers, which another program
+// announces.
 func (c Config) OthersAnnounce(address netip.Addr) bool {
 	for i := range c.Pools {
 		if c.Pools[i].AnnouncedByOthers && c.Pools[i].Contains(address) {
@@ -23,14 +24,15 @@ func (c Config) OthersAnnounce(address netip.Addr) bool {
 	return false
 }
 
-// NeedsAnnouncers is false if others announce all pools.
+// NeedsAnnouncers reports whether any pool relies on our announcers, that is, does not set
+// announcedByOthers.
 func (c Config) NeedsAnnouncers() bool {
 	return slices.ContainsFunc(c.Pools, func(p Pool) bool { return !p.AnnouncedByOthers })
 }
 
-// checkLeftToOthers reports advertisements that cover a pool with announcedByOthers, and
-// the lack of any, because the default one covers all pools. An announcer of an earlier
-// release skips the key and goes by the advertisements alone.
+// checkLeftToOthers records an error if an advertisement covers a pool with announcedByOthers. That
+// includes the default advertisement, which covers all pools. Older announcers ignore the key and
+// follow only the advertisements, so they would announce the pool.
 func (d *decoder) checkLeftToOthers(doc documentDoc, c Config) {
 	remedy := "list the other pools under its pools"
 	if !c.NeedsAnnouncers() {

@@ -7,12 +7,12 @@ import (
 	"go4.org/netipx"
 )
 
-// defaultName is what a pool or an advertisement is called that is the only
-// one without a name.
+// defaultName is given to an unnamed pool, advertisement, peer or BFD profile. Only one of each
+// kind may be unnamed.
 const defaultName = "default"
 
-// assemble makes the Config, with the checks that need several values. It leaves the
-// pools of doc with their host parts resolved.
+// assemble builds the Config from the decoded doc, and runs the checks that span several keys. It
+// also modifies the pools in doc, resolving their host parts to addresses.
 func (d *decoder) assemble(doc documentDoc) Config {
 	c := Config{
 		ClusterName:  doc.clusterName,
@@ -31,7 +31,7 @@ func (d *decoder) assemble(doc documentDoc) Config {
 		pool, whole := d.pool(doc.pools[i].value, "not in the pool's addresses")
 		pool.Name = name
 		if !d.readOK(doc.pools[i].path, "exclude") {
-			pool.Ranges = nil // it may not have the addresses that others claim
+			pool.Ranges = nil // its ranges are unknown, so avoid false overlap errors
 		}
 		c.Pools = append(c.Pools, pool)
 		s.pools.add(name)
@@ -62,18 +62,18 @@ func (d *decoder) assemble(doc documentDoc) Config {
 	return c
 }
 
-// scope is what an advertisement can refer to.
+// scope contains the definitions that advertisements refer to or are validated against.
 type scope struct {
 	pools, peers directory
-	wholes       [][]netipx.IPRange // of each pool, what it has before anything is excluded
+	wholes       [][]netipx.IPRange // each pool's ranges before exclusions
 	aliases      map[string]Community
 	backend      Backend
 	partial      map[aggregation][]partialAggregate
 }
 
-// directory is the names of one kind of things, in the order of the document.
+// directory lists the names of all pools or all peers, in file order.
 type directory struct {
-	names []string // empty: it has none that could be used
+	names []string // "" for an entry without a usable name
 	known map[string]bool
 
 	complete bool // no name is missing because of an error
@@ -88,8 +88,8 @@ func (d *directory) add(name string) {
 	}
 }
 
-// refer reports a name that nothing has. If there are no names at all, another
-// error has reported that.
+// refer records an error if name is not defined in to. kind is "pool" or "peer". The check is
+// skipped if the names are incomplete or absent, because that has already caused an error.
 func (d *decoder) refer(kind string, name placed[string], to directory) {
 	if to.complete && len(to.known) > 0 && !to.known[name.value] {
 		known := slices.DeleteFunc(slices.Clone(to.names), func(name string) bool { return name == "" })
@@ -97,7 +97,7 @@ func (d *decoder) refer(kind string, name placed[string], to directory) {
 	}
 }
 
-// entity is something that has a name of its own.
+// entity is the position and name of a pool, advertisement, peer or BFD profile.
 type entity struct {
 	at   place
 	name placed[string]
@@ -119,7 +119,9 @@ func (d *decoder) advertisementNames(advertisements []placed[advertisementDoc]) 
 	return d.names("advertisement", entities)
 }
 
-// names returns a name for each entity, and reports names that several have.
+// names returns the name of each entity, using defaultName for one unnamed entity. It records an
+// error, and returns "" in that position, for a duplicate name or a second unnamed entity. what is
+// the kind of entity, for messages.
 func (d *decoder) names(what string, entities []entity) []string {
 	names := make([]string, len(entities))
 	first := map[string]entity{}
@@ -147,8 +149,9 @@ func (d *decoder) names(what string, entities []entity) []string {
 	return names
 }
 
-// pool works out what addresses, exclude and reservations leave, and returns
-// also what there was before. notInPool is the error for what lies outside.
+// pool builds a Pool from the addresses, exclusions and reservations in doc, and validates them. It
+// also returns the ranges before exclusions. notInPool is the error text for an exclusion or
+// reservation outside the pool.
 func (d *decoder) pool(doc poolDoc, notInPool string) (Pool, []netipx.IPRange) {
 	d.checkNoOverlap(doc.addresses.items)
 	whole := union(doc.addresses.items)
@@ -163,7 +166,8 @@ func (d *decoder) pool(doc poolDoc, notInPool string) (Pool, []netipx.IPRange) {
 	return pool, whole.Ranges()
 }
 
-// reservations adds the reservations to the pool and returns all their items.
+// reservations adds the reservations in docs to pool, and returns all reserved addresses. It
+// records errors for overlaps and for a Service that is listed twice.
 func (d *decoder) reservations(docs []placed[reservationDoc], pool *Pool) []item {
 	var reserved []item
 	first := map[string]place{}
@@ -187,8 +191,8 @@ func (d *decoder) reservations(docs []placed[reservationDoc], pool *Pool) []item
 	return reserved
 }
 
-// within reports the items with an address that is in none of the ranges, and
-// returns the others.
+// within returns the items that lie entirely inside ranges. For every other item, it records an
+// error that ends in problem.
 func (d *decoder) within(items []item, ranges []netipx.IPRange, problem string) []item {
 	var inside []item
 	for _, it := range items {
@@ -205,8 +209,8 @@ func (d *decoder) within(items []item, ranges []netipx.IPRange, problem string) 
 	return inside
 }
 
-// advertisement checks that the pools and peers exist, and that it says how to
-// announce.
+// advertisement builds an Advertisement from its decoded form. It checks that layer2 or bgp is set,
+// and that the referenced pools and peers exist in s.
 func (d *decoder) advertisement(from placed[advertisementDoc], s *scope) Advertisement {
 	doc := from.value
 	advertisement := doc.Advertisement
@@ -227,7 +231,7 @@ func (d *decoder) advertisement(from placed[advertisementDoc], s *scope) Adverti
 	return advertisement
 }
 
-// union is the set of addresses in any of the items.
+// union returns the set of all addresses in items.
 func union(items []item) *netipx.IPSet {
 	var b netipx.IPSetBuilder
 	for _, it := range items {
@@ -236,7 +240,7 @@ func union(items []item) *netipx.IPSet {
 	return built(&b)
 }
 
-// minus is the set of addresses in a and not in b.
+// minus returns the addresses that are in a but not in b.
 func minus(a, b *netipx.IPSet) *netipx.IPSet {
 	var out netipx.IPSetBuilder
 	out.AddSet(a)
@@ -244,8 +248,8 @@ func minus(a, b *netipx.IPSet) *netipx.IPSet {
 	return built(&out)
 }
 
-// built returns what a builder has collected. A builder complains of invalid
-// ranges only, and every item is a valid one.
+// built returns the set that b has collected. It panics if b was given an invalid range, which
+// cannot happen with parsed items.
 func built(b *netipx.IPSetBuilder) *netipx.IPSet {
 	set, err := b.IPSet()
 	if err != nil {

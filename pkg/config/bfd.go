@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// profileDoc is a BFDProfile without the fields that have to be worked out.
+// profileDoc is a BFD profile as decoded, before its name is defaulted and checked.
 type profileDoc struct {
 	BFDProfile
 	name placed[string]
 }
 
-// defaultProfile has the times of the standard's usual implementations: a peer
-// is dead after 0.9 s.
+// defaultProfile returns the defaults of a BFD profile. They match common implementations, and
+// detect a dead peer after 0.9 s.
 func defaultProfile() profileDoc {
 	return profileDoc{BFDProfile: BFDProfile{
 		ReceiveInterval: 300 * time.Millisecond, TransmitInterval: 300 * time.Millisecond, DetectMultiplier: 3,
@@ -43,7 +43,7 @@ var profileShape = object(
 		"Drop multihop packets with a lower TTL. 254 is two hops."),
 )
 
-// wholeMilliseconds is an interval of BFD.
+// wholeMilliseconds returns the shape of a BFD interval: whole milliseconds from 10 ms to 1 min.
 func wholeMilliseconds(example string) shape[time.Duration] {
 	return inWhole(duration(10*time.Millisecond, time.Minute, example), time.Millisecond,
 		"%s is not a whole number of milliseconds")
@@ -51,9 +51,9 @@ func wholeMilliseconds(example string) shape[time.Duration] {
 
 var interfaceSyntax = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 
-// checkInterfaceName says what is wrong with the name of a single link, to follow
-// it in a message. Blanks and signs are refused because the name becomes part
-// of other programs' configurations.
+// checkInterfaceName returns why name is not a valid interface name, or "" if it is valid. The
+// result is phrased to follow the name in a message. Spaces and most punctuation are rejected
+// because the name is written into other programs' configuration.
 func checkInterfaceName(name string) string {
 	switch {
 	case !interfaceSyntax.MatchString(name) || strings.Trim(name, ".") == "":
@@ -68,7 +68,7 @@ func interfaceName(example string) shape[string] {
 	return text("an interface name", example, checkInterfaceName, map[string]any{"pattern": interfaceSyntax.String(), "maxLength": maxInterfaceName})
 }
 
-// profileSet is the BFD profiles of a document.
+// profileSet contains the configured BFD profiles.
 type profileSet struct {
 	byName   map[string]*BFDProfile
 	complete bool // no name is missing because of an error
@@ -83,14 +83,15 @@ func (d *decoder) profiles(docs []placed[profileDoc]) profileSet {
 	for i, name := range d.names("BFD profile", entities) {
 		p := docs[i].value.BFDProfile
 		p.Name = name
-		if name != "" { // else it has been refused
+		if name != "" { // "" means that the name was rejected
 			out[name] = &p
 		}
 	}
 	return profileSet{byName: out, complete: d.allNamesRead("bgp.bfdProfiles", entities)}
 }
 
-// bfd fills in the BFD profile of a peer, and checks that the two go together.
+// bfd sets p.BFD to the profile that v names, if any. It records an error if the profile does not
+// exist, or uses echo mode with a peer that cannot support it.
 func (d *decoder) bfd(v peerDoc, p *Peer, profiles profileSet) {
 	if v.profile.path == "" {
 		return
@@ -109,8 +110,8 @@ func (d *decoder) bfd(v peerDoc, p *Peer, profiles profileSet) {
 	}
 }
 
-// checkSharedBFD refuses BFD on two peers that differ only in their port. BFD knows no
-// ports, so their sessions would take each other's packets.
+// checkSharedBFD rejects BFD on two peers of one node that differ only in their BGP port. BFD
+// identifies sessions without that port, so they would receive each other's packets.
 func (d *decoder) checkSharedBFD(docs []placed[peerDoc], peers []Peer) {
 	clash := func(a, b Peer) bool {
 		return b.BFD != nil && a.sameRouter(b) && a.Port != b.Port

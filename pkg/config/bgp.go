@@ -5,71 +5,71 @@ import (
 	"time"
 )
 
-// BGP says to which routers addresses are advertised, and how.
+// BGP configures the routers to which Service IPs are advertised.
 type BGP struct {
 	Backend    Backend
-	LocalASN   uint32     // ours on every session without one of its own; 0: none is given
-	RouterID   netip.Addr // IPv4; invalid: each node derives its own from its name
+	LocalASN   uint32     // default for peers without their own localASN; 0 if unset
+	RouterID   netip.Addr // IPv4; if invalid, each node derives an ID from its name
 	LeavePause time.Duration
-	Peers      []Peer // in the order of the document; names are unique
+	Peers      []Peer // in file order; names are unique
 }
 
-// Backend names what speaks BGP.
+// Backend selects the BGP implementation.
 type Backend string
 
 // The backends. Changing a value is an API change.
 const (
-	Embedded Backend = "embedded" // the announcer itself
-	FRR      Backend = "frr"      // an FRR of the announcer's own, by its configuration file
-	FRRK8s   Backend = "frr-k8s"  // an frr-k8s that the cluster has, by an FRRConfiguration for each node
+	Embedded Backend = "embedded" // built into the announcer
+	FRR      Backend = "frr"      // a dedicated FRR, controlled through its configuration file
+	FRRK8s   Backend = "frr-k8s"  // the cluster's frr-k8s, controlled through one FRRConfiguration per node
 )
 
-// Peer is a router, and the session that some nodes have with it.
+// Peer describes a BGP router and the session that the selected nodes have with it.
 type Peer struct {
 	Name            string
-	Address         netip.Addr // with a zone if and only if it is link-local; invalid: whoever is on Interface
-	Interface       string     // of an unnumbered session; empty: Address says where the peer is
-	VRF             string     // empty: the default one
+	Address         netip.Addr // has a zone if and only if link-local; invalid for an unnumbered session
+	Interface       string     // set only for an unnumbered session
+	VRF             string     // empty for the default VRF
 	Port            int
-	ASN             uint32   // 0: by Kind
-	Kind            PeerKind // whether an ASN of 0 stands for ours or for any other
-	LocalASN        uint32   // ours on this session, never 0
+	ASN             uint32   // the router's AS number; 0 if Kind is used instead
+	Kind            PeerKind // whether the peer is internal or external, if ASN is 0
+	LocalASN        uint32   // the node's AS number on this session; never 0
 	RouterID        netip.Addr
-	SourceAddress   netip.Addr // invalid: as the kernel chooses
+	SourceAddress   netip.Addr // if invalid, the kernel chooses
 	HoldTime        time.Duration
 	KeepaliveTime   time.Duration
-	ConnectTime     time.Duration // the longest pause between two attempts to connect
-	Multihop        int           // how many hops an external peer may be away; 1: none between
-	TTLSecurity     int           // packets that have come over more hops are dropped; 0: off
-	PasswordSecret  string        // name of a Secret; empty: no password
-	GracefulRestart time.Duration // how long the peer is to keep routes while we restart; 0: not at all
-	Passive         bool          // the peer connects to us
-	BFD             *BFDProfile   // nil: no BFD; shared by peers, and not to be changed
+	ConnectTime     time.Duration // maximum delay between connection attempts
+	Multihop        int           // maximum hops to an external peer; 1 if directly connected
+	TTLSecurity     int           // maximum hops of accepted packets (RFC 5082); 0 disables the check
+	PasswordSecret  string        // name of a Secret; empty if there is no password
+	GracefulRestart time.Duration // how long the peer keeps routes during a restart; 0 if unset
+	Passive         bool          // wait for the peer to connect
+	BFD             *BFDProfile   // nil without BFD; shared between peers, so read-only
 	Families        []Family      // sorted, never empty
 	NodeSelector    Selector
 
-	HoldTimeWritten        bool // the document has holdTime or keepaliveTime
-	DisableGracefulRestart bool // no graceful restart is implied
+	HoldTimeWritten        bool // holdTime or keepaliveTime is set explicitly
+	DisableGracefulRestart bool // turns off the default in Implied.GracefulRestart
 	Implied                ImpliedTimes
 }
 
-// PeerKind says on which side of the AS a peer is whose ASN is not given.
+// PeerKind classifies a peer without an explicit ASN as internal (iBGP) or external (eBGP).
 type PeerKind string
 
-// The kinds. Changing a value is an API change.
+// The peer kinds. Changing a value is an API change.
 const (
-	ByNumber PeerKind = ""         // Peer.ASN says it
-	Internal PeerKind = "internal" // any peer of our ASN
-	External PeerKind = "external" // any peer of another ASN
+	ByNumber PeerKind = ""         // determined by Peer.ASN
+	Internal PeerKind = "internal" // in the local AS
+	External PeerKind = "external" // in any other AS
 )
 
-// Internal tells whether the peer is in our own AS.
+// Internal reports whether the peer is in the local AS (iBGP).
 func (p Peer) Internal() bool {
 	return p.Kind == Internal || p.Kind == ByNumber && p.ASN == p.LocalASN
 }
 
-// Router returns where the peer is, in words: its address, or the link of an
-// unnumbered session.
+// Router identifies the peer in messages. It returns the peer's address, or the interface name for
+// an unnumbered session.
 func (p Peer) Router() string {
 	if p.Interface != "" {
 		return p.Interface
@@ -77,29 +77,30 @@ func (p Peer) Router() string {
 	return p.Address.String()
 }
 
-// BFDProfile says how soon a session notices that its peer is dead (RFC 5880).
+// BFDProfile contains the BFD settings (RFC 5880) that determine how quickly a dead peer is
+// detected.
 type BFDProfile struct {
 	Name             string
-	ReceiveInterval  time.Duration // whole milliseconds, as all times here
+	ReceiveInterval  time.Duration // all intervals are whole milliseconds
 	TransmitInterval time.Duration
-	DetectMultiplier int // so many lost packets are a dead peer
+	DetectMultiplier int // consecutive missed packets after which the peer is down
 	EchoMode         bool
 	EchoInterval     time.Duration
 	PassiveMode      bool // wait for the peer's packets before sending any
-	MinimumTTL       int  // of the packets of a peer that is more than a hop away
+	MinimumTTL       int  // lowest TTL accepted from a multihop peer
 }
 
-// BGPAdvertisement is how an advertisement is announced to routers.
+// BGPAdvertisement contains the BGP settings of an Advertisement.
 type BGPAdvertisement struct {
-	Peers               []string    // empty: all
-	Communities         []Community // sorted, each once
-	LocalPref           *uint32     // told to internal peers; nil: no opinion
-	ASPathPrepend       int         // extra copies of our AS number in the path that external peers get
-	AggregationLength   int         // of IPv4 prefixes; 32: every address on its own
-	AggregationLengthV6 int         // of IPv6 prefixes; 128: every address on its own
+	Peers               []string    // peer names; empty means all peers
+	Communities         []Community // sorted, without duplicates
+	LocalPref           *uint32     // sent to internal peers only; nil if unset
+	ASPathPrepend       int         // extra copies of the local ASN in the AS path, for external peers
+	AggregationLength   int         // IPv4 prefix length; 32 means no aggregation
+	AggregationLengthV6 int         // IPv6 prefix length; 128 means no aggregation
 }
 
-// Length returns how long prefixes of a family are.
+// Length returns the prefix length of the advertised routes of family f.
 func (a BGPAdvertisement) Length(f Family) int {
 	if f == IPv4 {
 		return a.AggregationLength

@@ -9,7 +9,8 @@ import (
 	"go4.org/netipx"
 )
 
-// bgpAdvertisement makes the BGP part of an advertisement.
+// bgpAdvertisement builds and validates the bgp section of an advertisement, resolving peer names
+// and community aliases in s. at is the section's position, for errors.
 func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, s *scope) *BGPAdvertisement {
 	a := doc.BGPAdvertisement
 	a.AggregationLength, a.AggregationLengthV6 = doc.length4.value, doc.length6.value
@@ -32,7 +33,8 @@ func (d *decoder) bgpAdvertisement(at place, doc bgpAdvertisementDoc, s *scope) 
 	return &a
 }
 
-// community reads a community or an alias of one.
+// community resolves text as an alias, a well-known name or a numeric BGP community. On failure it
+// returns false, and records an error unless the aliases themselves failed to decode.
 func (d *decoder) community(text placed[string], aliases map[string]Community) (Community, bool) {
 	if c, ok := aliases[text.value]; ok {
 		return c, true
@@ -51,7 +53,8 @@ func (d *decoder) community(text placed[string], aliases map[string]Community) (
 	return Community{}, false
 }
 
-// allAliasesRead reports whether no community alias can be missing because of an error.
+// allAliasesRead reports whether aliases is complete, that is, no community alias was dropped
+// because of a decoding error.
 func (d *decoder) allAliasesRead(aliases map[string]Community) bool {
 	if aliases == nil {
 		return d.readOK("", "bgp")
@@ -59,11 +62,12 @@ func (d *decoder) allAliasesRead(aliases map[string]Community) bool {
 	return !d.incomplete["bgp.communityAliases"]
 }
 
-// maxCommunities bounds what one route may be sent with: an UPDATE has 4,096
-// bytes, and an attribute must leave room for the prefix.
+// maxCommunities limits the communities on one route. An UPDATE message has at most 4,096 bytes,
+// and the attributes must leave room for the prefix.
 const maxCommunities = 100
 
-// communities checks that the routes of all advertisements together fit a message.
+// communities records an error if all advertisements together use more than maxCommunities distinct
+// communities. One route could carry them all, and must fit in an UPDATE message.
 func (d *decoder) communities(docs []placed[advertisementDoc], advertisements []Advertisement) {
 	all := map[Community]bool{}
 	for i, a := range advertisements {
@@ -80,20 +84,21 @@ func (d *decoder) communities(docs []placed[advertisementDoc], advertisements []
 	}
 }
 
-// aggregation is how long the aggregates of a family are.
+// aggregation is the prefix length to which the routes of one family are aggregated.
 type aggregation struct {
 	family Family
 	length int
 }
 
-// partialAggregate is a pool that has a part of an aggregate only.
+// partialAggregate is an aggregate prefix that a pool covers only in part.
 type partialAggregate struct {
 	pool   string
 	prefix netip.Prefix
 }
 
-// aggregates checks that no aggregate reaches beyond the pools it is for: a
-// router would send us what belongs to others.
+// aggregates records an error if the aggregation lengths in doc yield a prefix that extends beyond
+// one of the named pools (all pools, if none is named). Such a route would attract other hosts'
+// traffic.
 func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *scope) {
 	for _, f := range []struct {
 		family Family
@@ -111,7 +116,8 @@ func (d *decoder) aggregates(doc bgpAdvertisementDoc, pools []string, s *scope) 
 	}
 }
 
-// partialAggregates returns the pools beyond which aggregates would reach.
+// partialAggregates returns each pool for which aggregation a yields a prefix that extends beyond
+// the pool, along with that prefix. Results are cached.
 func (s *scope) partialAggregates(a aggregation) []partialAggregate {
 	found, known := s.partial[a]
 	if known {
@@ -129,8 +135,8 @@ func (s *scope) partialAggregates(a aggregation) []partialAggregate {
 	return found
 }
 
-// beyond returns a prefix of some length that has an address of the ranges and
-// one that is in none of them. The ranges neither overlap nor touch.
+// beyond returns a prefix of the given family and length that lies partly inside and partly outside
+// ranges, if there is one. The ranges must not overlap or be adjacent.
 func beyond(ranges []netipx.IPRange, family Family, length int) (netip.Prefix, bool) {
 	for _, r := range ranges {
 		if FamilyOf(r.From()) != family {
@@ -146,10 +152,10 @@ func beyond(ranges []netipx.IPRange, family Family, length int) (netip.Prefix, b
 	return netip.Prefix{}, false
 }
 
-// preferences reports two advertisements of which every route would have both,
-// with different local preferences.
+// preferences records an error for each pair of advertisements that is certain to give the same
+// route different BGP local preferences.
 func (d *decoder) preferences(docs []placed[advertisementDoc], c Config) {
-	var before, forAll []int // the advertisements with a preference, and those of them that are for all pools
+	var before, forAll []int // indexes of earlier advertisements with localPref, and the subset that covers all pools
 	byPool := map[string][]int{}
 	for i, a := range c.Advertisements {
 		if a.BGP == nil || a.BGP.LocalPref == nil || d.invalid[docs[i].path] {
@@ -176,8 +182,9 @@ func (d *decoder) preferences(docs []placed[advertisementDoc], c Config) {
 	}
 }
 
-// collide tells whether it can be seen that some route has both preferences.
-// What selectors make of it shows only with the Services and Nodes.
+// collide reports whether a and b are certain to send the same route to the same peer with
+// different local preferences. It returns false if either has a selector, because the result then
+// depends on the cluster's Services and Nodes.
 func (c Config) collide(a, b Advertisement) bool {
 	x, y := a.BGP, b.BGP
 	plain := len(a.ServiceSelector)+len(b.ServiceSelector)+len(a.NodeSelector)+len(b.NodeSelector) == 0
@@ -187,8 +194,8 @@ func (c Config) collide(a, b Advertisement) bool {
 		})
 }
 
-// shared tells whether two advertisements are for one pool with addresses of a
-// family, and for one peer that is told of them.
+// shared reports whether a and b have in common both a pool with addresses of family f and a peer
+// that carries f.
 func (c Config) shared(a, b Advertisement, f Family) bool {
 	both := func(a, b []string, name string) bool {
 		return (len(a) == 0 || slices.Contains(a, name)) && (len(b) == 0 || slices.Contains(b, name))
@@ -200,7 +207,7 @@ func (c Config) shared(a, b Advertisement, f Family) bool {
 	})
 }
 
-// meet tells whether two lists have a name in common; an empty one has them all.
+// meet reports whether two lists have a name in common. An empty list means all names.
 func meet(a, b []string) bool {
 	return len(a) == 0 || len(b) == 0 || slices.ContainsFunc(a, func(name string) bool { return slices.Contains(b, name) })
 }

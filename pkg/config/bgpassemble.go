@@ -10,7 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/selection"
 )
 
-// bgp makes the BGP, with the checks that need several values.
+// bgp builds the bgp section from doc, and runs the checks that span several keys. detection
+// affects the default hold time.
 func (d *decoder) bgp(doc bgpDoc, detection Detection) BGP {
 	b := doc.BGP
 	b.Backend = doc.backend.value
@@ -41,7 +42,8 @@ func peerEntities(peers []placed[peerDoc]) []entity {
 	return entities
 }
 
-// peersWithValid returns the peers that have no error in any of these keys.
+// peersWithValid filters the parallel slices allDocs and all down to the peers that have no
+// decoding error in any of keys.
 func (d *decoder) peersWithValid(allDocs []placed[peerDoc], all []Peer, keys ...string) (docs []placed[peerDoc], peers []Peer) {
 	for i, doc := range allDocs {
 		if d.readOK(doc.path, keys...) {
@@ -51,7 +53,8 @@ func (d *decoder) peersWithValid(allDocs []placed[peerDoc], all []Peer, keys ...
 	return docs, peers
 }
 
-// peer fills in what a peer has from others, and checks what does not go together.
+// peer builds a Peer from doc, inheriting defaults from b and looking up its BFD profile. It
+// records errors for incompatible settings.
 func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles profileSet) Peer {
 	v := doc.value
 	p := v.Peer
@@ -80,7 +83,8 @@ func (d *decoder) peer(doc placed[peerDoc], b BGP, profiles profileSet) Peer {
 	return p
 }
 
-// location checks what says where a peer is, and from where we speak to it.
+// location checks that a peer has exactly one of address and interface, and that sourceAddress is
+// compatible with it.
 func (d *decoder) location(doc placed[peerDoc], p Peer) {
 	v := doc.value
 	switch {
@@ -98,7 +102,8 @@ func (d *decoder) location(doc placed[peerDoc], p Peer) {
 	}
 }
 
-// times works out the times of a session.
+// times sets the hold, keepalive and connect times of p from doc, and records errors for
+// conflicting timer settings. The keepalive time defaults to a third of the hold time.
 func (d *decoder) times(doc placed[peerDoc], p *Peer) {
 	v := doc.value
 	p.HoldTime, p.KeepaliveTime = v.hold.value, v.keep.value
@@ -115,7 +120,7 @@ func (d *decoder) times(doc placed[peerDoc], p *Peer) {
 	}
 }
 
-// hops checks what says how far away a peer is.
+// hops validates a peer's multihop and ttlSecurity settings.
 func (d *decoder) hops(doc placed[peerDoc], p Peer) {
 	v := doc.value
 	onLink := p.Address.IsLinkLocalUnicast() || p.Interface != ""
@@ -133,15 +138,16 @@ func (d *decoder) hops(doc placed[peerDoc], p Peer) {
 	}
 }
 
-// checkDuplicatePeers reports peers with one address that a Node could have both, each
-// with the first other one: all pairs of a thousand would be more than anybody reads.
+// checkDuplicatePeers records an error for peers with the same router, VRF and port whose node
+// selectors may match the same Node. It names only the first conflict of each peer, because listing
+// all pairs would flood the output.
 func (d *decoder) checkDuplicatePeers(docs []placed[peerDoc], peers []Peer) {
 	type router struct {
 		address   netip.Addr
 		link, vrf string
 		port      int
 	}
-	there := map[router][]int{} // the peers that are at one place
+	there := map[router][]int{} // peer indexes by router
 	for i, p := range peers {
 		if !p.Address.IsValid() && p.Interface == "" {
 			continue
@@ -155,7 +161,8 @@ func (d *decoder) checkDuplicatePeers(docs []placed[peerDoc], peers []Peer) {
 	}
 }
 
-// location is the place of what says where the peer is.
+// location returns the position in the file of the peer's interface, if set, or else of its
+// address.
 func (d peerDoc) location() place {
 	if d.link.path != "" {
 		return d.link.place
@@ -163,13 +170,15 @@ func (d peerDoc) location() place {
 	return d.address.place
 }
 
-// sameRouter tells whether two peers are at one place.
+// sameRouter reports whether p and other have the same address or interface in the same VRF. It
+// ignores the port.
 func (p Peer) sameRouter(other Peer) bool {
 	there := p.Address.IsValid() || p.Interface != ""
 	return there && p.Address == other.Address && p.Interface == other.Interface && p.VRF == other.VRF
 }
 
-// disjoint tells whether it can be seen that no labels match both selectors.
+// disjoint reports whether a and b provably never match the same label set. False means that they
+// might.
 func disjoint(a, b Selector) bool {
 	if len(a) == 0 || len(b) == 0 {
 		return false
@@ -184,7 +193,7 @@ func disjoint(a, b Selector) bool {
 	return true
 }
 
-// exclusive tells whether two selectors ask for different things of one label.
+// exclusive reports whether a and b have contradictory requirements on some label.
 func exclusive(a, b labels.Selector) bool {
 	left, _ := a.Requirements()
 	right, _ := b.Requirements()
@@ -198,7 +207,8 @@ func exclusive(a, b labels.Selector) bool {
 	return false
 }
 
-// contradicts tells whether no value can meet both requirements on a label.
+// contradicts reports whether two requirements on the same label cannot both be met. It is not
+// symmetric, so callers must try both orders.
 func contradicts(x, y labels.Requirement) bool {
 	switch {
 	case isAnyOf(x) && isAnyOf(y):
@@ -218,7 +228,7 @@ func isNoneOf(r labels.Requirement) bool {
 	return slices.Contains([]selection.Operator{selection.NotIn, selection.NotEquals}, r.Operator())
 }
 
-// bgpWarnings returns what is odd about the BGP of a configuration.
+// bgpWarnings returns warnings about BGP settings that are valid but probably unintended.
 func bgpWarnings(c Config) []Error {
 	var out []Error
 	used := slices.ContainsFunc(c.Advertisements, func(a Advertisement) bool { return a.BGP != nil })
@@ -247,8 +257,9 @@ func bgpWarnings(c Config) []Error {
 	return out
 }
 
-// idlePreference returns the key by which an advertisement ranks its routes, if none of its peers
-// gets that attribute. An advertisement with both keys suits any peer.
+// idlePreference finds a localPref or asPathPrepend in a that has no effect on any of its peers. It
+// returns the key and the reason, or empty strings. Setting both keys is always fine, because each
+// peer gets one of them.
 func idlePreference(a BGPAdvertisement, peers []Peer) (key, why string) {
 	reaches := func(internal bool) bool {
 		return slices.ContainsFunc(peers, func(p Peer) bool {

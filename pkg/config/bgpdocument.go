@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// bgpDoc is a BGP without the fields that have to be worked out.
+// bgpDoc is the bgp section as decoded, before assemble completes it.
 type bgpDoc struct {
 	BGP
 	backend  placed[Backend]
@@ -20,7 +20,7 @@ type bgpDoc struct {
 	peers    []placed[peerDoc]
 }
 
-// peerDoc is a Peer without the fields that have to be worked out.
+// peerDoc is a peer as decoded, before assemble completes it.
 type peerDoc struct {
 	Peer
 	name     placed[string]
@@ -42,8 +42,7 @@ type peerDoc struct {
 	restart  placed[time.Duration]
 }
 
-// bgpAdvertisementDoc is a BGPAdvertisement without the fields that have to be
-// worked out.
+// bgpAdvertisementDoc is an advertisement's bgp section as decoded, before assemble completes it.
 type bgpAdvertisementDoc struct {
 	BGPAdvertisement
 	peers       []placed[string]
@@ -56,7 +55,8 @@ type bgpAdvertisementDoc struct {
 // maxASPathPrepend keeps a path well below the lengths that routers commonly filter.
 const maxASPathPrepend = 10
 
-// maxLeavePause bounds a pause before addresses are withdrawn: a pod has 20 s to end.
+// maxLeavePause limits the delay before routes are withdrawn. It must fit in the pod's termination
+// grace period of 20 s.
 const maxLeavePause = 15 * time.Second
 
 func defaultBGP() bgpDoc {
@@ -161,7 +161,8 @@ var bgpAdvertisementShape = object(
 		"The same for IPv6. Default: 128."),
 )
 
-// mapped is a shape whose value is turned into another type.
+// mapped returns a shape that decodes like s and then converts the value with turn. plain renders a
+// default value for the schema and the reference, and may be nil.
 func mapped[A, B any](s shape[A], turn func(A) B, plain func(B) any) shape[B] {
 	return shape[B]{spec: s.spec, plain: plain, read: func(d *decoder, n node) (B, bool) {
 		value, ok := s.read(d, n)
@@ -169,13 +170,14 @@ func mapped[A, B any](s shape[A], turn func(A) B, plain func(B) any) shape[B] {
 	}}
 }
 
-// asn is an AS number, or what stands for one.
+// asn is a peer's AS number, or the keyword internal or external.
 type asn struct {
 	number uint32
 	kind   PeerKind
 }
 
-// asTrans is what 4-byte AS numbers look like to old routers (RFC 6793). Nobody has it.
+// asTrans is AS_TRANS, the reserved number that replaces 4-byte AS numbers towards old routers (RFC
+// 6793).
 const asTrans = 23456
 
 func asNumber(example string) shape[uint32] {
@@ -214,7 +216,8 @@ func localPreference() shape[uint32] {
 	return mapped(integer(0, math.MaxUint32, "200"), func(i int) uint32 { return uint32(i) }, nil)
 }
 
-// address is an address without a zone that a host can have.
+// address returns the shape of a BGP source address: a unicast address that is not link-local and
+// has no zone.
 func address(example string) shape[netip.Addr] {
 	return addr("an address", example, func(a netip.Addr) string {
 		if a.Zone() != "" || a.IsLinkLocalUnicast() {
@@ -247,7 +250,8 @@ func peerAddress() shape[netip.Addr] {
 	})
 }
 
-// addr is an address of a single host for which check finds nothing wrong.
+// addr returns the shape of a single unicast address. check adds validation: it returns the
+// problem, or "" for a valid address. what and example describe the expected value in errors.
 func addr(what, example string, check func(netip.Addr) string) shape[netip.Addr] {
 	s := text(what, example, func(text string) string {
 		a, err := netip.ParseAddr(text)
@@ -270,13 +274,13 @@ func addr(what, example string, check func(netip.Addr) string) shape[netip.Addr]
 	}, nil)
 }
 
-// wholeSeconds is a duration that has no part of a second.
+// wholeSeconds returns the shape of a duration in whole seconds, from least to most inclusive.
 func wholeSeconds(least, most time.Duration, example string) shape[time.Duration] {
 	return inWhole(duration(least, most, example), time.Second, "%s is not a whole number of seconds")
 }
 
-// inWhole is a duration in whole units. The format problem has a place for the quoted
-// value.
+// inWhole restricts the duration shape s to multiples of unit. problem is the error's format
+// string, with one %s for the quoted value.
 func inWhole(s shape[time.Duration], unit time.Duration, problem string) shape[time.Duration] {
 	read := s.read
 	s.read = func(d *decoder, n node) (time.Duration, bool) {
@@ -298,7 +302,8 @@ func secretName() shape[string] {
 	}, nameSyntax)
 }
 
-// alias is a community without a name.
+// alias returns the shape of a value in bgp.communityAliases: a numeric or well-known community,
+// but not another alias.
 func alias() shape[Community] {
 	s := text("a community", `"65000:7"`, func(text string) string {
 		if _, err := ParseCommunity(text); err != nil {
@@ -315,7 +320,8 @@ func alias() shape[Community] {
 	}, nil)
 }
 
-// dictionary is a mapping whose keys the user chooses.
+// dictionary returns the shape of a mapping from user-chosen names to values of shape item. what
+// and example describe the whole mapping in errors, and sample is an example of one value.
 func dictionary[T any](what, example string, item shape[T], sample string) shape[map[string]T] {
 	s := spec{what: what, example: example, schema: map[string]any{"type": "object", "additionalProperties": item.json()}}
 	return shape[map[string]T]{spec: s, read: func(d *decoder, n node) (map[string]T, bool) {
@@ -343,7 +349,8 @@ func dictionary[T any](what, example string, item shape[T], sample string) shape
 	}}
 }
 
-// dictionaryKey says what is wrong with a name that the user has chosen.
+// dictionaryKey returns why key is not a valid name for a community alias, or "" if it is valid.
+// sample is an example value for the message.
 func dictionaryKey(key *yaml.Node, sample string) string {
 	_, taken := wellKnown[key.Value]
 	switch {

@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// ImpliedTimes are the defaults of the embedded backend for Services, on a peer without BFD. They
-// stand beside the times of the Peer, which FRR and the control plane's address use. A field is 0
-// where it does not apply, or where the document has a value of its own.
+// ImpliedTimes are the default timers that the embedded backend uses for Services, on a peer
+// without BFD. They are separate from the Peer's own timers, which FRR and the control plane's
+// address use. A field is 0 if it does not apply or the user has configured that timer.
 type ImpliedTimes struct {
-	// HoldTime is offered first. Peer.HoldTime is offered if the router refuses it, and still says
-	// how long the router may be silent.
+	// HoldTime is offered first, with Peer.HoldTime as the fallback if the router rejects it.
+	// Peer.HoldTime always determines how long we wait for the router's messages.
 	HoldTime time.Duration
 
-	// GracefulRestart is as Peer.GracefulRestart, but only for an announcer that stops while its
-	// node stays. Any other end of a session has Peer.UnplannedRestartTime.
+	// GracefulRestart is like Peer.GracefulRestart, but applies only when an announcer stops while
+	// its node stays up. If a session ends in any other way, Peer.UnplannedRestartTime applies.
 	GracefulRestart time.Duration
 
-	// RedialTime is the longest pause after a failed TCP connection. Peer.ConnectTime bounds the
-	// pauses after all other failures.
+	// RedialTime is the maximum backoff after a failed TCP connection. Peer.ConnectTime limits the
+	// backoff after all other failures.
 	RedialTime time.Duration
 }
 
 const (
-	// impliedHoldTime outlasts the stalls of a busy node, which 3 s does not.
+	// impliedHoldTime is long enough to survive the stalls of a busy node; 3 s is not.
 	impliedHoldTime = 9 * time.Second
 
 	// impliedRestartTime covers the replacement of a pod.
@@ -46,19 +46,21 @@ func (p Peer) RestartTime() time.Duration {
 	return cmp.Or(p.GracefulRestart, p.Implied.GracefulRestart)
 }
 
-// UnplannedRestartTime returns how long routers keep the routes after any other end of a session,
-// such as a crash, or 0 without graceful restart.
+// UnplannedRestartTime returns how long routers keep the routes when a session ends without a
+// planned restart, as in a crash. It is 0 without graceful restart.
 func (p Peer) UnplannedRestartTime() time.Duration {
 	return cmp.Or(p.GracefulRestart, min(p.Implied.GracefulRestart, impliedUnplannedRestartTime))
 }
 
-// impliedTimes returns Peer.Implied for a peer of the embedded backend.
+// impliedTimes returns the embedded backend's default timers for p, leaving out the timers that the
+// user has set. A peer with BFD gets none.
 func impliedTimes(doc peerDoc, p Peer, detection Detection) ImpliedTimes {
 	var t ImpliedTimes
 	if p.BFD != nil {
 		return t
 	}
-	// A slower detection says that nodes pause, and a pause must not cost them their routes.
+	// Users choose a slower detection preset because their nodes stall, and a stall must not expire
+	// the hold timer.
 	nodesPause := detection == VM || detection == LAN || detection == WAN
 	if !p.HoldTimeWritten && !nodesPause {
 		t.HoldTime = impliedHoldTime

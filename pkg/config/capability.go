@@ -6,26 +6,27 @@ import (
 	"strings"
 )
 
-// backends are all, in the order of the reference.
+// backends lists all backends, in the order in which the reference shows them.
 var backends = []Backend{Embedded, FRR, FRRK8s}
 
-// capability is something that a document can ask of what speaks BGP.
+// capability is a BGP feature that a configuration can require from its backend.
 type capability struct {
-	keys string // that ask for it, below bgp or advertisements[].bgp
-	what string // in words, for the reference
+	keys string // the keys that use the feature, under bgp or advertisements[].bgp
+	what string // description for the reference
 
-	// note is what there is to know about a backend that can do it, lacks why
-	// one cannot: a clause that follows its name. A backend in neither can do
-	// it without more ado.
+	// note contains caveats for backends that support the feature. lacks explains why a backend
+	// does not, in a clause that follows the backend's name. A backend in neither map supports the
+	// feature fully.
 	note, lacks map[Backend]string
 
-	// asked tells whether a peer asks for it, and where. askedForRoutes does so for an
-	// advertisement. Both are nil for what all backends can do.
+	// asked reports whether a peer uses the feature, and at which position in the file.
+	// askedForRoutes does the same for an advertisement. Both are nil if all backends support the
+	// feature.
 	asked          func(q peerInContext) (place, bool)
 	askedForRoutes func(a bgpAdvertisementDoc) (place, bool)
 }
 
-// peerInContext is one peer of a document among the others.
+// peerInContext is the peer at index i, together with all other peers.
 type peerInContext struct {
 	docs  []placed[peerDoc]
 	peers []Peer
@@ -35,11 +36,11 @@ type peerInContext struct {
 func (c peerInContext) doc() peerDoc { return c.docs[c.i].value }
 func (c peerInContext) peer() Peer   { return c.peers[c.i] }
 
-// checkCapabilities reports what the document asks for and the chosen backend cannot do.
-// What is not honoured must not look as if it was.
+// checkCapabilities records an error for each peer setting that backend does not support, so that
+// no setting is silently ignored.
 func (d *decoder) checkCapabilities(docs []placed[peerDoc], peers []Peer, backend Backend) {
 	for i := range peers {
-		said := map[string]bool{} // what lacks one thing may lack another for the same reason
+		said := map[string]bool{} // several features may be missing for the same reason
 		for _, c := range capabilities {
 			why, lacks := c.lacks[backend]
 			if !lacks || c.asked == nil || said[why] {
@@ -53,7 +54,8 @@ func (d *decoder) checkCapabilities(docs []placed[peerDoc], peers []Peer, backen
 	}
 }
 
-// checkRouteCapabilities is checkCapabilities for an advertisement.
+// checkRouteCapabilities records an error for each BGP setting of an advertisement that backend
+// does not support.
 func (d *decoder) checkRouteCapabilities(doc bgpAdvertisementDoc, backend Backend) {
 	for _, c := range capabilities {
 		why, lacks := c.lacks[backend]
@@ -66,7 +68,8 @@ func (d *decoder) checkRouteCapabilities(doc bgpAdvertisementDoc, backend Backen
 	}
 }
 
-// given is the question whether a key is there.
+// given returns a function that reports whether, and where in the file, a peer sets a key. The
+// argument selects the key's field.
 func given[T any](of func(peerDoc) placed[T]) func(peerInContext) (place, bool) {
 	return func(q peerInContext) (place, bool) {
 		p := of(q.doc())
@@ -74,8 +77,8 @@ func given[T any](of func(peerDoc) placed[T]) func(peerInContext) (place, bool) 
 	}
 }
 
-// beside tells whether an earlier peer in the same VRF, which a Node may have
-// together with this one, differs.
+// beside reports whether differs(peer, other) is true for any earlier peer that is in the same VRF
+// and may apply to the same Node.
 func (c peerInContext) beside(differs func(a, b Peer) bool) bool {
 	p := c.peer()
 	return slices.ContainsFunc(c.peers[:c.i], func(other Peer) bool {
@@ -83,7 +86,8 @@ func (c peerInContext) beside(differs func(a, b Peer) bool) bool {
 	})
 }
 
-// foreignIn tells whether p is an external router in the AS of an internal one.
+// foreignIn reports whether internal is an iBGP peer, and p is an eBGP peer with the same AS
+// number.
 func (p Peer) foreignIn(internal Peer) bool {
 	return internal.Internal() && !p.Internal() && p.Kind == ByNumber && p.ASN == internal.LocalASN
 }
@@ -96,14 +100,14 @@ const (
 	oneAS     = "has one AS number per node and VRF, and another peer of the same nodes has a different one"
 )
 
-// maxPortFRRK8s is what the schema of FRRConfiguration allows.
+// maxPortFRRK8s is the highest port that the FRRConfiguration schema allows.
 const maxPortFRRK8s = 16384
 
-// timeFRRK8s is what FRR asks routers for where nobody says how long.
+// timeFRRK8s is FRR's default graceful restart time in seconds, which frr-k8s cannot change.
 const timeFRRK8s = 120
 
-// capabilities is what the backends can do: the reference shows it, and a
-// document that asks for more is refused by it.
+// capabilities lists the features of each backend. It drives both validation and the table in the
+// reference.
 var capabilities = []capability{
 	{
 		keys: "peers[].address", what: "IPv4 and IPv6 routers, sessions for either family or both",
@@ -259,7 +263,7 @@ var capabilities = []capability{
 	}},
 }
 
-// sortedNames lists names for a message.
+// sortedNames returns the keys of a map, sorted and separated by commas.
 func sortedNames[T any](of map[string]T) string {
 	return strings.Join(slices.Sorted(maps.Keys(of)), ", ")
 }

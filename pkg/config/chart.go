@@ -2,7 +2,7 @@ package config
 
 import "slices"
 
-// chartValues are the values of our Helm chart that people take for keys of the configuration.
+// chartValues are values of our Helm chart that users mistake for configuration keys.
 var chartValues = []string{
 	"announcer", "ccm", "checkConfig", "config", "image", "networkPolicy", "observeOnly", "podMonitor", "prometheusRule",
 	"bgp.frr", "bgp.frrK8s", "bgp.passwordSecrets", "nodes.delete", "nodes.manage", "nodes.metal3.enabled",
@@ -15,7 +15,8 @@ const (
 		"set the Helm value datapath, or apply manifests/datapath. Here datapath only tunes the table"
 )
 
-// chartHint says, for an unknown key, that it belongs to the installation. It returns "" if it does not.
+// chartHint returns an error suffix for the unknown key at path if the setting belongs in the Helm
+// values, and "" otherwise.
 func chartHint(path string) string {
 	switch {
 	case path == "datapath.enabled":
@@ -26,7 +27,8 @@ func chartHint(path string) string {
 	return ""
 }
 
-// notASwitch makes the shape of datapath answer true or false with where the table is installed.
+// notASwitch wraps the shape of the datapath section so that a boolean value gets a specific error,
+// which explains that the nftables rules are enabled at installation.
 func notASwitch(s shape[datapathDoc]) shape[datapathDoc] {
 	read := s.read
 	s.read = func(d *decoder, n node) (datapathDoc, bool) {

@@ -15,14 +15,13 @@ type Community struct {
 	Large  bool
 	Global uint32 // the first part, an ASN by convention
 	Local1 uint32
-	Local2 uint32 // 0 in a standard one
+	Local2 uint32 // 0 in a standard community
 }
 
-// GracefulShutdown tells routers that a path is about to go (RFC 8326).
+// GracefulShutdown is the community that marks a path as about to be withdrawn (RFC 8326).
 var GracefulShutdown = Community{Global: 65535, Local1: 0}
 
-// wellKnown are the communities that IANA has given a name and that a router
-// may be sent.
+// wellKnown maps IANA's names to the well-known communities that may be sent to a router.
 var wellKnown = map[string]Community{
 	"accept-own":          {Global: 65535, Local1: 1},
 	"blackhole":           {Global: 65535, Local1: 666},
@@ -35,8 +34,7 @@ var wellKnown = map[string]Community{
 	"no-peer":             {Global: 65535, Local1: 65284},
 }
 
-// String returns the parts with colons between them, as ParseCommunity reads
-// them.
+// String returns the colon-separated form that ParseCommunity accepts.
 func (c Community) String() string {
 	if c.Large {
 		return fmt.Sprintf("%d:%d:%d", c.Global, c.Local1, c.Local2)
@@ -44,7 +42,8 @@ func (c Community) String() string {
 	return fmt.Sprintf("%d:%d", c.Global, c.Local1)
 }
 
-// Compare orders standard communities before large ones, and each by its parts.
+// Compare orders standard communities before large communities, and otherwise compares their parts
+// numerically.
 func (c Community) Compare(other Community) int {
 	if c.Large != other.Large {
 		if other.Large {
@@ -55,8 +54,8 @@ func (c Community) Compare(other Community) int {
 	return cmp.Or(cmp.Compare(c.Global, other.Global), cmp.Compare(c.Local1, other.Local1), cmp.Compare(c.Local2, other.Local2))
 }
 
-// ParseCommunity reads a community from numbers or a well-known name. The
-// error follows the quoted text in a message.
+// ParseCommunity parses a standard community ("65000:100"), a large community ("65000:1:2") or a
+// well-known name. The error is phrased to follow the quoted text in a message.
 func ParseCommunity(text string) (Community, error) {
 	if c, ok := wellKnown[text]; ok {
 		return c, nil

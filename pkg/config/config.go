@@ -1,17 +1,18 @@
-// Package config reads the configuration of both programs. It turns bytes into a
-// Config, or reports all errors at once, each with its path in the user's file. It
-// also defines what the programs share through the API: the names of objects and the
-// messages of conditions.
+// Package config parses and validates the configuration of the controller and the announcer. It
+// turns YAML into a Config, or reports all errors at once, each with its path in the user's file.
+// It also defines the object names, annotations and conditions that the programs share through the
+// API server.
 //
-// Read config.go first, for the result. Load takes three steps:
+// Start with config.go, which defines the result. Load has three steps:
 //
-//   - parse.go reads the YAML.
-//   - document.go and the other *document.go files declare each key as a shape (shape.go). The
-//     decoder, the JSON schema and the reference all come from those shapes.
-//   - assemble.go checks what spans several keys, and builds the Config.
+//   - parse.go parses the YAML.
+//   - document.go and the other *document.go files declare each key with a shape (shape.go), which
+//     describes the key's valid values. The decoder, the JSON schema and the reference are all
+//     derived from the shapes.
+//   - assemble.go runs the checks that span several keys, and builds the Config.
 //
-// names.go has the names of objects. The messages of conditions are written and parsed in
-// verdict.go (Allocated), announced.go and nexthop.go (Announced), and home.go (Placed).
+// names.go has the object names. conditions.go, messages.go, nexthop.go and home.go export the
+// formats of condition messages, which internal/condition implements.
 package config
 
 import (
@@ -22,19 +23,19 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 )
 
-// The only version and kind of document that this release reads.
+// The only apiVersion and kind that this release accepts.
 const (
 	APIVersion = "ccm-baremetal.io/v1alpha1"
 	Kind       = "CloudConfig"
 )
 
-// Config is a checked document with every default filled in. It is immutable:
-// whoever holds one may read it from any goroutine.
+// Config is a validated configuration with all defaults filled in. It must not be modified, and is
+// therefore safe for concurrent use.
 type Config struct {
 	ClusterName    string
 	Services       Services
-	Pools          []Pool          // in the order of the document; names are unique, ranges disjoint
-	Advertisements []Advertisement // never empty: without any in the document, one that selects everything
+	Pools          []Pool          // in file order; names are unique, ranges disjoint
+	Advertisements []Advertisement // never empty; defaults to one that selects everything
 	BGP            BGP
 	Membership     Membership
 	Placement      Placement
@@ -45,21 +46,21 @@ type Config struct {
 	Datapath       Datapath
 	Nodes          Nodes
 
-	// Hash identifies the document that this Config was read from: the first
-	// 12 hexadecimal digits of the SHA-256 of its bytes, after UnquoteNumbers.
+	// Hash identifies the YAML that this Config was loaded from. It is the first 12 hexadecimal
+	// digits of the text's SHA-256, after UnquoteNumbers.
 	Hash string
 
-	// Origin is nil unless the document is a result of Resolve.
+	// Origin is nil unless the configuration was produced by Resolve.
 	Origin *Origin
 }
 
-// Services says which Services are ours.
+// Services configures which Services this load balancer manages, and how.
 type Services struct {
 	LoadBalancerClass string
 	HandleUnclassed   bool
 	Compatibility     []Dialect
 	AllowMassChange   bool
-	ReassignInterval  time.Duration // between two moves by onMismatch: reassign; 0: none
+	ReassignInterval  time.Duration // delay between Services that onMismatch: reassign moves; may be 0
 }
 
 // Dialect names another product whose Service annotations are understood.
@@ -73,15 +74,15 @@ const (
 	PureLB  Dialect = "purelb"
 )
 
-// Dialects returns all of them.
+// Dialects returns all supported dialects.
 func Dialects() []Dialect { return []Dialect{MetalLB, KubeVIP, Cilium, PureLB} }
 
-// Pool is a named set of addresses and the rules for handing them out.
+// Pool is a named set of addresses and the rules for allocating them.
 type Pool struct {
 	Name              string
-	Ranges            []netipx.IPRange // what addresses minus exclude leaves: disjoint, ascending, IPv4 before IPv6; may be empty
-	HostParts         []HostParts      // by family, IPv4 first
-	Priority          int              // higher is tried first; equal: document order
+	Ranges            []netipx.IPRange // addresses minus exclude: disjoint, ascending, IPv4 before IPv6; may be empty
+	HostParts         []HostParts      // one entry per family, IPv4 first
+	Priority          int              // higher is tried first; ties go by file order
 	AutoAssign        bool
 	State             PoolState
 	Order             Order
@@ -90,73 +91,74 @@ type Pool struct {
 	NamespaceSelector Selector
 	ServiceSelector   Selector
 	EnforceNamespaces bool
-	MaxPerNamespace   int // 0: no limit
+	MaxPerNamespace   int // 0 means no limit
 	Reservations      []Reservation
 	OnMismatch        OnMismatch
-	Egress            bool // pods may leave the cluster with its addresses
+	Egress            bool // its addresses may be used to SNAT pods' outgoing traffic
 	AnnouncedByOthers bool // another program announces its addresses, and we do not check that
 }
 
-// PoolState says whether a pool gives out addresses.
+// PoolState controls whether a pool allocates addresses.
 type PoolState string
 
 // The pool states. Changing a value is an API change.
 const (
-	Active   PoolState = "active"   // gives out addresses
-	Draining PoolState = "draining" // gives out nothing new, what is held stays
-	Disabled PoolState = "disabled" // gives out nothing at all, not even on request
+	Active   PoolState = "active"   // allocates addresses
+	Draining PoolState = "draining" // allocates nothing new; existing allocations stay
+	Disabled PoolState = "disabled" // allocates nothing, even on request
 )
 
-// Order says which free address of a pool is given out next.
+// Order determines which free address of a pool is allocated next.
 type Order string
 
-// The orders. Changing a value is an API change.
+// The allocation orders. Changing a value is an API change.
 const (
 	Lowest  Order = "lowest"
 	Highest Order = "highest"
 	Hashed  Order = "hash" // stable by namespace/name
 )
 
-// OnMismatch says what happens to a held address that no longer fits its pool's rules.
+// OnMismatch determines what happens to an allocation that no longer satisfies its pool's rules.
 type OnMismatch string
 
-// What may happen. Changing a value is an API change.
+// The values of OnMismatch. Changing a value is an API change.
 const (
 	Keep     OnMismatch = "keep"
 	Reassign OnMismatch = "reassign"
 )
 
-// Reservation keeps addresses of a pool for one Service.
+// Reservation reserves addresses of a pool for one Service.
 type Reservation struct {
 	Namespace, Name string
 	Ranges          []netipx.IPRange
 }
 
-// Advertisement says from which nodes and links the addresses of some pools
-// are announced, and for which Services.
+// Advertisement selects pools and Services, and specifies which nodes announce their addresses and
+// how.
 type Advertisement struct {
 	Name            string
-	Pools           []string // empty: all
+	Pools           []string // pool names; empty means all pools
 	ServiceSelector Selector
 	NodeSelector    Selector
-	Layer2          *Layer2           // nil: not by layer 2
-	BGP             *BGPAdvertisement // nil: not by BGP; one of the two is there
-	Linger          time.Duration     // how long a node that gives an address up finishes its connections
+	Layer2          *Layer2           // nil if not announced by layer 2
+	BGP             *BGPAdvertisement // nil if not announced by BGP; Layer2 is then set
+	Linger          time.Duration     // how long a node drains connections after it gives up an address
 }
 
-// Layer2 is how an advertisement is announced by ARP and NDP.
+// Layer2 contains the ARP and NDP settings of an Advertisement.
 type Layer2 struct {
-	Interfaces        []string // exact names or globs (path.Match); empty: by the rule of docs/reference/wire.md
+	Interfaces        []string // names or globs (path.Match); if empty, chosen as in docs/reference/wire.md
 	GratuitousRefresh time.Duration
 	ConflictDetection ConflictDetection
-	Prefer            []Preference `json:"-"` // empty: all nodes are equally good
+	Prefer            []Preference `json:"-"` // if empty, no node is preferred
 	Gateways          []Gateway    `json:"-"` // at most one of each family
 }
 
-// ConflictDetection says what to do about a foreign MAC that answers for an address of ours.
+// ConflictDetection determines what happens if another host responds to ARP or NDP for a Service
+// IP.
 type ConflictDetection string
 
-// What may be done. Changing a value is an API change.
+// The values of ConflictDetection. Changing a value is an API change.
 const (
 	ConflictOff    ConflictDetection = "off"
 	ConflictWarn   ConflictDetection = "warn"
@@ -164,62 +166,62 @@ const (
 	ConflictRefuse ConflictDetection = "refuse"
 )
 
-// Membership is how the announcers find each other.
+// Membership configures gossip and failure detection among the announcers.
 type Membership struct {
 	Port      int
-	Advertise string // CIDR that picks the gossip address of a multi-homed node; empty: the Node's first InternalIP
+	Advertise string // CIDR that selects a multi-homed node's gossip address; default: its first InternalIP
 	Detection Detection
 
-	// Settle is how long a node that comes back leaves addresses to others, the
-	// first time; each further departure within six hours makes it four times
-	// as long, up to an hour. Zero: not at all.
+	// Settle is the initial hold-down of a returning node, during which other nodes are preferred.
+	// Each further departure within six hours quadruples it, up to an hour. Zero disables it.
 	Settle time.Duration
 	Quorum Quorum
 
-	// StandIn is how long a machine that lives keeps its addresses without its
-	// announcer. Zero: not at all.
+	// StandIn is how long a live node keeps its addresses while its announcer is down and another
+	// node does proxy ARP for it. Zero disables stand-ins.
 	StandIn time.Duration
 }
 
-// Quorum says whether announcers in a minority may claim addresses.
+// Quorum determines whether announcers in a minority partition may announce addresses.
 type Quorum string
 
-// The quorums. Changing a value is an API change.
+// The values of Quorum. Changing a value is an API change.
 const (
 	QuorumOff      Quorum = "off"
-	QuorumMajority Quorum = "majority" // who sees no more than half of the announcers announces nothing
+	QuorumMajority Quorum = "majority" // a node that sees at most half of the announcers announces nothing
 )
 
-// DataPathCheck says whether a check of the data path is made: of kube-proxy's own
-// health, or by SYNs.
+// DataPathCheck turns a forwarding check on or off: kube-proxy's health check (dataPathCheck) or
+// TCP SYN probes (synCheck).
 type DataPathCheck string
 
-// What may be done. Changing a value is an API change.
+// The values of DataPathCheck. Changing a value is an API change.
 const (
-	DataPathAuto DataPathCheck = "auto" // where it answers, it is believed
+	DataPathAuto DataPathCheck = "auto" // use the check wherever it gets a response
 	DataPathOff  DataPathCheck = "off"
 )
 
-// SmallCluster is the most Nodes among which gossip probes as often as its Detection says.
-// Among more, it probes no more often than with LAN.
+// SmallCluster is the largest number of Nodes at which gossip uses the probe interval of its
+// Detection preset. Larger clusters probe no more often than with LAN.
 const SmallCluster = 32
 
-// Detection names a set of failure detection times.
+// Detection names a preset of failure detection timers.
 type Detection string
 
 // The presets. Changing a value is an API change.
 const (
-	Rapid Detection = "rapid" // probe every 100ms, time-out 50ms, suspicion multiplier 3
+	Rapid Detection = "rapid" // probe interval 100ms, timeout 50ms, suspicion multiplier 3
 	Fast  Detection = "fast"  // 200ms, 100ms, 3
 	VM    Detection = "vm"    // 400ms, 200ms, 3
 	LAN   Detection = "lan"   // 1s, 500ms, 4
 	WAN   Detection = "wan"   // 5s, 3s, 6
 )
 
-// ExcludeLabel says whether node.kubernetes.io/exclude-from-external-load-balancers counts.
+// ExcludeLabel determines whether node.kubernetes.io/exclude-from-external-load-balancers is
+// honoured.
 type ExcludeLabel string
 
-// What may be done. Changing a value is an API change.
+// The values of ExcludeLabel. Changing a value is an API change.
 const (
 	HonourLabel ExcludeLabel = "honour"
 	IgnoreLabel ExcludeLabel = "ignore"
@@ -228,8 +230,8 @@ const (
 // LabelExclude is the label that keeps a Node from announcing anything.
 const LabelExclude = "node.kubernetes.io/exclude-from-external-load-balancers"
 
-// Excludes tells whether a Node with these labels is left out by the rule. The
-// presence of the label counts, unless its value is a boolean false.
+// Excludes reports whether LabelExclude bars a Node with these labels from announcing. Any value
+// other than a boolean false does, unless e is IgnoreLabel.
 func (e ExcludeLabel) Excludes(labels map[string]string) bool {
 	value, present := labels[LabelExclude]
 	if !present || e == IgnoreLabel {
@@ -243,7 +245,7 @@ func (e ExcludeLabel) Excludes(labels map[string]string) bool {
 // Selector matches everything.
 type Selector []labels.Selector
 
-// Matches tells whether set is selected.
+// Matches reports whether the label set matches any member of s, or s is empty.
 func (s Selector) Matches(set map[string]string) bool {
 	if len(s) == 0 {
 		return true

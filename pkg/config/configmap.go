@@ -11,26 +11,24 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// ConfigMapKey is the key of the ConfigMap under which the document is.
-// Changing it is an API change.
+// ConfigMapKey is the ConfigMap key that contains the configuration. Changing it is an API change.
 const ConfigMapKey = "config.yaml"
 
-// SubnetsKey is the key of the accepted ConfigMap under which the controller stores what it
-// knows about the subnets of pools with host parts. Changing it is an API change.
+// SubnetsKey is the key in the accepted ConfigMap where the controller stores the subnet state of
+// pools with host parts. Changing it is an API change.
 const SubnetsKey = "subnets.json"
 
-// Unwrap returns the document inside of a manifest that has a ConfigMap with
-// one, and how many lines of the manifest come before it: line n of the
-// document is line before+n of the manifest, if it is a literal block as
-// usual. A text without any ConfigMap is returned as it is. The error is an
-// Errors that says why there is not exactly one document.
+// Unwrap extracts the configuration from a ConfigMap manifest. before is the number of manifest
+// lines that precede it: for the usual literal block, line n of document is line before+n of
+// manifest. Input without a ConfigMap is returned unchanged. If the ConfigMaps do not contain
+// exactly one configuration, the error is an Errors.
 func Unwrap(manifest []byte) (document []byte, before int, err error) {
 	maps := configMaps(manifest)
 	if len(maps) == 0 {
 		return manifest, 0, nil
 	}
 	var texts []node
-	var others []string // its other keys
+	var others []string // all data keys, for the error message
 	for _, m := range maps {
 		for _, data := range m.under("data") {
 			texts = append(texts, data.under(ConfigMapKey)...)
@@ -52,11 +50,11 @@ func Unwrap(manifest []byte) (document []byte, before int, err error) {
 	return nil, 0, f.sorted()
 }
 
-// foreignData is the data of the ConfigMaps that MetalLB and kube-vip read, as
-// KEY: VALUE.
+// foreignData matches an entry of a MetalLB or kube-vip ConfigMap, formatted as "KEY: VALUE".
 var foreignData = regexp.MustCompile(`(?s)^(config: .*\baddress-pools:|(cidr|range)-[^ ]+: )`)
 
-// ofOthers says what to do if the ConfigMaps are those of another product.
+// ofOthers returns an error suffix that suggests the import command if one of the ConfigMaps
+// belongs to MetalLB or kube-vip, and "" otherwise.
 func ofOthers(maps []node) string {
 	for _, m := range maps {
 		for _, data := range m.under("data") {
@@ -68,8 +66,8 @@ func ofOthers(maps []node) string {
 	return ""
 }
 
-// linesBefore counts the lines before a text's first. That of a block is the
-// one after its mark.
+// linesBefore returns the number of lines in the file before the content of the scalar text. A
+// block scalar's content starts on the line after its | or > indicator.
 func linesBefore(text node) int {
 	if text.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
 		return text.Line
@@ -77,8 +75,8 @@ func linesBefore(text node) int {
 	return text.Line - 1
 }
 
-// configMaps returns the ConfigMaps among the YAML documents of a text;
-// nothing if the text is not valid.
+// configMaps returns the ConfigMaps among the YAML documents in text, or nil if text is not valid
+// YAML.
 func configMaps(text []byte) []node {
 	text = readable(text)
 	if json.Valid(text) {
@@ -100,13 +98,12 @@ func configMaps(text []byte) []node {
 	}
 }
 
-// under returns the values that a mapping has under a key: more than one if
-// the key is doubled.
+// under returns the values of key in the mapping n. There are several if the key is duplicated.
 func (n node) under(key string) []node {
 	return slices.DeleteFunc(n.entries(), func(child node) bool { return child.name != key })
 }
 
-// names returns the keys of a mapping.
+// names returns the keys of the mapping n, quoted for use in a message.
 func (n node) names() []string {
 	var names []string
 	for _, child := range n.entries() {

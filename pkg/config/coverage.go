@@ -2,10 +2,10 @@ package config
 
 import "fmt"
 
-// coverage is how the advertisements announce a pool, all taken together.
+// coverage summarizes how a pool is announced, across all advertisements.
 type coverage struct {
 	layer2, bgp bool
-	ipv4, ipv6  bool // a session that gets the pool's routes carries the family
+	ipv4, ipv6  bool // some BGP session that receives the pool's routes carries this family
 }
 
 func (c coverage) plus(other coverage) coverage {
@@ -24,7 +24,8 @@ func (c coverage) carries(f Family) bool {
 	return c.ipv6
 }
 
-// coverages returns the coverage of each pool, in the order of the pools.
+// coverages returns, for each entry of c.Pools, whether it is announced by layer 2 or BGP, and
+// which families its BGP sessions carry.
 func (c Config) coverages() []coverage {
 	var allPeers coverage
 	peers := map[string]coverage{}
@@ -62,16 +63,17 @@ func (c Config) coverages() []coverage {
 	return out
 }
 
-// UnroutedFamily is an address family of a pool that BGP is to advertise, and that none of
-// the pool's sessions carries.
+// UnroutedFamily is an address family in a BGP-advertised pool that none of the pool's sessions
+// carries.
 type UnroutedFamily struct {
 	Pool    string
 	Family  Family
-	Layer2  bool  // layer 2 announces these addresses, so this may be meant
-	Warning Error // as Warnings has it, unless Layer2 is true
+	Layer2  bool  // the pool is also announced by layer 2, so this may be intended
+	Warning Error // also returned by Warnings, unless Layer2 is true
 }
 
-// UnroutedFamilies returns all of them, in the order of the pools.
+// UnroutedFamilies returns the address families of BGP-advertised pools that no session carries, in
+// pool order.
 func UnroutedFamilies(c Config) []UnroutedFamily {
 	var out []UnroutedFamily
 	for i, covered := range c.coverages() {
@@ -88,5 +90,6 @@ func UnroutedFamilies(c Config) []UnroutedFamily {
 	return out
 }
 
-// poolPath is the path of a pool in a warning.
+// poolPath returns the path that identifies pool p at index i in a warning, such as "pools[2]
+// (gold)".
 func poolPath(i int, p Pool) string { return fmt.Sprintf("pools[%d] (%s)", i, p.Name) }

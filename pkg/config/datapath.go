@@ -7,33 +7,33 @@ import (
 	"go4.org/netipx"
 )
 
-// defaultLinger is what the load balancers of clouds give a target that leaves.
+// defaultLinger matches the connection draining timeout of cloud load balancers.
 const defaultLinger = 5 * time.Minute
 
-// MaxGateways is how many advertisements may name gateways. Each takes two of the
-// values that eight bits of a mark have.
+// MaxGateways is the maximum number of advertisements with gateways. Each needs two values of an
+// 8-bit field in the packet mark.
 const MaxGateways = 127
 
-// KubeVIPEgress is how kube-vip spells AnnotationEgress.
+// KubeVIPEgress is kube-vip's equivalent of AnnotationEgress.
 const KubeVIPEgress = "kube-vip.io/egress"
 
-// Datapath has the settings of the announcer's nftables table that belong to no pool
-// and no advertisement.
+// Datapath contains the settings of the announcer's nftables rules that are not specific to a pool
+// or advertisement.
 type Datapath struct {
 	MarkBit      int              // the lowest bit of the marks that select a gateway
-	EgressExcept []netipx.IPRange // destinations that egress leaves alone; disjoint, ascending
+	EgressExcept []netipx.IPRange // destinations exempt from egress SNAT; disjoint, ascending
 
-	// EgressInterfaces are patterns of links on which egress applies, besides the links of
-	// the address and of the default route.
+	// EgressInterfaces are names or globs of additional interfaces for egress SNAT. It always
+	// applies on the interfaces of the Service IP and of the default route.
 	EgressInterfaces []string `json:",omitempty"`
 
 	AvoidDeadNodes bool // new connections avoid the pods of a dead node
 }
 
-// Gateway is a router on the link of an advertisement.
+// Gateway is the router through which a layer 2 advertisement's replies are sent.
 type Gateway struct {
 	Address netip.Addr
-	Subnet  netip.Prefix // reached without the router; invalid: only what the link's own addresses span
+	Subnet  netip.Prefix // directly reachable; if invalid, only the interface's own subnets are
 }
 
 type datapathDoc struct {
@@ -76,7 +76,8 @@ func gateways() shape[[]Gateway] {
 	return list("a list of routers", `[192.0.2.1, "2001:db8::1"]`, one, listRules{empty: "remove the key to reply by the node's routes", maxItems: 2})
 }
 
-// parseGateway reads an address with or without a prefix length, or says what is wrong.
+// parseGateway parses a router address with an optional prefix length. problem explains why s is
+// invalid, and is empty on success.
 func parseGateway(s string) (g Gateway, problem string) {
 	if prefix, err := netip.ParsePrefix(s); err == nil {
 		g = Gateway{prefix.Addr(), prefix.Masked()}
@@ -90,7 +91,8 @@ func parseGateway(s string) (g Gateway, problem string) {
 	return g, ""
 }
 
-// datapath also checks the gateways of all advertisements.
+// datapath builds the datapath section from doc. It also checks that no advertisement has two
+// gateways of one family, and that at most MaxGateways advertisements have any.
 func (d *decoder) datapath(doc datapathDoc, advertisements []placed[advertisementDoc]) Datapath {
 	count := 0
 	for _, a := range advertisements {

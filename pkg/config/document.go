@@ -11,8 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// documentDoc is the document as read, before the checks that look at several
-// values.
+// documentDoc is the whole configuration as decoded, before the checks that span several keys.
 type documentDoc struct {
 	clusterName    string
 	services       Services
@@ -29,7 +28,7 @@ type documentDoc struct {
 	nodes          nodesDoc
 }
 
-// poolDoc is a Pool without the fields that have to be worked out.
+// poolDoc is a pool as decoded, before assemble completes it.
 type poolDoc struct {
 	Pool
 	name         placed[string]
@@ -46,8 +45,7 @@ type reservationDoc struct {
 	hostParts itemList
 }
 
-// advertisementDoc is an Advertisement without the fields that have to be
-// worked out.
+// advertisementDoc is an advertisement as decoded, before assemble completes it.
 type advertisementDoc struct {
 	Advertisement
 	name   placed[string]
@@ -56,8 +54,8 @@ type advertisementDoc struct {
 	bgp    placed[*bgpAdvertisementDoc]
 }
 
-// documentShape describes the whole document. A new key is a line here and a
-// field to read it into.
+// documentShape describes the whole configuration. To add a key, add an entry here and a struct
+// field to decode it into.
 var documentShape = object(
 	"a mapping with apiVersion, kind and pools", "{apiVersion: "+APIVersion+", kind: "+Kind+", pools: [{addresses: [192.0.2.100-192.0.2.150]}]}",
 	func() documentDoc {
@@ -109,7 +107,8 @@ var documentShape = object(
 		"The machines behind Nodes."),
 )
 
-// excludeLabel takes both spellings of honour.
+// excludeLabel returns the shape of the excludeLabel key, which accepts "honor" as a synonym of
+// "honour".
 func excludeLabel() shape[ExcludeLabel] {
 	const american ExcludeLabel = "honor"
 	s := oneOf(HonourLabel, american, IgnoreLabel)
@@ -271,8 +270,8 @@ var membershipShape = object(
 
 var nameSyntax = map[string]any{"pattern": `^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$`, "maxLength": validation.DNS1123SubdomainMaxLength}
 
-// name is the name of a pool or advertisement, by the rules for names of
-// Kubernetes objects.
+// name returns the shape of a name, such as a pool's, that follows the rules for Kubernetes object
+// names.
 func name(example string) shape[string] {
 	return text("a name", example, func(s string) string {
 		if len(validation.IsDNS1123Subdomain(s)) == 0 {
@@ -282,8 +281,8 @@ func name(example string) shape[string] {
 	}, nameSyntax)
 }
 
-// reference is the name of something in the document, which tells by itself
-// whether it is right.
+// reference returns the shape of a name that refers to another part of the configuration. It
+// accepts any string; assemble later checks that the target exists.
 func reference(example string) shape[string] {
 	return text("a name", example, func(string) string { return "" }, nil)
 }

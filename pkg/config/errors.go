@@ -9,14 +9,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
-// Error is one error in a document, or one warning about it.
+// Error is a single error or warning about a configuration.
 type Error struct {
-	Path    string `json:"path"` // where, in the user's own terms: pools[2] (gold).addresses[0]; empty: the whole document
-	Line    int    `json:"line"` // of the document, counted from 1; 0: not known
+	Path    string `json:"path"` // such as "pools[2] (gold).addresses[0]"; empty for the whole file
+	Line    int    `json:"line"` // 1-based; 0 if unknown
 	Message string `json:"message"`
 }
 
-// Error returns line, path and message, leaving out what is not known.
+// Error formats e as "line N: path: message", omitting the line and path if they are unset.
 func (e Error) Error() string {
 	text := e.Message
 	if e.Path != "" {
@@ -28,8 +28,7 @@ func (e Error) Error() string {
 	return text
 }
 
-// Errors is everything that is wrong with a document, in the order of the
-// document and each error once.
+// Errors lists the errors in a configuration, in file order and without duplicates.
 type Errors []Error
 
 // Error returns one line for each error.
@@ -41,30 +40,31 @@ func (e Errors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// place is where a value stands in the document.
+// place is the position of a value in the configuration file.
 type place struct {
 	path         string
 	line, column int
 }
 
-// String names the place for a message about another one.
+// String formats p as "path, line N", for errors that refer to a second position.
 func (p place) String() string {
 	return fmt.Sprintf("%s, line %d", p.path, p.line)
 }
 
-// maxErrors is how many errors are reported. Nobody reads more, and a log line has to hold them.
+// maxErrors limits the number of reported errors, so that they stay readable and fit in a log line.
 const maxErrors = 100
 
-// maxMessageBytes bounds one message. The error of a library may quote a whole value.
+// maxMessageBytes limits the size of one message, because a library's error may quote an entire
+// value.
 const maxMessageBytes = 1500
 
-// errorCollector collects what is wrong with a document.
+// errorCollector accumulates the errors in a configuration.
 type errorCollector struct {
 	list []positionedError // in the order in which they were found
 	more int               // how many errors did not fit into list
 }
 
-// count returns how many errors there are.
+// count returns the number of errors so far, including any that did not fit in the list.
 func (c *errorCollector) count() int { return len(c.list) + c.more }
 
 // positionedError is an Error with its column, by which errors of one line are sorted.
@@ -73,7 +73,7 @@ type positionedError struct {
 	column int
 }
 
-// fail records an error.
+// fail records a formatted error at the given position in the file.
 func (c *errorCollector) fail(at place, format string, args ...any) {
 	if len(c.list) == 10*maxErrors {
 		c.more++
@@ -85,8 +85,8 @@ func (c *errorCollector) fail(at place, format string, args ...any) {
 	})
 }
 
-// sorted returns what was recorded, in the order of the document and each
-// error once; nil if there is none. The last of very many says how many there are.
+// sorted returns the recorded errors in file order and without duplicates, or nil if there are
+// none. Errors beyond maxErrors are replaced by a single entry that counts them.
 func (c *errorCollector) sorted() Errors {
 	slices.SortStableFunc(c.list, func(a, b positionedError) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.column, b.column))

@@ -1,13 +1,13 @@
 package config
 
-// One mistake should give one error. A value that could not be read is replaced by its default or
-// left out, so a check that combines it with other values would report a problem that the document
-// does not have. Such checks ask these functions first.
+// One mistake should produce one error. A value that fails to decode is defaulted or dropped, so a
+// check that combines it with other values could report a problem that does not exist. Such checks
+// call these functions first.
 
-// readErrors records where reading has failed, by path.
+// readErrors records the paths at which decoding failed.
 type readErrors struct {
 	invalid    map[string]bool // values with an error in or below them, and misspelt keys
-	incomplete map[string]bool // lists and mappings of which an item was left out
+	incomplete map[string]bool // lists and mappings from which an item was dropped
 }
 
 func (r *readErrors) markInvalid(path string) {
@@ -35,7 +35,8 @@ func (r *readErrors) readOK(path string, keys ...string) bool {
 	return true
 }
 
-// allNamesRead reports whether the name of every item of the list at path is known.
+// allNamesRead reports whether the list at path was decoded without dropping an item and without an
+// error in any item's name. items are the decoded entries.
 func (r *readErrors) allNamesRead(path string, items []entity) bool {
 	if len(items) == 0 {
 		return !r.invalid[path]

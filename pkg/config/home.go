@@ -13,18 +13,18 @@ const (
 	HasHome         = "HasHome"
 )
 
-// A Home is the node that announces an address by layer 2 whenever no other
-// candidate is better.
+// A Home is the node assigned to a layer 2 address. It announces the address unless another
+// candidate ranks higher.
 type Home struct {
 	Address netip.Addr
 	Node    string
 }
 
-// Homes are those of one Service's addresses.
+// Homes lists the assigned nodes of one Service's addresses.
 type Homes []Home
 
-// ParseHomes reads the message of the condition Placed. It skips what it does
-// not understand.
+// ParseHomes parses the message of a Placed condition into addresses and their assigned nodes. It
+// skips malformed parts.
 func ParseHomes(message string) Homes {
 	var homes Homes
 	for _, h := range condition.HomesIn(message) {
@@ -33,7 +33,7 @@ func ParseHomes(message string) Homes {
 	return homes
 }
 
-// String returns the message of the condition Placed.
+// String formats homes as the message of the Placed condition.
 func (homes Homes) String() string {
 	parts := make([]string, len(homes))
 	for i, h := range homes {
@@ -42,7 +42,7 @@ func (homes Homes) String() string {
 	return condition.Join(parts...)
 }
 
-// Of returns the home of an address, empty if it has none.
+// Of returns the name of the node assigned to address, or "" if there is none.
 func (homes Homes) Of(address netip.Addr) string {
 	for _, h := range homes {
 		if h.Address == address {

@@ -9,31 +9,31 @@ import (
 	"go4.org/netipx"
 )
 
-// HostParts are the host parts of one family of a pool, and the subnet that they lie in.
-// The addresses that they resolve to are among the pool's Ranges.
+// HostParts contains a pool's host parts (addresses without a network prefix) of one family, and
+// the subnet that completes them. The resulting addresses are included in the pool's Ranges.
 type HostParts struct {
 	Family   Family
-	Ranges   []netipx.IPRange // what hostParts minus exclude leaves, such as ::100-::1ff
+	Ranges   []netipx.IPRange // hostParts minus exclude, such as ::100-::1ff
 	Selector SubnetSelector
 
-	// Subnet is invalid until the controller has chosen one. Former are the subnets that
-	// the pool had before, the latest first.
+	// Subnet is invalid until the controller has chosen a subnet. Former lists the pool's previous
+	// subnets, most recent first.
 	Subnet netip.Prefix
 	Former []netip.Prefix
 
-	// Waiting says why there is no Subnet, or why the pool cannot leave it. It is not in the
-	// document: see WithWaiting.
+	// Waiting explains why there is no Subnet, or why the pool cannot move to a new subnet. It is
+	// set by WithWaiting, not by the user.
 	Waiting string
 }
 
-// SubnetSelector says which subnets of the nodes a pool may use, for one family. The zero
-// value selects by the Nodes' addresses.
+// SubnetSelector restricts which of the nodes' subnets a pool may use for one family. The zero
+// value selects by the Nodes' InternalIPs.
 type SubnetSelector struct {
 	Interface string // a name or a glob
 	Within    netip.Prefix
 }
 
-// IsHostPart tells whether an address has the form of a host part: it is in 0.0.0.0/8 or in ::/64.
+// IsHostPart reports whether addr has no network prefix, that is, lies in 0.0.0.0/8 or ::/64.
 func IsHostPart(addr netip.Addr) bool {
 	if addr.Is4() {
 		return addr.As4()[0] == 0
@@ -42,10 +42,11 @@ func IsHostPart(addr netip.Addr) bool {
 	return addr.IsValid() && high == 0
 }
 
-// Contains tells whether the pool has a host part, and does not exclude it.
+// Contains reports whether hostPart is listed in the pool and not excluded.
 func (h HostParts) Contains(hostPart netip.Addr) bool { return contains(h.Ranges, hostPart) }
 
-// Address returns the address of one of the host parts. It is invalid while there is no subnet.
+// Address combines hostPart with the pool's current subnet. The result is invalid if no subnet has
+// been chosen yet.
 func (h HostParts) Address(hostPart netip.Addr) netip.Addr {
 	if !h.Subnet.IsValid() {
 		return netip.Addr{}
@@ -53,8 +54,9 @@ func (h HostParts) Address(hostPart netip.Addr) netip.Addr {
 	return inSubnet(h.Subnet, hostPart)
 }
 
-// Renumbered returns what an address of a former subnet is in the present one. It is
-// invalid for any other address, and if the pool does not have the address's host part.
+// Renumbered maps addr from one of the pool's former subnets to the address with the same host part
+// in the current subnet. The result is invalid if addr is in no former subnet, or its host part is
+// not in the pool.
 func (h HostParts) Renumbered(addr netip.Addr) netip.Addr {
 	for _, former := range h.Former {
 		if former.Contains(addr) && h.Contains(hostPartOf(former, addr)) {
@@ -64,7 +66,7 @@ func (h HostParts) Renumbered(addr netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// String returns for example "host parts ::100-::1ff in 2001:db8:1::/64".
+// String returns a description such as "host parts ::100-::1ff in 2001:db8:1::/64".
 func (h HostParts) String() string {
 	var ranges []string
 	for _, r := range h.Ranges {
@@ -87,12 +89,13 @@ func (p Pool) HostPartsOf(f Family) (HostParts, bool) {
 	return HostParts{}, false
 }
 
-// HasHostParts tells whether any pool has host parts.
+// HasHostParts reports whether any pool sets hostParts, and so depends on the nodes' subnet.
 func (c Config) HasHostParts() bool {
 	return slices.ContainsFunc(c.Pools, func(p Pool) bool { return len(p.HostParts) > 0 })
 }
 
-// WithWaiting returns a copy in which the host parts have their Waiting.
+// WithWaiting returns a copy of c with each HostParts.Waiting set by why, which returns the reason
+// that a pool is waiting for a subnet, or "".
 func (c Config) WithWaiting(why func(pool string, f Family) string) Config {
 	c.Pools = slices.Clone(c.Pools)
 	for i := range c.Pools {
@@ -105,7 +108,7 @@ func (c Config) WithWaiting(why func(pool string, f Family) string) Config {
 	return c
 }
 
-// inSubnet returns the address of a host part that fits the subnet.
+// inSubnet combines the network bits of subnet with hostPart, which must fit in the subnet.
 func inSubnet(subnet netip.Prefix, hostPart netip.Addr) netip.Addr {
 	bytes := subnet.Masked().Addr().AsSlice()
 	for i, b := range hostPart.AsSlice() {
@@ -115,7 +118,7 @@ func inSubnet(subnet netip.Prefix, hostPart netip.Addr) netip.Addr {
 	return addr
 }
 
-// hostPartOf returns the host part of an address of the subnet.
+// hostPartOf clears the network bits of addr, which must be in subnet.
 func hostPartOf(subnet netip.Prefix, addr netip.Addr) netip.Addr {
 	bytes := addr.AsSlice()
 	for i, b := range subnet.Masked().Addr().AsSlice() {
@@ -125,7 +128,8 @@ func hostPartOf(subnet netip.Prefix, addr netip.Addr) netip.Addr {
 	return hostPart
 }
 
-// lastHostPart returns the highest host part that a host of the subnet can have.
+// lastHostPart returns the highest usable host part in subnet, excluding the IPv4 broadcast
+// address.
 func lastHostPart(subnet netip.Prefix) netip.Addr {
 	last := netipx.PrefixLastIP(subnet)
 	hasBroadcast := last.Is4() && subnet.Bits() < 31 // RFC 3021

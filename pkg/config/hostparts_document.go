@@ -8,7 +8,7 @@ import (
 	"go4.org/netipx"
 )
 
-// subnetDoc is the key subnet of a pool.
+// subnetDoc is a pool's subnet section as decoded.
 type subnetDoc struct {
 	interfaceName string
 	within        []placed[string]
@@ -34,7 +34,8 @@ func checkEnclosingPrefix(s string) string {
 	return checkCIDR(s)
 }
 
-// hostPartList is a list of host parts, written like addresses.
+// hostPartList returns the shape of a list of host parts, such as ::100-::1ff. The syntax is the
+// same as for addresses.
 func hostPartList(example string, rules listRules) shape[itemList] {
 	const forms = `expected a host part or a range of them, such as "::100-::1ff" or 0.0.0.200-0.0.0.220`
 	return itemsOf(list("a list of host parts or ranges", example, entry(parseHostParts, forms), rules))
@@ -53,14 +54,15 @@ func parseHostParts(text string) (netipx.IPRange, error) {
 	return span, nil
 }
 
-// selectedHostPart is a range of host parts with what selects its subnet.
+// selectedHostPart is a range of host parts with its pool's subnet selector.
 type selectedHostPart struct {
 	item
 	selector SubnetSelector
 }
 
-// resolveHostParts turns the pools into ones with plain addresses. Host parts without a
-// subnet are checked, and then left out.
+// resolveHostParts validates each pool's host parts, combines them with the pool's subnet from
+// d.subnets, and adds the resulting addresses to the pool in place. Host parts without a subnet add
+// no addresses. names[i] is the name of pools[i].
 func (d *decoder) resolveHostParts(pools []placed[poolDoc], names []string) {
 	subnets := map[string][]PoolSubnet{}
 	for _, s := range d.subnets {
@@ -86,8 +88,9 @@ func (d *decoder) resolveHostParts(pools []placed[poolDoc], names []string) {
 	d.checkNoOverlapInSubnets(all)
 }
 
-// separateHostParts takes the host parts out of exclude. It returns a pool that has only
-// the host parts of doc, in the places of addresses.
+// separateHostParts returns a pool whose addresses, exclusions and reservations are the host parts
+// of doc, so that they can be validated like ordinary addresses. It removes the host parts from
+// doc.exclude, and records errors for misplaced entries.
 func (d *decoder) separateHostParts(doc *poolDoc) poolDoc {
 	out := poolDoc{addresses: doc.hostParts}
 	hasHostParts := len(doc.hostParts.items) > 0 || doc.hostParts.broken
@@ -119,8 +122,9 @@ func (d *decoder) separateHostParts(doc *poolDoc) poolDoc {
 	return out
 }
 
-// hostPartsByFamily splits the ranges that exclude leaves, and gives each family its
-// selector and its subnet.
+// hostPartsByFamily groups a pool's host parts by family, and attaches each family's selector from
+// doc and its chosen subnet from subnets. ranges are the host parts after exclusions. It also
+// validates subnet.within.
 func (d *decoder) hostPartsByFamily(doc poolDoc, ranges []netipx.IPRange, subnets []PoolSubnet) []HostParts {
 	var out []HostParts
 	for _, f := range []Family{IPv4, IPv6} {
@@ -129,7 +133,7 @@ func (d *decoder) hostPartsByFamily(doc poolDoc, ranges []netipx.IPRange, subnet
 		for _, within := range doc.subnet.value.within {
 			prefix, _ := netip.ParsePrefix(within.value)
 			switch {
-			case checkEnclosingPrefix(within.value) != "": // it has been reported
+			case checkEnclosingPrefix(within.value) != "": // already reported
 			case FamilyOf(prefix.Addr()) != f:
 			case !isWritten && !doc.hostParts.broken:
 				d.fail(within.place, "%s is for %s, and the pool has no %[2]s host parts", quote(within.value), f)
@@ -160,7 +164,8 @@ func inFamily(f Family, items []item) []item {
 	return slices.DeleteFunc(slices.Clone(items), func(it item) bool { return FamilyOf(it.span.From()) != f })
 }
 
-// fit reports the host parts that are too large for a subnet, and tells whether all fit.
+// fit reports whether all hostParts of subnet's family fit in subnet, and records an error for each
+// that does not.
 func (d *decoder) fit(hostParts []item, subnet netip.Prefix) bool {
 	last := lastHostPart(subnet)
 	allFit := true
@@ -173,8 +178,9 @@ func (d *decoder) fit(hostParts []item, subnet netip.Prefix) bool {
 	return allFit
 }
 
-// addInSubnet adds the addresses that the result of separateHostParts has in a subnet.
-// Each keeps its place and its text, so that errors name what the user wrote.
+// addInSubnet converts the addresses, exclusions and reservations of hostParts (a result of
+// separateHostParts) to full addresses in subnet, and adds them to doc. Each keeps its position and
+// text, so that errors quote the user's input.
 func (doc *poolDoc) addInSubnet(hostParts poolDoc, subnet netip.Prefix) {
 	add := func(to *itemList, from itemList) {
 		for _, it := range inFamily(FamilyOf(subnet.Addr()), from.items) {
@@ -191,7 +197,8 @@ func (doc *poolDoc) addInSubnet(hostParts poolDoc, subnet netip.Prefix) {
 	}
 }
 
-// selected returns the ranges, each with the place of the item in which it begins.
+// selected pairs each range of h with h's subnet selector. For error messages, each result has the
+// position and text of the entry of written in which the range begins.
 func (h HostParts) selected(written []item) []selectedHostPart {
 	ascending := slices.SortedFunc(slices.Values(written), func(a, b item) int { return a.span.From().Compare(b.span.From()) })
 	var out []selectedHostPart
@@ -206,10 +213,10 @@ func (h HostParts) selected(written []item) []selectedHostPart {
 	return out
 }
 
-// checkNoOverlapInSubnets reports pools that select the same subnet and have host parts in
-// common. That needs no cluster.
+// checkNoOverlapInSubnets records an error for pools with equal subnet selectors and overlapping
+// host parts. This works offline, before the subnets are known.
 func (d *decoder) checkNoOverlapInSubnets(all []selectedHostPart) {
-	var selectors []SubnetSelector // in the order of the document
+	var selectors []SubnetSelector // in file order
 	items := map[SubnetSelector][]item{}
 	for _, h := range all {
 		if items[h.selector] == nil {

@@ -6,13 +6,13 @@ import (
 	"regexp"
 )
 
-// jsonEscape finds the escapes of JSON that the YAML parser refuses: that of a slash, and
-// the surrogate pair of a character above U+FFFF, such as an emoji. It also matches an
-// escaped backslash, so that the text behind one is not taken for an escape.
+// jsonEscape matches the JSON escapes that the YAML parser rejects: an escaped slash, and the
+// surrogate pair of a character above U+FFFF, such as an emoji. It also matches an escaped
+// backslash, so that the following text is not mistaken for an escape.
 var jsonEscape = regexp.MustCompile(`\\\\|\\/|\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}`)
 
-// RewriteJSONEscapes returns a text with escapes that the YAML parser reads. Every line
-// stays in its place.
+// RewriteJSONEscapes replaces the JSON escapes that the YAML parser rejects (\/ and surrogate
+// pairs) with YAML equivalents. Line numbers are preserved.
 func RewriteJSONEscapes(text string) string {
 	return jsonEscape.ReplaceAllStringFunc(text, func(escape string) string {
 		var character string

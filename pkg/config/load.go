@@ -9,24 +9,24 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Smallest is the smallest useful document: one pool, which gets the name
-// default and is announced by layer 2 from all eligible nodes.
+// Smallest is the smallest useful configuration: one pool, which is named "default" and announced
+// by layer 2 from all eligible nodes.
 const Smallest = `apiVersion: ` + APIVersion + `
 kind: ` + Kind + `
 pools:
 - addresses: [192.0.2.100-192.0.2.150]
 `
 
-// Load reads a document: strictly, with defaults filled in. The error is an
-// Errors with everything that is wrong, in the order of the document.
+// Load parses and validates a YAML configuration, and fills in defaults. Unknown keys are errors.
+// The error is an Errors that lists all problems in file order.
 func Load(document []byte) (Config, error) {
 	return (&decoder{root: &documentShape.spec}).load(document)
 }
 
-// LoadAccepted is Load for a document that a controller has accepted. A key that is
-// unknown there is no typing error but one of a later release, as after a rollback.
-// It is skipped, and its path is returned in ignored. So is a key that only tunes, if its
-// value is unknown. It also reads what Resolve returns.
+// LoadAccepted is like Load, but for a configuration that a controller has already accepted,
+// including the output of Resolve. An unknown key there is not a typo: it comes from a newer
+// release, as after a rollback. Such keys are skipped, and their paths are returned in ignored. So
+// are tuning keys, such as detection, with an unknown value.
 func LoadAccepted(document []byte) (c Config, ignored []string, err error) {
 	d := &decoder{root: &documentShape.spec, lenient: true}
 	c, err = d.load(document)
@@ -56,7 +56,7 @@ func (d *decoder) load(document []byte) (Config, error) {
 	return c, nil
 }
 
-// read makes a Config without a hash.
+// read decodes and validates the YAML tree at root. It leaves Config.Hash unset.
 func (d *decoder) read(root node) (Config, error) {
 	doc, _ := documentShape.from(d, root)
 	c := d.assemble(doc)
@@ -71,8 +71,9 @@ func hashOf(document []byte) string {
 	return hex.EncodeToString(sum[:])[:12]
 }
 
-// foreign reports a document that is written in another language than ours.
-// Looking for errors in the rest of it would only bury that one.
+// foreign reports whether root is in another format, such as MetalLB's or a different apiVersion,
+// and records an error if so. The caller should then stop, because further errors would only bury
+// that one.
 func (d *decoder) foreign(root node) bool {
 	if scalarUnder(root.Node, "apiVersion") == APIVersion {
 		return false
@@ -93,20 +94,22 @@ func (d *decoder) foreign(root node) bool {
 	return false
 }
 
-// toImport says what to do with the configuration of another product.
+// toImport is the error suffix for another product's configuration.
 const toImport = "; ccm-baremetal import FILE converts it"
 
-// productGroups are the ends of the API groups whose objects import reads.
+// productGroups matches the suffixes of the API groups that the import command supports.
 const productGroups = `(metallb\.io|cilium\.io|purelb\.io)/`
 
 var (
 	products = regexp.MustCompile(`(^|\.)` + productGroups)
 
-	// productObject finds such an object in a file.
+	// productObject matches an apiVersion in one of these groups anywhere in a file.
 	productObject = regexp.MustCompile(`apiVersion"?: *["']?(\w+\.)?` + productGroups)
 )
 
-// importHint says what to do with an object that is no document.
+// importHint returns an error suffix with advice for a Kubernetes object that was given in place of
+// the configuration: another load balancer's resource, or a ConfigMap. It returns "" for anything
+// else.
 func importHint(root node, apiVersion string) string {
 	switch {
 	case products.MatchString(apiVersion), listsProducts(root):
@@ -117,7 +120,8 @@ func importHint(root node, apiVersion string) string {
 	return ""
 }
 
-// listsProducts tells whether a List, as kubectl prints it, has an object that import reads.
+// listsProducts reports whether root is a List, as printed by kubectl, that contains a MetalLB,
+// Cilium or PureLB object.
 func listsProducts(root node) bool {
 	items := root.under("items")
 	return len(items) > 0 && slices.ContainsFunc(items[0].Content, func(item *yaml.Node) bool {

@@ -28,14 +28,13 @@ func FamilyOf(addr netip.Addr) Family {
 	return IPv6
 }
 
-// Contains tells whether addr is in the pool: in its addresses and not
-// excluded. It takes time logarithmic in the number of ranges.
+// Contains reports whether addr is among the pool's addresses and not excluded. It takes time
+// logarithmic in the number of ranges.
 func (p Pool) Contains(addr netip.Addr) bool {
 	return contains(p.Ranges, addr)
 }
 
-// PoolOf returns the pool that holds addr. It looks at each pool, and in each
-// takes time logarithmic in the number of its ranges.
+// PoolOf returns the pool that contains addr, if any. It does one binary search per pool.
 func (c Config) PoolOf(addr netip.Addr) (Pool, bool) {
 	for i := range c.Pools {
 		if contains(c.Pools[i].Ranges, addr) {
@@ -45,10 +44,10 @@ func (c Config) PoolOf(addr netip.Addr) (Pool, bool) {
 	return Pool{}, false
 }
 
-// poolIndex finds the pool of an address among very many pools.
+// poolIndex finds the pool of an address with a single binary search, however many pools there are.
 type poolIndex struct {
 	ranges []netipx.IPRange // ascending
-	names  []string         // of the pool of each
+	names  []string         // the pool name for each range
 }
 
 // newPoolIndex indexes pools that have no address in common.
@@ -91,7 +90,7 @@ func (p Pool) Size(family Family) uint64 {
 	return sum
 }
 
-// rangeSize counts the addresses of a range, up to the largest int64.
+// rangeSize returns the number of addresses in r, capped at math.MaxInt64.
 func rangeSize(r netipx.IPRange) uint64 {
 	fromHigh, fromLow := halves(r.From())
 	toHigh, toLow := halves(r.To())
@@ -103,7 +102,7 @@ func rangeSize(r netipx.IPRange) uint64 {
 	return low + 1
 }
 
-// contains looks for addr in ascending, disjoint ranges.
+// contains reports whether addr is in one of ranges, which must be ascending and disjoint.
 func contains(ranges []netipx.IPRange, addr netip.Addr) bool {
 	i := search(ranges, addr)
 	return i < len(ranges) && ranges[i].Contains(addr)
@@ -114,8 +113,8 @@ func search(ranges []netipx.IPRange, addr netip.Addr) int {
 	return sort.Search(len(ranges), func(i int) bool { return ranges[i].To().Compare(addr) >= 0 })
 }
 
-// outside returns the first address of span that is in none of the ranges,
-// which are ascending and neither overlap nor touch.
+// outside returns the first address of span that is not in ranges, or false if span is fully
+// covered. The ranges must be ascending, and must not overlap or be adjacent.
 func outside(ranges []netipx.IPRange, span netipx.IPRange) (netip.Addr, bool) {
 	i := search(ranges, span.From())
 	switch {
@@ -128,7 +127,7 @@ func outside(ranges []netipx.IPRange, span netipx.IPRange) (netip.Addr, bool) {
 	}
 }
 
-// halves returns an address as two numbers.
+// halves returns the upper and lower 64 bits of addr's 16-byte form.
 func halves(addr netip.Addr) (high, low uint64) {
 	b := addr.As16()
 	return binary.BigEndian.Uint64(b[:8]), binary.BigEndian.Uint64(b[8:])

@@ -11,15 +11,16 @@ import (
 // Our own programs call internal/condition, which has the formats.
 
 const (
-	// InNoSubnet is the note on an address that is announced on the link of a default route.
+	// InNoSubnet is the note on an address that is outside the nodes' subnets, and so is announced
+	// on the interface of a default route.
 	InNoSubnet = " (in no candidate's subnet: clients need a route to it)"
 
-	// KeptIfRoutedVia begins the Note of a Confirmation that KeptNextHopsIn reads.
+	// KeptIfRoutedVia is the prefix of Confirmation.Note that KeptNextHopsIn looks for.
 	KeptIfRoutedVia = "kept if nodes route via it"
 )
 
-// Verdict returns a message of the condition Allocated that confirms these addresses and no
-// others, whatever the remarks are.
+// Verdict builds the message of the Allocated condition from the allocated addresses and free-text
+// remarks. Text in a remark is never parsed as an allocated address.
 func Verdict(confirmed []Confirmation, remarks ...string) string {
 	converted := make([]condition.Confirmation, len(confirmed))
 	for i, c := range confirmed {
@@ -28,52 +29,57 @@ func Verdict(confirmed []Confirmation, remarks ...string) string {
 	return condition.Allocated(converted, remarks...)
 }
 
-// VerdictParts returns the parts of a message.
+// VerdictParts splits a condition message into its entries, such as addresses and notes.
 func VerdictParts(message string) []string { return condition.Parts(message) }
 
-// WithRemark adds a remark to a message of the condition Allocated. The remark confirms nothing.
+// WithRemark appends text as a note to the message of an Allocated condition. The note is never
+// parsed as an allocated address.
 func WithRemark(message, text string) string { return condition.WithRemark(message, text) }
 
-// SharingEnds returns the remark on a Service that no longer fits those it shares an address with.
+// SharingEnds returns the note for the Allocated condition of a Service that is no longer
+// compatible with the Services sharing its address. at is when the sharing ends, and why is the
+// reason.
 func SharingEnds(at time.Time, why string) string { return condition.SharingEnds(at, why) }
 
-// SharingEndsIn returns the time of that remark, or the zero time if the message has none.
+// SharingEndsIn returns the time at which a Service stops sharing its address, from the SharingEnds
+// note in message. It returns the zero time if there is no such note.
 func SharingEndsIn(message string) time.Time { return condition.SharingEndsIn(message) }
 
-// KeptNextHopsIn returns the addresses that stay with a Service although nodes route via
-// them, by the message of its condition Allocated.
+// KeptNextHopsIn parses the message of an Allocated condition, and returns the addresses that the
+// Service keeps even if nodes use them as a next hop.
 func KeptNextHopsIn(message string) []netip.Addr { return condition.KeptNextHopsIn(message) }
 
-// Ownership is what the condition Announced says of an address that a node
-// announces by layer 2.
+// Ownership is the entry for one layer 2 address in the Announced condition.
 type Ownership struct {
 	Address netip.Addr
 	Owner   string
-	Links   []string // of the owner
+	Links   []string // the owner's interfaces that announce the address
 
-	// HomeUnsuitable is why the announcers pass over Home. If it is empty, Home is
-	// not mentioned.
+	// HomeUnsuitable is why the announcers did not elect Home, the assigned node. If it is empty,
+	// the message omits Home.
 	Home, HomeUnsuitable string
 
 	NoSubnet bool   // see InNoSubnet
-	StandIn  string // the node that answers for the owner, if any
+	StandIn  string // the node that does proxy ARP for the owner, if any
 }
 
-// String returns the part of the message that ParseOwnerReports reads.
+// String formats o as an entry of the Announced condition's message, which ParseOwnerReports
+// parses.
 func (o Ownership) String() string { return condition.Ownership(o).String() }
 
-// Place returns the address, its owner and the links: "192.0.2.1 from n1, eth0".
+// Place formats the address, its owner and the interfaces, as in "192.0.2.1 from n1, eth0".
 func (o Ownership) Place() string { return condition.Ownership(o).Place() }
 
-// An OwnerReport is what the controller reads of an Ownership.
+// An OwnerReport contains the fields of an Ownership that the controller parses back from the
+// message.
 type OwnerReport struct {
-	Owner      string // the node that announces it
-	Unsuitable string // a home that the announcers pass over; empty: none
+	Owner      string // the node that announces the address
+	Unsuitable string // the assigned node, if the announcers found it unsuitable
 	NoSubnet   bool   // see InNoSubnet
 }
 
-// ParseOwnerReports reads the message of the condition Announced. Addresses that
-// no node announces by layer 2 have no entry.
+// ParseOwnerReports parses the message of an Announced condition, and returns the announcing node
+// of each address. Addresses that no node announces by layer 2 have no entry.
 func ParseOwnerReports(message string) map[netip.Addr]OwnerReport {
 	reports := map[netip.Addr]OwnerReport{}
 	for address, report := range condition.OwnersIn(message) {
@@ -82,36 +88,41 @@ func ParseOwnerReports(message string) map[netip.Addr]OwnerReport {
 	return reports
 }
 
-// UnsuitableHome returns the note that asks the controller for another home.
+// UnsuitableHome returns the note for the Announced condition that explains why home, an address's
+// assigned node, is unsuitable. It prompts the controller to assign another node.
 func UnsuitableHome(home, why string) string { return condition.UnsuitableHome(home, why) }
 
-// PassesOverHome reports whether a message of the condition Announced has such a note.
+// PassesOverHome reports whether the message of an Announced condition marks an address's assigned
+// node as unsuitable. See UnsuitableHome.
 func PassesOverHome(message string) bool { return condition.PassesOverHome(message) }
 
-// SameButStandIns reports whether two messages of the condition Announced differ
-// at most in their stand-ins.
+// SameButStandIns reports whether two messages of the Announced condition are equal apart from
+// their stand-ins, the nodes that do proxy ARP for an owner.
 func SameButStandIns(a, b string) bool { return condition.SameButStandIns(a, b) }
 
-// NextHopReport returns the part of the condition Announced that NextHopsIn reads.
+// NextHopReport returns the entry for the Announced condition stating that nodes use address as a
+// next hop. NextHopsIn parses it.
 func NextHopReport(address netip.Addr) string { return condition.NextHopReport(address) }
 
 // NextHopsIn returns the addresses that a message of the condition Announced reports as
 // next hops of nodes.
 func NextHopsIn(message string) []netip.Addr { return condition.NextHopsIn(message) }
 
-// RoutedVia returns the part of the condition Announced that names the nodes which route via
-// an established address.
+// RoutedVia returns the entry for the Announced condition that lists the nodes with a route via
+// address, when the Service has had that address long enough to keep it. See EstablishedAfter.
 func RoutedVia(address netip.Addr, nodes []string) string { return condition.RoutedVia(address, nodes) }
 
-// OverruledReport returns the part of the condition Announced for a Service that the owner of a
-// shared address cannot serve. The owner was elected for the deciding Service.
+// OverruledReport returns the entry for the Announced condition of a Service that shares address
+// but cannot be served by the announcing node, owner. deciding names the other Service, for which
+// that node was elected.
 func OverruledReport(address netip.Addr, owner, deciding string) string {
 	return condition.OverruledReport(address, owner, deciding)
 }
 
-// OverruledIn reports whether a message of the condition Announced has such a part.
+// OverruledIn reports whether the message of an Announced condition states that the node announcing
+// a shared address cannot serve this Service. See OverruledReport.
 func OverruledIn(message string) bool { return condition.OverruledIn(message) }
 
-// LeftToOthers returns the part of the condition Announced for an address in a pool with
-// announcedByOthers.
+// LeftToOthers returns the entry for the Announced condition stating that another program announces
+// address, because its pool sets announcedByOthers.
 func LeftToOthers(address netip.Addr) string { return condition.LeftToOthers(address) }

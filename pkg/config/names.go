@@ -3,16 +3,16 @@ package config
 // Names of our objects in the namespace of the installation. Changing one is an
 // API change.
 const (
-	UserConfigMap     = "ccm-baremetal"          // the user edits it
-	AcceptedConfigMap = "ccm-baremetal-accepted" // the controller stores the last good configuration in it
+	UserConfigMap     = "ccm-baremetal"          // edited by the user
+	AcceptedConfigMap = "ccm-baremetal-accepted" // the controller's copy of the last valid configuration
 
-	// GossipSecret holds the keys of the gossip. Announcers encrypt with the one
-	// under GossipSecretKey, and accept all.
+	// GossipSecret contains the gossip keys. Announcers encrypt with the key stored under
+	// GossipSecretKey, and decrypt with any key.
 	GossipSecret    = "ccm-baremetal-gossip"
 	GossipSecretKey = "key"
 
-	// LeaseName is not the framework's default, so that another cloud controller
-	// manager does not take our replicas for its own.
+	// LeaseName differs from the framework's default, so that we do not share a leader election
+	// with another cloud controller manager.
 	LeaseName = "ccm-baremetal"
 
 	// ControllerName and AnnouncerName name the Deployment and the DaemonSet and
@@ -24,11 +24,11 @@ const (
 // Labels on our objects. Changing one is an API change.
 const (
 	LabelName      = "app.kubernetes.io/name"
-	LabelManagedBy = "app.kubernetes.io/managed-by" // ControllerManager or AnnouncerManager on what they create
+	LabelManagedBy = "app.kubernetes.io/managed-by" // set to ControllerManager or AnnouncerManager on the objects that they create
 )
 
-// The field managers of both programs. Changing one is an API change: the old one
-// would keep its fields.
+// The field managers of both programs. Changing one is an API change, because the old manager would
+// keep ownership of its fields.
 const (
 	ControllerManager = "ccm-baremetal"
 	AnnouncerManager  = "ccm-baremetal-announcer"
@@ -46,7 +46,7 @@ const (
 	AnnotationMarkDeadPods = "ccm-baremetal.io/mark-dead-pods" // "true": mark pods of any kind on a [dead node](failover.md#dead-nodes); "false": none
 
 	ReasonNodeDead = "NodeDead"             // Kubernetes does not answer on the node, and these pods were marked not ready
-	DeadPodReason  = "CCMBaremetalNodeDead" // of a marked pod's Ready condition; the admission policy names it
+	DeadPodReason  = "CCMBaremetalNodeDead" // the reason in a marked pod's Ready condition; the admission policy refers to it
 )
 
 // Annotations of a Service that announcers read. Changing one is an API change.
@@ -55,15 +55,15 @@ const (
 	AnnotationStayWithPod = "ccm-baremetal.io/stay-with-pod" // "true": with policy Local, its layer 2 address stays with a terminating pod while that serves
 )
 
-// AnnotationDecline is named after DHCP's message for an address that turns out to be in use.
-// Changing it is an API change.
+// AnnotationDecline is named after DHCPDECLINE, the message for an address that turns out to be in
+// use. Changing it is an API change.
 const AnnotationDecline = "ccm-baremetal.io/decline" // one IP address: replace it if it is [withheld](../layer2.md#conflict-detection)
 
-// AnnotationRefused is set on the accepted ConfigMap while the user's document is refused
-// because it would change too much. Changing it is an API change.
+// AnnotationRefused is set on the accepted ConfigMap while the user's configuration is refused
+// because it would change too many allocations. Changing it is an API change.
 const AnnotationRefused = "ccm-baremetal.io/refused" // the hash of a configuration refused as a mass change
 
-// ReasonNotInitialized is that of an event on a Node. Changing it is an API change.
+// ReasonNotInitialized is the reason of an event on a Node. Changing it is an API change.
 const ReasonNotInitialized = "NodeNotInitialized" // why the taint of the cloud provider stays
 
 // Reasons of events on Services. Changing one is an API change.

@@ -7,37 +7,36 @@ import (
 	"go4.org/netipx"
 )
 
-// Nodes says what is known about the machines of the cluster, and what follows
-// from it for their Node objects.
+// Nodes describes the cluster's hosts, and how the controller manages their Node objects.
 type Nodes struct {
 	Source        NodeSource
-	Inventory     []Machine        // in the order of the document: the first that is for a Node counts
+	Inventory     []Machine        // in file order; the first entry that matches a Node applies
 	InternalCIDRs []netip.Prefix   // see ExternalCIDRs
-	ExternalCIDRs []netip.Prefix   // both empty: addresses are not filtered
-	Exclude       []netipx.IPRange // addresses that are never a Node's, such as that of the control plane
-	DeleteGone    bool             // delete Nodes whose machine is gone for certain
-	GoneAfter     time.Duration    // for how long that must be so
-	GoneSightings int              // and how often it must have been seen in that time
-	OffAfter      time.Duration    // for how long a machine must have been seen to be off
-	DeadAfter     time.Duration    // for how long a machine must be silent before its pods are marked not ready; 0: never
-	MarkPodsOf    MarkScope        // which Services that applies to, besides those that opt in
-	Metal3        Metal3           // of no meaning unless Source is SourceMetal3
+	ExternalCIDRs []netip.Prefix   // if both lists are empty, addresses are not filtered
+	Exclude       []netipx.IPRange // addresses that never belong to a Node, such as the control plane's
+	DeleteGone    bool             // delete Nodes whose host definitely no longer exists
+	GoneAfter     time.Duration    // how long the host must be gone before deletion
+	GoneSightings int              // how many consecutive checks must also find the host gone
+	OffAfter      time.Duration    // how long a host must be reported as powered off to count as shut down
+	DeadAfter     time.Duration    // how long a node must be unreachable before its pods are marked not ready; 0 disables it
+	MarkPodsOf    MarkScope        // the Services to which DeadAfter applies without opting in
+	Metal3        Metal3           // ignored unless Source is SourceMetal3
 
 	// InitializeForeign treats Nodes with another provider's ID, such as proxmox://,
 	// as ours. They keep that ID.
 	InitializeForeign bool
 }
 
-// MarkScope says which Services have their pods on a dead node marked without asking for it.
+// MarkScope selects the Services whose pods on a dead node are marked not ready by default.
 type MarkScope string
 
 // The scopes. Changing a value is an API change.
 const (
-	OwnServices MarkScope = "ownServices" // those with an address of ours
+	OwnServices MarkScope = "ownServices" // Services with an address from our pools
 	AllServices MarkScope = "allServices"
 )
 
-// NodeSource says where machines are known from, besides the inventory.
+// NodeSource selects where host information comes from, in addition to the inventory.
 type NodeSource string
 
 // The sources. Changing a value is an API change.
@@ -46,39 +45,38 @@ const (
 	SourceMetal3 NodeSource = "metal3" // BareMetalHosts of a management cluster
 )
 
-// Machine is what the document says about one Node, or about all that a
-// selector matches.
+// Machine is an inventory entry. It describes one Node, or all Nodes that match a selector.
 type Machine struct {
-	Name           string   // of the Node; empty: Selector says which
-	Selector       Selector // labels of Nodes
+	Name           string   // the Node's name; empty if Selector is used
+	Selector       Selector // matches Node labels
 	ProviderID     string
 	Addresses      []netip.Addr
 	Zone           string
 	Region         string
 	InstanceType   string
 	Labels         map[string]string
-	Decommissioned bool // the machine is gone for good: its Node may be deleted
+	Decommissioned bool // the host is permanently gone, so its Node may be deleted
 }
 
-// Metal3 says how BareMetalHosts are reached and read.
+// Metal3 configures how BareMetalHosts are fetched and applied to Nodes.
 type Metal3 struct {
-	KubeconfigSecret      string // in our own namespace; empty: the hosts are in this very cluster
-	Namespace             string // of the hosts
-	ZoneLabel             string // the label of a host that has its zone
+	KubeconfigSecret      string // in our namespace; empty if the BareMetalHosts are in this cluster
+	Namespace             string // contains the BareMetalHosts
+	ZoneLabel             string // the host label that contains the zone
 	RegionLabel           string
 	InstanceTypeLabel     string
-	Labels                []string // labels of hosts that Nodes get as well: keys or globs (path.Match)
-	HostAddresses         bool     // take the addresses that were seen when the host was inspected
-	MatchHostNames        bool     // a host is the Node's if it has the same name
+	Labels                []string // host labels to copy to Nodes, as keys or globs (path.Match)
+	HostAddresses         bool     // use the addresses found during host inspection
+	MatchHostNames        bool     // as a last resort, match hosts to Nodes by name
 	InitializeWithoutHost bool     // a Node with a providerID need not wait for its host to be known
 	OnMissingHost         OnMissingHost
 }
 
-// OnMissingHost says what it means when a BareMetalHost is not there.
+// OnMissingHost determines what happens to a Node whose BareMetalHost does not exist.
 type OnMissingHost string
 
-// What it may mean. Changing a value is an API change.
+// The values of OnMissingHost. Changing a value is an API change.
 const (
-	MissingKeep   OnMissingHost = "keep"   // nothing: hosts are moved between management clusters while their machines run
-	MissingDelete OnMissingHost = "delete" // that the machine is gone
+	MissingKeep   OnMissingHost = "keep"   // keep the Node, since running hosts can move between management clusters
+	MissingDelete OnMissingHost = "delete" // treat the host as gone
 )

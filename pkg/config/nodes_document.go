@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// nodesDoc is a Nodes without the fields that have to be worked out.
+// nodesDoc is the nodes section as decoded, before assemble completes it.
 type nodesDoc struct {
 	Nodes
 	source    placed[NodeSource]
@@ -23,7 +23,7 @@ type nodesDoc struct {
 	metal3    *Metal3
 }
 
-// machineDoc is a Machine without the fields that have to be worked out.
+// machineDoc is an inventory entry as decoded, before assemble completes it.
 type machineDoc struct {
 	Machine
 	name       placed[string]
@@ -131,7 +131,8 @@ var metal3Shape = object(
 		"`delete` treats a missing host as gone. Beware: running hosts can move between management clusters."),
 )
 
-// showPlaced is withPlace for a value that is shown as a default.
+// showPlaced wraps s to record the value's position in the file, like withPlace, but also keeps the
+// default visible in the schema and the reference.
 func showPlaced[T any](s shape[T]) shape[placed[T]] {
 	with := withPlace(s)
 	with.plain = func(p placed[T]) any { return s.plain(p.value) }
@@ -210,8 +211,8 @@ func checkLabelKey(s string) string {
 
 var kubernetesDomain = regexp.MustCompile(`(^|\.)(kubernetes|k8s)\.io/`)
 
-// ReservedLabel tells whether the key of a label belongs to Kubernetes itself:
-// cloud providers leave those alone, but for zone, region and instance type.
+// ReservedLabel reports whether a label key is in the kubernetes.io or k8s.io domain. Cloud
+// providers do not set such labels, except for zone, region and instance type.
 func ReservedLabel(key string) bool { return kubernetesDomain.MatchString(key) }
 
 func labelPattern() shape[string] {
@@ -228,7 +229,8 @@ func labelPattern() shape[string] {
 	}, map[string]any{"minLength": 1})
 }
 
-// labelMap is a mapping of labels.
+// labelMap returns the shape of a mapping of Node labels. It rejects invalid and duplicate keys,
+// and keys that Kubernetes reserves.
 func labelMap() shape[map[string]string] {
 	s := spec{
 		what: "a mapping of labels", example: "{rack: a7}",
@@ -263,7 +265,8 @@ func labelMap() shape[map[string]string] {
 	}}
 }
 
-// nodes works out the section, with the checks that need several values.
+// nodes builds the nodes section from doc, and runs the checks that span several keys. Inventory
+// addresses must not be in any of pools.
 func (d *decoder) nodes(doc nodesDoc, pools []Pool) Nodes {
 	nodes := doc.Nodes
 	nodes.Source = doc.source.value
@@ -292,10 +295,11 @@ func prefixes(texts []string) []netip.Prefix {
 	return out
 }
 
-// firstUses is what entries of the inventory have claimed for themselves.
+// firstUses records where each Node name, provider ID and address first appears in the inventory.
 type firstUses map[string]place
 
-// take reports a claim that another entry has made before.
+// take marks value as used, or records an error in d if it was used earlier in the inventory. what
+// is the kind of value, such as "provider ID".
 func (u firstUses) take(d *decoder, what string, value placed[string]) {
 	key := what + " " + value.value
 	if before, taken := u[key]; taken {
@@ -305,7 +309,8 @@ func (u firstUses) take(d *decoder, what string, value placed[string]) {
 	u[key] = value.place
 }
 
-// machine works out one entry of the inventory.
+// machine builds and validates one inventory entry. Its addresses must not be in pools. seen
+// detects duplicate names, provider IDs and addresses across entries.
 func (d *decoder) machine(m placed[machineDoc], pools poolIndex, seen firstUses) Machine {
 	doc, machine := m.value, m.value.Machine
 	machine.Name, machine.ProviderID = doc.name.value, doc.providerID.value
@@ -330,7 +335,7 @@ func (d *decoder) machine(m placed[machineDoc], pools poolIndex, seen firstUses)
 	for _, a := range doc.addresses {
 		addr, err := parseAddr(strings.TrimSpace(a.value))
 		if err != nil || SpecialPurpose(addr) != "" {
-			continue // that has been said
+			continue // already reported
 		}
 		seen.take(d, "address", placed[string]{a.place, addr.String()})
 		if pool, found := pools.find(addr); found {

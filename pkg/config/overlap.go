@@ -9,17 +9,17 @@ import (
 	"go4.org/netipx"
 )
 
-// overlap is two spans, by their index, that have addresses in common.
+// overlap identifies two overlapping ranges by index.
 type overlap struct {
 	first, second int // first < second
 	common        netipx.IPRange
 }
 
-// maxOverlaps bounds what overlaps finds: n spans can overlap in n² ways.
+// maxOverlaps limits the number of reported overlaps, since n ranges can overlap in O(n²) pairs.
 const maxOverlaps = 100
 
-// overlaps finds the pairs that have addresses in common, in the order of the
-// addresses. It gives up after maxOverlaps of them.
+// overlaps returns the pairs of overlapping spans, in address order. It stops after maxOverlaps
+// pairs.
 func overlaps(spans []netipx.IPRange) []overlap {
 	order := make([]int, len(spans))
 	for i := range order {
@@ -29,7 +29,7 @@ func overlaps(spans []netipx.IPRange) []overlap {
 		return cmp.Or(spans[a].From().Compare(spans[b].From()), cmp.Compare(a, b))
 	})
 	var found []overlap
-	var open []int // spans that begin before the one looked at and may reach into it
+	var open []int // earlier spans that may extend into the current span
 	for _, i := range order {
 		open = slices.DeleteFunc(open, func(j int) bool { return spans[j].To().Less(spans[i].From()) })
 		for _, j := range open {
@@ -51,7 +51,7 @@ func lesser(a, b netip.Addr) netip.Addr {
 	return a
 }
 
-// checkNoOverlap reports items that have addresses in common.
+// checkNoOverlap records an error for each pair of items whose address ranges overlap.
 func (d *decoder) checkNoOverlap(items []item) {
 	spans := make([]netipx.IPRange, len(items))
 	for i, it := range items {
@@ -60,7 +60,8 @@ func (d *decoder) checkNoOverlap(items []item) {
 	d.overlapping(overlaps(spans), func(i int, _ netipx.IPRange) item { return items[i] })
 }
 
-// checkPoolsDisjoint reports pools that have addresses in common which neither excludes.
+// checkPoolsDisjoint records an error for pools that overlap after their exclusions are applied.
+// docs provides the positions for the errors.
 func (d *decoder) checkPoolsDisjoint(docs []placed[poolDoc], pools []Pool) {
 	var spans []netipx.IPRange
 	var owner []int
@@ -76,8 +77,8 @@ func (d *decoder) checkPoolsDisjoint(docs []placed[poolDoc], pools []Pool) {
 	})
 }
 
-// overlapping reports overlaps. whose returns the item of the document behind
-// a span, as far as it has the common addresses.
+// overlapping records an error for each overlap in found. The callback maps a span index to the
+// configuration entry that contributes the common addresses.
 func (d *decoder) overlapping(found []overlap, whose func(span int, common netipx.IPRange) item) {
 	for n, o := range found {
 		more := ""

@@ -13,17 +13,18 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// MostBytes is how long a document may be: a ConfigMap has no room for more.
+// MostBytes is the maximum size of a configuration, which is the size limit of a ConfigMap.
 const MostBytes = 1 << 20
 
-// How many advertisements and BGP peers a configuration may have.
+// The maximum numbers of advertisements and BGP peers in a configuration.
 const (
 	MaxAdvertisements = 5000
 	MaxPeers          = 2000
 )
 
-// parse returns the only YAML document in the text, or records why there is
-// none. Empty ones do not count: tools that join files leave a marker behind.
+// parse returns the root of the single YAML document in the input. On failure it records an error
+// and returns false. Empty documents are ignored, because tools that concatenate files leave extra
+// "---" markers.
 func (d *decoder) parse(document []byte) (node, bool) {
 	if len(document) > MostBytes {
 		d.fail(place{line: 1}, "the configuration has %d bytes: at most %d are read, which is what a ConfigMap can hold", len(document), MostBytes)
@@ -61,23 +62,23 @@ func (d *decoder) parse(document []byte) (node, bool) {
 	}
 }
 
-// directive is the mark of a document of YAML 1.2, which the parser, made for
-// 1.1, refuses although it reads the language.
+// directive matches a leading %YAML directive. The parser was written for YAML 1.1, and rejects
+// "%YAML 1.2" even though it can parse the content.
 var directive = regexp.MustCompile(`^((?:[ \t]*(?:#[^\n]*)?\r?\n)*)%(YAML[ \t]+1\.)`)
 
-// readable returns a text as the parser takes it, with every line in its place.
+// readable prepares text for the YAML parser: it strips a byte order mark and comments out a %YAML
+// directive. Line numbers are preserved.
 func readable(text []byte) []byte {
 	return directive.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("$1#$2"))
 }
 
-// lineReader gives out a text line by line. How far a parser has read when it
-// gives up is where the error is: more exact than the line in the parser's
-// message, which may be that of the construct around it, the one before, or
-// missing.
+// lineReader is an io.Reader that returns at most one line per call. When the parser fails, the
+// last line read locates the error. That is more accurate than the parser's own line number, which
+// may be missing, or refer to the enclosing construct or the previous line.
 type lineReader struct {
 	text        []byte
-	begin, end  int // of the line given out last
-	next, count int // the first byte not given out, and the number of that line
+	begin, end  int // offsets of the current line
+	next, count int // offset of the first unread byte, and number of the current line
 }
 
 func (l *lineReader) Read(p []byte) (int, error) {
@@ -96,7 +97,7 @@ func (l *lineReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// line returns a line by its number.
+// line returns the input line with the given 1-based number.
 func (l *lineReader) line(number int) []byte {
 	if number == l.count {
 		return l.text[l.begin:l.end]
@@ -111,16 +112,17 @@ func (l *lineReader) line(number int) []byte {
 
 var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 
-// missingColon is the complaint that comes up only lines after what it is
-// about, but has the right line in its text.
+// missingColon is a parser error that is detected only some lines after the mistake, but carries
+// the correct line number.
 const missingColon = "could not find expected ':'"
 
-// missingValue is the complaint about an unquotedAddress, as in [::100-::1ff].
+// missingValue is the parser error for an unquotedAddress, as in [::100-::1ff].
 const missingValue = "did not find expected node content"
 
 var unquotedAddress = regexp.MustCompile(`^(?:[^#]*?[\[,])??\s*(::[0-9A-Fa-f:./-]*)`)
 
-// findUnquotedAddress returns the first one and its line. The parser may have read further.
+// findUnquotedAddress returns the first unquoted list item in text that starts with "::", and its
+// line number, or 0 and "". It scans all lines because the parser may have read past the item.
 func findUnquotedAddress(text []byte) (line int, address string) {
 	for l := range bytes.Lines(text) {
 		line++
@@ -131,7 +133,8 @@ func findUnquotedAddress(text []byte) (line int, address string) {
 	return 0, ""
 }
 
-// reject records the parser's complaint, or what led to it.
+// reject records the YAML syntax error err, using lines to locate it. If it recognizes a likely
+// cause, such as a tab or a Markdown fence, it records that instead.
 func (d *decoder) reject(err error, lines *lineReader) {
 	at := place{line: max(lines.count, 1)}
 	parts := yamlError.FindStringSubmatch(err.Error())
@@ -155,8 +158,9 @@ func (d *decoder) reject(err error, lines *lineReader) {
 	d.fail(at, "invalid YAML: %s", parts[2])
 }
 
-// Invisible says what is wrong with a line of YAML that people cannot see; empty:
-// nothing.
+// Invisible describes a problem in a line of YAML that an editor does not show: a tab in the
+// indentation, invalid UTF-8, or a Unicode space or format character. It returns "" if there is
+// none.
 func Invisible(line []byte) string {
 	indent := line[:len(line)-len(bytes.TrimLeft(line, " \t"))]
 	if bytes.ContainsRune(indent, '\t') {
@@ -177,7 +181,7 @@ func Invisible(line []byte) string {
 	return ""
 }
 
-// excerpt returns the end of a text, to show a place in a line.
+// excerpt returns the last 30 characters of text, trimmed, to show a position within a line.
 func excerpt(text []byte) string {
 	runes := []rune(string(bytes.TrimSpace(text)))
 	return string(runes[max(0, len(runes)-30):])

@@ -15,9 +15,9 @@ var (
 	vrrpInstance = regexp.MustCompile(`(?m)^vrrp_instance\s+[^\s:]+\s*\{`)
 )
 
-// pasteDamage finds the first line of invalid YAML that copying from a web page or a
-// chat has broken. The parser notices these only later, or not by name. The cause is
-// empty if there is no such line.
+// pasteDamage finds the first line of text with a Markdown fence or a non-ASCII space, as left by
+// copying from a web page or chat. It returns the line number and an explanation, or 0 and "". The
+// YAML parser reports these mistakes too late or too vaguely.
 func pasteDamage(text []byte) (line int, cause string) {
 	for l := range bytes.Lines(text) {
 		line++
@@ -31,8 +31,7 @@ func pasteDamage(text []byte) (line int, cause string) {
 	return 0, ""
 }
 
-// KeepalivedHint says what to do with a text that is a keepalived.conf. It returns ""
-// for any other.
+// KeepalivedHint returns migration advice if text looks like a keepalived.conf, and "" otherwise.
 func KeepalivedHint(text []byte) string {
 	if !vrrpInstance.Match(text) {
 		return ""

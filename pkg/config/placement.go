@@ -1,11 +1,11 @@
 package config
 
-// Placement says how layer 2 addresses are distributed over equally good nodes.
+// Placement determines how layer 2 addresses are distributed among equally ranked nodes.
 type Placement string
 
 // The placements. Changing a value is an API change.
 const (
-	PlaceSpread Placement = "spread" // at their homes, and those of one Service apart
+	PlaceSpread Placement = "spread" // on their homes (assigned nodes), with a Service's addresses on different nodes
 	PlaceByHash Placement = "hash"   // by the hash of node and address alone
 )
 
@@ -18,7 +18,7 @@ type Preference struct {
 	NodeSelector Selector
 }
 
-// Weight returns the sum of the preferences that a Node with these labels matches.
+// Weight returns the total weight of the preferences that match a Node with these labels.
 func (l Layer2) Weight(labels map[string]string) int {
 	sum := 0
 	for _, p := range l.Prefer {
@@ -38,7 +38,8 @@ var preferenceShape = object(
 		"A node's weights add up, also across the advertisements that select it. The greatest sum wins."),
 )
 
-// preferences is a list of them, or one label selector, which has the weight 1.
+// preferences returns the shape of layer2.prefer: a list of weighted node selectors, or a single
+// selector, which gets weight 1.
 func preferences() shape[[]Preference] {
 	several := list("a label selector, or a list of selectors with weights", "[{weight: 10, nodeSelector: rack=a}]",
 		preferenceShape, listRules{empty: "remove the key to prefer no node", maxItems: 100})

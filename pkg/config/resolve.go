@@ -10,28 +10,28 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// resolvedFromKey is the key that marks a resolved configuration. A configuration with host parts
-// is accepted in resolved form. Its pools have plain addresses, so announcers and controllers of
-// every release can read it. One more key, which earlier releases skip, has the user's text and the
-// subnets. Changing the form is an API change.
+// resolvedFromKey marks a resolved configuration, the form in which a configuration with host parts
+// is stored once accepted. Its pools list plain addresses, so every release can read it. This extra
+// key, which older releases skip, contains the user's text and the subnets. Changing the format is
+// an API change.
 const resolvedFromKey = "resolvedFrom"
 
 // noAddresses is both listed and excluded in a pool that has no addresses yet, because
 // earlier releases refuse an empty list.
 const noAddresses = "2001:db8::/32"
 
-// ErrHostPartsInFile is why a controller refuses host parts in a file.
+// ErrHostPartsInFile is returned if a configuration given by --cloud-config uses host parts.
 var ErrHostPartsInFile = errors.New("hostParts need the ConfigMap " + UserConfigMap +
 	" instead of --cloud-config: announcers read the resolved addresses from the controller's copy of it")
 
-// PoolSubnet is the subnet of one family of a pool's host parts.
+// PoolSubnet is the subnet chosen for a pool's host parts of one family.
 type PoolSubnet struct {
 	Pool   string         `json:"pool"`
 	Subnet netip.Prefix   `json:"subnet"`
 	Former []netip.Prefix `json:"former,omitempty"` // see HostParts
 }
 
-// Origin is the user's document behind a resolved one.
+// Origin is the user's original text from which a resolved configuration was generated.
 type Origin struct {
 	Document string
 	Hash     string
@@ -43,8 +43,8 @@ type resolvedFrom struct {
 	Document string       `json:"document"`
 }
 
-// WrittenHash returns the hash of the document as the user wrote it. Hash differs from it if
-// host parts were resolved, and changes with their subnets.
+// WrittenHash returns the hash of the configuration as the user wrote it. If host parts were
+// resolved, c.Hash differs from it, and changes with the subnets.
 func (c Config) WrittenHash() string {
 	if c.Origin != nil {
 		return c.Origin.Hash
@@ -52,8 +52,9 @@ func (c Config) WrittenHash() string {
 	return c.Hash
 }
 
-// Resolve puts the host parts of a valid document into subnets. It returns the configuration,
-// and the text that LoadAccepted reads it from. Errors have their places in the given document.
+// Resolve turns the host parts in a valid configuration into full addresses in the given subnets.
+// It returns the resulting Config, and the YAML to store, which LoadAccepted can read. Error
+// positions refer to the input.
 func Resolve(document []byte, subnets []PoolSubnet) (c Config, accepted []byte, err error) {
 	d := &decoder{root: &documentShape.spec, lenient: true, subnets: subnets}
 	root, ok := d.parse(document)
@@ -86,8 +87,9 @@ func Resolve(document []byte, subnets []PoolSubnet) (c Config, accepted []byte, 
 	return c, accepted, err
 }
 
-// loadResolved reads the value of resolvedFromKey. The result has the same addresses as the
-// plain pools beside that key, and also knows the host parts.
+// loadResolved loads a Config from the value of resolvedFromKey, which contains the user's original
+// text and the chosen subnets. The result has the same addresses as the resolved pools stored
+// alongside, but also includes the host parts.
 func (d *decoder) loadResolved(value node) (Config, error) {
 	var from resolvedFrom
 	if err := json.Unmarshal([]byte(value.Value), &from); err != nil {
@@ -107,8 +109,8 @@ func (d *decoder) loadResolved(value node) (Config, error) {
 	return c, nil
 }
 
-// writePlainPool replaces the host parts in a pool's YAML by the addresses that assemble has
-// made of them.
+// writePlainPool rewrites a pool's YAML node in place, replacing its host parts with the resolved
+// addresses from doc. A pool without host parts is left unchanged.
 func writePlainPool(pool *yaml.Node, doc poolDoc) {
 	if len(doc.hostParts.items) == 0 {
 		return
@@ -167,7 +169,8 @@ func removeKey(mapping *yaml.Node, key string) {
 	}
 }
 
-// dropComments removes what would describe keys that are gone.
+// dropComments removes all YAML comments from n and its descendants, because they may describe keys
+// that were removed.
 func dropComments(n *yaml.Node) {
 	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
 	for _, child := range n.Content {

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// RouterAddresses returns the addresses that the configuration itself gives to the
-// network: BGP peers, the source addresses of their sessions, and gateways. No Service
-// gets one. Each comes with what it is, such as `the address of BGP peer "tor"`.
+// RouterAddresses returns the configured BGP peer addresses, BGP source addresses and gateways,
+// none of which may be allocated to a Service. Each maps to a description, such as `the address of
+// BGP peer "tor"`.
 func (c Config) RouterAddresses() map[netip.Addr]string {
 	out := map[netip.Addr]string{}
 	add := func(address netip.Addr, what, name string) {
@@ -33,7 +33,8 @@ func (c Config) RouterAddresses() map[netip.Addr]string {
 	return out
 }
 
-// routersByPool lists the RouterAddresses in each pool, by the pool's name.
+// routersByPool maps pool names to a comma-separated description of the RouterAddresses inside that
+// pool. Pools without any are omitted.
 func (c Config) routersByPool() map[string]string {
 	routers, pools, lists := c.RouterAddresses(), newPoolIndex(c.Pools), map[string][]string{}
 	for _, address := range slices.SortedFunc(maps.Keys(routers), netip.Addr.Compare) {

@@ -13,9 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 )
 
-// boolean is true or false. A quoted "false" is refused: products that take it
-// as text have read it as true. So are yes, no, on and off, which are text for
-// YAML 1.2 and truth values for older readers.
+// boolean returns the shape of an unquoted true or false. It rejects a quoted "false", which other
+// products have misread as true. It also rejects yes, no, on and off, which are strings in YAML 1.2
+// but booleans in YAML 1.1.
 func boolean() shape[bool] {
 	s := spec{
 		what: "true or false, without quotes", example: "true",
@@ -43,8 +43,8 @@ func boolean() shape[bool] {
 
 var decimal = regexp.MustCompile(`^-?(0|[1-9][0-9]*)$`)
 
-// integer is a decimal number from least to most, with or without quotes. Octal,
-// hexadecimal and grouped digits are refused, because YAML versions differ about them.
+// integer returns the shape of a decimal integer from least to most inclusive, quoted or not. It
+// rejects octal, hexadecimal and digit separators, because YAML versions disagree about them.
 func integer(least, most int, example string) shape[int] {
 	s := spec{
 		what: fmt.Sprintf("a whole number from %d to %d", least, most), example: example,
@@ -68,9 +68,12 @@ func integer(least, most int, example string) shape[int] {
 	}
 }
 
-// text is a string for which check finds nothing wrong: it returns "", or what
-// follows the quoted string in the message. A wrong string is of use all the
-// same: whoever refers to a pool by its wrong name makes no second error.
+// text returns the shape of a string that check validates. check returns "" or the problem, phrased
+// to follow the quoted string. what and example describe the expected value in errors, and schema
+// adds JSON Schema keywords.
+//
+// An invalid string is still decoded, so that a reference to a badly named pool causes no second
+// error.
 func text(what, example string, check func(string) string, schema map[string]any) shape[string] {
 	s := spec{what: what, example: example, schema: map[string]any{"type": "string"}}
 	maps.Copy(s.schema, schema)
@@ -93,8 +96,8 @@ func text(what, example string, check func(string) string, schema map[string]any
 	}
 }
 
-// quoting makes the example of s the very value of n in quotes, if all that is
-// wrong with it is that YAML does not take it for text.
+// quoting returns s with its example replaced by the quoted value of n, if n passes check and only
+// needs quotes to be a YAML string. Otherwise it returns s unchanged.
 func (s spec) quoting(n node, check func(string) string) spec {
 	if n.Kind == yaml.ScalarNode && check(n.Value) == "" {
 		s.example = quote(n.Value)
@@ -102,7 +105,7 @@ func (s spec) quoting(n node, check func(string) string) spec {
 	return s
 }
 
-// exactly is one given string.
+// exactly returns a shape that accepts only the given string.
 func exactly(value string) shape[string] {
 	s := spec{what: value, example: value, schema: map[string]any{"const": value}}
 	return shape[string]{spec: s, read: func(d *decoder, n node) (string, bool) {
@@ -114,7 +117,7 @@ func exactly(value string) shape[string] {
 	}}
 }
 
-// oneOf is one of a few words.
+// oneOf returns the shape of an enumeration of the given strings.
 func oneOf[T ~string](values ...T) shape[T] {
 	words := make([]string, len(values))
 	for i, value := range values {
@@ -143,12 +146,14 @@ func oneOf[T ~string](values ...T) shape[T] {
 	}
 }
 
-// tunings are the keys whose default may stand for a value of a later release. For others
-// that could give out addresses or delete Nodes against the user's will.
+// tunings are the keys that may fall back to their default if they have an unknown value from a
+// newer release. For other keys, a fallback could allocate addresses or delete Nodes against the
+// user's intent.
 var tunings = []string{"placement", "order", "detection", "conflictDetection", "dataPathCheck", "synCheck"}
 
-// nearest makes the example of s the word that was most likely meant by n. An
-// unquoted off is turned into false by tools that write an older YAML.
+// nearest returns s with its example set to the entry of words that the invalid value n most likely
+// means, if any. It suggests a quoted "off" for false, because YAML 1.1 tools convert an unquoted
+// off to false.
 func (s spec) nearest(n node, words []string) spec {
 	if n.ShortTag() == "!!bool" && n.Value == "false" && slices.Contains(words, "off") {
 		s.example = `"off"`
@@ -158,7 +163,7 @@ func (s spec) nearest(n node, words []string) spec {
 	return s
 }
 
-// duration is a time.Duration from least to most, written as Go writes it.
+// duration returns the shape of a duration in Go syntax, from least to most inclusive.
 func duration(least, most time.Duration, example string) shape[time.Duration] {
 	s := spec{
 		what: fmt.Sprintf("a duration from %s to %s", seconds(least), seconds(most)), example: example,
@@ -182,8 +187,8 @@ func seconds(d time.Duration) string {
 	return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
 }
 
-// selector is a label selector as a string, or a list of them of which any may
-// match. The empty string selects everything, but not as one of several.
+// selector returns the shape of a label selector string, or a list of selectors that are ORed. The
+// empty string selects everything, but is not allowed in a list.
 func selector() shape[Selector] {
 	one := singleSelector()
 	several := list(one.what, one.example, one, listRules{empty: "remove the key to select everything"})
@@ -210,7 +215,7 @@ func selector() shape[Selector] {
 	}}
 }
 
-// singleSelector is one label selector that says something.
+// singleSelector returns the shape of one non-empty label selector string.
 func singleSelector() shape[labels.Selector] {
 	s := spec{what: "a label selector", example: `"tier in (web, edge)"`}
 	return shape[labels.Selector]{spec: s, read: func(d *decoder, n node) (labels.Selector, bool) {

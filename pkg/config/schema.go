@@ -5,21 +5,21 @@ import (
 	"maps"
 )
 
-// Schema returns a JSON schema (draft 2020-12) of the document, for editors
-// and pipelines. It knows keys, types, words and bounds; what takes a look at
-// several values (overlaps, names of pools) only Load checks.
+// Schema returns the configuration's JSON Schema (draft 2020-12), for editors and CI. It covers
+// keys, types, enumerations and bounds. Only Load checks rules that span several values, such as
+// overlaps and references to pools.
 func Schema() []byte {
 	schema := documentShape.json()
 	schema["$schema"] = "https://json-schema.org/draft/2020-12/schema"
 	schema["title"] = "Configuration of ccm-baremetal, " + APIVersion
 	text, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
-		panic(err) // a shape holds nothing that JSON cannot
+		panic(err) // shapes contain only JSON-encodable values
 	}
 	return append(text, '\n')
 }
 
-// json returns the schema of a value.
+// json returns the JSON Schema of s, including nested items and keys.
 func (s spec) json() map[string]any {
 	schema := map[string]any{}
 	maps.Copy(schema, s.schema)
@@ -45,7 +45,7 @@ func (s spec) json() map[string]any {
 	return schema
 }
 
-// json returns the schema of a key's value.
+// json returns the JSON Schema of the key's value, with its description and default.
 func (k keySpec) json() map[string]any {
 	schema := k.spec.json()
 	schema["description"] = k.doc

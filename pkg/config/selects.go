@@ -2,15 +2,16 @@ package config
 
 import "slices"
 
-// Selects tells whether the advertisement applies to an address in a pool, held by a Service with
-// these labels. An empty pool name stands for an address in no pool: see CoversPool.
+// Selects reports whether the advertisement applies to an address from the named pool that is
+// allocated to a Service with these labels. An empty name means that the address is in no pool; see
+// CoversPool.
 func (a Advertisement) Selects(pool string, serviceLabels map[string]string) bool {
 	return a.CoversPool(pool) && a.ServiceSelector.Matches(serviceLabels)
 }
 
-// CoversPool tells whether the advertisement applies to a pool. An empty name stands for an
-// address whose pool was removed while a Service kept it. Every advertisement covers such an
-// address, so that removing a pool makes no Service unreachable.
+// CoversPool reports whether the advertisement applies to the named pool. An empty name means an
+// address that a Service kept after its pool was removed. Every advertisement covers such
+// addresses, so that removing a pool makes no Service unreachable.
 func (a Advertisement) CoversPool(pool string) bool {
 	return pool == "" || len(a.Pools) == 0 || slices.Contains(a.Pools, pool)
 }

@@ -9,62 +9,63 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// A shape says what may stand at one place of the document. The decoder reads
-// it by that, and schema and reference describe it by the same: they cannot
-// disagree about keys, values and defaults.
+// A shape describes the valid values of a configuration key, and how to decode them into a T. The
+// decoder, the JSON schema and the reference all use the same shapes, so they cannot disagree about
+// keys, values or defaults.
 type shape[T any] struct {
 	spec
 
-	// read turns n, which is neither null nor an alias, into a T. ok is false
-	// if the value is of no use; then the reason has been recorded.
+	// read decodes n, which is neither null nor an alias. If the value is unusable, it records the
+	// reason and returns false.
 	read func(d *decoder, n node) (value T, ok bool)
 
-	// plain returns the value as JSON knows it, for showing it as a default;
-	// nil if there is nothing to show. A nil func shows nothing.
+	// plain converts a default value to its JSON form, for the schema and the reference. If plain
+	// is nil or returns nil, no default is shown.
 	plain func(T) any
 }
 
-// spec is what can be said about a shape without its Go type.
+// spec is the part of a shape that does not depend on its Go type.
 type spec struct {
-	what    string         // follows "expected"
+	what    string         // description that follows "expected" in errors
 	example string         // in YAML's flow style
-	schema  map[string]any // JSON Schema keywords besides those of item and keys
-	item    *spec          // of a list
-	keys    []keySpec      // of a mapping, in the order of the reference
+	schema  map[string]any // JSON Schema keywords, other than for item and keys
+	item    *spec          // the element, for a list
+	keys    []keySpec      // for a mapping, in the order of the reference
 }
 
-// keySpec is what can be said about one key of a mapping.
+// keySpec describes one key of a mapping.
 type keySpec struct {
 	name     string
-	doc      string // sentences for the reference
+	doc      string // description for the reference and the schema
 	spec     *spec
 	required bool
-	unless   string // a key that makes a required one optional
-	initial  any    // the default, as JSON knows it; nil: none to show
+	unless   string // if this other key is set, a required key becomes optional
+	initial  any    // the default in JSON form; nil if none is shown
 }
 
-// key is one key of a mapping that is read into a T.
+// key is one key of a mapping that is decoded into a T.
 type key[T any] struct {
 	keySpec
 	read func(d *decoder, n node, into *T)
-	show func(T) any // the default out of a T full of defaults
+	show func(T) any // extracts the key's default from a defaulted T
 }
 
-// decoder reads a document by its shape and records what is wrong.
+// decoder decodes a configuration according to its shape, and collects the errors.
 type decoder struct {
 	errorCollector
 	readErrors
-	root *spec // of the whole document, to tell where a misplaced key belongs
+	root *spec // the top-level spec, used to find where a misplaced key belongs
 
-	lenient bool     // unknown keys are no errors
-	ignored []string // the paths of those
+	lenient bool     // skip unknown keys instead of failing
+	ignored []string // the paths of the skipped keys
 
 	quotedNumbers []node // see unquote.go
 
-	subnets []PoolSubnet // of the pools with host parts, as far as they are known
+	subnets []PoolSubnet // the subnets chosen so far for pools with host parts
 }
 
-// from reads n, which may be anything.
+// from decodes n according to s, rejecting nulls and YAML aliases. Any error is recorded in d and
+// marks n's path as invalid. ok reports whether value is usable, which it may be despite errors.
 func (s shape[T]) from(d *decoder, n node) (value T, ok bool) {
 	before := d.count()
 	switch {
@@ -81,12 +82,13 @@ func (s shape[T]) from(d *decoder, n node) (value T, ok bool) {
 	return value, ok
 }
 
-// mismatch reports a value of the wrong type.
+// mismatch records an "expected ..., got ..." error for a value n that does not match s.
 func (d *decoder) mismatch(n node, s spec) {
 	d.fail(n.place(), "expected %s, got %s; for example %s", s.what, n.describe(), s.sample(n))
 }
 
-// sample shows a right value at the place of n.
+// sample returns the example of s for an error message, as "key: example" if n is the value of a
+// key.
 func (s spec) sample(n node) string {
 	if n.name == "" {
 		return s.example
@@ -94,7 +96,8 @@ func (s spec) sample(n node) string {
 	return n.name + ": " + s.example
 }
 
-// field is a key that is read into what of returns.
+// field declares a mapping key whose value has shape s. The accessor returns the field of T that
+// receives the value. doc describes the key in the reference and the schema.
 func field[T, F any](name string, s shape[F], of func(*T) *F, doc string) key[T] {
 	return key[T]{
 		keySpec: keySpec{name: name, doc: doc, spec: &s.spec},
@@ -112,7 +115,7 @@ func field[T, F any](name string, s shape[F], of func(*T) *F, doc string) key[T]
 	}
 }
 
-// checked is a key whose value is checked and not kept.
+// checked declares a mapping key whose value is validated against s and then discarded.
 func checked[T, F any](name string, s shape[F], doc string) key[T] {
 	return key[T]{
 		keySpec: keySpec{name: name, doc: doc, spec: &s.spec},
@@ -121,20 +124,20 @@ func checked[T, F any](name string, s shape[F], doc string) key[T] {
 	}
 }
 
-// required makes a key one that must be there.
+// required marks k as mandatory.
 func required[T any](k key[T]) key[T] {
 	k.required = true
 	return k
 }
 
-// requiredUnless makes a key one that must be there unless another is.
+// requiredUnless marks k as mandatory unless the key named other is set.
 func requiredUnless[T any](other string, k key[T]) key[T] {
 	k.required, k.unless = true, other
 	return k
 }
 
-// object is a mapping that is read into a T which begins as defaults returns
-// it.
+// object returns the shape of a mapping with the given keys, which are decoded on top of the T that
+// defaults returns. what and example describe the expected value in errors.
 func object[T any](what, example string, defaults func() T, keys ...key[T]) shape[T] {
 	s := spec{what: what, example: example, schema: map[string]any{"type": "object"}}
 	for _, k := range keys {
@@ -171,9 +174,9 @@ func (d *decoder) missing(n node, k keySpec) {
 	d.fail(at, "is missing; for example %s: %s", k.name, k.spec.example)
 }
 
-// given returns the values of a mapping by key, and reports keys that are
-// unknown or given twice. A key that was most likely meant by an unknown one
-// is there without a node, so that it is not reported as missing too.
+// given returns the values of the mapping n by key, and records errors for duplicate keys and keys
+// that s does not define. For a likely misspelling, the intended key maps to a zero node, so that
+// it is not also reported as missing.
 func (d *decoder) given(n node, s spec) map[string]node {
 	first := map[string]node{}
 	meant := map[string]node{}
@@ -203,8 +206,8 @@ func (d *decoder) given(n node, s spec) map[string]node {
 	return meant
 }
 
-// unknown finds words for a key that s does not have, and the key that was
-// most likely meant.
+// unknown diagnoses a key that s does not define. It returns the key that the user most likely
+// meant, if any, and a hint to append to the "unknown key" error.
 func (d *decoder) unknown(key *yaml.Node, path string, s spec) (suggestion, why string) {
 	switch {
 	case key.ShortTag() == "!!merge":
@@ -229,7 +232,7 @@ func (s spec) has(name string) bool {
 	return slices.ContainsFunc(s.keys, func(k keySpec) bool { return k.name == name })
 }
 
-// names returns the keys.
+// names returns the names of the keys that s defines.
 func (s spec) names() []string {
 	var names []string
 	for _, k := range s.keys {
@@ -238,7 +241,8 @@ func (s spec) names() []string {
 	return names
 }
 
-// find returns the path of the first mapping that has a key.
+// find searches s recursively for a mapping that defines the key name, and returns that mapping's
+// path. path is the path of s itself.
 func (s *spec) find(name, path string) (string, bool) {
 	if s.item != nil {
 		return s.item.find(name, path+"[]")
@@ -254,14 +258,15 @@ func (s *spec) find(name, path string) (string, bool) {
 	return "", false
 }
 
-// listRules is what a list asks of its items besides their shape.
+// listRules are constraints on a list as a whole.
 type listRules struct {
-	empty    string // why an empty list is refused; "": it is not
-	distinct bool   // no scalar twice
-	maxItems int    // items; 0: any number
+	empty    string // advice in the error for an empty list; "" allows an empty list
+	distinct bool   // reject duplicate scalars
+	maxItems int    // 0 means no limit
 }
 
-// list is a list of items.
+// list returns the shape of a YAML list that satisfies rules and whose elements have shape item.
+// what and example describe the expected value in errors.
 func list[T any](what, example string, item shape[T], rules listRules) shape[[]T] {
 	s := spec{what: what, example: example, item: &item.spec, schema: map[string]any{"type": "array"}}
 	if rules.empty != "" {
@@ -301,8 +306,7 @@ func list[T any](what, example string, item shape[T], rules listRules) shape[[]T
 	}}
 }
 
-// distinct reports scalars that are listed twice, and returns the items
-// without them.
+// distinct returns items without repeated scalars, and records an error for each repetition.
 func (d *decoder) distinct(items []node) []node {
 	var out []node
 	first := map[string]node{}
@@ -319,7 +323,8 @@ func (d *decoder) distinct(items []node) []node {
 	return out
 }
 
-// plainList shows the items of a list, if they can be shown.
+// plainList returns a function that converts a list's default value to JSON form, for the schema
+// and the reference. The function returns nil if the list is empty or item has no such conversion.
 func plainList[T any](item shape[T]) func([]T) any {
 	return func(values []T) any {
 		if len(values) == 0 || item.plain == nil {
@@ -333,13 +338,14 @@ func plainList[T any](item shape[T]) func([]T) any {
 	}
 }
 
-// placed is a value with its place, for checks that come after reading.
+// placed is a value with its position in the file, for errors found after decoding. The path is
+// empty if the key was not set.
 type placed[T any] struct {
 	place
 	value T
 }
 
-// withPlace keeps the place of a value.
+// withPlace wraps s so that it also records the value's position in the file.
 func withPlace[T any](s shape[T]) shape[placed[T]] {
 	return shape[placed[T]]{spec: s.spec, read: func(d *decoder, n node) (placed[T], bool) {
 		value, ok := s.from(d, n)
@@ -347,7 +353,8 @@ func withPlace[T any](s shape[T]) shape[placed[T]] {
 	}}
 }
 
-// pointer is a value that may be absent, where absence means something.
+// pointer wraps s to decode into a pointer, so that an absent key (nil) can be distinguished from a
+// zero value.
 func pointer[T any](s shape[T]) shape[*T] {
 	return shape[*T]{spec: s.spec, read: func(d *decoder, n node) (*T, bool) {
 		value, ok := s.from(d, n)
@@ -355,14 +362,14 @@ func pointer[T any](s shape[T]) shape[*T] {
 	}}
 }
 
-// anyOf makes a mapping one that has at least one of some keys. The check is
-// the caller's, who has better words for it.
+// anyOf makes the JSON schema of the mapping s require at least one of the named keys. Decoding
+// does not enforce this: the caller must, and can give a better message.
 func anyOf[T any](s shape[T], names ...string) shape[T] {
 	s.schema["anyOf"] = requireAny(names...)
 	return s
 }
 
-// requireAny returns the value of anyOf for a mapping that needs one of some keys.
+// requireAny returns a JSON Schema "anyOf" list that requires at least one of the named keys.
 func requireAny(names ...string) []any {
 	var each []any
 	for _, name := range names {

@@ -7,7 +7,7 @@ import (
 	"go4.org/netipx"
 )
 
-// special are the blocks that no Service may get an address of.
+// special lists the special-purpose blocks, whose addresses are never allocated to a Service.
 var special = []struct {
 	block netip.Prefix
 	use   string
@@ -24,9 +24,8 @@ var special = []struct {
 	{netip.MustParsePrefix("ff00::/8"), "multicast (RFC 4291)"},
 }
 
-// SpecialPurpose says what an address is set aside for that can never be a
-// Service's: loopback, link-local, multicast and the like. It returns "" for
-// an address that may be given out.
+// SpecialPurpose describes the reserved use of addr, such as loopback, link-local or multicast. It
+// returns "" for an ordinary address that may be allocated to a Service.
 func SpecialPurpose(addr netip.Addr) string {
 	addr = addr.WithZone("")
 	for _, s := range special {
@@ -37,7 +36,8 @@ func SpecialPurpose(addr netip.Addr) string {
 	return ""
 }
 
-// checkNotSpecial tells whether a range may be given out.
+// checkNotSpecial returns an error if r overlaps a special-purpose block, such as loopback or
+// multicast.
 func checkNotSpecial(r netipx.IPRange) error {
 	for _, s := range special {
 		block := netipx.RangeOfPrefix(s.block)

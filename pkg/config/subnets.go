@@ -8,8 +8,8 @@ import (
 	"go4.org/netipx"
 )
 
-// ChoosesLinkBySubnet tells whether a pool has layer 2 advertisements, and none of
-// them names links.
+// ChoosesLinkBySubnet reports whether the interface for the named pool's addresses is chosen by
+// subnet: the pool has layer 2 advertisements, and none of them lists interfaces.
 func (c Config) ChoosesLinkBySubnet(pool string) bool {
 	found := false
 	for _, ad := range c.Advertisements {
@@ -24,14 +24,15 @@ func (c Config) ChoosesLinkBySubnet(pool string) bool {
 	return found
 }
 
-// SubnetWarnings names the pools with addresses that would be announced on the
-// link of a default route, because none of the nodes' subnets holds them.
+// SubnetWarnings returns a warning for each layer 2 pool with addresses outside all of the nodes'
+// subnets, which would be announced on the interface of a default route. It skips pools whose
+// advertisements list interfaces.
 func SubnetWarnings(c Config, subnets []netip.Prefix) []Error {
 	var b netipx.IPSetBuilder
 	for _, p := range subnets {
 		b.AddPrefix(p)
 	}
-	set, _ := b.IPSet() // an invalid prefix is left out: it holds nothing
+	set, _ := b.IPSet() // invalid prefixes contain no addresses, and are skipped
 	covered := set.Ranges()
 	var out []Error
 	for i, p := range c.Pools {
@@ -46,9 +47,9 @@ func SubnetWarnings(c Config, subnets []netip.Prefix) []Error {
 	return out
 }
 
-// BGPOnlyWarnings names the pools that BGP alone announces, and that have addresses in one
-// of the nodes' subnets. Hosts there ask for such an address by ARP or NDP instead of
-// sending to a router, and nobody answers.
+// BGPOnlyWarnings returns a warning for each pool that is announced only by BGP but overlaps one of
+// the nodes' subnets. Hosts in that subnet use ARP or NDP instead of the router, and get no
+// response.
 func BGPOnlyWarnings(c Config, subnets []netip.Prefix) []Error {
 	var out []Error
 	for i, covered := range c.coverages() {
@@ -65,8 +66,8 @@ func BGPOnlyWarnings(c Config, subnets []netip.Prefix) []Error {
 	return out
 }
 
-// overlappedSubnet returns the first subnet that has addresses of the pool. A host route,
-// such as a /32 on a loopback interface, has no other hosts and does not count.
+// overlappedSubnet returns the first of subnets that overlaps the pool. It ignores single-address
+// prefixes, such as a /32 on a loopback interface, which have no other hosts.
 func (p Pool) overlappedSubnet(subnets []netip.Prefix) (netip.Prefix, bool) {
 	for _, subnet := range subnets {
 		if !subnet.IsSingleIP() && slices.ContainsFunc(p.Ranges, netipx.RangeOfPrefix(subnet).Overlaps) {

@@ -6,7 +6,7 @@ import (
 	"unicode"
 )
 
-// foreignKeyNames are keys of other products, squashed, with ours for the same thing.
+// foreignKeyNames maps other products' normalized key names to our equivalents.
 var foreignKeyNames = map[string]string{
 	"addresspool":           "pools",
 	"addresspools":          "pools",
@@ -41,7 +41,8 @@ var foreignKeyNames = map[string]string{
 	"serviceselectors":      "serviceSelector",
 }
 
-// squash leaves of a name what people remember of it.
+// squash normalizes name for fuzzy matching: it converts to lower case and removes hyphens,
+// underscores and spaces.
 func squash(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '-' || r == '_' || unicode.IsSpace(r) {
@@ -51,8 +52,8 @@ func squash(name string) string {
 	}, strings.ToLower(name))
 }
 
-// Suggest returns the one of known that was most likely meant by name, "" if
-// none is near.
+// Suggest returns the entry of known that name most likely means, as a misspelling or as another
+// product's term. It returns "" if no entry is close.
 func Suggest(name string, known []string) string {
 	squashed := squash(shorten(name))
 	if ours := foreignKeyNames[squashed]; slices.Contains(known, ours) {
@@ -68,8 +69,7 @@ func Suggest(name string, known []string) string {
 	return best
 }
 
-// distance counts the insertions, deletions and replacements that turn a into
-// b (Levenshtein).
+// distance returns the Levenshtein edit distance between a and b.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -13,9 +13,9 @@ import (
 // those, and must be able to load the accepted copy during an upgrade and after a rollback. So the
 // quotes are removed from the text before it is hashed or stored.
 
-// UnquoteNumbers returns a document without the quotes around its numbers. Comments, layout and
-// strings that only look like numbers stay as they are, and so does a document with errors.
-// Load returns the same Config for both texts.
+// UnquoteNumbers removes the quotes around the values of numeric keys in a configuration. Comments,
+// layout and strings that only look like numbers are preserved. Input that fails to decode is
+// returned unchanged. Load returns the same Config for both texts.
 func UnquoteNumbers(document []byte) []byte {
 	d := &decoder{root: &documentShape.spec}
 	root, ok := d.parse(document)

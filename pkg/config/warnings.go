@@ -8,8 +8,8 @@ import (
 	"go4.org/netipx"
 )
 
-// Warnings returns what is allowed in a configuration and yet may not be what
-// was meant, in the order of the document. The lines are not known any more.
+// Warnings returns the settings in c that are valid but probably unintended, grouped by section.
+// The warnings have paths but no line numbers.
 func Warnings(c Config) []Error {
 	var out []Error
 	if !slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.AutoAssign && p.State == Active }) {
@@ -50,8 +50,8 @@ func Warnings(c Config) []Error {
 	return append(append(out, bgpWarnings(c)...), c.Nodes.warnings()...)
 }
 
-// warnings returns what is odd about the advertisement alone. Of other links
-// only their nodes know what they are.
+// warnings returns a warning for each layer 2 interface of a that can never carry announcements: lo
+// and kube-ipvs0. Other interfaces can be checked only on the node.
 func (a Advertisement) warnings() []string {
 	var out []string
 	if a.Layer2 == nil {
@@ -65,7 +65,7 @@ func (a Advertisement) warnings() []string {
 	return out
 }
 
-// warnings returns what is odd about the Nodes.
+// warnings returns warnings about settings in the nodes section that have no effect.
 func (n Nodes) warnings() []Error {
 	var out []Error
 	for i, m := range n.Inventory {
@@ -82,8 +82,7 @@ func (n Nodes) warnings() []Error {
 	return out
 }
 
-// setAside returns the ranges of nodes.excludeAddresses that the pool has
-// addresses of.
+// setAside returns the ranges of nodes.excludeAddresses that overlap p, formatted for a message.
 func (c Config) setAside(p Pool) []string {
 	var out []string
 	for _, r := range c.Nodes.Exclude {
@@ -94,7 +93,7 @@ func (c Config) setAside(p Pool) []string {
 	return out
 }
 
-// warnings returns what is odd about the pool alone.
+// warnings returns the warnings about p that do not depend on the rest of the configuration.
 func (p Pool) warnings() []string {
 	var out []string
 	if len(p.Ranges) == 0 && len(p.HostParts) == 0 {

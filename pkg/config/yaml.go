@@ -11,19 +11,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
-// node is a value of the document and the way to it.
+// node is a YAML value with its path in the configuration.
 type node struct {
 	*yaml.Node
 	path string
-	name string // the key that it stands under; empty: the document itself, or an item of a list
+	name string // the value's key; empty for the root and for list items
 }
 
 func (n node) place() place {
 	return place{path: n.path, line: n.Line, column: n.Column}
 }
 
-// entries returns the values of a mapping with their keys as names, in the
-// order of the document; nothing if n is no mapping.
+// entries returns the values of the mapping n in file order, each named after its key. It returns
+// nil if n is not a mapping.
 func (n node) entries() []node {
 	if n.Kind != yaml.MappingNode {
 		return nil
@@ -36,8 +36,8 @@ func (n node) entries() []node {
 	return out
 }
 
-// keyOf returns a key as text. The value of an alias is the name of its anchor,
-// which must not be taken for the key.
+// keyOf returns the text of the mapping key n. For a YAML alias it returns "*anchor", so that the
+// anchor's name is not mistaken for a key.
 func keyOf(n *yaml.Node) string {
 	if n.Kind == yaml.AliasNode {
 		return "*" + n.Value
@@ -45,7 +45,8 @@ func keyOf(n *yaml.Node) string {
 	return n.Value
 }
 
-// items returns the items of a list. The path of one that has a name shows it.
+// items returns the elements of the list n. The path of a named element includes the name, as in
+// "pools[2] (gold)".
 func (n node) items() []node {
 	out := make([]node, len(n.Content))
 	for i, item := range n.Content {
@@ -71,7 +72,8 @@ func (n node) isInteger() bool {
 	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!int" || n.isQuotedNumber()
 }
 
-// describe says what stands there, to follow "got".
+// describe returns a phrase for n that follows "got" in an error, such as "a list" or "the number
+// 5".
 func (n node) describe() string {
 	switch n.Kind {
 	case yaml.MappingNode:
@@ -100,7 +102,8 @@ func join(path, name string) string {
 	return path + "." + name
 }
 
-// labelOf returns what an item of a list is called.
+// labelOf returns the value of a list item's name or service key, escaped and shortened for use in
+// a path. It returns "" if the item has neither.
 func labelOf(item *yaml.Node) string {
 	for _, key := range []string{"name", "service"} {
 		if label := scalarUnder(item, key); label != "" {
@@ -110,7 +113,7 @@ func labelOf(item *yaml.Node) string {
 	return ""
 }
 
-// scalarUnder returns the scalar under a key of a mapping, "" if there is none.
+// scalarUnder returns the scalar value of key in the mapping n, or "" if there is none.
 func scalarUnder(n *yaml.Node, key string) string {
 	if n.Kind != yaml.MappingNode {
 		return ""
@@ -123,13 +126,14 @@ func scalarUnder(n *yaml.Node, key string) string {
 	return ""
 }
 
-// quote quotes what the user wrote, shortened.
+// quote shortens and quotes user input for use in a message.
 func quote(text string) string { return sanitize.Quote(text) }
 
-// shorten keeps a message readable when a whole document got into one value.
+// shorten truncates long text, so that a message stays readable even if a whole file was pasted
+// into one value.
 func shorten(text string) string { return sanitize.Short(text) }
 
-// listing shows the beginning of a list, and says how long it is.
+// listing joins names with commas. Names beyond the first 20 are summarized as "and N more".
 func listing(names []string) string {
 	const most = 20
 	if len(names) <= most {
