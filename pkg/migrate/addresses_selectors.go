@@ -14,9 +14,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// addresses checks the items of a list of addresses of MetalLB. A CIDR with host bits
-// means its whole network to all the products that are read here, so it
-// becomes that, and is told.
+// addresses returns the valid entries of the MetalLB address list under key. It records errors for
+// invalid entries and for an empty list.
 func (o *object) addresses(key string) []string {
 	var out []string
 	if n := o.get(key); n == nil || n.Kind == yaml.SequenceNode && len(n.Content) == 0 {
@@ -32,7 +31,9 @@ func (o *object) addresses(key string) []string {
 	return out
 }
 
-// address checks one text, which may be several with commas between them.
+// address splits text at commas and returns the valid addresses, CIDRs and ranges, recording errors
+// at key for the rest. A CIDR with host bits is masked, with a note, because the source products
+// treat it as the whole network.
 func (o *object) address(key, text string) []string {
 	var out []string
 	for item := range strings.SplitSeq(text, ",") {
@@ -51,7 +52,8 @@ func (o *object) address(key, text string) []string {
 	return out
 }
 
-// selectors reads a list of label selectors, of which any may match.
+// selectors converts the list of ORed label selectors under key to kubectl syntax. It returns nil,
+// which selects everything, if the list or any selector in it is empty.
 func (o *object) selectors(key string) []string {
 	var out []string
 	everything := false
@@ -66,7 +68,7 @@ func (o *object) selectors(key string) []string {
 	return out
 }
 
-// preferences reads a list of label selectors with weights.
+// preferences converts the list of weighted node selectors under key.
 func (o *object) preferences(key string) []preference {
 	var out []preference
 	for _, item := range o.items(key) {
@@ -80,8 +82,8 @@ func (o *object) preferences(key string) []preference {
 	return out
 }
 
-// selector reads a label selector into the text of kubectl; "" selects
-// everything.
+// selector converts o, a LabelSelector, to kubectl syntax. It returns "", which selects everything,
+// if o is nil or empty.
 func (o *object) selector() string {
 	if o == nil {
 		return ""
@@ -126,7 +128,7 @@ func (o *object) requirement() string {
 	return key
 }
 
-// matches tells whether any of selectors matches a set of labels.
+// matches reports whether any of selectors, in kubectl syntax, matches the label set.
 func matches(selectors []string, set map[string]string) bool {
 	return slices.ContainsFunc(selectors, func(text string) bool {
 		s, err := labels.Parse(text)
@@ -134,7 +136,9 @@ func matches(selectors []string, set map[string]string) bool {
 	})
 }
 
-// duration reads a Go duration, or whole seconds if there is no unit.
+// duration reads key as a Go duration, or as seconds if it has no unit, and formats it in whole
+// seconds, such as "90s". It returns "" if the value is missing, zero or invalid, and records an
+// error in the last case.
 func (o *object) duration(key string) string {
 	text := o.scalar(key)
 	if text == "" {
@@ -154,7 +158,7 @@ func (o *object) duration(key string) string {
 	return fmt.Sprintf("%ds", int(d.Seconds()))
 }
 
-// oneOf returns a list of one text, nil if that is empty.
+// oneOf returns a slice containing only text, or nil if text is empty.
 func oneOf(text string) []string {
 	if text == "" {
 		return nil

@@ -11,7 +11,7 @@ import (
 // groupFRRK8s is the API group of frr-k8s.
 const groupFRRK8s = "frrk8s.metallb.io"
 
-// mode is what speaks BGP for MetalLB, in MetalLB's words. Empty: it does not show.
+// mode is MetalLB's BGP implementation, as named in METALLB_BGP_TYPE. It is empty if unknown.
 type mode string
 
 const (
@@ -20,11 +20,12 @@ const (
 	modeFRRK8s mode = "frr-k8s"
 )
 
-// metallbMode finds out what speaks BGP for MetalLB: the environment of its
-// speakers says so. Without these it is told from what MetalLB has written for
-// frr-k8s, and from values of its chart. That somebody else uses frr-k8s says
-// nothing of MetalLB, but it counts when a backend is chosen: a node has room
-// for one FRR.
+// metallbMode detects MetalLB's BGP implementation and sets im.mode. It prefers the speakers'
+// environment, then the FRRConfigurations that MetalLB generated, then Helm values. It also imports
+// the speakers' flags.
+//
+// It sets im.frrK8s if anything in the cluster uses frr-k8s. That affects the choice of backend
+// even if MetalLB does not use it, because a node can run only one FRR.
 func (im *importer) metallbMode() {
 	var written, valued, running mode
 	for _, o := range im.of(groupFRRK8s, "FRRConfiguration", "FRRK8sConfiguration") {
@@ -54,12 +55,12 @@ func (im *importer) metallbMode() {
 	case im.mode == modeFRRK8s:
 		im.frrK8s = true
 	case running == modeFRR:
-		im.frrK8s = false // there is no room for it: what it would obey is left from other times
+		im.frrK8s = false // it cannot run next to MetalLB's FRR, so its objects are leftovers
 	}
 }
 
-// bgpType reads what speaks BGP from the environment of speakers. These speak
-// for themselves if they are told nothing.
+// bgpType returns the BGP mode from o, a MetalLB speaker's environment. It returns modeNative if
+// METALLB_BGP_TYPE is unset, and "" for an unknown value.
 func (o *object) bgpType() mode {
 	is := modeNative
 	if n := o.get("METALLB_BGP_TYPE"); n != nil {
@@ -71,8 +72,8 @@ func (o *object) bgpType() mode {
 	return is
 }
 
-// helmMode reads from values of MetalLB's chart what speaks BGP for it. What
-// they leave out is a matter of the chart's version.
+// helmMode returns the BGP mode that MetalLB's Helm values select. It returns "" if they rely on
+// defaults, which depend on the chart's version.
 func helmMode(values *object) mode {
 	k8s, own := values.object("frrk8s"), values.object("speaker").object("frr")
 	switch {
@@ -86,7 +87,8 @@ func helmMode(values *object) mode {
 	return ""
 }
 
-// needs says what the sessions have that the announcer's own BGP cannot do.
+// needs describes the features that the imported peers use and the embedded BGP backend does not
+// support.
 func (im *importer) needs() []string {
 	var out []string
 	for _, n := range []struct {
@@ -108,9 +110,10 @@ func (im *importer) needs() []string {
 	return out
 }
 
-// chooseBackend decides what is to speak BGP: the announcer itself if that can
-// do what is asked for, else the kind of FRR that the source has. Its own FRR is
-// what is taken if nobody knows, because it depends on nothing in the cluster.
+// chooseBackend selects the BGP backend and records notes about the choice. It keeps the embedded
+// backend if that supports all imported features. Otherwise it selects frr-k8s if the cluster runs
+// it, and else frr, which depends on nothing in the cluster. It then adapts AS-path prepending and
+// the password advice to the backend.
 func (im *importer) chooseBackend() {
 	needs := im.needs()
 	switch {
@@ -132,8 +135,8 @@ func (im *importer) chooseBackend() {
 const embeddedBFD = "the announcer runs BFD itself, with routers on the node's link only: set bgp.backend: frr for others. " +
 	"BFD stays down on a node until the old speaker has freed UDP port 3784"
 
-// whyBackend says why a backend was chosen and what it takes; empty: there was
-// nothing to choose.
+// whyBackend returns a note that explains the chosen BGP backend and how to install it, or "" if no
+// note is needed. needs lists the features that ruled out the embedded backend.
 func (im *importer) whyBackend(needs string) string {
 	const own = " Apply manifests/bgp-frr instead of manifests/base (chart: bgp.backend), with an image that you name. Stop MetalLB's speaker on a node first: a node can run only one FRR"
 	switch {
@@ -157,15 +160,16 @@ func (im *importer) whyBackend(needs string) string {
 	return ""
 }
 
-// metallbSpeaks tells whether any of the sessions are MetalLB's.
+// metallbSpeaks reports whether any BGP peer was imported from MetalLB.
 func (im *importer) metallbSpeaks() bool {
 	return slices.ContainsFunc(im.peers, func(p peer) bool {
 		return strings.HasPrefix(p.from.schema, "BGPPeer") || strings.HasPrefix(p.from.schema, "config")
 	})
 }
 
-// passwords says where the Secrets with the passwords of sessions have to be,
-// which depends on the backend.
+// passwords records, for each peer with a password, where the user must put its Secret, which
+// depends on the backend. An inline password is reported as a loss, and an existing Secret as a
+// note.
 func (im *importer) passwords() {
 	by, form := "the announcer", ""
 	if im.backend == config.FRRK8s {
@@ -183,7 +187,8 @@ func (im *importer) passwords() {
 	}
 }
 
-// fitPrepending cuts asPathPrepend down to what a configuration with the chosen backend may have.
+// fitPrepending lowers each advertisement's asPathPrepend to the chosen backend's limit (0 for
+// frr-k8s, otherwise 10), and reports each change as a loss.
 func (im *importer) fitPrepending() {
 	const most = 10
 	for _, a := range im.adverts {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// bfdProfile is how soon a session notices a dead router. Its times are written
-// with their unit, as the document wants them.
+// bfdProfile is a BFD profile in the generated configuration. Its intervals include their unit, as
+// in "300ms".
 type bfdProfile struct {
 	Name             string `yaml:"name"`
 	ReceiveInterval  string `yaml:"receiveInterval,omitempty"`
@@ -20,13 +20,13 @@ type bfdProfile struct {
 	PassiveMode      bool   `yaml:"passiveMode,omitempty"`
 	MinimumTTL       uint64 `yaml:"minimumTTL,omitempty"`
 
-	sourceName string // what it was called
-	echo       Remark // where it says that it has echo mode
+	sourceName string // its name in the source
+	echo       Remark // position of the echo mode key in the source
 	from       *object
 }
 
-// metallbProfile reads a BFD profile of MetalLB. Its keys are those of the
-// custom resource, in the spelling of the source.
+// metallbProfile imports o as a MetalLB BFD profile with the given name. spelled maps the custom
+// resource's key names to the spelling in o, which differs for the legacy ConfigMap.
 func (im *importer) metallbProfile(o *object, name string, spelled func(string) string) {
 	b := bfdProfile{
 		Name: im.profileName(name), sourceName: name, echo: o.at(spelled("echoMode")), from: o,
@@ -41,8 +41,8 @@ func (im *importer) metallbProfile(o *object, name string, spelled func(string) 
 	im.profiles = append(im.profiles, b)
 }
 
-// addProfile takes in a profile, unless there is one that says the same, and
-// returns the name.
+// addProfile adds the BFD profile b and returns its name. If a generated profile with the same
+// timers already exists, it returns that profile's name instead.
 func (im *importer) addProfile(b bfdProfile) string {
 	for _, other := range im.profiles {
 		if other.sourceName == "" && other.DetectMultiplier == b.DetectMultiplier && other.ReceiveInterval == b.ReceiveInterval && other.TransmitInterval == b.TransmitInterval {
@@ -53,7 +53,7 @@ func (im *importer) addProfile(b bfdProfile) string {
 	return b.Name
 }
 
-// profileName makes a name that no profile has yet.
+// profileName returns a valid name, based on name, that no BFD profile uses yet.
 func (im *importer) profileName(name string) string {
 	taken := map[string]bool{}
 	for _, other := range im.profiles {
@@ -64,12 +64,13 @@ func (im *importer) profileName(name string) string {
 
 var capital = regexp.MustCompile(`[A-Z]`)
 
-// dashed spells a key as MetalLB's ConfigMap did.
+// dashed converts a camelCase key to the kebab-case of MetalLB's legacy ConfigMap.
 func dashed(key string) string {
 	return capital.ReplaceAllStringFunc(key, func(c string) string { return "-" + strings.ToLower(c) })
 }
 
-// milliseconds reads a time that has no unit in the source.
+// milliseconds reads key as a number of milliseconds, and formats it like "300ms". It returns "" if
+// the value is missing or zero.
 func (o *object) milliseconds(key string) string {
 	n := o.number(key, 60_000)
 	if n == 0 {
@@ -78,7 +79,8 @@ func (o *object) milliseconds(key string) string {
 	return fmt.Sprintf("%dms", n)
 }
 
-// bfd reads which BFD profile a session has.
+// bfd sets p's BFD profile to the imported profile that o names under key. An unknown profile is
+// reported as a loss.
 func (im *importer) bfd(o *object, p *peer, key string) {
 	name := o.text(key)
 	if name == "" {
@@ -92,8 +94,9 @@ func (im *importer) bfd(o *object, p *peer, key string) {
 	p.BFDProfile = im.profiles[i].Name
 }
 
-// disableUnsupportedEcho removes echo mode from the sessions that cannot have it, as they cannot
-// in the source either. If other sessions share their profile, they get a copy of it.
+// disableUnsupportedEcho turns off BFD echo mode for the peers that cannot use it, such as IPv6 and
+// multihop peers. It had no effect on them in the source product either. If other peers share the
+// profile, the affected peers get a copy.
 func (im *importer) disableUnsupportedEcho() {
 	for i := range im.profiles {
 		b := &im.profiles[i]
@@ -114,8 +117,8 @@ func (im *importer) disableUnsupportedEcho() {
 	}
 }
 
-// disableEcho takes echo mode from peers that have a profile; shared says that
-// others need it as it is.
+// disableEcho turns off BFD echo mode for peers, which use profile b, and records a note. If shared
+// is true, other peers still need echo mode, so peers get a modified copy of b.
 func (im *importer) disableEcho(b *bfdProfile, peers []*peer, shared bool) {
 	var names []string
 	for _, p := range peers {
@@ -136,8 +139,8 @@ func (im *importer) disableEcho(b *bfdProfile, peers []*peer, shared bool) {
 	im.profiles = append(im.profiles, twin)
 }
 
-// supportsEcho tells whether BFD's echo mode is possible on a session (RFC 5881,
-// section 6): FRR has it for IPv4 routers on the link.
+// supportsEcho reports whether p can use BFD echo mode (RFC 5881, section 6). FRR supports it only
+// for directly connected IPv4 routers.
 func (p peer) supportsEcho() bool {
 	address, err := netip.ParseAddr(p.Address)
 	return err == nil && address.Is4() && p.Multihop <= 1

@@ -8,7 +8,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// The keys by which Cilium selects a Service by what it is.
+// The pseudo-labels with which Cilium selects Services by namespace and name.
 const (
 	serviceNamespace = "io.kubernetes.service.namespace"
 	serviceName      = "io.kubernetes.service.name"
@@ -28,10 +28,11 @@ func (im *importer) cilium() {
 	im.ciliumBGP()
 }
 
-// ciliumNodes reads which Nodes announce.
+// ciliumNodes converts o's nodeSelector to a list with one selector string, or nil if it selects
+// all Nodes.
 func (o *object) ciliumNodes() []string { return oneOf(o.object("nodeSelector").selector()) }
 
-// hasIPv6 tells whether a pool has IPv6 addresses.
+// hasIPv6 reports whether the pool has IPv6 addresses.
 func (p pool) hasIPv6() bool {
 	return slices.ContainsFunc(p.Addresses, func(item string) bool { return strings.Contains(item, ":") })
 }
@@ -58,7 +59,8 @@ func (im *importer) ciliumPool(o *object) {
 	im.addPool(p)
 }
 
-// ciliumBlocks reads the addresses, and returns those that are CIDRs.
+// ciliumBlocks adds the address blocks in a Cilium pool's spec to p, and returns the blocks that
+// are CIDRs.
 func (p *pool) ciliumBlocks(spec *object) []string {
 	var cidrs []string
 	for _, b := range slices.Concat(spec.items("cidrs"), spec.items("blocks")) {
@@ -78,7 +80,8 @@ func (p *pool) ciliumBlocks(spec *object) []string {
 	return cidrs
 }
 
-// ciliumServices reads for which Services a pool is.
+// ciliumServices converts o, a Cilium pool's serviceSelector, to p's namespace and Service
+// restrictions. Restrictions that cannot be enforced are reported as losses. o may be nil.
 func (o *object) ciliumServices(p *pool) {
 	if o == nil {
 		return
@@ -95,14 +98,14 @@ func (o *object) ciliumServices(p *pool) {
 	}
 }
 
-// namespaceSelection is a selection of namespaces.
+// namespaceSelection selects namespaces by name or by label selector.
 type namespaceSelection struct {
 	names    []string
 	selector string
 }
 
-// splitSelector takes apart a selector: labels of Services, their namespaces,
-// and what says their names.
+// splitSelector splits a Cilium Service selector into its requirements on ordinary labels, on the
+// namespace, and on the Service's name.
 func splitSelector(text string) (own string, namespaces namespaceSelection, name string) {
 	var labels, others, names []string
 	for _, r := range requirements(text) {
@@ -119,7 +122,7 @@ func splitSelector(text string) (own string, namespaces namespaceSelection, name
 			labels = append(labels, r)
 		}
 	}
-	if len(others) > 0 { // all of them hold together
+	if len(others) > 0 { // the requirements are ANDed, so they must form one selector
 		for _, n := range namespaces.names {
 			others = append(others, "kubernetes.io/metadata.name="+n)
 		}
@@ -164,9 +167,9 @@ func (im *importer) ciliumL2(o *object) {
 	im.adverts = append(im.adverts, a)
 }
 
-// ciliumSelected reads for which Services an advertisement is. The source can
-// choose them by namespace; here a pool does that, so it takes pools of which
-// each is for these namespaces or for none of them.
+// ciliumSelected restricts a to the Services that a Cilium selector matches. Our advertisements
+// cannot select namespaces, so it restricts a to the pools dedicated to those namespaces, if the
+// pools divide that way. Requirements that cannot be converted are reported as losses at key in o.
 func (im *importer) ciliumSelected(o *object, key, selector string, a *advertisement) {
 	own, namespaces, name := splitSelector(selector)
 	a.ServiceSelector = oneOf(own)
@@ -185,8 +188,8 @@ func (im *importer) ciliumSelected(o *object, key, selector string, a *advertise
 	o.lose(key, "the source announces only Services of some namespaces by it (%s), and the configuration those of all: give these namespaces a pool of their own (pools[].namespaces), and name that in the pools of the advertisement", which)
 }
 
-// dividedBy returns the pools of Cilium that are for some of the namespaces
-// only, and tells whether all others are for none of them.
+// dividedBy returns the names of the Cilium pools that serve only namespaces from the given list.
+// divided reports whether there is such a pool and no other Cilium pool can serve these namespaces.
 func (im *importer) dividedBy(namespaces []string) (inside []string, divided bool) {
 	divided = true
 	for _, p := range im.pools {

@@ -10,10 +10,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// everyService is the selector by which Cilium's manual says "all Services".
+// everyService is the selector that Cilium's documentation uses to match all Services.
 const everyService = "somekey notin (never-used-value)"
 
-// ciliumPeering reads the BGP policy of the first generation.
+// ciliumPeering imports the peers and advertisements of a CiliumBGPPeeringPolicy (BGP v1).
 func (im *importer) ciliumPeering(o *object) {
 	spec := o.part("spec")
 	nodes := spec.ciliumNodes()
@@ -42,7 +42,8 @@ func (im *importer) ciliumPeering(o *object) {
 	finish(o, spec)
 }
 
-// ciliumSelector reads which Services are advertised, and tells whether any are.
+// ciliumSelector applies the Service selector under key in o to a. It returns false if the selector
+// is missing, in which case Cilium advertises no Service.
 func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool {
 	s := o.object(key)
 	if s == nil {
@@ -61,8 +62,8 @@ func (im *importer) ciliumSelector(o *object, key string, a *advertisement) bool
 	return true
 }
 
-// onlyBalancers tells whether addresses of load balancers are among kinds, and
-// what is lost with the others.
+// onlyBalancers reports whether kinds, a list of Cilium address types, includes LoadBalancerIP.
+// Every other type is reported as a loss at key.
 func (o *object) onlyBalancers(key string, kinds []string) bool {
 	for _, kind := range kinds {
 		if kind != "LoadBalancerIP" {
@@ -89,10 +90,11 @@ func (o *object) ciliumNeighbor(local uint64) peer {
 	return p
 }
 
-// ciliumHops fits the TTL to what is allowed here.
+// ciliumHops normalizes p.Multihop: it clears the value for iBGP peers and for a TTL of 1, and caps
+// it at ttlAnyHops.
 func (o *object) ciliumHops(p *peer) {
 	if p.ASN == p.LocalASN || p.Multihop == 1 {
-		p.Multihop = 0 // so it is anyway
+		p.Multihop = 0 // the default has the same effect
 	}
 	p.Multihop = min(p.Multihop, ttlAnyHops)
 }
@@ -121,7 +123,8 @@ func (o *object) ciliumPassword(p *peer) {
 	}
 }
 
-// ciliumFamilies reads the families of a session.
+// ciliumFamilies returns the address families in a Cilium peer's settings, as sorted "IPv4" and
+// "IPv6". Other AFIs and SAFIs are reported as losses.
 func (o *object) ciliumFamilies() []string {
 	var out []string
 	for _, f := range o.items("families") {
@@ -143,14 +146,14 @@ func (o *object) ciliumFamilies() []string {
 	return slices.Compact(out)
 }
 
-// ciliumSession is a peer with the selectors of the advertisements that it gets.
+// ciliumSession is a peer's name with the label selectors for its CiliumBGPAdvertisements.
 type ciliumSession struct {
-	peer      string // empty: the router is not carried over
+	peer      string // empty if the peer was not imported
 	selectors []string
 }
 
-// ciliumBGP reads the BGP resources of the second generation, which refer to
-// one another.
+// ciliumBGP imports Cilium's BGP v2 resources, resolving the references between cluster configs,
+// peer configs and advertisements.
 func (im *importer) ciliumBGP() {
 	configs := map[string]*object{}
 	for _, o := range im.of("cilium.io", "CiliumBGPPeerConfig") {
@@ -204,8 +207,8 @@ func (im *importer) ciliumPeer(o *object, local uint64, nodes []string, configs 
 	return ciliumSession{im.peers[before].Name, selectors}
 }
 
-// ciliumRouter reads which router a session is with, where that is not said by
-// an address and a number.
+// ciliumRouter completes p from a Cilium peer that is not fully identified by address and ASN. It
+// handles peerInterface, autoDiscovery and a missing peerASN, which becomes "external".
 func (o *object) ciliumRouter(p *peer) {
 	if link := o.text("peerInterface"); link != "" {
 		p.Address += "%" + link
@@ -221,7 +224,7 @@ func (o *object) ciliumRouter(p *peer) {
 	}
 }
 
-// ciliumDetection reads whether BFD watches the session.
+// ciliumDetection gives p a BFD profile if o, a CiliumBGPPeerConfig spec, enables BFD.
 func (o *object) ciliumDetection(p *peer) {
 	bfd := o.object("bfd")
 	if bfd.boolean("enabled", false) {
@@ -235,8 +238,8 @@ func (o *object) ciliumDetection(p *peer) {
 	bfd.done()
 }
 
-// ciliumSettings fills in what a CiliumBGPPeerConfig says, and returns which
-// advertisements the session tells of.
+// ciliumSettings applies o, a CiliumBGPPeerConfig spec, to p. It returns the label selectors for
+// the peer's CiliumBGPAdvertisements.
 func (o *object) ciliumSettings(p *peer) []string {
 	timers := o.object("timers")
 	timers.ciliumTimers(p)
@@ -303,14 +306,14 @@ func (o *object) ciliumLengths(r *bgpRule) {
 	r.AggregationLength, r.AggregationLengthV6 = o.number("aggregationLengthIPv4", 32), o.number("aggregationLengthIPv6", 128)
 }
 
-// ciliumCommunities are the names for communities that are known to Cilium only.
+// ciliumCommunities maps the community names that Cilium accepts, and we do not, to numbers.
 var ciliumCommunities = map[string]string{
 	"internet": "0:0", "planned-shut": "65535:0", "route-filter-translated-v4": "65535:2", "route-filter-v4": "65535:3",
 	"route-filter-translated-v6": "65535:4", "route-filter-v6": "65535:5",
 }
 
-// ciliumCommunity writes a community in two parts, which Cilium also takes as one
-// number.
+// ciliumCommunity converts a BGP community given as a 32-bit number or a Cilium-only name to
+// "high:low" form. Other text is returned unchanged.
 func ciliumCommunity(text string) string {
 	if n, err := strconv.ParseUint(text, 10, 32); err == nil {
 		return fmt.Sprintf("%d:%d", n>>16, n&0xffff)

@@ -12,12 +12,13 @@ import (
 // ownClass is the default of services.loadBalancerClass.
 const ownClass = "ccm-baremetal.io/announcer"
 
-// ciliumNodeClass is that of Cilium's Node IPAM, which gives a Service the addresses of nodes. It
-// uses no pool, and goes on running after the migration.
+// ciliumNodeClass is the loadBalancerClass of Cilium's Node IPAM, which gives a Service the nodes'
+// addresses. It uses no pool, and keeps running after the migration.
 const ciliumNodeClass = "io.cilium/node"
 
-// serveClasses lets the configuration serve the loadBalancerClass of the old product's Services,
-// because that field cannot be edited. It can serve one class, so other Services are losses.
+// serveClasses adopts the loadBalancerClass of the old product's Services, because that field is
+// immutable. Only one class can be configured, so Services that would be left unserved are reported
+// as losses. pooled contains the addresses of all imported pools.
 func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 	byClass := map[string][]*object{}
 	for _, o := range services {
@@ -46,8 +47,9 @@ func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 		}
 		isKnown := im.isKnownClass(class)
 		for _, o := range unserved {
-			// An unknown class may be that of a load balancer that stays, so only its addresses tell.
-			// For a cluster, the report lists the Services that lose one anyway.
+			// An unknown class may belong to another load balancer that stays, so it matters only
+			// if the Service has an address from the imported pools. When importing from a cluster,
+			// the report already lists the Services that would lose an address.
 			losesAddress := o.source != Cluster && slices.ContainsFunc(o.heldAddresses(), pooled.Contains)
 			if isKnown || losesAddress {
 				o.part("spec").lose("loadBalancerClass", "the Service would not be served, because the configuration has the class %s: %s", served, remedy)
@@ -56,8 +58,8 @@ func (im *importer) serveClasses(services []*object, pooled *netipx.IPSet) {
 	}
 }
 
-// isKnownClass tells whether a class is ours, or names a product whose pools are imported, as
-// io.cilium/l2-announcer does.
+// isKnownClass reports whether a loadBalancerClass is ours, or belongs to a product whose pools
+// were imported, such as io.cilium/l2-announcer.
 func (im *importer) isKnownClass(class string) bool {
 	if class == ciliumNodeClass {
 		return false

@@ -1,21 +1,21 @@
-// Package migrate converts the configuration of other bare-metal load balancers into ours, and
-// says what is lost. Texts of YAML or JSON go in, and a configuration with remarks comes out. It
-// is pure. Read Import in migrate.go first.
+// Package migrate converts the configuration of other bare-metal load balancers to ours, and
+// reports the settings that it cannot convert. It takes YAML or JSON and does no I/O. Start with
+// Import in migrate.go.
 //
-// It understands:
+// It supports:
 //
-//   - MetalLB: custom resources, the older ConfigMap, Helm values, and which FRR it uses.
+//   - MetalLB: custom resources, the legacy ConfigMap, Helm values, and its BGP mode.
 //   - kube-vip: its ConfigMap, and the environment of its pods.
-//   - Cilium: pools, layer 2 policies, and both generations of BGP resources.
+//   - Cilium: pools, layer 2 policies, and BGP v1 and v2 resources.
 //   - PureLB.
 //
-// It recognizes OpenELB's resources, and reports them as losses.
+// It recognizes OpenELB's resources, but does not convert them.
 //
-// Nothing is dropped silently. A setting that the new configuration lacks is a loss. A setting
-// that is carried over and worth knowing about is a note. Input that cannot be understood is an
-// error (see Faults), and then there is no configuration. A remark never contains a password.
+// Nothing is dropped silently. A setting that cannot be converted is reported as a loss. A
+// converted setting that needs the user's attention gets a note. Invalid input is an error (see
+// Faults), and yields no configuration. No message ever contains a password.
 //
-// Each product has a reader, such as metallb.go, and a table of all its keys, such as
-// keys_metallb.go. To support another key, add it to the table, read it in the reader, and add a
+// Each product has a converter, such as metallb.go, and tables of all its keys, such as
+// keys_metallb.go. To support another key, add it to the table, read it in the converter, and add a
 // golden file.
 package migrate

@@ -12,7 +12,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// document is what is written, in the order of its keys.
+// document is the generated configuration. Its fields are in output order.
 type document struct {
 	APIVersion     string          `yaml:"apiVersion"`
 	Kind           string          `yaml:"kind"`
@@ -49,9 +49,9 @@ type pool struct {
 	Egress            bool     `yaml:"egress,omitempty"`
 	AnnouncedByOthers bool     `yaml:"announcedByOthers,omitempty"`
 
-	product    config.Dialect    // of whom it comes
-	sourceName string            // what it was called there
-	labels     map[string]string // of the object that it comes from
+	product    config.Dialect    // the product that it was imported from
+	sourceName string            // its name in that product
+	labels     map[string]string // the source object's labels
 	from       *object
 }
 
@@ -64,7 +64,7 @@ type advertisement struct {
 	BGP             *bgpRule `yaml:"bgp,omitempty"`
 
 	product  config.Dialect
-	allPools bool // it is for all pools of the product
+	allPools bool // applies to all pools imported from product
 	from     *object
 }
 
@@ -115,20 +115,21 @@ type peer struct {
 	Families        []string `yaml:"families,omitempty,flow"`
 	NodeSelector    []string `yaml:"nodeSelector,omitempty,flow"`
 
-	sourceName    string // what it was called
-	password      Remark // where the source names its password; the message is not known yet
-	plainPassword bool   // the password itself stands there
+	sourceName    string // its name in the source
+	password      Remark // position of the password or Secret reference; Message is filled in later
+	plainPassword bool   // the source contains the password inline
 	from          *object
 
 	mayCarryBoth bool // the sources do not show whether the session carries one address family or both
 }
 
-// internal tells whether the router is in our own AS.
+// internal reports whether the peer is in the local AS (iBGP).
 func (p peer) internal() bool {
 	return p.ASN == p.LocalASN || p.ASN == string(config.Internal)
 }
 
-// document puts together what has been collected.
+// document assembles everything imported into the new configuration. It returns the YAML, and a map
+// from its entries back to the source objects.
 func (im *importer) document() ([]byte, written, error) {
 	im.namePools()
 	im.leaveToOthers()
@@ -154,7 +155,8 @@ func (im *importer) document() ([]byte, written, error) {
 	return b.Bytes(), w, out.Close()
 }
 
-// useClass takes in the loadBalancerClass that a product serves. The configuration has only one.
+// useClass adopts class, if not empty, as the configuration's loadBalancerClass. If a different
+// class is already set, it reports a loss at key in o instead.
 func (im *importer) useClass(o *object, key, class string) {
 	switch {
 	case class == "":
@@ -165,9 +167,9 @@ func (im *importer) useClass(o *object, key, class string) {
 	}
 }
 
-// routers returns how BGP is spoken. Our AS number is said once, and again only
-// by sessions with another one: with an FRR it is the number of the router, which
-// must not depend on which sessions there are.
+// routers builds the bgp section. The most common local ASN becomes bgp.localASN, and only peers
+// with a different ASN override it. FRR uses that value for its BGP instance, so it must not depend
+// on which sessions a node has.
 func (im *importer) routers() *bgp {
 	b := &bgp{Backend: im.backend, BFDProfiles: im.profiles, Peers: slices.Clone(im.peers)}
 	count := map[uint64]int{}
@@ -185,8 +187,9 @@ func (im *importer) routers() *bgp {
 	return b
 }
 
-// leaveToOthers marks the pools of a MetalLB that only allocates, as it does beside Calico
-// or kube-router. A pool that is left out beside announced ones was more likely forgotten.
+// leaveToOthers sets announcedByOthers on MetalLB's pools if there are no MetalLB advertisements
+// and no BGP peers, as when Calico or kube-router announces. If only some pools lack an
+// advertisement, that is more likely an oversight, so nothing changes.
 func (im *importer) leaveToOthers() {
 	ofMetalLB := func(a advertisement) bool { return a.product == config.MetalLB }
 	if len(im.peers)+len(im.lostPeers) > 0 || slices.ContainsFunc(im.adverts, ofMetalLB) {
@@ -200,11 +203,14 @@ func (im *importer) leaveToOthers() {
 	}
 }
 
-// routersAreLost is the note on an advertisement that works in the source.
+// routersAreLost is the note on an advertisement that is dropped because none of its peers could be
+// imported.
 const routersAreLost = "it is left out, because none of its routers is carried over: give them addresses, and import again"
 
-// announcing returns the advertisements. One that was for all pools of its
-// product is for all pools if there is no other product.
+// announcing returns the final advertisements, with unique names, dropping any that have no pools
+// or peers. If several products were imported, "all pools" becomes a list of the product's own
+// pools. If nothing remains, it returns a placeholder that selects no Node, because the default
+// would announce everything.
 func (im *importer) announcing() []advertisement {
 	products := map[config.Dialect]bool{}
 	for _, p := range im.pools {
@@ -250,7 +256,7 @@ func (im *importer) announcing() []advertisement {
 	return out
 }
 
-// poolsOf returns the names of a product's pools.
+// poolsOf returns the sorted names of the pools imported from product.
 func (im *importer) poolsOf(product config.Dialect) []string {
 	var out []string
 	for _, p := range im.pools {
@@ -262,13 +268,14 @@ func (im *importer) poolsOf(product config.Dialect) []string {
 	return out
 }
 
-// poolKey names a pool as its product does.
+// poolKey identifies a pool by its product and original name.
 type poolKey struct {
 	product config.Dialect
 	name    string
 }
 
-// addPool takes in a pool, under a name that may be one of ours.
+// addPool adds p under its original name, which namePools may change later. It records an error
+// instead if the same product already has a pool with that name.
 func (im *importer) addPool(p pool) {
 	key := poolKey{p.product, p.sourceName}
 	if other, taken := im.poolOrigins[key]; taken {
@@ -281,10 +288,9 @@ func (im *importer) addPool(p pool) {
 	im.pools = append(im.pools, p)
 }
 
-// namePools gives pools the names that they will have, and advertisements
-// these. A name that may stay stays, whatever else would become the same. It
-// sorts by priority, so that the document reads in the order of trying; pools of
-// equal priority keep the order that they have.
+// namePools gives each pool a valid, unique name, and updates the references in advertisements.
+// Names that are already valid take precedence over generated names. It also sorts the pools stably
+// by descending priority, so that they are listed in allocation order.
 func (im *importer) namePools() {
 	slices.SortStableFunc(im.pools, func(a, b pool) int { return cmp.Compare(b.Priority, a.Priority) })
 	taken := map[string]bool{}
@@ -315,9 +321,9 @@ func (im *importer) namePools() {
 	}
 }
 
-// uniqueName makes a name one by the rules, and one that is not taken yet: upper
-// case becomes lower, anything not allowed a dash, and one that is taken gets a
-// number.
+// uniqueName converts name to a valid name that is not in taken, and adds the result to taken. It
+// converts to lower case, replaces invalid characters with hyphens, and appends a number if
+// necessary.
 func uniqueName(name string, taken map[string]bool) string {
 	base := strings.Map(func(r rune) rune {
 		switch {

@@ -7,8 +7,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// dropDuplicates keeps one of each object that was given several times. Copies that differ, as in
-// a base and an overlay, are an error, because it is unknown which one is applied.
+// dropDuplicates removes repeated configuration objects, preferring the cluster's copy. Copies in
+// files that differ, as in a base and an overlay, are an error, because it is unknown which is
+// applied.
 func (im *importer) dropDuplicates() {
 	first := map[string]*object{}
 	im.objects = slices.DeleteFunc(im.objects, func(o *object) bool {
@@ -31,7 +32,8 @@ func (im *importer) dropDuplicates() {
 	})
 }
 
-// same tells whether two values say the same. Of metadata only labels count.
+// same reports whether two YAML values are deeply equal, ignoring key order, null values, status,
+// and all metadata except labels.
 func same(a, b *yaml.Node) bool {
 	a, b = merged(resolved(a)), merged(resolved(b))
 	if a.Kind != b.Kind || a.Kind == yaml.ScalarNode && a.Value != b.Value {
@@ -43,7 +45,8 @@ func same(a, b *yaml.Node) bool {
 	return slices.EqualFunc(a.Content, b.Content, same)
 }
 
-// compared returns the values of a mapping that count for same, by key.
+// compared returns the entries of the mapping n that matter when objects are compared. It omits
+// status and null values, and reduces metadata to its labels.
 func compared(n *yaml.Node) map[string]*yaml.Node {
 	out := map[string]*yaml.Node{}
 	for i := 0; i+1 < len(n.Content); i += 2 {

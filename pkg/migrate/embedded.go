@@ -9,14 +9,14 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// place is where something stands that was found inside of something else.
+// place is the position of a nested value during the search for embedded configuration.
 type place struct {
 	source, path, separator string
-	line                    int // of the key; 0: not known
+	line                    int // the key's line; 0 if unknown
 	depth                   int
 }
 
-// below returns the place of a key.
+// below returns the position of p's child key, which is on the given line.
 func (p place) below(key string, line int) place {
 	if p.path != "" {
 		key = p.path + p.separator + key
@@ -24,13 +24,13 @@ func (p place) below(key string, line int) place {
 	return place{source: p.source, path: key, separator: ".", line: line, depth: p.depth}
 }
 
-// inactiveKeys are the keys below which nothing is applied as it stands. Below "properties", a
-// JSON schema describes keys, as in a chart's values.schema.json.
+// inactiveKeys are skipped in the search for embedded configuration, because their content is not
+// applied as written. "properties" belongs to a JSON schema, such as a chart's values.schema.json.
 var inactiveKeys = []string{"metadata", "status", "patches", "patchesStrategicMerge", "patchesJson6902", "postRenderers", "properties"}
 
-// within looks for configuration inside of an object that is none itself: values
-// of a chart in a HelmRelease, an Application or a HelmChart, manifests in a
-// ConfigMap or in the configuration of a machine. It tells whether there is any.
+// within searches the values of the mapping n for embedded load balancer configuration, collects
+// it, and reports whether it found any. Examples are Helm values in a HelmRelease, Application or
+// HelmChart, and manifests in a ConfigMap or machine configuration. at is the position of n.
 func (im *importer) within(at place, n *yaml.Node) bool {
 	found := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -46,7 +46,8 @@ func (im *importer) within(at place, n *yaml.Node) bool {
 	return len(found) > 0
 }
 
-// search does what within does for a value.
+// search recursively searches any YAML value n for load balancer objects and Helm values, collects
+// them, and reports whether it found any. at is the position of n.
 func (im *importer) search(at place, n *yaml.Node) bool {
 	n = merged(resolved(n))
 	found := false
@@ -76,10 +77,12 @@ func (im *importer) search(at place, n *yaml.Node) bool {
 	return found
 }
 
-// hereDocument finds where a shell script begins to quote a file: <<EOF.
+// hereDocument matches the start of a shell here-document, such as <<EOF.
 var hereDocument = regexp.MustCompile(`(?m)^[^#\n]*<<-? ?['"]?\w`)
 
-// searchText looks for configuration in YAML that stands in a text.
+// searchText parses the string n as YAML, collects the load balancer configuration in it, and
+// reports whether it found any. Invalid YAML is an error and counts as found, except that a shell
+// script is reported as a loss.
 func (im *importer) searchText(at place, n *yaml.Node) bool {
 	t := text{source: at.source, path: at.path, yaml: n.Value, before: at.line - 1, inline: true}
 	if n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
@@ -102,14 +105,15 @@ func (im *importer) searchText(at place, n *yaml.Node) bool {
 	return found
 }
 
-// isObject tells whether n is an object that is read here, or a list of them.
+// isObject reports whether n is a custom resource of a recognized load balancer, or a v1 List.
 func isObject(n *yaml.Node) bool {
 	apiVersion, kind := scalarUnder(n, "apiVersion"), scalarUnder(n, "kind")
 	group, _, _ := strings.Cut(apiVersion, "/")
 	return slices.Contains(kinds[group], kind) || isOpenELB(group, kind) || group == "v1" && kind == "List"
 }
 
-// under returns the value of a key, nil if there is none.
+// under returns the value of key in the mapping n, with aliases and merge keys resolved. It returns
+// nil if n is not a mapping or lacks the key.
 func under(n *yaml.Node, key string) *yaml.Node {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
@@ -122,7 +126,7 @@ func under(n *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// scalarUnder returns the scalar under a key, "" if there is none.
+// scalarUnder returns the scalar value of key in the mapping n, or "" if there is none.
 func scalarUnder(n *yaml.Node, key string) string {
 	if value := under(n, key); value != nil && value.Kind == yaml.ScalarNode {
 		return value.Value
@@ -130,8 +134,9 @@ func scalarUnder(n *yaml.Node, key string) string {
 	return ""
 }
 
-// valuesOf says in which table the keys of a mapping are that is no object:
-// values of a chart, or a configuration by itself. Empty: in none.
+// valuesOf identifies a mapping that is not a Kubernetes object, such as Helm values or MetalLB's
+// legacy configuration, by its characteristic keys. It returns the name of the matching key table,
+// or "" if n is not recognized.
 func valuesOf(n *yaml.Node) string {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return under(n, name) != nil })
@@ -151,21 +156,22 @@ func valuesOf(n *yaml.Node) string {
 	return ""
 }
 
-// hasRouters tells whether n is a list of routers of MetalLB.
+// hasRouters reports whether n is a list of BGP peers in MetalLB's legacy format.
 func hasRouters(n *yaml.Node) bool {
 	return n != nil && n.Kind == yaml.SequenceNode && slices.ContainsFunc(n.Content, func(item *yaml.Node) bool {
 		return under(merged(resolved(item)), "peer-address") != nil
 	})
 }
 
-// hasPrefixed tells whether a mapping has a key that begins like that.
+// hasPrefixed reports whether n is a mapping with a key that starts with one of prefixes.
 func hasPrefixed(n *yaml.Node, prefixes ...string) bool {
 	return n != nil && n.Kind == yaml.MappingNode && slices.ContainsFunc((&object{node: n}).keys(), func(key string) bool {
 		return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(key, p) })
 	})
 }
 
-// values takes in what is no object, but configures a load balancer.
+// values queues n for conversion. n contains Helm values or other load balancer configuration that
+// is not a Kubernetes object.
 func (im *importer) values(at place, n *yaml.Node) {
 	if o := im.object(at.source, at.path, valuesOf(n), n); o != nil {
 		if at.separator != "" && at.path != "" {

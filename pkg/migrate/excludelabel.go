@@ -6,11 +6,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// firstMinorWithExcludeLabel is the minor version since which MetalLB honours the label.
+// firstMinorWithExcludeLabel is the first minor version of MetalLB that honours
+// config.LabelExclude.
 const firstMinorWithExcludeLabel = 14
 
-// A labelRule is what a product does with the label that excludes a Node from load balancers.
-// kubeadm and Talos give it to control-plane nodes, which are all nodes of a small cluster.
+// A labelRule describes how a product treats config.LabelExclude. kubeadm and Talos set that label
+// on control-plane nodes, which in a small cluster means every node.
 type labelRule int
 
 const (
@@ -19,7 +20,8 @@ const (
 	dependsOnVersion // and the sources do not show the version
 )
 
-// labelRuleOf returns the rule of a product, and the product's name for a note.
+// labelRuleOf returns whether product honours the exclude-from-external-load-balancers label, and
+// the product's name for use in a note.
 func (im *importer) labelRuleOf(product config.Dialect) (labelRule, string) {
 	switch {
 	case product == config.KubeVIP:
@@ -38,11 +40,11 @@ func (im *importer) labelRuleOf(product config.Dialect) (labelRule, string) {
 	return dependsOnVersion, "MetalLB"
 }
 
-// excludeLabel returns the value of that key with which the same Nodes announce as before. The key
-// applies to all advertisements. So if the products differ, it adds the label to the selectors of
-// the product that honours it.
+// excludeLabel returns the excludeLabel setting that keeps the same Nodes announcing as before the
+// migration, or "" for the default. The setting is global. If only some products honour the exclude
+// label, it returns "ignore" and narrows the node selectors of those products' adverts in place.
 func (im *importer) excludeLabel(adverts []advertisement) (value config.ExcludeLabel) {
-	if im.metallbIgnoresLabel { // it stays for advertisements that are added later
+	if im.metallbIgnoresLabel { // also applies to advertisements that the user adds later
 		value = config.IgnoreLabel
 	}
 	var honouring []*advertisement
@@ -72,7 +74,8 @@ func (im *importer) excludeLabel(adverts []advertisement) (value config.ExcludeL
 	return value
 }
 
-// noteUnknownMetalLB says what the configuration assumes about the label, and how to change that.
+// noteUnknownMetalLB records a note that MetalLB's version is unknown, so the chosen excludeLabel
+// value may not match its behaviour.
 func (im *importer) noteUnknownMetalLB(value config.ExcludeLabel) {
 	const unknown = "the sources do not show MetalLB's version. Since 0.14 it does not announce from Nodes with the label " + config.LabelExclude +
 		", which kubeadm and Talos give to control-plane nodes"
@@ -83,7 +86,8 @@ func (im *importer) noteUnknownMetalLB(value config.ExcludeLabel) {
 	im.note(Remark{Message: unknown + ", and neither does the configuration. For an older MetalLB add excludeLabel: ignore, or import the speakers' DaemonSet too"})
 }
 
-// withoutExcludedNodes narrows node selectors, of which any may match. None selects all Nodes.
+// withoutExcludedNodes returns the ORed node selectors, each narrowed to Nodes without
+// config.LabelExclude. An empty input means all Nodes.
 func withoutExcludedNodes(selectors []string) []string {
 	const unlabelled = "!" + config.LabelExclude
 	if len(selectors) == 0 {

@@ -18,7 +18,8 @@ import (
 // dualStackAddressFamily. Our sessions behave like the newer ones.
 const firstMinorWithOneFamily = 15
 
-// metallbFamilies sets the families of a session. It needs the pools, the mode and the release.
+// metallbFamilies sets p's address families to match MetalLB's behaviour for the BGPPeer spec. The
+// pools, the BGP mode and MetalLB's version must have been read first.
 func (im *importer) metallbFamilies(spec *object, p *peer) {
 	disableMP := spec.boolean("disableMP", false)
 	saysOneFamily := disableMP || spec.has("dualStackAddressFamily")
@@ -34,7 +35,9 @@ func (im *importer) metallbFamilies(spec *object, p *peer) {
 	}
 }
 
-// familiesBefore015 sets the families of a session of such a release.
+// familiesBefore015 sets p's address families for MetalLB before 0.15, whose FRR modes send both
+// families on every session. It enables both if a pool needs that, and sets p.mayCarryBoth if the
+// mode is unknown.
 func (im *importer) familiesBefore015(spec *object, p *peer) {
 	switch {
 	case im.mode == modeNative:
@@ -46,7 +49,8 @@ func (im *importer) familiesBefore015(spec *object, p *peer) {
 	}
 }
 
-// hasOtherFamily tells whether a pool of MetalLB has addresses of another family than a router.
+// hasOtherFamily reports whether any MetalLB pool has addresses of a different family than the IP
+// address router.
 func (im *importer) hasOtherFamily(router string) bool {
 	address, err := netip.ParseAddr(router)
 	if err != nil {
@@ -58,8 +62,9 @@ func (im *importer) hasOtherFamily(router string) bool {
 	})
 }
 
-// warn reports the warnings about the new configuration as notes. A family that no session
-// carries is a loss instead, if MetalLB may have advertised it.
+// warn records the validation warnings about the generated configuration c as notes, using made to
+// locate them in the sources. An address family that no BGP session carries is reported as a loss
+// instead, if MetalLB may have advertised it.
 func (im *importer) warn(c config.Config, made written) {
 	lost := map[config.Error]bool{}
 	if slices.ContainsFunc(im.peers, func(p peer) bool { return p.mayCarryBoth }) {
@@ -78,11 +83,11 @@ func (im *importer) warn(c config.Config, made written) {
 
 var (
 	speakerImage = regexp.MustCompile(`speaker:v?0\.(\d+)\.`)
-	chartVersion = regexp.MustCompile(`^v?0\.(\d+)\.[^ |]*$`) // no range that spans minor releases
+	chartVersion = regexp.MustCompile(`^v?0\.(\d+)\.[^ |]*$`) // excludes ranges that span minor versions
 )
 
-// metallbRelease finds MetalLB's minor release: by the image of its speakers, or else by the
-// version of its chart. It stays unknown if the sources disagree.
+// metallbRelease sets im.metallbMinor to MetalLB's minor version, taken from the speaker image or
+// else the chart version. It stays 0 if the sources disagree.
 func (im *importer) metallbRelease() {
 	var images, charts []int
 	for _, o := range im.objects {

@@ -9,8 +9,8 @@ import (
 	"go4.org/netipx"
 )
 
-// edges returns the first and the last address of a CIDR that has more than
-// two.
+// edges returns the first and last addresses of the CIDR in text. ok is false if text is not a CIDR
+// with more than two addresses.
 func edges(text string) (first, last string, ok bool) {
 	prefix, err := netip.ParsePrefix(text)
 	if err != nil || prefix.Addr().BitLen()-prefix.Bits() < 2 {
@@ -20,11 +20,12 @@ func edges(text string) (first, last string, ok bool) {
 	return whole.From().String(), whole.To().String(), true
 }
 
-// maxGlobs bounds what one expression becomes.
+// maxGlobs limits the number of globs that one regular expression may expand to.
 const maxGlobs = 16
 
-// globsOf returns globs that together match exactly the names that an expression
-// matches somewhere inside, and whether there are such.
+// globsOf converts a regular expression to globs that together match exactly the same names. As
+// usual, an unanchored expression matches anywhere in a name. ok is false if it cannot be converted
+// exactly within maxGlobs globs.
 func globsOf(expression string) (out []string, ok bool) {
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
@@ -43,7 +44,8 @@ func globsOf(expression string) (out []string, ok bool) {
 	return out, len(all) <= maxGlobs
 }
 
-// alternatives spells out groups and choices. It stops at one more than maxGlobs.
+// alternatives expands the groups and alternations in p into flat sequences, so a(b|c) yields ab
+// and ac. It returns at most maxGlobs+1 sequences.
 func alternatives(p *syntax.Regexp) (out [][]*syntax.Regexp) {
 	switch p.Op {
 	case syntax.OpAlternate:
@@ -68,7 +70,8 @@ func alternatives(p *syntax.Regexp) (out [][]*syntax.Regexp) {
 	return out[:min(len(out), maxGlobs+1)]
 }
 
-// glob returns the glob of one alternative, and whether there is one.
+// glob converts a sequence of regular expression nodes to a glob, adding * at each unanchored end.
+// It returns false if there is no equivalent glob.
 func glob(parts []*syntax.Regexp) (string, bool) {
 	before, after := "*", "*"
 	if len(parts) > 0 && parts[0].Op == syntax.OpBeginText {
@@ -92,8 +95,8 @@ func glob(parts []*syntax.Regexp) (string, bool) {
 	return out, out != ""
 }
 
-// piece returns the glob of a part of an expression; open says that anything
-// may follow it.
+// piece converts one regular expression node to a glob fragment, and reports whether that is
+// possible. open means that the node ends an unanchored expression, so any text may follow.
 func piece(p *syntax.Regexp, open bool) (string, bool) {
 	switch p.Op {
 	case syntax.OpEmptyMatch:
@@ -111,8 +114,9 @@ func piece(p *syntax.Regexp, open bool) (string, bool) {
 	return "", false
 }
 
-// repeated returns the glob of a repetition: of any character, or of whatever
-// if anything may follow anyway.
+// repeated converts a regular expression repetition (*, + or ?) to a glob fragment, and reports
+// whether that is possible. It works for .* and .+, and for other repetitions only if open is true,
+// meaning that any text may follow.
 func repeated(p *syntax.Regexp, open bool) (string, bool) {
 	sub := p.Sub[0]
 	any := sub.Op == syntax.OpAnyCharNotNL || sub.Op == syntax.OpAnyChar
@@ -126,8 +130,8 @@ func repeated(p *syntax.Regexp, open bool) (string, bool) {
 	return "", false
 }
 
-// class returns the glob of a set of characters: letters, digits, and what
-// means nothing inside of brackets.
+// class converts a character class, given as pairs of range bounds, to a glob such as [a-z0-9]. It
+// returns false unless all bounds are letters, digits or characters that are safe inside brackets.
 func class(pairs []rune) (string, bool) {
 	var b strings.Builder
 	b.WriteByte('[')
@@ -149,7 +153,8 @@ func class(pairs []rune) (string, bool) {
 	return b.String(), len(pairs) > 0
 }
 
-// interfaces turns expressions into globs. One that is none is a loss.
+// interfaces converts the regular expressions for interface names under key to globs. An expression
+// that cannot be converted is reported as a loss.
 func (o *object) interfaces(key string) []string {
 	var out []string
 	for _, expression := range o.stringList(key) {
@@ -158,13 +163,14 @@ func (o *object) interfaces(key string) []string {
 	return out
 }
 
-// globs turns one expression into globs.
+// globs converts a regular expression for interface names to globs. If that is impossible, it
+// reports a loss at key and returns nil.
 func (o *object) globs(key, expression string) []string {
 	exact, ok := globsOf(expression)
 	var out []string
 	for _, text := range exact {
 		if head, found := strings.CutSuffix(text, "]*"); found {
-			out = append(out, head+"]", head+"]?*") // a document takes ]* for an expression
+			out = append(out, head+"]", head+"]?*") // config.Load rejects ]* as a regular expression
 		} else {
 			out = append(out, text)
 		}

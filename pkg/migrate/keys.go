@@ -9,34 +9,34 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// fate is what becomes of a key of another product.
+// fate describes how the import handles another product's key.
 type fate string
 
 const (
-	kept     fate = "kept"     // the document says the same
-	lost     fate = "lost"     // the document does not say it
-	needless fate = "needless" // nothing has to say it here
+	kept     fate = "kept"     // converted to an equivalent setting
+	lost     fate = "lost"     // cannot be converted, and is reported
+	needless fate = "needless" // needs no equivalent
 )
 
-// key is a key of another product. The tables of them are the only place that
-// says which keys there are: one that is in none is unknown.
+// key describes one key of another product. A key that is in none of the key tables is reported as
+// unknown.
 type key struct {
-	name  string // below its table; several with ", " between them share a fate
+	name  string // path within the table; several paths may be separated by ", "
 	fate  fate
-	here  string // kept: the key of the document, and after "; " what differs; else why, and what to do
-	value string // an example, as YAML
-	gives string // what the example makes of the document, if it is kept
+	here  string // if kept, our key, optionally followed by "; " and differences; otherwise the reason or advice
+	value string // an example value in YAML, for tests
+	gives string // text that the example must produce in the configuration, if kept
 }
 
-// table is what one kind of object of a product has.
+// table lists the keys of one kind of object.
 type table struct {
-	root string // by which objects refer to it
+	root string // the name that object.schema refers to
 	what string
 	keys []key
 }
 
-// products are the tables of all products that are read, and of some of which
-// only annotations are known.
+// products contains the key tables of all supported products, and of some for which only
+// annotations are recognized.
 var products = []struct {
 	of     config.Dialect
 	name   string
@@ -49,16 +49,16 @@ var products = []struct {
 	{"", "OpenELB and Calico", otherTables},
 }
 
-// commonKeys is what all objects of Kubernetes have.
+// commonKeys are the standard top-level keys of Kubernetes objects.
 var commonKeys = []string{"apiVersion", "kind", "metadata", "spec", "status"}
 
-// level is what the tables know of the keys in one place.
+// level contains the known keys of one mapping.
 type level struct {
 	keys     map[string]key
-	patterns []string // names in keys that have a * in them, the longest first
+	patterns []string // the key names that contain a *, longest first
 }
 
-// levels are all places that the tables know, by the way to them.
+// levels indexes the key tables by schema path, such as "BGPPeer.spec".
 var levels = sync.OnceValue(func() map[string]*level {
 	out := map[string]*level{}
 	for _, p := range products {
@@ -73,10 +73,11 @@ var levels = sync.OnceValue(func() map[string]*level {
 	return out
 })
 
-// enter adds a key, and those that lead to it.
+// enter adds k to the index all, at the dotted path name below schema. It also adds entries for the
+// parent keys.
 func enter(all map[string]*level, schema, name string, k key) {
 	rest, below := "", false
-	if schema != "annotation" { // the only names with a dot
+	if schema != "annotation" { // only annotation names contain literal dots
 		name, rest, below = strings.Cut(name, ".")
 	}
 	at := all[schema]
@@ -98,7 +99,8 @@ func enter(all map[string]*level, schema, name string, k key) {
 	}
 }
 
-// lookupKey returns what the tables say of a key in an object.
+// lookupKey returns the key table's entry for name in the mapping at schema, such as
+// "BGPPeer.spec". It tries an exact match, then wildcards, and returns false for an unknown key.
 func lookupKey(schema, name string) (key, bool) {
 	at := levels()[schema]
 	if at == nil {
@@ -115,7 +117,7 @@ func lookupKey(schema, name string) (key, bool) {
 	return key{}, false
 }
 
-// otherTables are annotations of products that are not read.
+// otherTables lists the annotations of products whose configuration is not imported.
 var otherTables = []table{
 	{"annotation", "annotations of Services", []key{
 		{"lb.kubesphere.io/v1alpha1", lost, "remove it", "openelb", ""},

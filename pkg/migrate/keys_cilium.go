@@ -1,6 +1,6 @@
 package migrate
 
-// ciliumTables are the keys of Cilium that are about addresses of Services.
+// ciliumTables lists Cilium's keys that concern Service IPs.
 var ciliumTables = []table{
 	{"CiliumLoadBalancerIPPool", "CiliumLoadBalancerIPPool", []key{
 		{"spec.blocks[].cidr, spec.cidrs[].cidr", kept, "pools[].addresses", "192.0.2.8/30", "192.0.2.8/30"},

@@ -2,7 +2,7 @@ package migrate
 
 import "slices"
 
-// multiPool says how to get what the option of that name gives in PureLB.
+// multiPool is the advice for replacing PureLB's multiPool option.
 const multiPool = "Services keep their addresses; for new ones, name a pool per range and set ccm-baremetal.io/address-count: per-pool"
 
 // purelbTables are the keys of PureLB: its custom resources, the values of its
@@ -66,13 +66,14 @@ var purelbTables = []table{
 	}},
 }
 
-// below returns the key of the same name in another place.
+// below returns a copy of k with the given prefix prepended to its name.
 func (k key) below(way string) key {
 	k.name = way + k.name
 	return k
 }
 
-// rangeKeys are the keys of a group's addresses below local and remote.
+// rangeKeys returns the key table entries for a PureLB ServiceGroup's address ranges. below is
+// "spec.local" or "spec.remote".
 func rangeKeys(below string) []key {
 	aggregation := key{"aggregation", needless, "no address is configured on an interface", "/32", ""}
 	if below == "spec.remote" {

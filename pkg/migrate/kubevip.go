@@ -12,17 +12,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// kubeVIPRules is the form of keys in the ConfigMap of kube-vip's cloud provider.
+// kubeVIPRules are the prefixes of the pool keys in the ConfigMap of kube-vip's cloud provider.
 var kubeVIPRules = []string{"cidr-", "range-"}
 
-// isKubeVIP tells whether the data of a ConfigMap has pools of kube-vip's cloud
-// provider.
+// isKubeVIP reports whether a ConfigMap's data defines pools for kube-vip's cloud provider.
 func isKubeVIP(configMap *yaml.Node) bool {
 	return hasPrefixed(under(configMap, "data"), kubeVIPRules...)
 }
 
-// kubevip carries over kube-vip: its cloud provider, which gives out addresses,
-// and its pods, which announce them.
+// kubevip imports kube-vip: the ConfigMaps of its cloud provider, which allocates addresses, and
+// the settings of its pods, which announce them.
 func (im *importer) kubevip() {
 	var all []*object
 	for _, o := range im.of("v1", "ConfigMap") {
@@ -44,16 +43,16 @@ func (im *importer) kubevip() {
 	}
 }
 
-// kubeVIPMap carries over a ConfigMap. Of the keys for a namespace the source
-// takes the first that there is of cidr-NAMESPACE, cidr-global,
-// range-NAMESPACE, range-global, and nothing else even when that is full.
+// kubeVIPMap converts the data of a kube-vip ConfigMap to pools, and adds advertisements according
+// to how. For each namespace, kube-vip uses only the first existing key of cidr-NAMESPACE,
+// cidr-global, range-NAMESPACE and range-global, even if that pool is full.
 func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 	order := ""
 	if data.text("search-order") == "desc" {
 		order = "highest"
 	}
 	global := data.firstOf("cidr-global", "range-global")
-	links := map[string][]string{} // pools by the link that has their addresses
+	links := map[string][]string{} // pool names by interface
 	var own []string
 	for _, namespace := range data.namespaces() {
 		if im.exceedsLimits() != "" {
@@ -94,8 +93,9 @@ func (im *importer) kubeVIPMap(data *object, how kubeVIPMode) {
 	data.done()
 }
 
-// kubeVIPPool takes in the pool of one key, and tells whether there is one. The
-// source never gives out IPv4 addresses that end in .0 or .255.
+// kubeVIPPool completes p with the addresses under key in a kube-vip ConfigMap, adds the pool, and
+// reports whether it was added. Like kube-vip, the pool skips IPv4 addresses that end in .0 or
+// .255.
 func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 	text := data.text(key)
 	if strings.Contains(text, "0.0.0.0/32") {
@@ -128,8 +128,9 @@ func (im *importer) kubeVIPPool(data *object, key string, p pool) bool {
 	return false
 }
 
-// givenOnce leaves out of a pool what another key has, and tells whether anything
-// remains. The source may give such addresses to Services of both.
+// givenOnce removes from p the addresses that belong to an earlier kube-vip pool, and reports
+// whether any remain. The overlap is reported as a loss at key, because kube-vip could allocate
+// these addresses from either pool.
 func (im *importer) givenOnce(data *object, key string, p *pool) bool {
 	var both, others []string
 	for _, item := range p.Addresses {
@@ -147,7 +148,8 @@ func (im *importer) givenOnce(data *object, key string, p *pool) bool {
 	return len(p.Addresses) > 0
 }
 
-// namespaces returns the namespaces that have a key of their own, sorted.
+// namespaces returns the sorted namespaces that have a cidr- or range- key in o, the data of a
+// kube-vip ConfigMap.
 func (o *object) namespaces() []string {
 	var out []string
 	for _, key := range o.keys() {
@@ -177,15 +179,17 @@ func (o *object) firstOf(keys ...string) string {
 	return ""
 }
 
-// shadowed tells of a key that has no effect in the source either.
+// shadowed records a note, if key is set, that it is skipped because the second key overrides it in
+// kube-vip too.
 func (o *object) shadowed(key, by string) {
 	if o.has(key) && key != by {
 		o.note(key, "has no effect in the source, because of %s; it is left out", by)
 	}
 }
 
-// ends returns the first and last addresses of CIDRs that have more than two,
-// unless another one of them has them in its midst.
+// ends returns the first and last address of each CIDR in addresses, for a pool's exclude list, and
+// records a note at key. It skips CIDRs with at most two addresses, and ends that lie in the
+// interior of another CIDR.
 func (o *object) ends(key string, addresses []string) []string {
 	interior, seen := interiorOf(addresses), map[string]bool{}
 	var out []string
@@ -204,7 +208,7 @@ func (o *object) ends(key string, addresses []string) []string {
 	return out
 }
 
-// interiorOf returns the addresses of CIDRs without the first and the last of each.
+// interiorOf returns the addresses in cidrs, except for the first and last address of each CIDR.
 func interiorOf(cidrs []string) *netipx.IPSet {
 	var inner []string
 	for _, cidr := range cidrs {

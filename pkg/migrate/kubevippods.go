@@ -13,16 +13,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// kubeVIPMode is how kube-vip announces addresses of Services.
+// kubeVIPMode describes how kube-vip announces Service IPs.
 type kubeVIPMode struct {
-	env         *object // what says so; nil: nothing that was read
+	env         *object // the pod's environment; nil if no pod was found
 	layer2, bgp bool
-	link        string   // that has the addresses, as kube-vip names it
-	nodes       []string // selectors; nil: all
+	link        string   // kube-vip's interface setting, which may be "auto"
+	nodes       []string // node selectors; nil means all nodes
 }
 
-// kubeVIPPods reads the environment of kube-vip's pods. Static pods of several
-// nodes are alike, so the first that serves Services counts.
+// kubeVIPPods imports the environment of kube-vip's pods, and returns how they announce Services.
+// Static pods are normally identical on all nodes, so it uses the first workload that serves
+// Services, and reports differing workloads as losses.
 func (im *importer) kubeVIPPods() kubeVIPMode {
 	var alike []kubeVIPWorkload
 	for _, w := range im.kubeVIPWorkloads() {
@@ -57,8 +58,8 @@ func kubeVIPNodes(workloads []kubeVIPWorkload) []string {
 	return slices.Compact(out)
 }
 
-// kubeVIPLink returns the interface that a setting names. Empty stands for the link
-// in the address's subnet, which kube-vip calls auto.
+// kubeVIPLink converts kube-vip's interface setting to an interface name. For "auto" and "lo" it
+// returns "", which selects the interface by the address's subnet.
 func kubeVIPLink(name string) string {
 	if name == "auto" || name == "lo" {
 		return ""
@@ -66,10 +67,10 @@ func kubeVIPLink(name string) string {
 	return name
 }
 
-// fromElsewhere are the variables whose value may be in another place.
+// fromElsewhere are the environment variables for which valueFrom is supported.
 var fromElsewhere = []string{"bgp_routerid", "bgp_peerpass"}
 
-// secondSession is the loss of a kube-vip that has to keep its BGP sessions.
+// secondSession is the loss reported if kube-vip must keep its BGP sessions for the control plane.
 const secondSession = "kube-vip keeps its sessions for the control plane's address, and a router takes one session per source address: " +
 	"beside the announcers' sessions from the same nodes, the API server or the Services would lose their routes. " +
 	`Run kube-vip only on the control-plane nodes, give each peer nodeSelector: "!node-role.kubernetes.io/control-plane", and let the router accept the other nodes. ` +
@@ -102,8 +103,9 @@ func (im *importer) kubeVIPEnv(w kubeVIPWorkload, nodes []string) kubeVIPMode {
 	return how
 }
 
-// kubeVIPAnnounces adds the advertisements for the pools of a ConfigMap, which
-// are given by the link that has their addresses.
+// kubeVIPAnnounces adds the layer 2 and BGP advertisements for the pools of a kube-vip ConfigMap.
+// links maps interface names to pool names. If no kube-vip pod was found, it assumes layer 2 from
+// all nodes.
 func (im *importer) kubeVIPAnnounces(data *object, how kubeVIPMode, links map[string][]string) {
 	if how.env == nil {
 		how.layer2 = true
@@ -128,7 +130,8 @@ func (im *importer) kubeVIPAnnounces(data *object, how kubeVIPMode, links map[st
 	}
 }
 
-// kubeVIPRouters reads the routers that kube-vip has sessions with.
+// kubeVIPRouters imports the BGP peers from kube-vip's environment, and gives each the node
+// selectors in nodes.
 func (im *importer) kubeVIPRouters(env *object, nodes []string) {
 	for item := range strings.SplitSeq(env.text("bgp_peers"), ",") {
 		if item != "" {
@@ -146,8 +149,8 @@ func (im *importer) kubeVIPRouters(env *object, nodes []string) {
 	}
 }
 
-// kubeVIPRouter reads one item of bgp_peers:
-// address:AS:password:multihop:port:options:BFD.
+// kubeVIPRouter imports one BGP peer from an item of kube-vip's bgp_peers, which has the form
+// address:AS:password:multihop:port:options:BFD. nodes are the peer's node selectors.
 func (im *importer) kubeVIPRouter(env *object, item string, nodes []string) {
 	p := peer{password: env.at("bgp_peers"), NodeSelector: nodes}
 	rest, unnumbered := strings.CutPrefix(item, "unnumbered:")
@@ -182,7 +185,9 @@ func (im *importer) kubeVIPRouter(env *object, item string, nodes []string) {
 	im.kubeVIPSession(env, "bgp_peers", p, parts[3] == "true")
 }
 
-// kubeVIPDetection returns the BFD profile for enabled;receive;transmit;multiplier.
+// kubeVIPDetection adds a BFD profile for the fields of kube-vip's
+// "enabled;receive;transmit;multiplier" setting, and returns its name. It returns "" if BFD is
+// disabled or fields are missing.
 func (im *importer) kubeVIPDetection(env *object, parts []string) string {
 	if len(parts) < 4 || parts[0] != "true" {
 		return ""
@@ -201,7 +206,8 @@ const (
 	kubeVIPDefaultHoldTime = "30s"
 )
 
-// kubeVIPSession adds a session, with what all of them have in common.
+// kubeVIPSession completes p with kube-vip's global BGP settings from env, such as the local ASN
+// and timers, and adds the peer. key is the variable that defined the peer, for messages.
 func (im *importer) kubeVIPSession(env *object, key string, p peer, multihop bool) {
 	p.LocalASN = cmp.Or(env.asn("bgp_as"), kubeVIPDefaultASN)
 	p.SourceAddress = env.text("bgp_sourceip")

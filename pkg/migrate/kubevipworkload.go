@@ -12,7 +12,7 @@ import (
 // kubeVIPWorkload is one installation of kube-vip: a pod, a DaemonSet or chart values.
 type kubeVIPWorkload struct {
 	env    *object
-	values *object // nil: it is not a chart
+	values *object // the Helm values; nil for a manifest
 	spec   *object // has nodeSelector and affinity; nil for a single pod
 }
 
@@ -44,7 +44,8 @@ func (im *importer) kubeVIPWorkloads() []kubeVIPWorkload {
 	return out
 }
 
-// on reports whether a switch is on. One whose value is not in the source counts as on.
+// on reports whether the boolean variable or flag name is enabled, taking the chart's defaults into
+// account. A variable set by valueFrom counts as enabled.
 func (w kubeVIPWorkload) on(name string) bool {
 	key, value := w.env.pair(name)
 	switch {
@@ -62,14 +63,14 @@ func (w kubeVIPWorkload) servesControlPlane() bool {
 	return w.on("cp_enable") || w.on("--controlplane")
 }
 
-// nodes returns the node selectors of the workload, of which any may match; nil
-// selects all nodes.
+// nodes converts the workload's nodeSelector and required node affinity to ORed label selectors.
+// Nil selects all nodes.
 func (w kubeVIPWorkload) nodes() []string {
 	if w.spec == nil {
 		return nil
 	}
 	spec := *w.spec
-	spec.schema, spec.lenient = "pod", true // what a selector cannot express is a loss
+	spec.schema, spec.lenient = "pod", true // report unsupported terms as losses, not errors
 	var labels []string
 	for key, value := range spec.stringMap("nodeSelector") {
 		if key != "kubernetes.io/os" { // the announcer runs only on Linux anyway
@@ -87,7 +88,8 @@ func (w kubeVIPWorkload) nodes() []string {
 	return terms
 }
 
-// kubeVIPControlPlane notes the control plane's address, if the workload holds one.
+// kubeVIPControlPlane records the control plane's virtual IPs, if w serves them, so that they are
+// not allocated to Services. It adds a note on how to migrate them.
 func (im *importer) kubeVIPControlPlane(w kubeVIPWorkload) {
 	if !w.servesControlPlane() {
 		return
@@ -108,7 +110,8 @@ func (im *importer) kubeVIPControlPlane(w kubeVIPWorkload) {
 		cmp.Or(strings.Join(addresses, ","), "ADDRESS")))
 }
 
-// reserved returns the control plane's addresses that a pool would give to a Service.
+// reserved returns the control plane's addresses that lie in an imported pool, and so must be
+// excluded from allocation.
 func (im *importer) reserved() []string {
 	out := slices.DeleteFunc(slices.Clone(im.controlPlane), func(address string) bool {
 		return !slices.ContainsFunc(im.pools, func(p pool) bool { return overlap(setOf(p.Addresses), address) })

@@ -9,8 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// isKustomization tells whether an object tells kustomize what to do, or Flux,
-// which has it do so.
+// isKustomization reports whether o is a kustomization file or a Flux Kustomization.
 func isKustomization(o *object) bool {
 	bare := o.kind == "" && slices.ContainsFunc([]string{"resources", "bases", "components", "configMapGenerator", "helmCharts", "patchesStrategicMerge"}, o.isList)
 	return strings.HasPrefix(o.group, "kustomize.") || bare
@@ -21,8 +20,8 @@ func (o *object) isList(key string) bool {
 	return n != nil && n.Kind == yaml.SequenceNode
 }
 
-// kustomization reads what a kustomization itself has: ConfigMaps that it
-// generates, and values of charts. Patches are not applied.
+// kustomization collects the configuration inside the kustomization o: generated ConfigMaps and
+// Helm values. It does not apply patches, and reports a loss if they target load balancer objects.
 func (im *importer) kustomization(o *object, at place) {
 	im.within(at, o.node)
 	if n := under(o.node, "configMapGenerator"); n != nil {
@@ -37,21 +36,23 @@ func (im *importer) kustomization(o *object, at place) {
 	}
 }
 
-// renderKustomize says how to import what is active.
+// renderKustomize returns advice to import the output of kubectl kustomize for the directory of the
+// file source.
 func renderKustomize(source string) string {
 	return "import the rendered result, kubectl kustomize " + path.Dir(source) + " | ccm-baremetal import -"
 }
 
 var ourKinds = regexp.MustCompile(`\b(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + `|kubevip)\b`)
 
-// changesUs tells whether a patch is for objects that are read here.
+// changesUs reports whether the patch n mentions a supported load balancer kind, or kube-vip's
+// ConfigMap.
 func changesUs(n *yaml.Node) bool {
 	n = resolved(n)
 	return n.Kind == yaml.ScalarNode && ourKinds.MatchString(n.Value) || slices.ContainsFunc(n.Content, changesUs)
 }
 
-// generated reads a ConfigMap that is generated from literals. One from files
-// is read where these are.
+// generated builds a ConfigMap from the literals of a kustomize configMapGenerator entry, and
+// collects it. Files that the generator refers to are imported as separate sources.
 func (im *importer) generated(source string, generator *yaml.Node) {
 	literals := under(generator, "literals")
 	if literals == nil {
@@ -68,7 +69,7 @@ func (im *importer) generated(source string, generator *yaml.Node) {
 	), 1)
 }
 
-// mapping returns a mapping of keys and values in turn.
+// mapping builds a YAML mapping from alternating string keys and *yaml.Node values.
 func mapping(pairs ...any) *yaml.Node {
 	out := &yaml.Node{Kind: yaml.MappingNode}
 	for i := 0; i < len(pairs); i += 2 {

@@ -10,16 +10,17 @@ import (
 )
 
 const (
-	// maxSourceValues bounds the work of parsing one source. It is counted before parsing, and
-	// what kubectl prints has far fewer in the 16 MiB that a file may have.
+	// maxSourceValues limits the work of parsing one source. The values are estimated before
+	// parsing. Even at the file size limit of 16 MiB, kubectl output has far fewer.
 	maxSourceValues = 2_000_000
 
-	// maxSettings bounds the keys and values of all configuration in the sources. More could not
-	// become a document of config.MostBytes.
+	// maxSettings limits the total number of configuration keys and values in all sources. More
+	// would not fit in config.MostBytes.
 	maxSettings = 300_000
 )
 
-// estimateValues counts the marks that can begin a value in a YAML text.
+// estimateValues estimates the number of values in YAML text without parsing it, by counting
+// newlines, commas, opening brackets and list dashes.
 func estimateValues(text string) int {
 	count := 0
 	for _, mark := range []string{"\n", ",", "[", "{", "- "} {
@@ -30,7 +31,8 @@ func estimateValues(text string) int {
 
 func (im *importer) sourceIsTooLarge() bool { return im.sourceValues > maxSourceValues }
 
-// checkSettings refuses configuration that is too large to convert, and names its largest object.
+// checkSettings returns an error if the collected configuration has more than maxSettings keys and
+// values. The error points to the largest object.
 func (im *importer) checkSettings() error {
 	var largest *object
 	var total, most int
@@ -54,7 +56,8 @@ func (im *importer) checkSettings() error {
 	return Faults{largest.remark("", "the sources are too large: their configuration has more than %d keys and values, and %d are here", maxSettings, most)}
 }
 
-// countSettings counts the keys and values of a node, which may be nil. A text with commas is a list.
+// countSettings recursively counts the keys and values in n, which may be nil. Each part of a
+// comma-separated string counts as a value.
 func countSettings(n *yaml.Node) int {
 	if n == nil {
 		return 0
@@ -67,10 +70,10 @@ func countSettings(n *yaml.Node) int {
 	return count
 }
 
-// poolOverhead is what a pool takes in the document besides its name and its addresses.
+// poolOverhead is the size of a pool's YAML without its name and addresses.
 const poolOverhead = len("  - name: \n    addresses: []\n")
 
-// leastBytes returns how long the pool is in the document at least.
+// leastBytes returns a lower bound on the pool's size in the generated YAML.
 func (p pool) leastBytes() int {
 	size := poolOverhead + len(uniqueName(p.sourceName, map[string]bool{}))
 	for _, item := range p.Addresses {
@@ -79,8 +82,9 @@ func (p pool) leastBytes() int {
 	return size
 }
 
-// exceedsLimits says why what has been collected so far cannot become a configuration, or returns "".
-// Later steps compare pools, peers and advertisements with one another, which would take long.
+// exceedsLimits describes the size limit that the pools, peers or advertisements imported so far
+// exceed, or returns "". Callers use it to stop early, because later steps compare entries
+// pairwise.
 func (im *importer) exceedsLimits() string {
 	switch {
 	case im.poolBytes > config.MostBytes:

@@ -11,14 +11,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// ttlAnyHops is the TTL of packets to a router any number of hops away: the
-// most that a document of ours takes.
+// ttlAnyHops is the highest multihop value that we accept. It is used for multihop peers without a
+// hop limit.
 const ttlAnyHops = 254
 
-// defaultGracefulRestart is for how long a router keeps routes when MetalLB asks it to.
+// defaultGracefulRestart is the restart time for a source that enables graceful restart without
+// specifying a time.
 const defaultGracefulRestart = "120s"
 
-// metallb carries over MetalLB, in all the forms that it has had.
+// metallb imports MetalLB's custom resources, legacy ConfigMap and Helm values.
 func (im *importer) metallb() {
 	im.metallbMode()
 	im.metallbRelease()
@@ -60,7 +61,8 @@ func (im *importer) metallbCommunities() {
 	}
 }
 
-// alias takes in a name for a community.
+// alias registers name as an alias for the BGP community value. It records an error on o if value
+// is invalid or name already has a different value.
 func (im *importer) alias(o *object, name, value string) {
 	if _, err := config.ParseCommunity(value); err != nil {
 		o.errorf("", "the community %q of %q %v", value, name, err)
@@ -73,8 +75,9 @@ func (im *importer) alias(o *object, name, value string) {
 	im.communities[name] = value
 }
 
-// metallbPools reads IPAddressPools. There the lowest priority number comes
-// first and 0 last, and pools that are for everybody come after all others.
+// metallbPools imports MetalLB's IPAddressPools and AddressPools, renumbering their priorities so
+// that the highest comes first. MetalLB tries the lowest number first, then priority 0, then pools
+// without serviceAllocation.
 func (im *importer) metallbPools() {
 	objects := im.of("metallb.io", "IPAddressPool", "AddressPool")
 	ranks := map[uint64]int{0: 1}
@@ -111,7 +114,7 @@ func (im *importer) metallbPools() {
 	}
 }
 
-// restrict reads for whom a pool is.
+// restrict applies the namespace and Service restrictions in o, a MetalLB serviceAllocation, to p.
 func (o *object) restrict(p *pool) {
 	p.Namespaces = o.stringList("namespaces")
 	p.NamespaceSelector = o.selectors("namespaceSelectors")
@@ -125,8 +128,8 @@ func (o *object) restrict(p *pool) {
 	}
 }
 
-// oldKindAdvertises reads the advertisements inside of an AddressPool, the kind
-// before IPAddressPool.
+// oldKindAdvertises imports the advertisements embedded in a MetalLB AddressPool, the predecessor
+// of IPAddressPool.
 func (im *importer) oldKindAdvertises(o, spec *object) {
 	im.oldProtocol(spec, o.name, "protocol", "bgpAdvertisements")
 }
@@ -154,7 +157,8 @@ func (im *importer) metallbPeers() {
 	}
 }
 
-// metallbIdentity reads as what a router sees us, apart from myASN.
+// metallbIdentity copies localASN and sourceAddress from a MetalLB BGPPeer spec to p. In frr-k8s
+// mode, where MetalLB ignores both, they are reported as losses instead.
 func (im *importer) metallbIdentity(spec *object, p *peer) {
 	const ignored = "MetalLB up to 0.16 does not use it in frr-k8s mode"
 	if im.mode == modeFRRK8s {
@@ -183,11 +187,12 @@ func (im *importer) metallbIdentity(spec *object, p *peer) {
 	}
 }
 
-// times reads the hold time and the keepalive time of a session. With only a keepalive time, the
-// hold time is three times that, as in the source.
+// times sets p's BGP hold and keepalive times from the keys named hold and keepalive. If only the
+// keepalive time is set, the hold time is three times as long, as in the source product. A
+// keepalive time above a third of the hold time is dropped and reported as a loss.
 func (o *object) times(p *peer, hold, keepalive string) {
 	p.HoldTime, p.KeepaliveTime = o.duration(hold), o.duration(keepalive)
-	h, _ := time.ParseDuration(p.HoldTime) // both are empty, or as duration writes them
+	h, _ := time.ParseDuration(p.HoldTime) // both are empty or valid
 	k, _ := time.ParseDuration(p.KeepaliveTime)
 	switch {
 	case h == 0 && o.has(hold):
@@ -207,10 +212,10 @@ func (o *object) secretName() string {
 	return o.text("name")
 }
 
-// asn reads an AS number, written as one number.
+// asn returns the 32-bit AS number under key, or 0 if it is missing. Dotted notation is an error.
 func (o *object) asn(key string) uint64 { return o.number(key, 1<<32-1) }
 
-// requiredASN reads an AS number without which the source has no session.
+// requiredASN returns the AS number under key, and records an error if it is missing.
 func (o *object) requiredASN(key string) uint64 {
 	if o.scalar(key) == "" {
 		o.errorf(key, "the AS number is missing")
@@ -218,7 +223,8 @@ func (o *object) requiredASN(key string) uint64 {
 	return o.asn(key)
 }
 
-// peerASN reads the AS number of a router.
+// peerASN sets p.ASN from the number under key, or from "internal" or "external" under the key
+// named dynamic. It records an error unless exactly one of them is set.
 func (o *object) peerASN(p *peer, key, dynamic string) {
 	kind := o.text(dynamic)
 	if kind == "" {
@@ -231,7 +237,8 @@ func (o *object) peerASN(p *peer, key, dynamic string) {
 	}
 }
 
-// multihop reads that a router may be any number of hops away.
+// multihop gives p the maximum TTL if the boolean under key is true. For iBGP and unnumbered peers,
+// where that has no effect, it reports a loss instead.
 func (o *object) multihop(p *peer, key string) {
 	if !o.boolean(key, false) {
 		return
@@ -246,7 +253,8 @@ func (o *object) multihop(p *peer, key string) {
 	}
 }
 
-// passwords reads where the password of a session is. Its value is not looked at.
+// passwords sets p's password Secret to secret, or to a generated name if o has an inline password.
+// Having both is an error. The password itself is never copied.
 func (o *object) passwords(p *peer, secret string) {
 	switch plain := o.has("password"); {
 	case plain && secret != "":
@@ -259,7 +267,8 @@ func (o *object) passwords(p *peer, secret string) {
 	}
 }
 
-// addPeer takes in a router.
+// addPeer adds the BGP peer p, which o defines, under a unique name. A peer with neither address
+// nor interface is skipped as a loss, and a peer with both is an error.
 func (im *importer) addPeer(o *object, p peer) {
 	switch {
 	case p.Address == "" && p.Interface == "":
@@ -281,7 +290,8 @@ func (im *importer) addPeer(o *object, p peer) {
 	im.peers = append(im.peers, p)
 }
 
-// peersCalled returns the new names of peers.
+// peersCalled maps the peer names listed under key in o to their names in the new configuration.
+// Unknown peers are skipped with a note.
 func (im *importer) peersCalled(o *object, key string) []string {
 	var out []string
 	for _, name := range o.stringList(key) {
@@ -296,7 +306,8 @@ func (im *importer) peersCalled(o *object, key string) []string {
 	return out
 }
 
-// selectPools reads which pools an advertisement of MetalLB is for.
+// selectPools sets a's pools from ipAddressPools and ipAddressPoolSelectors in the spec of a
+// MetalLB advertisement.
 func (im *importer) selectPools(spec *object, a *advertisement) {
 	names := spec.stringList("ipAddressPools")
 	var selectors []string
@@ -363,7 +374,8 @@ func (im *importer) bgpAdvertisement(o *object) {
 	im.adverts = append(im.adverts, a)
 }
 
-// route reads what routers are told of an address.
+// route fills r with the aggregation lengths, local preference and communities of the MetalLB BGP
+// advertisement o. The string arguments are key names, which differ between MetalLB's formats.
 func (im *importer) route(o *object, r *bgpRule, length, lengthV6, preference string) {
 	r.AggregationLength, r.AggregationLengthV6 = o.number(length, 32), o.number(lengthV6, 128)
 	r.LocalPref = o.number(preference, 1<<32-1)
@@ -375,8 +387,8 @@ func (im *importer) route(o *object, r *bgpRule, length, lengthV6, preference st
 	}
 }
 
-// readCommunities reads communities as numbers. Names are looked up, so that the document
-// needs none.
+// readCommunities returns the BGP communities under key, with MetalLB's aliases resolved so that
+// the new configuration needs none. An undefined alias is reported as a loss.
 func (im *importer) readCommunities(o *object, key string) []string {
 	var out []string
 	for _, text := range o.stringList(key) {

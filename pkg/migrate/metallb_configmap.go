@@ -8,15 +8,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// helmValues reads the values of MetalLB's chart. Up to 0.12 they may have the
-// configuration in them.
+// helmValues imports MetalLB's Helm values, which up to 0.12 may contain the whole configuration
+// inline.
 func (im *importer) helmValues(o *object) {
 	if o.has("existingConfigMap") && o.has("configInline") {
 		o.errorf("configInline", "existingConfigMap is set too: remove the one that is not used")
 		return
 	}
 	if name := o.text("existingConfigMap"); !slices.ContainsFunc(im.objects, func(o *object) bool { return o.kind == "ConfigMap" && o.name == name }) {
-		delete(o.asked, "existingConfigMap") // a loss
+		delete(o.asked, "existingConfigMap") // so that it is reported as a loss
 	}
 	im.metallbOld(o.object("configInline").as("config"))
 	if text := o.text("arpAddresses"); text != "" {
@@ -31,7 +31,7 @@ func (im *importer) helmValues(o *object) {
 	o.done()
 }
 
-// metallbOld reads the configuration up to 0.12.
+// metallbOld imports the legacy ConfigMap format of MetalLB up to 0.12. o may be nil.
 func (im *importer) metallbOld(o *object) {
 	if o == nil {
 		return
@@ -41,7 +41,7 @@ func (im *importer) metallbOld(o *object) {
 		im.alias(o, name, aliases.text(name))
 	}
 	for _, profile := range o.items("bfd-profiles") {
-		im.mode = cmp.Or(im.mode, modeFRR) // it took FRR, and there was no frr-k8s yet
+		im.mode = cmp.Or(im.mode, modeFRR) // BFD required FRR, and frr-k8s did not exist yet
 		im.metallbProfile(profile, profile.text("name"), dashed)
 		profile.done()
 	}
@@ -93,8 +93,9 @@ func (im *importer) oldPool(o *object) {
 	o.done()
 }
 
-// oldProtocol reads how one pool is announced, in the forms in which the pool
-// itself says so.
+// oldProtocol adds the layer 2 or BGP advertisements for the legacy MetalLB pool o, which specifies
+// its own protocol. name is the pool's name; protocol and advertisements are the names of the keys
+// to read.
 func (im *importer) oldProtocol(o *object, name, protocol, advertisements string) {
 	switch p := o.text(protocol); p {
 	case "layer2":

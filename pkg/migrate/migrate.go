@@ -9,25 +9,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Source is a text to read: YAML or JSON, of one or several documents.
+// Source is one input of Import: YAML or JSON, with one or more documents.
 type Source struct {
-	Name string // of the file, for remarks
+	Name string // the file name, for messages
 	Text []byte
 }
 
-// Cluster is the name of a source that is a running cluster. What it has counts
-// before what files say of the same object.
+// Cluster is the Source.Name for objects read from a live cluster. They take precedence over the
+// same objects in files.
 const Cluster = "cluster"
 
-// Remark is something to know about one place in a source.
+// Remark is a note, loss or error about a position in a source.
 type Remark struct {
 	Source  string `json:"source"`         // as in Source.Name
-	Line    int    `json:"line,omitempty"` // counted from 1; 0: not known, or the source has one line only
-	Path    string `json:"path"`           // the object and the way to the value inside of it; empty: the source as a whole
-	Message string `json:"message"`        // what is so, and what to do about it
+	Line    int    `json:"line,omitempty"` // 1-based; 0 if unknown or if the source is a single line
+	Path    string `json:"path"`           // the object, and the value's path within it; empty for the whole source
+	Message string `json:"message"`        // the finding, and what to do about it
 }
 
-// String returns source, line, path and message, leaving out what is not known.
+// String formats r as "source:line: path: message", omitting the parts that are unset.
 func (r Remark) String() string {
 	out := r.Message
 	if r.Path != "" {
@@ -42,7 +42,7 @@ func (r Remark) String() string {
 	return out
 }
 
-// where names the place of a remark in the message of another one.
+// where formats r's position as "source, line N", or just the source, for use in another message.
 func (r Remark) where() string {
 	if r.Line > 0 {
 		return fmt.Sprintf("%s, line %d", r.Source, r.Line)
@@ -50,7 +50,7 @@ func (r Remark) where() string {
 	return r.Source
 }
 
-// Faults are all reasons why there is no document, sorted.
+// Faults is the sorted list of errors that made an import fail.
 type Faults []Remark
 
 // Error returns one line for each error.
@@ -62,17 +62,17 @@ func (f Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Result is what an import found.
+// Result is the outcome of an import.
 type Result struct {
-	Document []byte        // YAML, as config.Load reads it
-	Config   config.Config // what Load made of it
-	Losses   []Remark      // what the document does not say, sorted
-	Notes    []Remark      // what is worth knowing, sorted
+	Document []byte        // the generated configuration in YAML
+	Config   config.Config // Document as loaded by config.Load
+	Losses   []Remark      // settings that could not be converted, sorted
+	Notes    []Remark      // other information for the user, sorted
 }
 
-// Import reads sources and returns the document that means the same. The order
-// of sources, and of objects in them, does not matter; equal sources give equal
-// results. The error is a Faults.
+// Import converts the load balancer configuration in sources to an equivalent ccm-baremetal
+// configuration. The result is deterministic, and does not depend on the order of the sources or
+// their objects. The error is a Faults.
 func Import(sources []Source) (Result, error) {
 	im := &importer{poolOrigins: map[poolKey]*object{}, peerNames: map[string]bool{}, lostPeers: map[string]bool{}}
 	if err := im.read(sources); err != nil {
@@ -117,43 +117,44 @@ func Import(sources []Source) (Result, error) {
 	return Result{Document: text, Config: c, Losses: sortedUnique(im.losses), Notes: sortedUnique(im.notes)}, nil
 }
 
-// refused is the outcome without a document.
+// refused returns the result of a failed import: the losses and notes so far, no configuration, and
+// errs sorted and deduplicated.
 func (im *importer) refused(errs Faults) (Result, error) {
 	return Result{Losses: sortedUnique(im.losses), Notes: sortedUnique(im.notes)}, Faults(sortedUnique(errs))
 }
 
-// importer collects what the readers of the products find during one Import.
+// importer accumulates the state of one Import call.
 type importer struct {
-	objects []*object // of Kubernetes
-	bare    []*object // values of charts, and configurations by themselves
-	empty   []Remark  // places without configuration
+	objects []*object // Kubernetes objects
+	bare    []*object // Helm values, and other configuration that is not a Kubernetes object
+	empty   []Remark  // inputs in which no configuration was found
 
-	sourceValues int // of the source that is being read, with its aliases and embedded texts
+	sourceValues int // values in the current source, including aliases and embedded YAML
 
 	pools           []pool
 	adverts         []advertisement
 	peers           []peer
 	profiles        []bfdProfile
-	communities     map[string]string // what names for them stand for
+	communities     map[string]string // BGP communities by alias
 	class           string
-	handleUnclassed bool // beside class
+	handleUnclassed bool // also serve Services without a class
 
 	poolOrigins map[poolKey]*object // where each of the pools is defined
-	poolBytes   int                 // how long the pools are in the document at least
+	poolBytes   int                 // lower bound on the pools' size in the generated YAML
 	peerNames   map[string]bool
-	lostPeers   map[string]bool // routers that are not carried over, by their names in the sources
+	lostPeers   map[string]bool // original names of the peers that were not imported
 
-	kubeVIPTaken spans // the addresses of the pools of kube-vip
+	kubeVIPTaken spans // the addresses of the kube-vip pools imported so far
 
-	controlPlane []string // its addresses
+	controlPlane []string // the control plane's virtual IPs
 
-	metallbMinor        int  // 14 for MetalLB 0.14; 0: the sources do not show it
-	metallbOldFormat    bool // it announces by the configuration that releases up to 0.12 read
-	metallbIgnoresLabel bool // its speakers are told to ignore the exclude label
+	metallbMinor        int  // 14 for MetalLB 0.14; 0 if unknown
+	metallbOldFormat    bool // some advertisements come from the legacy format (up to 0.12)
+	metallbIgnoresLabel bool // the speakers are configured to ignore the exclude label
 
-	mode    mode           // what speaks BGP for MetalLB
-	frrK8s  bool           // the cluster runs frr-k8s, for MetalLB or for somebody else
-	backend config.Backend // of the document; empty: the default one
+	mode    mode           // MetalLB's BGP implementation
+	frrK8s  bool           // the cluster runs frr-k8s, for MetalLB or another component
+	backend config.Backend // the chosen backend; empty for the default
 
 	losses, notes, errs []Remark
 }
@@ -162,7 +163,7 @@ func (im *importer) lose(r Remark)     { im.losses = append(im.losses, r) }
 func (im *importer) note(r Remark)     { im.notes = append(im.notes, r) }
 func (im *importer) addError(r Remark) { im.errs = append(im.errs, r) }
 
-// sortedUnique returns remarks sorted, each once.
+// sortedUnique returns a copy of remarks, sorted by position and without duplicates.
 func sortedUnique(remarks []Remark) []Remark {
 	out := slices.Clone(remarks)
 	slices.SortFunc(out, func(a, b Remark) int {
@@ -171,7 +172,8 @@ func sortedUnique(remarks []Remark) []Remark {
 	return slices.Compact(out)
 }
 
-// few returns the first of many remarks, and how many there are besides.
+// few sorts and deduplicates the notes about inputs without configuration. Notes beyond the first
+// 20 are replaced by a single note that counts them.
 func few(remarks []Remark) []Remark {
 	const most = 20
 	all := sortedUnique(remarks)
@@ -181,7 +183,7 @@ func few(remarks []Remark) []Remark {
 	return append(all[:most:most], Remark{Message: fmt.Sprintf("%d more files and objects have no load balancer configuration", len(all)-most)})
 }
 
-// quoted returns texts for a message.
+// quoted quotes each of texts and joins them with commas.
 func quoted(texts []string) string {
 	out := make([]string, len(texts))
 	for i, t := range texts {

@@ -13,32 +13,33 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// object is a YAML mapping of a source. It remembers which of its keys have been read. For the
-// others, the tables of keys say whether they are losses. A nil object has no keys.
+// object is a YAML mapping in a source. It tracks which keys have been read, so that the rest can
+// be checked against the key tables and reported as losses. A nil object has no keys.
 type object struct {
 	im        *importer
 	source    string
-	path      string // for people
+	path      string // shown in messages
 	separator string // between path and a key
-	schema    string // where its keys are in the tables
+	schema    string // its path in the key tables, such as "BGPPeer.spec"
 	node      *yaml.Node
-	index     map[string]int // where each key first stands in the node's content
+	index     map[string]int // first index of each key in node.Content
 	asked     map[string]bool
-	lenient   bool // nothing of it goes into the document: what cannot be understood is a loss, no error
+	lenient   bool // report invalid values as losses instead of errors, as for Services
 
-	// Of a Kubernetes object; empty inside of one.
+	// These fields are set for a Kubernetes object, and are empty for nested mappings.
 	group, kind, namespace, name string
 	labels                       map[string]string
-	containsConfig               bool // configuration was found inside of it
+	containsConfig               bool // it embeds load balancer configuration
 }
 
-// object returns a mapping; nil, with an error, if n is none.
+// object wraps the YAML mapping n. source and path locate it in messages, and schema selects its
+// key table. If n is not a mapping, it records an error and returns nil.
 func (im *importer) object(source, path, schema string, n *yaml.Node) *object {
 	return (&object{im: im, source: source}).mapping(path, schema, n)
 }
 
-// inner returns the mapping that stands under a key of o; nil, with an error, if
-// n is none.
+// inner wraps n, the value of key in o, as a child object. If n is not a mapping, it records an
+// error and returns nil.
 func (o *object) inner(key string, n *yaml.Node) *object {
 	return o.mapping(o.at(key).Path, o.schema+"."+withoutIndex(key), n)
 }
@@ -76,7 +77,7 @@ func (o *object) mapping(path, schema string, n *yaml.Node) *object {
 	return o
 }
 
-// as makes o what the tables know by another name.
+// as sets the key table against which o's keys are checked, and returns o, which may be nil.
 func (o *object) as(schema string) *object {
 	if o != nil {
 		o.schema = schema
@@ -84,8 +85,8 @@ func (o *object) as(schema string) *object {
 	return o
 }
 
-// sortObjects brings objects into an order that does not depend on that of the
-// sources. What a cluster has comes before what files say of the same object.
+// sortObjects sorts objects by kind, namespace and name, so that input order does not matter. The
+// cluster's copy of an object comes before copies from files.
 func sortObjects(objects []*object) {
 	slices.SortStableFunc(objects, func(a, b *object) int {
 		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.name, b.name),
@@ -103,7 +104,7 @@ func compareBools(a, b bool) int {
 	return -1
 }
 
-// of returns the objects of some kinds in an API group.
+// of returns the collected objects that are in the API group and have one of the given kinds.
 func (im *importer) of(group string, kinds ...string) []*object {
 	var out []*object
 	for _, o := range im.objects {
@@ -114,7 +115,8 @@ func (im *importer) of(group string, kinds ...string) []*object {
 	return out
 }
 
-// pair returns the key and the value of a key, nil if it is not there.
+// pair returns the key and value nodes for name, or nils if it is absent. It does not mark the key
+// as read.
 func (o *object) pair(name string) (key, value *yaml.Node) {
 	if o == nil {
 		return nil, nil
@@ -126,7 +128,7 @@ func (o *object) pair(name string) (key, value *yaml.Node) {
 	return o.node.Content[i], resolved(o.node.Content[i+1])
 }
 
-// get returns the value of a key, nil if there is none, and marks it as read.
+// get marks the key name as read and returns its value, or nil if it is absent or null.
 func (o *object) get(name string) *yaml.Node {
 	if o == nil {
 		return nil
@@ -138,14 +140,14 @@ func (o *object) get(name string) *yaml.Node {
 	return nil
 }
 
-// has tells whether a key has a value. An empty text is none, to all products
-// that are read here.
+// has marks the key name as read and reports whether it has a value. An empty string counts as
+// unset, as it does in all supported products.
 func (o *object) has(name string) bool {
 	n := o.get(name)
 	return n != nil && (n.Kind != yaml.ScalarNode || n.Value != "")
 }
 
-// keys returns the keys in the order of the source.
+// keys returns o's keys in source order.
 func (o *object) keys() []string {
 	if o == nil {
 		return nil
@@ -157,8 +159,8 @@ func (o *object) keys() []string {
 	return out
 }
 
-// at returns the place of a key, or of an item such as "peers[3] (tor)"; of o
-// itself if the key is empty.
+// at returns a Remark with the position of key and no message. key may also be a list item, such as
+// "peers[3] (tor)", or empty for o itself.
 func (o *object) at(key string) Remark {
 	r := Remark{Source: o.source, Line: o.node.Line, Path: o.path}
 	if key == "" {
@@ -199,15 +201,16 @@ func (o *object) errorf(key, format string, args ...any) {
 	o.im.addError(o.remark(key, format, args...))
 }
 
-// skip marks keys as read that need not be carried over.
+// skip marks keys as read, so that they are not reported as lost settings.
 func (o *object) skip(keys ...string) {
 	for _, key := range keys {
 		o.get(key)
 	}
 }
 
-// done reports the keys that nobody has asked for and that say something. What
-// the tables have as one key, such as a selector, is known by what is asked for.
+// done reports o's unconverted keys as losses, and must be called after o has been read. These are
+// unknown keys, and unread keys that have a value and are not listed as needless. In a mapping that
+// the key tables do not break down, such as a selector, every unread key is unknown.
 func (o *object) done() {
 	if o == nil {
 		return
@@ -229,7 +232,8 @@ func (o *object) done() {
 	}
 }
 
-// suggestion asks whether another key was meant by one that is unknown.
+// suggestion returns a message suffix that suggests the known key closest to name, or "" if none is
+// close.
 func (l *level) suggestion(name string) string {
 	if l == nil {
 		return ""
@@ -240,7 +244,7 @@ func (l *level) suggestion(name string) string {
 	return ""
 }
 
-// finish reports what nobody has asked for in an object and its spec.
+// finish reports the unknown and unconverted keys of o and its spec as losses.
 func finish(o, spec *object) {
 	spec.done()
 	o.done()

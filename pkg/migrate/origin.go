@@ -12,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// written is the new configuration with the origin of each part, so that its errors and warnings
-// can name a place in the sources.
+// written maps the entries of the generated configuration to their source objects, so that
+// validation errors and warnings can point to the user's input.
 type written struct {
 	pools    []pool
 	adverts  []advertisement
@@ -21,11 +21,12 @@ type written struct {
 	profiles []bfdProfile
 }
 
-// part is the way to a part of the document, with a name behind it or not, and
-// to what is wrong in it.
+// part matches a path in the generated configuration, such as "pools[2] (gold).addresses[0]". It
+// captures the list, the index and the keys that follow.
 var part = regexp.MustCompile(`\b(pools|advertisements|bgp\.peers|bgp\.bfdProfiles)\[(\d+)\](?: \([^)]*\))?((?:\.\w+)*)(?:\[\d+\])?(?:, line \d+)?`)
 
-// origin returns what a part of the document comes from, nil if nobody knows.
+// origin returns the source object of entry i in the named list of the generated configuration,
+// such as "pools", or nil if it is unknown.
 func (w written) origin(list string, i int) *object {
 	switch {
 	case list == "pools" && i < len(w.pools):
@@ -40,8 +41,8 @@ func (w written) origin(list string, i int) *object {
 	return nil
 }
 
-// trace says of something that is wrong with the document where its cause stands
-// in the sources.
+// trace converts an error or warning at path in the generated configuration to a Remark that points
+// to its cause in the sources. If the cause is unknown, the Remark keeps path.
 func (w written) trace(path, message string) Remark {
 	m := part.FindStringSubmatch(path)
 	if m == nil {
@@ -57,8 +58,8 @@ func (w written) trace(path, message string) Remark {
 	return r
 }
 
-// rename puts the places in the sources where a message names parts of the
-// document.
+// rename replaces the paths of the generated configuration in message with the corresponding
+// positions in the sources.
 func (w written) rename(message string) string {
 	return part.ReplaceAllStringFunc(message, func(text string) string {
 		m := part.FindStringSubmatch(text)
@@ -71,8 +72,9 @@ func (w written) rename(message string) string {
 	})
 }
 
-// cause returns the place of the key that a key of the document comes from, and
-// whether there is one; else that of o.
+// cause searches o for the source key that converts to the given key of our configuration, such as
+// "pools[].addresses", and returns its position. If there is none, it returns o's position and
+// false.
 func (o *object) cause(here string) (Remark, bool) {
 	for _, name := range o.keys() {
 		k, is := lookupKey(o.schema, name)
@@ -89,7 +91,8 @@ func (o *object) cause(here string) (Remark, bool) {
 	return o.at(""), false
 }
 
-// rejected are the errors of the new document, which stem from the sources.
+// rejected converts an error from validating the generated configuration to Faults that point to
+// the sources.
 func (w written) rejected(err error) Faults {
 	var errs config.Errors
 	if !errors.As(err, &errs) {

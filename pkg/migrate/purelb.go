@@ -34,7 +34,8 @@ func (im *importer) purelb() {
 	}
 }
 
-// pureValues makes objects of what the values of PureLB's chart have of them.
+// pureValues converts PureLB's Helm values to the ServiceGroup and LBNodeAgent objects that the
+// chart would create, and imports the loadBalancerClass that the values imply.
 func (im *importer) pureValues() {
 	for _, o := range im.bare {
 		if o.schema != "purelb values" {
@@ -57,7 +58,8 @@ func (im *importer) pureValues() {
 	}
 }
 
-// pureObject takes in an object that the chart makes.
+// pureObject adds a PureLB object with the given kind, name and spec, as the Helm chart would
+// create it. from provides the position for messages. It does nothing if spec is nil.
 func (im *importer) pureObject(from *object, kind, name string, spec *yaml.Node) {
 	if spec == nil {
 		return
@@ -67,13 +69,13 @@ func (im *importer) pureObject(from *object, kind, name string, spec *yaml.Node)
 	im.objects = append(im.objects, o)
 }
 
-// binding is what groups say of a namespace.
+// binding lists the PureLB ServiceGroups that are bound to one namespace.
 type binding struct {
 	groups, defaults []string
 	enforced         bool
 }
 
-// pureBindings returns the namespaces that groups name.
+// pureBindings maps each namespace that PureLB's ServiceGroups list to the groups bound to it.
 func pureBindings(groups []*object) map[string]binding {
 	out := map[string]binding{}
 	for _, o := range groups {
@@ -93,8 +95,8 @@ func pureBindings(groups []*object) map[string]binding {
 	return out
 }
 
-// serves tells whether a Service of the namespace that asks for nothing gets an
-// address of a group.
+// serves reports whether group is the namespace's default ServiceGroup, from which Services get an
+// address unless they request another group.
 func (b binding) serves(group string) bool {
 	if len(b.groups) == 1 {
 		return b.groups[0] == group
@@ -102,8 +104,9 @@ func (b binding) serves(group string) bool {
 	return slices.Equal(b.defaults, []string{group})
 }
 
-// pureGroup carries over a group, and tells whether its addresses are on links
-// of the nodes (local) or not (remote); empty: it is left out.
+// pureGroup imports a PureLB ServiceGroup as a pool. It returns "local" if the addresses are in the
+// nodes' subnets, "remote" if they are routed, or "" if the group was skipped. bound is the result
+// of pureBindings.
 func (im *importer) pureGroup(o, spec *object, bound map[string]binding) string {
 	p := pool{sourceName: o.name, product: config.PureLB, labels: o.labels, from: o}
 	where := ""
@@ -131,11 +134,12 @@ func (im *importer) pureGroup(o, spec *object, bound map[string]binding) string 
 	return where
 }
 
-// pureNamespaces reads for whom a group is. Without namespaces the one called
-// default is for everybody, and any other for those who ask for it.
+// pureNamespaces sets p's namespace restrictions and autoAssign from the PureLB ServiceGroup o.
+// Among groups without namespaces, "default" serves every namespace that has no group of its own,
+// and the others allocate only on request.
 func (o *object) pureNamespaces(p *pool, spec *object, bound map[string]binding) {
 	p.Namespaces = spec.stringList("namespaces")
-	spec.skip("enforceNamespaces", "namespaceDefault") // bound has them
+	spec.skip("enforceNamespaces", "namespaceDefault") // already read by pureBindings
 	serves := o.name == "default" && len(p.Namespaces) == 0
 	var others []string // namespaces that have groups of their own
 	for namespace, b := range bound {
@@ -158,8 +162,9 @@ func (o *object) pureNamespaces(p *pool, spec *object, bound map[string]binding)
 	}
 }
 
-// pureRanges reads addresses in all forms that there have been, and tells
-// whether PureLB accepts them.
+// pureRanges adds to p the ranges in the local or remote section of a ServiceGroup, in any of
+// PureLB's formats. It returns false if PureLB would reject the group because a range is outside
+// its subnet.
 func (p *pool) pureRanges(part *object, remote bool) bool {
 	ranges := slices.Concat(part.items("v4pools"), part.items("v6pools"))
 	for _, key := range []string{"v4pool", "v6pool"} {
@@ -207,8 +212,9 @@ func (p *pool) pureRange(o *object, remote bool) bool {
 	return true
 }
 
-// pureLinks reads on which links PureLB answers. Each LBNodeAgent is for the
-// Nodes that it selects.
+// pureLinks adds a layer 2 advertisement for each PureLB LBNodeAgent, with the agent's Nodes and
+// interfaces, or a default advertisement if there are no agents. local names the pools to announce.
+// others is true if there are also remote pools, which must be left out.
 func (im *importer) pureLinks(local []string, others bool) {
 	a := advertisement{Name: "layer2", product: config.PureLB, allPools: !others, Layer2: &layer2{}}
 	if others {
@@ -238,8 +244,8 @@ func (im *importer) pureLinks(local []string, others bool) {
 	}
 }
 
-// pureInterfaces returns the links of an LBNodeAgent; nil means the default,
-// which is the link whose subnet has the address.
+// pureInterfaces returns the interface names and globs in o, an LBNodeAgent spec. Nil means the
+// default: the interface whose subnet contains the address.
 func (o *object) pureInterfaces() []string {
 	local := o.object("local")
 	defer local.done()
@@ -260,7 +266,7 @@ func (o *object) pureInterfaces() []string {
 	return slices.Compact(out)
 }
 
-// pureRouters reads the routers of the GoBGP that comes with PureLB.
+// pureRouters imports the BGP peers from the BGPConfigurations of PureLB's bundled GoBGP.
 func (im *importer) pureRouters() {
 	for _, o := range im.of("bgp.purelb.io", "BGPConfiguration") {
 		spec := o.part("spec")
@@ -291,7 +297,8 @@ func (im *importer) pureRouters() {
 	}
 }
 
-// pureHops reads how far away a neighbour may be.
+// pureHops sets p.Multihop from o, a PureLB neighbour's ebgpMultihop section, if it is enabled and
+// p is an eBGP peer.
 func (o *object) pureHops(p *peer) {
 	ttl := o.number("multihopTtl", 255)
 	if o.boolean("enabled", false) && !p.internal() {
@@ -300,7 +307,8 @@ func (o *object) pureHops(p *peer) {
 	o.done()
 }
 
-// pureTimers reads the timers of a neighbour.
+// pureTimers sets p's hold, keepalive and connect times from o, a PureLB neighbour's timers
+// section.
 func (o *object) pureTimers(p *peer) {
 	if timers := o.object("config"); timers != nil {
 		timers.times(p, "holdTime", "keepaliveInterval")

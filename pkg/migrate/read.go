@@ -11,10 +11,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// maxDepth is how many lists of objects may be in one another.
+// maxDepth limits the nesting of Lists, and the length of alias chains.
 const maxDepth = 8
 
-// read takes the sources apart into objects. It stops with an error if they are too large.
+// read parses sources and collects their objects in im. It returns an error only if the input is
+// too large; other problems are recorded in im.
 func (im *importer) read(sources []Source) error {
 	for _, s := range sources {
 		im.sourceValues = 0
@@ -49,17 +50,18 @@ func (im *importer) readSource(s Source) {
 	}
 }
 
-// configures finds out whether a text that cannot be read, or that stands inside
-// of something else, has configuration of a load balancer in it. An indented kind counts only
-// below an apiVersion, as in a List: patches and CustomResourceDefinitions name kinds too.
+// configures matches text that appears to contain load balancer configuration. It is used for
+// invalid YAML and for embedded strings. An indented kind counts only after an apiVersion, as in a
+// List, because patches and CustomResourceDefinitions mention kinds too.
 var configures = regexp.MustCompile(`(?m)(?:^(?:\s*- )?|[{,] ?|apiVersion"?: [^\n]*\n\s+)"?kind"?: ?["']?(?:` + strings.Join(slices.Concat(kinds["metallb.io"], kinds["cilium.io"], kinds["purelb.io"]), "|") + "|" + openELBKindPattern + `)\b` +
 	`|(?:^|[\s{,])"?(?:address-pools|peer-address|configInline|arpAddresses|cidr-global|range-global)"?:`)
 
-// noConfiguration takes in a reason why there is no configuration in a place. That is
-// worth knowing; and if there is none anywhere, it is what is wrong.
+// noConfiguration records why an input yielded no configuration. r becomes an error if the whole
+// import finds no pool, and a note otherwise.
 func (im *importer) noConfiguration(r Remark) { im.empty = append(im.empty, r) }
 
-// add takes in one document, or the items of a list of objects.
+// add classifies and collects the YAML document n, or each of its items if it is a List. source is
+// the file name, and depth is the current nesting level.
 func (im *importer) add(source string, n *yaml.Node, depth int) {
 	if n = merged(resolved(n)); n.Kind != yaml.MappingNode || isPlaceholder(n) {
 		if !im.search(place{source: source, depth: depth}, n) {
@@ -89,7 +91,8 @@ func (im *importer) add(source string, n *yaml.Node, depth int) {
 	im.classify(o, depth)
 }
 
-// classify decides whether an object is configuration, contains some, or is unrelated.
+// classify determines whether o is load balancer configuration, embeds some, or is unrelated, and
+// collects or reports it accordingly. depth is the current nesting level.
 func (im *importer) classify(o *object, depth int) {
 	at := place{source: o.source, path: o.path, separator: o.separator, depth: depth}
 	switch {
@@ -123,12 +126,13 @@ func (im *importer) classify(o *object, depth int) {
 	}
 }
 
-// isConfiguration tells whether o is an object that configures a load balancer.
+// isConfiguration reports whether o is a supported load balancer resource or kube-vip's ConfigMap.
 func (o *object) isConfiguration() bool {
 	return slices.Contains(kinds[o.group], o.kind) && o.group != "v1" || o.kind == "ConfigMap" && (isKubeVIP(o.node) || o.name == "kubevip")
 }
 
-// isEncrypted tells whether SOPS has encrypted something that is read here.
+// isEncrypted reports whether n contains SOPS-encrypted values, other than passwords and SOPS's own
+// metadata.
 func isEncrypted(n *yaml.Node) bool {
 	if n.Kind == yaml.ScalarNode {
 		return strings.HasPrefix(n.Value, "ENC[AES256_GCM,")
@@ -142,7 +146,9 @@ func isEncrypted(n *yaml.Node) bool {
 	return false
 }
 
-// encrypted tells of an object that is encrypted.
+// encrypted handles the SOPS-encrypted object o. It records an error if o is load balancer
+// configuration, and a loss if it might be. Secrets need no decryption, because their content is
+// never read.
 func (im *importer) encrypted(o *object) {
 	r := Remark{Source: o.source, Message: "encrypted by SOPS: import what it decrypts, sops -d " + o.source + " | ccm-baremetal import -"}
 	if o.source == "-" {
@@ -153,7 +159,7 @@ func (im *importer) encrypted(o *object) {
 		im.objects = append(im.objects, o)
 	case o.isConfiguration() || valuesOf(o.node) != "" || o.kind == "ConfigMap" && o.name == "config":
 		im.addError(r)
-	default: // nobody knows what it is
+	default: // it may or may not contain configuration
 		r.Path = o.path
 		im.lose(r)
 		im.noConfiguration(r)

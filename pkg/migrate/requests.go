@@ -7,8 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// checkRequests checks whether the new configuration can fulfil what Services request by
-// annotations. The pools must have their new names already.
+// checkRequests reports as losses the Services' address, pool and sharing requests that are invalid
+// or name a missing or renamed pool. The pools must already have their final names.
 func (im *importer) checkRequests() {
 	for _, o := range im.of("v1", "Service") {
 		spec := o.part("spec")
@@ -41,7 +41,7 @@ func (o *object) requestAnnotations() map[string]string {
 	return out
 }
 
-// unfulfilled is what becomes of a Service whose requests cannot be understood.
+// unfulfilled describes what happens to a Service whose request cannot be met.
 const unfulfilled = "the Service keeps the address that it has, and waits if it has none"
 
 func (o *object) loseRequests(errs []lbrequest.SourceError) {
@@ -54,8 +54,9 @@ func (o *object) loseRequests(errs []lbrequest.SourceError) {
 	}
 }
 
-// checkPools looks whether the pools that a Service asks for are in the document,
-// under the names by which it asks: those of a product, or the new ones in our words.
+// checkPools checks the pools that service requests in annotation s. It reports a loss if a pool
+// was renamed or all are missing, and a note if only some are missing. Another product's annotation
+// refers to the original pool names, and ours to the new names.
 func (im *importer) checkPools(service *object, s lbrequest.Source) {
 	names, place := lbrequest.List(s.Value), "annotation "+s.Where
 	var missing []string

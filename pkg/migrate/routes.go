@@ -7,9 +7,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// fitRoutes takes the length of routes from advertisements by which a route
-// would hold addresses that are in no pool. MetalLB advertises such routes, and
-// here they are refused.
+// fitRoutes turns off aggregation in each advertisement whose aggregate route would extend beyond a
+// pool, and reports that as a loss. MetalLB advertises such routes, but config.Load rejects them.
 func (im *importer) fitRoutes(adverts []advertisement) {
 	for _, a := range adverts {
 		if a.BGP == nil {
@@ -41,9 +40,9 @@ func (im *importer) fitRoutes(adverts []advertisement) {
 	}
 }
 
-// overflows tells whether a route of some length for an address of the pool
-// holds others too, though MetalLB accepts the length: each item of the pool has
-// a part that is as large as a route.
+// overflows reports whether MetalLB would accept the aggregation length for p and yet advertise a
+// route that extends beyond the pool. MetalLB accepts a length if each of the pool's entries of
+// that family contains a whole prefix of that length.
 func (p pool) overflows(family config.Family, length int) bool {
 	var own []string
 	for _, item := range p.Addresses {
@@ -52,7 +51,7 @@ func (p pool) overflows(family config.Family, length int) bool {
 			continue
 		}
 		if slices.MinFunc(span.Prefixes(), func(a, b netip.Prefix) int { return a.Bits() - b.Bits() }).Bits() > length {
-			return false // refused there too
+			return false // MetalLB rejects this length too
 		}
 		own = append(own, item)
 	}

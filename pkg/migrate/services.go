@@ -11,10 +11,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// prefixes are those of annotations that belong to the products.
+// prefixes are the annotation prefixes of the supported products.
 var prefixes = []string{"metallb.io/", "metallb.universe.tf/", "kube-vip.io/", "lbipam.cilium.io/", "io.cilium/lb-ipam", "purelb.io/"}
 
-// loseAnnotations tells of annotations that mean something to the product only.
+// loseAnnotations reports a loss for each of the Service's annotations that belongs to another load
+// balancer and will have no effect after the migration.
 func (o *object) loseAnnotations(annotations *object) {
 	for _, name := range annotations.keys() {
 		k, is := lookupKey("annotation", name)
@@ -35,9 +36,9 @@ func (o *object) loseAnnotations(annotations *object) {
 	}
 }
 
-// services looks at the Services among the objects: what their annotations
-// ask for that nobody will understand, and whether what they hold is in the
-// new pools.
+// services checks the LoadBalancer Services in the sources, and reports unsupported annotations and
+// addresses outside the new pools as losses. It also enables egress and adopts a loadBalancerClass
+// where the Services need that.
 func (im *importer) services() {
 	pooled := im.pooledAddresses()
 	var balancers []*object
@@ -61,7 +62,7 @@ func (im *importer) services() {
 	im.serveClasses(balancers, pooled)
 }
 
-// pooledAddresses returns the addresses of all pools.
+// pooledAddresses returns the addresses of all imported pools, minus their exclusions.
 func (im *importer) pooledAddresses() *netipx.IPSet {
 	var all []string
 	for _, p := range im.pools {
@@ -70,7 +71,7 @@ func (im *importer) pooledAddresses() *netipx.IPSet {
 	return setOf(all)
 }
 
-// heldAddresses returns the addresses in the status of a Service.
+// heldAddresses returns the IPs in status.loadBalancer.ingress of the Service o.
 func (o *object) heldAddresses() []netip.Addr {
 	var out []netip.Addr
 	for _, i := range o.object("status").object("loadBalancer").items("ingress") {
@@ -81,8 +82,9 @@ func (o *object) heldAddresses() []netip.Addr {
 	return out
 }
 
-// allowEgress lets the pools of a Service give it the egress that it has by kube-vip: those
-// with its addresses, or before it has any, those of its namespace.
+// allowEgress enables egress SNAT on the pools of the Service o, if o has kube-vip's egress
+// annotation. These are the pools that contain its requested or allocated addresses or, if it has
+// none yet, the kube-vip pools that serve its namespace.
 func (im *importer) allowEgress(o *object) {
 	if asked := o.object("metadata").object("annotations").get(config.KubeVIPEgress); asked == nil || asked.Value != "true" {
 		return
@@ -100,14 +102,14 @@ func (im *importer) allowEgress(o *object) {
 	o.note("annotation "+config.KubeVIPEgress, "install with manifests/datapath; egress also needs externalTrafficPolicy: Local")
 }
 
-// has tells whether an address is one of the pool's.
+// has reports whether address is in the pool and not excluded.
 func (p pool) has(address netip.Addr) bool {
 	return slices.ContainsFunc(p.Addresses, func(text string) bool { return within(text, address) }) &&
 		!slices.ContainsFunc(p.Exclude, func(text string) bool { return within(text, address) })
 }
 
-// noteUnrelated tells of objects that are no configuration of anything known here,
-// and of sources that have nothing else.
+// noteUnrelated reports the objects that were not imported: unsupported load balancer resources as
+// losses, and unrelated objects as notes. A file with only unrelated objects gets a single note.
 func (im *importer) noteUnrelated() {
 	useful := map[string]bool{}
 	for _, o := range im.bare {
@@ -140,7 +142,7 @@ func (im *importer) noteUnrelated() {
 	}
 }
 
-// kinds are the objects that are read, by API group.
+// kinds lists the supported kinds by API group.
 var kinds = map[string][]string{
 	"metallb.io": {"IPAddressPool", "AddressPool", "L2Advertisement", "BGPAdvertisement", "BGPPeer", "BFDProfile", "Community"},
 	"cilium.io": {
@@ -152,13 +154,13 @@ var kinds = map[string][]string{
 	"bgp.purelb.io": {"BGPConfiguration"},
 }
 
-// records are objects that products write for people.
+// records lists status-only kinds by API group. They are skipped silently.
 var records = map[string][]string{
 	"metallb.io": {"ServiceL2Status", "ServiceBGPStatus", "ConfigurationState", "ConfigurationStatus"},
 	groupFRRK8s:  {"FRRNodeState", "BGPSessionState"},
 }
 
-// lostKinds are configuration that has no counterpart here.
+// lostKinds maps kinds that have no equivalent to advice for the user.
 var lostKinds = map[string]string{
 	"Egress":                    egressIsForeign,
 	"ClusterEgress":             egressIsForeign,

@@ -8,7 +8,7 @@ import (
 	"go4.org/netipx"
 )
 
-// spanOf returns the addresses of an address, a CIDR or a range.
+// spanOf parses an address, CIDR or range into an IPRange.
 func spanOf(item string) (netipx.IPRange, error) {
 	if prefix, err := netip.ParsePrefix(item); err == nil {
 		return netipx.RangeOfPrefix(prefix), nil
@@ -19,13 +19,14 @@ func spanOf(item string) (netipx.IPRange, error) {
 	return netipx.ParseIPRange(strings.ReplaceAll(item, " ", ""))
 }
 
-// within tells whether an address is in an address, a CIDR or a range.
+// within reports whether item, which is an address, CIDR or range, contains address.
 func within(item string, address netip.Addr) bool {
 	span, err := spanOf(item)
 	return err == nil && span.Contains(address)
 }
 
-// setOf returns the addresses of items. What is no address was an error before.
+// setOf returns the union of items, which are addresses, CIDRs or ranges. It skips invalid items,
+// which have already been reported.
 func setOf(items []string) *netipx.IPSet {
 	var all netipx.IPSetBuilder
 	for _, item := range items {
@@ -33,11 +34,11 @@ func setOf(items []string) *netipx.IPSet {
 			all.AddRange(span)
 		}
 	}
-	set, _ := all.IPSet() // its errors are those of ranges that are none
+	set, _ := all.IPSet() // fails only for invalid ranges
 	return set
 }
 
-// without returns the addresses of a set that another has not.
+// without returns the addresses that are in set but not in other.
 func without(set, other *netipx.IPSet) *netipx.IPSet {
 	var rest netipx.IPSetBuilder
 	rest.AddSet(set)
@@ -51,7 +52,7 @@ func overlap(set *netipx.IPSet, item string) bool {
 	return err == nil && set.OverlapsRange(span)
 }
 
-// ranges returns a set as items of a pool.
+// ranges formats set as a list of "first-last" ranges.
 func ranges(set *netipx.IPSet) []string {
 	var out []string
 	for _, r := range set.Ranges() {
@@ -60,8 +61,8 @@ func ranges(set *netipx.IPSet) []string {
 	return out
 }
 
-// disjoint returns items as they are if none overlaps another, else the same
-// addresses as ranges.
+// disjoint returns items (addresses, CIDRs or ranges) unchanged if they do not overlap. Otherwise
+// it returns the same addresses as merged ranges.
 func disjoint(items []string) []string {
 	var spans []netipx.IPRange
 	for _, item := range items {
@@ -78,7 +79,8 @@ func disjoint(items []string) []string {
 	return items
 }
 
-// hasBuggy tells whether an item has IPv4 addresses that end in .0 or .255.
+// hasBuggy reports whether an address, CIDR or range includes an IPv4 address that ends in .0 or
+// .255.
 func hasBuggy(item string) bool {
 	span, err := spanOf(item)
 	if err != nil || !span.From().Is4() {
@@ -91,14 +93,15 @@ func hasBuggy(item string) bool {
 // spans are ascending, disjoint ranges.
 type spans []netipx.IPRange
 
-// add takes in items that overlap none of the ranges.
+// add inserts items (addresses, CIDRs or ranges) into s in order. They must not overlap the
+// existing ranges.
 func (s *spans) add(items []string) {
 	for _, r := range setOf(items).Ranges() {
 		*s = slices.Insert(*s, s.search(r.From()), r)
 	}
 }
 
-// overlapping returns the ranges that have addresses of an item.
+// overlapping returns the ranges in s that overlap item, which is an address, CIDR or range.
 func (s spans) overlapping(item string) []string {
 	span, err := spanOf(item)
 	if err != nil {

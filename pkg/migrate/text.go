@@ -16,26 +16,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// text is YAML of a source: a file, or what stands under a key of one.
+// text is unparsed YAML: a whole file, or a string embedded in one.
 type text struct {
 	source string
-	path   string // to the key; empty: a file
+	path   string // path of the embedding key; empty for a whole file
 	yaml   string
-	before int  // lines of the file that come before it
-	inline bool // all of it is in the line after these
+	before int  // number of lines in the file before the text
+	inline bool // the whole text is on line before+1 of the file
 }
 
-// file returns the text of a source.
+// file decodes s to UTF-8 and wraps it for parsing.
 func file(s Source) text {
 	t := text{source: s.Name, yaml: decoded(s.Text)}
 	t.inline = !strings.Contains(strings.TrimSpace(t.yaml), "\n")
 	if t.inline {
-		t.before = -1 // a number says nothing of the only line
+		t.before = -1 // report line 0, since a line number would not help
 	}
 	return t
 }
 
-// line returns the line of the file that a line of the text is.
+// line converts line number n within t to a line number in the enclosing file.
 func (t text) line(n int) int {
 	if t.inline {
 		return t.before + 1
@@ -43,8 +43,8 @@ func (t text) line(n int) int {
 	return t.before + n
 }
 
-// decoded returns a text in UTF-8 without byte order marks, of which there are
-// several where files were joined. PowerShell writes UTF-16.
+// decoded converts raw to UTF-8 without byte order marks, of which concatenated files may have
+// several. It also accepts UTF-16, which PowerShell writes.
 func decoded(raw []byte) string {
 	var order binary.ByteOrder
 	switch {
@@ -62,13 +62,13 @@ func decoded(raw []byte) string {
 	return string(utf16.Decode(units))
 }
 
-// foreign are lines that are not of a document: directives, of which the parser
-// knows version 1.1 only, though what is read here means the same in all; and the
-// fences of Markdown.
+// foreign matches lines to ignore: Markdown fences and %YAML directives. The parser accepts only
+// version 1.1, but the version makes no difference to the imported settings.
 var foreign = regexp.MustCompile("(?m)^(?:%YAML|```)[^\\n]*")
 
-// documents returns the documents of a text, without empty ones, with the lines
-// of their file; or why it is none. It returns neither once the source is too large.
+// documents parses t and returns the roots of its non-empty YAML documents, with line numbers
+// relative to the enclosing file. For invalid YAML it returns a Remark instead. Both results are
+// nil once the source exceeds maxSourceValues.
 func (im *importer) documents(t text) ([]*yaml.Node, *Remark) {
 	im.sourceValues += estimateValues(t.yaml)
 	if im.sourceIsTooLarge() {
@@ -101,7 +101,8 @@ func (im *importer) documents(t text) ([]*yaml.Node, *Remark) {
 	return nil, nil
 }
 
-// number gives nodes the lines of the file.
+// number rewrites the line numbers of n and its descendants to be relative to the file that
+// encloses t.
 func (t text) number(n *yaml.Node) {
 	n.Line = t.line(n.Line)
 	for _, c := range n.Content {
@@ -111,16 +112,18 @@ func (t text) number(n *yaml.Node) {
 
 var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 
-// structural is the beginning of a line up to what follows its first key.
+// structural matches the part of a line where whitespace is significant: up to and including the
+// character after the first key's colon.
 var structural = regexp.MustCompile(`^\s*(?:-\s+)*[^\s:#]*:?.?`)
 
-// isOddBlank tells whether r looks like a blank and is none for YAML. Texts from
-// web pages and chats have them.
+// isOddBlank reports whether r is a Unicode space that YAML does not treat as whitespace. Text
+// copied from web pages and chats often contains these.
 func isOddBlank(r rune) bool {
 	return r == '\u00a0' || r == '\u202f' || r == '\u3000' || r >= '\u2000' && r <= '\u200b'
 }
 
-// invalid says in which line a text is no YAML, and why.
+// invalid returns a line number and an explanation for err, the error from parsing text as YAML. It
+// prefers a likely root cause, such as an unrendered template or an invisible character.
 func invalid(text string, err error) (int, string) {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
@@ -148,23 +151,23 @@ func invalid(text string, err error) (int, string) {
 	return max(line, 1), "invalid YAML: " + parts[2] + hint
 }
 
-// maxAliasedValues is how many values the aliases of one document may stand for. A
-// few bytes of aliases of lists of aliases stand for more than anybody can read.
+// maxAliasedValues limits the number of values that the aliases in one document may expand to. A
+// few bytes of nested aliases can expand exponentially ("billion laughs").
 const maxAliasedValues = 100_000
 
-// bytesPerValue makes a long text count as many values: it is searched once for each alias.
+// bytesPerValue makes a long string count as several values, because it is searched once per alias.
 const bytesPerValue = 32
 
-// aliases counts what the aliases of a document stand for.
+// aliases measures the expansion of a document's YAML aliases, and detects cycles.
 type aliases struct {
-	sizes      map[*yaml.Node]int // values below, with aliases followed; 0: on its way
+	sizes      map[*yaml.Node]int // expanded size of each node; 0 while it is being visited
 	count      int
 	line       int
-	firstError string // the first
+	firstError string
 }
 
-// size returns how many values a node stands for, itself included. Each node is
-// counted once, however often it is meant.
+// size returns the number of values in n, including n itself, with aliases expanded. Results are
+// memoized, so each node is visited only once.
 func (a *aliases) size(n *yaml.Node) int {
 	if known, seen := a.sizes[n]; seen {
 		return known
@@ -177,13 +180,14 @@ func (a *aliases) size(n *yaml.Node) int {
 		} else {
 			total += a.size(c)
 		}
-		total = min(total, maxAliasedValues+1) // more does not matter, and must not overflow
+		total = min(total, maxAliasedValues+1) // saturate to avoid overflow
 	}
 	a.sizes[n] = total
 	return total
 }
 
-// follow returns how many values an alias stands for.
+// follow returns the number of values that a YAML alias expands to, and adds it to the total. It
+// records an error for a cycle, or if the total exceeds maxAliasedValues.
 func (a *aliases) follow(alias *yaml.Node) int {
 	size := a.size(alias.Alias)
 	a.count = min(a.count+size, maxAliasedValues+1)

@@ -7,7 +7,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// podSpec returns what a workload says of its pods, nil if o is none.
+// podSpec returns the pod spec of a Pod, DaemonSet, Deployment or StatefulSet, or nil for any other
+// kind.
 func (o *object) podSpec() *yaml.Node {
 	spec := under(o.node, "spec")
 	switch o.kind {
@@ -19,9 +20,9 @@ func (o *object) podSpec() *yaml.Node {
 	return nil
 }
 
-// settings returns the environment and the flags of the first container of o
-// that has a variable of one of these beginnings; nil if there is none. A value
-// from elsewhere is a mapping.
+// settings returns the environment variables and flags of the first container in workload o that
+// has a variable with one of the given prefixes, or nil. schema selects the result's key table. A
+// variable with valueFrom has a mapping as its value.
 func (o *object) settings(schema string, beginnings ...string) *object {
 	containers := under(o.podSpec(), "containers")
 	if containers == nil {
@@ -36,7 +37,8 @@ func (o *object) settings(schema string, beginnings ...string) *object {
 	return nil
 }
 
-// environment returns the environment and the flags of a container by name.
+// environment returns a YAML mapping from the names of a container's environment variables and
+// command-line flags to their values.
 func environment(container *yaml.Node) *yaml.Node {
 	out := &yaml.Node{Kind: yaml.MappingNode, Line: container.Line}
 	if env := under(container, "env"); env != nil {
@@ -60,7 +62,8 @@ func environment(container *yaml.Node) *yaml.Node {
 	return out
 }
 
-// flags returns names and values in turn, of "--name=value", "--name value" and "--name".
+// flags parses "--name=value", "--name value" and "--name" (meaning "true") in args, and returns
+// alternating name and value nodes.
 func flags(args []*yaml.Node) []*yaml.Node {
 	var out []*yaml.Node
 	for i, a := range args {
@@ -79,21 +82,22 @@ func flags(args []*yaml.Node) []*yaml.Node {
 	return out
 }
 
-// flag reads a truth value that is a text, as those of an environment are.
+// flag reports whether the string under name, such as an environment variable, is "1", "t" or
+// "true", ignoring case.
 func (o *object) flag(name string) bool {
 	return slices.Contains([]string{"1", "t", "true"}, strings.ToLower(o.text(name)))
 }
 
-// speaker reads what the flags of MetalLB's speakers say, and which Nodes they
-// are for.
+// speaker imports --lb-class and --ignore-exclude-lb from the settings of o, MetalLB's speaker
+// workload, and reports its nodeSelector as a loss.
 func (im *importer) speaker(o, settings *object) {
 	im.useClass(settings, "--lb-class", settings.text("--lb-class"))
 	im.metallbIgnoresLabel = im.metallbIgnoresLabel || settings.flag("--ignore-exclude-lb")
 	im.speakerNodes(o, under(o.podSpec(), "nodeSelector"))
 }
 
-// speakerNodes tells that speakers are limited to some Nodes. All of them are
-// limited to Linux.
+// speakerNodes reports a loss for each label in the nodeSelector of MetalLB's speakers. It skips
+// kubernetes.io/os, which every installation sets.
 func (im *importer) speakerNodes(o *object, selector *yaml.Node) {
 	for i := 0; selector != nil && i+1 < len(selector.Content); i += 2 {
 		if name := selector.Content[i]; name.Value != "kubernetes.io/os" {

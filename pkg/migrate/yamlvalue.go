@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// resolved returns what an alias stands for.
+// resolved returns the target of n if n is a YAML alias, and otherwise n itself.
 func resolved(n *yaml.Node) *yaml.Node {
 	for range maxDepth {
 		if n.Kind != yaml.AliasNode {
@@ -22,8 +22,8 @@ func resolved(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// merged returns a mapping with the keys that its merge keys (<<) bring in.
-// Those of its own come first, then those of the first mapping that has them.
+// merged returns n with its YAML merge keys (<<) expanded, without modifying n. The mapping's own
+// keys take precedence, followed by the merged mappings in order.
 func merged(n *yaml.Node) *yaml.Node {
 	if n.Kind != yaml.MappingNode {
 		return n
@@ -69,18 +69,19 @@ func isText(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str"
 }
 
-// isPlain tells whether n is a scalar without quotes.
+// isPlain reports whether n is a plain scalar: neither quoted nor a block.
 func isPlain(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && n.Style&(yaml.DoubleQuotedStyle|yaml.SingleQuotedStyle|yaml.LiteralStyle|yaml.FoldedStyle) == 0
 }
 
-// isPlaceholder tells whether n is what YAML makes of {{ ... }}.
+// isPlaceholder reports whether n is an unrendered {{ ... }} template expression, which YAML parses
+// as a mapping whose key is a mapping.
 func isPlaceholder(n *yaml.Node) bool {
 	return n.Kind == yaml.MappingNode && len(n.Content) > 0 && n.Content[0].Kind == yaml.MappingNode
 }
 
-// parseBool reads a truth value as YAML 1.1 has them, by which kubectl, Helm and the
-// products read their files.
+// parseBool parses an unquoted YAML 1.1 boolean, including yes, no, on and off, as kubectl, Helm
+// and the source products do.
 func parseBool(n *yaml.Node) (value, ok bool) {
 	if !isPlain(n) {
 		return false, false
@@ -90,14 +91,14 @@ func parseBool(n *yaml.Node) (value, ok bool) {
 	return value, value || slices.Contains([]string{"false", "no", "off", "n"}, word)
 }
 
-// saysNothing tells whether a value is what a key means without one.
+// saysNothing reports whether n is null, false or empty, and so is equivalent to omitting the key.
 func saysNothing(n *yaml.Node) bool {
 	value, is := parseBool(n)
 	return isNull(n) || is && !value || n.Kind != yaml.ScalarNode && len(n.Content) == 0 || n.Kind == yaml.ScalarNode && (n.Value == "" || strings.EqualFold(n.Value, "false"))
 }
 
-// describe says what stands there, to follow "got". It quotes no text, which
-// may be a password.
+// describe returns a phrase for n that follows "got" in an error, such as "a list". It never
+// includes a string's content, which may be a password.
 func describe(n *yaml.Node) string {
 	switch {
 	case isPlaceholder(n):
@@ -114,8 +115,8 @@ func describe(n *yaml.Node) string {
 	return n.Value
 }
 
-// unfilled says which mark of a template is in a text, and what to do; empty:
-// there is none.
+// unfilled returns an error message with advice if text contains a template placeholder, such as
+// ${X} or {{, and "" otherwise.
 func unfilled(text string) string {
 	mark := template.FindString(text)
 	how := ""
@@ -134,7 +135,8 @@ const renderFirst = "import what it renders to, helm template ... | ccm-baremeta
 
 var template = regexp.MustCompile(`\$\{[^}]*\}|\{\{|\{%|^<[^<>]*>$`)
 
-// scalar returns a value as it was written; "" if there is none.
+// scalar returns the trimmed text of the scalar under key, or "" if it is missing. For a list,
+// mapping or template placeholder, it records an error and returns "".
 func (o *object) scalar(key string) string {
 	n := o.get(key)
 	if n == nil {
@@ -153,7 +155,8 @@ func (o *object) scalar(key string) string {
 
 func (o *object) text(key string) string { return o.scalar(key) }
 
-// boolean returns a truth value; without one, what is given.
+// boolean returns the boolean under key. It returns the second argument if the value is missing or
+// invalid, and records an error in the latter case.
 func (o *object) boolean(key string, without bool) bool {
 	n := o.get(key)
 	if n == nil {
@@ -167,7 +170,8 @@ func (o *object) boolean(key string, without bool) bool {
 	return value
 }
 
-// number returns a whole number from 0 to most; 0 if there is none.
+// number returns the integer under key, or 0 if it is missing. If the value is not an integer from
+// 0 to most, it records an error and returns 0.
 func (o *object) number(key string, most uint64) uint64 {
 	text := o.scalar(key)
 	if text == "" {
@@ -181,8 +185,8 @@ func (o *object) number(key string, most uint64) uint64 {
 	return n
 }
 
-// parseUint reads a number. Without quotes it may be in all forms that YAML has for
-// one: 64_500, 0xfbf4, 6.45e4.
+// parseUint parses a non-negative integer. If plain is true, meaning that the YAML scalar was
+// unquoted, it also accepts forms such as 64_500, 0xfbf4 and 6.45e4.
 func parseUint(text string, plain bool) (uint64, bool) {
 	if n, err := strconv.ParseUint(text, 10, 64); err == nil && (!plain || text == "0" || text[0] != '0') {
 		return n, true
@@ -198,7 +202,8 @@ func parseUint(text string, plain bool) (uint64, bool) {
 	return uint64(max(f, 0)), err == nil && f >= 0 && f < 1<<53 && f == math.Trunc(f)
 }
 
-// object returns the mapping under a key, nil if there is none.
+// object returns the mapping under key, or nil if there is none. A value of another type is
+// recorded as an error.
 func (o *object) object(key string) *object {
 	n := o.get(key)
 	if n == nil {
@@ -207,7 +212,7 @@ func (o *object) object(key string) *object {
 	return o.inner(key, n)
 }
 
-// part returns the mapping under a key, an empty one if there is none.
+// part returns the mapping under key, or an empty object if there is none. It never returns nil.
 func (o *object) part(key string) *object {
 	if m := o.object(key); m != nil {
 		return m
@@ -215,7 +220,8 @@ func (o *object) part(key string) *object {
 	return o.inner(key, &yaml.Node{Kind: yaml.MappingNode, Line: o.node.Line})
 }
 
-// sequence returns the items of a list and their keys below o.
+// sequence returns the items of the list under key, and each item's path relative to o, such as
+// "peers[3] (tor)".
 func (o *object) sequence(key string) ([]*yaml.Node, []string) {
 	n := o.get(key)
 	if n == nil {
@@ -238,7 +244,7 @@ func (o *object) sequence(key string) ([]*yaml.Node, []string) {
 	return nodes, keys
 }
 
-// labelOf returns the name of an item of a list.
+// labelOf returns the value of the name key in the list item n, or "" if there is none.
 func labelOf(n *yaml.Node) string {
 	if n.Kind != yaml.MappingNode {
 		return ""
@@ -251,7 +257,7 @@ func labelOf(n *yaml.Node) string {
 	return ""
 }
 
-// items returns the mappings of a list.
+// items returns the mappings in the list under key, and records errors for other elements.
 func (o *object) items(key string) []*object {
 	nodes, keys := o.sequence(key)
 	var out []*object
@@ -263,7 +269,8 @@ func (o *object) items(key string) []*object {
 	return out
 }
 
-// stringList returns the texts of a list.
+// stringList returns the scalars in the list under key, and records errors for other elements and
+// for template placeholders.
 func (o *object) stringList(key string) []string {
 	nodes, keys := o.sequence(key)
 	var out []string
@@ -279,7 +286,8 @@ func (o *object) stringList(key string) []string {
 	return out
 }
 
-// stringMap returns the texts of a mapping.
+// stringMap returns the mapping of scalars under key as a Go map, which is empty if the key is
+// missing.
 func (o *object) stringMap(key string) map[string]string {
 	m := o.object(key)
 	out := map[string]string{}
