@@ -1,5 +1,5 @@
-// Package input reads the files that a command line names, and - for the standard
-// input. It stops at a size limit, and returns at once when it is interrupted.
+// Package input reads files named on the command line, where "-" means standard input. It enforces
+// size limits, and makes blocking reads cancellable.
 package input
 
 import (
@@ -10,8 +10,8 @@ import (
 	"os"
 )
 
-// Read returns the whole of a file, or of stdin if the name is "-". It refuses
-// input of more than maxBytes.
+// Read returns the contents of the named file, or of stdin if name is "-". It returns an error if
+// there are more than maxBytes.
 func Read(name string, stdin io.Reader, maxBytes int64) ([]byte, error) {
 	if name == "-" {
 		return Limited(stdin, "the standard input", maxBytes)
@@ -24,8 +24,8 @@ func Read(name string, stdin io.Reader, maxBytes int64) ([]byte, error) {
 	return text, errors.Join(err, file.Close())
 }
 
-// Limited returns all that r gives, and refuses more than maxBytes. The name
-// is for the error.
+// Limited reads r to EOF, and returns an error if there are more than maxBytes. name identifies the
+// input in that error.
 func Limited(r io.Reader, name string, maxBytes int64) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
 	if int64(len(text)) > maxBytes {
@@ -34,8 +34,8 @@ func Limited(r io.Reader, name string, maxBytes int64) ([]byte, error) {
 	return text, err
 }
 
-// Until returns a reader that fails as soon as ctx ends, also while a terminal
-// or a pipe says nothing. What r gives after that is lost.
+// Until wraps r so that reads fail as soon as ctx is cancelled, even while blocked on a terminal or
+// pipe. Data from an interrupted read is discarded.
 func Until(ctx context.Context, r io.Reader) io.Reader { return contextReader{ctx, r} }
 
 type contextReader struct {
@@ -52,8 +52,9 @@ func (r contextReader) Read(p []byte) (int, error) {
 	return copy(p, text), err
 }
 
-// Await returns the result of work, or fails as soon as ctx ends. It is for work that cannot
-// be cancelled and changes nothing: that goes on until it is done or the process exits.
+// Await runs work and returns its result, or an error as soon as ctx is cancelled. It is meant for
+// uncancellable work without side effects, because work keeps running in the background until it
+// finishes or the process exits.
 func Await[T any](ctx context.Context, work func() (T, error)) (T, error) {
 	type result struct {
 		value T

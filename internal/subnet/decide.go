@@ -10,46 +10,49 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Verdict says how a pool stands with its subnet. Changing a value is an API change.
+// Verdict is the status of a pool's subnet selection. Changing a value is an API change.
 type Verdict string
 
-// The verdicts. With each of them, a pool that has a subnet keeps it.
+// The verdicts. None of them takes away the subnet that a pool already has.
 const (
-	InUse        Verdict = "InUse"        // the nodes have the subnet as a preferred one
-	SecondPrefix Verdict = "SecondPrefix" // they also have another one that the pool could use
-	NoSuccessor  Verdict = "NoSuccessor"  // most have lost it, and agree on no other
-	NoReports    Verdict = "NoReports"    // too few announcers answer
+	InUse        Verdict = "InUse"        // the nodes have the subnet, and it is not deprecated
+	SecondPrefix Verdict = "SecondPrefix" // the nodes also have another subnet that the pool could use
+	NoSuccessor  Verdict = "NoSuccessor"  // most nodes have lost the subnet, and agree on no replacement
+	NoReports    Verdict = "NoReports"    // too few announcers respond
 	NotFound     Verdict = "NotFound"     // no node has a subnet that the pool selects
-	Ambiguous    Verdict = "Ambiguous"    // several subnets could be meant
+	Ambiguous    Verdict = "Ambiguous"    // several subnets match
 	Invalid      Verdict = "Invalid"      // the configuration would have errors with the chosen subnet
 )
 
-// maxFormer is how many former subnets a pool remembers. A Service needs an older one than
-// the last only if its status could not be written between two changes.
+// maxFormer is the number of former subnets stored per pool. A Service needs more than the most
+// recent only if its status could not be written between two changes.
 const maxFormer = 4
 
-// State is what the controller stores about one family of a pool with host parts. Changing a
-// JSON name is an API change.
+// State is the stored subnet selection for one family of a pool with host parts. Changing a JSON
+// name is an API change.
 type State struct {
 	Pool   string        `json:"pool"`
 	Family config.Family `json:"family"`
 
-	// Subnet is invalid until one was chosen. Former are the earlier ones, the latest first.
+	// Subnet is invalid until a subnet has been chosen. Former lists the previous subnets, most
+	// recent first.
 	Subnet netip.Prefix   `json:"subnet,omitzero"`
 	Former []netip.Prefix `json:"-"`
 
-	// Voters are the Nodes that have had Subnet, each with the interfaces on which it last had
-	// it. Only they can move the pool, so nodes of other subnets have no say.
+	// Voters maps each Node that has been in Subnet to the interfaces on which it last had the
+	// subnet. Only these Nodes can move the pool, so nodes in other subnets have no influence.
 	Voters map[string][]string `json:"voters,omitempty"`
 
 	Verdict Verdict `json:"verdict"`
-	Message string  `json:"message,omitempty"` // what was seen; empty for InUse
+	Message string  `json:"message,omitempty"` // explains the verdict; empty for InUse
 
-	// RuledOut is a subnet that the pool could move to without subnet.within. Only NoSuccessor has one.
+	// RuledOut is a subnet that the pool could move to if subnet.within allowed it. It is set only
+	// with NoSuccessor.
 	RuledOut netip.Prefix `json:"ruledOut,omitzero"`
 }
 
-// Decide returns the state after a survey. The selector is the one that the pool has now.
+// Decide chooses, keeps or changes a pool's subnet, based on the subnets that the nodes report in
+// survey. It returns the successor of state s. selector is the pool's current subnet selector.
 func Decide(s State, selector config.SubnetSelector, survey Survey) State {
 	survey = survey.narrowedTo(s.Subnet)
 	seen := survey.candidates(s.Family, selector)
@@ -63,7 +66,9 @@ func Decide(s State, selector config.SubnetSelector, survey Survey) State {
 	return s.choose(seen, selector, survey)
 }
 
-// votersAfter adds the nodes that have the subnet now, and drops those whose Node was deleted.
+// votersAfter returns s.Voters, the nodes that decide on subnet changes, updated from survey. It
+// adds the nodes that now have the pool's subnet, and drops deleted Nodes. A node that has lost the
+// subnet remains a voter.
 func (s State) votersAfter(survey Survey, selector config.SubnetSelector) map[string][]string {
 	voters := map[string][]string{}
 	for _, n := range survey.Nodes {
@@ -76,8 +81,9 @@ func (s State) votersAfter(survey Survey, selector config.SubnetSelector) map[st
 	return voters
 }
 
-// votersAllowedBy returns the voters, without those whose subnet or interfaces an edit of the
-// selector has ruled out. That takes no report, so it does not depend on who answers.
+// votersAllowedBy returns the names of the nodes in s.Voters whose recorded subnet and interfaces
+// still match selector, which the user may have edited. It uses only stored state, so the result
+// does not depend on which announcers respond.
 func (s State) votersAllowedBy(selector config.SubnetSelector) []string {
 	if !allowsPrefix(selector, s.Subnet) {
 		return nil
@@ -88,13 +94,14 @@ func (s State) votersAllowedBy(selector config.SubnetSelector) []string {
 	})
 }
 
-// choose takes a subnet without voters: the first, or one after an edit, or one after all
-// voters were deleted. All nodes that have any must agree on it, because the host parts may be
-// other hosts' addresses in any other subnet.
+// choose selects a subnet from scratch: for a new pool, after a selector change, or after all Nodes
+// in the old subnet were deleted. All nodes with a candidate in seen must have exactly one in
+// common, because in the wrong subnet the pool's addresses could belong to other hosts. Otherwise
+// the returned State explains why the pool is waiting.
 func (s State) choose(seen candidates, selector config.SubnetSelector, survey Survey) State {
 	if !survey.Complete {
 		if s.Verdict != "" && s.Verdict != NoReports {
-			return s // a new leader keeps the verdict until it knows as much
+			return s // a new leader keeps the stored verdict until its survey is complete
 		}
 		return s.with(NoReports, "waiting for more announcers to report their subnets")
 	}
@@ -119,11 +126,12 @@ func (s State) choose(seen candidates, selector config.SubnetSelector, survey Su
 	return s.moveTo(chosen, selector, survey)
 }
 
-// follow keeps the subnet, unless most voters have lost or deprecated it and agree on one
-// other. A voter that does not answer counts for keeping it.
+// follow returns the next state of a pool that has a subnet. voters are the nodes that have been in
+// that subnet. The pool moves only if most voters have lost or deprecated the subnet and agree on a
+// single replacement. A voter that does not respond counts in favour of staying.
 func (s State) follow(voters []string, selector config.SubnetSelector, survey Survey) State {
-	// A selector may allow several LANs, and the failure of one is no reason to move to another.
-	// Without one, the InternalIP says which interface counts.
+	// A selector may match several LANs, and the failure of one LAN is no reason to move to
+	// another. Without a selector, the InternalIP already determines the interface.
 	sameLAN := survey
 	if selector != (config.SubnetSelector{}) {
 		sameLAN = survey.onInterfaces(s.Voters)
@@ -160,8 +168,10 @@ func (s State) follow(voters []string, selector config.SubnetSelector, survey Su
 	return s.with(InUse, "")
 }
 
-// withoutSuccessor says why a pool stays in a lost subnet. The others are what the nodes prefer on
-// the same interfaces, whatever subnet.within says. They include no ULA, and are no successors of one.
+// withoutSuccessor returns s with the verdict NoSuccessor, for a pool whose subnet was lost without
+// a replacement. others are the subnets that the nodes now prefer on the same interfaces, ignoring
+// subnet.within. If only that setting prevents a move, the first is recorded as RuledOut. others
+// contains no ULA prefix, and is never suggested as the replacement for one.
 func (s State) withoutSuccessor(selector config.SubnetSelector, others []netip.Prefix) State {
 	isULA := !allowsPrefix(config.SubnetSelector{}, s.Subnet)
 	if !selector.Within.IsValid() || isULA || len(others) == 0 {
@@ -196,7 +206,7 @@ func (s State) with(v Verdict, format string, args ...any) State {
 	return s
 }
 
-// Waits tells whether the pool has no subnet, or cannot follow the network without the user.
+// Waits reports whether the pool has no subnet yet, or needs user action to move to a new subnet.
 func (s State) Waits() bool {
 	return !s.Subnet.IsValid() || slices.Contains([]Verdict{NotFound, Ambiguous, Invalid}, s.Verdict)
 }

@@ -11,13 +11,13 @@ import (
 // Resolution is a configuration with the subnets of its pools.
 type Resolution struct {
 	Config   config.Config
-	Accepted []byte  // the text of Config for the accepted ConfigMap
-	States   []State // one for each family of each pool with host parts, in their order
+	Accepted []byte  // Config as YAML, for the accepted ConfigMap
+	States   []State // one per family of each pool with host parts, in pool order
 }
 
-// Restore returns the Resolution that the accepted ConfigMap stores: c is read from accepted,
-// and stored is a result of Stored. The subnets are those of c, so damage to stored loses
-// only the voters and the verdicts, which the next survey brings back.
+// Restore rebuilds a Resolution from the accepted ConfigMap. c is the configuration loaded from
+// accepted, and stored is the output of Stored. The subnets come from c, so if stored is corrupt,
+// only the voters and verdicts are lost, and the next survey restores them.
 func Restore(c config.Config, accepted []byte, stored string) Resolution {
 	var known []State
 	if json.Unmarshal([]byte(stored), &known) != nil {
@@ -38,20 +38,22 @@ func Restore(c config.Config, accepted []byte, stored string) Resolution {
 	return r.withWaiting()
 }
 
-// Stored returns the states as text. It is empty without host parts.
+// Stored encodes r.States as JSON for the accepted ConfigMap. It returns "" if no pool has host
+// parts.
 func (r Resolution) Stored() string {
 	if len(r.States) == 0 {
 		return ""
 	}
 	text, err := json.Marshal(r.States)
 	if err != nil {
-		panic(err) // a State holds nothing that JSON cannot
+		panic(err) // a State is always encodable
 	}
 	return string(text)
 }
 
-// Edit resolves a new document, which c was loaded from. Pools go on from the states of
-// their namesakes. The error is a config.Errors if the subnets make the document invalid.
+// Edit returns the Resolution for an edited configuration c, loaded from document, choosing its
+// pools' subnets from survey. Each pool inherits the state of the pool with the same name in r. The
+// error is a config.Errors if the subnets make the configuration invalid.
 func (r Resolution) Edit(c config.Config, document []byte, survey Survey) (Resolution, error) {
 	if !c.HasHostParts() {
 		return Resolution{Config: c, Accepted: document}, nil
@@ -59,15 +61,17 @@ func (r Resolution) Edit(c config.Config, document []byte, survey Survey) (Resol
 	return resolve(document, decideAll(c, r.States, survey))
 }
 
-// Follow returns the Resolution after a survey. A pool does not move to a subnet that would
-// make the configuration invalid, and holds up no other pool.
+// Follow returns r updated for the subnets that the nodes report in survey, moving pools whose
+// network was renumbered. A pool does not move to a subnet that would make the configuration
+// invalid, and that does not block other pools.
 func (r Resolution) Follow(survey Survey) Resolution {
 	if r.Config.Origin == nil {
 		return r
 	}
 	document := []byte(r.Config.Origin.Document)
 	decided := decideAll(r.Config, r.States, survey)
-	// Each resolve reads the whole document, so pools move one by one only to find an error.
+	// Each call of resolve parses the whole configuration, so try to move all pools at once. Move
+	// them one by one only to isolate an error.
 	if !slices.EqualFunc(decided, r.States, func(a, b State) bool { return a.Subnet == b.Subnet }) {
 		if moved, err := resolve(document, decided); err == nil {
 			return moved
@@ -102,7 +106,7 @@ func decideAll(c config.Config, before []State, survey Survey) []State {
 	return out
 }
 
-// index has states by the name of their pool.
+// index maps pool names to their states.
 type index map[string][]State
 
 func indexOf(states []State) index {
@@ -113,7 +117,7 @@ func indexOf(states []State) index {
 	return out
 }
 
-// of returns the state of one family of a pool, or else that of a new pool.
+// of returns the state for family f of the named pool, or an initial state if there is none.
 func (i index) of(pool string, f config.Family) State {
 	for _, s := range i[pool] {
 		if s.Family == f {
@@ -137,7 +141,8 @@ func resolve(document []byte, states []State) (Resolution, error) {
 	return Resolution{Config: c, Accepted: accepted, States: states}.withWaiting(), nil
 }
 
-// withWaiting lets the pools in Config say why they wait.
+// withWaiting returns r with HostParts.Waiting set in its Config, to explain why a pool is waiting
+// for a subnet.
 func (r Resolution) withWaiting() Resolution {
 	states := indexOf(r.States)
 	r.Config = r.Config.WithWaiting(func(pool string, f config.Family) string {

@@ -1,12 +1,13 @@
-// Package subnet decides which subnet a pool with host parts uses, and when it follows the
-// network to another one. It is pure. What the nodes' interfaces have and the stored State go
-// in, and the next State and the resolved configuration come out. Read decide.go first.
+// Package subnet chooses the subnet for a pool with host parts (addresses without a network
+// prefix), and decides when the pool follows a renumbered network. It does no I/O: from the nodes'
+// subnets and the stored State, it computes the next State and the resolved configuration. Start
+// with decide.go.
 //
-// Host parts are resolved before any other code sees a pool. The leader asks all announcers for
-// their subnets, and Decide chooses one. The accepted configuration then has plain addresses,
-// which every release reads, and the user's text under a key that earlier releases skip. The
-// voters and the verdict are stored beside the configuration, so a change of them changes no
-// announcer's hash.
+// Host parts are resolved before any other code sees a pool. The leader queries all announcers for
+// their subnets, and Decide chooses among them. The accepted configuration then lists plain
+// addresses, which every release can read, and keeps the user's text under a key that older
+// releases skip. The voters and the verdict are stored separately, so changing them does not change
+// the configuration's hash.
 package subnet
 
 import (
@@ -21,38 +22,38 @@ import (
 type Subnet struct {
 	Interface string       `json:"interface"`
 	Prefix    netip.Prefix `json:"prefix"`
-	Preferred bool         `json:"preferred,omitempty"` // an address in it is not deprecated
-	Virtual   bool         `json:"virtual,omitempty"`   // the interface leads to no other machine
+	Preferred bool         `json:"preferred,omitempty"` // at least one address in it is not deprecated
+	Virtual   bool         `json:"virtual,omitempty"`   // the interface connects to no other host
 
-	// wider is what the node has reported, if Survey.narrowedTo has replaced Prefix.
+	// wider is the prefix that the node reported, if Survey.narrowedTo has replaced Prefix.
 	wider netip.Prefix
 }
 
-// Report is what one announcer says of its node.
+// Report lists the subnets of one announcer's node.
 type Report struct {
 	Node    string   `json:"node"`
 	Subnets []Subnet `json:"subnets"`
 }
 
-// Interface is what the kernel has on one interface.
+// Interface contains the addresses and on-link routes of a network interface.
 type Interface struct {
 	Name      string
 	Virtual   bool
-	Addresses []Address      // without link-local ones
+	Addresses []Address      // excluding link-local addresses
 	OnLink    []netip.Prefix // the destinations of its routes without a gateway
 }
 
 // Address is an address of an interface.
 type Address struct {
-	Prefix     netip.Prefix // the address, with the length that it was configured with
-	Deprecated bool         // its preferred lifetime is over (RFC 4862)
+	Prefix     netip.Prefix // the address with its configured prefix length
+	Deprecated bool         // its preferred lifetime has expired (RFC 4862)
 }
 
-// Subnets returns the subnets of the interface, sorted. A subnet is preferred while any
-// address in it is: temporary addresses (RFC 8981) are deprecated one after the other.
+// Subnets returns the interface's subnets, sorted. A subnet is preferred as long as any address in
+// it is, because temporary addresses (RFC 8981) are deprecated one after another.
 //
-// A /128 counts only if the subnet has no other address. A router's advertisement deprecates the
-// addresses of SLAAC at once, but a lease of DHCPv6 stays preferred until it is renewed.
+// A /128 counts only if the subnet has no other address. A router advertisement deprecates SLAAC
+// addresses at once, but a DHCPv6 lease stays preferred until it is renewed.
 func (i Interface) Subnets() []Subnet {
 	preferred, notLeased := map[netip.Prefix]bool{}, map[netip.Prefix]bool{}
 	for _, a := range i.Addresses {
@@ -71,8 +72,9 @@ func (i Interface) Subnets() []Subnet {
 	return out
 }
 
-// subnetOf returns the on-link route of an address. The address's own length may say nothing
-// (RFC 5942): DHCPv6 gives a /128. It counts if a route agrees with it, or if there is no route.
+// subnetOf returns the subnet of an interface address. That is the address's own prefix if an
+// on-link route equals it or no route contains the address, and otherwise the longest matching
+// on-link route. The prefix length alone is unreliable (RFC 5942): DHCPv6 assigns a /128.
 func (i Interface) subnetOf(address netip.Prefix) netip.Prefix {
 	routes := slices.DeleteFunc(slices.Clone(i.OnLink), func(route netip.Prefix) bool {
 		return route.IsSingleIP() || !route.Contains(address.Addr())

@@ -12,19 +12,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Survey is the result of asking the announcers of all Nodes once.
+// Survey is the result of querying every Node's announcer for its subnets once.
 type Survey struct {
 	Nodes []Node
 
-	// Complete is false while more announcers may be about to answer, as when a cluster
-	// starts. A first choice waits for them.
+	// Complete is false while more announcers may be about to respond, as during cluster startup. A
+	// pool's first subnet is not chosen until then.
 	Complete bool
 
-	// Awaited says which reports a pool's first subnet still waits for although the survey is
-	// complete, and what to do. It is empty if there are none.
+	// Awaited describes the missing reports that still delay a pool's first subnet although the
+	// survey is complete, with advice. It is empty if none are missing.
 	Awaited string
 
-	// Problem says why no announcer has answered, and what to do. It is empty if one has.
+	// Problem explains why no announcer responded, with advice. It is empty if any did.
 	Problem string
 }
 
@@ -39,8 +39,8 @@ type Node struct {
 // globalUnicast is the default of subnet.within for IPv6. It leaves out unique local addresses.
 var globalUnicast = netip.MustParsePrefix("2000::/3")
 
-// candidates are the subnets that a selector allows, by the nodes that have answered. The
-// value tells whether the subnet is preferred on that node.
+// candidates maps each responding node to its subnets that match a selector. The boolean is true if
+// the subnet is preferred (not deprecated) on that node.
 type candidates map[string]map[netip.Prefix]bool
 
 func (s Survey) candidates(f config.Family, selector config.SubnetSelector) candidates {
@@ -59,12 +59,14 @@ func (s Survey) candidates(f config.Family, selector config.SubnetSelector) cand
 	return out
 }
 
-// isFor tells whether the subnet is of a family, and has room for other hosts.
+// isFor reports whether the subnet belongs to family f and is larger than a single address.
 func (s Subnet) isFor(f config.Family) bool {
 	return s.Prefix.IsValid() && config.FamilyOf(s.Prefix.Addr()) == f && !s.Prefix.IsSingleIP()
 }
 
-// selects tells whether a selector allows one of the node's subnets.
+// selects reports whether the node's subnet s matches selector. The zero selector matches the
+// subnet of the node's IPv4 InternalIP or, for IPv6, a global subnet on the same interface as an
+// InternalIP.
 func (n Node) selects(selector config.SubnetSelector, s Subnet) bool {
 	switch {
 	case !allowsPrefix(selector, s.Prefix):
@@ -100,7 +102,8 @@ func encloses(outer, inner netip.Prefix) bool {
 	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
 }
 
-// interfacesWith returns the selected interfaces that have a subnet, preferred or not, sorted.
+// interfacesWith returns the sorted names of the node's interfaces that match selector and are in
+// the subnet prefix, even if it is deprecated.
 func (n Node) interfacesWith(prefix netip.Prefix, selector config.SubnetSelector) []string {
 	var out []string
 	for _, s := range n.Subnets {
@@ -112,8 +115,9 @@ func (n Node) interfacesWith(prefix netip.Prefix, selector config.SubnetSelector
 	return slices.Compact(out)
 }
 
-// narrowedTo returns the survey with a pool's subnet in place of each that contains it. After a
-// netmask was widened, the pool's addresses are still in the LAN.
+// narrowedTo returns a copy of the survey in which every subnet that contains prefix is replaced by
+// prefix. This keeps a pool in its subnet after the netmask is widened, since its addresses are
+// still on the LAN.
 func (s Survey) narrowedTo(prefix netip.Prefix) Survey {
 	s.Nodes = slices.Clone(s.Nodes)
 	for i, n := range s.Nodes {
@@ -129,7 +133,8 @@ func (s Survey) narrowedTo(prefix netip.Prefix) Survey {
 	return s
 }
 
-// onInterfaces returns the survey with only the subnets of some interfaces, given by node.
+// onInterfaces returns a copy of the survey that keeps only the subnets on the given interfaces,
+// which are keyed by node name.
 func (s Survey) onInterfaces(interfaces map[string][]string) Survey {
 	s.Nodes = slices.Clone(s.Nodes)
 	for i, n := range s.Nodes {
@@ -140,7 +145,8 @@ func (s Survey) onInterfaces(interfaces map[string][]string) Survey {
 	return s
 }
 
-// HasSilentSubnet tells whether a Node that has not answered lies outside all reported subnets.
+// HasSilentSubnet reports whether the survey may have missed a subnet: some Node did not respond,
+// and its InternalIPs are outside all reported subnets.
 func (s Survey) HasSilentSubnet() bool {
 	var reported []Subnet
 	for _, n := range s.Nodes {
@@ -151,7 +157,7 @@ func (s Survey) HasSilentSubnet() bool {
 	})
 }
 
-// nodesWithAny returns the nodes that have a preferred subnet.
+// nodesWithAny returns the nodes with at least one candidate subnet that is not deprecated.
 func (c candidates) nodesWithAny() []string {
 	var out []string
 	for node := range c {
@@ -162,7 +168,8 @@ func (c candidates) nodesWithAny() []string {
 	return out
 }
 
-// preferredBy returns the subnets that are preferred on at least so many of some nodes, sorted.
+// preferredBy returns the subnets that are preferred (not deprecated) on atLeast or more of the
+// given nodes, sorted.
 func (c candidates) preferredBy(nodes []string, atLeast int) []netip.Prefix {
 	counts := map[netip.Prefix]int{}
 	for _, node := range nodes {
@@ -176,7 +183,8 @@ func (c candidates) preferredBy(nodes []string, atLeast int) []netip.Prefix {
 	return slices.SortedFunc(maps.Keys(counts), netip.Prefix.Compare)
 }
 
-// describe names the subnets of a family that pass a test, each with its interface.
+// describe formats the non-deprecated subnets of family f that satisfy wanted, as in "10.0.0.0/24
+// on eth0". It lists at most five, and returns "none" if there are none.
 func (s Survey) describe(f config.Family, wanted func(Subnet) bool) string {
 	const maxNamed = 5
 	var texts []string

@@ -1,5 +1,5 @@
-// Package version says which release a program is, and from which commit it was built. It reads
-// what the linker and the go command have recorded, and returns text.
+// Package version reports the release and commit of the running program, as recorded by the linker
+// or the go command.
 package version
 
 import (
@@ -8,15 +8,14 @@ import (
 	"strings"
 )
 
-// The linker sets these (-X); both are empty in programs of a plain go build.
+// The linker sets these variables (-X). Both are empty after a plain go build.
 var (
-	release string // what the build calls itself, such as v0.1.0
-	commit  string // of the source, in full; with "-dirty" at the end if it was not quite that
+	release string // such as v0.1.0
+	commit  string // the full hash, with the suffix "-dirty" if there were uncommitted changes
 )
 
-// String names the release and the commit of the running program, such as
-// "v0.1.0 (commit 0123abcd, dirty)". Dirty says that the source was not quite
-// that commit.
+// String returns the release and commit of the running program, such as "v0.1.0 (commit 0123abcd,
+// dirty)". "dirty" means that it was built with uncommitted changes.
 func String() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -25,18 +24,19 @@ func String() string {
 	return describe(release, commit, info)
 }
 
-// Tag returns the tag of the images that belong to the running program. Without a
-// release it is the one in manifests/base.
+// Tag returns the container image tag that matches the running program. For a build without a
+// release, it returns the tag in manifests/base.
 func Tag() string { return cmp.Or(release, "v0.7.0") }
 
-// describe says what String does. What the linker was not told is as Go itself
-// has noted it, which it does in a clone of the repository, but in no worktree.
+// describe formats a version such as "v0.1.0 (commit 0123abcd, dirty)". If release or commit is
+// empty, it falls back to info. The go command records the commit there when building in a git
+// clone, but not in a worktree.
 func describe(release, commit string, info *debug.BuildInfo) string {
 	commit, dirty := strings.CutSuffix(commit, "-dirty")
 	if commit == "" {
 		commit, dirty = setting(info, "vcs.revision"), setting(info, "vcs.modified") == "true"
 	}
-	if commit == "" && info.Main.Sum != "" { // go install of a module: its version names the source
+	if commit == "" && info.Main.Sum != "" { // installed by go install, so the module version identifies the source
 		return cmp.Or(release, info.Main.Version)
 	}
 	text := cmp.Or(release, info.Main.Version, "unknown") + " (commit " + cmp.Or(commit, "unknown")
@@ -46,7 +46,7 @@ func describe(release, commit string, info *debug.BuildInfo) string {
 	return text + ")"
 }
 
-// setting returns what the go command noted under a key; "" if nothing.
+// setting returns the value of the build setting key, or "" if it is absent.
 func setting(info *debug.BuildInfo, key string) string {
 	for _, s := range info.Settings {
 		if s.Key == key {
