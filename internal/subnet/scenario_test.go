@@ -15,20 +15,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// TestScenarios runs the scenarios in testdata. A file begins with its rule, and has pools and
-// a section named scenario. Its steps ("> ...") are followed by what they change: a line for
-// each pool, with its subnet, its verdict and its addresses. NODES is a list with commas.
+// TestScenarios runs the scenarios in testdata. Each file starts with the rule that it tests, and
+// contains pools and a section named "scenario". Each step ("> ...") is followed by a line for
+// every pool that changed, with its subnet, verdict and addresses. NODES is a comma-separated list.
 //
 //	> node NODES ADDRESS          adds Nodes with an InternalIP, and its subnet on eth0
-//	> set NODES INTERFACE WORD... replaces what they have on an interface: ADDRESS/LENGTH, the same
-//	                              with "deprecated:" or "route:" before it, or "virtual"
-//	> silent NODES                their announcers no longer answer; "answer" ends that
+//	> set NODES INTERFACE WORD... replaces an interface's state; a WORD is ADDRESS/LENGTH, optionally
+//	                              prefixed with "deprecated:" or "route:", or "virtual"
+//	> silent NODES                stops their announcers from responding; "answer" undoes it
 //	> delete NODES                removes Nodes
-//	> starting yes|no             whether more announcers may be about to answer
-//	> pools FILE                  the user writes the pools of a section
-//	> leader                      a new leader starts from what is stored
+//	> starting yes|no             sets whether more announcers may be about to respond
+//	> pools FILE                  applies the pools in the section FILE
+//	> leader                      starts a new leader from the stored state
 //
-// A survey follows each step, unless it ends with "&".
+// A survey follows each step, unless the step ends with "&".
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
 	if err != nil || len(files) == 0 {
@@ -50,7 +50,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// A site is a cluster in which a scenario is played.
+// A site is the simulated cluster in which a scenario runs.
 type site struct {
 	t        *testing.T
 	files    map[string]string
@@ -169,7 +169,8 @@ func (s *site) edit(file string) string {
 	return ""
 }
 
-// follow makes surveys until the state rests, which must be soon: each change is a write.
+// follow repeats the survey until the state is stable. It fails the test after three rounds,
+// because each change costs an API write.
 func (s *site) follow() {
 	for range 3 {
 		before := s.active.Stored()

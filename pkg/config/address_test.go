@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// documentWith has one pool with these addresses.
+// documentWith returns a configuration with one pool that lists items as its addresses.
 func documentWith(items ...string) string {
 	var b strings.Builder
 	b.WriteString(head + "pools:\n- name: lan\n  addresses:\n")
@@ -50,7 +50,7 @@ func TestAddressesAccepted(t *testing.T) {
 	}
 }
 
-// Each refusal quotes the item, says why, and says what would be accepted.
+// Each error quotes the entry, gives the reason, and describes the accepted syntax.
 func TestAddressesRefused(t *testing.T) {
 	for item, reason := range map[string]string{
 		"198.51.100.200/28":             "host bits are set: for 198.51.100.192-198.51.100.207 write 198.51.100.192/28",
@@ -124,7 +124,7 @@ func TestAddressesRefused(t *testing.T) {
 	}
 }
 
-// An entry with commas is never half accepted.
+// A comma-separated entry is never partially accepted.
 func TestOneBadPartOfACommaListRefusesTheDocument(t *testing.T) {
 	faults := faultsOf(t, documentWith("198.51.100.1,,198.51.100.300"))
 	var got []string

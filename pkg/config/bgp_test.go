@@ -8,12 +8,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// withPeers is a document with peers in YAML's flow style.
+// withPeers returns a configuration with the given BGP peers, written in YAML flow style.
 func withPeers(peers string) string {
 	return head + "pools: [{addresses: [192.0.2.0/24]}]\nadvertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [" + peers + "]}\n"
 }
 
-// refused tests that the document has exactly one fault, with these words.
+// refused checks that loading document yields exactly one error, which contains all of words.
 func refused(t *testing.T, document string, words ...string) {
 	t.Helper()
 	faults := faultsOf(t, document)
@@ -53,7 +53,7 @@ func TestPeersShareAnAddressOnlyWithDisjointSelectors(t *testing.T) {
 	}
 }
 
-// All pairs of a thousand would be more than anybody reads.
+// Listing every pair among a thousand duplicates would flood the output.
 func TestDuplicatePeerNamesOneOtherPeer(t *testing.T) {
 	const same = "{name: %s, address: 198.51.100.1, asn: 64501}"
 	_, err := config.Load([]byte(withPeers(fmt.Sprintf(same+", "+same+", "+same, "one", "two", "three"))))
@@ -62,7 +62,7 @@ func TestDuplicatePeerNamesOneOtherPeer(t *testing.T) {
 	}
 }
 
-// In another VRF an address is another router's.
+// The same address in a different VRF belongs to a different router.
 func TestOneAddressTwiceMayBeInTwoVRFs(t *testing.T) {
 	inVRFs := func(second string) string {
 		return strings.Replace(withPeers("{name: one, address: 198.51.100.1, asn: 64501}, {name: two, address: 198.51.100.1, asn: 64501"+second+"}"),
@@ -123,7 +123,7 @@ func TestAliasesAreNamesOfNumbersOnly(t *testing.T) {
 	}
 }
 
-// A router ID of 128 bits has made speakers of others crash on every node.
+// An IPv6 router ID has crashed other products' speakers on every node.
 func TestRouterIDIsNoIPv6Address(t *testing.T) {
 	refused(t, withPeers(`{address: 192.0.2.1, asn: 2, routerID: "2001:db8::1"}`), "bgp.peers[0].routerID", "32 bits")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// asking has, for each capability that not all backends have, peers that ask
-// for it and for nothing else that a backend could lack.
+// asking maps each capability that some backend lacks to peers that use it, and no other such
+// capability.
 var asking = map[string]string{
 	"a link-local address (`fe80::1%eth0`)":                                      `{address: "fe80::1%eth0", asn: 1}`,
 	"an unnumbered session with the router on a link":                            `{interface: eth0, asn: external}`,
@@ -31,7 +31,7 @@ var asking = map[string]string{
 	"several restart times on one node":                                          `{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1, gracefulRestart: 60s}`,
 }
 
-// notAsking has peers that come close to what some backends lack.
+// notAsking lists peers that every backend supports, but that are close to an unsupported case.
 var notAsking = []string{
 	`{address: "2001:db8::1", asn: 1, passive: false, gracefulRestart: 120s, port: 16384}`,
 	`{address: 203.0.113.1, asn: 1, nodeSelector: rack=a}, {name: two, address: 203.0.113.1, asn: 1, nodeSelector: rack=b, localASN: 2, routerID: 10.0.0.1, port: 1179}`,
@@ -40,8 +40,8 @@ var notAsking = []string{
 	`{address: 203.0.113.1, asn: 1, gracefulRestart: 120s}, {name: two, address: 203.0.113.2, asn: 1}`,
 }
 
-// faultsFor returns what is wrong with peers for a backend, that the release
-// has it or not.
+// faultsFor returns the validation errors for peers with the given backend, ignoring errors about
+// bgp.backend itself.
 func faultsFor(t *testing.T, backend Backend, peers string) []string {
 	t.Helper()
 	_, err := Load(fmt.Appendf(nil, "apiVersion: %s\nkind: %s\npools: [{addresses: [192.0.2.0/24]}]\nadvertisements: [{bgp: {}}]\n"+
@@ -59,8 +59,8 @@ func faultsFor(t *testing.T, backend Backend, peers string) []string {
 	return out
 }
 
-// A document is refused by the table exactly where the backend lacks what it
-// asks for, with the table's reason.
+// A configuration is rejected if and only if its backend lacks a feature that it uses, and the
+// error gives the reason from capabilities.
 func TestEveryCellOfTheCapabilityTableHolds(t *testing.T) {
 	for _, c := range capabilities {
 		if (c.asked == nil && c.askedForRoutes == nil) != (len(c.lacks) == 0) {
@@ -94,7 +94,7 @@ func TestEveryCellOfTheCapabilityTableHolds(t *testing.T) {
 	}
 }
 
-// One reason is said once of a peer, at the peer.
+// Each reason is reported once per peer, at that peer's position.
 func TestCapabilityFaultsHaveTheirPlaceAndAreSaidOnce(t *testing.T) {
 	for peers, want := range map[string]map[Backend][]string{
 		`{address: 203.0.113.1, asn: internal}, {name: two, address: 203.0.113.2, asn: internal, localASN: 2}`: {
@@ -117,19 +117,19 @@ func TestCapabilityFaultsHaveTheirPlaceAndAreSaidOnce(t *testing.T) {
 	}
 }
 
-// exempt tells whether a fault is that of another capability: several restart
-// times cannot be asked for without asking for one that is not 120 s.
+// exempt reports whether an error is an unavoidable side effect of testing c on backend b. Using
+// several restart times implies a time other than 120 s, which frr-k8s rejects.
 func (c capability) exempt(fault string, b Backend) bool {
 	return b == FRRK8s && c.what == "several restart times on one node" && strings.HasSuffix(fault, "only a restart time of 120s")
 }
 
-// TestBackendReferenceIsUpToDate compares docs/reference/bgp-backends.md with
-// the table.
+// TestBackendReferenceIsUpToDate checks that docs/reference/bgp-backends.md matches capabilities.
 func TestBackendReferenceIsUpToDate(t *testing.T) {
 	golden.Check(t, "../../docs/reference/bgp-backends.md", renderBackends())
 }
 
-// renderBackends lists what all backends do alike, and tabulates the rest.
+// renderBackends generates the backend reference: a list of the features that all backends share,
+// and a table of the differences.
 func renderBackends() string {
 	var common, rows strings.Builder
 	for _, c := range capabilities {

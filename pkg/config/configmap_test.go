@@ -9,7 +9,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// indented puts the smallest document into a block of a manifest.
+// indented is config.Smallest, indented for a block scalar in a manifest.
 var indented = strings.ReplaceAll("    "+strings.TrimSuffix(config.Smallest, "\n"), "\n", "\n    ") + "\n"
 
 func TestUnwrapFindsTheDocumentAndItsLines(t *testing.T) {

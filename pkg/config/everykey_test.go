@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// everyKey returns a document that has each key of the shape, with its default or else its
-// example. A key that is refused beside the others becomes a comment.
+// everyKey returns a valid configuration that sets every key to its default, or else to its
+// example. Keys that conflict with others are commented out.
 func everyKey(t *testing.T) string {
 	t.Helper()
 	lines := exampleLines(&documentShape.spec)
@@ -29,13 +29,15 @@ func everyKey(t *testing.T) string {
 	}
 }
 
-// isPlainKey tells whether a line can be left out alone: it has a value, and begins no item.
+// isPlainKey reports whether a YAML line can be commented out on its own: it has a value, and does
+// not start a list item.
 func isPlainKey(line string) bool {
 	line = strings.TrimSpace(line)
 	return !strings.HasSuffix(line, ":") && !strings.HasPrefix(line, "- ") && !strings.HasPrefix(line, "#")
 }
 
-// exampleLines writes a mapping in block style, with one item in each list of mappings.
+// exampleLines renders an example of the mapping s in YAML block style, with one item in each list
+// of mappings.
 func exampleLines(s *spec) (lines []string) {
 	for _, k := range s.keys {
 		inner, first := k.spec, "  "

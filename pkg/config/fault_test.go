@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// verdictOn reads a document with this text about pools, and returns all that
-// is wrong with it, "" if nothing.
+// verdictOn loads a configuration with the given YAML under pools. It returns the Config and the
+// error text, which is "" on success.
 func verdictOn(pools string) (Config, string) {
 	c, err := Load([]byte("apiVersion: " + APIVersion + "\nkind: " + Kind + "\npools:\n" + pools))
 	if err != nil {

@@ -10,8 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// shapes are configurations as people have them for other products: pools,
-// peers, policies and values in foreign words, some of them broken.
+// shapes are fuzz seeds: other products' configuration, and unusual or broken forms of ours.
 var shapes = []string{
 	"address-pools:\n- {name: default, protocol: layer2, addresses: [198.51.100.240-198.51.100.250]}\n",
 	"peers:\n- {peer-address: 198.51.100.2, peer-asn: 64501, my-asn: 64500 64500}\naddress-pools:\n- {name: a, avoid-buggy-ips: true, addresses: [203.0.113.0/24]}\n",
@@ -35,8 +34,8 @@ var shapes = []string{
 	"%YAML 1.1\n---\na: !<tag:x> b\n",
 }
 
-// FuzzLoad: nothing panics; what is accepted keeps every promise of Config and
-// of the schema; what is refused says why, once and in order.
+// FuzzLoad checks that Load never panics, that accepted input satisfies Config's invariants and the
+// schema, and that errors are sorted and unique.
 func FuzzLoad(f *testing.F) {
 	for _, archive := range goldens(f) {
 		f.Add(archive.Files[0].Data)
@@ -68,8 +67,8 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// FuzzAddressItem: an entry of a list of addresses is accepted and is what it
-// says, or is refused with a reason; and it never matters what surrounds it.
+// FuzzAddressItem checks that an address entry either yields the addresses that it denotes or is
+// rejected with a reason, regardless of what surrounds it.
 func FuzzAddressItem(f *testing.F) {
 	for _, item := range []string{
 		"192.0.2.10", "192.0.2.0/28", "192.0.2.10 - 192.0.2.20", "2001:db8::/64", "2001:db8::a-2001:db8::f", "::ffff:192.0.2.1",
@@ -162,7 +161,7 @@ func checkRange(t *testing.T, c config.Config, p config.Pool, r netipx.IPRange) 
 	}
 }
 
-// ascending checks that ranges are in order and have nothing in common.
+// ascending checks that ranges are sorted and disjoint.
 func ascending(t *testing.T, ranges []netipx.IPRange) {
 	t.Helper()
 	for i := 1; i < len(ranges); i++ {

@@ -28,7 +28,8 @@ func TestHomesAreRead(t *testing.T) {
 	}
 }
 
-// The controller writes what it has read. If that changed it, it would write for ever.
+// Homes must survive a round trip. Otherwise the controller, which writes back the homes that it
+// parsed, would update the status forever.
 func FuzzHomes(f *testing.F) {
 	f.Add("192.0.2.1 has its home on n1;; 2001:DB8::1 has its home on n2; ")
 	f.Fuzz(func(t *testing.T, message string) {

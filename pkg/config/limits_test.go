@@ -52,7 +52,8 @@ func TestOversizedInputIsRefusedAtOnce(t *testing.T) {
 	}
 }
 
-// used returns the processor time of this process: a busy machine has no say.
+// used returns the CPU time of this process, which unlike wall time does not depend on the host's
+// load.
 func used(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
@@ -62,7 +63,7 @@ func used(t *testing.T) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// repeated joins what is written for each number up to n.
+// repeated concatenates write(i) for i from 0 to n-1.
 func repeated(n int, write func(i int) string) string {
 	var b strings.Builder
 	for i := range n {
@@ -71,8 +72,8 @@ func repeated(n int, write func(i int) string) string {
 	return b.String()
 }
 
-// TestLargestDocumentsAreReadSoon has documents of every kind up to the limits:
-// it fails where the time grows with the square of the length.
+// TestLargestDocumentsAreReadSoon loads configurations near each size limit, to catch quadratic
+// running time.
 func TestLargestDocumentsAreReadSoon(t *testing.T) {
 	if racing {
 		t.Skip("the race detector costs more than what is looked for")

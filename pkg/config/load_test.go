@@ -14,11 +14,11 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// head begins every document of these tests.
+// head is the apiVersion and kind that start every test configuration.
 const head = "apiVersion: " + config.APIVersion + "\nkind: " + config.Kind + "\n"
 
-// TestGolden reads each document in testdata and compares what is wrong with
-// it, or all that it says, with what stands below it.
+// TestGolden loads each configuration in testdata, and compares the errors or the resulting Config
+// with the expected output in the same file.
 func TestGolden(t *testing.T) {
 	for name, archive := range goldens(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(name), ".txtar"), func(t *testing.T) {
@@ -29,8 +29,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// goldens returns the archives of testdata by file name. Each has a document
-// and what becomes of it.
+// goldens returns the archives in testdata by file name. Each contains a configuration and its
+// expected output.
 func goldens(t testing.TB) map[string]*txtar.Archive {
 	t.Helper()
 	names, err := filepath.Glob("testdata/*.txtar")
@@ -51,7 +51,7 @@ func goldens(t testing.TB) map[string]*txtar.Archive {
 	return archives
 }
 
-// outcome is what Load makes of a document, as text.
+// outcome loads document, and returns the errors or the resulting Config as text.
 func outcome(document []byte) string {
 	c, err := config.Load(document)
 	if err != nil {
@@ -60,7 +60,7 @@ func outcome(document []byte) string {
 	return render(c)
 }
 
-// render writes everything that a Config says, except the hash.
+// render formats c for the golden files, omitting the hash.
 func render(c config.Config) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -153,7 +153,7 @@ func preference(p *uint32) string {
 	return fmt.Sprint(*p)
 }
 
-// faultsOf returns what is wrong with a document, and fails if nothing is.
+// faultsOf returns the errors from loading document, and fails the test if there are none.
 func faultsOf(t *testing.T, document string) config.Errors {
 	t.Helper()
 	_, err := config.Load([]byte(document))
@@ -199,8 +199,7 @@ func TestSmallestDocumentIsReadAndHasAllDefaults(t *testing.T) {
 	}
 }
 
-// What is the same document for people is the same for Load, whatever the
-// editor did to it.
+// Formatting differences, such as editors introduce, do not change the result of Load.
 func TestByteOrderMarkLineEndsAndKeyOrderDoNotMatter(t *testing.T) {
 	plain := head + "pools:\n- name: lan\n  addresses: ['198.51.100.240 - 198.51.100.250']\n"
 	want := render(load(t, plain))
@@ -313,8 +312,7 @@ func TestHashIsThatOfTheBytes(t *testing.T) {
 	}
 }
 
-// A document that overlaps everywhere must not take minutes, nor drown its
-// reader.
+// A configuration in which all pools overlap must neither take minutes nor flood the output.
 func TestOverlapsAreBounded(t *testing.T) {
 	document := head + "pools:\n"
 	for i := range 1000 {

@@ -49,7 +49,7 @@ func TestSizeSaturates(t *testing.T) {
 		"2001:db8::/64, 2001:db8:1::/64":                math.MaxInt64,
 		"2001:db8::-2001:db8::7fff:ffff:ffff:fffe":      math.MaxInt64,
 		"2001:db8::-2001:db8::7fff:ffff:ffff:fffd":      math.MaxInt64 - 1,
-		"2001:db8::ffff:ffff:ffff:ffff-2001:db8:0:1::1": 3, // crosses the lower half
+		"2001:db8::ffff:ffff:ffff:ffff-2001:db8:0:1::1": 3, // crosses a 64-bit boundary
 	} {
 		if got := load(t, documentWith(items)).Pools[0].Size(config.IPv6); got != want {
 			t.Errorf("%s: got %d, want %d", items, got, want)
@@ -97,7 +97,7 @@ func manyPools(n int) string {
 	return b.String()
 }
 
-// singles returns every other address of 10.0.0.0/8.
+// singles returns n non-adjacent addresses: 10.0.0.0, 10.0.0.2 and so on.
 func singles(n int) []string {
 	var out []string
 	for i := range n {

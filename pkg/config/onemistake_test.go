@@ -33,7 +33,8 @@ func TestOneMistakeGivesOneError(t *testing.T) {
 	}
 }
 
-// forEachMistake calls check with one mistake at a time below n.
+// forEachMistake temporarily corrupts each key and value below n in turn, and calls check each
+// time.
 func forEachMistake(n *yaml.Node, check func()) {
 	for i, child := range n.Content {
 		mistakes := []yaml.Node{

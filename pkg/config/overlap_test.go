@@ -11,7 +11,7 @@ import (
 	"go4.org/netipx"
 )
 
-// The sweep finds what comparing each pair finds.
+// The sweep algorithm agrees with a pairwise comparison.
 func TestOverlapsFindsEveryPair(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
@@ -30,7 +30,7 @@ func TestOverlapsFindsEveryPair(t *testing.T) {
 	}
 }
 
-// overlapsOneByOne is overlaps in the plainest way.
+// overlapsOneByOne finds overlapping spans by comparing every pair, as a reference implementation.
 func overlapsOneByOne(spans []netipx.IPRange) []overlap {
 	var out []overlap
 	for i, a := range spans {

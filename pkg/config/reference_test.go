@@ -12,16 +12,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// TestReferenceIsUpToDate compares docs/reference/configuration.md with what
-// the shape of the document says. It is in the package itself, because the
-// shape is nobody else's business.
+// TestReferenceIsUpToDate checks that docs/reference/configuration.md matches documentShape. It is
+// an internal test because shapes are unexported.
 func TestReferenceIsUpToDate(t *testing.T) {
 	const name = "../../docs/reference/configuration.md"
 	golden.Check(t, name, renderReference(everyKey(t)))
 }
 
-// The examples in messages and in the reference are right themselves: they may
-// be refused for what the rest of the document lacks, but not for themselves.
+// The examples in error messages and the reference must be valid. They may be rejected only because
+// something is missing from the rest of the configuration.
 func TestExamplesOfKeysAreAccepted(t *testing.T) {
 	labels := regexp.MustCompile(` \([^)]*\)`)
 	elsewhere := regexp.MustCompile(`there is no (pool|peer)|is not in the pool's (addresses|hostParts)|and the pool has no|there are no peers to advertise to|the local AS number is missing|there is no BFD profile|the backend embedded `)
@@ -45,7 +44,7 @@ func TestExamplesOfKeysAreAccepted(t *testing.T) {
 	})
 }
 
-// documentAround puts a value at a path into a document that has nothing else.
+// documentAround returns a YAML document that contains only value, nested at path.
 func documentAround(path, value string) string {
 	parts := strings.Split(path, ".")
 	slices.Reverse(parts)
@@ -59,7 +58,8 @@ func documentAround(path, value string) string {
 	return value
 }
 
-// walk visits all mappings of the document in the order of the reference.
+// walk calls visit for s and every mapping below it, in the order of the reference. path is the
+// path of s.
 func walk(s *spec, path string, visit func(path string, s *spec)) {
 	if s.item != nil {
 		walk(s.item, path+"[]", visit)
@@ -73,7 +73,8 @@ func walk(s *spec, path string, visit func(path string, s *spec)) {
 	}
 }
 
-// renderReference writes the reference.
+// renderReference generates docs/reference/configuration.md, which ends with the given example
+// configuration.
 func renderReference(example string) string {
 	var b strings.Builder
 	b.WriteString(referenceHead)
@@ -93,8 +94,8 @@ func renderReference(example string) string {
 
 var bounds = regexp.MustCompile(`^a (?:duration|whole number) from (\S+) to (\S+)$`)
 
-// valuesOf shows what the key at path takes: a link to its own table, its range
-// or its choices, or else an example.
+// valuesOf returns the reference's "Values" cell for the key at path: a link to the key's own
+// table, its range or choices, or else an example.
 func valuesOf(s *spec, path string) string {
 	anchor := strings.NewReplacer("[]", "", ".", "").Replace(strings.ToLower(path))
 	choices, isChoice := strings.CutPrefix(s.what, "one of ")
@@ -115,7 +116,7 @@ func valuesOf(s *spec, path string) string {
 	return "`" + s.example + "`"
 }
 
-// defaultOf is what happens without the key.
+// defaultOf returns the reference's sentence that gives k's default or marks it as required, or "".
 func defaultOf(k keySpec) string {
 	switch {
 	case k.initial != nil:
@@ -128,7 +129,7 @@ func defaultOf(k keySpec) string {
 	return ""
 }
 
-// plainText writes a default in YAML's flow style.
+// plainText formats a default value in YAML flow style.
 func plainText(value any) string {
 	text, err := json.Marshal(value)
 	if err != nil {

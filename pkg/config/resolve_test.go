@@ -17,7 +17,7 @@ var someSubnets = []config.PoolSubnet{
 	{Pool: "default", Subnet: netip.MustParsePrefix("192.168.1.0/24")},
 }
 
-// The text is stored, and read by other releases.
+// The output format must stay stable, because it is stored and read by other releases.
 func TestResolveWritesPlainAddresses(t *testing.T) {
 	archive, err := txtar.ParseFile("testdata/host-parts.txtar")
 	if err != nil {
@@ -36,8 +36,8 @@ func TestResolveWritesPlainAddresses(t *testing.T) {
 	}
 }
 
-// checkResolved fails the test if a release that skips the key resolvedFrom reads another
-// configuration from the resolved document than this one does.
+// checkResolved resolves the host parts in document, and checks that an older release, which skips
+// resolvedFrom, would load the same configuration from the result as this release.
 func checkResolved(t *testing.T, document []byte, written config.Config) {
 	t.Helper()
 	for _, subnets := range [][]config.PoolSubnet{nil, someSubnets} {

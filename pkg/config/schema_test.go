@@ -26,8 +26,8 @@ func TestSchemaFileIsUpToDate(t *testing.T) {
 	golden.Check(t, filepath.Join(references, "configuration.schema.json"), string(config.Schema()))
 }
 
-// Whatever Load accepts is right by the schema too; what the schema knows to
-// be wrong, Load refuses.
+// Every configuration that Load accepts satisfies the schema, and the schema catches the errors
+// that it can express.
 func TestSchemaAgreesWithLoad(t *testing.T) {
 	knows := []string{
 		"empty-lists-that-do-not", "head", "no-pools", "no-values", "other-product", "unknown-keys",
@@ -49,8 +49,7 @@ func TestSchemaAgreesWithLoad(t *testing.T) {
 	}
 }
 
-// schemaFault validates a document by the schema. It returns the first fault,
-// "" if there is none.
+// schemaFault validates document against the JSON schema, and returns the first error or "".
 func schemaFault(document []byte) string {
 	var value any
 	if err := yaml.Unmarshal(bytes.TrimPrefix(document, []byte("\ufeff")), &value); err != nil {
@@ -74,8 +73,8 @@ var schema = sync.OnceValue(func() map[string]any {
 	return schema
 })
 
-// validate knows those keywords of JSON Schema that ours uses, and refuses
-// others.
+// validate checks value against a JSON schema, and returns the first error or "". It implements
+// only the keywords that our schema uses, and rejects all others.
 func validate(schema map[string]any, value any, path string) string {
 	known := keywords()
 	for _, keyword := range slices.Sorted(maps.Keys(schema)) {
@@ -149,7 +148,7 @@ func keywords() map[string]keyword {
 			object, _ := value.(map[string]any)
 			for _, name := range slices.Sorted(maps.Keys(object)) {
 				if !open {
-					break // false, which goes with properties
+					break // false is handled by validateProperties
 				}
 				if fault := validate(values, object[name], path+"."+name); fault != "" {
 					return fault

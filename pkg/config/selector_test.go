@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A selector in its three forms, and which labels it matches.
+// A selector may be empty, a single string, or a list.
 func TestSelectorMatchesIfAnyOfTheListDoes(t *testing.T) {
 	web, edge, none := map[string]string{"tier": "web"}, map[string]string{"team": "edge"}, map[string]string(nil)
 	for selector, want := range map[string][3]bool{

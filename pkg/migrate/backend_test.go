@@ -7,7 +7,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// speakersWith is a DaemonSet of MetalLB with more in its environment.
+// speakersWith returns a MetalLB speaker DaemonSet with env appended to its environment.
 func speakersWith(env string) string {
 	return fmt.Sprintf(`
 ---
@@ -22,9 +22,9 @@ func frrConfiguration(name string) string {
 	return fmt.Sprintf("\n---\napiVersion: frrk8s.metallb.io/v1beta1\nkind: FRRConfiguration\nmetadata: {name: %s, namespace: x}\n", name)
 }
 
-// The speakers say how MetalLB speaks BGP; only without them what MetalLB has
-// written counts, and then the values of its chart. What others have written for
-// frr-k8s never says it, but takes part in the choice of a backend.
+// MetalLB's BGP mode is taken from its speakers, then from its FRRConfigurations, then from its
+// Helm values. Other FRRConfigurations never determine the mode, but do affect the choice of
+// backend.
 func TestSpeakersTellTheModeBeforeObjectsAndValues(t *testing.T) {
 	const asked = `
 apiVersion: metallb.io/v1beta1

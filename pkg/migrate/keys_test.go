@@ -11,8 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
-// trials are objects to which the examples of the tables are added, by table,
-// with what it takes beside them.
+// trials maps each key table to a base object for its examples, and the other objects that the
+// import needs.
 var trials = map[string]struct{ object, beside string }{
 	"IPAddressPool":               {ipAddressPool, l2Advertisement},
 	"AddressPool":                 {"apiVersion: metallb.io/v1beta1\nkind: AddressPool\nmetadata: {name: lan}\nspec: {protocol: layer2, addresses: [192.0.2.0/29, '2001:db8::/125']}\n", bgpPeer},
@@ -51,7 +51,8 @@ const (
 	ciliumRoutes     = "apiVersion: cilium.io/v2\nkind: CiliumBGPAdvertisement\nmetadata: {name: adv, labels: {advertise: bgp}}\nspec: {advertisements: [{advertisementType: Service, service: {addresses: [LoadBalancerIP]}, selector: {}}]}\n"
 )
 
-// instead are keys that an example cannot stand beside, or that it takes.
+// instead maps key prefixes to the changes that their examples need in the base object. An empty
+// value removes a conflicting key.
 var instead = map[string]map[string]string{
 	"BGPPeer.spec.interface":             {"spec.peerAddress": ""},
 	"BGPPeer.spec.dynamicASN":            {"spec.peerASN": "", "spec.dynamicASN": "external"},
@@ -62,7 +63,8 @@ var instead = map[string]map[string]string{
 	"ServiceGroup.spec.remote.":          subnets("spec.remote"),
 }
 
-// subnets are the networks that ranges of PureLB must be in.
+// subnets returns the changes that give a PureLB ServiceGroup the subnets for the example ranges.
+// below is "spec.local" or "spec.remote".
 func subnets(below string) map[string]string {
 	out := map[string]string{below + ".subnet": "192.0.2.0/24", below + ".v4pools[].pool": "192.0.2.0/29"}
 	for _, one := range []string{"pool", "pools[]"} {
@@ -74,7 +76,8 @@ func subnets(below string) map[string]string {
 	return out
 }
 
-// put sets the value on the way from n; nil removes the key.
+// put sets the value at a key path below n, creating parents as needed. A nil value removes the
+// key.
 func put(n *yaml.Node, way []string, value *yaml.Node) {
 	name, isList := strings.CutSuffix(way[0], "[]")
 	at := slices.IndexFunc(n.Content, func(k *yaml.Node) bool { return k.Value == name })
@@ -111,7 +114,8 @@ func parsed(t *testing.T, text string) *yaml.Node {
 	return doc.Content[0]
 }
 
-// tried imports the trial of a table, with the value of a key or without.
+// tried imports the base object of the key table root, with the key name set to value unless value
+// is empty. It returns the result and the input YAML.
 func tried(t *testing.T, root, name, value string) (Result, string) {
 	t.Helper()
 	trial := trials[root]
@@ -142,7 +146,7 @@ func tried(t *testing.T, root, name, value string) (Result, string) {
 	return r, all
 }
 
-// wayTo returns the way to a key in the trial of its table.
+// wayTo returns the path of the key name in the base object of the key table root.
 func wayTo(root, name string) []string {
 	name = strings.NewReplacer("interface-*", "interface-global", "*", "web").Replace(name)
 	switch root {
@@ -158,7 +162,8 @@ func wayTo(root, name string) []string {
 	return strings.Split(name, ".")
 }
 
-// TestEveryKeyBecomesWhatItsTableSays tries the examples of the tables.
+// TestEveryKeyBecomesWhatItsTableSays imports each example in the key tables, and checks the
+// documented outcome.
 func TestEveryKeyBecomesWhatItsTableSays(t *testing.T) {
 	count := 0
 	for _, p := range products {
@@ -183,7 +188,8 @@ func TestEveryKeyBecomesWhatItsTableSays(t *testing.T) {
 	}
 }
 
-// wrong says in what the outcome with a key is not what its table says.
+// wrong compares the import results without and with k's example. It describes how they contradict
+// k's table entry, or returns "".
 func (k key) wrong(without, with Result) string {
 	said := slices.ContainsFunc(with.Losses, func(r Remark) bool { return strings.Contains(r.Message, k.here) })
 	unknown := slices.ContainsFunc(with.Losses, func(r Remark) bool {
@@ -206,7 +212,7 @@ func (k key) wrong(without, with Result) string {
 	return ""
 }
 
-// TestReferenceOfKeysIsUpToDate compares docs/reference/import.md with the tables.
+// TestReferenceOfKeysIsUpToDate checks that docs/reference/import.md matches the key tables.
 func TestReferenceOfKeysIsUpToDate(t *testing.T) {
 	const page = "../../docs/reference/import.md"
 	var b strings.Builder
@@ -220,7 +226,7 @@ func TestReferenceOfKeysIsUpToDate(t *testing.T) {
 	golden.Check(t, page, b.String())
 }
 
-// becomes says what becomes of a key.
+// becomes returns the reference's table cell that describes how k is converted.
 func (k key) becomes() string {
 	if k.fate != kept {
 		return string(k.fate) + ": " + k.here
@@ -235,7 +241,7 @@ func (k key) becomes() string {
 	return where
 }
 
-// rows renders a table. Keys that become the same share a row.
+// rows renders t as Markdown table rows. Keys with the same outcome share a row.
 func (t table) rows() string {
 	var outcomes []string
 	names := map[string][]string{}

@@ -43,7 +43,7 @@ func goldens(t testing.TB) map[string]*txtar.Archive {
 	return out
 }
 
-// shown is an outcome as golden files have it.
+// shown formats the result of Import as the sections of a golden file.
 func shown(r Result, err error) []txtar.File {
 	var out []txtar.File
 	add := func(name, text string) {
@@ -92,8 +92,7 @@ func TestGoldens(t *testing.T) {
 	}
 }
 
-// What is not a document is a reason, and a shape that is refused names what
-// is wrong.
+// An import yields either a configuration or an error, and every broken-* input fails.
 func TestRefusedOrWhole(t *testing.T) {
 	for name, a := range goldens(t) {
 		r, err := Import(sources(a))
@@ -124,7 +123,8 @@ func TestPasswordsAreNeverShown(t *testing.T) {
 
 var separator = regexp.MustCompile(`(?m)^---\n`)
 
-// unplaced is an outcome without lines, which depend on the order in a file.
+// unplaced formats the result of Import as golden file sections without line numbers, which depend
+// on input order.
 func unplaced(r Result, err error) []txtar.File {
 	var faults Faults
 	errors.As(err, &faults)
@@ -137,8 +137,8 @@ func unplaced(r Result, err error) []txtar.File {
 	return shown(r, err)
 }
 
-// Neither the order of documents nor their distribution over files changes
-// anything, and Windows line ends and a byte order mark do not either.
+// The result does not depend on the order of documents, how they are split into files, CRLF line
+// endings or a byte order mark.
 func TestOrderAndFormDoNotMatter(t *testing.T) {
 	for name, a := range goldens(t) {
 		var parts []Source
@@ -186,7 +186,7 @@ func matchesAny(patterns []string, name string) (bool, error) {
 	return false, nil
 }
 
-// A glob matches what the expression matches, for every name of a list.
+// The globs and the regular expression agree on every sample name.
 func TestGlobsMatchWhatExpressionsMatch(t *testing.T) {
 	names := []string{"", "eth0", "eth10", "eth", "xeth0", "eth0x", "enp3s0", "bond0.678", "bond0x678", "abond0x678b", "a", "abcd", "lo", "br-lan"}
 	globs := 0
@@ -242,7 +242,7 @@ func FuzzGlob(f *testing.F) {
 	})
 }
 
-// A long file with one wrong item among hundreds: the message names pool and item.
+// The error for one bad entry among hundreds identifies the pool and the entry.
 func TestOneWrongItemOfALongFileIsFound(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("apiVersion: v1\nkind: ConfigMap\nmetadata: {namespace: metallb-system, name: config}\ndata:\n  config: |\n    address-pools:\n")

@@ -11,7 +11,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// imports imports one text, which must be possible.
+// imports imports text as a single file, and fails the test on error.
 func imports(t *testing.T, text string) Result {
 	t.Helper()
 	r, err := Import([]Source{{Name: "f", Text: []byte(text)}})
@@ -21,7 +21,7 @@ func imports(t *testing.T, text string) Result {
 	return r
 }
 
-// However one range by layer 2 is written down, it means the same.
+// Every notation of the same layer 2 range gives the same result.
 func TestOneRangeInAllItsForms(t *testing.T) {
 	inner := "address-pools:\n- name: default\n  protocol: layer2\n  addresses:\n  - 198.51.100.240-198.51.100.250\n"
 	wrapped := func(inner string) string {
@@ -56,7 +56,7 @@ func TestOneRangeInAllItsForms(t *testing.T) {
 	}
 }
 
-// What MetalLB does without being told is what the document comes to.
+// The generated configuration preserves MetalLB's defaults.
 func TestDefaultsOfMetalLBAreKept(t *testing.T) {
 	r := imports(t, `
 peers:
@@ -78,8 +78,7 @@ address-pools:
 	}
 }
 
-// One IPv6 network of MetalLB's and Cilium's has more addresses than can be
-// counted.
+// A single IPv6 subnet has more addresses than fit in an int64.
 func TestHugePoolsAreCountedWithoutOverflow(t *testing.T) {
 	r := imports(t, `
 apiVersion: metallb.io/v1beta1
@@ -115,8 +114,8 @@ spec: {interfaces: [eth0]}
 	}
 }
 
-// Aliases are followed. Those by which a few bytes stand for millions of values,
-// or for something without end, are refused before that.
+// YAML aliases are supported, but cycles and aliases that expand to millions of values are rejected
+// before expansion.
 func TestAliasesThatStandForTooMuchAreRefused(t *testing.T) {
 	shared := imports(t, "address-pools:\n- {name: a, protocol: layer2, addresses: [192.0.2.0/29]}\n- {name: b, protocol: layer2, addresses: [192.0.2.8/29]}\n"+
 		"peers:\n- {peer-address: 198.51.100.1, peer-asn: 1, my-asn: 2, node-selectors: &rack [{match-labels: {rack: a}}]}\n- {peer-address: 198.51.100.2, peer-asn: 1, my-asn: 2, node-selectors: *rack}\n")
