@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
@@ -15,7 +15,7 @@ func TestCommandsRejectInvalidArguments(t *testing.T) {
 		{"allocations", "-o", "yaml"}, {"allocations", "shop"}, {"allocations", "--bogus"},
 		{"cleanup", "-o", "wide"}, {"cleanup", "--pace", "0"}, {"cleanup", "now"},
 	} {
-		if _, err := execute(t, append(args, "--kubeconfig", kubeconfig)...); inspect.ExitCode(err) != inspect.ExitUnreadable {
+		if _, err := execute(t, append(args, "--kubeconfig", kubeconfig)...); exit.Code(err) != exit.Usage {
 			t.Errorf("%v: %v", args, err)
 		}
 	}

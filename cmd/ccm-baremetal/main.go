@@ -18,7 +18,7 @@ import (
 	_ "k8s.io/component-base/metrics/prometheus/clientgo" // metrics of the API client
 	_ "k8s.io/component-base/metrics/prometheus/version"  // metric of the build
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
@@ -30,7 +30,7 @@ func main() {
 	if err != nil {
 		fmt.Fprintln(sanitize.NewWriter(os.Stderr), "ccm-baremetal:", err)
 	}
-	os.Exit(inspect.ExitCode(err))
+	os.Exit(exit.Code(err))
 }
 
 // run executes the command line until it is done or ctx ends.

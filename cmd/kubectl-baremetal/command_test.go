@@ -16,7 +16,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -217,7 +217,7 @@ func TestDoctor(t *testing.T) {
 	p.Host = []debugapi.HostLink{{Name: "eth0", MTU: 1500, ReversePath: 1}}
 	url := samples.Announcer(t, func(int) debugapi.Plan { return p })
 	out, err := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", url)
-	if inspect.ExitCode(err) != 1 {
+	if exit.Code(err) != 1 {
 		t.Errorf("exit code of %v", err)
 	}
 	for _, want := range []string{
@@ -250,7 +250,7 @@ bgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501, holdT
 	p := samples.Plan(t)
 	p.BGP = []debugapi.BGPSession{{Peer: "tor", State: "Idle", Why: "the Secret kube-system/bgp-tor cannot be read"}}
 	out, err := command(t, "doctor", "--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugapi.Plan { return p }))
-	if inspect.ExitCode(err) != 1 {
+	if exit.Code(err) != 1 {
 		t.Errorf("exit code of %v", err)
 	}
 	for _, want := range []string{
@@ -271,7 +271,7 @@ func TestDoctorWithoutAnnouncersReportsUnknown(t *testing.T) {
       "verdict": "unknown"`) {
 		t.Error(out)
 	}
-	if _, err := command(t, "doctor", "--kubeconfig", "/nowhere"); inspect.ExitCode(err) != 1 {
+	if _, err := command(t, "doctor", "--kubeconfig", "/nowhere"); exit.Code(err) != 1 {
 		t.Error(err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
@@ -61,7 +61,7 @@ func terminal(t *testing.T, flags []string, commands string) string {
 	for line := range strings.SplitSeq(commands, "; ") {
 		fmt.Fprintln(&seen, "$ kubectl baremetal", line)
 		if err := run(t.Context(), append(strings.Fields(line), flags...), &seen, &seen); err != nil {
-			fmt.Fprintf(&seen, "kubectl baremetal: %v\n[exit code %d]\n", err, inspect.ExitCode(err))
+			fmt.Fprintf(&seen, "kubectl baremetal: %v\n[exit code %d]\n", err, exit.Code(err))
 		}
 		seen.WriteString("\n")
 	}

@@ -22,7 +22,7 @@ import (
 	"syscall"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
@@ -34,7 +34,7 @@ func main() {
 	if err != nil {
 		fmt.Fprintln(sanitize.NewWriter(os.Stderr), "kubectl baremetal:", err)
 	}
-	os.Exit(inspect.ExitCode(err))
+	os.Exit(exit.Code(err))
 }
 
 // run executes the command line until it is done or ctx ends.

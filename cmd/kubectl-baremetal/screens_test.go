@@ -18,8 +18,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
@@ -252,7 +252,7 @@ func (screen screen) check(t *testing.T, name string) {
 		}
 		fmt.Fprintf(&seen, "$ kubectl baremetal %s\n%s", line, strings.ReplaceAll(out, file, "FILE"))
 		if err != nil {
-			fmt.Fprintf(&seen, "kubectl baremetal: %v\n[exit code %d]\n", err, inspect.ExitCode(err))
+			fmt.Fprintf(&seen, "kubectl baremetal: %v\n[exit code %d]\n", err, exit.Code(err))
 		}
 		seen.WriteString("\n")
 	}

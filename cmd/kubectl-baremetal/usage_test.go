@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
 )
 
@@ -16,7 +16,7 @@ func TestWrongArgumentsAreAnsweredWithTheUsage(t *testing.T) {
 		"check web db", "history web db", "bgp tor-a tor-b", "version client", "check-config", "import", "cleanup all",
 	} {
 		out, err := command(t, strings.Fields(line)...)
-		fmt.Fprintf(&screen, "$ kubectl baremetal %s\n%s%v\nexit code %d\n\n", line, out, err, inspect.ExitCode(err))
+		fmt.Fprintf(&screen, "$ kubectl baremetal %s\n%s%v\nexit code %d\n\n", line, out, err, exit.Code(err))
 	}
 	golden.Check(t, "testdata/wrong-arguments.txt", screen.String())
 }

@@ -232,7 +232,8 @@ var ours = map[string][]string{
 		"pkg/announcer/plan",
 	},
 	"internal/cli/cleanup": {
-		"internal/cli/inspect", "internal/cli/kubeclient", "internal/output", "pkg/cloudprovider/balancer", "pkg/config",
+		"internal/cli/exit", "internal/cli/inspect", "internal/cli/kubeclient", "internal/output", "pkg/cloudprovider/balancer",
+		"pkg/config",
 	},
 	"internal/cli/cluster": {
 		"internal/cli/fleet", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/query", "internal/input",
@@ -258,6 +259,7 @@ var ours = map[string][]string{
 		"internal/cli/cluster", "internal/cli/doctor", "internal/cli/gather", "internal/cli/history", "internal/cli/kubeclient",
 		"internal/cli/query", "internal/sanitize", "pkg/config",
 	},
+	"internal/cli/exit": {},
 	"internal/cli/explain": {
 		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/model",
 		"internal/cli/query", "internal/cli/timeline", "internal/condition", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
@@ -274,7 +276,7 @@ var ours = map[string][]string{
 		"internal/cli/timeline", "internal/sanitize", "pkg/announcer/report/debugapi",
 	},
 	"internal/cli/inspect": {
-		"internal/cli/fleet", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/condition",
+		"internal/cli/exit", "internal/cli/fleet", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/condition",
 		"internal/controlplane/report", "internal/input", "internal/kubenode", "internal/output", "internal/sanitize",
 		"internal/subnet", "pkg/announcer/election", "pkg/announcer/plan", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/inventory", "pkg/config", "pkg/migrate",

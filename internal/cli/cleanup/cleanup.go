@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 )
 
@@ -92,9 +93,9 @@ func NewCommand(program inspect.Options) *cobra.Command {
 			show, known := map[string]func(io.Writer, report) error{"text": printCleanup, "json": printCleanupJSON}[output]
 			switch {
 			case !known:
-				return inspect.ExitError{Code: inspect.ExitUnreadable, Err: fmt.Errorf("unknown output %q: text or json", output)}
+				return exit.With(exit.Usage, fmt.Errorf("unknown output %q: text or json", output))
 			case o.pace < 1:
-				return inspect.ExitError{Code: inspect.ExitUnreadable, Err: fmt.Errorf("--pace %d: must be at least 1", o.pace)}
+				return exit.With(exit.Usage, fmt.Errorf("--pace %d: must be at least 1", o.pace))
 			}
 			client, err := cluster.Client()
 			if err != nil {

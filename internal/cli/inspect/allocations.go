@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inventory"
@@ -76,7 +77,7 @@ func NewAllocationsCommand(o Options) *cobra.Command {
 				"": printAllocations, "wide": printAllocationsWide, "json": printAllocationsJSON,
 			}[output]
 			if !known {
-				return ExitError{ExitUnreadable, fmt.Errorf("unknown output %q: json or wide", output)}
+				return exit.With(exit.Usage, fmt.Errorf("unknown output %q: json or wide", output))
 			}
 			client, err := connection.Client()
 			if err != nil {
@@ -99,14 +100,14 @@ func NewAllocationsCommand(o Options) *cobra.Command {
 // of flags an exit code of their own.
 func Quiet(cmd *cobra.Command) *cobra.Command {
 	cmd.SilenceUsage, cmd.SilenceErrors = true, true
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return ExitError{ExitUnreadable, err} })
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exit.With(exit.Usage, err) })
 	return cmd
 }
 
 // NoArguments refuses arguments, by an exit code of its own.
 func NoArguments(_ *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return ExitError{ExitUnreadable, fmt.Errorf("unexpected argument %q; see --help", args[0])}
+		return exit.With(exit.Usage, fmt.Errorf("unexpected argument %q; see --help", args[0]))
 	}
 	return nil
 }

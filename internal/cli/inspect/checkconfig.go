@@ -12,43 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
-
-// The exit codes of check-config. Changing one is an API change.
-const (
-	exitInvalid    = 1 // a document has errors
-	ExitUnreadable = 2 // a file or the cluster cannot be read, or the command line makes no sense
-	exitRefused    = 3 // a document is valid, and the controller of the cluster would refuse it
-)
-
-// ExitError is an error that ends the process with a code of its own.
-type ExitError struct {
-	Code int
-	Err  error
-}
-
-// Error says what went wrong.
-func (e ExitError) Error() string { return e.Err.Error() }
-
-// Unwrap returns the cause.
-func (e ExitError) Unwrap() error { return e.Err }
-
-// ExitCode returns the code with which the process ends after err.
-func ExitCode(err error) int {
-	var coded ExitError
-	switch {
-	case err == nil:
-		return 0
-	case errors.As(err, &coded):
-		return coded.Code
-	default:
-		return 1
-	}
-}
 
 const checkConfigHelp = `Check configurations, with --cluster also what they would do to Services.
 
@@ -135,7 +104,7 @@ const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
   PROGRAM check-config --schema > ccm-baremetal.schema.json`
 
 // NewCheckConfigCommand returns the command check-config. Its error carries
-// the exit code (see ExitCode) and the summary; the errors are printed.
+// the exit code (see exit.Code) and the summary; the errors are printed.
 func NewCheckConfigCommand(o Options) *cobra.Command {
 	connection := o.Cluster()
 	var format, activeFile string
@@ -147,7 +116,7 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 		Example: o.withProgram(checkConfigExamples),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 && !schema {
-				return ExitError{ExitUnreadable, errors.New("name a file, or - for the standard input; see --help")}
+				return exit.With(exit.Usage, errors.New("name a file, or - for the standard input; see --help"))
 			}
 			return nil
 		},
@@ -158,13 +127,13 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 			}
 			show, known := map[string]func(io.Writer, []checkedFile) error{"text": printText, "json": printJSON}[format]
 			if !known {
-				return ExitError{ExitUnreadable, fmt.Errorf("unknown output %q: text or json", format)}
+				return exit.With(exit.Usage, fmt.Errorf("unknown output %q: text or json", format))
 			}
 			checkImpact := func(*checkedFile) {}
 			if cluster {
 				j, err := newImpactChecker(cmd.Context(), connection, activeFile)
 				if err != nil {
-					return ExitError{ExitUnreadable, err}
+					return exit.With(exit.IOError, err)
 				}
 				checkImpact = j.check
 			}
@@ -253,7 +222,7 @@ func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFi
 	for _, name := range names {
 		f, err := input.Await(cmd.Context(), func() (checkedFile, error) { return checkFile(name, cmd.InOrStdin()), nil })
 		if err != nil {
-			return ExitError{ExitUnreadable, err}
+			return exit.With(exit.IOError, err)
 		}
 		if f.OK {
 			checkImpact(&f)
@@ -270,15 +239,15 @@ func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFi
 		files = append(files, f)
 	}
 	if err := show(cmd.OutOrStdout(), files); err != nil {
-		return ExitError{ExitUnreadable, fmt.Errorf("print the result: %w", err)}
+		return exit.With(exit.IOError, fmt.Errorf("print the result: %w", err))
 	}
 	switch {
 	case unreadable > 0:
-		return ExitError{ExitUnreadable, fmt.Errorf("cannot read %s", someOf(unreadable, names))}
+		return exit.With(exit.IOError, fmt.Errorf("cannot read %s", someOf(unreadable, names)))
 	case invalid > 0:
-		return ExitError{exitInvalid, fmt.Errorf("%s in %s", output.Count(errorCount, "error", "errors"), someOf(invalid, names))}
+		return exit.With(exit.InvalidConfig, fmt.Errorf("%s in %s", output.Count(errorCount, "error", "errors"), someOf(invalid, names)))
 	case refused > 0:
-		return ExitError{exitRefused, fmt.Errorf("the controller would refuse %s", someOf(refused, names))}
+		return exit.With(exit.ConfigRefused, fmt.Errorf("the controller would refuse %s", someOf(refused, names)))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
@@ -33,7 +34,7 @@ func checkConfigRun(t *testing.T, stdin string, args ...string) result {
 	cmd.SetOut(&stdout)
 	cmd.SetErr(&stderr)
 	err := cmd.Execute()
-	r := result{code: ExitCode(err), stdout: stdout.String()}
+	r := result{code: exit.Code(err), stdout: stdout.String()}
 	if err != nil {
 		r.summary = err.Error()
 	}

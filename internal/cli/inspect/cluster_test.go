@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
@@ -145,7 +146,7 @@ func TestCheckConfigOfAClusterAsJSON(t *testing.T) {
 		t.Fatalf("%v: %s", err, r.stdout)
 	}
 	i := got.Files[0].Impact
-	if r.code != exitRefused || i.InUse != 7 || i.Affected != 7 || len(i.Effects) != 7 || i.Effects[0].Fate != "Lost" || !strings.Contains(i.Refused, "7 of 7") || len(i.ActiveHash) != 12 {
+	if r.code != exit.ConfigRefused || i.InUse != 7 || i.Affected != 7 || len(i.Effects) != 7 || i.Effects[0].Fate != "Lost" || !strings.Contains(i.Refused, "7 of 7") || len(i.ActiveHash) != 12 {
 		t.Errorf("exit code %d: %+v", r.code, i)
 	}
 	if strings.Contains(r.stdout, "null") {
@@ -172,7 +173,7 @@ func TestClusterThatCannotBeReadIsNoFaultOfTheDocument(t *testing.T) {
 		{"--cluster", "--kubeconfig", kubeconfig, "--context", "elsewhere", "-"},
 		{"--cluster", "--kubeconfig", kubeconfig, "--cloud-config", "/no/such/file", "-"},
 	} {
-		if r := checkConfigRun(t, fakeapi.LAN, args...); r.code != ExitUnreadable || r.stdout != "" {
+		if r := checkConfigRun(t, fakeapi.LAN, args...); r.code != exit.IOError || r.stdout != "" {
 			t.Errorf("%v: exit code %d, %s", args, r.code, r.stdout)
 		}
 	}

@@ -12,16 +12,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inventory"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
 )
-
-// exitLosses is the exit code of import when something of the sources is not
-// in the document. Changing it is an API change.
-const exitLosses = 3
 
 const importHelp = `Turn the configuration of another load balancer into ours.
 
@@ -103,20 +100,20 @@ func NewImportCommand(o Options) *cobra.Command {
 		Example: o.withProgram(importExamples),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 && !f.cluster {
-				return ExitError{ExitUnreadable, errors.New("name a file or folder, - for the standard input, or --cluster; see --help")}
+				return exit.With(exit.Usage, errors.New("name a file or folder, - for the standard input, or --cluster; see --help"))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.output != "yaml" && f.output != "json" {
-				return ExitError{ExitUnreadable, fmt.Errorf("unknown output %q: yaml or json", f.output)}
+				return exit.With(exit.Usage, fmt.Errorf("unknown output %q: yaml or json", f.output))
 			}
 			found, err := input.Await(cmd.Context(), func() (imported, error) { return importAll(cmd, args, f.cluster, connection) })
 			if err != nil {
-				return ExitError{ExitUnreadable, err}
+				return exit.With(exit.IOError, err)
 			}
 			if err := found.show(cmd, f); err != nil {
-				return ExitError{ExitUnreadable, fmt.Errorf("print the result: %w", err)}
+				return exit.With(exit.IOError, fmt.Errorf("print the result: %w", err))
 			}
 			return found.exitError(f)
 		},
@@ -244,11 +241,11 @@ func (i imported) exitError(f importFlags) error {
 	}
 	switch {
 	case len(i.Errors) > 0:
-		return ExitError{exitInvalid, fmt.Errorf("no configuration was written: see the %s %s", output.Count(len(i.Errors), "error", "errors"), where)}
+		return exit.With(exit.InvalidConfig, fmt.Errorf("no configuration was written: see the %s %s", output.Count(len(i.Errors), "error", "errors"), where))
 	case len(i.Services) > 0:
-		return ExitError{exitLosses, fmt.Errorf("%s address, or nobody would announce it", output.Count(len(i.Services), "Service would not keep its", "Services would not keep their"))}
+		return exit.With(exit.LossyImport, fmt.Errorf("%s address, or nobody would announce it", output.Count(len(i.Services), "Service would not keep its", "Services would not keep their")))
 	case len(i.Losses) > 0 && !f.allowLoss:
-		return ExitError{exitLosses, fmt.Errorf("not everything was carried over: see the %s %s; --allow-loss accepts that", output.Count(len(i.Losses), "loss", "losses"), where)}
+		return exit.With(exit.LossyImport, fmt.Errorf("not everything was carried over: see the %s %s; --allow-loss accepts that", output.Count(len(i.Losses), "loss", "losses"), where))
 	}
 	return nil
 }

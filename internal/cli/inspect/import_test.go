@@ -13,6 +13,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
@@ -52,8 +53,8 @@ func TestImportExitCodes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, stderr, err := importRun(t, c.stdin, c.args...)
-			if ExitCode(err) != c.code || !strings.Contains(stderr, c.say) {
-				t.Errorf("exit code %d (%v), want %d; %q", ExitCode(err), err, c.code, stderr)
+			if exit.Code(err) != c.code || !strings.Contains(stderr, c.say) {
+				t.Errorf("exit code %d (%v), want %d; %q", exit.Code(err), err, c.code, stderr)
 			}
 			if _, wrong := config.Load([]byte(stdout)); (wrong == nil) != (c.code == 0 || c.code == 3) {
 				t.Errorf("document: %v\n%s", wrong, stdout)
@@ -123,8 +124,8 @@ func TestImportFromAClusterSaysWhoKeepsItsAddress(t *testing.T) {
 	if wrong := json.Unmarshal([]byte(stdout), &got); wrong != nil {
 		t.Fatalf("%v: %s", wrong, stdout)
 	}
-	if ExitCode(err) != exitLosses || got.InUse != 2 || len(got.Services) != 1 || got.Services[0].Service != "shop/theirs" {
-		t.Errorf("exit code %d (%v): %s", ExitCode(err), err, stdout)
+	if exit.Code(err) != exit.LossyImport || got.InUse != 2 || len(got.Services) != 1 || got.Services[0].Service != "shop/theirs" {
+		t.Errorf("exit code %d (%v): %s", exit.Code(err), err, stdout)
 	}
 	if c, wrong := config.Load([]byte(got.Document)); wrong != nil || c.Pools[0].Name != "lan" {
 		t.Errorf("%v: %s", wrong, got.Document)
@@ -176,7 +177,7 @@ func TestImportFromAClusterSeesWhichFRRMetalLBUses(t *testing.T) {
 
 func TestImportSaysWhenTheClusterCannotBeRead(t *testing.T) {
 	kubeconfig := fakeapi.Kubeconfig(t, fakeapi.NewStatic(nil).Start(t).URL)
-	if _, _, err := importRun(t, "", "--cluster", "--kubeconfig", kubeconfig); ExitCode(err) != ExitUnreadable {
+	if _, _, err := importRun(t, "", "--cluster", "--kubeconfig", kubeconfig); exit.Code(err) != exit.IOError {
 		t.Errorf("%v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
@@ -152,8 +153,8 @@ items:
 			for _, svc := range all {
 				shown += len(svc.Status.LoadBalancer.Ingress)
 			}
-			if got.InUse != shown || len(got.Services) != 1 || got.Services[0].Service != "shop/outside" || ExitCode(err) != exitLosses {
-				t.Errorf("of %d addresses %d are known; exit code %d, not kept: %+v\n%s", shown, got.InUse, ExitCode(err), got.Services, got.Document)
+			if got.InUse != shown || len(got.Services) != 1 || got.Services[0].Service != "shop/outside" || exit.Code(err) != exit.LossyImport {
+				t.Errorf("of %d addresses %d are known; exit code %d, not kept: %+v\n%s", shown, got.InUse, exit.Code(err), got.Services, got.Document)
 			}
 			if len(got.Losses) != c.losses+1 { // one more is the address outside
 				t.Errorf("losses %v", got.Losses)

@@ -8,6 +8,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
@@ -37,7 +38,7 @@ func TestImportFromAClusterReportsOpenELB(t *testing.T) {
 		switch {
 		case c.loss == "" && err != nil:
 			t.Errorf("%s: %v\n%s", name, err, stderr)
-		case c.loss != "" && (err == nil || ExitCode(err) != exitLosses || !strings.Contains(stderr, c.loss)):
+		case c.loss != "" && (err == nil || exit.Code(err) != exit.LossyImport || !strings.Contains(stderr, c.loss)):
 			t.Errorf("%s: %v, want the loss %q\n%s", name, err, c.loss, stderr)
 		}
 	}

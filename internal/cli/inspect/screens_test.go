@@ -10,6 +10,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -95,7 +96,7 @@ func TestCheckConfigScreens(t *testing.T) {
 			if err != nil {
 				fmt.Fprintln(&screen, err)
 			}
-			fmt.Fprintln(&screen, "exit code", ExitCode(err))
+			fmt.Fprintln(&screen, "exit code", exit.Code(err))
 			golden.Check(t, "testdata/check-config/"+name+".txt", screen.String())
 		})
 	}

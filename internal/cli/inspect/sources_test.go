@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
@@ -38,8 +39,8 @@ func TestCommandsEndAtAnInterruptWhileTheyAreBusy(t *testing.T) {
 			go func() { ended <- cmd.ExecuteContext(ctx) }()
 			select {
 			case err := <-ended:
-				if !errors.Is(err, context.Canceled) || ExitCode(err) != ExitUnreadable {
-					t.Errorf("exit code %d, %v", ExitCode(err), err)
+				if !errors.Is(err, context.Canceled) || exit.Code(err) != exit.IOError {
+					t.Errorf("exit code %d, %v", exit.Code(err), err)
 				}
 			case <-time.After(time.Minute):
 				t.Fatal("it still runs")
@@ -65,7 +66,7 @@ func TestImportReportsAnOversizedFileOfAFolderAsALoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, stderr, err := importRun(t, "", folder)
-	if ExitCode(err) != exitLosses || !strings.Contains(stderr, "dump.json has more than the 16 MiB") {
+	if exit.Code(err) != exit.LossyImport || !strings.Contains(stderr, "dump.json has more than the 16 MiB") {
 		t.Errorf("%v: %s", err, stderr)
 	}
 }
