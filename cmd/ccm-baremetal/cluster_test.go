@@ -12,7 +12,7 @@ import (
 func TestCommandsRejectInvalidArguments(t *testing.T) {
 	kubeconfig := fakeapi.Many(t, 1)
 	for _, args := range [][]string{
-		{"allocations", "-o", "yaml"}, {"allocations", "shop"}, {"allocations", "--bogus"},
+		{"allocations", "-o", "xml"}, {"allocations", "shop"}, {"allocations", "--bogus"},
 		{"cleanup", "-o", "wide"}, {"cleanup", "--pace", "0"}, {"cleanup", "now"},
 	} {
 		if _, err := execute(t, append(args, "--kubeconfig", kubeconfig)...); exit.Code(err) != exit.Usage {

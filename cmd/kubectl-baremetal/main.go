@@ -21,9 +21,12 @@ import (
 	"os/signal"
 	"syscall"
 
+	"golang.org/x/term"
+
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 )
 
@@ -43,5 +46,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cmd.SetArgs(args)
 	cmd.SetIn(input.Until(ctx, os.Stdin))
 	cmd.SetOut(sanitize.NewWriter(stdout))
+	if wantsColour(stdout) {
+		cmd.SetOut(output.ColourWriter{Writer: sanitize.NewWriter(stdout)})
+	}
 	return cmd.ExecuteContext(ctx)
+}
+
+// wantsColour reports whether w is a terminal, and the environment does not turn colour off.
+func wantsColour(w io.Writer) bool {
+	file, ok := w.(*os.File)
+	return ok && term.IsTerminal(int(file.Fd())) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 }

@@ -1,11 +1,14 @@
-// Package output formats text for users: tables, lists, plurals and times.
 package output
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"regexp"
 	"strings"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
 )
 
 // Count returns n followed by the matching form of a noun: "1 address", "2 addresses".
@@ -19,13 +22,28 @@ func Count(n int, singular, plural string) string {
 // Addresses returns "1 address", "2 addresses" and so on.
 func Addresses(n int) string { return Count(n, "address", "addresses") }
 
+// PoolSize formats a number of addresses in a pool. Such numbers are capped at math.MaxInt64.
+func PoolSize(size uint64) string {
+	if size == math.MaxInt64 {
+		return ">= 2^63"
+	}
+	return fmt.Sprint(size)
+}
+
+// ListOr joins items with commas, or returns fallback if there are none.
+func ListOr(items []string, fallback string) string {
+	return cmp.Or(strings.Join(items, ", "), fallback)
+}
+
 // List joins items for use in a sentence: "n1, n2 and n3".
-func List(items []string) string {
+func List(items []string) string { return join(items, " and ") }
+
+func join(items []string, conjunction string) string {
 	last := len(items) - 1
 	if last < 1 {
 		return strings.Join(items, "")
 	}
-	return strings.Join(items[:last], ", ") + " and " + items[last]
+	return strings.Join(items[:last], ", ") + conjunction + items[last]
 }
 
 // ShortList is like List, but abbreviates more than five items: "n1, n2, n3, n4 and 2 more".
@@ -51,6 +69,22 @@ func Clock(t, now time.Time) string {
 		return t.Format(time.DateTime)
 	}
 	return t.Format(time.TimeOnly)
+}
+
+// Age formats the time since then as kubectl does, or returns "-" for the zero time.
+func Age(then, now time.Time) string {
+	if then.IsZero() {
+		return "-"
+	}
+	return duration.HumanDuration(max(0, now.Sub(then)))
+}
+
+// Timestamp formats t as RFC 3339 in UTC, or returns "-" for the zero time.
+func Timestamp(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format(time.RFC3339)
 }
 
 var longCommit = regexp.MustCompile(`\b(commit [0-9a-f]{12})[0-9a-f]{28}\b`)

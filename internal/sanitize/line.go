@@ -56,11 +56,13 @@ func NewWriter(w io.Writer) *Writer { return &Writer{to: w} }
 // Raw returns what a Writer writes to, for what is no text, and any other
 // writer as it is.
 func Raw(w io.Writer) io.Writer {
-	if p, ok := w.(*Writer); ok {
-		return p.to
+	if p, ok := w.(interface{ raw() io.Writer }); ok {
+		return p.raw()
 	}
 	return w
 }
+
+func (w *Writer) raw() io.Writer { return w.to }
 
 // Write writes p as text.
 func (w *Writer) Write(p []byte) (int, error) {

@@ -227,9 +227,8 @@ var ours = map[string][]string{
 
 	// The commands. Reading judges nothing, so gather never imports diagnose.
 	"internal/cli/check": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/explain", "internal/cli/fleet",
-		"internal/cli/gather", "internal/cli/locate", "internal/cli/query", "internal/output", "internal/sanitize",
-		"pkg/announcer/plan",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/explain", "internal/cli/fleet", "internal/cli/gather",
+		"internal/cli/locate", "internal/cli/query", "internal/output", "internal/sanitize", "pkg/announcer/plan",
 	},
 	"internal/cli/cleanup": {
 		"internal/cli/exit", "internal/cli/inspect", "internal/cli/kubeclient", "internal/output", "pkg/cloudprovider/balancer",
@@ -246,10 +245,7 @@ var ours = map[string][]string{
 		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
 		"pkg/announcer/speaker/datapath/decide", "pkg/cloudprovider/balancer", "pkg/cloudprovider/instances/decide", "pkg/config",
 	},
-	"internal/cli/display": {"internal/cli/diagnose", "internal/cli/query", "internal/sanitize"},
-	"internal/cli/doctor": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/gather",
-	},
+	"internal/cli/doctor": {"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/gather", "internal/output"},
 	"internal/cli/drain": {
 		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/gather", "internal/cli/kubeclient", "internal/cli/model",
 		"internal/cli/query", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/plan",
@@ -257,7 +253,7 @@ var ours = map[string][]string{
 	},
 	"internal/cli/dump": {
 		"internal/cli/cluster", "internal/cli/doctor", "internal/cli/gather", "internal/cli/history", "internal/cli/kubeclient",
-		"internal/cli/query", "internal/sanitize", "pkg/config",
+		"internal/output", "internal/sanitize", "pkg/config",
 	},
 	"internal/cli/exit": {},
 	"internal/cli/explain": {
@@ -272,8 +268,8 @@ var ours = map[string][]string{
 		"pkg/cloudprovider/balancer", "pkg/cloudprovider/inventory", "pkg/config",
 	},
 	"internal/cli/history": {
-		"internal/cli/cluster", "internal/cli/display", "internal/cli/fleet", "internal/cli/gather", "internal/cli/query",
-		"internal/cli/timeline", "internal/sanitize", "pkg/announcer/report/debugapi",
+		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/gather", "internal/cli/query", "internal/cli/timeline",
+		"internal/output", "internal/sanitize", "pkg/announcer/report/debugapi",
 	},
 	"internal/cli/inspect": {
 		"internal/cli/exit", "internal/cli/fleet", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/condition",
@@ -299,8 +295,8 @@ var ours = map[string][]string{
 		"pkg/announcer/election", "pkg/announcer/health/settling", "pkg/announcer/plan", "pkg/config",
 	},
 	"internal/cli/status": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/display", "internal/cli/fleet", "internal/cli/gather",
-		"internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/output",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/inspect",
+		"internal/cli/model", "internal/cli/query", "internal/output",
 	},
 	"internal/cli/timeline": {"internal/condition", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/ui": {

@@ -83,3 +83,6 @@ func Redecide(t *testing.T, p *debugapi.Plan) {
 	p.Verdicts = plan.Decide(s)
 	p.Answering = Announcements(p.Verdicts, s)
 }
+
+// MetalLBPool is a minimal source for the import command.
+const MetalLBPool = `{apiVersion: metallb.io/v1beta1, kind: IPAddressPool, metadata: {name: lan}, spec: {addresses: [192.0.2.0/29]}}`

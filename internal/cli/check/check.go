@@ -16,12 +16,12 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/explain"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -63,8 +63,8 @@ const checkExamples = `  kubectl baremetal check web -n shop
 
 // NewCommand returns the command check.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
-	var output string
-	return display.WithOutput(&cobra.Command{
+	format := output.NewFlag()
+	cmd := &cobra.Command{
 		Use:               "check [ADDRESS|SERVICE|service/SERVICE|NAMESPACE/SERVICE]",
 		Short:             "Try addresses from another node, as a client does",
 		Long:              checkHelp,
@@ -72,12 +72,14 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cluster.OnlyFirst(c.Complete(c.ServiceNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return run(cmd, c, args, output)
+			return run(cmd, c, args, format.Format)
 		},
-	}, &output)
+	}
+	cmd.Flags().VarP(format, "output", "o", format.Usage())
+	return cmd
 }
 
-func run(cmd *cobra.Command, c *cluster.Cluster, args []string, output string) error {
+func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Format) error {
 	ctx, wanted := cmd.Context(), inNamespace(c.SelectedNamespace())
 	if len(args) > 0 {
 		wanted = byName(c.Names(args[0]))
@@ -101,8 +103,8 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, output string) e
 		err = diagnose.WhyNoAnnouncer(m)
 	case m.Probes.Why != "":
 		err = errors.New(m.Probes.Why)
-	case query.IsText(output):
-		err = query.PrintTroubles(cmd.OutOrStdout(), diagnose.Troubles(m))
+	case format.IsText():
+		query.PrintTroubles(cmd.OutOrStdout(), diagnose.Troubles(m))
 	}
 	switch {
 	case c.APIIsSilent(err):
@@ -117,7 +119,7 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, output string) e
 			result.Pending = append(result.Pending, pending{s.Service, s.Why(), s.Remedy()})
 		}
 	}
-	if err := display.Show(cmd, output, result); err != nil {
+	if err := output.Write(cmd.OutOrStdout(), format, result); err != nil {
 		return err
 	}
 	if result.failed() {
@@ -163,10 +165,10 @@ type pending struct {
 }
 
 // Colours says which cells are good or bad.
-func (traced) Colours() display.Verdicts { return display.VerdictWords() }
+func (traced) Colours() output.Colours { return output.VerdictColours() }
 
 // Print shows each address with its steps, and then the Services that have none.
-func (t traced) Print(w io.Writer) error {
+func (t traced) Print(w io.Writer) {
 	var blocks []string
 	for _, trace := range t.Addresses {
 		blocks = append(blocks, block(trace.Address+"  "+strings.Join(trace.Services, ", "), trace.Steps...))
@@ -186,8 +188,7 @@ func (t traced) Print(w io.Writer) error {
 	if len(t.Addresses) > 0 && !t.failed() {
 		blocks = append(blocks, t.limits())
 	}
-	_, err := io.WriteString(w, strings.Join(blocks, "\n"))
-	return err
+	fmt.Fprint(w, strings.Join(blocks, "\n"))
 }
 
 // limits says what a result without a failure does not show.
@@ -209,7 +210,7 @@ func block(title string, steps ...diagnose.Check) string {
 	for _, s := range steps {
 		fmt.Fprintf(&b, "%-7s  %-11s  %s\n", s.Verdict, s.Name, sanitize.Line(s.Seen))
 		if s.Do != "" {
-			fmt.Fprintf(&b, "%22s-> %s\n", "", display.SeenLines(s.Do, 25))
+			fmt.Fprintf(&b, "%22s-> %s\n", "", output.HangingIndent(s.Do, 25))
 		}
 	}
 	return b.String()

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 const cleanupHelp = `Remove what ccm-baremetal has left in a cluster, after it was uninstalled.
@@ -53,8 +53,8 @@ You need permission to list and get Services, to patch services/status, to list
 Pods and Nodes, to get ConfigMaps, Secrets and Leases, and to delete the three
 by name.
 
-With -o json the result is one object; error is "" for what was done or, without
---yes, would be:
+With -o json or yaml the result is one object; error is "" for what was done or,
+without --yes, would be:
 
   {"done": true, "running": [],
    "unreachable": [{"pod": "kube-system/announcer-x7k2p", "node": "n3"}],
@@ -82,7 +82,7 @@ const cleanupExamples = `  # 1. stop the controller and the announcers
 func NewCommand(program inspect.Options) *cobra.Command {
 	cluster := program.Cluster()
 	o := options{}
-	var output string
+	format := output.NewFlag(output.Text, output.JSON, output.YAML)
 	cmd := &cobra.Command{
 		Use:     "cleanup",
 		Short:   "Remove what is left in a cluster after an uninstall",
@@ -90,11 +90,7 @@ func NewCommand(program inspect.Options) *cobra.Command {
 		Example: strings.ReplaceAll(cleanupExamples, "PROGRAM", program.Program),
 		Args:    inspect.NoArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			show, known := map[string]func(io.Writer, report) error{"text": printCleanup, "json": printCleanupJSON}[output]
-			switch {
-			case !known:
-				return exit.With(exit.Usage, fmt.Errorf("unknown output %q: text or json", output))
-			case o.pace < 1:
+			if o.pace < 1 {
 				return exit.With(exit.Usage, fmt.Errorf("--pace %d: must be at least 1", o.pace))
 			}
 			client, err := cluster.Client()
@@ -104,10 +100,10 @@ func NewCommand(program inspect.Options) *cobra.Command {
 			o.namespace = cluster.Namespace()
 			c := &cleaner{client: client, options: o}
 			result, err := c.run(cmd.Context())
-			return errors.Join(show(cmd.OutOrStdout(), result), err)
+			return errors.Join(output.Write(cmd.OutOrStdout(), format.Format, result), err)
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "text", "text or json")
+	cmd.Flags().VarP(format, "output", "o", format.Usage())
 	cmd.Flags().BoolVar(&o.yes, "yes", false, "make the changes")
 	cmd.Flags().BoolVar(&o.release, "release-addresses", false, "also remove the addresses that we gave from the status of Services")
 	cmd.Flags().DurationVar(&o.wait, "wait", 0, "with --yes: how long to wait for the controller and the announcers to exit")

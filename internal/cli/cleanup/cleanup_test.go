@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
 
@@ -207,7 +208,7 @@ func TestCleanupIsPrinted(t *testing.T) {
 			"Lease kube-system/x\nstill runs: pod x\nNothing has been changed. Stop what still runs (helm uninstall, or kubectl delete -k), or it would restore what is removed. If you just have, add --wait 2m.\n"},
 	} {
 		var b bytes.Buffer
-		if err := printCleanup(&b, c.result); err != nil {
+		if err := output.Write(&b, output.Text, c.result); err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(c.want, b.String()); diff != "" {
@@ -270,7 +271,7 @@ func TestCleanupDoesNotWaitForAnUnreachableNode(t *testing.T) {
 			})
 			result, err := clean(client, options{yes: true})
 			var said bytes.Buffer
-			if err := printCleanup(&said, result); err != nil {
+			if err := output.Write(&said, output.Text, result); err != nil {
 				t.Fatal(err)
 			}
 			if result.Done != c.done || (err == nil) != c.done || !strings.Contains(said.String(), c.want) {
@@ -288,7 +289,7 @@ func failedCleanup(t *testing.T, client *fake.Clientset, o options) string {
 		t.Error("cleanup has succeeded")
 	}
 	var b strings.Builder
-	if err := printCleanup(&b, result); err != nil {
+	if err := output.Write(&b, output.Text, result); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()

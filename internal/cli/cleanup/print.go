@@ -4,41 +4,34 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
-func printCleanupJSON(w io.Writer, c report) error { return inspect.Encode(w, c) }
-
-// printCleanup says what was removed, or would be, and what that means.
-func printCleanup(w io.Writer, c report) error {
-	var b strings.Builder
-	if len(c.Services) > 0 {
-		output.Table(&b, "SERVICE\tREMOVED\tKEPT"+inspect.IfWide(c.Done, "\tRESULT"), c.Services, func(s cleanedService) string {
-			return fmt.Sprintf("%s\t%s\t%s", s.Service, s.what(), inspect.OrNone(strings.Join(s.Kept, ", "))) + inspect.IfWide(c.Done, "\t"+outcome(s.Error))
+// Print says what was removed, or would be, and what that means.
+func (r report) Print(w io.Writer) {
+	if len(r.Services) > 0 {
+		output.Table(w, "SERVICE\tREMOVED\tKEPT"+output.If(r.Done, "\tRESULT"), r.Services, func(s cleanedService) string {
+			return fmt.Sprintf("%s\t%s\t%s", s.Service, s.what(), output.ListOr(s.Kept, "-")) + output.If(r.Done, "\t"+outcome(s.Error))
 		})
 	}
-	for _, o := range c.Objects {
-		fmt.Fprintf(&b, "%s %s%s\n", o.Kind, o.Name, inspect.IfWide(c.Done, ": "+outcome(o.Error)))
+	for _, o := range r.Objects {
+		fmt.Fprintf(w, "%s %s%s\n", o.Kind, o.Name, output.If(r.Done, ": "+outcome(o.Error)))
 	}
-	if len(c.Objects) == 0 && len(c.Services) > 0 {
-		fmt.Fprintf(&b, "No object of ours is in namespace %s. If you installed into another, name it; see --help.\n", c.namespace)
+	if len(r.Objects) == 0 && len(r.Services) > 0 {
+		fmt.Fprintf(w, "No object of ours is in namespace %s. If you installed into another, name it; see --help.\n", r.namespace)
 	}
-	for _, r := range c.Running {
-		fmt.Fprintf(&b, "still runs: %s\n", r)
+	for _, running := range r.Running {
+		fmt.Fprintf(w, "still runs: %s\n", running)
 	}
-	for _, p := range c.Unreachable {
-		fmt.Fprintf(&b, "stays: pod %s, until the unreachable Node %s is back or is deleted\n", p.Pod, p.Node)
+	for _, p := range r.Unreachable {
+		fmt.Fprintf(w, "stays: pod %s, until the unreachable Node %s is back or is deleted\n", p.Pod, p.Node)
 	}
-	if len(c.Unreachable) > 0 {
-		fmt.Fprintln(&b, "If such a machine is only cut off from the API server, its announcer may still answer for addresses.")
+	if len(r.Unreachable) > 0 {
+		fmt.Fprintln(w, "If such a machine is only cut off from the API server, its announcer may still answer for addresses.")
 	}
-	fmt.Fprintln(&b, c.conclusion())
-	_, err := io.WriteString(w, b.String())
-	return err
+	fmt.Fprintln(w, r.conclusion())
 }
 
 func outcome(failure string) string {

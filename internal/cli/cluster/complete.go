@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // completer is the name under which kubectl runs a plugin for completions.
@@ -66,8 +66,10 @@ func (c *Cluster) CompleteFlags(root *cobra.Command) {
 	register(root, c.Complete(namespaceNames), "namespace", "install-namespace")
 	for _, cmd := range root.Commands() {
 		register(cmd, c.Complete(NodeNames), "node", "drain", "lose")
-		if f := cmd.Flags().Lookup("output"); f != nil && f.Usage == query.FormatUsage {
-			register(cmd, cobra.FixedCompletions(query.Formats(), cobra.ShellCompDirectiveNoFileComp), "output")
+		if f := cmd.Flags().Lookup("output"); f != nil {
+			if format, ok := f.Value.(*output.Flag); ok {
+				register(cmd, cobra.FixedCompletions(format.Choices, cobra.ShellCompDirectiveNoFileComp), "output")
+			}
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 const doctorHelp = `Check for problems that keep addresses from being announced, or will. It changes
@@ -91,9 +91,9 @@ const doctorExamples = `  kubectl baremetal doctor
 
 // NewCommand returns the command doctor.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
-	var output string
+	format := output.NewFlag()
 	var tryAll bool
-	cmd := display.WithOutput(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "doctor",
 		Short:   "Check for problems that keep addresses from being announced",
 		Long:    doctorHelp,
@@ -108,7 +108,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := display.Show(cmd, output, d); err != nil {
+			if err := output.Write(cmd.OutOrStdout(), format.Format, d); err != nil {
 				return err
 			}
 			if d.Verdict == diagnose.Fail {
@@ -116,7 +116,8 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			}
 			return nil
 		},
-	}, &output)
+	}
+	cmd.Flags().VarP(format, "output", "o", format.Usage())
 	cmd.Flags().BoolVar(&tryAll, "try-all", false, gather.TryAllUsage)
 	return cmd
 }

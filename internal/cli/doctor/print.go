@@ -7,23 +7,20 @@ import (
 	"strings"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // Print shows a summary, the problems, the checks that could not be made, and then all others.
 // Failures and warnings stay in their order, in which the likeliest cause comes first.
-func (d Diagnosis) Print(w io.Writer) error {
-	var b strings.Builder
-	fmt.Fprintln(&b, d.summary())
-	printGroup(&b, d.with(diagnose.Fail, diagnose.Warn))
-	printGroup(&b, mergeSameReasons(d.with(diagnose.Unknown)))
-	printGroup(&b, d.with(diagnose.OK))
-	_, err := io.WriteString(w, b.String())
-	return err
+func (d Diagnosis) Print(w io.Writer) {
+	fmt.Fprintln(w, d.summary())
+	printGroup(w, d.with(diagnose.Fail, diagnose.Warn))
+	printGroup(w, mergeSameReasons(d.with(diagnose.Unknown)))
+	printGroup(w, d.with(diagnose.OK))
 }
 
 // Colours marks the verdicts of the checks.
-func (Diagnosis) Colours() display.Verdicts { return display.VerdictWords() }
+func (Diagnosis) Colours() output.Colours { return output.VerdictColours() }
 
 // with returns the checks that have one of some verdicts.
 func (d Diagnosis) with(verdicts ...diagnose.Verdict) []diagnose.Check {
@@ -71,9 +68,9 @@ func printGroup(w io.Writer, checks []diagnose.Check) {
 		fmt.Fprintln(w)
 	}
 	for _, c := range checks {
-		fmt.Fprintf(w, "%-7s  %-18s  %s\n", c.Verdict, c.Name, display.SeenLines(c.Seen, 29))
+		fmt.Fprintf(w, "%-7s  %-18s  %s\n", c.Verdict, c.Name, output.HangingIndent(c.Seen, 29))
 		if c.Do != "" && c.Verdict != diagnose.OK {
-			fmt.Fprintf(w, "%29s-> %s\n", "", display.SeenLines(c.Do, 32))
+			fmt.Fprintf(w, "%29s-> %s\n", "", output.HangingIndent(c.Do, 32))
 		}
 	}
 }

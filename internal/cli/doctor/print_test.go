@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 func TestPrintBeginsWithWhatIsWrong(t *testing.T) {
@@ -29,7 +30,7 @@ unknown  rights              no permission
 ok       controller          it leads
 `
 	var got strings.Builder
-	if err := d.Print(&got); err != nil || got.String() != want {
+	if err := output.Write(&got, output.Text, d); err != nil || got.String() != want {
 		t.Errorf("got %v and\n%s", err, &got)
 	}
 }

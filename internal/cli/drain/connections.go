@@ -87,11 +87,7 @@ func (l lingering) String() string {
 	case l.connections == 0:
 		return "no connection is left; " + l.ended.String()
 	}
-	text := fmt.Sprintf("%d connections are left", l.connections)
-	if l.connections == 1 {
-		text = "1 connection is left"
-	}
-	text += ", and may last until " + output.Clock(l.until, time.Now())
+	text := output.Count(l.connections, "connection is", "connections are") + " left, and may last until " + output.Clock(l.until, time.Now())
 	if l.ended.finished+l.ended.cut > 0 {
 		text += "; " + l.ended.String()
 	}

@@ -140,14 +140,12 @@ func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writ
 		return announcers.Err
 	}
 	p := announcers.Plan
-	if err := query.PrintTroubles(w, announcers.Troubles(time.Now())); err != nil {
-		return err
-	}
+	query.PrintTroubles(w, announcers.Troubles(time.Now()))
 	s, err := query.Simulate(p, query.Change{Drain: []string{node}})
 	if err != nil {
 		return err
 	}
-	if err := s.Print(w); err != nil {
+	if err := output.Write(w, output.Text, s); err != nil {
 		return err
 	}
 	if refusal := refuseLastSession(p, node); refusal != nil {
@@ -183,9 +181,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 		return err
 	}
 	if o.wait {
-		if err := query.PrintTroubles(w, announcers.Troubles(time.Now())); err != nil {
-			return err
-		}
+		query.PrintTroubles(w, announcers.Troubles(time.Now()))
 	}
 	fmt.Fprintf(w, "node %s: annotation %s is true. To undo: %s\n", node, config.AnnotationDrain, shell.Command("kubectl baremetal undrain %s", node))
 	if !o.wait {

@@ -111,7 +111,7 @@ func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclien
 	for {
 		p, err := a.Plan(ctx, "")
 		if err == nil && told == "" {
-			err = query.PrintTroubles(w, a.Confirm(ctx, p, nil).Troubles(time.Now()))
+			query.PrintTroubles(w, a.Confirm(ctx, p, nil).Troubles(time.Now()))
 		}
 		if err != nil {
 			return p, err

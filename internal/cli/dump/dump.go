@@ -30,7 +30,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/history"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -192,8 +192,9 @@ func (d *dump) plan(h cluster.PageResult) {
 func (d *dump) history(ctx context.Context, c *cluster.Cluster) {
 	h, err := history.Read(ctx, c, 0)
 	d.add("history.json", h, err)
-	var text strings.Builder
-	if err == nil && h.PrintWide(&text) == nil {
+	if err == nil {
+		var text strings.Builder
+		h.PrintWide(&text)
 		d.write("history.txt", []byte(maskText(text.String())))
 	}
 }
@@ -314,6 +315,6 @@ func masked(text []byte) ([]byte, error) {
 		return nil, fmt.Errorf("mask secrets: %w", err)
 	}
 	var out bytes.Buffer
-	err := query.PrintJSON(&out, mask("", value))
+	err := output.WriteJSON(&out, mask("", value))
 	return out.Bytes(), err
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/timeline"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -66,7 +66,8 @@ type unread struct {
 
 // NewCommand returns the command history.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
-	var output, node string
+	format := output.NewFlag()
+	var node string
 	var since time.Duration
 	cmd := &cobra.Command{
 		Use:               "history [ADDRESS|SERVICE|service/SERVICE|NAMESPACE/SERVICE]",
@@ -90,12 +91,13 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			h.Entries = append([]debugapi.Entry{}, slices.DeleteFunc(h.Entries, func(e debugapi.Entry) bool {
 				return e.Time.Before(from) || node != "" && !timeline.Concerns(e, node)
 			})...)
-			return display.Show(cmd, output, h)
+			return output.Write(cmd.OutOrStdout(), format.Format, h)
 		},
 	}
 	cmd.Flags().StringVar(&node, "node", "", "only what concerns this `node`")
 	cmd.Flags().DurationVar(&since, "since", 24*time.Hour, "how far back to look")
-	return display.WithOutput(cmd, &output)
+	cmd.Flags().VarP(format, "output", "o", format.Usage())
+	return cmd
 }
 
 // Read merges the journals of all announcers. If since is not zero, older entries about
@@ -139,25 +141,20 @@ func about(c *cluster.Cluster, entries []debugapi.Entry, question string) ([]deb
 }
 
 // Print shows a line for each entry.
-func (h history) Print(w io.Writer) error { return h.print(w, AddressesNamed) }
+func (h history) Print(w io.Writer) { h.print(w, AddressesNamed) }
 
 // PrintWide names all addresses.
-func (h history) PrintWide(w io.Writer) error { return h.print(w, math.MaxInt) }
+func (h history) PrintWide(w io.Writer) { h.print(w, math.MaxInt) }
 
-func (h history) print(w io.Writer, addresses int) error {
-	var b strings.Builder
-	if err := query.PrintTroubles(&b, h.troubles); err != nil {
-		return err
-	}
+func (h history) print(w io.Writer, addresses int) {
+	query.PrintTroubles(w, h.troubles)
 	for _, e := range h.Entries {
-		fmt.Fprintf(&b, "%s  %s\n", e.Time.Local().Format(time.DateTime), sanitize.Line(timeline.Describe(e, addresses)))
+		fmt.Fprintf(w, "%s  %s\n", e.Time.Local().Format(time.DateTime), sanitize.Line(timeline.Describe(e, addresses)))
 	}
 	if len(h.Entries) == 0 {
-		fmt.Fprintln(&b, "The journals have no matching entry in this period; --since looks further back.")
+		fmt.Fprintln(w, "The journals have no matching entry in this period; --since looks further back.")
 	}
 	for _, u := range h.Unread {
-		fmt.Fprintln(&b, sanitize.Line(fmt.Sprintf("Without the journal of %s: %s", u.Node, u.Why)))
+		fmt.Fprintln(w, sanitize.Line(fmt.Sprintf("Without the journal of %s: %s", u.Node, u.Why)))
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/inventory"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -33,7 +33,7 @@ Pending means that no controller has handled it yet: check that one runs.
 It needs permission to list Services, Nodes and Namespaces, to get the
 EndpointSlice default/kubernetes and to get the ConfigMap ccm-baremetal-accepted.
 
-With -o json the result is one object:
+With -o json or yaml the result is one object:
 
   {"hash": "5d0b...",
    "pools":   [{"name": "lan", "state": "active", "family": "IPv4",
@@ -65,7 +65,8 @@ const allocationsExamples = `  # what is left
 // NewAllocationsCommand returns the command allocations.
 func NewAllocationsCommand(o Options) *cobra.Command {
 	connection := o.Cluster()
-	var output, file string
+	format := output.NewFlag(output.Text, output.Wide, output.JSON, output.YAML)
+	var file string
 	cmd := &cobra.Command{
 		Use:     "allocations",
 		Short:   "Show pools, who has their addresses and who waits for one",
@@ -73,12 +74,6 @@ func NewAllocationsCommand(o Options) *cobra.Command {
 		Example: o.withProgram(allocationsExamples),
 		Args:    NoArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			show, known := map[string]func(io.Writer, Allocations) error{
-				"": printAllocations, "wide": printAllocationsWide, "json": printAllocationsJSON,
-			}[output]
-			if !known {
-				return exit.With(exit.Usage, fmt.Errorf("unknown output %q: json or wide", output))
-			}
 			client, err := connection.Client()
 			if err != nil {
 				return err
@@ -87,10 +82,10 @@ func NewAllocationsCommand(o Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return show(cmd.OutOrStdout(), a)
+			return output.Write(cmd.OutOrStdout(), format.Format, a)
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json or wide")
+	cmd.Flags().VarP(format, "output", "o", format.Usage())
 	cmd.Flags().StringVar(&file, "cloud-config", "", "the `file` from which the controller reads its configuration, if it has that flag")
 	connection.AddFlags(cmd.Flags())
 	return Quiet(cmd)

@@ -5,6 +5,7 @@
 package inspect
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -55,7 +56,7 @@ Exit code: 0 if all configurations are valid, 1 if one has errors, 2 if a file o
 the cluster cannot be read or the command line is wrong, 3 if the controller would
 refuse one. If several apply, 2 comes first, then 1, then 3.
 
-With -o json the result is one object:
+With -o json or yaml the result is one object:
 
   {"files": [{
     "file": "config.yaml", "ok": true, "hash": "5d0b...",
@@ -107,7 +108,8 @@ const checkConfigExamples = `  # a file in a repository, as a step of a pipeline
 // the exit code (see exit.Code) and the summary; the errors are printed.
 func NewCheckConfigCommand(o Options) *cobra.Command {
 	connection := o.Cluster()
-	var format, activeFile string
+	format := output.NewFlag(output.Text, output.JSON, output.YAML)
+	var activeFile string
 	var schema, cluster bool
 	cmd := &cobra.Command{
 		Use:     "check-config FILE...",
@@ -121,13 +123,12 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if schema && format.Format == output.YAML {
+				return output.WriteYAML(cmd.OutOrStdout(), json.RawMessage(config.Schema()))
+			}
 			if schema {
 				_, err := cmd.OutOrStdout().Write(config.Schema())
 				return err
-			}
-			show, known := map[string]func(io.Writer, []checkedFile) error{"text": printText, "json": printJSON}[format]
-			if !known {
-				return exit.With(exit.Usage, fmt.Errorf("unknown output %q: text or json", format))
 			}
 			checkImpact := func(*checkedFile) {}
 			if cluster {
@@ -137,10 +138,10 @@ func NewCheckConfigCommand(o Options) *cobra.Command {
 				}
 				checkImpact = j.check
 			}
-			return checkConfig(cmd, args, checkImpact, show)
+			return checkConfig(cmd, args, checkImpact, format.Format)
 		},
 	}
-	cmd.Flags().StringVarP(&format, "output", "o", "text", "text or json")
+	cmd.Flags().VarP(format, "output", "o", format.Usage())
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the configuration and check nothing")
 	cmd.Flags().BoolVar(&cluster, "cluster", false, "say what each configuration would do to the Services of a cluster")
 	cmd.Flags().StringVar(&activeFile, "cloud-config", "", "with --cluster: the `file` from which the controller reads its configuration, if it has that flag")
@@ -216,7 +217,7 @@ func (p checkedPeer) row() string {
 
 // checkConfig checks all files, prints the result and returns the summary as
 // an error if there is anything wrong.
-func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFile), show func(io.Writer, []checkedFile) error) error {
+func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFile), format output.Format) error {
 	var files []checkedFile
 	errorCount, invalid, unreadable, refused := 0, 0, 0, 0
 	for _, name := range names {
@@ -238,7 +239,7 @@ func checkConfig(cmd *cobra.Command, names []string, checkImpact func(*checkedFi
 		}
 		files = append(files, f)
 	}
-	if err := show(cmd.OutOrStdout(), files); err != nil {
+	if err := output.Write(cmd.OutOrStdout(), format, checkedFiles{files}); err != nil {
 		return exit.With(exit.IOError, fmt.Errorf("print the result: %w", err))
 	}
 	switch {
@@ -338,51 +339,45 @@ func (f *checkedFile) describe(c config.Config) {
 	}
 }
 
-func printJSON(w io.Writer, files []checkedFile) error {
-	return Encode(w, map[string]any{"files": files})
+// checkedFiles is the result of check-config.
+type checkedFiles struct {
+	Files []checkedFile `json:"files"`
 }
 
-func printText(w io.Writer, files []checkedFile) error {
-	var b strings.Builder
-	for _, f := range files {
-		f.write(&b)
+func (c checkedFiles) Print(w io.Writer) {
+	for _, f := range c.Files {
+		f.write(w)
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
 
 // write prints one file for people: its errors, or what it says.
-func (f checkedFile) write(b *strings.Builder) {
+func (f checkedFile) write(w io.Writer) {
 	for _, e := range f.Errors {
 		text, example := strings.CutSuffix(formatError(e), "\n"+config.Smallest)
-		fmt.Fprintln(b, sanitize.Line(f.File+":"+text))
+		fmt.Fprintln(w, sanitize.Line(f.File+":"+text))
 		if example { // our own text, so its line breaks are safe
-			b.WriteString(config.Smallest)
+			fmt.Fprint(w, config.Smallest)
 		}
 	}
 	if !f.OK {
 		return
 	}
-	fmt.Fprintf(b, "%s: no errors, hash %s\n", f.File, f.Hash)
-	output.Table(b, "  POOL\tSTATE\tAUTO\tPRIORITY\tIPV4\tIPV6", f.Pools, func(p checkedPool) string {
-		return fmt.Sprintf("  %s\t%s\t%t\t%d\t%s\t%s", p.Name, p.State, p.AutoAssign, p.Priority, FormatCount(p.IPv4), FormatCount(p.IPv6))
+	fmt.Fprintf(w, "%s: no errors, hash %s\n", f.File, f.Hash)
+	output.Table(w, "  POOL\tSTATE\tAUTO\tPRIORITY\tIPV4\tIPV6", f.Pools, func(p checkedPool) string {
+		return fmt.Sprintf("  %s\t%s\t%t\t%d\t%s\t%s", p.Name, p.State, p.AutoAssign, p.Priority, output.PoolSize(p.IPv4), output.PoolSize(p.IPv6))
 	})
-	output.Table(b, "  ADVERTISEMENT\tPOOLS\tBY", f.Advertisements, func(a checkedAdvertisement) string {
-		pools := strings.Join(a.Pools, ", ")
-		if pools == "" {
-			pools = "all"
-		}
-		return fmt.Sprintf("  %s\t%s\t%s", a.Name, pools, a.by())
+	output.Table(w, "  ADVERTISEMENT\tPOOLS\tBY", f.Advertisements, func(a checkedAdvertisement) string {
+		return fmt.Sprintf("  %s\t%s\t%s", a.Name, output.ListOr(a.Pools, "all"), a.by())
 	})
 	if len(f.Peers) > 0 {
-		output.Table(b, "  PEER\tADDRESS\tPORT\tAS", f.Peers, checkedPeer.row)
+		output.Table(w, "  PEER\tADDRESS\tPORT\tAS", f.Peers, checkedPeer.row)
 	}
-	f.writeHostParts(b)
+	f.writeHostParts(w)
 	for _, warning := range f.Warnings {
-		fmt.Fprintf(b, "%s: warning: %v\n", f.File, warning)
+		fmt.Fprintf(w, "%s: warning: %v\n", f.File, warning)
 	}
 	if f.Impact != nil {
-		f.Impact.write(b, f.File)
+		f.Impact.write(w, f.File)
 	}
 }
 
@@ -393,13 +388,4 @@ func formatError(e config.Error) string {
 		text = fmt.Sprintf("%d:%s", e.Line, text)
 	}
 	return text
-}
-
-// FormatCount shows how many addresses there are, as far as that can be counted.
-func FormatCount(size uint64) string {
-	const most = 1<<63 - 1
-	if size == most {
-		return ">= 2^63"
-	}
-	return fmt.Sprint(size)
 }

@@ -185,7 +185,7 @@ func TestCheckConfigExitCodes(t *testing.T) {
 		"a directory":         {[]string{filepath.Dir(good)}, 2, "cannot read " + filepath.Dir(good)},
 		"no file":             {nil, 2, "name a file, or - for the standard input; see --help"},
 		"unknown flag":        {[]string{"--strict", good}, 2, "unknown flag: --strict"},
-		"unknown output":      {[]string{"-o", "yaml", good}, 2, `unknown output "yaml": text or json`},
+		"unknown output":      {[]string{"-o", "xml", good}, 2, `invalid argument "xml" for "-o, --output" flag: must be text, json or yaml`},
 		"good as JSON":        {[]string{"-o", "json", good}, 0, ""},
 		"bad as JSON":         {[]string{"-o", "json", bad}, 1, "3 errors in " + bad},
 		"schema without file": {[]string{"--schema"}, 0, ""},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 )
@@ -37,7 +38,7 @@ func TestAllocationsArePrinted(t *testing.T) {
 		show func(*bytes.Buffer) error
 		want string
 	}{
-		"default": {func(b *bytes.Buffer) error { return printAllocations(b, a) }, `POOL  STATE   FAMILY  SIZE  USED  FREE  WAITING
+		"default": {func(b *bytes.Buffer) error { return output.Write(b, output.Text, a) }, `POOL  STATE   FAMILY  SIZE  USED  FREE  WAITING
 lan   active  IPv4    8     1     7     0
 full  active  IPv4    1     1     0     1
 full  active  IPv6    1     0     1     1
@@ -50,7 +51,7 @@ ADDRESS       POOL  SERVICE
 WAITS    REASON         POOLS
 shop/db  PoolExhausted  full
 `},
-		"wide": {func(b *bytes.Buffer) error { return printAllocationsWide(b, a) }, `POOL  STATE   FAMILY  SIZE  USED  FREE  WAITING
+		"wide": {func(b *bytes.Buffer) error { return output.Write(b, output.Wide, a) }, `POOL  STATE   FAMILY  SIZE  USED  FREE  WAITING
 lan   active  IPv4    8     1     7     0
 full  active  IPv4    1     1     0     1
 full  active  IPv6    1     0     1     1
@@ -76,7 +77,7 @@ shop/db  PoolExhausted  full   -      no free address
 	}
 	var b bytes.Buffer
 	var back Allocations
-	if err := printAllocationsJSON(&b, a); err != nil || json.Unmarshal(b.Bytes(), &back) != nil {
+	if err := output.WriteJSON(&b, a); err != nil || json.Unmarshal(b.Bytes(), &back) != nil {
 		t.Fatalf("%v: %s", err, b.String())
 	}
 	if diff := cmp.Diff(a, back); diff != "" {
@@ -87,7 +88,7 @@ shop/db  PoolExhausted  full   -      no free address
 func TestAllocationsOfAnEmptyClusterHaveNoNulls(t *testing.T) {
 	a, err := ReadAllocations(context.Background(), fake.NewClientset(fakeapi.Accepted(fakeapi.LAN)), "kube-system", "")
 	var b bytes.Buffer
-	if err != nil || printAllocationsJSON(&b, a) != nil || strings.Contains(b.String(), "null") {
+	if err != nil || output.WriteJSON(&b, a) != nil || strings.Contains(b.String(), "null") {
 		t.Errorf("%v: %s", err, b.String())
 	}
 }

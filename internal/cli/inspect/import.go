@@ -84,14 +84,15 @@ const importExamples = `  # MetalLB, from the running cluster
 
 // importFlags are the flags of import.
 type importFlags struct {
-	output, report     string
+	format             *output.Flag
+	report             string
 	cluster, allowLoss bool
 }
 
 // NewImportCommand returns the command import, for any program. Its error
 // carries the exit code.
 func NewImportCommand(o Options) *cobra.Command {
-	var f importFlags
+	f := importFlags{format: output.NewFlag(output.YAML, output.JSON)}
 	connection := o.Cluster()
 	cmd := &cobra.Command{
 		Use:     "import [FILE...]",
@@ -105,9 +106,6 @@ func NewImportCommand(o Options) *cobra.Command {
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if f.output != "yaml" && f.output != "json" {
-				return exit.With(exit.Usage, fmt.Errorf("unknown output %q: yaml or json", f.output))
-			}
 			found, err := input.Await(cmd.Context(), func() (imported, error) { return importAll(cmd, args, f.cluster, connection) })
 			if err != nil {
 				return exit.With(exit.IOError, err)
@@ -118,7 +116,7 @@ func NewImportCommand(o Options) *cobra.Command {
 			return found.exitError(f)
 		},
 	}
-	cmd.Flags().StringVarP(&f.output, "output", "o", "yaml", "yaml or json")
+	cmd.Flags().VarP(f.format, "output", "o", f.format.Usage())
 	cmd.Flags().StringVar(&f.report, "report", "", "write losses and notes to this `file`")
 	cmd.Flags().BoolVar(&f.cluster, "cluster", false, "read the configuration, and the Services, of a cluster")
 	cmd.Flags().BoolVar(&f.allowLoss, "allow-loss", false, "exit with 0 instead of 3 if there are losses")
@@ -203,8 +201,8 @@ func (i imported) show(cmd *cobra.Command, f importFlags) error {
 			return err
 		}
 	}
-	if f.output == "json" {
-		return Encode(cmd.OutOrStdout(), i)
+	if f.format.Format == output.JSON {
+		return output.WriteJSON(cmd.OutOrStdout(), i)
 	}
 	if f.report == "" {
 		fmt.Fprint(cmd.ErrOrStderr(), i.text())

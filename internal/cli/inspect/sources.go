@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -9,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/migrate"
 )
 
@@ -75,14 +75,8 @@ func isYAML(path string) bool {
 
 // notes tells of the files that were not looked at.
 func (f folder) notes() []migrate.Remark {
-	const shown = 5
-	n := len(f.others)
-	if n == 0 {
+	if len(f.others) == 0 {
 		return nil
 	}
-	names := strings.Join(f.others[:min(n, shown)], ", ")
-	if n > shown {
-		names += fmt.Sprintf(" and %d more", n-shown)
-	}
-	return []migrate.Remark{{Message: "skipped, because their names do not end in .yaml, .yml or .json: " + names}}
+	return []migrate.Remark{{Message: "skipped, because their names do not end in .yaml, .yml or .json: " + output.FirstN(f.others, 5)}}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -68,7 +69,7 @@ func newBGPCommand(o Options) *cobra.Command {
 		Long:    help,
 		Example: bgpExamples,
 		Args:    cobra.MaximumNArgs(1),
-	}, func(ctx context.Context, s subject, args []string) (Printer, error) {
+	}, func(ctx context.Context, s subject, args []string) (output.Printer, error) {
 		list, peer := NewSessions(s.Plan), ""
 		if len(args) > 0 {
 			peer = args[0]
@@ -128,20 +129,17 @@ func newRoute(r plan.Route) Route {
 }
 
 // Print shows the sessions as they were at the time of the last pass.
-func (ss Sessions) Print(w io.Writer) error {
+func (ss Sessions) Print(w io.Writer) {
 	if len(ss.Sessions) == 0 {
-		_, err := fmt.Fprintf(w, "%s has no BGP session: no peer in the configuration selects it\n", ss.Node)
-		return err
+		fmt.Fprintf(w, "%s has no BGP session: no peer in the configuration selects it\n", ss.Node)
+		return
 	}
-	var b strings.Builder
 	for i, s := range ss.Sessions {
 		if i > 0 {
-			fmt.Fprintln(&b)
+			fmt.Fprintln(w)
 		}
-		s.print(&b, ss.now)
+		s.print(w, ss.now)
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
 
 func (s Session) print(w io.Writer, now time.Time) {

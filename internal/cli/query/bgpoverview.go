@@ -91,22 +91,19 @@ func newOverviewRow(node string, b debugapi.BGPSession) OverviewRow {
 }
 
 // Print shows a table, and below it each reason once with the nodes that report it.
-func (o Overview) Print(w io.Writer) error {
-	var b strings.Builder
-	output.Table(&b, "NODE\tPEER\tADDRESS\tSTATE\tAGE\tROUTES\tBFD", o.Rows, func(r OverviewRow) string {
+func (o Overview) Print(w io.Writer) {
+	output.Table(w, "NODE\tPEER\tADDRESS\tSTATE\tAGE\tROUTES\tBFD", o.Rows, func(r OverviewRow) string {
 		sent := "?"
 		if r.Sent != nil {
 			sent = strconv.Itoa(*r.Sent)
 		}
-		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s/%d\t%s", r.Node, r.Peer, r.Address, r.State, Age(r.Since, o.now), sent, r.Wanted, cmp.Or(r.BFD, "-"))
+		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s/%d\t%s", r.Node, r.Peer, r.Address, r.State, output.Age(r.Since, o.now), sent, r.Wanted, cmp.Or(r.BFD, "-"))
 	})
-	b.WriteString("\n")
+	fmt.Fprintln(w)
 	for _, note := range o.notes() {
-		fmt.Fprintln(&b, sanitize.Line(note))
+		fmt.Fprintln(w, sanitize.Line(note))
 	}
-	b.WriteString("ROUTES is sent/wanted. Add --node NODE to see a node's routes and timers.\n")
-	_, err := io.WriteString(w, b.String())
-	return err
+	fmt.Fprint(w, "ROUTES is sent/wanted. Add --node NODE to see a node's routes and timers.\n")
 }
 
 // notes returns the lines below the table.

@@ -143,7 +143,7 @@ func newExplainCommand(o Options) *cobra.Command {
 		Example: explainExamples,
 		Args:    cobra.ExactArgs(1),
 	}
-	return o.command(cmd, func(ctx context.Context, s subject, args []string) (Printer, error) {
+	return o.command(cmd, func(ctx context.Context, s subject, args []string) (output.Printer, error) {
 		answer, err := Explain(s.Plan, o.resolveName(s.Plan, args[0]))
 		if err == nil && s.live {
 			o.Cluster.Amend(ctx, s.Fleet, answer.Addresses)

@@ -261,7 +261,7 @@ func TestExplainErrors(t *testing.T) {
 		{"no address yet", p, []string{"explain", "web/pending"}, "holds no address; its condition ccm-baremetal.io/Allocated says why"},
 		{"nobody's address", p, []string{"explain", "192.0.2.1"}, "no Service of ours holds 192.0.2.1"},
 		{"nonsense", p, []string{"explain", "shop"}, `"shop" is neither an address nor NAMESPACE/SERVICE`},
-		{"unknown output", p, []string{"members", "-o", "xml"}, `--output is text, wide, json or yaml; for lists also name; not "xml"`},
+		{"unknown output", p, []string{"members", "-o", "xml"}, `invalid argument "xml" for "-o, --output" flag: must be text, wide, json or yaml; for lists also name`},
 		{"nothing to suppose", p, []string{"simulate"}, "nothing to simulate: give --drain, --lose, --config or --trace"},
 		{"no such node", p, []string{"simulate", "--drain", "n1,n5"}, "there is no live announcer on n5"},
 		{"no such file", p, []string{"simulate", "--config", "/nowhere"}, "--config: open /nowhere"},

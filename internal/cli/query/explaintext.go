@@ -17,16 +17,13 @@ import (
 )
 
 // Print shows the answer to people.
-func (a Answer) Print(w io.Writer) error {
-	var b strings.Builder
+func (a Answer) Print(w io.Writer) {
 	for i, e := range a.Addresses {
 		if i > 0 {
-			fmt.Fprintln(&b)
+			fmt.Fprintln(w)
 		}
-		e.print(&b, a.Node)
+		e.print(w, a.Node)
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
 
 func (e Explanation) print(w io.Writer, node string) {
@@ -62,7 +59,7 @@ func (e Explanation) print(w io.Writer, node string) {
 	if e.HostParts != "" {
 		line(w, "pool", e.HostParts)
 	}
-	line(w, "advertisements", orNone(e.Advertisements, "none selects it"))
+	line(w, "advertisements", output.ListOr(e.Advertisements, "none selects it"))
 	e.printCandidates(w)
 	e.printRouters(w)
 	for i, h := range e.Overruled {
@@ -185,26 +182,14 @@ func line(w io.Writer, title, text string) {
 }
 
 // title is shown on the first line of a list.
-func title(i int, text string) string {
-	if i == 0 {
-		return text
-	}
-	return ""
-}
-
-func orNone(list []string, none string) string {
-	if len(list) == 0 {
-		return none
-	}
-	return strings.Join(list, ", ")
-}
+func title(i int, text string) string { return output.If(i == 0, text) }
 
 // because says a reason and what it means.
 func because(r plan.Reason) string { return fleet.DescribeReason(r, "") }
 
 // String says where the endpoints are, for people.
 func (e Endpoints) String() string {
-	text := fmt.Sprintf("%s, policy %s: ready on %s", e.Service, e.Policy, orNone(e.Ready, "no node"))
+	text := fmt.Sprintf("%s, policy %s: ready on %s", e.Service, e.Policy, output.ListOr(e.Ready, "no node"))
 	if len(e.Terminating) > 0 {
 		text += ", terminating on " + strings.Join(e.Terminating, ", ")
 	}

@@ -71,7 +71,7 @@ func newMembersCommand(o Options) *cobra.Command {
 		Long:    membersHelp,
 		Example: membersExamples,
 		Args:    cobra.NoArgs,
-	}, func(_ context.Context, s subject, _ []string) (Printer, error) { return NewMembers(s.Plan), nil })
+	}, func(_ context.Context, s subject, _ []string) (output.Printer, error) { return NewMembers(s.Plan), nil })
 }
 
 // NewMembers returns the announcers that a plan knows.
@@ -126,9 +126,8 @@ func describeLinks(links []plan.Link) []Link {
 }
 
 // Print shows a line for each announcer.
-func (ms Members) Print(w io.Writer) error {
-	var b strings.Builder
-	output.Table(&b, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tINTERFACES", append(slices.Clone(ms.Members), missing(ms.Missing)...), func(m Member) string {
+func (ms Members) Print(w io.Writer) {
+	output.Table(w, "NAME\tSTATE\tOWNS\tRULES\tCONFIG\tINTERFACES", append(slices.Clone(ms.Members), missing(ms.Missing)...), func(m Member) string {
 		if m.State == noAnnouncer {
 			return m.Name + "\t" + noAnnouncer
 		}
@@ -138,9 +137,7 @@ func (ms Members) Print(w io.Writer) error {
 		}
 		return fmt.Sprintf("%s\t%s\t%d\t%d\t%s\t%s", name, m.StateText(), m.Owns, m.Rules, cmp.Or(m.Config, "?"), strings.Trim(fmt.Sprint(m.Links), "[]"))
 	})
-	b.WriteString(membersLegend)
-	_, err := io.WriteString(w, b.String())
-	return err
+	fmt.Fprint(w, membersLegend)
 }
 
 const membersLegend = "\n* the announcer that was asked. RULES is the version of the election rules.\n"

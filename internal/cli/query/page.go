@@ -12,7 +12,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +20,8 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
@@ -82,18 +83,15 @@ func Commands(o Options) []*cobra.Command {
 }
 
 // command completes cmd: it reads a page, passes it to answer, and prints the result.
-func (o Options) command(cmd *cobra.Command, answer func(context.Context, subject, []string) (Printer, error)) *cobra.Command {
-	pages, output := o.Pages(), ""
+func (o Options) command(cmd *cobra.Command, answer func(context.Context, subject, []string) (output.Printer, error)) *cobra.Command {
+	pages, format := o.Pages(), output.NewFlag()
 	cmd.Long, cmd.Example = o.expand(cmd.Long), o.expand(cmd.Example)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !slices.Contains(Formats(), output) {
-			return unknownFormat(output)
-		}
 		p, err := read(cmd, pages)
 		if err != nil {
 			return err
 		}
-		if p.ObserveOnly && IsText(output) {
+		if p.ObserveOnly && format.IsText() {
 			fmt.Fprintf(cmd.OutOrStdout(), "The announcer on %s only observes: it announces nothing, and this is what it would do.\n\n", p.World.Node)
 		}
 		s := subject{live: o.Cluster != nil && !cmd.Flags().Changed("file"), oneNode: cmd.Flags().Changed("node")}
@@ -102,22 +100,31 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, subjec
 		} else {
 			s.Fleet = fleet.Of(p)
 		}
-		if IsText(output) {
-			if err := PrintTroubles(cmd.OutOrStdout(), s.Troubles(time.Now())); err != nil {
-				return err
-			}
+		if format.IsText() {
+			PrintTroubles(cmd.OutOrStdout(), s.Troubles(time.Now()))
 		}
 		out, err := answer(cmd.Context(), s, args)
 		if err != nil {
 			return err
 		}
-		return Write(cmd.OutOrStdout(), output, out)
+		return output.Write(cmd.OutOrStdout(), format.Format, out)
 	}
 	fs := cmd.Flags()
 	fs.SortFlags = false
 	pages.AddFlags(fs)
-	fs.StringVarP(&output, "output", "o", "text", FormatUsage)
+	fs.VarP(format, "output", "o", format.Usage())
 	return cmd
+}
+
+// PrintTroubles prints one line per node problem and then a blank line, or nothing if there are none.
+func PrintTroubles(w io.Writer, troubles []fleet.Trouble) {
+	if len(troubles) == 0 {
+		return
+	}
+	for _, t := range fleet.Merge(troubles) {
+		fmt.Fprintln(w, sanitize.Line(t.Text))
+	}
+	fmt.Fprintln(w)
 }
 
 func read(cmd *cobra.Command, pages Pages) (debugapi.Plan, error) {

@@ -67,7 +67,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 		Long:    simulateHelp,
 		Example: simulateExamples,
 		Args:    cobra.NoArgs,
-	}, func(_ context.Context, s subject, _ []string) (Printer, error) { return c.outcome(s.Plan) })
+	}, func(_ context.Context, s subject, _ []string) (output.Printer, error) { return c.outcome(s.Plan) })
 	fs := cmd.Flags()
 	fs.SortFlags = false
 	fs.StringSliceVar(&c.Drain, "drain", nil, "suppose that this `node` drains; may be repeated")
@@ -78,7 +78,7 @@ func newSimulateCommand(o Options) *cobra.Command {
 }
 
 // outcome simulates what the flags ask for.
-func (c *Change) outcome(p debugapi.Plan) (Printer, error) {
+func (c *Change) outcome(p debugapi.Plan) (output.Printer, error) {
 	switch {
 	case c.trace == "":
 		return Simulate(p, *c)
@@ -182,17 +182,16 @@ func loadAfter(active config.Config, document []byte) (config.Config, error) {
 
 // Print shows a line for each move, and then for each address that other nodes
 // would tell routers of.
-func (s Simulation) Print(w io.Writer) error {
+func (s Simulation) Print(w io.Writer) {
 	fmt.Fprintf(w, "%d of %s would move\n", len(s.Moves), output.Addresses(s.Addresses))
 	s.printMoves(w)
 	if len(s.Routes) == 0 {
-		return nil
+		return
 	}
 	fmt.Fprintf(w, "\n%d would be advertised to routers by other nodes\n", len(s.Routes))
 	output.Table(w, "ADDRESS\tNO LONGER BY\tNEWLY BY\tNODES\tSERVICES", s.Routes, func(r Rerouting) string {
-		return fmt.Sprintf("%s\t%s\t%s\t%d\t%s", r.Address, orNone(r.Gone, "-"), orNone(r.Come, "-"), r.Nodes, strings.Join(r.Services, ", "))
+		return fmt.Sprintf("%s\t%s\t%s\t%d\t%s", r.Address, output.ListOr(r.Gone, "-"), output.ListOr(r.Come, "-"), r.Nodes, strings.Join(r.Services, ", "))
 	})
-	return nil
 }
 
 func (s Simulation) printMoves(w io.Writer) {

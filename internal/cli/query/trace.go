@@ -155,11 +155,11 @@ func parseEvent(fields, nodes []string) (replay.Event, error) {
 }
 
 // Print shows how often each address moves.
-func (r replayed) Print(w io.Writer) error {
+func (r replayed) Print(w io.Writer) {
 	fmt.Fprintf(w, "%s of %s in %s, settling for %s; %d without stand-ins and settling\n",
 		output.Count(len(r.Moves), "move", "moves"), output.Addresses(r.Addresses), output.Count(r.Events, "event", "events"), r.Settle, r.PlainHash)
 	if len(r.ByAddress) == 0 {
-		return nil
+		return
 	}
 	output.Table(w, "ADDRESS\tMOVES\tPLAIN HASH", r.ByAddress, func(a moveCounts) string {
 		return fmt.Sprintf("%s\t%d\t%d", a.Address, a.Moves, a.PlainHash)
@@ -169,5 +169,4 @@ func (r replayed) Print(w io.Writer) error {
 			return fmt.Sprintf("%s\t%s\t%s\t%s", m.At, m.Address, cmp.Or(m.From, "nobody"), cmp.Or(m.To, "nobody"))
 		})
 	}
-	return nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
@@ -51,7 +50,7 @@ func NewPoolsCommand(c *cluster.Cluster) *cobra.Command {
 		Long:    poolsHelp,
 		Example: poolsExamples,
 		Args:    cobra.NoArgs,
-	}, func(ctx context.Context, r *gather.Reader) (query.Printer, error) {
+	}, func(ctx context.Context, r *gather.Reader) (output.Printer, error) {
 		m, err := readConfigured(ctx, r, gather.Scope{Pools: true})
 		if err != nil {
 			return nil, err
@@ -87,24 +86,19 @@ func (l PoolList) Names() []string {
 }
 
 // Print shows a line for each family of each pool.
-func (l PoolList) Print(w io.Writer) error {
-	var b strings.Builder
-	if err := query.PrintTroubles(&b, l.troubles); err != nil {
-		return err
-	}
-	printPools(&b, l.Pools)
+func (l PoolList) Print(w io.Writer) {
+	query.PrintTroubles(w, l.troubles)
+	printPools(w, l.Pools)
 	if len(l.Waiting) > 0 {
-		output.Table(&b, "\nWAITS\tREASON\tPOOLS\tMESSAGE", l.Waiting, func(s inspect.Waiting) string {
-			return strings.Join([]string{s.Service, s.Reason, inspect.OrNone(strings.Join(s.Pools, ",")), s.Message}, "\t")
+		output.Table(w, "\nWAITS\tREASON\tPOOLS\tMESSAGE", l.Waiting, func(s inspect.Waiting) string {
+			return strings.Join([]string{s.Service, s.Reason, output.Cell(s.Pools...), s.Message}, "\t")
 		})
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
 
 func printPools(w io.Writer, pools []inspect.Pool) {
 	output.Table(w, "POOL\tSTATE\tFAMILY\tSIZE\tUSED\tFREE\tWAITING\tUSAGE", pools, func(p inspect.Pool) string {
-		return fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%s\t%d\t%s", p.Name, p.State, p.Family, inspect.FormatCount(p.Size), p.Used, inspect.FormatCount(p.Free), p.Waiting, bar(Percent(p)))
+		return fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%s\t%d\t%s", p.Name, p.State, p.Family, output.PoolSize(p.Size), p.Used, output.PoolSize(p.Free), p.Waiting, bar(Percent(p)))
 	})
 }
 
@@ -123,10 +117,10 @@ func bar(percent int) string {
 }
 
 // Colours says which cells are good or bad.
-func (l PoolList) Colours() display.Verdicts {
-	v := display.Verdicts{}
+func (l PoolList) Colours() output.Colours {
+	v := output.Colours{}
 	for _, w := range l.Waiting {
-		v[w.Reason] = diagnose.Fail
+		v[w.Reason] = output.Red
 	}
 	return v
 }

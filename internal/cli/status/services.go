@@ -11,10 +11,8 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
@@ -52,7 +50,7 @@ func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
 		Long:    servicesHelp,
 		Example: servicesExamples,
 		Args:    cobra.NoArgs,
-	}, func(ctx context.Context, r *gather.Reader) (query.Printer, error) {
+	}, func(ctx context.Context, r *gather.Reader) (output.Printer, error) {
 		scope := gather.Scope{Pools: true, Causes: true, History: cmd.Flag("output").Value.String() == "wide"}
 		if !all {
 			scope.Namespace = c.SelectedNamespace()
@@ -69,37 +67,32 @@ func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
 }
 
 // Print shows a line for each Service: where it is announced, or what is wrong.
-func (l ServiceList) Print(w io.Writer) error {
-	return l.print(w, "WHY", diagnose.Service.Why)
+func (l ServiceList) Print(w io.Writer) {
+	l.print(w, "WHY", diagnose.Service.Why)
 }
 
 // PrintWide adds the pools, and for how long each Service has been in its state.
-func (l ServiceList) PrintWide(w io.Writer) error {
-	return l.print(w, "POOLS\tSINCE\tWHY", func(s diagnose.Service) string {
-		return strings.Join([]string{inspect.OrNone(strings.Join(s.Pools, ",")), query.Age(s.Since(), time.Now()), s.Why()}, "\t")
+func (l ServiceList) PrintWide(w io.Writer) {
+	l.print(w, "POOLS\tSINCE\tWHY", func(s diagnose.Service) string {
+		return strings.Join([]string{output.Cell(s.Pools...), output.Age(s.Since(), time.Now()), s.Why()}, "\t")
 	})
 }
 
 // print shows the tables, with a choice of last columns.
-func (l ServiceList) print(w io.Writer, head string, rest func(diagnose.Service) string) error {
-	var b strings.Builder
+func (l ServiceList) print(w io.Writer, head string, rest func(diagnose.Service) string) {
+	query.PrintTroubles(w, l.troubles)
 	if len(l.Services) == 0 {
-		fmt.Fprintln(&b, "No Service of ours.")
+		fmt.Fprintln(w, "No Service of ours.")
 	} else {
-		output.Table(&b, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\t"+head, l.Services, func(s diagnose.Service) string {
-			return strings.Join([]string{s.Service, inspect.OrNone(strings.Join(s.Addresses, ",")), s.Allocated.ReasonOrDash(), s.Announced.ReasonOrDash(), rest(s)}, "\t")
+		output.Table(w, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\t"+head, l.Services, func(s diagnose.Service) string {
+			return strings.Join([]string{s.Service, output.Cell(s.Addresses...), s.Allocated.ReasonOrDash(), s.Announced.ReasonOrDash(), rest(s)}, "\t")
 		})
 	}
 	if len(l.Others) > 0 {
-		output.Table(&b, "\nNOT OURS\tADDRESSES\tWHY", l.Others, func(o diagnose.Other) string {
-			return strings.Join([]string{o.Service, inspect.OrNone(strings.Join(o.Addresses, ",")), o.Why}, "\t")
+		output.Table(w, "\nNOT OURS\tADDRESSES\tWHY", l.Others, func(o diagnose.Other) string {
+			return strings.Join([]string{o.Service, output.Cell(o.Addresses...), o.Why}, "\t")
 		})
 	}
-	if err := query.PrintTroubles(w, l.troubles); err != nil {
-		return err
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
 
 // Names names the Services as kubectl does.
@@ -113,8 +106,8 @@ func (l ServiceList) Names() []string {
 }
 
 // Colours says which cells are good or bad.
-func (l ServiceList) Colours() display.Verdicts {
-	v, ofStatus := display.Verdicts{}, display.Verdicts{"True": diagnose.OK, "False": diagnose.Fail, "Unknown": diagnose.Unknown}
+func (l ServiceList) Colours() output.Colours {
+	v, ofStatus := output.Colours{}, output.Colours{"True": output.Green, "False": output.Red, "Unknown": output.Yellow}
 	for _, s := range l.Services {
 		v[s.Allocated.Reason], v[s.Announced.Reason] = ofStatus[s.Allocated.Status], ofStatus[s.Announced.Status]
 	}

@@ -9,17 +9,15 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 const statusHelp = `Show on one screen whether everything is served. It begins with the first cause: nodes
@@ -79,7 +77,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 		Long:    statusHelp,
 		Example: statusExamples,
 		Args:    cobra.NoArgs,
-	}, func(ctx context.Context, r *gather.Reader) (query.Printer, error) {
+	}, func(ctx context.Context, r *gather.Reader) (output.Printer, error) {
 		scope := Scope()
 		if watches, _ := cmd.Flags().GetBool("watch"); watches { // watchable has added it
 			scope.Repeated = true
@@ -133,39 +131,34 @@ func newSummary(m *model.Cluster) Summary {
 }
 
 // Print shows what is installed, the pools, and the Services in trouble.
-func (s Summary) Print(w io.Writer) error { return s.print(w, ServiceList.Print) }
+func (s Summary) Print(w io.Writer) { s.print(w, ServiceList.Print) }
 
 // PrintWide shows more of each Service.
-func (s Summary) PrintWide(w io.Writer) error { return s.print(w, ServiceList.PrintWide) }
+func (s Summary) PrintWide(w io.Writer) { s.print(w, ServiceList.PrintWide) }
 
 // Names names the Services in trouble.
 func (s Summary) Names() []string { return ServiceList{Services: s.Trouble}.Names() }
 
-func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer) error) error {
-	var b strings.Builder
+func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer)) {
 	for _, c := range s.rows {
-		fmt.Fprintf(&b, "%-14s %-8s %s\n", c.Name, c.Verdict, display.SeenLines(c.Seen, 24))
+		fmt.Fprintf(w, "%-14s %-8s %s\n", c.Name, c.Verdict, output.HangingIndent(c.Seen, 24))
 		if c.Do != "" && c.Verdict != diagnose.OK {
-			fmt.Fprintf(&b, "%24s-> %s\n", "", display.SeenLines(c.Do, 27))
+			fmt.Fprintf(w, "%24s-> %s\n", "", output.HangingIndent(c.Do, 27))
 		}
 	}
 	if len(s.Pools) > 0 {
-		fmt.Fprintln(&b)
-		printPools(&b, s.Pools)
+		fmt.Fprintln(w)
+		printPools(w, s.Pools)
 	}
 	if len(s.Trouble) > 0 {
-		fmt.Fprintln(&b)
-		if err := table(ServiceList{Services: s.Trouble}, &b); err != nil {
-			return err
-		}
+		fmt.Fprintln(w)
+		table(ServiceList{Services: s.Trouble}, w)
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
 
 // Colours says which cells are good or bad.
-func (s Summary) Colours() display.Verdicts {
+func (s Summary) Colours() output.Colours {
 	v := ServiceList{Services: s.Trouble}.Colours()
-	maps.Copy(v, display.VerdictWords())
+	maps.Copy(v, output.VerdictColours())
 	return v
 }

@@ -9,40 +9,40 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/display"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // watchInterval is how often --watch looks.
 const watchInterval = 2 * time.Second
 
 // watchable makes a command print what read returns, with --output and --watch.
-func watchable(c *cluster.Cluster, cmd *cobra.Command, read func(context.Context, *gather.Reader) (query.Printer, error)) *cobra.Command {
-	var output string
+func watchable(c *cluster.Cluster, cmd *cobra.Command, read func(context.Context, *gather.Reader) (output.Printer, error)) *cobra.Command {
+	format := output.NewFlag()
 	watch := cmd.Flags().BoolP("watch", "w", false, "print again after each change, until Ctrl-C")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		r, err := gather.New(c)
 		if err != nil {
 			return err
 		}
-		next := func() (query.Printer, error) { return read(cmd.Context(), r) }
+		next := func() (output.Printer, error) { return read(cmd.Context(), r) }
 		first, err := next()
 		if err != nil {
 			return err
 		}
-		if err := display.Show(cmd, output, first); err != nil || !*watch {
+		if err := output.Write(cmd.OutOrStdout(), format.Format, first); err != nil || !*watch {
 			return err
 		}
-		return watchChanges(cmd, output, first, next)
+		return watchChanges(cmd, format.Format, first, next)
 	}
-	return display.WithOutput(cmd, &output)
+	cmd.Flags().VarP(format, "output", "o", format.Usage())
+	return cmd
 }
 
 // watchChanges prints each value that differs from the last until the command is
 // interrupted. It reports an outage once, and goes on.
-func watchChanges(cmd *cobra.Command, output string, last query.Printer, next func() (query.Printer, error)) error {
-	separator := map[string]string{"text": "\n", "wide": "\n", "yaml": "---\n"}[output]
+func watchChanges(cmd *cobra.Command, format output.Format, last output.Printer, next func() (output.Printer, error)) error {
+	separator := map[output.Format]string{output.Text: "\n", output.Wide: "\n", output.YAML: "---\n"}[format]
 	for {
 		select {
 		case <-cmd.Context().Done():
@@ -57,7 +57,7 @@ func watchChanges(cmd *cobra.Command, output string, last query.Printer, next fu
 		case err == nil && !reflect.DeepEqual(value, last):
 			last = value
 			fmt.Fprint(cmd.OutOrStdout(), separator)
-			if err := display.Show(cmd, output, value); err != nil {
+			if err := output.Write(cmd.OutOrStdout(), format, value); err != nil {
 				return err
 			}
 		}

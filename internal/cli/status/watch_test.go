@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 func TestWatchPrintsChangesAndOutlastsAnOutage(t *testing.T) {
@@ -24,7 +24,7 @@ func TestWatchPrintsChangesAndOutlastsAnOutage(t *testing.T) {
 		cmd.SetErr(&out)
 		pool := func(name string) PoolList { return PoolList{Pools: []inspect.Pool{{Name: name}}} }
 		states := []string{"a", "b", "b", "down", "down", "b"}
-		err := watchChanges(cmd, "name", pool("a"), func() (query.Printer, error) {
+		err := watchChanges(cmd, "name", pool("a"), func() (output.Printer, error) {
 			if len(states) == 0 {
 				interrupt()
 				return nil, ctx.Err()

@@ -56,9 +56,9 @@ type uiPool struct {
 }
 
 // Total and Left are its sizes, as far as addresses can be counted.
-func (p uiPool) Total() string { return inspect.FormatCount(p.Size) }
+func (p uiPool) Total() string { return output.PoolSize(p.Size) }
 
-func (p uiPool) Left() string { return inspect.FormatCount(p.Free) }
+func (p uiPool) Left() string { return output.PoolSize(p.Free) }
 
 // Full tells whether the pool deserves a look.
 func (p uiPool) Full() bool { return p.Percent >= 90 || p.Waiting > 0 }

@@ -9,8 +9,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // The style and the script are written into the page, so that it is one file.
@@ -33,8 +32,8 @@ func Policy() string {
 
 func render(w io.Writer, p uiPage) error {
 	page, err := template.New("ui").Funcs(template.FuncMap{
-		"age":     func(then time.Time) string { return query.Age(then, p.Time) },
-		"instant": inspect.FormatTime,
+		"age":     func(then time.Time) string { return output.Age(then, p.Time) },
+		"instant": output.Timestamp,
 		"style":   func() template.CSS { return style },
 		"script":  func() template.JS { return script },
 	}).Parse(pageTemplate)

@@ -88,7 +88,7 @@ func portsOf(svc *v1.Service) string {
 	}
 	const most = 4
 	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most-1], ", "), len(names)-most+1)
+		return output.FirstN(names, most-1)
 	}
 	return strings.Join(names, ", ")
 }
