@@ -144,7 +144,7 @@ func TestOnlyDoctorReadsTheWholePlanOfEveryOlderAnnouncer(t *testing.T) {
 		thorough bool
 		want     int // with the plan's node and the one without a session
 	}{{false, 18}, {false, 2}, {true, count}} {
-		f := r.Read(t.Context(), gather.Scope{Installation: true, Thorough: step.thorough}).Fleet
+		f := r.Read(t.Context(), gather.Scope{Installation: true, Thorough: step.thorough}).Reports
 		if len(f.Summaries) != step.want || len(f.Unread) > 0 {
 			t.Errorf("reading %d has %d pages, want %d; unread: %v", i, len(f.Summaries), step.want, f.Unread)
 		}

@@ -12,7 +12,7 @@ var public = []string{
 
 // pure are the packages that decide: values in, values out.
 var pure = []string{
-	"internal/cli/fleet",
+	"internal/cli/reports",
 	"internal/cli/locate",
 	"internal/cli/replay",
 	"internal/cli/timeline",
@@ -227,7 +227,7 @@ var ours = map[string][]string{
 
 	// The commands. Reading judges nothing, so gather never imports diagnose.
 	"internal/cli/check": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/explain", "internal/cli/fleet", "internal/cli/gather",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/explain", "internal/cli/reports", "internal/cli/gather",
 		"internal/cli/locate", "internal/cli/query", "internal/output", "internal/sanitize", "pkg/announcer/plan",
 	},
 	"internal/cli/cleanup": {
@@ -235,11 +235,11 @@ var ours = map[string][]string{
 		"pkg/config",
 	},
 	"internal/cli/cluster": {
-		"internal/cli/fleet", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/query", "internal/input",
+		"internal/cli/reports", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/query", "internal/input",
 		"internal/output", "internal/subnet", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 	"internal/cli/diagnose": {
-		"internal/cli/fleet", "internal/cli/locate", "internal/cli/model", "internal/cli/poolcheck", "internal/cli/timeline",
+		"internal/cli/reports", "internal/cli/locate", "internal/cli/model", "internal/cli/poolcheck", "internal/cli/timeline",
 		"internal/condition", "internal/controlplane/report", "internal/kubenode", "internal/lbrequest", "internal/output",
 		"internal/sanitize", "internal/shell", "internal/subnet", "internal/unannounced", "pkg/announcer/health/healthcheck",
 		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
@@ -247,7 +247,7 @@ var ours = map[string][]string{
 	},
 	"internal/cli/doctor": {"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/gather", "internal/output"},
 	"internal/cli/drain": {
-		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/gather", "internal/cli/kubeclient", "internal/cli/model",
+		"internal/cli/cluster", "internal/cli/reports", "internal/cli/gather", "internal/cli/kubeclient", "internal/cli/model",
 		"internal/cli/query", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
@@ -257,22 +257,22 @@ var ours = map[string][]string{
 	},
 	"internal/cli/exit": {},
 	"internal/cli/explain": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/model",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/reports", "internal/cli/gather", "internal/cli/model",
 		"internal/cli/query", "internal/cli/timeline", "internal/condition", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 	},
-	"internal/cli/fleet": {"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
+	"internal/cli/reports": {"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/gather": {
-		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/model",
+		"internal/cli/cluster", "internal/cli/reports", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/model",
 		"internal/cli/poolcheck", "internal/cli/timeline", "internal/condition", "internal/controlplane/report", "internal/version",
 		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
 		"pkg/cloudprovider/balancer", "pkg/cloudprovider/inventory", "pkg/config",
 	},
 	"internal/cli/history": {
-		"internal/cli/cluster", "internal/cli/fleet", "internal/cli/gather", "internal/cli/query", "internal/cli/timeline",
+		"internal/cli/cluster", "internal/cli/reports", "internal/cli/gather", "internal/cli/query", "internal/cli/timeline",
 		"internal/output", "internal/sanitize", "pkg/announcer/report/debugapi",
 	},
 	"internal/cli/inspect": {
-		"internal/cli/exit", "internal/cli/fleet", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/condition",
+		"internal/cli/exit", "internal/cli/reports", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/condition",
 		"internal/controlplane/report", "internal/input", "internal/kubenode", "internal/output", "internal/sanitize",
 		"internal/subnet", "pkg/announcer/election", "pkg/announcer/plan", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/inventory", "pkg/config", "pkg/migrate",
@@ -280,14 +280,14 @@ var ours = map[string][]string{
 	"internal/cli/kubeclient": {},
 	"internal/cli/locate":     {"internal/output", "pkg/announcer/health/healthcheck", "pkg/announcer/plan"},
 	"internal/cli/model": {
-		"internal/cli/fleet", "internal/cli/poolcheck", "internal/controlplane/report", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
+		"internal/cli/reports", "internal/cli/poolcheck", "internal/controlplane/report", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 		"pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/poolcheck": {
 		"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/query": {
-		"internal/cli/fleet", "internal/cli/replay", "internal/cli/timeline", "internal/condition", "internal/input",
+		"internal/cli/reports", "internal/cli/replay", "internal/cli/timeline", "internal/condition", "internal/input",
 		"internal/output", "internal/placement", "internal/sanitize", "internal/subnet", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
@@ -295,12 +295,12 @@ var ours = map[string][]string{
 		"pkg/announcer/election", "pkg/announcer/health/settling", "pkg/announcer/plan", "pkg/config",
 	},
 	"internal/cli/status": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/inspect",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/reports", "internal/cli/gather", "internal/cli/inspect",
 		"internal/cli/model", "internal/cli/query", "internal/output",
 	},
 	"internal/cli/timeline": {"internal/condition", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/ui": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/fleet", "internal/cli/gather", "internal/cli/history",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/reports", "internal/cli/gather", "internal/cli/history",
 		"internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/cli/status", "internal/cli/timeline",
 		"internal/output", "internal/shell", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},

@@ -17,10 +17,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/explain"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -92,22 +92,22 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 		return err
 	}
 	scope := gather.Scope{Namespace: c.SelectedNamespace(), Causes: true, NamedPorts: true, Routes: true, TriedPods: len(args) > 0}
-	scope.Try = func(_ fleet.Fleet, all []plan.Verdict) []plan.Verdict {
+	scope.Try = func(_ reports.Set, all []plan.Verdict) []plan.Verdict {
 		return slices.DeleteFunc(all, func(v plan.Verdict) bool { return !wanted(v) })
 	}
 	m := r.Read(ctx, scope)
 	services, _ := diagnose.Services(m) // they only add causes
 	result := traced{Addresses: diagnose.Traces(m, services), Pending: []pending{}, allTables: len(args) > 0}
 	switch {
-	case m.Fleet.Err != nil:
+	case m.Reports.Err != nil:
 		err = diagnose.WhyNoAnnouncer(m)
 	case m.Probes.Why != "":
 		err = errors.New(m.Probes.Why)
 	case format.IsText():
-		query.PrintTroubles(cmd.OutOrStdout(), diagnose.Troubles(m))
+		query.PrintTroubles(cmd.OutOrStdout(), diagnose.Problems(m))
 	}
 	switch {
-	case c.APIIsSilent(err):
+	case c.APINeverResponded(err):
 		return err
 	case len(args) > 0 && len(result.Addresses) == 0:
 		return cmp.Or(explain.WhyUnanswered(ctx, c, args[0]), err, fmt.Errorf("%q is no address or Service that the announcers know; see %s services", args[0], cluster.Program))

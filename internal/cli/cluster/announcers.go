@@ -51,7 +51,7 @@ type Lists struct {
 // Announcers returns a client for the cluster's announcers. It finds them by listing their Pods or,
 // with --announcer-url, the Nodes.
 func (c *Cluster) Announcers(ctx context.Context) (*Announcers, error) {
-	if c.asksOneAnnouncer() {
+	if c.hasSingleURL() {
 		return c.AnnouncersIn(Lists{})
 	}
 	client, err := c.Connect(ctx)
@@ -69,7 +69,7 @@ func (c *Cluster) Announcers(ctx context.Context) (*Announcers, error) {
 func (c *Cluster) AnnouncersIn(lists Lists) (*Announcers, error) {
 	a := &Announcers{idleTimeout: c.RequestTimeout(IdleTimeout), confirmTimeout: c.RequestTimeout(confirmTimeout)}
 	var err error
-	if c.asksOneAnnouncer() {
+	if c.hasSingleURL() {
 		a.transport, a.Targets = direct(c.announcerURL), []Target{{}}
 		return a, nil
 	}
@@ -127,11 +127,11 @@ func AnnouncerAt(url string, idleTimeout time.Duration) *Announcers {
 // OnPods returns a client that port-forwards to the given port of pods. It is for pods that are not
 // announcers, but also serve HTTP on a loopback port.
 func (c *Cluster) OnPods(pods []v1.Pod, namespace string, port int) (*Announcers, error) {
-	way, err := c.forwardTo(namespace, port)
+	forwarder, err := c.forwardTo(namespace, port)
 	if err != nil {
 		return nil, err
 	}
-	a := &Announcers{transport: way, idleTimeout: c.RequestTimeout(IdleTimeout)}
+	a := &Announcers{transport: forwarder, idleTimeout: c.RequestTimeout(IdleTimeout)}
 	for _, pod := range pods {
 		a.Targets = append(a.Targets, Target{Node: pod.Spec.NodeName, pod: pod.Name})
 	}
@@ -173,9 +173,9 @@ func readyFirst(p *v1.Pod) int {
 	return 1
 }
 
-// asksOneAnnouncer reports whether --announcer-url is set and has no {node} or {address}
+// hasSingleURL reports whether --announcer-url is set and has no {node} or {address}
 // placeholder, so that it refers to a single announcer.
-func (c *Cluster) asksOneAnnouncer() bool {
+func (c *Cluster) hasSingleURL() bool {
 	url := c.announcerURL
 	return url != "" && !strings.Contains(url, "{node}") && !strings.Contains(url, "{address}")
 }

@@ -8,24 +8,24 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 // Failed returns empty announcer reports that carry err, classified as a timeout, a missing
 // permission or an announcer that has not synced.
-func Failed(err error) fleet.Fleet {
-	f := fleet.Fleet{Err: err, Silent: errors.As(err, new(idleTimeoutError))}
+func Failed(err error) reports.Set {
+	set := reports.Set{Err: err, TimedOut: errors.As(err, new(idleTimeoutError))}
 	var notSynced query.NotSynced
 	if errors.As(err, &notSynced) {
-		f.Waiting = notSynced.Why
+		set.Waiting = notSynced.Why
 	} else {
 		// Match the API server's message, because client-go keeps only the text of a port-forward's
 		// error.
-		f.Forbidden = strings.Contains(err.Error(), "is forbidden")
+		set.Forbidden = strings.Contains(err.Error(), "is forbidden")
 	}
-	return f
+	return set
 }
 
 // maxErrors is how many different errors of announcers are shown.
@@ -39,7 +39,7 @@ func (a *Announcers) joinFailures(failed []PageResult) error {
 	first, others := map[string]error{}, map[string][]string{}
 	for _, r := range failed {
 		t, _ := a.On(r.Node)
-		kind := t.kindOf(r.Err)
+		kind := t.errorKey(r.Err)
 		if first[kind] == nil {
 			kinds = append(kinds, kind)
 			first[kind] = r.Err
@@ -61,9 +61,9 @@ func (a *Announcers) joinFailures(failed []PageResult) error {
 // wordOrName matches a word of an error, or a name or an IPv4 address.
 var wordOrName = regexp.MustCompile(`[\w-]+(\.[\w-]+)*`)
 
-// kindOf returns a key for grouping equivalent errors: the text of err without node and pod names,
+// errorKey returns a key for grouping equivalent errors: the text of err without node and pod names,
 // addresses and ports.
-func (t Target) kindOf(err error) string {
+func (t Target) errorKey(err error) string {
 	return wordOrName.ReplaceAllStringFunc(err.Error(), func(word string) string {
 		if word == t.Node || word == t.pod || strings.ContainsAny(word, "0123456789") {
 			return ""

@@ -34,7 +34,7 @@ func (c *Cluster) Connect(ctx context.Context) (kubeclient.Client, error) {
 	switch {
 	case errors.As(err, new(*apierrors.StatusError)):
 		// The user is not allowed to search. The command falls back to kube-system.
-	case err != nil && c.asksOneAnnouncer():
+	case err != nil && c.hasSingleURL():
 		// That announcer can be queried without the API server.
 	case err != nil:
 		return nil, fmt.Errorf("reach the API server: %w", err)

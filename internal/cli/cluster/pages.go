@@ -36,6 +36,6 @@ func (p *pages) Open(ctx context.Context, stdin io.Reader) (io.ReadCloser, error
 	if err != nil {
 		return nil, err
 	}
-	h := a.one(ctx, p.node)
+	h := a.fetchFrom(ctx, p.node)
 	return io.NopCloser(bytes.NewReader(h.Page)), h.Err
 }

@@ -102,8 +102,8 @@ func newPageResult(t Target, page []byte, err error) PageResult {
 		return h
 	}
 	h.Plan, h.Err = query.Read(bytes.NewReader(page))
-	if says := h.Plan.World.Node; h.Node == "" && len(validation.IsDNS1123Subdomain(says)) == 0 {
-		h.Node = says // with a single URL, only the page identifies the node
+	if reported := h.Plan.World.Node; h.Node == "" && len(validation.IsDNS1123Subdomain(reported)) == 0 {
+		h.Node = reported // with a single URL, only the page identifies the node
 	}
 	return h
 }
@@ -117,14 +117,14 @@ func (a *Announcers) All(ctx context.Context, handle func(PageResult)) {
 // Plan fetches the plan of the announcer on node. If node is empty, it uses any announcer,
 // preferably one that sees a majority.
 func (a *Announcers) Plan(ctx context.Context, node string) (debugapi.Plan, error) {
-	h := a.one(ctx, node)
+	h := a.fetchFrom(ctx, node)
 	return h.Plan, h.Err
 }
 
-// one fetches the plan page of the announcer on node, or of any announcer if node is empty.
-func (a *Announcers) one(ctx context.Context, node string) PageResult {
+// fetchFrom fetches the plan page of the announcer on node, or of any announcer if node is empty.
+func (a *Announcers) fetchFrom(ctx context.Context, node string) PageResult {
 	if node == "" {
-		return a.best(ctx)
+		return a.fetchBest(ctx)
 	}
 	t, ok := a.On(node)
 	if !ok {
@@ -159,10 +159,10 @@ func (a *Announcers) fetchInTurn(ctx context.Context, t Target, turns chan struc
 	return a.fetch(ctx, t)
 }
 
-// best queries the announcers, and returns the first plan from one that sees a majority, or else
+// fetchBest queries the announcers, and returns the first plan from one that sees a majority, or else
 // the plan with the most members. An announcer that is cut off considers all others dead, so its
 // plan is the last resort.
-func (a *Announcers) best(ctx context.Context) PageResult {
+func (a *Announcers) fetchBest(ctx context.Context) PageResult {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	targets := a.Targets[:min(len(a.Targets), MaxConcurrentRequests)]

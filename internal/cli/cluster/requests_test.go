@@ -28,7 +28,7 @@ func announcers(t *testing.T, idleTimeout time.Duration, handlers ...http.Handle
 
 func TestAskingDoesNotWaitForFrozenAnnouncers(t *testing.T) {
 	a := announcers(t, time.Hour, samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Frozen(t), samples.Serving(samples.Plan(t)))
-	if h := a.best(t.Context()); h.Err != nil || h.Node != "n6" {
+	if h := a.fetchBest(t.Context()); h.Err != nil || h.Node != "n6" {
 		t.Errorf("%s: %v", h.Node, h.Err)
 	}
 }
@@ -36,10 +36,10 @@ func TestAskingDoesNotWaitForFrozenAnnouncers(t *testing.T) {
 func TestAskingPrefersAnAnnouncerThatSeesAMajority(t *testing.T) {
 	alone := samples.Plan(t)
 	alone.World.Members = alone.World.Members[1:2]
-	if h := announcers(t, time.Minute, samples.Serving(alone), samples.Serving(samples.Plan(t))).best(t.Context()); h.Node != "n2" {
+	if h := announcers(t, time.Minute, samples.Serving(alone), samples.Serving(samples.Plan(t))).fetchBest(t.Context()); h.Node != "n2" {
 		t.Errorf("%s: %v", h.Node, h.Err)
 	}
-	if h := announcers(t, time.Minute, samples.Serving(alone), http.NotFound).best(t.Context()); h.Node != "n1" || h.Err != nil {
+	if h := announcers(t, time.Minute, samples.Serving(alone), http.NotFound).fetchBest(t.Context()); h.Node != "n1" || h.Err != nil {
 		t.Errorf("without a better one, %s: %v", h.Node, h.Err)
 	}
 }
@@ -102,7 +102,7 @@ func TestAskingALargeClusterSlowlyFetchesFewPlans(t *testing.T) {
 		}
 		samples.Serving(p)(w, r)
 	}
-	h := announcers(t, time.Minute, slices.Repeat([]http.HandlerFunc{slow}, MaxConcurrentRequests)...).best(t.Context())
+	h := announcers(t, time.Minute, slices.Repeat([]http.HandlerFunc{slow}, MaxConcurrentRequests)...).fetchBest(t.Context())
 	if h.Err != nil || plans.Load() > MaxConcurrentRequests/4 {
 		t.Errorf("%d plans were fetched: %v", plans.Load(), h.Err)
 	}

@@ -4,14 +4,14 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
 // Hosts reads the reports of all announcers, which include their nodes' interfaces. It implements
 // inspect.HostSource.
-func (c *Cluster) Hosts(ctx context.Context) fleet.Fleet {
+func (c *Cluster) Hosts(ctx context.Context) reports.Set {
 	a, err := c.Announcers(ctx)
 	if err != nil {
 		return Failed(err)
@@ -27,12 +27,12 @@ func (c *Cluster) SubnetReports(ctx context.Context) map[string][]subnet.Subnet 
 	if err != nil {
 		return nil
 	}
-	reports := map[string][]subnet.Subnet{}
+	byNode := map[string][]subnet.Subnet{}
 	a.Each(ctx, a.Targets, debugapi.SubnetsPath, func(_ Target, r Reply) {
 		var report subnet.Report
 		if r.Err == nil && json.Unmarshal(r.Page, &report) == nil {
-			reports[report.Node] = report.Subnets
+			byNode[report.Node] = report.Subnets
 		}
 	})
-	return reports
+	return byNode
 }

@@ -106,9 +106,9 @@ func (f firstResponseTransport) RoundTrip(r *http.Request) (*http.Response, erro
 // WrappedRoundTripper lets client-go cancel a request without a warning.
 func (f firstResponseTransport) WrappedRoundTripper() http.RoundTripper { return f.next }
 
-// APIIsSilent reports whether err is a timeout and the API server has not responded to any request
+// APINeverResponded reports whether err is a timeout and the API server has not responded to any request
 // yet.
-func (c *Cluster) APIIsSilent(err error) bool {
+func (c *Cluster) APINeverResponded(err error) bool {
 	return errors.As(err, new(idleTimeoutError)) && c.lastResponse.Load() == nil
 }
 

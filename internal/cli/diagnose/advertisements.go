@@ -18,11 +18,11 @@ import (
 // and quotes the responsible setting. It returns nil if the IP is announced, or is unannounced for
 // another reason.
 func unadvertised(f facts, svc *v1.Service, address netip.Addr) []Check {
-	v := f.Fleet.Verdict(address)
+	v := f.Reports.Verdict(address)
 	if !v.Address.IsValid() || v.Owner != "" || !meta.IsStatusConditionFalse(svc.Status.Conditions, config.ConditionAnnounced) {
 		return nil
 	}
-	seen, do := whyUnadvertised(f.Fleet.Snapshot, v, svc.Labels)
+	seen, do := whyUnadvertised(f.Reports.Snapshot, v, svc.Labels)
 	if seen == "" {
 		return nil
 	}

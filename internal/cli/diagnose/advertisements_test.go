@@ -39,7 +39,7 @@ func TestUnadvertisedQuotesTheConfiguration(t *testing.T) {
 
 // An idle Service must not fail because of a family that it does not use yet.
 func TestUnroutedFamilyIsNotTheCauseWithoutEndpoints(t *testing.T) {
-	cfg := sound(t).document(routed(", families: [IPv6]")).Config
+	cfg := healthy(t).document(routed(", families: [IPv6]")).Config
 	for reason, named := range map[plan.Reason]bool{plan.NoEligibleNode: true, plan.NoEndpoints: false} {
 		v := plan.Verdict{Address: netip.MustParseAddr("192.0.2.101"), Reason: reason}
 		if seen, _ := whyUnadvertised(plan.Snapshot{Config: cfg}, &v, nil); (seen != "") != named {

@@ -54,7 +54,7 @@ func bgpReplies(f facts) []Check {
 		if !slices.ContainsFunc(s.Member.Links, func(l plan.Link) bool { return l.Default }) {
 			continue
 		}
-		gateways := gatewaysByLink(f.Fleet.Snapshot.Config, s.Member.Links)
+		gateways := gatewaysByLink(f.Reports.Snapshot.Config, s.Member.Links)
 		lacksGateway := func(l plan.Link, family config.Family) bool {
 			ofFamily := func(g netip.Addr) bool { return config.FamilyOf(g) == family }
 			return s.Datapath == nil || !slices.ContainsFunc(gateways[l.Name], ofFamily)

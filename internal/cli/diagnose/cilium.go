@@ -27,7 +27,7 @@ func cilium(f facts) []Check {
 	var bare []string
 	for _, s := range f.summaries {
 		for _, link := range linksWithoutDefaultRoute(s) {
-			if f.proxy == serviceproxy.Cilium && (link.DropsIPv4 || hostLink(s, link.Name).NoIPv4) {
+			if f.serviceProxy == serviceproxy.Cilium && (link.DropsIPv4 || hostLink(s, link.Name).NoIPv4) {
 				bare = append(bare, onLink(s.Node, link.Name))
 			}
 		}

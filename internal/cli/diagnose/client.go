@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -35,7 +35,7 @@ type Trace struct {
 // attempt combines the probe results for one IP with the other findings about its Services.
 type attempt struct {
 	model.Probe
-	facts    facts
+	obs      facts
 	findings map[string][]Check // by Service
 
 	comparisons []locate.Comparison
@@ -55,7 +55,7 @@ func (f facts) attempts(services []Service) (out []attempt) {
 				findings[name] = s.FindingsAbout(p.Verdict.Address)
 			}
 		}
-		a := attempt{Probe: p, facts: f, findings: findings}
+		a := attempt{Probe: p, obs: f, findings: findings}
 		a.comparisons = a.compare()
 		out = append(out, a)
 	}
@@ -69,12 +69,12 @@ func Traces(c *model.Cluster, services []Service) []Trace {
 	for _, a := range factsOf(c).attempts(services) {
 		var steps []Check
 		for _, service := range a.Verdict.Services {
-			for _, finding := range a.findings[service] {
-				steps = append(steps, Check{finding.Name, finding.Verdict, service + ": " + finding.Seen, finding.Do})
+			for _, known := range a.findings[service] {
+				steps = append(steps, Check{known.Name, known.Verdict, service + ": " + known.Seen, known.Do})
 			}
 		}
 		steps = withRoutes(append(steps, clientSteps(a)...), a.Probe)
-		traces = append(traces, Trace{a.Verdict.Address.String(), a.Verdict.Services, a.Asker, Worst(steps), steps, append([]locate.Comparison{}, a.comparisons...)})
+		traces = append(traces, Trace{a.Verdict.Address.String(), a.Verdict.Services, a.ClientNode, Worst(steps), steps, append([]locate.Comparison{}, a.comparisons...)})
 	}
 	return traces
 }
@@ -98,10 +98,10 @@ func clientSteps(a attempt) []Check {
 // whether ARP or NDP resolves it, and whether each port accepts connections.
 func layer2Steps(a attempt) []Check {
 	v, c := &a.Verdict, a.Check.Value
-	if f := a.facts.Fleet; f.OwnerUncertain(v.Address, v.Owner) && (len(f.Answerers(v.Address)) > 0 || v.Owner != "") {
+	if f := a.obs.Reports; f.OwnerUncertain(v.Address, v.Owner) && (len(f.Responders(v.Address)) > 0 || v.Owner != "") {
 		return []Check{partitionedOwnerStep(f, v.Address), unknown("ask", "no node can try it while the announcers do not hear each other", "try it from a client")}
 	}
-	owner := ownerStep(a.facts, v)
+	owner := ownerStep(a.obs, v)
 	explained := slices.ContainsFunc(v.Services, func(service string) bool { return Worst(a.findings[service]) == Fail })
 	if v.Owner == "" && explained {
 		owner.Do = ""
@@ -110,15 +110,15 @@ func layer2Steps(a attempt) []Check {
 	switch {
 	case v.Owner == "":
 		return steps
-	case a.Asker == "":
+	case a.ClientNode == "":
 		return append(steps, unknown("ask", "no other node in the owner's network has an announcer that can ask", "try it from a client"))
 	case a.Check.Why != "" || c.Skipped != "":
-		return append(steps, unknown("ask", a.Asker+" has not asked: "+a.Check.Why+c.Skipped, "try it from a client"))
+		return append(steps, unknown("ask", a.ClientNode+" has not asked: "+a.Check.Why+c.Skipped, "try it from a client"))
 	case c.Owner != v.Owner:
-		return append(steps, unknown("ask", fmt.Sprintf("%s takes %s for the owner", a.Asker, c.Owner), "the address may be moving: check again"))
+		return append(steps, unknown("ask", fmt.Sprintf("%s takes %s for the owner", a.ClientNode, c.Owner), "the address may be moving: check again"))
 	}
 	for _, l := range c.Links {
-		steps = append(steps, answerStep(a, l))
+		steps = append(steps, resolutionStep(a, l))
 		for _, p := range l.Ports {
 			steps = append(steps, portStep(a, l, p))
 		}
@@ -128,14 +128,14 @@ func layer2Steps(a attempt) []Check {
 
 // partitionedOwnerStep reports which nodes announce address during a network partition. It uses
 // each node's own report, because one announcer's plan shows only its side of the partition.
-func partitionedOwnerStep(f fleet.Fleet, address netip.Addr) Check {
+func partitionedOwnerStep(f reports.Set, address netip.Addr) Check {
 	const name = ownerCheck
-	answerers := f.Answerers(address)
+	responders := f.Responders(address)
 	switch {
-	case len(answerers) == 1:
-		return Check{name, OK, answerers[0] + " announces it", ""}
-	case len(answerers) > 1:
-		return Check{name, Warn, output.List(answerers) + " each announce it, so connections may break", ""}
+	case len(responders) == 1:
+		return Check{name, OK, responders[0] + " announces it", ""}
+	case len(responders) > 1:
+		return Check{name, Warn, output.List(responders) + " each announce it, so connections may break", ""}
 	case f.Complete():
 		return Check{name, Fail, "no node answers for it", ""}
 	}
@@ -181,7 +181,7 @@ func ownerStep(f facts, v *plan.Verdict) Check {
 	if l, drops := v.DroppingLink(); drops {
 		return Check{name, Fail, seen + "; " + l.Name + " has no IPv4 address, so rp_filter drops all IPv4 there", rpFilterRemedy(l.Name)}
 	}
-	if _, pooled := f.Fleet.Snapshot.Config.PoolOf(v.Address); v.NoSubnet && !pooled {
+	if _, pooled := f.Reports.Snapshot.Config.PoolOf(v.Address); v.NoSubnet && !pooled {
 		return Check{name, Warn, seen + ", but the address is in no node's subnet", ""} // the Service's own finding has the advice
 	}
 	if v.NoSubnet {
@@ -196,14 +196,14 @@ func rpFilterRemedy(link string) string {
 	return "give the interface an IPv4 address, or: sysctl net.ipv4.conf.all.rp_filter=0 net/ipv4/conf/" + shell.Quote(link) + "/rp_filter=0"
 }
 
-// answerStep evaluates the ARP or NDP replies that the probing node received on interface l. The
+// resolutionStep evaluates the ARP or NDP replies that the probing node received on interface l. The
 // result is OK if all replies carry the MAC of the IP's owner.
-func answerStep(a attempt, l debugapi.CheckedLink) Check {
+func resolutionStep(a attempt, l debugapi.CheckedLink) Check {
 	v, name := &a.Verdict, "ndp"
 	if v.Address.Is4() {
 		name = "arp"
 	}
-	where := fmt.Sprintf("on %s of %s", l.Name, a.Asker)
+	where := fmt.Sprintf("on %s of %s", l.Name, a.ClientNode)
 	var others []string
 	for _, s := range l.Answers {
 		switch {
@@ -223,12 +223,12 @@ func answerStep(a attempt, l debugapi.CheckedLink) Check {
 		return Check{name, Fail, fmt.Sprintf("%s answers %s, besides the owner", strings.Join(others, ", "), where), conflictRemedy(l.Answers)}
 	case len(l.Answers) > 0:
 		return Check{name, OK, fmt.Sprintf("the answer %s is %s, the MAC of %s", where, l.OwnerMAC, v.Owner), ""}
-	case a.heldBack() != "":
-		return Check{name, Fail, "no answer " + where + ": " + a.heldBack(), "check again in a few seconds; if it lasts: " + a.facts.announcerLog(v.Answerer())}
-	case ownerIsHeard(l) || opens:
-		return Check{name, Fail, fmt.Sprintf("no answer %s, although other packets of %s arrive there", where, v.Answerer()), whyUnanswered(a)}
+	case a.whyNotResponding() != "":
+		return Check{name, Fail, "no answer " + where + ": " + a.whyNotResponding(), "check again in a few seconds; if it lasts: " + a.obs.announcerLog(v.Answerer())}
+	case ownerIsReachable(l) || opens:
+		return Check{name, Fail, fmt.Sprintf("no answer %s, although other packets of %s arrive there", where, v.Answerer()), lostRepliesRemedy(a)}
 	}
-	return Check{name, Warn, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()), a.facts.whyUnheard(v.Answerer(), ownerLink(v))}
+	return Check{name, Warn, fmt.Sprintf("no answer %s, and nothing else is heard of %s there", where, v.Answerer()), a.obs.whyUnheard(v.Answerer(), ownerLink(v))}
 }
 
 // ownerLink returns the first interface on which an address is announced, or a placeholder.
@@ -239,23 +239,23 @@ func ownerLink(v *plan.Verdict) string {
 	return v.OwnerLinks[0]
 }
 
-// heldBack returns why the responsible announcer was not yet responding to ARP or NDP for the IP,
+// whyNotResponding returns why the responsible announcer was not yet responding to ARP or NDP for the IP,
 // as it reported just before the probe. It returns "" if the announcer was responding or was not
 // queried.
-func (a attempt) heldBack() string {
-	if !a.facts.Fleet.Withholds(&a.Verdict) {
+func (a attempt) whyNotResponding() string {
+	if !a.obs.Reports.NotResponding(&a.Verdict) {
 		return ""
 	}
 	node := a.Verdict.Answerer()
-	if order, found := debugapi.FindOrder(a.facts.Fleet.Summaries[node].Orders, a.Verdict.Address); found {
+	if order, found := debugapi.FindOrder(a.obs.Reports.Summaries[node].Orders, a.Verdict.Address); found {
 		return node + " still " + order.String()
 	}
 	return node + " says that it does not answer yet"
 }
 
-// whyUnanswered returns the advice for an IP whose ARP or NDP replies do not arrive, although other
+// lostRepliesRemedy returns the advice for an IP whose ARP or NDP replies do not arrive, although other
 // packets from the same node do.
-func whyUnanswered(a attempt) string {
+func lostRepliesRemedy(a attempt) string {
 	repliesGetLost := slices.ContainsFunc(a.comparisons, func(c locate.Comparison) bool {
 		return c.PodsAnswer() && c.Served().Sum().AllTimedOut()
 	})
@@ -269,7 +269,7 @@ func whyUnanswered(a attempt) string {
 		filter = "the network drops answers that name another MAC than their sender's (they leave " + node + "): set membership.standIn: 0s"
 	}
 	driver := "the driver hides requests for other addresses, as some do on Wi-Fi (none arrives): ip link set " + shell.Quote(link) + " promisc on"
-	u := undecided{differences: a.facts.differences(node, link), possible: []string{filter, driver}, test: capture(node, link)}
+	u := undecided{differences: a.obs.differences(node, link), possible: []string{filter, driver}, test: capture(node, link)}
 	if strings.HasPrefix(link, "wl") {
 		slices.Reverse(u.possible)
 	}
@@ -293,7 +293,7 @@ func conflictRemedy(answers []debugapi.Responder) string {
 func clients(f facts) Check {
 	const name = "clients"
 	switch {
-	case f.Fleet.Err != nil:
+	case f.Reports.Err != nil:
 		return unknown(name, noAnnouncer, "try it from a client")
 	case f.Probes.Why != "":
 		return unknown(name, f.Probes.Why, "")
@@ -306,7 +306,7 @@ func clients(f facts) Check {
 	for _, a := range attempts {
 		address := a.Verdict.Address.String()
 		steps := slices.DeleteFunc(clientSteps(a), func(c Check) bool { return c.Name == ownerCheck && c.Verdict != Fail }) // other checks report these
-		step := mostTelling(steps)
+		step := mostUseful(steps)
 		switch {
 		case step.Verdict == Fail || step.Verdict == Warn:
 			wrong = append(wrong, address+": "+step.Seen)
@@ -331,10 +331,10 @@ func clients(f facts) Check {
 	return Check{name, OK, "no connection from another node has failed; " + f.describeTried(services), ""}
 }
 
-// mostTelling returns the most useful step to show: the first failure with advice, or else the
+// mostUseful returns the most useful step to show: the first failure with advice, or else the
 // first warning with advice, or else the first step with the worst verdict. It returns the zero
 // Check if there are no steps.
-func mostTelling(steps []Check) Check {
+func mostUseful(steps []Check) Check {
 	worst := Worst(steps)
 	for _, wanted := range []func(Check) bool{
 		func(c Check) bool { return c.Verdict == Fail && c.Do != "" },

@@ -29,9 +29,9 @@ func tallyOf(p debugapi.CheckedPort) locate.Tally {
 	return locate.Tally{Sent: 1}
 }
 
-// ownerIsHeard reports whether the probing node has received any packet from the IP's owner on
+// ownerIsReachable reports whether the probing node has received any packet from the IP's owner on
 // interface l, other than replies to its SYNs.
-func ownerIsHeard(l debugapi.CheckedLink) bool { return len(l.Answers) > 0 || l.Hello || l.Heard }
+func ownerIsReachable(l debugapi.CheckedLink) bool { return len(l.Answers) > 0 || l.Hello || l.Heard }
 
 // compare groups the probe results of all nodes by Service and port, and locates the fault in each
 // group. It returns nil if the IP was moving to another node during the probe.
@@ -45,7 +45,7 @@ func (a attempt) compare() (out []locate.Comparison) {
 		for _, port := range slices.Sorted(maps.Keys(byPort)) {
 			c := byPort[port]
 			slices.SortStableFunc(c.Pods, func(x, y locate.Probe) int { return cmp.Or(cmp.Compare(x.Node, y.Node), x.Target.Compare(y.Target)) })
-			c.Backends = a.facts.backends(service, port)
+			c.Backends = a.obs.backends(service, port)
 			if !a.causeIsKnown(c) {
 				c.Fault = locate.Locate(*c)
 			}
@@ -57,7 +57,7 @@ func (a attempt) compare() (out []locate.Comparison) {
 
 // comparisonsOf collects the probes of one Service, by port.
 func (a attempt) comparisonsOf(service string) map[uint16]*locate.Comparison {
-	empty, podNames := a.emptyComparison(service), a.facts.podNames(service)
+	empty, podNames := a.emptyComparison(service), a.obs.podNames(service)
 	byPort := map[uint16]*locate.Comparison{}
 	at := func(port uint16) *locate.Comparison {
 		if byPort[port] == nil {
@@ -81,7 +81,7 @@ func (a attempt) comparisonsOf(service string) map[uint16]*locate.Comparison {
 	for _, from := range slices.Sorted(maps.Keys(a.Compared)) {
 		answer := a.Compared[from]
 		for _, l := range answer.Links {
-			addThrough(from, answer.Owner, ownerIsHeard(l), l.Ports)
+			addThrough(from, answer.Owner, ownerIsReachable(l), l.Ports)
 		}
 		for _, n := range answer.Through {
 			addThrough(from, n.Node, n.Heard, n.Ports)
@@ -104,16 +104,16 @@ func (a attempt) comparisonsOf(service string) map[uint16]*locate.Comparison {
 // for all ports of the Service are set.
 func (a attempt) emptyComparison(service string) locate.Comparison {
 	c := locate.Comparison{Service: service, Serving: []string{}, Standby: []string{}, Through: locate.Probes{}, Pods: locate.Probes{}}
-	for _, s := range a.facts.Fleet.Plan.World.Services {
+	for _, s := range a.obs.Reports.Plan.World.Services {
 		if slices.Contains(s.Addresses, a.Verdict.Address) && s.Namespace+"/"+s.Name == service {
 			c.Plan = s
 		}
 	}
-	c.Masquerades = !c.Plan.Local && !a.facts.proxy.ReplacesKubeProxy() && a.facts.proxy != serviceproxy.MaybeCilium
-	if svc := a.facts.service(service); svc != nil { // the plan of an older announcer lacks this
+	c.Masquerades = !c.Plan.Local && !a.obs.serviceProxy.ReplacesKubeProxy() && a.obs.serviceProxy != serviceproxy.MaybeCilium
+	if svc := a.obs.service(service); svc != nil { // the plan of an older announcer lacks this
 		c.Plan.Affinity = svc.Spec.SessionAffinity == v1.ServiceAffinityClientIP
 	}
-	c.OtherPolicyAPI, c.OnlyNetworkPolicies = a.facts.otherPolicyAPI()
+	c.OtherPolicyAPI, c.OnlyNetworkPolicies = a.obs.otherPolicyAPI()
 	for _, answer := range a.Compared {
 		c.ReadyPods = max(c.ReadyPods, answer.ReadyPods[service])
 	}
@@ -147,8 +147,8 @@ func (f facts) podNames(service string) map[netip.Addr]string {
 // causeIsKnown reports whether another finding already explains failures at the port of c. Locating
 // the fault would then only show a symptom.
 func (a attempt) causeIsKnown(c *locate.Comparison) bool {
-	b := a.facts.backendOf(c.Service, c.Port)
-	waits := a.heldBack() != "" && c.Served().Sum().Opened == 0
+	b := a.obs.backendOf(c.Service, c.Port)
+	waits := a.whyNotResponding() != "" && c.Served().Sum().Opened == 0
 	return waits || a.avoidsDeadNode(c.Service) || Worst(a.findings[c.Service]) == Fail || unnamedPort(b.port, b.pods) != nil
 }
 
@@ -159,7 +159,7 @@ func (a attempt) avoidsDeadNode(service string) bool {
 // tested reports whether the probe result p is meaningful: SYNs were sent, and the service proxy
 // handles them like a client's.
 func (a attempt) tested(p debugapi.CheckedPort) bool {
-	return p.State != debugapi.PortNotTried && a.facts.proxy.WhyNot(serviceproxy.TestBySYN) == ""
+	return p.State != debugapi.PortNotTried && a.obs.serviceProxy.WhyNot(serviceproxy.TestBySYN) == ""
 }
 
 // backend is one port of a Service, and the pods behind it.

@@ -23,12 +23,12 @@ func configuration(f facts) []Check {
 	if pending && !f.controllerCanRun() {
 		return nil
 	}
-	return []Check{judgeConfiguration(f)}
+	return []Check{activeConfiguration(f)}
 }
 
-// judgeConfiguration reports which configuration is active and, if the user's ConfigMap differs
+// activeConfiguration reports which configuration is active and, if the user's ConfigMap differs
 // from it, why the ConfigMap was not accepted.
-func judgeConfiguration(f facts) Check {
+func activeConfiguration(f facts) Check {
 	const name = configurationCheck
 	if why := cmp.Or(f.Written.Why, f.Accepted.Why); why != "" {
 		return unknown(name, why, "")
@@ -88,12 +88,12 @@ func describeActive(hash string) string {
 func Unconfigured(c *model.Cluster) error {
 	f := factsOf(c)
 	switch {
-	case f.config.Hash != "":
+	case f.effectiveConfig.Hash != "":
 		return nil
 	case f.absent():
 		return asError(installation(f))
 	}
-	return asError(judgeConfiguration(f))
+	return asError(activeConfiguration(f))
 }
 
 // asError turns a finding and its advice into an error, for a command that cannot continue.
@@ -120,8 +120,8 @@ func (f facts) wantedHash() string {
 func otherConfigurations(f facts) []Check {
 	wanted := f.wantedHash()
 	var differ []string
-	for _, m := range f.Fleet.Plan.World.Members {
-		hash := cmp.Or(f.Fleet.Summaries[m.Name].Member.Config, m.Config) // gossip may lag
+	for _, m := range f.Reports.Plan.World.Members {
+		hash := cmp.Or(f.Reports.Summaries[m.Name].Member.Config, m.Config) // gossip may lag
 		if !m.Away && wanted != "" && hash != "" && hash != wanted {
 			differ = append(differ, m.Name+" ("+hash+")")
 		}

@@ -12,13 +12,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// installTable is the advice for enabling the optional nftables rules.
-const installTable = "install with manifests/datapath, or with Helm's --set datapath=true"
+// installRules is the advice for enabling the optional nftables rules.
+const installRules = "install with manifests/datapath, or with Helm's --set datapath=true"
 
-// needsTable returns the features in use that require the optional nftables rules: egress,
+// featuresNeedingRules returns the features in use that require the optional nftables rules: egress,
 // gateways, or both.
-func (f facts) needsTable() (parts []string) {
-	s := f.Fleet.Snapshot
+func (f facts) featuresNeedingRules() (parts []string) {
+	s := f.Reports.Snapshot
 	if slices.ContainsFunc(s.Services, func(svc plan.Service) bool { return svc.Egress }) {
 		parts = append(parts, string(debugapi.PartEgress))
 	}
@@ -51,22 +51,22 @@ func datapath(f facts) []Check {
 			}
 		}
 	}
-	needed := f.needsTable()
+	needed := f.featuresNeedingRules()
 	switch {
 	case len(errs) > 0:
 		return []Check{{name, Fail, lines(errs), f.announcerLog(broken) + " says more"}}
 	case len(off) > 0 && len(needed) > 0:
-		return []Check{{name, Fail, "no nftables table for " + strings.Join(needed, " and ") + " on " + list(off), installTable}}
+		return []Check{{name, Fail, "no nftables table for " + strings.Join(needed, " and ") + " on " + list(off), installRules}}
 	case len(on) == 0:
 		return nil
 	case len(filtered) > 0:
 		return []Check{{name, Fail, "rp_filter drops all requests on a gateway's interface without an address: " + list(filtered),
 			"set net.ipv4.conf.all.rp_filter and net.ipv4.conf.INTERFACE.rp_filter to 0, or give the interface an address and use 2"}}
-	case f.proxy.WhyNot(serviceproxy.DrainConnections) != "":
+	case f.serviceProxy.WhyNot(serviceproxy.DrainConnections) != "":
 		return []Check{bypassed(name, f, needed)}
 	}
 	checks := limits(name, f.summaries, needed)
-	if why := f.proxy.WhyNot(serviceproxy.AllowEgress); why != "" && slices.Contains(needed, string(debugapi.PartEgress)) {
+	if why := f.serviceProxy.WhyNot(serviceproxy.AllowEgress); why != "" && slices.Contains(needed, string(debugapi.PartEgress)) {
 		checks = append(checks, Check{name, Fail, why + ", so it is left out from v0.5.0 on", "remove the Service's egress annotation"})
 	}
 	if len(off) > 0 {
@@ -76,10 +76,10 @@ func datapath(f facts) []Check {
 		return []Check{merged(checks)}
 	}
 	c := Check{name, OK, "the nftables table is in place on every node that was asked", ""}
-	if why := f.proxy.WhyNot(serviceproxy.CountConnections); why != "" {
+	if why := f.serviceProxy.WhyNot(serviceproxy.CountConnections); why != "" {
 		c.Seen += "; draining connections are not counted, because " + why
 	}
-	if f.proxy == serviceproxy.MaybeCilium {
+	if f.serviceProxy == serviceproxy.MaybeCilium {
 		c.Verdict = Unknown
 	}
 	return []Check{c}
@@ -88,7 +88,7 @@ func datapath(f facts) []Check {
 // bypassed returns the finding, called name, for a cluster whose service proxy bypasses our
 // nftables rules, as eBPF proxies do. needed lists the features in use that require the rules.
 func bypassed(name string, f facts, needed []string) Check {
-	c := Check{name, Warn, f.proxy.WhyNot(serviceproxy.DrainConnections) + ": a move resets connections", "use ccm-baremetal.io/stay-with-pod for rollouts, if the pods accept connections while they terminate"}
+	c := Check{name, Warn, f.serviceProxy.WhyNot(serviceproxy.DrainConnections) + ": a move resets connections", "use ccm-baremetal.io/stay-with-pod for rollouts, if the pods accept connections while they terminate"}
 	switch {
 	case slices.Contains(needed, string(debugapi.PartEgress)) && f.Cilium.Value.ClaimsUnclassed():
 		c.Verdict = Fail
@@ -96,7 +96,7 @@ func bypassed(name string, f facts, needed []string) Check {
 		c.Do = "remove the Service's egress annotation, and use Cilium's egress gateway"
 	case len(needed) > 0:
 		c.Seen += ", and " + strings.Join(needed, " and ") + " may have no effect"
-		c.Do += ", and the egress feature of " + string(f.proxy)
+		c.Do += ", and the egress feature of " + string(f.serviceProxy)
 	}
 	return c
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// avoids reports whether the nftables rules keep a Service's new connections away from its pods on
+// avoidsNodes reports whether the nftables rules keep a Service's new connections away from its pods on
 // all the given dead nodes. If they do not, whyNot is the reason, where one is known.
-func (f facts) avoids(service string, nodes []string) (whyNot string, avoids bool) {
-	outcomes := f.Fleet.Plan.Datapath.OnDeadNodes(service)
+func (f facts) avoidsNodes(service string, nodes []string) (whyNot string, avoids bool) {
+	outcomes := f.Reports.Plan.Datapath.OnDeadNodes(service)
 	if len(outcomes) == 0 {
 		return "", false
 	}
-	if why := f.proxy.WhyNot(serviceproxy.AvoidDeadNodes); why != "" {
+	if why := f.serviceProxy.WhyNot(serviceproxy.AvoidDeadNodes); why != "" {
 		return why, false
 	}
 	for _, node := range nodes {
@@ -37,7 +37,7 @@ func (f facts) retriesSYNs() bool {
 // proxyModeCaveat returns a parenthesis to append to a statement that is true only in kube-proxy's
 // iptables and nftables modes. It returns "" if one of these modes is known to be in use.
 func (f facts) proxyModeCaveat() string {
-	if f.proxy == serviceproxy.IPTables || f.proxy == serviceproxy.NFTables {
+	if f.serviceProxy == serviceproxy.IPTables || f.serviceProxy == serviceproxy.NFTables {
 		return ""
 	}
 	return " (if kube-proxy runs in nftables or iptables mode)"
@@ -93,7 +93,7 @@ func untilMarked(f facts, nodes int) string {
 // withoutAvoidance returns why the nftables rules would not keep new connections away from a dead
 // node's pods, and the fix, if there is one. Both are empty if the rules would.
 func withoutAvoidance(f facts, summaries []debugapi.Summary) (why, do string) {
-	if why := f.proxy.WhyNot(serviceproxy.AvoidDeadNodes); why != "" {
+	if why := f.serviceProxy.WhyNot(serviceproxy.AvoidDeadNodes); why != "" {
 		return why, ""
 	}
 	var off, lacking []string
@@ -110,7 +110,7 @@ func withoutAvoidance(f facts, summaries []debugapi.Summary) (why, do string) {
 	}
 	switch {
 	case len(off) > 0:
-		return "there is no nftables table on " + output.ShortList(off), installTable
+		return "there is no nftables table on " + output.ShortList(off), installRules
 	case len(lacking) > 0:
 		return "that part of the nftables table does not work on " + output.ShortList(lacking), "see the check datapath"
 	case turnedOff:

@@ -31,7 +31,7 @@ func markedAt(p *v1.Pod) (time.Time, bool) {
 // It returns nil if there are none.
 func deadNodes(f facts) []Check {
 	var seen []string
-	told := true // the nodes check already reports all of them
+	alreadyReported := true // the nodes check already reports all of them
 	for _, node := range slices.Sorted(maps.Keys(f.DeclaredDead)) {
 		var marks []time.Time
 		for i := range f.DeclaredDead[node] {
@@ -42,8 +42,8 @@ func deadNodes(f facts) []Check {
 		if len(marks) == 0 {
 			continue
 		}
-		told = told && (slices.Contains(f.trouble.silent, node) || slices.Contains(f.trouble.partitioned, node))
-		if slices.Contains(f.live(), node) {
+		alreadyReported = alreadyReported && (slices.Contains(f.problems.unreachable, node) || slices.Contains(f.problems.partitioned, node))
+		if slices.Contains(f.liveNodes(), node) {
 			seen = append(seen, fmt.Sprintf("%s: machine is back, pods still marked not ready: %d", node, len(marks)))
 			continue
 		}
@@ -53,7 +53,7 @@ func deadNodes(f facts) []Check {
 	switch {
 	case len(seen) == 0:
 		return nil
-	case told:
+	case alreadyReported:
 		return []Check{{deadNodesCheck, OK, strings.Join(seen, "; ") + seeNodes, ""}}
 	}
 	return []Check{{deadNodesCheck, Warn, strings.Join(seen, "; "), "check power and cables; the kubelet makes its pods ready when it is back"}}

@@ -17,13 +17,13 @@ import (
 // cannot reply to clients behind a router. If no node has one, that counts as intended, unless the
 // IP is public and the kernel ignores router advertisements.
 func ownerWithoutDefaultRoute(f facts, _ *v1.Service, address netip.Addr) []Check {
-	v, family := f.Fleet.Verdict(address), config.FamilyOf(address)
-	owner := f.Fleet.Summaries[v.Owner]
+	v, family := f.Reports.Verdict(address), config.FamilyOf(address)
+	owner := f.Reports.Summaries[v.Owner]
 	link := hostLink(owner, ownerLink(v))
 	if !lacksDefaultRoute(link, family) {
 		return nil
 	}
-	gateways := gatewaysByLink(f.Fleet.Snapshot.Config, owner.Member.Links)[link.Name]
+	gateways := gatewaysByLink(f.Reports.Snapshot.Config, owner.Member.Links)[link.Name]
 	hasGateway := slices.ContainsFunc(gateways, func(g netip.Addr) bool { return config.FamilyOf(g) == family })
 	publicAndLost := !address.IsPrivate() && ignoresRouters(link, family)
 	if hasGateway || len(f.withDefaultRoute(family)) == 0 && !publicAndLost {

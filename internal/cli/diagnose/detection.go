@@ -10,7 +10,7 @@ import (
 // failover. It warns if the preset is so fast that a paused virtual machine counts as dead.
 func detection(f facts) Check {
 	const name = "detection"
-	preset := f.Fleet.Snapshot.Config.Membership.Detection
+	preset := f.Reports.Snapshot.Config.Membership.Detection
 	var virtualMachines, bonds []string
 	for _, s := range f.summaries {
 		if s.VirtualMachine && (preset == config.Rapid || preset == config.Fast) {

@@ -92,7 +92,7 @@ var checks = []struct {
 	{facts.announcersCanRun, one(gossip), oneSidedGossip},
 	{facts.announcersCanRun, fullConntrack, fullConntrack},
 	{facts.announcersCanRun, forwardingFaults, forwardingFaults},
-	{facts.announcersCanRun, endedProxies, endedProxies},
+	{facts.announcersCanRun, exitedProxies, exitedProxies},
 	{facts.announcersCanRun, ofAllNodes(machines), nil},
 	{facts.announcersCanRun, ofAllNodes(detection), nil},
 	{facts.announcersCanRun, one(marking), deadNodes},
@@ -196,10 +196,10 @@ func Status(c *model.Cluster) Report {
 // without a configuration. It keeps the order if nodes or our own pods have a problem.
 func configurationFirst(found []Check) []Check {
 	i := slices.IndexFunc(found, func(c Check) bool { return c.Name == configurationCheck && c.Verdict == Fail })
-	graver := slices.ContainsFunc(found, func(c Check) bool {
+	moreUrgent := slices.ContainsFunc(found, func(c Check) bool {
 		return (c.Name == NodesCheck || c.Name == PodsCheck) && (c.Verdict == Warn || c.Verdict == Fail)
 	})
-	if i < 0 || graver {
+	if i < 0 || moreUrgent {
 		return found
 	}
 	return slices.Concat(found[i:i+1], found[:i], found[i+1:])

@@ -20,8 +20,8 @@ func kubeProxy(f facts) Check {
 		mode = "iptables (the default)"
 	}
 	switch {
-	case f.proxy.ReplacesKubeProxy() && !slices.Contains(f.Fleet.Plan.Interfaces(), "kube-ipvs0"): // that interface shows that kube-proxy runs too
-		return Check{name, OK, "replaced by " + string(f.proxy), ""}
+	case f.serviceProxy.ReplacesKubeProxy() && !slices.Contains(f.Reports.Plan.Interfaces(), "kube-ipvs0"): // that interface shows that kube-proxy runs too
+		return Check{name, OK, "replaced by " + string(f.serviceProxy), ""}
 	case f.KubeProxy.Why != "":
 		return unknown(name, f.KubeProxy.Why, "in IPVS mode it needs strictARP: true; other modes and replacements need nothing")
 	case p.Mode == "ipvs" && !p.IPVS.StrictARP:
@@ -103,7 +103,7 @@ func clocks(f facts) Check {
 		n := kubenode.Convert(&f.Nodes.Value[i])
 		heartbeat, known := f.Heartbeats[n.Name]
 		switch age := clock.Value.Time.Sub(heartbeat); {
-		case slices.Contains(f.trouble.gone, n.Name): // an outage explains its old heartbeat
+		case slices.Contains(f.problems.gone, n.Name): // an outage explains its old heartbeat
 		case !known || clock.Why != "":
 			unknownNodes = append(unknownNodes, n.Name)
 		case age < -maxClockSkew:

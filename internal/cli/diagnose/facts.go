@@ -23,14 +23,14 @@ import (
 // share.
 type facts struct {
 	*model.Cluster
-	config config.Config // see model.Cluster.Config
+	effectiveConfig config.Config // see model.Cluster.Config
 
-	endpoints map[string][]discovery.Endpoint // by Service
-	subnets   []netip.Prefix                  // the nodes' subnets; empty if unknown
+	serviceEndpoints map[string][]discovery.Endpoint // by Service
+	subnets          []netip.Prefix                  // the nodes' subnets; empty if unknown
 
-	proxy   serviceproxy.Proxy
-	trouble nodeTrouble
-	stuck   map[string]stuckPods // by program
+	serviceProxy serviceproxy.Proxy
+	problems     nodeProblems
+	stuckPods    map[string]stuckPods // by program
 
 	summaries []debugapi.Summary // from the synced announcers, sorted by node
 	unread    []string           // nodes that sent no summary, and have no known problem
@@ -38,15 +38,15 @@ type facts struct {
 
 // factsOf computes the input of the checks from the observed cluster.
 func factsOf(c *model.Cluster) facts {
-	f := facts{Cluster: c, config: c.Config(), endpoints: c.Endpoints(), subnets: c.Fleet.Subnets(), proxy: c.Proxy(), trouble: troubleOf(c)}
-	f.stuck = map[string]stuckPods{config.ControllerName: stuckControllers(c), config.AnnouncerName: stuckAnnouncers(c)}
-	for _, node := range slices.Sorted(maps.Keys(c.Fleet.Summaries)) {
-		if s := c.Fleet.Summaries[node]; s.Waiting == "" && node != "" {
+	f := facts{Cluster: c, effectiveConfig: c.Config(), serviceEndpoints: c.Endpoints(), subnets: c.Reports.Subnets(), serviceProxy: c.Proxy(), problems: problemsOf(c)}
+	f.stuckPods = map[string]stuckPods{config.ControllerName: stuckControllers(c), config.AnnouncerName: stuckAnnouncers(c)}
+	for _, node := range slices.Sorted(maps.Keys(c.Reports.Summaries)) {
+		if s := c.Reports.Summaries[node]; s.Waiting == "" && node != "" {
 			f.summaries = append(f.summaries, s)
 		}
 	}
-	for _, node := range slices.Sorted(maps.Keys(c.Fleet.Unread)) {
-		if _, answered := c.Fleet.Summaries[node]; !answered && !f.trouble.explains(node) {
+	for _, node := range slices.Sorted(maps.Keys(c.Reports.Unread)) {
+		if _, answered := c.Reports.Summaries[node]; !answered && !f.problems.explains(node) {
 			f.unread = append(f.unread, node)
 		}
 	}
@@ -73,13 +73,15 @@ func (f facts) announcersWanted() bool {
 	return f.absent() || !missing(f.DaemonSet) || !onlyOthers
 }
 
-func (f facts) controllerCanRun() bool { return f.installed() && !f.stuck[config.ControllerName].all }
+func (f facts) controllerCanRun() bool {
+	return f.installed() && !f.stuckPods[config.ControllerName].all
+}
 
 // announcersNotBlocked reports whether announcers can be expected to respond. It is false if they
 // are not installed, none of their pods can start, or they are waiting for the first configuration.
 func (f facts) announcersNotBlocked() bool {
 	unconfigured := f.Accepted.Why == "" && f.Accepted.Value.ConfigMap == nil && !f.dryRun()
-	return f.installed() && !f.stuck[config.AnnouncerName].all && (f.Fleet.Err == nil || !unconfigured)
+	return f.installed() && !f.stuckPods[config.AnnouncerName].all && (f.Reports.Err == nil || !unconfigured)
 }
 
 func (f facts) announcersCanRun() bool { return f.announcersNotBlocked() && f.announcersWanted() }

@@ -47,20 +47,20 @@ func compareSteps(a attempt, c locate.Comparison) []Check {
 // remedy returns the advice for the fault that was located in c.
 func (a attempt) remedy(c locate.Comparison) string {
 	f := c.Fault
-	if a.Verdict.Owner != "" && a.facts.sameMAC(a.Verdict.Owner, ownerLink(&a.Verdict)) != "" {
+	if a.Verdict.Owner != "" && a.obs.sameMAC(a.Verdict.Owner, ownerLink(&a.Verdict)) != "" {
 		return sameMACRemedy
 	}
 	if f.Kind == locate.PolicyBlocksClients || f.Kind == locate.PolicyMayBlockNodes || f.Kind == locate.PolicyMayBlockProbes {
 		return policyRemedy(c)
 	}
-	var advice []string
+	var hints []string
 	if c.Plan.Local && f.Kind == locate.ForwardingFails && f.Probes.Sum().AllTimedOut() {
-		advice = append(advice, hostnameOverrideAdvice)
+		hints = append(hints, hostnameOverrideAdvice)
 	}
 	if f.Place == locate.AtNode {
-		advice = append(advice, a.peculiarities(c, f.Nodes[0])...)
+		hints = append(hints, a.suspectSettings(c, f.Nodes[0])...)
 	}
-	return strings.Join(append(advice, a.placeRemedy(c)), "\n")
+	return strings.Join(append(hints, a.placeRemedy(c)), "\n")
 }
 
 func (a attempt) placeRemedy(c locate.Comparison) string {
@@ -77,7 +77,7 @@ func (a attempt) placeRemedy(c locate.Comparison) string {
 	case f.Kind == locate.PodNetworkFails:
 		return podNetworkRemedy(where)
 	case f.Place == locate.PlaceUnknown && f.Probes.Sum().Refused > 0:
-		return targetPortRemedy(a.facts.backendOf(c.Service, c.Port))
+		return targetPortRemedy(a.obs.backendOf(c.Service, c.Port))
 	case f.Place == locate.PlaceUnknown:
 		return "connect from " + f.Probes[0].Node + " to the endpoints that were not tried; if they answer, check its service proxy and firewall"
 	case f.Place == locate.Everywhere && !f.IsLossy():
@@ -90,20 +90,20 @@ func podNetworkRemedy(nodes string) string {
 	return "check the pod network on " + nodes + ": its agent, the routes or tunnels to other nodes, and the firewall"
 }
 
-// peculiarities describes the host settings that may explain why requests fail through node. It
+// suspectSettings describes the host settings that may explain why requests fail through node. It
 // returns nil unless node owns the IP.
-func (a attempt) peculiarities(c locate.Comparison, node string) (found []string) {
+func (a attempt) suspectSettings(c locate.Comparison, node string) (found []string) {
 	if node != a.Verdict.Owner {
 		return nil // only the owner's interface is known
 	}
-	link := hostLink(a.facts.Fleet.Summaries[node], ownerLink(&a.Verdict))
+	link := hostLink(a.obs.Reports.Summaries[node], ownerLink(&a.Verdict))
 	// Bridge netfilter is known to break only pod networks that are routed via the bridge. Nodes do
 	// not report whether theirs is, so this is only a hint.
 	if sysctl := debugapi.BridgeFilterOf(a.Verdict.Address); link.Sysctls[sysctl] == 1 && !c.Plan.Local {
 		found = append(found, fmt.Sprintf("%s is a bridge with net.bridge.%s=1, which breaks requests to pods that are routed via %s: "+
 			"check this first, by docs/troubleshooting.md#an-address-on-a-bridge", onLink(node, link.Name), sysctl, link.Name))
 	}
-	if differences := a.facts.differences(node, link.Name); differences != "" {
+	if differences := a.obs.differences(node, link.Name); differences != "" {
 		found = append(found, differences)
 	}
 	return found
@@ -112,7 +112,7 @@ func (a attempt) peculiarities(c locate.Comparison, node string) (found []string
 func (a attempt) podRemedy(c locate.Comparison) string {
 	f := c.Fault
 	namespace, _, _ := strings.Cut(c.Service, "/")
-	b := a.facts.backendOf(c.Service, c.Port)
+	b := a.obs.backendOf(c.Service, c.Port)
 	look := shell.Command("kubectl -n %s get pods -o wide --show-labels", namespace)
 	switch refuses := f.Probes.Sum().Refused > 0; {
 	case refuses && len(f.Probes) == len(c.Pods):

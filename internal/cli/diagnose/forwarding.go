@@ -34,10 +34,10 @@ func forwardingFaults(f facts) []Check {
 	faults := byText{}
 	var do, drains []string
 	for _, s := range f.summaries {
-		if s.Member.ForwardingFault != "" && !forwardsAgain(f.Fleet.Plan, s.Member) {
-			faults.add(describeForwarding(f.Fleet.Plan, s), s.Node)
-			do = append(do, forwardingRemedy(f.Fleet.Plan, s))
-			drains = append(drains, drainAdvice(f.Fleet.Plan, s.Member, netip.Addr{}))
+		if s.Member.ForwardingFault != "" && !forwardsAgain(f.Reports.Plan, s.Member) {
+			faults.add(describeForwarding(f.Reports.Plan, s), s.Node)
+			do = append(do, forwardingRemedy(f.Reports.Plan, s))
+			drains = append(drains, drainAdvice(f.Reports.Plan, s.Member, netip.Addr{}))
 		}
 	}
 	if len(faults) == 0 {
@@ -51,8 +51,8 @@ func forwardingFaults(f facts) []Check {
 func pastForwardingFaults(f facts) []Check {
 	faults := byText{}
 	for _, s := range f.summaries {
-		if forwardsAgain(f.Fleet.Plan, s.Member) {
-			faults.add(describeForwarding(f.Fleet.Plan, s), s.Node)
+		if forwardsAgain(f.Reports.Plan, s.Member) {
+			faults.add(describeForwarding(f.Reports.Plan, s), s.Node)
 		}
 	}
 	if len(faults) == 0 {
@@ -123,13 +123,13 @@ func drainAdvice(p debugapi.Plan, m plan.Member, address netip.Addr) string {
 	if !ranksLowerForForwarding(m.Standing) || !othersForward || forwardsAgain(p, m) {
 		return ""
 	}
-	tableAvoidsNode := m.Unfit == plan.ForwardingOff && p.Datapath != nil && p.Datapath.AvoidsDeadNodes
+	rulesAvoidNode := m.Unfit == plan.ForwardingOff && p.Datapath != nil && p.Datapath.AvoidsDeadNodes
 	var services []string
 	for i := range p.World.Services {
 		s := &p.World.Services[i]
 		concerned := len(s.Addresses) > 0 && (!address.IsValid() || slices.Contains(s.Addresses, address))
 		hasPodThere := slices.Contains(s.Endpoints.Ready, m.Name) && !s.HostNetwork
-		onlyOtherPodsGetRequests := len(s.Endpoints.Ready) > 1 && (s.Local || tableAvoidsNode)
+		onlyOtherPodsGetRequests := len(s.Endpoints.Ready) > 1 && (s.Local || rulesAvoidNode)
 		if concerned && hasPodThere && !onlyOtherPodsGetRequests {
 			services = append(services, s.Namespace+"/"+s.Name)
 		}
@@ -148,16 +148,16 @@ func ranksLowerForForwarding(s plan.Standing) bool {
 // ownerDoesNotForward returns a finding if the node that announces address does not forward the
 // Service's traffic.
 func ownerDoesNotForward(f facts, svc *v1.Service, address netip.Addr) []Check {
-	v := f.Fleet.Verdict(address)
-	owner := f.Fleet.Summaries[v.Owner].Member
+	v := f.Reports.Verdict(address)
+	owner := f.Reports.Summaries[v.Owner].Member
 	if owner.ForwardingFault == "" {
 		return nil
 	}
-	needed := slices.ContainsFunc(f.Fleet.Plan.World.Services, func(s plan.Service) bool {
+	needed := slices.ContainsFunc(f.Reports.Plan.World.Services, func(s plan.Service) bool {
 		return s.Namespace == svc.Namespace && s.Name == svc.Name && s.NeedsForwarding(v.Owner)
 	})
 	announces := v.Owner + " announces " + address.String()
-	drain := drainAdvice(f.Fleet.Plan, owner, address)
+	drain := drainAdvice(f.Reports.Plan, owner, address)
 	for _, l := range owner.Links {
 		sysctl := l.ForwardingOff.For(address)
 		stopsIt := needed && sysctl != ""
@@ -165,8 +165,8 @@ func ownerDoesNotForward(f facts, svc *v1.Service, address netip.Addr) []Check {
 			return []Check{{forwardingCheck, Fail, announces + ", but does not forward it: " + sysctl + " is 0", sysctlRemedy + drain}}
 		}
 	}
-	if owner.Unfit == plan.NotForwarding && !forwardsAgain(f.Fleet.Plan, owner) { // a warning, because the last probe may be old
-		remedy := forwardingRemedy(f.Fleet.Plan, f.Fleet.Summaries[v.Owner])
+	if owner.Unfit == plan.NotForwarding && !forwardsAgain(f.Reports.Plan, owner) { // a warning, because the last probe may be old
+		remedy := forwardingRemedy(f.Reports.Plan, f.Reports.Summaries[v.Owner])
 		return []Check{{forwardingCheck, Warn, announces + " because no other node can; " + owner.ForwardingFault, remedy + drain}}
 	}
 	return nil
@@ -186,9 +186,9 @@ func NotForwarding(members []plan.Member) (nodes []string) {
 // PassedOver returns a warning for each node that is not a candidate for address because of a
 // forwarding fault. c must contain the summaries of the nodes that NotForwarding returns.
 func PassedOver(c *model.Cluster, address netip.Addr) (found []Check) {
-	v := c.Fleet.Verdict(address)
-	for _, node := range NotForwarding(c.Fleet.Plan.World.Members) {
-		p, s := c.Fleet.Plan, c.Fleet.Summaries[node]
+	v := c.Reports.Verdict(address)
+	for _, node := range NotForwarding(c.Reports.Plan.World.Members) {
+		p, s := c.Reports.Plan, c.Reports.Summaries[node]
 		isPassedOver := s.Member.ForwardingFault != "" && (v.LeftOut[s.Member.Unfit] > 0 || v.Routed != nil)
 		if !isPassedOver {
 			continue

@@ -13,7 +13,7 @@ import (
 
 func TestForwardingOffFailsOnlyServicesThatNeedIt(t *testing.T) {
 	for hostNetwork, want := range map[bool]Verdict{false: Fail, true: OK} {
-		s := sound(t)
+		s := healthy(t)
 		s.everywhere(func(p *debugapi.Plan) {
 			p.World.Services[0].HostNetwork = hostNetwork
 			p.World.Services[0].Local = true
@@ -32,9 +32,9 @@ func TestForwardingOffFailsOnlyServicesThatNeedIt(t *testing.T) {
 	}
 }
 
-func TestPassedOverSaysWhatAWitnessSaw(t *testing.T) {
+func TestPassedOverQuotesTheProbingPeer(t *testing.T) {
 	const seen = "n1 got no answer from 192.0.2.101:80 through n2, but got one through n3"
-	s := sound(t)
+	s := healthy(t)
 	s.everywhere(func(p *debugapi.Plan) {
 		p.World.Members[1].Unfit = plan.NotForwarding
 		p.Verdicts[0].LeftOut = map[plan.Reason]int{plan.NotForwarding: 1}
@@ -71,7 +71,7 @@ func TestDrainIsAdvisedWhileRequestsGoToPodsOfANodeThatDoesNotForward(t *testing
 			p.World.Members[0].Unfit, p.World.Members[2].Unfit = plan.ForwardingOff, plan.ForwardingOff
 		}, false},
 	} {
-		s := sound(t)
+		s := healthy(t)
 		s.everywhere(func(p *debugapi.Plan) {
 			p.World.Members[1].Unfit, p.World.Members[1].ForwardingFault = test.rank, "a fault"
 			p.World.Services[0].Endpoints.Ready = strings.Fields(test.podsOn)
@@ -90,9 +90,9 @@ func TestDrainIsAdvisedWhileRequestsGoToPodsOfANodeThatDoesNotForward(t *testing
 	}
 }
 
-// accuseN2 makes n2 NotForwarding, with a pod of the first Service. If cleared is true, the latest
+// reportN2AsFailing makes n2 NotForwarding, with a pod of the first Service. If cleared is true, the latest
 // probe of n1 through n2 has succeeded.
-func accuseN2(s *scene, cleared bool) {
+func reportN2AsFailing(s *scenario, cleared bool) {
 	s.everywhere(func(p *debugapi.Plan) {
 		p.World.Members[1].Unfit = plan.NotForwarding
 		p.World.Members[1].ForwardingFault = "n1 got no answer"
@@ -108,8 +108,8 @@ func accuseN2(s *scene, cleared bool) {
 
 func TestPastForwardingFaultIsListedBelowCurrentFailures(t *testing.T) {
 	for cleared, want := range map[bool]string{false: "nodes forwarding bgp services", true: "bgp services forwarding"} {
-		s := sound(t)
-		accuseN2(s, cleared)
+		s := healthy(t)
+		reportN2AsFailing(s, cleared)
 		s.service("").Status.Conditions[1].Status = metav1.ConditionFalse
 		s.everywhere(func(p *debugapi.Plan) { p.World.Members[2].NoSession = true })
 		var problems []string
@@ -135,8 +135,8 @@ func TestForwardingAdviceFollowsTheEvidence(t *testing.T) {
 		{name: "conntrack was full", full: true, seen: "conntrack table was full", do: conntrackRemedy},
 		{name: "the fault is over", cleared: true, full: true, seen: "it forwards again", do: recoveredAdvice},
 	} {
-		s := sound(t)
-		accuseN2(s, test.cleared)
+		s := healthy(t)
+		reportN2AsFailing(s, test.cleared)
 		s.everywhere(func(p *debugapi.Plan) { p.World.Services[0].Local = test.local })
 		s.pages[1].Conntrack.FullAtFault = test.full
 		m := s.read()

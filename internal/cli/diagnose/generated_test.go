@@ -47,7 +47,7 @@ type generated struct {
 
 // healthyCluster returns a cluster in which shop/s1 is announced, and nothing was probed.
 func healthyCluster(t *testing.T) *model.Cluster {
-	s := sound(t)
+	s := healthy(t)
 	s.service("")
 	s.pages[0].Answering = []plan.Announcement{{Address: s.pages[0].Verdicts[0].Address}}
 	s.everywhere(func(p *debugapi.Plan) { p.Answering = s.pages[0].Answering })
@@ -68,7 +68,7 @@ func generate(seed uint64, address netip.Addr) *generated {
 	}
 	g.probeThroughEntries()
 	g.probePods()
-	g.probe.Check.Value = g.probe.Compared[g.probe.Asker]
+	g.probe.Check.Value = g.probe.Compared[g.probe.ClientNode]
 	return g
 }
 
@@ -110,8 +110,8 @@ func (g *generated) probeThroughEntries() {
 		}
 		for _, from := range sources {
 			answer, ports := g.probe.Compared[from], []debugapi.CheckedPort{g.probeThrough(from, node)}
-			if node == g.Owner && g.probe.Asker == "" {
-				g.probe.Asker, answer.Owner = from, node
+			if node == g.Owner && g.probe.ClientNode == "" {
+				g.probe.ClientNode, answer.Owner = from, node
 				answer.Links = []debugapi.CheckedLink{{Name: "eth0", OwnerMAC: "own", Answers: []debugapi.Responder{{MAC: "own"}}, Ports: ports}}
 			} else {
 				answer.Through = append(answer.Through, debugapi.CheckedNode{Node: node, Heard: true, Ports: ports})
@@ -160,9 +160,9 @@ func (g *generated) read(healthy *model.Cluster) *model.Cluster {
 	m := *healthy
 	m.Probes.Value = []model.Probe{g.probe}
 
-	planned := m.Fleet.Plan.World.Services[0]
+	planned := m.Reports.Plan.World.Services[0]
 	planned.Local, planned.Affinity, planned.Endpoints.Ready = g.Local, g.Affinity, distinct(g.Pods)
-	m.Fleet.Plan.World.Services = []plan.Service{planned}
+	m.Reports.Plan.World.Services = []plan.Service{planned}
 
 	svc := m.Services.Value[0]
 	svc.Spec.Selector = map[string]string{"app": "web"}

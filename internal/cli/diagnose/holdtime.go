@@ -20,11 +20,11 @@ func holdTimes(f facts) Check {
 	if f.Accepted.Why != "" {
 		return unknown(name, f.Accepted.Why, "")
 	}
-	if len(f.config.BGP.Peers) == 0 {
+	if len(f.effectiveConfig.BGP.Peers) == 0 {
 		return Check{name, OK, "there are no BGP peers", ""}
 	}
 	var slow, remedies, withoutRestart []string
-	for _, p := range f.config.BGP.Peers {
+	for _, p := range f.effectiveConfig.BGP.Peers {
 		timers := agreedTimers(f, p)
 		if p.RestartTime() > 0 && slices.ContainsFunc(timers, func(t debugapi.BGPTimers) bool { return t.RestartSeconds == 0 }) {
 			withoutRestart = append(withoutRestart, p.Name)

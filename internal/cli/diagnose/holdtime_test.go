@@ -7,13 +7,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-func TestHoldTimeIsJudgedByWhatWasAgreed(t *testing.T) {
+func TestHoldTimeUsesTheNegotiatedValue(t *testing.T) {
 	type timers = debugapi.BGPTimers
 	for _, tt := range []struct {
 		name, keys string
 		agreed     *timers
 		verdict    Verdict
-		says       string
+		wantText   string
 	}{
 		{"defaults", "", &timers{HoldSeconds: 9, RestartSeconds: 30}, OK, "at most 30s -> "},
 		{"the router's is shorter", ", holdTime: 90s", &timers{HoldSeconds: 9, RestartSeconds: 30}, OK, "at most 30s"},
@@ -24,13 +24,13 @@ func TestHoldTimeIsJudgedByWhatWasAgreed(t *testing.T) {
 		{"none is wanted", ", disableGracefulRestart: true", &timers{HoldSeconds: 9}, OK, "at most 30s -> "},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := sound(t)
+			s := healthy(t)
 			s.configure(routed(tt.keys))
 			s.pages[0].BGP = []debugapi.BGPSession{{Peer: "tor", State: "Established", Timers: &timers{HoldSeconds: 9, RestartSeconds: 30}}}
 			s.pages[1].BGP = []debugapi.BGPSession{{Peer: "tor", State: "Established", Timers: tt.agreed}}
 			c := find(Doctor(s.read()), "hold-time")
-			if c.Verdict != tt.verdict || !strings.Contains(c.Seen+" -> "+c.Do, tt.says) {
-				t.Errorf("got %+v, want %q and %q", c, tt.verdict, tt.says)
+			if c.Verdict != tt.verdict || !strings.Contains(c.Seen+" -> "+c.Do, tt.wantText) {
+				t.Errorf("got %+v, want %q and %q", c, tt.verdict, tt.wantText)
 			}
 		})
 	}

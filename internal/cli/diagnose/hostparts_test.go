@@ -41,16 +41,16 @@ func TestHostPartsShowTheSubnetAndTheVerdict(t *testing.T) {
 		{survey(), Warn, "agree on no other", "check the router"},
 	} {
 		r = r.Follow(step.survey)
-		s := sound(t)
-		s.Written.Value = model.Document{Config: written, ConfigMap: &v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: text}}}
+		s := healthy(t)
+		s.Written.Value = model.Configuration{Config: written, ConfigMap: &v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: text}}}
 		stored := map[string]string{config.ConfigMapKey: string(r.Accepted), config.SubnetsKey: r.Stored()}
-		s.Accepted.Value = model.Document{Config: r.Config, ConfigMap: &v1.ConfigMap{Data: stored}}
+		s.Accepted.Value = model.Configuration{Config: r.Config, ConfigMap: &v1.ConfigMap{Data: stored}}
 		f := factsOf(&s.Cluster)
 		got := hostParts(f)
 		if len(got) != 1 || got[0].Verdict != step.verdict || !strings.Contains(got[0].Seen, step.seen) || !strings.Contains(got[0].Do, step.do) {
 			t.Errorf("want %s with %q and %q, got %+v", step.verdict, step.seen, step.do, got)
 		}
-		if c := judgeConfiguration(f); c.Verdict != OK {
+		if c := activeConfiguration(f); c.Verdict != OK {
 			t.Errorf("the resolved configuration is not taken for the written one: %+v", c)
 		}
 	}

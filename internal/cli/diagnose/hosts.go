@@ -64,19 +64,19 @@ func (c comparison) add(s debugapi.Summary, link string) {
 // differences describes the settings in which a node's interface differs from all other healthy
 // nodes on the same LAN. It returns "" if there are none.
 func (f facts) differences(node, link string) string {
-	own := f.Fleet.Summaries[node]
+	own := f.Reports.Summaries[node]
 	ownSettings := settings(own, link)
 	if len(ownSettings) == 0 {
 		return ""
 	}
-	inTrouble := map[string]bool{node: true}
-	for _, t := range f.trouble.all {
-		inTrouble[t.Node] = true
+	hasProblem := map[string]bool{node: true}
+	for _, t := range f.problems.all {
+		hasProblem[t.Node] = true
 	}
 	lan := linkNamed(own.Member.Links, link)
 	others := comparison{}
 	for _, s := range f.summaries {
-		if facing := lan.Facing(s.Member.Links); !inTrouble[s.Node] && len(facing) > 0 {
+		if facing := lan.Facing(s.Member.Links); !hasProblem[s.Node] && len(facing) > 0 {
 			others.add(s, facing[0].Name)
 		}
 	}
@@ -159,7 +159,7 @@ const sameMACRemedy = "give each interface its own MAC; clones derive that of a 
 // sameMAC returns a sentence that lists the nodes on one LAN that share the MAC of the given
 // interface, or "" if the MAC is unique.
 func (f facts) sameMAC(node, link string) string {
-	members := f.Fleet.Plan.World.Members
+	members := f.Reports.Plan.World.Members
 	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == node })
 	if i < 0 {
 		return ""
@@ -186,12 +186,12 @@ func (f facts) sameMAC(node, link string) string {
 // such as a bridge for local guests, may share a MAC on purpose.
 func sharedMACs(f facts) []Check {
 	used := map[string][]string{} // the names of interfaces, by owner
-	for i := range f.Fleet.Plan.Verdicts {
-		v := &f.Fleet.Plan.Verdicts[i]
+	for i := range f.Reports.Plan.Verdicts {
+		v := &f.Reports.Plan.Verdicts[i]
 		used[v.Owner] = append(used[v.Owner], v.OwnerLinks...)
 	}
 	lans := map[string]plan.Link{}
-	for _, m := range f.Fleet.Plan.World.Members {
+	for _, m := range f.Reports.Plan.World.Members {
 		for _, l := range m.Links {
 			if slices.Contains(used[m.Name], l.Name) {
 				lans[fmt.Sprint(l.Name, l.Prefixes)] = l
@@ -201,7 +201,7 @@ func sharedMACs(f facts) []Check {
 	var seen []string
 	for _, lan := range lans {
 		taken := map[string]bool{}
-		for _, m := range f.Fleet.Plan.World.Members {
+		for _, m := range f.Reports.Plan.World.Members {
 			for _, l := range lan.Facing(m.Links) {
 				if taken[l.MAC] {
 					seen = append(seen, f.sameMAC(m.Name, l.Name))

@@ -8,12 +8,12 @@ import (
 // ingressBackends suggests markPodsOf: allServices if an ingress controller is behind one of our
 // IPs. It is only a hint, so its verdict is OK.
 func ingressBackends(f facts) []Check {
-	settingWouldHelp := f.config.Nodes.MarkPodsOf == config.OwnServices && f.markingOff() == "" && len(f.linuxNodes()) > 1
+	settingWouldHelp := f.effectiveConfig.Nodes.MarkPodsOf == config.OwnServices && f.markingOff() == "" && len(f.linuxNodes()) > 1
 	if !settingWouldHelp {
 		return nil
 	}
 	var ingresses []string
-	for _, v := range f.Fleet.Plan.Verdicts {
+	for _, v := range f.Reports.Plan.Verdicts {
 		ingresses = append(ingresses, f.Ingresses[v.Address]...)
 	}
 	if len(ingresses) == 0 {

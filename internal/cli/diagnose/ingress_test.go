@@ -12,19 +12,19 @@ func TestIngressBackendsHint(t *testing.T) {
 	ours, foreign := netip.MustParseAddr("192.0.2.101"), netip.MustParseAddr("203.0.113.1")
 	for _, tt := range []struct {
 		name   string
-		change func(*scene)
+		change func(*scenario)
 		shown  bool
 	}{
-		{"an Ingress publishes our IP", func(*scene) {}, true},
-		{"the key is set", func(s *scene) { s.configure("nodes: {markPodsOf: allServices}\n") }, false},
-		{"marking is off", func(s *scene) { s.configure("nodes: {deadAfter: 0s}\n") }, false},
-		{"the configuration is unknown", func(s *scene) { s.Accepted = model.Known[model.Document]{Why: unseen} }, false},
-		{"one node", func(s *scene) { s.Nodes.Value = s.Nodes.Value[:1] }, false},
-		{"only another load balancer's IP", func(s *scene) { delete(s.Ingresses, ours) }, false},
-		{"Ingresses were not read", func(s *scene) { s.Ingresses = nil }, false},
+		{"an Ingress publishes our IP", func(*scenario) {}, true},
+		{"the key is set", func(s *scenario) { s.configure("nodes: {markPodsOf: allServices}\n") }, false},
+		{"marking is off", func(s *scenario) { s.configure("nodes: {deadAfter: 0s}\n") }, false},
+		{"the configuration is unknown", func(s *scenario) { s.Accepted = model.Known[model.Configuration]{Why: readError} }, false},
+		{"one node", func(s *scenario) { s.Nodes.Value = s.Nodes.Value[:1] }, false},
+		{"only another load balancer's IP", func(s *scenario) { delete(s.Ingresses, ours) }, false},
+		{"Ingresses were not read", func(s *scenario) { s.Ingresses = nil }, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := sound(t)
+			s := healthy(t)
 			s.Ingresses = map[netip.Addr][]string{ours: {"shop/www"}, foreign: {"shop/other"}}
 			tt.change(s)
 			checks := Doctor(s.read())

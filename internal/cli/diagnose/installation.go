@@ -119,7 +119,7 @@ func controller(f facts) Check {
 		return unknown(name, fmt.Sprintf("%s has the Lease, which is dated %s ahead, and was not seen to renew it", l.identity, (-l.age).Round(time.Second)), "check NTP, and "+f.controllerLog())
 	case l.expired:
 		return Check{name, Fail, fmt.Sprintf("%s was the leader, and has not renewed the Lease for %s", l.identity, l.age.Round(time.Second)), f.controllerLog() + " may say why"}
-	case slices.Contains(f.trouble.silent, l.node(f.Cluster)):
+	case slices.Contains(f.problems.unreachable, l.node(f.Cluster)):
 		return Check{name, Warn, "the leader was on " + l.node(f.Cluster) + ", which is silent: new Services wait until another controller has the Lease", ""}
 	}
 	if pod := unreadyController(f); pod != "" {
@@ -159,9 +159,9 @@ func announcers(f facts) Check {
 	}
 	set := f.DaemonSet.Value
 	ready, wanted := int(set.Status.NumberReady), int(set.Status.DesiredNumberScheduled)
-	gone := distinct(slices.Concat(f.trouble.waiting, f.trouble.gone))
+	gone := distinct(slices.Concat(f.problems.waiting, f.problems.gone))
 	if len(gone) > 0 {
-		ready = min(ready, len(f.live())) // the DaemonSet's status lags behind a node's death
+		ready = min(ready, len(f.liveNodes())) // the DaemonSet's status lags behind a node's death
 	}
 	var observers, active []string
 	for _, s := range f.summaries {
@@ -179,7 +179,7 @@ func announcers(f facts) Check {
 		return Check{name, Warn, seen + "; " + list(observers) + " only observe: nothing is announced there", endsDryRun}
 	case model.IsObserveOnly(set.Spec.Template):
 		return Check{name, Warn, seen + "; they only observe: nothing is announced", endsDryRun}
-	case len(f.trouble.partitioned) > 0 && len(gone) == 0:
+	case len(f.problems.partitioned) > 0 && len(gone) == 0:
 		return Check{name, OK, "they run" + seeNodes, ""}
 	case ready == 0 && len(active) > 0:
 		return Check{name, Warn, seen + "; addresses are still announced by " + list(active), waits}
@@ -213,7 +213,7 @@ func versions(f facts) []Check {
 	for tag := range controllers {
 		mixed = mixed || len(tags) > 0 && tags[tag] == nil && !strings.HasPrefix(tag, "@")
 	}
-	if mixed && !f.trouble.refusesKeys() {
+	if mixed && !f.problems.refusesKeys() {
 		c.Verdict, c.Do = Warn, "that is normal during a rollout: "+f.kubectl()+" rollout status daemonset/announcer"
 	}
 	return []Check{c}

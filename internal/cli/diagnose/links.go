@@ -158,7 +158,7 @@ func layer2Replies(f facts) []Check {
 		if !slices.ContainsFunc(s.Member.Links, func(l plan.Link) bool { return l.Default }) {
 			continue
 		}
-		gateways := gatewaysByLink(f.Fleet.Snapshot.Config, s.Member.Links)
+		gateways := gatewaysByLink(f.Reports.Snapshot.Config, s.Member.Links)
 		detour := func(address netip.Addr, answer debugapi.Answer, l plan.Link) bool {
 			sameFamily := func(g netip.Addr) bool { return g.Is4() == address.Is4() }
 			return answer.Owns && !slices.ContainsFunc(gateways[l.Name], sameFamily)

@@ -11,10 +11,10 @@ import (
 // stand-in's replies.
 func machines(f facts) Check {
 	const name = "machines"
-	var seen, do, noEcho, unheard, filtered []string
+	var seen, do, noPing, unheard, filtered []string
 	var whyUnheard string // the advice for the first unreachable interface
 	for _, s := range f.summaries {
-		noEcho = append(noEcho, s.NoEcho...)
+		noPing = append(noPing, s.NoEcho...)
 		for _, l := range s.Member.Links {
 			if l.Unheard {
 				if unheard == nil {
@@ -27,7 +27,7 @@ func machines(f facts) Check {
 			}
 		}
 	}
-	if len(f.trouble.partitioned) == 0 {
+	if len(f.problems.partitioned) == 0 {
 		owners := f.standIns()
 		for _, node := range slices.Sorted(maps.Keys(owners)) {
 			seen = append(seen, node+" stands in for "+list(distinct(owners[node])))
@@ -36,8 +36,8 @@ func machines(f facts) Check {
 	if len(seen) > 0 {
 		do = append(do, "that is normal in a rollout, otherwise check the missing announcer's pod and the gossip port: its addresses move after membership.standIn")
 	}
-	if len(noEcho) > 0 {
-		seen = append(seen, "no echo replies from "+list(distinct(noEcho)))
+	if len(noPing) > 0 {
+		seen = append(seen, "no echo replies from "+list(distinct(noPing)))
 		do = append(do, "allow ICMP echo between all nodes: without it a restart of the announcer resets connections, and failover is slower")
 	}
 	if len(unheard) > 0 {
@@ -51,7 +51,7 @@ func machines(f facts) Check {
 	if len(seen) > 0 {
 		return Check{name, Warn, strings.Join(seen, "; "), strings.Join(do, "\n")}
 	}
-	if silent := f.trouble.silent; len(silent) > 0 {
+	if silent := f.problems.unreachable; len(silent) > 0 {
 		return Check{name, OK, "silent: " + list(silent) + seeNodes, ""}
 	}
 	return Check{name, OK, "no machine misses echo requests, and none needs a stand-in", ""}

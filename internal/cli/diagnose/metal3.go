@@ -16,14 +16,14 @@ func metal3(f facts) []Check {
 	switch l := leaderOf(f.Cluster); {
 	case f.Accepted.Value.Config.Nodes.Source != config.SourceMetal3:
 		return nil
-	case !l.leads() || slices.Contains(f.trouble.silent, l.node(f.Cluster)):
+	case !l.leads() || slices.Contains(f.problems.unreachable, l.node(f.Cluster)):
 		return []Check{unknown(name, "no leading controller reports on the BareMetalHosts", "")}
 	case state == "":
 		return []Check{unknown(name, "the controller has not reported on the BareMetalHosts", "wait a minute; it reports only if it runs the controllers for Nodes")}
 	}
-	seen, advice := state.Explain()
-	if advice != "" {
-		return []Check{{name, Warn, seen, advice}}
+	seen, do := state.Explain()
+	if do != "" {
+		return []Check{{name, Warn, seen, do}}
 	}
 	return []Check{{name, OK, seen, ""}}
 }

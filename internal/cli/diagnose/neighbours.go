@@ -28,7 +28,7 @@ const (
 func neighbours(f facts) []Check {
 	var seen, do []string
 	for _, subnet := range f.subnets {
-		nodes := nodesIn(subnet, f.Fleet.Snapshot.Nodes)
+		nodes := nodesIn(subnet, f.Reports.Snapshot.Nodes)
 		var tooSmall []string
 		for _, s := range f.summaries {
 			if limit := neighbourLimit(s, subnet); nodes[s.Node] && limit < entriesPerNode*len(nodes) {

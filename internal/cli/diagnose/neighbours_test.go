@@ -11,7 +11,7 @@ import (
 )
 
 // fillSubnet puts n1, n2, n3 and further Nodes into a subnet.
-func (s *scene) fillSubnet(subnet string, nodes int) {
+func (s *scenario) fillSubnet(subnet string, nodes int) {
 	prefix := netip.MustParsePrefix(subnet)
 	s.everywhere(func(p *debugapi.Plan) {
 		p.World.Links = append(p.World.Links, plan.Link{Name: "eth1", Index: 3, Up: true, Prefixes: []netip.Prefix{prefix}})
@@ -31,7 +31,7 @@ func TestNeighbourTableIsComparedWithTheSubnet(t *testing.T) {
 		subnet         string
 		nodes          int
 		limit4, limit6 int // of n2 and n3; n1 tells none
-		says           []string
+		wantText       []string
 	}{
 		"half of the default": {"10.1.0.0/16", 512, 0, 0, nil},
 		"one node more": {"10.1.0.0/16", 513, 1024, 0, []string{
@@ -44,17 +44,17 @@ func TestNeighbourTableIsComparedWithTheSubnet(t *testing.T) {
 		"raised for IPv6 on some": {"2001:db8:1::/64", 600, 1024, 4096, []string{"packets: n1 (1024) ->"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := sound(t)
+			s := healthy(t)
 			s.fillSubnet(tt.subnet, tt.nodes)
 			for _, p := range s.pages[1:] {
 				p.Host[0].NeighbourLimit4 = tt.limit4
 				p.Host[0].NeighbourLimit6 = tt.limit6
 			}
 			c := find(Doctor(s.read()), "neighbours")
-			if warns := c.Verdict == Warn; warns != (tt.says != nil) {
+			if warns := c.Verdict == Warn; warns != (tt.wantText != nil) {
 				t.Fatalf("%+v", c)
 			}
-			for _, part := range tt.says {
+			for _, part := range tt.wantText {
 				if !strings.Contains(c.Seen+" -> "+c.Do, part) {
 					t.Errorf("%+v, want %q", c, part)
 				}

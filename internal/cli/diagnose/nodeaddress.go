@@ -8,8 +8,8 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -18,7 +18,7 @@ import (
 // reach each other. It ignores a Node whose kubelet is unreachable, which may be a stale object for
 // the same host.
 func sharedInternalIPs(f facts) []Check {
-	if f.config.Membership.Advertise != "" || !f.announcersWanted() {
+	if f.effectiveConfig.Membership.Advertise != "" || !f.announcersWanted() {
 		return nil
 	}
 	nodes := byText{}
@@ -39,10 +39,10 @@ func sharedInternalIPs(f facts) []Check {
 // lostAddresses returns a problem for each unreachable node that no longer has its Node's
 // InternalIP, but another IP in that subnet. The evidence is the node's last gossip. Reachable
 // nodes are skipped, because they may have the IP on an interface that is not gossiped, such as lo.
-func lostAddresses(c *model.Cluster) (out []fleet.Trouble) {
-	world := c.Fleet.Plan.World
+func lostAddresses(c *model.Cluster) (out []reports.Problem) {
+	world := c.Reports.Plan.World
 	for _, m := range slices.Concat(world.Members, world.Departed) {
-		if c.Fleet.Unread[m.Name] == "" || slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NodeIP }) {
+		if c.Reports.Unread[m.Name] == "" || slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NodeIP }) {
 			continue
 		}
 		address := internalIP(c.Nodes.Value, m.Name)
@@ -50,7 +50,7 @@ func lostAddresses(c *model.Cluster) (out []fleet.Trouble) {
 			return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(address) })
 		})
 		if i >= 0 {
-			out = append(out, fleet.Trouble{
+			out = append(out, reports.Problem{
 				Node: m.Name,
 				Text: fmt.Sprintf("%s: it does not answer at its Node's address %s, and has reported that %s does not have that address", m.Name, address, m.Links[i].Name),
 				Do:   "give " + m.Name + " that address again, with DHCP by a reservation; or change the kubelet's --node-ip",
@@ -60,10 +60,10 @@ func lostAddresses(c *model.Cluster) (out []fleet.Trouble) {
 	return out
 }
 
-// explainSilentAddress updates the text and advice of t for a node that the announcers cannot
+// explainUnreachableAddress updates the text and advice of t for a node that the announcers cannot
 // reach, although its kubelet reaches the API server. Either the node is still starting, or
 // address, its InternalIP, is wrong.
-func explainSilentAddress(t *fleet.Trouble, address netip.Addr) {
+func explainUnreachableAddress(t *reports.Problem, address netip.Addr) {
 	where := "its Node's InternalIP"
 	if address.IsValid() {
 		where += " " + address.String()

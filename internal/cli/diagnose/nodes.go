@@ -11,8 +11,8 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
@@ -27,21 +27,21 @@ const NodesCheck = "nodes"
 // clockSkewTolerance is how far the clocks of two nodes may differ.
 const clockSkewTolerance = 5 * time.Second
 
-// nodeTrouble lists the nodes with problems. It is based on the announcers, which detect a failure
+// nodeProblems lists the nodes with problems. It is based on the announcers, which detect a failure
 // within a second, while Kubernetes takes about a minute. The kubelets' heartbeats serve as a
 // cross-check.
-type nodeTrouble struct {
-	all []fleet.Trouble
+type nodeProblems struct {
+	all []reports.Problem
 
 	gone        []string // the announcer is missing
-	silent      []string // the announcer is missing, and the host is unreachable too
+	unreachable []string // the announcer is missing, and the host is unreachable too
 	partitioned []string // the announcer runs, but its gossip does not arrive
 	waiting     []string // the announcer runs, but has not synced
 }
 
-// troubleOf finds the nodes with problems, and groups them by the kind of problem.
-func troubleOf(c *model.Cluster) nodeTrouble {
-	n := nodeTrouble{all: slices.Concat(lostAddresses(c), c.Fleet.Troubles(c.Now))}
+// problemsOf finds the nodes with problems, and groups them by the kind of problem.
+func problemsOf(c *model.Cluster) nodeProblems {
+	n := nodeProblems{all: slices.Concat(lostAddresses(c), c.Reports.Problems(c.Now))}
 	for i := range n.all {
 		t := &n.all[i]
 		if t.Gone {
@@ -54,48 +54,48 @@ func troubleOf(c *model.Cluster) nodeTrouble {
 			n.waiting = append(n.waiting, t.Node)
 		case t.Cause != plan.CauseMachineSilent:
 		case model.KubeletRunsSince(c.Heartbeats[t.Node], t.Since.Add(clockSkewTolerance), c.Now):
-			explainSilentAddress(t, internalIP(c.Nodes.Value, t.Node))
+			explainUnreachableAddress(t, internalIP(c.Nodes.Value, t.Node))
 		default:
-			n.silent = append(n.silent, t.Node)
+			n.unreachable = append(n.unreachable, t.Node)
 		}
 	}
 	return n
 }
 
-// Troubles returns the current problems of all nodes.
-func Troubles(c *model.Cluster) []fleet.Trouble { return troubleOf(c).all }
+// Problems returns the current problems of all nodes.
+func Problems(c *model.Cluster) []reports.Problem { return problemsOf(c).all }
 
 // refusesKeys reports whether an older announcer cannot sync because the configuration has a key of
 // a later release. That stalls a rollback.
-func (n nodeTrouble) refusesKeys() bool {
-	return slices.ContainsFunc(n.all, func(t fleet.Trouble) bool { return t.Waiting.OldReleaseRefusesKey() })
+func (n nodeProblems) refusesKeys() bool {
+	return slices.ContainsFunc(n.all, func(t reports.Problem) bool { return t.Waiting.OldReleaseRefusesKey() })
 }
 
 // lacksPermission reports whether an announcer cannot sync because the API server denies its
 // requests.
-func (n nodeTrouble) lacksPermission() bool {
-	return slices.ContainsFunc(n.all, func(t fleet.Trouble) bool { return len(t.Waiting.Denied()) > 0 })
+func (n nodeProblems) lacksPermission() bool {
+	return slices.ContainsFunc(n.all, func(t reports.Problem) bool { return len(t.Waiting.Denied()) > 0 })
 }
 
 const restoreRBAC = "restore the announcers' RBAC objects by installing again; kubectl baremetal doctor lists what is missing under rights"
 
 // explains reports whether the announcer on node is known to be missing, partitioned or not synced.
 // Other checks then need not report the node again.
-func (n nodeTrouble) explains(node string) bool {
+func (n nodeProblems) explains(node string) bool {
 	return slices.Contains(n.gone, node) || slices.Contains(n.partitioned, node) || slices.Contains(n.waiting, node)
 }
 
 // remedy returns the advice of the first problem that has any, or "".
-func (n nodeTrouble) remedy() (do string) {
+func (n nodeProblems) remedy() (do string) {
 	for _, t := range n.all {
 		do = cmp.Or(do, t.Do)
 	}
 	return do
 }
 
-// live returns the nodes whose announcer is running, according to gossip.
-func (f facts) live() (nodes []string) {
-	for _, m := range f.Fleet.Plan.World.Members {
+// liveNodes returns the nodes whose announcer is running, according to gossip.
+func (f facts) liveNodes() (nodes []string) {
+	for _, m := range f.Reports.Plan.World.Members {
 		if !m.Away {
 			nodes = append(nodes, m.Name)
 		}
@@ -106,21 +106,21 @@ func (f facts) live() (nodes []string) {
 // nodes returns one finding that lists all nodes with problems, or explains why no announcer could
 // be queried. It returns nil if all nodes are healthy.
 func nodes(f facts) []Check {
-	if f.Fleet.Err != nil {
+	if f.Reports.Err != nil {
 		return []Check{whyNoAnnouncer(f)}
 	}
-	current := slices.DeleteFunc(slices.Clone(f.trouble.all), func(t fleet.Trouble) bool {
-		return t.Unfit == plan.NotForwarding && forwardsAgain(f.Fleet.Plan, f.Fleet.Summaries[t.Node].Member) // see pastForwardingFaults
+	current := slices.DeleteFunc(slices.Clone(f.problems.all), func(t reports.Problem) bool {
+		return t.Unfit == plan.NotForwarding && forwardsAgain(f.Reports.Plan, f.Reports.Summaries[t.Node].Member) // see pastForwardingFaults
 	})
 	if len(current) == 0 {
 		return nil
 	}
 	c := Check{NodesCheck, Warn, "", "kubectl baremetal history --since 1h shows what happened"}
 	var seen []string
-	for _, t := range fleet.Merge(current) {
+	for _, t := range reports.Merge(current) {
 		seen = append(seen, t.Text)
 		for _, node := range append([]string{t.Node}, t.Others...) {
-			if differs := f.differences(node, mainLink(f.Fleet.Summaries[node]).Name); differs != "" {
+			if differs := f.differences(node, mainLink(f.Reports.Summaries[node]).Name); differs != "" {
 				seen = append(seen, differs)
 			}
 		}
@@ -129,20 +129,20 @@ func nodes(f facts) []Check {
 		}
 	}
 	c.Seen = strings.Join(seen, "\n")
-	withoutAPI := slices.IndexFunc(f.trouble.all, func(t fleet.Trouble) bool { return t.NoAPI })
+	withoutAPI := slices.IndexFunc(f.problems.all, func(t reports.Problem) bool { return t.NoAPI })
 	switch {
-	case f.trouble.remedy() != "":
-		c.Do = f.trouble.remedy()
-	case f.trouble.lacksPermission():
+	case f.problems.remedy() != "":
+		c.Do = f.problems.remedy()
+	case f.problems.lacksPermission():
 		c.Do = restoreRBAC
-	case f.trouble.refusesKeys():
+	case f.problems.refusesKeys():
 		c.Verdict = Fail
 		c.Do = "that announcer is of an older release than the configuration: remove the key from " + f.configSource() + " while a newer controller still runs, " +
 			"or else also from " + config.AcceptedConfigMap + "; or upgrade again"
-	case len(f.trouble.silent) > 0:
-		c.Do = "check power and cables of " + output.ShortList(f.trouble.silent) + ", and that the Node's address has not changed; " + c.Do
+	case len(f.problems.unreachable) > 0:
+		c.Do = "check power and cables of " + output.ShortList(f.problems.unreachable) + ", and that the Node's address has not changed; " + c.Do
 	case withoutAPI >= 0:
-		c.Do = f.announcerLog(f.trouble.all[withoutAPI].Node) + " | grep 'cannot read' has the error; for Unauthorized, delete that pod, so that it gets a new token; " +
+		c.Do = f.announcerLog(f.problems.all[withoutAPI].Node) + " | grep 'cannot read' has the error; for Unauthorized, delete that pod, so that it gets a new token; " +
 			"for forbidden, see rights in kubectl baremetal doctor"
 	}
 	return []Check{c}
@@ -162,11 +162,11 @@ func (f facts) announcerLog(node string) string {
 // whyNoAnnouncer returns the finding for a cluster in which no announcer could be queried. It shows
 // the first error, and whether the user or the announcers lack a permission.
 func whyNoAnnouncer(f facts) Check {
-	why, _, _ := strings.Cut(f.Fleet.Err.Error(), "\n")
+	why, _, _ := strings.Cut(f.Reports.Err.Error(), "\n")
 	switch {
-	case len(f.Fleet.Waiting.Denied()) > 0:
-		return Check{NodesCheck, Fail, f.Fleet.Err.Error(), restoreRBAC}
-	case f.Fleet.Forbidden:
+	case len(f.Reports.Waiting.Denied()) > 0:
+		return Check{NodesCheck, Fail, f.Reports.Err.Error(), restoreRBAC}
+	case f.Reports.Forbidden:
 		return unknown(NodesCheck, noAnnouncer+": "+why,
 			"you need permission to list pods and to create pods/portforward in namespace "+f.Namespace+", or --announcer-url")
 	}
@@ -193,28 +193,28 @@ func gossipGaps(summaries []debugapi.Summary) (gaps []string) {
 }
 
 func (f facts) gossipRemedy() string {
-	open := fmt.Sprintf("open port %d between all nodes, TCP and UDP", f.Fleet.Snapshot.Config.Membership.Port)
-	return cmp.Or(f.trouble.remedy(), open) + "; the logs name refused packets"
+	open := fmt.Sprintf("open port %d between all nodes, TCP and UDP", f.Reports.Snapshot.Config.Membership.Port)
+	return cmp.Or(f.problems.remedy(), open) + "; the logs name refused packets"
 }
 
 // gossip checks that every announcer receives gossip from every other, and that none is in a
 // minority.
 func gossip(f facts) Check {
 	const name = gossipCheck
-	if f.Fleet.Err != nil {
+	if f.Reports.Err != nil {
 		return unknown(name, noAnnouncer, "")
 	}
 	if gaps := gossipGaps(f.summaries); len(gaps) > 0 {
 		return Check{name, Fail, lines(gaps), f.gossipRemedy()}
 	}
 	if len(f.unread) > 0 {
-		why := f.Fleet.Unread[f.unread[0]]
+		why := f.Reports.Unread[f.unread[0]]
 		if len(f.unread) > 1 {
 			why = f.unread[0] + ": " + why
 		}
 		return unknown(name, describeGossip(len(f.summaries))+"; not asked: "+list(f.unread)+" ("+why+")", "")
 	}
-	unexplained := func(node string) bool { return !f.trouble.explains(node) }
+	unexplained := func(node string) bool { return !f.problems.explains(node) }
 	for _, s := range f.summaries {
 		if slices.ContainsFunc(s.Outnumbered, unexplained) {
 			return Check{name, Warn, s.Node + " is in a minority without announcers on " + list(s.Outnumbered), "run the DaemonSet there, or leave those Nodes out of the advertisements' nodeSelector"}
@@ -227,7 +227,7 @@ func gossip(f facts) Check {
 // reports no problem with them. It is only a warning, because the announcer whose plan was read
 // sees all of them, so clients may well be served.
 func oneSidedGossip(f facts) []Check {
-	explained := func(s debugapi.Summary) bool { return f.trouble.explains(s.Node) }
+	explained := func(s debugapi.Summary) bool { return f.problems.explains(s.Node) }
 	gaps := gossipGaps(slices.DeleteFunc(slices.Clone(f.summaries), explained))
 	if len(gaps) == 0 {
 		return nil
@@ -267,7 +267,7 @@ func excludeLabel(f facts) Check {
 	switch {
 	case len(carriers) == 0:
 		return Check{name, OK, "no Node carries " + config.LabelExclude, ""}
-	case f.config.ExcludeLabel == config.IgnoreLabel:
+	case f.effectiveConfig.ExcludeLabel == config.IgnoreLabel:
 		return Check{name, OK, seen + "; the configuration ignores it", ""}
 	case len(excluded) == 0:
 		return Check{name, OK, seen + ", each with a false value, which does not count", ""}
@@ -306,10 +306,10 @@ func drained(f facts) []Check {
 // spread suggests a rebalance if the Service IPs are spread unevenly over the nodes. It returns nil
 // while a node has a problem or is drained.
 func spread(f facts) []Check {
-	if len(f.summaries) == 0 || f.Fleet.Plan.ObserveOnly || len(f.trouble.all) > 0 || drained(f) != nil {
+	if len(f.summaries) == 0 || f.Reports.Plan.ObserveOnly || len(f.problems.all) > 0 || drained(f) != nil {
 		return nil
 	}
-	steps, _ := plan.Rebalance(f.Fleet.Snapshot) // if a rebalance is refused, do not suggest one
+	steps, _ := plan.Rebalance(f.Reports.Snapshot) // if a rebalance is refused, do not suggest one
 	if len(steps) == 0 {
 		return nil
 	}
@@ -318,7 +318,7 @@ func spread(f facts) []Check {
 		load[step.From] = 0
 		load[step.To] = 0
 	}
-	for _, v := range f.Fleet.Plan.Verdicts {
+	for _, v := range f.Reports.Plan.Verdicts {
 		if _, concerned := load[v.Owner]; concerned {
 			load[v.Owner]++
 		}

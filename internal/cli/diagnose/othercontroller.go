@@ -36,6 +36,6 @@ func blockedByFinalizer(f facts, svc *v1.Service) []Check {
 func (f facts) runBothControllers(svc *v1.Service) string {
 	ignore := shell.Command("kubectl -n %s annotate service %s --overwrite %s", svc.Namespace, svc.Name, config.AnnotationIgnore+"=true")
 	return "to leave this Service to the other controller, run: " + ignore + "\n" +
-		"to run both controllers, recreate the Services for ccm-baremetal with loadBalancerClass: " + f.config.Services.LoadBalancerClass +
+		"to run both controllers, recreate the Services for ccm-baremetal with loadBalancerClass: " + f.effectiveConfig.Services.LoadBalancerClass +
 		", then set services.handleUnclassed: false in " + f.configSource()
 }

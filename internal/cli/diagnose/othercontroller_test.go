@@ -26,7 +26,7 @@ func TestStatusOfAServiceOfAnotherController(t *testing.T) {
 		"stuck on something else":  {"ForeignAddress", "example.com/other", true, "shop/s1: the message", runBoth},
 		"we remove that finalizer": {"NodeAddress", finalizer, true, "shop/s1: the message", "ask for another address"},
 	} {
-		s := sound(t)
+		s := healthy(t)
 		svc := s.service("")
 		svc.Finalizers = []string{c.finalizer}
 		svc.Status.Conditions = []metav1.Condition{{Type: config.ConditionAllocated, Status: metav1.ConditionFalse, Reason: c.reason, Message: "the message"}}

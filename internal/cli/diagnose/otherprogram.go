@@ -16,7 +16,7 @@ func otherProgramRemedy(f facts, address netip.Addr, node string) string {
 		return address.String() + " is the API server's address: give the Service another address"
 	}
 
-	var advice []string
+	var hints []string
 	for _, p := range products {
 		i := slices.IndexFunc(f.AllPods.Value, func(pod model.Pod) bool { return pod.Node == node && p.owns(pod) })
 		if i < 0 || p.name == serviceLB.name { // ServiceLB sends no ARP
@@ -26,13 +26,13 @@ func otherProgramRemedy(f facts, address netip.Addr, node string) string {
 		if p.name == "kube-vip" {
 			do = "set svc_enable=false in its environment, so that it serves only the control plane's address"
 		}
-		advice = append(advice, fmt.Sprintf("%s runs on %s (Pod %s): %s", p.name, node, f.AllPods.Value[i].Key(), do))
+		hints = append(hints, fmt.Sprintf("%s runs on %s (Pod %s): %s", p.name, node, f.AllPods.Value[i].Key(), do))
 	}
 	if f.Cilium.Value.Settings["enable-l2-announcements"] == "true" {
-		advice = append(advice, "Cilium has enable-l2-announcements: remove the Service from its CiliumL2AnnouncementPolicy")
+		hints = append(hints, "Cilium has enable-l2-announcements: remove the Service from its CiliumL2AnnouncementPolicy")
 	}
-	if len(advice) == 0 {
+	if len(hints) == 0 {
 		return fmt.Sprintf("stop the program on %s that announces %s, such as keepalived, or kube-vip with svc_enable=true", node, address)
 	}
-	return strings.Join(advice, "; ")
+	return strings.Join(hints, "; ")
 }

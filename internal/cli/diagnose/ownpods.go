@@ -38,7 +38,7 @@ func ownPods(f facts) []Check {
 	c := Check{Name: PodsCheck, Verdict: Warn}
 	var seen []string
 	for _, p := range []struct{ program, word string }{{config.ControllerName, "controller"}, {config.AnnouncerName, "announcer"}} {
-		stuck := f.stuck[p.program]
+		stuck := f.stuckPods[p.program]
 		switch {
 		case stuck.all:
 			c.Verdict = Fail
@@ -82,7 +82,7 @@ func stuckAnnouncers(c *model.Cluster) stuckPods {
 			stuck = notCreated(c.Namespace, "daemonset/"+config.AnnouncerName, e.Message)
 		}
 	}
-	stuck.all = stuck.all && c.Fleet.Err != nil
+	stuck.all = stuck.all && c.Reports.Err != nil
 	return stuck
 }
 
@@ -157,8 +157,8 @@ func waitReasonOf(p *v1.Pod) waitReason {
 // WhyNoAnnouncer returns an error that explains why no announcer could be queried, or nil if one
 // could. It prefers a root cause, such as pods that cannot start, to the request's error.
 func WhyNoAnnouncer(c *model.Cluster) error {
-	if pods := ownPods(factsOf(c)); c.Fleet.Err != nil && Worst(pods) == Fail {
+	if pods := ownPods(factsOf(c)); c.Reports.Err != nil && Worst(pods) == Fail {
 		return asError(pods[0])
 	}
-	return c.Fleet.Err
+	return c.Reports.Err
 }

@@ -23,7 +23,7 @@ const podRangeRemedy = "set detectLocalMode: NodeCIDR or InterfaceNamePrefix, as
 func (f facts) podRangeWith(address netip.Addr) (netip.Prefix, bool) {
 	ranges := f.KubeProxy.Value.PodRanges()
 	i := slices.IndexFunc(ranges, func(p netip.Prefix) bool { return p.Contains(address) })
-	if i < 0 || f.proxy.ReplacesKubeProxy() {
+	if i < 0 || f.serviceProxy.ReplacesKubeProxy() {
 		return netip.Prefix{}, false
 	}
 	return ranges[i], true
@@ -58,7 +58,7 @@ func lanInPodRange(f facts, svc *v1.Service, address netip.Addr) []Check {
 		return nil
 	}
 	i := slices.IndexFunc(f.subnets, func(p netip.Prefix) bool { return p.Contains(address) && !p.IsSingleIP() })
-	spread := slices.ContainsFunc(f.Fleet.Plan.World.Services, func(s plan.Service) bool {
+	spread := slices.ContainsFunc(f.Reports.Plan.World.Services, func(s plan.Service) bool {
 		return s.Namespace == svc.Namespace && s.Name == svc.Name && len(s.Endpoints.Ready) > 1
 	})
 	if i < 0 || !spread {

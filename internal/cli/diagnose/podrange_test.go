@@ -11,20 +11,20 @@ import (
 
 func TestLANInPodRange(t *testing.T) {
 	for name, tt := range map[string]struct {
-		change         func(*scene)
+		change         func(*scenario)
 		nodes, service bool // which of the two warn
 	}{
-		"it overlaps":    {func(*scene) {}, true, true},
-		"another range":  {func(s *scene) { s.KubeProxy.Value.ClusterCIDR = "10.244.0.0/16" }, false, false},
-		"by the Node's":  {func(s *scene) { s.KubeProxy.Value.DetectLocalMode = "NodeCIDR" }, false, false},
-		"no kube-proxy":  {func(s *scene) { withCilium(s, "true") }, false, false},
-		"policy Cluster": {func(s *scene) { s.Services.Value[0].Spec.ExternalTrafficPolicy = "Cluster" }, true, false},
-		"one node":       {func(s *scene) { s.pages[0].World.Services[0].Endpoints.Ready = []string{"n1"} }, true, false},
-		"a routed address": {func(s *scene) {
+		"it overlaps":    {func(*scenario) {}, true, true},
+		"another range":  {func(s *scenario) { s.KubeProxy.Value.ClusterCIDR = "10.244.0.0/16" }, false, false},
+		"by the Node's":  {func(s *scenario) { s.KubeProxy.Value.DetectLocalMode = "NodeCIDR" }, false, false},
+		"no kube-proxy":  {func(s *scenario) { withCilium(s, "true") }, false, false},
+		"policy Cluster": {func(s *scenario) { s.Services.Value[0].Spec.ExternalTrafficPolicy = "Cluster" }, true, false},
+		"one node":       {func(s *scenario) { s.pages[0].World.Services[0].Endpoints.Ready = []string{"n1"} }, true, false},
+		"a routed address": {func(s *scenario) {
 			s.Services.Value[0].Status.LoadBalancer.Ingress[0].IP = "192.0.3.1"
 		}, true, false},
 	} {
-		s := sound(t)
+		s := healthy(t)
 		s.KubeProxy.Value.ClusterCIDR = "fd00::/48, 192.0.0.0/16"
 		s.Nodes.Value[0].Status.Addresses = []v1.NodeAddress{{Type: v1.NodeInternalIP, Address: "192.0.2.11"}}
 		s.service("").Spec.ExternalTrafficPolicy = v1.ServiceExternalTrafficPolicyLocal

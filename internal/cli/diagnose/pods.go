@@ -115,19 +115,19 @@ func suggestSelector(selector, of map[string]string) string {
 	return labels.FormatLabels(meant)
 }
 
-// podsOnSilentNodes reports that a Service still has ready endpoints on unreachable nodes, and
+// podsOnUnreachableNodes reports that a Service still has ready endpoints on unreachable nodes, and
 // whether some or all requests fail as a result. With externalTrafficPolicy Local such endpoints
 // get no requests, as long as a live node has an endpoint too.
-func podsOnSilentNodes(f facts, svc *v1.Service) []Check {
+func podsOnUnreachableNodes(f facts, svc *v1.Service) []Check {
 	var nodes []string // once for each such endpoint
 	var pod string
 	ready := 0
-	for _, e := range f.endpoints[model.Key(svc)] {
+	for _, e := range f.serviceEndpoints[model.Key(svc)] {
 		if e.Conditions.Ready != nil && !*e.Conditions.Ready {
 			continue
 		}
 		ready++
-		if e.NodeName != nil && slices.Contains(f.trouble.silent, *e.NodeName) {
+		if e.NodeName != nil && slices.Contains(f.problems.unreachable, *e.NodeName) {
 			nodes = append(nodes, *e.NodeName)
 			if e.TargetRef != nil {
 				pod = e.TargetRef.Name
@@ -147,7 +147,7 @@ func podsOnSilentNodes(f facts, svc *v1.Service) []Check {
 	where += fmt.Sprintf(", whose machine is silent and has %d of the %d pods", len(nodes), ready)
 	seen := "some requests fail: they still go to " + where
 	do := "Kubernetes takes those pods out of the Service when the Node is NotReady, after about 50 s; " + whyUnmarked(f, svc, pod)
-	switch whyNot, avoids := f.avoids(model.Key(svc), nodes); {
+	switch whyNot, avoids := f.avoidsNodes(model.Key(svc), nodes); {
 	case avoids && f.retriesSYNs():
 		return []Check{{AvoidedFinding, Warn, "new connections are retried on other pods: the nftables table keeps them away from " + where + f.proxyModeCaveat(), do}}
 	case avoids:
@@ -170,7 +170,7 @@ func whyUnmarked(f facts, svc *v1.Service, pod string) string {
 		owner := metav1.GetControllerOf(&p)
 		return owner == nil || owner.Kind != "ReplicaSet" && owner.Kind != "DaemonSet"
 	})
-	silent, all := len(f.trouble.silent), len(f.Fleet.Plan.World.Nodes)
+	silent, all := len(f.problems.unreachable), len(f.Reports.Plan.World.Nodes)
 	switch {
 	case f.markingOff() != "":
 		return "ccm-baremetal would do it sooner, but " + f.markingOff() + " turns that off"

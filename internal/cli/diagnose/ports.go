@@ -27,21 +27,21 @@ func portStep(a attempt, l debugapi.CheckedLink, p debugapi.CheckedPort) Check {
 	switch {
 	case !a.tested(p):
 		return untestedStep(a, p)
-	case unanswered && a.heldBack() != "":
+	case unanswered && a.whyNotResponding() != "":
 		return unknown(name, p.Service+" gives no reply yet", "")
-	case unanswered && !ownerIsHeard(l):
+	case unanswered && !ownerIsReachable(l):
 		return unknown(name, p.Service+" gives no reply, as the owner is not heard at all", "")
 	}
-	way := a.Verdict.Owner
+	via := a.Verdict.Owner
 	if len(l.Answers) == 0 && p.State == debugapi.PortOpen {
-		way += " for a sender that already knows its MAC"
+		via += " for a sender that already knows its MAC"
 	}
-	return tallyStep(a, a.comparison(p.Service, p.Port), way, tallyOf(p))
+	return tallyStep(a, a.comparison(p.Service, p.Port), via, tallyOf(p))
 }
 
 // untestedStep returns an Unknown finding that explains why a port was not probed.
 func untestedStep(a attempt, p debugapi.CheckedPort) Check {
-	if why := a.facts.proxy.WhyNot(serviceproxy.TestBySYN); why != "" {
+	if why := a.obs.serviceProxy.WhyNot(serviceproxy.TestBySYN); why != "" {
 		return unknown(portName(p.Port), p.Service+" cannot be tested from a node: "+why, "try it from a client")
 	}
 	return unknown(portName(p.Port), p.Service+" is not tried: "+p.Why, "try it from a client")
@@ -50,8 +50,8 @@ func untestedStep(a attempt, p debugapi.CheckedPort) Check {
 // tallyStep turns the counts t of connection attempts to the port of c into a finding. way lists
 // the nodes that they went through. A single lost attempt is only a warning. The fault's location
 // and the advice are left to compareSteps, or to the finding that has the cause.
-func tallyStep(a attempt, c locate.Comparison, way string, t locate.Tally) Check {
-	step := Check{portName(c.Port), Fail, c.Service + " " + describeTally(t, way), ""}
+func tallyStep(a attempt, c locate.Comparison, via string, t locate.Tally) Check {
+	step := Check{portName(c.Port), Fail, c.Service + " " + describeTally(t, via), ""}
 	switch {
 	case t.Clean():
 		step.Verdict = OK
@@ -68,7 +68,7 @@ func tallyStep(a attempt, c locate.Comparison, way string, t locate.Tally) Check
 
 // describeTally describes the outcome of connection attempts through the nodes listed in way, for
 // example "is refused through n1: 3 of 3 connection attempts were reset".
-func describeTally(t locate.Tally, way string) string {
+func describeTally(t locate.Tally, via string) string {
 	verb, count := "opens only sometimes", fmt.Sprintf(": %d of %d connection attempts answered", t.Opened, t.Sent)
 	switch {
 	case t.Clean():
@@ -86,7 +86,7 @@ func describeTally(t locate.Tally, way string) string {
 	if t.Sent == 1 { // an older announcer stops at the first answer, and does not count
 		count = ""
 	}
-	return verb + " through " + way + count
+	return verb + " through " + via + count
 }
 
 // comparison returns the probe results for one port of a Service. It contains no probes if the port
@@ -98,16 +98,16 @@ func (a attempt) comparison(service string, port uint16) locate.Comparison {
 	return locate.Comparison{Service: service, Port: port}
 }
 
-// servedWay returns a short list of the probed nodes that currently receive the clients' requests.
-func servedWay(c locate.Comparison) string { return output.ShortList(c.Served().Nodes()) }
+// servingNodes returns a short list of the probed nodes that currently receive the clients' requests.
+func servingNodes(c locate.Comparison) string { return output.ShortList(c.Served().Nodes()) }
 
 // requests summarizes the failed probes of one Service as at most one finding, for status. Probes
 // come from nodes, and a firewall may block nodes but admit clients. So the verdict is Fail only
 // for a proven fault, or if all ports refuse connections.
 func requests(a attempt, service string) []Check {
 	var found []Check
-	if step, failed := failedAnswer(a); failed {
-		found = append(found, Check{RequestsFinding, Warn, "a test from " + a.Asker + " failed: " + step.Seen, step.Do})
+	if step, failed := failedResolution(a); failed {
+		found = append(found, Check{RequestsFinding, Warn, "a test from " + a.ClientNode + " failed: " + step.Seen, step.Do})
 	}
 	ports := slices.DeleteFunc(slices.Clone(a.comparisons), func(c locate.Comparison) bool { return c.Service != service })
 	allRefused := !slices.ContainsFunc(ports, func(c locate.Comparison) bool { return !c.Served().Sum().AllRefused() })
@@ -115,27 +115,27 @@ func requests(a attempt, service string) []Check {
 		if !c.Fault.Found() || c.Fault.Certainty == locate.Latent {
 			continue
 		}
-		finding := Check{RequestsFinding, Warn, fmt.Sprintf("port %d: %s", c.Port, c.Describe()), a.remedy(c)}
+		result := Check{RequestsFinding, Warn, fmt.Sprintf("port %d: %s", c.Port, c.Describe()), a.remedy(c)}
 		if served := c.Served().Sum(); served.Failures() > 0 {
-			finding.Seen = fmt.Sprintf("port %d %s; %s", c.Port, describeTally(served, servedWay(c)), c.Describe())
+			result.Seen = fmt.Sprintf("port %d %s; %s", c.Port, describeTally(served, servingNodes(c)), c.Describe())
 		}
 		if c.Fault.Certainty == locate.Proven || allRefused {
-			return []Check{{finding.Name, Fail, finding.Seen, finding.Do}}
+			return []Check{{result.Name, Fail, result.Seen, result.Do}}
 		}
-		found = append(found, finding)
+		found = append(found, result)
 	}
 	return found[:min(len(found), 1)]
 }
 
-// failedAnswer returns the ARP or NDP step and true if that step failed, or if neither ARP or NDP
+// failedResolution returns the ARP or NDP step and true if that step failed, or if neither ARP or NDP
 // nor a TCP probe got a reply.
-func failedAnswer(a attempt) (Check, bool) {
+func failedResolution(a attempt) (Check, bool) {
 	if a.Check.Value.Owner != a.Verdict.Owner {
 		return Check{}, false
 	}
 	for _, l := range a.Check.Value.Links {
 		silent := slices.ContainsFunc(l.Ports, func(p debugapi.CheckedPort) bool { return a.tested(p) && p.State == debugapi.PortSilent })
-		if step := answerStep(a, l); step.Verdict == Fail || silent && len(l.Answers) == 0 {
+		if step := resolutionStep(a, l); step.Verdict == Fail || silent && len(l.Answers) == 0 {
 			return step, true
 		}
 	}

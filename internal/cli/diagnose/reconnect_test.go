@@ -11,7 +11,7 @@ func TestRefusedReconnectsNameTheRouterAndItsNodes(t *testing.T) {
 	session := func(timers *debugapi.BGPTimers) []debugapi.BGPSession {
 		return []debugapi.BGPSession{{Peer: "tor", Address: "192.0.2.1", State: "Established", Timers: timers}}
 	}
-	s := sound(t)
+	s := healthy(t)
 	s.configure(routed(""))
 	s.pages[0].BGP = session(nil) // an earlier release
 	s.pages[1].BGP = session(&debugapi.BGPTimers{HoldSeconds: 9, RestartSeconds: 30})

@@ -46,7 +46,7 @@ func (f facts) allocationRemedy(svc *v1.Service, reason string) string {
 	if balancer.IsForeign(balancer.Allocated(svc)) {
 		return f.runBothControllers(svc)
 	}
-	sharing := lbrequest.SharingKey(svc.Annotations, f.config.Services.Compatibility)
+	sharing := lbrequest.SharingKey(svc.Annotations, f.effectiveConfig.Services.Compatibility)
 	return strings.NewReplacer(
 		lbrequest.AnnotationPool, output.List(f.poolAnnotations(svc)),
 		lbrequest.AnnotationSharingKey, output.List(annotationsToSet(sharing.Sources, lbrequest.AnnotationSharingKey)),
@@ -56,7 +56,7 @@ func (f facts) allocationRemedy(svc *v1.Service, reason string) string {
 // poolAnnotations returns the names of the annotations that a user must set to move svc to another
 // pool.
 func (f facts) poolAnnotations(svc *v1.Service) []string {
-	pools := lbrequest.Pools(svc.Annotations, f.config.Services.Compatibility)
+	pools := lbrequest.Pools(svc.Annotations, f.effectiveConfig.Services.Compatibility)
 	return annotationsToSet(pools.Sources, lbrequest.AnnotationPool)
 }
 

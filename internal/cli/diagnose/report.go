@@ -18,7 +18,7 @@ type Report struct {
 	Others   []Other
 	Served   Check // the summary of all Services
 
-	Trouble  []Service // not served
+	Failing  []Service // not served
 	Idle     []Service // without pods, for example scaled to zero
 	Warnings []Service // probably served, but with a finding
 	InDoubt  []Service // the subset of Warnings that some clients may not reach
@@ -31,7 +31,7 @@ type Report struct {
 // newReport builds a Report from the cluster-wide findings in checks. It evaluates all Services,
 // and groups them into failing, idle and warned about.
 func newReport(f facts, checks []Check) Report {
-	r := Report{Checks: checks, Others: []Other{}, Trouble: []Service{}, Idle: []Service{}, Warnings: []Service{}}
+	r := Report{Checks: checks, Others: []Other{}, Failing: []Service{}, Idle: []Service{}, Warnings: []Service{}}
 	if f.installed() || f.nowhereElse() {
 		r.Services, r.Others = f.services()
 	}
@@ -47,8 +47,8 @@ func newReport(f facts, checks []Check) Report {
 		switch {
 		case s.Idle:
 			r.Idle = append(r.Idle, s)
-		case !s.Well():
-			r.Trouble = append(r.Trouble, s)
+		case !s.Healthy():
+			r.Failing = append(r.Failing, s)
 		case len(s.Findings) > 0:
 			r.Warnings = append(r.Warnings, s)
 		}
@@ -76,7 +76,7 @@ func addRequests(services []Service, attempts []attempt) {
 		s := &services[i]
 		var first []Check // the finding that represents the whole Service
 		for _, a := range attempts {
-			if !s.Well() || !slices.Contains(a.Verdict.Services, s.Service) {
+			if !s.Healthy() || !slices.Contains(a.Verdict.Services, s.Service) {
 				continue
 			}
 			found := requests(a, s.Service)
@@ -95,10 +95,10 @@ const servicesCheck = "services"
 // served returns the finding that summarizes all Services: how many are not served, and the cause
 // for the first of them.
 func (r Report) served(f facts) Check {
-	c := Check{Name: servicesCheck, Verdict: OK, Seen: fmt.Sprintf("%d of ours, %d not served", len(r.Services), len(r.Trouble))}
+	c := Check{Name: servicesCheck, Verdict: OK, Seen: fmt.Sprintf("%d of ours, %d not served", len(r.Services), len(r.Failing))}
 	if len(r.InDoubt) > 0 {
 		c.Seen += fmt.Sprintf(", %d in doubt", len(r.InDoubt))
-		if len(r.Trouble)+len(r.Warnings) > 1 { // a single one is named with its finding
+		if len(r.Failing)+len(r.Warnings) > 1 { // a single one is named with its finding
 			c.Seen += " (" + output.ShortList(keysOf(r.InDoubt)) + ")"
 		}
 	}
@@ -111,7 +111,7 @@ func (r Report) served(f facts) Check {
 	if len(r.Services) > 0 {
 		c.Seen += "; " + f.describeTried(r.Services)
 	}
-	if len(r.Untested) > 0 && len(r.Trouble)+len(r.Warnings) == 0 {
+	if len(r.Untested) > 0 && len(r.Failing)+len(r.Warnings) == 0 {
 		c.Seen += "; no request could be tried for " + output.ShortList(r.Untested)
 	}
 	if len(r.Others) > 0 {
@@ -120,17 +120,17 @@ func (r Report) served(f facts) Check {
 	switch {
 	case f.absent() && !f.nowhereElse():
 		return servedByConditions(f)
-	case len(r.Trouble) > 0:
+	case len(r.Failing) > 0:
 		c.Verdict = Fail
 		// If a check has failed, that is the cause unless the Service has one of its own.
-		i := slices.IndexFunc(r.Trouble, func(s Service) bool { return Worst(r.Checks) != Fail || s.hasOwnCause() })
+		i := slices.IndexFunc(r.Failing, func(s Service) bool { return Worst(r.Checks) != Fail || s.hasOwnCause() })
 		if i >= 0 {
-			c.Seen += "; " + r.Trouble[i].Service + ": " + r.Trouble[i].Why()
-			c.Do = r.Trouble[i].Remedy()
+			c.Seen += "; " + r.Failing[i].Service + ": " + r.Failing[i].Why()
+			c.Do = r.Failing[i].Remedy()
 		}
-	case f.config.Hash == "":
+	case f.effectiveConfig.Hash == "":
 		c.Verdict, c.Seen = Unknown, "none gets an address before a configuration is active"
-	case f.Fleet.Silent:
+	case f.Reports.TimedOut:
 		c.Verdict, c.Seen = Unknown, c.Seen+" by their conditions, which no announcer confirms"
 	case len(r.Warnings) > 0:
 		s := r.Warnings[0]
@@ -151,8 +151,8 @@ func servedByConditions(f facts) Check {
 	services, _ := f.services()
 	var failed []string
 	for _, s := range services {
-		saysNo := s.Allocated.Status == no || s.Announced.Status == no
-		if saysNo && !s.Idle {
+		isFalse := s.Allocated.Status == no || s.Announced.Status == no
+		if isFalse && !s.Idle {
 			failed = append(failed, s.Service)
 		}
 	}
@@ -186,16 +186,16 @@ func (r Report) Check(name string) Check {
 // most likely cause. Advisory findings and past problems therefore come after failing Services.
 // Repeated advice is removed.
 func (r Report) Rows() []Check {
-	var rows, advice []Check
+	var rows, advisory []Check
 	for _, c := range r.Checks {
 		advises := c.Verdict == Warn && slices.Contains([]string{VersionsCheck, sameConfigurationCheck, gossipCheck, "drained", "spread", "subnets"}, c.Name)
 		if (advises || isPastProblem(c)) && r.Served.Verdict != OK {
-			advice = append(advice, c)
+			advisory = append(advisory, c)
 		} else {
 			rows = append(rows, c)
 		}
 	}
-	return withoutRepeatedRemedies(slices.Concat(rows, []Check{r.Served}, advice))
+	return withoutRepeatedRemedies(slices.Concat(rows, []Check{r.Served}, advisory))
 }
 
 // withoutRepeatedRemedies clears Do in each finding whose advice an earlier one already gives. It

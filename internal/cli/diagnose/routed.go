@@ -95,7 +95,7 @@ func routedPortSteps(a attempt) (steps []Check) {
 		if served.Sent == 0 {
 			continue
 		}
-		step := tallyStep(a, c, servedWay(c), served)
+		step := tallyStep(a, c, servingNodes(c), served)
 		switch {
 		case c.Fault.Kind == locate.ForwardingFails && c.Fault.Certainty == locate.Suspected && served.AllTimedOut():
 			step.Verdict = Warn // the routers may send the clients' requests to other interfaces
@@ -143,8 +143,8 @@ func routeStep(p model.Probe) Check {
 	}{{OK, "sent by %s to %s"}, {Fail, "not sent by %s: %s"}, {Unknown, "unknown for %s: %s"}} {
 		seen = append(seen, found[part.verdict].sentences(part.format)...)
 	}
-	if p.Unasked > 0 {
-		seen = append(seen, fmt.Sprintf("%d more were not asked", p.Unasked))
+	if p.NotQueried > 0 {
+		seen = append(seen, fmt.Sprintf("%d more were not asked", p.NotQueried))
 	}
 	c := Check{name, Fail, "the route is " + strings.Join(seen, "; "), seeSessions(cmp.Or(found[Fail].first(), found[Unknown].first()))}
 	switch {
@@ -152,7 +152,7 @@ func routeStep(p model.Probe) Check {
 		c.Verdict, c.Do = OK, "no node can see whether a router accepts it: if requests fail, check its filters ("+bgpTroubles+")"
 	case len(found[OK]) > 0:
 		c.Verdict = Warn
-	case len(found[Unknown]) > 0 || p.Unasked > 0:
+	case len(found[Unknown]) > 0 || p.NotQueried > 0:
 		c.Verdict = Unknown
 	}
 	return c

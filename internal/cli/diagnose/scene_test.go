@@ -11,30 +11,30 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-// scene is a cluster that a test changes: objects of the API server, and the whole page of
+// scenario is a cluster that a test changes: objects of the API server, and the whole page of
 // each announcer.
-type scene struct {
+type scenario struct {
 	model.Cluster
-	t     *testing.T
-	pages []debugapi.Plan   // of n1, n2 and n3; the first that can be read is the plan
-	mute  map[string]string // why nodes cannot be asked
+	t           *testing.T
+	pages       []debugapi.Plan   // of n1, n2 and n3; the first that can be read is the plan
+	unreachable map[string]string // why nodes cannot be asked
 }
 
-// unseen is why something could not be read.
-const unseen = "no right"
+// readError is why something could not be read.
+const readError = "no right"
 
-// sound returns a cluster of three nodes in which nothing is wrong.
-func sound(t *testing.T) *scene {
+// healthy returns a cluster of three nodes in which nothing is wrong.
+func healthy(t *testing.T) *scenario {
 	now := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
-	s := &scene{t: t, mute: map[string]string{}, Cluster: model.Cluster{Now: now, Plugin: "v1", Namespace: "lb", Heartbeats: map[string]time.Time{}}}
+	s := &scenario{t: t, unreachable: map[string]string{}, Cluster: model.Cluster{Now: now, Plugin: "v1", Namespace: "lb", Heartbeats: map[string]time.Time{}}}
 	s.Deployment.Value = &appsv1.Deployment{}
 	s.DaemonSet.Value = &appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3, NumberReady: 3}}
 	s.Lease.Value = &coordination.Lease{Spec: coordination.LeaseSpec{HolderIdentity: new("ccm-1"), LeaseDurationSeconds: new(int32(15)), RenewTime: &metav1.MicroTime{Time: now}}}
@@ -59,16 +59,16 @@ func sound(t *testing.T) *scene {
 }
 
 // document returns one of our ConfigMaps with more keys than the sample has.
-func (s *scene) document(more string) model.Document {
+func (s *scenario) document(more string) model.Configuration {
 	c, err := config.Load([]byte(samples.Document + more))
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return model.Document{ConfigMap: &v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: samples.Document + more}}, Config: c}
+	return model.Configuration{ConfigMap: &v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: samples.Document + more}}, Config: c}
 }
 
 // configure makes a configuration active everywhere.
-func (s *scene) configure(more string) {
+func (s *scenario) configure(more string) {
 	s.Written.Value = s.document(more)
 	s.Accepted.Value = s.document(more)
 	s.everywhere(func(p *debugapi.Plan) {
@@ -79,28 +79,28 @@ func (s *scene) configure(more string) {
 	})
 }
 
-func (s *scene) everywhere(change func(*debugapi.Plan)) {
+func (s *scenario) everywhere(change func(*debugapi.Plan)) {
 	for i := range s.pages {
 		change(&s.pages[i])
 	}
 }
 
-func (s *scene) nobodyAnswers() { s.pages = nil }
+func (s *scenario) nobodyAnswers() { s.pages = nil }
 
 func withFlags(args ...string) v1.PodTemplateSpec {
 	return v1.PodTemplateSpec{Spec: v1.PodSpec{Containers: []v1.Container{{Args: args}}}}
 }
 
 // dryRun makes both programs only observe, with a configuration that nobody has accepted.
-func (s *scene) dryRun() {
+func (s *scenario) dryRun() {
 	s.Lease.Value = nil
 	s.Deployment.Value.Spec.Template = withFlags("--observe-only")
 	s.DaemonSet.Value.Spec.Template = withFlags("--observe-only")
-	s.Accepted.Value = model.Document{}
+	s.Accepted.Value = model.Configuration{}
 }
 
 // sideLink makes n1 answer for an address on a link eth1 without a default route.
-func (s *scene) sideLink(link plan.Link, host ...debugapi.HostLink) {
+func (s *scenario) sideLink(link plan.Link, host ...debugapi.HostLink) {
 	p := &s.pages[0]
 	link.Name, link.Index, link.Up = "eth1", 3, true
 	p.World.Links = append(p.World.Links, link)
@@ -111,14 +111,14 @@ func (s *scene) sideLink(link plan.Link, host ...debugapi.HostLink) {
 	}
 }
 
-// tables gives every node an nftables table.
-func (s *scene) tables() {
+// enableNFTables gives every node an nftables table.
+func (s *scenario) enableNFTables() {
 	s.everywhere(func(p *debugapi.Plan) { p.Datapath = &debugapi.Datapath{AvoidsDeadNodes: true} })
 }
 
 // kill makes a machine fall silent some time ago.
-func (s *scene) kill(node string, ago time.Duration) {
-	s.mute[node] = "no answer"
+func (s *scenario) kill(node string, ago time.Duration) {
+	s.unreachable[node] = "no answer"
 	s.Heartbeats[node] = s.Now.Add(-ago)
 	s.everywhere(func(p *debugapi.Plan) {
 		p.World.Members = slices.DeleteFunc(p.World.Members, func(m plan.Member) bool { return m.Name == node })
@@ -127,14 +127,14 @@ func (s *scene) kill(node string, ago time.Duration) {
 }
 
 // pod adds one of a program of ours.
-func (s *scene) pod(program, node string, status v1.PodStatus) {
+func (s *scenario) pod(program, node string, status v1.PodStatus) {
 	p := v1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "lb", Name: program + "-" + node, Labels: map[string]string{config.LabelName: program}}, Status: status}
 	p.Spec.NodeName = node
 	s.OwnPods.Value = append(s.OwnPods.Value, p)
 }
 
 // service adds shop/s1 of the pages, with its address and the message of its condition Announced.
-func (s *scene) service(announced string) *v1.Service {
+func (s *scenario) service(announced string) *v1.Service {
 	svc := v1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "s1", UID: "u"}, Spec: v1.ServiceSpec{Type: v1.ServiceTypeLoadBalancer}}
 	svc.Status.LoadBalancer.Ingress = []v1.LoadBalancerIngress{{IP: "192.0.2.101"}}
 	svc.Status.Conditions = []metav1.Condition{
@@ -146,17 +146,17 @@ func (s *scene) service(announced string) *v1.Service {
 }
 
 // read returns the model, as package gather would read it.
-func (s *scene) read() *model.Cluster {
+func (s *scenario) read() *model.Cluster {
 	m := s.Cluster
-	pages := slices.DeleteFunc(slices.Clone(s.pages), func(p debugapi.Plan) bool { return s.mute[p.World.Node] != "" })
+	pages := slices.DeleteFunc(slices.Clone(s.pages), func(p debugapi.Plan) bool { return s.unreachable[p.World.Node] != "" })
 	if len(pages) == 0 {
-		m.Fleet = fleet.Fleet{Err: errors.New("connection refused")}
+		m.Reports = reports.Set{Err: errors.New("connection refused")}
 		return &m
 	}
-	m.Fleet = fleet.Of(pages[0])
-	m.Fleet.Unread = s.mute
+	m.Reports = reports.FromPlan(pages[0])
+	m.Reports.Unread = s.unreachable
 	for _, p := range pages {
-		m.Fleet.Summaries[p.World.Node] = p.Summary()
+		m.Reports.Summaries[p.World.Node] = p.Summary()
 	}
 	return &m
 }

@@ -38,12 +38,12 @@ const (
 // serviceChecks run once for each Service that we manage, and addressChecks once for each of its
 // IPs.
 var (
-	serviceChecks = []func(facts, *v1.Service) []Check{blockedByFinalizer, poolOfNodeAddresses, requestsUsedAddress, withoutPods, unnamedPorts, podsOnSilentNodes, overwritten, notWritten, misspelt}
+	serviceChecks = []func(facts, *v1.Service) []Check{blockedByFinalizer, poolOfNodeAddresses, requestsUsedAddress, withoutPods, unnamedPorts, podsOnUnreachableNodes, overwritten, notWritten, misspelt}
 	addressChecks = []func(facts, *v1.Service, netip.Addr) []Check{ownerDoesNotForward, unadvertised, inNoPool, onlyBGPInSubnet, lanInPodRange, takenByExternalIP, ownerWithoutDefaultRoute}
 )
 
-// examine runs serviceChecks and addressChecks on svc, and stores the findings in s.
-func (s *Service) examine(f facts, svc *v1.Service) {
+// runChecks runs serviceChecks and addressChecks on svc, and stores the findings in s.
+func (s *Service) runChecks(f facts, svc *v1.Service) {
 	for _, check := range serviceChecks {
 		s.Findings = append(s.Findings, check(f, svc)...)
 	}
@@ -54,22 +54,22 @@ func (s *Service) examine(f facts, svc *v1.Service) {
 		for _, check := range addressChecks {
 			found = append(found, check(f, svc, address)...)
 		}
-		s.byAddress[address] = gravestFirst(slices.Concat(ofService, found))
+		s.byAddress[address] = failuresFirst(slices.Concat(ofService, found))
 		for _, c := range found {
 			if !slices.Contains(s.Findings, c) {
 				s.Findings = append(s.Findings, c)
 			}
 		}
 	}
-	s.Findings = gravestFirst(s.Findings)
+	s.Findings = failuresFirst(s.Findings)
 }
 
 // FindingsAbout returns the findings that concern address or the Service as a whole.
 func (s Service) FindingsAbout(address netip.Addr) []Check { return s.byAddress[address] }
 
-// gravestFirst sorts findings in place, failures first. A misspelt annotation affects no client, so
+// failuresFirst sorts findings in place, failures first. A misspelt annotation affects no client, so
 // it comes last.
-func gravestFirst(found []Check) []Check {
+func failuresFirst(found []Check) []Check {
 	rank := func(c Check) int {
 		switch {
 		case c.Verdict == Fail:
@@ -99,7 +99,7 @@ type Service struct {
 	Pools  []string `json:"-"` // the pools of its IPs, or the pools it waits for
 	Marked []string `json:"-"` // its pods on dead nodes, each as "POD on NODE"
 
-	Remarks []string `json:"-"` // the notes in the message of the Allocated condition
+	Notes []string `json:"-"` // the notes in the message of the Allocated condition
 
 	byAddress map[netip.Addr][]Check
 	differs   bool // its status shows other IPs than were allocated
@@ -130,9 +130,9 @@ type Other struct {
 	Why       string   `json:"why"`
 }
 
-// Well reports whether the Service appears to work: its IPs are allocated and announced, and no
+// Healthy reports whether the Service appears to work: its IPs are allocated and announced, and no
 // finding is a failure.
-func (s Service) Well() bool {
+func (s Service) Healthy() bool {
 	announced := s.Announced.Status == string(metav1.ConditionTrue) || s.LeftToOthers()
 	return s.Allocated.Status == string(metav1.ConditionTrue) && announced && Worst(s.Findings) != Fail
 }
@@ -144,7 +144,7 @@ func (s Service) LeftToOthers() bool { return s.Announced.Reason == config.Annou
 // InDoubt reports whether a Service appears to work, but has a warning that some clients may not
 // reach it.
 func (s Service) InDoubt() bool {
-	return s.Well() && slices.ContainsFunc(s.Findings, func(c Check) bool {
+	return s.Healthy() && slices.ContainsFunc(s.Findings, func(c Check) bool {
 		return c.Name == RequestsFinding || c.Name == PortsFinding || c.Name == AddressFinding || c.Name == StatusFinding
 	})
 }
@@ -182,7 +182,7 @@ func (s Service) Since() time.Time {
 	if s.Allocated.Status != string(metav1.ConditionTrue) {
 		return s.Allocated.Since
 	}
-	if s.Well() && s.moved.After(s.Announced.Since) {
+	if s.Healthy() && s.moved.After(s.Announced.Since) {
 		return s.moved
 	}
 	return s.Announced.Since
@@ -201,19 +201,19 @@ func (f facts) services() ([]Service, []Other) {
 		pools[string(w.Service)] = append(pools[string(w.Service)], w.Pools...)
 	}
 	moves := timeline.LastMoves(f.History)
-	owners := plan.Outcome{Verdicts: f.Fleet.Corrected().Verdicts}
-	if f.Fleet.Plan.ObserveOnly {
+	owners := plan.Outcome{Verdicts: f.Reports.Corrected().Verdicts}
+	if f.Reports.Plan.ObserveOnly {
 		owners = plan.Outcome{} // in a dry run the owners are hypothetical
 	}
 
 	ours, others := []Service{}, []Other{}
-	configured := f.config.Hash != ""
+	configured := f.effectiveConfig.Hash != ""
 	for i := range f.Services.Value {
 		svc := &f.Services.Value[i]
-		managed := configured && svc.DeletionTimestamp == nil && balancer.IsManaged(svc, f.config.Services)
+		managed := configured && svc.DeletionTimestamp == nil && balancer.IsManaged(svc, f.effectiveConfig.Services)
 		switch {
 		case managed || balancer.Allocated(svc) != nil:
-			s := f.judge(svc, owners)
+			s := f.evaluate(svc, owners)
 			s.Pools = distinct(pools[s.Service])
 			for _, address := range balancer.Held(svc) {
 				if at := moves[address].Time; at.After(s.moved) {
@@ -238,19 +238,19 @@ func (f facts) service(key string) *v1.Service {
 	return nil
 }
 
-// judge runs all checks on one Service and interprets its conditions. owners contains the node that
+// evaluate runs all checks on one Service and interprets its conditions. owners contains the node that
 // currently announces each IP.
-func (f facts) judge(svc *v1.Service, owners plan.Outcome) Service {
+func (f facts) evaluate(svc *v1.Service, owners plan.Outcome) Service {
 	s := Service{
 		Service: model.Key(svc), Addresses: addressesOf(svc),
 		Allocated: conditionOf(balancer.Allocated(svc)), Announced: conditionOf(balancer.Announced(svc)),
-		Marked: f.markedPods(svc), Remarks: remarks(svc), differs: model.ShowsOtherAddresses(svc),
+		Marked: f.markedPods(svc), Notes: allocationNotes(svc), differs: model.ShowsOtherAddresses(svc),
 	}
-	s.examine(f, svc)
+	s.runChecks(f, svc)
 	if f.announcersDown() && s.Announced.Status == string(metav1.ConditionTrue) {
 		s.Announced = Condition{Status: string(metav1.ConditionUnknown), Reason: config.NoAnnouncer, Message: "no announcer is ready; before that: " + s.Announced.Message}
 	}
-	noEndpoint := f.EndpointSlices.Why == "" && len(f.endpoints[s.Service]) == 0
+	noEndpoint := f.EndpointSlices.Why == "" && len(f.serviceEndpoints[s.Service]) == 0
 	s.Idle = model.LacksEndpoints(svc) && noEndpoint && Worst(s.Findings) != Fail
 	switch {
 	case s.Allocated.Status == "":
@@ -267,7 +267,7 @@ func (f facts) judge(svc *v1.Service, owners plan.Outcome) Service {
 	case s.Announced.Status == "":
 		s.conditionText = "no announcer has reported on it yet"
 	default:
-		s.conditionText, s.remedy = f.announcement(svc, s.Announced, owners)
+		s.conditionText, s.remedy = f.describeAnnouncement(svc, s.Announced, owners)
 	}
 	return s
 }
@@ -277,20 +277,20 @@ func (f facts) judge(svc *v1.Service, owners plan.Outcome) Service {
 func (f facts) announcersDown() bool {
 	removed := missing(f.DaemonSet) && f.nowhereElse()
 	noneReady := f.DaemonSet.Value != nil && f.DaemonSet.Value.Status.NumberReady == 0
-	return f.Fleet.Err != nil && (removed || noneReady)
+	return f.Reports.Err != nil && (removed || noneReady)
 }
 
-// announcement returns the message of the Announced condition for display, and the matching advice.
+// describeAnnouncement returns the message of the Announced condition for display, and the matching advice.
 // It appends why nodes are ineligible, recent moves in owners that the condition does not show yet,
 // and the notes of the Allocated condition.
-func (f facts) announcement(svc *v1.Service, announced Condition, owners plan.Outcome) (said, remedy string) {
+func (f facts) describeAnnouncement(svc *v1.Service, announced Condition, owners plan.Outcome) (message, remedy string) {
 	var leftOut plan.Reason
 	for _, address := range balancer.Held(svc) {
 		leftOut = cmp.Or(leftOut, mostLeftOut(owners.Verdict(address)))
 	}
-	said = condition.ForPeople(announced.Message)
+	message = condition.ForPeople(announced.Message)
 	if announced.Reason == string(plan.NoEligibleNode) && leftOut != "" && leftOut != plan.ExcludeLabel { // the message names that label
-		said += " (" + leftOut.Meaning() + ")"
+		message += " (" + leftOut.Meaning() + ")"
 	}
 	var news []string
 	for address, report := range condition.OwnersIn(announced.Message) {
@@ -299,15 +299,15 @@ func (f facts) announcement(svc *v1.Service, announced Condition, owners plan.Ou
 		}
 	}
 	slices.Sort(news)
-	said = strings.Join(slices.Concat([]string{said}, news, remarks(svc)), "; ")
+	message = strings.Join(slices.Concat([]string{message}, news, allocationNotes(svc)), "; ")
 	if leftOut != "" || announced.Reason == "PartlyAnnounced" {
-		return said, cmp.Or(f.remedy(string(leftOut)), "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" says why each node is left out")
+		return message, cmp.Or(f.remedy(string(leftOut)), "kubectl baremetal explain "+shell.Quote(model.Key(svc))+" says why each node is left out")
 	}
-	return said, f.remedy(announced.Reason)
+	return message, f.remedy(announced.Reason)
 }
 
-// remarks returns the notes that follow the IPs in the message of the Allocated condition.
-func remarks(svc *v1.Service) []string {
+// allocationNotes returns the notes that follow the IPs in the message of the Allocated condition.
+func allocationNotes(svc *v1.Service) []string {
 	return condition.RemarksIn(conditionOf(balancer.Allocated(svc)).Message)
 }
 
@@ -364,10 +364,10 @@ func newOther(svc *v1.Service) Other {
 	return o
 }
 
-// WhyUnanswered returns an error that explains why the announcers have no information about the
+// WhyNoElection returns an error that explains why the announcers have no information about the
 // Service NAMESPACE/NAME: it does not exist, is not ours or has no IP, or our pods do not run. It
 // returns nil if none of these applies, or the Service could not be read.
-func WhyUnanswered(c *model.Cluster, key string) error {
+func WhyNoElection(c *model.Cluster, key string) error {
 	f := factsOf(c)
 	svc := f.service(key)
 	switch {
@@ -383,7 +383,7 @@ func WhyUnanswered(c *model.Cluster, key string) error {
 	if i := slices.IndexFunc(others, func(o Other) bool { return o.Service == key }); i >= 0 {
 		return fmt.Errorf("the Service %s is not ours: %s", key, others[i].Why)
 	}
-	s := f.judge(svc, plan.Outcome{})
+	s := f.evaluate(svc, plan.Outcome{})
 	noAddress := "the Service " + key + " holds no address: "
 	_, explained := s.cause()
 	switch pods := ownPods(f); {

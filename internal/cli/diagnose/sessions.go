@@ -81,22 +81,22 @@ func bgpSessions(f facts) Check {
 			}
 		}
 	}
-	var said []string
+	var message []string
 	for _, what := range slices.Sorted(maps.Keys(problems)) {
-		said = append(said, fmt.Sprintf("%s (%s)", what, list(problems[what])))
+		message = append(message, fmt.Sprintf("%s (%s)", what, list(problems[what])))
 	}
-	if len(unknownNodes) > 0 && len(said) > 0 {
-		said = append(said, "unknown on "+list(unknownNodes))
+	if len(unknownNodes) > 0 && len(message) > 0 {
+		message = append(message, "unknown on "+list(unknownNodes))
 	}
 	do := seeSessions(problems.first())
-	if slices.ContainsFunc(f.config.BGP.Peers, func(p config.Peer) bool { return lacksBFD(f, p.Name) }) {
+	if slices.ContainsFunc(f.effectiveConfig.BGP.Peers, func(p config.Peer) bool { return lacksBFD(f, p.Name) }) {
 		do = bfdRemedy + "; " + do
 	}
 	switch {
 	case sessions > 0 && down == sessions && len(unknownNodes) == 0:
-		return Check{name, Fail, "no address can be advertised: " + strings.Join(said, "; "), do}
-	case len(said) > 0:
-		return Check{name, Warn, strings.Join(said, "; "), do}
+		return Check{name, Fail, "no address can be advertised: " + strings.Join(message, "; "), do}
+	case len(message) > 0:
+		return Check{name, Warn, strings.Join(message, "; "), do}
 	case len(f.summaries) == 0:
 		return unknown(name, noAnnouncer, "")
 	case len(unknownNodes) > 0:
@@ -110,14 +110,14 @@ func bgpSessions(f facts) Check {
 // sessionOutage reports the nodes that have had no BGP session at all for a while. It fails if that
 // leaves an IP without a route, and returns nil if there is no such node.
 func sessionOutage(f facts) []Check {
-	nodes := f.Fleet.WithoutSession()
+	nodes := f.Reports.WithoutSession()
 	if len(nodes) == 0 {
 		return nil
 	}
 	c := Check{"bgp", Warn, "no BGP session on " + output.ShortList(nodes), seeSessions(nodes[0])}
 	var withoutRoute []string
-	for i := range f.Fleet.Plan.Verdicts {
-		if v := &f.Fleet.Plan.Verdicts[i]; v.LacksSessions() {
+	for i := range f.Reports.Plan.Verdicts {
+		if v := &f.Reports.Plan.Verdicts[i]; v.LacksSessions() {
 			withoutRoute = append(withoutRoute, v.Address.String())
 		}
 	}
@@ -125,7 +125,7 @@ func sessionOutage(f facts) []Check {
 		c.Verdict = Fail
 		c.Seen += ", so no router has a route to " + output.ShortList(withoutRoute)
 	}
-	for _, b := range f.Fleet.Summaries[nodes[0]].BGP {
+	for _, b := range f.Reports.Summaries[nodes[0]].BGP {
 		if problem := sessionProblem(b); problem != "" {
 			c.Seen += fmt.Sprintf("\n%s with peer %s: %s", nodes[0], b.Peer, problem)
 		}
@@ -139,14 +139,14 @@ const pathsCheck = "bgp-paths"
 // stateful routers, and ICMP errors that reach the wrong node. It returns nil if no node advertises
 // routes.
 func routedPaths(f facts) []Check {
-	var nodes, withoutTable int
+	var nodes, withoutRules int
 	for _, s := range f.summaries {
 		if !s.Advertises {
 			continue
 		}
 		nodes++
 		if s.Datapath == nil {
-			withoutTable++
+			withoutRules++
 		}
 	}
 	const name = pathsCheck
@@ -154,7 +154,7 @@ func routedPaths(f facts) []Check {
 	switch {
 	case nodes == 0:
 		return nil
-	case nodes == 1 || withoutTable == 0 && nodes <= decide.MaxChain:
+	case nodes == 1 || withoutRules == 0 && nodes <= decide.MaxChain:
 		return []Check{unknown(name, "not checked: "+stateful, "try it from such a client; "+bgpTroubles+" has the remedy")}
 	}
 	return []Check{unknown(name,

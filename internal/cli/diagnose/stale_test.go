@@ -10,14 +10,14 @@ import (
 )
 
 func TestRepairedStatusIsNoCauseAndIsSoonForgotten(t *testing.T) {
-	s := sound(t)
-	const said = "no node has a link for it"
-	svc := s.service(said)
+	s := healthy(t)
+	const message = "no node has a link for it"
+	svc := s.service(message)
 	svc.Status.Conditions[1].Status = metav1.ConditionFalse
 	repaired(s)
 	s.AllPods.Value = []model.Pod{{Images: []string{"metallb"}}}
 	services, _ := Services(s.read())
-	if got := services[0]; got.Why() != said || find(got.Findings, StatusFinding).Verdict != Warn {
+	if got := services[0]; got.Why() != message || find(got.Findings, StatusFinding).Verdict != Warn {
 		t.Errorf("just after a repair the cause is %q, of %+v", got.Why(), got.Findings)
 	}
 
@@ -33,7 +33,7 @@ func TestRepairedStatusIsNoCauseAndIsSoonForgotten(t *testing.T) {
 }
 
 func TestDeadNodeHidesNoGapBetweenOthers(t *testing.T) {
-	s := sound(t)
+	s := healthy(t)
 	s.kill("n3", 24*time.Hour)
 	if c := find(Status(s.read()).Checks, gossipCheck); c != (Check{}) {
 		t.Errorf("without a gap: %+v", c)

@@ -22,7 +22,7 @@ func longStandIns(f facts) []Check {
 		harm   = "with EVPN and an anycast gateway, clients behind a router then fail, because a leaf probes only the owner"
 		remedy = "in such a network set membership.standIn: 30s"
 	)
-	if f.Fleet.Snapshot.Config.Membership.StandIn <= longStandIn {
+	if f.Reports.Snapshot.Config.Membership.StandIn <= longStandIn {
 		return nil
 	}
 	lasting, ended := f.lastingStandIns(), f.endedStandIns()
@@ -40,7 +40,7 @@ func longStandIns(f facts) []Check {
 // responds, with one entry per IP.
 func (f facts) standIns() map[string][]string {
 	owners := map[string][]string{}
-	for _, v := range f.Fleet.Plan.Verdicts {
+	for _, v := range f.Reports.Plan.Verdicts {
 		if v.StandIn != "" {
 			owners[v.StandIn] = append(owners[v.StandIn], v.Owner)
 		}
@@ -51,10 +51,10 @@ func (f facts) standIns() map[string][]string {
 // lastingStandIns returns the nodes whose announcer has been down for longer than longStandIn, and
 // for which another node still responds to ARP or NDP.
 func (f facts) lastingStandIns() (owners []string) {
-	p := f.Fleet.Plan
+	p := f.Reports.Plan
 	for _, o := range p.Outages {
-		held := slices.ContainsFunc(p.Verdicts, func(v plan.Verdict) bool { return v.Owner == o.Node && v.StandIn != "" })
-		if held && f.Now.Sub(o.Since) > longStandIn {
+		hasStandIn := slices.ContainsFunc(p.Verdicts, func(v plan.Verdict) bool { return v.Owner == o.Node && v.StandIn != "" })
+		if hasStandIn && f.Now.Sub(o.Since) > longStandIn {
 			owners = append(owners, o.Node)
 		}
 	}
@@ -66,13 +66,13 @@ func (f facts) lastingStandIns() (owners []string) {
 func (f facts) endedStandIns() (owners []string) {
 	// A stand-in also ends, at once and with the same cause, if the network drops its replies or
 	// the owner dies. Neither case counts.
-	for _, m := range f.Fleet.Plan.World.Members {
+	for _, m := range f.Reports.Plan.World.Members {
 		if slices.ContainsFunc(m.Links, func(l plan.Link) bool { return l.NoStandIn }) {
 			return nil
 		}
 	}
-	for _, m := range f.Fleet.Plan.Moves {
-		if m.Why == plan.CauseStandInEnded && f.Now.Sub(m.Time) < time.Hour && !slices.Contains(f.trouble.silent, m.From) {
+	for _, m := range f.Reports.Plan.Moves {
+		if m.Why == plan.CauseStandInEnded && f.Now.Sub(m.Time) < time.Hour && !slices.Contains(f.problems.unreachable, m.From) {
 			owners = append(owners, m.From)
 		}
 	}

@@ -25,7 +25,7 @@ const outsideSubnetsRemedy = "if that is a mistake, give the pool addresses of t
 // inside them, and BGP only those outside.
 func subnets(f facts) Check {
 	const name = "subnets"
-	known, c := f.subnets, f.Fleet.Snapshot.Config
+	known, c := f.subnets, f.Reports.Snapshot.Config
 	if len(known) == 0 {
 		return unknown(name, "no announcer knows the interfaces of all members", "compare the pools with what ip address shows on the nodes")
 	}
@@ -38,7 +38,7 @@ func subnets(f facts) Check {
 		seen = append(seen, errorTexts(inside)...)
 		do = append(do, f.editConfiguration())
 	}
-	elsewhere, remedies := warningTexts(poolcheck.OnOtherInterfaces(c, f.Fleet.Plan.World.Members))
+	elsewhere, remedies := warningTexts(poolcheck.OnOtherInterfaces(c, f.Reports.Plan.World.Members))
 	seen, do = append(seen, elsewhere...), append(do, remedies...)
 	if len(seen) > 0 {
 		return Check{name, Warn, strings.Join(seen, "\n"), strings.Join(do, "; ")}
@@ -68,13 +68,13 @@ func subnetNames(subnets []netip.Prefix) string {
 // happens because a Service keeps its IP when the pool is corrected. The subnets check covers IPs
 // that are still in a pool.
 func inNoPool(f facts, svc *v1.Service, address netip.Addr) []Check {
-	if _, pooled := f.config.PoolOf(address); pooled || f.config.Hash == "" {
+	if _, pooled := f.effectiveConfig.PoolOf(address); pooled || f.effectiveConfig.Hash == "" {
 		return nil
 	}
-	v := f.Fleet.Verdict(address)
+	v := f.Reports.Verdict(address)
 	noSubnet := v.NoSubnet && !v.LostSubnet.IsValid() && len(v.Routed) == 0
-	if f.Fleet.Err != nil { // fall back to the condition, which does not show BGP routes
-		noSubnet = condition.OwnersIn(conditionOf(balancer.Announced(svc)).Message)[address].NoSubnet && len(f.config.BGP.Peers) == 0
+	if f.Reports.Err != nil { // fall back to the condition, which does not show BGP routes
+		noSubnet = condition.OwnersIn(conditionOf(balancer.Announced(svc)).Message)[address].NoSubnet && len(f.effectiveConfig.BGP.Peers) == 0
 	}
 	if !noSubnet {
 		return nil
@@ -87,7 +87,7 @@ func inNoPool(f facts, svc *v1.Service, address netip.Addr) []Check {
 // onlyBGPInSubnet warns if an IP in a node subnet is announced by BGP only. Clients in that subnet
 // use ARP or NDP, and cannot reach it.
 func onlyBGPInSubnet(f facts, _ *v1.Service, address netip.Addr) []Check {
-	v := f.Fleet.Verdict(address)
+	v := f.Reports.Verdict(address)
 	if v.Reason != plan.OnlyBGP || len(v.Routed) == 0 {
 		return nil
 	}
@@ -104,12 +104,12 @@ func onlyBGPInSubnet(f facts, _ *v1.Service, address netip.Addr) []Check {
 // a pool.
 func newAddressRemedy(f facts, svc *v1.Service, address netip.Addr) string {
 	const keep = "; to keep a routed address that no machine has, put it into a pool and name the interface in layer2.interfaces"
-	request := balancer.RequestOf(svc, nil, f.config.Services.Compatibility)
+	request := balancer.RequestOf(svc, nil, f.effectiveConfig.Services.Compatibility)
 	if len(request.Addresses) > 0 {
 		return "the Service requests its address, so replace that by one of a pool: " + editService(svc) + keep
 	}
 	var pools []string
-	for _, p := range f.config.Pools {
+	for _, p := range f.effectiveConfig.Pools {
 		sameFamily := slices.ContainsFunc(p.Ranges, func(r netipx.IPRange) bool { return r.From().Is4() == address.Is4() })
 		if p.State == config.Active && sameFamily {
 			pools = append(pools, p.Name)

@@ -48,9 +48,9 @@ func poolOfNodeAddresses(f facts, svc *v1.Service) []Check {
 	if !model.LacksFamily(svc) {
 		return nil
 	}
-	request := balancer.RequestOf(svc, nil, f.config.Services.Compatibility)
+	request := balancer.RequestOf(svc, nil, f.effectiveConfig.Services.Compatibility)
 	var taken []string
-	for _, pool := range f.config.Pools {
+	for _, pool := range f.effectiveConfig.Pools {
 		mayUse := slices.Contains(request.Pools, pool.Name) || len(request.Pools) == 0 && pool.AutoAssign
 		if !mayUse {
 			continue

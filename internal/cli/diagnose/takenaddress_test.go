@@ -16,7 +16,7 @@ func TestPoolOfNodeAddressesGoesByThePoolAndNotByTheMessage(t *testing.T) {
 		"addresses: [203.0.113.1/32], autoAssign: false": OK,
 		"addresses: ['2001:db8::1/128']":                 OK,
 	} {
-		s := sound(t)
+		s := healthy(t)
 		s.configure("- {name: own, " + pool + "}\n")
 		s.Nodes.Value[0].Status.Addresses = []v1.NodeAddress{{Type: v1.NodeInternalIP, Address: "203.0.113.1"}, {Type: v1.NodeInternalIP, Address: "2001:db8::1"}}
 		svc := s.service("")

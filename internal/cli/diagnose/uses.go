@@ -16,7 +16,7 @@ import (
 // if there is none.
 func poolAddresses(f facts) []Check {
 	// The control plane's address has a check of its own.
-	reserved := slices.Concat(f.Fleet.Plan.World.Reserved, f.ControlPlane.Exposed)
+	reserved := slices.Concat(f.Reports.Plan.World.Reserved, f.ControlPlane.Exposed)
 	for i := range f.Nodes.Value {
 		reserved = append(reserved, kubenode.Addresses(&f.Nodes.Value[i], v1.NodeInternalIP, v1.NodeExternalIP)...)
 	}
@@ -24,7 +24,7 @@ func poolAddresses(f facts) []Check {
 	for i := range f.Services.Value {
 		services = append(services, &f.Services.Value[i])
 	}
-	warnings := f.Uses.InPools(f.config, services, reserved)
+	warnings := f.Uses.InPools(f.effectiveConfig, services, reserved)
 	if len(warnings) == 0 || f.Nodes.Why != "" {
 		return nil
 	}
@@ -47,7 +47,7 @@ func requestsUsedAddress(f facts, svc *v1.Service) []Check {
 		return nil
 	}
 	var seen []string
-	for _, address := range balancer.RequestOf(svc, nil, f.config.Services.Compatibility).Addresses {
+	for _, address := range balancer.RequestOf(svc, nil, f.effectiveConfig.Services.Compatibility).Addresses {
 		if use := f.Uses.Describe(address); use != "" {
 			seen = append(seen, "it asks for "+address.String()+", which "+use)
 		}

@@ -50,7 +50,7 @@ func TestVerdictsAgreeWithTheModel(t *testing.T) {
 		seeds = append(seeds, seed)
 	}
 	for _, seed := range seeds {
-		g := generate(seed, healthy.Fleet.Plan.Verdicts[0].Address)
+		g := generate(seed, healthy.Reports.Plan.Verdicts[0].Address)
 		m := g.read(healthy)
 		services, _ := Services(m)
 		v := verdicts{generated: g, status: Status(m).Served, doctor: clients(factsOf(m)), check: Traces(m, services)[0]}

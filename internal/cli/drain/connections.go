@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -102,7 +102,7 @@ type drainedNode struct {
 
 // proxy returns what serves Services on the node, whose page p is.
 func (n drainedNode) proxy(p debugapi.Plan) serviceproxy.Proxy {
-	return (&model.Cluster{Fleet: fleet.Fleet{Plan: p}, Cilium: n.cilium}).Proxy()
+	return (&model.Cluster{Reports: reports.Set{Plan: p}, Cilium: n.cilium}).Proxy()
 }
 
 // whyReset returns why none of the node's connections lingers, or "" if they may.

@@ -135,12 +135,12 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 
 // dryRunDrain says what would move, from what an announcer knows.
 func dryRunDrain(ctx context.Context, c *cluster.Cluster, node string, w io.Writer) error {
-	announcers := c.ReadFleet(ctx)
+	announcers := c.ReadReports(ctx)
 	if announcers.Err != nil {
 		return announcers.Err
 	}
 	p := announcers.Plan
-	query.PrintTroubles(w, announcers.Troubles(time.Now()))
+	query.PrintTroubles(w, announcers.Problems(time.Now()))
 	s, err := query.Simulate(p, query.Change{Drain: []string{node}})
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func staying(p debugapi.Plan, s query.Simulation, node string) []string {
 
 // drain annotates the node, and follows the drain until it is done.
 func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kubeclient.Client, node string, w io.Writer) error {
-	announcers := c.ReadFleet(ctx)
+	announcers := c.ReadReports(ctx)
 	if err := refuseLastSession(announcers.Plan, node); err != nil && !o.force {
 		return err
 	}
@@ -181,7 +181,7 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 		return err
 	}
 	if o.wait {
-		query.PrintTroubles(w, announcers.Troubles(time.Now()))
+		query.PrintTroubles(w, announcers.Problems(time.Now()))
 	}
 	fmt.Fprintf(w, "node %s: annotation %s is true. To undo: %s\n", node, config.AnnotationDrain, shell.Command("kubectl baremetal undrain %s", node))
 	if !o.wait {

@@ -15,10 +15,10 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
@@ -111,7 +111,7 @@ func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclien
 	for {
 		p, err := a.Plan(ctx, "")
 		if err == nil && told == "" {
-			query.PrintTroubles(w, a.Confirm(ctx, p, nil).Troubles(time.Now()))
+			query.PrintTroubles(w, a.Confirm(ctx, p, nil).Problems(time.Now()))
 		}
 		if err != nil {
 			return p, err
@@ -152,7 +152,7 @@ func joiningNodes(ctx context.Context, client kubeclient.Client, p debugapi.Plan
 			out = append(out, "node "+m.Name+" does not take part yet")
 		}
 	}
-	for _, t := range fleet.Of(p).Troubles(time.Now()) {
+	for _, t := range reports.FromPlan(p).Problems(time.Now()) {
 		s.Node = t.Node
 		expected := !t.Since.IsZero() && !isMember(p, t.Node) && !plan.Leaving(s)
 		if expected && gather.KubeletRunsSince(ctx, client, t.Node, t.Since) {

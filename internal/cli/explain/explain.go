@@ -14,10 +14,10 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -49,14 +49,14 @@ func extendExplain(c *cluster.Cluster, cmd *cobra.Command) {
 	cmd.ValidArgsFunction = cluster.OnlyFirst(c.Complete(c.ServiceNames))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := explain(cmd, args)
-		if err == nil || cmd.Flags().Changed("file") || errors.Is(err, context.DeadlineExceeded) || c.APIIsSilent(err) {
+		if err == nil || cmd.Flags().Changed("file") || errors.Is(err, context.DeadlineExceeded) || c.APINeverResponded(err) {
 			return err // the API server would be as silent again
 		}
 		return cmp.Or(WhyUnanswered(cmd.Context(), c, args[0]), err)
 	}
 }
 
-// WhyUnanswered says why the announcers cannot answer a question about a Service, as far as
+// WhyNoElection says why the announcers cannot answer a question about a Service, as far as
 // the API server knows. It returns nil if it knows no reason.
 func WhyUnanswered(ctx context.Context, c *cluster.Cluster, question string) error {
 	keys := slices.DeleteFunc(c.Names(question), func(name string) bool { return !strings.Contains(name, "/") })
@@ -67,12 +67,12 @@ func WhyUnanswered(ctx context.Context, c *cluster.Cluster, question string) err
 	if err != nil {
 		return nil
 	}
-	m := r.Read(ctx, gather.Scope{Services: keys, Causes: true, Fleet: &fleet.Fleet{Err: errors.New("not asked again")}})
+	m := r.Read(ctx, gather.Scope{Services: keys, Causes: true, Reports: &reports.Set{Err: errors.New("not asked again")}})
 	meant := keys[len(keys)-1]
 	if len(m.Services.Value) > 0 {
 		meant = model.Key(&m.Services.Value[0])
 	}
-	return diagnose.WhyUnanswered(m, meant)
+	return diagnose.WhyNoElection(m, meant)
 }
 
 // reader returns one for the installation. The answer of an announcer does not wait long for it.
@@ -91,16 +91,16 @@ func reader(ctx context.Context, c *cluster.Cluster) (*gather.Reader, error) {
 type live struct{ c *cluster.Cluster }
 
 // Confirm asks the announcers that a page misses.
-func (l live) Confirm(ctx context.Context, p debugapi.Plan) fleet.Fleet {
+func (l live) Confirm(ctx context.Context, p debugapi.Plan) reports.Set {
 	a, err := l.c.Announcers(ctx)
 	if err != nil {
-		return fleet.Of(p)
+		return reports.FromPlan(p)
 	}
 	return a.Confirm(ctx, p, nil)
 }
 
 // AddAllSummaries asks all other announcers.
-func (l live) AddAllSummaries(ctx context.Context, f fleet.Fleet) {
+func (l live) AddAllSummaries(ctx context.Context, f reports.Set) {
 	a, err := l.c.Announcers(ctx)
 	if err == nil {
 		a.AddAllSummaries(ctx, f)
@@ -114,13 +114,13 @@ func (l live) AddAllSummaries(ctx context.Context, f fleet.Fleet) {
 }
 
 // Amend asks the owners, the journals and the API server, and has the addresses tried.
-func (l live) Amend(ctx context.Context, f fleet.Fleet, answer []query.Explanation) {
+func (l live) Amend(ctx context.Context, f reports.Set, answer []query.Explanation) {
 	r, err := reader(ctx, l.c)
 	if err != nil {
 		return
 	}
-	scope := gather.Scope{Services: holders(answer), Causes: true, History: true, Fleet: &f}
-	scope.Try = func(f fleet.Fleet, all []plan.Verdict) []plan.Verdict {
+	scope := gather.Scope{Services: holders(answer), Causes: true, History: true, Reports: &f}
+	scope.Try = func(f reports.Set, all []plan.Verdict) []plan.Verdict {
 		return gather.SampleIfAllRun(f, slices.DeleteFunc(all, func(v plan.Verdict) bool {
 			return !slices.ContainsFunc(answer, func(e query.Explanation) bool { return e.Address == v.Address })
 		}))
@@ -143,7 +143,7 @@ func (l live) Amend(ctx context.Context, f fleet.Fleet, answer []query.Explanati
 		if f.Plan.Datapath != nil {
 			e.AddTraffic(m.Traffic, m.Proxy())
 		}
-		e.Confirm(m.Fleet)
+		e.Confirm(m.Reports)
 		e.LimitTo(m.Proxy())
 		if move, ok := moves[e.Address]; ok && move.To == e.Owner {
 			e.LastMove = &move

@@ -5,28 +5,28 @@ import (
 	"context"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 )
 
 // announcers reads one announcer's plan and the other announcers' summaries into the model. It then
 // adds the traffic counters, history and probes that the scope requests.
 func (rd reading) announcers(ctx context.Context) {
-	if given := rd.scope.Fleet; given != nil && given.Err != nil {
-		rd.m.Fleet = *given
+	if given := rd.scope.Reports; given != nil && given.Err != nil {
+		rd.m.Reports = *given
 		return
 	}
 	a, err := rd.cluster.AnnouncersIn(rd.lists)
 	switch {
-	case rd.scope.Fleet != nil:
-		rd.m.Fleet = *rd.scope.Fleet
+	case rd.scope.Reports != nil:
+		rd.m.Reports = *rd.scope.Reports
 	case err != nil:
-		rd.m.Fleet = cluster.Failed(err)
+		rd.m.Reports = cluster.Failed(err)
 	default:
-		finish := rd.readFleet(ctx, a)
+		finish := rd.readReports(ctx, a)
 		defer finish()
 	}
-	if err := cmp.Or(rd.m.Fleet.Err, err); err != nil {
+	if err := cmp.Or(rd.m.Reports.Err, err); err != nil {
 		rd.m.Probes.Why = err.Error()
 		return
 	}
@@ -35,7 +35,7 @@ func (rd reading) announcers(ctx context.Context) {
 		func() { rd.m.Traffic = a.Traffic(ctx, rd.scope.TrafficNodes, rd.scope.Traffic) },
 		func() {
 			if rd.scope.History {
-				rd.m.History = rd.recent(ctx, a)
+				rd.m.History = rd.recentHistory(ctx, a)
 			}
 		},
 	)
@@ -61,36 +61,36 @@ func (rd reading) addSummaries(ctx context.Context, a *cluster.Announcers, nodes
 		return
 	}
 	limit := len(wanted) + comparedNodes
-	for _, m := range rd.m.Fleet.Plan.World.Members {
+	for _, m := range rd.m.Reports.Plan.World.Members {
 		if len(wanted) < limit && !m.Away {
 			wanted[m.Name] = true
 		}
 	}
-	a.AddSummaries(ctx, rd.m.Fleet, func(node string) bool { return wanted[node] })
+	a.AddSummaries(ctx, rd.m.Reports, func(node string) bool { return wanted[node] })
 }
 
-// readFleet reads one announcer's plan and the other announcers' summaries into the model. With
+// readReports reads one announcer's plan and the other announcers' summaries into the model. With
 // Scope.Thorough, requests to announcers that appear to be down continue in the background, so that
 // a dead node does not delay the probes. finish waits for them and adds their replies.
-func (rd reading) readFleet(ctx context.Context, a *cluster.Announcers) (finish func()) {
+func (rd reading) readReports(ctx context.Context, a *cluster.Announcers) (finish func()) {
 	finish = func() {}
 	p, err := a.Plan(ctx, "")
 	if err != nil {
-		rd.m.Fleet = cluster.Failed(err)
+		rd.m.Reports = cluster.Failed(err)
 		return finish
 	}
 	if rd.scope.Thorough {
 		addLate := a.AwaitSuspects(ctx, p)
-		finish = func() { addLate(rd.m.Fleet) }
+		finish = func() { addLate(rd.m.Reports) }
 	}
-	rd.m.Fleet = a.Confirm(ctx, p, func(f fleet.Fleet) cluster.ExtraNodes { return rd.summariesWanted(a, f) })
-	rd.wholePages = rd.wholePages || rd.m.Fleet.WholePages
+	rd.m.Reports = a.Confirm(ctx, p, func(set reports.Set) cluster.ExtraNodes { return rd.summariesWanted(a, set) })
+	rd.wholePages = rd.wholePages || rd.m.Reports.WholePages
 	return finish
 }
 
 // summariesWanted returns the nodes whose summary the scope needs, in addition to the nodes that
 // appear to be down, which are always queried.
-func (rd reading) summariesWanted(a *cluster.Announcers, f fleet.Fleet) (nodes cluster.ExtraNodes) {
+func (rd reading) summariesWanted(a *cluster.Announcers, set reports.Set) (nodes cluster.ExtraNodes) {
 	if !rd.scope.Installation {
 		return nodes
 	}
@@ -101,7 +101,7 @@ func (rd reading) summariesWanted(a *cluster.Announcers, f fleet.Fleet) (nodes c
 	if rd.scope.Thorough {
 		return cluster.ExtraNodes{Needed: all}
 	}
-	nodes.Needed = f.WithoutSession() // only their own summaries have the reason
+	nodes.Needed = set.WithoutSession() // only their own summaries have the reason
 	if !rd.wholePages {
 		nodes.Optional = all
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/healthcheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -20,45 +20,45 @@ const (
 	// With three, the node whose result differs is at fault.
 	minEntries = 3
 
-	// askersPerEntry is the number of nodes that probe an IP through each entry. With two, a fault
+	// sourcesPerEntry is the number of nodes that probe an IP through each entry. With two, a fault
 	// of a probing node can be distinguished from a fault of the entry.
-	askersPerEntry = 2
+	sourcesPerEntry = 2
 )
 
-// question is the set of probes that one node is to send for one IP, and their result.
-type question struct {
+// probeSet is the set of probes that one node is to send for one IP, and their result.
+type probeSet struct {
 	debugapi.Question
 	probe  *model.Probe
-	answer model.Known[debugapi.Check]
+	result model.Known[debugapi.Check]
 }
 
 // assignment distributes the probes of one Read over the nodes.
 type assignment struct {
-	fleet     fleet.Fleet
+	reports   reports.Set
 	reachable []string                       // the nodes whose announcer can be queried, sorted
 	services  map[netip.Addr][]*plan.Service // by IP
-	byNode    map[string][]*question
+	byNode    map[string][]*probeSet
 }
 
 // assign chooses, for each element of probes, the node that acts as the client and the nodes to
 // probe through, and stores them in the element. It returns the probes that each node must send.
 // routed maps each IP to the nodes that should advertise it by BGP.
-func assign(f fleet.Fleet, routed map[netip.Addr][]string, probes []model.Probe) map[string][]*question {
-	a := assignment{fleet: f, reachable: reachableNodes(f), services: servicesByAddress(f.Snapshot), byNode: map[string][]*question{}}
+func assign(set reports.Set, routed map[netip.Addr][]string, probes []model.Probe) map[string][]*probeSet {
+	a := assignment{reports: set, reachable: reachableNodes(set), services: servicesByAddress(set.Snapshot), byNode: map[string][]*probeSet{}}
 	for i := range probes {
 		p := &probes[i]
 		v := &p.Verdict
-		if !isAnnounced(*v) || f.OwnerUncertain(v.Address, v.Owner) {
+		if !isAnnounced(*v) || set.OwnerUncertain(v.Address, v.Owner) {
 			continue
 		}
 		p.Compared = map[string]debugapi.Check{}
-		p.Asker = healthcheck.Asker(f.Snapshot, v)
-		if p.Asker != "" {
-			a.question(p.Asker, p).AsClient = true
+		p.ClientNode = healthcheck.Asker(set.Snapshot, v)
+		if p.ClientNode != "" {
+			a.probeSetFor(p.ClientNode, p).AsClient = true
 		}
 		p.Entries = a.entries(v, routed[v.Address])
-		a.tryThroughEntries(p)
-		a.tryPods(p)
+		a.assignEntryProbes(p)
+		a.assignPodProbes(p)
 	}
 	return a.byNode
 }
@@ -76,14 +76,14 @@ func servicesByAddress(s plan.Snapshot) map[netip.Addr][]*plan.Service {
 
 // reachableNodes returns the sorted names of the Ready nodes whose announcer runs and has not
 // failed a request. Querying any other node would probably end in a timeout.
-func reachableNodes(f fleet.Fleet) (nodes []string) {
+func reachableNodes(set reports.Set) (nodes []string) {
 	ready := map[string]bool{}
-	for _, n := range f.Snapshot.Nodes {
+	for _, n := range set.Snapshot.Nodes {
 		ready[n.Name] = n.Ready
 	}
-	for _, m := range f.Snapshot.Members {
+	for _, m := range set.Snapshot.Members {
 		runs := !m.Away && !m.Passive && !m.Stopped
-		if runs && ready[m.Name] && f.Unread[m.Name] == "" {
+		if runs && ready[m.Name] && set.Unread[m.Name] == "" {
 			nodes = append(nodes, m.Name)
 		}
 	}
@@ -91,19 +91,19 @@ func reachableNodes(f fleet.Fleet) (nodes []string) {
 	return nodes
 }
 
-func (a assignment) canAsk(node string) bool {
+func (a assignment) canQuery(node string) bool {
 	_, found := slices.BinarySearch(a.reachable, node)
 	return found
 }
 
-// question returns the probes assigned to node for the IP of p, and adds an empty set if there is
+// probeSetFor returns the probes assigned to node for the IP of p, and adds an empty set if there is
 // none. IPs are assigned one at a time, so only the node's last element can match.
-func (a assignment) question(node string, p *model.Probe) *question {
+func (a assignment) probeSetFor(node string, p *model.Probe) *probeSet {
 	questions := a.byNode[node]
 	if len(questions) > 0 && questions[len(questions)-1].probe == p {
 		return questions[len(questions)-1]
 	}
-	q := &question{Question: debugapi.Question{Address: p.Verdict.Address}, probe: p}
+	q := &probeSet{Question: debugapi.Question{Address: p.Verdict.Address}, probe: p}
 	a.byNode[node] = append(questions, q)
 	return q
 }
@@ -120,13 +120,13 @@ func (a assignment) entries(v *plan.Verdict, advertising []string) (entries []mo
 	if v.Owner != "" {
 		entries = append(entries, model.Entry{Node: v.Owner})
 	}
-	withoutSession := debugapi.NodeSet{Names: a.fleet.WithoutSession()}
-	advertising = slices.DeleteFunc(slices.Clone(advertising), func(node string) bool { return withoutSession.Has(node) || !a.canAsk(node) })
+	withoutSession := debugapi.NodeSet{Names: a.reports.WithoutSession()}
+	advertising = slices.DeleteFunc(slices.Clone(advertising), func(node string) bool { return withoutSession.Has(node) || !a.canQuery(node) })
 	for _, node := range someOf(advertising, debugapi.MaxThrough, v.Address) {
 		add(model.Entry{Node: node}, debugapi.MaxThrough)
 	}
 	for _, node := range v.Candidates {
-		if v.Owner != "" && v.Behind[node] == "" && a.canAsk(node) {
+		if v.Owner != "" && v.Behind[node] == "" && a.canQuery(node) {
 			add(model.Entry{Node: node, Standby: true}, minEntries)
 		}
 	}
@@ -145,38 +145,38 @@ func someOf(nodes []string, limit int, address netip.Addr) []string {
 	return some
 }
 
-// tryThroughEntries assigns nodes to probe the IP through each of p.Entries. It prefers the other
+// assignEntryProbes assigns nodes to probe the IP through each of p.Entries. It prefers the other
 // entries as sources: if one node gets different results through different entries, it is not at
 // fault itself.
-func (a assignment) tryThroughEntries(p *model.Probe) {
+func (a assignment) assignEntryProbes(p *model.Probe) {
 	var nodes []string
 	for _, e := range p.Entries {
 		nodes = append(nodes, e.Node)
 	}
 	for i, entry := range nodes {
-		var askers []string
-		if entry == p.Verdict.Owner && p.Asker != "" {
-			askers = append(askers, p.Asker) // its client probe already goes through the owner
+		var sources []string
+		if entry == p.Verdict.Owner && p.ClientNode != "" {
+			sources = append(sources, p.ClientNode) // its client probe already goes through the owner
 		}
 		for _, node := range slices.Concat(nodes[i+1:], nodes[:i], a.reachable) {
-			if len(askers) == askersPerEntry {
+			if len(sources) == sourcesPerEntry {
 				break
 			}
-			if !a.canAsk(node) || slices.Contains(askers, node) {
+			if !a.canQuery(node) || slices.Contains(sources, node) {
 				continue
 			}
-			if _, found := healthcheck.PathThrough(a.fleet.Snapshot, &p.Verdict, node, entry); found {
-				askers = append(askers, node)
-				q := a.question(node, p)
+			if _, found := healthcheck.PathThrough(a.reports.Snapshot, &p.Verdict, node, entry); found {
+				sources = append(sources, node)
+				q := a.probeSetFor(node, p)
 				q.Through = append(q.Through, entry)
 			}
 		}
 	}
 }
 
-// tryPods assigns the direct probes of pods: each of p.Entries probes the pods to which it
+// assignPodProbes assigns the direct probes of pods: each of p.Entries probes the pods to which it
 // forwards, and each pod is also probed from its own node.
-func (a assignment) tryPods(p *model.Probe) {
+func (a assignment) assignPodProbes(p *model.Probe) {
 	var shared []string // the nodes with a pod to which every entry sends requests
 	for _, svc := range a.services[p.Verdict.Address] {
 		if !svc.Local {
@@ -185,13 +185,13 @@ func (a assignment) tryPods(p *model.Probe) {
 	}
 	slices.Sort(shared)
 	shared = someOf(slices.Compact(shared), debugapi.MaxPodNodes-1, p.Verdict.Address)
-	add := func(asker, node string) {
-		if q := a.question(asker, p); !slices.Contains(q.PodsOn, node) {
+	add := func(source, node string) {
+		if q := a.probeSetFor(source, p); !slices.Contains(q.PodsOn, node) {
 			q.PodsOn = append(q.PodsOn, node)
 		}
 	}
 	for _, e := range p.Entries {
-		if a.canAsk(e.Node) {
+		if a.canQuery(e.Node) {
 			for _, node := range append([]string{e.Node}, shared...) {
 				add(e.Node, node)
 			}
@@ -200,7 +200,7 @@ func (a assignment) tryPods(p *model.Probe) {
 	for _, node := range shared {
 		// Each further node costs a port-forward.
 		affordable := a.byNode[node] != nil || len(a.byNode) < cluster.MaxConcurrentRequests
-		if a.canAsk(node) && affordable {
+		if a.canQuery(node) && affordable {
 			add(node, node)
 		}
 	}

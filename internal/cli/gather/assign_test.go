@@ -8,14 +8,14 @@ import (
 	"testing"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
 
-func assignAll(f fleet.Fleet) map[string][]*question {
+func assignAll(f reports.Set) map[string][]*probeSet {
 	verdicts := plan.Decide(f.Snapshot)
 	var probes []model.Probe
 	for _, v := range verdicts {
@@ -27,14 +27,14 @@ func assignAll(f fleet.Fleet) map[string][]*question {
 func TestAssignAsksOnlyNodesThatCanAnswer(t *testing.T) {
 	const withoutN1 = "n2: false [n3] [n2 n1]; n3: false [n2] [n3 n1]"
 	for name, test := range map[string]struct {
-		change func(*fleet.Fleet)
+		change func(*reports.Set)
 		want   string // of each node: as a client, through whom, and whose pods
 	}{
-		"all run":         {func(*fleet.Fleet) {}, "n1: false [n2 n3] [n1]; " + withoutN1},
-		"not Ready":       {func(f *fleet.Fleet) { f.Snapshot.Nodes[0].Ready = false }, withoutN1},
-		"has not replied": {func(f *fleet.Fleet) { f.Unread["n1"] = "timeout" }, withoutN1},
-		"away":            {func(f *fleet.Fleet) { f.Snapshot.Members[0].Away = true }, withoutN1},
-		"policy Local": {func(f *fleet.Fleet) {
+		"all run":         {func(*reports.Set) {}, "n1: false [n2 n3] [n1]; " + withoutN1},
+		"not Ready":       {func(f *reports.Set) { f.Snapshot.Nodes[0].Ready = false }, withoutN1},
+		"has not replied": {func(f *reports.Set) { f.Unread["n1"] = "timeout" }, withoutN1},
+		"away":            {func(f *reports.Set) { f.Snapshot.Members[0].Away = true }, withoutN1},
+		"policy Local": {func(f *reports.Set) {
 			f.Snapshot.Services[0].Local = true
 			f.Snapshot.Services[0].Endpoints.Ready = []string{"n3"}
 		}, "n1: false [n3] []; n2: false [n3] []; n3: false [] [n3]"},
@@ -43,7 +43,7 @@ func TestAssignAsksOnlyNodesThatCanAnswer(t *testing.T) {
 		p.Document += "advertisements: [{bgp: {}}]\nbgp: {localASN: 64500, peers: [{name: tor, address: 192.0.2.1, asn: 64501}]}\n"
 		p.World.Services = p.World.Services[:1]
 		p.World.Services[0].Endpoints.Ready = []string{"n1"} // which is excluded from load balancers
-		f := fleet.Of(p)
+		f := reports.FromPlan(p)
 		test.change(&f)
 		byNode := assignAll(f)
 		var got []string
@@ -71,7 +71,7 @@ func TestAssignStaysWithinTheLimitsInALargeCluster(t *testing.T) {
 	for i := range p.World.Services {
 		p.World.Services[i].Endpoints.Ready = nodes
 	}
-	byNode := assignAll(fleet.Of(p))
+	byNode := assignAll(reports.FromPlan(p))
 	through := map[string]bool{}
 	for node, questions := range byNode {
 		for _, q := range questions {

@@ -32,12 +32,12 @@ const maxConcurrentReads = 8
 func (rd reading) causes(ctx context.Context) {
 	limited, cancel := rd.optional(ctx)
 	defer cancel()
-	silent := len(rd.m.SilentMachines()) > 0
+	unreachable := len(rd.m.UnreachableNodes()) > 0
 
 	tasks := []func(){
 		func() { rd.otherWriters(limited) },
 		func() {
-			if silent || rd.scope.Endpoints || rd.anyService(model.LacksEndpoints) {
+			if unreachable || rd.scope.Endpoints || rd.anyService(model.LacksEndpoints) {
 				rd.m.EndpointSlices = model.KnownIf(rd.endpointSlices(limited))
 			}
 			rd.backends(ctx)
@@ -46,16 +46,16 @@ func (rd reading) causes(ctx context.Context) {
 	if rd.anyService(isOurs) {
 		tasks = append(tasks, func() { rd.externalIPs(limited) })
 	}
-	if (silent || rd.m.Proxy() == serviceproxy.MaybeCilium) && !rd.scope.Environment {
+	if (unreachable || rd.m.Proxy() == serviceproxy.MaybeCilium) && !rd.scope.Environment {
 		tasks = append(tasks, func() { rd.cilium(limited) })
 	}
-	if silent && !rd.scope.Environment {
+	if unreachable && !rd.scope.Environment {
 		tasks = append(tasks, func() { rd.deniedMarking(limited) })
 	}
-	if silent && !rd.scope.Installation {
+	if unreachable && !rd.scope.Installation {
 		tasks = append(tasks, func() { rd.heartbeats(limited) })
 	}
-	if (silent || rd.anyService(isLocal)) && !rd.scope.Installation {
+	if (unreachable || rd.anyService(isLocal)) && !rd.scope.Installation {
 		tasks = append(tasks, func() { rd.kubeProxy(limited) })
 	}
 	if rd.anyService(rd.m.IsUnprocessed) {
@@ -147,49 +147,49 @@ func (rd reading) endpointSlices(ctx context.Context) ([]discovery.EndpointSlice
 // wants selects the objects to read from a namespace in addition to its pods.
 type wants struct{ workloads, policies bool }
 
-// wanted returns the namespaces whose pods must be read: where a Service was requested by name, has
+// backendNamespaces returns the namespaces whose pods must be read: where a Service was requested by name, has
 // no ready pod, has a pod on an unreachable node, or failed a probe. Scope.NamedPorts and
 // Scope.TriedPods add more.
-func (rd reading) wanted() map[string]wants {
-	unanswered := unansweredServices(rd.m.Probes.Value)
-	silent := rd.m.SilentMachines()
+func (rd reading) backendNamespaces() map[string]wants {
+	failed := failedServices(rd.m.Probes.Value)
+	unreachable := rd.m.UnreachableNodes()
 	endpoints := rd.m.Endpoints()
-	onSilentMachine := func(e discovery.Endpoint) bool { return e.NodeName != nil && slices.Contains(silent, *e.NodeName) }
+	onUnreachableNode := func(e discovery.Endpoint) bool { return e.NodeName != nil && slices.Contains(unreachable, *e.NodeName) }
 
 	out := map[string]wants{}
 	for i := range rd.m.Services.Value {
 		svc := &rd.m.Services.Value[i]
 		key := model.Key(svc)
-		stranded := isOurs(svc) && slices.ContainsFunc(endpoints[key], onSilentMachine)
+		stranded := isOurs(svc) && slices.ContainsFunc(endpoints[key], onUnreachableNode)
 		namedPort := rd.scope.NamedPorts && isOurs(svc) && model.NamesTargetPort(svc)
-		_, tried := unanswered[key]
+		_, tried := failed[key]
 		named := len(rd.scope.Services) > 0 || rd.scope.TriedPods && tried
-		if named || namedPort || model.LacksEndpoints(svc) || stranded || unanswered[key] {
+		if named || namedPort || model.LacksEndpoints(svc) || stranded || failed[key] {
 			w := out[svc.Namespace]
 			w.workloads = w.workloads || model.LacksEndpoints(svc)
-			w.policies = w.policies || unanswered[key]
+			w.policies = w.policies || failed[key]
 			out[svc.Namespace] = w
 		}
 	}
 	return out
 }
 
-// unansweredServices maps each probed Service to whether any connection attempt to it or its pods
+// failedServices maps each probed Service to whether any connection attempt to it or its pods
 // failed.
-func unansweredServices(probes []model.Probe) map[string]bool {
-	unanswered := map[string]bool{}
+func failedServices(probes []model.Probe) map[string]bool {
+	failed := map[string]bool{}
 	for _, probe := range probes {
 		for _, c := range probe.Compared {
 			for _, p := range addressPorts(c) {
 				fine := p.State == debugapi.PortNotTried || p.State == debugapi.PortOpen && p.Opened == p.Sent
-				unanswered[p.Service] = unanswered[p.Service] || !fine
+				failed[p.Service] = failed[p.Service] || !fine
 			}
 			for _, p := range c.Pods {
-				unanswered[p.Service] = unanswered[p.Service] || p.Opened < p.Sent
+				failed[p.Service] = failed[p.Service] || p.Opened < p.Sent
 			}
 		}
 	}
-	return unanswered
+	return failed
 }
 
 // backends reads the pods, and if needed the workloads and NetworkPolicies, of the namespaces that
@@ -210,7 +210,7 @@ func (rd reading) backends(ctx context.Context) {
 	}
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentReads)
-	wanted := rd.wanted()
+	wanted := rd.backendNamespaces()
 	if slices.ContainsFunc(slices.Collect(maps.Values(wanted)), func(w wants) bool { return w.policies }) {
 		g.Go(func() error {
 			rd.m.APIGroups = model.KnownIf(rd.apiGroups(ctx))

@@ -12,10 +12,10 @@ import (
 	v1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/version"
 )
 
@@ -45,9 +45,9 @@ type Scope struct {
 	// PodsAfterFailure skips the direct probes of pods whose Service IP works.
 	PodsAfterFailure bool
 
-	// Fleet, if not nil, is used instead of reading a plan. The summaries of Nodes are added to it.
-	Fleet *fleet.Fleet
-	Nodes []string
+	// Reports, if not nil, is used instead of reading a plan. The summaries of Nodes are added to it.
+	Reports *reports.Set
+	Nodes   []string
 
 	// Traffic lists the IPs whose traffic counters are read from TrafficNodes.
 	Traffic      []netip.Addr
@@ -130,7 +130,7 @@ func (r *Reader) Read(ctx context.Context, scope Scope) *model.Cluster {
 		func() { x.objects(objects) },
 	)
 	if scope.Installation {
-		x.m.Uses.Interfaces = poolcheck.InterfacesOf(x.m.Fleet.Summaries)
+		x.m.Uses.Interfaces = poolcheck.InterfacesOf(x.m.Reports.Summaries)
 	}
 	if scope.Causes {
 		x.probedServices(ctx)
@@ -148,7 +148,7 @@ func (r *Reader) optional(ctx context.Context) (context.Context, context.CancelF
 func (rd reading) objects(ctx context.Context) {
 	tasks := []func(){
 		func() { rd.programs(ctx) },
-		func() { rd.documents(ctx) },
+		func() { rd.configurations(ctx) },
 		func() {
 			rd.services(ctx)
 			rd.changed.set(rd.m.Services.Value)

@@ -73,9 +73,9 @@ func (rd reading) events(ctx context.Context, namespace, kind, reason string) []
 	return list.Items
 }
 
-// documents reads the user's ConfigMap and the controller's accepted copy. If the user's is
+// configurations reads the user's ConfigMap and the controller's accepted copy. If the user's is
 // missing, it searches the other namespaces for it.
-func (rd reading) documents(ctx context.Context) {
+func (rd reading) configurations(ctx context.Context) {
 	cluster.Parallel(
 		func() { rd.m.Written = rd.written(ctx) },
 		func() { rd.m.Accepted = rd.accepted(ctx) },
@@ -87,15 +87,15 @@ func (rd reading) documents(ctx context.Context) {
 	}
 }
 
-func (rd reading) document(ctx context.Context, name string) model.Known[model.Document] {
+func (rd reading) configMap(ctx context.Context, name string) model.Known[model.Configuration] {
 	got, err := rd.client.CoreV1().ConfigMaps(rd.namespace).Get(ctx, name, metav1.GetOptions{})
 	m := object(got, err, "configmap", rd.namespace, name)
-	return model.Known[model.Document]{Value: model.Document{ConfigMap: m.Value}, Why: m.Why}
+	return model.Known[model.Configuration]{Value: model.Configuration{ConfigMap: m.Value}, Why: m.Why}
 }
 
 // written reads the user's ConfigMap. Errors in the configuration are part of the result.
-func (rd reading) written(ctx context.Context) model.Known[model.Document] {
-	d := rd.document(ctx, config.UserConfigMap)
+func (rd reading) written(ctx context.Context) model.Known[model.Configuration] {
+	d := rd.configMap(ctx, config.UserConfigMap)
 	text, found := d.Value.Text()
 	if !found {
 		return d
@@ -110,15 +110,15 @@ func (rd reading) written(ctx context.Context) model.Known[model.Document] {
 }
 
 // accepted reads the controller's copy of the active configuration.
-func (rd reading) accepted(ctx context.Context) model.Known[model.Document] {
-	d := rd.document(ctx, config.AcceptedConfigMap)
+func (rd reading) accepted(ctx context.Context) model.Known[model.Configuration] {
+	d := rd.configMap(ctx, config.AcceptedConfigMap)
 	if d.Value.ConfigMap == nil {
 		return d
 	}
 	text, _ := d.Value.Text() // without its key it is empty, which is an error
 	c, ignored, err := config.LoadAccepted([]byte(text))
 	if err != nil {
-		return model.Known[model.Document]{Why: fmt.Sprintf("read configmap %s/%s: %v", rd.namespace, config.AcceptedConfigMap, err)}
+		return model.Known[model.Configuration]{Why: fmt.Sprintf("read configmap %s/%s: %v", rd.namespace, config.AcceptedConfigMap, err)}
 	}
 	d.Value.Config = c
 	d.Value.Ignored = ignored

@@ -84,16 +84,16 @@ func historyPath(since time.Duration, ownPart bool) string {
 	return debugapi.HistoryPath + "?" + strings.Join(query, "&")
 }
 
-// recent returns the merged journals of a few live announcers, read with a short timeout.
-func (rd reading) recent(ctx context.Context, a *cluster.Announcers) []debugapi.Entry {
+// recentHistory returns the merged journals of a few live announcers, read with a short timeout.
+func (rd reading) recentHistory(ctx context.Context, a *cluster.Announcers) []debugapi.Entry {
 	ctx, cancel := context.WithTimeout(ctx, rd.cluster.RequestTimeout(recentJournalsTimeout))
 	defer cancel()
 	limit := recentJournals
-	if rd.scope.SessionHistory && len(rd.m.Fleet.Snapshot.Config.BGP.Peers) > 0 {
+	if rd.scope.SessionHistory && len(rd.m.Reports.Snapshot.Config.BGP.Peers) > 0 {
 		limit = sessionJournals
 	}
 	var targets []cluster.Target
-	for _, m := range rd.m.Fleet.Plan.World.Members {
+	for _, m := range rd.m.Reports.Plan.World.Members {
 		if len(targets) == limit {
 			break
 		}

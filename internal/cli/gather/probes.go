@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -27,43 +27,43 @@ const maxSpeakers = 8
 // probe has the announcers probe the IPs that Scope.Try chooses, and the pods behind them. With
 // Scope.Repeated it returns cached results until probeInterval has passed.
 func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Probe, error) {
-	f := rd.m.Fleet
+	set := rd.m.Reports
 	switch {
-	case f.Plan.ObserveOnly:
+	case set.Plan.ObserveOnly:
 		return nil, errors.New("the announcers only observe, so they ask nobody")
-	case f.Snapshot.Node == "":
+	case set.Snapshot.Node == "":
 		return nil, errors.New("the configuration in the announcer's plan cannot be read")
 	case rd.scope.Repeated && time.Since(rd.probedAt) < probeInterval:
-		moved := func(p model.Probe) bool { return f.Verdict(p.Verdict.Address).Owner != p.Verdict.Owner }
+		moved := func(p model.Probe) bool { return set.Verdict(p.Verdict.Address).Owner != p.Verdict.Owner }
 		return slices.DeleteFunc(slices.Clone(rd.probes), moved), nil
 	}
 
 	// Recompute the verdicts, because their JSON form lacks details of the owner's interfaces.
-	all := plan.Decide(f.Snapshot)
+	all := plan.Decide(set.Snapshot)
 	if len(all) > sampleFirst {
 		rd.changed.sortNewestFirst(all)
 	}
 	announced := countAnnounced(all)
-	chosen := rd.scope.Try(f, all)
+	chosen := rd.scope.Try(set, all)
 	slices.SortFunc(chosen, func(a, b plan.Verdict) int { return a.Address.Compare(b.Address) })
 	rd.sampled = len(chosen) > 0 && countAnnounced(chosen) < announced
 
 	probes := make([]model.Probe, len(chosen))
-	var answerers []string
+	var responders []string
 	for i, v := range chosen {
-		answerers = append(answerers, v.Answerer())
+		responders = append(responders, v.Answerer())
 		probes[i].Verdict = v
 	}
 	if !rd.wholePages {
-		rd.addSummaries(ctx, a, answerers) // first, because an owner's wait may end during the probe
+		rd.addSummaries(ctx, a, responders) // first, because an owner's wait may end during the probe
 	}
-	routed := advertisers(f.Snapshot, chosen)
-	questions := assign(f, routed, probes)
+	routed := advertisers(set.Snapshot, chosen)
+	questions := assign(set, routed, probes)
 	cluster.Parallel(
 		func() { rd.runProbes(ctx, a, questions) },
 		func() {
 			if rd.scope.Routes {
-				addSpeakers(ctx, a, f, routed, probes)
+				addSpeakers(ctx, a, set, routed, probes)
 			}
 		},
 	)
@@ -72,7 +72,7 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 	}
 	// Do not cache the probes of IPs whose owner was not responding yet. A later Read could no
 	// longer explain their failure.
-	rd.probes = slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return f.Withholds(&p.Verdict) })
+	rd.probes = slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return set.NotResponding(&p.Verdict) })
 	rd.probedAt = time.Now()
 	return probes, nil
 }
@@ -92,12 +92,12 @@ func advertisers(s plan.Snapshot, verdicts []plan.Verdict) map[netip.Addr][]stri
 // addSpeakers sets Speakers in each probe to the BGP state of some of the nodes that should
 // advertise its IP, according to routed. It reads these nodes' full plans, because summaries
 // contain no routes.
-func addSpeakers(ctx context.Context, a *cluster.Announcers, f fleet.Fleet, routed map[netip.Addr][]string, probes []model.Probe) {
-	down := debugapi.NodeSet{Names: f.WithoutSession()}
+func addSpeakers(ctx context.Context, a *cluster.Announcers, set reports.Set, routed map[netip.Addr][]string, probes []model.Probe) {
+	down := debugapi.NodeSet{Names: set.WithoutSession()}
 	chosen := make([][]string, len(probes))
 	speakers := map[string]*model.Speaker{}
 	for i := range probes {
-		chosen[i], probes[i].Unasked = chooseSpeakers(routed[probes[i].Verdict.Address], down)
+		chosen[i], probes[i].NotQueried = chooseSpeakers(routed[probes[i].Verdict.Address], down)
 		for _, node := range chosen[i] {
 			speakers[node] = &model.Speaker{Node: node}
 		}
@@ -106,7 +106,7 @@ func addSpeakers(ctx context.Context, a *cluster.Announcers, f fleet.Fleet, rout
 	g.SetLimit(cluster.MaxConcurrentRequests)
 	for _, speaker := range speakers {
 		g.Go(func() error {
-			if err := askSpeaker(ctx, a, speaker); err != nil {
+			if err := readSpeaker(ctx, a, speaker); err != nil {
 				speaker.Why = err.Error()
 			}
 			return nil
@@ -122,7 +122,7 @@ func addSpeakers(ctx context.Context, a *cluster.Announcers, f fleet.Fleet, rout
 
 // chooseSpeakers picks up to maxSpeakers nodes with a BGP session, and as many that are in down,
 // which have none. unasked is the number of remaining nodes with a session.
-func chooseSpeakers(nodes []string, down debugapi.NodeSet) (chosen []string, unasked int) {
+func chooseSpeakers(nodes []string, down debugapi.NodeSet) (chosen []string, notQueried int) {
 	count := map[bool]int{} // by whether they are down
 	for _, node := range nodes {
 		isDown := down.Has(node)
@@ -134,9 +134,9 @@ func chooseSpeakers(nodes []string, down debugapi.NodeSet) (chosen []string, una
 	return chosen, max(0, count[false]-maxSpeakers)
 }
 
-// askSpeaker fetches the full plan of speaker.Node, and copies its BGP peerings and sessions into
+// readSpeaker fetches the full plan of speaker.Node, and copies its BGP peerings and sessions into
 // speaker.
-func askSpeaker(ctx context.Context, a *cluster.Announcers, speaker *model.Speaker) error {
+func readSpeaker(ctx context.Context, a *cluster.Announcers, speaker *model.Speaker) error {
 	p, err := a.Plan(ctx, speaker.Node)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ const repeatBatchSize = 4
 //  1. All probes. With Scope.PodsAfterFailure, only the probes of the Service IPs.
 //  2. With Scope.PodsAfterFailure, the probes of the pods that are still needed.
 //  3. The probes that have timed out, a few at a time.
-func (rd reading) runProbes(ctx context.Context, a *cluster.Announcers, byNode map[string][]*question) {
+func (rd reading) runProbes(ctx context.Context, a *cluster.Announcers, byNode map[string][]*probeSet) {
 	rd.firstRound().run(ctx, a, byNode)
 	if rd.scope.PodsAfterFailure {
 		rd.podRound(byNode).run(ctx, a, byNode)
@@ -40,37 +40,37 @@ func (rd reading) runProbes(ctx context.Context, a *cluster.Announcers, byNode m
 // Scope.PodsAfterFailure is set.
 func (rd reading) firstRound() round {
 	r := round{batchSize: debugapi.MaxChecks}
-	r.choose = func(_ string, q *question) debugapi.Question {
+	r.choose = func(_ string, q *probeSet) debugapi.Question {
 		part := q.Question
 		if rd.scope.PodsAfterFailure {
 			part.PodsOn = nil
 		}
 		return part
 	}
-	r.merge = func(q *question, answer model.Known[debugapi.Check]) { q.answer = answer }
+	r.merge = func(q *probeSet, answer model.Known[debugapi.Check]) { q.result = answer }
 	return r
 }
 
 // podRound returns the round that probes pods directly, for the IPs whose first round failed or was
 // inconclusive.
-func (rd reading) podRound(byNode map[string][]*question) round {
-	services := servicesByAddress(rd.m.Fleet.Snapshot)
+func (rd reading) podRound(byNode map[string][]*probeSet) round {
+	services := servicesByAddress(rd.m.Reports.Snapshot)
 	failedNodes := map[string]bool{} // another request would probably wait for a timeout again
 	for node, questions := range byNode {
-		failedNodes[node] = slices.ContainsFunc(questions, func(q *question) bool { return q.answer.Why != "" })
+		failedNodes[node] = slices.ContainsFunc(questions, func(q *probeSet) bool { return q.result.Why != "" })
 	}
 	r := round{batchSize: debugapi.MaxChecks}
-	r.choose = func(node string, q *question) debugapi.Question {
+	r.choose = func(node string, q *probeSet) debugapi.Question {
 		if failedNodes[node] || !needsPodProbes(q.probe, services[q.Address]) {
 			return debugapi.Question{}
 		}
 		return debugapi.Question{Address: q.Address, PodsOn: q.PodsOn}
 	}
-	r.merge = func(q *question, answer model.Known[debugapi.Check]) {
+	r.merge = func(q *probeSet, answer model.Known[debugapi.Check]) {
 		if answer.Why == "" {
-			q.answer.Value.Address = q.Address
-			q.answer.Value.Pods = answer.Value.Pods
-			q.answer.Value.ReadyPods = answer.Value.ReadyPods
+			q.result.Value.Address = q.Address
+			q.result.Value.Pods = answer.Value.Pods
+			q.result.Value.ReadyPods = answer.Value.ReadyPods
 		}
 	}
 	return r
@@ -78,17 +78,17 @@ func (rd reading) podRound(byNode map[string][]*question) round {
 
 // repeatRound returns the round that repeats the probes that have timed out.
 func (rd reading) repeatRound() round {
-	services := servicesByAddress(rd.m.Fleet.Snapshot)
-	deadNodes := rd.m.SilentMachines()
+	services := servicesByAddress(rd.m.Reports.Snapshot)
+	deadNodes := rd.m.UnreachableNodes()
 	r := round{batchSize: repeatBatchSize}
-	r.choose = func(_ string, q *question) debugapi.Question {
+	r.choose = func(_ string, q *probeSet) debugapi.Question {
 		// A ready pod on a dead node explains timeouts, and commands must stay fast during an outage.
 		if hasPodOn(services[q.Address], deadNodes) {
 			return debugapi.Question{}
 		}
-		return timedOutPaths(q.answer.Value)
+		return timedOutPaths(q.result.Value)
 	}
-	r.merge = func(q *question, answer model.Known[debugapi.Check]) { replaceTimeouts(&q.answer.Value, answer) }
+	r.merge = func(q *probeSet, answer model.Known[debugapi.Check]) { replaceTimeouts(&q.result.Value, answer) }
 	return r
 }
 
@@ -97,21 +97,21 @@ type round struct {
 	batchSize int // addresses per HTTP request
 
 	// choose returns the part to send. A part without probes is not sent.
-	choose func(node string, q *question) debugapi.Question
+	choose func(node string, q *probeSet) debugapi.Question
 
 	// merge adds the answer for that part to q.answer.
-	merge func(q *question, answer model.Known[debugapi.Check])
+	merge func(q *probeSet, answer model.Known[debugapi.Check])
 }
 
 // request contains the probes that one node sends for one IP in one round.
 type request struct {
 	debugapi.Question
-	whole  *question
-	answer model.Known[debugapi.Check]
+	whole  *probeSet
+	result model.Known[debugapi.Check]
 }
 
 // run sends the round to all nodes in parallel, and then updates the probes.
-func (r round) run(ctx context.Context, a *cluster.Announcers, byNode map[string][]*question) {
+func (r round) run(ctx context.Context, a *cluster.Announcers, byNode map[string][]*probeSet) {
 	requests := map[string][]*request{}
 	for node, questions := range byNode {
 		for _, q := range questions {
@@ -132,19 +132,19 @@ func (r round) run(ctx context.Context, a *cluster.Announcers, byNode map[string
 	_ = g.Wait() // each answer has its own error
 	for node := range requests {
 		for _, sent := range requests[node] {
-			r.merge(sent.whole, sent.answer)
+			r.merge(sent.whole, sent.result)
 			sent.whole.store(node)
 		}
 	}
 }
 
 // store copies the result of q, which node has reported, into the IP's model.Probe.
-func (q *question) store(node string) {
+func (q *probeSet) store(node string) {
 	if q.AsClient {
-		q.probe.Check = q.answer
+		q.probe.Check = q.result
 	}
-	if q.answer.Value.Address.IsValid() {
-		q.probe.Compared[node] = q.answer.Value
+	if q.result.Value.Address.IsValid() {
+		q.probe.Compared[node] = q.result.Value
 	}
 }
 
@@ -162,10 +162,10 @@ func (r round) send(ctx context.Context, a *cluster.Announcers, node string, req
 		unsent = unsent[len(batch):]
 		var checks []debugapi.Check
 		if err == nil {
-			checks, err = askForChecks(ctx, a, node, batch)
+			checks, err = requestProbes(ctx, a, node, batch)
 		}
 		for _, q := range batch {
-			q.answer = answerFor(q.Address, checks, err)
+			q.result = resultFor(q.Address, checks, err)
 		}
 		// If every address of a small batch has timed out, the load was not the cause. Small
 		// batches would then only make the user wait.
@@ -176,9 +176,9 @@ func (r round) send(ctx context.Context, a *cluster.Announcers, node string, req
 	}
 }
 
-// answerFor returns the element of checks for address. The result is unknown if err, the error of
+// resultFor returns the element of checks for address. The result is unknown if err, the error of
 // the batch, is set or the address is missing.
-func answerFor(address netip.Addr, checks []debugapi.Check, err error) model.Known[debugapi.Check] {
+func resultFor(address netip.Addr, checks []debugapi.Check, err error) model.Known[debugapi.Check] {
 	check, found := find(checks, func(c debugapi.Check) bool { return c.Address == address })
 	if err == nil && !found {
 		err = errors.New("its answer lacks the address")
@@ -186,8 +186,8 @@ func answerFor(address netip.Addr, checks []debugapi.Check, err error) model.Kno
 	return model.KnownIf(check, err)
 }
 
-// askForChecks has the announcer on node run a batch of probes, and returns the results.
-func askForChecks(ctx context.Context, a *cluster.Announcers, node string, batch []*request) ([]debugapi.Check, error) {
+// requestProbes has the announcer on node run a batch of probes, and returns the results.
+func requestProbes(ctx context.Context, a *cluster.Announcers, node string, batch []*request) ([]debugapi.Check, error) {
 	t, ok := a.On(node)
 	if !ok {
 		return nil, errors.New("its announcer has no running Pod")

@@ -131,7 +131,7 @@ func probeTenAddresses(t *testing.T, rd reading, edit func(*plan.Service), outco
 	}))
 
 	probes := make([]model.Probe, 10)
-	var questions []*question
+	var questions []*probeSet
 	for i := range probes {
 		address := netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)})
 		svc := plan.Service{Namespace: "shop", Name: address.String(), Addresses: []netip.Addr{address}}
@@ -140,12 +140,12 @@ func probeTenAddresses(t *testing.T, rd reading, edit func(*plan.Service), outco
 		if edit != nil {
 			edit(&svc)
 		}
-		rd.m.Fleet.Snapshot.Services = append(rd.m.Fleet.Snapshot.Services, svc)
+		rd.m.Reports.Snapshot.Services = append(rd.m.Reports.Snapshot.Services, svc)
 		probes[i].Compared = map[string]debugapi.Check{}
 		q := debugapi.Question{Address: address, AsClient: true, Through: []string{"n3"}, PodsOn: []string{"n3"}}
-		questions = append(questions, &question{Question: q, probe: &probes[i]})
+		questions = append(questions, &probeSet{Question: q, probe: &probes[i]})
 	}
-	rd.runProbes(t.Context(), cluster.AnnouncerAt(server.URL, time.Minute), map[string][]*question{"n2": questions})
+	rd.runProbes(t.Context(), cluster.AnnouncerAt(server.URL, time.Minute), map[string][]*probeSet{"n2": questions})
 	server.Close()
 	return probes, strings.Join(requests, " ")
 }
@@ -170,7 +170,7 @@ func TestTimeoutsAreRepeatedAFewAtATime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			rd := reading{m: &model.Cluster{}}
 			if test.deadNode != "" {
-				rd.m.Fleet.Plan.Outages = []debugapi.Outage{{Node: test.deadNode, Cause: plan.CauseMachineSilent}}
+				rd.m.Reports.Plan.Outages = []debugapi.Outage{{Node: test.deadNode, Cause: plan.CauseMachineSilent}}
 			}
 			probes, requests := probeTenAddresses(t, rd, nil, test.outcomes)
 			if got := outcomesOf(probes); got != string(test.want) || requests != test.requests {

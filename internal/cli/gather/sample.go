@@ -7,8 +7,8 @@ import (
 
 	v1 "k8s.io/api/core/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -22,28 +22,28 @@ const (
 
 // A Chooser selects the IPs to probe. It receives the election results for all IPs, the most
 // recently changed first, and may modify that slice.
-type Chooser func(fleet.Fleet, []plan.Verdict) []plan.Verdict
+type Chooser func(reports.Set, []plan.Verdict) []plan.Verdict
 
 // TryAllUsage describes the flag --try-all, by which a command takes All instead of a sample.
 const TryAllUsage = "try every address, and not only a sample"
 
 // All is a Chooser that selects every announced IP for probing.
-func All(_ fleet.Fleet, all []plan.Verdict) []plan.Verdict {
+func All(_ reports.Set, all []plan.Verdict) []plan.Verdict {
 	return slices.DeleteFunc(all, func(v plan.Verdict) bool { return !isAnnounced(v) })
 }
 
 // SampleIfAllRun is a Chooser that selects the same IPs for probing as Sample, or none if an
 // announcer is missing, because that outage would explain every failure.
-func SampleIfAllRun(f fleet.Fleet, all []plan.Verdict) []plan.Verdict {
-	if slices.ContainsFunc(f.Troubles(time.Now()), func(t fleet.Trouble) bool { return t.Gone }) {
+func SampleIfAllRun(set reports.Set, all []plan.Verdict) []plan.Verdict {
+	if slices.ContainsFunc(set.Problems(time.Now()), func(t reports.Problem) bool { return t.Gone }) {
 		return nil
 	}
-	return Sample(f, all)
+	return Sample(set, all)
 }
 
 // Sample is a Chooser that selects a limited number of announced IPs for probing: the most recently
 // changed, and then one for each further combination of owner, interface and family.
-func Sample(_ fleet.Fleet, all []plan.Verdict) (chosen []plan.Verdict) {
+func Sample(_ reports.Set, all []plan.Verdict) (chosen []plan.Verdict) {
 	seen := map[string]bool{}
 	for _, v := range all {
 		kind := fmt.Sprint(v.Owner, v.OwnerLinks, v.Address.Is4())

@@ -10,7 +10,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -30,7 +30,7 @@ func TestSampleBeginsWithTheLastChangeAndCoversEachOwner(t *testing.T) {
 	changed.set(services)
 	changed.sortNewestFirst(all)
 	var got []byte
-	for _, v := range Sample(fleet.Fleet{}, all) {
+	for _, v := range Sample(reports.Set{}, all) {
 		got = append(got, v.Address.As4()[3])
 	}
 	if want := []byte{0, 18, 17, 16, 15, 14, 13, 12, 11, 10, 9, 8, 7, 6, 5, 4, 1}; !slices.Equal(got, want) {

@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
@@ -55,7 +55,7 @@ type history struct {
 	Entries []debugapi.Entry `json:"entries"`
 	Unread  []unread         `json:"unread"`
 
-	troubles []fleet.Trouble
+	troubles []reports.Problem
 }
 
 // unread is a journal that is missing from a history.
@@ -110,7 +110,7 @@ func Read(ctx context.Context, c *cluster.Cluster, since time.Duration) (h histo
 	var journals gather.Journals
 	cluster.Parallel(
 		func() { journals = gather.ReadJournals(ctx, a, a.Targets, since) },
-		func() { h.troubles = a.ReadFleet(ctx).Troubles(time.Now()) },
+		func() { h.troubles = a.ReadReports(ctx).Problems(time.Now()) },
 	)
 	failure := errors.New("there is no announcer")
 	h.Unread = []unread{}

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/subnet"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -45,7 +45,7 @@ type effect struct {
 type impactChecker struct {
 	survey       balancer.Snapshot
 	activeConfig *config.Config // nil: none
-	hosts        fleet.Fleet    // empty: no announcer has answered
+	hosts        reports.Set    // empty: no announcer has answered
 	asked        bool           // this program has tried to learn the subnets from an announcer
 	uses         poolcheck.Uses
 

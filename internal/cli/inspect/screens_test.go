@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/exit"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/test/fakeapi"
 	"github.com/ccm-baremetal/ccm-baremetal/test/golden"
@@ -24,7 +24,7 @@ type pluginCluster struct {
 	subnets []netip.Prefix
 }
 
-func (c *pluginCluster) Hosts(context.Context) (f fleet.Fleet) {
+func (c *pluginCluster) Hosts(context.Context) (f reports.Set) {
 	f.Plan.World.Links = []plan.Link{{Name: "eth0", Prefixes: c.subnets}}
 	return f
 }

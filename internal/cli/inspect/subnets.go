@@ -10,9 +10,9 @@ import (
 	"go4.org/netipx"
 	"k8s.io/apimachinery/pkg/api/meta"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/kubeclient"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -20,7 +20,7 @@ import (
 // A HostSource is a Cluster that can also ask announcers, and read what the controller may not.
 type HostSource interface {
 	// Hosts returns what the announcers say of their nodes. It may be empty.
-	Hosts(ctx context.Context) fleet.Fleet
+	Hosts(ctx context.Context) reports.Set
 
 	// APIServerAddresses returns those by which clients reach it.
 	APIServerAddresses(ctx context.Context, client kubeclient.Client) []netip.AddrPort

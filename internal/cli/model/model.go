@@ -14,8 +14,8 @@ import (
 	discovery "k8s.io/api/discovery/v1"
 	networking "k8s.io/api/networking/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/poolcheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/report"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -49,8 +49,8 @@ type Cluster struct {
 	DaemonSet  Known[*appsv1.DaemonSet]
 	OwnPods    Known[[]v1.Pod] // the controller's and the announcer's
 	Lease      Known[*coordination.Lease]
-	Written    Known[Document] // the user's ConfigMap
-	Accepted   Known[Document] // the controller's copy of the active configuration
+	Written    Known[Configuration] // the user's ConfigMap
+	Accepted   Known[Configuration] // the controller's copy of the active configuration
 
 	// LeaseRenewed is true if the Lease looked expired, but its holder then renewed it.
 	LeaseRenewed bool
@@ -61,7 +61,7 @@ type Cluster struct {
 	NotCreated   []v1.Event      // why the DaemonSet's pods are refused, if it has none
 
 	// The announcers.
-	Fleet   fleet.Fleet
+	Reports reports.Set
 	History []debugapi.Entry // merged from a few announcers' journals
 	Probes  Known[[]Probe]
 	Sampled bool                        // the Probes leave out some announced addresses, because there are many
@@ -102,8 +102,8 @@ type Cluster struct {
 	Ingresses map[netip.Addr][]string
 }
 
-// Document is the user's or the accepted ConfigMap, with its parsed configuration.
-type Document struct {
+// Configuration is the user's or the accepted ConfigMap, with its parsed configuration.
+type Configuration struct {
 	ConfigMap *v1.ConfigMap
 	Config    config.Config // zero if there is none, or if it has Errors
 	Errors    string
@@ -112,7 +112,7 @@ type Document struct {
 
 // Text returns the unparsed configuration, and whether the ConfigMap exists and has the key
 // config.yaml.
-func (d Document) Text() (text string, found bool) {
+func (d Configuration) Text() (text string, found bool) {
 	if d.ConfigMap == nil {
 		return "", false
 	}
@@ -121,7 +121,7 @@ func (d Document) Text() (text string, found bool) {
 }
 
 // Annotation returns the value of an annotation on the ConfigMap, or "" if either does not exist.
-func (d Document) Annotation(name string) string {
+func (d Configuration) Annotation(name string) string {
 	if d.ConfigMap == nil {
 		return ""
 	}
@@ -224,9 +224,9 @@ type ControlPlane struct {
 // Probe contains the results of probing one Service IP as a client would, and of probing its pods
 // directly.
 type Probe struct {
-	Verdict plan.Verdict // as plan.Decide returns it
-	Asker   string       // the node that acted as the client; empty if none could
-	Check   Known[debugapi.Check]
+	Verdict    plan.Verdict // as plan.Decide returns it
+	ClientNode string       // the node that acted as the client; empty if none could
+	Check      Known[debugapi.Check]
 
 	// Entries are the nodes through which the IP is probed, the owner first. Compared contains the
 	// results, by probing node.
@@ -235,8 +235,8 @@ type Probe struct {
 
 	// Speakers are some of the nodes that should advertise the IP by BGP. Unasked counts the
 	// remaining nodes, except those that report no session.
-	Speakers []Speaker
-	Unasked  int
+	Speakers   []Speaker
+	NotQueried int
 }
 
 // Entry is a node at which requests for an address enter the cluster.

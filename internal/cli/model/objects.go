@@ -125,10 +125,10 @@ func (c *Cluster) RecentlyOverwritten(svc *v1.Service) bool {
 	})
 }
 
-// SilentMachines returns the nodes that the announcers report as unreachable, as opposed to nodes
+// UnreachableNodes returns the nodes that the announcers report as unreachable, as opposed to nodes
 // on which only the announcer is down.
-func (c *Cluster) SilentMachines() (nodes []string) {
-	for _, o := range c.Fleet.Plan.Outages {
+func (c *Cluster) UnreachableNodes() (nodes []string) {
+	for _, o := range c.Reports.Plan.Outages {
 		if o.Cause == plan.CauseMachineSilent {
 			nodes = append(nodes, o.Node)
 		}

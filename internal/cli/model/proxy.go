@@ -11,7 +11,7 @@ import (
 // Proxy detects the cluster's service proxy, such as kube-proxy in IPVS mode or Cilium, from the
 // data that was read.
 func (c *Cluster) Proxy() serviceproxy.Proxy {
-	e := serviceproxy.Evidence{Interfaces: c.Fleet.Plan.Interfaces(), KubeProxyMode: c.KubeProxy.Value.Mode}
+	e := serviceproxy.Evidence{Interfaces: c.Reports.Plan.Interfaces(), KubeProxyMode: c.KubeProxy.Value.Mode}
 	if e.KubeProxyMode == "" && c.KubeProxy.Value.Kind != "" {
 		e.KubeProxyMode = "iptables" // its default
 	}

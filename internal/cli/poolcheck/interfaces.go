@@ -27,14 +27,14 @@ func OnOtherInterfaces(c config.Config, members []plan.Member) (warnings []Warni
 			continue
 		}
 		for _, r := range pool.Ranges {
-			home, subnet, found := linkOf(r, links)
+			subnetLink, subnet, found := linkOf(r, links)
 			reached := slices.ContainsFunc(ads, func(ad config.Advertisement) bool {
 				meantForPool := len(ad.Pools) > 0 || len(c.Pools) == 1
 				return mayReach(*ad.Layer2, r, links, meantForPool)
 			})
 			if found && !reached {
 				warnings = append(warnings, newWarning(i, pool,
-					fmt.Sprintf("lies in %s, the subnet of %s, but is announced only on %s, so hosts in that subnet cannot reach it", subnet, home, namedInterfaces(ads)),
+					fmt.Sprintf("lies in %s, the subnet of %s, but is announced only on %s, so hosts in that subnet cannot reach it", subnet, subnetLink, namedInterfaces(ads)),
 					fmt.Sprintf("give it an advertisement of its own, {pools: [%s], layer2: {}}, and list the pools of the other advertisements", pool.Name)))
 				break
 			}

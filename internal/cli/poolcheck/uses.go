@@ -90,7 +90,7 @@ func (u Uses) InPools(c config.Config, services []*v1.Service, reserved []netip.
 			holder := string(balancer.KeyOf(holders[address][0]))
 			warnings = append(warnings, newWarning(index, pool, seen+", and the Service "+holder+" has it too",
 				exclude+" and give the Service another address; if it is meant for the Service, remove its other use"))
-		case mayBeGiven(c, pool, address):
+		case mayBeAllocated(c, pool, address):
 			warnings = append(warnings, newWarning(index, pool, seen+", and a Service that gets it would take its traffic", exclude))
 		}
 	}
@@ -122,9 +122,9 @@ func (u Uses) intended(address netip.Addr, holders []*v1.Service) bool {
 	})
 }
 
-// mayBeGiven reports whether pool could realistically allocate address: the pool is active, and the
+// mayBeAllocated reports whether pool could realistically allocate address: the pool is active, and the
 // IP is neither excluded nor a SLAAC address in a whole /64.
-func mayBeGiven(c config.Config, pool config.Pool, address netip.Addr) bool {
+func mayBeAllocated(c config.Config, pool config.Pool, address netip.Addr) bool {
 	excluded := slices.ContainsFunc(c.Nodes.Exclude, func(r netipx.IPRange) bool { return r.Contains(address) })
 	return pool.State == config.Active && !excluded && !isAutoconfigured(pool, address)
 }

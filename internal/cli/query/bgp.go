@@ -76,8 +76,8 @@ func newBGPCommand(o Options) *cobra.Command {
 			list.Sessions = only(list.Sessions, peer)
 		}
 		if s.live && !s.oneNode && len(s.Snapshot.Config.BGP.Peers) > 0 {
-			o.Cluster.AddAllSummaries(ctx, s.Fleet)
-			overview := newOverview(s.Fleet, list, peer, time.Now())
+			o.Cluster.AddAllSummaries(ctx, s.Set)
+			overview := newOverview(s.Set, list, peer, time.Now())
 			if peer != "" && len(overview.Rows) == 0 {
 				return nil, fmt.Errorf("no node reports a session with a peer %q", peer)
 			}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -48,14 +48,14 @@ type UnreadNode struct {
 }
 
 // newOverview returns the sessions of all nodes with a peer, or with all peers if peer is empty.
-func newOverview(f fleet.Fleet, detail Sessions, peer string, now time.Time) Overview {
+func newOverview(f reports.Set, detail Sessions, peer string, now time.Time) Overview {
 	o := Overview{Sessions: detail, Rows: []OverviewRow{}, Unread: []UnreadNode{}, now: now}
 	unread := map[string]string{}
 	maps.Copy(unread, f.Unread)
 	for _, node := range slices.Sorted(maps.Keys(f.Summaries)) {
 		s := f.Summaries[node]
 		if s.Waiting != "" {
-			unread[node] = NotSynced{node, fleet.Waiting(s.Waiting)}.Error()
+			unread[node] = NotSynced{node, reports.Waiting(s.Waiting)}.Error()
 			continue
 		}
 		before := len(o.Rows)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -146,7 +146,7 @@ func newExplainCommand(o Options) *cobra.Command {
 	return o.command(cmd, func(ctx context.Context, s subject, args []string) (output.Printer, error) {
 		answer, err := Explain(s.Plan, o.resolveName(s.Plan, args[0]))
 		if err == nil && s.live {
-			o.Cluster.Amend(ctx, s.Fleet, answer.Addresses)
+			o.Cluster.Amend(ctx, s.Set, answer.Addresses)
 		}
 		return answer, err
 	})
@@ -154,8 +154,8 @@ func newExplainCommand(o Options) *cobra.Command {
 
 // Confirm adds what the nodes say of themselves. While announcers do not hear each other,
 // the owner is the node that answers, whatever the page has elected.
-func (e *Explanation) Confirm(f fleet.Fleet) {
-	e.AnsweredBy = f.Answerers(e.Address)
+func (e *Explanation) Confirm(f reports.Set) {
+	e.AnsweredBy = f.Responders(e.Address)
 	e.partitioned = f.OwnerUncertain(e.Address, e.Owner)
 	if e.partitioned && len(e.AnsweredBy) > 0 {
 		e.Owner, e.StandIn = e.AnsweredBy[0], ""

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/timeline"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
@@ -109,12 +109,12 @@ func (e Explanation) printCandidates(w io.Writer) {
 			text += fmt.Sprintf(", preferred with weight %d", c.Weight)
 		}
 		if c.Tier != normal {
-			text += ": " + fleet.DescribeReason(c.Tier, c.Note)
+			text += ": " + reports.DescribeReason(c.Tier, c.Note)
 		}
 		line(w, title(i, "candidates"), text)
 	}
 	for i, x := range e.Excluded {
-		line(w, title(i, "left out"), x.Node+": "+fleet.DescribeReason(x.Reason, x.Note))
+		line(w, title(i, "left out"), x.Node+": "+reports.DescribeReason(x.Reason, x.Note))
 	}
 }
 
@@ -153,7 +153,7 @@ func (e Explanation) printRouters(w io.Writer) {
 	}
 	for _, h := range e.Routers {
 		if h.Reason != "" {
-			line(w, title(mute, "no route from"), h.Node+": "+fleet.DescribeReason(h.Reason, h.Note))
+			line(w, title(mute, "no route from"), h.Node+": "+reports.DescribeReason(h.Reason, h.Note))
 			mute++
 		}
 	}
@@ -185,7 +185,7 @@ func line(w io.Writer, title, text string) {
 func title(i int, text string) string { return output.If(i == 0, text) }
 
 // because says a reason and what it means.
-func because(r plan.Reason) string { return fleet.DescribeReason(r, "") }
+func because(r plan.Reason) string { return reports.DescribeReason(r, "") }
 
 // String says where the endpoints are, for people.
 func (e Endpoints) String() string {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
@@ -39,7 +39,7 @@ func TestExplainTakesTheReasonFromTheOwnersSummary(t *testing.T) {
 	e := &answer.Addresses[0]
 	p.Answering = nil
 	p.Orders = []debugapi.Order{waitsForKubeProxy}
-	e.Confirm(fleet.Fleet{Summaries: map[string]debugapi.Summary{e.Owner: p.Summary()}})
+	e.Confirm(reports.Set{Summaries: map[string]debugapi.Summary{e.Owner: p.Summary()}})
 	if want := (HeldBack{e.Owner, plan.Wait, "KubeProxyPending", "the address is new"}); e.HeldBack == nil || *e.HeldBack != want {
 		t.Errorf("got %+v, want %+v", e.HeldBack, want)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/input"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/sanitize"
@@ -52,18 +52,18 @@ type Options struct {
 // Cluster knows more than one page does. It is not asked about a saved page.
 type Cluster interface {
 	// Confirm adds to a page what the announcers that it misses say of themselves.
-	Confirm(ctx context.Context, p debugapi.Plan) fleet.Fleet
+	Confirm(ctx context.Context, p debugapi.Plan) reports.Set
 
 	// AddAllSummaries adds to f the summaries of all announcers that have not been asked yet.
-	AddAllSummaries(ctx context.Context, f fleet.Fleet)
+	AddAllSummaries(ctx context.Context, f reports.Set)
 
 	// Amend adds to what the page explains.
-	Amend(ctx context.Context, f fleet.Fleet, answer []Explanation)
+	Amend(ctx context.Context, f reports.Set, answer []Explanation)
 }
 
 // subject is what a command answers from.
 type subject struct {
-	fleet.Fleet
+	reports.Set
 	live    bool // Options.Cluster may be asked for more
 	oneNode bool // the user has chosen the announcer
 }
@@ -96,12 +96,12 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, subjec
 		}
 		s := subject{live: o.Cluster != nil && !cmd.Flags().Changed("file"), oneNode: cmd.Flags().Changed("node")}
 		if s.live {
-			s.Fleet = o.Cluster.Confirm(cmd.Context(), p)
+			s.Set = o.Cluster.Confirm(cmd.Context(), p)
 		} else {
-			s.Fleet = fleet.Of(p)
+			s.Set = reports.FromPlan(p)
 		}
 		if format.IsText() {
-			PrintTroubles(cmd.OutOrStdout(), s.Troubles(time.Now()))
+			PrintTroubles(cmd.OutOrStdout(), s.Problems(time.Now()))
 		}
 		out, err := answer(cmd.Context(), s, args)
 		if err != nil {
@@ -117,11 +117,11 @@ func (o Options) command(cmd *cobra.Command, answer func(context.Context, subjec
 }
 
 // PrintTroubles prints one line per node problem and then a blank line, or nothing if there are none.
-func PrintTroubles(w io.Writer, troubles []fleet.Trouble) {
+func PrintTroubles(w io.Writer, troubles []reports.Problem) {
 	if len(troubles) == 0 {
 		return
 	}
-	for _, t := range fleet.Merge(troubles) {
+	for _, t := range reports.Merge(troubles) {
 		fmt.Fprintln(w, sanitize.Line(t.Text))
 	}
 	fmt.Fprintln(w)
@@ -139,7 +139,7 @@ func read(cmd *cobra.Command, pages Pages) (debugapi.Plan, error) {
 // NotSynced is the error of a page that shows nothing yet.
 type NotSynced struct {
 	Node string
-	Why  fleet.Waiting
+	Why  reports.Waiting
 }
 
 func (s NotSynced) Error() string {
@@ -157,7 +157,7 @@ func Read(page io.Reader) (debugapi.Plan, error) {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
 	if why := p.Waiting(); why != "" {
-		return p, NotSynced{p.World.Node, fleet.Waiting(why)}
+		return p, NotSynced{p.World.Node, reports.Waiting(why)}
 	}
 	if p.World.Node == "" {
 		return p, errors.New("read the plan: this is not a /debug/plan page")

@@ -11,11 +11,11 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
@@ -39,7 +39,7 @@ type PoolList struct {
 	Pools   []inspect.Pool    `json:"pools"`
 	Waiting []inspect.Waiting `json:"waiting"`
 
-	troubles []fleet.Trouble
+	troubles []reports.Problem
 }
 
 // NewPoolsCommand returns the command pools.
@@ -56,7 +56,7 @@ func NewPoolsCommand(c *cluster.Cluster) *cobra.Command {
 			return nil, err
 		}
 		a := allocations(m)
-		return PoolList{a.Pools, a.Waiting, diagnose.Troubles(m)}, nil
+		return PoolList{a.Pools, a.Waiting, diagnose.Problems(m)}, nil
 	})
 }
 

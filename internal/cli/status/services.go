@@ -11,9 +11,9 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
@@ -36,7 +36,7 @@ type ServiceList struct {
 	Services []diagnose.Service `json:"services"`
 	Others   []diagnose.Other   `json:"others"`
 
-	troubles []fleet.Trouble
+	troubles []reports.Problem
 }
 
 // NewServicesCommand returns the command services.
@@ -60,7 +60,7 @@ func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
 			return nil, err
 		}
 		ours, others := diagnose.Services(m)
-		return ServiceList{ours, others, diagnose.Troubles(m)}, nil
+		return ServiceList{ours, others, diagnose.Problems(m)}, nil
 	})
 	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "show the Services of all namespaces, as without -n")
 	return cmd

@@ -126,7 +126,7 @@ func newSummary(m *model.Cluster) Summary {
 	r := diagnose.Status(m)
 	return Summary{
 		Checks: r.Checks, Pools: Pools(m), Services: len(r.Services), Tried: r.Tried, Unchecked: r.Unchecked,
-		Trouble: r.Trouble, Idle: r.Idle, Warnings: r.Warnings, Others: r.Others, rows: r.Rows(),
+		Trouble: r.Failing, Idle: r.Idle, Warnings: r.Warnings, Others: r.Others, rows: r.Rows(),
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -59,7 +59,7 @@ func (n uiNode) Summary() string {
 }
 
 // nodesOf returns a card for each Node, those in trouble first.
-func nodesOf(f fleet.Fleet, troubles []fleet.Trouble, services []uiService) []uiNode {
+func nodesOf(f reports.Set, troubles []reports.Problem, services []uiService) []uiNode {
 	p := f.Corrected()
 	cards := map[string]uiNode{}
 	for _, n := range p.World.Nodes {
@@ -97,7 +97,7 @@ func nodesOf(f fleet.Fleet, troubles []fleet.Trouble, services []uiService) []ui
 }
 
 // addressesByNode returns what each node announces, by layer 2 or by BGP.
-func addressesByNode(f fleet.Fleet, services []uiService) map[string][]*uiAddress {
+func addressesByNode(f reports.Set, services []uiService) map[string][]*uiAddress {
 	states := map[string]state{}
 	for _, s := range services {
 		states[s.Service] = s.State

@@ -65,7 +65,7 @@ func (p uiPool) Full() bool { return p.Percent >= 90 || p.Waiting > 0 }
 
 // newPage puts the page together.
 func newPage(m *model.Cluster) uiPage {
-	report, p := diagnose.Status(m), m.Fleet.Corrected()
+	report, p := diagnose.Status(m), m.Reports.Corrected()
 	out := uiPage{Time: m.Now, Hash: m.Config().Hash, Others: report.Others, Versions: report.Check(diagnose.VersionsCheck).Seen}
 	if out.Hash != "" && m.Accepted.Value.ConfigMap == nil {
 		out.Hash += " (not accepted by a controller)"
@@ -83,11 +83,11 @@ func newPage(m *model.Cluster) uiPage {
 	for _, pool := range status.Pools(m) {
 		out.Pools = append(out.Pools, uiPool{pool, status.Percent(pool)})
 	}
-	if m.Fleet.Err != nil {
+	if m.Reports.Err != nil {
 		return out
 	}
 	out.Asked = p.World.Node
-	out.Nodes = nodesOf(m.Fleet, diagnose.Troubles(m), out.Services)
+	out.Nodes = nodesOf(m.Reports, diagnose.Problems(m), out.Services)
 	out.History = newHistory(m.Now, out.Nodes, m.History)
 	out.Sessions = query.NewSessions(p).Sessions
 	if p.ObserveOnly {
@@ -115,11 +115,11 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 		return "No configuration is active in namespace " + m.Namespace, bad
 	case diagnose.Worst(r.Checks) == diagnose.Fail:
 		return "The installation needs attention", bad
-	case m.Fleet.Silent:
+	case m.Reports.TimedOut:
 		return "No announcer answers", bad
 	case len(names[inDoubt]) > 0:
 		return some(inDoubt, "may be unreachable", "may be unreachable"), doubt
-	case len(m.Fleet.Partitioned()) > 0:
+	case len(m.Reports.Partitioned()) > 0:
 		return "Services may be unreachable: the announcers disagree", doubt
 	case r.Served.Verdict == diagnose.Unknown || len(names[notChecked]) > r.Unchecked:
 		return "It is not known whether all Services are served", doubt
@@ -141,7 +141,7 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 		text = fmt.Sprintf("All Services with pods are %s (%d)", word, count)
 	}
 	inTrouble := map[string]bool{}
-	for _, t := range diagnose.Troubles(m) {
+	for _, t := range diagnose.Problems(m) {
 		inTrouble[t.Node] = true
 	}
 	if len(inTrouble) > 0 {

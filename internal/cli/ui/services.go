@@ -116,7 +116,7 @@ func stateOf(s diagnose.Service, owners []string) state {
 	switch {
 	case s.Idle:
 		return noPods
-	case !s.Well():
+	case !s.Healthy():
 		return notServed
 	case s.InDoubt() || slices.Contains(owners, nobody):
 		return inDoubt
@@ -168,7 +168,7 @@ func (s uiService) Note() string {
 	if len(s.Owners) == 0 {
 		return s.Why()
 	}
-	return strings.Join(s.Remarks, "; ")
+	return strings.Join(s.Notes, "; ")
 }
 
 // ownersOf says who announces each address of a Service that the announcers know.

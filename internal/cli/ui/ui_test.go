@@ -21,8 +21,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/balancer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
@@ -35,11 +35,11 @@ func TestUIPage(t *testing.T) {
 	p := samples.Plan(t)
 	p.BGP = []debugapi.BGPSession{{Peer: "tor-a", Address: "192.0.2.1", Port: 179, ASN: 64501, State: "Idle", Why: "connection <refused>", Wanted: 3}}
 	history := samples.Night(time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC))
-	m := &model.Cluster{Now: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC), Plugin: "v1", Fleet: fleet.Of(p), History: history}
+	m := &model.Cluster{Now: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC), Plugin: "v1", Reports: reports.FromPlan(p), History: history}
 	m.Deployment.Value = &appsv1.Deployment{}
 	m.DaemonSet.Value = &appsv1.DaemonSet{Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 3, NumberReady: 3}}
 	m.Lease.Value = &coordination.Lease{Spec: coordination.LeaseSpec{HolderIdentity: new("ccm-1"), LeaseDurationSeconds: new(int32(15)), RenewTime: &metav1.MicroTime{Time: m.Now}}}
-	m.Accepted.Value = model.Document{ConfigMap: &v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: p.Document}}, Config: m.Fleet.Snapshot.Config}
+	m.Accepted.Value = model.Configuration{ConfigMap: &v1.ConfigMap{Data: map[string]string{config.ConfigMapKey: p.Document}}, Config: m.Reports.Snapshot.Config}
 	m.Written = m.Accepted
 	m.Allocations.Value.Pools = []balancer.PoolUse{
 		{Usage: ipam.Usage{Pool: "lan", Family: ipam.IPv4, Size: 4, Held: 1}, State: config.Active, Free: 3},
@@ -69,7 +69,7 @@ func TestUIPage(t *testing.T) {
 		}
 	}
 	out.Reset()
-	m.Fleet.Plan.ObserveOnly = true
+	m.Reports.Plan.ObserveOnly = true
 	m.History = nil
 	if err := render(&out, newPage(m)); err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestUIPage(t *testing.T) {
 		}
 	}
 	out.Reset()
-	m.Fleet = fleet.Fleet{Err: errors.New("forbidden")}
+	m.Reports = reports.Set{Err: errors.New("forbidden")}
 	if err := render(&out, newPage(m)); err != nil || strings.Contains(out.String(), "Recent moves") {
 		t.Errorf("%v: %s", err, out.String())
 	}

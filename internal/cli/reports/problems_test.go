@@ -1,4 +1,4 @@
-package fleet
+package reports
 
 import (
 	"net/netip"
@@ -29,7 +29,7 @@ func TestTroublesSayWhereTheAddressesAre(t *testing.T) {
 		}
 		p := debugapi.Plan{Verdicts: c.verdicts, Outages: []debugapi.Outage{o}, World: plan.Snapshot{Nodes: []plan.Node{{Name: "n1", Ready: true}}}}
 		got := ""
-		for _, trouble := range Of(p).Troubles(now) {
+		for _, trouble := range FromPlan(p).Problems(now) {
 			got += trouble.Text
 		}
 		if got != want {
@@ -42,12 +42,12 @@ func TestMergeNamesASharedTroubleOnce(t *testing.T) {
 	denied := func(resource string) string {
 		return "(" + resource + ` is forbidden: User "system:serviceaccount:lb:announcer" cannot list resource "` + resource + `" in API group "" at the cluster scope)`
 	}
-	f := Fleet{Summaries: map[string]debugapi.Summary{
+	f := Set{Summaries: map[string]debugapi.Summary{
 		"n1": {Waiting: "waiting for Services " + denied("services") + ", Nodes " + denied("nodes")},
 		"n2": {Waiting: "waiting for a configuration"},
 		"n3": {Waiting: "waiting for Nodes " + denied("nodes") + ", Services " + denied("services")},
 	}}
-	got := Merge(f.Troubles(time.Now()))
+	got := Merge(f.Problems(time.Now()))
 	const want = "n1 and n3: the announcer runs, but cannot begin: its service account has no permission to read nodes and services"
 	if len(got) != 2 || got[0].Text != want || got[1].Node != "n2" {
 		t.Errorf("got %+v", got)

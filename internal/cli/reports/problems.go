@@ -1,4 +1,4 @@
-package fleet
+package reports
 
 import (
 	"fmt"
@@ -17,8 +17,8 @@ import (
 // purpose.
 const removedThreshold = time.Hour
 
-// Trouble describes a problem of one node.
-type Trouble struct {
+// Problem describes a problem of one node.
+type Problem struct {
 	Node string
 	Text string // a sentence that begins with the node's name
 
@@ -40,15 +40,15 @@ type Trouble struct {
 
 // inState returns a problem with the text "NODE: STATE", which Merge can combine with other nodes
 // in the same state.
-func inState(node, state string) Trouble {
-	return Trouble{Node: node, Text: node + ": " + state, state: state}
+func inState(node, state string) Problem {
+	return Problem{Node: node, Text: node + ": " + state, state: state}
 }
 
 // Merge combines problems that differ only in their node. The result keeps the first node's fields,
 // and its Text lists all the nodes.
-func Merge(troubles []Trouble) (merged []Trouble) {
+func Merge(problems []Problem) (merged []Problem) {
 	nodes := map[string][]string{}
-	for _, t := range troubles {
+	for _, t := range problems {
 		if t.state == "" || nodes[t.state] == nil {
 			merged = append(merged, t)
 		}
@@ -63,43 +63,43 @@ func Merge(troubles []Trouble) (merged []Trouble) {
 	return merged
 }
 
-// Troubles returns the problems of all nodes: first partitioned and unsynced announcers, then
+// Problems returns the problems of all nodes: first partitioned and unsynced announcers, then
 // missing announcers, then unhealthy nodes. Times are formatted in the time zone of now.
-func (f Fleet) Troubles(now time.Time) []Trouble {
-	var out []Trouble
+func (set Set) Problems(now time.Time) []Problem {
+	var out []Problem
 	reported := map[string]bool{} // a node's own report takes precedence over the plan
-	if partitioned := f.Partitioned(); len(partitioned) > 0 {
-		out = append(out, f.partition(partitioned))
-		reported[f.Plan.World.Node] = true
+	if partitioned := set.Partitioned(); len(partitioned) > 0 {
+		out = append(out, set.partition(partitioned))
+		reported[set.Plan.World.Node] = true
 		for _, node := range partitioned {
 			reported[node] = true
 		}
 	}
-	for _, node := range slices.Sorted(maps.Keys(f.Summaries)) {
-		if why := Waiting(f.Summaries[node].Waiting); why != "" {
+	for _, node := range slices.Sorted(maps.Keys(set.Summaries)) {
+		if why := Waiting(set.Summaries[node].Waiting); why != "" {
 			t := inState(node, "the announcer runs, but cannot begin: "+why.String())
 			t.Waiting = why
 			out = append(out, t)
 			reported[node] = true
 		}
 	}
-	byPlan := slices.Concat(f.isolation(), f.missingAnnouncers(now), f.unfitMembers())
-	return append(out, slices.DeleteFunc(byPlan, func(t Trouble) bool { return reported[t.Node] })...)
+	byPlan := slices.Concat(set.isolation(), set.missingAnnouncers(now), set.unfitMembers())
+	return append(out, slices.DeleteFunc(byPlan, func(t Problem) bool { return reported[t.Node] })...)
 }
 
 // isolation returns a problem if the announcer that served the plan receives no gossip from any
 // other, so that its view may be wrong.
-func (f Fleet) isolation() []Trouble {
-	if !f.Snapshot.Confidence().HearsNobody() {
+func (set Set) isolation() []Problem {
+	if !set.Snapshot.Confidence().HearsNobody() {
 		return nil
 	}
-	return []Trouble{{Node: f.Snapshot.Node, Text: f.Snapshot.Node + ": hears no other announcer and may be cut off; this is its view"}}
+	return []Problem{{Node: set.Snapshot.Node, Text: set.Snapshot.Node + ": hears no other announcer and may be cut off; this is its view"}}
 }
 
 // missingAnnouncers returns a problem for each node whose announcer is missing, unless it appears
 // to have been removed on purpose.
-func (f Fleet) missingAnnouncers(now time.Time) (out []Trouble) {
-	p := f.Plan
+func (set Set) missingAnnouncers(now time.Time) (out []Problem) {
+	p := set.Plan
 	for _, n := range p.World.Nodes {
 		i := slices.IndexFunc(p.Outages, func(o debugapi.Outage) bool { return o.Node == n.Name })
 		switch {
@@ -107,7 +107,7 @@ func (f Fleet) missingAnnouncers(now time.Time) (out []Trouble) {
 		case i >= 0:
 			out = append(out, outage(p, p.Outages[i], now))
 		case !n.Ready && !slices.ContainsFunc(p.World.Members, func(m plan.Member) bool { return m.Name == n.Name }):
-			out = append(out, Trouble{Node: n.Name, Gone: true, Text: n.Name + ": no announcer, and its Node is not Ready"})
+			out = append(out, Problem{Node: n.Name, Gone: true, Text: n.Name + ": no announcer, and its Node is not Ready"})
 		}
 	}
 	return out
@@ -115,16 +115,16 @@ func (f Fleet) missingAnnouncers(now time.Time) (out []Trouble) {
 
 // unfitMembers returns a problem for each node whose announcer runs, but which is unhealthy, ranks
 // lower for an IP because of a fault, or cannot read from the API server.
-func (f Fleet) unfitMembers() (out []Trouble) {
+func (set Set) unfitMembers() (out []Problem) {
 	behind := map[string]string{} // why a node ranks behind others, for its first such address
-	for _, v := range f.Plan.Verdicts {
+	for _, v := range set.Plan.Verdicts {
 		for node, why := range v.Behind {
 			if why != plan.Settling && why != plan.Draining && behind[node] == "" {
 				behind[node] = fmt.Sprintf("%s, for %s", DescribeReason(why, ""), v.Address)
 			}
 		}
 	}
-	for _, m := range f.Plan.World.Members {
+	for _, m := range set.Plan.World.Members {
 		switch {
 		case m.Away:
 		case m.Unfit != "":
@@ -143,15 +143,15 @@ func (f Fleet) unfitMembers() (out []Trouble) {
 }
 
 // outage describes a node's outage: its cause, its start, and what has happened to the node's IPs.
-func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Trouble {
-	t := Trouble{Node: o.Node, Gone: true, Cause: o.Cause, Since: o.Since}
+func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Problem {
+	t := Problem{Node: o.Node, Gone: true, Cause: o.Cause, Since: o.Since}
 	t.Text = fmt.Sprintf("%s: %s since %s", o.Node, o.Cause, output.Clock(o.Since, now))
 	owners, standIns := map[string]bool{}, map[string]bool{}
-	moved, held, unannounced := 0, 0, 0
+	moved, kept, unannounced := 0, 0, 0
 	for _, v := range p.Verdicts {
 		switch lost := slices.Contains(o.Addresses, v.Address); {
 		case v.Owner == o.Node && v.StandIn != "":
-			held++
+			kept++
 			standIns[v.StandIn] = true
 		case lost && v.Owner != "":
 			moved++
@@ -161,8 +161,8 @@ func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Trouble {
 		}
 	}
 	names := func(set map[string]bool) string { return output.ShortList(slices.Sorted(maps.Keys(set))) }
-	if held > 0 {
-		t.Text += fmt.Sprintf("; its machine keeps %s (stand-in: %s)", output.Addresses(held), names(standIns))
+	if kept > 0 {
+		t.Text += fmt.Sprintf("; its machine keeps %s (stand-in: %s)", output.Addresses(kept), names(standIns))
 	}
 	t.Unannounced = unannounced > 0
 	switch {
@@ -178,15 +178,15 @@ func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Trouble {
 
 // partition describes a network partition between the partitioned nodes and the rest, and its
 // effect on the Service IPs.
-func (f Fleet) partition(partitioned []string) Trouble {
-	t := Trouble{Node: partitioned[0], Partitioned: partitioned}
-	port := f.Snapshot.Config.Membership.Port
-	here := f.active()
+func (set Set) partition(partitioned []string) Problem {
+	t := Problem{Node: partitioned[0], Partitioned: partitioned}
+	port := set.Snapshot.Config.Membership.Port
+	here := set.active()
 	t.Text = fmt.Sprintf("%s: cut off from %s; the announcers run, but do not hear each other", output.ShortList(partitioned), output.ShortList(here))
 	if len(here) == 1 {
 		t.Text = output.ShortList(slices.Sorted(slices.Values(append(here, partitioned...)))) + ": the announcers run, but do not hear each other"
 	}
-	if slices.ContainsFunc(f.Plan.Outages, func(o debugapi.Outage) bool {
+	if slices.ContainsFunc(set.Plan.Outages, func(o debugapi.Outage) bool {
 		return o.Cause == plan.CauseMachineSilent && slices.Contains(partitioned, o.Node)
 	}) {
 		t.Text += fmt.Sprintf(": neither port %d nor ping gets through", port)
@@ -196,23 +196,23 @@ func (f Fleet) partition(partitioned []string) Trouble {
 		t.Do = fmt.Sprintf("open port %d, TCP and UDP, between all nodes, unless their logs say 'refused a gossip packet': then their keys differ. "+
 			"Until then a failover is not reliable", port)
 	}
-	var outcome string
-	outcome, t.Unannounced = f.outcome()
-	t.Text += outcome
+	var partitionEffect string
+	partitionEffect, t.Unannounced = set.partitionEffect()
+	t.Text += partitionEffect
 	return t
 }
 
-// outcome returns a clause for the description of a partition, which lists the IPs that no node
+// partitionEffect returns a clause for the description of a partition, which lists the IPs that no node
 // announces or that several do. unannounced is true if some IP is certainly not announced.
-func (f Fleet) outcome() (text string, unannounced bool) {
+func (set Set) partitionEffect() (text string, unannounced bool) {
 	var elected []netip.Addr
-	for _, s := range f.Summaries {
+	for _, s := range set.Summaries {
 		elected = append(elected, s.Elected...)
 	}
 	slices.SortFunc(elected, netip.Addr.Compare)
 	var none, several []string
 	for _, address := range slices.Compact(elected) {
-		switch n := len(f.Answerers(address)); {
+		switch n := len(set.Responders(address)); {
 		case n == 0:
 			none = append(none, address.String())
 		case n > 1:
@@ -222,7 +222,7 @@ func (f Fleet) outcome() (text string, unannounced bool) {
 	if len(elected) > 0 && len(none)+len(several) == 0 {
 		return "; one node still answers for each address", false
 	}
-	unannounced = len(none) > 0 && f.Complete()
+	unannounced = len(none) > 0 && set.Complete()
 	if unannounced {
 		text = "; no node answers for " + output.ShortList(none)
 	}

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/fleet"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
@@ -28,18 +28,18 @@ type ExtraNodes struct {
 	Optional []string // skipped after maxWholePages full plans from older announcers
 }
 
-// ReadFleet finds the announcers and reads their reports. An error is returned in the result's Err.
-func (c *Cluster) ReadFleet(ctx context.Context) fleet.Fleet {
+// ReadReports finds the announcers and reads their reports. An error is returned in the result's Err.
+func (c *Cluster) ReadReports(ctx context.Context) reports.Set {
 	a, err := c.Announcers(ctx)
 	if err != nil {
 		return Failed(err)
 	}
-	return a.ReadFleet(ctx)
+	return a.ReadReports(ctx)
 }
 
-// ReadFleet reads one announcer's plan, and the summaries of the announcers that it shows as down.
+// ReadReports reads one announcer's plan, and the summaries of the announcers that it shows as down.
 // An error is returned in the result's Err.
-func (a *Announcers) ReadFleet(ctx context.Context) fleet.Fleet {
+func (a *Announcers) ReadReports(ctx context.Context) reports.Set {
 	p, err := a.Plan(ctx, "")
 	if err != nil {
 		return Failed(err)
@@ -49,7 +49,7 @@ func (a *Announcers) ReadFleet(ctx context.Context) fleet.Fleet {
 
 // ReadHosts reads one announcer's plan and the summaries of all nodes, which include their
 // interfaces. An error is returned in the result's Err.
-func (a *Announcers) ReadHosts(ctx context.Context) fleet.Fleet {
+func (a *Announcers) ReadHosts(ctx context.Context) reports.Set {
 	p, err := a.Plan(ctx, "")
 	if err != nil {
 		return Failed(err)
@@ -58,19 +58,19 @@ func (a *Announcers) ReadHosts(ctx context.Context) fleet.Fleet {
 	for _, t := range a.Targets {
 		all.Optional = append(all.Optional, t.Node)
 	}
-	return a.Confirm(ctx, p, func(fleet.Fleet) ExtraNodes { return all })
+	return a.Confirm(ctx, p, func(reports.Set) ExtraNodes { return all })
 }
 
 // Confirm cross-checks the plan p, and returns it with the summaries that it has read. It queries
 // the announcers that p shows as down, and the nodes that extra returns, unless extra is nil. If an
 // announcer that p shows as down is running, the cluster is partitioned, and Confirm queries all
 // the others too.
-func (a *Announcers) Confirm(ctx context.Context, p debugapi.Plan, extra func(fleet.Fleet) ExtraNodes) fleet.Fleet {
-	f := fleet.Of(p)
-	suspects := debugapi.NodeSet{Names: f.Suspects()}
+func (a *Announcers) Confirm(ctx context.Context, p debugapi.Plan, extra func(reports.Set) ExtraNodes) reports.Set {
+	set := reports.FromPlan(p)
+	suspects := debugapi.NodeSet{Names: set.Suspects()}
 	var needed, optional debugapi.NodeSet
 	if extra != nil {
-		nodes := extra(f)
+		nodes := extra(set)
 		needed.Names = slices.Sorted(slices.Values(nodes.Needed))
 		optional.Names = slices.Sorted(slices.Values(nodes.Optional))
 	}
@@ -78,43 +78,43 @@ func (a *Announcers) Confirm(ctx context.Context, p debugapi.Plan, extra func(fl
 	isOptional := func(node string) bool { return optional.Has(node) && !needed.Has(node) && !suspects.Has(node) }
 	var ofSuspects, ofNeeded, ofOptional []summaryResult
 	Parallel(
-		func() { ofSuspects = a.withConfirmTimeout().summaries(ctx, f, suspects.Has, math.MaxInt) },
-		func() { ofNeeded = a.summaries(ctx, f, isNeeded, math.MaxInt) },
-		func() { ofOptional = a.summaries(ctx, f, isOptional, maxWholePages) },
+		func() { ofSuspects = a.withConfirmTimeout().summaries(ctx, set, suspects.Has, math.MaxInt) },
+		func() { ofNeeded = a.summaries(ctx, set, isNeeded, math.MaxInt) },
+		func() { ofOptional = a.summaries(ctx, set, isOptional, maxWholePages) },
 	)
 	results := slices.Concat(ofSuspects, ofNeeded, ofOptional)
-	addSummaries(f, results)
-	f.WholePages = slices.ContainsFunc(results, func(r summaryResult) bool { return r.whole })
-	if len(f.Partitioned()) > 0 {
-		a.AddSummaries(ctx, f, func(string) bool { return true })
+	addSummaries(set, results)
+	set.WholePages = slices.ContainsFunc(results, func(r summaryResult) bool { return r.whole })
+	if len(set.Partitioned()) > 0 {
+		a.AddSummaries(ctx, set, func(string) bool { return true })
 	}
-	return f
+	return set
 }
 
-// AddSummaries adds to f the summaries of the wanted nodes that have not been queried yet. It uses
+// AddSummaries adds to set the summaries of the wanted nodes that have not been queried yet. It uses
 // a short timeout.
-func (a *Announcers) AddSummaries(ctx context.Context, f fleet.Fleet, wanted func(node string) bool) {
-	addSummaries(f, a.withConfirmTimeout().summaries(ctx, f, wanted, math.MaxInt))
+func (a *Announcers) AddSummaries(ctx context.Context, set reports.Set, wanted func(node string) bool) {
+	addSummaries(set, a.withConfirmTimeout().summaries(ctx, set, wanted, math.MaxInt))
 }
 
-// AddAllSummaries adds to f the summaries of all nodes that have not been queried yet. Unlike
+// AddAllSummaries adds to set the summaries of all nodes that have not been queried yet. Unlike
 // AddSummaries, it uses the full timeout.
-func (a *Announcers) AddAllSummaries(ctx context.Context, f fleet.Fleet) {
-	addSummaries(f, a.summaries(ctx, f, func(string) bool { return true }, math.MaxInt))
+func (a *Announcers) AddAllSummaries(ctx context.Context, set reports.Set) {
+	addSummaries(set, a.summaries(ctx, set, func(string) bool { return true }, math.MaxInt))
 }
 
 // AwaitSuspects queries the announcers that p shows as down, in the background and, unlike Confirm,
 // with the full timeout. The returned function waits for the replies, and adds them to its argument
 // for the nodes whose earlier request failed.
-func (a *Announcers) AwaitSuspects(ctx context.Context, p debugapi.Plan) func(fleet.Fleet) {
+func (a *Announcers) AwaitSuspects(ctx context.Context, p debugapi.Plan) func(reports.Set) {
 	results := make(chan []summaryResult, 1)
 	go func() {
-		f := fleet.Of(p)
-		suspects := debugapi.NodeSet{Names: f.Suspects()}
-		results <- a.summaries(ctx, f, suspects.Has, math.MaxInt)
+		set := reports.FromPlan(p)
+		suspects := debugapi.NodeSet{Names: set.Suspects()}
+		results <- a.summaries(ctx, set, suspects.Has, math.MaxInt)
 	}()
-	return func(f fleet.Fleet) {
-		addSummaries(f, slices.DeleteFunc(<-results, func(r summaryResult) bool { return f.Unread[r.node] == "" }))
+	return func(set reports.Set) {
+		addSummaries(set, slices.DeleteFunc(<-results, func(r summaryResult) bool { return set.Unread[r.node] == "" }))
 	}
 }
 
@@ -134,15 +134,15 @@ type summaryResult struct {
 	err     error
 }
 
-// summaries fetches the summaries of the wanted nodes for which f has neither a summary nor an
+// summaries fetches the summaries of the wanted nodes for which set has neither a summary nor an
 // error. It stops once maxWhole older announcers have sent their full plan instead.
-func (a *Announcers) summaries(ctx context.Context, f fleet.Fleet, wanted func(node string) bool, maxWhole int) (results []summaryResult) {
+func (a *Announcers) summaries(ctx context.Context, set reports.Set, wanted func(node string) bool, maxWhole int) (results []summaryResult) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	whole := 0
 	targets := slices.DeleteFunc(slices.Clone(a.Targets), func(t Target) bool {
-		_, answered := f.Summaries[t.Node]
-		return answered || f.Unread[t.Node] != "" || t.Node == "" || !wanted(t.Node)
+		_, answered := set.Summaries[t.Node]
+		return answered || set.Unread[t.Node] != "" || t.Node == "" || !wanted(t.Node)
 	})
 	a.Each(ctx, targets, debugapi.PlanPath+"?"+debugapi.NodeScope, func(t Target, r Reply) {
 		if whole == maxWhole {
@@ -177,14 +177,14 @@ func readSummary(page []byte) (_ debugapi.Summary, whole bool, _ error) {
 	return p.Summary(), true, nil
 }
 
-// addSummaries stores each result in f.Summaries, or its error in f.Unread.
-func addSummaries(f fleet.Fleet, results []summaryResult) {
+// addSummaries stores each result in set.Summaries, or its error in set.Unread.
+func addSummaries(set reports.Set, results []summaryResult) {
 	for _, r := range results {
 		if r.err != nil {
-			f.Unread[r.node] = r.err.Error()
+			set.Unread[r.node] = r.err.Error()
 		} else {
-			f.Summaries[r.summary.Node] = r.summary
-			delete(f.Unread, r.node)
+			set.Summaries[r.summary.Node] = r.summary
+			delete(set.Unread, r.node)
 		}
 	}
 }

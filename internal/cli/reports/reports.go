@@ -1,8 +1,8 @@
-// Package fleet combines the announcers' reports: the full plan of one announcer, and short
+// Package reports combines the announcers' reports: the full plan of one announcer, and short
 // summaries from the others. From these it derives which node announces an IP, and which nodes have
 // problems. It needs no API server, so the announcer's own commands use it too. The package is
 // pure.
-package fleet
+package reports
 
 import (
 	"net/netip"
@@ -12,12 +12,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// Fleet contains the reports of a cluster's announcers. Plan is one announcer's view, and that
+// Set contains the reports of a cluster's announcers. Plan is one announcer's view, and that
 // announcer may have lost contact with a node that still serves traffic. Summaries are the nodes'
 // reports about themselves, and take precedence.
-type Fleet struct {
+type Set struct {
 	Err       error   // why no plan was read; if set, Plan and the later fields are empty
-	Silent    bool    // Err is a timeout
+	TimedOut  bool    // Err is a timeout
 	Forbidden bool    // Err means that the user lacks a permission
 	Waiting   Waiting // set if Err means that an announcer has not synced
 
@@ -30,27 +30,27 @@ type Fleet struct {
 	WholePages bool // an older announcer has served its whole plan instead of a summary
 }
 
-// Of returns the reports that follow from a single announcer's plan, before any other announcer is
+// FromPlan returns the reports that follow from a single announcer's plan, before any other announcer is
 // queried.
-func Of(p debugapi.Plan) Fleet {
+func FromPlan(p debugapi.Plan) Set {
 	snapshot, _ := p.Snapshot() // the check of the configuration reports an invalid one
-	return Fleet{Plan: p, Snapshot: snapshot, Summaries: map[string]debugapi.Summary{p.World.Node: p.Summary()}, Unread: map[string]string{}}
+	return Set{Plan: p, Snapshot: snapshot, Summaries: map[string]debugapi.Summary{p.World.Node: p.Summary()}, Unread: map[string]string{}}
 }
 
 // Verdict returns the plan's election result for address, or the zero Verdict if it has none.
-func (f Fleet) Verdict(address netip.Addr) *plan.Verdict {
-	return plan.Outcome{Verdicts: f.Plan.Verdicts}.Verdict(address)
+func (set Set) Verdict(address netip.Addr) *plan.Verdict {
+	return plan.Outcome{Verdicts: set.Plan.Verdicts}.Verdict(address)
 }
 
 // Suspects returns the sorted names of the nodes whose announcer is missing or has not synced,
 // according to the plan.
-func (f Fleet) Suspects() []string {
-	nodes := f.Snapshot.Missing()
-	for _, o := range f.Plan.Outages {
+func (set Set) Suspects() []string {
+	nodes := set.Snapshot.Missing()
+	for _, o := range set.Plan.Outages {
 		nodes = append(nodes, o.Node)
 	}
-	for _, m := range f.Plan.World.Members {
-		if (m.Away || m.Passive) && m.Name != f.Plan.World.Node {
+	for _, m := range set.Plan.World.Members {
+		if (m.Away || m.Passive) && m.Name != set.Plan.World.Node {
 			nodes = append(nodes, m.Name)
 		}
 	}
@@ -59,8 +59,8 @@ func (f Fleet) Suspects() []string {
 }
 
 // WithoutSession returns the sorted names of the live announcers' nodes that report no BGP session.
-func (f Fleet) WithoutSession() (nodes []string) {
-	for _, m := range f.Plan.World.Members {
+func (set Set) WithoutSession() (nodes []string) {
+	for _, m := range set.Plan.World.Members {
 		if m.NoSession && !m.Away {
 			nodes = append(nodes, m.Name)
 		}
@@ -71,8 +71,8 @@ func (f Fleet) WithoutSession() (nodes []string) {
 
 // Subnets returns the subnets of all live announcers, or nil if one has not reported its interfaces
 // yet.
-func (f Fleet) Subnets() []netip.Prefix {
-	w := f.Plan.World
+func (set Set) Subnets() []netip.Prefix {
+	w := set.Plan.World
 	if slices.ContainsFunc(w.Members, func(m plan.Member) bool { return m.Links == nil && m.Name != w.Node }) {
 		return nil
 	}
@@ -81,8 +81,8 @@ func (f Fleet) Subnets() []netip.Prefix {
 
 // active returns the sorted names of the nodes whose announcer is running and synced, according to
 // the plan.
-func (f Fleet) active() (nodes []string) {
-	for _, m := range f.Plan.World.Members {
+func (set Set) active() (nodes []string) {
+	for _, m := range set.Plan.World.Members {
 		if !m.Away && !m.Passive {
 			nodes = append(nodes, m.Name)
 		}
@@ -94,15 +94,15 @@ func (f Fleet) active() (nodes []string) {
 // Partitioned returns the nodes whose announcer runs, but exchanges no gossip in either direction
 // with the announcer that served the plan. A gap in one direction does not count, because the two
 // reports may be from different moments.
-func (f Fleet) Partitioned() (nodes []string) {
-	here := f.Plan.World.Node
-	heard := debugapi.NodeSet{Names: f.active()}
-	if !heard.Has(here) {
+func (set Set) Partitioned() (nodes []string) {
+	here := set.Plan.World.Node
+	visible := debugapi.NodeSet{Names: set.active()}
+	if !visible.Has(here) {
 		return nil
 	}
-	for node, s := range f.Summaries {
+	for node, s := range set.Summaries {
 		takesPart := s.Waiting == "" && !s.Member.Passive
-		if takesPart && !s.Hears.Has(here) && !heard.Has(node) {
+		if takesPart && !s.Hears.Has(here) && !visible.Has(node) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -110,10 +110,10 @@ func (f Fleet) Partitioned() (nodes []string) {
 	return nodes
 }
 
-// Answerers returns the sorted names of the nodes that report that they own address and respond to
+// Responders returns the sorted names of the nodes that report that they own address and respond to
 // ARP or NDP for it.
-func (f Fleet) Answerers(address netip.Addr) (nodes []string) {
-	for node, s := range f.Summaries {
+func (set Set) Responders(address netip.Addr) (nodes []string) {
+	for node, s := range set.Summaries {
 		if s.Answers[address].Owns {
 			nodes = append(nodes, node)
 		}
@@ -122,10 +122,10 @@ func (f Fleet) Answerers(address netip.Addr) (nodes []string) {
 	return nodes
 }
 
-// Withholds reports whether the node that should respond to ARP or NDP for the IP of v reports that
+// NotResponding reports whether the node that should respond to ARP or NDP for the IP of v reports that
 // it does not. It returns false if that node was not queried.
-func (f Fleet) Withholds(v *plan.Verdict) bool {
-	s, asked := f.Summaries[v.Answerer()]
+func (set Set) NotResponding(v *plan.Verdict) bool {
+	s, asked := set.Summaries[v.Answerer()]
 	_, answers := s.Answers[v.Address]
 	return asked && !answers
 }
@@ -133,21 +133,21 @@ func (f Fleet) Withholds(v *plan.Verdict) bool {
 // OwnerUncertain reports whether a network partition makes it doubtful that owner, the plan's
 // choice, announces address. The plan is still trusted if it comes from the majority and only owner
 // announces the IP.
-func (f Fleet) OwnerUncertain(address netip.Addr, owner string) bool {
-	if len(f.Partitioned()) == 0 {
+func (set Set) OwnerUncertain(address netip.Addr, owner string) bool {
+	if len(set.Partitioned()) == 0 {
 		return false
 	}
-	return f.Snapshot.Confidence() != plan.Sure || !slices.Equal(f.Answerers(address), []string{owner})
+	return set.Snapshot.Confidence() != plan.Sure || !slices.Equal(set.Responders(address), []string{owner})
 }
 
 // Complete reports whether there is a summary from every announcer that any queried announcer
 // receives gossip from.
-func (f Fleet) Complete() bool {
-	for _, n := range f.Plan.World.Nodes {
-		if _, answered := f.Summaries[n.Name]; answered {
+func (set Set) Complete() bool {
+	for _, n := range set.Plan.World.Nodes {
+		if _, answered := set.Summaries[n.Name]; answered {
 			continue
 		}
-		for _, s := range f.Summaries {
+		for _, s := range set.Summaries {
 			if s.Hears.Has(n.Name) {
 				return false
 			}
@@ -158,17 +158,17 @@ func (f Fleet) Complete() bool {
 
 // Corrected returns the plan with each IP's owner replaced by the node that reports that it
 // announces the IP. Without a network partition, it returns the plan unchanged.
-func (f Fleet) Corrected() debugapi.Plan {
-	p := f.Plan
-	if len(f.Partitioned()) == 0 {
+func (set Set) Corrected() debugapi.Plan {
+	p := set.Plan
+	if len(set.Partitioned()) == 0 {
 		return p
 	}
 	p.Verdicts = slices.Clone(p.Verdicts)
 	for i := range p.Verdicts {
 		v := &p.Verdicts[i]
-		if nodes := f.Answerers(v.Address); len(nodes) > 0 {
+		if nodes := set.Responders(v.Address); len(nodes) > 0 {
 			v.Owner = nodes[0]
-			v.OwnerLinks = f.Summaries[v.Owner].Answers[v.Address].Links
+			v.OwnerLinks = set.Summaries[v.Owner].Answers[v.Address].Links
 			v.StandIn = ""
 		}
 	}
