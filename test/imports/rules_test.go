@@ -48,7 +48,11 @@ var pure = []string{
 }
 
 // pureOnObjects are pure packages whose values include the API's objects.
-var pureOnObjects = []string{"internal/kubenode", "pkg/cloudprovider/balancer", "internal/cli/model", "internal/cli/diagnose", "internal/cli/poolcheck"}
+var pureOnObjects = []string{
+	"internal/cli/diagnose", "internal/cli/diagnose/advice", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
+	"internal/cli/diagnose/probecheck", "internal/cli/diagnose/servicecheck", "internal/cli/model", "internal/cli/poolcheck",
+	"internal/kubenode", "pkg/cloudprovider/balancer",
+}
 
 // impure is what a pure package must not import itself. An entry that ends in
 // a slash stands for everything below it.
@@ -227,28 +231,54 @@ var ours = map[string][]string{
 
 	// The commands. Reading judges nothing, so gather never imports diagnose.
 	"internal/cli/check": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/explain", "internal/cli/reports", "internal/cli/gather",
-		"internal/cli/locate", "internal/cli/query", "internal/output", "internal/sanitize", "pkg/announcer/plan",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
+		"internal/cli/diagnose/probecheck", "internal/cli/diagnose/servicecheck", "internal/cli/explain", "internal/cli/gather",
+		"internal/cli/locate", "internal/cli/query", "internal/cli/reports", "internal/output", "internal/sanitize",
+		"pkg/announcer/plan",
 	},
 	"internal/cli/cleanup": {
 		"internal/cli/exit", "internal/cli/inspect", "internal/cli/kubeclient", "internal/output", "pkg/cloudprovider/balancer",
 		"pkg/config",
 	},
 	"internal/cli/cluster": {
-		"internal/cli/reports", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/query", "internal/input",
+		"internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/query", "internal/cli/reports", "internal/input",
 		"internal/output", "internal/subnet", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 	"internal/cli/diagnose": {
-		"internal/cli/reports", "internal/cli/locate", "internal/cli/model", "internal/cli/poolcheck", "internal/cli/timeline",
-		"internal/condition", "internal/controlplane/report", "internal/kubenode", "internal/lbrequest", "internal/output",
-		"internal/sanitize", "internal/shell", "internal/subnet", "internal/unannounced", "pkg/announcer/health/healthcheck",
-		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
-		"pkg/announcer/speaker/datapath/decide", "pkg/cloudprovider/balancer", "pkg/cloudprovider/instances/decide", "pkg/config",
+		"internal/cli/diagnose/advice", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
+		"internal/cli/diagnose/probecheck", "internal/cli/diagnose/servicecheck", "internal/cli/model", "internal/cli/poolcheck",
+		"internal/cli/reports", "internal/condition", "internal/controlplane/report", "internal/kubenode", "internal/output",
+		"internal/sanitize", "internal/shell", "internal/subnet", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
+		"pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/cloudprovider/balancer",
+		"pkg/cloudprovider/instances/decide", "pkg/config",
 	},
-	"internal/cli/doctor": {"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/gather", "internal/output"},
+	"internal/cli/diagnose/advice": {
+		"internal/cli/diagnose/finding", "internal/cli/diagnose/observed", "internal/output", "internal/shell", "pkg/announcer/plan",
+		"pkg/announcer/report/debugapi", "pkg/config",
+	},
+	"internal/cli/diagnose/finding": {"internal/output"},
+	"internal/cli/diagnose/observed": {
+		"internal/cli/diagnose/finding", "internal/cli/model", "internal/cli/reports", "internal/output", "internal/shell",
+		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
+		"pkg/announcer/speaker/datapath/decide", "pkg/config",
+	},
+	"internal/cli/diagnose/probecheck": {
+		"internal/cli/diagnose/advice", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
+		"internal/cli/diagnose/servicecheck", "internal/cli/locate", "internal/cli/model", "internal/cli/reports", "internal/output",
+		"internal/shell", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/config",
+	},
+	"internal/cli/diagnose/servicecheck": {
+		"internal/cli/diagnose/advice", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed", "internal/cli/model",
+		"internal/cli/timeline", "internal/condition", "internal/kubenode", "internal/lbrequest", "internal/output",
+		"internal/shell", "internal/unannounced", "pkg/announcer/plan", "pkg/cloudprovider/balancer", "pkg/config",
+	},
+	"internal/cli/doctor": {
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
+		"internal/cli/gather", "internal/output",
+	},
 	"internal/cli/drain": {
-		"internal/cli/cluster", "internal/cli/reports", "internal/cli/gather", "internal/cli/kubeclient", "internal/cli/model",
-		"internal/cli/query", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/plan",
+		"internal/cli/cluster", "internal/cli/gather", "internal/cli/kubeclient", "internal/cli/model", "internal/cli/query",
+		"internal/cli/reports", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/dump": {
@@ -257,22 +287,22 @@ var ours = map[string][]string{
 	},
 	"internal/cli/exit": {},
 	"internal/cli/explain": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/reports", "internal/cli/gather", "internal/cli/model",
-		"internal/cli/query", "internal/cli/timeline", "internal/condition", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/observed", "internal/cli/diagnose/probecheck",
+		"internal/cli/diagnose/servicecheck", "internal/cli/gather", "internal/cli/model", "internal/cli/query",
+		"internal/cli/reports", "internal/cli/timeline", "internal/condition", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
 	},
-	"internal/cli/reports": {"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/gather": {
-		"internal/cli/cluster", "internal/cli/reports", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/model",
-		"internal/cli/poolcheck", "internal/cli/timeline", "internal/condition", "internal/controlplane/report", "internal/version",
+		"internal/cli/cluster", "internal/cli/inspect", "internal/cli/kubeclient", "internal/cli/model", "internal/cli/poolcheck",
+		"internal/cli/reports", "internal/cli/timeline", "internal/condition", "internal/controlplane/report", "internal/version",
 		"pkg/announcer/health/healthcheck", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy",
 		"pkg/cloudprovider/balancer", "pkg/cloudprovider/inventory", "pkg/config",
 	},
 	"internal/cli/history": {
-		"internal/cli/cluster", "internal/cli/reports", "internal/cli/gather", "internal/cli/query", "internal/cli/timeline",
+		"internal/cli/cluster", "internal/cli/gather", "internal/cli/query", "internal/cli/reports", "internal/cli/timeline",
 		"internal/output", "internal/sanitize", "pkg/announcer/report/debugapi",
 	},
 	"internal/cli/inspect": {
-		"internal/cli/exit", "internal/cli/reports", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/condition",
+		"internal/cli/exit", "internal/cli/kubeclient", "internal/cli/poolcheck", "internal/cli/reports", "internal/condition",
 		"internal/controlplane/report", "internal/input", "internal/kubenode", "internal/output", "internal/sanitize",
 		"internal/subnet", "pkg/announcer/election", "pkg/announcer/plan", "pkg/cloudprovider/balancer",
 		"pkg/cloudprovider/inventory", "pkg/config", "pkg/migrate",
@@ -280,28 +310,31 @@ var ours = map[string][]string{
 	"internal/cli/kubeclient": {},
 	"internal/cli/locate":     {"internal/output", "pkg/announcer/health/healthcheck", "pkg/announcer/plan"},
 	"internal/cli/model": {
-		"internal/cli/reports", "internal/cli/poolcheck", "internal/controlplane/report", "pkg/announcer/plan", "pkg/announcer/report/debugapi",
-		"pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
+		"internal/cli/poolcheck", "internal/cli/reports", "internal/controlplane/report", "pkg/announcer/plan",
+		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/poolcheck": {
 		"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"internal/cli/query": {
-		"internal/cli/reports", "internal/cli/replay", "internal/cli/timeline", "internal/condition", "internal/input",
+		"internal/cli/replay", "internal/cli/reports", "internal/cli/timeline", "internal/condition", "internal/input",
 		"internal/output", "internal/placement", "internal/sanitize", "internal/subnet", "pkg/announcer/plan",
 		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/announcer/speaker/datapath/decide", "pkg/config",
 	},
 	"internal/cli/replay": {
 		"pkg/announcer/election", "pkg/announcer/health/settling", "pkg/announcer/plan", "pkg/config",
 	},
+	"internal/cli/reports": {"internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/status": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/reports", "internal/cli/gather", "internal/cli/inspect",
-		"internal/cli/model", "internal/cli/query", "internal/output",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
+		"internal/cli/diagnose/servicecheck", "internal/cli/gather", "internal/cli/inspect", "internal/cli/model",
+		"internal/cli/query", "internal/cli/reports", "internal/output",
 	},
 	"internal/cli/timeline": {"internal/condition", "internal/output", "pkg/announcer/plan", "pkg/announcer/report/debugapi"},
 	"internal/cli/ui": {
-		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/reports", "internal/cli/gather", "internal/cli/history",
-		"internal/cli/inspect", "internal/cli/model", "internal/cli/query", "internal/cli/status", "internal/cli/timeline",
+		"internal/cli/cluster", "internal/cli/diagnose", "internal/cli/diagnose/finding", "internal/cli/diagnose/observed",
+		"internal/cli/diagnose/servicecheck", "internal/cli/gather", "internal/cli/history", "internal/cli/inspect",
+		"internal/cli/model", "internal/cli/query", "internal/cli/reports", "internal/cli/status", "internal/cli/timeline",
 		"internal/output", "internal/shell", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
 	},
 	"internal/cli/usage": {"internal/version"},

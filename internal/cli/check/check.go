@@ -1,5 +1,5 @@
 // Package check has the command check, which tries addresses as a client does. It has package
-// gather ask other nodes to send ARP, NDP and TCP probes, and prints each step as diagnose.Traces
+// gather ask other nodes to send ARP, NDP and TCP probes, and prints each step as probecheck.Traces
 // judges it. table.go shows the results by node and pod.
 package check
 
@@ -16,6 +16,10 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/probecheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/explain"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
@@ -96,15 +100,15 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 		return slices.DeleteFunc(all, func(v plan.Verdict) bool { return !wanted(v) })
 	}
 	m := r.Read(ctx, scope)
-	services, _ := diagnose.Services(m) // they only add causes
-	result := traced{Addresses: diagnose.Traces(m, services), Pending: []pending{}, allTables: len(args) > 0}
+	services, _ := servicecheck.Services(m) // they only add causes
+	result := traced{Addresses: probecheck.Traces(m, services), Pending: []pending{}, allTables: len(args) > 0}
 	switch {
 	case m.Reports.Err != nil:
 		err = diagnose.WhyNoAnnouncer(m)
 	case m.Probes.Why != "":
 		err = errors.New(m.Probes.Why)
 	case format.IsText():
-		query.PrintTroubles(cmd.OutOrStdout(), diagnose.Problems(m))
+		query.PrintTroubles(cmd.OutOrStdout(), observed.Problems(m))
 	}
 	switch {
 	case c.APINeverResponded(err):
@@ -147,14 +151,14 @@ func byName(names []string) func(plan.Verdict) bool {
 
 // traced is the output of check.
 type traced struct {
-	Addresses []diagnose.Trace `json:"addresses"`
-	Pending   []pending        `json:"pending"`
+	Addresses []probecheck.Trace `json:"addresses"`
+	Pending   []pending          `json:"pending"`
 
 	allTables bool // also those of comparisons without a fault
 }
 
 func (t traced) failed() bool {
-	return slices.ContainsFunc(t.Addresses, func(t diagnose.Trace) bool { return t.Verdict == diagnose.Fail })
+	return slices.ContainsFunc(t.Addresses, func(t probecheck.Trace) bool { return t.Verdict == finding.Fail })
 }
 
 // pending is a Service without an address. Changing a name in it is an API change.
@@ -183,7 +187,7 @@ func (t traced) Print(w io.Writer) {
 		blocks = append(blocks, "No Service holds an address.\n")
 	}
 	for _, p := range t.Pending {
-		blocks = append(blocks, block("<pending>  "+p.Service, diagnose.Check{Name: "address", Verdict: diagnose.Warn, Seen: "it has none to try: " + p.Why, Do: p.Do}))
+		blocks = append(blocks, block("<pending>  "+p.Service, finding.Finding{Name: "address", Verdict: finding.Warn, Seen: "it has none to try: " + p.Why, Do: p.Do}))
 	}
 	if len(t.Addresses) > 0 && !t.failed() {
 		blocks = append(blocks, t.limits())
@@ -193,7 +197,7 @@ func (t traced) Print(w io.Writer) {
 
 // limits says what a result without a failure does not show.
 func (t traced) limits() string {
-	opened := slices.ContainsFunc(t.Addresses, func(trace diagnose.Trace) bool {
+	opened := slices.ContainsFunc(t.Addresses, func(trace probecheck.Trace) bool {
 		return slices.ContainsFunc(trace.Comparisons, func(c locate.Comparison) bool { return c.Through.Sum().Opened+c.Pods.Sum().Opened > 0 })
 	})
 	did := "No connection was opened."
@@ -204,7 +208,7 @@ func (t traced) limits() string {
 		"If a client fails, see docs/troubleshooting.md#what-no-node-can-see\n"
 }
 
-func block(title string, steps ...diagnose.Check) string {
+func block(title string, steps ...finding.Finding) string {
 	var b strings.Builder
 	fmt.Fprintln(&b, sanitize.Line(title))
 	for _, s := range steps {

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/report"
 )
 
@@ -17,8 +18,8 @@ const ControlPlaneCheck = "control-plane"
 
 // controlPlane checks the static pods that announce the API server's virtual IP: they must agree on
 // one owner, and no pool may offer the IP to Services. It returns nil if there are no such pods.
-func controlPlane(f facts) []Check {
-	p := f.ControlPlane
+func controlPlane(obs observed.State) []finding.Finding {
+	p := obs.ControlPlane
 	if len(p.Addresses) == 0 {
 		return nil
 	}
@@ -39,28 +40,20 @@ func controlPlane(f facts) []Check {
 		}
 	}
 	where := "owned by " + cmp.Or(strings.Join(owners, " and "), "nobody")
-	c := Check{Name: ControlPlaneCheck, Verdict: OK}
+	c := finding.Finding{Name: ControlPlaneCheck, Verdict: finding.OK}
 	switch {
 	case len(answering) == 0:
-		c.Verdict, c.Do, where = Unknown, "on a control-plane machine: curl 127.0.0.1:7961/status", "owner not known"
+		c.Verdict, c.Do, where = finding.Unknown, "on a control-plane machine: curl 127.0.0.1:7961/status", "owner not known"
 	case len(owners) > 1 || slices.ContainsFunc(answering, func(r report.Report) bool { return len(r.Machines) < len(answering) }):
 		problems = append(problems, "the machines do not all see each other")
-		c.Verdict, c.Do = Fail, "open the gossip port (7960, TCP and UDP) between them, and compare their --key-file"
+		c.Verdict, c.Do = finding.Fail, "open the gossip port (7960, TCP and UDP) between them, and compare their --key-file"
 	case len(owners) == 0 || len(problems) > 0:
-		c.Verdict, c.Do = Warn, "kubectl -n kube-system logs control-plane-address-NODE"
+		c.Verdict, c.Do = finding.Warn, "kubectl -n kube-system logs control-plane-address-NODE"
 	}
 	if len(p.Exposed) > 0 {
-		problems = append(problems, "a Service can get "+addressList(p.Exposed)+" from a pool")
-		c.Verdict, c.Do = Fail, "add "+addressList(p.Exposed)+" to nodes.excludeAddresses"
+		problems = append(problems, "a Service can get "+finding.AddressList(p.Exposed)+" from a pool")
+		c.Verdict, c.Do = finding.Fail, "add "+finding.AddressList(p.Exposed)+" to nodes.excludeAddresses"
 	}
-	c.Seen = strings.Join(append([]string{addressList(p.Addresses) + ": " + where}, problems...), "\n")
-	return []Check{c}
-}
-
-func addressList(addresses []netip.Addr) string {
-	texts := make([]string, len(addresses))
-	for i, a := range addresses {
-		texts[i] = a.String()
-	}
-	return strings.Join(texts, ", ")
+	c.Seen = strings.Join(append([]string{finding.AddressList(p.Addresses) + ": " + where}, problems...), "\n")
+	return []finding.Finding{c}
 }

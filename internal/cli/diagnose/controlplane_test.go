@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/owner"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/controlplane/report"
@@ -19,15 +20,15 @@ func TestControlPlane(t *testing.T) {
 	for _, c := range []struct {
 		reports reports
 		exposed []netip.Addr
-		verdict Verdict
+		verdict finding.Verdict
 		seen    string
 	}{
-		{reports{"a": sees(2, "a"), "b": sees(2, "a")}, nil, OK, "owned by a"},
-		{reports{"a": sees(2, "a"), "b": dead}, nil, Warn, "owned by a\nb cannot be asked: timeout"},
-		{reports{"b": dead}, nil, Unknown, "owner not known\nb cannot be asked: timeout"},
-		{reports{"a": sees(1, "", "taken")}, nil, Warn, "owned by nobody\na: taken"},
-		{reports{"a": sees(2, "a"), "b": sees(1, "")}, nil, Fail, "owned by a\nthe machines do not all see each other"},
-		{reports{"a": sees(2, "a")}, address, Fail, "owned by a\na Service can get 192.0.2.10 from a pool"},
+		{reports{"a": sees(2, "a"), "b": sees(2, "a")}, nil, finding.OK, "owned by a"},
+		{reports{"a": sees(2, "a"), "b": dead}, nil, finding.Warn, "owned by a\nb cannot be asked: timeout"},
+		{reports{"b": dead}, nil, finding.Unknown, "owner not known\nb cannot be asked: timeout"},
+		{reports{"a": sees(1, "", "taken")}, nil, finding.Warn, "owned by nobody\na: taken"},
+		{reports{"a": sees(2, "a"), "b": sees(1, "")}, nil, finding.Fail, "owned by a\nthe machines do not all see each other"},
+		{reports{"a": sees(2, "a")}, address, finding.Fail, "owned by a\na Service can get 192.0.2.10 from a pool"},
 	} {
 		got := Status(&model.Cluster{ControlPlane: model.ControlPlane{Addresses: address, Exposed: c.exposed, Reports: c.reports}}).Check(ControlPlaneCheck)
 		if got.Verdict != c.verdict || got.Seen != "192.0.2.10: "+c.seen {

@@ -1,23 +1,25 @@
-// Package diagnose finds what keeps addresses from working, or will. A model.Cluster goes in, and
-// findings of type Check come out: a verdict, what was seen, and what to do. It is pure. All
-// commands show the same findings, each in its own way.
+// Package diagnose finds the problems that keep Service IPs from working, now or after a failover.
+// It turns a model.Cluster into findings, which all of the plugin's commands share. It is pure.
 //
-// Read diagnose.go first. Its table checks gives the order of all checks, and says which of them
-// doctor and status show. A check is left out when an earlier one has named its cause. A check
-// whose facts could not be read says Unknown, and how to find out.
+// Checks are grouped by their subject:
 //
-// A finding names a cause only if a fact shows it. For a port that fails, that is a comparison of
-// nodes and pods: see package locate. Otherwise the finding says what is possible, and which command tells
-// more: see undecided.
+//   - This package checks the cluster as a whole, for doctor and status. Start with the table checks.
+//   - Package servicecheck checks a single Service, or one of its IPs.
+//   - Package probecheck evaluates connection probes.
+//
+// All of them read an observed.State, return finding.Finding values, and share package advice.
+//
+// A check whose input could not be read returns Unknown, and how to find out. A finding states a
+// cause only if there is evidence for it. Otherwise it lists the possible causes, and a command that
+// distinguishes them: see advice.UnknownCause.
 //
 // # Adding a check to doctor
 //
-//  1. Write a function from facts to Check, or to []Check if it may have nothing to say.
-//     holdTimes in holdtime.go is a short example. A check that fails must say what to do.
-//  2. Add a row to the table checks. A check of a single Service or address goes into
-//     serviceChecks or addressChecks in service.go instead.
-//  3. If it needs a new fact of the API server, add a field to model.Cluster and read it in
-//     package gather. A fact that only a node knows goes into debugapi.Plan and debugapi.Summary.
+//  1. In the file for its subject, write a function from observed.State to a Finding, or to a slice
+//     if it may have nothing to report. fullConntrack is a short example. A failure must have advice.
+//  2. Add a row to the table checks.
+//  3. If it needs more data from the API server, add a field to model.Cluster and read it in
+//     package gather. Data that only a node has goes into debugapi.Plan and debugapi.Summary.
 //  4. Add a scenario to TestChecks, and a line to the help text in package doctor. Then run make
 //     update, which rewrites the reference and the golden files.
 package diagnose
@@ -25,130 +27,100 @@ package diagnose
 import (
 	"slices"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/probecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 )
 
-// Verdict is the outcome of a check. Changing a value is an API change.
-type Verdict string
-
-// The verdicts.
-const (
-	OK      Verdict = "ok"
-	Warn    Verdict = "warn"    // it works, but may not be intended
-	Fail    Verdict = "fail"    // something is broken
-	Unknown Verdict = "unknown" // the plugin cannot determine it
-)
-
-// Check is a finding: the name of a check, its verdict, the observation (Seen) and the advice (Do).
-// Changing a JSON key is an API change.
-type Check struct {
-	Name    string  `json:"name"`
-	Verdict Verdict `json:"verdict"`
-	Seen    string  `json:"seen"`
-	Do      string  `json:"do"` // may be empty; like Seen, it may have several lines
-}
-
 // Overall returns the worst verdict of a cluster's findings. It ignores bgp-paths, which is Unknown
 // in every cluster that uses BGP, whatever the user does.
-func Overall(checks []Check) Verdict {
-	return Worst(slices.DeleteFunc(slices.Clone(checks), func(c Check) bool { return c.Name == pathsCheck }))
-}
-
-// Worst returns the most severe verdict of checks, in the order Fail, Warn, Unknown, OK. It returns
-// OK if there are none.
-func Worst(checks []Check) Verdict {
-	worst := OK
-	rank := map[Verdict]int{OK: 0, Unknown: 1, Warn: 2, Fail: 3}
-	for _, c := range checks {
-		if rank[c.Verdict] > rank[worst] {
-			worst = c.Verdict
-		}
-	}
-	return worst
+func Overall(checks []finding.Finding) finding.Verdict {
+	return finding.Worst(slices.DeleteFunc(slices.Clone(checks), func(c finding.Finding) bool { return c.Name == pathsCheck }))
 }
 
 // A check inspects the cluster and returns zero or more findings.
-type check func(facts) []Check
+type check func(observed.State) []finding.Finding
 
 // checks lists all cluster-wide checks in display order, causes before symptoms. A row is skipped
 // if its precondition is false, because an earlier row has then reported the cause.
 var checks = []struct {
-	when   func(facts) bool
+	when   func(observed.State) bool
 	doctor check // doctor shows every row
 	status check // nil: status does not show the row
 }{
-	{facts.absent, one(beforeInstallation), one(installation)},
+	{observed.State.Absent, one(beforeInstallation), one(installation)},
 	{always, sharedInternalIPs, sharedInternalIPs},
-	{facts.announcersCanRun, nodes, nodes},
-	{facts.announcersCanRun, ofAllNodes(hosts), harmfulSettings},
-	{facts.installed, ownPods, ownPods},
-	{facts.controllerCanRun, one(controller), one(controller)},
-	{facts.announcersNotBlocked, one(announcers), one(announcers)},
-	{facts.installed, configuration, configuration},
-	{facts.controllerCanRun, uninitialized, uninitialized},
-	{facts.installed, hostParts, hostParts},
-	{facts.installed, poolAddresses, poolAddresses},
-	{facts.announcersWanted, one(excludeLabel), failures(one(excludeLabel))},
-	{facts.announcersCanRun, one(gossip), oneSidedGossip},
-	{facts.announcersCanRun, fullConntrack, fullConntrack},
-	{facts.announcersCanRun, forwardingFaults, forwardingFaults},
-	{facts.announcersCanRun, exitedProxies, exitedProxies},
-	{facts.announcersCanRun, ofAllNodes(machines), nil},
-	{facts.announcersCanRun, ofAllNodes(detection), nil},
-	{facts.announcersCanRun, one(marking), deadNodes},
-	{facts.announcersCanRun, ofAllNodes(sameConfiguration), otherConfigurations},
-	{facts.announcersWanted, one(kubeProxy), failures(one(kubeProxy))},
+	{observed.State.AnnouncersCanRun, nodes, nodes},
+	{observed.State.AnnouncersCanRun, ofAllNodes(hosts), harmfulSettings},
+	{observed.State.Installed, ownPods, ownPods},
+	{observed.State.ControllerCanRun, one(controller), one(controller)},
+	{observed.State.AnnouncersNotBlocked, one(announcers), one(announcers)},
+	{observed.State.Installed, configuration, configuration},
+	{observed.State.ControllerCanRun, uninitialized, uninitialized},
+	{observed.State.Installed, hostParts, hostParts},
+	{observed.State.Installed, poolAddresses, poolAddresses},
+	{observed.State.AnnouncersWanted, one(excludeLabel), failures(one(excludeLabel))},
+	{observed.State.AnnouncersCanRun, one(gossip), oneSidedGossip},
+	{observed.State.AnnouncersCanRun, fullConntrack, fullConntrack},
+	{observed.State.AnnouncersCanRun, forwardingFaults, forwardingFaults},
+	{observed.State.AnnouncersCanRun, exitedProxies, exitedProxies},
+	{observed.State.AnnouncersCanRun, ofAllNodes(machines), nil},
+	{observed.State.AnnouncersCanRun, ofAllNodes(detection), nil},
+	{observed.State.AnnouncersCanRun, one(marking), deadNodes},
+	{observed.State.AnnouncersCanRun, ofAllNodes(sameConfiguration), otherConfigurations},
+	{observed.State.AnnouncersWanted, one(kubeProxy), failures(one(kubeProxy))},
 	{always, podRange, nil},
-	{facts.announcersWanted, one(ports), nil},
-	{facts.installed, one(rbac), nil},
-	{facts.installed, one(policies), nil},
-	{facts.announcersWanted, one(otherProducts), nil},
+	{observed.State.AnnouncersWanted, one(ports), nil},
+	{observed.State.Installed, one(rbac), nil},
+	{observed.State.Installed, one(policies), nil},
+	{observed.State.AnnouncersWanted, one(otherProducts), nil},
 	{always, leftoversOfServiceLB, nil},
-	{facts.announcersWanted, one(clocks), nil},
-	{facts.announcersCanRun, one(reversePath), nil},
-	{facts.announcersCanRun, one(mtu), nil},
-	{facts.announcersCanRun, neighbours, nil},
-	{facts.announcersCanRun, one(subnets), warnings(one(subnets))},
-	{facts.announcersCanRun, one(bgpSessions), sessionOutage},
-	{facts.announcersCanRun, one(holdTimes), nil},
-	{facts.announcersCanRun, refusedReconnects, nil},
-	{facts.announcersCanRun, ofAllNodes(conflicts), failures(one(conflicts))},
-	{facts.installed, servicesWithCauses, nil},
-	{facts.announcersCanRun, one(clients), nil},
-	{facts.announcersCanRun, replies, nil},
-	{facts.announcersCanRun, routedPaths, nil},
-	{facts.announcersCanRun, longStandIns, nil},
-	{facts.announcersCanRun, versions, versions},
-	{facts.announcersCanRun, drained, drained},
-	{facts.announcersCanRun, spread, spread},
-	{facts.announcersCanRun, affinity, nil},
-	{facts.announcersCanRun, datapath, failures(datapath)},
-	{facts.announcersCanRun, deadNodeCost, nil},
-	{facts.announcersCanRun, ingressBackends, nil},
-	{facts.announcersCanRun, cilium, nil},
-	{facts.controllerCanRun, metal3, metal3},
+	{observed.State.AnnouncersWanted, one(clocks), nil},
+	{observed.State.AnnouncersCanRun, one(reversePath), nil},
+	{observed.State.AnnouncersCanRun, one(mtu), nil},
+	{observed.State.AnnouncersCanRun, neighbours, nil},
+	{observed.State.AnnouncersCanRun, one(subnets), warnings(one(subnets))},
+	{observed.State.AnnouncersCanRun, one(bgpSessions), sessionOutage},
+	{observed.State.AnnouncersCanRun, one(holdTimes), nil},
+	{observed.State.AnnouncersCanRun, refusedReconnects, nil},
+	{observed.State.AnnouncersCanRun, ofAllNodes(conflicts), failures(one(conflicts))},
+	{observed.State.Installed, servicesWithCauses, nil},
+	{observed.State.AnnouncersCanRun, one(probecheck.Clients), nil},
+	{observed.State.AnnouncersCanRun, replies, nil},
+	{observed.State.AnnouncersCanRun, routedPaths, nil},
+	{observed.State.AnnouncersCanRun, longStandIns, nil},
+	{observed.State.AnnouncersCanRun, versions, versions},
+	{observed.State.AnnouncersCanRun, drained, drained},
+	{observed.State.AnnouncersCanRun, spread, spread},
+	{observed.State.AnnouncersCanRun, affinity, nil},
+	{observed.State.AnnouncersCanRun, datapath, failures(datapath)},
+	{observed.State.AnnouncersCanRun, deadNodeCost, nil},
+	{observed.State.AnnouncersCanRun, ingressBackends, nil},
+	{observed.State.AnnouncersCanRun, cilium, nil},
+	{observed.State.ControllerCanRun, metal3, metal3},
 	{always, controlPlane, controlPlane},
-	{facts.announcersCanRun, pastForwardingFaults, pastForwardingFaults},
+	{observed.State.AnnouncersCanRun, pastForwardingFaults, pastForwardingFaults},
 }
 
-func always(facts) bool { return true }
+func always(observed.State) bool { return true }
 
 // one adapts a function that returns exactly one finding to the type check.
-func one(find func(facts) Check) check {
-	return func(f facts) []Check { return []Check{find(f)} }
+func one(find func(observed.State) finding.Finding) check {
+	return func(obs observed.State) []finding.Finding { return []finding.Finding{find(obs)} }
 }
 
 // ofAllNodes adapts a function that needs data from every announcer to the type check. It changes
 // an OK verdict to Unknown if an announcer could not be queried.
-func ofAllNodes(find func(facts) Check) check {
-	return one(func(f facts) Check {
-		c := find(f)
+func ofAllNodes(find func(observed.State) finding.Finding) check {
+	return one(func(obs observed.State) finding.Finding {
+		c := find(obs)
 		switch {
-		case c.Verdict != OK:
-		case len(f.summaries) == 0:
-			return unknown(c.Name, noAnnouncer, "")
-		case len(f.unread) > 0:
-			return unknown(c.Name, "not asked: "+list(f.unread)+"; of the others: "+c.Seen, "")
+		case c.Verdict != finding.OK:
+		case len(obs.Summaries) == 0:
+			return finding.Inconclusive(c.Name, finding.NoAnnouncer, "")
+		case len(obs.Unread) > 0:
+			return finding.Inconclusive(c.Name, "not asked: "+finding.List(obs.Unread)+"; of the others: "+c.Seen, "")
 		}
 		return c
 	})
@@ -157,24 +129,24 @@ func ofAllNodes(find func(facts) Check) check {
 // failures wraps c so that it returns only findings with the verdict Fail, and none if
 // ccm-baremetal is not installed.
 func failures(c check) check {
-	return func(f facts) []Check {
-		return slices.DeleteFunc(c(f), func(c Check) bool { return c.Verdict != Fail || f.absent() })
+	return func(obs observed.State) []finding.Finding {
+		return slices.DeleteFunc(c(obs), func(c finding.Finding) bool { return c.Verdict != finding.Fail || obs.Absent() })
 	}
 }
 
 // warnings wraps c so that it returns only findings with the verdict Warn.
 func warnings(c check) check {
-	return func(f facts) []Check {
-		return slices.DeleteFunc(c(f), func(c Check) bool { return c.Verdict != Warn })
+	return func(obs observed.State) []finding.Finding {
+		return slices.DeleteFunc(c(obs), func(c finding.Finding) bool { return c.Verdict != finding.Warn })
 	}
 }
 
 // Doctor runs all checks. The first finding that is not OK is the most likely root cause.
-func Doctor(c *model.Cluster) (found []Check) {
-	f := factsOf(c)
+func Doctor(c *model.Cluster) (found []finding.Finding) {
+	obs := observed.New(c)
 	for _, row := range checks {
-		if row.when(f) {
-			found = append(found, row.doctor(f)...)
+		if row.when(obs) {
+			found = append(found, row.doctor(obs)...)
 		}
 	}
 	return configurationFirst(found)
@@ -182,22 +154,22 @@ func Doctor(c *model.Cluster) (found []Check) {
 
 // Status runs the subset of checks that the status command shows, and evaluates all Services.
 func Status(c *model.Cluster) Report {
-	f := factsOf(c)
-	var found []Check
+	obs := observed.New(c)
+	var found []finding.Finding
 	for _, row := range checks {
-		if row.status != nil && row.when(f) {
-			found = append(found, row.status(f)...)
+		if row.status != nil && row.when(obs) {
+			found = append(found, row.status(obs)...)
 		}
 	}
-	return newReport(f, configurationFirst(found))
+	return newReport(obs, configurationFirst(found))
 }
 
 // configurationFirst moves a failed configuration check to the front, because nothing becomes ready
 // without a configuration. It keeps the order if nodes or our own pods have a problem.
-func configurationFirst(found []Check) []Check {
-	i := slices.IndexFunc(found, func(c Check) bool { return c.Name == configurationCheck && c.Verdict == Fail })
-	moreUrgent := slices.ContainsFunc(found, func(c Check) bool {
-		return (c.Name == NodesCheck || c.Name == PodsCheck) && (c.Verdict == Warn || c.Verdict == Fail)
+func configurationFirst(found []finding.Finding) []finding.Finding {
+	i := slices.IndexFunc(found, func(c finding.Finding) bool { return c.Name == configurationCheck && c.Verdict == finding.Fail })
+	moreUrgent := slices.ContainsFunc(found, func(c finding.Finding) bool {
+		return (c.Name == NodesCheck || c.Name == PodsCheck) && (c.Verdict == finding.Warn || c.Verdict == finding.Fail)
 	})
 	if i < 0 || moreUrgent {
 		return found

@@ -7,12 +7,15 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/advice"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
 func TestForwardingOffFailsOnlyServicesThatNeedIt(t *testing.T) {
-	for hostNetwork, want := range map[bool]Verdict{false: Fail, true: OK} {
+	for hostNetwork, want := range map[bool]finding.Verdict{false: finding.Fail, true: finding.OK} {
 		s := healthy(t)
 		s.everywhere(func(p *debugapi.Plan) {
 			p.World.Services[0].HostNetwork = hostNetwork
@@ -22,11 +25,11 @@ func TestForwardingOffFailsOnlyServicesThatNeedIt(t *testing.T) {
 				p.World.Members[i].ForwardingFault = "net.ipv4.ip_forward is 0"
 			}
 		})
-		svc := s.service("")
-		if c := Status(s.read()).Check(forwardingCheck); !strings.HasSuffix(c.Seen, "n3: net.ipv4.ip_forward is 0") || c.Do != sysctlRemedy {
+		s.service("")
+		if c := Status(s.read()).Check(servicecheck.ForwardingFinding); !strings.HasSuffix(c.Seen, "n3: net.ipv4.ip_forward is 0") || c.Do != advice.ForwardingSysctl {
 			t.Errorf("status says %+v", c)
 		}
-		if found := ownerDoesNotForward(factsOf(s.read()), svc, s.pages[0].Verdicts[0].Address); Worst(found) != want {
+		if found := s.serviceFindings(servicecheck.ForwardingFinding); finding.Worst(found) != want {
 			t.Errorf("with hostNetwork %t: got %+v, want %s", hostNetwork, found, want)
 		}
 	}
@@ -42,7 +45,7 @@ func TestPassedOverQuotesTheProbingPeer(t *testing.T) {
 	s.pages[1].World.Members[1].ForwardingFault = seen
 	s.pages[1].World.Links[0].ForwardingOff.IPv6 = "net.ipv6.conf.all.forwarding" // no Service has that family
 	found := PassedOver(s.read(), s.pages[0].Verdicts[0].Address)
-	if len(found) != 1 || !strings.Contains(found[0].Seen, seen) || !strings.HasPrefix(found[0].Do, unansweredAdvice) {
+	if len(found) != 1 || !strings.Contains(found[0].Seen, seen) || !strings.HasPrefix(found[0].Do, advice.ForwardingProbeFailed) {
 		t.Errorf("got %+v", found)
 	}
 }
@@ -81,10 +84,10 @@ func TestDrainIsAdvisedWhileRequestsGoToPodsOfANodeThatDoesNotForward(t *testing
 			}
 		})
 		m := s.read()
-		if c := Status(m).Check(forwardingCheck); strings.HasSuffix(c.Do, advice) != test.want {
+		if c := Status(m).Check(servicecheck.ForwardingFinding); strings.HasSuffix(c.Do, advice) != test.want {
 			t.Errorf("%s: status advises %q", test.name, c.Do)
 		}
-		if c := find(PassedOver(m, s.pages[0].Verdicts[0].Address), forwardingCheck); strings.HasSuffix(c.Do, advice) != test.want {
+		if c := find(PassedOver(m, s.pages[0].Verdicts[0].Address), servicecheck.ForwardingFinding); strings.HasSuffix(c.Do, advice) != test.want {
 			t.Errorf("%s: explain advises %q", test.name, c.Do)
 		}
 	}
@@ -114,7 +117,7 @@ func TestPastForwardingFaultIsListedBelowCurrentFailures(t *testing.T) {
 		s.everywhere(func(p *debugapi.Plan) { p.World.Members[2].NoSession = true })
 		var problems []string
 		for _, c := range Status(s.read()).Rows() {
-			if c.Verdict != OK {
+			if c.Verdict != finding.OK {
 				problems = append(problems, c.Name)
 			}
 		}
@@ -130,19 +133,19 @@ func TestForwardingAdviceFollowsTheEvidence(t *testing.T) {
 		cleared, full, local bool
 		seen, do             string
 	}{
-		{name: "no cause is known", seen: "other nodes are preferred", do: unansweredAdvice + "\nrequests for shop/s1"},
-		{name: "the policy is Local", local: true, seen: "other nodes are preferred", do: hostnameOverrideAdvice},
-		{name: "conntrack was full", full: true, seen: "conntrack table was full", do: conntrackRemedy},
-		{name: "the fault is over", cleared: true, full: true, seen: "it forwards again", do: recoveredAdvice},
+		{name: "no cause is known", seen: "other nodes are preferred", do: advice.ForwardingProbeFailed + "\nrequests for shop/s1"},
+		{name: "the policy is Local", local: true, seen: "other nodes are preferred", do: advice.HostnameOverride},
+		{name: "conntrack was full", full: true, seen: "conntrack table was full", do: advice.FullConntrack},
+		{name: "the fault is over", cleared: true, full: true, seen: "it forwards again", do: advice.Recovered},
 	} {
 		s := healthy(t)
 		reportN2AsFailing(s, test.cleared)
 		s.everywhere(func(p *debugapi.Plan) { p.World.Services[0].Local = test.local })
 		s.pages[1].Conntrack.FullAtFault = test.full
 		m := s.read()
-		for command, c := range map[string]Check{
-			"status":  Status(m).Check(forwardingCheck),
-			"explain": find(PassedOver(m, s.pages[0].Verdicts[0].Address), forwardingCheck),
+		for command, c := range map[string]finding.Finding{
+			"status":  Status(m).Check(servicecheck.ForwardingFinding),
+			"explain": find(PassedOver(m, s.pages[0].Verdicts[0].Address), servicecheck.ForwardingFinding),
 		} {
 			advisesDrainTooLate := test.cleared && strings.Contains(c.Do, "drain")
 			if !strings.Contains(c.Seen, test.seen) || !strings.HasPrefix(c.Do, test.do) || advisesDrainTooLate {

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -161,7 +162,7 @@ func (g *generated) read(healthy *model.Cluster) *model.Cluster {
 	m.Probes.Value = []model.Probe{g.probe}
 
 	planned := m.Reports.Plan.World.Services[0]
-	planned.Local, planned.Affinity, planned.Endpoints.Ready = g.Local, g.Affinity, distinct(g.Pods)
+	planned.Local, planned.Affinity, planned.Endpoints.Ready = g.Local, g.Affinity, finding.Distinct(g.Pods)
 	m.Reports.Plan.World.Services = []plan.Service{planned}
 
 	svc := m.Services.Value[0]

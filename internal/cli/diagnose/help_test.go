@@ -5,11 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 )
 
 // wantInHelp fails the test unless doctor --help lists each of the checks. It reads the source,
 // because package doctor imports this one.
-func wantInHelp(t *testing.T, checks []Check) {
+func wantInHelp(t *testing.T, checks []finding.Finding) {
 	t.Helper()
 	source, err := os.ReadFile("../doctor/doctor.go")
 	if err != nil {

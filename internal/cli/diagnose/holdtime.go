@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
@@ -15,22 +17,22 @@ const longHoldSeconds = 30
 
 // holdTimes warns about BGP peers that would keep a dead node's routes for a long time, because
 // they have a long hold time and no working BFD.
-func holdTimes(f facts) Check {
+func holdTimes(obs observed.State) finding.Finding {
 	const name = "hold-time"
-	if f.Accepted.Why != "" {
-		return unknown(name, f.Accepted.Why, "")
+	if obs.Accepted.Why != "" {
+		return finding.Inconclusive(name, obs.Accepted.Why, "")
 	}
-	if len(f.effectiveConfig.BGP.Peers) == 0 {
-		return Check{name, OK, "there are no BGP peers", ""}
+	if len(obs.EffectiveConfig.BGP.Peers) == 0 {
+		return finding.Pass(name, "there are no BGP peers")
 	}
 	var slow, remedies, withoutRestart []string
-	for _, p := range f.effectiveConfig.BGP.Peers {
-		timers := agreedTimers(f, p)
+	for _, p := range obs.EffectiveConfig.BGP.Peers {
+		timers := agreedTimers(obs, p)
 		if p.RestartTime() > 0 && slices.ContainsFunc(timers, func(t debugapi.BGPTimers) bool { return t.RestartSeconds == 0 }) {
 			withoutRestart = append(withoutRestart, p.Name)
 		}
 		i := slices.IndexFunc(timers, func(t debugapi.BGPTimers) bool { return t.HoldSeconds == 0 || t.HoldSeconds > longHoldSeconds })
-		hasBFD := p.BFD != nil && !lacksBFD(f, p.Name)
+		hasBFD := p.BFD != nil && !lacksBFD(obs, p.Name)
 		if i < 0 || hasBFD {
 			continue
 		}
@@ -40,15 +42,15 @@ func holdTimes(f facts) Check {
 			remedies = append(remedies, remedy)
 		}
 	}
-	if len(slow) == 0 && len(f.summaries) == 0 {
-		return unknown(name, noAnnouncer, "")
+	if len(slow) == 0 && len(obs.Summaries) == 0 {
+		return finding.Inconclusive(name, finding.NoAnnouncer, "")
 	}
-	c := Check{name, OK, fmt.Sprintf("every peer has BFD or a hold time of at most %ds", longHoldSeconds), ""}
+	c := finding.Pass(name, fmt.Sprintf("every peer has BFD or a hold time of at most %ds", longHoldSeconds))
 	if len(slow) > 0 {
-		c = Check{
-			name, Warn, "without BFD, routers keep sending to a dead node for up to the hold time: " + strings.Join(slow, ", "),
-			strings.Join(remedies, "; ") + ", or a bfdProfile that the router answers; see docs/bgp.md",
-		}
+		c = finding.Warning(
+			name, "without BFD, routers keep sending to a dead node for up to the hold time: "+strings.Join(slow, ", "),
+			strings.Join(remedies, "; ")+", or a bfdProfile that the router answers; see docs/bgp.md",
+		)
 	}
 	if len(withoutRestart) > 0 {
 		c.Seen += "\nno graceful restart is agreed with " + output.ShortList(withoutRestart) + ", so a restart of an announcer withdraws its routes"
@@ -58,9 +60,9 @@ func holdTimes(f facts) Check {
 
 // agreedTimers returns the negotiated timers of each established BGP session with peer p. If there
 // is none, it returns the timers that the announcers offer.
-func agreedTimers(f facts, p config.Peer) []debugapi.BGPTimers {
+func agreedTimers(obs observed.State, p config.Peer) []debugapi.BGPTimers {
 	var all []debugapi.BGPTimers
-	for _, s := range f.summaries {
+	for _, s := range obs.Summaries {
 		for _, b := range s.BGP {
 			switch {
 			case b.Peer != p.Name || b.State != "Established":

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
@@ -12,16 +13,16 @@ func TestHoldTimeUsesTheNegotiatedValue(t *testing.T) {
 	for _, tt := range []struct {
 		name, keys string
 		agreed     *timers
-		verdict    Verdict
+		verdict    finding.Verdict
 		wantText   string
 	}{
-		{"defaults", "", &timers{HoldSeconds: 9, RestartSeconds: 30}, OK, "at most 30s -> "},
-		{"the router's is shorter", ", holdTime: 90s", &timers{HoldSeconds: 9, RestartSeconds: 30}, OK, "at most 30s"},
-		{"refused", "", &timers{HoldSeconds: 90, RestartSeconds: 30, HoldRefused: true}, Warn, "tor (90s, the router refused the default) -> set holdTime to the router's minimum"},
-		{"the router has none", "", &timers{RestartSeconds: 30}, Warn, "tor (no limit"},
-		{"an earlier release", "", nil, Warn, "tor (90s)"},
-		{"no graceful restart", "", &timers{HoldSeconds: 9}, OK, "no graceful restart is agreed with tor"},
-		{"none is wanted", ", disableGracefulRestart: true", &timers{HoldSeconds: 9}, OK, "at most 30s -> "},
+		{"defaults", "", &timers{HoldSeconds: 9, RestartSeconds: 30}, finding.OK, "at most 30s -> "},
+		{"the router's is shorter", ", holdTime: 90s", &timers{HoldSeconds: 9, RestartSeconds: 30}, finding.OK, "at most 30s"},
+		{"refused", "", &timers{HoldSeconds: 90, RestartSeconds: 30, HoldRefused: true}, finding.Warn, "tor (90s, the router refused the default) -> set holdTime to the router's minimum"},
+		{"the router has none", "", &timers{RestartSeconds: 30}, finding.Warn, "tor (no limit"},
+		{"an earlier release", "", nil, finding.Warn, "tor (90s)"},
+		{"no graceful restart", "", &timers{HoldSeconds: 9}, finding.OK, "no graceful restart is agreed with tor"},
+		{"none is wanted", ", disableGracefulRestart: true", &timers{HoldSeconds: 9}, finding.OK, "at most 30s -> "},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := healthy(t)

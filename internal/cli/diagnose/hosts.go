@@ -1,197 +1,77 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/advice"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// This file compares the nodes' network settings. A difference is only informational, unless it is
+// This file compares the nodes' host settings. A difference is only informational, unless it is
 // known to break clients.
 
 const hostsCheck = "hosts"
 
-// settings returns the settings of a node's interface that should be equal on all nodes, such as
-// the MTU and sysctls, by name. It omits settings that the announcer does not report.
-func settings(s debugapi.Summary, link string) map[string]string {
-	l := hostLink(s, link)
-	out := map[string]string{}
-	if l.MTU > 0 {
-		out["MTU"] = strconv.Itoa(l.MTU)
-	}
-	if l.ReversePath >= 0 {
-		out["rp_filter"] = strconv.Itoa(l.ReversePath)
-	}
-	for name, value := range l.Sysctls {
-		out[string(name)] = strconv.Itoa(value)
-	}
-	if !l.Detailed() {
-		return out
-	}
-	out["kind"] = l.Kind
-	off, state := linkNamed(s.Member.Links, link).ForwardingOff, map[bool]string{true: "enabled", false: "disabled"}
-	out["IPv4 forwarding"] = state[off.IPv4 == ""]
-	out["IPv6 forwarding"] = state[off.IPv6 == ""]
-	presence := map[bool]string{true: "present", false: "missing"}
-	for _, family := range []config.Family{config.IPv4, config.IPv6} {
-		ofFamily := func(a netip.Addr) bool { return config.FamilyOf(a) == family }
-		out[string(family)+" address"] = presence[slices.ContainsFunc(l.Addresses, ofFamily)]
-		out[string(family)+" default route"] = presence[slices.Contains(l.DefaultRoutes, family)]
-	}
-	return out
-}
-
-// comparison maps each setting's name to the nodes, grouped by their value for it.
-type comparison map[string]byText
-
-func (c comparison) add(s debugapi.Summary, link string) {
-	for name, value := range settings(s, link) {
-		if c[name] == nil {
-			c[name] = byText{}
-		}
-		c[name].add(value, s.Node)
-	}
-}
-
-// differences describes the settings in which a node's interface differs from all other healthy
-// nodes on the same LAN. It returns "" if there are none.
-func (f facts) differences(node, link string) string {
-	own := f.Reports.Summaries[node]
-	ownSettings := settings(own, link)
-	if len(ownSettings) == 0 {
-		return ""
-	}
-	hasProblem := map[string]bool{node: true}
-	for _, t := range f.problems.all {
-		hasProblem[t.Node] = true
-	}
-	lan := linkNamed(own.Member.Links, link)
-	others := comparison{}
-	for _, s := range f.summaries {
-		if facing := lan.Facing(s.Member.Links); !hasProblem[s.Node] && len(facing) > 0 {
-			others.add(s, facing[0].Name)
-		}
-	}
-	var found []string
-	for name, value := range ownSettings {
-		if values := others[name]; len(values) > 0 && values[value] == nil {
-			found = append(found, fmt.Sprintf("%s is %s (%s)", name, value, valuesOn(values)))
-		}
-	}
-	if len(found) == 0 {
-		return ""
-	}
-	slices.Sort(found)
-	return onLink(node, link) + " differs from other nodes: " + strings.Join(found, "; ")
-}
-
-func valuesOn(values byText) string { return strings.Join(values.sentences("%[2]s on %[1]s"), ", ") }
-
-// linkNamed returns the interface with the given name, or a Link with only Name set if there is
-// none.
-func linkNamed(links []plan.Link, name string) plan.Link {
-	if i := slices.IndexFunc(links, func(l plan.Link) bool { return l.Name == name }); i >= 0 {
-		return links[i]
-	}
-	return plan.Link{Name: name}
-}
-
-// mainLink returns the interface that has the Node's IP, or else one with a default route, or else
-// the zero Link.
-func mainLink(s debugapi.Summary) (main plan.Link) {
-	for _, l := range s.Member.Links {
-		if l.NodeIP || l.Default && main.Name == "" {
-			main = l
-		}
-	}
-	return main
-}
-
 // hosts reports node settings that break clients. If there are none, it shows how the nodes'
 // network settings differ.
-func hosts(f facts) Check {
+func hosts(obs observed.State) finding.Finding {
 	const name = hostsCheck
-	if harmful := harmfulSettings(f); harmful != nil {
+	if harmful := harmfulSettings(obs); harmful != nil {
 		return harmful[0]
 	}
-	all := comparison{}
+	all := observed.NodeSettings{}
 	var unreported, differing []string
-	for _, s := range f.summaries {
-		all.add(s, mainLink(s).Name)
+	for _, s := range obs.Summaries {
+		all.Add(s, observed.MainLink(s).Name)
 		if !slices.ContainsFunc(s.Host, debugapi.HostLink.Detailed) {
 			unreported = append(unreported, s.Node)
 		}
 	}
 	for _, setting := range slices.Sorted(maps.Keys(all)) {
 		if len(all[setting]) > 1 {
-			differing = append(differing, setting+" is "+valuesOn(all[setting]))
+			differing = append(differing, setting+" is "+observed.DescribeValues(all[setting]))
 		}
 	}
 	switch {
 	case len(unreported) > 0:
-		return unknown(name, "forwarding and routes are not reported by "+list(unreported), "that needs v0.5.0 or later there")
+		return finding.Inconclusive(name, "forwarding and routes are not reported by "+finding.List(unreported), "that needs v0.5.0 or later there")
 	case len(differing) > 0:
-		return Check{name, OK, "the nodes differ, which may be intended: " + strings.Join(differing, "; "), ""}
+		return finding.Pass(name, "the nodes differ, which may be intended: "+strings.Join(differing, "; "))
 	}
-	return Check{name, OK, "the nodes agree in forwarding, default routes, and the settings of their main interface", ""}
+	return finding.Pass(name, "the nodes agree in forwarding, default routes, and the settings of their main interface")
 }
 
 // harmfulSettings returns one finding for all node settings that are known to break clients:
 // duplicate MACs, and BGP nodes without a default route. It returns nil if there are none.
-func harmfulSettings(f facts) []Check {
-	found := slices.Concat(sharedMACs(f), speakersWithoutDefaultRoute(f))
+func harmfulSettings(obs observed.State) []finding.Finding {
+	found := slices.Concat(sharedMACs(obs), speakersWithoutDefaultRoute(obs))
 	if len(found) == 0 {
 		return nil
 	}
-	return []Check{merged(found)}
-}
-
-const sameMACRemedy = "give each interface its own MAC; clones derive that of a bond or bridge from /etc/machine-id"
-
-// sameMAC returns a sentence that lists the nodes on one LAN that share the MAC of the given
-// interface, or "" if the MAC is unique.
-func (f facts) sameMAC(node, link string) string {
-	members := f.Reports.Plan.World.Members
-	i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Name == node })
-	if i < 0 {
-		return ""
-	}
-	own := linkNamed(members[i].Links, link)
-	same := func(l plan.Link) bool { return l.MAC == own.MAC && l.MAC != "" && l.Up }
-	var twins []string
-	for i := range members {
-		if !slices.ContainsFunc(members[i].Links, same) {
-			continue
-		}
-		facing := own.Facing(members[i].Links)
-		if at := slices.IndexFunc(facing, same); at >= 0 {
-			twins = append(twins, onLink(members[i].Name, facing[at].Name))
-		}
-	}
-	if len(twins) < 2 {
-		return ""
-	}
-	return output.ShortList(twins) + " have the same MAC, " + own.MAC
+	return []finding.Finding{finding.Merge(found)}
 }
 
 // sharedMACs fails if nodes share a MAC on a LAN where Service IPs are announced. Other interfaces,
 // such as a bridge for local guests, may share a MAC on purpose.
-func sharedMACs(f facts) []Check {
+func sharedMACs(obs observed.State) []finding.Finding {
 	used := map[string][]string{} // the names of interfaces, by owner
-	for i := range f.Reports.Plan.Verdicts {
-		v := &f.Reports.Plan.Verdicts[i]
+	for i := range obs.Reports.Plan.Verdicts {
+		v := &obs.Reports.Plan.Verdicts[i]
 		used[v.Owner] = append(used[v.Owner], v.OwnerLinks...)
 	}
 	lans := map[string]plan.Link{}
-	for _, m := range f.Reports.Plan.World.Members {
+	for _, m := range obs.Reports.Plan.World.Members {
 		for _, l := range m.Links {
 			if slices.Contains(used[m.Name], l.Name) {
 				lans[fmt.Sprint(l.Name, l.Prefixes)] = l
@@ -201,18 +81,115 @@ func sharedMACs(f facts) []Check {
 	var seen []string
 	for _, lan := range lans {
 		taken := map[string]bool{}
-		for _, m := range f.Reports.Plan.World.Members {
+		for _, m := range obs.Reports.Plan.World.Members {
 			for _, l := range lan.Facing(m.Links) {
 				if taken[l.MAC] {
-					seen = append(seen, f.sameMAC(m.Name, l.Name))
+					seen = append(seen, obs.SameMAC(m.Name, l.Name))
 				}
 				taken[l.MAC] = true
 			}
 		}
 	}
-	seen = slices.DeleteFunc(distinct(seen), func(text string) bool { return text == "" })
+	seen = slices.DeleteFunc(finding.Distinct(seen), func(text string) bool { return text == "" })
 	if len(seen) == 0 {
 		return nil
 	}
-	return []Check{{hostsCheck, Fail, lines(seen), sameMACRemedy}}
+	return []finding.Finding{finding.Failure(hostsCheck, finding.Lines(seen), advice.SameMAC)}
+}
+
+// speakersWithoutDefaultRoute warns about each node that advertises an IP family by BGP but, unlike
+// other nodes, has no default route for that family.
+func speakersWithoutDefaultRoute(obs observed.State) (found []finding.Finding) {
+	for _, family := range []config.Family{config.IPv4, config.IPv6} {
+		if len(obs.WithDefaultRoute(family)) == 0 {
+			continue
+		}
+		for _, s := range obs.Summaries {
+			link := observed.HostLink(s, observed.MainLink(s).Name)
+			sends := slices.ContainsFunc(s.BGP, func(b debugapi.BGPSession) bool { return slices.Contains(b.Families, family) })
+			if s.Advertises && sends && observed.LacksDefaultRoute(link, family) {
+				found = append(found, advice.NoDefaultRoute(obs, hostsCheck, s.Node, link, family))
+			}
+		}
+	}
+	return found
+}
+
+// mtu warns if nodes in one subnet have different MTUs on their main interfaces. It cannot check
+// the path MTU between them.
+func mtu(obs observed.State) finding.Finding {
+	const name = "mtu"
+	const do = "from a client: ping -M do -s 1472 NODE (1500 bytes); if that fails and smaller ones pass, the path has a smaller MTU"
+	sizes := map[int][]string{}
+	bySubnet := map[netip.Prefix]int{}
+	mixedLAN := false // between subnets, a router reports packets that are too big
+	unknownNodes := slices.Clone(obs.Unread)
+	for _, s := range obs.Summaries {
+		link := observed.MainLink(s)
+		size := observed.HostLink(s, link.Name).MTU
+		if size == 0 {
+			unknownNodes = append(unknownNodes, s.Node)
+			continue
+		}
+		sizes[size] = append(sizes[size], s.Node)
+		for _, subnet := range link.Prefixes {
+			mixedLAN = mixedLAN || cmp.Or(bySubnet[subnet], size) != size
+			bySubnet[subnet] = size
+		}
+	}
+	var groups []string
+	for _, size := range slices.Sorted(maps.Keys(sizes)) {
+		groups = append(groups, fmt.Sprintf("%d on %s", size, finding.List(sizes[size])))
+	}
+	switch {
+	case mixedLAN:
+		return finding.Warning(name, "the interfaces with the Nodes' addresses differ: "+strings.Join(groups, "; "), "give all of them the MTU of the network; "+do)
+	case len(obs.Summaries) == 0:
+		return finding.Inconclusive(name, finding.NoAnnouncer, do)
+	case len(unknownNodes) > 0:
+		return finding.Inconclusive(name, strings.Join(append([]string{"the MTU is unknown: " + finding.List(unknownNodes)}, groups...), "; "), do)
+	case len(sizes) > 1:
+		return finding.Pass(name, "the nodes of each subnet have the same MTU: "+strings.Join(groups, "; "))
+	}
+	return finding.Pass(name, "all interfaces with a Node's address have the same MTU: "+groups[0]+"; the path between them is not checked")
+}
+
+const (
+	maxClockSkew    = 5 * time.Second
+	maxHeartbeatAge = 40 * time.Second // a kubelet renews every 10 s
+)
+
+// clocks warns about clock skew, by comparing the kubelets' Lease renewal times and the local clock
+// with the API server's clock. Failover does not depend on synchronized clocks, but certificates,
+// tokens, log timestamps and the ages of conditions do.
+func clocks(obs observed.State) finding.Finding {
+	const name = "clocks"
+	if obs.Nodes.Why != "" {
+		return finding.Inconclusive(name, obs.Nodes.Why, "")
+	}
+	var wrong, unknownNodes []string
+	clock := obs.APIClock
+	for i := range obs.Nodes.Value {
+		n := kubenode.Convert(&obs.Nodes.Value[i])
+		heartbeat, known := obs.Heartbeats[n.Name]
+		switch age := clock.Value.Time.Sub(heartbeat); {
+		case slices.Contains(obs.Problems.Gone, n.Name): // an outage explains its old heartbeat
+		case !known || clock.Why != "":
+			unknownNodes = append(unknownNodes, n.Name)
+		case age < -maxClockSkew:
+			wrong = append(wrong, fmt.Sprintf("%s is %s ahead of the API server", n.Name, (-age).Round(time.Second)))
+		case age > maxHeartbeatAge && n.Ready:
+			wrong = append(wrong, fmt.Sprintf("%s is Ready, and its last heartbeat is %s old: its clock is behind, or its kubelet is slow", n.Name, age.Round(time.Second)))
+		}
+	}
+	if ahead := clock.Value.Ahead; ahead.Abs() > maxClockSkew {
+		wrong = append(wrong, fmt.Sprintf("the API server's clock differs from the one here by %s", ahead.Round(time.Second)))
+	}
+	switch {
+	case len(wrong) > 0:
+		return finding.Warning(name, finding.List(wrong), "does NTP run there?")
+	case len(unknownNodes) > 0 || clock.Why != "":
+		return finding.Inconclusive(name, strings.TrimSpace("heartbeats are unknown: "+finding.ListOrNone(unknownNodes)+" "+clock.Why), "")
+	}
+	return finding.Pass(name, fmt.Sprintf("no Node's clock is more than %s ahead; one that is behind by less than %s cannot be detected", maxClockSkew, maxHeartbeatAge))
 }

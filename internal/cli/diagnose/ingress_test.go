@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 )
 
@@ -29,7 +30,7 @@ func TestIngressBackendsHint(t *testing.T) {
 			tt.change(s)
 			checks := Doctor(s.read())
 			hint := find(checks, "ingress-backends")
-			if shown := hint != (Check{}); shown != tt.shown {
+			if shown := hint != (finding.Finding{}); shown != tt.shown {
 				t.Fatalf("shown is %t, want %t: %+v", shown, tt.shown, hint)
 			}
 			if !tt.shown {
@@ -38,7 +39,7 @@ func TestIngressBackendsHint(t *testing.T) {
 			if !strings.Contains(hint.Seen, ": shop/www.") || !strings.Contains(hint.Seen, "markPodsOf: allServices") {
 				t.Errorf("the hint is %+v", hint)
 			}
-			if verdict := Overall(checks); verdict != OK {
+			if verdict := Overall(checks); verdict != finding.OK {
 				t.Errorf("the hint changes the overall verdict to %s", verdict)
 			}
 			wantInHelp(t, checks)

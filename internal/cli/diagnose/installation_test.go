@@ -7,6 +7,7 @@ import (
 	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 )
 
@@ -30,7 +31,7 @@ func TestInstallationAdvisesPrivilegedOnlyForItsOwnNamespace(t *testing.T) {
 			"allow its pod, and install again; for Pod Security: kubectl label --overwrite namespace lb pod-security.kubernetes.io/enforce=privileged",
 		},
 	} {
-		c := installation(facts{Cluster: &model.Cluster{Namespace: "lb", HookRefused: test.events}})
+		c := installation(observed.State{Cluster: &model.Cluster{Namespace: "lb", HookRefused: test.events}})
 		if c.Do != test.do || strings.Contains(c.Seen, "$(id)") {
 			t.Errorf("%s: got %+v, want the advice %q and no text of the tenant", name, c, test.do)
 		}

@@ -8,6 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/probecheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
 	"github.com/ccm-baremetal/ccm-baremetal/test/netmodel"
 )
@@ -15,9 +19,9 @@ import (
 // verdicts holds the commands' results for a generated cluster.
 type verdicts struct {
 	*generated
-	status     Check // the row about Services
-	doctor     Check // the row about clients
-	check      Trace
+	status     finding.Finding // the row about Services
+	doctor     finding.Finding // the row about clients
+	check      probecheck.Trace
 	comparison locate.Comparison // zero if no probe was sent
 }
 
@@ -52,8 +56,8 @@ func TestVerdictsAgreeWithTheModel(t *testing.T) {
 	for _, seed := range seeds {
 		g := generate(seed, healthy.Reports.Plan.Verdicts[0].Address)
 		m := g.read(healthy)
-		services, _ := Services(m)
-		v := verdicts{generated: g, status: Status(m).Served, doctor: clients(factsOf(m)), check: Traces(m, services)[0]}
+		services, _ := servicecheck.Services(m)
+		v := verdicts{generated: g, status: Status(m).Served, doctor: probecheck.Clients(observed.New(m)), check: probecheck.Traces(m, services)[0]}
 		if len(v.check.Comparisons) > 0 {
 			v.comparison = v.check.Comparisons[0]
 		}
@@ -90,13 +94,15 @@ func (v verdicts) String() string {
 	return b.String()
 }
 
-func (v verdicts) rows() []Check { return append([]Check{v.status, v.doctor}, v.check.Steps...) }
+func (v verdicts) rows() []finding.Finding {
+	return append([]finding.Finding{v.status, v.doctor}, v.check.Steps...)
+}
 
 func (v verdicts) noFalseAlarm() error {
 	switch {
 	case !netmodel.AllOpen(v.Clients()):
 		return nil
-	case Worst(v.rows()) == Fail:
+	case finding.Worst(v.rows()) == finding.Fail:
 		return errors.New("a command fails")
 	case v.comparison.Fault.Certainty == locate.Proven:
 		return errors.New("a fault is proven")
@@ -111,13 +117,13 @@ func (v verdicts) probesFail() bool {
 }
 
 func (v verdicts) noMissedOutage() error {
-	compare := find(v.check.Steps, compareCheck)
+	compare := find(v.check.Steps, "compare")
 	switch {
 	case !netmodel.NoneOpens(v.Clients()) || !v.probesFail():
 		return nil
-	case v.status.Verdict == OK || v.doctor.Verdict == OK || v.check.Verdict == OK:
+	case v.status.Verdict == finding.OK || v.doctor.Verdict == finding.OK || v.check.Verdict == finding.OK:
 		return errors.New("a command reports ok")
-	case compare.Verdict == OK || compare.Do == "" || v.status.Do == "":
+	case compare.Verdict == finding.OK || compare.Do == "" || v.status.Do == "":
 		return errors.New("neither a cause nor a next step is given")
 	case v.comparison.Fault.Certainty == locate.Latent:
 		return errors.New("check says that clients are not affected")
@@ -183,12 +189,12 @@ func (v verdicts) namesAClosedPolicy() error {
 	if !closed || v.Fault.Kind != netmodel.NoFault || !v.probesFail() {
 		return nil
 	}
-	for _, row := range []Check{v.status, find(v.check.Steps, compareCheck)} {
+	for _, row := range []finding.Finding{v.status, find(v.check.Steps, "compare")} {
 		text := row.Seen + row.Do
 		if !strings.Contains(text, netmodel.PolicyName) || !strings.Contains(text, fmt.Sprint("port ", netmodel.PodPort)) {
 			return fmt.Errorf("%s does not name the policy and the port", row.Name)
 		}
-		if row.Verdict != Fail && !v.Policy.OtherAPI {
+		if row.Verdict != finding.Fail && !v.Policy.OtherAPI {
 			return fmt.Errorf("%s does not fail", row.Name)
 		}
 	}
@@ -209,7 +215,7 @@ func (v verdicts) locatesTheFault() error {
 	if want != "" && (f.Place != want || !v.isRealFault(f)) {
 		return fmt.Errorf("want the faulty %s", want)
 	}
-	if v.Fault.Kind != netmodel.LossyCable && v.status.Verdict == OK {
+	if v.Fault.Kind != netmodel.LossyCable && v.status.Verdict == finding.OK {
 		return errors.New("status reports ok")
 	}
 	return nil

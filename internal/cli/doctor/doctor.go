@@ -11,6 +11,8 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
@@ -111,7 +113,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			if err := output.Write(cmd.OutOrStdout(), format.Format, d); err != nil {
 				return err
 			}
-			if d.Verdict == diagnose.Fail {
+			if d.Verdict == finding.Fail {
 				return errors.New("a check failed")
 			}
 			return nil
@@ -124,8 +126,8 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 
 // Diagnosis is the output of doctor.
 type Diagnosis struct {
-	Verdict diagnose.Verdict `json:"verdict"` // see diagnose.Overall
-	Checks  []diagnose.Check `json:"checks"`
+	Verdict finding.Verdict   `json:"verdict"` // see diagnose.Overall
+	Checks  []finding.Finding `json:"checks"`
 
 	ServiceLB bool `json:"serviceLB,omitempty"` // k3s's own load balancer is active
 }
@@ -141,5 +143,5 @@ func Examine(ctx context.Context, c *cluster.Cluster, try gather.Chooser) (Diagn
 	}
 	m := r.Read(ctx, gather.Scope{Causes: true, NamedPorts: true, Installation: true, Environment: true, Thorough: true, Try: try})
 	checks := diagnose.Doctor(m)
-	return Diagnosis{diagnose.Overall(checks), checks, diagnose.RunsServiceLB(m)}, cluster.Interrupted(ctx)
+	return Diagnosis{diagnose.Overall(checks), checks, observed.RunsServiceLB(m)}, cluster.Interrupted(ctx)
 }

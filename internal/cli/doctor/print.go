@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
@@ -14,41 +14,41 @@ import (
 // Failures and warnings stay in their order, in which the likeliest cause comes first.
 func (d Diagnosis) Print(w io.Writer) {
 	fmt.Fprintln(w, d.summary())
-	printGroup(w, d.with(diagnose.Fail, diagnose.Warn))
-	printGroup(w, mergeSameReasons(d.with(diagnose.Unknown)))
-	printGroup(w, d.with(diagnose.OK))
+	printGroup(w, d.with(finding.Fail, finding.Warn))
+	printGroup(w, mergeSameReasons(d.with(finding.Unknown)))
+	printGroup(w, d.with(finding.OK))
 }
 
 // Colours marks the verdicts of the checks.
 func (Diagnosis) Colours() output.Colours { return output.VerdictColours() }
 
 // with returns the checks that have one of some verdicts.
-func (d Diagnosis) with(verdicts ...diagnose.Verdict) []diagnose.Check {
-	return slices.DeleteFunc(slices.Clone(d.Checks), func(c diagnose.Check) bool { return !slices.Contains(verdicts, c.Verdict) })
+func (d Diagnosis) with(verdicts ...finding.Verdict) []finding.Finding {
+	return slices.DeleteFunc(slices.Clone(d.Checks), func(c finding.Finding) bool { return !slices.Contains(verdicts, c.Verdict) })
 }
 
 // summary says whether something is wrong, and counts the checks by their verdicts.
 func (d Diagnosis) summary() string {
 	var counts []string
-	for _, verdict := range []diagnose.Verdict{diagnose.Fail, diagnose.Warn, diagnose.Unknown, diagnose.OK} {
+	for _, verdict := range []finding.Verdict{finding.Fail, finding.Warn, finding.Unknown, finding.OK} {
 		if n := len(d.with(verdict)); n > 0 {
 			counts = append(counts, fmt.Sprintf("%d %s", n, verdict))
 		}
 	}
-	headline := map[diagnose.Verdict]string{
-		diagnose.Fail:    "Something does not work",
-		diagnose.Warn:    "Something needs a look",
-		diagnose.Unknown: "No problem found, but not everything could be checked",
-		diagnose.OK:      "No problem found",
+	headline := map[finding.Verdict]string{
+		finding.Fail:    "Something does not work",
+		finding.Warn:    "Something needs a look",
+		finding.Unknown: "No problem found, but not everything could be checked",
+		finding.OK:      "No problem found",
 	}[d.Verdict]
 	return headline + ". Checks: " + strings.Join(counts, ", ") + "."
 }
 
 // mergeSameReasons makes one row of the checks that could not be made for the same reason.
-func mergeSameReasons(checks []diagnose.Check) (rows []diagnose.Check) {
+func mergeSameReasons(checks []finding.Finding) (rows []finding.Finding) {
 	others := map[string][]string{} // the names of all checks but the first, by reason
 	for _, c := range checks {
-		if slices.ContainsFunc(rows, func(row diagnose.Check) bool { return row.Seen == c.Seen }) {
+		if slices.ContainsFunc(rows, func(row finding.Finding) bool { return row.Seen == c.Seen }) {
 			others[c.Seen] = append(others[c.Seen], c.Name)
 		} else {
 			rows = append(rows, c)
@@ -63,13 +63,13 @@ func mergeSameReasons(checks []diagnose.Check) (rows []diagnose.Check) {
 }
 
 // printGroup shows some checks after an empty line, each with what to do about it.
-func printGroup(w io.Writer, checks []diagnose.Check) {
+func printGroup(w io.Writer, checks []finding.Finding) {
 	if len(checks) > 0 {
 		fmt.Fprintln(w)
 	}
 	for _, c := range checks {
 		fmt.Fprintf(w, "%-7s  %-18s  %s\n", c.Verdict, c.Name, output.HangingIndent(c.Seen, 29))
-		if c.Do != "" && c.Verdict != diagnose.OK {
+		if c.Do != "" && c.Verdict != finding.OK {
 			fmt.Fprintf(w, "%29s-> %s\n", "", output.HangingIndent(c.Do, 32))
 		}
 	}

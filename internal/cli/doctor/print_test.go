@@ -4,18 +4,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 )
 
 func TestPrintBeginsWithWhatIsWrong(t *testing.T) {
-	d := Diagnosis{Verdict: diagnose.Fail, Checks: []diagnose.Check{
-		{Name: "controller", Verdict: diagnose.OK, Seen: "it leads"},
-		{Name: "hosts", Verdict: diagnose.Unknown, Seen: "nobody answers"},
-		{Name: "nodes", Verdict: diagnose.Warn, Seen: "the cause", Do: "fix it"},
-		{Name: "rights", Verdict: diagnose.Unknown, Seen: "no permission"},
-		{Name: "gossip", Verdict: diagnose.Fail, Seen: "its effect"},
-		{Name: "mtu", Verdict: diagnose.Unknown, Seen: "nobody answers"},
+	d := Diagnosis{Verdict: finding.Fail, Checks: []finding.Finding{
+		{Name: "controller", Verdict: finding.OK, Seen: "it leads"},
+		{Name: "hosts", Verdict: finding.Unknown, Seen: "nobody answers"},
+		{Name: "nodes", Verdict: finding.Warn, Seen: "the cause", Do: "fix it"},
+		{Name: "rights", Verdict: finding.Unknown, Seen: "no permission"},
+		{Name: "gossip", Verdict: finding.Fail, Seen: "its effect"},
+		{Name: "mtu", Verdict: finding.Unknown, Seen: "nobody answers"},
 	}}
 	const want = `Something does not work. Checks: 1 fail, 1 warn, 3 unknown, 1 ok.
 

@@ -14,6 +14,9 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/probecheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
@@ -134,9 +137,9 @@ func (l live) Amend(ctx context.Context, f reports.Set, answer []query.Explanati
 			scope.TrafficNodes = append(scope.TrafficNodes, e.TrafficNodes()...)
 		}
 	}
-	scope.Nodes = append(scope.Nodes, diagnose.NotForwarding(f.Plan.World.Members)...)
+	scope.Nodes = append(scope.Nodes, observed.NotForwarding(f.Plan.World.Members)...)
 	m := r.Read(ctx, scope)
-	services := diagnose.ProbedServices(m)
+	services := probecheck.Services(m)
 	moves := timeline.LastMoves(m.History)
 	for i := range answer {
 		e := &answer[i]
@@ -169,7 +172,7 @@ func holders(answer []query.Explanation) (keys []string) {
 }
 
 // addService adds the findings about a Service, and a conflict that only another announcer sees.
-func addService(e *query.Explanation, s diagnose.Service) {
+func addService(e *query.Explanation, s servicecheck.Service) {
 	if text := condition.ConflictsIn(s.Announced.Message)[e.Address].Text; text != "" && len(e.Conflicts) == 0 {
 		e.Conflicts = []string{text}
 	}

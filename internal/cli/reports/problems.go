@@ -160,7 +160,7 @@ func outage(p debugapi.Plan, o debugapi.Outage, now time.Time) Problem {
 			unannounced++
 		}
 	}
-	names := func(set map[string]bool) string { return output.ShortList(slices.Sorted(maps.Keys(set))) }
+	names := func(nodes map[string]bool) string { return output.ShortList(slices.Sorted(maps.Keys(nodes))) }
 	if kept > 0 {
 		t.Text += fmt.Sprintf("; its machine keeps %s (stand-in: %s)", output.Addresses(kept), names(standIns))
 	}

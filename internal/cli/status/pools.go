@@ -11,6 +11,7 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
@@ -56,7 +57,7 @@ func NewPoolsCommand(c *cluster.Cluster) *cobra.Command {
 			return nil, err
 		}
 		a := allocations(m)
-		return PoolList{a.Pools, a.Waiting, diagnose.Problems(m)}, nil
+		return PoolList{a.Pools, a.Waiting, observed.Problems(m)}, nil
 	})
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
@@ -33,8 +34,8 @@ const servicesExamples = `  kubectl baremetal services -w
 
 // ServiceList is the output of services.
 type ServiceList struct {
-	Services []diagnose.Service `json:"services"`
-	Others   []diagnose.Other   `json:"others"`
+	Services []servicecheck.Service `json:"services"`
+	Others   []servicecheck.Other   `json:"others"`
 
 	troubles []reports.Problem
 }
@@ -59,8 +60,8 @@ func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		ours, others := diagnose.Services(m)
-		return ServiceList{ours, others, diagnose.Problems(m)}, nil
+		ours, others := servicecheck.Services(m)
+		return ServiceList{ours, others, observed.Problems(m)}, nil
 	})
 	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "show the Services of all namespaces, as without -n")
 	return cmd
@@ -68,28 +69,28 @@ func NewServicesCommand(c *cluster.Cluster) *cobra.Command {
 
 // Print shows a line for each Service: where it is announced, or what is wrong.
 func (l ServiceList) Print(w io.Writer) {
-	l.print(w, "WHY", diagnose.Service.Why)
+	l.print(w, "WHY", servicecheck.Service.Why)
 }
 
 // PrintWide adds the pools, and for how long each Service has been in its state.
 func (l ServiceList) PrintWide(w io.Writer) {
-	l.print(w, "POOLS\tSINCE\tWHY", func(s diagnose.Service) string {
+	l.print(w, "POOLS\tSINCE\tWHY", func(s servicecheck.Service) string {
 		return strings.Join([]string{output.Cell(s.Pools...), output.Age(s.Since(), time.Now()), s.Why()}, "\t")
 	})
 }
 
 // print shows the tables, with a choice of last columns.
-func (l ServiceList) print(w io.Writer, head string, rest func(diagnose.Service) string) {
+func (l ServiceList) print(w io.Writer, head string, rest func(servicecheck.Service) string) {
 	query.PrintTroubles(w, l.troubles)
 	if len(l.Services) == 0 {
 		fmt.Fprintln(w, "No Service of ours.")
 	} else {
-		output.Table(w, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\t"+head, l.Services, func(s diagnose.Service) string {
+		output.Table(w, "SERVICE\tADDRESSES\tALLOCATED\tANNOUNCED\t"+head, l.Services, func(s servicecheck.Service) string {
 			return strings.Join([]string{s.Service, output.Cell(s.Addresses...), s.Allocated.ReasonOrDash(), s.Announced.ReasonOrDash(), rest(s)}, "\t")
 		})
 	}
 	if len(l.Others) > 0 {
-		output.Table(w, "\nNOT OURS\tADDRESSES\tWHY", l.Others, func(o diagnose.Other) string {
+		output.Table(w, "\nNOT OURS\tADDRESSES\tWHY", l.Others, func(o servicecheck.Other) string {
 			return strings.Join([]string{o.Service, output.Cell(o.Addresses...), o.Why}, "\t")
 		})
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/cluster"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/gather"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
@@ -52,18 +54,18 @@ const statusExamples = `  kubectl baremetal status
 // Summary is the output of status. The names in it are those of the JSON
 // output; changing one is an API change. Lists are never null.
 type Summary struct {
-	Checks   []diagnose.Check   `json:"checks"` // see diagnose.Status
-	Pools    []inspect.Pool     `json:"pools"`
-	Services int                `json:"services"`
-	Tried    int                `json:"tried"`    // how many of them nodes have tried as clients do
-	Trouble  []diagnose.Service `json:"trouble"`  // Services that are not served
-	Idle     []diagnose.Service `json:"idle"`     // Services that have no pod, as when scaled to zero
-	Warnings []diagnose.Service `json:"warnings"` // Services that may be served, and have a finding
-	Others   []diagnose.Other   `json:"others"`   // Services of type LoadBalancer that are not ours
+	Checks   []finding.Finding      `json:"checks"` // see diagnose.Status
+	Pools    []inspect.Pool         `json:"pools"`
+	Services int                    `json:"services"`
+	Tried    int                    `json:"tried"`    // how many of them nodes have tried as clients do
+	Trouble  []servicecheck.Service `json:"trouble"`  // Services that are not served
+	Idle     []servicecheck.Service `json:"idle"`     // Services that have no pod, as when scaled to zero
+	Warnings []servicecheck.Service `json:"warnings"` // Services that may be served, and have a finding
+	Others   []servicecheck.Other   `json:"others"`   // Services of type LoadBalancer that are not ours
 
 	Unchecked int `json:"unchecked,omitempty"` // Services that another program announces
 
-	rows []diagnose.Check
+	rows []finding.Finding
 }
 
 // NewCommand returns the command status.
@@ -97,7 +99,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	cmd.Flags().BoolVar(&tryAll, "try-all", false, gather.TryAllUsage)
 	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 1 if a line says fail")
 	cmd.PostRunE = func(*cobra.Command, []string) error {
-		if *exitCode && diagnose.Worst(last.rows) == diagnose.Fail {
+		if *exitCode && finding.Worst(last.rows) == finding.Fail {
 			return errors.New("a check failed")
 		}
 		return nil
@@ -142,7 +144,7 @@ func (s Summary) Names() []string { return ServiceList{Services: s.Trouble}.Name
 func (s Summary) print(w io.Writer, table func(ServiceList, io.Writer)) {
 	for _, c := range s.rows {
 		fmt.Fprintf(w, "%-14s %-8s %s\n", c.Name, c.Verdict, output.HangingIndent(c.Seen, 24))
-		if c.Do != "" && c.Verdict != diagnose.OK {
+		if c.Do != "" && c.Verdict != finding.OK {
 			fmt.Fprintf(w, "%24s-> %s\n", "", output.HangingIndent(c.Do, 27))
 		}
 	}

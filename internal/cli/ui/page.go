@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/inspect"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/query"
@@ -34,11 +37,11 @@ type uiPage struct {
 	Untested string // names the Services for which no request could be tried
 	Tried    int    // how many Services were tried
 	Sampled  bool   // others were left out because there are many
-	Problems []diagnose.Check
+	Problems []finding.Finding
 	Hash     string
 	Pools    []uiPool
 	Services []uiService
-	Others   []diagnose.Other
+	Others   []servicecheck.Other
 	Versions string
 	Asked    string // the announcer that was asked; empty: none
 	Nodes    []uiNode
@@ -77,8 +80,8 @@ func newPage(m *model.Cluster) uiPage {
 	}
 	out.Tried, out.Sampled = report.Tried, m.Sampled
 	out.ControlPlane, _, _ = strings.Cut(report.Check(diagnose.ControlPlaneCheck).Seen, "\n")
-	out.Problems = slices.DeleteFunc(report.Rows(), func(c diagnose.Check) bool {
-		return c.Verdict == diagnose.OK || c.Name == report.Served.Name // the Services have a table
+	out.Problems = slices.DeleteFunc(report.Rows(), func(c finding.Finding) bool {
+		return c.Verdict == finding.OK || c.Name == report.Served.Name // the Services have a table
 	})
 	for _, pool := range status.Pools(m) {
 		out.Pools = append(out.Pools, uiPool{pool, status.Percent(pool)})
@@ -87,7 +90,7 @@ func newPage(m *model.Cluster) uiPage {
 		return out
 	}
 	out.Asked = p.World.Node
-	out.Nodes = nodesOf(m.Reports, diagnose.Problems(m), out.Services)
+	out.Nodes = nodesOf(m.Reports, observed.Problems(m), out.Services)
 	out.History = newHistory(m.Now, out.Nodes, m.History)
 	out.Sessions = query.NewSessions(p).Sessions
 	if p.ObserveOnly {
@@ -113,7 +116,7 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 		return some(notServed, "is not served", "are not served"), bad
 	case m.Config().Hash == "":
 		return "No configuration is active in namespace " + m.Namespace, bad
-	case diagnose.Worst(r.Checks) == diagnose.Fail:
+	case finding.Worst(r.Checks) == finding.Fail:
 		return "The installation needs attention", bad
 	case m.Reports.TimedOut:
 		return "No announcer answers", bad
@@ -121,7 +124,7 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 		return some(inDoubt, "may be unreachable", "may be unreachable"), doubt
 	case len(m.Reports.Partitioned()) > 0:
 		return "Services may be unreachable: the announcers disagree", doubt
-	case r.Served.Verdict == diagnose.Unknown || len(names[notChecked]) > r.Unchecked:
+	case r.Served.Verdict == finding.Unknown || len(names[notChecked]) > r.Unchecked:
 		return "It is not known whether all Services are served", doubt
 	}
 
@@ -141,7 +144,7 @@ func headline(m *model.Cluster, r diagnose.Report, services []uiService) (string
 		text = fmt.Sprintf("All Services with pods are %s (%d)", word, count)
 	}
 	inTrouble := map[string]bool{}
-	for _, t := range diagnose.Problems(m) {
+	for _, t := range observed.Problems(m) {
 		inTrouble[t.Node] = true
 	}
 	if len(inTrouble) > 0 {

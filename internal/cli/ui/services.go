@@ -12,7 +12,8 @@ import (
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
@@ -45,7 +46,7 @@ func (s state) Tone() tone { return [...]tone{bad, doubt, doubt, doubt, good, go
 const nobody = "nobody"
 
 // service is embedded by this name, because a Service has a field Service.
-type service = diagnose.Service
+type service = servicecheck.Service
 
 // uiService is a row of the table of Services.
 type uiService struct {
@@ -58,7 +59,7 @@ type uiService struct {
 }
 
 // servicesOf returns the rows, the gravest first.
-func servicesOf(m *model.Cluster, services []diagnose.Service, elected plan.Outcome) (rows []uiService) {
+func servicesOf(m *model.Cluster, services []servicecheck.Service, elected plan.Outcome) (rows []uiService) {
 	ports := map[string]string{}
 	for i := range m.Services.Value {
 		ports[model.Key(&m.Services.Value[i])] = portsOf(&m.Services.Value[i])
@@ -112,7 +113,7 @@ func readyPods(endpoints []discovery.Endpoint) string {
 
 // stateOf says announced only if an announcer confirms the conditions, which may be out of date.
 // It says served only if requests were tried too.
-func stateOf(s diagnose.Service, owners []string) state {
+func stateOf(s servicecheck.Service, owners []string) state {
 	switch {
 	case s.Idle:
 		return noPods
@@ -134,7 +135,7 @@ func stateOf(s diagnose.Service, owners []string) state {
 
 // Reason returns that of the first condition that is not True, empty if there is none.
 func (s uiService) Reason() string {
-	for _, c := range []diagnose.Condition{s.Allocated, s.Announced} {
+	for _, c := range []servicecheck.Condition{s.Allocated, s.Announced} {
 		if c.Status != "True" {
 			return c.Reason
 		}
@@ -151,14 +152,14 @@ func (s uiService) Since() time.Time {
 }
 
 // Problems returns the cause if it is not served, or else its findings.
-func (s uiService) Problems() []diagnose.Check {
+func (s uiService) Problems() []finding.Finding {
 	switch {
 	case s.State == noPods:
 		return nil
 	case s.State == notServed:
-		return []diagnose.Check{{Seen: s.Why(), Do: s.Remedy()}}
+		return []finding.Finding{{Seen: s.Why(), Do: s.Remedy()}}
 	case s.State == inDoubt && !s.InDoubt():
-		return []diagnose.Check{{Seen: "its condition says that it is announced, but the announcers name no node", Do: shell.Command("kubectl baremetal explain %s", s.Service)}}
+		return []finding.Finding{{Seen: "its condition says that it is announced, but the announcers name no node", Do: shell.Command("kubectl baremetal explain %s", s.Service)}}
 	}
 	return s.Findings
 }
@@ -172,7 +173,7 @@ func (s uiService) Note() string {
 }
 
 // ownersOf says who announces each address of a Service that the announcers know.
-func ownersOf(s diagnose.Service, elected plan.Outcome) (owners []string) {
+func ownersOf(s servicecheck.Service, elected plan.Outcome) (owners []string) {
 	for _, text := range s.Addresses {
 		address, _ := netip.ParseAddr(text) // nonsense has no verdict
 		switch v := elected.Verdict(address); {

@@ -6,7 +6,8 @@ import (
 	v1 "k8s.io/api/core/v1"
 	discovery "k8s.io/api/discovery/v1"
 
-	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 )
 
 func TestReadyPodsCountsEachPodOnce(t *testing.T) {
@@ -29,9 +30,9 @@ func TestPortsOfShortensALongList(t *testing.T) {
 }
 
 func TestStateIsServedOnlyIfRequestsWereTried(t *testing.T) {
-	isTrue := diagnose.Condition{Status: "True"}
-	warning := []diagnose.Check{{Name: diagnose.AnnotationsFinding, Verdict: diagnose.Warn}}
-	for want, s := range map[state]diagnose.Service{
+	isTrue := servicecheck.Condition{Status: "True"}
+	warning := []finding.Finding{{Name: servicecheck.AnnotationsFinding, Verdict: finding.Warn}}
+	for want, s := range map[state]servicecheck.Service{
 		served:               {Tried: true},
 		servedWithWarning:    {Tried: true, Findings: warning},
 		announced:            {},

@@ -21,6 +21,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
 	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/reports"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
@@ -157,7 +159,7 @@ func TestHeadline(t *testing.T) {
 		report diagnose.Report
 	}{
 		"2 of 3 Services are not served: s0 and s1 bad":             {states: []state{notServed, notServed, inDoubt}},
-		"The installation needs attention bad":                      {report: diagnose.Report{Checks: []diagnose.Check{{Verdict: diagnose.Fail}}}},
+		"The installation needs attention bad":                      {report: diagnose.Report{Checks: []finding.Finding{{Verdict: finding.Fail}}}},
 		"1 of 2 Services may be unreachable: s0 doubt":              {states: []state{inDoubt, served}},
 		"It is not known whether all Services are served doubt":     {states: []state{notChecked}},
 		"1 Service is served, and another program announces 1 good": {[]state{served, notChecked}, diagnose.Report{Unchecked: 1}},
@@ -181,7 +183,7 @@ func TestHeadline(t *testing.T) {
 }
 
 func TestServiceIsServedOnlyIfAnAnnouncerConfirmsIt(t *testing.T) {
-	s := service{Allocated: diagnose.Condition{Status: "True"}, Announced: diagnose.Condition{Status: "True"}}
+	s := service{Allocated: servicecheck.Condition{Status: "True"}, Announced: servicecheck.Condition{Status: "True"}}
 	for want, owners := range map[state][]string{announced: {"n1"}, inDoubt: {"n1", nobody}, notChecked: nil} {
 		if got := stateOf(s, owners); got != want {
 			t.Errorf("with the owners %q it is %s, want %s", owners, got, want)

@@ -1,0 +1,46 @@
+// Package advice contains the fixes and commands that more than one kind of check suggests. Advice
+// that only one check gives stays with that check. The package is pure.
+package advice
+
+import (
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+)
+
+// remedies maps a reason to its advice. The reason comes from a condition that is not True, or is
+// why most nodes are ineligible. Other reasons have their advice in their message, or in another
+// check.
+var remedies = map[string]string{
+	"NoPool":              "compare the Service's annotation ccm-baremetal.io/pool, namespace and labels with the pools in CONFIGMAP",
+	"PoolExhausted":       "add unused addresses to the pool, or delete a Service that has one",
+	"AddressNotInPool":    "ask for an address of a pool, or add this one to a pool if no machine and no API server uses it",
+	"AddressInUse":        "ask for another address, or give both Services the same annotation ccm-baremetal.io/sharing-key",
+	"NamespaceNotAllowed": "add the namespace to the pool, or use another pool",
+	"SharingRefused":      "Services on one address need the same sharing key and different ports",
+	"FamilyUnavailable":   "add unused addresses of that family to a pool, or change the Service's ipFamilies",
+	"SubnetUnknown":       "the message says what the pool waits for; the pool's key subnet chooses between subnets",
+	"InvalidRequest":      "correct the Service's annotations",
+	"QuotaExceeded":       "raise the pool's maxPerNamespace, or delete a Service of the namespace",
+	"NodeAddress":         "ask for another address",
+	"NextHop":             "if it is a router's address, exclude it from its pool and ask for another one; otherwise remove the route via it from a node",
+	"Overruled":           "give the Services on the address the same selector and advertisement, or different addresses",
+	"NoEndpoints":         "that is normal if its workload is scaled to zero; otherwise check its pods and EndpointSlices",
+	"NoAdvertisement":     "add its pool to an advertisement in CONFIGMAP, and check that one's serviceSelector",
+	"NotSelected":         "label a node, or correct the advertisement's nodeSelector in CONFIGMAP",
+	"ExcludeLabel":        "remove that label from a node, or set excludeLabel: ignore in CONFIGMAP",
+	"NoInterface":         "compare layer2.interfaces in CONFIGMAP with the interfaces that kubectl baremetal members shows",
+}
+
+// ForReason returns the advice for a condition's reason, such as PoolExhausted, or "" if there is
+// none.
+func ForReason(obs observed.State, reason string) string {
+	return strings.ReplaceAll(remedies[reason], "CONFIGMAP", ConfigSource(obs))
+}
+
+// CiliumIPAM is the advice for keeping Cilium's LB-IPAM away from our Services.
+const CiliumIPAM = "set defaultLBServiceIPAM: none in Cilium's Helm values, or give the Services our loadBalancerClass"
+
+// DisableServiceLB is the only remedy against serviceLB, which clears the status of a Service at
+// each change of its endpoints, whatever its class.
+const DisableServiceLB = "restart every k3s server with --disable=servicelb; a loadBalancerClass does not help"

@@ -1,0 +1,30 @@
+package diagnose
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+)
+
+func TestRefusedReconnectsNameTheRouterAndItsNodes(t *testing.T) {
+	session := func(timers *debugapi.BGPTimers) []debugapi.BGPSession {
+		return []debugapi.BGPSession{{Peer: "tor", Address: "192.0.2.1", State: "Established", Timers: timers}}
+	}
+	s := healthy(t)
+	s.configure(routed(""))
+	s.pages[0].BGP = session(nil) // an earlier release
+	s.pages[1].BGP = session(&debugapi.BGPTimers{HoldSeconds: 9, RestartSeconds: 30})
+	if c := find(Doctor(s.read()), "bgp-reconnect"); c.Verdict != "" {
+		t.Errorf("without a refusal: got %+v", c)
+	}
+
+	s.pages[1].BGP = session(&debugapi.BGPTimers{HoldSeconds: 9, RestartSeconds: 30, ReconnectRefused: true})
+	c := find(Doctor(s.read()), "bgp-reconnect")
+	want := "router tor (192.0.2.1) refused to reconnect with " + s.pages[1].World.Node + " during"
+	if c.Verdict != finding.Warn || !strings.HasPrefix(c.Seen, want) || !strings.Contains(c.Do, "bgp listen range") {
+		t.Errorf("got %+v, want a warning that begins with %q", c, want)
+	}
+	wantInHelp(t, []finding.Finding{c})
+}

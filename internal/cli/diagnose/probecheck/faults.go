@@ -1,0 +1,141 @@
+package probecheck
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "k8s.io/api/core/v1"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/advice"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/output"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+)
+
+// This file turns a located fault into a step of the check command, with advice.
+
+// compareCheck is the name of the step that shows where connections to a port fail.
+const compareCheck = "compare"
+
+// compareSteps returns the finding that shows where connections to the port of c fail, or that no
+// faulty node or pod was found. Without a fault, it returns nil if no pod was probed or another
+// finding has the cause.
+func compareSteps(a Result, c locate.Comparison) []finding.Finding {
+	port := fmt.Sprintf("port %d: ", c.Port)
+	if c.Fault.Found() {
+		step := finding.Warning(compareCheck, port+c.Describe(), a.remedy(c))
+		if c.Fault.Certainty == locate.Proven {
+			step.Verdict = finding.Fail
+		}
+		return []finding.Finding{step}
+	}
+	pods := c.Pods.ByPod()
+	if len(pods) == 0 || a.causeIsKnown(&c) {
+		return nil
+	}
+	seen := "probes with small packets found no faulty node or pod"
+	switch {
+	case slices.ContainsFunc(c.Pods, locate.Probe.Failed):
+		seen = "some pods take no direct connections from nodes, and the address answers all the same"
+	case len(c.Through) == 0:
+		seen = "the pods answer"
+	}
+	return []finding.Finding{finding.Pass(compareCheck, fmt.Sprintf("%s%s; tried %d of %s", port, seen, len(pods), output.Count(c.ReadyPods, "ready pod", "ready pods")))}
+}
+
+// remedy returns the advice for the fault that was located in c.
+func (a Result) remedy(c locate.Comparison) string {
+	f := c.Fault
+	if a.Verdict.Owner != "" && a.obs.SameMAC(a.Verdict.Owner, observed.OwnerLink(&a.Verdict)) != "" {
+		return advice.SameMAC
+	}
+	if f.Kind == locate.PolicyBlocksClients || f.Kind == locate.PolicyMayBlockNodes || f.Kind == locate.PolicyMayBlockProbes {
+		return policyRemedy(c)
+	}
+	var hints []string
+	if c.Plan.Local && f.Kind == locate.ForwardingFails && f.Probes.Sum().AllTimedOut() {
+		hints = append(hints, advice.HostnameOverride)
+	}
+	if f.Place == locate.AtNode {
+		hints = append(hints, a.suspectSettings(c, f.Nodes[0])...)
+	}
+	return strings.Join(append(hints, a.placeRemedy(c)), "\n")
+}
+
+func (a Result) placeRemedy(c locate.Comparison) string {
+	f := c.Fault
+	where := "the nodes"
+	if len(f.Nodes) > 0 {
+		where = output.ShortList(f.Nodes)
+	}
+	switch {
+	case f.Kind == locate.PodFails:
+		return a.podRemedy(c)
+	case f.Kind == locate.LANFails || f.Kind == locate.PodNetworkFails && f.IsLossy():
+		return "check the cable, the switch port and the load of " + where + ": ip -s link shows errors and drops"
+	case f.Kind == locate.PodNetworkFails:
+		return podNetworkRemedy(where)
+	case f.Place == locate.PlaceUnknown && f.Probes.Sum().Refused > 0:
+		return targetPortRemedy(backendOf(a.obs, c.Service, c.Port))
+	case f.Place == locate.PlaceUnknown:
+		return "connect from " + f.Probes[0].Node + " to the endpoints that were not tried; if they answer, check its service proxy and firewall"
+	case f.Place == locate.Everywhere && !f.IsLossy():
+		return "check what all nodes share: port security or a filter in front of them, their firewall, and the service proxy"
+	}
+	return "check the service proxy (kube-proxy) and the firewall on " + where + ", then the cable and the switch port"
+}
+
+func podNetworkRemedy(nodes string) string {
+	return "check the pod network on " + nodes + ": its agent, the routes or tunnels to other nodes, and the firewall"
+}
+
+// suspectSettings describes the host settings that may explain why requests fail through node. It
+// returns nil unless node owns the IP.
+func (a Result) suspectSettings(c locate.Comparison, node string) (found []string) {
+	if node != a.Verdict.Owner {
+		return nil // only the owner's interface is known
+	}
+	link := observed.HostLink(a.obs.Reports.Summaries[node], observed.OwnerLink(&a.Verdict))
+	// Bridge netfilter is known to break only pod networks that are routed via the bridge. Nodes do
+	// not report whether theirs is, so this is only a hint.
+	if sysctl := debugapi.BridgeFilterOf(a.Verdict.Address); link.Sysctls[sysctl] == 1 && !c.Plan.Local {
+		found = append(found, fmt.Sprintf("%s is a bridge with net.bridge.%s=1, which breaks requests to pods that are routed via %s: "+
+			"check this first, by docs/troubleshooting.md#an-address-on-a-bridge", finding.OnLink(node, link.Name), sysctl, link.Name))
+	}
+	if differences := a.obs.Differences(node, link.Name); differences != "" {
+		found = append(found, differences)
+	}
+	return found
+}
+
+func (a Result) podRemedy(c locate.Comparison) string {
+	f := c.Fault
+	namespace, _, _ := strings.Cut(c.Service, "/")
+	b := backendOf(a.obs, c.Service, c.Port)
+	look := shell.Command("kubectl -n %s get pods -o wide --show-labels", namespace)
+	switch refuses := f.Probes.Sum().Refused > 0; {
+	case refuses && len(f.Probes) == len(c.Pods):
+		return targetPortRemedy(b)
+	case refuses:
+		return "narrow the Service's selector if it matches too much, or else give the pods a readinessProbe: " + look
+	}
+	return "check the pod's own firewall and load, and the pod network on " + output.ShortList(f.Nodes) + ": " + look
+}
+
+// targetPortRemedy returns the advice for a Service port on which all pods refuse connections.
+func targetPortRemedy(b backend) string {
+	target, port := observed.TargetPort(b.port, b.pods), "the Service's targetPort"
+	if target != 0 {
+		port = fmt.Sprintf("port %d, %s", target, port)
+	}
+	declared := observed.DeclaredPorts(b.pods, v1.ProtocolTCP)
+	isDeclared := slices.ContainsFunc(declared, func(p v1.ContainerPort) bool { return p.ContainerPort == target })
+	if len(declared) > 0 && !isDeclared {
+		return observed.DescribePorts(declared) + ", and not " + port + ": correct that, or the pods"
+	}
+	return "see whether the pods listen on " + port + ", and not only on localhost"
+}

@@ -1,0 +1,204 @@
+package probecheck
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/observed"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/diagnose/servicecheck"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/locate"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/cli/model"
+	"github.com/ccm-baremetal/ccm-baremetal/internal/shell"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
+)
+
+// Clients summarizes the connection probes of all IPs as one finding for doctor. A failed probe is
+// only a warning, because probes come from nodes, and a policy may block nodes but admit clients.
+func Clients(obs observed.State) finding.Finding {
+	const name = "clients"
+	switch {
+	case obs.Reports.Err != nil:
+		return finding.Inconclusive(name, finding.NoAnnouncer, "try it from a client")
+	case obs.Probes.Why != "":
+		return finding.Inconclusive(name, obs.Probes.Why, "")
+	}
+	var wrong []string
+	var do, open, whyUntested string
+	services, _ := servicecheck.EvaluateAll(obs)
+	attempts := Results(obs, services)
+	markTried(services, attempts)
+	for _, a := range attempts {
+		address := a.Verdict.Address.String()
+		steps := slices.DeleteFunc(clientSteps(a), func(c finding.Finding) bool { return c.Name == ownerCheck && c.Verdict != finding.Fail }) // other checks report these
+		step := mostUseful(steps)
+		switch {
+		case step.Verdict == finding.Fail || step.Verdict == finding.Warn:
+			wrong = append(wrong, address+": "+step.Seen)
+			do = cmp.Or(do, strings.TrimSpace(step.Do+"\nkubectl baremetal check "+shell.Quote(address)+" shows each step"))
+		case len(steps) == 0 || a.onlyRouted() || slices.ContainsFunc(a.Verdict.Services, a.tried):
+		case steps[0].Verdict == finding.OK:
+			whyUntested = address + " answers ARP or NDP, but " + step.Seen
+		default:
+			open = address + ": " + step.Seen
+		}
+	}
+	switch {
+	case len(wrong) > 0:
+		return finding.Warning(name, finding.Lines(wrong), do)
+	case open != "":
+		return finding.Inconclusive(name, open, "try it from a client")
+	case CountTried(services) == 0 && whyUntested != "":
+		return finding.Inconclusive(name, whyUntested, "try it from a client")
+	case len(attempts) == 0:
+		return finding.Pass(name, "no address is announced")
+	}
+	return finding.Pass(name, "no connection from another node has failed; "+DescribeTried(obs, services))
+}
+
+// mostUseful returns the most useful step to show: the first failure with advice, or else the
+// first warning with advice, or else the first step with the worst verdict. It returns the zero
+// Check if there are no steps.
+func mostUseful(steps []finding.Finding) finding.Finding {
+	worst := finding.Worst(steps)
+	for _, wanted := range []func(finding.Finding) bool{
+		func(c finding.Finding) bool { return c.Verdict == finding.Fail && c.Do != "" },
+		func(c finding.Finding) bool { return c.Verdict == finding.Warn && c.Do != "" },
+		func(c finding.Finding) bool { return c.Verdict == worst },
+	} {
+		if i := slices.IndexFunc(steps, wanted); i >= 0 {
+			return steps[i]
+		}
+	}
+	return finding.Finding{}
+}
+
+// Services evaluates the Services that ccm-baremetal manages, including the results of
+// connection probes.
+func Services(c *model.Cluster) []servicecheck.Service {
+	obs := observed.New(c)
+	services, _ := servicecheck.EvaluateAll(obs)
+	AddFindings(services, Results(obs, services))
+	return services
+}
+
+// AddFindings adds a finding to each otherwise healthy Service whose connection probes failed, and
+// sets Tried for all.
+func AddFindings(services []servicecheck.Service, attempts []Result) {
+	markTried(services, attempts)
+	for i := range services {
+		s := &services[i]
+		var first []finding.Finding // the finding that represents the whole Service
+		for _, a := range attempts {
+			if !s.Healthy() || !slices.Contains(a.Verdict.Services, s.Service) {
+				continue
+			}
+			found := requests(a, s.Service)
+			s.AddFindingsAbout(a.Verdict.Address, found)
+			if len(first) == 0 || finding.Worst(first) != finding.Fail && finding.Worst(found) == finding.Fail {
+				first = found
+			}
+		}
+		s.Findings = append(first, s.Findings...)
+	}
+}
+
+// requests summarizes the failed probes of one Service as at most one finding, for status. Probes
+// come from nodes, and a firewall may block nodes but admit clients. So the verdict is Fail only
+// for a proven fault, or if all ports refuse connections.
+func requests(a Result, service string) []finding.Finding {
+	var found []finding.Finding
+	if step, failed := failedResolution(a); failed {
+		found = append(found, finding.Warning(servicecheck.RequestsFinding, "a test from "+a.ClientNode+" failed: "+step.Seen, step.Do))
+	}
+	ports := slices.DeleteFunc(slices.Clone(a.comparisons), func(c locate.Comparison) bool { return c.Service != service })
+	allRefused := !slices.ContainsFunc(ports, func(c locate.Comparison) bool { return !c.Served().Sum().AllRefused() })
+	for _, c := range ports {
+		if !c.Fault.Found() || c.Fault.Certainty == locate.Latent {
+			continue
+		}
+		result := finding.Warning(servicecheck.RequestsFinding, fmt.Sprintf("port %d: %s", c.Port, c.Describe()), a.remedy(c))
+		if served := c.Served().Sum(); served.Failures() > 0 {
+			result.Seen = fmt.Sprintf("port %d %s; %s", c.Port, describeTally(served, servingNodes(c)), c.Describe())
+		}
+		if c.Fault.Certainty == locate.Proven || allRefused {
+			return []finding.Finding{finding.Failure(result.Name, result.Seen, result.Do)}
+		}
+		found = append(found, result)
+	}
+	return found[:min(len(found), 1)]
+}
+
+// failedResolution returns the ARP or NDP step and true if that step failed, or if neither ARP or NDP
+// nor a TCP probe got a reply.
+func failedResolution(a Result) (finding.Finding, bool) {
+	if a.Check.Value.Owner != a.Verdict.Owner {
+		return finding.Finding{}, false
+	}
+	for _, l := range a.Check.Value.Links {
+		silent := slices.ContainsFunc(l.Ports, func(p debugapi.CheckedPort) bool { return a.tested(p) && p.State == debugapi.PortSilent })
+		if step := resolutionStep(a, l); step.Verdict == finding.Fail || silent && len(l.Answers) == 0 {
+			return step, true
+		}
+	}
+	return finding.Finding{}, false
+}
+
+// tried reports whether a Service was probed along the path that its clients use. Probes that a
+// NetworkPolicy may block on purpose do not count.
+func (a Result) tried(service string) bool {
+	return slices.ContainsFunc(a.comparisons, func(c locate.Comparison) bool {
+		return c.Service == service && c.Served().Sum().Sent > 0 && c.Fault.Certainty != locate.Intended
+	})
+}
+
+// markTried sets Tried for each Service whose IPs were all probed along the clients' path.
+func markTried(services []servicecheck.Service, attempts []Result) {
+	addresses := map[string]int{} // the number of probed IPs, by Service
+	for _, a := range attempts {
+		for _, service := range a.Verdict.Services {
+			if a.tried(service) {
+				addresses[service]++
+			}
+		}
+	}
+	for i := range services {
+		s := &services[i]
+		s.Tried = len(s.Addresses) > 0 && addresses[s.Service] >= len(s.Addresses)
+	}
+}
+
+// CountTried returns the number of Services whose IPs were all probed.
+func CountTried(services []servicecheck.Service) (n int) {
+	for i := range services {
+		if services[i].Tried {
+			n++
+		}
+	}
+	return n
+}
+
+// DescribeTried returns a phrase such as "tried 8 of 20" for the probed Services, and mentions
+// --try-all if they were a sample.
+func DescribeTried(obs observed.State, services []servicecheck.Service) string {
+	text := fmt.Sprintf("tried %d of %d", CountTried(services), len(services))
+	if obs.Sampled {
+		text += ", the most recently changed (--try-all tries all)"
+	}
+	return text
+}
+
+// UntestedServices returns the Services that were selected for probing, but of which no port could
+// be probed.
+func UntestedServices(attempts []Result) (names []string) {
+	tested := map[string]bool{}
+	for _, a := range attempts {
+		for _, service := range a.Verdict.Services {
+			tested[service] = tested[service] || a.tried(service)
+			names = append(names, service)
+		}
+	}
+	return slices.DeleteFunc(finding.Distinct(names), func(name string) bool { return tested[name] })
+}
