@@ -25,7 +25,7 @@ const (
 // sendTimeout bounds the wait for room in the send buffer.
 const sendTimeout = 100 * time.Millisecond
 
-// networkControl is DSCP CS6, which BGP's packets have too.
+// networkControl is the TOS byte for DSCP CS6, the traffic class that BGP packets use too.
 const networkControl = 6 << 5
 
 // Conn carries the control packets between one local address and one router.
@@ -36,41 +36,41 @@ type Conn interface {
 	// Send sends a packet.
 	Send(b []byte) error
 
-	// Receive blocks until it has a packet from the router's address, and returns its
-	// size and how it arrived. After Close it returns net.ErrClosed.
+	// Receive blocks until a packet arrives from the router's address, and reads it into b. It
+	// returns the packet's size, TTL and incoming interface. After Close it returns net.ErrClosed.
 	Receive(b []byte) (n int, via Arrival, err error)
 
 	Close() error
 }
 
-// Arrival is how a packet reached this host.
+// Arrival contains the TTL and the incoming interface of a received packet.
 type Arrival struct {
 	TTL  int
-	Link int // its index
+	Link int // interface index
 }
 
-// ErrPortInUse is the error of Dial if another BFD daemon has the port.
+// ErrPortInUse is returned by Dial if another BFD daemon has bound the control port.
 var ErrPortInUse = errors.New("in use")
 
-// icmpErrors are what Linux makes of the ICMP errors that quote a connected UDP socket.
+// icmpErrors are the errno values with which Linux reports ICMP errors on a connected UDP socket.
 var icmpErrors = []unix.Errno{
 	unix.ECONNREFUSED, unix.EHOSTUNREACH, unix.ENETUNREACH, unix.EHOSTDOWN, unix.ENONET,
 	unix.ENOPROTOOPT, unix.EOPNOTSUPP, unix.EPROTO, unix.EMSGSIZE, unix.EACCES,
 }
 
-// sockets is a Conn of two UDP sockets, as the two directions use different ports.
+// sockets implements Conn with two UDP sockets, because BFD sends and receives on different ports.
 type sockets struct {
 	in, out *net.UDPConn
 	lock    net.PacketConn
 	remote  netip.Addr
 }
 
-// Dial opens a Conn, and needs no privileges. If local is invalid, it uses the
-// address that the kernel would send from.
+// Dial opens a Conn to the router at remote, and needs no privileges. If local is invalid, the
+// kernel chooses the source address.
 //
-// It binds port 3784 on that address only, and receives only from remote. So
-// sessions with other routers share the port, also those of the control plane's
-// static pod. Other BFD daemons do not: Dial fails rather than take their packets.
+// Dial binds port 3784 on the local address only, and receives only from remote. Sessions with
+// other routers can therefore share the port, including sessions of the control plane's static pod.
+// Other BFD daemons cannot: Dial fails rather than take their packets.
 func Dial(local, remote netip.Addr) (Conn, error) {
 	if !local.IsValid() {
 		var err error
@@ -93,8 +93,9 @@ func Dial(local, remote netip.Addr) (Conn, error) {
 	return s, nil
 }
 
-// lockPair keeps a second session off a pair of addresses, as the two would take each
-// other down. An abstract socket belongs to the network namespace, so it spans pods.
+// lockPair takes a host-wide lock on a pair of addresses, because two sessions between the same
+// addresses would take each other down. Closing the returned socket releases the lock. The lock is
+// an abstract Unix socket, which belongs to the network namespace and so works across pods.
 func lockPair(local, remote netip.Addr) (net.PacketConn, error) {
 	name := fmt.Sprintf("@ccm-baremetal/bfd/%x", sha256.Sum256(fmt.Append(nil, local, " ", remote)))
 	lock, err := net.ListenPacket("unixgram", name)
@@ -127,7 +128,8 @@ func localAddress(c *net.UDPConn) netip.Addr {
 	return c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 }
 
-// sourceFor looks up the route to remote. It sends nothing.
+// sourceFor returns the source address that the kernel would use to reach remote. It sends no
+// packet.
 func sourceFor(remote netip.Addr) (netip.Addr, error) {
 	c, err := net.DialUDP("udp", nil, udpAddress(remote, controlPort))
 	if err != nil {
@@ -153,8 +155,8 @@ func listen(local, remote netip.Addr) (*net.UDPConn, error) {
 	return c.(*net.UDPConn), nil
 }
 
-// openSender opens the sending socket. It stays unconnected, or each ICMP error
-// would cost the next packet.
+// openSender opens the sending socket. The socket stays unconnected, because otherwise each ICMP
+// error would make the next send fail.
 func openSender(local netip.Addr) (*net.UDPConn, error) {
 	c, err := bindSourcePort(local)
 	if err != nil {
@@ -198,8 +200,8 @@ func setOptions(c syscall.RawConn, options ...option) error {
 
 func (s *sockets) Local() netip.Addr { return localAddress(s.in) }
 
-// Send gives up if the buffer stays full, as it can while the router
-// answers no ARP.
+// Send sends a packet to the router. It fails if the send buffer stays full for sendTimeout, which
+// can happen while the router does not respond to ARP.
 func (s *sockets) Send(b []byte) error {
 	if err := s.out.SetWriteDeadline(time.Now().Add(sendTimeout)); err != nil {
 		return err
@@ -208,7 +210,8 @@ func (s *sockets) Send(b []byte) error {
 	return err
 }
 
-// Receive ignores ICMP errors. This socket sends nothing, so none of them is true.
+// Receive reads the router's next packet into b. It ignores ICMP errors: the receiving socket never
+// sends, so they cannot be genuine.
 func (s *sockets) Receive(b []byte) (int, Arrival, error) {
 	control := make([]byte, unix.CmsgSpace(4)+unix.CmsgSpace(unix.SizeofInet6Pktinfo))
 	for {
@@ -218,13 +221,14 @@ func (s *sockets) Receive(b []byte) (int, Arrival, error) {
 		case errors.As(err, &errno) && slices.Contains(icmpErrors, errno):
 		case err != nil:
 			return 0, Arrival{}, err
-		case from.Addr().WithZone("") == s.remote.WithZone(""): // others can arrive between bind and connect
+		case from.Addr().WithZone("") == s.remote.WithZone(""): // other hosts' packets can arrive between bind and connect
 			return n, parseArrival(control[:size]), nil
 		}
 	}
 }
 
-// parseArrival reads the control messages that the socket asks for. What is missing is 0.
+// parseArrival extracts the TTL and the interface index from a packet's socket control messages. A
+// missing value is 0.
 func parseArrival(control []byte) (via Arrival) {
 	messages, err := unix.ParseSocketControlMessage(control)
 	if err != nil {

@@ -15,8 +15,8 @@ const (
 	// adminDownTimeout is how long AdminDown is repeated to a router that does not confirm it.
 	adminDownTimeout = time.Second
 
-	// expiryGrace is how long an expired session waits for packets that are in the socket
-	// already. After a stall of this process, the timer and the reader wake together.
+	// expiryGrace is how long an expired session waits for packets that are already queued in the
+	// socket. After this process has stalled, the timer and the reader wake up at the same time.
 	expiryGrace = 20 * time.Millisecond
 )
 
@@ -25,7 +25,7 @@ var errNoPackets = errors.New("the router sends no single-hop BFD packets")
 // datagram is a received packet, or the reason to discard it.
 type datagram struct {
 	packet protocol.Packet
-	link   int // on which it arrived
+	link   int // index of the incoming interface
 	err    error
 }
 
@@ -34,17 +34,17 @@ type exchange struct {
 	s       *Session
 	conn    Conn
 	machine *protocol.Machine
-	packets chan datagram // closed when the reader ends
-	readErr error         // valid after that
-	link    int           // on which the packet arrived that brought the session up
+	packets chan datagram // closed when the reader exits
+	readErr error         // valid once packets is closed
+	link    int           // incoming interface of the packet that brought the session up
 }
 
 func newExchange(s *Session, conn Conn, c Config) *exchange {
 	return &exchange{s: s, conn: conn, machine: protocol.New(c.Config, 1+rand.Uint32N(math.MaxUint32)), packets: make(chan datagram)}
 }
 
-// run serves until ctx ends, BFD is turned off or its local address changes. It
-// closes the Conn, and returns an error only if reading failed.
+// run sends and receives BFD packets until ctx is cancelled, BFD is turned off or the local address
+// changes. It closes the Conn, and returns an error only if reading failed.
 func (e *exchange) run(ctx context.Context) error {
 	go e.read()
 	defer e.close()
@@ -54,7 +54,7 @@ func (e *exchange) run(ctx context.Context) error {
 		e.configure()
 		e.transmit()
 		if e.machine.State() == protocol.AdminDown {
-			if e.machine.RemoteState() <= protocol.Down { // the router knows, or has no session to lose
+			if e.machine.RemoteState() <= protocol.Down { // the router has confirmed, or its session was not up
 				return nil
 			}
 			if giveUp == nil {
@@ -101,7 +101,8 @@ func (e *exchange) close() {
 	}
 }
 
-// configure applies the wanted state. Another local address needs another Conn.
+// configure applies the session's desired Config to the state machine. It moves the machine to
+// AdminDown if BFD is off, or if the local address has changed, which needs a new Conn.
 func (e *exchange) configure() {
 	c := e.s.wanted()
 	localChanged := c.Local.IsValid() && c.Local.WithZone("") != e.conn.Local().WithZone("")
@@ -127,7 +128,7 @@ func (e *exchange) transmit() {
 	}
 }
 
-// receive gives a packet to the state machine, and publishes the result.
+// receive passes a packet to the state machine, and publishes the resulting status.
 func (e *exchange) receive(d datagram) {
 	if e.isForeign(d) {
 		return
@@ -143,17 +144,18 @@ func (e *exchange) receive(d datagram) {
 	if t.Event == protocol.RemoteAdminDown {
 		e.explain(e.reason(t))
 	}
-	// Only this link can take the session down. It is learned from a packet with our discriminator,
-	// so no routing table is needed.
+	// From now on, only packets from this interface can take the session down. The interface is
+	// learned from a packet with our discriminator, so no route lookup is needed.
 	if t.From != protocol.Up && t.To == protocol.Up {
 		e.link = d.link
 	}
 	e.publish(t)
 }
 
-// isForeign tells whether a packet from another link would disturb a session that is up (RFC
-// 5881, section 3). A pod can send with the router's address and TTL 255, and a Down needs no
-// discriminator. An Up needs ours, so it counts on any link: a router may have two ways here.
+// isForeign reports whether d must be ignored because it arrived on the wrong interface and could
+// disturb a session that is up (RFC 5881, section 3). A pod can spoof the router's address with TTL
+// 255, and a Down packet needs no discriminator. An Up packet needs our discriminator, so it is
+// accepted on any interface: a router may have two paths to this node.
 func (e *exchange) isForeign(d datagram) bool {
 	return e.machine.State() == protocol.Up && d.link != e.link && d.packet.State != protocol.Up
 }
@@ -174,15 +176,16 @@ func (e *exchange) expire() {
 	}
 }
 
-// explain shows why the session does not come up. It logs nothing, as anybody can
-// forge the packets that cause it.
+// explain records in the session's status why the session does not come up, if it is Down or Init.
+// It logs nothing, because anyone can forge the packets that cause such errors.
 func (e *exchange) explain(why error) {
 	if state := e.machine.State(); state == protocol.Down || state == protocol.Init {
 		e.s.setStatus(Status{state, why})
 	}
 }
 
-// publish publishes a change of state.
+// publish updates the session's status if t changed the state. It logs when the session comes up or
+// goes down, and calls Options.Failed if the path has failed.
 func (e *exchange) publish(t protocol.Transition) {
 	if t.From == t.To {
 		return
@@ -202,7 +205,7 @@ func (e *exchange) publish(t protocol.Transition) {
 	}
 }
 
-// reason says why the session is Down or Init after a transition.
+// reason returns why the session is Down or Init after t, or nil in the other states.
 func (e *exchange) reason(t protocol.Transition) error {
 	switch {
 	case t.To == protocol.Up || t.To == protocol.AdminDown:

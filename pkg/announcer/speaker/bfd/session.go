@@ -1,9 +1,9 @@
 // Package bfd runs single-hop BFD sessions with routers (RFC 5880 and 5881), for IPv4 and IPv6. A
-// Session takes timers, and calls back when a path that was up fails. Each session has its own
-// goroutine and sockets, so nothing else in the process delays its packets.
+// Session invokes a callback when a path that was up fails. Each session has its own goroutine and
+// sockets, so nothing else in the process delays its packets.
 //
-// Read session.go first. exchange.go drives the state machine of package protocol, and conn.go has
-// the sockets.
+// Read session.go first. exchange.go drives the state machine of package protocol, and conn.go
+// contains the sockets.
 package bfd
 
 import (
@@ -22,12 +22,13 @@ const (
 	// redialInterval is the pause after a socket error, such as a port that is in use.
 	redialInterval = time.Second
 
-	// portHoldDown is how long a port that another daemon had must be free before it is
-	// taken. That daemon may only be restarting, and FRR's bfdd aborts without its port.
+	// portHoldDown is how long the control port must stay free after another daemon has used it,
+	// before a session binds it. That daemon may only be restarting, and FRR's bfdd aborts if its
+	// port is taken.
 	portHoldDown = time.Minute
 )
 
-// ErrSignaledDown is the failure of a session that the router itself took down.
+// ErrSignaledDown means that the session failed because the router declared it down.
 var ErrSignaledDown = errors.New("the router declared the session down")
 
 // Options are the fixed settings of a Session. All fields are required.
@@ -42,10 +43,10 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// Config is the wanted state of a Session. The zero value turns BFD off.
+// Config is the desired state of a Session. The zero value turns BFD off.
 type Config struct {
 	protocol.Config
-	Local netip.Addr // invalid: as the kernel chooses
+	Local netip.Addr // source address; if invalid, the kernel chooses
 }
 
 func (c Config) enabled() bool { return c.DetectMult != 0 }
@@ -53,28 +54,28 @@ func (c Config) enabled() bool { return c.DetectMult != 0 }
 // Status is the state of a Session. It is AdminDown while BFD is off.
 type Status struct {
 	State protocol.State
-	Why   error // never nil in Down and Init
+	Why   error // why the session is not up; never nil in Down and Init
 }
 
-// Session is BFD with one router. Its methods may be called from any goroutine.
+// Session is a BFD session with one router. It is safe for concurrent use.
 type Session struct {
 	o    Options
-	kick chan struct{} // capacity 1
+	kick chan struct{} // signals that want has changed; capacity 1
 
-	holdDownEnd time.Time // until when the port is left to another daemon; only run's goroutine uses it
+	holdDownEnd time.Time // end of portHoldDown; used only by run's goroutine
 
 	mu     sync.Mutex
 	want   Config
 	status Status
-	done   chan struct{} // closed when the goroutine has ended; nil: there is none
+	done   chan struct{} // closed when run exits; nil while run is not running
 }
 
-// New returns a Session that is off.
+// New returns a Session with BFD turned off. Set starts it.
 func New(o Options) *Session { return &Session{o: o, kick: make(chan struct{}, 1)} }
 
-// Set turns BFD on or off, or changes its timers, and does not block. Turning it
-// off sends AdminDown. When ctx ends, the session stops without a packet, as in a
-// crash. All calls must pass the same ctx.
+// Set turns BFD on or off, or changes its timers, and does not block. Turning BFD off sends
+// AdminDown. When ctx is cancelled, the session stops without notifying the router, as in a crash.
+// All calls must pass the same ctx.
 func (s *Session) Set(ctx context.Context, c Config) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,8 +94,8 @@ func (s *Session) Set(ctx context.Context, c Config) {
 	}
 }
 
-// Wait returns when the sockets are closed: within a second after BFD was turned
-// off, or at once after the end of the context.
+// Wait blocks until the session's sockets are closed. That happens within a second after BFD is
+// turned off, or immediately when the context is cancelled.
 func (s *Session) Wait() {
 	s.mu.Lock()
 	done := s.done
@@ -123,7 +124,8 @@ func (s *Session) wanted() Config {
 	return s.want
 }
 
-// next returns the wanted state. If it returns false, the goroutine must end.
+// next returns the Config for the next iteration of run. If BFD is off or ctx is cancelled, it
+// marks the session as stopped and returns false, and run must exit.
 func (s *Session) next(ctx context.Context) (Config, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,7 +138,8 @@ func (s *Session) next(ctx context.Context) (Config, bool) {
 	return Config{}, false
 }
 
-// run opens the sockets and serves them, again and again while BFD is on.
+// run is the session's goroutine. It opens the sockets and exchanges packets with the router, and
+// retries after errors, until BFD is turned off or ctx is cancelled.
 func (s *Session) run(ctx context.Context) {
 	var logged string
 	for c, ok := s.next(ctx); ok; c, ok = s.next(ctx) {
@@ -161,7 +164,8 @@ func (s *Session) run(ctx context.Context) {
 	}
 }
 
-// dial opens the sockets, unless another daemon has had the port lately.
+// dial opens the session's sockets. It fails if another daemon has used the control port within
+// portHoldDown.
 func (s *Session) dial(local netip.Addr) (Conn, error) {
 	conn, err := s.o.Dial(local, s.o.Remote)
 	switch {

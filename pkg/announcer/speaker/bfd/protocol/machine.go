@@ -8,25 +8,26 @@ import (
 // Event is an input that can change the state.
 type Event uint8
 
-// The events. The first four are packets, and have the value of the packet's State.
+// The events. The first four stand for received packets, and have the same value as the packet's
+// State.
 const (
 	RemoteAdminDown Event = iota
 	RemoteDown
 	RemoteInit
 	RemoteUp
 	Timeout // no packet for the detection time
-	Disable // the local side stops
+	Disable // BFD is turned off locally
 )
 
-// Transition is what an event did. From equals To if the state did not change.
+// Transition is the state change caused by an event. From equals To if the state did not change.
 type Transition struct {
 	From, To State
 	Event    Event
 }
 
-// Failed reports whether the path failed, so that clients must act. A session
-// that never came up has not failed, nor has one that either side turned off
-// (RFC 5882, sections 3.2 and 4.2).
+// Failed reports whether the transition is a path failure, to which BFD clients such as BGP must
+// react. A session that never came up, or that either side turned off, has not failed (RFC 5882,
+// sections 3.2 and 4.2).
 func (t Transition) Failed() bool {
 	return t.From == Up && t.To == Down && t.Event != RemoteAdminDown
 }
@@ -40,7 +41,7 @@ var transitions = [...][Disable + 1]State{
 	Up:        {Down, Down, Up, Up, Down, AdminDown},
 }
 
-// diagnostic returns the reason to send after the transition.
+// diagnostic returns the diagnostic code to send after the transition, given the previous code.
 func (t Transition) diagnostic(before Diagnostic) Diagnostic {
 	switch {
 	case t.To == Up:
@@ -59,31 +60,31 @@ func (t Transition) diagnostic(before Diagnostic) Diagnostic {
 // section 6.8.3).
 const slowTx = time.Second
 
-// Config is the local side's settings.
+// Config contains the local settings of a session.
 type Config struct {
 	Timers
-	Passive bool // send nothing until the remote side has
+	Passive bool // send nothing until a packet has been received
 }
 
-// Machine is one side of a session. After each input the caller sends what Transmit
-// returns, and calls Expire and Transmit again at Next. It is not safe for
-// concurrent use.
+// Machine is the state machine for one side of a session. After each input, the caller sends the
+// packets returned by Transmit. It calls Expire and Transmit again at the time returned by Next. A
+// Machine is not safe for concurrent use.
 type Machine struct {
 	config        Config
 	discriminator uint32
 	state         State
 	diagnostic    Diagnostic
 
-	// advertised is what our packets say, and confirmed what the remote side is known
-	// to use. A Poll Sequence runs while they differ in state Up.
+	// advertised contains the timers in our packets, and confirmed the timers that the remote side
+	// has acknowledged. A Poll Sequence runs while they differ in state Up.
 	advertised, confirmed Timers
 
 	remote   Packet    // the last packet received; its discriminator is 0 after the detection time
 	received time.Time // when remote arrived
 
-	sent       Packet // the last packet sent that was no answer to a poll
+	sent       Packet // the last packet sent, not counting Finals
 	sentAt     time.Time
-	jitter     float64 // of the interval that began at sentAt
+	jitter     float64 // random value that shortens the interval after sentAt
 	answerPoll bool    // the remote side has polled, and the Final is not sent yet
 }
 
@@ -95,7 +96,8 @@ func New(c Config, discriminator uint32) *Machine {
 	return m
 }
 
-// forgetRemote restores the initial values (RFC 5880, sections 6.8.1 and 6.8.18).
+// forgetRemote resets the remote side's state variables to their initial values (RFC 5880, sections
+// 6.8.1 and 6.8.18).
 func (m *Machine) forgetRemote() {
 	m.remote.MyDiscriminator = 0
 	m.remote.State = Down
@@ -105,7 +107,8 @@ func (m *Machine) forgetRemote() {
 // State returns the local state.
 func (m *Machine) State() State { return m.state }
 
-// RemoteState returns the state in the last packet, or Down after the detection time.
+// RemoteState returns the state in the last received packet, or Down once the detection time has
+// expired.
 func (m *Machine) RemoteState() State { return m.remote.State }
 
 // Configure changes the settings. A session that is up stays up.
@@ -114,13 +117,14 @@ func (m *Machine) Configure(c Config) {
 	m.advertise()
 }
 
-// advertise brings the advertised timers up to date. Only one Poll Sequence runs at
-// a time, so that a Final is never taken for that of a later change.
+// advertise updates the timers that outgoing packets carry, from the configuration and the state.
+// Only one Poll Sequence runs at a time, so that a Final is never mistaken for the acknowledgement
+// of a later change.
 func (m *Machine) advertise() {
 	slow := m.config.Timers
 	slow.DesiredMinTx = max(slow.DesiredMinTx, slowTx)
 	switch {
-	case m.state == AdminDown: // keeps the pace, or one lost packet would look like a failure
+	case m.state == AdminDown: // keep the transmit rate, or one lost packet would look like a failure
 		m.confirmed.DesiredMinTx = min(m.confirmed.DesiredMinTx, m.advertised.DesiredMinTx)
 		m.advertised = slow
 	case m.state != Up:
@@ -143,8 +147,8 @@ func (m *Machine) step(e Event) Transition {
 	return t
 }
 
-// Receive takes a packet that Parse returned. With an error, the packet was
-// discarded and changed nothing.
+// Receive applies a packet returned by Parse, and returns the resulting transition. If it returns
+// an error, the packet was discarded and nothing changed.
 func (m *Machine) Receive(now time.Time, p Packet) (Transition, error) {
 	if p.YourDiscriminator != 0 && p.YourDiscriminator != m.discriminator {
 		return Transition{}, errors.New("it has the discriminator of another session")
@@ -158,11 +162,12 @@ func (m *Machine) Receive(now time.Time, p Packet) (Transition, error) {
 	return m.step(Event(p.State)), nil
 }
 
-// Disable moves the session to AdminDown for good.
+// Disable moves the session to AdminDown permanently.
 func (m *Machine) Disable() Transition { return m.step(Disable) }
 
-// DetectionTime returns how long the remote side may be silent (RFC 5880, section
-// 6.8.4). A shorter receive interval counts only once it is confirmed.
+// DetectionTime returns how long the session stays up without a packet from the remote side (RFC
+// 5880, section 6.8.4). A shorter receive interval takes effect only once the remote side has
+// confirmed it.
 func (m *Machine) DetectionTime() time.Duration {
 	return time.Duration(m.remote.DetectMult) * max(m.advertised.RequiredMinRx, m.confirmed.RequiredMinRx, m.remote.DesiredMinTx)
 }
@@ -181,7 +186,7 @@ func (m *Machine) Expire(now time.Time) Transition {
 	return m.step(Timeout)
 }
 
-// nextTransmit returns when the next packet other than a Final is due, if any is
+// nextTransmit returns when the next packet other than a Final is due, or false if none may be sent
 // (RFC 5880, section 6.8.7).
 func (m *Machine) nextTransmit() (time.Time, bool) {
 	demand := m.remote.Demand && m.state == Up && m.remote.State == Up && !m.polling()
@@ -193,13 +198,13 @@ func (m *Machine) nextTransmit() (time.Time, bool) {
 	case m.remote.RequiredMinRx == 0 || demand:
 		return time.Time{}, false
 	}
-	// A longer transmit interval counts only once it is confirmed.
+	// A longer transmit interval takes effect only once the remote side has confirmed it.
 	interval := max(min(m.advertised.DesiredMinTx, m.confirmed.DesiredMinTx), m.remote.RequiredMinRx)
 	return m.sentAt.Add(time.Duration(float64(interval) * (0.9 - 0.15*m.jitter))), true
 }
 
-// Transmit returns the packets to send now. random is in [0, 1), and takes 10 to 25
-// percent off the next interval.
+// Transmit returns the packets to send now. random must be in [0, 1). It determines the jitter,
+// which shortens the next interval by 10 to 25 percent.
 func (m *Machine) Transmit(now time.Time, random float64) []Packet {
 	var out []Packet
 	p := Packet{
@@ -222,8 +227,8 @@ func (m *Machine) Transmit(now time.Time, random float64) []Packet {
 	return out
 }
 
-// Next returns when Expire or Transmit next has work to do. It returns false if
-// only a packet can cause any.
+// Next returns when the caller must next call Expire and Transmit. It returns false if nothing is
+// due until a packet arrives.
 func (m *Machine) Next() (time.Time, bool) {
 	at, ok := m.nextTransmit()
 	if expiry := m.received.Add(m.DetectionTime()); m.remote.MyDiscriminator != 0 && (!ok || expiry.Before(at)) {

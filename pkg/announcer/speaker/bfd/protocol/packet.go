@@ -1,7 +1,7 @@
-// Package protocol has BFD's control packets and its state machine (RFC 5880), in asynchronous mode
-// without echo or authentication. A Machine takes packets and the time, and returns transitions and
-// the packets to send. It uses no socket and no clock. Read machine.go first: it has the state
-// table.
+// Package protocol implements BFD's control packets and state machine (RFC 5880), in asynchronous
+// mode without echo or authentication. A Machine takes packets and the time, and returns
+// transitions and the packets to send. It uses no socket and no clock. Read machine.go first: it
+// contains the state table.
 package protocol
 
 import (
@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// State is the state of a session, with its value on the wire.
+// State is the state of a session. The values match the wire format.
 type State uint8
 
 // The states (RFC 5880, section 6.2).
@@ -36,9 +36,9 @@ const (
 	AdministrativelyDown Diagnostic = 7
 )
 
-// Packet is a control packet (RFC 5880, section 4.1). The one that Marshal makes
-// of it declines echo packets, and has the C bit clear: BFD ends with the process
-// that speaks BGP.
+// Packet is a control packet (RFC 5880, section 4.1). A marshalled Packet always declines echo
+// packets. Its C (Control Plane Independent) bit is clear, because BFD and BGP run in the same
+// process.
 type Packet struct {
 	State               State
 	Diagnostic          Diagnostic
@@ -66,7 +66,7 @@ const (
 	multipointBit = 0x01
 )
 
-// Marshal returns the packet's bytes.
+// Marshal returns the packet in wire format.
 func (p Packet) Marshal() []byte {
 	flags := byte(p.State)<<6 | bit(p.Poll, pollBit) | bit(p.Final, finalBit) | bit(p.Demand, demandBit)
 	b := append(make([]byte, 0, packetSize), version<<5|byte(p.Diagnostic), flags, p.DetectMult, packetSize)
