@@ -17,26 +17,26 @@ import (
 // ceaseBFDDown is the subcode of a Cease after a BFD failure (RFC 9384).
 const ceaseBFDDown = 10
 
-// FRR replaces its BFD session when BGP comes up, and the old one goes Down. If that
-// one was up already, either side may reset BGP.
+// FRR replaces its BFD session when BGP comes up, and the old BFD session goes Down. If the old
+// session was already up, either side may reset BGP. These delays prevent that.
 const (
-	// bfdDelayAfterBGP is how long BFD waits after BGP came up.
+	// bfdDelayAfterBGP is how long after BGP comes up BFD starts.
 	bfdDelayAfterBGP = 2 * time.Second
 
-	// bfdDelayWithoutBGP is how long BFD waits for BGP to come up.
+	// bfdDelayWithoutBGP is how long BFD waits for BGP to come up before it starts anyway.
 	bfdDelayWithoutBGP = 3 * time.Second
 
-	// signaledDownGrace is how long after BGP came up a Down from the router is ignored. If
-	// the router means it, it closes BGP itself.
+	// signaledDownGrace is how long after BGP comes up a Down from the router is ignored. If the
+	// path has really failed, the router closes the BGP session itself.
 	signaledDownGrace = 5 * time.Second
 )
 
 // peerBFD ties a BFD session to a peer (RFC 5882).
 //
-// BFD starts shortly after BGP, or without it, because some routers accept BGP only
-// once BFD is up. It outlasts reconnects. BGP never waits for it: a router without
-// BFD, or a port that is in use, must not cost the routes. For the same reason, only a BFD
-// session that was up can fail and end the BGP session.
+// BFD starts shortly after BGP comes up. It also starts if BGP stays down, because some routers
+// accept BGP only once BFD is up, and it keeps running across reconnects. BGP never waits for BFD,
+// so routes are advertised even if the router lacks BFD or the port is in use. For the same reason,
+// only a BFD session that was up can fail and end the BGP session.
 type peerBFD struct {
 	ctx     context.Context
 	session *bfd.Session
@@ -47,7 +47,7 @@ type peerBFD struct {
 	started bool                    // the start delay has passed, so BFD runs if there is a profile
 	timer   *time.Timer             // sets started; nil before start and after stop
 	fail    context.CancelCauseFunc // ends the latest BGP session
-	since   time.Time               // when that came up
+	since   time.Time               // when the latest BGP session came up
 }
 
 func newPeerBFD(ctx context.Context, o Options, c config.Peer) *peerBFD {
@@ -58,7 +58,7 @@ func newPeerBFD(ctx context.Context, o Options, c config.Peer) *peerBFD {
 	return b
 }
 
-// update makes a change, and passes the result to the session.
+// update calls change with b.mu held, and then applies the resulting settings to the BFD session.
 func (b *peerBFD) update(change func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,13 +72,15 @@ func (b *peerBFD) update(change func()) {
 	b.session.Set(b.ctx, c)
 }
 
-// setProfile adds, changes or removes BFD. None of these resets BGP.
+// setProfile enables or reconfigures BFD, or disables it if p is nil. It never resets the BGP
+// session.
 func (b *peerBFD) setProfile(p *config.BFDProfile) { b.update(func() { b.profile = p }) }
 
-// setLocal moves BFD to the address of the BGP connection, where the router expects it.
+// setLocal sets BFD's source address. The router expects it to be the local address of the BGP
+// connection.
 func (b *peerBFD) setLocal(a netip.Addr) { b.update(func() { b.local = a }) }
 
-// start schedules BFD. It is idempotent.
+// start schedules BFD to start after bfdDelayWithoutBGP, unless it is already scheduled or running.
 func (b *peerBFD) start() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,7 +89,8 @@ func (b *peerBFD) start() {
 	}
 }
 
-// startIn replaces the time at which BFD starts. The mutex is held.
+// startIn schedules BFD to start after delay, replacing any scheduled start. The caller must hold
+// b.mu.
 func (b *peerBFD) startIn(delay time.Duration) {
 	b.cancelStart()
 	var timer *time.Timer
@@ -97,7 +100,7 @@ func (b *peerBFD) startIn(delay time.Duration) {
 	b.timer = timer
 }
 
-// cancelStart stops the timer. The mutex is held.
+// cancelStart cancels a scheduled start of BFD. The caller must hold b.mu.
 func (b *peerBFD) cancelStart() {
 	if b.timer != nil {
 		b.timer.Stop()
@@ -105,7 +108,7 @@ func (b *peerBFD) cancelStart() {
 	}
 }
 
-// stop sends AdminDown, and returns when the port is free.
+// stop turns BFD off, which sends AdminDown, and waits until the sockets are closed.
 func (b *peerBFD) stop() {
 	b.update(func() {
 		b.cancelStart()
@@ -114,8 +117,8 @@ func (b *peerBFD) stop() {
 	b.session.Wait()
 }
 
-// watch returns a context for a BGP session that has just come up. It ends at the
-// next BFD failure. Earlier failures do not count.
+// watch is called when a BGP session has come up. It schedules BFD to start, and returns a context
+// that is cancelled at the next BFD failure. Earlier failures do not affect the context.
 func (b *peerBFD) watch() context.Context {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -127,7 +130,8 @@ func (b *peerBFD) watch() context.Context {
 	return ctx
 }
 
-// failed ends the BGP session after a BFD failure, except for a Down within signaledDownGrace.
+// failed ends the BGP session after a BFD failure. It ignores a Down that the router signals within
+// signaledDownGrace after BGP came up.
 func (b *peerBFD) failed(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -137,7 +141,8 @@ func (b *peerBFD) failed(err error) {
 	b.fail(&protocolError{bgp.BGP_ERROR_CEASE, ceaseBFDDown, nil, "BFD failed: " + err.Error()})
 }
 
-// show adds BFD's state to s. If BGP is established and BFD is not up, it also says why.
+// show adds the BFD state to s. If BGP is established and BFD is not up, it also puts the reason in
+// s.Why.
 func (b *peerBFD) show(s *Session) {
 	status := b.session.Status()
 	if status.State == protocol.AdminDown {

@@ -16,20 +16,22 @@ import (
 const (
 	connectTimeout = 5 * time.Second
 
-	// openTimeout is how long a router that has accepted the connection may take to open the
-	// session: one that has just started has all nodes to answer. After awaitingOpenDelay the
-	// session's state already says that the router does not answer.
+	// openTimeout is how long a router may take to complete the OPEN exchange after it has accepted
+	// the connection. A router that has just started must respond to all nodes at once. After
+	// awaitingOpenDelay, the session's status already reports that the router does not respond.
 	openTimeout       = time.Minute
 	awaitingOpenDelay = 10 * time.Second
 
 	maxPasswordLength = 80 // bytes; the kernel's limit for TCP MD5
 
-	// passwordInterval is how often a peer that redials quickly reads its Secret. All nodes redial
-	// while a router is down, and the API server would get a request for each attempt.
+	// passwordInterval is the minimum time between reads of the password Secret for a peer that
+	// redials quickly. All nodes redial while a router is down, and each attempt would otherwise
+	// cause an API request.
 	passwordInterval = 10 * time.Second
 )
 
-// connect brings a session up and keeps it until it ends. The error says why.
+// connect dials the router, establishes a session and runs it until it ends. It returns why the
+// attempt failed or the session ended.
 func (p *peer) connect() error {
 	ctx, cancel := p.begin()
 	defer cancel()
@@ -62,7 +64,8 @@ func (p *peer) connect() error {
 	return err
 }
 
-// begin enters the state Connecting, and returns the context of the attempt, which end can abort.
+// begin starts a connection attempt: it enters the state Connecting, and returns the attempt's
+// context. Stopping the peer can cancel that context.
 func (p *peer) begin() (context.Context, context.CancelFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -78,8 +81,9 @@ func (p *peer) begin() (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// attemptContext bounds the attempts of an announcer that stops, because the next one waits for it.
-// The mutex is held.
+// attemptContext returns the context for one connection attempt. If a stopped peer reconnects for a
+// graceful restart, the context expires at p.resumeBy, because the next announcer cannot start
+// until this one exits. The caller must hold p.mu.
 func (p *peer) attemptContext() (context.Context, context.CancelFunc) {
 	if p.stopReason != notStopped && p.resuming() {
 		return context.WithDeadline(p.ctx, p.resumeBy)
@@ -87,13 +91,14 @@ func (p *peer) attemptContext() (context.Context, context.CancelFunc) {
 	return context.WithCancel(p.ctx)
 }
 
-// attemptCancelled tells whether an attempt was cut short by end.
+// attemptCancelled reports whether a connection attempt was aborted because the peer was stopped:
+// the attempt's context is done, but the peer's is not.
 func (p *peer) attemptCancelled(attempt context.Context) bool {
 	return attempt.Err() != nil && p.ctx.Err() == nil
 }
 
-// target returns the socket options for the peer, with its password. If the Secret cannot be read,
-// it uses the last known password.
+// target returns the address and socket options for dialling the peer, including its password. If
+// the Secret cannot be read, it uses the last known password.
 func (p *peer) target(ctx context.Context) (Target, error) {
 	c := p.config
 	t := Target{Address: c.Address, Port: c.Port, Source: c.SourceAddress}
@@ -108,7 +113,7 @@ func (p *peer) target(ctx context.Context) (Target, error) {
 	}
 	w, _ := p.wanted()
 	fresh := p.password != "" && time.Since(p.passwordAskedAt) < passwordInterval
-	resumes := p.password != "" && p.mustResume() // a slow API server must not cost the routes
+	resumes := p.password != "" && p.mustResume() // a slow API server must not let the retained routes expire
 	if resumes || fresh && w.Peer.Implied.RedialTime > 0 {
 		t.Password = p.password
 		return t, nil
@@ -131,7 +136,8 @@ func (p *peer) target(ctx context.Context) (Target, error) {
 	return t, nil
 }
 
-// unreachable explains an error of Dial, and adds the likely cause.
+// unreachable converts an error of Dial into an error for users that names the likely cause. It
+// returns errShutdown if the attempt was aborted.
 func (p *peer) unreachable(err error, t Target) error {
 	if p.ctx.Err() == nil && errors.Is(err, context.Canceled) {
 		return errShutdown
@@ -143,7 +149,7 @@ func (p *peer) unreachable(err error, t Target) error {
 		why = fmt.Errorf("connect: no answer within %s: %s", connectTimeout, timeoutHint(t))
 	}
 	switch far := late || errors.Is(err, syscall.EHOSTUNREACH); {
-	case far && t.TTL == 1 && !t.Address.IsLinkLocalUnicast(): // a router on the way sends Time Exceeded, or nothing
+	case far && t.TTL == 1 && !t.Address.IsLinkLocalUnicast(): // an intermediate router sends Time Exceeded, or nothing
 		return fmt.Errorf("%w; a router that is not on this link needs multihop", why)
 	case late && t.MinimumTTL > 0:
 		return fmt.Errorf("%w; or it is more hops away than ttlSecurity allows", why)
@@ -151,7 +157,7 @@ func (p *peer) unreachable(err error, t Target) error {
 	return why
 }
 
-// timeoutHint says why a router may not answer.
+// timeoutHint returns the likely causes of a timeout when connecting to t.
 func timeoutHint(t Target) string {
 	if t.Password != "" {
 		return "authentication is failing, or the router is down: routers ignore segments that have the wrong password or passed through NAT"
@@ -200,7 +206,8 @@ func (s *session) open() error {
 
 const awaitingOpen = "the router accepted the connection but does not answer"
 
-// showAwaitingOpen shows what a session that is being opened waits for.
+// showAwaitingOpen records in the session's status that the router does not respond, if the session
+// is still Opening.
 func (p *peer) showAwaitingOpen() {
 	p.updateState(func(s *Session) {
 		if s.State == Opening {
@@ -209,7 +216,8 @@ func (p *peer) showAwaitingOpen() {
 	})
 }
 
-// unknownNeighbour is the remedy for a router that hangs up instead of sending its OPEN.
+// unknownNeighbour is the advice shown when a router closes the connection instead of sending its
+// OPEN.
 const unknownNeighbour = "add this node's address to its neighbours or listen range (an unnumbered port is not enough), " +
 	"or wait if it pauses after an error"
 
@@ -219,7 +227,8 @@ func (p *peer) closedByRouter() bool {
 	return strings.HasPrefix(p.session().endReason(), notified)
 }
 
-// expect reads the next message, which must be of a kind.
+// expect reads the next message of the OPEN exchange and returns its body. It fails unless the
+// message has the BGP type kind.
 func (s *session) expect(kind uint8) ([]byte, error) {
 	m, err := readMessage(s.in, make([]byte, maxMessageSize))
 	switch {

@@ -15,25 +15,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Target is the router to connect to, and the socket options for that.
+// Target contains the address of a router and the socket options for connecting to it.
 type Target struct {
 	Address    netip.Addr
 	Port       int
-	Source     netip.Addr // invalid: as the kernel chooses
-	TTL        int        // 0: the kernel's
-	MinimumTTL int        // packets with less are dropped; 0: none
-	Password   string     // empty: none; 80 bytes at most
+	Source     netip.Addr // if invalid, the kernel chooses
+	TTL        int        // 0 means the kernel's default
+	MinimumTTL int        // packets with a lower TTL are dropped; 0 means no minimum
+	Password   string     // TCP MD5 key of at most 80 bytes; may be empty
 }
 
-// Transport is a TCP connection to a router, with this node's next hops on its link.
+// Transport is a TCP connection to a router, with the addresses of the connection's interface that
+// this node advertises as next hops.
 type Transport struct {
 	net.Conn
-	IPv4      netip.Addr // invalid: the link has none
-	IPv6      netip.Addr // global
-	LinkLocal netip.Addr // without its zone; invalid unless the router is on the link
+	IPv4      netip.Addr // invalid if the interface has none
+	IPv6      netip.Addr // a global address
+	LinkLocal netip.Addr // without its zone; invalid unless the router is directly connected
 }
 
-// disconnect closes the connection. The caller has no more use for it, so an error is ignored.
+// disconnect closes the connection. It ignores errors, because the connection is no longer needed.
 func (t Transport) disconnect() { _ = t.Close() }
 
 // setAckTimeout makes the kernel end the connection when data stays unacknowledged for d.
@@ -55,7 +56,8 @@ func (t Transport) setAckTimeout(d time.Duration) error {
 
 var errNoMD5 = errors.New("MD5 is not supported by this kernel, so the session with a password stays down")
 
-// Dial connects to a router. It fails rather than connect without a password.
+// Dial opens a TCP connection to a router, and determines this node's next hops for it. If t has a
+// password that the kernel cannot apply, Dial fails rather than connect without authentication.
 func Dial(ctx context.Context, t Target) (Transport, error) {
 	d := net.Dialer{KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error {
 		var optionErr error
@@ -107,7 +109,8 @@ func (t Target) prepare(fd int) error {
 	return nil
 }
 
-// signature is what the kernel has to know to sign segments (RFC 2385).
+// signature returns the socket option that makes the kernel sign TCP segments to a with password
+// (TCP MD5, RFC 2385).
 func signature(a netip.Addr, password string) *unix.TCPMD5Sig {
 	s := &unix.TCPMD5Sig{}
 	s.Keylen = uint16(copy(s.Key[:], password))
@@ -121,13 +124,14 @@ func signature(a netip.Addr, password string) *unix.TCPMD5Sig {
 	return s
 }
 
-// link is a link of the node with its addresses.
+// link is a network interface of this node, with its addresses.
 type link struct {
 	name      string
 	addresses []netip.Prefix
 }
 
-// linkAddresses returns all links; one that has just gone has no addresses.
+// linkAddresses returns the name and addresses of each interface. It skips interfaces whose
+// addresses cannot be read.
 func linkAddresses(links []net.Interface) []link {
 	var out []link
 	for _, l := range links {
@@ -146,15 +150,16 @@ func linkAddresses(links []net.Interface) []link {
 	return out
 }
 
-// holds tells whether the link has an address. Several links may have the same link-local address,
-// so the zone must match too.
+// holds reports whether a is assigned to the interface. Several interfaces may have the same
+// link-local address, so the zone of a, if any, must match too.
 func (l link) holds(a netip.Addr) bool {
 	return (a.Zone() == "" || a.Zone() == l.name) &&
 		slices.ContainsFunc(l.addresses, func(p netip.Prefix) bool { return p.Addr() == a.WithZone("") })
 }
 
-// nextHops adds the addresses of the link that the local end of a session is
-// on: the local end itself, and the first of each other kind.
+// nextHops returns t with its next hops filled in. It uses local, the session's source address, for
+// its own kind (IPv4, global IPv6 or link-local). For each other kind it uses the first such
+// address of the same interface.
 func nextHops(t Transport, local, router netip.Addr, links []link) Transport {
 	t.add(local.WithZone(""))
 	i := slices.IndexFunc(links, func(l link) bool { return l.holds(local) })
@@ -168,14 +173,15 @@ func nextHops(t Transport, local, router netip.Addr, links []link) Transport {
 		}
 	}
 	if router.IsLoopback() {
-		// The node's own routing daemon replaces the next hop when it passes a route on.
+		// The node's own routing daemon replaces the next hop when it re-advertises a route.
 		t.IPv4 = cmp.Or(t.IPv4, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
 		t.IPv6 = cmp.Or(t.IPv6, netip.IPv6Loopback())
 	}
 	return t
 }
 
-// add makes an address the next hop of its kind, unless there is one already.
+// add stores a as the IPv4, global IPv6 or link-local next hop, unless that next hop is already
+// set. It ignores loopback addresses.
 func (t *Transport) add(a netip.Addr) {
 	slot := &t.IPv6
 	switch {

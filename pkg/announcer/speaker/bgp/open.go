@@ -11,33 +11,35 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// asTrans stands for a number that does not fit two bytes (RFC 6793).
+// asTrans is AS_TRANS, the placeholder for an AS number that does not fit in two bytes (RFC 6793).
 const asTrans = 23456
 
-// families maps the configuration's address families to those on the wire.
+// families maps the configuration's address families to their AFI and SAFI.
 var families = map[config.Family]bgp.Family{config.IPv4: bgp.RF_IPv4_UC, config.IPv6: bgp.RF_IPv6_UC}
 
-// negotiated is what both sides of a session have agreed on.
+// negotiated contains the session parameters that result from the OPEN exchange.
 type negotiated struct {
-	asn             uint32        // the router's
-	hold            time.Duration // 0: no KEEPALIVEs and no hold timer
+	asn             uint32        // the router's AS number
+	hold            time.Duration // 0 disables KEEPALIVEs and the hold timer
 	keepalive       time.Duration
 	fourByteASN     bool // AS numbers have four bytes
 	families        []config.Family
 	extendedNextHop bool // IPv4 routes may have an IPv6 next hop (RFC 8950)
 
-	// restart is how long the router keeps our routes while we restart (RFC 4724). 0: not at all.
+	// restart is how long the router retains our routes while we restart (RFC 4724). It is 0
+	// without graceful restart.
 	restart time.Duration
 
-	// silence is how long the router may send nothing. The implied hold time does not shorten it,
-	// because some routers agree to that and still send KEEPALIVEs at their configured interval.
+	// silence is how long we wait for a message from the router. The implied hold time does not
+	// shorten it, because some routers accept that hold time and still send KEEPALIVEs at their
+	// configured interval.
 	silence time.Duration
 }
 
-// offer is what varies between the OPENs of a peer.
+// offer contains the values of our OPEN that can differ between sessions with the same peer.
 type offer struct {
 	hold    time.Duration
-	restart time.Duration // 0: no graceful restart
+	restart time.Duration // 0 disables graceful restart
 
 	// restarted is the Restart State bit: the router may have kept routes of an earlier session.
 	restarted bool
@@ -46,7 +48,7 @@ type offer struct {
 	longLived bool
 }
 
-// offer returns what to offer in the next session.
+// offer returns the hold time and the graceful restart settings for the next OPEN.
 func (p *peer) offer() offer {
 	w, ending := p.wanted()
 	o := offer{
@@ -64,7 +66,7 @@ func (p *peer) offer() offer {
 	return o
 }
 
-// openMessage returns our OPEN.
+// openMessage builds this node's OPEN message from the peer's configuration and ours.
 func (p *peer) openMessage(ours offer) (*bgp.BGPMessage, error) {
 	c := p.config
 	var capabilities []bgp.ParameterCapabilityInterface
@@ -79,10 +81,12 @@ func (p *peer) openMessage(ours offer) (*bgp.BGPMessage, error) {
 	if ours.restart > 0 {
 		var kept []*bgp.CapGracefulRestartTuple
 		for _, f := range c.Families {
-			// The kernel forwards whether the announcer lives or not.
+			// Set the Forwarding State bit: the kernel keeps forwarding while the announcer is
+			// down.
 			kept = append(kept, bgp.NewCapGracefulRestartTuple(families[f], true))
 		}
-		// Without the N bit (RFC 8538): a NOTIFICATION ends it, as leaves and dead nodes need.
+		// The N bit (RFC 8538) stays clear, so a NOTIFICATION makes the router drop the routes.
+		// Graceful shutdowns and the failover of dead nodes depend on that.
 		capabilities = append(capabilities, bgp.NewCapGracefulRestart(ours.restarted, false, uint16(ours.restart/time.Second), kept))
 	}
 	if ours.longLived {
@@ -98,12 +102,13 @@ func (p *peer) openMessage(ours offer) (*bgp.BGPMessage, error) {
 		[]bgp.OptionParameterInterface{bgp.NewOptionParameterCapability(capabilities)})
 }
 
-// longLivedRestart returns the capability of RFC 9494 with a stale time of 0.
+// longLivedRestart returns the long-lived graceful restart capability (RFC 9494) for the given
+// families, with a stale time of 0.
 //
-// With it, BIRD takes an expired hold timer for a restart. Without it, BIRD sees an error and
-// refuses the node for a minute or more. A router keeps routes for the restart time plus the stale
-// time (section 4.2), so with 0 no route becomes long-lived stale, and none depends on being least
-// preferred by every router on the way.
+// With this capability, BIRD treats an expired hold timer as a restart. Without it, BIRD sees an
+// error and refuses the node for a minute or more. A router retains routes for the restart time
+// plus the stale time (section 4.2). With 0, no route becomes long-lived stale, so we do not depend
+// on every router along the path giving such routes the lowest preference.
 func longLivedRestart(of []config.Family) bgp.ParameterCapabilityInterface {
 	var kept []*bgp.CapLongLivedGracefulRestartTuple
 	for _, f := range of {
@@ -112,7 +117,8 @@ func longLivedRestart(of []config.Family) bgp.ParameterCapabilityInterface {
 	return bgp.NewCapLongLivedGracefulRestart(kept)
 }
 
-// negotiate returns what the router's OPEN and ours have in common, or a *protocolError.
+// negotiate parses body, the router's OPEN, and combines it with our offer into the session's
+// parameters. It returns a *protocolError if the OPEN is unacceptable.
 func (p *peer) negotiate(ours offer, body []byte) (negotiated, error) {
 	o, err := parseOpen(body)
 	if err != nil {
@@ -128,7 +134,7 @@ func (p *peer) negotiate(ours offer, body []byte) (negotiated, error) {
 		}
 		t.addCapability(ours, c)
 	}
-	// A router that speaks of no family means IPv4 (RFC 4760, section 8).
+	// A router without the multiprotocol capability supports only IPv4 (RFC 4760, section 8).
 	spoken[bgp.RF_IPv4_UC] = spoken[bgp.RF_IPv4_UC] || !multiprotocol
 	for _, f := range p.config.Families {
 		if spoken[families[f]] {
@@ -139,7 +145,7 @@ func (p *peer) negotiate(ours offer, body []byte) (negotiated, error) {
 	return t, p.validateOpen(o, t)
 }
 
-// addCapability reads one capability.
+// addCapability updates n from one capability in the router's OPEN.
 func (n *negotiated) addCapability(ours offer, c bgp.ParameterCapabilityInterface) {
 	switch c := c.(type) {
 	case *bgp.CapFourOctetASNumber:
@@ -180,8 +186,8 @@ func (p *peer) validateOpen(o peerOpen, t negotiated) error {
 	return nil
 }
 
-// unsupportedFamilies refuses a router for its families, and names those it should speak
-// (RFC 5492, section 5).
+// unsupportedFamilies returns the error for a router that supports none of the configured address
+// families. Its NOTIFICATION lists the missing capabilities (RFC 5492, section 5).
 func (p *peer) unsupportedFamilies() error {
 	var missing []byte
 	for _, f := range p.config.Families {

@@ -13,22 +13,24 @@ const (
 	// session that is reset is usually back sooner.
 	outageThreshold = 10 * time.Second
 
-	// frrK8sLag is how old the state of a session may be that frr-k8s reports.
+	// frrK8sLag is how far the session state reported by frr-k8s may lag behind.
 	frrK8sLag = 2 * time.Minute
 )
 
-// Outage decides when a node gossips NoSession. Whatever is not known counts as a session. It reads
-// no clock, and the zero value is ready.
+// Outage decides when a node gossips the flag NoSession, which means that no router has its routes.
+// A session in an unknown state counts as up. Outage reads no clock, and its zero value is ready to
+// use.
 //
-// Sessions feed reports, never routes: no node advertises more or less because of this flag, so a
-// wrong one costs only a wrong report. One flag cannot tell peers or families apart; the plugin's
-// command check asks each node for that.
+// The flag affects only reports, never which routes a node advertises, so a wrong flag causes only
+// a wrong report. It does not distinguish peers or families; the plugin's check command queries
+// each node for those details.
 type Outage struct {
-	from time.Time // when the outage begins, unless a session is up before; zero: no session is wanted
+	from time.Time // when an outage is reported unless a session comes up first; zero if no session is desired
 }
 
-// Step takes in the sessions that are wanted and their states. It tells whether the node
-// has peers, and no router has had its routes for a while.
+// Step updates o from the desired peerings and the current session states. It reports whether there
+// is an outage: the node should have sessions, but no router has had its routes for
+// outageThreshold.
 func (o *Outage) Step(now time.Time, want []plan.Peering, sessions []Session) bool {
 	first, wanted := o.from.IsZero(), false
 	for _, w := range want {
@@ -53,8 +55,8 @@ func (o *Outage) Step(now time.Time, want []plan.Peering, sessions []Session) bo
 	return wanted && !now.Before(o.from)
 }
 
-// carries tells whether a session that is up can carry any of the wanted routes. Without routes, one
-// of the peer's families will do.
+// carries reports whether the established session s supports the address family of at least one
+// route in w. If w has no routes, any of the peer's families is enough.
 func carries(s Session, w plan.Peering) bool {
 	carried := func(f config.Family) bool { return s.OmittedFamilies[f] == "" }
 	if len(w.Routes) == 0 {
@@ -63,8 +65,10 @@ func carries(s Session, w plan.Peering) bool {
 	return slices.ContainsFunc(w.Routes, func(r plan.Route) bool { return carried(config.FamilyOf(r.Prefix.Addr())) })
 }
 
-// postpone notes that a session may be up now, and whether it may have graceful restart. An implied
-// one does not delay the report: a running announcer mostly loses its session with the router itself.
+// postpone pushes back the start of an outage, because the session of w may be up now. If restarts
+// is set, it adds the time for which the router retains routes under an explicitly configured
+// graceful restart. The implied graceful restart adds nothing: when a running announcer loses its
+// session, the router itself has usually failed.
 func (o *Outage) postpone(now time.Time, w plan.Peering, restarts bool) {
 	if restarts {
 		now = keptUntil(now, w.Peer.GracefulRestart, w.Peer.HoldTime)

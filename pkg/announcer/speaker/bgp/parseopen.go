@@ -9,12 +9,12 @@ import (
 	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
 )
 
-// peerOpen is what a router's OPEN says.
+// peerOpen is a router's parsed OPEN message.
 type peerOpen struct {
 	asn          uint16
 	hold         time.Duration
 	id           netip.Addr
-	capabilities []bgp.ParameterCapabilityInterface // those that mean something to us
+	capabilities []bgp.ParameterCapabilityInterface // only the capabilities that we use
 }
 
 // openError returns an OPEN Message Error (RFC 4271, section 6.2).
@@ -22,7 +22,8 @@ func openError(subcode uint8, format string, args ...any) error {
 	return &protocolError{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, subcode, nil, fmt.Sprintf(format, args...)}
 }
 
-// malformedOpen returns the error for a known parameter that is malformed. That has no subcode.
+// malformedOpen returns the OPEN Message Error for a recognized but malformed parameter, for which
+// BGP defines no subcode.
 func malformedOpen(format string, args ...any) error {
 	return openError(0, "the router's OPEN is malformed: "+format, args...)
 }
@@ -89,7 +90,8 @@ func cutTLV(b []byte, width int) (kind uint8, value, rest []byte, err error) {
 	return b[0], b[head : head+size], b[head+size:], nil
 }
 
-// parseCapabilities adds the capabilities that we use, and skips the others.
+// parseCapabilities decodes a list of capabilities into o.capabilities. It skips capabilities that
+// we do not use.
 func (o *peerOpen) parseCapabilities(list []byte) error {
 	for len(list) > 0 {
 		kind, value, rest, err := cutTLV(list, 1)

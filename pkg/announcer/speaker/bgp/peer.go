@@ -14,27 +14,27 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// stopReason says why a peer is stopped, and so how its session ends.
+// stopReason is why a peer is stopped. It determines how the session ends.
 type stopReason int
 
 const (
 	notStopped stopReason = iota
 	removed               // the peer is no longer wanted
-	replaced              // the peer has changed, and another session with the router follows
-	edited                // as replaced, and the router is to keep the routes for that session
+	replaced              // the settings have changed, and a new session with the router follows
+	edited                // like replaced, but the router should retain the routes meanwhile
 	stopping              // the announcer stops, and withdraws its routes
-	restarting            // the announcer stops, and a router that can is to keep the routes for the next one
+	restarting            // the announcer stops, and the router should retain the routes if it can
 )
 
-// peer is one router, and connects to it again and again. Its goroutine does all that takes time;
-// mu is held for a few lines only.
+// peer maintains the session with one router, and reconnects when it fails. All blocking work
+// happens on the peer's goroutine, so mu is held only briefly.
 type peer struct {
 	o      Options
-	config config.Peer // as it was at first; want has the settings that change without a new peer
+	config config.Peer // initial settings; want has the settings that can change during a session
 	ctx    context.Context
 	cancel context.CancelFunc
 	done   chan struct{}
-	kick   chan struct{} // capacity 1
+	kick   chan struct{} // signals a change of want or stopReason; capacity 1
 	bfd    *peerBFD
 
 	mu         sync.Mutex
@@ -42,30 +42,31 @@ type peer struct {
 	stopReason stopReason
 	state      Session
 
-	// routesKeptUntil is until when the router may keep routes of ours while there is no
-	// session (RFC 4724, section 4.2).
+	// routesKeptUntil is the time until which the router may retain our routes without a session
+	// (RFC 4724, section 4.2).
 	routesKeptUntil time.Time
 
-	// resumeBy is set after this announcer has closed a session whose routes are to stay. The next
-	// session must be up by then.
+	// resumeBy is the deadline for reconnecting after this announcer has closed a session for a
+	// graceful restart. Such a reconnect is called resuming.
 	resumeBy time.Time
 
 	// cancelAttempt aborts the latest attempt to connect. It is nil before the first.
 	cancelAttempt context.CancelFunc
 
 	// Only the peer's goroutine uses these.
-	password         string    // the last one that could be read
-	passwordAskedAt  time.Time // when the Secret was last asked for
+	password         string    // the last password that was read successfully
+	passwordAskedAt  time.Time // time of the last attempt to read the Secret
 	lastFailure      string    // the error that was logged last
 	neverEstablished bool      // no session of this peer has come up, so the OPEN sets the restart bit
-	establishedAt    time.Time // when the latest attempt brought a session up; zero: it did not
+	establishedAt    time.Time // when the latest attempt established a session; zero if it did not
 
 	// These belong to the peer's goroutine too.
-	refused         map[Refusal]bool // since this node last left the router
+	refused         map[Refusal]bool // refusals since the last graceful shutdown
 	refusedAttempts refusalStreak
 }
 
-// newPeer returns a peer that does not run yet. atStart tells whether the announcer has started with it.
+// newPeer returns a peer whose goroutine is not started yet. atStart is true for peers of the
+// announcer's first configuration, whose routers may still retain a previous announcer's routes.
 func newPeer(o Options, w plan.Peering, atStart bool) *peer {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &peer{
@@ -89,7 +90,7 @@ func (p *peer) name() string {
 	return w.Peer.Name
 }
 
-// set changes what is wanted. It does not block.
+// set replaces the peer's desired routes and settings, and wakes its goroutine. It does not block.
 func (p *peer) set(w plan.Peering) {
 	p.mu.Lock()
 	p.want = w
@@ -98,15 +99,17 @@ func (p *peer) set(w plan.Peering) {
 	p.wake()
 }
 
-// setRoutes is set for a peer that is about to end: its settings stay.
+// setRoutes applies the routes of w, but keeps the peer's current settings. It is for a peer that
+// is about to be stopped.
 func (p *peer) setRoutes(w plan.Peering) {
 	last, _ := p.wanted()
 	w.Peer = last.Peer
 	p.set(w)
 }
 
-// end stops the peer. An attempt to connect is aborted at once, unless the router may still keep
-// routes that have to be withdrawn.
+// end signals the peer to stop for the given reason, and does not wait. A connection attempt in
+// progress is aborted, unless the peer still needs a session to withdraw or preserve routes that
+// the router retains.
 func (p *peer) end(how stopReason) {
 	p.mu.Lock()
 	p.stopReason = how
@@ -118,9 +121,9 @@ func (p *peer) end(how stopReason) {
 	p.wake()
 }
 
-// finished tells whether the peer is stopped and need not connect again. That is so if the router
-// keeps no routes, or if another session will replace them, perhaps the next announcer's. The mutex
-// is held.
+// finished reports whether the peer is stopped and need not connect again. That is the case if the
+// router retains no routes, or if another session, possibly the next announcer's, will replace
+// them. The caller must hold p.mu.
 func (p *peer) finished() bool {
 	switch p.stopReason {
 	case notStopped:
@@ -136,18 +139,20 @@ func (p *peer) finished() bool {
 	return true
 }
 
-// idle tells whether no session is needed for now: this node advertises nothing, and the router
-// keeps no earlier routes. The mutex is held.
+// idle reports whether no session is needed for now, because this node is leaving the router, as in
+// a drain, and the router retains none of its routes. The caller must hold p.mu.
 func (p *peer) idle() bool { return p.want.Leaving != "" && !p.routerKeepsRoutes() }
 
-// desired returns what is wanted now, and whether the peer is finished or idle.
+// desired returns the desired peering, whether the peer's goroutine should exit (over), and whether
+// no session is needed for now (idle).
 func (p *peer) desired() (w plan.Peering, over, idle bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.want, p.ctx.Err() != nil || p.finished(), p.idle()
 }
 
-// skipsBackoff tells whether the backoff ends early, because the peer is stopped or idle.
+// skipsBackoff reports whether the wait before the next connection attempt should end early,
+// because the peer is stopped or needs no session.
 func (p *peer) skipsBackoff() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,14 +166,15 @@ func (p *peer) wake() {
 	}
 }
 
-// wanted returns what is wanted now.
+// wanted returns the desired peering, and why the peer is stopped or notStopped.
 func (p *peer) wanted() (plan.Peering, stopReason) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.want, p.stopReason
 }
 
-// updateState changes the state that is shown.
+// updateState applies change to the session's published status with p.mu held, and updates Since if
+// the State has changed.
 func (p *peer) updateState(change func(*Session)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -179,8 +185,8 @@ func (p *peer) updateState(change func(*Session)) {
 	}
 }
 
-// enter sets the published state. Outside an established session it clears what was negotiated and
-// advertised.
+// enter sets the session's published state and its reason. Unless the state is Established or
+// Leaving, it also clears the negotiated parameters and the advertised routes.
 func (p *peer) enter(s State, why string) {
 	p.updateState(func(x *Session) {
 		x.State = s
@@ -222,7 +228,8 @@ const (
 	backoffResetPeriod = 30 * time.Second
 )
 
-// run has one session after the other until the peer is not wanted any more.
+// run is the peer's goroutine. It connects to the router, and reconnects with backoff, until the
+// peer is stopped and needs no further session.
 func (p *peer) run() {
 	defer p.cancel()
 	defer p.bfd.stop()
@@ -230,7 +237,7 @@ func (p *peer) run() {
 	backoff := minBackoff
 	for {
 		w, over, idle := p.desired()
-		p.checkReconnectRefused() // after desired, which may find that the time to resume is over
+		p.checkReconnectRefused() // must follow desired, which may find that resumeBy has passed
 		switch {
 		case over:
 			p.enter(Left, "")
@@ -270,14 +277,15 @@ func (p *peer) run() {
 	}
 }
 
-// foundNoRouter tells whether the latest attempt has failed in TCP, so that neither side has
-// rejected the other. That includes a router that accepts and hangs up, as one does while it starts.
+// foundNoRouter reports whether the latest connection attempt failed at the TCP level with err, as
+// opposed to a BGP rejection by either side. That includes a router that accepts the connection and
+// closes it, as routers do while they start.
 func (p *peer) foundNoRouter(err error) bool {
 	return p.establishedAt.IsZero() && errors.As(err, new(transportError))
 }
 
-// wait returns when the timer over fires, or when the backoff is to be skipped. With a nil timer it
-// returns at any change.
+// wait blocks until the timer channel fires, or the peer is cancelled, stopped or idle. With a nil
+// channel, it returns at any change of the desired state.
 func (p *peer) wait(over <-chan time.Time) {
 	for {
 		select {
@@ -293,13 +301,15 @@ func (p *peer) wait(over <-chan time.Time) {
 	}
 }
 
-// Jitter takes up to a quarter off a duration that is not negative, so that the nodes of a cluster
-// do not all connect, retry or send KEEPALIVEs at once (RFC 4271, section 10).
+// Jitter returns d shortened by a random amount of up to a quarter, so that the nodes of a cluster
+// do not all connect, retry or send KEEPALIVEs at once (RFC 4271, section 10). d must not be
+// negative.
 func Jitter(d time.Duration) time.Duration {
 	return d - time.Duration(rand.Int64N(int64(d)/4+1))
 }
 
-// fail publishes why a session did not come up or has ended. It logs a repeated error only once.
+// fail moves the session to Idle, with err as the reason why it failed to come up or was lost. It
+// logs a repeated connection error only once.
 func (p *peer) fail(err error) {
 	if p.ctx.Err() != nil {
 		return
@@ -319,16 +329,16 @@ func (p *peer) fail(err error) {
 	p.lastFailure = err.Error()
 }
 
-// RouterID returns the router ID of a node on a session. Where none is
-// configured it is made from the node's name, so that it is the same after a
-// restart, and another one for another node, whatever addresses they have.
+// RouterID returns the router ID that node uses with peer c. If none is configured, the ID is a
+// hash of the node's name, so it is stable across restarts and differs between nodes regardless of
+// their addresses.
 func RouterID(node string, c config.Peer) netip.Addr {
 	if c.RouterID.IsValid() {
 		return c.RouterID
 	}
 	sum := sha256.Sum256([]byte(node))
 
-	// Some routers accept only what could be a host's address: 1 to 223, and not loopback.
+	// Some routers accept only valid host addresses: the first byte must be 1 to 223, and not 127.
 	const loopback = 127
 	first := 1 + sum[0]%223
 	if first == loopback {

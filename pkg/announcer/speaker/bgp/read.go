@@ -15,7 +15,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// read handles the router's messages until the connection ends. Its deadline is the hold timer.
+// read handles the router's messages until an error occurs, which it stores in s.readErr. The read
+// deadline implements the hold timer.
 func (s *session) read() {
 	defer close(s.done)
 	buffer := make([]byte, maxMessageSize)
@@ -48,7 +49,8 @@ func (s *session) readOne(buffer []byte, deadline time.Time) error {
 	return s.handle(m)
 }
 
-// handle handles one message. It counts UPDATEs, and drops them.
+// handle processes one message of an established session, and returns an error if the message ends
+// the session. UPDATEs are counted and dropped.
 func (s *session) handle(m message) error {
 	switch m.kind {
 	case bgp.BGP_MSG_KEEPALIVE:
@@ -69,8 +71,8 @@ func (s *session) handle(m message) error {
 	return nil
 }
 
-// refreshes tells whether a ROUTE-REFRESH is for a negotiated family. Any other is ignored (RFC
-// 2918, section 4).
+// refreshes reports whether body, a ROUTE-REFRESH message, is for a negotiated family. Requests for
+// other families are ignored (RFC 2918, section 4).
 func (n negotiated) refreshes(body []byte) bool {
 	asked := bgp.NewFamily(binary.BigEndian.Uint16(body), body[3])
 	return slices.ContainsFunc(n.families, func(f config.Family) bool { return families[f] == asked })
@@ -78,7 +80,8 @@ func (n negotiated) refreshes(body []byte) bool {
 
 var errHungUp = errors.New("the router closed the connection")
 
-// connectionError explains a failed read. A *protocolError is returned as it is.
+// connectionError converts a read error into a transportError with a message for users. A
+// *protocolError is returned unchanged.
 func connectionError(err error) error {
 	var f *protocolError
 	if errors.As(err, &f) {
@@ -93,7 +96,8 @@ func connectionError(err error) error {
 	return transportError{fmt.Errorf("read from the router: %w", withoutAddresses(err))}
 }
 
-// hungUp tells whether the router has closed the connection. Which error that causes is chance.
+// hungUp reports whether err means that the router has closed the connection. Depending on timing,
+// that appears as EOF or as a reset.
 func hungUp(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// A Refusal is a default that does not work with a router. The node avoids that default until its
-// next graceful leave. The values are part of file names, so changing one is an API change.
+// A Refusal names a default behaviour that a router has refused. The node avoids that default until
+// its next graceful shutdown of the session. The values are part of file names, so changing one is
+// an API change.
 type Refusal string
 
 const (
@@ -22,14 +23,15 @@ const (
 	ReconnectRefused Refusal = "reconnect-refused"
 )
 
-// Refusals stores the routers' refusals for the next announcer. The goroutines of all peers call
-// its methods.
+// Refusals stores the routers' refusals for the next announcer. Implementations must be safe for
+// concurrent use.
 type Refusals interface {
 	Has(router netip.Addr, kind Refusal) bool
 	Set(router netip.Addr, kind Refusal, refused bool)
 }
 
-// loadRefusals reads the refusals that an earlier peer or announcer has stored.
+// loadRefusals fills p.refused with the defaults that the router has refused in the past, as stored
+// by an earlier peer or announcer.
 func (p *peer) loadRefusals() {
 	p.refused = map[Refusal]bool{}
 	if p.o.Refusals == nil {
@@ -40,7 +42,8 @@ func (p *peer) loadRefusals() {
 	}
 }
 
-// setRefused changes a refusal, and stores the change for the next announcer.
+// setRefused records whether the router refuses the default named by kind, and persists a change
+// for the next announcer.
 func (p *peer) setRefused(kind Refusal, refused bool) {
 	if p.o.Refusals != nil && refused != p.refused[kind] {
 		p.o.Refusals.Set(p.router(), kind, refused)
@@ -48,7 +51,8 @@ func (p *peer) setRefused(kind Refusal, refused bool) {
 	p.refused[kind] = refused
 }
 
-// forgetRefusals is called after a graceful leave. The router has no routes to lose then, and its
+// forgetRefusals clears the router's recorded refusals, so that the next session tries the defaults
+// again. It is called after a graceful shutdown: the router then has no routes to lose, and its
 // configuration may have changed.
 func (p *peer) forgetRefusals() {
 	for kind := range p.refused {
@@ -60,13 +64,16 @@ func (p *peer) forgetRefusals() {
 // attempt can begin up to resumeInterval before that time ends, and later on a busy node.
 const refusalSlack = time.Second
 
-// A refusalStreak is a series of consecutive attempts to resume that the router has refused. It
-// records when the attempts began, because a stalled announcer reads an early refusal late.
+// A refusalStreak is a series of consecutive reconnect attempts during a graceful restart that the
+// router has refused. It records when the attempts began rather than when they failed, because a
+// stalled announcer notices a refusal late.
 type refusalStreak struct {
-	first, last time.Time // zero: the streak is empty
+	first, last time.Time // zero if the streak is empty
 }
 
-// after returns the streak after an attempt to resume that began at a time and failed with err.
+// after returns the streak updated for a reconnect attempt that started at began and failed with
+// err. A refusal by the router extends the streak, an aborted attempt leaves it unchanged, and any
+// other error resets it.
 func (s refusalStreak) after(began time.Time, err error) refusalStreak {
 	switch {
 	case errors.Is(err, errShutdown): // this side aborted the attempt
@@ -79,8 +86,8 @@ func (s refusalStreak) after(began time.Time, err error) refusalStreak {
 	return refusalStreak{s.first, began}
 }
 
-// isRefusal reports whether the router has actively refused a connection: with a TCP reset, by
-// closing it, or with a NOTIFICATION. A timeout or an unreachable host is no refusal.
+// isRefusal reports whether err means that the router has actively refused a connection: with a TCP
+// reset, by closing it, or with a NOTIFICATION. A timeout or an unreachable host is not a refusal.
 //
 // A router whose BGP daemon is down sends resets too. But a streak must begin right after this node
 // closed an established session, when the daemon was still running.
@@ -93,7 +100,8 @@ func isRefusal(err error) bool {
 	return errors.As(err, new(rejectionError))
 }
 
-// attempt calls connect, and records whether the router has refused to resume.
+// attempt connects to the router once, runs the session, and returns why it failed or ended. During
+// a graceful restart, it also tracks refused reconnects in p.refusedAttempts.
 func (p *peer) attempt() error {
 	began, resuming := time.Now(), p.mustResume()
 	p.establishedAt = time.Time{}
@@ -107,8 +115,9 @@ func (p *peer) attempt() error {
 	return err
 }
 
-// checkReconnectRefused sets ReconnectRefused if the time to resume is over, and the router has
-// refused every attempt for the short restart time.
+// checkReconnectRefused evaluates the reconnect attempts of a graceful restart once their deadline
+// has passed. If the router refused every attempt for the whole short restart time, it records
+// ReconnectRefused, so that later sessions offer the long restart time.
 func (p *peer) checkReconnectRefused() {
 	if p.mustResume() {
 		return

@@ -24,7 +24,7 @@ const closeTimeout = time.Second
 // errShutdown means that this side has ended the session on purpose.
 var errShutdown = errors.New("session shut down")
 
-// session is one connection to a router that has been brought up.
+// session is one TCP connection to a router, and the BGP session on it.
 type session struct {
 	p               *peer
 	via             Transport
@@ -35,16 +35,16 @@ type session struct {
 
 	sent          []plan.Route     // the routes that the router has (Adj-RIB-Out), sorted by prefix
 	resendAll     bool             // a ROUTE-REFRESH has not been answered yet
-	partialWrite  bool             // a message was not written whole, so no other may follow it
-	withdrawTimer <-chan time.Time // ends the pause of a graceful shutdown; nil: none is under way
+	partialWrite  bool             // a write failed midway, so no further message may be sent
+	withdrawTimer <-chan time.Time // ends the pause of a graceful shutdown; nil otherwise
 	young         <-chan time.Time // fires at minSessionAge; nil after that
-	refresh       chan struct{}    // capacity 1: the reader has got a ROUTE-REFRESH
+	refresh       chan struct{}    // signals a received ROUTE-REFRESH; capacity 1
 	reading       bool             // the reader's goroutine was started
-	readErr       error            // why the reader has ended; valid once ended is closed
+	readErr       error            // why the reader stopped; valid once ended is closed
 	ended         chan struct{}    // closed when the reader stops reading
 	done          chan struct{}    // closed after ended, when the reader no longer uses the connection
 
-	path context.Context // ends with the peer, or with a *protocolError when BFD fails
+	path context.Context // cancelled with the peer, or with a *protocolError when BFD fails
 }
 
 func newSession(p *peer, via Transport) *session {
@@ -54,7 +54,8 @@ func newSession(p *peer, via Transport) *session {
 	}
 }
 
-// notifyError sends the NOTIFICATION that belongs to an error.
+// notifyError sends the NOTIFICATION for err if err is a *protocolError, and otherwise does
+// nothing.
 func (s *session) notifyError(err error) {
 	var f *protocolError
 	if errors.As(err, &f) {
@@ -95,7 +96,7 @@ func (s *session) awaitClose() {
 		case <-time.After(closeTimeout):
 		}
 	default:
-		_, _ = io.Copy(io.Discard, s.via) // until the router hangs up, or the deadline
+		_, _ = io.Copy(io.Discard, s.via) // until the router closes, or the deadline
 	}
 }
 
@@ -119,9 +120,10 @@ func (s *session) writeBytes(b []byte) error {
 	return nil
 }
 
-// serve advertises until the session ends.
+// serve runs an established session: it sends route changes and KEEPALIVEs until the session ends,
+// and returns why it ended.
 func (s *session) serve() error {
-	defer context.AfterFunc(s.p.ctx, s.via.disconnect)() // whatever is being sent
+	defer context.AfterFunc(s.p.ctx, s.via.disconnect)() // even in the middle of a write
 	s.path = s.p.bfd.watch()
 	defer context.AfterFunc(s.path, s.limitWrite)()
 	s.up()
@@ -135,7 +137,7 @@ func (s *session) serve() error {
 	for first := true; ; first = false {
 		switch err := s.step(first); {
 		case errors.Is(err, errShutdown), errors.Is(err, errClosedForRestart):
-			return err // whatever the router has said or done after that
+			return err // the router's reaction no longer matters
 		case err != nil:
 			return s.cause(err)
 		}
@@ -160,23 +162,25 @@ func (s *session) serve() error {
 	}
 }
 
-// limitRetransmission ends a session whose KEEPALIVEs have not reached the router for the hold
-// time, since the router has dropped it by then. TCP would retransmit ever more rarely, and learn
-// of that only long after the router is back.
+// limitRetransmission sets TCP_USER_TIMEOUT, so that the connection fails when our KEEPALIVEs stay
+// unacknowledged for the hold time. The router has dropped the session by then. Otherwise TCP's
+// retransmission backoff would hide that until long after the router is back.
 func (s *session) limitRetransmission() {
 	if s.agreed.silence == s.agreed.hold {
-		return // our own hold timer expires as soon
+		return // our own hold timer expires just as soon
 	}
 	if err := s.via.setAckTimeout(s.agreed.hold); err != nil {
 		s.p.o.Log.Warn("cannot set TCP_USER_TIMEOUT, so routes return later after a router's outage", "peer", s.p.name(), "err", err)
 	}
 }
 
-// limitWrite ends a write that a dead router would block for the hold time.
+// limitWrite shortens the write deadline to closeTimeout, so that a write to a dead router does not
+// block for the hold time.
 func (s *session) limitWrite() { _ = s.via.SetWriteDeadline(time.Now().Add(closeTimeout)) }
 
-// cause returns why sending failed. It prefers the reader's error, because a router that has closed
-// the connection may have sent a NOTIFICATION.
+// cause returns the best explanation for the write error err. It waits up to closeTimeout for a
+// read error or a BFD failure, and prefers either to err, because a router that closed the
+// connection may have sent a NOTIFICATION.
 func (s *session) cause(err error) error {
 	select {
 	case <-s.ended:
@@ -188,7 +192,8 @@ func (s *session) cause(err error) error {
 	}
 }
 
-// up notes that the session is established.
+// up prepares a newly established session for sending UPDATEs, publishes the state Established with
+// the negotiated parameters, and logs it.
 func (s *session) up() {
 	p := s.p
 	s.send, s.skippedFamilies = newSender(p.config, s.agreed, s.via)
@@ -221,8 +226,9 @@ func (s *session) up() {
 	}
 }
 
-// step sends what has changed, or begins or cancels a graceful shutdown. The first step of a
-// session ends with End-of-RIB.
+// step reconciles the session with the peer's desired state: it sends route changes, begins or
+// cancels a graceful shutdown, or closes the session. first is true for a session's first step,
+// which ends with End-of-RIB. Any error means that the session is over.
 func (s *session) step(first bool) error {
 	w, ending := s.p.wanted()
 	routes := slices.DeleteFunc(slices.Clone(w.Routes), func(r plan.Route) bool {
@@ -234,8 +240,9 @@ func (s *session) step(first bool) error {
 	case restarts && !first && s.young == nil:
 		return s.closeForRestart(routes)
 	case leaving && first && w.Peer.Implied.GracefulRestart > 0:
-		// The session only clears what the router may have kept. Most likely that is nothing, and
-		// routes would draw traffic to a drained node, even if they are marked.
+		// This session exists only to clear routes that the router may have retained, and most
+		// likely there are none. Advertising routes, even with GRACEFUL_SHUTDOWN, would attract
+		// traffic to a drained node.
 		if err := s.sendEndOfRIB(); err != nil {
 			return err
 		}
@@ -272,7 +279,8 @@ func (s *session) closeForRestart(routes []plan.Route) error {
 	return errClosedForRestart
 }
 
-// beginShutdown starts the pause after which the routes are withdrawn.
+// beginShutdown begins a graceful shutdown, unless one is in progress. It enters the state Leaving,
+// and starts the timer that withdraws the routes after pause.
 func (s *session) beginShutdown(pause time.Duration) {
 	if s.withdrawTimer == nil {
 		s.withdrawTimer = time.After(pause)
@@ -280,7 +288,8 @@ func (s *session) beginShutdown(pause time.Duration) {
 	}
 }
 
-// withGracefulShutdown returns the routes marked so that routers prefer any other (RFC 8326).
+// withGracefulShutdown returns a copy of routes with the GRACEFUL_SHUTDOWN community, so that
+// routers prefer any other path (RFC 8326).
 func withGracefulShutdown(routes []plan.Route) []plan.Route {
 	out := slices.Clone(routes)
 	for i := range out {
@@ -289,7 +298,8 @@ func withGracefulShutdown(routes []plan.Route) []plan.Route {
 	return out
 }
 
-// finishShutdown withdraws everything and closes the session.
+// finishShutdown withdraws all routes and ends the session with a Cease NOTIFICATION. On success it
+// returns errShutdown.
 func (s *session) finishShutdown() error {
 	w, ending := s.p.wanted()
 	if err := s.sendRoutes(nil); err != nil {
@@ -308,8 +318,8 @@ func (s *session) finishShutdown() error {
 	return errShutdown
 }
 
-// sendRoutes sends what differs between routes and what the router knows:
-// withdrawals first, but a changed route is replaced in place.
+// sendRoutes sends UPDATEs for the difference between routes and the routes advertised so far.
+// Withdrawals go first, but a changed route is replaced without a withdrawal.
 func (s *session) sendRoutes(routes []plan.Route) error {
 	gone, changed := difference(s.sent, routes)
 	if s.resendAll {
@@ -366,9 +376,9 @@ func (s *session) keepalive() error {
 	return s.write(bgp.NewBGPKeepAliveMessage())
 }
 
-// setWriteDeadline bounds the next write: a router that reads nothing for the hold time is gone.
-// After an error the caller must not write. The reader aborts a write that is under way when it
-// ends, but not one that begins later.
+// setWriteDeadline limits the next write to the hold time, after which a router that reads nothing
+// counts as dead. It returns an error if the session has already failed. The caller must not write
+// then, because an exiting reader aborts only a write that is already in progress.
 func (s *session) setWriteDeadline() error {
 	timeout := cmp.Or(s.agreed.silence, s.p.config.HoldTime)
 	_ = s.via.SetWriteDeadline(time.Now().Add(timeout)) // fails on a closed connection, and so does the write

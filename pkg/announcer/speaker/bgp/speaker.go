@@ -15,46 +15,45 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Options is what a Speaker is made of. All fields but DialBFD, NodeStays and Refusals are required.
+// Options configures a Speaker. All fields except DialBFD, NodeStays and Refusals are required.
 type Options struct {
-	Node string // whose name makes the router ID where none is configured
+	Node string // this node's name, from which the default router ID is derived
 
-	// Password returns the password in a Secret. It is called before each
-	// attempt to connect to a peer that has one, and may block until ctx ends.
-	// After any error the last one that was returned is used.
+	// Password returns the password stored in the named Secret. It is called before connecting to a
+	// peer that has a password, and may block until ctx is done. If it fails, the last known
+	// password is used.
 	Password func(ctx context.Context, secret string) (string, error)
 
-	// Dial connects to a peer. It may block until ctx ends.
+	// Dial connects to a peer. It may block until ctx is done.
 	Dial func(ctx context.Context, t Target) (Transport, error)
 
 	// DialBFD opens the sockets of a BFD session. Default: bfd.Dial.
 	DialBFD func(local, remote netip.Addr) (bfd.Conn, error)
 
-	// NodeStays tells whether the node goes on forwarding after the announcer has stopped. Leave
-	// calls it at most once, and it may block until ctx ends. Nil: the node does not.
+	// NodeStays reports whether the node will keep forwarding after the announcer has stopped.
+	// Leave calls it at most once, and it may block until ctx is done. A nil function means false.
 	NodeStays func(ctx context.Context) bool
 
-	Refusals Refusals // nil: they end with the Speaker
+	Refusals Refusals // if nil, refusals are not persisted
 
 	Log *slog.Logger
 }
 
-// NoPasswordError is the error of Options.Password if the Secret has no usable password. It differs
+// NoPasswordError is returned by Options.Password if the Secret has no usable password. It differs
 // from a failure to read the Secret, after which an earlier password is better than none.
 type NoPasswordError struct {
-	Why string // a sentence without the password in it
+	Why string // must not contain the password
 }
 
-// Error says why.
+// Error returns the reason why the Secret has no usable password.
 func (e NoPasswordError) Error() string { return e.Why }
 
-// Speaker has the sessions of a node. Its methods may be called from any
-// goroutine.
+// Speaker runs the BGP sessions of a node. It is safe for concurrent use.
 type Speaker struct {
 	o Options
 
 	mu       sync.Mutex
-	peers    map[netip.AddrPort]*peer // by router, so that a new name is no new peer
+	peers    map[netip.AddrPort]*peer // keyed by router, so that renaming a peer keeps its session
 	retiring map[*peer]bool           // no longer wanted, and still shutting down
 	started  bool                     // Set was called
 	left     bool                     // Leave or Close was called
@@ -71,10 +70,10 @@ func New(o Options) *Speaker {
 	return &Speaker{o: o, peers: map[netip.AddrPort]*peer{}, retiring: map[*peer]bool{}}
 }
 
-// Set makes routers agree with want: there is a session with each of them, and each gets its routes
-// and nothing else. Set does not block. Each session follows on its own, and a failure shows in its
-// state and stops no other. Set(nil) leaves all routers gracefully. It is idempotent, and has no
-// effect after Leave.
+// Set replaces the desired peerings: the Speaker maintains a session with each router in want, and
+// advertises exactly the given routes to it. Set does not block. Each session converges
+// independently, and reports failures in its own state. Set(nil) shuts all sessions down
+// gracefully. Set is idempotent, and has no effect after Leave.
 func (s *Speaker) Set(want []plan.Peering) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,9 +109,9 @@ func (s *Speaker) Set(want []plan.Peering) {
 	s.started = true
 }
 
-// continuesAs tells whether the peer's session survives a change of its settings. Implied times
-// that change as a side effect, of BFD or of membership.detection, wait for the next session:
-// all nodes would reset theirs at once.
+// continuesAs reports whether the current session can stay up when the peer's settings change to
+// next. Implied timers that change as a side effect of BFD or membership.detection take effect only
+// with the next session, because all nodes would otherwise reset their sessions at once.
 func (p *peer) continuesAs(next config.Peer) bool {
 	w, _ := p.wanted()
 	last := w.Peer
@@ -121,8 +120,9 @@ func (p *peer) continuesAs(next config.Peer) bool {
 	return peerset.SameSession(last, next) && !holdEdited && !restartEdited
 }
 
-// stopReasonOf says why a peer stops, given the peers that begin. One that is replaced must not
-// first be stopped as removed: it would connect once more.
+// stopReasonOf returns replaced if one of the peerings that are about to begin has the same router
+// as p, and removed otherwise. A replaced peer must never be stopped as removed first, because it
+// would connect once more.
 func stopReasonOf(p *peer, begin map[netip.AddrPort]plan.Peering) stopReason {
 	for _, w := range begin {
 		if w.Peer.Address == p.router() {
@@ -132,9 +132,9 @@ func stopReasonOf(p *peer, begin map[netip.AddrPort]plan.Peering) stopReason {
 	return removed
 }
 
-// start runs a new peer. If an earlier one with the same router is still shutting down, the new one
-// waits for it: a router refuses a second connection. The new session then replaces any routes that
-// the router has kept.
+// start creates a peer for w and starts its goroutine. If an earlier peer with the same router is
+// still shutting down, the goroutine waits for it, because routers refuse a second connection. The
+// new session then replaces any routes that the router has retained.
 func (s *Speaker) start(w plan.Peering) *peer {
 	before := s.replaced(w)
 	p := newPeer(s.o, w, !s.started)
@@ -149,8 +149,8 @@ func (s *Speaker) start(w plan.Peering) *peer {
 	return p
 }
 
-// replaced stops the retiring peers whose router gets another session, and returns them. They do
-// not connect again.
+// replaced returns the peers that are still shutting down and have the same router as the new
+// peering by. It also stops them from reconnecting.
 func (s *Speaker) replaced(by plan.Peering) []*peer {
 	var out []*peer
 	for old := range s.retiring {
@@ -164,9 +164,9 @@ func (s *Speaker) replaced(by plan.Peering) []*peer {
 	return out
 }
 
-// Yield says that other Speakers of the node have these sessions. Retiring peers then no longer
-// connect to those routers, which would mistake that for a restart of the other session (RFC 4724,
-// section 4.2).
+// Yield notifies the Speaker of the peerings that other BGP backends of this node now run. Peers
+// that are shutting down then stop reconnecting to those routers, which would mistake the
+// connection for a restart of the other backend's session (RFC 4724, section 4.2).
 func (s *Speaker) Yield(others []plan.Peering) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,7 +175,7 @@ func (s *Speaker) Yield(others []plan.Peering) {
 	}
 }
 
-// retire stops a peer, and keeps it in s.retiring until its goroutine has ended.
+// retire stops a peer, and keeps it in s.retiring until its goroutine has exited.
 func (s *Speaker) retire(p *peer, how stopReason) {
 	s.retiring[p] = true
 	p.end(how)
@@ -187,10 +187,11 @@ func (s *Speaker) retire(p *peer, how stopReason) {
 	}()
 }
 
-// Leave ends all sessions, and returns when they have ended or ctx has. With graceful restart the
-// connection closes without a NOTIFICATION, so the router keeps the routes. All other routers are
-// asked to avoid the routes, and lose them after a pause. A graceful restart that is only implied
-// is used only if the node stays, because no other node could withdraw its routes.
+// Leave ends all sessions, and waits until they have ended or ctx is done. A session with graceful
+// restart closes without a NOTIFICATION, so the router retains the routes. All other sessions mark
+// their routes with GRACEFUL_SHUTDOWN, and withdraw them after a pause. The implied (default)
+// graceful restart is used only if Options.NodeStays returns true, because no other node could
+// withdraw this node's routes.
 func (s *Speaker) Leave(ctx context.Context) {
 	s.mu.Lock()
 	s.left = true
@@ -225,13 +226,14 @@ func (s *Speaker) Leave(ctx context.Context) {
 	}
 }
 
-// Close ends all sessions at once, as the death of the process would.
+// Close drops all connections immediately, as a crash would, and waits for the peers' goroutines to
+// exit.
 func (s *Speaker) Close() {
 	s.mu.Lock()
 	s.left = true
 	all := slices.AppendSeq(slices.Collect(maps.Keys(s.retiring)), maps.Values(s.peers))
 	s.mu.Unlock()
-	for _, p := range all { // all of them before any is waited for: some wait for others
+	for _, p := range all { // cancel all first, because some peers wait for others
 		p.cancel()
 	}
 	for _, p := range all {
@@ -239,8 +241,8 @@ func (s *Speaker) Close() {
 	}
 }
 
-// Sessions returns the state of all sessions, sorted by the peer's name. It includes retiring
-// peers, unless a wanted one has the same name.
+// Sessions returns the state of all sessions, sorted by peer name. It includes peers that are still
+// shutting down, unless a current peer has the same name.
 func (s *Speaker) Sessions() []Session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -264,6 +266,5 @@ func (s *Speaker) Sessions() []Session {
 	return slices.CompactFunc(out, func(a, b Session) bool { return a.Peer == b.Peer })
 }
 
-// keepsRoutes is why there are attempts to connect to a router that is not
-// wanted any more.
+// keepsRoutes is the prefix of Session.Why for a removed peer that still tries to connect.
 const keepsRoutes = "removed, but the router may still hold our routes: "

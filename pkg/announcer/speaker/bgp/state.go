@@ -13,50 +13,50 @@ type State string
 
 // The states.
 const (
-	Idle        State = "Idle"        // waits for the next attempt: see Why
-	Connecting  State = "Connecting"  // has sent a SYN
-	Opening     State = "Opening"     // connected, and waits for the router's messages
+	Idle        State = "Idle"        // waiting for the next attempt; see Why
+	Connecting  State = "Connecting"  // opening the TCP connection
+	Opening     State = "Opening"     // waiting for the router's OPEN and KEEPALIVE
 	Established State = "Established" // routes are advertised
-	Leaving     State = "Leaving"     // asks the router to avoid the routes
-	Left        State = "Left"        // closed, because this node serves nothing: see Why
+	Leaving     State = "Leaving"     // in a graceful shutdown
+	Left        State = "Left"        // closed because this node advertises nothing; see Why
 )
 
-// Session is the state of one session, for people and metrics.
+// Session is the status of one BGP session, as shown to users and in metrics.
 type Session struct {
 	Peer      string
-	Address   netip.Addr // invalid: whoever is on Interface
-	Interface string     // of an unnumbered session
+	Address   netip.Addr // invalid for an unnumbered session
+	Interface string     // set for an unnumbered session
 	Port      int
-	ASN       uint32 // the router's, as it says; 0 before it has
+	ASN       uint32 // from the router's OPEN; 0 until then
 	LocalASN  uint32
 	Internal  bool
-	RouterID  netip.Addr // ours
+	RouterID  netip.Addr // this node's router ID
 
 	State State
 	Since time.Time
-	Why   string // what ended the session before, or keeps it from coming up; empty: nothing
+	Why   string // why the last session ended, or this one is not up; may be empty
 	Local netip.Addr
 
 	// LastLoss is the latest unplanned end of an established session, and zero if there was none.
 	// Only the embedded backend reports it.
 	LastLoss Loss
 
-	// Unknown: the program that has the session cannot be asked, so it may be up whatever
-	// State says.
+	// Unknown means that the backend cannot be queried, so the session may be up regardless of
+	// State.
 	Unknown bool
 
-	// Families are those that the session carries. OmittedFamilies are configured and not sent,
-	// each with the reason.
+	// Families lists the address families that the session carries. OmittedFamilies maps each
+	// configured family that is not sent to the reason.
 	Families        []config.Family
 	OmittedFamilies map[config.Family]string
 
-	// Advertised are the routes that the router has been told, sorted by
-	// prefix; Wanted is how many it should be told.
+	// Advertised lists the routes sent to the router, sorted by prefix. Wanted is the number of
+	// routes that should be advertised.
 	Advertised []plan.Route
 	Wanted     int
 
-	// Restarting: the router has promised to keep the routes while the
-	// announcer restarts.
+	// Restarting means that graceful restart was negotiated, so the router retains the routes while
+	// the announcer restarts.
 	Restarting bool
 
 	// Timers is nil while the session is down, and if the backend does not report them.
@@ -66,7 +66,8 @@ type Session struct {
 	BFD string
 
 	// TimesEstablished is how often the session has come up. UpdatesSent and UpdatesReceived count
-	// UPDATE messages; those received are dropped. Uncounted: the backend does not count them.
+	// UPDATE messages; received UPDATEs are dropped. Uncounted means that the backend does not
+	// count UPDATEs.
 	TimesEstablished, UpdatesSent, UpdatesReceived uint64
 	Uncounted                                      bool
 }
@@ -78,7 +79,7 @@ type Loss struct {
 	session uint64 // the value of TimesEstablished at that time
 }
 
-// endReason returns why the last session was lost, until the next session is established.
+// endReason returns why the last session was lost, or "" if a session has been established since.
 func (s Session) endReason() string {
 	if s.LastLoss.session != s.TimesEstablished {
 		return ""
@@ -86,19 +87,21 @@ func (s Session) endReason() string {
 	return s.LastLoss.Reason
 }
 
-// Timers are the times that both sides of a session have agreed on.
+// Timers contains the negotiated timers of a session.
 type Timers struct {
-	Hold        time.Duration // 0: the router never drops a silent node
-	Keepalive   time.Duration // between our KEEPALIVEs
-	Restart     time.Duration // 0: no graceful restart
+	Hold        time.Duration // if 0, the router never times the session out
+	Keepalive   time.Duration // interval between our KEEPALIVEs
+	Restart     time.Duration // 0 without graceful restart
 	HoldRefused bool          // the router has refused the shorter hold time that was offered first
 
-	// ReconnectRefused means that Restart is the long restart time because of that Refusal.
+	// ReconnectRefused means that Restart is the long restart time, because the router has refused
+	// to reconnect during an earlier restart.
 	ReconnectRefused bool
 }
 
-// WaitsForOthers is why a session has not begun that FRR cannot have beside one that is leaving.
+// WaitsForOthers is the Session.Why of a session that FRR cannot start until an incompatible
+// session has shut down.
 const WaitsForOthers = "waiting for sessions with another local AS number or router ID to close"
 
-// NoNextHop says why a session leaves out a family that its link lacks.
+// NoNextHop is the reason for omitting a family in which the session's interface has no address.
 const NoNextHop = "the session's interface has no address of this family, so there is no next hop"

@@ -14,7 +14,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// sender makes the UPDATE messages of one session.
+// sender builds the UPDATE messages of one session.
 type sender struct {
 	localASN        uint32
 	internal        bool
@@ -23,8 +23,8 @@ type sender struct {
 	hops            map[config.Family][]netip.Addr
 }
 
-// newSender works out the next hops of a session. A family that is left out has none, and omitted
-// says why.
+// newSender returns the UPDATE builder for a session, with the next hops for each address family.
+// omitted maps each configured family that cannot be sent to the reason.
 func newSender(c config.Peer, t negotiated, via Transport) (s sender, omitted map[config.Family]string) {
 	s = sender{localASN: c.LocalASN, internal: t.asn == c.LocalASN, fourByteASN: t.fourByteASN, hops: map[config.Family][]netip.Addr{}}
 	omitted = map[config.Family]string{}
@@ -46,9 +46,9 @@ func newSender(c config.Peer, t negotiated, via Transport) (s sender, omitted ma
 	return s, omitted
 }
 
-// ipv6 returns the IPv6 next hop: a global address, and the link-local one if
-// the router is on the link (RFC 2545, section 3). A link without a global one
-// has the link-local one in both places, as routers on unnumbered links do.
+// ipv6 returns the IPv6 next hops, or nil if there are none: the global address, followed by the
+// link-local address if the router is directly connected (RFC 2545, section 3). Without a global
+// address, the link-local address fills both places, as is usual on unnumbered interfaces.
 func (t Transport) ipv6() []netip.Addr {
 	switch {
 	case t.IPv6.IsValid() && t.LinkLocal.IsValid():
@@ -61,10 +61,10 @@ func (t Transport) ipv6() []netip.Addr {
 	return nil
 }
 
-// sends tells whether routes of a family go out.
+// sends reports whether the session can advertise routes of family f.
 func (s sender) sends(f config.Family) bool { return len(s.hops[f]) > 0 }
 
-// withdrawals returns messages that withdraw prefixes.
+// withdrawals returns the encoded UPDATE messages that withdraw prefixes.
 func (s sender) withdrawals(prefixes []netip.Prefix) ([][]byte, error) {
 	var out [][]byte
 	for _, f := range []config.Family{config.IPv4, config.IPv6} {
@@ -97,8 +97,8 @@ func (s sender) withdrawal(f config.Family, prefixes []netip.Prefix) ([]byte, er
 	return pack(bgp.NewBGPUpdateMessage(nil, []bgp.PathAttributeInterface{gone}, nil), prefixes)
 }
 
-// announcements returns messages that announce routes. Those with equal
-// attributes share one, as far as they fit.
+// announcements returns the encoded UPDATE messages that advertise routes. Routes with equal
+// attributes share a message, up to the size limit.
 func (s sender) announcements(routes []plan.Route) ([][]byte, error) {
 	routes = slices.Clone(routes)
 	slices.SortStableFunc(routes, compareAttributes)
@@ -117,7 +117,8 @@ func (s sender) announcements(routes []plan.Route) ([][]byte, error) {
 	return out, nil
 }
 
-// compareAttributes returns 0 if two routes can share a message.
+// compareAttributes orders routes by address family and path attributes. Routes that compare equal
+// can share an UPDATE.
 func compareAttributes(a, b plan.Route) int {
 	return cmp.Or(
 		cmp.Compare(config.FamilyOf(a.Prefix.Addr()), config.FamilyOf(b.Prefix.Addr())),
@@ -126,11 +127,12 @@ func compareAttributes(a, b plan.Route) int {
 		slices.CompareFunc(a.Communities, b.Communities, config.Community.Compare))
 }
 
-// announcement returns the messages for prefixes that all have the attributes of the route like.
+// announcement returns the encoded UPDATE messages that advertise prefixes, with the path
+// attributes taken from like.
 func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([][]byte, error) {
 	f := config.FamilyOf(like.Prefix.Addr())
 	attributes := s.attributes(like)
-	size := headerSize + 4 + 64 // the lengths, and a next hop with all that is round it
+	size := headerSize + 4 + 64 // two length fields, and the next hop with its framing
 	for _, a := range attributes {
 		b, err := a.Serialize()
 		if err != nil {
@@ -151,7 +153,8 @@ func (s sender) announcement(like plan.Route, prefixes []netip.Prefix) ([][]byte
 	return out, nil
 }
 
-// reach makes one message that announces prefixes.
+// reach encodes one UPDATE that advertises prefixes with the given attributes and the session's
+// next hop.
 func (s sender) reach(f config.Family, attributes []bgp.PathAttributeInterface, prefixes []netip.Prefix) ([]byte, error) {
 	nlri, err := toNLRI(prefixes)
 	if err != nil {
@@ -171,19 +174,21 @@ func (s sender) reach(f config.Family, attributes []bgp.PathAttributeInterface, 
 	return pack(bgp.NewBGPUpdateMessage(nil, ordered(attributes, reach), nil), prefixes)
 }
 
-// ordered returns the attributes of a message by type (RFC 4271, section 5).
+// ordered returns the given path attributes in one new slice, sorted by type code (RFC 4271,
+// section 5).
 func ordered(some []bgp.PathAttributeInterface, another bgp.PathAttributeInterface) []bgp.PathAttributeInterface {
 	all := append(slices.Clone(some), another)
 	slices.SortFunc(all, func(a, b bgp.PathAttributeInterface) int { return cmp.Compare(a.GetType(), b.GetType()) })
 	return all
 }
 
-// attributes are all but the next hop. They are equal on every node, so that
-// routers can share the traffic among them.
+// attributes returns the path attributes of r, except the next hop. They are equal on every node,
+// so that routers can balance traffic across the nodes (ECMP).
 func (s sender) attributes(r plan.Route) []bgp.PathAttributeInterface {
 	out := append([]bgp.PathAttributeInterface{bgp.NewPathAttributeOrigin(bgp.BGP_ORIGIN_ATTR_TYPE_IGP)}, s.path(1+r.ASPathPrepend)...)
 	if s.internal {
-		// RFC 4271, section 5.1.5: it must be sent to internal peers, and must not to others.
+		// RFC 4271, section 5.1.5: LOCAL_PREF must be sent to internal peers, and must not be sent
+		// to others.
 		out = append(out, bgp.NewPathAttributeLocalPref(r.LocalPref))
 	}
 	var standard []uint32
@@ -204,9 +209,9 @@ func (s sender) attributes(r plan.Route) []bgp.PathAttributeInterface {
 	return out
 }
 
-// path returns the AS path: length copies of our number for an external peer, and empty for an
-// internal one. A router without four-byte AS numbers gets a long number in AS4_PATH
-// (RFC 6793, section 4.2.2).
+// path returns the AS path attributes: length copies of the local AS number for an external peer,
+// and an empty path for an internal peer. If the router lacks four-byte AS numbers, a four-byte
+// number is sent in AS4_PATH (RFC 6793, section 4.2.2).
 func (s sender) path(length int) []bgp.PathAttributeInterface {
 	numbers := slices.Repeat([]uint32{s.localASN}, length)
 	switch {
@@ -242,8 +247,8 @@ func prefixesOf(routes []plan.Route) []netip.Prefix {
 	return out
 }
 
-// splitToFit cuts off as many prefixes as fit a message of which some bytes are
-// taken already; at least one.
+// splitToFit splits off the leading prefixes that fit in one message, of which taken bytes are
+// already used. It always splits off at least one.
 func splitToFit(prefixes []netip.Prefix, taken int) (some, rest []netip.Prefix) {
 	n := 0
 	for n < len(prefixes) {
@@ -268,7 +273,8 @@ func toNLRI(prefixes []netip.Prefix) ([]bgp.PathNLRI, error) {
 	return out, nil
 }
 
-// pack encodes an UPDATE.
+// pack encodes an UPDATE, and fails if it exceeds the size limit. prefixes is used only in the
+// error message.
 func pack(m *bgp.BGPMessage, prefixes []netip.Prefix) ([]byte, error) {
 	b, err := m.Serialize()
 	if err != nil {

@@ -16,7 +16,7 @@ const (
 	maxMessageSize = 4096
 )
 
-// message is one message as it came: its type, and its body unread.
+// message is a received BGP message: its type and its unparsed body.
 type message struct {
 	kind uint8
 	body []byte
@@ -36,19 +36,22 @@ type transportError struct{ error }
 
 func (e transportError) Unwrap() error { return e.error }
 
-// rejectionError is the NOTIFICATION of a router that accepts no connection from this node now.
+// rejectionError represents a NOTIFICATION with which a router rejects this node's connection for
+// now.
 type rejectionError struct{ error }
 
-// errHoldTimeRefused is the NOTIFICATION of a router that has a minimum hold time.
+// errHoldTimeRefused represents the NOTIFICATION of a router whose minimum hold time is longer than
+// our offer.
 var errHoldTimeRefused = errors.New("the router closed the session: it does not accept our hold time")
 
-// unexpected is a message of a type that has no place in a state of the session
-// (RFC 6608).
+// unexpected returns the FSM error for a message of type kind that is not allowed in the session's
+// state (RFC 6608). when describes that state in the error text.
 func unexpected(subcode, kind uint8, when string) error {
 	return &protocolError{bgp.BGP_ERROR_FSM_ERROR, subcode, []byte{kind}, fmt.Sprintf("the router sent a message of type %d %s", kind, when)}
 }
 
-// readMessage reads one message. An error that is a *protocolError is the router's.
+// readMessage reads one BGP message into buffer, which the result refers to. It returns a
+// *protocolError if the router sent an invalid header.
 func readMessage(r io.Reader, buffer []byte) (message, error) {
 	if _, err := io.ReadFull(r, buffer[:headerSize]); err != nil {
 		return message{}, err
@@ -92,7 +95,7 @@ func validateHeader(header []byte) (int, error) {
 	return size, nil
 }
 
-// notified begins the error for a NOTIFICATION that has a reason.
+// notified is the prefix of the error text for a NOTIFICATION that has a reason.
 const notified = "the router closed the session: "
 
 // PrefixLimitRemedy is the advice for a session that a router has closed at its prefix limit.
@@ -118,8 +121,9 @@ func notificationError(body []byte) error {
 	return err
 }
 
-// shutdownCommunication returns the operator's message in an administrative shutdown or reset (RFC
-// 9003), quoted for a log.
+// shutdownCommunication returns the operator's message from the body of an administrative shutdown
+// or reset NOTIFICATION (RFC 9003), quoted as a suffix for an error text. It returns "" if there is
+// no message.
 func shutdownCommunication(body []byte) string {
 	told := body[0] == bgp.BGP_ERROR_CEASE && (body[1] == bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN || body[1] == bgp.BGP_ERROR_SUB_ADMINISTRATIVE_RESET)
 	if !told || len(body) < 3 || body[2] == 0 || len(body) < 3+int(body[2]) {
@@ -128,7 +132,7 @@ func shutdownCommunication(body []byte) string {
 	return fmt.Sprintf(", with the message %q", body[3:3+int(body[2])])
 }
 
-// notifications has plain texts for the common NOTIFICATIONs, by code and subcode.
+// notifications contains readable texts for the common NOTIFICATIONs, by code and subcode.
 var notifications = map[[2]uint8]string{
 	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_BAD_PEER_AS}:                         "Bad Peer AS, it expects a different localASN",
 	{bgp.BGP_ERROR_OPEN_MESSAGE_ERROR, bgp.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER}:                  "Bad BGP Identifier, it or one of its other peers has our router ID",

@@ -18,7 +18,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Input is what a configuration file is made of.
+// Input contains the data from which a configuration file is rendered.
 type Input struct {
 	// Peerings are the sessions, in the order of the configuration.
 	Peerings []Peering
@@ -26,12 +26,13 @@ type Input struct {
 	// RouterID is used in a VRF whose peers have none of their own.
 	RouterID netip.Addr
 
-	// Passwords are by the name of their Secret. Each has passed CheckPassword.
+	// Passwords maps Secret names to passwords. Each password has passed CheckPassword.
 	Passwords map[string]string
 }
 
-// Peering is a session. One that is leaving has the routes that its router is asked to avoid. One
-// that is Closed is shut down, and advertises nothing.
+// Peering is a session to configure. While it is Leaving, its routes are advertised with
+// GRACEFUL_SHUTDOWN. If it is Closed, the neighbour is administratively shut down and gets no
+// routes.
 type Peering struct {
 	plan.Peering
 	Closed bool
@@ -43,12 +44,11 @@ const fileHeader = "! written by the announcer of ccm-baremetal, which overwrite
 // Empty is the configuration of an FRR without sessions.
 const Empty = fileHeader + "frr defaults traditional\nbfd\nexit\n"
 
-// Ours tells whether this package has written a file. An announcer that wants no sessions never
-// overwrites any other.
+// Ours reports whether text is a configuration file rendered by this package. An announcer without
+// sessions never overwrites any other file.
 func Ours(text string) bool { return strings.HasPrefix(text, fileHeader) }
 
-// defaultRestart is the restart time that FRR does not show, because it is the
-// default.
+// defaultRestart is FRR's default restart time, which FRR omits from its running configuration.
 const defaultRestart = 120 * time.Second
 
 // Render returns the configuration file. It contains the passwords, so only FRR may see it.
@@ -58,7 +58,7 @@ func Render(in Input) string {
 		return Empty
 	}
 	b.WriteString(fileHeader + "frr defaults traditional\n")
-	b.line(0, "bgp route-map delay-timer 1") // after changes of many lines, and not 5 s
+	b.line(0, "bgp route-map delay-timer 1") // still batches changes, but is faster than the default of 5 s
 	b.profiles(in.Peerings)
 	b.line(0, "route-map %s deny 1", denyAll)
 	b.line(0, "exit")
@@ -91,7 +91,7 @@ func (w *writer) profiles(all []Peering) {
 			seen[p.Peer.BFD.Name] = p.Peer.BFD
 		}
 	}
-	w.line(0, "bfd") // also without any: FRR keeps the empty context once it has had one
+	w.line(0, "bfd") // even without profiles: FRR never removes the empty context
 	for _, name := range sortedKeys(seen) {
 		w.profile(*seen[name])
 	}
@@ -128,7 +128,7 @@ func (w *writer) profile(p config.BFDProfile) {
 	w.line(1, "exit")
 }
 
-// vrfs returns the VRFs of peers, in order.
+// vrfs returns the distinct VRFs of the peerings, sorted.
 func vrfs(all []Peering) []string {
 	var out []string
 	for _, p := range all {
@@ -138,10 +138,13 @@ func vrfs(all []Peering) []string {
 	return slices.Compact(out)
 }
 
-// routerASN returns the AS number of a VRF's router. Sessions with another number use local-as. FRR
-// resets all sessions when this number changes, so the first choice is the configuration's global
-// number; of two configurations, the one whose sessions are still leaving. Next come the peers'
-// local numbers, and last a private number that no router has.
+// routerASN chooses the AS number of the "router bgp" block for the peerings of one VRF. Sessions
+// with a different local number use local-as.
+//
+// It returns the first candidate under which FRR accepts all sessions. FRR resets all sessions when
+// this number changes, so the first candidate is the configuration's global number, or the previous
+// configuration's while its sessions are shutting down. Next come the peers' local numbers, and
+// last a private number that no router has.
 func routerASN(peerings []Peering) uint32 {
 	candidates := []uint32{firstLeaving(peerings).ASN}
 	for _, p := range peerings {
@@ -158,8 +161,8 @@ func routerASN(peerings []Peering) uint32 {
 	return peerings[0].Peer.LocalASN
 }
 
-// WithRouterASN returns the peerings, each with the AS number that FRR has for its whole VRF
-// instead of the configuration's.
+// WithRouterASN returns a copy of the peerings in which ASN is the AS number that FRR uses for the
+// peering's whole VRF, instead of the configuration's global number.
 func WithRouterASN(all []plan.Peering) []plan.Peering {
 	out := slices.Clone(all)
 	for i, p := range all {
@@ -174,7 +177,7 @@ func WithRouterASN(all []plan.Peering) []plan.Peering {
 	return out
 }
 
-// firstLeaving returns the first peering that is leaving, or else the first of all.
+// firstLeaving returns the first peering that is shutting down, or peerings[0] if none is.
 func firstLeaving(peerings []Peering) Peering {
 	return peerings[max(0, slices.IndexFunc(peerings, func(p Peering) bool { return p.Leaving != "" }))]
 }
@@ -182,15 +185,15 @@ func firstLeaving(peerings []Peering) Peering {
 // lastASN is the last AS number for private use (RFC 6996).
 const lastASN = 4294967294
 
-// acceptsASN tells whether FRR accepts all sessions under a router's AS number. It refuses local-as
-// for an internal peer, and for a peer that has the router's number.
+// acceptsASN reports whether FRR accepts all peerings in a "router bgp" block with the number asn.
+// FRR refuses local-as for an internal peer, and for a peer whose AS number is asn.
 func acceptsASN(asn uint32, peerings []Peering) bool {
 	return !slices.ContainsFunc(peerings, func(p Peering) bool {
 		return p.Peer.LocalASN != asn && (p.Peer.Internal() || p.Peer.ASN == asn)
 	})
 }
 
-// router writes the sessions of a VRF.
+// router writes the "router bgp" block of a VRF, with its neighbours and address families.
 func (w *writer) router(in Input, vrf string, tags map[vrfPrefix]uint32) {
 	var peerings []Peering
 	for _, p := range in.Peerings {
@@ -211,7 +214,7 @@ func (w *writer) router(in Input, vrf string, tags map[vrfPrefix]uint32) {
 	w.line(1, "bgp router-id %s", id)
 	w.line(1, "no bgp default ipv4-unicast")
 	w.restart(peerings)
-	w.line(1, "no bgp network import-check") // no route of ours is in the kernel's table
+	w.line(1, "no bgp network import-check") // our routes are not in the kernel's routing table
 	for _, p := range peerings {
 		w.neighbour(p, asn, in.Passwords)
 	}
@@ -221,21 +224,23 @@ func (w *writer) router(in Input, vrf string, tags map[vrfPrefix]uint32) {
 	w.line(0, "exit")
 }
 
-// restart writes the settings for graceful restart, from the first peer that has it.
+// restart writes a VRF's graceful restart settings, taken from the first peer that enables graceful
+// restart.
 func (w *writer) restart(peerings []Peering) {
 	for _, p := range peerings {
 		if t := p.Peer.GracefulRestart; t > 0 {
 			if t != defaultRestart {
 				w.line(1, "bgp graceful-restart restart-time %d", int(t.Seconds()))
 			}
-			w.line(1, "no bgp graceful-restart notification")   // else routes of a dead node stay as long (RFC 8538)
-			w.line(1, "bgp graceful-restart preserve-fw-state") // kube-proxy goes on meanwhile
+			w.line(1, "no bgp graceful-restart notification")   // or a dead node's routes would be retained too (RFC 8538)
+			w.line(1, "bgp graceful-restart preserve-fw-state") // kube-proxy keeps forwarding during a restart
 			return
 		}
 	}
 }
 
-// family writes what is advertised of a family, and to whom.
+// family writes the address-family block for f: the advertised prefixes, and the neighbours that
+// use f with their route maps. It writes nothing if no neighbour uses f.
 func (w *writer) family(f config.Family, peerings []Peering, tags map[vrfPrefix]uint32) {
 	var prefixes []netip.Prefix
 	var speakers []Peering
@@ -265,7 +270,7 @@ func (w *writer) family(f config.Family, peerings []Peering, tags map[vrfPrefix]
 	w.line(1, "exit-address-family")
 }
 
-// keyword is the name of a family in address-family, and in match.
+// keyword returns FRR's keyword for an address family.
 func keyword(f config.Family) string {
 	if f == config.IPv4 {
 		return "ipv4"

@@ -16,7 +16,7 @@ func neighbour(p config.Peer) string {
 	return p.Address.WithZone("").String()
 }
 
-// neighbour writes a session.
+// neighbour writes the "neighbor" lines that configure one session.
 func (w *writer) neighbour(session Peering, routerASN uint32, passwords map[string]string) {
 	p := session.Peer
 	n := neighbour(p)
@@ -30,7 +30,7 @@ func (w *writer) neighbour(session Peering, routerASN uint32, passwords map[stri
 	}
 	w.line(1, "neighbor %s description %s", n, p.Name)
 	if session.Closed {
-		w.line(1, "neighbor %s shutdown", n) // with a Cease, which FRR leaves out when it removes a router
+		w.line(1, "neighbor %s shutdown", n) // sends a Cease, which FRR omits when it removes a router
 	}
 	if p.BFD != nil {
 		w.line(1, "neighbor %s bfd", n) // FRR shows both lines
@@ -43,7 +43,7 @@ func (w *writer) neighbour(session Peering, routerASN uint32, passwords map[stri
 	if p.GracefulRestart > 0 {
 		w.line(1, "neighbor %s graceful-restart", n)
 	} else {
-		// FRR offers it by itself, and the router would keep the routes of a
+		// FRR offers graceful restart by default, and the router would then retain the routes of a
 		// connection that ends without a NOTIFICATION.
 		w.line(1, "neighbor %s graceful-restart-disable", n)
 	}
@@ -51,7 +51,8 @@ func (w *writer) neighbour(session Peering, routerASN uint32, passwords map[stri
 	w.line(1, "neighbor %s timers connect %d", n, int(p.ConnectTime.Seconds()))
 }
 
-// transport writes the options of a session's TCP connection.
+// transport writes the connection options of the neighbour named n, such as its port, TTL and
+// source address.
 func (w *writer) transport(n string, p config.Peer) {
 	if zone := p.Address.Zone(); zone != "" {
 		w.line(1, "neighbor %s interface %s", n, zone)

@@ -15,9 +15,10 @@ import (
 // denyAll is the inbound route map: we accept no routes.
 const denyAll = "ccm-nothing"
 
-// outMap returns the name of a peer's outbound route map. It is made of the VRF and the neighbour,
-// because a leaving peer may have the same name as a new one. It is unique: no VRF or link has a /
-// in its name, and our other route maps begin differently.
+// outMap returns the name of a peer's outbound route map. The name consists of the VRF and the
+// neighbour, because a peer that is shutting down may have the same name as a new peer. It is
+// unique: VRF and interface names cannot contain a slash, and our other route maps have different
+// prefixes.
 func outMap(p config.Peer) string {
 	if p.VRF != "" {
 		return "ccm-to-" + p.VRF + "/" + neighbour(p)
@@ -31,9 +32,10 @@ type vrfPrefix struct {
 	prefix netip.Prefix
 }
 
-// tagPrefixes gives each prefix a tag, which stays inside FRR. Prefixes share a tag if every peer
-// gets the same attributes for them. Prefix lists would do too, but FRR's time for each entry grows
-// with their length. A graceful shutdown changes no tag.
+// tagPrefixes assigns each prefix a route tag, which the outbound route maps match and which never
+// leaves FRR. Prefixes share a tag if every peer gets the same attributes for them. Prefix lists
+// would work too, but the time that FRR takes to add an entry grows with the list's length. A
+// graceful shutdown changes no tag.
 func tagPrefixes(all []Peering) map[vrfPrefix]uint32 {
 	policies := map[vrfPrefix][]string{}
 	for _, p := range all {
@@ -58,14 +60,14 @@ func tagPrefixes(all []Peering) map[vrfPrefix]uint32 {
 	return out
 }
 
-// routes are those of a peer that are of its families.
+// routes returns the routes of p whose address family is enabled for the peer.
 func routes(p Peering) []plan.Route {
 	return slices.DeleteFunc(slices.Clone(p.Routes), func(r plan.Route) bool {
 		return !slices.Contains(p.Peer.Families, config.FamilyOf(r.Prefix.Addr()))
 	})
 }
 
-// tagMap is the name of the route map that gives a route its tag.
+// tagMap returns the name of the route map that sets tag on a route.
 func tagMap(tag uint32) string { return "ccm-tag-" + strconv.FormatUint(uint64(tag), 10) }
 
 // tags writes the route maps that give routes their tags.
@@ -77,7 +79,8 @@ func (w *writer) tags(of map[vrfPrefix]uint32) {
 	}
 }
 
-// policy writes the outbound route map of a peer. It denies the routes with any other tag.
+// policy writes the outbound route map of a peer, given the tag of each prefix. The map permits the
+// tags of the peer's routes, sets their attributes, and denies everything else.
 func (w *writer) policy(p Peering, of map[vrfPrefix]uint32) {
 	name := outMap(p.Peer)
 	sets := map[uint32]string{}
@@ -101,8 +104,8 @@ func (w *writer) policy(p Peering, of map[vrfPrefix]uint32) {
 	}
 }
 
-// effectiveRoute returns a route as it is sent. One that is about to be withdrawn has the community
-// GRACEFUL_SHUTDOWN and the lowest preference (RFC 8326, section 4.2).
+// effectiveRoute returns r as it is advertised to p. While p is shutting down, the route has the
+// community GRACEFUL_SHUTDOWN and the lowest preference (RFC 8326, section 4.2).
 func effectiveRoute(p Peering, r plan.Route) plan.Route {
 	if p.Leaving != "" {
 		return r.Avoided()
@@ -110,7 +113,8 @@ func effectiveRoute(p Peering, r plan.Route) plan.Route {
 	return r
 }
 
-// setCommands returns the set commands for a route, a line each.
+// setCommands returns the route map's "set" commands for the attributes of r, one per line and
+// without the keyword.
 func setCommands(p config.Peer, r plan.Route) string {
 	var standard, large []string
 	for _, c := range r.Communities {
@@ -136,7 +140,7 @@ func setCommands(p config.Peer, r plan.Route) string {
 	return strings.Join(out, "\n")
 }
 
-// communityNames are what FRR shows instead of numbers, for communities of 65535.
+// communityNames maps N to the name that FRR prints for the well-known community 65535:N.
 var communityNames = map[uint32]string{
 	0: "graceful-shutdown", 1: "accept-own", 2: "route-filter-translated-v4", 3: "route-filter-v4", 4: "route-filter-translated-v6",
 	5: "route-filter-v6", 6: "llgr-stale", 7: "no-llgr", 8: "accept-own-nexthop", 666: "blackhole",
@@ -150,8 +154,8 @@ func communityName(c config.Community) string {
 	return c.String()
 }
 
-// The largest numbers of entries; that of a route map leaves room for the last
-// one, which denies.
+// The largest route map sequence number and the largest tag. Sequence number 65535 is reserved for
+// the final deny entry.
 const (
 	maxMapNumber = 65534
 	maxTag       = 1<<32 - 1

@@ -15,16 +15,18 @@ const (
 	maxBackoff = time.Minute
 )
 
-// backoff delays the passes after a failed one. Watch events do not shorten it: a new session state
-// is no reason to write again.
+// backoff delays the next reconcile pass after a failure. Watch events do not shorten the delay,
+// because a new session state is no reason to write again.
 type backoff struct {
-	failures int           // in a row, for the same request; 0: the last pass succeeded
+	failures int           // consecutive failures of the same request; 0 after a success
 	last     time.Time     // when the last pass failed
 	delay    time.Duration // from last to the next attempt
-	request  string        // what failed; see Speaker.requestKey
+	request  string        // key of the failed request; see Speaker.requestKey
 }
 
-// record takes the result of a pass. asked returns its request, and is called only after a failure.
+// record updates the backoff with the result of a reconcile pass. A success resets it, and each
+// further failure of the same request doubles the delay. The callback returns the key of the
+// request, and is called only after a failure.
 func (b *backoff) record(now time.Time, asked func() string, err error) {
 	if err == nil {
 		*b = backoff{}
@@ -39,7 +41,8 @@ func (b *backoff) record(now time.Time, asked func() string, err error) {
 	b.last = now
 }
 
-// next returns when to try again; zero: at any time. A request that differs from the failed one may
+// next returns the earliest time for the next attempt, or zero if the last one succeeded. The
+// callback returns the key of the current request. A request that differs from the failed one may
 // succeed, so it is tried sooner.
 func (b *backoff) next(asked func() string) time.Time {
 	switch {
@@ -51,10 +54,12 @@ func (b *backoff) next(asked func() string) time.Time {
 	return b.last.Add(b.delay)
 }
 
-// waiting tells whether it is too early for another attempt.
+// waiting reports whether it is too early for another attempt. The callback returns the key of the
+// current request.
 func (b *backoff) waiting(now time.Time, asked func() string) bool { return now.Before(b.next(asked)) }
 
-// requestKey returns a text that changes when the wanted object changes, or the error of its watch.
+// requestKey returns a key by which the backoff recognizes a repeated request. The key changes
+// whenever the desired FRRConfiguration or the error of its watch changes.
 func (s *Speaker) requestKey() string {
 	text, err := json.Marshal(frrk8s.Render(frrk8s.Input{Node: s.self, Namespace: s.o.Namespace, Peerings: s.configured()}))
 	return fmt.Sprintf("%s %v %v", text, err, s.configurations.state().err)
@@ -67,10 +72,12 @@ const (
 	repairPeriod = time.Minute
 )
 
-// repairs has the times of the recent repairs.
+// repairs contains the recent times at which the FRRConfiguration was restored after another writer
+// changed it.
 type repairs []time.Time
 
-// exhausted drops the repairs older than repairPeriod, and tells whether maxRepairs are left.
+// exhausted drops the entries older than repairPeriod, and reports whether the limit of maxRepairs
+// is still reached.
 func (r *repairs) exhausted(now time.Time) bool {
 	*r = slices.DeleteFunc(*r, func(at time.Time) bool { return now.Sub(at) >= repairPeriod })
 	return len(*r) >= maxRepairs

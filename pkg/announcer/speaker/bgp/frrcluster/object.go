@@ -17,16 +17,17 @@ const (
 	configurations = "frrconfigurations"
 )
 
-// object returns where the node's FRRConfiguration is.
+// object returns the API path of this node's FRRConfiguration.
 func (s *Speaker) object() string {
 	return group + "/namespaces/" + url.PathEscape(s.o.Namespace) + "/" + configurations + "/" + url.PathEscape(frrk8s.Name(s.o.Node))
 }
 
-// lastMatch is the wanted and the live object when they last agreed. It saves comparing them again.
+// lastMatch contains the desired and the live object, as JSON, from when they last matched. It
+// saves comparing them again.
 type lastMatch struct{ want, live string }
 
-// applied is the result of the last write. A difference that remains after that write, such as a
-// webhook's, is not repaired.
+// applied is the result of the last write. A difference that remains after that write, for example
+// because of a mutating webhook, is not repaired.
 type applied struct {
 	want       string
 	uid        string
@@ -34,22 +35,26 @@ type applied struct {
 	lists      uint64 // watcherState.lists at the write
 }
 
-// covers tells whether the live object is the result of writing want, or an older one because the
-// watch lags. An older generation in a later list is neither: etcd has been restored.
+// covers reports whether the last write already applied want, and nobody has changed the object
+// since. live must be the result of that write, or an older generation from a lagging watch. lists
+// is the watcher's count of full lists: an older generation after a relist means that etcd was
+// restored, so the result is false.
 func (a applied) covers(want string, live *frrk8s.Live, lists uint64) bool {
 	watchLags := live.Metadata.Generation < a.generation && lists == a.lists
 	return a.want == want && a.uid == live.Metadata.UID && (live.Metadata.Generation == a.generation || watchLags)
 }
 
-// written is the last write, with the watcher's count of events before it. While that count stays
+// written records the last write, and the watcher's event count before it. While that count stays
 // the same, the cache predates the write.
 type written struct {
-	want   string // empty: no object
+	want   string // empty after a deletion
 	events uint64
 }
 
-// loadNode reads the Node once, and again if the object is gone. The object is deleted with its
-// Node, so one that names an earlier Node's UID would be deleted again and again.
+// loadNode reads this Node's UID and hostname label into s.self. Once they are known, it reads them
+// again only if gone is set, which means that the FRRConfiguration has disappeared. The Node may
+// have been recreated, and an object owned by the old UID would be garbage-collected after every
+// write.
 func (s *Speaker) loadNode(ctx context.Context, gone bool) error {
 	if s.self.UID != "" && !gone {
 		return nil
@@ -85,7 +90,8 @@ func (s *Speaker) loadNode(ctx context.Context, gone bool) error {
 
 const hostname = "kubernetes.io/hostname"
 
-// write makes the FRRConfiguration what it should be, if it is not.
+// write applies the FRRConfiguration for peerings, unless the object in known, the watcher's cache,
+// is up to date. Without peerings, it deletes the object.
 func (s *Speaker) write(ctx context.Context, now time.Time, peerings []plan.Peering, known watcherState) error {
 	there := known.items[frrk8s.Name(s.o.Node)]
 	if len(peerings) == 0 {
@@ -130,8 +136,8 @@ func (s *Speaker) write(ctx context.Context, now time.Time, peerings []plan.Peer
 	return nil
 }
 
-// remove deletes the FRRConfiguration if it exists. One that has just been written may exist before
-// the watch shows it.
+// remove deletes the FRRConfiguration if it exists. It takes the cached object, or nil, and the
+// watcher's event count, because an object that was just written may not be in the cache yet.
 func (s *Speaker) remove(ctx context.Context, there []byte, events uint64) error {
 	exists := there != nil
 	if s.written.events == events { // the cache predates the last write
@@ -150,8 +156,9 @@ func (s *Speaker) remove(ctx context.Context, there []byte, events uint64) error
 	return nil
 }
 
-// agrees tells whether there is nothing to write: the live object is the wanted one, or as near to
-// it as the last write has brought it.
+// agrees reports whether the live FRRConfiguration needs no write, because it matches want or is
+// the unchanged result of writing want. The two byte slices are want and the live object as JSON,
+// and lists is the watcher's count of full lists.
 func (s *Speaker) agrees(want frrk8s.Object, text, there []byte, lists uint64) (bool, error) {
 	if there == nil {
 		return false, nil

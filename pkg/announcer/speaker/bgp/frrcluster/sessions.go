@@ -18,9 +18,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// secretCheck is what was found out about a Secret.
+// secretCheck is the cached result of validating a password Secret.
 type secretCheck struct {
-	seen      bool      // the API server has said whether the Secret exists
+	seen      bool      // the API server has returned the Secret, or NotFound
 	err       error     // what is wrong with the Secret, or why it could not be read
 	nextCheck time.Time // when to read it again
 }
@@ -31,9 +31,10 @@ const (
 	knownSecretInterval   = 5 * time.Minute
 )
 
-// withUsablePasswords leaves out the peerings whose password frr-k8s could not read, and returns
-// why, by peer. frr-k8s would otherwise reject all configurations of this node, also those of
-// others. A Secret that was never readable stays if the live object names it already.
+// withUsablePasswords filters out the peerings whose password Secret frr-k8s could not use, and
+// returns the errors by peer name. frr-k8s would otherwise reject all FRRConfigurations of this
+// node, including other programs'. A peering whose Secret the announcer could never read is kept if
+// the live FRRConfiguration, given as JSON, already refers to that Secret.
 func (s *Speaker) withUsablePasswords(ctx context.Context, all []plan.Peering, there []byte, now time.Time) ([]plan.Peering, map[string]error) {
 	var out []plan.Peering
 	why := map[string]error{}
@@ -49,7 +50,8 @@ func (s *Speaker) withUsablePasswords(ctx context.Context, all []plan.Peering, t
 	return out, why
 }
 
-// dropIPv6 takes IPv6 and its routes from the sessions that have no next hop for it.
+// dropIPv6 removes the IPv6 family and routes, in place, from the peerings that have no IPv6 next
+// hop. It records their names in s.noIPv6.
 func (s *Speaker) dropIPv6(peerings []plan.Peering, now time.Time) (err error) {
 	s.noIPv6 = map[string]bool{}
 	for i := range peerings {
@@ -70,7 +72,7 @@ func onlyIPv4(p plan.Peering) plan.Peering {
 	return p
 }
 
-// refers tells whether an FRRConfiguration names a Secret already.
+// refers reports whether object, an FRRConfiguration as JSON, uses the named Secret for a password.
 func refers(object []byte, secret string) bool {
 	var o frrk8s.Object
 	if json.Unmarshal(object, &o) != nil {
@@ -83,7 +85,8 @@ func refers(object []byte, secret string) bool {
 	})
 }
 
-// checkSecret reads a Secret if that is due. The last result stays while the Secret cannot be read.
+// checkSecret validates the named password Secret for frr-k8s, and caches the result until its
+// nextCheck. It keeps the previous result while the Secret cannot be read.
 func (s *Speaker) checkSecret(ctx context.Context, name string, now time.Time) secretCheck {
 	c, known := s.passwords[name]
 	if known && now.Before(c.nextCheck) {
@@ -113,11 +116,11 @@ func (s *Speaker) checkSecret(ctx context.Context, name string, now time.Time) s
 	return c
 }
 
-// reportedState is what frr-k8s says of this node.
+// reportedState is the state that frr-k8s reports for this node.
 type reportedState struct {
-	sessions  map[string]frrk8s.Session // by key of sessionKey
+	sessions  map[string]frrk8s.Session // keyed by sessionKey
 	node      frrk8s.NodeState
-	errorText string // why the state is not available; empty: it is
+	errorText string // why the state is unavailable, if it is
 	unknown   bool   // the sessions cannot be read, or have not been yet
 }
 
@@ -150,7 +153,8 @@ func (s *Speaker) readState() reportedState {
 	return t
 }
 
-// publish works out what Sessions returns, from frr-k8s's state and the outcome of the last pass.
+// publish updates the session states that Sessions returns, from the state reported by frr-k8s and
+// the outcome of the last reconcile pass.
 func (s *Speaker) publish(now time.Time, last outcome) {
 	before := map[string]bgp.Session{}
 	for _, old := range s.Sessions() {
@@ -183,7 +187,7 @@ func (s *Speaker) publish(now time.Time, last outcome) {
 
 func up(s bgp.State) bool { return s == bgp.Established || s == bgp.Leaving }
 
-// session returns one session as frr-k8s has last reported it.
+// session returns the status of m's session, as last reported by frr-k8s.
 func (s *Speaker) session(m peerset.Entry, reported reportedState) bgp.Session {
 	p := m.Peer
 	x, configured := reconciler.NewSession(m)

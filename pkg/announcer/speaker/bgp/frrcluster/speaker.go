@@ -18,13 +18,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/reconciler"
 )
 
-// API asks the API server, in JSON. All of its methods may block until ctx
-// ends.
+// API is a client of the API server that exchanges objects as JSON. All its methods may block until
+// ctx is done.
 type API interface {
 	Get(ctx context.Context, path string, query url.Values) ([]byte, error)
 
-	// Watch keeps texts equal to the selected objects until ctx ends. While they cannot be read,
-	// texts keeps what it has. It calls tell with the result of each attempt.
+	// Watch keeps the store in sync with the selected objects until ctx is cancelled. The store
+	// keeps its contents while the objects cannot be read. Watch passes the result of each attempt
+	// to the callback.
 	Watch(ctx context.Context, s Selection, texts ObjectStore, tell func(error))
 
 	// Apply writes an object by server-side apply, with force, and returns the result.
@@ -32,22 +33,21 @@ type API interface {
 	Delete(ctx context.Context, path string) error
 }
 
-// ErrAbsent is the error of an API if the object or its resource does not exist.
+// ErrAbsent is returned by an API if the object or its resource does not exist.
 var ErrAbsent = errors.New("not found")
 
-// Options is what a Speaker is made of. All fields but LinkAddresses are required.
+// Options configures a Speaker. All fields except LinkAddresses are required.
 type Options struct {
 	Node      string
-	Namespace string // of frr-k8s
+	Namespace string // the namespace of frr-k8s
 	API       API
 	Log       *slog.Logger
 
-	// LinkAddresses is the Read of bgp.Links.
+	// LinkAddresses returns the node's addresses, grouped by interface. See bgp.Links.Read.
 	LinkAddresses func() ([][]netip.Prefix, error)
 }
 
-// Speaker has the sessions of a node by frr-k8s. Its methods may be called from
-// any goroutine.
+// Speaker runs the BGP sessions of a node through frr-k8s. It is safe for concurrent use.
 type Speaker struct {
 	o          Options
 	reconciler *reconciler.Reconciler
@@ -56,22 +56,22 @@ type Speaker struct {
 
 	// Only run's goroutine uses these.
 	watching        sync.WaitGroup
-	stop            context.CancelFunc // stops the watchers; nil: they do not run
-	leftoverChecked bool               // an earlier announcer's object was looked for
-	recheck         time.Time          // when to look for it again after ErrForbidden; zero: at the next pass
+	stop            context.CancelFunc // stops the watchers; nil while they are not running
+	leftoverChecked bool               // the check for a previous announcer's object is done
+	recheck         time.Time          // when to repeat that check after ErrForbidden
 	peers           peerset.Set
-	self            frrk8s.Node // empty: to be read
+	self            frrk8s.Node // zero until loadNode has read it
 	passwords       map[string]secretCheck
 	links           bgp.Links
-	noIPv6          map[string]bool // the peers whose session leaves it out, by name
+	noIPv6          map[string]bool // names of the peers without an IPv6 next hop
 	lastMatch       lastMatch
 	applied         applied
 	written         written
 	repairs         repairs
-	times           map[string]uint64 // how often sessions have come up, by key
+	times           map[string]uint64 // how often each session has come up, by peerset.Key
 	backoff         backoff
 	outcome         outcome
-	lastFailure     string // that has been logged
+	lastFailure     string // the last error that was logged
 }
 
 // New returns a Speaker without sessions.
@@ -86,28 +86,28 @@ func New(o Options) *Speaker {
 	return s
 }
 
-// Set makes routers agree with want: frr-k8s has a session with each of them, and each gets its
-// routes and nothing else. Set does not block. Set(nil) leaves all routers, also those of an
-// earlier announcer. It is idempotent, and has no effect after Leave.
+// Set replaces the desired peerings: frr-k8s is configured to peer with each router in want, and to
+// advertise exactly the given routes. Set does not block. Set(nil) shuts all sessions down,
+// including a previous announcer's. Set is idempotent, and has no effect after Leave.
 func (s *Speaker) Set(want []plan.Peering) { s.reconciler.Set(want) }
 
-// finalWriteReserve is how long before Leave's deadline all pauses end, so the last write fits in.
+// finalWriteReserve is how long before Leave's deadline graceful shutdowns are cut short, to leave
+// time for the last write.
 const finalWriteReserve = 3 * time.Second
 
-// Leave ends all sessions, and returns when the object says so or ctx ends. Sessions with graceful
-// restart stay, because FRR goes on with them. All other routers are asked to avoid the routes, and
-// lose them after a pause.
+// Leave shuts the sessions down gracefully: routes are marked with GRACEFUL_SHUTDOWN, and withdrawn
+// after a pause. Sessions with graceful restart stay configured, and FRR keeps running them. Leave
+// returns when the FRRConfiguration has been updated or ctx is done.
 func (s *Speaker) Leave(ctx context.Context) { s.reconciler.Leave(ctx) }
 
-// Close ends the speaker at once, as the death of the process would: FRR goes
-// on with what it has.
+// Close stops the Speaker immediately, as a crash would. FRR keeps its current configuration.
 func (s *Speaker) Close() { s.reconciler.Close() }
 
-// Sessions returns the state of all sessions as frr-k8s has last told it, sorted
-// by the peer's name.
+// Sessions returns the state of all sessions as last reported by frr-k8s, sorted by peer name.
 func (s *Speaker) Sessions() []bgp.Session { return s.reconciler.Sessions() }
 
-// run keeps the FRRConfiguration as it should be until the speaker has left.
+// run reconciles the FRRConfiguration until the shutdown started by Leave is complete, or ctx is
+// cancelled.
 func (s *Speaker) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.watching.Wait()
@@ -137,7 +137,7 @@ func (s *Speaker) run(ctx context.Context) {
 	}
 }
 
-// configured returns the peerings that FRR is to have.
+// configured returns the peerings that belong in FRR's configuration now.
 func (s *Speaker) configured() []plan.Peering {
 	var out []plan.Peering
 	for _, m := range s.peers.Configured() {
@@ -146,14 +146,15 @@ func (s *Speaker) configured() []plan.Peering {
 	return out
 }
 
-// outcome is what the last pass has led to.
+// outcome is the result of a reconcile pass.
 type outcome struct {
-	why map[string]error // why single peers are left out, by name
+	why map[string]error // why individual peers were omitted, by peer name
 	err error
 }
 
-// nextPassDelay returns how long to wait for the next pass; zero: until something changes. After a
-// failed pass, only a step of a leave or the deadline comes before the backoff's end.
+// nextPassDelay returns how long to wait for the next reconcile pass, or zero to wait until
+// something changes. After a failed pass it waits for the backoff, unless deadline or the next
+// phase of a graceful shutdown comes first.
 func (s *Speaker) nextPassDelay(now, deadline time.Time) time.Duration {
 	next := []time.Time{deadline, s.peers.Next(now)}
 	if s.outcome.err == nil {
@@ -168,8 +169,8 @@ func (s *Speaker) nextPassDelay(now, deadline time.Time) time.Duration {
 	return max(slices.MinFunc(next, time.Time.Compare).Sub(now), 20*time.Millisecond)
 }
 
-// rechecks returns when to poll what no watch covers: Secrets, the node's addresses, and an earlier
-// announcer's object.
+// rechecks returns the times at which to poll the inputs that no watch covers: Secrets, the node's
+// addresses, and a previous announcer's FRRConfiguration.
 func (s *Speaker) rechecks(now time.Time) []time.Time {
 	var out []time.Time
 	if !s.leftoverChecked {
@@ -186,14 +187,14 @@ func (s *Speaker) rechecks(now time.Time) []time.Time {
 	return out
 }
 
-// errNotInstalled is the state of a cluster without frr-k8s.
+// errNotInstalled means that the cluster lacks the API of frr-k8s.
 var errNotInstalled = errors.New("frr-k8s is not installed: the API server has no " + frrk8s.Group + "/" + frrk8s.Version)
 
-// requestTimeout bounds a request.
+// requestTimeout bounds the API requests of one reconcile pass.
 const requestTimeout = 10 * time.Second
 
-// pass brings the FRRConfiguration up to date. It returns why single peers are
-// left out, by name.
+// pass brings the FRRConfiguration up to date. why maps the name of each omitted peer to the
+// reason.
 func (s *Speaker) pass(runCtx context.Context, now time.Time) (why map[string]error, err error) {
 	ctx, cancel := context.WithTimeout(runCtx, requestTimeout)
 	defer cancel()
@@ -203,7 +204,7 @@ func (s *Speaker) pass(runCtx context.Context, now time.Time) (why map[string]er
 		if err := s.deleteLeftover(ctx, now); err != nil {
 			return nil, err
 		}
-		s.peers.Applied(time.Now()) // not before it was: the API server may be slow
+		s.peers.Applied(time.Now()) // not the start of the pass: the API server may be slow
 		return nil, nil
 	}
 	if err := s.startWatchers(ctx, runCtx); err != nil {
@@ -213,7 +214,7 @@ func (s *Speaker) pass(runCtx context.Context, now time.Time) (why map[string]er
 	peerings, why = s.withUsablePasswords(ctx, peerings, there.items[frrk8s.Name(s.o.Node)], now)
 	switch {
 	case errors.Is(there.err, ErrAbsent) && idle:
-		s.peers.Applied(time.Now()) // not before it was: the API server may be slow
+		s.peers.Applied(time.Now()) // not the start of the pass: the API server may be slow
 		s.stopWatchers()
 		return why, nil
 	case errors.Is(there.err, ErrAbsent):
@@ -221,21 +222,21 @@ func (s *Speaker) pass(runCtx context.Context, now time.Time) (why map[string]er
 	case there.err != nil:
 		return why, fmt.Errorf("read the FRRConfiguration: %w", there.err)
 	case !there.synced:
-		return why, nil // a kick follows
+		return why, nil // the watcher triggers a pass when it has synced
 	}
 	unread := s.dropIPv6(peerings, now)
 	if err := s.write(ctx, now, peerings, there); err != nil {
 		return why, err
 	}
-	s.peers.Applied(time.Now()) // not before it was: the API server may be slow
+	s.peers.Applied(time.Now()) // not the start of the pass: the API server may be slow
 	if idle {
 		s.stopWatchers()
 	}
 	return why, unread
 }
 
-// stopWatchers ends the watches while no session is wanted. It also forgets the Node, which may be
-// replaced meanwhile.
+// stopWatchers stops the watches and clears their caches, once no session is desired. It also
+// clears the cached Node, which may be replaced in the meantime.
 func (s *Speaker) stopWatchers() {
 	s.self = frrk8s.Node{}
 	s.stop()
@@ -248,8 +249,9 @@ func (s *Speaker) stopWatchers() {
 
 func (s *Speaker) watchers() []*watcher { return []*watcher{s.configurations, s.states, s.node} }
 
-// deleteLeftover deletes the object of an earlier announcer that had another configuration. Once is
-// enough: only this announcer creates another.
+// deleteLeftover deletes an FRRConfiguration left by a previous announcer that was configured to
+// use frr-k8s. After one successful check it does nothing, because only this announcer could create
+// the object again.
 func (s *Speaker) deleteLeftover(ctx context.Context, now time.Time) error {
 	if s.leftoverChecked || now.Before(s.recheck) {
 		return nil
@@ -268,15 +270,16 @@ func (s *Speaker) deleteLeftover(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// ErrForbidden is the error of an API if RBAC denies a request.
+// ErrForbidden is returned by an API if RBAC denies a request.
 var ErrForbidden = errors.New("forbidden")
 
-// forbiddenRetryDelay is how long to wait after RBAC has denied the search for a leftover. Where
-// frr-k8s is installed for others, that is normal and permanent, on each node. But the permission
-// may also be granted after the announcer has started.
+// forbiddenRetryDelay is how long to wait after RBAC has denied the check for a leftover
+// FRRConfiguration. If frr-k8s is installed for other programs only, the denial is normal and
+// permanent, on every node. But the permission may also be granted after the announcer has started.
 const forbiddenRetryDelay = 10 * time.Minute
 
-// leftoverError handles an error of deleteLeftover. ErrAbsent and ErrForbidden are no failures.
+// leftoverError handles an API error in deleteLeftover. ErrAbsent completes the check, ErrForbidden
+// postpones it, and both result in nil. Any other error is returned wrapped.
 func (s *Speaker) leftoverError(err error, now time.Time) error {
 	switch {
 	case errors.Is(err, ErrAbsent):
@@ -289,8 +292,9 @@ func (s *Speaker) leftoverError(err error, now time.Time) error {
 	return nil
 }
 
-// startWatchers starts the watches if frr-k8s is installed. They last until runCtx ends, or until
-// stopWatchers.
+// startWatchers starts the watches on frr-k8s's objects, unless they are running. It fails if
+// frr-k8s is not installed, which it checks using ctx. The watches run until runCtx is cancelled or
+// stopWatchers is called.
 func (s *Speaker) startWatchers(ctx, runCtx context.Context) error {
 	if s.stop != nil {
 		return nil
@@ -308,7 +312,8 @@ func (s *Speaker) startWatchers(ctx, runCtx context.Context) error {
 	return nil
 }
 
-// logResult logs a failure when it is new, and when it is over.
+// logResult logs the error of a reconcile pass if it differs from the previous error, and logs the
+// first success after a failure.
 func (s *Speaker) logResult(err error) {
 	text := ""
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 // Selection selects objects of one of frr-k8s's resources.
 type Selection struct {
 	Resource       string
-	Namespace      string // empty: of the cluster
+	Namespace      string // empty for a cluster-scoped resource
 	Fields, Labels string // selectors
 }
 
@@ -33,10 +33,10 @@ type watcher struct {
 // watcherState is a watcher's cache at one moment. The caller must not change the bytes.
 type watcherState struct {
 	items  map[string][]byte // by name
-	synced bool              // items has had a full list
+	synced bool              // a full list has been received
 	events uint64            // how many lists and watch events have arrived
 	lists  uint64            // how many of those were full lists
-	err    error             // why the last attempt to read failed; nil: it did not
+	err    error             // error of the last list or watch attempt
 }
 
 func (w *watcher) state() watcherState {
@@ -60,7 +60,7 @@ func (w *watcher) setError(err error) {
 	changed := fmt.Sprint(err) != fmt.Sprint(w.err)
 	w.err = err
 	if errors.Is(err, ErrAbsent) {
-		w.items, w.synced = nil, false // with its kind all of them are gone
+		w.items, w.synced = nil, false // deleting a CRD deletes all its objects
 	}
 	w.mu.Unlock()
 	if changed {
@@ -68,7 +68,7 @@ func (w *watcher) setError(err error) {
 	}
 }
 
-// Replace takes all objects.
+// Replace replaces the cache with the result of a full list.
 func (w *watcher) Replace(items map[string][]byte) {
 	w.update(func() {
 		w.items = items
@@ -77,7 +77,7 @@ func (w *watcher) Replace(items map[string][]byte) {
 	})
 }
 
-// Put takes an object.
+// Put adds or updates a cached object. It has no effect on the cache before the first full list.
 func (w *watcher) Put(name string, text []byte) {
 	w.update(func() {
 		if w.items != nil {
@@ -86,7 +86,7 @@ func (w *watcher) Put(name string, text []byte) {
 	})
 }
 
-// Delete forgets an object.
+// Delete removes an object from the cache.
 func (w *watcher) Delete(name string) {
 	w.update(func() { delete(w.items, name) })
 }

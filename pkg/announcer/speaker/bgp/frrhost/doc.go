@@ -1,13 +1,12 @@
-// Package frrhost advertises addresses through an FRR sidecar or the host's FRR.
-// A Speaker takes the wanted plan.Peerings, and writes FRR's configuration to a shared directory.
+// Package frrhost advertises Service IPs through an FRR sidecar or the host's FRR. A Speaker takes
+// the desired plan.Peerings, and writes FRR's configuration to a shared directory.
 // manifests/bgp-frr/reload.py applies it, and writes back the result and FRR's state, from which
-// the sessions are reported. With these three files the images stay separate. Read speaker.go
-// first.
+// the sessions are reported. These three files are the only interface, so FRR can stay in its own
+// image. Read speaker.go first.
 //
-// Files are replaced atomically, so a slow, broken or missing FRR blocks nothing.
-// The sessions' state shows the problem.
+// Files are replaced atomically, so a slow, broken or missing FRR blocks nothing. The sessions'
+// state shows the problem.
 //
-// The script applies the difference, adding policy before the routes that use it.
-// FRR's own reload tool takes seconds, flaps changed routes and removes the
-// host's other settings.
+// The script applies only the difference, and adds policy before the routes that use it. FRR's own
+// reload tool takes seconds, flaps changed routes and removes the host's other settings.
 package frrhost

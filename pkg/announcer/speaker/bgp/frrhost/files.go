@@ -17,22 +17,22 @@ import (
 // The files in the shared directory. Changing a name is an API change.
 const (
 	confFile   = "frr.conf"
-	newFile    = ".frr.conf.new" // in the making
+	newFile    = ".frr.conf.new" // temporary; renamed to confFile
 	resultFile = "result.json"
 	stateFile  = "state.json"
 )
 
-// result is what became of a configuration.
+// result is the outcome of applying a configuration, as written by reload.py.
 type result struct {
 	Hash  string `json:"hash"`  // SHA-256 of the file
-	Error string `json:"error"` // empty: FRR has it
+	Error string `json:"error"` // empty on success
 }
 
-// frrState is what FRR says of its sessions.
+// frrState is the state of FRR's sessions, as written by reload.py.
 type frrState struct {
 	At    float64                               `json:"at"`    // seconds since 1970
-	Error string                                `json:"error"` // why FRR says nothing
-	BGP   map[string]map[string]json.RawMessage `json:"bgp"`   // VRF, neighbour
+	Error string                                `json:"error"` // why FRR could not be queried
+	BGP   map[string]map[string]json.RawMessage `json:"bgp"`   // by VRF, then by neighbour
 }
 
 func (s frrState) age(now time.Time) time.Duration {
@@ -44,7 +44,7 @@ func hashOf(text string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// readConf returns the configuration that is there, "" if none is.
+// readConf returns the contents of frr.conf in dir, or "" if the file does not exist.
 func readConf(dir string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(dir, confFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -56,9 +56,9 @@ func readConf(dir string) (string, error) {
 	return string(text), nil
 }
 
-// writeConf replaces the configuration atomically. It has passwords, so only root may read it, and
-// the temporary file is never one that somebody else has created. That file has a fixed name, so
-// errors repeat literally and a crash leaves nothing that piles up.
+// writeConf atomically replaces frr.conf in dir. The file contains passwords, so only root may read
+// it, and the temporary file is always created anew. The temporary file has a fixed name, so
+// repeated errors have the same text and crashes do not accumulate files.
 func writeConf(dir, text string) error {
 	name := filepath.Join(dir, newFile)
 	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -79,12 +79,12 @@ func writeConf(dir, text string) error {
 	return nil
 }
 
-// maxFileSize bounds the files that reload.py writes. It is a thousand times the state of one
-// session.
+// maxFileSize limits how much is read from a file that reload.py writes. It is a thousand times the
+// size of one session's state.
 const maxFileSize = 16 << 20
 
-// read decodes one of the files that reload.py writes. A missing file is no error, and leaves into
-// as it is.
+// read decodes one of the JSON files that reload.py writes. A missing file is not an error, and
+// leaves into unchanged.
 func read(dir, name string, into any) error {
 	text, err := input.Read(filepath.Join(dir, name), nil, maxFileSize)
 	switch {

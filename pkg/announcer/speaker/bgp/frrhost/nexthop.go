@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// dropIPv6 takes IPv6 from the sessions that have no next hop for it. It leaves a
-// session alone that is up with IPv6.
+// dropIPv6 removes the IPv6 family, in place, from the peerings that have no IPv6 next hop, and
+// records their names in s.noIPv6. It skips sessions that are already established with IPv6.
 func (s *Speaker) dropIPv6(peerings []frr.Peering, now time.Time) (err error) {
 	s.noIPv6 = map[string]bool{}
 	for i := range peerings {

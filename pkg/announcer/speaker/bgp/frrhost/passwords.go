@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	passwordRefreshInterval = 30 * time.Second // of one that has been read
+	passwordRefreshInterval = 30 * time.Second // once the password has been read
 	passwordTimeout         = 5 * time.Second
 )
 
-// passwords caches the passwords in Secrets. It reads them in the background, so an API server that
-// hangs holds nothing up. Its methods may be called from any goroutine.
+// passwords caches the passwords from Secrets. It reads them in the background, so an unresponsive
+// API server blocks nothing. It is safe for concurrent use.
 type passwords struct {
 	read   func(ctx context.Context, secret string) (string, error)
-	onRead func() // is called after each attempt to read a Secret
+	onRead func() // called after each attempt to read a Secret
 
 	reading sync.WaitGroup
 
@@ -29,13 +29,13 @@ type passwords struct {
 	known map[string]*secret
 }
 
-// secret is a password and what is known of it.
+// secret is the cache entry for one Secret.
 type secret struct {
-	value     string    // "": not known
-	inherited bool      // the value is an earlier announcer's, for the Secret has not been read yet
-	err       error     // of the last attempt
-	tried     time.Time // when that ended
-	busy      bool      // another one is under way
+	value     string    // the password; empty if unknown
+	inherited bool      // value comes from a previous announcer's frr.conf
+	err       error     // error of the last read
+	tried     time.Time // when the last read finished
+	busy      bool      // a read is in progress
 }
 
 var errNotRead = errors.New("the Secret has not been read yet")
@@ -47,8 +47,9 @@ func (p *passwords) secret(name string) *secret {
 	return p.known[name]
 }
 
-// seed takes the password that an earlier announcer has used. It counts until the Secret has been
-// read, so an unreachable API server ends no session.
+// seed initializes the cache entry of the named Secret with the password that a previous announcer
+// used. That password applies until the Secret has been read, so an unreachable API server ends no
+// session.
 func (p *passwords) seed(name, value string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,7 +59,8 @@ func (p *passwords) seed(name, value string) {
 	}
 }
 
-// refresh begins to read a Secret unless that has been done a moment ago.
+// refresh starts reading the named Secret in the background, unless a read is in progress or has
+// finished recently.
 func (p *passwords) refresh(ctx context.Context, name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,8 +90,9 @@ func (p *passwords) fetch(ctx context.Context, name string) {
 	p.onRead()
 }
 
-// record takes the result of reading the Secret. A password that was read stays whatever becomes of
-// the Secret, as in package bgp. An inherited one stays until the Secret is known to have none.
+// record stores the result of reading the Secret. As in package bgp, a password that was once read
+// survives all later errors. A password inherited from a previous announcer is dropped once the
+// Secret is known to contain no usable password.
 func (s *secret) record(value string, err error) {
 	s.busy = false
 	s.tried = time.Now()
@@ -104,7 +107,7 @@ func (s *secret) record(value string, err error) {
 	}
 }
 
-// get returns a password, or why it is not known.
+// get returns the cached password of the named Secret, or an error that explains why there is none.
 func (p *passwords) get(name string) (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -115,7 +118,7 @@ func (p *passwords) get(name string) (string, error) {
 	return s.value, nil
 }
 
-// router is what FRR tells routers apart by.
+// router identifies a neighbour in FRR: by VRF, and by interface or address.
 type router struct{ vrf, name string }
 
 func routerOf(p config.Peer) router {
@@ -125,7 +128,8 @@ func routerOf(p config.Peer) router {
 	return router{p.VRF, p.Address.WithZone("").String()}
 }
 
-// passwordsIn returns the passwords in a configuration of ours.
+// passwordsIn extracts each neighbour's password from the text of frr.conf. The result is empty
+// unless an announcer wrote the file.
 func passwordsIn(text string) map[router]string {
 	out := map[router]string{}
 	if !frr.Ours(text) {

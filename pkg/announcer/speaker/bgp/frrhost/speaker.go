@@ -19,23 +19,22 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Options is what a Speaker is made of. All fields but LinkAddresses are required.
+// Options configures a Speaker. All fields except LinkAddresses are required.
 type Options struct {
-	Node string // whose name makes the router ID where none is configured
-	Dir  string // that is shared with FRR; it need not be there as long as nothing is wanted
+	Node string // this node's name, from which the default router ID is derived
+	Dir  string // shared with FRR; need not exist while there are no peerings
 
-	// Password returns the password in a Secret. It may block until ctx ends.
-	// Its error is a bgp.NoPasswordError if there is none, as far as is known.
+	// Password returns the password stored in the named Secret. It may block until ctx is done. It
+	// returns a bgp.NoPasswordError if the password is known to be missing.
 	Password func(ctx context.Context, secret string) (string, error)
 
-	// LinkAddresses is the Read of bgp.Links.
+	// LinkAddresses returns the node's addresses, grouped by interface. See bgp.Links.Read.
 	LinkAddresses func() ([][]netip.Prefix, error)
 
 	Log *slog.Logger
 }
 
-// Speaker has the sessions of a node by its FRR. Its methods may be called
-// from any goroutine.
+// Speaker runs the BGP sessions of a node through the node's FRR. It is safe for concurrent use.
 type Speaker struct {
 	o          Options
 	reconciler *reconciler.Reconciler
@@ -47,14 +46,14 @@ type Speaker struct {
 	inheritedPasswords map[router]string // the passwords in that file
 	written            string            // the text of the file
 	since              time.Time         // when the file was written, or first read
-	current            bool              // written is what the last pass wanted
+	current            bool              // written matches the configuration rendered by the last pass
 	logged             bool              // the result for written has been logged
 	result             result
 	state              frrState
-	lastFailure        string // that has been logged
+	lastFailure        string // the last error that was logged
 	passwords          passwords
 	links              bgp.Links
-	noIPv6             map[string]bool // the peers whose session leaves it out, by name
+	noIPv6             map[string]bool // names of the peers without an IPv6 next hop
 }
 
 // New returns a Speaker without sessions.
@@ -66,17 +65,18 @@ func New(o Options) *Speaker {
 }
 
 const (
-	busyPollInterval = 200 * time.Millisecond // between passes while a change is under way
-	idlePollInterval = time.Second            // between passes at rest
+	busyPollInterval = 200 * time.Millisecond // while a change is in progress
+	idlePollInterval = time.Second            // otherwise
 
 	// staleThreshold is how old FRR's state may be before it counts as unknown, and how long a
 	// configuration may stay without a result.
 	staleThreshold = 15 * time.Second
 )
 
-// Set makes routers agree with want: FRR has a session with each of them, and each gets its routes
-// and nothing else. Set does not wait for FRR. Set(nil) leaves all routers, also those that an
-// earlier announcer has left in the file. It is idempotent, and has no effect after Leave.
+// Set replaces the desired peerings: FRR is configured to peer with each router in want, and to
+// advertise exactly the given routes. Set does not wait for FRR. Set(nil) shuts all sessions down,
+// including any that a previous announcer left in frr.conf. Set is idempotent, and has no effect
+// after Leave.
 func (s *Speaker) Set(want []plan.Peering) {
 	if len(want) == 0 && !s.reconciler.Started() && !s.inherited() {
 		return // no announcer uses this node's FRR
@@ -84,30 +84,28 @@ func (s *Speaker) Set(want []plan.Peering) {
 	s.reconciler.Set(want)
 }
 
-// inherited tells whether an earlier announcer has left sessions.
+// inherited reports whether frr.conf contains sessions that a previous announcer has configured.
 func (s *Speaker) inherited() bool {
 	text, err := readConf(s.o.Dir)
 	return err == nil && frr.Ours(text) && text != frr.Empty
 }
 
-// Leave ends all sessions, and returns when FRR has closed them or ctx ends. Sessions with graceful
-// restart stay, because FRR goes on with them. All other routers are asked to avoid the routes, and
-// lose them after a pause.
+// Leave shuts the sessions down gracefully: routes are marked with GRACEFUL_SHUTDOWN, and withdrawn
+// after a pause. Sessions with graceful restart stay configured, and FRR keeps running them. Leave
+// returns when FRR has closed the other sessions or ctx is done.
 func (s *Speaker) Leave(ctx context.Context) { s.reconciler.Leave(ctx) }
 
-// Close ends the speaker at once, as the death of the process would: FRR goes
-// on with what it has.
+// Close stops the Speaker immediately, as a crash would. FRR keeps its current configuration.
 func (s *Speaker) Close() { s.reconciler.Close() }
 
-// Sessions returns the state of all sessions as FRR has last told it, sorted
-// by the peer's name.
+// Sessions returns the state of all sessions as last reported by FRR, sorted by peer name.
 func (s *Speaker) Sessions() []bgp.Session { return s.reconciler.Sessions() }
 
-// Writes returns how often the configuration has been replaced; each is a
-// reload of FRR.
+// Writes returns how many times frr.conf has been replaced. Each write causes a reload of FRR.
 func (s *Speaker) Writes() uint64 { return s.writes.Load() }
 
-// run keeps FRR in agreement until the speaker has left.
+// run reconciles FRR's configuration until the shutdown started by Leave is complete, or ctx is
+// cancelled.
 func (s *Speaker) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.passwords.reading.Wait()
@@ -116,14 +114,15 @@ func (s *Speaker) run(ctx context.Context) {
 		desired := s.reconciler.Desired()
 		s.logResult(s.pass(ctx, desired))
 		if desired.Stopping && !s.peers.Leaving() {
-			return // what is left is to be forgotten, which FRR does by itself
+			return // no need to wait until FRR has removed the closed sessions
 		}
 		s.reconciler.Wait(s.nextPassDelay(time.Now()))
 	}
 }
 
-// nextPassDelay returns how long to wait for the next pass. Polling is slow at rest, and also while
-// the file cannot be written or reload.py does not answer.
+// nextPassDelay returns how long to wait for the next reconcile pass. The delay is short while a
+// reload or a graceful shutdown is in progress, unless frr.conf cannot be written or reload.py does
+// not respond.
 func (s *Speaker) nextPassDelay(now time.Time) time.Duration {
 	if s.current && !s.unanswered(now) && (!s.acknowledged() || s.peers.Leaving()) {
 		return busyPollInterval
@@ -131,15 +130,18 @@ func (s *Speaker) nextPassDelay(now time.Time) time.Duration {
 	return idlePollInterval
 }
 
-// acknowledged tells whether reload.py has written a result for the file, be it success or failure.
+// acknowledged reports whether reload.py has written a result, success or failure, for the current
+// frr.conf.
 func (s *Speaker) acknowledged() bool { return s.result.Hash == hashOf(s.written) }
 
-// unanswered tells whether the file has had no result for staleThreshold.
+// unanswered reports whether reload.py has failed to write a result for the current frr.conf within
+// staleThreshold.
 func (s *Speaker) unanswered(now time.Time) bool {
 	return s.current && !s.acknowledged() && now.Sub(s.since) >= staleThreshold
 }
 
-// pass brings the file, what is known of FRR, and the sessions up to date.
+// pass runs one reconcile pass: it reads the results of reload.py, rewrites frr.conf if necessary,
+// and publishes the session states.
 func (s *Speaker) pass(ctx context.Context, desired reconciler.Desired) error {
 	now := time.Now()
 	err := errors.Join(s.loadExisting(now), read(s.o.Dir, resultFile, &s.result), read(s.o.Dir, stateFile, &s.state))
@@ -162,7 +164,8 @@ func (s *Speaker) pass(ctx context.Context, desired reconciler.Desired) error {
 	return err
 }
 
-// loadExisting finds out what an earlier announcer has left in the file.
+// loadExisting reads the frr.conf that a previous announcer may have left, including its passwords.
+// It does nothing after the first success.
 func (s *Speaker) loadExisting(now time.Time) error {
 	if s.loaded {
 		return nil
@@ -178,9 +181,10 @@ func (s *Speaker) loadExisting(now time.Time) error {
 	return nil
 }
 
-// withUsablePasswords returns the sessions that FRR is to have, except those whose password is not
-// known: a session never comes up without it. It also returns the passwords by Secret, and the
-// errors by peer. While the announcer stops, it reads no Secret.
+// withUsablePasswords returns the peerings to configure in FRR. It omits peerings whose password is
+// unknown, so that no session comes up unauthenticated. It also returns the passwords by Secret
+// name, and the errors by peer name. If ending is set, the announcer is stopping, and only cached
+// passwords are used.
 func (s *Speaker) withUsablePasswords(ctx context.Context, ending bool) (out []frr.Peering, secrets map[string]string, passwordErrs map[string]error) {
 	secrets, passwordErrs = map[string]string{}, map[string]error{}
 	for _, m := range s.peers.Configured() {
@@ -205,7 +209,8 @@ func (s *Speaker) withUsablePasswords(ctx context.Context, ending bool) (out []f
 	return out, secrets, passwordErrs
 }
 
-// write replaces the configuration if it differs. It never replaces a file that could not be read.
+// write replaces frr.conf with text if they differ. It never replaces a file that could not be
+// read.
 func (s *Speaker) write(now time.Time, text string) error {
 	s.current = s.loaded && text == s.written
 	if s.current || !s.loaded {
@@ -222,7 +227,8 @@ func (s *Speaker) write(now time.Time, text string) error {
 	return nil
 }
 
-// logResult logs a failure when it is new and when it is over, and each reload.
+// logResult logs the result of a reconcile pass if it is a new error, the first success after an
+// error, or a newly applied configuration.
 func (s *Speaker) logResult(err error) {
 	text := ""
 	if err != nil {

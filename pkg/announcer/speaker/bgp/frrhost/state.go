@@ -21,7 +21,7 @@ type neighbour struct {
 	RemoteAS     uint32 `json:"remoteAs"`
 	State        string `json:"bgpState"`
 	LastReset    string `json:"lastResetDueTo"`
-	Notified     string `json:"lastNotificationReason"` // if that was a NOTIFICATION
+	Notified     string `json:"lastNotificationReason"` // set if a NOTIFICATION caused the reset
 	Local        string `json:"hostLocal"`
 	Connections  uint64 `json:"connectionsEstablished"`
 	Capabilities struct {
@@ -39,13 +39,14 @@ type neighbour struct {
 	} `json:"peerBfdInfo"`
 }
 
-// agreed is what FRR says of a capability that both sides have.
+// agreed is FRR's status for a capability that both sides support.
 const agreed = "advertisedAndReceived"
 
-// familyNames are families by FRR's names.
+// familyNames maps address families to their keys in FRR's JSON.
 var familyNames = map[config.Family]string{config.IPv4: "ipv4Unicast", config.IPv6: "ipv6Unicast"}
 
-// publish works out what Sessions returns, from FRR's state and the errors of the pass.
+// publish updates the session states that Sessions returns, from FRR's state. A peer's password
+// error, or else the error of the whole reconcile pass, is shown in Session.Why.
 func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, trouble error) {
 	var out []bgp.Session
 	for _, m := range s.peers.Entries() {
@@ -62,7 +63,7 @@ func (s *Speaker) publish(now time.Time, passwordErrs map[string]error, trouble 
 	s.reconciler.Publish(now, out)
 }
 
-// session is one session as FRR has last told it.
+// session returns the status of m's session, as last reported by FRR.
 func (s *Speaker) session(m peerset.Entry, now time.Time) bgp.Session {
 	p := m.Peer
 	x, configured := reconciler.NewSession(m)
@@ -95,7 +96,8 @@ func (s *Speaker) session(m peerset.Entry, now time.Time) bgp.Session {
 	return x
 }
 
-// downReason says what has ended a session, or keeps it from coming up.
+// downReason returns why the session went down or does not come up, based on the last reset that
+// FRR reports.
 func (n neighbour) downReason(p config.Peer) string {
 	switch {
 	case n.Notified == "":
@@ -116,7 +118,8 @@ const (
 	prefixLimit = "Cease/Maximum Number of Prefixes Reached"
 )
 
-// established fills in the fields of a session that is up.
+// established fills in the fields of x that apply only to an established session, such as its
+// families and advertised routes, from FRR's report n.
 func (s *Speaker) established(x *bgp.Session, m peerset.Entry, n neighbour) {
 	x.Restarting = m.Peer.GracefulRestart > 0 && n.Capabilities.GracefulRestart == agreed
 	if m.Leaves() {
@@ -138,7 +141,7 @@ func (s *Speaker) established(x *bgp.Session, m peerset.Entry, n neighbour) {
 		sent += *n.Families[familyNames[f]].Sent
 	}
 	if !s.acknowledged() || s.result.Error != "" {
-		return // what FRR has told is between two configurations
+		return // FRR has not applied the current configuration
 	}
 	x.Advertised = slices.DeleteFunc(slices.Clone(m.Routes), func(r plan.Route) bool {
 		return !slices.Contains(x.Families, config.FamilyOf(r.Prefix.Addr()))
@@ -148,13 +151,15 @@ func (s *Speaker) established(x *bgp.Session, m peerset.Entry, n neighbour) {
 	}
 }
 
-// outOfDate tells whether FRR has run, and its state cannot be read now. Without any report
-// nothing has given FRR our configuration, so there is no session.
+// outOfDate reports whether FRR's last report is too old or contains an error, so that the
+// sessions' state is unknown. It is false if there has never been a report: FRR has then not
+// received our configuration, so no session is up.
 func (s frrState) outOfDate(now time.Time) bool {
 	return s.At != 0 && (s.age(now) > staleThreshold || s.Error != "")
 }
 
-// neighbour returns what FRR says of a peer, or why it says nothing.
+// neighbour returns FRR's reported state for peer p. If no current state is available, why contains
+// the reason.
 func (s *Speaker) neighbour(p config.Peer, now time.Time) (n neighbour, why string) {
 	switch age := s.state.age(now); {
 	case s.state.At == 0:

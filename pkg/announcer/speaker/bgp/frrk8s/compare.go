@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Live is an FRRConfiguration as the API server has it.
+// Live is an FRRConfiguration as read from the API server.
 type Live struct {
 	Metadata struct {
 		Metadata
@@ -17,7 +17,7 @@ type Live struct {
 	Spec map[string]any `json:"spec"`
 }
 
-// ReadLive reads an FRRConfiguration.
+// ReadLive decodes an FRRConfiguration from JSON.
 func ReadLive(text []byte) (*Live, error) {
 	l := &Live{}
 	if err := json.Unmarshal(text, l); err != nil {
@@ -26,8 +26,9 @@ func ReadLive(text []byte) (*Live, error) {
 	return l, nil
 }
 
-// Has tells whether the live object has what is wanted and nothing more. Other keys are ignored if
-// they are empty: a later version of the API may add keys with defaults.
+// Has reports whether the live object has the labels of want, and the same owner references and
+// spec. Extra keys in the spec are ignored if they are empty, because a later version of the API
+// may add keys with defaults.
 func (l *Live) Has(want Object) bool {
 	for key, value := range want.Metadata.Labels {
 		if l.Metadata.Labels[key] != value {
@@ -45,7 +46,8 @@ func (l *Live) Has(want Object) bool {
 	return json.Unmarshal(text, &spec) == nil && same(spec, l.Spec)
 }
 
-// same compares what JSON says, except for what is empty.
+// same reports whether two decoded JSON values are equal. It ignores extra keys in have whose
+// values are empty, and zero scalars in want that have lacks.
 func same(want, have any) bool {
 	switch want := want.(type) {
 	case map[string]any:

@@ -10,12 +10,12 @@ const (
 	Group      = "frrk8s.metallb.io"
 	Version    = "v1beta1"
 	kind       = "FRRConfiguration"
-	filtered   = "filtered" // a list says what is let through
+	filtered   = "filtered" // the mode that allows only listed prefixes
 	secretType = "kubernetes.io/basic-auth"
 )
 
-// Manager is who owns the fields of an FRRConfiguration, and the value of its
-// label ManagedBy. Changing it is an API change: the old owner would stay.
+// Manager is the field manager of an FRRConfiguration, and the value of its label ManagedBy.
+// Changing it is an API change: the old manager would keep its fields.
 const Manager = config.AnnouncerManager
 
 // Labels of an FRRConfiguration.
@@ -33,7 +33,7 @@ type Object struct {
 	Spec       Spec     `json:"spec"`
 }
 
-// Metadata is what is set of an object's metadata.
+// Metadata is the subset of ObjectMeta that the announcer sets.
 type Metadata struct {
 	Name            string            `json:"name"`
 	Namespace       string            `json:"namespace"`
@@ -41,7 +41,7 @@ type Metadata struct {
 	OwnerReferences []Owner           `json:"ownerReferences"`
 }
 
-// Owner is the object that another one does not outlive.
+// Owner is an owner reference.
 type Owner struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -49,7 +49,7 @@ type Owner struct {
 	UID        string `json:"uid"`
 }
 
-// Spec is what FRR is to do on the Nodes that are selected.
+// Spec is the FRR configuration for the selected Nodes.
 type Spec struct {
 	BGP          BGP      `json:"bgp"`
 	NodeSelector Selector `json:"nodeSelector"`
@@ -60,13 +60,13 @@ type Selector struct {
 	MatchLabels map[string]string `json:"matchLabels"`
 }
 
-// BGP is the sessions.
+// BGP contains the sessions, grouped by VRF, and their BFD profiles.
 type BGP struct {
 	Routers     []Router     `json:"routers"`
 	BFDProfiles []BFDProfile `json:"bfdProfiles,omitempty"`
 }
 
-// Router is our side of the sessions in a VRF.
+// Router is the local BGP instance of one VRF.
 type Router struct {
 	ASN       uint32     `json:"asn"`
 	ID        string     `json:"id,omitempty"`
@@ -75,7 +75,7 @@ type Router struct {
 	Prefixes  []string   `json:"prefixes,omitempty"`
 }
 
-// Neighbor is a router, and the session with it. Times are written as Go does.
+// Neighbor configures the session with one router. Times are Go duration strings.
 type Neighbor struct {
 	ASN             uint32    `json:"asn,omitempty"`
 	DynamicASN      string    `json:"dynamicASN,omitempty"`
@@ -95,25 +95,25 @@ type Neighbor struct {
 	DualStack       bool      `json:"dualStackAddressFamily,omitempty"`
 }
 
-// Secret names a Secret.
+// Secret is a reference to a Secret.
 type Secret struct {
 	Name      string `json:"name"`
 	Namespace string `json:"namespace"`
 }
 
-// Advertise is what a router is told.
+// Advertise lists the prefixes to advertise to a router, and their attributes.
 type Advertise struct {
 	Allowed       Allowed             `json:"allowed"`
 	WithLocalPref []LocalPrefPrefixes `json:"withLocalPref,omitempty"`
 	WithCommunity []CommunityPrefixes `json:"withCommunity,omitempty"`
 }
 
-// Receive is what is taken from a router.
+// Receive lists the prefixes to accept from a router.
 type Receive struct {
 	Allowed Allowed `json:"allowed"`
 }
 
-// Allowed is prefixes that are let through.
+// Allowed is a prefix filter.
 type Allowed struct {
 	Mode     string   `json:"mode"`
 	Prefixes []string `json:"prefixes,omitempty"`
@@ -131,7 +131,7 @@ type CommunityPrefixes struct {
 	Prefixes  []string `json:"prefixes"`
 }
 
-// BFDProfile is a way to notice a dead router. Times are in milliseconds.
+// BFDProfile is a named set of BFD settings. Times are in milliseconds.
 type BFDProfile struct {
 	Name             string `json:"name"`
 	ReceiveInterval  int64  `json:"receiveInterval"`

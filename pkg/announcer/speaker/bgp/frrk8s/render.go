@@ -12,17 +12,17 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Input is what an FRRConfiguration is made of.
+// Input contains the data from which an FRRConfiguration is rendered.
 type Input struct {
 	Node      Node
-	Namespace string // that frr-k8s is in, and watches
+	Namespace string // the namespace that frr-k8s runs in and watches
 
-	// Peerings are the sessions. The routers of those that are Leaving are asked to avoid the
-	// routes.
+	// Peerings are the sessions. The routes of a peering that is Leaving are marked with
+	// GRACEFUL_SHUTDOWN.
 	Peerings []plan.Peering
 }
 
-// Node is the Node whose sessions these are.
+// Node identifies the Node that an FRRConfiguration is for.
 type Node struct {
 	Name, UID string
 	Hostname  string // its label kubernetes.io/hostname
@@ -32,9 +32,9 @@ type Node struct {
 // API change: the old object would stay.
 func Name(node string) string { return "ccm-baremetal-" + node }
 
-// Render returns the FRRConfiguration of a node, the same for the same input in any order. frr-k8s
-// has one AS number and one router ID per VRF, so a leaving session that differs in those from a
-// remaining one is left out.
+// Render returns the FRRConfiguration of a node. The result does not depend on the order of the
+// peerings. frr-k8s allows one AS number and one router ID per VRF, so a session that is shutting
+// down is omitted if it differs from a remaining session in either.
 func Render(in Input) Object {
 	o := Object{
 		APIVersion: Group + "/" + Version, Kind: kind,
@@ -68,7 +68,8 @@ func Render(in Input) Object {
 	return o
 }
 
-// stayingFirst orders the sessions that stay before those that are leaving.
+// stayingFirst is a comparison function that sorts peerings that are shutting down after all
+// others.
 func stayingFirst(a, b plan.Peering) int {
 	switch {
 	case a.Leaving == "" && b.Leaving != "":
@@ -79,8 +80,8 @@ func stayingFirst(a, b plan.Peering) int {
 	return 0
 }
 
-// router returns our side of a peer's session, or nil if the peer cannot be
-// beside those that are there.
+// router returns the Router for p's VRF, and adds it to o if necessary. It returns nil if the
+// existing Router has a different AS number or router ID, or already has this neighbour.
 func (o *Object) router(p config.Peer) *Router {
 	b := &o.Spec.BGP
 	i := slices.IndexFunc(b.Routers, func(r Router) bool { return r.VRF == p.VRF })
@@ -96,7 +97,8 @@ func (o *Object) router(p config.Peer) *Router {
 	return r
 }
 
-// arrange brings everything into the one order.
+// arrange adds the BFD profiles to b, and sorts routers, neighbours and prefixes into a canonical
+// order. It removes duplicate prefixes.
 func (b *BGP) arrange(profiles map[string]BFDProfile) {
 	slices.SortFunc(b.Routers, func(x, y Router) int { return strings.Compare(x.VRF, y.VRF) })
 	for i := range b.Routers {
@@ -112,7 +114,7 @@ func (b *BGP) arrange(profiles map[string]BFDProfile) {
 	}
 }
 
-// text is an address, or nothing.
+// text returns a as a string, or "" if a is invalid.
 func text(a netip.Addr) string {
 	if !a.IsValid() {
 		return ""
@@ -120,7 +122,8 @@ func text(a netip.Addr) string {
 	return a.String()
 }
 
-// neighbor is a peer, and what it is told.
+// neighbor converts a peering, including its routes, to frr-k8s's format. namespace is the
+// namespace of the password Secret.
 func neighbor(p plan.Peering, namespace string) Neighbor {
 	c := p.Peer
 	n := Neighbor{
@@ -140,8 +143,8 @@ func neighbor(p plan.Peering, namespace string) Neighbor {
 // defaultLocalPref is the local preference that FRR sends if none is set.
 const defaultLocalPref = 100
 
-// advertise returns the routes of a peer. Those of a leaving one are marked for a graceful shutdown
-// (RFC 8326).
+// advertise converts the routes of p to frr-k8s's format. If p is shutting down, they are marked
+// with GRACEFUL_SHUTDOWN (RFC 8326).
 func advertise(p plan.Peering) Advertise {
 	out := Advertise{Allowed: Allowed{Mode: filtered}}
 	preferences := map[uint32][]string{}
@@ -168,7 +171,7 @@ func advertise(p plan.Peering) Advertise {
 	return out
 }
 
-// community is a community as frr-k8s reads it.
+// community formats c in frr-k8s's syntax.
 func community(c config.Community) string {
 	if c.Large {
 		return "large:" + c.String()
@@ -176,8 +179,8 @@ func community(c config.Community) string {
 	return c.String()
 }
 
-// profile is a BFD profile. Its name comes from its values: frr-k8s refuses two
-// that have one name and differ, whoever has written them.
+// profile converts a BFD profile to frr-k8s's format. The name is derived from the values, because
+// frr-k8s rejects different profiles with the same name, even across FRRConfigurations.
 func profile(p config.BFDProfile) BFDProfile {
 	out := BFDProfile{
 		ReceiveInterval: p.ReceiveInterval.Milliseconds(), TransmitInterval: p.TransmitInterval.Milliseconds(),

@@ -10,11 +10,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// NodeLabel is on each BGPSessionState: the node whose session it is.
+// NodeLabel is the label that names the node of a BGPSessionState.
 const NodeLabel = Group + "/node"
 
-// Session is what frr-k8s tells of a session (a BGPSessionState), in FRR's
-// words.
+// Session is the status of a BGPSessionState. It uses FRR's state names.
 type Session struct {
 	VRF  string `json:"vrf"`
 	Peer string `json:"peer"` // see PeerName
@@ -22,7 +21,8 @@ type Session struct {
 	BFD  string `json:"bfdStatus"`
 }
 
-// ReadSession reads a BGPSessionState.
+// ReadSession decodes the status of a BGPSessionState from JSON. The BFD state is in lower case,
+// and empty without BFD.
 func ReadSession(text []byte) (Session, error) {
 	var o struct {
 		Status Session `json:"status"`
@@ -37,8 +37,8 @@ func ReadSession(text []byte) (Session, error) {
 	return o.Status, nil
 }
 
-// PeerName returns what a BGPSessionState calls a peer. The colons of an IPv6
-// address would not fit a label.
+// PeerName returns the name of p in a BGPSessionState: its interface or address. An IPv6 address is
+// expanded and written with hyphens, because label values cannot contain colons.
 func PeerName(p config.Peer) string {
 	if p.Interface == "" && p.Address.Is6() {
 		return strings.ReplaceAll(p.Address.StringExpanded(), ":", "-")
@@ -46,9 +46,9 @@ func PeerName(p config.Peer) string {
 	return p.Router()
 }
 
-// NodeState is what frr-k8s tells of the FRR of a node (an FRRNodeState).
+// NodeState is the state of a node's FRR, from its FRRNodeState.
 type NodeState struct {
-	Error   string // why FRR does not have what the FRRConfigurations say; empty: it does
+	Error   string // why the FRRConfigurations were not applied; empty on success
 	Running map[Network]bool
 }
 
@@ -60,7 +60,7 @@ type Network struct {
 
 const success = "success"
 
-// ReadNodeState reads an FRRNodeState.
+// ReadNodeState decodes an FRRNodeState from JSON.
 func ReadNodeState(text []byte) (NodeState, error) {
 	var o struct {
 		Status struct {
@@ -81,7 +81,8 @@ func ReadNodeState(text []byte) (NodeState, error) {
 	return s, nil
 }
 
-// oneLine makes one line of what may be pages.
+// oneLine collapses an error text into a single line, and truncates it after 300 bytes. An empty
+// text becomes "no reason given".
 func oneLine(text string) string {
 	const most = 300
 	text = strings.Join(strings.Fields(text), " ")
@@ -94,7 +95,8 @@ func oneLine(text string) string {
 	return text
 }
 
-// networks reads what is advertised from the configuration that FRR shows.
+// networks returns the advertised prefixes, the "network" statements, in FRR's running
+// configuration.
 func networks(running string) map[Network]bool {
 	out := map[Network]bool{}
 	vrf, within := "", false
@@ -116,8 +118,8 @@ func networks(running string) map[Network]bool {
 	return out
 }
 
-// CheckSecret says what is wrong with a Secret for frr-k8s to read the password
-// for a router from it; nil: nothing. Nothing of the password is in the error.
+// CheckSecret returns an error if frr-k8s cannot use a Secret, given as JSON, as a BGP password.
+// The error never contains the password.
 func CheckSecret(text []byte) error {
 	var o struct {
 		Type string            `json:"type"`
@@ -139,4 +141,4 @@ func CheckSecret(text []byte) error {
 	return nil
 }
 
-const maxPasswordLength = 80 // bytes, of the kernel
+const maxPasswordLength = 80 // bytes; the kernel's limit for TCP MD5

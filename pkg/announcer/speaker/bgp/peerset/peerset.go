@@ -1,9 +1,10 @@
-// Package peerset decides which peers an FRR backend configures, and steps them through a leave,
-// which is a graceful shutdown (RFC 8326). A Set takes the wanted peerings, FRR's confirmations and
-// the time, and returns the peers to configure now. It is pure. Read peerset.go first.
+// Package peerset decides which peers an FRR backend configures, and steps them through the phases
+// of a graceful shutdown (RFC 8326), also called a leave. A Set takes the desired peerings, FRR's
+// confirmations and the time, and returns the peers to configure now. It is pure. Read peerset.go
+// first.
 //
-// FRR confirms a configuration some time after it gets it. So each phase of a leave ends a pause
-// after the confirmation, or after a timeout without one.
+// FRR confirms a configuration some time after receiving it. Each phase of a graceful shutdown is
+// therefore timed from the confirmation, and ends after a timeout if no confirmation arrives.
 package peerset
 
 import (
@@ -15,65 +16,69 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Rules has what differs between the FRR backends.
+// Rules contains the timing and constraints that differ between the FRR backends.
 type Rules struct {
-	// PropagationDelay is how long a change takes from the backend's confirmation to the routers.
+	// PropagationDelay is how long a change takes to reach the routers after the backend has
+	// confirmed it.
 	PropagationDelay time.Duration
 
-	// ConfirmTimeout is how long each phase of a leave waits for the backend's confirmation.
+	// ConfirmTimeout is how long each phase of a graceful shutdown waits for the backend's
+	// confirmation.
 	ConfirmTimeout time.Duration
 
-	// Closes says that a session is shut down before it is removed, in the phase Closing. Otherwise
-	// it is removed at once.
+	// Closes enables the phase Closing, in which a session is administratively shut down before it
+	// is removed. Otherwise the session is removed directly.
 	Closes bool
 
-	// ReconnectDelay is how long the backend must be without a session before another one with the
-	// same router begins.
+	// ReconnectDelay is how long a replaced session must stay unconfigured before a new session
+	// with the same router begins.
 	ReconnectDelay time.Duration
 
-	// Excludes tells whether a session that begins would cut short one that is leaving, also one
-	// with the same router. Nil: none does.
+	// Excludes reports whether configuring the session begins would interrupt the graceful shutdown
+	// of the session leaves. Both may have the same router. A nil function means false.
 	Excludes func(begins, leaves plan.Peering) bool
 }
 
-// Phase says where a peer is between its start and the end of its leave.
+// Phase is a stage in the life cycle of a peer's session.
 type Phase int
 
 // The phases, in order.
 const (
-	Waiting  Phase = iota // the session cannot begin while another one is leaving
+	Waiting  Phase = iota // blocked until an incompatible session has shut down
 	Active                // the session is configured with its routes
-	Draining              // the router is asked to avoid the routes
+	Draining              // the routes are marked with GRACEFUL_SHUTDOWN
 	Closing               // the session is being shut down
 	Left                  // the session is no longer configured
 )
 
-// Entry is a peer that the backend has, has had, or is to have.
+// Entry is a peering with its current phase.
 type Entry struct {
 	plan.Peering
 	Phase Phase
 
-	replaced  bool      // the session leaves because its settings have changed, and another follows
-	begun     time.Time // when the leave began; zero: it has not
-	confirmed time.Time // when the backend confirmed the phase Draining; zero: not yet
-	closed    time.Time // when the phase Draining ended or was skipped; zero: not yet
-	removed   time.Time // when the backend confirmed the phase Left; zero: not yet
+	replaced  bool      // the settings have changed, so a new session follows the shutdown
+	begun     time.Time // when the graceful shutdown began, or zero
+	confirmed time.Time // when the backend confirmed the phase Draining, or zero
+	closed    time.Time // when the phase Draining ended or was skipped, or zero
+	removed   time.Time // when the backend confirmed the phase Left, or zero
 }
 
-// Leaves tells whether the entry still has a session, and is leaving.
+// Leaves reports whether the entry's graceful shutdown is in progress: its phase is Draining or
+// Closing.
 func (e Entry) Leaves() bool { return e.Phase == Draining || e.Phase == Closing }
 
-// Set has the entries. It is for one goroutine.
+// Set tracks the peers of one backend. It is not safe for concurrent use.
 type Set struct {
 	rules   Rules
-	entries []*Entry // in the order of the configuration; those that it no longer has come last
+	entries []*Entry // in configuration order, followed by removed peers
 }
 
 // New returns a Set without entries.
 func New(r Rules) Set { return Set{rules: r} }
 
-// Update takes what is wanted. With ending the announcer stops: all peers leave, except those with
-// graceful restart.
+// Update applies the desired peerings, and advances each entry's phase to the time now. Peers
+// missing from want begin a graceful shutdown. If ending is set, the announcer is stopping, and all
+// peers without graceful restart shut down too.
 func (s *Set) Update(want []plan.Peering, ending bool, now time.Time) {
 	before := map[string]*Entry{}
 	for _, m := range s.entries {
@@ -97,8 +102,8 @@ func (s *Set) Update(want []plan.Peering, ending bool, now time.Time) {
 	}
 	s.entries = next
 	s.expire(now)
-	// A session that an earlier announcer may have left is not closed if that would cut another
-	// leave short.
+	// Do not configure a previous announcer's session just to close it, if that would interrupt
+	// another graceful shutdown.
 	for _, m := range inherited {
 		if slices.ContainsFunc(s.entries, func(o *Entry) bool { return !slices.Contains(inherited, o) && s.excludes(m, o) }) {
 			m.Phase = Left
@@ -115,24 +120,24 @@ func (s *Set) excludes(m, other *Entry) bool {
 	return other.Leaves() && s.rules.Excludes != nil && s.rules.Excludes(m.Peering, other.Peering)
 }
 
-// transition returns a peer's next entry, given its current one and what is wanted. m is nil for a
-// new peer.
+// transition returns a peer's next entry, given its current entry m and its desired peering w. m is
+// nil for a new peer, and may be modified. ending means that the announcer is stopping.
 func (s *Set) transition(m *Entry, w plan.Peering, ending bool, now time.Time) *Entry {
 	leaves := w.Leaving != "" || ending && w.Peer.GracefulRestart == 0
 	same := m != nil && SameSession(m.Peer, w.Peer) && (s.rules.Excludes == nil || !s.rules.Excludes(w, m.Peering))
 	switch {
 	case leaves && m == nil: // an earlier announcer may have left the session in FRR
 		m = &Entry{Peering: w, begun: now}
-		m.Leaving, m.Routes = cmp.Or(m.Leaving, plan.Draining), nil // a session that is closed needs none
+		m.Leaving, m.Routes = cmp.Or(m.Leaving, plan.Draining), nil // a closed session needs no routes
 		s.close(m, now)
 	case leaves && m.Phase == Waiting:
 		return &Entry{Peering: w, Phase: Left}
 	case leaves:
 		if len(w.Routes) == 0 {
-			w.Routes = m.Routes // they are to be avoided before they go
+			w.Routes = m.Routes // mark the routes before withdrawing them
 		}
 		if !same {
-			w.Peer, w.ASN = m.Peer, m.ASN // it is that session that ends
+			w.Peer, w.ASN = m.Peer, m.ASN // the running session keeps its settings until it ends
 		}
 		m.Peering = w
 		s.leave(m, now)
@@ -147,12 +152,14 @@ func (s *Set) transition(m *Entry, w plan.Peering, ending bool, now time.Time) *
 	return m
 }
 
-// mayReconnect tells whether another session may begin where one has left.
+// mayReconnect reports whether a new session may begin with the router of m, whose session has shut
+// down. A replaced session must first stay unconfigured for ReconnectDelay.
 func (s *Set) mayReconnect(m *Entry, now time.Time) bool {
 	return !m.replaced || s.rules.ReconnectDelay == 0 || !m.removed.IsZero() && !now.Before(m.removed.Add(s.rules.ReconnectDelay))
 }
 
-// leave begins a leave, or goes on with it. A session without routes skips the phase Draining.
+// leave begins or continues the graceful shutdown of m. A session without routes skips the phase
+// Draining.
 func (s *Set) leave(m *Entry, now time.Time) {
 	m.Leaving = cmp.Or(m.Leaving, plan.Draining)
 	if m.Phase == Active {
@@ -172,7 +179,8 @@ func (s *Set) close(m *Entry, now time.Time) {
 	}
 }
 
-// Applied says that the backend has confirmed what Configured last returned.
+// Applied records that the backend has applied the entries last returned by Configured, which lets
+// graceful shutdowns advance.
 func (s *Set) Applied(now time.Time) {
 	for _, m := range s.entries {
 		switch {
@@ -186,7 +194,8 @@ func (s *Set) Applied(now time.Time) {
 	}
 }
 
-// expire ends the phases whose deadline has passed.
+// expire moves each graceful shutdown to its next phase if the deadline of the current phase has
+// passed.
 func (s *Set) expire(now time.Time) {
 	for _, m := range s.entries {
 		switch {
@@ -199,7 +208,7 @@ func (s *Set) expire(now time.Time) {
 	}
 }
 
-// deadline returns when the current phase of a leave ends.
+// deadline returns when the current phase of m's graceful shutdown ends.
 func (s *Set) deadline(m *Entry) time.Time {
 	switch {
 	case m.Phase == Closing:
@@ -210,7 +219,8 @@ func (s *Set) deadline(m *Entry) time.Time {
 	return m.confirmed.Add(m.Pause + s.rules.PropagationDelay)
 }
 
-// Next returns the first time after now at which Update has something to do; zero: never.
+// Next returns the earliest deadline after now at which Update must be called, or zero if there is
+// none.
 func (s *Set) Next(now time.Time) time.Time {
 	var next time.Time
 	for _, m := range s.entries {
@@ -228,7 +238,7 @@ func (s *Set) Next(now time.Time) time.Time {
 	return next
 }
 
-// AbortLeaves ends all leaves at once.
+// AbortLeaves cuts all graceful shutdowns short, by moving their entries to the phase Left.
 func (s *Set) AbortLeaves() {
 	for _, m := range s.entries {
 		if m.Leaves() {
@@ -237,7 +247,7 @@ func (s *Set) AbortLeaves() {
 	}
 }
 
-// Entries returns all entries.
+// Entries returns copies of all entries, in any phase.
 func (s *Set) Entries() []Entry {
 	out := make([]Entry, len(s.entries))
 	for i, m := range s.entries {
@@ -246,15 +256,17 @@ func (s *Set) Entries() []Entry {
 	return out
 }
 
-// Configured returns the entries that the backend is to have.
+// Configured returns the entries that belong in the backend's configuration now: all that are
+// neither Waiting nor Left.
 func (s *Set) Configured() []Entry {
 	return slices.DeleteFunc(s.Entries(), func(m Entry) bool { return m.Phase == Waiting || m.Phase == Left })
 }
 
-// Leaving tells whether a leave is under way.
+// Leaving reports whether any graceful shutdown is in progress.
 func (s *Set) Leaving() bool {
 	return slices.ContainsFunc(s.entries, func(m *Entry) bool { return m.Leaves() })
 }
 
-// Key identifies a router, whatever its peer is called.
+// Key returns a string that identifies p's router by VRF and address or interface, regardless of
+// the peer's name.
 func Key(p config.Peer) string { return p.VRF + "|" + p.Router() }

@@ -6,8 +6,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// SameSession tells whether a session survives a change of its peer from a to b. It does if nothing
-// differs that is negotiated or fixed when a session comes up.
+// SameSession reports whether a session can stay up when its settings change from a to b. It can if
+// a and b agree in every setting that is negotiated or fixed when a session comes up.
 func SameSession(a, b config.Peer) bool {
 	return slices.Equal(a.Families, b.Families) && a.Address == b.Address && a.Port == b.Port &&
 		a.ASN == b.ASN && a.Kind == b.Kind && a.LocalASN == b.LocalASN && a.RouterID == b.RouterID && a.SourceAddress == b.SourceAddress &&

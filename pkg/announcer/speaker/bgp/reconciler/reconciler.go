@@ -1,6 +1,5 @@
 // Package reconciler is the reconcile loop that the FRR backends share. It runs the backend's
-// goroutine, hands it the wanted peerings, and hands its session states back to the announcer. It
-// is all in reconciler.go.
+// goroutine, passes it the desired peerings, and returns its session states to the announcer.
 package reconciler
 
 import (
@@ -15,14 +14,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/bgp/peerset"
 )
 
-// Reconciler is a backend's goroutine and the state that it shares with callers. Its methods may be
-// called from any goroutine. Only Leave, Close and Wait block.
+// Reconciler manages a backend's goroutine and the state that the goroutine shares with callers. It
+// is safe for concurrent use. Only Leave, Close and Wait block.
 type Reconciler struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	run    func(context.Context)
 	done   chan struct{}
-	kick   chan struct{} // capacity 1
+	kick   chan struct{} // interrupts Wait; capacity 1
 
 	mu       sync.Mutex
 	started  bool
@@ -31,29 +30,30 @@ type Reconciler struct {
 	sessions []bgp.Session
 }
 
-// Desired is the state that the backend is to reach.
+// Desired is the desired state of the backend.
 type Desired struct {
 	Peerings []plan.Peering
-	Stopping bool      // the announcer stops
-	Deadline time.Time // by when it must have stopped; zero: there is no limit
+	Stopping bool      // the announcer is stopping
+	Deadline time.Time // when the shutdown must be complete; zero means no limit
 }
 
-// New returns a Reconciler that starts run at the first Set. run must return when it has left all
-// routers after Leave, or when its context ends.
+// New returns a Reconciler that starts run in a goroutine at the first Set. run must return when it
+// has shut its sessions down after Leave, or when its context is cancelled.
 func New(run func(context.Context)) *Reconciler {
 	k := &Reconciler{run: run, done: make(chan struct{}), kick: make(chan struct{}, 1)}
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	return k
 }
 
-// Started tells whether Set has started the goroutine.
+// Started reports whether Set has started the backend's goroutine.
 func (r *Reconciler) Started() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.started
 }
 
-// Set replaces the wanted peerings. It has no effect after Leave or Close.
+// Set replaces the desired peerings, and starts or wakes the backend's goroutine. It has no effect
+// after Leave or Close.
 func (r *Reconciler) Set(want []plan.Peering) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,7 +74,8 @@ func (r *Reconciler) runOnce() {
 	r.run(r.ctx)
 }
 
-// Wake ends a Wait, or the next one.
+// Wake makes the current call of Wait return, or the next call if none is in progress. It does not
+// block.
 func (r *Reconciler) Wake() {
 	select {
 	case r.kick <- struct{}{}:
@@ -82,7 +83,8 @@ func (r *Reconciler) Wake() {
 	}
 }
 
-// Wait returns after a time, 0 for no limit, or when something has changed.
+// Wait blocks until pause has elapsed, Wake is called or the Reconciler is closed. A pause of 0
+// means no timeout.
 func (r *Reconciler) Wait(pause time.Duration) {
 	var over <-chan time.Time
 	if pause > 0 {
@@ -95,14 +97,15 @@ func (r *Reconciler) Wait(pause time.Duration) {
 	}
 }
 
-// Desired returns what is wanted now. The caller must not change the peerings.
+// Desired returns the current desired state. The caller must not modify the peerings.
 func (r *Reconciler) Desired() Desired {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.desired
 }
 
-// Leave says that the announcer stops, and returns when the goroutine or ctx has ended.
+// Leave signals the backend to shut down gracefully by ctx's deadline. It waits until the backend's
+// goroutine has exited or ctx is done.
 func (r *Reconciler) Leave(ctx context.Context) {
 	deadline, _ := ctx.Deadline()
 	if !r.end(deadline) {
@@ -115,8 +118,8 @@ func (r *Reconciler) Leave(ctx context.Context) {
 	}
 }
 
-// Close ends the goroutine at once. It does not change Desired: a pass that is under way must not
-// begin a leave.
+// Close cancels the backend's goroutine and waits for it to exit. It does not change Desired, so a
+// reconcile pass in progress does not begin a graceful shutdown.
 func (r *Reconciler) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -136,16 +139,16 @@ func (r *Reconciler) end(deadline time.Time) (started bool) {
 	return r.started
 }
 
-// Sessions returns what was last published.
+// Sessions returns the session states from the last call of Publish.
 func (r *Reconciler) Sessions() []bgp.Session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.sessions)
 }
 
-// Publish replaces what Sessions returns. It notes since when each has been in its
-// state, sorts them by the peer's name, and of several with one name keeps the
-// first.
+// Publish replaces the session states that Sessions returns. It sets Since to the time at which
+// each session entered its state, sorts the sessions by peer name, and keeps only the first for
+// each name.
 func (r *Reconciler) Publish(now time.Time, all []bgp.Session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,8 +172,9 @@ var States = map[string]bgp.State{
 	"OpenSent": bgp.Opening, "OpenConfirm": bgp.Opening, "Established": bgp.Established,
 }
 
-// NewSession returns what the peer set knows of a session, and whether the session is configured,
-// so that the backend knows more.
+// NewSession returns the part of a session's status that follows from m alone. configured reports
+// whether the session is in FRR's configuration, in which case the caller adds the state reported
+// by FRR.
 func NewSession(m peerset.Entry) (s bgp.Session, configured bool) {
 	s = bgp.Session{
 		Peer: m.Peer.Name, Address: m.Peer.Address, Interface: m.Peer.Interface, Port: m.Peer.Port,
