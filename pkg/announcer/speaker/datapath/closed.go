@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// Between two flushes lies a pause, as between two counts. It has a limit, because a connection
-// may hang until the next flush.
+// maxFlushPause caps the pause between two flushes, which grows with the duration of the last flush
+// (see countShare). The cap is needed because a connection may hang until the next flush.
 const maxFlushPause = 2 * time.Second
 
-// flushClosedFlows deletes closed connections from conntrack after a move, for the reason given at
-// decide.History.ClosedToFlush. A failed flush is not repeated, because the entries soon expire.
+// flushClosedFlows deletes the closed connections of Service IPs from conntrack after those IPs
+// have moved between nodes. decide.History.ClosedToFlush explains why. A failed flush is not
+// retried, because the entries soon expire.
 //
-// It returns when ctx is cancelled or the announcer begins to stop. A flush can take seconds of CPU
+// It runs until ctx is cancelled or the announcer begins to stop. A flush can take seconds of CPU
 // time, which the shutdown needs more. The next announcer flushes all addresses when it starts.
 func (rec *Reconciler) flushClosedFlows(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -51,7 +52,8 @@ func (rec *Reconciler) flushClosedFlows(ctx context.Context) {
 	}
 }
 
-// flushClosedSoon hands addresses to flushClosedFlows.
+// flushClosedSoon queues addresses, so that flushClosedFlows deletes their closed connections from
+// conntrack. It does not block.
 func (rec *Reconciler) flushClosedSoon(addresses map[netip.Addr]bool) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -61,8 +63,8 @@ func (rec *Reconciler) flushClosedSoon(addresses map[netip.Addr]bool) {
 	}
 }
 
-// FlushClosed deletes the conntrack entries of the closed TCP connections of some addresses:
-// those of clients, and those that pods have made with egress.
+// FlushClosed deletes the conntrack entries of closed TCP connections that use one of the
+// addresses, either as the client's destination or as a pod's egress IP.
 func (*Kernel) FlushClosed(ctx context.Context, addresses map[netip.Addr]bool) error {
 	matches := func(f flow) bool { return f.closed() && f.belongsTo(addresses) }
 	if err := changeFlows(ctx, matches, conntrack.delete); err != nil {

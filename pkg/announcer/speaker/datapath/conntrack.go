@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flow is an entry of conntrack, in the kernel's encoding. A node may have millions, so
-// they are read one by one. Package netlink would make a list of all.
+// flow is a conntrack entry in the kernel's netlink encoding. A node may have millions, so they are
+// streamed one by one. Package netlink would load them all into a slice.
 type flow struct {
 	family     byte
 	attributes []byte
 }
 
-// at returns the value of a nested attribute, nil if there is none.
+// at returns the value of the nested netlink attribute identified by path, or nil if it is missing.
 func (f flow) at(path ...uint16) []byte {
 	b := f.attributes
 	for len(path) > 0 {
@@ -42,7 +42,8 @@ func (f flow) at(path ...uint16) []byte {
 	return b
 }
 
-// ends returns the addresses of one direction.
+// ends returns the source and destination IPs of one direction of the flow. tuple is CTA_TUPLE_ORIG
+// or CTA_TUPLE_REPLY.
 func (f flow) ends(tuple uint16) (source, destination netip.Addr) {
 	from, to := uint16(nl.CTA_IP_V4_SRC), uint16(nl.CTA_IP_V4_DST)
 	if f.family == unix.AF_INET6 {
@@ -53,22 +54,23 @@ func (f flow) ends(tuple uint16) (source, destination netip.Addr) {
 	return source, destination
 }
 
-// belongsTo reports whether a client has connected to one of the addresses, or a pod has
-// connected from one of them by egress.
+// belongsTo reports whether the flow is a client's connection to one of the addresses, or a pod's
+// connection that is SNATed to one of them.
 func (f flow) belongsTo(addresses map[netip.Addr]bool) bool {
 	_, destination := f.ends(nl.CTA_TUPLE_ORIG)
 	_, replyDestination := f.ends(nl.CTA_TUPLE_REPLY)
 	return addresses[destination] || addresses[replyDestination]
 }
 
-// original returns the client, and what it has asked for.
+// original returns the flow's source and destination before NAT.
 func (f flow) original() (client, server netip.AddrPort) {
 	from, to := f.ends(nl.CTA_TUPLE_ORIG)
 	port := func(which uint16) uint16 { return uint16(f.number(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, which)) }
 	return netip.AddrPortFrom(from, port(nl.CTA_PROTO_SRC_PORT)), netip.AddrPortFrom(to, port(nl.CTA_PROTO_DST_PORT))
 }
 
-// number returns a nested attribute of up to four bytes, 0 if there is none.
+// number returns the nested netlink attribute at path as a big-endian integer of up to four bytes,
+// or 0 if it is missing.
 func (f flow) number(path ...uint16) (n uint32) {
 	for _, b := range f.at(path...) {
 		n = n<<8 | uint32(b)
@@ -82,7 +84,8 @@ func (f flow) protocol() uint8 {
 	return uint8(f.number(nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM))
 }
 
-// tcpState is TCP_CONNTRACK_NONE for other protocols, and for an offloaded flow.
+// tcpState returns conntrack's TCP state of the flow. It is TCP_CONNTRACK_NONE for other protocols,
+// and for an offloaded flow.
 func (f flow) tcpState() uint32 {
 	return f.number(nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)
 }
@@ -91,7 +94,7 @@ func (f flow) tcpState() uint32 {
 func (f flow) offloaded() bool { return f.number(nl.CTA_STATUS)&statusOffload != 0 }
 
 // established reports whether the flow is an open TCP connection. The kernel omits the state of an
-// offloaded flow. It offloads a connection only while that is established.
+// offloaded flow, but offloads only established connections.
 func (f flow) established() bool {
 	if f.offloaded() {
 		return f.protocol() == unix.IPPROTO_TCP
@@ -99,15 +102,17 @@ func (f flow) established() bool {
 	return f.tcpState() == nl.TCP_CONNTRACK_ESTABLISHED
 }
 
-// closed tells whether it is a TCP connection that both ends have closed, or one has reset.
+// closed reports whether the flow is a TCP connection that both ends have closed, or that was
+// reset.
 func (f flow) closed() bool {
 	state := f.tcpState()
 	return state == nl.TCP_CONNTRACK_TIME_WAIT || state == nl.TCP_CONNTRACK_CLOSE
 }
 
-// request returns one about this flow. It names the direction of the replies, which differs if the
-// client has reused its port meanwhile and got another endpoint or translated port. The entry's id
-// would not: it is a hash of the client's direction and of memory that the kernel reuses at once.
+// request builds a conntrack netlink request of type kind that addresses this flow. It identifies
+// the flow by its reply tuple, which differs if the client has since reused its port and got
+// another endpoint or SNAT port. The entry's ID would stay the same: it is a hash of the original
+// tuple and of a memory address that the kernel reuses immediately.
 func (f flow) request(kind int) *nl.NetlinkRequest {
 	request := conntrackRequest(kind, unix.NLM_F_ACK, f.family)
 	request.AddData(nl.NewRtAttr(nl.CTA_TUPLE_REPLY|unix.NLA_F_NESTED, slices.Clone(f.at(nl.CTA_TUPLE_REPLY))))
@@ -128,7 +133,7 @@ type conntrack struct{ socket *nl.SocketHandle }
 
 // openConntrack opens a socket, which the caller closes.
 func openConntrack() (conntrack, error) {
-	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER) // to no multicast group
+	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER) // joins no multicast group
 	return conntrack{&nl.SocketHandle{Socket: socket}}, err
 }
 
@@ -204,8 +209,9 @@ func changeFlows(ctx context.Context, matches func(flow) bool, change func(connt
 	return cmp.Or(err, firstErr)
 }
 
-// Connections counts the established TCP connections of some addresses that pass this node:
-// those that came by one of the links, and those that pods have made with egress.
+// Connections counts, for each of the addresses, the established TCP connections in this node's
+// conntrack table. It includes connections from clients behind the interfaces named in links, and
+// pods' connections that use the address as their egress IP.
 func (*Kernel) Connections(ctx context.Context, addresses []netip.Addr, links []string) (map[netip.Addr]int, error) {
 	inside, err := behindOtherLinks(links)
 	if err != nil {
@@ -233,14 +239,15 @@ func (*Kernel) Connections(ctx context.Context, addresses []netip.Addr, links []
 	return counts, nil
 }
 
-// behindOtherLinks returns the addresses of this node and its pods. kube-proxy translates
-// their connections to an address wherever that is announced.
+// behindOtherLinks returns the IPs of this node and its pods: local addresses, and networks
+// directly connected to any interface not in names. Their connections to a Service IP need no
+// draining, because kube-proxy DNATs them locally regardless of which node announces the IP.
 func behindOtherLinks(names []string) (*netipx.IPSet, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return nil, err
 	}
-	outer := map[int]bool{0: true} // a route without one link leads to no pod
+	outer := map[int]bool{0: true} // a route without a single interface leads to no pod
 	for _, l := range links {
 		outer[l.Attrs().Index] = slices.Contains(names, l.Attrs().Name)
 	}
@@ -258,7 +265,8 @@ func behindOtherLinks(names []string) (*netipx.IPSet, error) {
 	return set, errors.Join(err, invalid)
 }
 
-// deleteUDPFlows deletes the UDP flows that the pods have started, except flows to a Service.
+// deleteUDPFlows deletes the conntrack entries of UDP flows that originate from the given pod IPs,
+// except flows to a Service.
 func deleteUDPFlows(pods map[netip.Addr]bool) error {
 	matches := func(f flow) bool {
 		source, destination := f.ends(nl.CTA_TUPLE_ORIG)

@@ -15,8 +15,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// FlushFlows deletes the conntrack entries of some sorted targets. kube-proxy then chooses
-// an endpoint for the next packet, and an established connection is reset.
+// FlushFlows deletes the conntrack entries that lead to the targets, which are endpoints on dead
+// nodes. kube-proxy then chooses a new endpoint for the next packet, and an established connection
+// is reset. targets must be sorted, and Target.Flush selects the kinds of flows.
 func (*Kernel) FlushFlows(ctx context.Context, targets []decide.Target) error {
 	clients := ackSolicitor{}
 	defer clients.close()
@@ -33,7 +34,8 @@ func (*Kernel) FlushFlows(ctx context.Context, targets []decide.Target) error {
 	return nil
 }
 
-// shouldFlush tells whether FlushFlows deletes the flow.
+// shouldFlush reports whether the flow was DNATed to one of the sorted targets, and is of a kind
+// that the target's Flush selects for deletion.
 func (f flow) shouldFlush(targets []decide.Target) bool {
 	status := f.number(nl.CTA_STATUS)
 	if status&statusDNAT == 0 {
@@ -54,13 +56,17 @@ func (f flow) shouldFlush(targets []decide.Target) bool {
 	return targets[i].Flush == decide.AllFlows
 }
 
-// ackSolicitor has a raw socket for each family that it has needed.
+// ackSolicitor sends packets that prompt TCP clients for an ACK. It maps each address family to a
+// raw socket, opened on first use.
 type ackSolicitor map[int]int
 
-// solicitACK makes a client send an ACK, which then meets a reset. A client that waits for a
-// response sends nothing by itself, and it accepts a reset only with a sequence number that
-// conntrack does not tell. But it acknowledges any SYN in mid-stream (RFC 5961, 4.2). With the
-// flag ACK that SYN is invalid for conntrack here, so it leaves no entry.
+// solicitACK sends client a SYN-ACK that appears to come from server, so that the client sends an
+// ACK, which is then answered with a reset.
+//
+// A client that waits for a response sends nothing by itself, and accepts a reset only with the
+// right sequence number, which conntrack does not expose. But it responds to any SYN in mid-stream
+// with a challenge ACK (RFC 5961, 4.2). The ACK flag makes our packet invalid for the local
+// conntrack, so it creates no entry.
 func (s ackSolicitor) solicitACK(client, server netip.AddrPort) error {
 	return s.send(synAck(server, client), client.Addr())
 }
@@ -78,7 +84,7 @@ func (s ackSolicitor) send(packet []byte, destination netip.Addr) error {
 		}
 		s[family] = fd
 	}
-	_ = unix.Sendto(s[family], packet, 0, to) // if it is lost, the client's next packet meets the reset
+	_ = unix.Sendto(s[family], packet, 0, to) // if this is lost, the client's next packet triggers the reset
 	return nil
 }
 
@@ -88,9 +94,10 @@ func (s ackSolicitor) close() {
 	}
 }
 
-// synAck returns an IP packet without the checksum of IPv4, which the kernel fills in.
+// synAck builds an IP packet that contains a TCP SYN-ACK. It leaves the IPv4 header checksum for
+// the kernel to fill in.
 func synAck(from, to netip.AddrPort) []byte {
-	const length, hopLimit = 20, 64 // of the TCP header
+	const length, hopLimit = 20, 64 // length is the size of the TCP header
 	addresses := slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice())
 	tcp := slices.Concat(nft.Port(from.Port()), nft.Port(to.Port()), make([]byte, length-4))
 	tcp[12] = length / 4 << 4

@@ -1,24 +1,30 @@
-// Package datapath keeps the announcer's optional nftables table. With it, connections
-// survive planned moves, new ones avoid dead nodes, an address answers ping and refuses closed
-// ports, replies leave by the link of their request, and pods leave with their Service's address.
-// It also counts the traffic of each address.
+// Package datapath maintains the announcer's optional nftables rules. They provide these features:
 //
-// A Reconciler takes the snapshot and the verdicts of each pass, asks package decide what the table
-// is to contain, and has a Kernel write it. Out come the table, its routes and a report. Read
-// datapath.go first, then rules.go, which lists the parts.
+//   - Connections survive a planned move of their Service IP: the former owner lingers (connection
+//     draining), and the new owner relays their packets to it.
+//   - New connections avoid pods on dead nodes.
+//   - A Service IP responds to ping, and rejects connections to closed ports.
+//   - Replies leave through the gateway of the interface on which the request arrived.
+//   - A pod's outgoing traffic is SNATed to its Service's IP (egress).
+//   - The traffic to each Service IP is counted.
 //
-// The Reconciler has its own goroutine, because a transaction may wait for kube-proxy's. Every node
-// has entries for every address, so no move waits for nftables. Only the first BGP routes of a
-// process do: see Started. Nothing is gossiped: a new process reads back from the table which nodes
-// linger (connection draining).
+// A Reconciler takes the snapshot and the verdicts of each reconcile pass, computes the desired
+// table with package decide, and has a Kernel write the table and its routes. Read datapath.go
+// first, then rules.go, which lists the parts.
 //
-// A move writes only the elements of its address. Rules match the first packet of a connection
-// before they look anything up, so later packets meet no set, except to be counted and on a
-// gateway's link.
+// The Reconciler has its own goroutine, because an nftables transaction may wait for one of
+// kube-proxy's. Every node has entries for every address, so no move waits for nftables. Only a
+// process's first BGP routes do: see Started. Nothing is gossiped: a new process reads the
+// lingering nodes back from the kernel.
 //
-// Each feature is a part that stands alone, with its own sets and chains. If a write fails,
-// nft.Table.Try asks the kernel about each part. Those that it refuses are left out and named. A
-// new part is one function, and one line in rules.parts. docs/reference/nftables.nft shows the result.
+// A move writes only the set elements of its address. Rules check that a packet is the first of its
+// connection before any set lookup, so later packets cause no lookup, except for counting and on a
+// gateway's interface.
+//
+// Each feature is an independent part, with its own sets and chains. If a write fails,
+// nft.Table.Try tests each part separately, and the parts that the kernel rejects are omitted and
+// reported. A new part needs one function, and one line in rules.parts. docs/reference/nftables.nft
+// shows the result.
 package datapath
 
 import (
@@ -37,13 +43,14 @@ import (
 const (
 	maintainInterval = 2 * time.Second
 
-	// A node that lingers without being a member is silent when it has missed
-	// missedPingThreshold pings in a row.
+	// A lingering node that is not a gossip member is pinged every pingInterval. It counts as
+	// unreachable after missing missedPingThreshold pings in a row.
 	pingInterval        = 100 * time.Millisecond
 	missedPingThreshold = 5
 )
 
-// Host is where the table is. A Kernel is one, and documents the methods.
+// Host gives access to a node's nftables rules, routes and conntrack table. Kernel implements it,
+// and documents the methods.
 type Host interface {
 	Inherit(now time.Time) ([]decide.Entry, error)
 	Set(now time.Time, want decide.Table) error
@@ -55,16 +62,16 @@ type Host interface {
 	Traffic() (debugapi.Traffic, error)
 }
 
-// Pinger sends echo requests, and returns who has replied since the last call.
+// Pinger sends pings. Replies returns the addresses that have replied since its last call.
 type Pinger interface {
 	Request(to netip.Addr)
 	Replies() []netip.Addr
 }
 
-// Options holds the dependencies of a Reconciler. Only Pinger and Stopping are optional.
+// Options contains the dependencies of a Reconciler. Only Pinger and Stopping are optional.
 type Options struct {
 	Host   Host
-	Pinger Pinger // nil: a node lingers only while it is a member
+	Pinger Pinger // if nil, a node lingers only while it is a gossip member
 	Dead   DeadOptions
 	Kick   func() // called when Started or Works changes; must not block
 	Log    *slog.Logger
@@ -73,31 +80,31 @@ type Options struct {
 	Stopping <-chan struct{}
 }
 
-// Reconciler keeps the table in step with the plan.
+// Reconciler keeps the nftables rules in sync with the announcer's plan.
 type Reconciler struct {
 	o Options
 
-	wake, retarget   chan struct{} // for Run: there is a new pass, or there are other targets
-	passSeen         chan struct{} // for watchDead: there was a pass
-	recount, written chan struct{} // for count and for flushDeadFlows: the table was set
-	moved            chan struct{} // for flushClosedFlows: toFlush has got addresses
+	wake, retarget   chan struct{} // notify Run of a new pass, and of changed dead endpoints
+	passSeen         chan struct{} // notifies watchDead of each pass
+	recount, written chan struct{} // notify count and flushDeadFlows after a write
+	moved            chan struct{} // notifies flushClosedFlows of additions to toFlush
 
 	// Only Run's goroutine uses these.
 	plan      decide.Plan
 	snapshot  plan.Snapshot
 	history   decide.History        // nil before the first plan
-	unwatched map[string]netip.Addr // the nodes that linger without being members, and get pings
-	misses    map[string]int        // their unanswered pings in a row, the one under way included
+	unwatched map[string]netip.Addr // lingering nodes that are not members, with the IP to ping
+	misses    map[string]int        // their consecutive missed pings, including the one in flight
 
 	mu        sync.Mutex
 	pending   *pass               // the newest pass, until Run takes it
 	applying  bool                // Run has taken a pass, and has not written its table yet
-	verdicts  *plan.Verdict       // the first of the last pass; the loop reuses the list while nothing changes
-	latest    plan.Snapshot       // of the last pass, also if that has changed no verdict
-	avoidance decide.Avoidance    // the last step of watchDead
-	table     decide.Table        // what was last given to Host.Set
+	verdicts  *plan.Verdict       // identifies the last verdict slice, which is reused while nothing changes
+	latest    plan.Snapshot       // from the last pass, even if no verdict changed
+	avoidance decide.Avoidance    // the latest result of watchDead
+	table     decide.Table        // the last table passed to Host.Set
 	node      string              // this node's name; empty before the first write
-	err       error               // of the last write
+	err       error               // error of the last write
 	limits    Limits              // after the last write
 	counts    map[netip.Addr]int  // draining connections on this node, by address
 	toFlush   map[netip.Addr]bool // the addresses whose closed connections are still to be deleted
@@ -117,8 +124,9 @@ func New(o Options) *Reconciler {
 	}
 }
 
-// Observe takes the outcome of a pass. It does not block. Until there is a snapshot, the
-// table stays as an earlier process has left it.
+// Observe hands the snapshot and the verdicts of a reconcile pass to Run, which updates the
+// nftables rules. It does not block. Until the first non-empty snapshot, the rules of a previous
+// process stay unchanged.
 func (rec *Reconciler) Observe(s plan.Snapshot, verdicts []plan.Verdict) {
 	var first *plan.Verdict
 	if len(verdicts) > 0 {
@@ -145,7 +153,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// Run follows the passes until ctx ends, and leaves the table as the last one wants it.
+// Run updates the nftables rules after each observed reconcile pass, until ctx is cancelled. It
+// applies a pending pass before it returns, and leaves the rules in place.
 func (rec *Reconciler) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -166,7 +175,7 @@ func (rec *Reconciler) Run(ctx context.Context) error {
 		case <-rec.wake:
 			changed = rec.takePass()
 		case <-rec.retarget:
-			rec.takePass() // it may be the first
+			rec.takePass() // there may be no plan yet
 			changed = true
 		case <-expiry:
 			changed = true
@@ -184,8 +193,9 @@ func (rec *Reconciler) Run(ctx context.Context) error {
 	}
 }
 
-// takePass turns the pending pass into the plan, and tells whether there was one. At the first pass
-// it restores the history from the kernel.
+// takePass computes rec.plan from the latest reconcile pass queued by Observe, and reports whether
+// a pass was queued. The first time, it also restores the connection draining history from the
+// nftables table of a previous process.
 func (rec *Reconciler) takePass() bool {
 	rec.mu.Lock()
 	p := rec.pending
@@ -207,7 +217,8 @@ func (rec *Reconciler) takePass() bool {
 	return true
 }
 
-// step writes the table. It returns a timer for when the history next changes by itself, or nil.
+// step advances the connection draining history, and writes the resulting nftables table. It
+// returns a channel that fires at the history's next deadline, or nil if there is none.
 func (rec *Reconciler) step() <-chan time.Time {
 	now, silent := time.Now(), map[string]bool{}
 	for node, misses := range rec.misses {
@@ -226,7 +237,7 @@ func (rec *Reconciler) step() <-chan time.Time {
 	table.Dead = rec.avoidance.Targets
 	rec.mu.Unlock()
 	err := rec.o.Host.Set(now, table)
-	rec.recordWrite(err) // first, so that no report has the table without its limits
+	rec.recordWrite(err) // first, so that Report never sees the new table with old limits
 	rec.mu.Lock()
 	first := rec.node != rec.snapshot.Node
 	rec.table = table
@@ -245,14 +256,15 @@ func (rec *Reconciler) step() <-chan time.Time {
 	return nil
 }
 
-// Started tells whether the first write has ended. It may have failed.
+// Started reports whether the first write of the nftables rules has finished, successfully or not.
 func (rec *Reconciler) Started() bool {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	return rec.node != ""
 }
 
-// pingUnwatched sends a round of echo requests, and tells whether a node has fallen silent.
+// pingUnwatched pings the nodes that are draining connections but are no longer gossip members. It
+// reports whether any of them has missed enough pings to count as unreachable.
 func (rec *Reconciler) pingUnwatched() (silent bool) {
 	replied := map[netip.Addr]bool{}
 	if rec.o.Pinger != nil {
@@ -276,7 +288,8 @@ func (rec *Reconciler) pingUnwatched() (silent bool) {
 	return silent
 }
 
-// recordWrite keeps the outcome of a write, and logs what is new in it.
+// recordWrite stores the error and the host's limitations after an nftables write, and logs any
+// changes. It calls Options.Kick if the result of Works has changed.
 func (rec *Reconciler) recordWrite(err error) {
 	limits, worked := rec.o.Host.Limits(), rec.Works()
 	rec.mu.Lock()

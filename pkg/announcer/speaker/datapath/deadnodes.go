@@ -8,30 +8,31 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/nft"
 )
 
-// The two halves of each decide.Target. Whether a Service is spared does not depend on the
-// endpoint, nor the other way round, so they match just the targets.
+// These sets contain the two halves of each decide.Target. Whether a Service is exempt does not
+// depend on the endpoint, and vice versa, so together they match exactly the targets.
 const (
 	setDeadPorts     = "dead-ports"     // address . protocol . port
 	setDeadEndpoints = "dead-endpoints" // address
 )
 
-// deadElementTimeout is short, because a node may come back while no announcer is there to see it.
-// Maintain renews the elements, so they lapse within 6 s after the announcer stops.
+// deadElementTimeout is short, because a dead node may come back while this node's announcer is
+// down. Maintain renews the elements, so they expire within 6 s after the announcer stops.
 const deadElementTimeout = 3 * maintainInterval
 
-// toDeadPort is the priority of a packet to one of setDeadPorts, from before kube-proxy's
-// translation until after it. A rule cannot ask conntrack for the original address instead:
-// the library writes that key in an old form, on which "nft list ruleset" aborts.
+// toDeadPort is a value of "meta priority" that tags a packet to one of setDeadPorts across
+// kube-proxy's DNAT. A rule cannot match conntrack's original address instead: the library encodes
+// that key in an old form, on which "nft list ruleset" aborts.
 const toDeadPort = 0x7956_0001
 
-// toDeadPod returns the chain for a first packet for which kube-proxy has picked a dead pod.
+// toDeadPod returns the chain that handles a connection's first packet if kube-proxy has picked a
+// pod on a dead node.
 func toDeadPod() nft.Chain { return nft.Chain{Name: "dead-nodes"} }
 
-// addDeadNodes drops the first packet of a connection for which kube-proxy has chosen an endpoint
-// on a dead node. That happens before conntrack confirms the choice, so kube-proxy chooses again
-// for the client's next packet. A packet of a known connection meets no lookup.
+// addDeadNodes adds the rules that drop the first packet of a connection if kube-proxy has chosen
+// an endpoint on a dead node. The drop happens before conntrack confirms the choice, so kube-proxy
+// chooses again when the client retransmits. Packets of known connections cause no set lookup.
 //
-// addRetries takes over the SYNs of clients, if the host supports it.
+// If the host supports it, the rules of addRetries retry a client's SYN instead.
 func (r rules) addDeadNodes(l *nft.Layout) {
 	if !r.want.AvoidDeadNodes {
 		return
@@ -44,7 +45,8 @@ func (r rules) addDeadNodes(l *nft.Layout) {
 	for _, c := range []nft.Chain{afterNAT(), output()} {
 		l.Add(c, hasPriority(toDeadPort), clearPriority(), r.destination(), in(setDeadEndpoints), nft.Jump(check.Name))
 	}
-	// Any other endpoint would reset a connection in mid-stream too, and a bare ACK is not sent again.
+	// Any other endpoint would reset a mid-stream packet too, and a bare ACK is never
+	// retransmitted.
 	l.Add(check, midStream(), nft.Reset())
 	l.Add(check, nft.Drop())
 }
@@ -58,7 +60,8 @@ func (r rules) addDeadElements(out nft.Elements) {
 	}
 }
 
-// renewDead starts the timeouts of the elements again.
+// renewDead restarts the timeouts of the set elements that list endpoints on dead nodes, and their
+// Service ports.
 func (k *Kernel) renewDead() error {
 	var errs []error
 	for _, f := range families() {

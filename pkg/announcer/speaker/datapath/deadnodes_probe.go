@@ -14,20 +14,21 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// DeadOptions is what a Reconciler needs to avoid dead nodes. Only Echo is optional.
+// DeadOptions contains the dependencies for avoiding dead nodes. Only Pinger is optional.
 type DeadOptions struct {
-	// Gone returns the nodes that are gone. A pass follows each change.
+	// Gone returns the nodes that are considered dead. Each change is followed by a reconcile pass.
 	Gone     func() map[string]bool
 	Backends func(nodes map[string]bool) plan.Backends
 
 	OthersDue func() time.Time // see decide.DeadInput
 
-	// Probe connects to endpoints on those nodes, as prober.TCP.Start does.
+	// Probe starts TCP probes of endpoints on those nodes, as prober.TCP.Start does.
 	Probe  func(ctx context.Context, targets []netip.AddrPort) (wait func() []healthcheck.PortResult)
-	Pinger Pinger // not that of Options
+	Pinger Pinger // must not be the same as Options.Pinger
 }
 
-// watchDead steps decide.DeadNodes until ctx ends. It has its own goroutine, because it waits for answers.
+// watchDead runs probe rounds against dead nodes, and updates the endpoints to avoid from the
+// results, until ctx is cancelled. It has its own goroutine, because it waits for replies.
 func (rec *Reconciler) watchDead(ctx context.Context) {
 	var nodes decide.DeadNodes
 	var replies map[netip.AddrPort]healthcheck.PortResult
@@ -44,7 +45,8 @@ func (rec *Reconciler) watchDead(ctx context.Context) {
 	}
 }
 
-// toAvoid returns the last snapshot, and the nodes to avoid.
+// toAvoid returns a DeadInput with the latest snapshot, and the nodes that are dead or cannot
+// forward. It lists no nodes if AvoidDeadNodes is off.
 func (rec *Reconciler) toAvoid() decide.DeadInput {
 	rec.mu.Lock()
 	s := rec.latest
@@ -55,12 +57,13 @@ func (rec *Reconciler) toAvoid() decide.DeadInput {
 	return decide.DeadInput{Snapshot: s, Gone: rec.o.Dead.Gone(), ForwardingOff: decide.ForwardingOffMembers(s)}
 }
 
-// avoid hands the targets to Run's goroutine, and logs what is new.
+// avoid stores the endpoints to avoid, and has Run rewrite the nftables rules if they have changed.
+// It also logs the nodes' state changes.
 func (rec *Reconciler) avoid(a decide.Avoidance) {
 	rec.mu.Lock()
 	was := rec.avoidance
 	if slices.Equal(a.Targets, was.Targets) {
-		a.Targets = was.Targets // the table has this list, and one copy is enough
+		a.Targets = was.Targets // share the slice with rec.table to save memory
 	} else {
 		signal(rec.retarget)
 	}
@@ -69,8 +72,8 @@ func (rec *Reconciler) avoid(a decide.Avoidance) {
 	rec.logDead(was.Nodes, a.Nodes)
 }
 
-// logDead logs each change of a state. It leaves out nodes without endpoints, about which
-// the table does nothing.
+// logDead logs each dead node whose state differs between the previous and the current list. It
+// skips nodes without endpoints, which the nftables rules ignore.
 func (rec *Reconciler) logDead(was, is []decide.DeadNode) {
 	before := map[string]decide.DeadState{}
 	for _, n := range was {
@@ -106,9 +109,9 @@ func deadStateMessage(s decide.DeadState) string {
 	return "new connections avoid the pods of a dead node"
 }
 
-// awaitRound sends the probes of a, and returns the replies. It ends when decide.DeadProbeInterval
-// has passed and each connection has its outcome, or as soon as the nodes to avoid change.
-// While no node is watched, only the latter ends it.
+// awaitRound runs one probe round: it sends a.Probes, and returns the results. The round ends when
+// decide.DeadProbeInterval has passed and every TCP probe has finished, or as soon as the set of
+// nodes to avoid changes. While a lists no nodes, only such a change ends it.
 func (rec *Reconciler) awaitRound(ctx context.Context, in decide.DeadInput, a decide.Avoidance) map[netip.AddrPort]healthcheck.PortResult {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -132,8 +135,9 @@ func (rec *Reconciler) awaitRound(ctx context.Context, in decide.DeadInput, a de
 	return replies()
 }
 
-// probe connects to each target, or pings it if its port is 0. The returned function waits for the
-// connections, which ctx ends, and returns the replies. It may be called more than once.
+// probe starts a TCP probe of each target, or pings the target if its port is 0. The returned
+// function waits for the TCP probes, and returns all results. It may be called more than once.
+// Cancelling ctx aborts the probes.
 func (rec *Reconciler) probe(ctx context.Context, targets []netip.AddrPort) func() map[netip.AddrPort]healthcheck.PortResult {
 	pinger := rec.o.Dead.Pinger
 	if pinger != nil {
@@ -163,8 +167,9 @@ func (rec *Reconciler) probe(ctx context.Context, targets []netip.AddrPort) func
 	})
 }
 
-// flushDeadFlows deletes the conntrack entries of the targets whenever the table has got other
-// targets, until ctx ends. It has its own goroutine, because conntrack's table may be large.
+// flushDeadFlows deletes the conntrack entries that lead to endpoints on dead nodes, whenever the
+// list of those endpoints in the nftables rules has changed. It runs until ctx is cancelled, on its
+// own goroutine because the conntrack table may be large.
 func (rec *Reconciler) flushDeadFlows(ctx context.Context) {
 	var done []decide.Target
 	var retry <-chan time.Time
@@ -195,10 +200,13 @@ func (rec *Reconciler) flushDeadFlows(ctx context.Context) {
 	}
 }
 
-// avoids tells whether the part for dead nodes is in the kernel. The caller holds the mutex.
+// avoids reports whether the rules for dead nodes can take effect: the last write succeeded, and
+// the kernel has not rejected them. The caller must hold rec.mu.
 func (rec *Reconciler) avoids() bool { return rec.err == nil && !rec.lacks(debugapi.PartDeadNodes) }
 
-// reportDead returns what holds now. The caller holds the mutex.
+// reportDead returns, for the debug page, the state of the dead nodes and of the nodes whose
+// forwarding is off. It returns nothing if the rules that avoid them are not in effect. The caller
+// must hold rec.mu.
 func (rec *Reconciler) reportDead() (gone, forwardingOff []debugapi.DeadNode) {
 	if !rec.avoids() {
 		return nil, nil

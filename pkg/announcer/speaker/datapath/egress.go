@@ -9,11 +9,12 @@ import (
 )
 
 const (
-	setExits = "exits" // pod . link; see decide.Table
+	setExits = "exits" // pod . interface; see decide.Table.Exits
 )
 
-// addEgress translates what leaves by one of a pod's exits, and not by way of a node. That
-// needs no list of the cluster's networks: overlays have links of their own.
+// addEgress adds the SNAT rule that gives a pod's outgoing traffic its Service's IP. The rule
+// matches only egress interfaces, and skips traffic routed via another node. It needs no list of
+// the cluster's networks, because overlays have their own interfaces.
 func (r rules) addEgress(l *nft.Layout) {
 	if !r.want.AllowsEgress {
 		return
@@ -31,8 +32,9 @@ func (r rules) addEgress(l *nft.Layout) {
 	}
 }
 
-// addEgressVia marks the connections that would leave by a default route. An overlay would
-// hand the mark to its own packets.
+// addEgressVia adds the rules that mark pods' egress connections, so that they are routed via
+// gateway g. Only connections that would leave through an interface with a default route are
+// marked, because an overlay would copy the mark to its encapsulated packets.
 func (r rules) addEgressVia(l *nft.Layout, g decide.Gateway) {
 	m := marksOf(r.want, g.Number).egress
 	l.Declare(nft.Set{Name: setPodsVia(g.Number), Key: r.Address})
@@ -44,11 +46,13 @@ func (r rules) addEgressVia(l *nft.Layout, g decide.Gateway) {
 	for _, c := range []nft.Chain{afterFirewall(), output()} {
 		l.Add(c, m.going(original), m.setOnPacket())
 	}
-	// Only routing shows that a connection leads to a pod on a node of that link.
+	// Unmark a connection that was not SNATed. Only routing reveals that it leads to a pod on
+	// another node behind that interface.
 	l.Add(beforeSending(), state(expr.CtStateBitNEW), m.going(original), lacksStatus(statusSNAT), mark{0, m.mask}.setOnConnection(), m.takeOffPacket())
 }
 
-// leavesCluster matches the destinations that egress is for.
+// leavesCluster returns an expression that matches the destinations to which egress SNAT applies:
+// all except Nodes, the API server and the ranges in EgressExcept.
 func (r rules) leavesCluster() nft.Expr {
 	e := nft.All(r.destination(), notIn(setCluster))
 	for _, span := range r.want.EgressExcept {

@@ -12,7 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// elements returns the contents of the sets. Those of a set that the layout lacks are ignored.
+// elements returns the desired contents of the nftables sets and maps for this address family.
+// Elements of a set that is not in the layout are ignored when the table is written.
 func (r rules) elements(now time.Time) nft.Elements {
 	out := nft.Elements{}
 	for _, name := range r.want.Links {
@@ -48,7 +49,8 @@ func (r rules) elements(now time.Time) nft.Elements {
 	return out
 }
 
-// portKey is address . protocol . port. Each part of a key is padded to four bytes.
+// portKey encodes the nftables set key address . protocol . port. Each field is padded to four
+// bytes.
 func portKey(address netip.Addr, p plan.Port) []byte {
 	return slices.Concat(address.AsSlice(), []byte{p.Protocol, 0, 0, 0}, nft.Port(p.Number), []byte{0, 0})
 }
@@ -80,8 +82,8 @@ func (r rules) addEntry(out nft.Elements, e decide.Entry, now time.Time) {
 	}
 }
 
-// Inherit returns what decide.Restore needs of the entries that an earlier process has
-// left. It is for before the first Set.
+// Inherit reads the entries that a previous process has left in the nftables table, with the fields
+// that decide.Restore needs. It must be called before the first Set.
 func (k *Kernel) Inherit(now time.Time) ([]decide.Entry, error) {
 	left := map[netip.Addr]decide.Entry{}
 	var errs []error
@@ -114,7 +116,8 @@ func (k *Kernel) Inherit(now time.Time) ([]decide.Entry, error) {
 	return slices.Collect(maps.Values(left)), nil
 }
 
-// split returns the two addresses in some bytes. One that is missing is invalid.
+// split decodes two concatenated IP addresses of size bytes each. A missing address is returned as
+// invalid.
 func split(b string, size int) (first, second netip.Addr) {
 	size = min(size, len(b))
 	first, _ = netip.AddrFromSlice([]byte(b[:size]))

@@ -13,22 +13,22 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// A routing rule by source address cannot select a gateway, because kube-proxy gives a
-// reply its source only after routing. So a connection gets a mark, and hands it to its
-// packets.
+// A routing rule cannot select a gateway by source address, because a reply gets the Service IP as
+// its source only after routing, when kube-proxy's DNAT is reversed. So the connection gets a
+// conntrack mark, which is copied to its packets.
 
-// ownBit sets our marks apart from those of others that have the same low bits, such as
-// "fwmark 2", wg-quick's 0xca6c or Cilium's cluster id. It is in none of those, nor in a
-// mark of kube-proxy, kube-router, Calico, portmap or Tailscale.
+// ownBit distinguishes our marks from other programs' marks with the same low bits, such as "fwmark
+// 2", wg-quick's 0xca6c or Cilium's cluster ID. None of those has this bit set, and neither do the
+// marks of kube-proxy, kube-router, Calico, portmap and Tailscale.
 const ownBit = 0x1000
 
-// marks are the values that select one gateway.
+// marks are the firewall marks that select one gateway.
 type marks struct {
-	replies mark // of a connection that came by its link
-	egress  mark // of one that a pod makes with an address of its advertisement
+	replies mark // for connections that arrived on the gateway's interface
+	egress  mark // for pods' connections SNATed to an IP of the gateway's advertisement
 }
 
-// mark is a value in some bits.
+// mark is a firewall mark, with the mask of the bits that it occupies.
 type mark struct{ value, mask uint32 }
 
 func marksOf(want *decide.Table, number int) marks {
@@ -37,12 +37,14 @@ func marksOf(want *decide.Table, number int) marks {
 	return marks{of(2 * number), of(2*number + 1)}
 }
 
-// numberBits returns the bits that tell the gateways apart.
+// numberBits returns the mask of the firewall mark bits that identify the gateway and the kind of
+// mark.
 func numberBits(want *decide.Table) uint32 {
 	return (uint32(1)<<bits.Len(uint(2*want.Numbers+1)) - 1) << want.MarkBit
 }
 
-// ownBitOf returns 0 if the user has moved the marks up to ownBit or beyond, and so has chosen all bits.
+// ownBitOf returns ownBit, the bit that identifies our firewall marks. It returns 0 if the user has
+// moved the marks up to that bit or beyond, and so has chosen all bits explicitly.
 func ownBitOf(want *decide.Table) uint32 {
 	if numberBits(want) >= ownBit {
 		return 0
@@ -50,10 +52,11 @@ func ownBitOf(want *decide.Table) uint32 {
 	return ownBit
 }
 
-// matches compares the mark that is loaded.
+// matches returns an expression that matches if the mark in the register equals m under m's mask.
 func (m mark) matches() nft.Expr { return nft.All(masked(m.mask), nft.Equals(nft.Native(m.value)...)) }
 
-// applied changes our bits of the mark that is loaded.
+// applied returns an expression that writes m into the mark in the register, preserving the bits
+// outside m's mask.
 func (m mark) applied() nft.Expr { return nft.Bits(nft.Native(^m.mask), nft.Native(m.value)) }
 
 func (m mark) setOnConnection() nft.Expr {
@@ -64,7 +67,7 @@ func (m mark) setOnPacket() nft.Expr {
 	return nft.All(nft.Meta(expr.MetaKeyMARK), m.applied(), nft.SetMeta(expr.MetaKeyMARK))
 }
 
-// takeOffPacket matches a packet with the mark, and removes it.
+// takeOffPacket returns an expression that matches a packet marked with m, and clears that mark.
 func (m mark) takeOffPacket() nft.Expr {
 	return nft.All(nft.Meta(expr.MetaKeyMARK), m.matches(), mark{0, m.mask}.setOnPacket())
 }
@@ -72,13 +75,14 @@ func (m mark) takeOffPacket() nft.Expr {
 // original and reply are the directions of a connection.
 const original, reply = 0, 1
 
-// going matches the packets in one direction of a connection with the mark.
+// going returns an expression that matches the packets in the given direction of a connection whose
+// conntrack mark is m.
 func (m mark) going(direction byte) nft.Expr {
 	return nft.All(connection(expr.CtKeyMARK), m.matches(), connection(expr.CtKeyDIRECTION), nft.Equals(direction))
 }
 
-// setVia and setPodsVia name the sets of one gateway: the addresses of its advertisement, and
-// their pods with egress.
+// setVia returns the name of the nftables set of the Service IPs that use the gateway with this
+// number. setPodsVia does the same for the pods whose egress traffic uses it.
 func setVia(number int) string     { return fmt.Sprint("via-", number) }
 func setPodsVia(number int) string { return fmt.Sprint("pods-via-", number) }
 
@@ -86,16 +90,17 @@ func (r rules) gateways() []decide.Gateway {
 	return slices.DeleteFunc(slices.Clone(r.want.Gateways), func(g decide.Gateway) bool { return !r.Has(g.Address) })
 }
 
-// addGateways marks the connections that come by a gateway's link, and their replies.
+// addGateways adds the rules that mark connections arriving on a gateway's interface, so that their
+// replies are routed via that gateway.
 //
-// A firewall that checks the reverse path looks a packet's source up with its mark. So what
-// comes in by that link has the mark during the check, and replies get it only afterwards.
+// A firewall's reverse path check looks up a packet's source with the packet's mark. Incoming
+// packets therefore carry the mark during that check, and replies get it only afterwards.
 func (r rules) addGateways(l *nft.Layout) {
 	for _, g := range r.gateways() {
 		m := marksOf(r.want, g.Number).replies
 		l.Declare(nft.Set{Name: setVia(g.Number), Key: r.Address})
 		l.Add(beforeNAT(), arrivesBy(g.Link.Name), r.destination(), in(setVia(g.Number)), m.setOnPacket(), state(expr.CtStateBitNEW), m.setOnConnection())
-		if g.Unnumbered && g.Address.Is6() { // only our routes lead to the neighbours that answer
+		if g.Unnumbered && g.Address.Is6() { // only our routing table has a route back to these neighbours
 			const neighbourAdvertisement = 136
 			l.Add(beforeNAT(), arrivesBy(g.Link.Name), r.ICMPType(neighbourAdvertisement), m.setOnPacket())
 		}
@@ -105,8 +110,9 @@ func (r rules) addGateways(l *nft.Layout) {
 	}
 }
 
-// addGatewayICMP gives an ICMP error the source that the packet in it was for. The kernel
-// takes an address of the node, which the gateway may not expect on its link.
+// addGatewayICMP adds the rules that rewrite the source of an ICMP error sent via a gateway to the
+// Service IP that the offending packet was for. The kernel would use an address of the node, which
+// the gateway may not accept on that network.
 func (r rules) addGatewayICMP(l *nft.Layout) {
 	for _, g := range r.gateways() {
 		l.Add(output(), r.ICMPType(r.Unreachable), marksOf(r.want, g.Number).replies.going(reply), lacksStatus(statusDNAT),
@@ -114,9 +120,10 @@ func (r rules) addGatewayICMP(l *nft.Layout) {
 	}
 }
 
-// arpTable makes the kernel ask for a gateway without a sender (RFC 5227), on links that
-// have no address. It would name that of another link, which a router that checks sources
-// ignores.
+// arpTable returns the rules and set elements of the nftables table for ARP. On interfaces without
+// an address, they zero the sender IP in the kernel's ARP requests for a gateway, as in an ARP
+// probe (RFC 5227). The kernel would use another interface's address, and a router that validates
+// sources ignores such requests.
 func arpTable(want *decide.Table) ([]part, nft.Elements) {
 	const setGateways = "gateways"
 	unnumbered := slices.DeleteFunc(slices.Clone(want.Gateways), func(g decide.Gateway) bool { return !g.Unnumbered || !g.Address.Is4() })

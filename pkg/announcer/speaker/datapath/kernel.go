@@ -20,34 +20,34 @@ import (
 // TableName is the name of the tables, one for each family. Changing it is an API change.
 const TableName = "ccm-baremetal"
 
-// An element expires unless it is renewed. The time is short because a pod's address may
-// go to another pod. Entries for gateways also last while the machine may be held,
-// because its addresses are unreachable without them.
+// A set element expires unless it is renewed. The timeout is short because a pod's IP may be reused
+// by another pod. Elements for gateways last longer, by the time for which a node keeps its Service
+// IPs while its announcer is down, because the IPs are unreachable without them.
 const (
 	renewInterval  = time.Minute
 	elementTimeout = 3 * time.Minute
 )
 
-// Kernel is the tables, routes and connections of the network namespace in which its
-// methods are called. Connections, FlushFlows, FlushClosed and Traffic may be called beside the
-// others, which are for one goroutine.
+// Kernel manages the nftables tables, routes and conntrack entries of the network namespace in
+// which its methods are called. Connections, FlushFlows, FlushClosed and Traffic may be called
+// concurrently with the other methods, which must be called from one goroutine.
 type Kernel struct {
 	ip     map[nft.Family]*table
 	arp    *table
 	router router
 
-	want    *decide.Table             // of the last Set; nil before the first
+	want    *decide.Table             // from the last Set; nil before the first
 	host    sysctls                   // as the last Set read them
 	written bool                      // the last write of the tables has succeeded
-	renewed time.Time                 // when the timeouts of all elements last began
-	egress  map[netip.Addr]netip.Addr // by pod, the address that its UDP flows in conntrack have
+	renewed time.Time                 // when all elements were last renewed
+	egress  map[netip.Addr]netip.Addr // by pod, the SNAT address of its existing UDP flows
 
 	oldMarks bool // an earlier release may have marked connections without ownBit
 
 	counting atomic.Pointer[map[nft.Family]time.Time] // see noteCounters; nil before the first Set
 }
 
-// NewKernel touches nothing yet. The caller closes the Kernel.
+// NewKernel returns a Kernel without changing anything on the host. The caller must close it.
 func NewKernel() *Kernel {
 	k := &Kernel{ip: map[nft.Family]*table{}, arp: newTable(nftables.TableFamilyARP), egress: map[netip.Addr]netip.Addr{}}
 	for _, f := range families() {
@@ -56,16 +56,18 @@ func NewKernel() *Kernel {
 	return k
 }
 
-// Set makes the kernel agree with want, and goes on past an error. A part that the kernel
-// refuses is no error: see Limits. The caller must not change want afterwards.
+// Set updates the nftables tables and the policy routes to match want, and continues after errors.
+// A feature whose rules the kernel rejects is not an error: Limits reports it. The caller must not
+// modify want afterwards.
 func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	k.want = &want
 	k.host = readSysctls(want.RelayLink)
-	// A mark has its rule before a packet gets it, and keeps that until no packet does.
+	// A mark's routing rule is added before any packet gets the mark, and deleted only when no
+	// packet does.
 	routing := policyOf(k.want, k.host)
-	_ = routing.add() // what fails is tried again below, when the old routes are out of its way
+	_ = routing.add() // retried below, once conflicting old routes are deleted
 	renew := now.Sub(k.renewed) >= renewInterval
-	_ = k.upgradeMarks() // also again below, for the connections that begin meanwhile
+	_ = k.upgradeMarks() // repeated below, for connections that begin meanwhile
 	var errs []error
 	for _, f := range families() {
 		r := rules{f, k.want, k.host}
@@ -86,8 +88,9 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	return joinDistinct(append(errs, routing.add()))
 }
 
-// Maintain is Set with the same table, and costs less. It has to be called every few
-// seconds: it renews the entries, restores what somebody has flushed, and follows the sysctls.
+// Maintain keeps the table of the last Set in effect, and is cheaper than Set. It must be called
+// every few seconds: it renews the set elements, restores rules and routes that another program has
+// deleted, and adapts to changed sysctls.
 func (k *Kernel) Maintain(now time.Time) error {
 	if k.want == nil {
 		return nil
@@ -103,15 +106,15 @@ func (k *Kernel) Maintain(now time.Time) error {
 	return errors.Join(k.router.sweep(routing), routing.add())
 }
 
-// Limits is what does not work on a host, although the last write has succeeded.
+// Limits describes the features that do not work on this host even though the last write succeeded.
 type Limits struct {
 	LeftOut []debugapi.LeftOut
 	Resets  []debugapi.ResetCause
 
-	NoRetries bool // a family lacks the SYN retries, also if the cause is rp_filter
+	NoRetries bool // a family lacks SYN retries, for any reason including rp_filter
 }
 
-// Limits returns those that hold since the last Set.
+// Limits returns the features that do not work on this host, as of the last Set.
 func (k *Kernel) Limits() Limits {
 	if k.want == nil {
 		return Limits{}
@@ -119,7 +122,7 @@ func (k *Kernel) Limits() Limits {
 	return Limits{LeftOut: leftOut(k.tables()), Resets: k.resets(), NoRetries: k.lacksRetries()}
 }
 
-// tables returns all, always in the same order.
+// tables returns the IPv4, IPv6 and ARP tables, in that order.
 func (k *Kernel) tables() (all []*table) {
 	for _, f := range families() {
 		all = append(all, k.ip[f])
@@ -127,14 +130,14 @@ func (k *Kernel) tables() (all []*table) {
 	return append(all, k.arp)
 }
 
-// Close leaves all as it is.
+// Close closes the netlink sockets. The rules and routes stay in the kernel.
 func (k *Kernel) Close() {
 	for _, t := range k.tables() {
 		t.Close()
 	}
 }
 
-// explain adds what to do about an error of nftables.
+// explain wraps an nftables error with advice on how to fix it. It returns nil for nil.
 func explain(err error) error {
 	switch {
 	case err == nil:
@@ -145,14 +148,15 @@ func explain(err error) error {
 	return fmt.Errorf("set the nftables table %s: %w; this needs Linux 5.10 with nftables", TableName, err)
 }
 
-// joinDistinct says once what fails alike in both families.
+// joinDistinct joins errs without consecutive duplicates, so that an error that occurs in both
+// address families is reported once.
 func joinDistinct(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	return errors.Join(slices.CompactFunc(errs, func(a, b error) bool { return a.Error() == b.Error() })...)
 }
 
-// endFlows ends the UDP flows of pods whose address has changed. A flow keeps the source
-// that it began with, and one that sends keepalives never ends by itself.
+// endFlows deletes the UDP conntrack entries of pods whose egress IP has changed. A flow keeps its
+// initial SNAT address, and a flow with keepalives never expires.
 func (k *Kernel) endFlows() error {
 	changed := map[netip.Addr]bool{}
 	for _, pods := range []map[netip.Addr]netip.Addr{k.egress, k.want.Egress} {

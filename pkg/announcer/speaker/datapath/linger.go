@@ -13,25 +13,26 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// The sets of lingering. Rules fill all but the first.
+// The sets for lingering (connection draining). All except the first are filled by rules.
 const (
 	setRelayed = "relayed" // the keys of mapFirst: before Linux 6.5 a map cannot serve as a set
-	setFlows   = "flows"   // client . port, of the connections whose packets this node passes on
-	setSent    = "sent"    // addresses for which a packet that was passed on has just left this node
-	setBlocked = "blocked" // addresses for which one has not
+	setFlows   = "flows"   // client . port of the connections that this node relays
+	setSent    = "sent"    // addresses for which a relayed packet has just left this node
+	setBlocked = "blocked" // addresses for which a relayed packet could not leave
 	setFlooded = "flooded" // addresses whose packets have exceeded flowRate
 )
 
-// relayedTTL tells a packet that a node has passed on from a client's, which comes with more. No
-// rule raises a TTL, and after decide.MaxChain nodes enough is left to reach a pod.
+// relayedTTL is the highest TTL of a packet that another node has relayed. Packets from clients
+// arrive with a higher TTL. No rule raises a TTL, and after decide.MaxChain nodes enough is left to
+// reach a pod.
 //
-// A relayed packet cannot circle: the first node lowers its TTL to this, and from then on it only
-// goes to nodes with a greater name, whatever each node believes. See decide.Entry.
+// A relayed packet cannot loop: the first node lowers its TTL to this value, and from then on it
+// goes only to nodes whose name sorts later, even if the nodes' views differ. See decide.Entry.
 const relayedTTL = 24
 
-// A stray ACK looks like a packet of a connection that has moved, and crosses all nodes of
-// the chain. So a node begins to pass on only flowRate connections a second, after a burst.
-// The client of a real connection that is over the limit sends its packet again.
+// A stray ACK looks like a packet of a connection that has moved, and crosses all nodes of the
+// relay chain. A node therefore starts relaying at most flowRate connections per second, after an
+// initial burst. If a real connection is over the limit, its client retransmits.
 const (
 	flowRate        = 2000
 	flowBurst       = 20000
@@ -40,11 +41,12 @@ const (
 
 const (
 	sentTimeout     = 3 * time.Second // outlasts a pause of a virtual machine between two rules
-	evidenceTimeout = time.Hour       // of setBlocked and setFlooded; the messages of resets name it
+	evidenceTimeout = time.Hour       // for setBlocked and setFlooded; the messages in resets mention it
 )
 
-// addLingering passes on the packets of connections that this node does not know. A packet
-// of a known connection meets no lookup.
+// addLingering adds the rules for connection draining. They relay packets of TCP connections that
+// are not in this node's conntrack table to other nodes that serve or used to serve the IP. Packets
+// of known connections cause no set lookup.
 func (r rules) addLingering(l *nft.Layout) {
 	l.Declare(nft.Set{Name: setRelayed, Key: r.Address})
 	relay := nft.All(r.ours(), nft.Meta(expr.MetaKeyIIFNAME), in(setLinks), r.addRelay(l))
@@ -52,7 +54,7 @@ func (r rules) addLingering(l *nft.Layout) {
 	l.Add(beforeNAT(), state(expr.CtStateBitNEW), midStream(), lacksStatus(statusConfirmed), relay)
 	if r.host.strictTCP {
 		l.Add(beforeNAT(), invalid, midStream(), relay)
-	} else { // other invalid packets may be of a connection here, which another node would reset
+	} else { // other invalid packets may belong to a local connection, which another node would reset
 		l.Add(beforeNAT(), invalid, tcp, nft.TCPFlags(nft.FIN|nft.RST), nft.Differs(0), relay)
 	}
 	l.Add(beforeNAT(), invalid, r.ICMPType(r.TooBig), relay) // path MTU discovery
@@ -61,9 +63,10 @@ func (r rules) addLingering(l *nft.Layout) {
 	}
 }
 
-// addRelay returns the jump to a chain that passes a packet on. dup takes one from its TTL.
-// At the end of the chain a node that serves treats the packet as it would without the
-// table. Any other resets it, because its kube-proxy may drop it.
+// addRelay adds the chain that relays a packet to the next node that may have its connection, and
+// returns a jump to that chain. dup decrements the TTL. If no node is left, a node that serves the
+// IP processes the packet normally. Any other node resets the connection, because its kube-proxy
+// may drop the packet.
 func (r rules) addRelay(l *nft.Layout) nft.Expr {
 	relay, ttl := nft.Chain{Name: "relay"}, nft.Load(nft.Network, r.TTL, 1)
 	relayed, dropIfSent := nft.All(r.destination(), in(setRelayed)), r.addSentCheck(l)
@@ -78,7 +81,8 @@ func (r rules) addRelay(l *nft.Layout) nft.Expr {
 	return nft.Jump(relay.Name)
 }
 
-// addFlowLimit returns the jump to a chain that drops what exceeds flowRate.
+// addFlowLimit adds the chain that limits newly relayed connections to flowRate per second, and
+// drops the excess. It returns a jump to that chain.
 func (r rules) addFlowLimit(l *nft.Layout) nft.Expr {
 	l.Declare(nft.Set{Name: setFlows, Key: nftables.MustConcatSetType(r.Address, nftables.TypeInetService), Dynamic: flowIdleTimeout},
 		nft.Set{Name: setFlooded, Key: r.Address, Dynamic: evidenceTimeout})
@@ -90,13 +94,14 @@ func (r rules) addFlowLimit(l *nft.Layout) nft.Expr {
 	return nft.Jump(c.Name)
 }
 
-// addSentCheck returns the jump to a chain that drops a packet if its copy has left.
+// addSentCheck adds the chain that drops the original of a relayed packet if its copy has left the
+// node, and returns a jump to that chain.
 //
-// The copy goes untracked through the host's output rules before dup returns. If a firewall
-// drops it there, the packet goes on, and its connection is reset instead of hanging.
+// The copy passes untracked through the host's output rules before dup returns. If a firewall drops
+// it there, the original continues, so its connection is reset instead of hanging.
 func (r rules) addSentCheck(l *nft.Layout) nft.Expr {
 	l.Declare(nft.Set{Name: setSent, Key: r.Address, Dynamic: sentTimeout}, nft.Set{Name: setBlocked, Key: r.Address, Dynamic: evidenceTimeout})
-	relayed := nft.All(nft.Load(nft.Network, r.TTL, 1), nft.AtMost(relayedTTL)) // and not a retried SYN
+	relayed := nft.All(nft.Load(nft.Network, r.TTL, 1), nft.AtMost(relayedTTL)) // excludes retried SYNs
 	l.Add(beforeSending(), state(expr.CtStateBitUNTRACKED), relayed, r.ours(), r.destination(), remember(setSent))
 	c := nft.Chain{Name: "drop-if-sent"}
 	l.Add(c, r.destination(), in(setSent), nft.Drop())
@@ -104,8 +109,8 @@ func (r rules) addSentCheck(l *nft.Layout) nft.Expr {
 	return nft.Jump(c.Name)
 }
 
-// addReversePathReset resets a connection of this node whose packet another node has passed
-// on, if rp_filter is about to drop that packet.
+// addReversePathReset adds a rule that resets a draining connection on this node if strict
+// rp_filter is about to drop a packet that another node has relayed for it.
 func (r rules) addReversePathReset(l *nft.Layout) {
 	noRouteBack := nft.All(nft.Expr{&expr.Fib{Register: nft.Register, FlagSADDR: true, FlagIIF: true, FlagMARK: r.host.sourceMarks, ResultOIF: true}},
 		nft.Equals(nft.Native(0)...))
@@ -113,7 +118,8 @@ func (r rules) addReversePathReset(l *nft.Layout) {
 		r.ours(), noRouteBack, nft.Protocol(unix.IPPROTO_TCP), nft.Reset())
 }
 
-// resets returns why some lingering connections end early on this node.
+// resets returns the reasons, each with a remedy, why some draining connections end early on this
+// node.
 func (k *Kernel) resets() (causes []debugapi.ResetCause) {
 	lingers := slices.ContainsFunc(k.tables(), func(t *table) bool { return t.layout.Has(setRelayed) })
 	if lingers && k.host.strictPath && k.want.ClientLink != "" {
@@ -137,7 +143,8 @@ func (k *Kernel) resets() (causes []debugapi.ResetCause) {
 	return causes
 }
 
-// hasElements tells whether a set has any, in some family. One that cannot be read has none.
+// hasElements reports whether the named nftables set is non-empty in any address family. A set that
+// cannot be read counts as empty.
 func (k *Kernel) hasElements(set string) bool {
 	return slices.ContainsFunc(k.tables(), func(t *table) bool {
 		if !t.layout.Has(set) {

@@ -12,8 +12,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 )
 
-// part is a feature of the table. It declares all sets that its rules use, and jumps only
-// to its own chains, so it works without any other part.
+// part contains the nftables rules of one feature. It declares all sets that its rules use, and
+// jumps only to its own chains, so it works without any other part.
 type part struct {
 	name debugapi.Part
 	add  func(*nft.Layout)
@@ -26,14 +26,14 @@ func layoutOf(parts ...part) (l nft.Layout) {
 	return l
 }
 
-// table is the table of one family, with those parts that the kernel takes.
+// table is the nftables table of one family, with the parts that the kernel accepts.
 type table struct {
 	*nft.Table
-	layout  nft.Layout // of the last write that has succeeded
+	layout  nft.Layout // from the last successful write
 	refused map[debugapi.Part]refusal
 }
 
-// refusal is what the kernel has said to a part alone.
+// refusal records that the kernel rejected a part when the part was tested alone.
 type refusal struct {
 	layout nft.Layout
 	cause  *nft.Refusal
@@ -43,9 +43,10 @@ func newTable(family nftables.TableFamily) *table {
 	return &table{Table: nft.NewTable(family, TableName), refused: map[debugapi.Part]refusal{}}
 }
 
-// set writes the parts that the kernel is not known to refuse. If that fails, it asks the
-// kernel about each part, and writes the others. A part that was refused is tried again when
-// its rules change, and at each renewal, because somebody may have installed a module.
+// set writes the table with all parts that the kernel is not known to reject. If that fails, it
+// tests each part separately, and writes the accepted parts. renew restarts the timeouts of all
+// elements. A rejected part is retried when its rules change, and at each renewal, because a kernel
+// module may have been installed.
 func (t *table) set(parts []part, elements nft.Elements, renew bool) error {
 	maps.DeleteFunc(t.refused, func(name debugapi.Part, r refusal) bool {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
@@ -77,7 +78,8 @@ func (t *table) taken(parts []part) []part {
 	return slices.DeleteFunc(slices.Clone(parts), func(p part) bool { return t.refused[p.name].cause != nil })
 }
 
-// findRefused tells whether it has found any more.
+// findRefused tests each part separately against the kernel, and records the rejected parts in
+// t.refused. It reports whether it found a new one.
 func (t *table) findRefused(parts []part) (found bool) {
 	for _, p := range t.taken(parts) {
 		layout := layoutOf(p)
@@ -92,7 +94,8 @@ func (t *table) findRefused(parts []part) (found bool) {
 	return found
 }
 
-// leftOut names each part once, with what the kernel lacks for it in any of the tables.
+// leftOut returns the parts (features) that the kernel has rejected in any of the tables. Each part
+// appears once, with the kernel features that are missing for it.
 func leftOut(tables []*table) (out []debugapi.LeftOut) {
 	causes := map[debugapi.Part]nft.Refusal{}
 	for _, t := range tables {

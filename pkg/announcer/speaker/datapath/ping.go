@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	mapPings   = "pings"   // see pingKey : address
-	setPingers = "pingers" // the clients in it
+	mapPings   = "pings"   // pingKey : the Service IP that was pinged
+	setPingers = "pingers" // the clients that have an entry in mapPings
 )
 
-// addPing readdresses an echo request to the node, so that the host's firewall judges it.
-// That must not be NAT, because firewalld accepts whatever conntrack has translated. The
-// kernel's reply then gets the address that was asked for.
+// addPing adds the rules that make Service IPs respond to ping. They rewrite an echo request's
+// destination to the node's own address, so that the host's firewall filters it, and rewrite the
+// reply's source back to the Service IP. They cannot use NAT, because firewalld accepts everything
+// that conntrack has translated.
 func (r rules) addPing(l *nft.Layout) {
 	const opDelete = 2 // NFT_DYNSET_OP_DELETE
 	own := slices.IndexFunc(r.want.Own, r.Has)
@@ -39,10 +40,13 @@ func (r rules) addPing(l *nft.Layout) {
 	l.Add(pong, clearPriority())
 }
 
-// pingKey loads the key of an echo message: a hash of its client, identifier and sequence
-// number. nft must be able to load a saved ruleset. So the key passes through the packet's
-// priority, because nft 1.0 refuses those three as a key. And the last two are hashed before
-// they are stored there, because nft 1.1 refuses to store raw bytes.
+// pingKey returns an expression that loads the key of an ICMP echo packet: a hash of the client's
+// address, the identifier and the sequence number. client is the offset of that address in the IP
+// header.
+//
+// nft must be able to load a saved ruleset. The key passes through "meta priority", because nft 1.0
+// rejects those three fields as a key. The last two are hashed before they are stored there,
+// because nft 1.1 refuses to store raw bytes.
 func (r rules) pingKey(client uint32) nft.Expr {
 	hashIntoPriority := func(length int) nft.Expr {
 		hash := &expr.Hash{Type: expr.HashTypeJenkins, SourceRegister: nft.Register, DestRegister: nft.Register, Length: uint32(length), Modulus: 1<<31 - 1, Seed: 1}
@@ -53,7 +57,9 @@ func (r rules) pingKey(client uint32) nft.Expr {
 		nft.Meta(expr.MetaKeyPRIORITY))
 }
 
-// changePings adds or deletes the key that is loaded, with an address of the packet.
+// changePings returns an expression that applies operation, an update or a deletion, to the element
+// of mapPings whose key is in the register. The element's value is the IP at offset address in the
+// packet's IP header.
 func (r rules) changePings(operation, address uint32) nft.Expr {
 	return nft.Expr{
 		&expr.Payload{DestRegister: unix.NFT_REG_2, Base: nft.Network, Offset: address, Len: uint32(r.Size)},

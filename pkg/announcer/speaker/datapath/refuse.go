@@ -12,10 +12,13 @@ const (
 	setOwned = "owned" // the addresses that this node owns in layer 2 mode
 )
 
-// addClosedPorts refuses what no NAT has taken. A declared port goes on: IPVS and transparent
-// proxies take it later. So does any port of a local address: IPVS may have it for a Service
-// that is not ours, and the kernel refuses the others. Only the node that a client has
-// reached refuses, because a pod may mean a foreign host that has the address too.
+// addClosedPorts adds the rules that reject new connections to a Service IP if no DNAT rule has
+// matched them. There are three exceptions:
+//
+//   - A port that a Service declares: IPVS and transparent proxies handle it later.
+//   - Any port of a local address: IPVS may use it for a Service that is not ours, and the kernel
+//     rejects the other ports.
+//   - Packets from local pods, which may be meant for a foreign host that has the same IP.
 func (r rules) addClosedPorts(l *nft.Layout) {
 	l.Declare(r.portSet(setPorts))
 	c := nft.Chain{Name: "requests"}
@@ -28,14 +31,15 @@ func (r rules) addClosedPorts(l *nft.Layout) {
 	r.addUntranslatedReset(l)
 }
 
-// addUntranslatedReset resets a connection that the service proxy has left alone. kube-proxy gives
-// a packet of an unknown connection to some pod, which resets it. Calico's eBPF mode translates only
-// after a SYN, so a client would hang after a failover.
+// addUntranslatedReset adds a rule that resets a TCP connection to an IP that this node owns, if
+// the service proxy has not DNATed its mid-stream packet. kube-proxy sends a packet of an unknown
+// connection to some pod, which resets it. Calico's eBPF mode translates only after a SYN, so a
+// client would hang after a failover.
 //
-// The owner is about to send such a packet back to the network, where no other node has the
-// address. No working connection matches: lingering has taken its packets before routing, IPVS
-// takes them in the input hook, and a proxy that translates later is behind no link of setLinks.
-// Invalid packets are spared, because NAT also skips those of a connection that works.
+// The owner would forward such a packet back to the network, where no other node has the IP. No
+// working connection matches: draining connections are relayed before routing, IPVS takes packets
+// in the input hook, and a proxy that translates later is not behind an interface in setLinks.
+// Invalid packets are exempt, because NAT also skips the invalid packets of a working connection.
 func (r rules) addUntranslatedReset(l *nft.Layout) {
 	l.Declare(nft.Set{Name: setOwned, Key: r.Address})
 	backToNetwork := nft.All(nft.Meta(expr.MetaKeyIIFNAME), in(setLinks), nft.Meta(expr.MetaKeyOIFNAME), in(setLinks))

@@ -11,14 +11,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// Connections are counted only while this node lingers, once a second. Where conntrack's
-// table is large, counting takes no more than a twentieth of the time.
+// Connections are counted once a second, and only while this node is draining them. With a large
+// conntrack table the interval grows, so that counting takes at most a twentieth of the time.
 const (
 	countInterval = time.Second
 	countShare    = 20
 )
 
-// count keeps the counts up to date until ctx ends.
+// count periodically counts the connections that this node is draining, and stores the results in
+// rec.counts, until ctx is cancelled.
 func (rec *Reconciler) count(ctx context.Context) {
 	failed := false
 	for {
@@ -42,8 +43,9 @@ func (rec *Reconciler) count(ctx context.Context) {
 	}
 }
 
-// awaitCount waits until the next count is due, and returns false if ctx ends first. An
-// address that begins to linger is counted at once, because a drain waits for its number.
+// awaitCount waits until the draining connections should be counted again, and returns false if ctx
+// is cancelled first. A count is due when again fires, or as soon as an address that is not in
+// counted starts draining, because a node drain waits for that number.
 func (rec *Reconciler) awaitCount(ctx context.Context, counted []netip.Addr, again <-chan time.Time) bool {
 	for {
 		select {
@@ -63,12 +65,14 @@ func (rec *Reconciler) awaitCount(ctx context.Context, counted []netip.Addr, aga
 	}
 }
 
-// lingering returns the addresses whose connections this node finishes and can count, and its links.
+// lingering returns the Service IPs whose connections this node is draining, and the interfaces on
+// which clients' packets arrive. It returns nothing if the service proxy's connections cannot be
+// counted in conntrack.
 func (rec *Reconciler) lingering() (addresses []netip.Addr, links []string) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	if serviceproxy.OfLinks(rec.latest.Links).WhyNot(serviceproxy.CountConnections) != "" {
-		return nil, nil // conntrack would say that none is left
+		return nil, nil // the count would wrongly be zero
 	}
 	for _, e := range rec.lingerEntries() {
 		if slices.ContainsFunc(e.Former, func(f decide.Former) bool { return f.Node == rec.node }) {
@@ -78,20 +82,22 @@ func (rec *Reconciler) lingering() (addresses []netip.Addr, links []string) {
 	return addresses, rec.table.Links
 }
 
-// Works tells whether the last write has succeeded with egress in it, or there was none yet.
+// Works reports whether the last nftables write succeeded and the kernel has not rejected the
+// egress rules. It is true before the first write.
 func (rec *Reconciler) Works() bool {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	return rec.err == nil && !rec.lacks(debugapi.PartEgress)
 }
 
-// lacks tells whether a part is left out. The caller holds the mutex.
+// lacks reports whether the rules of part are omitted because the kernel has rejected them. The
+// caller must hold rec.mu.
 func (rec *Reconciler) lacks(part debugapi.Part) bool {
 	return slices.ContainsFunc(rec.limits.LeftOut, func(l debugapi.LeftOut) bool { return l.Part == part })
 }
 
-// lingerEntries returns the entries of the table, or none if this node cannot pass packets on.
-// The caller holds the mutex.
+// lingerEntries returns the current table's entry for each Service IP, or nil if the kernel has
+// rejected the rules for connection draining. The caller must hold rec.mu.
 func (rec *Reconciler) lingerEntries() []decide.Entry {
 	if rec.lacks(debugapi.PartLingering) {
 		return nil
@@ -99,7 +105,7 @@ func (rec *Reconciler) lingerEntries() []decide.Entry {
 	return rec.table.Entries
 }
 
-// Report returns what holds now.
+// Report returns the current state of the nftables features, for the debug page.
 func (rec *Reconciler) Report() *debugapi.Datapath {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()

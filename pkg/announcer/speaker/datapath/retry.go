@@ -27,7 +27,8 @@ import (
 // in 512 still has to wait for the client's retransmission.
 const maxRetries = 8
 
-// retriedSYN is the priority of a copy, from its creation until it is forwarded to a live pod.
+// retriedSYN is the value of "meta priority" that tags a copy, from its creation until it is
+// forwarded to a live pod.
 const retriedSYN = toDeadPort + 1
 
 // setRetryFlows has the client . port of each SYN that step 1 has exempted. The packet's priority
@@ -38,8 +39,9 @@ const setRetryFlows = "retry-flows"
 // node's ARP reply before it reaches the forward hook or causes an ICMP error.
 const retryTimeout = 4 * time.Second
 
-// addRetries adds the rules that are described above. They must precede the rules of addDeadNodes,
-// and do nothing without them. A packet of a known connection meets no lookup.
+// addRetries adds the rules that immediately retry a client's SYN if kube-proxy has picked a pod on
+// a dead node, as described at the top of this file. They must precede the rules of addDeadNodes,
+// and do nothing without them. Packets of known connections cause no set lookup.
 func (r rules) addRetries(l *nft.Layout) {
 	copiesAreDropped := r.Size == 4 && r.host.strictLoopback
 	if !r.want.AvoidDeadNodes || copiesAreDropped {
@@ -77,12 +79,12 @@ func (r rules) addRetries(l *nft.Layout) {
 	l.Add(filter("input", unix.NF_INET_LOCAL_IN, math.MinInt32), hasPriority(retriedSYN), retry)
 }
 
-// addRetryChain returns the jump to a chain that replaces a SYN by its copy, or only drops it
-// after maxRetries.
+// addRetryChain adds the chain that drops a SYN and reinjects a copy through lo, with the original
+// destination. After maxRetries the chain only drops. The result is a jump to that chain.
 //
-// The TTL counts the retries, because each pass through the host decrements it. It is first
-// lowered to a fixed value, and a copy's TTL stays above relayedTTL. The packet mark carries the
-// connection mark, which selects the gateway for the replies, to the new conntrack entry.
+// The TTL counts the retries, because each pass through the host decrements it. It is first lowered
+// to a fixed value, and a copy's TTL stays above relayedTTL. The packet mark carries the connection
+// mark, which selects the gateway for the replies, to the new conntrack entry.
 func (r rules) addRetryChain(l *nft.Layout) nft.Expr {
 	const firstTTL = relayedTTL + maxRetries
 	const destinationPort, checksum = 2, 16 // offsets in the TCP header
@@ -101,13 +103,14 @@ func (r rules) addRetryChain(l *nft.Layout) nft.Expr {
 	return nft.Jump(c.Name)
 }
 
-// unconfirmedDNAT matches a connection whose destination is translated, and whose first packet has
-// not left the host yet.
+// unconfirmedDNAT returns an expression that matches a DNATed connection that conntrack has not
+// confirmed, because its first packet has not left the host yet.
 func unconfirmedDNAT() nft.Expr {
 	return nft.All(connection(expr.CtKeySTATUS), masked(statusDNAT|statusConfirmed), nft.Equals(nft.Native(statusDNAT)...))
 }
 
-// lacksRetries reports whether a family has addresses, but not the rules of addRetries.
+// lacksRetries reports whether the table of an address family has Service IPs, but lacks the rules
+// that retry SYNs to dead pods.
 func (k *Kernel) lacksRetries() bool {
 	return slices.ContainsFunc(k.tables(), func(t *table) bool { return t.layout.Has(setAddresses) && !t.layout.Has(setRetryFlows) })
 }

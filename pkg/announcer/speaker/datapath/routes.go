@@ -15,15 +15,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// How our rules and routes are recognized. The manual names the numbers.
+// These numbers identify our routing rules and routes. They are documented in the manual.
 const (
 	routeProtocol = 79
-	rulePriority  = 7956  // and the next one
+	rulePriority  = 7956  // rulePriority+1 is used too
 	tableBase     = 79560 // plus the number of the gateway
 )
 
-// policy is the routing rules and routes of all gateways. They cannot lapse, but only
-// packets that the table has marked meet them.
+// policy contains the routing rules and routes of all gateways. They never expire, but apply only
+// to packets that our nftables rules have marked.
 type policy struct {
 	rules  []netlink.Rule
 	routes []netlink.Route
@@ -50,8 +50,8 @@ func policyOf(want *decide.Table, host sysctls) policy {
 		}
 		p.rules = append(p.rules, rule(rulePriority+1, m.replies, table))
 		if host.sourceMarks && g.Address.Is4() {
-			// rp_filter looks a reply's source up with its mark, as if it came by the link by
-			// which it is going to leave. That lookup must find the pod.
+			// rp_filter looks up a reply's source with the reply's mark, as if the packet had
+			// arrived on its outgoing interface. That lookup must find the pod.
 			reverse := rule(rulePriority, m.replies, unix.RT_TABLE_MAIN)
 			reverse.IifName = g.Link.Name
 			reverse.SuppressPrefixlen = 0
@@ -76,12 +76,13 @@ func policyOf(want *decide.Table, host sysctls) policy {
 	return p
 }
 
-// router keeps a policy in the kernel.
+// router removes outdated routing rules and routes from the kernel.
 type router struct {
-	swept *policy // all others of ours are gone; nil: an earlier process may have left some
+	swept *policy // the policy of the last successful sweep; nil before the first
 }
 
-// sweep deletes what is ours and not in want.
+// sweep deletes our routing rules and routes that are not in want. It does nothing if want has not
+// changed since the last successful sweep.
 func (r *router) sweep(want policy) error {
 	if r.swept != nil && reflect.DeepEqual(*r.swept, want) {
 		return nil
@@ -93,8 +94,9 @@ func (r *router) sweep(want policy) error {
 	return err
 }
 
-// add adds what is missing. The kernel drops routes with their link, and network managers
-// drop rules that they do not know.
+// add installs the policy's routes and routing rules, unless they exist. It must be called
+// repeatedly: the kernel deletes routes when their interface goes down, and network managers delete
+// unfamiliar rules.
 func (p policy) add() error {
 	var errs []error
 	for _, route := range p.routes {
@@ -110,7 +112,7 @@ func (p policy) add() error {
 	return errors.Join(errs...)
 }
 
-// sweepRules deletes those of ours that are not in the policy.
+// sweepRules deletes the routing rules that an announcer has installed and that are not in p.
 func (p policy) sweepRules() error {
 	var errs []error
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
@@ -135,7 +137,7 @@ func (p policy) sweepRules() error {
 	return nil
 }
 
-// sweepRoutes deletes those of ours that are not in the policy.
+// sweepRoutes deletes the routes that an announcer has installed and that are not in p.
 func (p policy) sweepRoutes() error {
 	routes, err := netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Protocol: routeProtocol}, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
 	errs := []error{err}
@@ -144,7 +146,7 @@ func (p policy) sweepRoutes() error {
 		if ours && !slices.ContainsFunc(p.routes, func(r netlink.Route) bool {
 			return r.Table == have.Table && r.LinkIndex == have.LinkIndex && r.Dst.String() == have.Dst.String() && r.Gw.Equal(have.Gw)
 		}) {
-			have.Flags = 0 // the kernel refuses those that it has set itself
+			have.Flags = 0 // the kernel rejects flags that it has set itself
 			errs = append(errs, netlink.RouteDel(&have))
 		}
 	}

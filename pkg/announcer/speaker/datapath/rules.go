@@ -13,16 +13,16 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/speaker/datapath/decide"
 )
 
-// The sets that several parts use. The next process reads those of rules.state, also if it
-// is of an earlier release, so their names and types must stay.
+// The sets that several parts use. The next process, which may be of an earlier release, reads the
+// sets in rules.state, so their names and types must not change.
 const (
-	setAddresses = "addresses" // all that are announced, or linger
-	setLinks     = "links"     // see decide.Table
-	setCluster   = "cluster"   // the same
-	setServed    = "served"    // by this node
+	setAddresses = "addresses" // Service IPs that are announced or draining
+	setLinks     = "links"     // see decide.Table.Links
+	setCluster   = "cluster"   // see decide.Table.Cluster
+	setServed    = "served"    // Service IPs that this node serves
 	mapFirst     = "first"     // address : node; see decide.Entry
-	mapNext      = "next"      // the same
-	setFormer    = "former"    // address . node, until it ends to linger; no rule reads it
+	mapNext      = "next"      // address : node; see decide.Entry
+	setFormer    = "former"    // address . node, expiring when draining ends; no rule reads it
 	mapEgress    = "egress"    // pod : address
 )
 
@@ -35,10 +35,12 @@ const (
 	statusOffload   = 1 << 14
 )
 
-// arrival and the next functions return the base chains, in the order of a packet's way.
-// Fragments are joined at the priority -400, and raw rules begin at -300. conntrack has -200, and
-// kube-proxy translates destinations at -100. It and CNIs translate sources at 100. firewalld
-// checks the reverse path of IPv6 at 10. Firewalls filter from 0 on.
+// arrival returns our first base chain in the prerouting hook. The following functions return the
+// other base chains, in the order in which a packet traverses them.
+//
+// The priorities fit in between other users of netfilter. Fragments are reassembled at -400, and
+// raw rules begin at -300. conntrack runs at -200, and kube-proxy's DNAT at -100. kube-proxy and
+// CNIs apply SNAT at 100. firewalld checks the IPv6 reverse path at 10. Firewalls filter from 0 on.
 func arrival() nft.Chain         { return filter("arrival", unix.NF_INET_PRE_ROUTING, -350) }
 func beforeNAT() nft.Chain       { return filter("before-nat", unix.NF_INET_PRE_ROUTING, -150) }
 func afterNAT() nft.Chain        { return filter("after-nat", unix.NF_INET_PRE_ROUTING, -90) }
@@ -61,15 +63,15 @@ func filter(name string, hook nftables.ChainHook, priority nftables.ChainPriorit
 	return nft.Chain{Name: name, Hook: nft.Filter(hook, priority)}
 }
 
-// rules makes the table of one family.
+// rules builds the nftables table of one address family.
 type rules struct {
 	nft.Family
 	want *decide.Table
 	host sysctls
 }
 
-// parts returns none for a family without addresses. Where two parts add rules to one
-// chain, those of the first come first.
+// parts returns the features that make up this family's table, or nil if the family has no Service
+// IPs. If two parts add rules to the same chain, the earlier part's rules come first.
 func (r rules) parts() []part {
 	if !slices.ContainsFunc(r.want.Entries, func(e decide.Entry) bool { return r.Has(e.Address) }) {
 		return nil
@@ -93,7 +95,8 @@ func (r rules) parts() []part {
 	}
 }
 
-// state returns the sets that a table has whichever parts it lacks.
+// state returns the sets that every table declares, regardless of which parts the kernel accepts.
+// The next process restores its state from them.
 func (r rules) state() []nft.Set {
 	a := r.Address
 	return []nft.Set{
@@ -107,18 +110,19 @@ func (r rules) state() []nft.Set {
 	}
 }
 
-// ours matches packets to one of our addresses.
+// ours returns an expression that matches packets to one of our Service IPs.
 func (r rules) ours() nft.Expr { return nft.All(r.destination(), in(setAddresses)) }
 
 func (r rules) source() nft.Expr      { return nft.Load(nft.Network, r.Source, r.Size) }
 func (r rules) destination() nft.Expr { return nft.Load(nft.Network, r.Destination, r.Size) }
 
-// sourcePort loads the key address . port.
+// sourcePort returns an expression that loads the packet's source IP and port as a set key.
 func (r rules) sourcePort() nft.Expr {
 	return nft.All(r.source(), nft.Expr{&expr.Payload{DestRegister: r.behindAddress(), Base: nft.Transport, Len: 2}})
 }
 
-// destinationPort loads the key of a portSet.
+// destinationPort returns an expression that loads the packet's destination IP, protocol and port
+// as the key of a portSet.
 func (r rules) destinationPort() nft.Expr {
 	return nft.All(r.destination(), nft.Expr{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r.behindAddress()},
@@ -126,7 +130,7 @@ func (r rules) destinationPort() nft.Expr {
 	})
 }
 
-// portSet returns a set of address . protocol . port.
+// portSet returns the declaration of an nftables set with the key address . protocol . port.
 func (r rules) portSet(name string) nft.Set {
 	return nft.Set{Name: name, Key: nftables.MustConcatSetType(r.Address, nftables.TypeInetProto, nftables.TypeInetService)}
 }
@@ -135,7 +139,8 @@ func (r rules) storeAddress(offset uint32) nft.Expr {
 	return nft.Store(nft.Network, offset, r.Size, nft.Checksums{At: r.Checksum, Pseudo: r.ICMP == unix.IPPROTO_ICMPV6})
 }
 
-// behindAddress is the register for the second part of a key that begins with an address.
+// behindAddress returns the nftables register for the second field of a concatenated key whose
+// first field is an IP address.
 func (r rules) behindAddress() uint32 { return unix.NFT_REG32_00 + uint32(r.Size/4) }
 
 func families() []nft.Family {
@@ -150,17 +155,19 @@ func notIn(set string) nft.Expr {
 	return nft.Expr{&expr.Lookup{SourceRegister: nft.Register, SetName: set, Invert: true}}
 }
 
-// mapped loads what a map has for the key that is loaded, and ends the rule if it has nothing.
+// mapped returns an expression that replaces the key in the register with its value in the named
+// map. The rule stops matching if the key is missing.
 func mapped(name string) nft.Expr {
 	return nft.Expr{&expr.Lookup{SourceRegister: nft.Register, SetName: name, DestRegister: nft.Register, IsDestRegSet: true}}
 }
 
-// remember adds the key that is loaded to a dynamic set, or starts its timeout again.
+// remember returns an expression that adds the key in the register to a dynamic set, or restarts
+// the key's timeout.
 func remember(set string) nft.Expr {
 	return nft.Expr{&expr.Dynset{SetName: set, Operation: unix.NFT_DYNSET_OP_UPDATE, SrcRegKey: nft.Register}}
 }
 
-// midStream matches a TCP packet without SYN.
+// midStream returns an expression that matches TCP packets without the SYN flag.
 func midStream() nft.Expr {
 	return nft.All(nft.Protocol(unix.IPPROTO_TCP), nft.TCPFlags(nft.SYN), nft.Equals(0))
 }
@@ -171,7 +178,8 @@ func arrivesBy(link string) nft.Expr {
 
 func connection(key expr.CtKey) nft.Expr { return nft.Expr{&expr.Ct{Key: key, Register: nft.Register}} }
 
-// setConnection stores the loaded value in the packet's conntrack entry.
+// setConnection returns an expression that stores the register in the field key of the packet's
+// conntrack entry.
 func setConnection(key expr.CtKey) nft.Expr {
 	return nft.Expr{&expr.Ct{Key: key, Register: nft.Register, SourceRegister: true}}
 }

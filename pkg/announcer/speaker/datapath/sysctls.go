@@ -26,7 +26,8 @@ func readSysctls(relayLink string) sysctls {
 	}
 }
 
-// sysctl returns a number below /proc/sys/net, or -1 if it cannot be read.
+// sysctl returns the integer value of the file name under /proc/sys/net, or -1 if it cannot be
+// read.
 func sysctl(name string) int {
 	text, err := os.ReadFile("/proc/sys/net/" + name)
 	if err != nil {

@@ -15,26 +15,27 @@ import (
 )
 
 const (
-	setTraffic  = "traffic"   // addresses that have had packets, each with a counter; a rule fills it
+	setTraffic  = "traffic"   // a counter for each Service IP with traffic; filled by a rule
 	setNodeMACs = "node-macs" // see decide.Table
 )
 
-// trafficTimeout is how long a counter outlasts its last packet. Prometheus misses the first packets
-// of a new counter, so an address that is idle overnight must keep its own.
+// trafficTimeout is how long a counter is kept after its last packet. Prometheus misses the first
+// packets of a new counter, so the counter must survive an idle night.
 const trafficTimeout = 24 * time.Hour
 
-// addTraffic counts the packets that clients send to each address. A packet of a lingering
-// connection counts where it arrives first, and not again on the node that it is passed on to.
+// addTraffic adds the rules that count the packets from clients to each Service IP. A packet of a
+// draining connection is counted on the node where it first arrives, and not again after it is
+// relayed.
 //
-// Nodes are known by their MACs too, because a probe comes from the address of the link that it
-// is sent on, which no other node knows.
+// Traffic from nodes is excluded by MAC as well as by IP, because a node's probe has the source IP
+// of its outgoing interface, which the other nodes cannot look up.
 func (r rules) addTraffic(l *nft.Layout) {
 	l.Declare(nft.Set{Name: setCluster, Key: r.Address}, nft.Set{Name: setNodeMACs, Key: nftables.TypeEtherAddr},
 		nft.Set{Name: setTraffic, Key: r.Address, Dynamic: trafficTimeout})
 	c := nft.Chain{Name: "count-traffic"}
 	notRelayed := nft.All(nft.Load(nft.Network, r.TTL, 1), nft.Exceeds(relayedTTL))
 	l.Add(arrival(), r.ours(), notRelayed, nft.Meta(expr.MetaKeyIIFNAME), in(setLinks), r.source(), notIn(setCluster), nft.Jump(c.Name))
-	if r.ICMP == unix.IPPROTO_ICMPV6 { // a router checks its neighbours even while it filters all clients
+	if r.ICMP == unix.IPPROTO_ICMPV6 { // a router sends solicitations even while it blocks all clients
 		const neighbourSolicitation = 135
 		l.Add(c, r.ICMPType(neighbourSolicitation), nft.Return())
 	}
@@ -44,7 +45,8 @@ func (r rules) addTraffic(l *nft.Layout) {
 	})
 }
 
-// noteCounters tells Traffic which tables have counters, and since when.
+// noteCounters records which address families have traffic counters, and since when, so that
+// Traffic can read them from another goroutine.
 func (k *Kernel) noteCounters() {
 	since := map[nft.Family]time.Time{}
 	for f, t := range k.ip {
@@ -55,11 +57,12 @@ func (k *Kernel) noteCounters() {
 	k.counting.Store(&since)
 }
 
-// Traffic reads the counters, and fills in Addresses and Period. It is for after the first Set.
+// Traffic reads the counters of each Service IP from the kernel, and fills in Addresses and Period.
+// It must not be called before the first Set.
 func (k *Kernel) Traffic() (debugapi.Traffic, error) {
 	out := debugapi.Traffic{Period: trafficTimeout}
 	for f, since := range *k.counting.Load() {
-		reader := nft.NewTable(f.Table, TableName) // the sockets of k.ip are for the goroutine that writes
+		reader := nft.NewTable(f.Table, TableName) // the sockets in k.ip belong to the writing goroutine
 		counts, err := reader.ReadCounts(setTraffic)
 		reader.Close()
 		if err != nil {
@@ -76,8 +79,8 @@ func (k *Kernel) Traffic() (debugapi.Traffic, error) {
 	return out, nil
 }
 
-// Traffic returns what the kernel has counted until now, or why it has not. Nothing else reads
-// the counters.
+// Traffic returns the current packet and byte counters of each Service IP. If they are unavailable,
+// NotCounted contains the reason. The counters are read from the kernel only here.
 func (rec *Reconciler) Traffic() debugapi.Traffic {
 	if why := rec.whyNotCounted(); why != "" {
 		return debugapi.Traffic{NotCounted: why}
@@ -89,7 +92,7 @@ func (rec *Reconciler) Traffic() debugapi.Traffic {
 	return traffic
 }
 
-// whyNotCounted returns "" if the table counts.
+// whyNotCounted returns why the nftables rules are not counting traffic, or "" if they are.
 func (rec *Reconciler) whyNotCounted() string {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()

@@ -7,11 +7,12 @@ import (
 	"slices"
 )
 
-// setOfFirstLayout is only in the tables of releases whose marks lacked ownBit.
+// setOfFirstLayout is a set that exists only in the tables of releases whose marks lacked ownBit.
 const setOfFirstLayout = "leaving"
 
-// upgradeMarks adds ownBit to the connections of our addresses that such a release has
-// marked. Its rules ignore that bit, so they work until the table is replaced, and after a rollback.
+// upgradeMarks adds ownBit to the conntrack marks that an older release has set, without that bit,
+// on connections of our Service IPs. The older release's rules ignore the bit, so they keep working
+// until the table is replaced, and after a rollback.
 func (k *Kernel) upgradeMarks() error {
 	if !k.oldMarks || len(k.want.Gateways) == 0 || ownBitOf(k.want) == 0 {
 		return nil

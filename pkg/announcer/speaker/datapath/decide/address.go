@@ -1,10 +1,10 @@
-// Package decide computes what a node's nftables table is to contain. It takes the snapshot and the
-// verdicts of a pass, and the replies to probes, and returns a Table. It is pure. Read entries.go
-// first. history.go says which nodes linger (connection draining), and deadnodes.go which are
-// avoided.
+// Package decide computes the desired contents of a node's nftables table. It takes the snapshot
+// and the verdicts of a reconcile pass, and the results of probes, and returns a Table. It is pure.
+// Read entries.go first. history.go tracks which nodes linger (connection draining), and
+// deadnodes.go which nodes are avoided.
 //
-// Every node has entries for every announced address, also for those that it does not
-// serve. So an entry is there before the address arrives, and no announcement waits.
+// Every node has entries for every announced address, including addresses that it does not serve.
+// An entry therefore exists before the address moves to the node, and no announcement has to wait.
 package decide
 
 import (
@@ -15,23 +15,25 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Plan is the outcome of a pass, with what the table needs of each address.
+// Plan is the result of a reconcile pass, with the details of each Service IP that the nftables
+// rules need.
 type Plan struct {
 	snapshot  plan.Snapshot
 	verdicts  []plan.Verdict
 	addresses []address // one for each verdict
 }
 
-// address is what the plan and the configuration say of one address.
+// address combines the verdict and the configuration for one Service IP.
 type address struct {
 	*plan.Verdict
-	Ports    []plan.Port   // of all Services on it; may repeat
+	Ports    []plan.Port   // of all Services that share the IP; may contain duplicates
 	Serving  []string      // see plan.Serving
-	Linger   time.Duration // the shortest of its advertisements
-	Gateways []int         // the numbers of those that select this node, and have a gateway in its family
+	Linger   time.Duration // the shortest draining time among the IP's advertisements
+	Gateways []int         // numbers of the gateways that apply to the IP on this node
 }
 
-// NewPlan takes verdicts that were decided from s.
+// NewPlan collects the serving nodes, ports, draining time and gateways of each Service IP in
+// verdicts, which must have been computed from s.
 func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 	out := make([]address, len(verdicts))
 	for i, nodes := range plan.Serving(s, verdicts) {
@@ -51,7 +53,9 @@ func NewPlan(s plan.Snapshot, verdicts []plan.Verdict) Plan {
 	return Plan{s, verdicts, out}
 }
 
-// add takes in one of the Services on the address.
+// add merges one Service that uses the address into a: its ports, and the draining time and
+// gateways of its advertisements. numbers contains each advertisement's gateway number on this
+// node, or 0.
 func (a *address) add(svc *plan.Service, c config.Config, numbers []int) {
 	a.Ports = append(a.Ports, svc.Ports...)
 	pool, _ := c.PoolOf(a.Address)

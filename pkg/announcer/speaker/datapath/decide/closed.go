@@ -9,12 +9,12 @@ import (
 // timeWait is how long conntrack keeps the entry of a closed connection, by default.
 const timeWait = 2 * time.Minute
 
-// ClosedToFlush returns the addresses whose closed connections a node deletes from conntrack, after
-// the Step that led from before to h.
+// ClosedToFlush returns the addresses whose closed connections node should delete from conntrack,
+// because the addresses have moved in the Step from before to h.
 //
-// After a move, a client may use the port of such a connection for a new one through another node.
-// The next move can lead its packets to this node. conntrack takes them for invalid packets of the
-// closed connection, so they are not passed on, and the new connection hangs.
+// After a move, a client may reuse the port of such a connection for a new connection through
+// another node. The next move can bring its packets to this node. conntrack mistakes them for
+// invalid packets of the closed connection, so they are not relayed, and the new connection hangs.
 func (h History) ClosedToFlush(node string, before History) map[netip.Addr]bool {
 	addresses := map[netip.Addr]bool{}
 	for address, was := range before {
@@ -35,8 +35,8 @@ func flushes(node string, was, is Holders) bool {
 	case !was.includes(node), slices.Equal(before, after):
 		return false
 	case slices.Contains(before, node) && slices.Contains(after, node):
-		// With BGP, the router may hash anew. One move does no harm, and a flush on a node
-		// that gets new connections could meet a client that is just reusing a port.
+		// With BGP, the router may rehash its ECMP flows. A single move does no harm, and a flush
+		// on a node that gets new connections could race with a client that is reusing a port.
 		return is.Moved.Sub(was.Moved) < timeWait
 	}
 	return true

@@ -10,69 +10,74 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// DeadProbeInterval is how often DeadNodes wants a Step while it watches a node. An endpoint that
-// answers again is used within two rounds.
+// DeadProbeInterval is the length of a probe round: how often DeadNodes.Step must be called while a
+// node is tracked. An endpoint that responds again is back in use within two rounds.
 const DeadProbeInterval = 400 * time.Millisecond
 
 const (
-	// A machine may only be paused. Its answered UDP flows move after a silence of udpSilenceThreshold,
-	// and its established connections are reset after one of resetSilenceThreshold. Both also wait for
-	// nodes.deadAfter, as marks do.
+	// An unreachable node may only be paused. Its UDP flows that have seen a reply therefore move
+	// only after udpSilenceThreshold, and its established connections are reset after
+	// resetSilenceThreshold. Both also wait for nodes.deadAfter, like the controller before it
+	// marks pods not ready.
 	udpSilenceThreshold   = 1500 * time.Millisecond
 	resetSilenceThreshold = 10 * time.Second
 
-	// An endpoint that has answered is probed again after reprobeDelay. The node is avoided
-	// again if none has answered for answerTimeout.
+	// An endpoint that has responded is probed again after reprobeDelay. The node is avoided again
+	// if no endpoint has responded for answerTimeout.
 	reprobeDelay  = 2 * time.Second
 	answerTimeout = 4 * time.Second
 
-	// staleEndpointPeriod is how long kube-proxy may use endpoints that are not ready, because its
-	// watch led to the dead machine.
+	// staleEndpointPeriod is how long kube-proxy may keep using endpoints that are not ready,
+	// because its watch was connected to an API server on the dead node.
 	staleEndpointPeriod = 2 * time.Minute
 
-	// gatewayReplyTimeout lets one echo reply get lost.
+	// gatewayReplyTimeout is long enough to tolerate one lost ping.
 	gatewayReplyTimeout = 5 * DeadProbeInterval / 2
 
 	maxProbesPerRound = 4 // endpoints of a node, or gateways
 )
 
-// DeadState says what the table does about a node that is gone, or is ForwardingOff. Changing one is an API change.
+// DeadState describes how the nftables rules treat a node that is dead or has forwarding off.
+// Changing a value is an API change.
 type DeadState string
 
 // The states.
 const (
-	Unsure    DeadState = "Unsure"    // new connections avoid it, but this node may be the one that is cut off
-	Avoided   DeadState = "Avoided"   // new connections avoid it, and the others stay until it has been silent for long enough
-	Reset     DeadState = "Reset"     // new connections avoid it, and the others have been reset
-	Answering DeadState = "Answering" // one of its endpoints answers, so all get their packets
-	Over      DeadState = "Over"      // Kubernetes took its endpoints out long ago
+	Unsure    DeadState = "Unsure"    // new connections avoid the node, but the local node may be cut off instead
+	Avoided   DeadState = "Avoided"   // new connections avoid the node; existing ones are not reset yet
+	Reset     DeadState = "Reset"     // new connections avoid the node, and existing ones have been reset
+	Answering DeadState = "Answering" // an endpoint on the node responds, so the node is not avoided
+	Over      DeadState = "Over"      // Kubernetes removed the node's endpoints long ago
 
-	// NoForwarding: the node lives, and is ForwardingOff. New connections avoid it, and the others stay.
+	// NoForwarding means that the node is alive, but has forwarding off. New connections avoid it,
+	// and existing connections stay.
 	NoForwarding DeadState = "NoForwarding"
 )
 
-// deadFacts are what one step shows of a node that is gone.
+// deadFacts contains the inputs to one state transition of a dead node.
 type deadFacts struct {
-	forwardingOff bool // it is not gone, but ForwardingOff
+	forwardingOff bool // the node is alive, but has forwarding off
 
-	answered  bool // one of its endpoints has accepted a connection, or answered an echo request
-	alive     bool // its machine has answered an echo request, or an endpoint has refused a connection
-	ready     bool // a slice has a ready endpoint on it
-	connected bool // this node's own network works: see DeadNodes.connected
+	answered  bool // an endpoint has accepted a connection, or replied to a ping
+	alive     bool // the node has replied to a ping, or an endpoint has refused a connection
+	ready     bool // an EndpointSlice lists a ready endpoint on the node
+	connected bool // the local node's network works; see DeadNodes.connected
 
 	inState   time.Duration
 	silence   time.Duration // see deadNode
 	deadAfter time.Duration // nodes.deadAfter
 }
 
-// silentFor tells whether the silence has lasted for some time, and is too long for a pause
-// that marks would sit out. The last replies are to probes that are one round old.
+// silentFor reports whether the node has been unreachable for at least d, and also for longer than
+// both nodes.deadAfter and udpSilenceThreshold, which rules out a short pause. The second condition
+// adds one probe round, because the latest results are that old.
 func (f deadFacts) silentFor(d time.Duration) bool {
 	return f.silence >= d && f.silence >= max(f.deadAfter, udpSilenceThreshold)+DeadProbeInterval
 }
 
-// flowsToFlush returns the flows that end in a state. A client whose flow has had no answer loses
-// nothing by that. Ending any other flow cannot be undone.
+// flowsToFlush returns which conntrack entries to delete for a dead node in state s. Flows that
+// have seen no reply are always deleted, because their clients lose nothing. Deleting any other
+// flow cannot be undone.
 func (f deadFacts) flowsToFlush(s DeadState) Flows {
 	switch {
 	case s == Reset:
@@ -83,14 +88,16 @@ func (f deadFacts) flowsToFlush(s DeadState) Flows {
 	return UnansweredFlows
 }
 
-// deadTable has the changes of state. The first row that fits applies. An empty from is any state.
+// deadTable lists the state transitions. The first matching row applies. An empty from matches any
+// state.
 var deadTable = []struct {
 	from DeadState
 	when func(deadFacts) bool
 	to   DeadState
 }{
 	{"", func(f deadFacts) bool { return f.answered }, Answering},
-	// This row keeps such a node from ever being Over: it may get new pods.
+	// This row keeps a node with forwarding off from ever reaching Over, because it may get new
+	// pods.
 	{"", func(f deadFacts) bool { return f.forwardingOff && f.inState >= answerTimeout }, NoForwarding},
 	{"", func(f deadFacts) bool { return !f.ready && f.inState >= staleEndpointPeriod }, Over},
 	{Answering, func(f deadFacts) bool { return f.inState >= answerTimeout }, Unsure},
@@ -100,15 +107,17 @@ var deadTable = []struct {
 	{Reset, func(f deadFacts) bool { return f.alive }, Avoided},
 }
 
-// DeadNodes follows the nodes that are gone, and the members that are ForwardingOff. Its zero value knows of none.
+// DeadNodes tracks the nodes that are dead, and the members that have forwarding off. The zero
+// value is ready to use.
 //
-// What cannot be undone needs direct evidence. That a node is gone is enough to drop the first
-// packet of a connection, and a pod that accepts a connection overrules that verdict. A flow that
-// has had an answer ends only after the machine and its pods were probed, and gave no reply at all.
-// For the same reason, any former owner lingers until its machine is silent: see History.
+// Irreversible actions need direct evidence. The failure detector's verdict is enough to drop the
+// first packet of a connection, and a pod that accepts a connection overrules it. A flow that has
+// seen a reply is deleted only after the node and its pods were probed and did not respond at all.
+// For the same reason, a former owner keeps draining its connections until it stops replying to
+// pings: see History.
 type DeadNodes struct {
 	nodes          map[string]*deadNode
-	stepped        time.Time // of the last Step
+	stepped        time.Time // time of the last Step
 	gatewayReplied time.Time // when a gateway last answered a ping
 }
 
@@ -118,28 +127,28 @@ type deadNode struct {
 	state   DeadState
 	inState time.Duration
 
-	// silence is for how long neither the machine nor an endpoint has replied. Only the time counts
-	// in which they were probed, and this node's own network worked.
+	// silence is how long neither the node nor any of its endpoints has replied. It counts only the
+	// time in which they were probed and the local node's network worked.
 	silence time.Duration
 
 	replier netip.AddrPort // the endpoint that replied last
-	probed  int            // how many probes went to its endpoints, so that all get their turn
+	probed  int            // number of endpoint probes so far, for round-robin
 }
 
-// DeadInput is what a node knows at one step of DeadNodes.
+// DeadInput is the input to DeadNodes.Step.
 type DeadInput struct {
 	Snapshot      plan.Snapshot
 	Gone          map[string]bool
 	ForwardingOff map[string]bool                           // see ForwardingOffMembers
-	Backends      plan.Backends                             // of both kinds of nodes
-	Replies       map[netip.AddrPort]healthcheck.PortResult // to the probes of the last step; an echo reply is Open
+	Backends      plan.Backends                             // for the nodes in Gone and ForwardingOff
+	Replies       map[netip.AddrPort]healthcheck.PortResult // results of the last step's probes; a ping reply is Open
 
-	// OthersDue is until when this node waits for the others, because its own carrier has just
-	// returned. A switch brings its ports up one after the other.
+	// OthersDue is when the other nodes should be reachable again, after this node's own carrier
+	// has returned. A switch brings its ports up one after the other.
 	OthersDue time.Time
 }
 
-// Nodes returns the nodes whose pods are to be avoided.
+// Nodes returns the nodes whose pods should be avoided: the union of Gone and ForwardingOff.
 func (in DeadInput) Nodes() map[string]bool {
 	nodes := map[string]bool{}
 	maps.Copy(nodes, in.Gone)
@@ -147,13 +156,14 @@ func (in DeadInput) Nodes() map[string]bool {
 	return nodes
 }
 
-// ForwardingOffMembers returns the other members of that rank. A node reaches its own pods
-// without forwarding.
+// ForwardingOffMembers returns the names of the other members that report IP forwarding as off. It
+// excludes this node, which reaches its own pods without forwarding.
 func ForwardingOffMembers(s plan.Snapshot) map[string]bool {
 	return plan.MemberNames(s.Members, func(m *plan.Member) bool { return m.Unfit == plan.ForwardingOff && m.Name != s.Node })
 }
 
-// unreachable tells whether an endpoint is to be avoided. A pod on the host's network needs no forwarding.
+// unreachable reports whether e is on a node that is dead or has forwarding off. A hostNetwork pod
+// needs no forwarding, so it is unreachable only if its node is dead.
 func (in DeadInput) unreachable(e plan.Endpoint) bool {
 	if !in.ForwardingOff[e.Node] || in.Gone[e.Node] {
 		return in.Gone[e.Node]
@@ -162,27 +172,28 @@ func (in DeadInput) unreachable(e plan.Endpoint) bool {
 	return !slices.ContainsFunc(in.Snapshot.Nodes, onHost)
 }
 
-// Avoidance is the outcome of a step.
+// Avoidance is the result of DeadNodes.Step: the endpoints to avoid, and the probes to send next.
 type Avoidance struct {
 	Targets []Target         // sorted
-	Probes  []netip.AddrPort // by a TCP connection, or with port 0 by an echo request
-	Nodes   []DeadNode       // sorted by name; without those that are Over
+	Probes  []netip.AddrPort // TCP probes, or pings if the port is 0
+	Nodes   []DeadNode       // sorted by name; excludes nodes in the state Over
 }
 
-// DeadNode is what the table does about one node.
+// DeadNode describes how the nftables rules treat one node.
 type DeadNode struct {
 	Name     string
 	State    DeadState
-	Services map[string]Outcome // those with a ready endpoint on it
+	Services map[string]Outcome // the Services with a ready endpoint on the node
 
-	// Endpoints is how many of its endpoints the state applies to, ready or not.
+	// Endpoints is the number of endpoints, ready or not, to which the state applies.
 	Endpoints int
 
-	ForwardingOff bool // it is not gone, but has that rank
+	ForwardingOff bool // the node is alive, but has forwarding off
 }
 
-// Step takes in what is known now. A stall of this process counts as two rounds at most, so
-// a machine that was paused itself resets nothing when it resumes.
+// Step advances the state of each dead node with the latest probe results, and returns the
+// endpoints to avoid and the next probes. A stall of this process counts as at most two probe
+// rounds, so a node that was itself paused resets no connections when it resumes.
 func (d *DeadNodes) Step(now time.Time, in DeadInput) Avoidance {
 	passed := min(now.Sub(d.stepped), 2*DeadProbeInterval)
 	connected, gateways := d.connected(now, in)
@@ -220,14 +231,14 @@ func (d *DeadNodes) Step(now time.Time, in DeadInput) Avoidance {
 	return out
 }
 
-// probesWereSent tells whether the last probes of a node's endpoints were all sent. If very many
-// nodes are gone, a round may end before the rate limit has let them through.
+// probesWereSent reports whether all probes of a node's endpoints in the last round were actually
+// sent. If very many nodes are dead, a round may end before the rate limit has let them through.
 func probesWereSent(s nodeBackends, in DeadInput) bool {
 	return !slices.ContainsFunc(s.probeable, func(e netip.AddrPort) bool { return in.Replies[e] == healthcheck.Unsent })
 }
 
-// observe turns the replies of a node and of its endpoints into facts, and resets its silence if
-// there is a sign of life.
+// observe summarizes the probe results of a node and its endpoints as the inputs to its next state
+// transition. It resets n.silence if the node shows a sign of life.
 func (n *deadNode) observe(s nodeBackends, in DeadInput) deadFacts {
 	f := deadFacts{forwardingOff: n.forwardingOff, ready: len(s.services) > 0, alive: in.Replies[s.machine] == healthcheck.Open}
 	for _, e := range s.probeable {
@@ -237,7 +248,7 @@ func (n *deadNode) observe(s nodeBackends, in DeadInput) deadFacts {
 			n.replier = e
 		case healthcheck.Closed: // the pod's network is still there
 			f.alive = true
-			if !f.answered && n.state != Answering { // one that accepts says more
+			if !f.answered && n.state != Answering { // prefer an endpoint that accepts connections
 				n.replier = e
 			}
 		}
@@ -252,7 +263,8 @@ func (n *deadNode) observe(s nodeBackends, in DeadInput) deadFacts {
 	return f
 }
 
-// advance moves a node to its next state, and adds what that means to out.
+// advance moves a dead node to its next state, and appends its status, its next probes and its
+// endpoints to avoid to out.
 func (n *deadNode) advance(s nodeBackends, f deadFacts, out *Avoidance) {
 	for _, row := range deadTable {
 		if (row.from == "" || row.from == n.state) && row.when(f) {
@@ -281,7 +293,9 @@ func (n *deadNode) advance(s nodeBackends, f deadFacts, out *Avoidance) {
 	}
 }
 
-// nextProbes returns the endpoint that replied last, and the next few of all.
+// nextProbes returns the endpoints to probe in this round: the next few of probeable in round-robin
+// order, plus the endpoint that replied last. It returns nil for reprobeDelay after an endpoint has
+// responded.
 func (n *deadNode) nextProbes(probeable []netip.AddrPort) (out []netip.AddrPort) {
 	if n.state == Answering && n.inState < reprobeDelay {
 		return nil
@@ -296,9 +310,10 @@ func (n *deadNode) nextProbes(probeable []netip.AddrPort) (out []netip.AddrPort)
 	return out
 }
 
-// connected tells whether this node has had its carrier for long enough, and hears a third member
-// or its gateway. Without that the silence of another node may be a switch's reboot. It also
-// returns the gateways to ask, if no member shows it.
+// connected reports whether this node's own network works: its carrier has been up for long enough,
+// and it can reach a third member or its gateway. Otherwise another node may seem dead only because
+// a switch is rebooting. If no third member is reachable, connected also returns the gateways to
+// ping.
 func (d *DeadNodes) connected(now time.Time, in DeadInput) (bool, []netip.AddrPort) {
 	if now.Before(in.OthersDue) {
 		return false, nil
@@ -323,8 +338,9 @@ func (d *DeadNodes) connected(now time.Time, in DeadInput) (bool, []netip.AddrPo
 	return now.Sub(d.gatewayReplied) < gatewayReplyTimeout, gateways
 }
 
-// gatewaysToPing returns the first next hops on some links. It leaves out nodes that are gone,
-// which flannel's host-gw makes next hops too. Many of them would leave no turn for the real gateway.
+// gatewaysToPing returns up to maxProbesPerRound next hops in the subnets of the given interfaces,
+// as ping targets. It skips dead nodes, which are next hops too with flannel's host-gw, and could
+// crowd out the real gateway.
 func gatewaysToPing(links []plan.Link, in DeadInput) (gateways []netip.AddrPort) {
 	var gone []netip.Addr
 	for _, n := range in.Snapshot.Nodes {

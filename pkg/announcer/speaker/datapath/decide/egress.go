@@ -10,19 +10,20 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Egress is what becomes of a Service's request for egress, in one family.
+// Egress is the result, for one address family, of a Service's request to use its IP as the source
+// of its pods' outgoing traffic.
 type Egress struct {
-	Address netip.Addr   // the Service's first of the family
-	Node    string       // where its packets arrive; empty if there is a Refusal
-	Pods    []netip.Addr // those that leave with the address
-	Others  int          // how many do not
-	Refusal string       // why none can; empty: those on Node can
+	Address netip.Addr   // the Service's first IP of the family
+	Node    string       // the node that receives the IP's traffic; empty if Refusal is set
+	Pods    []netip.Addr // the pods that are SNATed to Address
+	Others  int          // the number of pods that are not
+	Refusal string       // why egress is impossible; empty if it works for pods on Node
 }
 
-// Complete tells whether all pods leave with the address.
+// Complete reports whether all pods of the Service use its IP for their outgoing traffic.
 func (e Egress) Complete() bool { return e.Refusal == "" && e.Others == 0 }
 
-// String returns a part of the message of the condition Announced.
+// String describes e for the message of the Service's Announced condition.
 func (e Egress) String() string {
 	if e.Refusal != "" {
 		return fmt.Sprintf("no egress with %s: %s", e.Address, e.Refusal)
@@ -34,8 +35,9 @@ func (e Egress) String() string {
 	return text
 }
 
-// Egresses returns an answer for each Service that asks, by namespace/name. It is the same
-// on every node. A pod of several such Services gets the address of the first by name.
+// Egresses decides which pods use their Service's IP for outgoing traffic. It returns one Egress
+// per address family for each Service that requests egress, keyed by namespace/name. The result is
+// the same on every node. A pod of several such Services gets the IP of the first by name.
 func Egresses(s plan.Snapshot, verdicts []plan.Verdict) map[string][]Egress {
 	if !slices.ContainsFunc(s.Services, func(svc plan.Service) bool { return svc.Egress }) {
 		return nil
@@ -66,7 +68,9 @@ func Egresses(s plan.Snapshot, verdicts []plan.Verdict) map[string][]Egress {
 
 func keyOf(svc *plan.Service) string { return svc.Namespace + "/" + svc.Name }
 
-// egressNode returns the one node at which replies to an address arrive, or why there is none.
+// egressNode returns the node on which pods of svc can use v.Address as their egress IP: the only
+// node that receives the replies. If egress is not allowed or not possible, it returns the reason
+// instead.
 func egressNode(c config.Config, svc *plan.Service, v *plan.Verdict) (node, refusal string) {
 	pool, _ := c.PoolOf(v.Address)
 	counts := slices.ContainsFunc(v.Holders, func(h plan.Holder) bool {
@@ -93,7 +97,9 @@ func egressNode(c config.Config, svc *plan.Service, v *plan.Verdict) (node, refu
 	return nodes[0], ""
 }
 
-// take gives the address to the pods on the node that have no other.
+// take adds the pods that can use e.Address for egress to e.Pods and to taken. A pod qualifies if
+// it runs on e.Node and is not in taken yet. The other pods of the same address family are counted
+// in e.Others.
 func (e *Egress) take(pods []plan.Pod, taken map[netip.Addr]bool) {
 	for _, pod := range pods {
 		switch {
@@ -115,7 +121,8 @@ func clusterAddresses(s plan.Snapshot) []netip.Addr {
 	return out
 }
 
-// addEgress adds this node's pods that leave with a Service's address, if any pool allows that.
+// addEgress fills in the egress fields of t: which of this node's pods are SNATed to which Service
+// IP, and on which interfaces. They stay empty unless a pool allows egress.
 func (t *Table) addEgress(s plan.Snapshot, verdicts []plan.Verdict) {
 	t.AllowsEgress = slices.ContainsFunc(s.Config.Pools, func(p config.Pool) bool { return p.Egress })
 	if !t.AllowsEgress {
@@ -137,8 +144,9 @@ func (t *Table) addEgress(s plan.Snapshot, verdicts []plan.Verdict) {
 	}
 }
 
-// exits returns the links on which egress with an address applies. In any other LAN, replies
-// to the address would not find this node, and pods of an overlay would lose their identity.
+// exits returns the interfaces on which pods' traffic is SNATed to v.Address: the interfaces that
+// lead to clients, and the configured EgressInterfaces. On any other network, replies to the
+// address would not reach this node, and pods of an overlay would lose their identity.
 func exits(s plan.Snapshot, v *plan.Verdict) (names []string) {
 	for _, l := range s.Links {
 		if leadsToClients(l, v, s.Config) || l.Matches(s.Config.Datapath.EgressInterfaces) {

@@ -10,60 +10,62 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// MaxChain is how many nodes a packet is passed to at most. Each takes one from its TTL.
+// MaxChain is the maximum number of nodes through which a packet is relayed. Each node decrements
+// its TTL.
 const MaxChain = 16
 
-// Table is all that one node's kernel is to know.
+// Table is the desired state of one node's nftables rules and policy routes.
 type Table struct {
 	config.Datapath
 	Entries []Entry      // sorted by address
-	Own     []netip.Addr // of this node, one of a family at most: they stand in for an address in a ping
-	Links   []string     // on which clients' packets arrive
+	Own     []netip.Addr // at most one node IP per family; pings to Service IPs are redirected to it
+	Links   []string     // the interfaces on which clients' packets arrive
 
-	// RelayLink is the link at which IPv4 packets arrive that other nodes pass on; empty:
-	// there is none. ClientLink is another link by which IPv4 clients come, if there is one.
+	// RelayLink is the interface that receives IPv4 packets relayed by other nodes. ClientLink is a
+	// different interface that leads to IPv4 clients. Either is empty if there is none.
 	RelayLink, ClientLink string
 
 	Gateways     []Gateway     // sorted by number
-	DefaultLinks []string      // those of Links whose default route a gateway replaces for egress
-	Numbers      int           // the highest number of a gateway on any node
-	Hold         time.Duration // how long this machine may keep its addresses without an announcer
+	DefaultLinks []string      // the Links with a default route, which a gateway replaces for egress
+	Numbers      int           // the highest gateway number on any node
+	Hold         time.Duration // how long this node may keep its IPs while its announcer is down
 
-	AllowsEgress bool                      // some pool does
-	Egress       map[netip.Addr]netip.Addr // this node's pods, each with the address that it leaves with
-	Exits        map[netip.Addr][]string   // for each of those addresses, the links on which egress applies
+	AllowsEgress bool                      // at least one pool allows egress
+	Egress       map[netip.Addr]netip.Addr // the SNAT address of each local pod with egress
+	Exits        map[netip.Addr][]string   // the egress interfaces of each SNAT address
 
-	Cluster  []netip.Addr // of Nodes and the API server: egress leaves them alone, and they are no clients
-	NodeMACs [][6]byte    // of the members' links, which are no clients either
+	Cluster  []netip.Addr // IPs of Nodes and the API server; exempt from egress and from counting
+	NodeMACs [][6]byte    // MACs of the members' interfaces; exempt from counting
 
-	Dead []Target // of an Avoidance; Want leaves it empty
+	Dead []Target // from Avoidance.Targets; Want leaves it empty
 }
 
-// Entry is what a node knows of an address.
+// Entry is the nftables state for one Service IP on one node.
 //
-// A node passes on a TCP packet of a connection that it does not know. The holders of the
-// address form a chain, in the order of their names. A packet from a client goes to First,
-// and one that was passed on goes to Next. Next always has a greater name than this node,
-// so no packet can circle, even if nodes disagree about the holders.
+// A node relays a TCP packet whose connection is not in its conntrack table. The nodes that may
+// have the connection form a relay chain, sorted by name. A packet from a client goes to First, and
+// an already relayed packet goes to Next. Next's name always sorts after this node's, so no packet
+// can loop, even if the nodes disagree about the chain.
 type Entry struct {
 	Address  netip.Addr
 	Ports    []plan.Port
-	Gateways []int // by number; egress takes the first
-	Served   bool  // by this node
-	Owned    bool  // by this node, in layer 2 mode
+	Gateways []int // gateway numbers; egress uses the first
+	Served   bool  // this node receives the IP's traffic
+	Owned    bool  // this node owns the IP in layer 2 mode
 
-	First, Next netip.Addr // of other nodes in this segment; invalid: none
-	Former      []Former   // sorted by node, this one included
+	First, Next netip.Addr // IPs of other nodes on this segment; invalid if there is none
+	Former      []Former   // sorted by node; may include this node
 }
 
-// Former is a node that finishes its connections.
+// Former is a node that no longer serves an IP, and is draining its connections.
 type Former struct {
 	Node    string
 	Address netip.Addr
 	Until   time.Time
 }
 
-// Want returns the table of the node that made a plan. h has followed that plan.
+// Want returns the desired nftables state of the node that computed p. h must be the result of
+// History.Step for p.
 func Want(p Plan, h History) Table {
 	s := p.snapshot
 	t := Table{Datapath: s.Config.Datapath, Hold: s.Config.Membership.StandIn}
@@ -87,10 +89,10 @@ func Want(p Plan, h History) Table {
 	return t
 }
 
-// segment has the addresses at which a node reaches others without a router.
+// segment contains the IPs at which this node reaches other nodes without a router.
 type segment struct {
 	self string
-	of   map[string][]netip.Addr // by node, one of a family at most
+	of   map[string][]netip.Addr // by node, at most one IP per family
 }
 
 func newSegment(s plan.Snapshot) segment {
@@ -100,7 +102,7 @@ func newSegment(s plan.Snapshot) segment {
 	near := segment{s.Node, map[string][]netip.Addr{}}
 	for _, n := range s.Nodes {
 		usable := slices.DeleteFunc(slices.Clone(n.Addresses), func(a netip.Addr) bool { return !onLink(a) })
-		if n.Name == s.Node { // its own may be on a loopback
+		if n.Name == s.Node { // this node's IP may be on a loopback
 			usable = append(usable, n.Addresses...)
 		}
 		for _, a := range usable {
@@ -112,7 +114,8 @@ func newSegment(s plan.Snapshot) segment {
 	return near
 }
 
-// address returns that of a node in the family of another one, or an invalid one.
+// address returns the directly reachable IP of node that has the same address family as family, or
+// an invalid address if there is none.
 func (s segment) address(node string, family netip.Addr) netip.Addr {
 	for _, a := range s.of[node] {
 		if a.Is4() == family.Is4() {
@@ -122,7 +125,8 @@ func (s segment) address(node string, family netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// entry returns the entry of an address, with this node's place in the chain of its holders.
+// entry returns the table entry for a Service IP. If connection draining is on, it includes the
+// draining nodes in h, and the nodes to which this node relays packets of unknown connections.
 func (s segment) entry(a address, h Holders) Entry {
 	e := Entry{Address: a.Address, Ports: a.Ports, Gateways: a.Gateways, Served: slices.Contains(h.Serving, s.self)}
 	e.Owned = a.Owner == s.self
@@ -134,8 +138,8 @@ func (s segment) entry(a address, h Holders) Entry {
 	for _, node := range former {
 		e.Former = append(e.Former, Former{node, s.address(node, a.Address), h.Former[node]})
 	}
-	// Those that serve are in the chain too, because a router that loses one of its
-	// next hops may give the connections of the others to different ones.
+	// The serving nodes are in the chain too, because a router that loses one ECMP next hop may
+	// rehash the connections of the remaining next hops.
 	chain := append(slices.DeleteFunc(slices.Clone(h.Serving), far), former...)
 	if len(chain) > MaxChain {
 		chain = former[:min(len(former), MaxChain)]

@@ -8,17 +8,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Gateway is a router of an advertisement, as one node reaches it.
+// Gateway is a router configured in an advertisement, with the interface through which this node
+// reaches it.
 type Gateway struct {
-	Number        int // counts the advertisements that have gateways, from 1
+	Number        int // position among the advertisements with gateways, from 1
 	Advertisement string
 	Address       netip.Addr
 	Link          plan.Link
-	Subnets       []netip.Prefix // reached on that link without the router
-	Unnumbered    bool           // the link has no address of the family
+	Subnets       []netip.Prefix // directly reachable on Link
+	Unnumbered    bool           // Link has no address of the gateway's family
 }
 
-// gatewayNumbers returns the number of each advertisement, 0 for those without gateways.
+// gatewayNumbers numbers the advertisements that have gateways, from 1. The result is parallel to
+// c.Advertisements, with 0 for an advertisement without gateways.
 func gatewayNumbers(c config.Config) []int {
 	numbers, last := make([]int, len(c.Advertisements)), 0
 	for i, ad := range c.Advertisements {
@@ -30,7 +32,8 @@ func gatewayNumbers(c config.Config) []int {
 	return numbers
 }
 
-// numbersHere is gatewayNumbers, with 0 also for those that do not select this node.
+// numbersHere returns the gateway number of each advertisement, or 0 if the advertisement has no
+// gateways or does not select this node.
 func numbersHere(s plan.Snapshot) []int {
 	numbers := gatewayNumbers(s.Config)
 	self := slices.IndexFunc(s.Nodes, func(n plan.Node) bool { return n.Name == s.Node })
@@ -42,9 +45,9 @@ func numbersHere(s plan.Snapshot) []int {
 	return numbers
 }
 
-// gateways returns those for which this node has a link that is up, and the highest
-// number of all. A node keeps a gateway when it is no longer selected, because its
-// connections linger.
+// gateways returns the configured gateways that this node reaches through an interface that is up,
+// and the highest gateway number in the configuration. It includes advertisements that do not
+// select this node, because the node may still be draining their connections.
 func gateways(s plan.Snapshot) (out []Gateway, numbers int) {
 	for i, number := range gatewayNumbers(s.Config) {
 		if number == 0 {

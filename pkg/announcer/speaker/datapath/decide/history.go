@@ -8,19 +8,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// History says which nodes may have connections of an address. Each node keeps its own,
-// from the moves that it sees. The zero value knows of none.
+// History records, for each Service IP, the nodes that may have connections to it. Each node builds
+// its own History from the moves that it observes. The zero value is empty.
 type History map[netip.Addr]Holders
 
-// Holders are the nodes that may have connections of one address.
+// Holders lists the nodes that may have connections to one Service IP.
 type Holders struct {
 	Serving []string             // sorted
 	Owner   string               // in layer 2 mode; empty after Restore
 	Moved   time.Time            // when the receivers last changed, or were first seen; zero after Restore
-	Former  map[string]time.Time // those that have given it up, and until when they linger
+	Former  map[string]time.Time // nodes that linger (drain connections), each with its deadline
 
-	// Suspended are those that would linger, but whose machine fell silent. They get no packets.
-	// One that was only paused still has its connections when it wakes.
+	// Suspended contains the nodes that would linger, but have become unreachable. No packets are
+	// relayed to them. A node that was only paused still has its connections when it resumes.
 	Suspended map[string]time.Time
 
 	// Restarting are the nodes that have left Serving because their announcer restarts, each with
@@ -34,24 +34,26 @@ func (h Holders) includes(node string) bool {
 	return former || suspended || slices.Contains(h.receivers(), node)
 }
 
-// allSuspended tells whether the address is remembered only for nodes that may wake.
+// allSuspended reports whether no node serves or drains the IP, and only unreachable nodes, which
+// may resume, could still have connections.
 func (h Holders) allSuspended() bool {
 	return len(h.Suspended) > 0 && len(h.Serving)+len(h.Former) == 0
 }
 
-// Step returns the next History, and leaves h as it is. silent names those of
-// Unwatched that answer no echo requests.
+// Step returns the History that results from applying p at now, and does not modify h. silent names
+// the nodes from Unwatched that do not reply to pings. A node's role for an IP changes as follows,
+// where a former node is one that drains its connections:
 //
-//	a node               when                                          becomes
-//	any                  the plan lets it serve                        serving
-//	serving              it stops because its machine is silent        suspended
-//	serving              it stops for any other reason                 former
-//	former               it is no member, and its machine is silent    suspended
-//	suspended            its announcer is active again                 former
-//	former, suspended    linger has passed, or its link is down        forgotten
+//	role                 when                                           next role
+//	any                  the plan lets the node serve the IP            serving
+//	serving              it stops serving because it is unreachable     suspended
+//	serving              it stops serving for any other reason          former
+//	former               it is not a member, and is unreachable         suspended
+//	suspended            its announcer is active again                  former
+//	former, suspended    linger has passed, or its interface is down    removed
 //
-// An echo reply does not end a suspension. A machine that has rebooted replies before it has a
-// table, and would reset the connections of the nodes behind it in the chain.
+// A ping reply does not end a suspension. A node that has rebooted replies before it has its
+// nftables rules, and would reset the connections of the nodes after it in the relay chain.
 func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 	members, active, died := memberNames(p.snapshot), activeNames(p.snapshot), silentMachines(p.snapshot)
 	restarts := restartTimes(p.snapshot)
@@ -89,7 +91,7 @@ func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 	return next
 }
 
-// withNode adds a node to a map, which may be nil.
+// withNode sets nodes[node] to until and returns the map, which it allocates if it is nil.
 func withNode(nodes map[string]time.Time, node string, until time.Time) map[string]time.Time {
 	if nodes == nil {
 		nodes = map[string]time.Time{}
@@ -98,8 +100,8 @@ func withNode(nodes map[string]time.Time, node string, until time.Time) map[stri
 	return nodes
 }
 
-// Next returns the first time at which a node stops lingering, or loses its routes during a
-// restart. It is zero if there is no such node.
+// Next returns the earliest time at which a node's connection draining ends, or its BGP routes
+// expire during a graceful restart. It returns zero if there is no such node.
 func (h History) Next() (first time.Time) {
 	for _, holders := range h {
 		for _, deadlines := range []map[string]time.Time{holders.Former, holders.Restarting} {
@@ -113,9 +115,9 @@ func (h History) Next() (first time.Time) {
 	return first
 }
 
-// Unwatched returns the nodes that linger without being members, each with an address for
-// echo requests. That is invalid if the Node has none. A machine finishes its
-// connections without an announcer, whether that has stopped or crashed.
+// Unwatched returns the nodes that are draining connections but are not gossip members, each with
+// the IP to ping. The IP is invalid if the Node has none. A node keeps serving its connections
+// without an announcer, whether the announcer has stopped or crashed.
 func (h History) Unwatched(s plan.Snapshot) map[string]netip.Addr {
 	members, out := memberNames(s), map[string]netip.Addr{}
 	for _, holders := range h {
@@ -131,7 +133,7 @@ func (h History) Unwatched(s plan.Snapshot) map[string]netip.Addr {
 	return out
 }
 
-// pingAddress returns where a machine gets echo requests. It is invalid if its Node has no address.
+// pingAddress returns the IP at which to ping node, or an invalid address if its Node has none.
 func pingAddress(s plan.Snapshot, node string) netip.Addr {
 	for _, n := range s.Nodes {
 		if n.Name == node && len(n.Addresses) > 0 {
@@ -141,9 +143,9 @@ func pingAddress(s plan.Snapshot, node string) netip.Addr {
 	return netip.Addr{}
 }
 
-// Restore returns the History that an earlier process had, from the entries that it has
-// left in the kernel. Only their Address, Served, First, Next and Former count, and of
-// each Former only Address and Until.
+// Restore rebuilds the History of a previous process from the entries that it has left in the
+// kernel. It reads only their Address, Served, First, Next and Former, and only Address and Until
+// of each Former.
 func Restore(s plan.Snapshot, left []Entry) History {
 	names := map[netip.Addr]string{}
 	for _, n := range s.Nodes {
@@ -187,7 +189,7 @@ func activeNames(s plan.Snapshot) map[string]bool {
 	return out
 }
 
-// silentMachines returns the former members whose machine has stopped answering echo requests.
+// silentMachines returns the former members whose host has stopped replying to pings.
 func silentMachines(s plan.Snapshot) map[string]bool {
 	out := map[string]bool{}
 	for _, a := range s.Absent {

@@ -10,8 +10,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// leadsToClients tells whether a link has a default route, or the address is announced on
-// it: by layer 2, or to a BGP peer.
+// leadsToClients reports whether clients of v.Address may be behind interface l. That is the case
+// if l has a default route, or if the address is announced on l, by ARP or NDP or to a BGP peer.
 func leadsToClients(l plan.Link, v *plan.Verdict, c config.Config) bool {
 	announces := func(on plan.Link) bool { return on.Name == l.Name }
 	isThere := func(p config.Peer) bool {
@@ -24,7 +24,9 @@ func holds(l plan.Link, a netip.Addr) bool {
 	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// relayLinks returns Table.RelayLink and Table.ClientLink, given this node's IPv4 address.
+// relayLinks returns the interface that receives packets relayed by other nodes, which is the one
+// in the subnet of own, this node's IPv4 address. It also returns another interface that leads to
+// IPv4 clients of an IP with connection draining. Either name is empty if there is none.
 func relayLinks(p Plan, own netip.Addr) (relay, client string) {
 	s := p.snapshot
 	at := slices.IndexFunc(s.Links, func(l plan.Link) bool { return holds(l, own) })
@@ -41,7 +43,7 @@ func relayLinks(p Plan, own netip.Addr) (relay, client string) {
 	return s.Links[at].Name, ""
 }
 
-// nodeMACs returns Table.NodeMACs.
+// nodeMACs returns the MACs of all members' interfaces.
 func nodeMACs(s plan.Snapshot) (out [][6]byte) {
 	for i := range s.Members {
 		for _, l := range s.Members[i].Links {

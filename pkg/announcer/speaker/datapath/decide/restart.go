@@ -39,7 +39,9 @@ func restartTimes(s plan.Snapshot) map[string]time.Duration {
 	return times
 }
 
-// restartTime returns how long all routers of a node keep its routes, or 0 if one of them does not.
+// restartTime returns the shortest time for which any BGP router of n retains n's routes while its
+// announcer restarts. It returns 0 if a router does not retain them, or n has no peers. planned
+// distinguishes a clean stop from a crash.
 func restartTime(n plan.Node, planned bool, peers []config.Peer) time.Duration {
 	// An announcer that stops on such a node withdraws its routes, unless gracefulRestart is set.
 	mayShutDown := !n.Ready || n.Cordoned || n.Drain || n.Deleting || slices.ContainsFunc(n.Taints, plan.IsAway)
@@ -61,7 +63,9 @@ func restartTime(n plan.Node, planned bool, peers []config.Peer) time.Duration {
 	return slices.Min(times)
 }
 
-// nextRestarting returns Holders.Restarting for the step from h to a. times is the result of restartTimes.
+// nextRestarting returns the next value of h.Restarting: the nodes that have stopped serving a
+// because their announcer is restarting, each with the time at which routers drop its routes. times
+// contains the graceful restart time of each restarting node.
 func (h Holders) nextRestarting(now time.Time, a address, times map[string]time.Duration) (next map[string]time.Time) {
 	if a.Owner != h.Owner { // in layer 2 mode the address has really moved
 		return nil

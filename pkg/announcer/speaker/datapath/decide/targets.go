@@ -10,7 +10,7 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Target is an endpoint on a dead node, as one port of one of our addresses leads to it.
+// Target is an endpoint on a dead node, together with a Service IP and port that lead to it.
 type Target struct {
 	Address  netip.Addr
 	Port     plan.Port
@@ -18,15 +18,15 @@ type Target struct {
 	Flush    Flows
 }
 
-// Flows says which of the flows that lead to a target are flushed from conntrack. Each value
-// includes those before it.
+// Flows selects which of a target's flows are deleted from conntrack. Each value includes the
+// preceding values.
 type Flows uint8
 
-// The flows.
+// The kinds of flows to delete.
 const (
 	UnansweredFlows Flows = iota
 	UDPFlows
-	AllFlows // which resets established connections
+	AllFlows // also resets established connections
 )
 
 // Compare orders targets, and ignores Flush.
@@ -35,8 +35,8 @@ func (t Target) Compare(o Target) int {
 		cmp.Compare(t.Port.Number, o.Port.Number), t.Endpoint.Compare(o.Endpoint))
 }
 
-// Outcome says whether the new connections of a Service avoid a dead node, or why not.
-// Changing one is an API change.
+// Outcome indicates whether new connections to a Service avoid a dead node, or why they do not.
+// Changing a value is an API change.
 type Outcome string
 
 // The outcomes.
@@ -44,13 +44,14 @@ const (
 	Protected       Outcome = "Protected"
 	OptedOut        Outcome = "OptedOut"        // by the annotation mark-dead-pods
 	SessionAffinity Outcome = "SessionAffinity" // kube-proxy would choose the same endpoint again
-	TopologyHints   Outcome = "TopologyHints"   // they leave kube-proxy in some zone no living endpoint
-	LastEndpoint    Outcome = "LastEndpoint"    // no living node has a ready endpoint
-	AddressReused   Outcome = "AddressReused"   // a slice names the endpoint's address on a living node too
+	TopologyHints   Outcome = "TopologyHints"   // hints leave kube-proxy in some zone without a live endpoint
+	LastEndpoint    Outcome = "LastEndpoint"    // no live node has a ready endpoint
+	AddressReused   Outcome = "AddressReused"   // an EndpointSlice lists the same IP on a live node
 	EndpointAnswers Outcome = "EndpointAnswers" // the node is Answering
 )
 
-// Why says in words why the table does not avoid a node. It is empty for Protected.
+// Why returns a readable reason why a Service's connections do not avoid a dead node. It returns ""
+// for Protected.
 func (o Outcome) Why() string {
 	switch o {
 	case Protected:
@@ -68,21 +69,22 @@ func (o Outcome) Why() string {
 	case EndpointAnswers:
 		return "a pod there still answers"
 	}
-	return string(o) // of a later release
+	return string(o) // a value from a later release
 }
 
-// nodeBackends is what the Services have on one node that is gone.
+// nodeBackends summarizes the Service endpoints on one dead node.
 type nodeBackends struct {
 	name      string
-	machine   netip.AddrPort // for echo requests; invalid: its Node has no address
-	endpoints int            // how many the targets lead to
+	machine   netip.AddrPort // the node's ping target; invalid if its Node has no address
+	endpoints int            // the number of distinct endpoints in targets
 	targets   []Target
 	probeable []netip.AddrPort // the pods among the targets, sorted
 	services  map[string]Outcome
 }
 
-// backendsOn also takes endpoints that are not ready. They still have connections, and
-// kube-proxy may not know what this node knows.
+// backendsOn collects the endpoints to avoid and to probe on the named dead node, and the Outcome
+// for each Service. It includes endpoints that are not ready: they still have connections, and
+// kube-proxy's view may be out of date.
 func backendsOn(name string, in DeadInput) nodeBackends {
 	s := nodeBackends{name: name, services: map[string]Outcome{}}
 	s.machine = netip.AddrPortFrom(pingAddress(in.Snapshot, name), 0)
@@ -97,13 +99,14 @@ func backendsOn(name string, in DeadInput) nodeBackends {
 			if was := s.services[service.Name]; e.Ready && (was == "" || was == Protected) {
 				s.services[service.Name] = outcome
 			}
-			// With hints, a client's next packet reaches another zone once the pod is marked.
+			// With topology hints, a client's retransmission reaches another zone once the pod is
+			// marked not ready.
 			if outcome != Protected && outcome != TopologyHints {
 				continue
 			}
 			s.addTargets(service, e.Address)
 			endpoints[e.Address] = true
-			if e.Selected { // one that was written by hand could name any host
+			if e.Selected { // a manually created endpoint could point to any host
 				ports[e.Address] = cmp.Or(ports[e.Address], e.TCPPort)
 			}
 		}
@@ -112,14 +115,15 @@ func backendsOn(name string, in DeadInput) nodeBackends {
 	for _, address := range slices.SortedFunc(maps.Keys(ports), netip.Addr.Compare) {
 		s.probeable = append(s.probeable, netip.AddrPortFrom(address, ports[address]))
 	}
-	// A kernel answers echo requests whatever its pods do, so those are the last resort.
+	// The kernel replies to pings regardless of a pod's state, so pings are the last resort.
 	if byTCP := slices.DeleteFunc(slices.Clone(s.probeable), func(e netip.AddrPort) bool { return e.Port() == 0 }); len(byTCP) > 0 {
 		s.probeable = byTCP
 	}
 	return s
 }
 
-// outcomeOf says whether a Service's connections can avoid an endpoint on a dead node, or why not.
+// outcomeOf returns Protected if connections to service can avoid e, an endpoint on a dead node,
+// and otherwise the reason why they cannot.
 func outcomeOf(service *plan.Backed, e plan.Endpoint, in DeadInput) Outcome {
 	replaces := func(other plan.Endpoint) bool {
 		return other.Ready && !in.unreachable(other) && other.Address.Is4() == e.Address.Is4()

@@ -9,9 +9,9 @@ import (
 // zoneLabel names the zone of a Node.
 const zoneLabel = "topology.kubernetes.io/zone"
 
-// lastInZone tells whether topology hints leave the kube-proxy of some living node no other
-// choice than endpoints that are gone, of which e is one. Every announcer gives the same
-// answer, because the address may be on any node.
+// lastInZone reports whether topology hints restrict kube-proxy on some live node to unreachable
+// endpoints, including e. It considers all nodes and not just this one, because any node may
+// announce the Service IP.
 func lastInZone(service *plan.Backed, e plan.Endpoint, in DeadInput) bool {
 	if service.Local {
 		return false
