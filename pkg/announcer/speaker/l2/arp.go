@@ -8,7 +8,7 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// An Ethernet frame with an ARP packet for IPv4 (RFC 826).
+// The layout of an Ethernet frame with an ARP packet for IPv4 (RFC 826).
 const (
 	arpLen = ethernetLen + 28
 
@@ -18,7 +18,7 @@ const (
 
 	// Offsets of the fields that the filter reads.
 	arpTypesAt     = 14 // hardware type, protocol type
-	arpSizesAt     = 18 // length of a hardware address, of a protocol address
+	arpSizesAt     = 18 // hardware address length, protocol address length
 	arpOperationAt = 20
 	arpSenderIPAt  = 28
 	arpTargetIPAt  = 38
@@ -35,8 +35,8 @@ type arpPacket struct {
 	senderIP, targetIP   netip.Addr
 }
 
-// parseARP reads a frame, which may be padded. It refuses whatever cannot be
-// answered: other types and sizes, and senders that are no single host.
+// parseARP decodes an Ethernet frame, which may be padded. It returns false unless the frame is ARP
+// for IPv4 over Ethernet, and its sender addresses can belong to a single host.
 func parseARP(b []byte) (arpPacket, bool) {
 	if len(b) < arpLen ||
 		binary.BigEndian.Uint16(b[12:]) != etherTypeARP ||
@@ -57,7 +57,8 @@ func parseARP(b []byte) (arpPacket, bool) {
 	return p, senderIsOneHost
 }
 
-// appendTo writes the frame. Linux pads it on links that need it.
+// appendTo appends the encoded frame to b. It adds no padding, because Linux does so where
+// necessary.
 func (p arpPacket) appendTo(b []byte) []byte {
 	b = append(b, p.dst[:]...)
 	b = append(b, p.src[:]...)
@@ -76,7 +77,7 @@ func appendIPv4(b []byte, a netip.Addr) []byte {
 	return append(b, four[:]...)
 }
 
-// arpProtocol is the protocol for IPv4.
+// arpProtocol implements protocol for IPv4.
 type arpProtocol struct{}
 
 func (arpProtocol) name() string { return "ARP" }
@@ -87,11 +88,11 @@ func (arpProtocol) sequence() sequence { return arpSequence }
 
 func (arpProtocol) multicastGroup(netip.Addr) (netip.Addr, bool) { return netip.Addr{}, false }
 
-// classify implements protocol. An ARP packet can be two things at once: a host that asks for one
-// address also says that it has another.
+// classify decides how to handle a received ARP frame, and builds any reply in buf. One packet can
+// both request one of this node's IPs and reveal that its sender uses another.
 func (arpProtocol) classify(t *lookupTable, frame, buf []byte) frameResult {
 	p, ok := parseARP(frame)
-	// RFC 5227, 1.1: a packet for the sender's own address announces it, and wants no answer.
+	// RFC 5227, 1.1: a packet for the sender's own address is an announcement, and needs no reply.
 	isAnnouncement := p.senderIP == p.targetIP
 	switch {
 	case !ok:
@@ -106,13 +107,13 @@ func (arpProtocol) classify(t *lookupTable, frame, buf []byte) frameResult {
 		return frameResult{cause: OtherHost}
 	}
 
-	// Does the sender use an address of this node?
+	// Check whether the sender uses one of this node's IPs.
 	result := frameResult{cause: NotClaimed}
 	if c := t.claims[p.senderIP]; c != nil {
 		result = frameResult{seen: c, by: p.senderMAC, announced: isAnnouncement}
 	}
 
-	// Does it ask for one?
+	// Check whether it requests one of them.
 	c := t.claims[p.targetIP]
 	isQuestion := p.operation == arpRequest && !isAnnouncement
 	if !isQuestion || !c.answers() {
@@ -127,8 +128,9 @@ func (arpProtocol) classify(t *lookupTable, frame, buf []byte) frameResult {
 	return result
 }
 
-// answer builds the reply to a request (RFC 826). It goes to the hardware address that the request
-// gave, and copies nothing else from the request but the two IP addresses.
+// answer builds the reply to the request p, with replyMAC as the MAC of the requested IP (RFC 826).
+// It copies only the sender's hardware address, which becomes the destination, and the two IP
+// addresses from the request.
 func (p arpPacket) answer(replyMAC mac) arpPacket {
 	return arpPacket{
 		dst: p.senderMAC, src: replyMAC,
@@ -138,7 +140,7 @@ func (p arpPacket) answer(replyMAC mac) arpPacket {
 	}
 }
 
-// frame implements protocol.
+// frame builds a gratuitous ARP or an ARP probe for address, with own as the sender's MAC.
 func (arpProtocol) frame(k frameKind, own mac, address netip.Addr) []byte {
 	p := arpPacket{
 		dst: broadcast, src: own,
@@ -148,8 +150,8 @@ func (arpProtocol) frame(k frameKind, own mac, address netip.Addr) []byte {
 	}
 	switch k {
 	case gratuitousReply:
-		// Linux treats a reply as gratuitous only if the target hardware address is the
-		// sender's. Otherwise it keeps a former owner that it has just heard.
+		// Linux treats a reply as gratuitous only if the target hardware address equals the
+		// sender's. Otherwise it keeps a recently updated cache entry for the former owner.
 		p.operation = arpReply
 		p.targetMAC = own
 	case probe:
@@ -159,7 +161,8 @@ func (arpProtocol) frame(k frameKind, own mac, address netip.Addr) []byte {
 	return p.appendTo(make([]byte, 0, arpLen))
 }
 
-// filter implements protocol.
+// filter returns a BPF program that accepts ARP requests and replies whose sender or target IP is
+// in one of the prefixes, unless their Ethernet source is own.
 func (arpProtocol) filter(own mac, prefixes []netip.Prefix) []bpf.Instruction {
 	return slices.Concat(
 		dropUnless(bpf.LoadAbsolute{Off: arpTypesAt, Size: 4}, arpTypes),

@@ -8,28 +8,28 @@ import (
 )
 
 const (
-	// broadcastTimeout is how long a link may receive no broadcast before the speaker warns of it.
-	// In a working LAN, some host sends an ARP request much more often.
+	// broadcastTimeout is how long an interface may go without receiving a broadcast before the
+	// speaker logs a warning. In a working LAN, ARP requests are much more frequent.
 	broadcastTimeout = 30 * time.Minute
 
 	// broadcastCheckInterval is how often the counter is read.
 	broadcastCheckInterval = time.Minute
 )
 
-// broadcastCheck finds out whether a link receives broadcasts. Port security, a hypervisor's filter
-// or a Wi-Fi access point with proxy ARP can keep requests from a node that does everything right.
-// The check only warns. The loop owns it.
+// broadcastCheck detects an interface that receives no broadcasts. Port security, a hypervisor's
+// filter or a Wi-Fi access point with proxy ARP can keep ARP requests from reaching a correctly
+// configured node. The check only warns. The loop owns it.
 type broadcastCheck struct {
 	counter      Counter       // counts the ARP broadcasts of other hosts; nil while it is closed
-	received     uint64        // broadcasts that the counter has counted
+	received     uint64        // total broadcasts counted
 	delivered    atomic.Uint64 // broadcasts that have passed the filter, and reached a reader
 	lastReceived time.Time     // when the count last rose, or counting began
 	checkAt      time.Time     // when to read the counter next; zero means at once
-	timedOut     bool          // no broadcast has come for broadcastTimeout
+	timedOut     bool          // no broadcast has arrived for broadcastTimeout
 }
 
-// checkBroadcasts logs when a link that answers ARP stops or resumes receiving broadcasts. It
-// returns when to check again, zero for never.
+// checkBroadcasts logs when an interface with an open ARP socket stops or resumes receiving
+// broadcasts. It returns the time of the next check, or zero if none is needed.
 func (s *Speaker) checkBroadcasts(now time.Time, l *link) time.Time {
 	check := &l.broadcastCheck
 	if !l.HasCarrier() || !l.arp.isOpen() {
@@ -57,8 +57,8 @@ func (s *Speaker) checkBroadcasts(now time.Time, l *link) time.Time {
 	return check.checkAt
 }
 
-// openBroadcastCheck opens the counter. If that fails, the link is used all the same, and the next
-// check tries again.
+// openBroadcastCheck opens the socket that counts ARP broadcasts on l. If that fails, the interface
+// is used anyway, and the next check tries again.
 func (s *Speaker) openBroadcastCheck(now time.Time, l *link) {
 	f, err := bpf.Assemble(broadcastFilter(l.mac))
 	if err == nil {
@@ -71,10 +71,11 @@ func (s *Speaker) openBroadcastCheck(now time.Time, l *link) {
 	l.broadcastCheck.lastReceived = now
 }
 
-// count adds the broadcasts that have come since the last call.
+// count adds the broadcasts received since the last call to the total, and updates lastReceived if
+// there were any.
 func (b *broadcastCheck) count(now time.Time) {
 	if b.counter == nil {
-		b.lastReceived = now // without a counter, silence proves nothing
+		b.lastReceived = now // never time out without a counter
 		return
 	}
 	if n := b.counter.Count(); n > 0 {
@@ -83,13 +84,14 @@ func (b *broadcastCheck) count(now time.Time) {
 	}
 }
 
-// filtered returns how many broadcasts woke no reader, because a filter in the
-// kernel saw that they were about no address of ours.
+// filtered returns how many ARP broadcasts the socket's BPF filter has dropped because they
+// concerned none of our IPs.
 func (b *broadcastCheck) filtered() uint64 {
 	return b.received - min(b.received, b.delivered.Load())
 }
 
-// close closes the counter. The time without broadcasts starts anew when it is opened again.
+// close closes the counting socket. The timeout for missing broadcasts restarts when it is
+// reopened.
 func (b *broadcastCheck) close() {
 	if b.counter != nil {
 		b.counter.Close()
@@ -99,7 +101,8 @@ func (b *broadcastCheck) close() {
 	b.timedOut = false
 }
 
-// broadcastFilter is a filter for broadcasts of others.
+// broadcastFilter returns a BPF program that accepts broadcast frames, unless their Ethernet source
+// is own.
 func broadcastFilter(own mac) []bpf.Instruction {
 	out := dropUnless(bpf.LoadExtension{Num: bpf.ExtType}, toAll)
 	out = append(out, dropFrom(own)...)

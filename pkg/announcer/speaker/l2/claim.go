@@ -10,46 +10,47 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// claim is the speaker's record of one address on one link. Its phases are in phase.go. The loop
-// owns every field that is not atomic. The readers use the atomic ones.
+// claim is the speaker's state for one IP on one interface. phase.go defines its phases. The loop
+// owns every field that is not atomic, and the readers use the atomic fields.
 type claim struct {
 	address netip.Addr
 	link    *link
-	want    plan.Announcement // the latest announcement that Set got for the address
+	want    plan.Announcement // the latest Announcement passed to Set for the address
 
-	// state holds the phase.
+	// state contains the phase.
 	state atomic.Uint32
 
-	// ownerMAC is the MAC of the owner that this node stands in for. It is nil if this node
-	// answers with its own MAC.
+	// ownerMAC is the MAC of the owner for which this node is a stand-in (proxy ARP). It is nil if
+	// this node replies with its own MAC.
 	ownerMAC atomic.Pointer[mac]
 
-	// formerMAC is the MAC that replies go on giving while the claim probes before a change of
-	// ownerMAC. It is nil in every phase but probing, and also there if the claim was silent before.
+	// formerMAC is the MAC that replies keep using while the claim probes before a change of
+	// ownerMAC. It is set only in the phase probing, and only if the claim was replying before.
 	formerMAC atomic.Pointer[mac]
 
-	// yieldingWant is a copy of want for the readers. It is current only during a hand-over.
+	// yieldingWant is a copy of want for the readers. It is current only during a handover.
 	yieldingWant atomic.Pointer[plan.Announcement]
 
-	// answerLost is set by a reader that could not queue a sighting for the loop. The silence
-	// after the current probes then proves nothing.
+	// answerLost is set by a reader that could not queue a sighting for the loop. A timeout of the
+	// current probes then does not prove that the IP is free.
 	answerLost atomic.Bool
 
-	// sequence has the frames that the claim sends unasked, next is the index of the next one, and
-	// queueEntry says when that one is due. While the claim is withheld, next is firstProbe if
-	// another probe follows, and firstRound during the wait after the last probe.
+	// sequence lists the claim's unsolicited frames, next is the index of the next frame, and
+	// queueEntry records when it is due. While the claim is withheld, next is firstProbe if another
+	// probe follows, and firstRound during the wait after the last probe.
 	sequence   sequence
 	next       int
 	queueEntry queueEntry
 
-	// probeAfterRounds is set if no probe came before the current rounds, so one follows them.
+	// probeAfterRounds is set if no conflict probe preceded the current announcement rounds, so
+	// that one must follow them.
 	probeAfterRounds bool
 
 	// preProbes counts the probes that were sent ahead of the next frame. See preprobe.go.
 	preProbes int
 
-	doubt      doubt      // is reset when the claim begins to announce
-	splitBrain splitBrain // what other members have sent for the address
+	doubt      doubt      // reset when the claim begins to announce
+	splitBrain splitBrain // other members' announcements and replies for the address
 	contenders contenders // the other hosts that use the address
 
 	unclaimed unclaimedAnnouncements // evidence of another program on a node
@@ -57,14 +58,15 @@ type claim struct {
 	takenAt     time.Time // when the claim last began to announce; zero if it never has
 	announcedAt time.Time // when the claim last sent an announcement of its sequence
 
-	// These fields have a meaning only during a hand-over.
-	handOverDeadline time.Time // when the hand-over ends although the successor was not heard
+	// These fields are valid only during a handover.
+	handOverDeadline time.Time // when the handover ends without a frame from the successor
 	successorProbeAt time.Time // when to probe for the successor; zero if no probe is planned
-	probedSuccessor  bool      // a probe for the successor has been due in this hand-over
-	yieldedInDoubt   bool      // the claim's last action as the owner was one that probes first
+	probedSuccessor  bool      // a probe for the successor has been attempted in this handover
+	yieldedInDoubt   bool      // the claim's last Action as the owner required probing first
 }
 
-// newClaim returns a pending claim.
+// newClaim returns the state for announcing address on l. It starts in the phase pending, and sends
+// nothing until it is started.
 func newClaim(l *link, address netip.Addr, a plan.Announcement) *claim {
 	c := &claim{
 		address: address, link: l, want: a,
@@ -75,29 +77,31 @@ func newClaim(l *link, address netip.Addr, a plan.Announcement) *claim {
 	return c
 }
 
-// start begins to probe or to announce, when the socket has opened or the MAC to answer with has
-// changed. owner is that MAC, or nil for the link's own.
+// start makes the claim announce its IP, or probe for it first if necessary. It is called when the
+// socket has opened or the MAC to reply with has changed. owner is that MAC, or nil for the
+// interface's own.
 func (c *claim) start(now time.Time, owner *mac) {
 	c.doubt.first = c.want.First
 	switch {
 	case !c.mustProbe():
-		// A reader may reply as soon as the phase changes, so the MAC must be there before.
+		// A reader may reply as soon as the phase changes, so the MAC must be stored first.
 		c.ownerMAC.Store(owner)
 	case c.answers():
-		// Clients go on getting the present MAC during the probes.
+		// Keep replying with the current MAC during the probes.
 		c.formerMAC.Store(new(c.replyMAC(c.link.mac)))
 	}
 	c.step(now, started)
 	c.ownerMAC.Store(owner)
 }
 
-// update applies a new announcement that names this node as the owner or stand-in. It raises the
-// event, if any, that the difference from the last announcement means.
+// update applies a new desired state in which this node is the IP's owner or stand-in. Depending on
+// what has changed, it restarts the claim, cancels a handover, ends or repeats the probes, or
+// reschedules an announcement.
 func (c *claim) update(now time.Time, to plan.Announcement) {
 	from := c.want
 	c.want = to
 	if c.in(pending) {
-		// No probe has been sent yet, so an address that was new still is.
+		// No probe has been sent yet, so a new address still counts as new.
 		c.want.First = to.First || from.First
 		c.ownerMAC.Store(c.wantedOwnerMAC())
 		return
@@ -111,7 +115,7 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	// With kube-proxy in IPVS mode, the holder may be the kernel of a third node.
 	stillDissents := slices.Contains(to.Dissenters, c.doubt.winner) || slices.Contains(to.Dissenters, c.doubt.holder.node)
 	if defersToDissenter && !stillDissents {
-		// The winner has no API server after all, or agrees with this node again.
+		// The winner turns out to be cut off from the API server, or agrees with this node again.
 		c.doubt.gaveWay = false
 	}
 
@@ -130,23 +134,23 @@ func (c *claim) update(now time.Time, to plan.Announcement) {
 	case c.holderReturned(from):
 		c.step(now, holderChanged)
 	case membersReturned:
-		// They may have announced the address while they were apart.
+		// The returning members may have announced the address during the partition.
 		c.announceOnce(now)
 	case from.Layer2.GratuitousRefresh != to.Layer2.GratuitousRefresh && c.refreshing():
 		c.schedule(now.Add(c.refreshInterval()))
 	}
 }
 
-// markTaken records that the claim announces from now on.
+// markTaken records that this node takes the IP at now, and clears the results of earlier probes.
 func (c *claim) markTaken(now time.Time) {
 	c.doubt = doubt{}
 	c.takenAt = now
 	c.splitBrain.rivalAnswers = 0
 }
 
-// startAnnouncing schedules the rounds of a new owner, unless clients know the MAC already. For a
-// new address, the probe for conflicts comes before the rounds. For any other it comes after them,
-// because the former owner may still answer now.
+// startAnnouncing takes the IP and schedules a new owner's rounds of announcements (gratuitous ARP
+// or NDP), unless clients already have the right MAC. For a new IP, the conflict probe precedes the
+// rounds. For any other IP it follows them, because the former owner may still reply now.
 func (c *claim) startAnnouncing(now time.Time) {
 	c.markTaken(now)
 	if c.want.Known {
@@ -162,20 +166,23 @@ func (c *claim) startAnnouncing(now time.Time) {
 	c.schedule(now)
 }
 
-// takeBack announces an address for which clients may have another host's MAC.
+// takeBack takes the IP and restarts its announcements from the first round, because clients may
+// have cached another host's MAC.
 func (c *claim) takeBack(now time.Time) {
 	c.markTaken(now)
 	c.restartRounds(now)
 }
 
-// stopSending cancels all frames that are due, and forgets the conflicts.
+// stopSending cancels the claim's scheduled announcements and probes, and clears its recorded
+// conflicts.
 func (c *claim) stopSending(time.Time) {
 	c.link.schedule.remove(&c.queueEntry)
 	clear(c.contenders)
 	c.unclaimed = unclaimedAnnouncements{}
 }
 
-// restartRounds announces the address from the first round on, if the claim is announcing.
+// restartRounds restarts the IP's announcements (gratuitous ARP or NDP) from the first round. It
+// does nothing unless the claim is in the phase announcing.
 func (c *claim) restartRounds(now time.Time) {
 	if !c.in(announcing) {
 		return
@@ -186,8 +193,9 @@ func (c *claim) restartRounds(now time.Time) {
 	c.schedule(now)
 }
 
-// announceOnce announces the address in one more round, or continues at once with the
-// rounds that are left.
+// announceOnce schedules an immediate announcement of the IP: the next of its initial rounds if any
+// are left, and otherwise one extra round. It does nothing unless the claim is in the phase
+// announcing.
 func (c *claim) announceOnce(now time.Time) {
 	if c.in(announcing) {
 		c.next = min(c.next, c.sequence.lastRound())
@@ -195,10 +203,12 @@ func (c *claim) announceOnce(now time.Time) {
 	}
 }
 
-// refreshing reports whether the claim waits for its periodic announcement.
+// refreshing reports whether the claim has finished its initial announcements, and is waiting for
+// the next periodic one.
 func (c *claim) refreshing() bool { return c.in(announcing) && c.next == c.sequence.refresh() }
 
-// frameSent schedules the claim's next frame, after one went out at now.
+// frameSent advances the claim's sequence after an announcement or probe was sent at now, and
+// schedules the next frame.
 func (c *claim) frameSent(now time.Time) {
 	c.preProbes = 0
 	if c.withheld() {
@@ -213,11 +223,11 @@ func (c *claim) frameSent(now time.Time) {
 	refresh := c.sequence.refresh()
 	check := c.sequence.check()
 	if c.next == refresh && c.probeAfterRounds {
-		// The rounds are over, so the former owner is silent by now.
+		// The rounds are over, so the former owner has stopped replying by now.
 		c.next = check
 		c.probeAfterRounds = false
 	}
-	// The refresh and its probe for conflicts repeat for ever.
+	// The periodic announcement and its conflict probe repeat forever.
 	skipsCheck := c.next == check && !c.detectsConflicts()
 	if c.next > check || skipsCheck {
 		c.next = refresh
@@ -230,7 +240,8 @@ func (c *claim) frameSent(now time.Time) {
 	c.schedule(now.Add(gap))
 }
 
-// schedule sets the time of the frame at c.next. A claim has one timer, so this replaces the last.
+// schedule sets when the claim's next frame, c.sequence[c.next], is due. A claim has one timer, so
+// this replaces the previous time.
 func (c *claim) schedule(due time.Time) {
 	c.link.schedule.put(&c.queueEntry, due, c.sequence[c.next].rank)
 }

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// This file has the frames that a node sends as a client, to test other nodes. Package prober uses
-// them, and the speaker does not.
+// This file contains the frames that a node sends as a client, to test other nodes. They are used
+// by package prober, and not by the speaker.
 
 // KernelSockets returns the Sockets that a Speaker uses by default.
 func KernelSockets() Sockets { return systemSockets{} }
@@ -17,13 +17,13 @@ func KernelSockets() Sockets { return systemSockets{} }
 // helloAddress is the dummy address of RFC 7600, which no host has.
 var helloAddress = netip.AddrFrom4([4]byte{192, 0, 0, 8})
 
-// Hello is a probe of another announcer, or the reply to one. It is an ARP packet for
-// 192.0.0.8 without a sender address. So it passes wherever ARP does, also on links without
-// addresses, and neither caches nor switches learn an address from it.
+// Hello is a layer 2 reachability probe between announcers, or the reply to one. It is an ARP
+// packet for 192.0.0.8 without a sender IP. It therefore gets through wherever ARP does, even on
+// interfaces without addresses, and neither caches nor switches learn an IP from it.
 type Hello struct {
 	From, To net.HardwareAddr
 	Reply    bool
-	Note     [6]byte // in the field of the target's MAC
+	Note     [6]byte // payload, carried in the target MAC field
 }
 
 // Frame returns the Ethernet frame. Both MACs must have six bytes.
@@ -38,7 +38,7 @@ func (h Hello) Frame() []byte {
 	return p.appendTo(nil)
 }
 
-// ParseHello reads what Hello.Frame wrote.
+// ParseHello decodes a frame built by Hello.Frame. It returns false for any other frame.
 func ParseHello(frame []byte) (Hello, bool) {
 	p, ok := parseARP(frame)
 	if !ok || p.targetIP != helloAddress || !p.senderIP.IsUnspecified() {
@@ -47,11 +47,11 @@ func ParseHello(frame []byte) (Hello, bool) {
 	return Hello{From: p.senderMAC[:], To: p.dst[:], Reply: p.operation == arpReply, Note: p.targetMAC}, true
 }
 
-// Request is an ARP request or a neighbour solicitation: it asks for the MAC of an address.
+// Request is an ARP request or a neighbour solicitation for the MAC of Address.
 type Request struct {
 	From    net.HardwareAddr
-	To      net.HardwareAddr // nil: broadcast, or the solicited-node group
-	Source  netip.Addr       // invalid: none for ARP, and the link-local address of From for NDP
+	To      net.HardwareAddr // if nil, broadcast or the solicited-node group
+	Source  netip.Addr       // if invalid, 0.0.0.0 for ARP and From's link-local address for NDP
 	Address netip.Addr
 }
 
@@ -68,7 +68,7 @@ func (r Request) Frame() []byte {
 	} else {
 		group := solicitedNode(r.Address)
 		p := ndpPacket{dst: groupMAC(group), src: own, sourceIP: r.Source, destIP: group, kind: neighborSolicitation, target: r.Address, option: own}
-		if !r.Source.IsValid() { // the answer to "::" would go to all nodes, as an announcement does
+		if !r.Source.IsValid() { // a reply to "::" would go to all nodes, like an announcement
 			p.sourceIP = netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 8: own[0] ^ 2, own[1], own[2], 0xff, 0xfe, own[3], own[4], own[5]})
 		}
 		frame = p.appendTo(nil)
@@ -77,7 +77,8 @@ func (r Request) Frame() []byte {
 	return frame
 }
 
-// ParseReply reads an ARP reply or a neighbour advertisement: an address, and its MAC.
+// ParseReply returns the IP and the MAC in an ARP reply or a neighbour advertisement. It returns
+// false for any other frame.
 func ParseReply(frame []byte) (netip.Addr, net.HardwareAddr, bool) {
 	if p, ok := parseARP(frame); ok && p.operation == arpReply {
 		return p.senderIP, p.senderMAC[:], true
@@ -89,8 +90,9 @@ func ParseReply(frame []byte) (netip.Addr, net.HardwareAddr, bool) {
 	return netip.Addr{}, nil, false
 }
 
-// ReplyFilters returns, by EtherType, the filters of sockets that read hellos, and answers
-// that are sent to a link alone. Frames of the VLANs on top of it do not count.
+// ReplyFilters returns BPF programs, by EtherType, that accept Hello packets, ARP replies and
+// neighbour advertisements unicast to the interface with the given index. They drop the frames of
+// VLANs on top of that interface.
 func ReplyFilters(index int) map[int][]bpf.Instruction {
 	toUsAlone := slices.Concat(
 		dropUnless(bpf.LoadExtension{Num: bpf.ExtType}, toUs),

@@ -9,9 +9,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// handleSighting reacts to another host that uses the address of a claim. That host may be the
-// successor in a hand-over, the other side of a split brain, the holder that a probe has looked
-// for, or a conflict.
+// handleSighting reacts to a frame that shows another host using one of this node's IPs. The host
+// may be the new owner in a handover, the other side of a split brain, an existing user of the IP
+// found by a probe, or an address conflict.
 func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 	c := seen.claim
 	if c.in(dropped) {
@@ -44,21 +44,21 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 		return
 	}
 
-	// A hand-over ends when a member answers its probe. A member's announcement gets here only if
-	// the reader did not know the MAC, or the claim was not yielding.
+	// A handover ends when a member replies to its probe. A member's announcement gets here only if
+	// the reader did not recognize the MAC, or the claim was not yielding.
 	if isMember && (seen.announced || c.probedSuccessor) {
 		c.step(now, successorHeard)
 	}
 
-	// The successor of a yielding claim is expected to answer. So is a node that has lost its
-	// management link, until it has given way.
+	// Replies are expected from the successor of a yielding claim, and from a node whose management
+	// interface is down and that has not given the IP up yet.
 	unpluggedNodeAnswers := !seen.announced && slices.Contains(c.want.Unplugged, by.node)
 	expected := c.want.Action == plan.Yield || unpluggedNodeAnswers
 	if !expected && !c.kernelAnswers(by) {
 		c.delayAnnouncement(now)
 	}
 
-	// A member's announcement may be a split brain.
+	// A member's announcement may indicate a split brain.
 	if seen.announced && isMember {
 		givesWay := c.noteMemberAnnouncement(now, by.node, s.precedence(c, by.node))
 		if givesWay {
@@ -72,13 +72,13 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 		return
 	}
 
-	// An answer to a periodic probe may be one too.
+	// So may a reply to a periodic probe.
 	if !seen.announced && c.isRival(by) {
 		c.noteRivalAnswer(now, s.precedence(c, by.node))
 		return
 	}
 
-	// A claim that probes has found a holder.
+	// The claim's probes have found a host that uses the IP.
 	if c.in(probePhases...) && c.defersTo(by) {
 		s.deferTo(now, c, by)
 		c.redirectClients(now, by)
@@ -89,16 +89,17 @@ func (s *Speaker) handleSighting(now time.Time, seen sighting) {
 		c.step(now, holderChanged)
 	}
 
-	// A member is no conflict while this node leaves the address to it.
+	// A member is not a conflict while this node leaves the address to it.
 	mayBeConflict := !isMember || c.in(announcing)
 	if c.detectsConflicts() && mayBeConflict {
 		s.recordConflict(now, by, seen)
 	}
 }
 
-// identify returns the Node that has a MAC, or nothing for a foreign host. It asks three sources,
-// because the announcement lacks the MACs of a member that has just joined, that departed a while
-// ago, or that this node has never met.
+// identify returns the name of the Node that has the MAC by, or "" for a host outside the cluster.
+// It checks c.want.Peers, the cache of members' MACs and Options.NodeOf, because Peers lacks
+// members that have just joined, that departed a while ago, or that this node has never gossiped
+// with.
 func (s *Speaker) identify(now time.Time, c *claim, by mac) string {
 	address := by.String()
 	if node := c.want.Peers[address]; node != "" {
@@ -111,7 +112,8 @@ func (s *Speaker) identify(now time.Time, c *claim, by mac) string {
 	return s.nodeOf(address)
 }
 
-// deferTo leaves an address to a host that has answered a probe, and logs a new holder.
+// deferTo leaves c's IP to the host that has replied to a probe, instead of announcing it. If that
+// host is new and will not be reported as a conflict, deferTo logs it and notifies the caller.
 func (s *Speaker) deferTo(now time.Time, c *claim, to remoteHost) {
 	isNew := c.deferTo(now, to)
 	loggedAsConflict := to.node == "" && c.detectsConflicts() // by recordConflict
@@ -122,8 +124,9 @@ func (s *Speaker) deferTo(now time.Time, c *claim, to remoteHost) {
 	}
 }
 
-// recordConflict records a host that uses an address which is this node's, or should be. If that is
-// a conflict, it logs a new one and defends the address.
+// recordConflict records that another host uses an IP assigned to this node. Unless a recent
+// handover explains that, it is a conflict: recordConflict logs it if it is new, and defends the IP
+// with an announcement.
 func (s *Speaker) recordConflict(now time.Time, by remoteHost, seen sighting) {
 	c, announced := seen.claim, seen.announced
 	c.link.responder(c.address).stats.foreign.Add(1)
@@ -144,7 +147,7 @@ func (s *Speaker) recordConflict(now time.Time, by remoteHost, seen sighting) {
 			"mac", by.mac, "node", by.node, "cause", cause, "refused", c.doubt.holder == by)
 		s.kick()
 	}
-	// A member's first announcement may be a hand-over whose gossip is still on its way.
+	// A member's first announcement may belong to a handover whose gossip has not arrived yet.
 	memberAnnounced := by.node != "" && announced
 	mayBeHandOver := memberAnnounced && now.Sub(c.splitBrain.since) < gossipDelay
 	if !mayBeHandOver {
@@ -152,8 +155,9 @@ func (s *Speaker) recordConflict(now time.Time, by remoteHost, seen sighting) {
 	}
 }
 
-// defend announces an address that another host uses, once in defendInterval at most. A node that
-// may be cut off does not defend: the host may be the other side's owner, under an unknown MAC.
+// defend re-announces an IP that another host uses, at most once per defendInterval. A node that
+// may be cut off from the cluster does not defend: the host may be the owner on the other side of
+// the partition, with an unknown MAC.
 func (s *Speaker) defend(now time.Time, c *claim) {
 	mayDefend := c.in(announcing) && !c.want.Action.ProbesAlways()
 	if !mayDefend || now.Sub(c.splitBrain.defendedAt) < defendInterval {
@@ -165,8 +169,8 @@ func (s *Speaker) defend(now time.Time, c *claim) {
 	}
 }
 
-// expireConflicts ends the conflicts whose other host has been silent for long enough. It returns
-// when the next one may end, zero for never.
+// expireConflicts ends the address conflicts whose other host has not been seen for
+// contenderTimeout. It returns when the next conflict may expire, or zero if there is none.
 func (s *Speaker) expireConflicts(now time.Time) time.Time {
 	if s.expireAt.IsZero() || now.Before(s.expireAt) {
 		return s.expireAt
@@ -187,8 +191,8 @@ func (s *Speaker) expireConflicts(now time.Time) time.Time {
 	return s.expireAt
 }
 
-// expireContenders ends the expired conflicts of one claim. If the claim has refused its address
-// and no contender is left, it probes anew.
+// expireContenders ends and logs the expired conflicts of one claim. If the IP was withheld because
+// of a conflict and no other host is left, the claim probes again.
 func (s *Speaker) expireContenders(now time.Time, c *claim) {
 	for _, by := range c.contenders.expire(now, c.contenderTimeout()) {
 		s.log.Info("address conflict resolved", "address", c.address, "link", c.link.Name, "mac", by)
@@ -199,8 +203,9 @@ func (s *Speaker) expireContenders(now time.Time, c *claim) {
 	}
 }
 
-// recognizeMembers ends the conflicts with hosts that were taken for foreign, and turn out to be
-// members or this node. Announcers that start together hear each other before they gossip.
+// recognizeMembers ends the conflicts with hosts that seemed foreign, but whose MAC turns out to
+// belong to a member or to this node. Announcers that start together receive each other's frames
+// before they gossip.
 func (s *Speaker) recognizeMembers(now time.Time) {
 	for c := range s.contested {
 		for by, v := range c.contenders {
@@ -218,11 +223,12 @@ func (s *Speaker) recognizeMembers(now time.Time) {
 	s.expireConflicts(now)
 }
 
-// contenderTimeout is how long a contender must be silent to be forgotten. Two periodic probes for
-// conflicts must have stayed unanswered.
+// contenderTimeout returns how long a host that used the claim's IP must go unseen before its
+// record expires. The time covers two periodic conflict probes.
 func (c *claim) contenderTimeout() time.Duration { return 2*c.refreshInterval() + time.Second }
 
-// conflicts does the work of Conflicts. It runs in the loop.
+// conflicts returns the current address conflicts, sorted by address, interface and MAC. It must
+// run on the loop goroutine.
 func (s *Speaker) conflicts() []Conflict {
 	var out []Conflict
 	for c := range s.contested {
@@ -230,7 +236,8 @@ func (s *Speaker) conflicts() []Conflict {
 			continue
 		}
 		if c.in(probing) && c.sparesHosts() {
-			// A conflict that withholds nothing would tell the controller that the address is announced.
+			// The controller would conclude from a conflict without Refused that the address is
+			// announced.
 			continue
 		}
 		for by, v := range c.contenders {
@@ -249,7 +256,8 @@ func (s *Speaker) conflicts() []Conflict {
 	return out
 }
 
-// withheld does the work of Withheld. It runs in the loop.
+// withheld returns the IPs that are not announced because another host uses them or probes are
+// still checking for one, sorted by address and interface. It must run on the loop goroutine.
 func (s *Speaker) withheld() []Withheld {
 	var out []Withheld
 	for _, l := range s.links {
@@ -267,7 +275,8 @@ func (s *Speaker) withheld() []Withheld {
 	return out
 }
 
-// whyWithheld describes a withheld claim, with its holder if one has answered.
+// whyWithheld returns the report for an IP that is not announced because another host may use it.
+// The report includes that host's MAC and Node if it has replied to a probe.
 func (c *claim) whyWithheld() Withheld {
 	w := Withheld{Address: c.address, Link: c.link.Name, Since: c.doubt.since}
 	if c.in(deferred, reprobing) {

@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	// handOverGrace is how long around a change of owner a member may still, or already, answer
-	// for an address without being a conflict.
+	// handOverGrace is how long before or after a change of owner another member may respond for an
+	// address without counting as a conflict.
 	handOverGrace = 5 * time.Second
 
-	// defendInterval is the least time between two announcements that defend an address
-	// (RFC 5227, 2.4c).
+	// defendInterval is the minimum time between two announcements that defend an address (RFC
+	// 5227, 2.4c).
 	defendInterval = 10 * time.Second
 
 	// maxContenders bounds the memory that forged frames can take for one address.
@@ -21,21 +21,22 @@ const (
 // contenders are the other hosts that were seen to use the address of one claim.
 type contenders map[mac]*contender
 
-// contender is one of those hosts.
+// contender is another host that was seen to use a claim's address.
 type contender struct {
 	firstHeard time.Time
 	lastHeard  time.Time
 
-	// conflictSince is when the host became a conflict. It is zero for a member that was heard
-	// only within handOverGrace.
+	// conflictSince is when the host became a conflict. It is zero for a member that was seen only
+	// within handOverGrace.
 	conflictSince time.Time
 
 	node  string // the name of the host's Node; empty for a foreign host
 	cause ConflictCause
 }
 
-// record notes that a host uses an address which this node took at takenAt. It reports whether that
-// is a conflict, and whether the conflict is new or has a new cause.
+// record records that another host uses an IP that this node took at takenAt. It reports whether
+// that is a conflict, and whether the conflict is new or has a new cause. A member is not a
+// conflict within handOverGrace.
 func (c contenders) record(now time.Time, by remoteHost, cause ConflictCause, takenAt time.Time) (conflict, isNew bool) {
 	isMember := by.node != ""
 	v := c[by.mac]
@@ -62,8 +63,9 @@ func (c contenders) record(now time.Time, by remoteHost, cause ConflictCause, ta
 	return true, isNew || causeChanged
 }
 
-// causeOf returns the sender of a frame: a foreign host, or the kernel, the announcer or another
-// program of a node. A kernel only responds to requests, while programs also send announcements.
+// causeOf classifies the sender of a conflicting frame: a foreign host, or a node's kernel,
+// announcer or other program. A kernel only responds to requests, while programs also send
+// announcements.
 func (c *claim) causeOf(by remoteHost, seen sighting) ConflictCause {
 	known := c.contenders[by.mac]
 	switch {
@@ -82,8 +84,8 @@ func (c *claim) causeOf(by remoteHost, seen sighting) ConflictCause {
 // announces reports whether the contender is a node that has sent an announcement.
 func (v *contender) announces() bool { return v.cause == MemberAnnounces || v.cause == OtherProgram }
 
-// expire drops the contenders that have not been heard for the timeout, and returns the MACs of
-// those that were conflicts.
+// expire removes the hosts that have not been seen for timeout. It returns the MACs of the removed
+// hosts that counted as conflicts.
 func (c contenders) expire(now time.Time, timeout time.Duration) []mac {
 	var ended []mac
 	maps.DeleteFunc(c, func(by mac, v *contender) bool {
@@ -96,7 +98,7 @@ func (c contenders) expire(now time.Time, timeout time.Duration) []mac {
 	return ended
 }
 
-// earliest returns when the contender that will expire first was last heard.
+// earliest returns the oldest time at which any of the hosts was last seen, or zero if c is empty.
 func (c contenders) earliest() time.Time {
 	var out time.Time
 	for _, v := range c {

@@ -10,13 +10,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// packetCounter counts frames without waking the process. Nobody reads its socket, so the small
+// packetCounter counts frames without waking the process. Its socket is never read, so the small
 // buffer fills up, and the kernel counts all later frames as dropped. A reader's socket cannot do
-// this, because Linux does not count what a filter rejects. IPv6 has no counter: its filter would
-// run for every data packet.
+// this, because Linux does not count frames that a filter rejects. IPv6 has no counter, because the
+// filter would run for every data packet.
 type packetCounter struct{ fd int }
 
-// Counter implements Sockets.
+// Counter opens a packet socket on l that only counts the frames of etherType that pass the filter
+// f.
 func (systemSockets) Counter(l plan.Link, etherType int, f []bpf.RawInstruction) (Counter, error) {
 	// The socket has no protocol until it is bound, so it counts nothing before it has its filter.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
@@ -31,7 +32,8 @@ func (systemSockets) Counter(l plan.Link, etherType int, f []bpf.RawInstruction)
 	return c, nil
 }
 
-// prepare attaches the filter, shrinks the buffer, and then binds the socket to the link.
+// prepare attaches the filter, shrinks the receive buffer, and then binds the socket to the
+// interface with the given index.
 func (c packetCounter) prepare(index, etherType int, f []bpf.RawInstruction) error {
 	f, err := onLink(index, f)
 	if err != nil {
@@ -52,14 +54,14 @@ func (c packetCounter) prepare(index, etherType int, f []bpf.RawInstruction) err
 	return os.NewSyscallError("bind", unix.Bind(c.fd, &to))
 }
 
-// Count implements Counter.
+// Count returns the number of frames that passed the filter since the last call, or 0 on error.
 func (c packetCounter) Count() uint64 {
 	stats, err := unix.GetsockoptTpacketStats(c.fd, unix.SOL_PACKET, unix.PACKET_STATISTICS)
 	if err != nil {
 		return 0
 	}
-	return uint64(stats.Packets) // those thrown away included
+	return uint64(stats.Packets) // includes dropped frames
 }
 
-// Close implements Counter.
-func (c packetCounter) Close() { _ = unix.Close(c.fd) } // nothing is lost with it
+// Close closes the socket.
+func (c packetCounter) Close() { _ = unix.Close(c.fd) } // there is nothing to flush

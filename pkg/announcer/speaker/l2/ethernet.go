@@ -20,8 +20,8 @@ type mac [6]byte
 
 var broadcast = mac{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// parseMAC reads what net.HardwareAddr prints. A link whose address is not an
-// Ethernet unicast address can carry no announcement.
+// parseMAC parses a MAC in the format of net.HardwareAddr.String. It rejects anything but an
+// Ethernet unicast address, because other interfaces cannot announce IPs.
 func parseMAC(s string) (mac, error) {
 	a, err := net.ParseMAC(s)
 	if err != nil {
@@ -35,8 +35,8 @@ func parseMAC(s string) (mac, error) {
 
 func (m mac) String() string { return net.HardwareAddr(m[:]).String() }
 
-// unicast tells whether m can be the address of one host.
+// unicast reports whether m is a non-zero unicast address.
 func (m mac) unicast() bool { return !m.group() && m != mac{} }
 
-// group tells whether m is a multicast or the broadcast address.
+// group reports whether m is a multicast address or the broadcast address.
 func (m mac) group() bool { return m[0]&1 == 1 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// snapLen is how much of a frame a filter lets through: all of it.
+// snapLen is the number of bytes of a frame that a filter accepts. It covers any frame.
 const snapLen = 1 << 16
 
 var (
@@ -17,20 +17,21 @@ var (
 	accept = bpf.RetConstant{Val: snapLen}
 )
 
-// Kinds of frames as the kernel sees them (linux/if_packet.h).
+// The kernel's packet types PACKET_HOST, PACKET_BROADCAST and PACKET_MULTICAST (linux/if_packet.h).
 const (
 	toUs        = 0
 	toAll       = 1
 	toMulticast = 2
 )
 
-// toThisHost drops frames that the kernel has classed as for another host. Only that class shows
-// a frame of a VLAN for which the link has no sub-interface, because the frame arrives without its tag.
+// toThisHost drops frames that the kernel has classified as PACKET_OTHERHOST. That is the only way
+// to recognize a frame of a VLAN that has no sub-interface, because the frame arrives without its
+// tag.
 var toThisHost = dropUnless(bpf.LoadExtension{Num: bpf.ExtType}, toUs, toAll, toMulticast)
 
-// onLink makes a filter drop the frames of other links first. The kernel also gives a
-// socket those of the VLANs and MACVLANs on its link, as if they were the link's own.
-// Index 0 is a socket for all links.
+// onLink returns the filter f, preceded by a check that drops frames from any interface other than
+// index. The kernel also delivers the frames of VLANs and MACVLANs to a socket on their parent
+// interface. Index 0 means all interfaces, and returns f unchanged.
 func onLink(index int, f []bpf.RawInstruction) ([]bpf.RawInstruction, error) {
 	if index == 0 {
 		return f, nil
@@ -39,8 +40,8 @@ func onLink(index int, f []bpf.RawInstruction) ([]bpf.RawInstruction, error) {
 	return append(first, f...), err
 }
 
-// assembleFilter assembles the filter of a socket. A frame that it refuses costs no
-// wake-up.
+// assembleFilter assembles the BPF filter for an ARP or NDP socket. It accepts frames for this host
+// that concern an IP in prefixes and were not sent from own. Other frames never wake the process.
 func assembleFilter(p protocol, own mac, prefixes []netip.Prefix) ([]bpf.RawInstruction, error) {
 	raw, err := bpf.Assemble(slices.Concat(toThisHost, p.filter(own, prefixes)))
 	if err != nil {
@@ -49,7 +50,8 @@ func assembleFilter(p protocol, own mac, prefixes []netip.Prefix) ([]bpf.RawInst
 	return raw, nil
 }
 
-// dropUnless drops a frame in which load finds none of the values.
+// dropUnless returns BPF instructions that drop a frame unless the result of load equals one of the
+// values.
 func dropUnless(load bpf.Instruction, values ...uint32) []bpf.Instruction {
 	out := []bpf.Instruction{load}
 	for i, v := range values {
@@ -59,7 +61,7 @@ func dropUnless(load bpf.Instruction, values ...uint32) []bpf.Instruction {
 	return append(out, drop)
 }
 
-// dropFrom drops a frame that has own as its Ethernet source.
+// dropFrom returns BPF instructions that drop a frame whose Ethernet source is own.
 func dropFrom(own mac) []bpf.Instruction {
 	return []bpf.Instruction{
 		bpf.LoadAbsolute{Off: 8, Size: 4},
@@ -70,8 +72,8 @@ func dropFrom(own mac) []bpf.Instruction {
 	}
 }
 
-// acceptIn accepts a frame whose address at off lies in one of the prefixes.
-// A load beyond the end of the frame drops it.
+// acceptIn returns BPF instructions that accept a frame if the IP at offset off is in one of the
+// prefixes, and otherwise fall through. A frame that is too short is dropped.
 func acceptIn(off uint32, prefixes []netip.Prefix) []bpf.Instruction {
 	var out []bpf.Instruction
 	for _, p := range prefixes {
@@ -80,7 +82,8 @@ func acceptIn(off uint32, prefixes []netip.Prefix) []bpf.Instruction {
 	return out
 }
 
-// acceptInOne compares the words that the prefix covers, the last one under a mask.
+// acceptInOne returns BPF instructions that accept a frame if the IP at offset off is in p, and
+// otherwise fall through. They compare one 32-bit word at a time, and mask the last word.
 func acceptInOne(off uint32, p netip.Prefix) []bpf.Instruction {
 	address := p.Masked().Addr().AsSlice()
 	var words [][]bpf.Instruction

@@ -6,22 +6,22 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// In a hand-over, the former owner of an address goes on answering until it hears the new owner,
-// its successor. So no request of a client is lost. README.md has the reasons.
+// In a handover, the former owner of an IP keeps responding until it receives a frame from the new
+// owner, its successor. That way no client's request is lost. README.md explains the design.
 
 const (
-	// handOverTimeout is how long a former owner answers without hearing its successor, unless the
-	// successor is plan.Pending. The successor announces its addresses one after the other, so
-	// each address that moves at the same time adds handOverPerClaim.
+	// handOverTimeout is how long a former owner keeps responding without a frame from its
+	// successor, unless the successor is plan.Pending. The successor announces its IPs one after
+	// the other, so each IP that moves at the same time adds handOverPerClaim.
 	handOverTimeout  = 2 * time.Second
 	handOverPerClaim = time.Second / framesPerSecond
 
-	// successorProbeInterval is how often a former owner probes for its successor, once it has
-	// begun to.
+	// successorProbeInterval is the time between a former owner's probes for its successor.
 	successorProbeInterval = time.Second
 )
 
-// updateYielding applies an announcement that names another owner.
+// updateYielding stores a new desired state in which another node owns the IP, and publishes it to
+// the readers. It does not change the phase.
 func (c *claim) updateYielding(to plan.Announcement) {
 	if c.in(announcing) {
 		c.yieldedInDoubt = c.want.Action.ProbesFirst()
@@ -30,7 +30,8 @@ func (c *claim) updateYielding(to plan.Announcement) {
 	c.yieldingWant.Store(&to)
 }
 
-// yield starts the hand-over of claims that another node owns now.
+// yield starts the handover of claims whose IPs another node owns now. Their common deadline grows
+// with their number.
 func (l *link) yield(now time.Time, claims []*claim) {
 	deadline := now.Add(handOverTimeout + time.Duration(len(claims))*handOverPerClaim)
 	for _, c := range claims {
@@ -39,15 +40,16 @@ func (l *link) yield(now time.Time, claims []*claim) {
 	}
 }
 
-// yield starts a hand-over that lasts until the deadline, or longer after a split brain. The
-// hand-over ends at once if the successor's announcement was faster than the gossip.
+// yield starts a handover: the claim stops sending announcements, but keeps replying to requests
+// until the new owner takes over or deadline passes. The deadline is extended after a split brain.
+// The handover ends immediately if the new owner's announcement arrived before the gossip.
 func (c *claim) yield(now, deadline time.Time) {
 	c.handOverDeadline = deadline
 	c.successorProbeAt = time.Time{}
 	c.probedSuccessor = false
 
-	// A claim that was probing before a change of MAC has not announced the new one. So it keeps
-	// the MAC that clients know.
+	// A claim that was probing before a change of MAC has not announced the new MAC, so it keeps
+	// the MAC that clients have cached.
 	former := c.formerMAC.Load()
 	switch {
 	case former == nil:
@@ -58,7 +60,7 @@ func (c *claim) yield(now, deadline time.Time) {
 	}
 	c.step(now, lost)
 
-	// An announcement from before this node's last one may be that of the owner before it.
+	// An announcement that predates this node's last one may have come from the previous owner.
 	heard := c.splitBrain.lastHeard
 	successorJustAnnounced := heard.After(later(c.takenAt, c.announcedAt)) && now.Sub(heard) < handOverTimeout
 	hadSplitBrain := heard.Sub(c.takenAt) > gossipDelay
@@ -66,8 +68,8 @@ func (c *claim) yield(now, deadline time.Time) {
 	case successorJustAnnounced && !c.yieldedInDoubt:
 		c.step(now, successorHeard)
 	case hadSplitBrain:
-		// The successor may have given way, and then takes the address after its next probes. If
-		// it has not given way, it answers a probe of this node.
+		// The successor may have given the IP up, and then takes it after its next probes. If it
+		// has not, it replies to a probe from this node.
 		c.handOverDeadline = deadline.Add(reprobeInterval)
 		c.successorProbeAt = now
 	}
@@ -77,8 +79,9 @@ func (c *claim) yield(now, deadline time.Time) {
 	}
 }
 
-// continueHandOvers advances all hand-overs of the link. It returns the claims whose successor was
-// heard or is overdue, and when the others need the loop again, zero for never.
+// continueHandOvers advances all handovers on the interface. It returns the claims whose new owner
+// has taken over or whose deadline has passed, and when to call it again, or zero if no handover is
+// left.
 func (l *link) continueHandOvers(now time.Time) (ended []*claim, wake time.Time) {
 	for c := range l.yielding {
 		goesOn := c.continueHandOver(now)
@@ -92,8 +95,9 @@ func (l *link) continueHandOvers(now time.Time) (ended []*claim, wake time.Time)
 	return ended, wake
 }
 
-// continueHandOver probes for the successor if that is due, because its announcements may have been
-// missed. It reports whether the claim still has to answer.
+// continueHandOver advances a handover, and reports whether this node must keep responding for the
+// IP. It probes for the new owner if a probe is due, because the new owner's announcements may have
+// been lost.
 func (c *claim) continueHandOver(now time.Time) (goesOn bool) {
 	if !c.in(yielding) {
 		return false
@@ -101,11 +105,13 @@ func (c *claim) continueHandOver(now time.Time) (goesOn bool) {
 	overdue := !now.Before(c.handOverDeadline)
 	switch {
 	case overdue && c.want.Successor == plan.Pending:
-		// The successor's digest says that it has not taken over, so nobody else would answer.
+		// The successor's gossiped digest shows that it has not taken over, so no other node would
+		// respond.
 		c.handOverDeadline = now.Add(successorProbeInterval)
 		c.successorProbeAt = now
 	case c.successorProbeAt.IsZero() && c.want.Successor == plan.TakenOver:
-		// The successor's digest says that it has taken over, but it was not heard.
+		// The successor's digest shows that it has taken over, but its announcement has not
+		// arrived.
 		c.successorProbeAt = now.Add(gossipDelay)
 	}
 

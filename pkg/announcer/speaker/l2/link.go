@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// After a frame could not be sent, the link pauses. The pause doubles with each failure.
+	// After a send error, sending on the interface pauses. The pause doubles with each failure.
 	minSendPause = 10 * time.Millisecond
 	maxSendPause = time.Second
 )
@@ -24,19 +24,19 @@ type link struct {
 	periodicProbe  periodicProbe
 
 	schedule  schedule      // the next unsolicited frame of each claim
-	limiter   *rate.Limiter // of all unsolicited frames
+	limiter   *rate.Limiter // limits all unsolicited frames
 	sendPause time.Duration // the pause after the last failure to send; zero after a success
 	sendAt    time.Time     // when that pause ends
 	errors    uint64        // for Stats
 
-	// reannounceAt is spanningTreeDelay after the link came up. It is zero once every address has
-	// been announced again at that time.
+	// reannounceAt is when all IPs are announced again: spanningTreeDelay after the interface came
+	// up. It is zero afterwards.
 	reannounceAt time.Time
 
-	preProbedAt      time.Time // when the link last sent a pre-probe
+	preProbedAt      time.Time // when the last pre-probe was sent
 	preProbeAllUntil time.Time // until when every announcement gets pre-probes
 
-	// yielding has the claims in a hand-over, until the loop has removed them.
+	// yielding contains the claims in a handover, until the loop has removed them.
 	yielding map[*claim]struct{}
 
 	// tookAddress is set when a claim has taken its address after probes, until notifyTaken sees it.
@@ -55,7 +55,7 @@ func newLink(arp, ndp *familyStats) *link {
 
 func (l *link) responders() [2]*responder { return [2]*responder{l.arp, l.ndp} }
 
-// responder returns the responder for the family of an address.
+// responder returns the ARP responder for an IPv4 address, and the NDP responder otherwise.
 func (l *link) responder(a netip.Addr) *responder {
 	if a.Is4() {
 		return l.arp
@@ -63,8 +63,9 @@ func (l *link) responder(a netip.Addr) *responder {
 	return l.ndp
 }
 
-// update applies the link's new state. If the link came up, failed over or has another MAC, its
-// neighbours and switches may know nothing of it, so everything is announced anew.
+// update stores the interface's new state and MAC. If the interface came up, its bond failed over
+// or its MAC changed, neighbours and switches may have stale entries, so all IPs are announced
+// again.
 func (l *link) update(now time.Time, to plan.Link, address mac) {
 	failedOver := to.Failovers != l.Failovers
 	cameUp := to.HasCarrier() && (!l.HasCarrier() || failedOver)
@@ -89,8 +90,9 @@ func (l *link) update(now time.Time, to plan.Link, address mac) {
 	l.announceAll(now)
 }
 
-// announceAll announces every address as a new owner does. It plans one more round for the time at
-// which a switch port that has just come up forwards frames.
+// announceAll restarts the announcements or probes of every IP on the interface, as if this node
+// had just taken it. It schedules one more round after spanningTreeDelay, when a switch port that
+// has just come up forwards frames.
 func (l *link) announceAll(now time.Time) {
 	l.sendPause = 0
 	l.sendAt = time.Time{}
@@ -100,8 +102,8 @@ func (l *link) announceAll(now time.Time) {
 	}
 }
 
-// sendDue sends the frames that are due, as fast as the rate limit allows. It returns when there
-// will be more to do, zero for never.
+// sendDue sends the announcements and probes that are due on the interface, as fast as the rate
+// limit allows. It returns when to call it again, or zero if there is nothing to wait for.
 func (l *link) sendDue(now time.Time) time.Time {
 	if !l.HasCarrier() {
 		return time.Time{}
@@ -123,7 +125,8 @@ func (l *link) sendDue(now time.Time) time.Time {
 	}
 }
 
-// reannounce announces every address once more, if reannounceAt has come.
+// reannounce schedules one more announcement of every IP on the interface, if reannounceAt has been
+// reached.
 func (l *link) reannounce(now time.Time) {
 	if l.reannounceAt.IsZero() || now.Before(l.reannounceAt) {
 		return
@@ -136,8 +139,8 @@ func (l *link) reannounce(now time.Time) {
 	}
 }
 
-// sendNext sends the next frame of a claim, or a pre-probe instead. A frame that cannot be sent
-// stays due, and is tried again after the link's pause.
+// sendNext sends the claim's next scheduled frame, or a probe that must precede that frame. After a
+// send error, the frame stays due and is retried with backoff.
 func (l *link) sendNext(now time.Time, c *claim) {
 	taken := c.timerFired(now)
 	if taken {
@@ -159,15 +162,16 @@ func (l *link) sendNext(now time.Time, c *claim) {
 	}
 }
 
-// send sends one frame about a claim.
+// send sends one announcement or probe, as selected by k, for the claim's IP.
 func (l *link) send(c *claim, k frameKind) error {
 	if k == probe {
-		return l.sendAs(l.mac, c, k) // a stand-in too must get the answer itself
+		return l.sendAs(l.mac, c, k) // even a stand-in must receive the reply itself
 	}
 	return l.sendAs(c.targetMAC(l.mac), c, k)
 }
 
-// sendAs sends one frame about a claim that names sender as the address's MAC.
+// sendAs sends one announcement or probe for the claim's IP, with sender as the MAC in the ARP or
+// NDP payload. The Ethernet source is always the interface's own MAC.
 func (l *link) sendAs(sender mac, c *claim, k frameKind) error {
 	r := l.responder(c.address)
 	if err := r.send(sentFrom(l.mac, r.protocol.frame(k, sender, c.address))); err != nil {
@@ -195,7 +199,7 @@ func (l *link) sendUnscheduled(now time.Time, c *claim, k frameKind) bool {
 	return true
 }
 
-// remove ends a claim.
+// remove drops a claim from the interface, so that its IP is no longer announced there.
 func (l *link) remove(now time.Time, c *claim) {
 	delete(l.yielding, c)
 	r := l.responder(c.address)
@@ -204,7 +208,7 @@ func (l *link) remove(now time.Time, c *claim) {
 	r.changed = true
 }
 
-// close removes all claims of the link, and closes its sockets.
+// close removes all claims of the interface, and closes its sockets.
 func (l *link) close(now time.Time) {
 	for _, r := range l.responders() {
 		for _, c := range r.claims {
@@ -215,7 +219,7 @@ func (l *link) close(now time.Time) {
 	l.broadcastCheck.close()
 }
 
-// earliest returns the earlier of two times, of which zero means never.
+// earliest returns the earlier of two times, treating the zero time as never.
 func earliest(a, b time.Time) time.Time {
 	bIsEarlier := !b.IsZero() && b.Before(a)
 	if a.IsZero() || bIsEarlier {

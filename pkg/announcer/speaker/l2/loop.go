@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// notifyDelay is how long the speaker collects taken addresses before it kicks the caller.
+// notifyDelay is how long the speaker batches newly taken IPs before it calls Options.Kick.
 const notifyDelay = 100 * time.Millisecond
 
-// run is the loop: the one goroutine that owns the links and claims. After each call, sighting or
-// timer, it does all that is due.
+// run is the speaker's event loop, the only goroutine that owns the links and claims. After each
+// API call, frame reported by a reader or timer, it performs all work that is due. It returns after
+// Close.
 func (s *Speaker) run() {
 	defer close(s.done)
 	timer := time.NewTimer(0)
@@ -48,8 +49,9 @@ func (s *Speaker) run() {
 	}
 }
 
-// drainSightings handles what the readers have queued. It runs before the timers, because after a
-// stall the queue may hold the answer to a probe that has timed out.
+// drainSightings handles the queued reports of other hosts that use our IPs, without blocking. It
+// runs before the timers, because after a stall the queue may contain the reply to a probe that has
+// timed out.
 func (s *Speaker) drainSightings() {
 	for range sightingQueueSize {
 		select {
@@ -61,7 +63,8 @@ func (s *Speaker) drainSightings() {
 	}
 }
 
-// runDue does all that is due on every link, and returns when more will be, zero for never.
+// runDue performs the timed work that is due on every interface, such as sending frames, reopening
+// sockets and ending handovers. It returns when to call it again, or zero if nothing is scheduled.
 func (s *Speaker) runDue(now time.Time) time.Time {
 	wake := s.expireConflicts(now)
 	for _, l := range s.links {
@@ -79,9 +82,9 @@ func (s *Speaker) runDue(now time.Time) time.Time {
 	return earliest(wake, s.notifyTaken(now))
 }
 
-// notifyTaken kicks the caller notifyDelay after a claim has taken its address by probes. It returns
-// when that is due, zero for never. Many addresses are taken one after the other, and each kick
-// costs the caller a pass.
+// notifyTaken calls Options.Kick notifyDelay after an IP was taken because its probes got no reply.
+// It returns when a pending call is due, or zero. The delay batches the calls: many IPs are taken
+// in quick succession, and each call triggers a reconcile pass.
 func (s *Speaker) notifyTaken(now time.Time) time.Time {
 	for _, l := range s.links {
 		if l.tookAddress && s.notifyAt.IsZero() {
@@ -97,8 +100,8 @@ func (s *Speaker) notifyTaken(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// finishHandOvers removes the claims whose hand-over has ended. It returns when the others need the
-// loop again, zero for never.
+// finishHandOvers removes the claims on l whose handover has ended, and notifies the caller if
+// there were any. It returns when to call it again, or zero if no handover is left.
 func (s *Speaker) finishHandOvers(now time.Time, l *link) time.Time {
 	ended, wake := l.continueHandOvers(now)
 	for _, c := range ended {
@@ -111,8 +114,9 @@ func (s *Speaker) finishHandOvers(now time.Time, l *link) time.Time {
 	return wake
 }
 
-// reconcileSocket opens, replaces, adjusts or closes a socket, whatever the claims need.
-// It returns errors that have not been logged yet.
+// reconcileSocket opens, replaces, updates or closes r's packet socket to match the IPs that r
+// serves, and starts the claims that were waiting for it. It returns only errors that have not been
+// reported before.
 func (s *Speaker) reconcileSocket(now time.Time, l *link, r *responder) error {
 	readFailed := r.broken.Swap(false)
 	if readFailed {
@@ -125,7 +129,7 @@ func (s *Speaker) reconcileSocket(now time.Time, l *link, r *responder) error {
 	case l.HasCarrier() && r.openDue(now):
 		err = s.openSocket(now, l, r)
 	case r.changed && len(l.yielding) == 0:
-		// Hand-overs end one by one, so the table is copied only after the last.
+		// Handovers end one by one, so the lookup table is rebuilt only after the last.
 		err = r.sync(now, l, s.ownMACs)
 	}
 	err = errors.Join(err, s.reconcileGroups(now, l, r))
@@ -133,8 +137,9 @@ func (s *Speaker) reconcileSocket(now time.Time, l *link, r *responder) error {
 	return err
 }
 
-// openSocket opens or replaces a responder's socket. Of the errors in a row it returns only the
-// first, and none that only says that the link is down.
+// openSocket opens or replaces a responder's socket, and schedules a retry if that fails. It
+// returns only the first of consecutive errors, and no error that merely means that the interface
+// is down.
 func (s *Speaker) openSocket(now time.Time, l *link, r *responder) error {
 	replaces := r.isOpen()
 	if err := r.start(l, s); err != nil {
@@ -159,8 +164,9 @@ func (s *Speaker) openSocket(now time.Time, l *link, r *responder) error {
 	return nil
 }
 
-// reconcileGroups joins and leaves multicast groups. Of the errors in a row it returns only the
-// first. The socket stays in use meanwhile, because unicast solicitations still arrive.
+// reconcileGroups joins and leaves multicast groups to match r's IPs. It returns only the first of
+// consecutive errors. The socket stays in use after an error, because unicast solicitations still
+// arrive.
 func (s *Speaker) reconcileGroups(now time.Time, l *link, r *responder) error {
 	if !r.joinDue(now) {
 		return nil

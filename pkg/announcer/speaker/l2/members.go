@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// memberMACTimeout is how long a MAC stays a member's after an announcement last named it, or it
-// was last seen to use an address. It must outlast a cut in the gossip, or two owners would take
-// each other for foreign hosts and neither would give way.
+// memberMACTimeout is how long a MAC is attributed to a member after it was last listed in
+// Announcement.Peers or seen to use an IP. It must outlast a gossip outage. Otherwise two owners
+// would treat each other as foreign hosts, and neither would give the IP up.
 const memberMACTimeout = 24 * time.Hour
 
-// memberMACs remembers the MACs of members and former members.
+// memberMACs caches the MACs of members and former members.
 type memberMACs map[string]memberMAC
 
 type memberMAC struct {
@@ -18,7 +18,8 @@ type memberMAC struct {
 	seen time.Time
 }
 
-// learn records the MACs that an announcement names, and forgets the expired ones.
+// learn adds or refreshes the entries in nodes, which maps MACs to node names, and removes expired
+// entries.
 func (m memberMACs) learn(now time.Time, nodes map[string]string) {
 	for address, node := range nodes {
 		m[address] = memberMAC{node, now}
@@ -26,7 +27,8 @@ func (m memberMACs) learn(now time.Time, nodes map[string]string) {
 	maps.DeleteFunc(m, func(_ string, known memberMAC) bool { return now.Sub(known.seen) >= memberMACTimeout })
 }
 
-// refresh returns the Node of a MAC that was just seen, if it is known, and restarts its timeout.
+// refresh returns the name of the Node with the given MAC, and restarts the entry's timeout. It
+// returns "" for an unknown MAC.
 func (m memberMACs) refresh(now time.Time, address string) string {
 	known, ok := m[address]
 	if ok {

@@ -12,7 +12,7 @@ import (
 )
 
 // multicastGroups are the solicited-node groups of one NDP socket. Each group is joined twice: the
-// link must receive its frames, and a switch with MLD snooping must forward them.
+// interface must receive its frames, and a switch with MLD snooping must forward them.
 type multicastGroups struct {
 	received groupSet // joined on the packet socket
 	reported groupSet // joined on a Reporter, so that the kernel sends MLD reports
@@ -36,8 +36,9 @@ func newGroups(s Sockets, l plan.Link, c Conn) *multicastGroups {
 	return g
 }
 
-// set joins the groups in want, and leaves all others. It also receives the all-nodes group, in
-// which other hosts announce. That group is never reported (RFC 3810, 6).
+// set joins the groups in want, and leaves all others. It also joins the all-nodes group, to
+// receive other hosts' announcements, but without an MLD report (RFC 3810, 6). It does nothing if
+// want is empty.
 func (g *multicastGroups) set(want []netip.Addr) error {
 	if len(want) == 0 {
 		return nil // ARP has no groups
@@ -45,7 +46,8 @@ func (g *multicastGroups) set(want []netip.Addr) error {
 	return errors.Join(g.received.set(append(slices.Clone(want), allNodes)), g.reported.set(want))
 }
 
-// report joins a group on the newest reporter, and opens another one if that is full.
+// report joins group on the newest Reporter socket, so that the kernel sends MLD reports for it. It
+// opens another socket if that one has reached its limit of groups.
 func (g *multicastGroups) report(group netip.Addr) error {
 	if n := len(g.reporters); n > 0 {
 		r := g.reporters[n-1]
@@ -71,7 +73,7 @@ func (g *multicastGroups) report(group netip.Addr) error {
 	return nil
 }
 
-// unreport leaves a group on the reporter that has joined it.
+// unreport leaves group on the Reporter socket that has joined it, which ends its MLD reports.
 func (g *multicastGroups) unreport(group netip.Addr) error {
 	if err := g.reporterOf[group].Leave(group); err != nil {
 		return err
@@ -80,21 +82,22 @@ func (g *multicastGroups) unreport(group netip.Addr) error {
 	return nil
 }
 
-// close ends the memberships that do not end with the packet socket.
+// close closes the Reporter sockets, which ends their MLD memberships. The other memberships end
+// with the packet socket.
 func (g *multicastGroups) close() {
 	for _, r := range g.reporters {
 		r.Close()
 	}
 }
 
-// groupSet is the set of groups that really were joined.
+// groupSet tracks the multicast groups that were joined successfully.
 type groupSet struct {
 	joined      map[netip.Addr]bool
 	join, leave func(netip.Addr) error
 }
 
-// set leaves what is not in want, and joins what is missing. It goes on past errors, and returns
-// only the first, because they are all alike.
+// set leaves the groups that are not in want, and joins the missing groups. It continues after
+// errors, and returns only the first, because they are all alike.
 func (s *groupSet) set(want []netip.Addr) error {
 	wanted := map[netip.Addr]bool{}
 	for _, group := range want {

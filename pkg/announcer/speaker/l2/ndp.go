@@ -8,15 +8,15 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// An Ethernet frame with a neighbour solicitation or advertisement (RFC 4861,
-// 4.3 and 4.4): no IPv6 extension headers, as every stack sends them.
+// The layout of an Ethernet frame with a neighbour solicitation or advertisement (RFC 4861, 4.3 and
+// 4.4). It assumes that there are no IPv6 extension headers, as no stack sends any.
 const (
 	ipv6Len = 40
 	icmpAt  = ethernetLen + ipv6Len
 
 	// Offsets of the fields in the frame.
 	versionAt    = 14
-	payloadAt    = 18 // length of what follows the IPv6 header
+	payloadAt    = 18 // IPv6 payload length
 	nextHeaderAt = 20
 	hopLimitAt   = 21
 	sourceIPAt   = 22
@@ -47,17 +47,18 @@ var allNodes = netip.MustParseAddr("ff02::1")
 type ndpPacket struct {
 	dst, src         mac
 	sourceIP, destIP netip.Addr
-	kind             byte // of ICMPv6 message
-	flags            byte // of an advertisement
+	kind             byte // ICMPv6 type
+	flags            byte // only in an advertisement
 	target           netip.Addr
 
-	// option is the source link-layer address of a solicitation, the target
-	// link-layer address of an advertisement; all zero without one.
+	// option is the source link-layer address of a solicitation, or the target link-layer address
+	// of an advertisement. It is zero if the option is absent.
 	option mac
 }
 
-// parseNDP reads a frame, which may be padded. It refuses what RFC 4861, 7.1.1
-// and 7.1.2, tells to discard, and senders that are no single host.
+// parseNDP decodes a neighbour solicitation or advertisement from a frame, which may be padded. The
+// DropCause is accepted for a valid packet. It rejects the packets that RFC 4861, 7.1.1 and 7.1.2,
+// requires discarding, and sender addresses that cannot belong to a single host.
 func parseNDP(b []byte) (ndpPacket, DropCause) {
 	if len(b) < optionsAt || binary.BigEndian.Uint16(b[12:]) != etherTypeIPv6 ||
 		b[versionAt]>>4 != 6 || b[nextHeaderAt] != icmpv6 {
@@ -93,8 +94,9 @@ func parseNDP(b []byte) (ndpPacket, DropCause) {
 	return p, accepted
 }
 
-// readOptions finds the link-layer address. It returns false if an option has
-// no length or exceeds the packet, or if the address is no single host's.
+// readOptions parses the NDP options in b, and stores the link-layer address in p.option. It
+// returns false if an option has length zero or exceeds the packet, or if the address is not a
+// unicast MAC.
 func (p *ndpPacket) readOptions(b []byte) bool {
 	wanted := byte(optionSourceMAC)
 	if p.kind == neighborAdvertisement {
@@ -115,7 +117,8 @@ func (p *ndpPacket) readOptions(b []byte) bool {
 	return true
 }
 
-// plausible tells whether the addresses fit each other.
+// plausible reports whether the packet's addresses and flags are a valid combination under RFC
+// 4861, and its sender can be a single host.
 func (p *ndpPacket) plausible() bool {
 	senderIsOneHost := p.src.unicast() && !p.sourceIP.IsMulticast() && !p.sourceIP.IsLoopback()
 	if p.target.IsMulticast() || !senderIsOneHost {
@@ -130,8 +133,8 @@ func (p *ndpPacket) plausible() bool {
 	return true
 }
 
-// senderMAC returns the link-layer address that the sender gave, or else the one
-// that it sent from.
+// senderMAC returns the MAC in the link-layer address option, or the Ethernet source if the option
+// is absent.
 func (p *ndpPacket) senderMAC() mac {
 	if p.option != (mac{}) {
 		return p.option
@@ -139,7 +142,7 @@ func (p *ndpPacket) senderMAC() mac {
 	return p.src
 }
 
-// appendTo writes the frame.
+// appendTo appends the encoded Ethernet frame, including the ICMPv6 checksum, to b.
 func (p *ndpPacket) appendTo(b []byte) []byte {
 	start := len(b)
 	payload := optionsAt - icmpAt
@@ -190,7 +193,7 @@ func checksum(frame []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// solicitedNode returns the group in which an address is asked for (RFC 4291, 2.7.1).
+// solicitedNode returns the solicited-node multicast group of a (RFC 4291, 2.7.1).
 func solicitedNode(a netip.Addr) netip.Addr {
 	group := [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff}
 	sixteen := a.As16()
@@ -206,7 +209,7 @@ func groupMAC(group netip.Addr) mac {
 	return out
 }
 
-// ndpProtocol is the protocol for IPv6.
+// ndpProtocol implements protocol for IPv6.
 type ndpProtocol struct{}
 
 func (ndpProtocol) name() string { return "NDP" }
@@ -217,7 +220,8 @@ func (ndpProtocol) sequence() sequence { return ndpSequence }
 
 func (ndpProtocol) multicastGroup(a netip.Addr) (netip.Addr, bool) { return solicitedNode(a), true }
 
-// classify implements protocol.
+// classify decides how to handle a received NDP frame: drop it, report that another host uses one
+// of this node's IPs, or send a reply, which it builds in buf.
 func (ndpProtocol) classify(t *lookupTable, frame, buf []byte) frameResult {
 	p, cause := parseNDP(frame)
 	switch {
@@ -253,15 +257,15 @@ func (ndpProtocol) classify(t *lookupTable, frame, buf []byte) frameResult {
 	return frameResult{reply: sentFrom(t.mac, a.appendTo(buf[:0]))}
 }
 
-// answer makes the advertisement that answers a solicitation out of our own
-// fields. Its source is the address itself, so that the link needs none.
+// answer builds the neighbour advertisement that replies to the solicitation p, with own as the
+// target's MAC. Its source IP is the target itself, so the interface needs no address.
 //
-// RFC 4861, 7.2.4: if the source of the solicitation is the unspecified
-// address, the Solicited flag is zero and the advertisement goes to all nodes;
-// otherwise the flag is one and it goes to that source. Override is one.
+// RFC 4861, 7.2.4: if the source of the solicitation is the unspecified address, the Solicited flag
+// is zero and the advertisement goes to all nodes; otherwise the flag is one and it goes to that
+// source. Override is one.
 //
-// The frame goes only to the host that asked, as RFC 6085 allows. Otherwise every
-// answer to a probe would redirect all clients.
+// The Ethernet frame is always unicast to the soliciting host, as RFC 6085 allows. Otherwise every
+// reply to a probe would redirect all clients.
 func (p *ndpPacket) answer(own mac) ndpPacket {
 	a := ndpPacket{
 		dst: p.senderMAC(), src: own,
@@ -276,7 +280,8 @@ func (p *ndpPacket) answer(own mac) ndpPacket {
 	return a
 }
 
-// frame implements protocol.
+// frame builds an unsolicited neighbour advertisement for address with the MAC own, or a neighbour
+// solicitation if k is probe.
 func (ndpProtocol) frame(k frameKind, own mac, address netip.Addr) []byte {
 	p := ndpPacket{
 		dst: groupMAC(allNodes), src: own,
@@ -285,8 +290,8 @@ func (ndpProtocol) frame(k frameKind, own mac, address netip.Addr) []byte {
 		target: address, option: own,
 	}
 	if k == probe {
-		// Like duplicate address detection (RFC 4862, 5.4.2), so that nobody
-		// learns from it.
+		// As in duplicate address detection (RFC 4862, 5.4.2), so that no cache learns from the
+		// probe.
 		group := solicitedNode(address)
 		p = ndpPacket{
 			dst: groupMAC(group), src: own,
@@ -297,7 +302,8 @@ func (ndpProtocol) frame(k frameKind, own mac, address netip.Addr) []byte {
 	return p.appendTo(make([]byte, 0, replyBufferSize))
 }
 
-// filter implements protocol.
+// filter returns a BPF program that accepts neighbour solicitations and advertisements whose target
+// is in one of the prefixes, unless their Ethernet source is own.
 func (ndpProtocol) filter(own mac, prefixes []netip.Prefix) []bpf.Instruction {
 	return slices.Concat(
 		dropUnless(bpf.LoadAbsolute{Off: nextHeaderAt, Size: 1}, icmpv6),

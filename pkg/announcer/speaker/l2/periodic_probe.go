@@ -5,40 +5,45 @@ import (
 	"time"
 )
 
-// A partition can heal while gossip stays cut. Two nodes then answer for one address, and
-// neither announces it, so neither hears the other. A node that may be cut off therefore
-// keeps probing for its addresses. Announcements would not do: they redirect clients. An announcer
-// that answers these probes is a rival.
+// A partition can heal while gossip is still interrupted. Two nodes then respond for one IP, but
+// neither sends announcements, so neither notices the other. A node that may be cut off therefore
+// keeps probing for its IPs. It cannot use announcements for this, because they redirect clients.
+// An announcer that replies to these probes is called a rival.
 
 const (
-	// periodicProbeInterval is how often each address is probed. With many addresses it grows,
-	// because a link sends one probe in minPeriodicProbeGap on average at most.
+	// periodicProbeInterval is how often each IP is probed. With many IPs the interval grows,
+	// because on average an interface sends at most one probe per minPeriodicProbeGap.
 	periodicProbeInterval = time.Second / 3
 	minPeriodicProbeGap   = 10 * time.Millisecond
 
-	// probeBatchPeriod is the time whose probes are sent together. Waking up costs more than a probe.
+	// probeBatchPeriod is the time span whose probes are sent in one batch. A wake-up costs more
+	// than a probe.
 	probeBatchPeriod = 100 * time.Millisecond
 
-	// rivalAnswerThreshold is how many probes a rival must answer before a node that ranks first
-	// gives way. Any other node needs half as many, so a rival that probes too is silent by then.
+	// rivalAnswerThreshold is how many probes a rival must reply to before the higher-ranked node
+	// gives the IP up. Any other node does so after half as many, so a rival that also probes has
+	// stopped replying by then.
 	rivalAnswerThreshold = 4
 
-	// redirectDelay is how long gossip gets to reach a rival. Members look for each other once a second.
+	// redirectDelay is how long to wait for gossip to reach a rival. Members try to rejoin once a
+	// second.
 	redirectDelay = time.Second
 )
 
-// periodicProbe probes for the addresses of one link in turn.
+// periodicProbe probes for the IPs of one interface in round-robin order.
 type periodicProbe struct {
-	needed    bool          // at least one announcement on the link has an action that always probes
+	needed    bool          // at least one IP on the interface has an Action that always probes
 	remaining []*claim      // the claims that the current cycle has not reached yet
 	gap       time.Duration // each claim's share of the current cycle
 	next      time.Time     // when the next batch is due
 }
 
-// probesPeriodically reports whether the claim announces its address, and is told to go on probing for it.
+// probesPeriodically reports whether the claim announces its IP and must keep probing for another
+// owner, because this node may be cut off from the cluster.
 func (c *claim) probesPeriodically() bool { return c.in(announcing) && c.want.Action.ProbesAlways() }
 
-// step sends the probes that are due, and returns when the next ones are, zero for never.
+// step sends the next batch of periodic probes on l if it is due. It returns when the following
+// batch is due, or zero if no probes are needed.
 func (p *periodicProbe) step(now time.Time, l *link) time.Time {
 	if !p.needed || !l.HasCarrier() {
 		p.remaining = nil
@@ -64,29 +69,30 @@ func (p *periodicProbe) step(now time.Time, l *link) time.Time {
 	return p.next
 }
 
-// isRival reports whether a host that answers a periodic probe is an announcer that gossip does
-// not reach.
+// isRival reports whether a host that has replied to a periodic probe is presumably another
+// announcer that owns the same IP and is unreachable by gossip.
 func (c *claim) isRival(by remoteHost) bool {
 	if !c.probesPeriodically() {
 		return false
 	}
-	// A node without its management link may never have learned the MACs of other announcers.
+	// A node whose management interface is down may never have learned the MACs of other
+	// announcers.
 	mayBeAnnouncer := by.node != "" || c.want.OwnFault
 	reachedByGossip := slices.Contains(c.want.Members, by.node)
 	return mayBeAnnouncer && !reachedByGossip && !c.kernelAnswers(by)
 }
 
-// kernelAnswers reports whether a host is a member whose kernel is known to answer by mistake, as
-// with kube-proxy in IPVS mode without strictARP.
+// kernelAnswers reports whether by is a member whose kernel is known to respond for the claim's IP
+// by mistake, as with kube-proxy in IPVS mode without strictARP.
 func (c *claim) kernelAnswers(by remoteHost) bool {
 	known := c.contenders[by.mac]
 	isConflict := known != nil && !known.conflictSince.IsZero()
 	return isConflict && known.cause == KernelAnswers
 }
 
-// noteRivalAnswer counts a rival's answer, and gives way at the threshold. It counts one answer to
-// each probe: a process that wakes from a stall answers all that have queued up, and is about to
-// give way itself.
+// noteRivalAnswer counts another announcer's reply to a periodic probe, and gives the IP up at a
+// threshold that depends on this node's rank p. It counts at most one reply per probe: a process
+// that resumes after a stall replies to all queued probes, and is about to give the IP up itself.
 func (c *claim) noteRivalAnswer(now time.Time, p precedence) {
 	if !c.splitBrain.probePending {
 		return
@@ -105,8 +111,10 @@ func (c *claim) noteRivalAnswer(now time.Time, p precedence) {
 	c.doubt.redirectPending = true
 }
 
-// redirectClients announces the rival's MAC, once, after this node has given way. The rival has
-// heard only probes, so it sees no reason to announce the address itself.
+// redirectClients sends one announcement that points clients to the MAC of the other announcer,
+// after this node has given the IP up to it. That announcer has received only probes, so it has no
+// reason to send an announcement itself. Nothing is sent while gossip may still resolve the split
+// brain.
 func (c *claim) redirectClients(now time.Time, to remoteHost) {
 	if !c.doubt.redirectPending {
 		return

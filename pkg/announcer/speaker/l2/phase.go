@@ -5,37 +5,37 @@ import (
 	"time"
 )
 
-// phase is the state of a claim. It decides whether the node answers for the
-// address and what it sends unasked.
+// phase is the state of a claim. It determines whether the node responds to requests for the IP,
+// and which unsolicited frames it sends.
 type phase uint32
 
 const (
 	pending    phase = iota // the socket is not open yet
-	probing                 // silent, and checks whether another host has the address
-	deferred                // silent, because another host has answered
-	reprobing               // silent, and checks whether that host still answers
-	announcing              // answers and announces
-	yielding                // answers until the new owner announces
-	released                // silent, because the new owner has announced
-	dropped                 // removed from its link
+	probing                 // checks whether another host uses the IP
+	deferred                // does not respond, because another host has replied to a probe
+	reprobing               // does not respond, and checks whether that host still replies
+	announcing              // responds to requests, and sends announcements
+	yielding                // responds until the new owner announces
+	released                // does not respond, because the new owner has announced
+	dropped                 // removed from its interface
 )
 
-// event is something that happens to a claim.
+// event is an input to a claim's state machine.
 type event uint8
 
 const (
-	started          event = iota // the socket is open, or the MAC to answer with has changed
-	answered                      // a host that takes precedence has answered a probe
+	started          event = iota // the socket is open, or the MAC to reply with has changed
+	answered                      // a host that takes precedence has replied to a probe
 	unanswered                    // the probes have timed out
-	probeInvalidated              // the link came up, an answer was lost or a proxy check is running
-	reprobeDue                    // it is time to check on the holder
+	probeInvalidated              // the interface came up, a reply was lost or a proxy check is running
+	reprobeDue                    // it is time to probe the holder again
 	holderChanged                 // the holder's conflict has expired, or it turns out to be a member or a proxy
 	doubtEnded                    // the reason to probe or to defer is gone
-	splitBrainLost                // another member has the address too, and this node gives way
+	splitBrainLost                // another member announces the IP too, and this node gives it up
 	lost                          // the plan names another owner
-	successorHeard                // a member has announced the address, or answered for it
+	successorHeard                // a member has announced the IP, or replied to a probe for it
 	regained                      // the plan names this node again
-	removed                       // the address is not wanted, or its hand-over is finished
+	removed                       // the IP is no longer desired, or its handover is finished
 )
 
 // transition is one row of the state table.
@@ -52,8 +52,8 @@ var (
 	probePhases = []phase{probing, reprobing}
 )
 
-// transitions is the state table of a claim, which README.md shows. The first
-// row that fits applies. An event without a row changes nothing.
+// transitions is the state table of a claim, which README.md shows. The first matching row applies.
+// An event without a row changes nothing.
 var transitions = []transition{
 	{from: anyPhase, on: started, inDoubt: true, to: probing, then: (*claim).startProbes},
 	{from: anyPhase, on: started, to: announcing, then: (*claim).startAnnouncing},
@@ -71,8 +71,9 @@ var transitions = []transition{
 	{from: anyPhase, on: removed, to: dropped, then: (*claim).stopSending},
 }
 
-// step applies an event, and reports whether the table has a row for it. Only the loop calls it.
-// The only other place that changes a phase is release, which a reader calls.
+// step applies an event to the claim's state machine, and reports whether a transition matched.
+// Only the loop calls it. The only other function that changes a phase is release, which readers
+// call.
 func (c *claim) step(now time.Time, e event) bool {
 	from := c.phase()
 	for i := range transitions {
@@ -95,9 +96,9 @@ func (c *claim) step(now time.Time, e event) bool {
 	return false
 }
 
-// release applies the event successorHeard in a reader, so that replies stop with the very frame
-// that ends a hand-over. It reports whether it did. The frame must be a member's: if any host could
-// end a hand-over, no node might be left to answer.
+// release ends the claim's handover after an announcement from the MAC by, and reports whether it
+// did. Readers call it directly, so that replies stop immediately. The MAC must belong to a member:
+// if any host could end a handover, no node might be left to respond.
 func (c *claim) release(by mac) bool {
 	if c.phase() != yielding {
 		return false
@@ -116,7 +117,8 @@ func (c *claim) phase() phase { return phase(c.state.Load()) }
 // in reports whether the claim is in one of the phases.
 func (c *claim) in(phases ...phase) bool { return slices.Contains(phases, c.phase()) }
 
-// answers reports whether requests for the address get a reply. It is false for a nil claim.
+// answers reports whether this node replies to ARP or NDP requests for the claim's IP. It is false
+// for a nil claim.
 func (c *claim) answers() bool {
 	if c == nil {
 		return false
@@ -131,9 +133,10 @@ func (c *claim) answers() bool {
 	}
 }
 
-// answersProbe reports whether a host's probe gets a reply. A yielding claim ignores probes, or a
-// successor in doubt would defer to it. It does answer a departed node: that node was cut off, is
-// no successor, and must keep silent.
+// answersProbe reports whether this node replies to an ARP or NDP probe from the given MAC. It does
+// while it announces the IP. During a handover it ignores probes, or a new owner that probes first
+// would not take the IP. The exception is a probe from a former member, which was cut off and must
+// not take the IP.
 func (c *claim) answersProbe(from mac) bool {
 	if want := c.yieldingWant.Load(); want != nil && c.in(yielding) {
 		return slices.Contains(want.Departed, want.Peers[from.String()])
@@ -141,6 +144,6 @@ func (c *claim) answersProbe(from mac) bool {
 	return c.in(announcing)
 }
 
-// withheld reports whether the claim is silent because another host has, or may
-// have, the address.
+// withheld reports whether the IP is not announced because another host uses it, or probes are
+// still checking for one.
 func (c *claim) withheld() bool { return c.in(probing, deferred, reprobing) }

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// maxPrefixes bounds the length of a filter, and so what an unrelated frame
-// costs, whatever number of addresses there is.
+// maxPrefixes bounds the length of a BPF filter, and so the cost of an unrelated frame, regardless
+// of the number of IPs.
 const maxPrefixes = 16
 
 // coveringPrefixes returns at most limit disjoint prefixes, sorted, that contain all addresses. The
@@ -31,9 +31,9 @@ func coveringPrefixes(addresses []netip.Addr, limit int) []netip.Prefix {
 	return out
 }
 
-// cuts returns the n indexes in sorted at which a new prefix starts, in ascending order. It chooses
-// the neighbours that share the fewest bits. Their branches are the highest in the tree, so each
-// piece is a whole subtree.
+// cuts returns up to n indexes, in ascending order, at which to split sorted into groups that each
+// get one covering prefix. It splits between the adjacent addresses that share the fewest leading
+// bits, so each group is a whole subtree of the binary trie.
 func cuts(sorted []netip.Addr, n int) []int {
 	type place struct{ at, shared int }
 	places := make([]place, 0, len(sorted))
@@ -49,7 +49,7 @@ func cuts(sorted []netip.Addr, n int) []int {
 	return out
 }
 
-// commonBits returns the length of the longest prefix that holds both addresses.
+// commonBits returns the length of the longest prefix that contains both addresses.
 func commonBits(a, b netip.Addr) int {
 	x, y := a.As16(), b.As16()
 	for i := range x {

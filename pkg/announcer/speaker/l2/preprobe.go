@@ -2,33 +2,33 @@ package l2
 
 import "time"
 
-// An announcement redirects all clients, so a node that may be cut off probes just before each one.
-// That is a pre-probe. A partition may have healed since the node took the address, and then the
-// other side's owner answers.
+// An announcement redirects all clients, so a node that may be cut off sends a probe, called a
+// pre-probe, just before each announcement. If a partition has healed since the node took the IP,
+// the owner on the other side replies.
 
 const (
-	// A claim sends preProbeCount probes, because answers may be lost. It waits preProbeTimeout
+	// A claim sends preProbeCount probes, because replies may be lost. It waits preProbeTimeout
 	// after each.
 	preProbeCount   = 3
 	preProbeTimeout = 5 * time.Millisecond
 
-	// While more than backlogThreshold frames wait for their turn, a link sends only one pre-probe in
+	// While more than backlogThreshold frames are queued, an interface sends only one pre-probe per
 	// backlogProbeInterval. A large takeover would take much longer otherwise.
 	backlogThreshold     = 50
 	backlogProbeInterval = 10 * time.Millisecond
 
-	// If another host uses one address, it most likely has the others too. So for preProbeAllPeriod
-	// every announcement on the link gets its pre-probes, whatever the backlog.
+	// If another host uses one IP, it most likely uses the others too. So for preProbeAllPeriod
+	// every announcement on the interface gets its pre-probes, regardless of the backlog.
 	preProbeAllPeriod = 2 * redirectDelay
 
-	// stallThreshold is how late a timer must fire to show that the process has not run. Its
-	// addresses may have moved meanwhile, and it takes up to stallRecoveryDelay to learn of that.
+	// A timer that fires more than stallThreshold late shows that the process has stalled. Its IPs
+	// may have moved meanwhile, which takes up to stallRecoveryDelay to find out.
 	stallThreshold     = 100 * time.Millisecond
 	stallRecoveryDelay = 200 * time.Millisecond
 )
 
-// preProbe sends a probe instead of the announcement that is due, if one must come first. It reports
-// whether the announcement has to wait.
+// preProbe sends an ARP or NDP probe in place of the announcement that is due, if the claim must
+// first check that no other host uses the IP. It reports whether the announcement has to wait.
 func (c *claim) preProbe(now time.Time) (waits bool, err error) {
 	if !c.needsPreProbe(now) {
 		return false, nil
@@ -42,7 +42,8 @@ func (c *claim) preProbe(now time.Time) (waits bool, err error) {
 	return true, nil
 }
 
-// needsPreProbe reports whether a probe must go before the frame that is due.
+// needsPreProbe reports whether the claim must probe for another owner before it sends the
+// announcement that is due. That applies only while this node may be cut off from the cluster.
 func (c *claim) needsPreProbe(now time.Time) bool {
 	frame := c.sequence[c.next]
 	l := c.link
@@ -60,8 +61,10 @@ func (c *claim) needsPreProbe(now time.Time) bool {
 	return beginsRound
 }
 
-// delayAnnouncement reacts to another host that uses the address. It puts off the announcement for
-// which the claim has just probed. Gossip has most likely reached that host by the next try.
+// delayAnnouncement is called when another host uses the IP. If this node may be cut off, it
+// postpones the announcement for which the claim has just probed, and makes all announcements on
+// the interface probe first for a while. Gossip has most likely reached that host by the next
+// attempt.
 func (c *claim) delayAnnouncement(now time.Time) {
 	if !c.probesPeriodically() {
 		return
@@ -73,7 +76,8 @@ func (c *claim) delayAnnouncement(now time.Time) {
 	}
 }
 
-// delayAfterStall puts off the announcements that are due after the process has not run for a while.
+// delayAfterStall postpones the interface's repeated announcements by stallRecoveryDelay after the
+// process has stalled, because the IPs may have moved meanwhile.
 func (l *link) delayAfterStall(now time.Time) {
 	resumeAt := now.Add(stallRecoveryDelay)
 	if !l.reannounceAt.IsZero() {

@@ -10,25 +10,24 @@ import (
 )
 
 const (
-	// probeTimeout is how long another host may take to answer the first probe.
+	// probeTimeout is how long to wait for a reply, counted from the first probe.
 	probeTimeout = 200 * time.Millisecond
 
 	// An address whose owner may be alive gets probeCount probes, probeInterval apart.
 	probeCount    = 3
 	probeInterval = 50 * time.Millisecond
 
-	// If a host answers, the probes are repeated after reprobePause. So the address is taken within
-	// reprobeInterval of that host's last answer.
+	// If a host replies, the probes are repeated after reprobePause. The IP is therefore taken
+	// within reprobeInterval of that host's last reply.
 	reprobeInterval = 5 * time.Second
 	reprobePause    = reprobeInterval - probeTimeout
 
-	// A node that answers may be about to hand the address over, and then falls
-	// silent. So the pause starts at minNodeReprobeDelay, and doubles.
+	// A node that replies may be about to hand the IP over, and stop replying. For a node, the
+	// pause therefore starts at minNodeReprobeDelay, and doubles.
 	minNodeReprobeDelay = 250 * time.Millisecond
 )
 
-// doubt is why a claim must probe before it announces, and what its probes have found. A claim is
-// in doubt while mustProbe is true.
+// doubt records why a claim must probe before it announces, and the results of its probes.
 type doubt struct {
 	// first is set if no node has announced the address before.
 	first bool
@@ -36,8 +35,8 @@ type doubt struct {
 	// gaveWay is set if the claim has lost a split brain, and no member has returned since.
 	gaveWay bool
 
-	// gaveWayAt is when that was, and winner is the node whose announcement caused it. winner is
-	// empty if the other side has only responded to probes.
+	// gaveWayAt is when the claim lost, and winner is the node whose announcement caused that.
+	// winner is empty if the other side has only responded to probes.
 	gaveWayAt time.Time
 	winner    string
 
@@ -45,7 +44,8 @@ type doubt struct {
 	// as neither the winner nor the holder is a dissenter.
 	toDissenter bool
 
-	// redirectPending is set from giving way to a rival until clients are told of the rival's MAC.
+	// redirectPending is set after the IP was given up to a rival, until the rival's MAC has been
+	// announced to clients.
 	redirectPending bool
 
 	// roleUnknown is set if a host has responded to the current probes, and may be a proxy.
@@ -54,22 +54,22 @@ type doubt struct {
 	// probes counts the probes of the current attempt.
 	probes int
 
-	// holder is the host that has answered. It is zero in the phase probing, and set in deferred
-	// and reprobing.
+	// holder is the host that has replied to a probe. It is zero in the phase probing, and set in
+	// deferred and reprobing.
 	holder remoteHost
 
-	// since is when the probes began in the phase probing. In deferred and reprobing, it is when
-	// the holder first answered.
+	// In the phase probing, since is when the probes began. In deferred and reprobing, it is when
+	// the holder first replied.
 	since time.Time
 }
 
-// remoteHost is another host on a link.
+// remoteHost is another host on an interface's network.
 type remoteHost struct {
 	mac  mac
-	node string // empty if it is no node of this cluster
+	node string // empty for a host outside this cluster
 
-	// proxy is set for a foreign host that responds for addresses which it does not use: see
-	// proxycheck.go. It is looked up only for a claim that spares hosts.
+	// proxy is set for a foreign host that responds for IPs that it does not use: see
+	// proxycheck.go. It is determined only if sparesHosts is true for the claim.
 	proxy bool
 }
 
@@ -80,27 +80,32 @@ func (c *claim) detectsConflicts() bool {
 	return c.detection() != config.ConflictOff && c.detection() != ""
 }
 
-// mustProbe reports whether the address may be announced only if no host answers for it.
+// mustProbe reports whether the claim must check with ARP or NDP probes that no other host uses the
+// IP, before it announces the IP.
 func (c *claim) mustProbe() bool { return c.defersToAnyone() || c.refuses() || c.sparesHosts() }
 
-// defersToAnyone reports whether the address stays with any host that answers for it.
+// defersToAnyone reports whether the claim leaves the IP to any host that replies to a probe, even
+// a cluster node. It does if its Action requires probing first, or after it has lost a split brain.
 func (c *claim) defersToAnyone() bool { return c.want.Action.ProbesFirst() || c.doubt.gaveWay }
 
-// refuses reports whether the address stays with a foreign host that answers for it.
+// refuses reports whether the claim leaves the IP to any host outside the cluster that replies to a
+// probe, because the IP is new and conflictDetection is set to refuse.
 func (c *claim) refuses() bool { return c.doubt.first && c.detection() == config.ConflictRefuse }
 
-// neverAnnounced reports whether the controller marks the address, and this claim has not taken it.
+// neverAnnounced reports whether the controller has marked the IP as never announced by any node,
+// and this claim has not announced it either.
 func (c *claim) neverAnnounced() bool { return c.want.Unannounced && c.takenAt.IsZero() }
 
-// sparesHosts reports whether the address stays with a foreign host that answers for it and is no
-// proxy.
+// sparesHosts reports whether the claim leaves the IP to a host outside the cluster that already
+// uses it, unless that host is an ARP or NDP proxy. This applies to an IP that was never announced,
+// if the conflictDetection mode calls for it.
 func (c *claim) sparesHosts() bool {
 	return c.neverAnnounced() && unannounced.SparesHosts(c.detection())
 }
 
-// defersTo reports whether the address stays with a host that answers for it. A claim that is sure
-// of the members defers to none of them: that member is about to hand over, or its kernel answers
-// by mistake.
+// defersTo reports whether the claim leaves the IP to by, a host that has replied to a probe. It
+// defers to a cluster node only if defersToAnyone is true. Otherwise that node is about to hand the
+// IP over, or its kernel replies by mistake.
 func (c *claim) defersTo(by remoteHost) bool {
 	if c.defersToAnyone() {
 		return true
@@ -109,7 +114,8 @@ func (c *claim) defersTo(by remoteHost) bool {
 	return by.node == "" && (c.refuses() || spared)
 }
 
-// doubtIsOver reports whether a withheld claim may announce now.
+// doubtIsOver reports whether a claim that is probing, or has left its IP to another host, no
+// longer has a reason to, and so may announce now.
 func (c *claim) doubtIsOver() bool {
 	if c.in(probing) {
 		return !c.mustProbe()
@@ -117,8 +123,9 @@ func (c *claim) doubtIsOver() bool {
 	return c.in(deferred, reprobing) && !c.defersTo(c.doubt.holder)
 }
 
-// holderReturned reports whether the holder has become a member since the previous announcement.
-// The holder may then hand the address over, so new probes need not wait for their pause.
+// holderReturned reports whether the node to which the claim has left its IP is a gossip member
+// now, but was not in the previous desired state. That node may now hand the IP over, so the claim
+// should probe again immediately.
 func (c *claim) holderReturned(previous plan.Announcement) bool {
 	node := c.doubt.holder.node
 	if node == "" || !previous.Action.ProbesFirst() {
@@ -127,7 +134,8 @@ func (c *claim) holderReturned(previous plan.Announcement) bool {
 	return slices.Contains(c.want.Members, node) && !slices.Contains(previous.Members, node)
 }
 
-// startProbes forgets what earlier probes have found, and schedules the first one.
+// startProbes discards the results of earlier probes, and schedules the first probe of a new
+// attempt for now.
 func (c *claim) startProbes(now time.Time) {
 	c.answerLost.Store(false)
 	c.doubt.roleUnknown = false
@@ -138,16 +146,18 @@ func (c *claim) startProbes(now time.Time) {
 	c.schedule(now)
 }
 
-// startReprobes counts the probe that is due as the first of a new attempt.
+// startReprobes resets the probe count, so that the probe that is due begins a new attempt.
 func (c *claim) startReprobes(time.Time) { c.doubt.probes = 0 }
 
-// probeSent schedules the next probe of a withheld claim, or the end of its wait for an answer.
+// probeSent is called after a probe was sent for an IP that is not announced yet. It schedules the
+// next probe or, after the last one, the timeout for replies.
 func (c *claim) probeSent(now time.Time) {
 	c.doubt.probes++
 	repeats := c.defersToAnyone() || c.sparesHosts()
 	switch {
 	case c.in(deferred):
-		// The address is refused. Its probes only keep the conflict from expiring.
+		// The IP is withheld because of a conflict. Its probes only keep the conflict from
+		// expiring.
 		c.awaitReprobe(now)
 	case repeats && c.doubt.probes < probeCount:
 		c.schedule(now.Add(probeInterval))
@@ -159,8 +169,9 @@ func (c *claim) probeSent(now time.Time) {
 	}
 }
 
-// timerFired raises the event, if any, that comes before the frame that is due. It
-// reports whether the claim has begun to announce.
+// timerFired updates the claim's phase when its next frame is due. If its probes have timed out,
+// the claim takes the IP, or probes again if they were inconclusive. A deferred claim may start
+// probing again. timerFired reports whether the claim has taken the IP.
 func (c *claim) timerFired(now time.Time) (taken bool) {
 	probesTimedOut := c.in(probePhases...) && c.next != firstProbe
 	inconclusive := c.answerLost.Load() || c.doubt.roleUnknown
@@ -175,8 +186,8 @@ func (c *claim) timerFired(now time.Time) (taken bool) {
 	return false
 }
 
-// takeUnanswered takes the address after probes that no host has answered. It skips the rounds if
-// clients know the MAC, and no other host can have given them another one.
+// takeUnanswered takes the IP after its probes got no reply. It skips the initial announcements if
+// clients already have the right MAC, and no other host can have changed their caches.
 func (c *claim) takeUnanswered(now time.Time) {
 	otherHostHadIt := c.doubt.gaveWay || c.doubt.holder != (remoteHost{})
 	if c.want.Known && !otherHostHadIt {
@@ -185,8 +196,8 @@ func (c *claim) takeUnanswered(now time.Time) {
 	c.markTaken(now)
 }
 
-// deferTo leaves the address to a host that has answered a probe, and reports
-// whether that is a new holder.
+// deferTo leaves the IP to a host that has replied to a probe. It reports whether that host differs
+// from the host recorded before.
 func (c *claim) deferTo(now time.Time, to remoteHost) (isNew bool) {
 	isNew = c.doubt.holder != to
 	if isNew {
@@ -197,8 +208,9 @@ func (c *claim) deferTo(now time.Time, to remoteHost) (isNew bool) {
 	return isNew
 }
 
-// awaitReprobe schedules the next probe of a deferred claim. A refused address is
-// probed as often as an announced one.
+// awaitReprobe schedules the next probe for an IP that was left to another host. The delay depends
+// on how soon that host may release the IP. After a plain conflict, it is the interval of the
+// periodic announcements.
 func (c *claim) awaitReprobe(now time.Time) {
 	// Waiting as long as the holder has had the address so far doubles the pause.
 	doubled := max(now.Sub(c.doubt.since), minNodeReprobeDelay)

@@ -7,46 +7,47 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// protocol is what differs between ARP and NDP. All of it is pure.
+// protocol abstracts the differences between ARP and NDP. All its methods are pure.
 type protocol interface {
 	name() string
 	etherType() int
 	sequence() sequence
 
-	// multicastGroup returns the multicast group in which an address is asked for, if
-	// it is not asked for by broadcast.
+	// multicastGroup returns the multicast group to which requests for an IP are sent, or false if
+	// they are broadcast.
 	multicastGroup(netip.Addr) (netip.Addr, bool)
 
-	// classify says what a received frame means. It allocates nothing: a reply
-	// is written to buf, which must have room for one.
+	// classify decides how to handle a received frame. It does not allocate: any reply is built in
+	// buf, which must be large enough.
 	classify(t *lookupTable, frame, buf []byte) frameResult
 
 	// frame builds an announcement or a probe.
 	frame(k frameKind, own mac, address netip.Addr) []byte
 
-	// filter returns a BPF program. It drops frames from own, and those that are neither for nor about
-	// an address in one of the prefixes. Every path through it returns.
+	// filter returns a BPF program that drops frames from own, and frames that do not concern an IP
+	// in one of the prefixes. Every path through the program ends in a return instruction.
 	filter(own mac, prefixes []netip.Prefix) []bpf.Instruction
 }
 
-// lookupTable is all that a reader knows. It is immutable, except for the atomic fields of the claims.
+// lookupTable contains the state that a reader needs to handle frames. It is immutable, except for
+// the atomic fields of the claims.
 type lookupTable struct {
-	mac     mac   // of the link
-	ownMACs []mac // of all links that the speaker uses and of their ports, this one included
+	mac     mac   // this interface's MAC
+	ownMACs []mac // the MACs of all interfaces that the speaker uses, and of their ports
 	claims  map[netip.Addr]*claim
 }
 
-// isOwn reports whether a MAC is this node's. Its frames can come back from a bridge, or arrive on
-// a second link in the same LAN.
+// isOwn reports whether m is one of this node's MACs. The node's own frames can come back from a
+// bridge, or arrive on a second interface in the same LAN.
 func (t *lookupTable) isOwn(m mac) bool { return slices.Contains(t.ownMACs, m) }
 
-// frameResult is what a received frame means for a link.
+// frameResult is the result of classifying a received frame.
 type frameResult struct {
 	cause DropCause // why the frame is dropped, or accepted
 	reply []byte    // the frame to send; nil if there is none
 
-	// seen is the claim whose address the sender uses, or nil. The fields after it are those of
-	// the sighting.
+	// seen is the claim whose IP the sender uses, or nil. The following fields are documented in
+	// sighting.
 	seen      *claim
 	by        mac
 	source    mac
@@ -55,35 +56,34 @@ type frameResult struct {
 	standIn   mac
 }
 
-// DropCause says why a received frame was dropped.
+// DropCause is the reason why a received frame was dropped.
 type DropCause uint8
 
 // The causes.
 const (
 	accepted       DropCause = iota
-	Malformed                // truncated, of other types, with an impossible sender
+	Malformed                // truncated, of the wrong type, or with an invalid sender
 	OtherOperation           // neither a request nor a reply, neither a solicitation nor an advertisement
 	OwnFrame                 // sent by this node
 	OtherHost                // sent to another Ethernet address
-	NotClaimed               // about an address that is not announced on the link
+	NotClaimed               // concerns an IP that is not announced on the interface
 	HopLimit                 // NDP: forwarded by a router
-	Checksum                 // NDP
+	Checksum                 // NDP: wrong ICMPv6 checksum
 	causes
 )
 
-// String returns the word that names the cause in metrics. Changing one is an
-// API change.
+// String returns the cause's label value in metrics. Changing a value is an API change.
 func (c DropCause) String() string {
 	return [causes]string{
 		"accepted", "malformed", "other_operation", "own_frame", "other_station", "not_claimed", "hop_limit", "checksum",
 	}[c]
 }
 
-// frameKind is the kind of a frame that is sent unasked.
+// frameKind is the kind of an unsolicited frame.
 type frameKind uint8
 
 const (
-	request         frameKind = iota // an ARP announcement in request form, or an unsolicited neighbour advertisement
-	gratuitousReply                  // an ARP announcement in reply form
+	request         frameKind = iota // a gratuitous ARP request, or an unsolicited neighbour advertisement
+	gratuitousReply                  // a gratuitous ARP reply
 	probe                            // a request for the address without a sender address
 )

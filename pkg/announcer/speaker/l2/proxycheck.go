@@ -12,9 +12,10 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// A foreign host that responds for a never announced address keeps that address, unless the host is
-// a proxy. Only some hosts are presumed to be proxies: see Speaker.roleOf. A proxy check tests the
-// presumption by probing for other addresses, for which a proxy responds too.
+// If a foreign host responds for an IP that was never announced, the speaker does not take the IP,
+// unless the host is an ARP or NDP proxy. Only some hosts are presumed to be proxies: see
+// Speaker.roleOf. A proxy check tests the presumption by probing for other IPs, for which a proxy
+// responds too.
 
 const (
 	// A check sends proxyCheckRounds rounds of probes, proxyCheckInterval apart. Together they
@@ -31,7 +32,8 @@ const (
 
 // ProxyControls are the addresses that a proxy check probes for.
 type ProxyControls struct {
-	// Addresses get a response from a proxy. If there are none, the host counts as a proxy.
+	// Addresses are IPs for which a proxy would respond. If the list is empty, the host counts as a
+	// proxy.
 	Addresses []netip.Addr
 
 	// ClusterIP is the Service's cluster IP, and may be invalid. A host that responds for it is a
@@ -51,11 +53,11 @@ const (
 	roleUnknown                 // a proxy check is running, or has failed
 )
 
-// proxyCheck is the check of one host on one link. The loop owns role and finishedAt. The other
-// fields never change.
+// proxyCheck is the check of one host on one interface. The loop owns role and finishedAt. The
+// other fields never change.
 type proxyCheck struct {
 	link     plan.Link
-	own      mac // of the link
+	own      mac // the interface's MAC
 	host     mac
 	controls ProxyControls
 
@@ -63,13 +65,15 @@ type proxyCheck struct {
 	finishedAt time.Time // zero while the check is running
 }
 
-// covers reports whether the result of the check applies to a claim.
+// covers reports whether this check's result applies when host responds for c's IP: host and
+// interface must be the same, and the IP must be in the check's range.
 func (p *proxyCheck) covers(c *claim, host mac) bool {
 	return p.host == host && p.link.Index == c.link.Index && p.controls.Range.Contains(c.address)
 }
 
-// roleOf returns the role of a foreign host that has responded for a never announced address. It
-// starts a proxy check if one is needed.
+// roleOf returns whether a foreign host that has responded for a never announced IP really uses the
+// IP, or is an ARP or NDP proxy. If that takes a proxy check, it starts one in the background and
+// returns roleUnknown.
 func (s *Speaker) roleOf(now time.Time, seen sighting) hostRole {
 	c := seen.claim
 	inSubnet := slices.ContainsFunc(c.link.Prefixes, func(p netip.Prefix) bool { return p.Contains(c.address) })
@@ -105,7 +109,8 @@ func (s *Speaker) roleOf(now time.Time, seen sighting) hostRole {
 	return roleUnknown
 }
 
-// startProxyCheck runs a check in its own goroutine, and passes the result to the loop.
+// startProxyCheck starts a goroutine that tests whether host is an ARP or NDP proxy on c's
+// interface, and passes the result to the loop.
 func (s *Speaker) startProxyCheck(c *claim, host mac, controls ProxyControls) {
 	p := &proxyCheck{link: c.link.Link, own: c.link.mac, host: host, controls: controls, role: roleUnknown}
 	s.proxyChecks = append(s.proxyChecks, p)
@@ -120,8 +125,9 @@ func (s *Speaker) startProxyCheck(c *claim, host mac, controls ProxyControls) {
 	})
 }
 
-// finishProxyCheck stores a result. If the host is a proxy, the claims that have deferred to it
-// probe again at once, because the result would expire before their next regular probe.
+// finishProxyCheck stores the result of a proxy check. If the host is a proxy, the claims that have
+// left their IP to it probe again immediately, because the result would expire before their next
+// regular probe.
 func (s *Speaker) finishProxyCheck(now time.Time, p *proxyCheck, role hostRole) {
 	p.role = role
 	p.finishedAt = now
@@ -136,8 +142,9 @@ func (s *Speaker) finishProxyCheck(now time.Time, p *proxyCheck, role hostRole) 
 	}
 }
 
-// run probes for the control addresses on a socket of its own. It returns roleUnknown with an
-// error, and when quit is closed.
+// run probes for the control addresses on a separate socket. It returns roleProxy if the host
+// responds for all of them or for the cluster IP, and roleMachine otherwise. It returns roleUnknown
+// after an error, or when quit is closed.
 func (p *proxyCheck) run(sockets Sockets, protocol protocol, stats *familyStats, quit <-chan struct{}) (hostRole, error) {
 	remaining := slices.Clone(p.controls.Addresses)
 	targets := func() []netip.Addr {
@@ -193,7 +200,8 @@ func (p *proxyCheck) run(sockets Sockets, protocol protocol, stats *familyStats,
 	return roleMachine, nil
 }
 
-// readResponses sends each address for which the host responds. It closes the channel when a read fails.
+// readResponses reads ARP or NDP replies from conn, and sends each IP for which the checked host
+// has responded to responses. It closes the channel when a read fails.
 func (p *proxyCheck) readResponses(conn Conn, responses chan<- netip.Addr) {
 	defer close(responses)
 	read := conn.Reader()

@@ -6,10 +6,11 @@ import (
 )
 
 const (
-	// frameBufferSize holds every frame that we answer; a longer one arrives cut off.
+	// frameBufferSize is large enough for every frame that we reply to. Longer frames are
+	// truncated.
 	frameBufferSize = 2048
 
-	// replyBufferSize holds every reply.
+	// replyBufferSize is large enough for every reply.
 	replyBufferSize = 128
 
 	// After a failed read, a reader pauses. The pause doubles with each failure.
@@ -42,8 +43,8 @@ type sighting struct {
 	standIn mac
 }
 
-// reader answers on one packet socket. It runs until it is stopped and never
-// waits for the loop.
+// reader replies to requests on one packet socket. It runs until it is stopped, and never waits for
+// the loop.
 type reader struct {
 	protocol   protocol
 	conn       Conn
@@ -55,7 +56,7 @@ type reader struct {
 
 	sightings chan<- sighting
 	broken    *atomic.Bool    // set when reading fails
-	wake      chan<- struct{} // capacity 1: something changed that the loop should look at
+	wake      chan<- struct{} // wakes the loop; capacity 1
 }
 
 // run reads and handles frames until the reader is stopped.
@@ -81,8 +82,8 @@ func (r *reader) run() {
 	}
 }
 
-// backOff tells the loop of an error and waits. It returns false when the
-// reader was stopped.
+// backOff notifies the loop that the socket is broken after a read error, and sleeps for pause. It
+// returns false if the reader was stopped.
 func (r *reader) backOff(pause time.Duration) bool {
 	select {
 	case <-r.quit:
@@ -99,7 +100,8 @@ func (r *reader) backOff(pause time.Duration) bool {
 	}
 }
 
-// handle classifies one frame, passes a sighting on, and sends the reply, if any.
+// handle processes one received frame: it reports another host that uses one of our IPs, and sends
+// a reply if one is needed. buf is scratch space for the reply.
 func (r *reader) handle(frame, buf []byte, send func([]byte) error) {
 	if len(frame) >= ethernetLen && mac(frame) == broadcast {
 		r.broadcasts.Add(1)
@@ -121,8 +123,9 @@ func (r *reader) handle(frame, buf []byte, send func([]byte) error) {
 	r.stats.replies.Add(1)
 }
 
-// handleSighting ends a hand-over if the frame is the successor's announcement. It queues any other
-// sighting for the loop.
+// handleSighting handles a frame in which another host uses one of our IPs. The new owner's
+// announcement ends a handover immediately. Any other frame is queued for the loop, without
+// blocking.
 func (r *reader) handleSighting(v frameResult) {
 	if v.announced {
 		ended := v.seen.release(v.by)
@@ -134,8 +137,8 @@ func (r *reader) handleSighting(v frameResult) {
 	select {
 	case r.sightings <- sighting{claim: v.seen, by: v.by, source: v.source, announced: v.announced, proxied: v.proxied, standIn: v.standIn}:
 	default:
-		// The queue is full. The host will be heard again, but a claim that probes must not take
-		// the lost answer for silence.
+		// The queue is full. The host will be seen again, but a probing claim must not conclude
+		// that its IP is free.
 		v.seen.answerLost.Store(true)
 	}
 }
@@ -147,7 +150,7 @@ func (r *reader) wakeLoop() {
 	}
 }
 
-// stop ends the reader and closes its socket.
+// stop closes the reader's socket, and waits for its goroutine to exit.
 func (r *reader) stop() {
 	close(r.quit)
 	r.conn.Close()

@@ -23,7 +23,7 @@ const (
 
 // backoff is an exponential backoff. With the zero value, the first retry comes at once.
 type backoff struct {
-	wait time.Duration // what to wait after the next failure
+	wait time.Duration // the delay after the next failure
 	at   time.Time     // when to try again
 }
 
@@ -32,8 +32,8 @@ func (b *backoff) postpone(now time.Time) {
 	b.wait = min(max(2*b.wait, minRetryDelay), maxRetryDelay)
 }
 
-// responder is one protocol on one link: its socket, and the claims that are
-// answered on it. The loop owns it.
+// responder serves ARP or NDP on one interface. It contains the socket and the claims for that
+// protocol. The loop owns it.
 type responder struct {
 	protocol   protocol
 	stats      *familyStats
@@ -45,18 +45,18 @@ type responder struct {
 	reader   *reader
 	groups   *multicastGroups
 	send     func([]byte) error
-	prefixes []netip.Prefix // what the socket's filter lets through
+	prefixes []netip.Prefix // the prefixes that the socket's filter accepts
 	table    atomic.Pointer[lookupTable]
 
 	broken          atomic.Bool // a read has failed, and the loop has not seen that yet
 	reopen          bool        // the socket must be replaced
-	openedAt        time.Time   // when the present socket was opened
+	openedAt        time.Time   // when the current socket was opened
 	retry           backoff     // for opening the socket
-	openErrorLogged bool        // the socket does not open, and the user has been told
+	openErrorLogged bool        // opening the socket fails, and the error was reported
 
-	groupsOutdated  bool    // the multicast groups may differ from what the claims need
+	groupsOutdated  bool    // the joined multicast groups may not match the claims
 	joinRetry       backoff // for joining them
-	joinErrorLogged bool    // joining fails, and the user has been told
+	joinErrorLogged bool    // joining fails, and the error was reported
 
 	// For Stats.
 	errors   uint64
@@ -67,24 +67,26 @@ func newResponder(p protocol, s *familyStats) *responder {
 	return &responder{protocol: p, stats: s, claims: map[netip.Addr]*claim{}}
 }
 
-// isOpen tells whether anything can be answered.
+// isOpen reports whether the responder's socket is open.
 func (r *responder) isOpen() bool { return r.reader != nil }
 
-// openDue tells whether it is time to open the socket, for the first time or anew.
+// openDue reports whether the socket must be opened or replaced, and the retry backoff has expired.
 func (r *responder) openDue(now time.Time) bool {
 	return r.needsSocket() && !now.Before(r.retry.at)
 }
 
-// needsSocket tells whether the socket is missing or must be replaced.
+// needsSocket reports whether the responder has IPs to serve, and its socket is closed or must be
+// replaced.
 func (r *responder) needsSocket() bool { return len(r.claims) > 0 && (!r.isOpen() || r.reopen) }
 
-// joinDue tells whether it is time to join or leave groups.
+// joinDue reports whether the open socket's multicast groups need an update, and the retry backoff
+// has expired.
 func (r *responder) joinDue(now time.Time) bool {
 	return r.isOpen() && r.groupsOutdated && !now.Before(r.joinRetry.at)
 }
 
-// nextRetry returns when to try again to open the socket or to join groups, zero for never. A
-// socket is opened only while the link is up.
+// nextRetry returns when to retry opening the socket or joining multicast groups, or zero if
+// neither is needed. up is whether the interface has a carrier; without one, no socket is opened.
 func (r *responder) nextRetry(up bool) time.Time {
 	var out time.Time
 	if up && r.needsSocket() {
@@ -96,8 +98,8 @@ func (r *responder) nextRetry(up bool) time.Time {
 	return out
 }
 
-// markBroken has the socket replaced, because it may be dead. Its link has gone away, or has gone
-// down and may be up again.
+// markBroken schedules the replacement of the socket after an error, with backoff. The socket may
+// be dead, because its interface was deleted, or went down and may be up again.
 func (r *responder) markBroken(now time.Time) {
 	r.errors++
 	r.reopen = true
@@ -107,8 +109,8 @@ func (r *responder) markBroken(now time.Time) {
 	r.retry.postpone(now)
 }
 
-// start opens the socket, or replaces it: the new one is open before the old
-// one is closed.
+// start opens the packet socket on l and starts its reader. If a socket exists, the new socket is
+// opened before the old one is closed.
 func (r *responder) start(l *link, s *Speaker) error {
 	prefixes := r.wantedPrefixes()
 	f, err := assembleFilter(r.protocol, l.mac, prefixes)
@@ -149,9 +151,9 @@ func (r *responder) stop() {
 	}
 }
 
-// sync makes the filter and the table agree with the claims, the filter first:
-// whatever the table knows must get through. A socket that takes no filter is
-// replaced.
+// sync updates the socket's BPF filter and the reader's lookup table to match the claims. The
+// filter comes first, so that it accepts every IP in the table. If the filter cannot be set, the
+// socket is scheduled for replacement. The last parameter lists all MACs of this node.
 func (r *responder) sync(now time.Time, l *link, owns []mac) error {
 	if !r.isOpen() {
 		return nil
@@ -179,7 +181,7 @@ func (r *responder) wantedPrefixes() []netip.Prefix {
 	return coveringPrefixes(slices.Collect(maps.Keys(r.claims)), maxPrefixes)
 }
 
-// join makes the groups agree with the claims.
+// join joins and leaves multicast groups to match the responder's IPs.
 func (r *responder) join(l *link) error {
 	if err := r.groups.set(r.wantedGroups()); err != nil {
 		return fmt.Errorf("on %s: %w", l.Name, err)
@@ -188,7 +190,8 @@ func (r *responder) join(l *link) error {
 	return nil
 }
 
-// wantedGroups derives the groups from the claims, sorted.
+// wantedGroups returns the solicited-node multicast groups of the responder's IPs, sorted and
+// without duplicates. It returns nil for ARP.
 func (r *responder) wantedGroups() []netip.Addr {
 	var out []netip.Addr
 	for address := range r.claims {
@@ -200,13 +203,15 @@ func (r *responder) wantedGroups() []netip.Addr {
 	return slices.Compact(out)
 }
 
-// publish gives the reader a new table.
+// publish atomically replaces the reader's lookup table with the current claims, the interface's
+// MAC own, and the list of all MACs of this node.
 func (r *responder) publish(own mac, owns []mac) {
 	r.table.Store(&lookupTable{mac: own, ownMACs: owns, claims: maps.Clone(r.claims)})
 	r.changed = false
 }
 
-// startPending starts the claims that have waited for the socket, in order.
+// startPending starts probing for or announcing the IPs that were waiting for the socket to open,
+// in address order.
 func (r *responder) startPending(now time.Time) {
 	if !r.isOpen() || !r.hasPending {
 		return
@@ -219,7 +224,8 @@ func (r *responder) startPending(now time.Time) {
 	}
 }
 
-// restartClaims repeats the probes or the rounds of every claim.
+// restartClaims restarts the probes of every probing claim, and the initial announcements of every
+// announcing claim.
 func (r *responder) restartClaims(now time.Time) {
 	for _, c := range r.sorted() {
 		c.step(now, probeInvalidated)
@@ -227,20 +233,21 @@ func (r *responder) restartClaims(now time.Time) {
 	}
 }
 
-// sorted returns the claims by address.
+// sorted returns the claims, sorted by address.
 func (r *responder) sorted() []*claim {
 	return slices.SortedFunc(maps.Values(r.claims), func(a, b *claim) int { return a.address.Compare(b.address) })
 }
 
-// countOverflow adds the frames that the kernel has dropped since the last call.
+// countOverflow adds to r.overflow the frames that the kernel has dropped since the last call
+// because the receive buffer was full.
 func (r *responder) countOverflow() {
 	if r.isOpen() {
 		r.overflow += r.reader.conn.Overflow()
 	}
 }
 
-// linkGone tells whether err means that the link is down or away. Such an error is not logged,
-// because the caller of Set learns the same from netlink.
+// linkGone reports whether err means that the interface is down or no longer exists. Such an error
+// is not logged, because the caller of Set gets the same information from netlink.
 func linkGone(err error) bool {
 	return errors.Is(err, syscall.ENETDOWN) || errors.Is(err, syscall.ENODEV) || errors.Is(err, syscall.ENXIO)
 }

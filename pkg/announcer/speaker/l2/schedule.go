@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// schedule holds the claims of one link by the time of their next frame. Those
-// that are due wait for their turn by rank.
+// schedule is a priority queue of one interface's claims, ordered by the time of their next frame.
+// Claims that are already due are ordered by rank.
 type schedule struct {
 	later queue  // the claims that are not due yet, by time
 	ready queue  // the claims that are due, by rank and then by time
@@ -27,14 +27,15 @@ func byDue(a, b *queueEntry) int { return cmp.Or(a.due.Compare(b.due), cmp.Compa
 type queueEntry struct {
 	due  time.Time
 	rank int
-	seq  uint64 // the order among equals is the order of put
+	seq  uint64 // breaks ties in insertion order
 
 	claim *claim
-	queue *queue // the queue that holds the entry; nil if no frame is scheduled
+	queue *queue // the queue that contains the entry; nil if no frame is scheduled
 	slot  int    // the index in that queue
 }
 
-// put enters a claim, or moves it.
+// put schedules p for the time due, replacing any earlier scheduling of p. Among due entries, the
+// lowest rank goes first.
 func (s *schedule) put(p *queueEntry, due time.Time, rank int) {
 	s.remove(p)
 	s.seq++
@@ -44,15 +45,15 @@ func (s *schedule) put(p *queueEntry, due time.Time, rank int) {
 	heap.Push(&s.later, p)
 }
 
-// remove takes a claim out, if it is in.
+// remove removes p from the schedule, if it is scheduled.
 func (s *schedule) remove(p *queueEntry) {
 	if p.queue != nil {
 		heap.Remove(p.queue, p.slot)
 	}
 }
 
-// next returns the claim whose turn it is, or nil if none is due. It stays in
-// the schedule until it is moved or removed.
+// next returns the due claim with the lowest rank, or nil if none is due. The claim stays in the
+// schedule until it is rescheduled or removed.
 func (s *schedule) next(now time.Time) *claim {
 	for len(s.later.entries) > 0 && !s.later.entries[0].due.After(now) {
 		heap.Push(&s.ready, heap.Pop(&s.later))
@@ -63,7 +64,8 @@ func (s *schedule) next(now time.Time) *claim {
 	return s.ready.entries[0].claim
 }
 
-// nextDue returns when the next claim that is not due yet will be, zero for never.
+// nextDue returns the earliest time among the entries that are not due yet, or zero if there are
+// none.
 func (s *schedule) nextDue() time.Time {
 	if len(s.later.entries) == 0 {
 		return time.Time{}
@@ -71,7 +73,7 @@ func (s *schedule) nextDue() time.Time {
 	return s.later.entries[0].due
 }
 
-// queue is a heap.Interface.
+// queue implements heap.Interface.
 type queue struct {
 	entries []*queueEntry
 	compare func(a, b *queueEntry) int

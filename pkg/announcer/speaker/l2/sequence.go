@@ -3,27 +3,27 @@ package l2
 import "time"
 
 const (
-	framesPerSecond = 1000 // the rate limit for the unsolicited frames of one link
-	frameBurst      = 10   // how far the sender may catch up after it was held up
+	framesPerSecond = 1000 // the rate limit for unsolicited frames on one interface
+	frameBurst      = 10   // how far the sender may catch up after a delay
 
-	// spanningTreeDelay is when everything is announced once more after a link came
-	// up: a switch port that runs the spanning tree forwards after 30 s.
+	// spanningTreeDelay is how long after an interface comes up all IPs are announced once more. A
+	// switch port with the spanning tree protocol starts forwarding after 30 s.
 	spanningTreeDelay = 35 * time.Second
 
 	// defaultRefreshInterval applies if an announcement has no GratuitousRefresh.
 	defaultRefreshInterval = time.Minute
 )
 
-// sequence lists the frames that a claim sends unasked: one probe, the rounds of
-// a new owner, then the refresh and its probe, which repeat. The ranks ensure that
-// every address is announced once before any is announced again, and in one form
-// before both.
+// sequence lists a claim's unsolicited frames: one probe, the announcement rounds of a new owner,
+// and then the periodic announcement (refresh) and its probe, which repeat. The ranks ensure that
+// every IP is announced once before any is announced again, and in the first form (ARP request)
+// before any in the second (ARP reply).
 type sequence []timedFrame
 
 // timedFrame is one entry of a sequence.
 type timedFrame struct {
 	kind frameKind
-	gap  time.Duration // after the frame before it; that of a refresh is configured
+	gap  time.Duration // delay after the previous frame; the refresh uses refreshInterval
 	rank int           // of several frames that are due, the lowest is sent first
 }
 
@@ -33,10 +33,10 @@ const (
 	firstRound = 1
 )
 
-// refresh is the index of the periodic announcement.
+// refresh returns the index of the periodic announcement in s.
 func (s sequence) refresh() int { return len(s) - 2 }
 
-// check is the index of the periodic probe for conflicts.
+// check returns the index of the periodic conflict probe in s.
 func (s sequence) check() int { return len(s) - 1 }
 
 // rounds are the times, after taking an address, at which a new owner announces it. A round is one
@@ -50,7 +50,8 @@ var (
 	ndpSequence = sequenceOf(request)
 )
 
-// sequenceOf returns the sequence with one frame of each form in every round.
+// sequenceOf builds a protocol's sequence of unsolicited frames: a probe, the initial announcement
+// rounds with one frame of each of forms, and then the periodic announcement and its probe.
 func sequenceOf(forms ...frameKind) sequence {
 	out := sequence{{kind: probe}}
 	last := time.Duration(0)
@@ -65,7 +66,7 @@ func sequenceOf(forms ...frameKind) sequence {
 		timedFrame{kind: probe, rank: 2*len(rounds) + 1})
 }
 
-// lastRound is the index of the first frame of the last round.
+// lastRound returns the index in s at which the last of the initial announcement rounds begins.
 func (s sequence) lastRound() int {
 	i := s.refresh() - 1
 	for s[i].gap == 0 {

@@ -11,15 +11,15 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// linkTarget is the state that Set wants for one link.
+// linkTarget is the desired state of one interface.
 type linkTarget struct {
 	link   plan.Link
 	mac    mac
 	claims map[netip.Addr]*plan.Announcement
 }
 
-// groupByLink groups announcements by the index of their links. It leaves out what cannot be
-// announced, and returns an error for that.
+// groupByLink groups announcements by interface index. It skips invalid addresses and actions, and
+// interfaces without an Ethernet MAC, and returns their errors along with the remaining result.
 func groupByLink(want []plan.Announcement) (map[int]*linkTarget, error) {
 	out := map[int]*linkTarget{}
 	unfit := map[int]error{}
@@ -52,7 +52,8 @@ func groupByLink(want []plan.Announcement) (map[int]*linkTarget, error) {
 	return out, errors.Join(errs...)
 }
 
-// set does the work of Set. It runs in the loop, and withdraws before it announces.
+// set applies want: it first withdraws the IPs that are no longer desired, then adds or updates the
+// others and reconciles the sockets. It must run on the loop goroutine.
 func (s *Speaker) set(now time.Time, want []plan.Announcement) error {
 	targets, err := groupByLink(want)
 	errs := []error{err}
@@ -70,13 +71,13 @@ func (s *Speaker) set(now time.Time, want []plan.Announcement) error {
 			}
 			errs = append(errs, s.reconcileSocket(now, l, r))
 		}
-		s.checkBroadcasts(now, l) // so that it counts from the socket's first moment
+		s.checkBroadcasts(now, l) // start counting as soon as the socket opens
 	}
 	return errors.Join(errs...)
 }
 
-// withdraw silences what is not wanted any more, and starts the hand-over of
-// what another node owns.
+// withdraw removes the interfaces and IPs that are not in targets, and starts the handover of IPs
+// that another node owns now.
 func (s *Speaker) withdraw(now time.Time, targets map[int]*linkTarget) {
 	for index, l := range s.links {
 		w := targets[index]
@@ -102,7 +103,7 @@ func (s *Speaker) withdraw(now time.Time, targets map[int]*linkTarget) {
 					c.updateYielding(*a)
 					moved = append(moved, c)
 				default:
-					// A claim that was silent has nothing to hand over.
+					// A claim that was not responding has nothing to hand over.
 					l.remove(now, c)
 				}
 			}
@@ -111,7 +112,8 @@ func (s *Speaker) withdraw(now time.Time, targets map[int]*linkTarget) {
 	}
 }
 
-// adopt creates and updates the links and the claims that are wanted now.
+// adopt creates or updates the state of each interface in targets, and the claim for each of its
+// IPs.
 func (s *Speaker) adopt(now time.Time, targets map[int]*linkTarget) {
 	owns := ownMACs(targets)
 	for index, w := range targets {
@@ -132,8 +134,8 @@ func (s *Speaker) adopt(now time.Time, targets map[int]*linkTarget) {
 	s.ownMACs = owns
 }
 
-// adopt creates or updates one claim. Yield never creates a claim, and withdraw has applied it to
-// an existing one.
+// adopt creates or updates the claim for address on this interface. It ignores the action Yield,
+// which never creates a claim, and which withdraw has already applied to an existing claim.
 func (l *link) adopt(now time.Time, address netip.Addr, a *plan.Announcement) {
 	if a.Action == plan.Yield {
 		return
@@ -150,7 +152,7 @@ func (l *link) adopt(now time.Time, address netip.Addr, a *plan.Announcement) {
 	r.hasPending = true
 }
 
-// ownMACs returns the MACs of the links and of their bonds' ports, sorted.
+// ownMACs returns the MACs of the interfaces in targets and of their bond ports, sorted.
 func ownMACs(targets map[int]*linkTarget) []mac {
 	var out []mac
 	for _, w := range targets {

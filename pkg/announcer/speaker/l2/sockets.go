@@ -14,54 +14,54 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Conn is a packet socket on one link. Its methods may be called at the same time.
+// Conn is a packet socket on one interface. It is safe for concurrent use.
 type Conn interface {
-	// Reader returns a function that waits for a frame and reads it into b.
-	// It is for one goroutine, allocates nothing, and fails after Close.
+	// Reader returns a function that waits for a frame and reads it into b. The function must be
+	// used by one goroutine, does not allocate, and fails after Close.
 	Reader() func(b []byte) (int, error)
 
-	// Sender returns a function that sends a frame or fails; it never waits.
-	// It is for one goroutine and allocates nothing.
+	// Sender returns a function that sends a frame without blocking. The function must be used by
+	// one goroutine, and does not allocate.
 	Sender() func(frame []byte) error
 
-	// SetFilter replaces the filter. No frame is lost that both let through.
+	// SetFilter replaces the BPF filter, without losing any frame that both filters accept.
 	SetFilter(f []bpf.RawInstruction) error
 
-	// Join makes the link receive what is sent to an Ethernet group, Leave
-	// ends that. Memberships end with the Conn.
+	// Join subscribes the interface to an Ethernet multicast group, and Leave unsubscribes it.
+	// Closing the Conn ends all memberships.
 	Join(group [6]byte) error
 	Leave(group [6]byte) error
 
-	// Overflow returns how many frames the kernel threw away since the last
-	// call because nobody read them in time.
+	// Overflow returns how many frames the kernel has dropped since the last call because the
+	// receive buffer was full.
 	Overflow() uint64
 
 	Close() error
 }
 
-// Sockets opens what a link needs.
+// Sockets opens the sockets that the speaker needs on an interface.
 type Sockets interface {
-	// Packet opens a Conn that reads the frames of etherType that f lets
-	// through. It fails with ENETDOWN on a link that is not up.
+	// Packet opens a Conn that receives the frames of etherType that pass f. It fails with ENETDOWN
+	// if the interface is down.
 	Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (Conn, error)
 
 	// Counter opens a Counter of frames of etherType that f lets through.
 	Counter(l plan.Link, etherType int, f []bpf.RawInstruction) (Counter, error)
 
-	// Reporter opens a Reporter.
+	// Reporter opens a socket for MLD memberships on l.
 	Reporter(l plan.Link) (Reporter, error)
 }
 
-// Counter counts frames that nobody reads.
+// Counter counts frames without reading them.
 type Counter interface {
-	// Count returns how many came since the last call.
+	// Count returns the number of frames received since the last call.
 	Count() uint64
 
 	Close()
 }
 
-// Reporter has the kernel report group memberships to the routers and switches
-// of a link (MLD, RFC 3810). They end with it.
+// Reporter makes the kernel report multicast group memberships to the routers and switches on an
+// interface (MLD, RFC 3810). Closing it ends the memberships.
 type Reporter interface {
 	// Join fails with ENOBUFS or ENOMEM when the reporter has as many groups
 	// as the kernel allows.
@@ -77,7 +77,8 @@ type systemSockets struct{}
 // kernel limits it to net.core.rmem_max.
 const receiveBuffer = 1 << 20
 
-// Packet implements Sockets.
+// Packet opens an AF_PACKET socket on l that receives the frames of etherType that pass the filter
+// f.
 func (systemSockets) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) (Conn, error) {
 	f, err := onLink(l.Index, f)
 	if err != nil {
@@ -98,8 +99,8 @@ func (systemSockets) Packet(l plan.Link, etherType int, f []bpf.RawInstruction) 
 	return &packetConn{Conn: c, raw: raw, index: l.Index}, nil
 }
 
-// prepare sets a socket's receive buffer, and returns the error that bind has left on it. Nothing
-// else says that the link is down.
+// prepare sets a socket's receive buffer, and returns any pending error (SO_ERROR) left by bind.
+// That error is the only indication that the interface is down.
 func prepare(raw syscall.RawConn) error {
 	var pending int
 	var err error
@@ -124,10 +125,11 @@ func prepare(raw syscall.RawConn) error {
 type packetConn struct {
 	*packet.Conn
 	raw   syscall.RawConn
-	index int // of the link
+	index int // interface index
 }
 
-// Reader implements Conn. The closure is made once, so that a read makes none.
+// Reader returns a function that blocks until it has read one frame. The closures are created once,
+// so that reads do not allocate.
 func (c *packetConn) Reader() func([]byte) (int, error) {
 	var (
 		buf []byte
@@ -151,7 +153,8 @@ func (c *packetConn) Reader() func([]byte) (int, error) {
 	}
 }
 
-// Sender implements Conn. A socket whose send buffer is full fails with EAGAIN.
+// Sender returns a function that sends one frame without blocking. The function fails with EAGAIN
+// if the send buffer is full.
 func (c *packetConn) Sender() func([]byte) error {
 	var (
 		frame []byte
@@ -194,8 +197,8 @@ func (c *packetConn) Overflow() uint64 {
 	return uint64(stats.Drops)
 }
 
-// Reporter implements Sockets. The socket is there for its memberships only and
-// receives nothing.
+// Reporter opens an ICMPv6 socket for joining multicast groups on l, so that the kernel sends MLD
+// reports. The socket receives nothing.
 func (systemSockets) Reporter(l plan.Link) (Reporter, error) {
 	c, err := net.ListenPacket("ip6:ipv6-icmp", "::")
 	if err != nil {

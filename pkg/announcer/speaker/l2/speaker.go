@@ -11,36 +11,35 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// Options is what a Speaker needs. The zero value is useful.
+// Options configures a Speaker. The zero value is valid.
 type Options struct {
 	Node string       // this node's name
-	Log  *slog.Logger // nil: no log
+	Log  *slog.Logger // nil disables logging
 
-	// Kick is called when a hand-over has ended, when an address was left to
-	// another host or taken after nobody else answered for it, and when a
-	// conflict has begun or ended, so that the caller looks at Answering,
-	// Withheld and Conflicts again. It must not block and must not call the
-	// Speaker. It may be nil.
+	// Kick notifies the caller that Answering, Withheld or Conflicts may have changed. It is called
+	// when a handover ends, when an IP is left to another host or taken after its probes got no
+	// reply, and when a conflict begins or ends. It must not block and must not call the Speaker.
+	// It may be nil.
 	Kick func()
 
-	// NodeOf returns the Node whose MAC this is, or nothing. It is asked for
-	// hosts that no announcement has named as a member's. It is called by
-	// one goroutine, which waits for it. It may be nil.
+	// NodeOf returns the name of the Node with the given MAC, or "". It is called for MACs that no
+	// Announcement has listed as a member's. The loop goroutine calls it synchronously. It may be
+	// nil.
 	NodeOf func(mac string) string
 
-	// MayProxy reports whether the host with a MAC is presumed to do proxy ARP for the link's own
-	// subnets. It is called as NodeOf is, and may be nil.
+	// MayProxy reports whether the host with the given MAC is presumed to do proxy ARP for the
+	// interface's own subnets. The loop goroutine calls it synchronously. It may be nil.
 	MayProxy func(mac string) bool
 
 	// ProxyControls returns the addresses with which to check a presumed proxy that has responded
-	// for address. It is called as NodeOf is. If it is nil, presumed proxies are not checked.
+	// for address. The loop goroutine calls it synchronously. If it is nil, presumed proxies are
+	// not checked.
 	ProxyControls func(address netip.Addr, mac string) ProxyControls
 
-	Sockets Sockets // nil: the host's
+	Sockets Sockets // nil means the kernel's sockets
 }
 
-// Speaker announces addresses by ARP and NDP. Its methods may be called at the
-// same time from any goroutine.
+// Speaker announces IPs by ARP and NDP. It is safe for concurrent use.
 type Speaker struct {
 	self     string // this node
 	log      *slog.Logger
@@ -63,22 +62,22 @@ type Speaker struct {
 
 	// The loop owns these.
 	links     map[int]*link // by index
-	ownMACs   []mac         // of all links, sorted
+	ownMACs   []mac         // of all interfaces, sorted
 	members   memberMACs
 	contested map[*claim]struct{} // the claims that have contenders
 	expireAt  time.Time           // when the next contender may expire; zero if there is none
-	notifyAt  time.Time           // when to kick the caller for taken addresses; zero if none was taken
+	notifyAt  time.Time           // when to report newly taken IPs; zero if there are none
 
 	proxyChecks []*proxyCheck // running, or with a result that may still be valid
 }
 
-// ErrClosed is what Set returns after Close.
+// ErrClosed is returned by Set after Close.
 var ErrClosed = errors.New("layer 2 speaker is closed")
 
 // sightingQueueSize is how many sightings may wait for the loop.
 const sightingQueueSize = 256
 
-// New starts a Speaker that announces nothing. The caller ends it with Close.
+// New starts a Speaker that announces nothing yet. The caller must close it.
 func New(o Options) *Speaker {
 	s := &Speaker{
 		self: o.Node, log: o.Log, kick: o.Kick, nodeOf: o.NodeOf, mayProxy: o.MayProxy, sockets: o.Sockets,
@@ -115,11 +114,11 @@ func New(o Options) *Speaker {
 	return s
 }
 
-// Set makes the speaker announce want and nothing else. An address that is not in want is silent
-// when Set returns. One that is handed over is answered until the new owner is heard.
+// Set makes the speaker announce exactly the IPs in want. When Set returns, the speaker no longer
+// responds for any other IP. During a handover, it keeps responding until the new owner takes over.
 //
-// A link that cannot be used does not affect the others. Its error is returned or logged once, and
-// the link is tried again. The caller must not change what want points to afterwards.
+// An unusable interface does not affect the others. Its error is returned or logged once, and the
+// interface is retried. The caller must not modify the contents of want afterwards.
 func (s *Speaker) Set(ctx context.Context, want []plan.Announcement) error {
 	var err error
 	if stopped := s.inLoop(ctx, func() { err = s.set(time.Now(), want) }); stopped != nil {
@@ -128,46 +127,47 @@ func (s *Speaker) Set(ctx context.Context, want []plan.Announcement) error {
 	return err
 }
 
-// Answering returns the addresses that the speaker answers for, sorted, each with the links on which
-// it does. That includes hand-overs, and excludes links that are down or have no socket.
+// Answering returns the IPs for which the speaker responds to ARP or NDP, sorted, each with the
+// interfaces on which it does. It includes IPs in a handover, and excludes interfaces that are down
+// or have no socket.
 func (s *Speaker) Answering() []plan.Announcement {
 	var out []plan.Announcement
 	_ = s.inLoop(context.Background(), func() { out = s.answering() })
 	return out
 }
 
-// Conflicts returns the other hosts that use addresses of this node, sorted by
-// address, link and MAC.
+// Conflicts returns the other hosts that use this node's IPs, sorted by address, interface and MAC.
 func (s *Speaker) Conflicts() []Conflict {
 	var out []Conflict
 	_ = s.inLoop(context.Background(), func() { out = s.conflicts() })
 	return out
 }
 
-// Withheld returns the addresses that are wanted but not announced, because their probes are under
-// way or another host has answered them. They are sorted by address and link.
+// Withheld returns the IPs that are desired but not announced, because their ARP or NDP probes are
+// in progress or another host has replied. They are sorted by address and interface.
 func (s *Speaker) Withheld() []Withheld {
 	var out []Withheld
 	_ = s.inLoop(context.Background(), func() { out = s.withheld() })
 	return out
 }
 
-// Stats returns what was counted so far.
+// Stats returns the ARP and NDP frame counters, and the state of each interface.
 func (s *Speaker) Stats() Stats {
 	out := Stats{ARP: s.arp.read(), NDP: s.ndp.read()}
 	_ = s.inLoop(context.Background(), func() { out.Links = s.linkStats(time.Now()) })
 	return out
 }
 
-// Close silences everything at once and returns when nothing of the speaker is
-// left. It may be called more than once.
+// Close immediately stops responding for all IPs, and waits until all sockets are closed and all
+// goroutines have exited. It may be called more than once.
 func (s *Speaker) Close() {
 	s.closeOnce.Do(func() { close(s.quit) })
 	<-s.done
 	s.proxyCheckers.Wait()
 }
 
-// inLoop has the loop run f, and returns when it has.
+// inLoop runs f on the loop goroutine, and waits for it to finish. It returns an error without
+// running f if ctx is done or the Speaker is closed first.
 func (s *Speaker) inLoop(ctx context.Context, f func()) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -8,34 +8,37 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 )
 
-// In a split brain, two members announce one address. That happens if the gossip between them is
-// cut and the LAN is not. They hear each other on the wire, and one gives way. Neither knows the
-// other's view, so each waits a different time. They give way in this order:
+// In a split brain, two members announce the same IP. That happens if the gossip between them is
+// interrupted while the LAN works. They receive each other's announcements, and one gives way, that
+// is, gives the IP up. They cannot compare their views, so each waits for a different time. They
+// give way in this order:
 //
-//  1. a stand-in, or a node that misses members (see periodic_probe.go for two of those);
-//  2. a node in doubt that sends no periodic probes, as with the control plane's address: first
-//     if it ranks second, then if it is isolated, and else once its own announcement is answered;
+//  1. a stand-in, or a node that is missing members (see periodic_probe.go if both are);
+//  2. a node that probes first but not periodically, as for the control plane's address: soonest
+//     if it ranks second, next if it is isolated, and otherwise once the other node has continued
+//     despite its announcement;
 //  3. a node that sees enough members and ranks second.
 //
-// A node that is isolated and does not probe gives way at once.
+// A node that is isolated and does not probe gives way immediately.
 //
-// The home of the address ranks first, and otherwise the hash decides. Two nodes may
-// each take themselves for the home, so a home that is second by the hash gives way last.
+// The IP's home (assigned node) ranks first, and otherwise the hash decides. Both nodes may
+// consider themselves the home, so a home that is second by the hash gives way last.
 //
-// Two nodes that do gossip announce one address if one of them has missed a change in the API
-// server. Then the one that had the address gives way: the other has most likely acted on news.
-// If the other turns out to be the one without an API server, the first takes the address back.
+// Two nodes whose gossip works announce the same IP if one of them has missed a change in the API
+// server. The node that had the IP first then gives way, because the other most likely has the
+// newer data. If the other turns out to be cut off from the API server, the first takes the IP
+// back.
 
 const (
-	// gossipDelay is how long another node may announce on outdated gossip: it
-	// is about to hand over, or has not heard of this node yet.
+	// gossipDelay is how long another node may keep announcing an IP because its gossip is out of
+	// date: it is about to hand the IP over, or has not discovered this node yet.
 	gossipDelay = 500 * time.Millisecond
 
 	// roundDuration is how long another node's round of announcements lasts after its first frame.
 	roundDuration = 5 * time.Millisecond
 
-	// splitBrainTimeout is the silence after which a split brain is over. Both sides announce
-	// more often than that while it lasts.
+	// splitBrainTimeout is the time without another member's announcement after which a split brain
+	// is over. Both sides announce more often than that while it lasts.
 	splitBrainTimeout = 2 * defendInterval
 )
 
@@ -51,8 +54,9 @@ type splitBrain struct {
 	rivalAnswers int  // periodic probes that a rival has answered since the claim was taken
 }
 
-// noteMemberAnnouncement records that another member has announced the address, and reports whether
-// this node must give way. It implements the order above.
+// noteMemberAnnouncement records that another member, node, has announced the claim's IP, and
+// reports whether this node must give the IP up. p is this node's rank against node. The rules are
+// described at the top of this file.
 func (c *claim) noteMemberAnnouncement(now time.Time, node string, p precedence) (givesWay bool) {
 	split := &c.splitBrain
 	if now.Sub(split.lastHeard) > splitBrainTimeout {
@@ -60,14 +64,14 @@ func (c *claim) noteMemberAnnouncement(now time.Time, node string, p precedence)
 	}
 	split.lastHeard = now
 
-	// Just after a takeover, the former owner may not have heard of it yet.
+	// Just after a takeover, the gossip may not have reached the former owner yet.
 	ownedFor := now.Sub(c.takenAt)
 	if !c.in(announcing) || ownedFor < gossipDelay {
 		return false
 	}
 
-	// A stand-in, or a node that misses members, gives way at once. If the other node missed members
-	// too, it would have probed first and kept silent.
+	// A stand-in, or a node that is missing members, gives way immediately. If the other node were
+	// missing members too, it would have probed first and not announced.
 	if c.standsIn() || c.want.Action.ProbesAlways() {
 		return true
 	}
@@ -80,7 +84,7 @@ func (c *claim) noteMemberAnnouncement(now time.Time, node string, p precedence)
 			// Sooner than that, both nodes may have given way and come back, so the rank decides.
 			return true
 		}
-		// The other node has heard an announcement of this one, and still goes on.
+		// The other node has received this node's announcement, and still continues.
 		return c.announcedAt.After(split.since) && now.Sub(c.announcedAt) >= gossipDelay
 	}
 	if c.want.Isolated {
@@ -97,7 +101,8 @@ func (c *claim) noteMemberAnnouncement(now time.Time, node string, p precedence)
 		return true
 	}
 
-	// This node is sure of the members, so it leaves the other node time to give way first.
+	// This node's view of the members is reliable, so it leaves the other node time to give way
+	// first.
 	switch p {
 	case behind:
 		return lasted >= defendInterval
@@ -108,24 +113,26 @@ func (c *claim) noteMemberAnnouncement(now time.Time, node string, p precedence)
 	}
 }
 
-// giveWay begins to probe after a lost split brain. The claim then leaves the address to any host
-// that answers, and takes it back if none does: both sides may have given way.
+// giveWay gives the IP up after a lost split brain, and starts probing. The claim then leaves the
+// IP to any host that replies. It takes the IP back if none does, because both sides may have given
+// it up.
 func (c *claim) giveWay(now time.Time) {
 	c.doubt.gaveWay = true
 	c.doubt.gaveWayAt = now
 	c.startProbes(now)
 }
 
-// endSplitBrain forgets what other members have announced, when a member has returned and gossip
-// decides again. A split brain that goes on is found anew within seconds.
+// endSplitBrain clears the claim's record of a split brain, including conflicts with announcing
+// nodes. It is called when a member has rejoined the gossip, so that the election decides again. A
+// split brain that persists is detected again within seconds.
 func (c *claim) endSplitBrain() {
 	c.doubt.gaveWay = false
 	c.splitBrain.repeatedAt = time.Time{}
 	maps.DeleteFunc(c.contenders, func(_ mac, v *contender) bool { return v.announces() })
 }
 
-// announceAfterMember schedules one more round, because another node's announcement may have
-// redirected clients.
+// announceAfterMember schedules another announcement of the IP, because an announcement from node
+// may have redirected clients.
 func (c *claim) announceAfterMember(now time.Time, node string) {
 	if !c.in(announcing) {
 		return
@@ -136,21 +143,21 @@ func (c *claim) announceAfterMember(now time.Time, node string) {
 		return // those rounds will bring the clients back
 	}
 
-	// The other node may be a former owner, so wait until its hand-over has ended.
+	// The other node may be a former owner, so wait until its handover has ended.
 	delay := handOverTimeout
 	switch {
 	case departed:
-		delay = roundDuration // a former member takes part in no hand-over
+		delay = roundDuration // a former member takes no part in handovers
 	case c.want.Action.ProbesFirst():
 		delay /= 2 // the gossip may never reach the other node
 	}
 
-	// Two owners answer each other once in defendInterval at most.
+	// Two owners react to each other at most once per defendInterval.
 	c.repeatRound(now, delay, defendInterval)
 }
 
-// repeatRound schedules one more round after delay, and at least interval after the previous
-// repetition. It does nothing if a round is due sooner.
+// repeatRound schedules one more round of announcements (gratuitous ARP or NDP) after delay, and at
+// least interval after the previous repetition. It does nothing if a round is due sooner.
 func (c *claim) repeatRound(now time.Time, delay, interval time.Duration) {
 	due := later(now.Add(delay), c.splitBrain.repeatedAt.Add(interval))
 	roundsLeft := c.next <= c.sequence.lastRound()
@@ -162,8 +169,9 @@ func (c *claim) repeatRound(now time.Time, delay, interval time.Duration) {
 	c.schedule(due)
 }
 
-// scheduleConflictProbe schedules a probe for the end of handOverGrace, after a member has answered for the first
-// time. The next refresh would confirm the conflict only a minute later.
+// scheduleConflictProbe schedules a probe for the end of handOverGrace, to check whether a member
+// that has just responded for the IP still does. The next periodic probe would confirm the conflict
+// only a minute later.
 func (c *claim) scheduleConflictProbe(now time.Time) {
 	if c.refreshing() && c.refreshInterval() > handOverGrace {
 		c.next = c.sequence.check()
@@ -171,7 +179,7 @@ func (c *claim) scheduleConflictProbe(now time.Time) {
 	}
 }
 
-// precedence is how this node ranks against another one that has the same address.
+// precedence is this node's rank against another node that announces the same IP.
 type precedence uint8
 
 const (
@@ -180,7 +188,8 @@ const (
 	aheadByHash                   // the hash prefers this node, and the other one is not the home
 )
 
-// precedence ranks this node against another one for the address of a claim.
+// precedence returns this node's rank against node in a split brain over c's IP. The IP's home
+// (assigned node) ranks first, and otherwise the election's hash decides.
 func (s *Speaker) precedence(c *claim, node string) precedence {
 	hashWinner, _ := election.Owner([]string{s.self, node}, c.address)
 	switch {

@@ -23,10 +23,10 @@ const (
 	OtherProgram    = debugapi.OtherProgram
 )
 
-// Stats has the counters since New, and the present state of the links.
+// Stats contains the counters since New, and the current state of the interfaces.
 type Stats struct {
 	ARP, NDP FamilyStats
-	Links    []LinkStats // the wanted ones, sorted by name
+	Links    []LinkStats // the interfaces in use, sorted by name
 }
 
 // familyStats has the counters behind FamilyStats. The readers and the loop share it.

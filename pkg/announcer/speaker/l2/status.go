@@ -11,7 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
-// answering does the work of Answering. It runs in the loop.
+// answering returns the IPs for which the speaker responds, sorted, each with the interfaces on
+// which it does. It must run on the loop goroutine.
 func (s *Speaker) answering() []plan.Announcement {
 	found := map[netip.Addr]plan.Announcement{}
 	for _, index := range slices.Sorted(maps.Keys(s.links)) {
@@ -31,7 +32,8 @@ func (s *Speaker) answering() []plan.Announcement {
 	})
 }
 
-// linkStats returns Stats.Links. It runs in the loop.
+// linkStats returns the counters and the socket state of each interface, sorted by name. It must
+// run on the loop goroutine.
 func (s *Speaker) linkStats(now time.Time) []LinkStats {
 	var out []LinkStats
 	for _, l := range s.links {
@@ -52,8 +54,8 @@ func (s *Speaker) linkStats(now time.Time) []LinkStats {
 	return out
 }
 
-// answeredClaims yields the claims that are really answered for: by an open socket,
-// on a link that is up.
+// answeredClaims iterates over the claims that are announced or being handed over on the interface.
+// It skips claims whose socket is closed, and all claims if the interface has no carrier.
 func (l *link) answeredClaims() iter.Seq[*claim] {
 	return func(yield func(*claim) bool) {
 		for _, r := range l.responders() {
