@@ -7,31 +7,31 @@ import (
 	"time"
 )
 
-// cooldownPeriod is how long a freed address is given out last. An announcer or a router that
-// lags may still send its traffic to the former Service's node.
+// cooldownPeriod is how long a freed address is allocated only as a last resort. A lagging
+// announcer or router may still send its traffic to the previous Service's node.
 const cooldownPeriod = 30 * time.Second
 
-// allocation is an address that is not free.
+// allocation is the state of an address that is not free.
 type allocation struct {
-	segment *segment   // nil: in no pool
-	holders []*service // hold it, or gave it up and may still show it in their status
+	segment *segment   // nil if the address is in no pool
+	holders []*service // Services that have the address, or dropped it but may still list it in their status
 }
 
-// exclusion is why an address is never given out, though a pool contains it.
+// exclusion is the reason why an address is never allocated, even if a pool contains it.
 type exclusion struct {
 	reason Reason
 	text   string
 }
 
-// cooldownEntry is an address that cools down, or else a Service that has been released.
+// cooldownEntry records when either an address was freed or a Service was released.
 type cooldownEntry struct {
 	addr     netip.Addr
 	released Key
 	at       time.Time
 }
 
-// users returns the Services that hold an address; more than one: they share
-// it.
+// users yields the Services that currently have addr, omitting Services that have dropped it. It
+// yields several if addr is shared.
 func (a *Allocator) users(addr netip.Addr) iter.Seq[*service] {
 	return func(yield func(*service) bool) {
 		h := a.allocations[addr]
@@ -50,8 +50,8 @@ func (a *allocation) inNamespace(namespace string) bool {
 	return slices.ContainsFunc(a.holders, func(s *service) bool { return s.namespace() == namespace })
 }
 
-// bindToPool finds the segment of an allocation in the current pools, and counts
-// the address as taken there.
+// bindToPool links h, the allocation of addr, to its segment in the current pools. It removes addr
+// from the pool's free addresses, and updates the usage and quota counts.
 func (a *Allocator) bindToPool(addr netip.Addr, h *allocation) {
 	before := h.segment
 	h.segment = a.segmentOf(addr)
@@ -78,7 +78,7 @@ func (a *Allocator) bindToPool(addr netip.Addr, h *allocation) {
 	}
 }
 
-// acquire makes a Service hold an address, whoever else does.
+// acquire assigns addr to s, without checking for conflicts with other Services.
 func (a *Allocator) acquire(s *service, addr netip.Addr) {
 	h, taken := a.allocations[addr]
 	switch {
@@ -100,9 +100,9 @@ func (a *Allocator) acquire(s *service, addr netip.Addr) {
 	a.markChanged(addr, s.sharing != nil)
 }
 
-// markChanged notes that the holders of an address, or their specs, have
-// changed. available says that this may let another Service have the address,
-// which counts only if a pool gives it out.
+// markChanged schedules a retry of the waiting Services, because the Services on addr or their
+// specs have changed. available means that another Service might now get addr. If so, and addr's
+// pool is open, the retry runs before the next Decide.
 func (a *Allocator) markChanged(addr netip.Addr, available bool) {
 	a.changed = true
 	if seg := a.allocations[addr].segment; available && seg != nil && seg.pool.closed() == nil {
@@ -110,8 +110,8 @@ func (a *Allocator) markChanged(addr netip.Addr, available bool) {
 	}
 }
 
-// drop makes a Service hold an address no more. The address is not free
-// before release: the status may still show it.
+// drop takes addr away from s. The address is not free until release is called, because the
+// Service's status may still list it.
 func (a *Allocator) drop(s *service, addr netip.Addr) {
 	s.held = without(s.held, addr)
 	s.dropped = append(s.dropped, addr)
@@ -121,8 +121,8 @@ func (a *Allocator) drop(s *service, addr netip.Addr) {
 	a.markChanged(addr, true)
 }
 
-// release ends the hold of a Service on an address that it has dropped. The
-// address is free if nobody else holds it.
+// release removes the last reference from s to addr, which s has already dropped. It frees addr
+// unless another Service has it.
 func (a *Allocator) release(s *service, addr netip.Addr) {
 	h := a.allocations[addr]
 	h.holders = without(h.holders, s)
@@ -136,8 +136,8 @@ func (a *Allocator) release(s *service, addr netip.Addr) {
 	}
 }
 
-// uncount takes an address from the quota of a namespace, if none of its
-// Services has it any more.
+// uncount stops counting allocation h towards the namespace's pool quota, unless a Service in the
+// namespace still has the address.
 func (a *Allocator) uncount(namespace string, h *allocation) {
 	p := h.segment.pool
 	if h.inNamespace(namespace) {
@@ -149,7 +149,7 @@ func (a *Allocator) uncount(namespace string, h *allocation) {
 	}
 }
 
-// releaseDropped releases all addresses that a Service has given up.
+// releaseDropped releases all addresses that s has dropped, so that other Services can get them.
 func (a *Allocator) releaseDropped(s *service) {
 	for len(s.dropped) > 0 {
 		a.release(s, s.dropped[0])
@@ -182,13 +182,15 @@ func (a *Allocator) free(addr netip.Addr, h *allocation) {
 	h.segment.free.cooling.add(single(addr))
 }
 
-// assignable tells whether the pool gives an address out while it is free.
+// assignable reports whether addr, which lies in seg, may be allocated when it is free: it is
+// neither excluded nor an avoided .0 or .255 address.
 func (a *Allocator) assignable(seg *segment, addr netip.Addr) bool {
 	return !a.exclusions.excludes(seg, addr) && !seg.pool.avoids(addr)
 }
 
-// expireCooldowns sets the time and ends the cool-downs that are over. It also
-// ends those that begin after now, so a clock that was set back delays nothing.
+// expireCooldowns sets the Allocator's clock to now, and ends the expired cool-downs of freed
+// addresses and released Services. It also ends cool-downs that start in the future, so a clock
+// that was set back delays nothing.
 func (a *Allocator) expireCooldowns(now time.Time) {
 	a.now = now
 	for len(a.cooldownQueue) > 0 {
@@ -207,7 +209,7 @@ func (a *Allocator) expireCooldowns(now time.Time) {
 	}
 }
 
-// markReady moves a free address from the cooling to the ready ones.
+// markReady ends the cool-down of a free address by moving it to its segment's ready set.
 func (a *Allocator) markReady(addr netip.Addr) {
 	if seg := a.segmentOf(addr); seg != nil && a.assignable(seg, addr) {
 		seg.free.cooling.cut(single(addr))
@@ -215,7 +217,8 @@ func (a *Allocator) markReady(addr netip.Addr) {
 	}
 }
 
-// markCooling moves a free address from the ready to the cooling ones.
+// markCooling moves a free address to its segment's cooling set, from which addresses are allocated
+// last.
 func (a *Allocator) markCooling(addr netip.Addr) {
 	if seg := a.segmentOf(addr); seg != nil && a.assignable(seg, addr) {
 		seg.free.ready.cut(single(addr))
@@ -223,7 +226,8 @@ func (a *Allocator) markCooling(addr netip.Addr) {
 	}
 }
 
-// without returns a list without one of its elements, nil if it was the last.
+// without removes the first occurrence of gone from list, in place. It returns nil if that empties
+// the list.
 func without[T comparable](list []T, gone T) []T {
 	if len(list) == 1 && list[0] == gone {
 		return nil

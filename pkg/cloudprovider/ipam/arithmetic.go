@@ -9,17 +9,17 @@ import (
 	"go4.org/netipx"
 )
 
-// maxCount is where the counters of addresses stop: an IPv6 pool may hold more
-// than a number can say.
+// maxCount is the value at which address counts saturate. An IPv6 pool can be too large for 64
+// bits.
 const maxCount = math.MaxInt64
 
-// halves returns an address as a number of 128 bits.
+// halves returns the high and low 64 bits of addr's 16-byte form.
 func halves(addr netip.Addr) (high, low uint64) {
 	b := addr.As16()
 	return binary.BigEndian.Uint64(b[:8]), binary.BigEndian.Uint64(b[8:])
 }
 
-// size returns how many addresses a range holds, up to maxCount.
+// size returns the number of addresses in r, capped at maxCount.
 func size(r netipx.IPRange) uint64 {
 	fromHigh, fromLow := halves(r.From())
 	toHigh, toLow := halves(r.To())
@@ -36,7 +36,7 @@ func saturatingAdd(a, b uint64) uint64 {
 	return min(a+b, maxCount) // neither exceeds maxCount, so the sum cannot wrap
 }
 
-// sizes returns how many addresses some ranges hold together, up to maxCount.
+// sizes returns the total number of addresses in ranges, capped at maxCount.
 func sizes(ranges []netipx.IPRange) uint64 {
 	var sum uint64
 	for _, r := range ranges {
@@ -45,7 +45,7 @@ func sizes(ranges []netipx.IPRange) uint64 {
 	return sum
 }
 
-// offset returns the address that lies n after addr. It must exist.
+// offset returns addr plus n. The sum must not overflow the address family.
 func offset(addr netip.Addr, n uint64) netip.Addr {
 	high, low := halves(addr)
 	low, carry := bits.Add64(low, n, 0)
@@ -60,8 +60,8 @@ func offset(addr netip.Addr, n uint64) netip.Addr {
 	return out
 }
 
-// isBuggyIP tells whether an address ends in .0 or .255, which some old software
-// takes for the address of a network or a broadcast address.
+// isBuggyIP reports whether addr is an IPv4 address ending in .0 or .255, which some old software
+// mistakes for a network or broadcast address.
 func isBuggyIP(addr netip.Addr) bool {
 	if !addr.Is4() {
 		return false
@@ -77,6 +77,6 @@ func countBuggyIPs(r netipx.IPRange) uint64 {
 	}
 	_, from := halves(r.From())
 	_, to := halves(r.To())
-	below := func(n uint64) uint64 { return (n+255)/256 + n/256 } // of the numbers under n
+	below := func(n uint64) uint64 { return (n+255)/256 + n/256 } // counts such addresses below n
 	return below(to+1) - below(from)
 }

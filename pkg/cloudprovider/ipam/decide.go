@@ -11,16 +11,14 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Decide answers a request and remembers the answer as held (assumed, until
-// the Service's status shows it). It is idempotent: the same request in the
-// same state gets the same answer. A Service that gets less than it asked for
-// is remembered as waiting; those that wait already are served before a
-// newcomer.
+// Decide allocates addresses for r. The allocation counts immediately, before the Service's status
+// shows it. Decide is idempotent: the same request in the same state gets the same decision. A
+// Service whose request is not fully met is recorded as waiting, and waiting Services are served
+// before new ones.
 //
-// What a Service is moved away from is not free at once: it stays taken until
-// a request shows in Held just what was decided, or until Release. So a
-// status that could not be written never shows an address that another
-// Service has.
+// A Service's old addresses are not freed until a later request lists exactly the new addresses in
+// Held, or until Release. So a status that could not be updated never lists another Service's
+// address.
 func (a *Allocator) Decide(r Request, now time.Time) Decision {
 	a.expireCooldowns(now)
 	a.confirmStatus(r)
@@ -38,15 +36,14 @@ func (a *Allocator) Decide(r Request, now time.Time) Decision {
 	return d
 }
 
-// confirmStatus frees what a Service was moved away from, if its status shows just
-// what it holds now.
+// confirmStatus releases a Service's old addresses once its status lists exactly the current ones.
 func (a *Allocator) confirmStatus(r Request) {
 	if s := a.services[r.Key]; s != nil && sameAddresses(r.Held, s.held) {
 		a.releaseDropped(s)
 	}
 }
 
-// decide works out what a Service gets and makes it hold just that.
+// decide chooses and assigns the addresses of s, and records whether s is still waiting for any.
 func (a *Allocator) decide(s *service) Decision {
 	a.followSubnet(s)
 	if !s.ours {
@@ -56,8 +53,8 @@ func (a *Allocator) decide(s *service) Decision {
 		}
 	}
 	a.updateSharingGrace(s)
-	// Each round fills at most one slot per family, so the next sees what that
-	// took of pools and quotas.
+	// Each round fills at most one slot per family, so the next round sees the updated pools and
+	// quotas.
 	for {
 		slots := a.slots(s)
 		full := a.findAddresses(s, slots)
@@ -82,8 +79,8 @@ func (a *Allocator) Foreign(r Request) (Decision, bool) {
 	return a.leaveAlone(r.Key, distinct(r.Held))
 }
 
-// leaveAlone returns the decision for addresses that another controller has written. It returns
-// false if they are all in pools, and so can be adopted.
+// leaveAlone returns the decision not to touch shown, the ingress addresses that another controller
+// wrote for a Service. It returns false if they are all in our pools, and so can be adopted.
 func (a *Allocator) leaveAlone(key Key, shown []netip.Addr) (Decision, bool) {
 	stray := slices.IndexFunc(shown, func(addr netip.Addr) bool { return a.segmentOf(addr) == nil })
 	if stray < 0 {
@@ -101,17 +98,16 @@ func (a *Allocator) leaveAlone(key Key, shown []netip.Addr) (Decision, bool) {
 	return d, true
 }
 
-// TakeOver says how a Service gets an address from us whose status others have
-// written.
+// TakeOver returns advice for the user, with a kubectl command, on clearing a status that another
+// controller wrote so that the Service gets an address from us.
 func TakeOver(key Key) string {
 	namespace, name, _ := strings.Cut(string(key), "/")
 	return fmt.Sprintf("if no other controller serves it, clear its status: kubectl -n %s patch service %s --subresource=status --type=merge -p '{\"status\":{\"loadBalancer\":null}}'",
 		namespace, name)
 }
 
-// lost tells whether a Service cannot keep an address because of others who
-// hold it: it has changed so that they do not share any more, or its status
-// showed an address that was theirs.
+// lost reports whether s must give up addr to another Service: either s was edited and can no
+// longer share it, or its status listed an address that belongs to the other Service.
 func (a *Allocator) lost(s *service, addr netip.Addr) bool {
 	return a.mustStopSharing(s, addr) || slices.ContainsFunc(a.conflictingUsers(s, addr), func(u *service) bool {
 		givenToOther := u.ours && !s.mayShareDuringGrace(u) && !a.yields(u, s, addr)
@@ -120,8 +116,8 @@ func (a *Allocator) lost(s *service, addr netip.Addr) bool {
 	})
 }
 
-// mismatch says what is wrong with an address that a Service holds, "" if
-// nothing, and whether the pool wants such an address replaced.
+// mismatch returns the reason why addr is no longer suitable for s, which has it, or "" if it is
+// suitable. move reports whether the address should be replaced.
 func (a *Allocator) mismatch(s *service, addr netip.Addr) (text string, move bool) {
 	if a.movesOnlyForConflict(s, addr) {
 		return "another machine uses it", true
@@ -129,8 +125,8 @@ func (a *Allocator) mismatch(s *service, addr netip.Addr) (text string, move boo
 	return a.ruleMismatch(s, addr)
 }
 
-// movesOnlyForConflict reports whether the only reason to replace an address is that another
-// machine uses it.
+// movesOnlyForConflict reports whether addr is to be replaced for the sole reason that another host
+// uses it.
 func (a *Allocator) movesOnlyForConflict(s *service, addr netip.Addr) bool {
 	if !a.leavesInUse(s, addr) {
 		return false
@@ -139,7 +135,9 @@ func (a *Allocator) movesOnlyForConflict(s *service, addr netip.Addr) bool {
 	return !move
 }
 
-// ruleMismatch is mismatch without the automatic replacement of an address in use.
+// ruleMismatch returns the reason why addr is no longer suitable for s, or "", and whether to
+// replace it. Unlike mismatch, it ignores conflicts with another host unless the user has declined
+// the address.
 func (a *Allocator) ruleMismatch(s *service, addr netip.Addr) (text string, move bool) {
 	h := a.allocations[addr]
 	p := a.byName[a.sourcePool(addr)]
@@ -168,8 +166,8 @@ func (a *Allocator) ruleMismatch(s *service, addr netip.Addr) (text string, move
 	return text, move
 }
 
-// violatedRule says which rule of its pool an address offends that a Service holds,
-// "" if none. Rules about what is given out next are none of them.
+// violatedRule describes the pool rule that s violates by having addr, which lies in seg, or
+// returns "". It ignores rules that apply only to new allocations, such as quotas.
 func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) string {
 	p := seg.pool
 	switch {
@@ -190,8 +188,9 @@ func (a *Allocator) violatedRule(s *service, addr netip.Addr, seg *segment) stri
 	return ""
 }
 
-// findAddresses searches for the open slots, one of each family at a time, until
-// it finds something. It returns the pools that had no room.
+// findAddresses searches for addresses for the slots that need one, and stores the results in
+// slots. It tries one slot per family at a time, and stops at the first success. It returns the
+// names of the pools that had no room.
 func (a *Allocator) findAddresses(s *service, slots []slot) (full []string) {
 	v4, v6 := openSlots(make([]*slot, 0, 1), slots, IPv4), openSlots(make([]*slot, 0, 1), slots, IPv6)
 	bothOrNone := s.needsBothFamilies(slots)
@@ -214,8 +213,8 @@ func (a *Allocator) findAddresses(s *service, slots []slot) (full []string) {
 	return full
 }
 
-// pairs returns slots to search for together, by family: every combination, or
-// else each slot once, with nil where the other family has run out.
+// pairs groups IPv4 and IPv6 slots to be searched together. If every is set, it returns all
+// combinations. Otherwise it zips the two lists, padding the shorter with nil.
 func pairs(v4, v6 []*slot, every bool) [][2]*slot {
 	if !every {
 		out := make([][2]*slot, max(len(v4), len(v6)))
@@ -235,7 +234,8 @@ func pairs(v4, v6 []*slot, every bool) [][2]*slot {
 	return out
 }
 
-// assign makes a Service hold the addresses of its slots.
+// assign updates s to have exactly the addresses that its slots kept or found, dropping and
+// acquiring addresses as needed.
 func (a *Allocator) assign(s *service, slots []slot) {
 	want := outcome(s, slots)
 	for _, addr := range slices.Clone(s.held) {
@@ -262,7 +262,7 @@ func (a *Allocator) assign(s *service, slots []slot) {
 	case !s.ours:
 		s.ours, s.since = true, microsOf(a.now)
 		for _, addr := range want {
-			a.markChanged(addr, s.sharing != nil) // what was only written to a status may be shared from now on
+			a.markChanged(addr, s.sharing != nil) // an adopted address can be shared from now on
 		}
 	}
 	s.held = want

@@ -5,20 +5,21 @@ import (
 	"slices"
 )
 
-// A Service may decline an address that the allocator chose and a foreign host uses. It then moves
-// to another one. The declined address is given out last until it is served again, or two such
-// addresses would take turns. A new leader starts without that memory.
+// A Service may decline an automatically chosen address that another host uses, and then gets a
+// different address. A declined address is allocated last until it is served again; otherwise a
+// Service would alternate between two such addresses. A new leader starts without this state.
 //
-// The allocator also declines such an address by itself, if the Service never worked at it. It then
-// takes no address that was declined before: nobody has told it that the other host is gone. The
-// replacement comes from the same pool, because a pool of one IP is a way to choose that IP.
+// The allocator also replaces such an address automatically if the Service never worked on it. In
+// that case it never picks a previously declined address, because nothing indicates that the other
+// host is gone. The replacement comes from the same pool, because a single-IP pool is a way to
+// choose that IP.
 
-// maxInUseReplaced is how often in a row a Service gets another address unasked. A pool may lie
-// wholly in a DHCP range, or a host may answer for every address.
+// maxInUseReplaced limits the consecutive automatic replacements for one Service. A pool may lie
+// entirely in a DHCP range, or one host may respond for every address.
 const maxInUseReplaced = 5
 
-// Chose tells whether a Service holds an address that it does not request, and that is not
-// reserved for it.
+// Chose reports whether the allocator picked addr for the Service automatically: the Service has
+// addr, but neither requests it nor has a reservation for it.
 func (a *Allocator) Chose(key Key, addr netip.Addr) bool {
 	s := a.services[key]
 	if s == nil || !slices.Contains(s.held, addr) || slices.Contains(s.request().addresses, addr) {
@@ -28,7 +29,8 @@ func (a *Allocator) Chose(key Key, addr netip.Addr) bool {
 	return seg == nil || seg.owner != key
 }
 
-// learnDeclined notes which address a Service declines now.
+// learnDeclined records which automatically chosen addresses of s are declined or used by another
+// host, according to r. It forgets earlier declines of addresses that are now served.
 func (a *Allocator) learnDeclined(s *service, r Request) {
 	for i := range s.histories {
 		s.histories[i].declined = false
@@ -53,7 +55,9 @@ func (a *Allocator) learnDeclined(s *service, r Request) {
 	}
 }
 
-// leavesInUse tells whether a Service is to leave an address in use without having asked for that.
+// leavesInUse reports whether addr should be replaced automatically because another host uses it.
+// It returns false if the user declined addr explicitly, if addr is shared, or if s has reached
+// maxInUseReplaced.
 func (a *Allocator) leavesInUse(s *service, addr netip.Addr) bool {
 	h := s.history(addr)
 	if !h.inUse || h.declined || s.inUseReplaced >= maxInUseReplaced {
@@ -61,7 +65,7 @@ func (a *Allocator) leavesInUse(s *service, addr netip.Addr) bool {
 	}
 	for u := range a.users(addr) {
 		if u != s {
-			return false // the Services would not share it any more
+			return false // a replacement would end the sharing
 		}
 	}
 	return true

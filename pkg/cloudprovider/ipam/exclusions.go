@@ -8,19 +8,19 @@ import (
 	"go4.org/netipx"
 )
 
-// exclusions are the addresses that are never given out.
+// exclusions contains the addresses that are never allocated.
 type exclusions struct {
-	hosts   map[netip.Addr]exclusion // a Node or the API server has them: no Service is announced with one
-	ranges  []netipx.IPRange         // disjoint; a Service that has one keeps it
-	routers map[netip.Addr]string    // the configuration names them; a Service that has one keeps it
+	hosts   map[netip.Addr]exclusion // addresses of Nodes and the API server, which are never announced
+	ranges  []netipx.IPRange         // disjoint; existing allocations are kept
+	routers map[netip.Addr]string    // routers named in the configuration; existing allocations are kept
 
-	// nextHops are all that announcers have reported to this process, but for established
-	// addresses. The report may be outdated, so a Service still gets one that it requests or
-	// has reserved.
+	// nextHops contains all next hops that announcers have reported to this process, except
+	// established addresses (see nexthops.go). A report may be outdated, so a Service can still get
+	// such an address by request or reservation.
 	nextHops map[netip.Addr]bool
 }
 
-// exclusionsOf returns the addresses of a cluster that are never given out.
+// exclusionsOf collects the addresses in c that must not be allocated.
 func exclusionsOf(c Cluster) exclusions {
 	b := exclusions{hosts: make(map[netip.Addr]exclusion, len(c.NodeAddresses)+len(c.Reserved)), ranges: c.Excluded, routers: c.Routers}
 	for _, addr := range c.Reserved {
@@ -32,7 +32,8 @@ func exclusionsOf(c Cluster) exclusions {
 	return b
 }
 
-// why tells why an address is never given out, and whether that is so.
+// why reports whether addr is excluded from allocation, and if so returns the reason. It does not
+// consider next hops.
 func (e exclusions) why(addr netip.Addr) (exclusion, bool) {
 	if why, ok := e.hosts[addr]; ok {
 		return why, true
@@ -70,12 +71,13 @@ func (l *layout) exclude(b exclusions) {
 	}
 }
 
-// excludes tells whether an address of a segment is not among those to choose from.
+// excludes reports whether addr, which lies in seg, is excluded from automatic allocation. A next
+// hop is excluded only if seg is not reserved.
 func (e exclusions) excludes(seg *segment, addr netip.Addr) bool {
 	return e.has(addr) || e.nextHops[addr] && seg.owner == ""
 }
 
-// exclude removes a part of the segment from what is given out.
+// exclude removes r from the segment's free addresses and from its pool's size.
 func (seg *segment) exclude(r netipx.IPRange) {
 	seg.free.ready.cut(r)
 	i := familyOf(r.From()).index()

@@ -11,10 +11,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A pool with host parts arrives with plain addresses, and all other rules see only those.
-// This file has what remains: requests for a host part, and the move to a new subnet.
+// A host part is an address suffix, such as ::100, in a pool that follows the nodes' subnet. Such a
+// pool reaches the allocator with its addresses already resolved, and all other rules see only
+// these addresses. This file handles the rest: requests for a host part, and renumbering to a new
+// subnet.
 
-// hostParts returns the pool's host parts of a family, which may be none. The pool may be nil.
+// hostParts returns the pool's host parts (address suffixes) for family f. It returns the zero
+// value if there are none or p is nil.
 func (p *pool) hostParts(f Family) config.HostParts {
 	if p == nil {
 		return config.HostParts{}
@@ -23,8 +26,8 @@ func (p *pool) hostParts(f Family) config.HostParts {
 	return h
 }
 
-// awaitsSubnet says why the pool's host parts of a family have no subnet. It returns nil if
-// they have one, or if there are none.
+// awaitsSubnet returns a refusal if the pool has host parts of family f but no subnet to combine
+// them with yet, and nil otherwise.
 func (p *pool) awaitsSubnet(f Family) *refusal {
 	h := p.hostParts(f)
 	if len(h.Ranges) == 0 || h.Subnet.IsValid() {
@@ -37,8 +40,8 @@ func (p *pool) waitsFor(h config.HostParts) *refusal {
 	return refuse(SubnetUnknown, "pool %q waits for its %s subnet: %s", p.Name, h.Family, cmp.Or(h.Waiting, "the controller has not chosen one yet"))
 }
 
-// stuckPool says why the pool of an address that a Service holds cannot follow the network,
-// nil if all can.
+// stuckPool returns a refusal if an address of s is in a subnet-following pool that currently
+// cannot determine its subnet, and nil otherwise.
 func (a *Allocator) stuckPool(s *service) *refusal {
 	if !a.hasHostParts {
 		return nil
@@ -52,8 +55,8 @@ func (a *Allocator) stuckPool(s *service) *refusal {
 	return nil
 }
 
-// followSubnets applies followSubnet to all Services, before any other Service can take one
-// of the new addresses.
+// followSubnets renumbers all Services into their pools' current subnets, before any other Service
+// can take one of the new addresses.
 func (a *Allocator) followSubnets() {
 	if !a.hasHostParts {
 		return
@@ -68,12 +71,12 @@ func (a *Allocator) followSubnets() {
 	}
 }
 
-// followSubnet replaces the addresses that a Service holds in a former subnet of their pool,
-// and resolves the host parts that it requests. If the new address is not available, the old
-// one stays, and mismatch has the Service look for another.
+// followSubnet renumbers the addresses of s that are in a former subnet of their pool, and resolves
+// the host parts that s requests. If the new address is not available, the old one stays, and
+// mismatch triggers a search for another.
 //
-// The rule looks only at where an address lies, so a new leader finishes a move without knowing
-// that one was under way.
+// The rule depends only on which subnet an address is in, so a new leader finishes a renumbering
+// without any extra state.
 func (a *Allocator) followSubnet(s *service) {
 	if a.hasHostParts && s.ours {
 		held := slices.Clone(s.held)
@@ -90,14 +93,14 @@ func (a *Allocator) followSubnet(s *service) {
 	a.resolveRequest(s)
 }
 
-// renumbered returns what a held address is in the present subnet of its pool. It is invalid
-// unless the address is in a former subnet, and in no pool.
+// renumbered returns the address with the same host part as the allocated addr in its pool's
+// current subnet. It returns the zero Addr unless addr is in a former subnet and in no pool.
 func (a *Allocator) renumbered(addr netip.Addr) netip.Addr {
 	return a.byName[a.origins[addr]].hostParts(familyOf(addr)).Renumbered(addr)
 }
 
-// isAvailableTo tells whether a Service can be renumbered to an address. Those that it shares with
-// may be there already, so the rule for staying together applies, and not that for joining.
+// isAvailableTo reports whether s can be renumbered to addr. The Services that it shares with may
+// have moved there already, so it applies mayStayWith rather than the stricter mayShareWith.
 func (a *Allocator) isAvailableTo(s *service, addr netip.Addr) bool {
 	seg := a.segmentOf(addr)
 	if seg == nil || slices.Contains(s.held, addr) {
@@ -108,8 +111,9 @@ func (a *Allocator) isAvailableTo(s *service, addr netip.Addr) bool {
 	return a.assignable(seg, addr) && !taken
 }
 
-// resolveRequest puts the host parts that a Service requests into the subnets of their pools.
-// One without a pool or a subnet stays as it is, and is refused.
+// resolveRequest turns the host parts (address suffixes) that s requests into full addresses in
+// their pools' subnets. A host part without a pool or subnet stays unresolved, and is refused
+// later.
 func (a *Allocator) resolveRequest(s *service) {
 	if s.asked == nil || !slices.ContainsFunc(s.asked.written, config.IsHostPart) {
 		return
@@ -124,10 +128,10 @@ func (a *Allocator) resolveRequest(s *service) {
 	s.asked = &resolved
 }
 
-// poolOfHostPart returns the pool that a request for a host part means, nil if none has it.
-// Of several, that is the one from which the Service has it already, or else the first that
-// would serve it. Whether a pool has a subnet does not count: a Service would otherwise get a
-// ULA only because the provider's prefix is late.
+// poolOfHostPart returns the pool in which to resolve a host part (address suffix) that s requests,
+// or nil if no pool has it. Among several pools it prefers the pool from which s already has it,
+// and then the first that would serve s. It ignores whether a pool has a subnet; otherwise a
+// Service could get a ULA only because the ISP's prefix is late.
 func (a *Allocator) poolOfHostPart(s *service, hostPart netip.Addr) *pool {
 	if a.segmentOf(hostPart) != nil {
 		return nil // a pool lists it under addresses
@@ -152,7 +156,8 @@ func (a *Allocator) poolOfHostPart(s *service, hostPart netip.Addr) *pool {
 	return nil
 }
 
-// unresolved says why a requested host part is no address. It returns nil for other addresses.
+// unresolved returns the refusal for a requested host part that could not be turned into a full
+// address. It returns nil if addr is not a host part.
 func (s *search) unresolved(addr netip.Addr) *refusal {
 	if !s.hasHostParts || !config.IsHostPart(addr) {
 		return nil
@@ -163,8 +168,9 @@ func (s *search) unresolved(addr netip.Addr) *refusal {
 	return refuse(AddressNotInPool, "host part %s is in no pool that the Service may use", addr)
 }
 
-// describeRenumbering names the addresses in a status that a decision replaces because their
-// pool has a new subnet, each with its replacement.
+// describeRenumbering returns an event message that names each address in shown, the current
+// status, that is replaced in decided because its pool has a new subnet. It returns "" if there is
+// none.
 func (a *Allocator) describeRenumbering(shown, decided []netip.Addr) string {
 	if !a.hasHostParts {
 		return ""

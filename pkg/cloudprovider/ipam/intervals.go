@@ -9,19 +9,19 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// degree of the trees: about a page per node.
+// degree is the B-tree degree, chosen so that a node takes about one page.
 const degree = 32
 
-// intervals is a set of addresses of one family, kept as the ranges that they
-// form: each as long as possible, so no two of them touch. However many
-// addresses are in it, it costs as much as it has gaps. The zero value is the
-// empty set.
+// intervals is a set of addresses of one family, stored as maximal, non-adjacent ranges. Its memory
+// use depends on the number of gaps, not on the number of addresses. The zero value is the empty
+// set.
 type intervals struct {
 	tree *btree.BTreeG[packedRange] // by first address
 	is4  bool
 }
 
-// packedRange is a range in two thirds of the space. A pool may have a gap beside each held address.
+// packedRange is an IPRange in two thirds of the memory. That matters because a pool may have one
+// free range per allocated address.
 type packedRange struct{ from, to [16]byte }
 
 func pack(from, to netip.Addr) packedRange { return packedRange{from.As16(), to.As16()} }
@@ -42,7 +42,7 @@ func single(addr netip.Addr) netipx.IPRange {
 	return netipx.IPRangeFrom(addr, addr)
 }
 
-// add adds a range of which no address may be in the set yet.
+// add inserts r, merging it with adjacent ranges. r must not overlap the set.
 func (i *intervals) add(r netipx.IPRange) {
 	if i.tree == nil {
 		i.tree = btree.NewG(degree, packedRange.startsBefore)
@@ -60,7 +60,7 @@ func (i *intervals) add(r netipx.IPRange) {
 	i.tree.ReplaceOrInsert(pack(from, to))
 }
 
-// cut takes all addresses of a range out of the set, as far as they are in it.
+// cut removes the addresses in r from the set. They need not all be present.
 func (i *intervals) cut(r netipx.IPRange) {
 	for {
 		hit, ok := i.upTo(r.To())
@@ -101,8 +101,8 @@ func (i *intervals) from(addr netip.Addr) (found netipx.IPRange, ok bool) {
 	return found, ok
 }
 
-// pick returns the address that is next in an order. For config.Hashed that
-// is the first one from start on, and then from the beginning.
+// pick returns the next address in the given order without removing it, or false if the set is
+// empty. For config.Hashed that is the first address at or after start, wrapping around.
 func (i *intervals) pick(order config.Order, start netip.Addr) (netip.Addr, bool) {
 	if i.tree == nil || i.tree.Len() == 0 {
 		return netip.Addr{}, false

@@ -1,58 +1,59 @@
-// Package ipam decides which addresses a Service gets. From the pools, the held
-// addresses and a request it returns an assignment or a typed reason. It is pure.
-// The Services are the record of what is held, and an Allocator is rebuilt from them
-// at every start.
+// Package ipam allocates addresses to Services. Given the pools, the existing allocations and a
+// request, it returns addresses or a typed reason for refusing them. It does no I/O. The Services'
+// statuses are the record of allocations, and an Allocator is rebuilt from them at every start.
 //
 // # What is allocated
 //
-// A Service gets the first of these that exists: the addresses that it requests,
-// those reserved for it, one under its sharing key that it may share, the one that a
-// Service of its name had until a moment ago, or the next free one of the pools that
-// select it. Pools are tried by priority, then in the order of the configuration. Both
-// families come from one pool if possible. An address that a waiting Service requests
-// and could get is chosen only if no other is free.
+// A Service gets the first of these that exists: the addresses that it requests, an address
+// reserved for it, an address that it can share through its sharing key, the address that a
+// just-deleted Service of the same name had, or the next free address in the pools that select it.
+// Pools are tried by priority, then in configuration order. Both families come from one pool if
+// possible. An address that a waiting Service requests and could get is chosen only if no other is
+// free.
 //
-// A request for a pool or an address overrides selection by namespace and label,
-// unless the pool enforces its namespaces. A sharing key overrides only autoAssign.
-// A reservation needs no other permission and no quota. A quota counts addresses,
-// reserved ones included and shared ones once.
+// Requesting a pool or an address overrides selection by namespace and label, unless the pool
+// enforces its namespaces. A sharing key overrides only autoAssign. A reservation needs no other
+// permission and no quota. A quota counts addresses, including reserved addresses, and counts a
+// shared address once.
 //
-// A Service that wants several addresses of a family gets each by these rules, as
-// many as are available.
+// A Service that requests several addresses of a family gets as many as are available, each by
+// these rules.
 //
 // # What is kept
 //
-// A Service keeps its addresses when the rules change. The message names a rule that
-// it now breaks. It moves only if its pool says onMismatch: reassign and another
-// address is available. Priority, autoAssign, draining and quotas apply only to new
-// allocations. An address that is no longer in any pool follows the rule of its last
-// pool, if a pool of that name still exists.
+// A Service keeps its addresses when the rules change, and its message names the rule that it now
+// violates. It moves only if its pool sets onMismatch: reassign and another address is available.
+// Priority, autoAssign, draining and quotas apply only to new allocations. An address that is no
+// longer in any pool follows the onMismatch setting of its last pool, if a pool of that name still
+// exists.
 //
-// A request that cannot be met moves nothing, and neither does a request for a second
-// family. A Service that requires both families gets both or none, but keeps an
-// address that it already holds until the other is available.
+// A request that cannot be met moves nothing, and neither does a request for a second family. A
+// Service that requires both families gets both or none, but keeps an address that it already has
+// until the other family is available.
 //
-// A Service loses an address without replacement only if it drops the family, asks
-// for fewer addresses, or no longer fits the Services that it shares with; or if
-// another Service turns out to have held the address for longer. Services that share
-// an address have 30 s to fit again, unless their ports clash. A Service that requests its address
-// keeps it against one of another namespace that requests nothing and joined later (joined.go).
+// A Service loses an address without replacement only if it drops the family, requests fewer
+// addresses or no longer matches the Services that it shares with, or if another Service turns out
+// to have had the address for longer. Services that share an address get 30 s to match again,
+// unless their ports clash. A Service that requests its address wins against a Service in another
+// namespace that requests nothing and joined later (joined.go).
 //
-// A Service moves off an address that a node reports as its next hop, whatever its pool
-// says. It stays if it has requested or reserved the address, or has served it for a
-// minute with no rival on the wire.
+// A Service moves off an address that a node reports as its next hop, regardless of onMismatch. It
+// stays if the address is requested or reserved, or has been served for a minute without a conflict
+// with another host.
 //
-// When a pool with host parts gets a new subnet, each Service gets its host part in that
-// subnet at once, whatever the pool says. It gets another address if that one is not available.
+// When a pool with host parts (address suffixes) gets a new subnet, each Service immediately gets
+// the same host part in the new subnet, regardless of onMismatch. If that address is not available,
+// it gets another.
 //
 // # How it works
 //
-// Read decide.go first. A Service has one slot for each address that it wants (slot.go). A
-// decision puts what the Service holds into its slots, and then fills one open slot of each
-// family per round (search.go). So no rule about pools, quotas or sharing has to know of counts.
+// Read decide.go first. A Service has one slot for each address that it wants (slot.go). A decision
+// places the Service's current addresses in its slots, and then fills one open slot per family in
+// each round (search.go). So the rules for pools, quotas and sharing need not handle address
+// counts.
 //
-// All waiting Services are reconsidered after each batch of changes (wait.go). That is cheap,
-// and a new rule need not say which Services it wakes.
+// All waiting Services are retried after each batch of changes (wait.go). That is cheap, and a new
+// rule need not work out which Services it affects.
 package ipam
 
 import (
@@ -70,29 +71,29 @@ type Key string
 // Family is an address family.
 type Family string
 
-// The families, by the names that Service.spec.ipFamilies uses.
+// The families, as in Service.spec.ipFamilies.
 const (
 	IPv4 Family = "IPv4"
 	IPv6 Family = "IPv6"
 )
 
-// FamilyPolicy says how many families a Service wants.
+// FamilyPolicy specifies whether a Service wants one address family or both.
 type FamilyPolicy string
 
-// The policies, by the names that Service.spec.ipFamilyPolicy uses.
+// The policies, as in Service.spec.ipFamilyPolicy.
 const (
 	SingleStack      FamilyPolicy = "SingleStack"
 	PreferDualStack  FamilyPolicy = "PreferDualStack"
 	RequireDualStack FamilyPolicy = "RequireDualStack"
 )
 
-// Port is a port of a Service, as far as sharing an address is concerned.
+// Port is a Service port. Services that share an address must not have a Port in common.
 type Port struct {
 	Protocol string // TCP, UDP, SCTP
 	Number   uint16
 }
 
-// Request is what one Service asks for and what its status says it has.
+// Request contains a Service's requirements and the relevant parts of its current status.
 type Request struct {
 	Key             Key
 	Namespace, Name string
@@ -103,52 +104,53 @@ type Request struct {
 	Families []Family // spec.ipFamilies, in its order
 	Policy   FamilyPolicy
 
-	Addresses  []netip.Addr // asked for by annotation or spec.loadBalancerIP
-	Pools      []string     // asked for by annotation
-	Invalid    string       // what is wrong with what was asked for; empty: nothing
+	Addresses  []netip.Addr // requested by annotation or spec.loadBalancerIP
+	Pools      []string     // requested by annotation
+	Invalid    string       // errors from parsing the request; empty if it is valid
 	SharingKey string
 	Ports      []Port
 	Local      bool   // externalTrafficPolicy: Local
 	Selector   string // canonical text of the selector; compared for Local only
 
-	// SharingKeyInvalid says that Invalid is also about the sharing key. The Service then stays
-	// with those that it shares an address with, whatever their key is.
+	// SharingKeyInvalid is set if Invalid includes an error in the sharing key. The Service then
+	// keeps sharing its address with the other Services, whatever their key is.
 	SharingKeyInvalid bool
 
-	// Count is how many addresses of each family it wants, Addresses included, up
-	// to config.MaxAddressCount. Zero: those of Addresses, or else as many as it
-	// holds and at least one. PerPool asks instead for one from each of Pools.
+	// Count is the number of addresses wanted per family, including Addresses, up to
+	// config.MaxAddressCount. Zero means just Addresses or, without any, as many as the Service has
+	// and at least one. PerPool instead requests one address from each of Pools.
 	Count   int
 	PerPool bool
 
-	// Held is status.loadBalancer.ingress, in its order, never older than what
-	// the caller wrote last. Given is what the condition Allocated confirms, if
-	// it is True or its reason NodeAddress, and HeldSince its transition time.
-	// What is held and was not given has been written by others.
+	// Held lists the IPs in status.loadBalancer.ingress, in order, and must not be older than the
+	// caller's last write. Given lists the IPs that the Allocated condition confirms, if it is True
+	// or has the reason NodeAddress. HeldSince is that condition's transition time. An IP that is
+	// in Held but not in Given was written by someone else.
 	Held      []netip.Addr
 	Given     []config.Confirmation
 	HeldSince time.Time
 
-	// PartsAt is Decision.PartsAt as the condition stores it.
+	// PartsAt is the end of the sharing grace period (Decision.PartsAt) as stored in the condition.
 	PartsAt time.Time
 
-	// NextHops are those of Held that announcers report as next hops of their nodes.
+	// NextHops lists the IPs in Held that announcers report as next hops of their nodes.
 	NextHops []netip.Addr
 
-	// Declined is one of Held that a foreign host uses, and that the Service wants to leave.
+	// Declined is an IP in Held that another host uses, and that the user wants replaced.
 	Declined netip.Addr
 
-	// InUse are those of Held that a foreign host uses, and that no client can have reached the
-	// Service by. The allocator replaces them unasked, a few times, each from its own pool.
+	// InUse lists the IPs in Held that another host uses, and through which no client can have
+	// reached the Service. The allocator replaces each from its own pool automatically, a limited
+	// number of times.
 	InUse []netip.Addr
 
-	// Evidence is what announcers say of how Held is served. KeptNextHops are those that
-	// stay although nodes route via them, as the condition Allocated stores it.
+	// Evidence is the announcers' report on how the IPs in Held are served. KeptNextHops lists the
+	// IPs that the Allocated condition marks as kept although nodes route via them.
 	Evidence     config.Evidence
 	KeptNextHops []netip.Addr
 
-	// Overruled: announcers report that the node which announces a shared address cannot
-	// serve this Service. After a restart, that tells which Service was edited.
+	// Overruled is set if announcers report that the node announcing a shared address cannot serve
+	// this Service. After a restart, that identifies the Service that was edited.
 	Overruled bool
 }
 
@@ -160,7 +162,7 @@ type Reason string
 const (
 	Allocated           Reason = "Allocated"
 	AddressOutsidePools Reason = "AddressOutsidePools" // kept, though its pool is gone
-	PartialFamilies     Reason = "PartialFamilies"     // it has one of two families, and the other is not to be had
+	PartialFamilies     Reason = "PartialFamilies"     // the Service has one of two families, and the other is unavailable
 )
 
 // Reasons with status False.
@@ -174,87 +176,84 @@ const (
 	FamilyUnavailable   Reason = "FamilyUnavailable"
 	InvalidRequest      Reason = "InvalidRequest"
 	QuotaExceeded       Reason = "QuotaExceeded"
-	ForeignAddress      Reason = "ForeignAddress" // written by others, in no pool of ours: left alone
-	NodeAddress         Reason = "NodeAddress"    // a Node has it
+	ForeignAddress      Reason = "ForeignAddress" // written by another controller and in no pool, so left alone
+	NodeAddress         Reason = "NodeAddress"    // the address belongs to a Node
 	SubnetUnknown       Reason = "SubnetUnknown"  // a pool with host parts waits for its subnet
 )
 
-// OK tells whether the reason stands for status True.
+// OK reports whether r goes with an Allocated condition of status True.
 func (r Reason) OK() bool {
 	return r == Allocated || r == AddressOutsidePools || r == PartialFamilies
 }
 
-// Decision is the answer to a Request.
+// Decision is the allocator's result for a Request.
 type Decision struct {
-	// Addresses is what the status is to hold, in the order of Families. It
-	// is also set with ForeignAddress and NodeAddress, though they are not OK:
-	// what the status shows is left as it is.
+	// Addresses lists the IPs for the status, in the order of Request.Families. It is also set for
+	// ForeignAddress and NodeAddress, which are not OK but leave the ingress unchanged.
 	Addresses []netip.Addr
 	Reason    Reason
 
-	Foreign    bool // the Addresses were written by others
-	Reassigned bool // they replace working ones by the rule of a pool: nobody has asked for that, so it may take its time
+	Foreign    bool // another controller wrote Addresses
+	Reassigned bool // onMismatch: reassign replaced working addresses, so the write may be delayed
 
-	// Unmet says, if the Reason is OK, why the Service has not all that it
-	// asks for or should have: an address is missing, a newer request cannot be
-	// met, or there is nothing to move to. What it holds is kept until then,
-	// so that asking for the impossible costs nobody a working address.
-	// Empty: nothing is wanting.
+	// Unmet is set if Reason is OK but the Service is still waiting: an address is missing, a
+	// changed request cannot be met, or no replacement is available. The Service keeps its
+	// addresses meanwhile, so an impossible request never costs a working address.
 	Unmet Reason
 
-	// PartsAt is when a Service that no longer fits those it shares an address with
-	// has to be decided about again. It is zero for all others. Parted says why it has
-	// just left them, until its status shows that.
+	// PartsAt is the end of the grace period for a Service that no longer matches the other
+	// Services on its shared address, and zero otherwise. The caller must call Decide again at that
+	// time. Parted explains why the Service has just left a shared address, until its status
+	// reflects that.
 	PartsAt time.Time
 	Parted  string
 
-	// Renumbered names the addresses in the status that are replaced because their pool has
-	// a new subnet, and their replacements. It is empty once the status shows those.
+	// Renumbered names the addresses that are replaced because their pool has a new subnet, and
+	// their replacements. It is empty once the status lists the replacements.
 	Renumbered string
 
-	// Message is one sentence with counts and names, the same for the same
-	// state: that of the condition Allocated. It confirms just the Addresses,
-	// unless they are Foreign.
+	// Message is the message for the Allocated condition. The same state always yields the same
+	// message. It confirms exactly Addresses, unless Foreign is set.
 	Message string
 }
 
-// Cluster is what an allocator has to know besides the pools.
+// Cluster lists the addresses that must not be allocated, even if they are in a pool.
 type Cluster struct {
-	NodeAddresses map[netip.Addr]string // address -> Node name; never given out
-	Reserved      []netip.Addr          // the API server's endpoints; never given out
-	Excluded      []netipx.IPRange      // set aside by nodes.excludeAddresses, disjoint; not given out any more
-	Routers       map[netip.Addr]string // see config.Config.RouterAddresses; not given out any more
+	NodeAddresses map[netip.Addr]string // address -> Node name; never allocated
+	Reserved      []netip.Addr          // the API server's endpoints; never allocated
+	Excluded      []netipx.IPRange      // from nodes.excludeAddresses, disjoint; no new allocations
+	Routers       map[netip.Addr]string // see config.Config.RouterAddresses; no new allocations
 }
 
-// Allocator holds what is assigned. Its methods must not be called
-// concurrently; the caller serialises them.
+// An Allocator tracks which addresses are allocated to which Services. It is not safe for
+// concurrent use.
 type Allocator struct {
 	layout
 	exclusions exclusions
 
 	services      map[Key]*service
 	allocations   map[netip.Addr]*allocation
-	origins       map[netip.Addr]string                        // the pool that an address in no pool lay in last
+	origins       map[netip.Addr]string                        // the last pool of each address that is now in none
 	sharingGroups map[string]map[sharingGroup]*sharedAddresses // by sharing key
-	joinNumbers   map[holding]int                              // see joined.go; none are zero
+	joinNumbers   map[holding]int                              // see joined.go; zeros are not stored
 
-	now           time.Time // of the last call that told it
+	now           time.Time // the time most recently passed in
 	cooling       map[netip.Addr]time.Time
 	released      map[Key]releasedService
-	cooldownQueue []cooldownEntry // oldest first; stale where cooling or departures differ
+	cooldownQueue []cooldownEntry // oldest first; an entry is stale if cooling or released has another time
 
-	declined map[netip.Addr]bool // are given out last
+	declined map[netip.Addr]bool // these addresses are allocated last
 
 	requesters requesters
 	waiting    map[*service]Waiter
-	woken      map[*service]struct{} // their answer has changed since Wake
+	woken      map[*service]struct{} // Services whose decision has changed since the last Wake
 
-	// Since the last pass over the waiting Services:
-	changed  bool // pools or holders have changed, so the next Wake makes a pass
-	moreRoom bool // the change may serve one of them, so the next Decide makes it first
+	// These flags describe changes since the waiting Services were last retried.
+	changed  bool // pools or allocations have changed, so the next Wake retries
+	moreRoom bool // an address may have become available, so the next Decide retries first
 }
 
-// New returns an Allocator without pools in which nothing is held.
+// New returns an Allocator without pools or allocations.
 func New() *Allocator {
 	return &Allocator{
 		services:      map[Key]*service{},
@@ -271,8 +270,8 @@ func New() *Allocator {
 	}
 }
 
-// Configure replaces pools and cluster. It takes away nothing, and moves only the addresses of
-// pools with a new subnet. What that means for each Service shows in its next Decide.
+// Configure replaces the pools and the excluded addresses. Existing allocations stay, except that
+// pools with a new subnet are renumbered. Each Service sees the effect at its next Decide.
 func (a *Allocator) Configure(pools []config.Pool, cluster Cluster) {
 	excluded := exclusionsOf(cluster)
 	excluded.nextHops = a.exclusions.nextHops

@@ -11,7 +11,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// answer puts a decision into words.
+// answer builds the Decision for s, with its reason and condition message, after its slots have
+// been assigned.
 func (a *Allocator) answer(s *service, slots []slot) Decision {
 	d := Decision{Addresses: slices.Clone(s.held), Reason: a.reason(s, slots), Reassigned: s.reassigned && !slices.ContainsFunc(s.dropped, a.exclusions.has)}
 	confirmed := make([]condition.Confirmation, 0, len(s.held))
@@ -50,7 +51,8 @@ func (a *Allocator) answer(s *service, slots []slot) Decision {
 	return d
 }
 
-// shortfalls says where a Service has fewer addresses than it needs.
+// shortfalls returns notes for the condition message if s lacks a required family, or has only some
+// of the addresses that it wants in a family.
 func shortfalls(s *service, slots []slot) []string {
 	var out []string
 	if s.require && s.lacksFamily() {
@@ -71,7 +73,8 @@ func shortfalls(s *service, slots []slot) []string {
 	return out
 }
 
-// explain says why a Service does not have what it should in this slot.
+// explain returns the note for the condition message on why no address was found for this slot of
+// s. sl.refused must be set.
 func (sl slot) explain(s *service) string {
 	switch {
 	case !s.has(sl.family):
@@ -93,8 +96,8 @@ func (a *Allocator) reason(s *service, slots []slot) Reason {
 		out = PartialFamilies
 	}
 	for _, addr := range s.held {
-		// NodeAddress silences the whole Service. While the family has another
-		// address, it is enough that announcers never answer for a host's.
+		// The reason NodeAddress stops all announcements for the Service. If the family has another
+		// address, it is enough that announcers never announce a Node's address.
 		if a.isHost(addr) && len(slices.DeleteFunc(inFamily(familyOf(addr), s.held), a.isHost)) == 0 {
 			return NodeAddress
 		}
@@ -105,18 +108,18 @@ func (a *Allocator) reason(s *service, slots []slot) Reason {
 	return out
 }
 
-// isHost tells whether a Node or the API server has an address.
+// isHost reports whether addr belongs to a Node or the API server.
 func (a *Allocator) isHost(addr netip.Addr) bool {
 	_, is := a.exclusions.hosts[addr]
 	return is
 }
 
-// noteBudget is how many bytes all notes of a message may take. They stand
-// between the confirmations, which must all fit into the condition.
+// noteBudget limits the total bytes of the per-address notes in a message. They lie between the
+// confirmations, all of which must fit into the condition.
 const noteBudget = 4 << 10
 
-// describe says where an address that a Service holds is from, and what is
-// wrong with it.
+// describe returns the Allocated message entry for one address of s, with its pool and a note on
+// any rule that it violates.
 func (a *Allocator) describe(s *service, addr netip.Addr) condition.Confirmation {
 	c := condition.Confirmation{Address: addr, Pool: a.origins[addr], Joined: a.joinNumber(s, addr)}
 	if seg := a.allocations[addr].segment; seg != nil {

@@ -8,38 +8,39 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// A next hop of a node is mostly a router, and a Service that was given its address must leave
-// it. But a route may also lead to a Service, such as a VPN gateway. The two differ in their
-// past: only the Service's own address is established, which means that it was served for
-// config.EstablishedAfter and no foreign host answered for it.
+// A node's next hop is usually a router, and a Service that was allocated the router's address must
+// give it up. But a route may also point to a Service, such as a VPN gateway. History distinguishes
+// the two cases: only a Service's own address is established, meaning that it was served for
+// config.EstablishedAfter and no other host responded for it.
 //
-// Only a node knows its routes, so the leader learns next hops from the condition Announced, and
-// keeps them in memory. The node with the route reads from Announced whether the address is
-// established. If so, it gossips with its links that it is no candidate, which needs neither the
-// controller nor a write. If the node has no evidence, for example just after the pods were
-// away, it reports a next hop. The leader remembers longer, and keeps the address if it knows
-// better.
+// Routes are visible only on the node, so the leader learns next hops from the Announced condition
+// and keeps them in memory. The node with the route reads from Announced whether the address is
+// established. If so, it gossips, along with its interfaces, that it is not a candidate, which
+// needs neither the controller nor a write. If the node has no such evidence, for example just
+// after the pods were down, it reports a next hop. The leader has a longer history, and keeps the
+// address if that history shows it as established.
 //
-// Either way the leader notes in Allocated that the address stays. Announcers and later leaders
-// believe that note. Only a conflict with a foreign host takes it back.
+// Either way, the leader notes in Allocated that the address stays. Announcers and later leaders
+// trust that note. Only a conflict with another host removes it.
 
-// addressHistory is how a Service has served one of its addresses.
+// addressHistory tracks the announcers' reports about one address of a Service.
 type addressHistory struct {
 	addr        netip.Addr
-	servedSince micros // 0: it is not served now
-	established bool   // it was served for long enough, and no foreign host has answered since
+	servedSince micros // 0 if it is not served now
+	established bool   // it was served for long enough, with no conflict since
 	routed      bool   // a node has routed via it while it was established
 	reported    bool   // a node reports it as a next hop now, and it is not established
 	declined    bool   // see Request.Declined
 	inUse       bool   // see Request.InUse
 }
 
-// isEstablished tells whether the address is established by now.
+// isEstablished reports whether the address has been served without conflict for
+// config.EstablishedAfter, now or in the past.
 func (h addressHistory) isEstablished(now time.Time) bool {
 	return h.established || h.servedSince != 0 && now.Sub(h.servedSince.time()) >= config.EstablishedAfter
 }
 
-// history returns the history of an address, the zero value if there is none.
+// history returns the announcement history of addr, or the zero value if there is none.
 func (s *service) history(addr netip.Addr) addressHistory {
 	for _, t := range s.histories {
 		if t.addr == addr {
@@ -49,7 +50,7 @@ func (s *service) history(addr netip.Addr) addressHistory {
 	return addressHistory{}
 }
 
-// editHistory returns the history of an address for a change, and starts one if there is none.
+// editHistory returns a pointer to the announcement history of addr, creating it if necessary.
 func (s *service) editHistory(addr netip.Addr) *addressHistory {
 	i := slices.IndexFunc(s.histories, func(t addressHistory) bool { return t.addr == addr })
 	if i < 0 {
@@ -59,15 +60,16 @@ func (s *service) editHistory(addr netip.Addr) *addressHistory {
 	return &s.histories[i]
 }
 
-// markRouted notes that an address stays with the Service although a node routes via it.
-// The mark lasts when the route goes, so a reboot of the whole cluster does not end it.
+// markRouted records that s keeps addr although a node uses it as a next hop. The mark outlives the
+// route, so it survives a reboot of the whole cluster.
 func (s *service) markRouted(addr netip.Addr) {
 	t := s.editHistory(addr)
 	t.established = true
 	t.routed = true
 }
 
-// restoreHistories reads from the conditions what an earlier leader knew.
+// restoreHistories restores, from the conditions in r, since when each address of s has been served
+// and whether it is kept as a next hop.
 func (s *service) restoreHistories(r Request) {
 	for _, addr := range s.held {
 		if slices.Contains(r.KeptNextHops, addr) {
@@ -79,7 +81,8 @@ func (s *service) restoreHistories(r Request) {
 	}
 }
 
-// inheritHistory lets a Service that returns under its name keep a next hop that it kept before.
+// inheritHistory lets a recreated Service keep addr despite its use as a next hop, if the
+// just-deleted Service of the same name was allowed to.
 func (a *Allocator) inheritHistory(s *service, addr netip.Addr) {
 	for _, t := range a.released[s.key].histories {
 		if t.addr == addr && t.routed {
@@ -88,7 +91,8 @@ func (a *Allocator) inheritHistory(s *service, addr netip.Addr) {
 	}
 }
 
-// updateHistories takes in what the announcers say of the addresses of a Service now.
+// updateHistories updates the history of each address of s from e, the announcers' latest report of
+// served, contested and kept addresses.
 func (a *Allocator) updateHistories(s *service, e config.Evidence) {
 	now := microsOf(a.now)
 	for i := range s.histories {
@@ -116,7 +120,8 @@ func (a *Allocator) updateHistories(s *service, e config.Evidence) {
 	}
 }
 
-// forgetHistories forgets how an address was served, because a foreign host answers for it.
+// forgetHistories discards the announcement history of addr for all Services that have it. It is
+// called when another host claims addr.
 func (a *Allocator) forgetHistories(addr netip.Addr) {
 	for u := range a.users(addr) {
 		if u.history(addr).routed {
@@ -130,7 +135,8 @@ func (s *service) forgetHistory(addr netip.Addr) {
 	s.histories = slices.DeleteFunc(s.histories, func(t addressHistory) bool { return t.addr == addr })
 }
 
-// established tells whether any Service on an address has served it for long enough.
+// established reports whether any Service that has addr has served it without conflict for
+// config.EstablishedAfter.
 func (a *Allocator) established(addr netip.Addr) bool {
 	for u := range a.users(addr) {
 		if u.history(addr).isEstablished(a.now) {
@@ -140,8 +146,9 @@ func (a *Allocator) established(addr netip.Addr) bool {
 	return false
 }
 
-// learnNextHops notes which of a Service's addresses are reported as next hops. Those that are
-// not established stay excluded after it has moved, or the next Service would get them.
+// learnNextHops records which addresses of s are reported as next hops of nodes. An established
+// (long-served) address is marked as kept. Any other is excluded from automatic allocation, even
+// after s moves away, so that the next Service does not get it.
 func (a *Allocator) learnNextHops(s *service, reported []netip.Addr) {
 	for i := range s.histories {
 		s.histories[i].reported = false
@@ -172,7 +179,8 @@ func (a *Allocator) learnNextHops(s *service, reported []netip.Addr) {
 	a.configure(pools, excluded)
 }
 
-// mustLeaveNextHop tells whether a Service has a next hop that it did not ask for.
+// mustLeaveNextHop reports whether s must give up addr because a node uses it as a next hop, and it
+// is neither established, requested nor reserved.
 func (a *Allocator) mustLeaveNextHop(s *service, addr netip.Addr) bool {
 	return s.history(addr).reported && a.Chose(s.key, addr)
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// pool is a pool with what is free of it.
+// pool is a configured pool with its free addresses and usage counts.
 type pool struct {
 	config.Pool
-	unreserved   [2]*freeRanges // by family: what any Service may get
-	size         [2]uint64      // by family: what could be given out, held or not
-	held         [2]int         // by family
-	unassignable [2]int         // how many of them would not be given out
+	unreserved   [2]*freeRanges // by family: the free addresses outside reservations
+	size         [2]uint64      // by family: allocatable addresses, free or not
+	held         [2]int         // by family: addresses that are not free
+	unassignable [2]int         // by family: how many of these are excluded or avoided
 	perNamespace map[string]int
 }
 
@@ -28,7 +28,7 @@ type pool struct {
 // of a pool.
 type freeRanges struct {
 	ready   intervals
-	cooling intervals // freed a moment ago: given out last
+	cooling intervals // recently freed, and allocated last
 }
 
 // segment is a contiguous range of a pool: reserved for one Service, or for none.
@@ -36,18 +36,18 @@ type segment struct {
 	netipx.IPRange
 	pool  *pool
 	free  *freeRanges
-	owner Key // the only Service that may have them; empty: any
+	owner Key // the Service that the range is reserved for, if any
 }
 
-// layout is what pools mean, before anything is held.
+// layout indexes the configured pools and their segments.
 type layout struct {
-	pools      []*pool // in the order of the document
-	byPriority []*pool // in the order of priority
+	pools      []*pool // in configuration order
+	byPriority []*pool // highest priority first
 	byName     map[string]*pool
 	segments   []segment // ascending
 	reserved   map[Key][]segment
 
-	hasHostParts bool // some pool has
+	hasHostParts bool // at least one pool has host parts
 }
 
 // newLayout splits pools into segments. All addresses but the excluded ones are
@@ -76,10 +76,10 @@ func newLayout(pools []config.Pool, excluded exclusions) layout {
 	return l
 }
 
-// segmentOf returns the segment of an address, nil if it is in no pool.
+// segmentOf returns the pool segment that contains addr, or nil if addr is in no pool.
 func (l *layout) segmentOf(addr netip.Addr) *segment {
 	if addr.Zone() != "" {
-		return nil // valid on one node only
+		return nil // a zoned address is valid on one node only
 	}
 	i, found := slices.BinarySearchFunc(l.segments, addr, func(p segment, a netip.Addr) int { return p.From().Compare(a) })
 	if !found {
@@ -91,7 +91,7 @@ func (l *layout) segmentOf(addr netip.Addr) *segment {
 	return &l.segments[i]
 }
 
-// poolOf returns the pool of an address, nil if it is in none.
+// poolOf returns the pool that contains addr, or nil.
 func (l *layout) poolOf(addr netip.Addr) *pool {
 	if seg := l.segmentOf(addr); seg != nil {
 		return seg.pool
@@ -126,7 +126,7 @@ func (p *pool) segments() []segment {
 	return out
 }
 
-// countable returns how many addresses of a range could be given out.
+// countable returns the number of addresses in r, not counting .0 and .255 if the pool avoids them.
 func (p *pool) countable(r netipx.IPRange) uint64 {
 	n := size(r)
 	if p.AvoidBuggyIPs {
@@ -135,14 +135,14 @@ func (p *pool) countable(r netipx.IPRange) uint64 {
 	return n
 }
 
-// avoids tells whether the pool does not give out an address because of its
-// last byte.
+// avoids reports whether addr ends in .0 or .255 and the pool is configured to skip such addresses.
 func (p *pool) avoids(addr netip.Addr) bool {
 	return p.AvoidBuggyIPs && isBuggyIP(addr)
 }
 
-// pick returns the next free address for a Service that skip does not object to. It removes
-// the addresses that the pool avoids as it meets them.
+// pick returns the next address in from for which skip returns false, without allocating it.
+// Addresses that are cooling down come last. key determines where a hashed search starts. As a side
+// effect, pick removes any avoided .0 and .255 addresses that it meets.
 func (p *pool) pick(from *freeRanges, f Family, key Key, skip func(netip.Addr) bool) (netip.Addr, bool) {
 	start := p.start(f, key)
 	for _, set := range []*intervals{&from.ready, &from.cooling} {
@@ -169,8 +169,8 @@ func (p *pool) pickFrom(set *intervals, start netip.Addr, skip func(netip.Addr) 
 	return addr, ok
 }
 
-// start returns where the search for a Service begins in a pool with hashed
-// order. It depends on nothing but the ranges and the name.
+// start returns the address at which the search for a Service begins in a pool with hashed order,
+// or the zero Addr for other orders. It depends only on the ranges and key.
 func (p *pool) start(f Family, key Key) netip.Addr {
 	if p.Order != config.Hashed {
 		return netip.Addr{}
@@ -190,7 +190,7 @@ func (p *pool) start(f Family, key Key) netip.Addr {
 	return ranges[0].From()
 }
 
-// rangesOf returns the ranges of a family.
+// rangesOf returns the pool's ranges of family f.
 func (p *pool) rangesOf(f Family) []netipx.IPRange {
 	i := slices.IndexFunc(p.Ranges, func(r netipx.IPRange) bool { return r.From().Is6() })
 	if i < 0 {
@@ -202,7 +202,8 @@ func (p *pool) rangesOf(f Family) []netipx.IPRange {
 	return p.Ranges[i:]
 }
 
-// closed says why the pool gives out nothing new to anybody, nil if it does.
+// closed returns a refusal if the pool allows no new allocations because it is draining or
+// disabled, and nil otherwise.
 func (p *pool) closed() *refusal {
 	switch p.State {
 	case config.Draining:
@@ -213,9 +214,9 @@ func (p *pool) closed() *refusal {
 	return nil
 }
 
-// serves says why the pool is not for a Service, nil if it is. To ask for the
-// pool, or for an address of it, replaces being selected, except where the
-// pool insists on its namespaces.
+// serves returns nil if the pool's namespace and label selectors admit s, and otherwise a refusal.
+// The flag means that s explicitly requests the pool or one of its addresses. That overrides the
+// selectors, except for enforced namespaces.
 func (p *pool) serves(s *service, asked bool) *refusal {
 	switch {
 	case asked && p.EnforceNamespaces && !p.forNamespace(s):
@@ -230,7 +231,8 @@ func (p *pool) serves(s *service, asked bool) *refusal {
 	return nil
 }
 
-// notFor says that the pool is not for a namespace, and for which it is.
+// notFor returns a message that explains that the pool excludes namespace, and lists the pool's
+// namespace rules.
 func (p *pool) notFor(namespace string) string {
 	var rules []string
 	if n := len(p.Namespaces); n > maxNamed {
@@ -244,7 +246,7 @@ func (p *pool) notFor(namespace string) string {
 	return fmt.Sprintf("pool %q is not for namespace %s (%s)", p.Name, namespace, strings.Join(rules, ", "))
 }
 
-// selectorText returns a selector as people read it.
+// selectorText formats s for a message, joining its alternatives with "or".
 func selectorText(s config.Selector) string {
 	var texts []string
 	for _, one := range s {
@@ -261,7 +263,8 @@ func (p *pool) forNamespace(s *service) bool {
 		len(p.NamespaceSelector) > 0 && p.NamespaceSelector.Matches(s.namespaceLabels)
 }
 
-// quotaReached tells whether a namespace may have no more addresses of the pool.
+// quotaReached reports whether namespace has used up its quota in the pool, after subtracting the
+// returned addresses that it is about to give back.
 func (p *pool) quotaReached(namespace string, returned int) bool {
 	return p.MaxPerNamespace > 0 && p.perNamespace[namespace]-returned >= p.MaxPerNamespace
 }

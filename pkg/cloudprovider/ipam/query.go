@@ -13,8 +13,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// Assigned returns what a Service holds, nil if nothing. What others wrote to
-// its status and we have not adopted is not counted.
+// Assigned returns the addresses allocated to a Service, or nil. Addresses that another controller
+// wrote to its status count only once we have adopted them.
 func (a *Allocator) Assigned(key Key) []netip.Addr {
 	s := a.services[key]
 	if s == nil || !s.ours {
@@ -23,19 +23,18 @@ func (a *Allocator) Assigned(key Key) []netip.Addr {
 	return slices.Clone(s.held)
 }
 
-// Usage is the state of one pool.
+// Usage contains the address counts for one family of a pool.
 type Usage struct {
 	Pool    string
 	Family  Family
-	Size    uint64 // what is held or can be given out; saturates at 1<<63 - 1
-	Held    int    // what is not free, be it that a status still shows what its Service has given up
+	Size    uint64 // allocated plus allocatable addresses; saturates at 1<<63 - 1
+	Held    int    // allocated addresses, including old ones that a status still lists
 	Cooling int    // freed less than 30 s ago
 }
 
-// Usage returns the state of each pool and family, in the order of the pools.
-// Addresses that are never given out, such as those of Nodes, count to the size
-// only as long as they are held nevertheless, so that what is not held can be
-// given out.
+// Usage returns the address counts for each pool and family, in pool order. An excluded address,
+// such as a Node's, counts towards Size only while it is allocated, so Size minus Held is always
+// the number of allocatable addresses.
 func (a *Allocator) Usage(now time.Time) []Usage {
 	a.expireCooldowns(now)
 	cooling := map[*pool]*[2]int{}
@@ -63,14 +62,14 @@ func (a *Allocator) Usage(now time.Time) []Usage {
 	return out
 }
 
-// Holding is one held address.
+// Holding is one allocated address and its Services.
 type Holding struct {
 	Address  netip.Addr
-	Pool     string // empty: in no pool
-	Services []Key  // sorted; more than one: shared
+	Pool     string // empty if the address is in no pool
+	Services []Key  // sorted; several if the address is shared
 }
 
-// Holdings returns all held addresses in ascending order.
+// Holdings returns all allocated addresses with their Services, in ascending order.
 func (a *Allocator) Holdings() []Holding {
 	var out []Holding
 	for _, addr := range slices.SortedFunc(maps.Keys(a.allocations), netip.Addr.Compare) {
@@ -87,7 +86,7 @@ func (a *Allocator) Holdings() []Holding {
 	return out
 }
 
-// given tells whether a Service has an address from us.
+// given reports whether we have allocated or adopted addr for any Service.
 func (a *Allocator) given(addr netip.Addr) bool {
 	for s := range a.users(addr) {
 		if s.ours {
@@ -97,7 +96,7 @@ func (a *Allocator) given(addr netip.Addr) bool {
 	return false
 }
 
-// Holders returns the Services that hold an address, sorted.
+// Holders returns the sorted keys of the Services to which addr is allocated.
 func (a *Allocator) Holders(addr netip.Addr) []Key {
 	var out []Key
 	for s := range a.users(addr) {
@@ -109,32 +108,31 @@ func (a *Allocator) Holders(addr netip.Addr) []Key {
 	return out
 }
 
-// Loss is an address in use that other pools would take away or move.
+// Loss is an allocated address that a new configuration would remove or replace.
 type Loss struct {
 	Key     Key
 	Address netip.Addr
-	To      netip.Addr // what the Service would have instead; not valid if nothing
+	To      netip.Addr // the replacement; invalid if there is none
 	Message string
 
-	Renumbered bool // it moves because its pool has a new subnet
+	Renumbered bool // the address changes because its pool has a new subnet
 }
 
-// Losses tells which held addresses would be taken away or moved if pools
-// became active, sorted by address. It changes nothing: it tries the pools on a
-// copy, those first that wait and then the others, oldest first, as if every
-// status were written at once.
+// Losses returns the allocated addresses that would be removed or replaced if pools became active,
+// sorted by address. It changes nothing. It simulates the change on a copy: first the waiting
+// Services and then the rest, oldest first, as if every status were written immediately.
 func (a *Allocator) Losses(pools []config.Pool) []Loss {
 	return a.LossesExcluding(pools, a.exclusions.ranges)
 }
 
-// LossesExcluding is Losses for pools that come with a new Cluster.Excluded.
+// LossesExcluding is like Losses, but also simulates replacing Cluster.Excluded with excluded.
 func (a *Allocator) LossesExcluding(pools []config.Pool, excluded []netipx.IPRange) []Loss {
 	changed := a.exclusions
 	changed.ranges = excluded
 	return a.losses(pools, changed)
 }
 
-// LossesUnder is Losses for a whole configuration, with all that it excludes.
+// LossesUnder is like Losses, but takes the pools, excluded ranges and router addresses from c.
 func (a *Allocator) LossesUnder(c config.Config) []Loss {
 	changed := a.exclusions
 	changed.ranges, changed.routers = c.Nodes.Exclude, c.RouterAddresses()
@@ -162,7 +160,7 @@ func (a *Allocator) losses(pools []config.Pool, excluded exclusions) []Loss {
 			held = append(held, Loss{Key: s.key, Address: addr, Message: why, Renumbered: trial.renumbered(addr).IsValid()})
 		}
 	}
-	for _, s := range services[:waiting] { // as in Wake: all of them before any status is written
+	for _, s := range services[:waiting] { // as in Wake, before any status is written
 		trial.decide(s)
 	}
 	trial.decideAll(services)
@@ -179,8 +177,8 @@ func (a *Allocator) losses(pools []config.Pool, excluded exclusions) []Loss {
 	return out
 }
 
-// decideAll decides about Services in this order, and then about those that wait,
-// as if every status were written at once.
+// decideAll allocates for services in order, and then retries the waiting Services. It frees old
+// addresses at once, as if every status were written immediately.
 func (a *Allocator) decideAll(services []*service) {
 	for _, s := range services {
 		a.decide(s)
@@ -194,10 +192,9 @@ func (a *Allocator) decideAll(services []*service) {
 	}
 }
 
-// Replacement returns the address that takes the place of lost when the
-// addresses of a Service change from before to after. It is not valid if there
-// is none. Within a family, the first new address replaces the first lost one,
-// and so on.
+// Replacement returns the address that replaces lost when a Service's addresses change from before
+// to after, or the zero Addr if there is none. Within a family, the first new address replaces the
+// first lost address, and so on.
 func Replacement(lost netip.Addr, before, after []netip.Addr) netip.Addr {
 	onlyIn := func(list, other []netip.Addr) []netip.Addr {
 		return slices.DeleteFunc(inFamily(familyOf(lost), list), func(addr netip.Addr) bool { return slices.Contains(other, addr) })
@@ -209,7 +206,8 @@ func Replacement(lost netip.Addr, before, after []netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// lossOf says what a Service has instead of an address, and why.
+// lossOf returns the Loss, with its message, for a Service that gives up addr. to is the
+// replacement, if it is valid, and why is the cause.
 func lossOf(key Key, addr, to netip.Addr, why string) Loss {
 	why = cmp.Or(why, "it is not what the Service asks for")
 	if to.IsValid() {
@@ -218,7 +216,7 @@ func lossOf(key Key, addr, to netip.Addr, why string) Loss {
 	return Loss{Key: key, Address: addr, Message: fmt.Sprintf("%s loses %s: %s", key, addr, why)}
 }
 
-// copy returns an Allocator without pools in which the same is held.
+// copy returns an independent Allocator with the same allocations but no pools.
 func (a *Allocator) copy() *Allocator {
 	out := New()
 	out.now = a.now
@@ -244,7 +242,7 @@ func (a *Allocator) copy() *Allocator {
 	}
 	for _, services := range a.requesters.services {
 		for _, s := range services {
-			out.requesters.set(cmp.Or(clones[s], s)) // one that is only expected holds nothing, and never changes
+			out.requesters.set(cmp.Or(clones[s], s)) // a Service from Expect has no clone, but is never modified
 		}
 	}
 	out.cooling, out.cooldownQueue = maps.Clone(a.cooling), slices.Clone(a.cooldownQueue)

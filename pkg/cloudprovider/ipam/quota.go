@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// quota says, if the namespace has its share of a pool already, so: for an
-// address, which may be one that it shares, or for any that is free.
+// quota returns a refusal if allocating addr from p would exceed the quota of the Service's
+// namespace, and nil otherwise. A zero addr stands for any free address of family f. An address
+// that the namespace already has needs no quota.
 func (s *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
 	if p.MaxPerNamespace == 0 {
 		return nil
@@ -21,8 +22,9 @@ func (s *search) quota(p *pool, f Family, addr netip.Addr) *refusal {
 		s.s.namespace(), p.MaxPerNamespace, p.Name).noRoomIn(p)
 }
 
-// givesBack returns by how many addresses the namespace will have less of a
-// pool if the Service gets one of family f, that one not counted.
+// givesBack returns the net number of addresses that the namespace returns to p if the Service gets
+// a new address of family f, not counting that new address. It is the credit for the quota check,
+// and may be negative.
 func (s *search) givesBack(p *pool, f Family) int {
 	n := s.countExclusive(p, s.s.dropped) + s.countExclusive(p, s.gone) + s.countExclusive(p, s.slots[f.index()].kept)
 	for other, addr := range s.found {
@@ -37,8 +39,8 @@ func (s *search) givesBack(p *pool, f Family) int {
 	return n
 }
 
-// countExclusive returns how many of some addresses are of a pool and not kept in the
-// namespace by another Service.
+// countExclusive returns how many of addresses are in p and are not shared with another Service in
+// the same namespace.
 func (s *search) countExclusive(p *pool, addresses []netip.Addr) int {
 	n := 0
 	for _, addr := range addresses {

@@ -9,14 +9,15 @@ import (
 // A Service that is deleted and created again, as by kubectl replace --force, gets its
 // addresses back while they cool down.
 
-// releasedService is what a Service had when it was released. It is kept for cooldownPeriod.
+// releasedService records the addresses of a released Service for cooldownPeriod.
 type releasedService struct {
 	at        time.Time
 	addresses []netip.Addr
 	histories []addressHistory
 }
 
-// rememberReleased remembers the addresses of a Service that is about to be released.
+// rememberReleased records the addresses of s before it is released, so that a recreated Service of
+// the same name can get them back.
 func (a *Allocator) rememberReleased(s *service) {
 	if !s.ours || len(s.held) == 0 {
 		return
@@ -25,8 +26,8 @@ func (a *Allocator) rememberReleased(s *service) {
 	a.cooldownQueue = append(a.cooldownQueue, cooldownEntry{released: s.key, at: a.now})
 }
 
-// previousAddress returns a free address that a Service of the same name had a moment ago, if the
-// Service could also be given it as a new one.
+// previousAddress returns the address of family f that a recently deleted Service of the same name
+// had, provided that it is still free and the usual pool rules allow it.
 func (s *search) previousAddress(f Family) (netip.Addr, bool) {
 	for _, addr := range s.released[s.s.key].addresses {
 		seg := s.segmentOf(addr)

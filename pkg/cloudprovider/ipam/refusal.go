@@ -7,37 +7,38 @@ import (
 	"strings"
 )
 
-// refusal is why a Service does not get an address.
+// refusal is the reason why a Service does not get an address.
 type refusal struct {
 	reason    Reason
 	text      string
-	fullPools []string // that would serve the Service if they had room
+	fullPools []string // pools that would serve the Service if they had room
 }
 
 func refuse(reason Reason, format string, args ...any) *refusal {
 	return &refusal{reason: reason, text: fmt.Sprintf(format, args...)}
 }
 
-// noRoomIn adds a pool that would serve the Service if it had room.
+// noRoomIn records that p would serve the Service if it had room, and returns r.
 func (r *refusal) noRoomIn(p *pool) *refusal {
 	r.fullPools = append(r.fullPools, p.Name)
 	return r
 }
 
-// about says which address a refusal is about.
+// about prefixes r's text with the refused addr, and returns r.
 func (r *refusal) about(addr netip.Addr) *refusal {
 	r.text = fmt.Sprintf("%s is not given out: %s", addr, r.text)
 	return r
 }
 
-// reasonOrder lists the reasons that several pools can have, the most telling
-// first: a Service waits for the one that came closest to serving it.
+// reasonOrder ranks the reasons for which pools refuse a Service, most informative first. The
+// Service reports the reason of the pool that came closest to serving it.
 var reasonOrder = [...]Reason{PoolExhausted, QuotaExceeded, SubnetUnknown, FamilyUnavailable, NamespaceNotAllowed, NoPool}
 
-// maxNamed is how many pools a message names.
+// maxNamed limits how many pools or namespaces a message lists.
 const maxNamed = 5
 
-// noneOf sums up why no pool gave an address of a family.
+// noneOf merges the refusals of the individual pools into one refusal for family f, with the most
+// informative reason.
 func noneOf(f Family, why []*refusal) *refusal {
 	if len(why) == 0 {
 		return refuse(NoPool, "no %s address: there are no pools", f)

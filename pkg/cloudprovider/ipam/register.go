@@ -8,8 +8,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// upsert records a request. It believes the status only of a Service that holds
-// nothing from us.
+// upsert creates or updates the record of the Service in r, and returns it. It takes addresses from
+// the status only if the Allocator has no allocation for the Service.
 func (a *Allocator) upsert(r Request) *service {
 	s := a.services[r.Key]
 	if s == nil {
@@ -25,15 +25,16 @@ func (a *Allocator) upsert(r Request) *service {
 	case !s.ours && len(s.dropped) == 0 && !slices.Equal(s.held, distinct(r.Held)):
 		a.dropAll(s)
 		a.releaseDropped(s)
-		// We know that we gave it nothing, whatever its condition says: that was
-		// written by others, for instance by a leader that had been frozen.
+		// We have allocated nothing to this Service, so its condition was written by someone else,
+		// such as a former leader that was frozen.
 		r.Given = nil
 		a.register(s, r)
 	}
 	return s
 }
 
-// updateSpec replaces the spec of a Service.
+// updateSpec replaces the spec of s with t and updates the sharing groups. A change to the sharing
+// settings marks s as edited, which may start a grace period.
 func (a *Allocator) updateSpec(s *service, t spec) {
 	if s.sameSharing(&t) && slices.Equal(s.ports, t.ports) {
 		s.spec = t
@@ -54,12 +55,11 @@ func (a *Allocator) updateSpec(s *service, t spec) {
 	}
 }
 
-// register makes a Service hold what it was given or, if that is nothing, what
-// its status shows. An address that another Service holds and does not share
-// goes to the one that has held it longer. What we did not give is registered
-// beside what we gave, and the next decision sorts it out; only what is about to
-// become free is not for it. Services that may have been edited while no controller ran
-// get their time to fit again.
+// register loads the addresses of s from r: the addresses that its Allocated condition confirms or,
+// without any, its ingress. If two Services have a confirmed address that they cannot share, the
+// Service that has had it longer keeps it. An unconfirmed address is registered alongside existing
+// allocations, for the next decision to resolve, unless the address is about to become free.
+// Services that may have been edited while no controller was running get a sharing grace period.
 func (a *Allocator) register(s *service, r Request) {
 	s.precedence = precedenceOf(r)
 	shown := r.Held
@@ -70,7 +70,7 @@ func (a *Allocator) register(s *service, r Request) {
 	case s.ours && !r.PartsAt.IsZero():
 		s.graceEnds = microsOf(r.PartsAt)
 	case s.ours && s.sharing != nil && r.Overruled:
-		s.graceEnds = justEdited // the next decision takes that back if it matches the others
+		s.graceEnds = justEdited // the next decision clears this if s matches the others
 	}
 	for _, c := range r.Given {
 		a.setJoinNumber(s, c.Address, c.Joined)
@@ -81,7 +81,8 @@ func (a *Allocator) register(s *service, r Request) {
 			s.graceEnds = justEdited
 		}
 		conflicting = slices.DeleteFunc(conflicting, s.mayShareDuringGrace)
-		// The address is about to become free, so a status that only shows it does not get it.
+		// Another Service is about to release the address, so an unconfirmed status cannot claim
+		// it.
 		late := !s.ours && len(conflicting) == 0 && a.firstConflict(s, addr) != nil
 		a.acquire(s, addr)
 		a.resolveRequest(s)
@@ -103,9 +104,10 @@ func (a *Allocator) register(s *service, r Request) {
 	a.restoreOrigins(r.Given)
 }
 
-// countsAsEditedBeside reports whether s, which is being registered, needs a grace period because
-// it does not match an earlier holder of its address. Normally it does not if that holder is known
-// to be the edited one. A restored Service always does, or it would outlast the live holder.
+// countsAsEditedBeside reports whether s, which is being registered, needs a sharing grace period
+// because it does not match holder, a Service already registered on its address. It needs none if
+// holder is known to be the edited Service. A Service restored from a backup needs one even then,
+// or it would displace the live holder.
 func (s *service) countsAsEditedBeside(holder *service) bool {
 	if !s.mayShareDuringGrace(holder) {
 		return false
@@ -113,7 +115,7 @@ func (s *service) countsAsEditedBeside(holder *service) bool {
 	return holder.graceEnds == 0 || s.restoredAfter(holder.precedence)
 }
 
-// outranks tells whether s keeps an address that the statuses of two Services show.
+// outranks reports whether s wins addr when the statuses of both s and other list it.
 func (a *Allocator) outranks(s, other *service, addr netip.Addr) bool {
 	if a.yields(s, other, addr) {
 		return false
@@ -121,7 +123,7 @@ func (a *Allocator) outranks(s, other *service, addr netip.Addr) bool {
 	return a.yields(other, s, addr) || seniority(s.precedence, other.precedence) < 0
 }
 
-// restoreOrigins notes from which pools addresses were given that are in none now.
+// restoreOrigins records the original pool of each confirmed address that is no longer in any pool.
 func (a *Allocator) restoreOrigins(given []config.Confirmation) {
 	for _, c := range given {
 		if h := a.allocations[c.Address]; h != nil && h.segment == nil && c.Pool != "" {
@@ -138,11 +140,11 @@ func addressesOf(given []config.Confirmation) []netip.Addr {
 	return out
 }
 
-// Restore registers what Services hold, before the first Decide. Of two that
-// hold the same address and may not share it, the one that has held it longer
-// keeps it: by the later of HeldSince and Created, then by Created, then by Key.
-// The next Decide of the other gives it another one. Restore may also be called
-// for a single Service later, after its Release.
+// Restore loads existing allocations from requests, before the first Decide. If two Services have
+// the same address and cannot share it, the Service that has had it longer keeps it, ordered by the
+// later of HeldSince and Created, then by Created, then by Key. The other Service gets a new
+// address at its next Decide. Restore may also be called later for a single Service, after its
+// Release.
 func (a *Allocator) Restore(requests []Request) {
 	oldest := slices.Clone(requests)
 	slices.SortFunc(oldest, func(a, b Request) int { return seniority(precedenceOf(a), precedenceOf(b)) })
@@ -152,8 +154,8 @@ func (a *Allocator) Restore(requests []Request) {
 	a.followSubnets()
 }
 
-// Release forgets a Service: what it held is free, and it waits no longer. For 30 s its
-// addresses are chosen last, except for a Service of the same name, which gets them first.
+// Release forgets a Service and frees its addresses. For 30 s they are allocated last, except to a
+// new Service of the same name, which gets them first.
 func (a *Allocator) Release(key Key, now time.Time) {
 	a.expireCooldowns(now)
 	a.requesters.forget(key)
@@ -169,7 +171,7 @@ func (a *Allocator) Release(key Key, now time.Time) {
 	delete(a.services, key)
 }
 
-// distinct returns the items of a list, each once and without zero values.
+// distinct returns list without duplicates and zero values, in the original order.
 func distinct[T comparable](list []T) []T {
 	var out []T
 	var zero T
@@ -183,7 +185,7 @@ func distinct[T comparable](list []T) []T {
 	return out
 }
 
-// sameAddresses tells whether two lists hold the same addresses.
+// sameAddresses reports whether a and b contain the same addresses, in any order.
 func sameAddresses(a, b []netip.Addr) bool {
 	missing := func(in []netip.Addr) func(netip.Addr) bool {
 		return func(addr netip.Addr) bool { return !slices.Contains(in, addr) }

@@ -5,10 +5,9 @@ import (
 	"slices"
 )
 
-// requesters indexes, by address, the Services that request addresses and may not have them yet:
-// those that wait, and those that have not been decided about. An automatic choice passes over
-// their addresses. Serving these Services first instead would give a pool's last address to a
-// younger Service.
+// requesters indexes the waiting and unprocessed Services by the addresses that they request.
+// Automatic allocation skips these addresses. Serving these Services first instead would give a
+// pool's last address to a younger Service.
 type requesters struct {
 	addresses map[Key][]netip.Addr
 	services  map[netip.Addr][]*service
@@ -18,7 +17,8 @@ func newRequesters() requesters {
 	return requesters{addresses: map[Key][]netip.Addr{}, services: map[netip.Addr][]*service{}}
 }
 
-// set replaces what is known under the name of a Service.
+// set indexes s under each address that it requests but does not have, replacing its earlier
+// entries.
 func (r requesters) set(s *service) {
 	r.forget(s.key)
 	for _, addr := range s.request().addresses {
@@ -40,9 +40,9 @@ func (r requesters) forget(key Key) {
 	delete(r.addresses, key)
 }
 
-// Expect tells of a Service that is about to be decided about. Until its Decide or Release,
-// other Services get the addresses that it requests only if no other address is free.
-// Expect does nothing for a Service that the Allocator knows already.
+// Expect registers the requested addresses of a Service that is queued for Decide. Until its Decide
+// or Release, they are chosen for other Services only if no other address is free. Expect does
+// nothing for a Service that the Allocator already tracks.
 func (a *Allocator) Expect(r Request) {
 	if a.services[r.Key] == nil {
 		s := &service{precedence: precedenceOf(r), spec: specOf(r)}
@@ -51,16 +51,16 @@ func (a *Allocator) Expect(r Request) {
 	}
 }
 
-// neededByOther tells whether another Service requests a free address and could get it,
-// but not if the Service of this search takes it.
+// neededByOther reports whether taking the free addr would block another Service that requests it
+// and could otherwise get it.
 func (s *search) neededByOther(addr netip.Addr) bool {
 	return slices.ContainsFunc(s.requesters.services[addr], func(other *service) bool {
 		return other.key != s.s.key && !s.s.mayShareWith(other) && s.couldGet(other, addr)
 	})
 }
 
-// couldGet tells whether a Service would get a free address that it requests if it were
-// decided about now.
+// couldGet reports whether s would get addr, a free address that it requests, if it were processed
+// now. It allocates nothing.
 func (a *Allocator) couldGet(s *service, addr netip.Addr) bool {
 	if _, foreign := a.leaveAlone(s.key, s.held); foreign && !s.ours {
 		return false

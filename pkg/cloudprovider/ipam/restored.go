@@ -1,13 +1,13 @@
 package ipam
 
-// A backup tool creates a Service anew and then writes its saved status, with the old transition
-// times. Another Service may have been allocated the same IP since the backup, and must keep it.
-// So a Service never counts as holding an IP for longer than it has existed.
+// A backup tool recreates a Service and then writes its saved status, with the old transition
+// times. Another Service may have been allocated the same IP since the backup, and must keep it. So
+// a Service never counts as having had an IP for longer than it has existed.
 //
-// A restore of etcd keeps the creation times, so these rules do not affect it.
+// An etcd restore keeps the creation times, so these rules do not affect it.
 
-// heldSince returns since when a Service has held its addresses in this cluster, or 0 if we did
-// not allocate them.
+// heldSince returns when the Service got its addresses, but no earlier than its creation. It
+// returns 0 if we did not allocate them.
 func (p precedence) heldSince() micros {
 	if !p.ours {
 		return 0
@@ -15,20 +15,22 @@ func (p precedence) heldSince() micros {
 	return max(p.since, p.created)
 }
 
-// hasRestoredStatus reports whether the condition of a Service is older than the Service. That
-// stays true until its addresses change, and clock skew can cause it too. So it only decides which
-// of two conflicting Services leaves, and is never by itself a reason to leave.
+// hasRestoredStatus reports whether the Allocated condition is older than the Service, which
+// suggests a restore from a backup. That stays true until the addresses change, and clock skew can
+// cause it too. So it only decides which of two conflicting Services leaves, and is never by itself
+// a reason to leave.
 func (p precedence) hasRestoredStatus() bool {
 	return p.ours && p.since < p.created
 }
 
-// restoredAfter reports whether a Service was restored when live already held its addresses.
+// restoredAfter reports whether p's Service was restored from a backup after the Service live had
+// got its addresses.
 func (p precedence) restoredAfter(live precedence) bool {
 	return p.hasRestoredStatus() && live.ours && !live.hasRestoredStatus() && live.since <= p.created
 }
 
-// restoredLast orders a restored Service after a live one. Timestamps have whole seconds, so the
-// two may seem to have held an IP for equally long.
+// restoredLast is a comparison function that sorts a Service restored from a backup after a live
+// Service. It breaks ties, which are possible because timestamps have whole seconds.
 func restoredLast(a, b precedence) int {
 	switch {
 	case a.hasRestoredStatus() == b.hasRestoredStatus():

@@ -8,28 +8,28 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// search looks for addresses for at most one slot of each family. It changes
-// nothing.
+// A search looks for addresses for at most one slot of each family. It allocates nothing.
 type search struct {
 	*Allocator
 	s             *service
-	slots         [2]*slot     // by family; nil: none
-	gone          []netip.Addr // what the Service gives up anyway
-	preferredPool *pool        // the pool of its first other address, if it has one
+	slots         [2]*slot     // by family; may be nil
+	gone          []netip.Addr // addresses that the Service gives up in any case
+	preferredPool *pool        // the pool of the Service's first other address, if any
 
-	trial   bool    // it only asks whether the Service could be served, so it passes nothing over
-	passed  [2]bool // by family: it has passed over an address, see passesOver
-	noOther [2]bool // by family: only such addresses are free, so it takes one
+	trial   bool    // only checks whether the Service could be served; see couldGet
+	passed  [2]bool // by family: an address was skipped; see passesOver
+	noOther [2]bool // by family: only skipped addresses are free, so take one of them
 
-	pools  [2][]*pool    // by family: may be asked for addresses, in this order
-	others [2][]*refusal // by family: why the other pools may not
+	pools  [2][]*pool    // by family: the eligible pools, in search order
+	others [2][]*refusal // by family: why the other pools are not eligible
 
-	found     [2]netip.Addr // by family, where valid
+	found     [2]netip.Addr // by family; invalid if none was found
 	refused   [2]*refusal   // by family
-	fullPools []string      // that had no room, in any attempt
+	fullPools []string      // pools that had no room in some attempt
 }
 
-// newSearch prepares the search for a pair out of all slots of a Service.
+// newSearch prepares a search for pair, at most one slot of s per family. all contains every slot
+// of s.
 func (a *Allocator) newSearch(s *service, all []slot, pair [2]*slot) search {
 	q := search{Allocator: a, s: s, slots: pair}
 	for _, addr := range s.held {
@@ -42,7 +42,8 @@ func (a *Allocator) newSearch(s *service, all []slot, pair [2]*slot) search {
 	return q
 }
 
-// run finds an address for each slot, or why there is none.
+// run sets s.found or s.refused for each slot. If a dual-stack search fails, it retries with the
+// families in reverse order and without reusing addresses.
 func (s *search) run() {
 	families := make([]Family, 0, len(s.slots))
 	for _, f := range s.s.families {
@@ -63,7 +64,7 @@ func (s *search) run() {
 	if s.try(families, true) || len(families) < 2 {
 		return
 	}
-	// What one family took of a quota may be what the other one lacks.
+	// The first family may have used up the quota that the second needs.
 	found, refused := s.found, s.refused
 	backwards := []Family{families[1], families[0]}
 	for _, other := range []struct {
@@ -78,10 +79,10 @@ func (s *search) run() {
 	s.found, s.refused = found, refused
 }
 
-// try looks for addresses of families, in this order, and tells whether it
-// found them all. It prefers what the Service asks for by address, what is
-// reserved for it, and one pool for both families. With reuse, an address that it
-// may share or had a moment ago goes before the next free one.
+// try looks for one address of each family, in the given order, and reports whether it found them
+// all. It prefers a requested address, then a reserved address, then free addresses from a single
+// pool. If reuse is set, an address that the Service can share or recently had comes before a free
+// address.
 func (s *search) try(families []Family, reuse bool) bool {
 	s.found, s.refused = [2]netip.Addr{}, [2]*refusal{}
 	for _, f := range families {
@@ -109,7 +110,7 @@ func (s *search) try(families []Family, reuse bool) bool {
 	return s.refused == [2]*refusal{}
 }
 
-// undecided returns the families without an answer yet.
+// undecided returns the families for which the search has neither an address nor a refusal yet.
 func (s *search) undecided(families []Family) []Family {
 	var out []Family
 	for _, f := range families {
@@ -127,8 +128,9 @@ func (s *search) take(f Family, addr netip.Addr) {
 	}
 }
 
-// choosePools works out which pools may be asked: the pool of an address in use, else those that
-// the slot names, else all that give out addresses by themselves and are for the Service.
+// choosePools determines the pools to search for family f. To replace an address that another host
+// uses, that is the address's own pool. Otherwise it is the requested pools or, without any, all
+// autoAssign pools that select the Service.
 func (s *search) choosePools(f Family) {
 	t := s.slots[f.index()]
 	switch {
@@ -168,8 +170,8 @@ func (s *search) consider(p *pool, f Family, asked bool) {
 	s.pools[f.index()] = append(s.pools[f.index()], p)
 }
 
-// request takes the very address that the Service asks for, or says what is
-// wrong with it.
+// request records the explicitly requested addr as the result for family f, or records why it is
+// refused.
 func (s *search) request(f Family, addr netip.Addr) {
 	if no := s.checkRequested(f, addr); no != nil {
 		s.refused[f.index()] = no
@@ -203,13 +205,14 @@ func (s *search) checkRequested(f Family, addr netip.Addr) *refusal {
 	return nil
 }
 
-// poolRequested tells whether the slot of a segment's family allows its pool.
+// poolRequested reports whether the slot being filled may take an address from seg's pool. A slot
+// without a pool constraint accepts any pool.
 func (s *search) poolRequested(seg *segment) bool {
 	return s.slots[familyOf(seg.From()).index()].acceptsPool(seg.pool)
 }
 
-// permits says which rule of its pool keeps an address from a Service that
-// asks for it, nil if none.
+// permits returns nil if the pool's rules let the Service have the requested addr, which lies in
+// seg, and otherwise a refusal. It does not check quotas or current use.
 func (s *search) permits(seg *segment, addr netip.Addr) *refusal {
 	if no := seg.pool.closed(); no != nil {
 		return no
@@ -229,7 +232,8 @@ func (s *search) permits(seg *segment, addr netip.Addr) *refusal {
 	return nil
 }
 
-// specialUse adds what else is known of an address in no pool.
+// specialUse returns a message suffix that explains why addr is excluded or has a special purpose,
+// or "" for an ordinary address.
 func (s *search) specialUse(addr netip.Addr) string {
 	if b, excluded := s.exclusions.why(addr); excluded {
 		return ": it is " + b.text
@@ -240,7 +244,7 @@ func (s *search) specialUse(addr netip.Addr) string {
 	return ""
 }
 
-// reservation returns an address that is kept for the Service and free.
+// reservation returns a free address of family f that is reserved for the Service, if there is one.
 func (s *search) reservation(f Family) (netip.Addr, bool) {
 	for _, seg := range s.reserved[s.s.key] {
 		if familyOf(seg.From()) != f || seg.pool.closed() != nil || !s.poolRequested(&seg) {
@@ -253,10 +257,9 @@ func (s *search) reservation(f Family) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// mayShare tells whether the Service may have an address that others hold
-// because of its sharing key. To carry the key is to ask for the address, so a
-// pool need not give out addresses by itself. What others have only written to
-// a status is not shared before it is adopted.
+// mayShare reports whether the pool's rules and quota let the Service join addr through its sharing
+// key. The key counts as a request, so the pool need not have autoAssign. An address that another
+// controller wrote is not shared until we adopt it.
 func (s *search) mayShare(addr netip.Addr) bool {
 	seg := s.segmentOf(addr)
 	if seg == nil || !s.assignable(seg, addr) || seg.pool.closed() != nil || !s.poolRequested(seg) || !s.given(addr) {
@@ -275,8 +278,8 @@ func (s *search) mayShare(addr netip.Addr) bool {
 	return no == nil
 }
 
-// fromPools takes the next free addresses of the pools. It takes one that another Service
-// requests, or that was declined, only if no pool has another.
+// fromPools picks the next free pool address for each family. It picks an address that was
+// declined, or that another Service requests, only if no pool has any other.
 func (s *search) fromPools(families []Family) {
 	found, refused, preferred := s.found, s.refused, s.preferredPool
 	s.passed = [2]bool{}
@@ -291,7 +294,9 @@ func (s *search) fromPools(families []Family) {
 	}
 }
 
-// passesOver tells whether a free address is left to another Service or was declined, and notes it if so.
+// passesOver reports whether the search should skip the free addr, because it was declined or
+// another Service requests it. It records the skip, so that fromPools can fall back to such
+// addresses.
 func (s *search) passesOver(addr netip.Addr) bool {
 	i := familyOf(addr).index()
 	if s.declined[addr] && s.slots[i].replacesInUse {
@@ -307,7 +312,7 @@ func (s *search) passesOver(addr netip.Addr) bool {
 	return true
 }
 
-// takeFree takes the next free addresses: of both families from one pool if possible.
+// takeFree picks the next free address for each family, from a single pool if possible.
 func (s *search) takeFree(families []Family) {
 	preferred := s.preferredPool
 	if len(families) == 2 {
@@ -330,7 +335,8 @@ func withFirst(p *pool, pools []*pool) []*pool {
 	return pools
 }
 
-// both takes addresses of two families from one pool, if it has them.
+// both picks a free address of each family from p, and reports whether it found both. Otherwise it
+// picks neither.
 func (s *search) both(p *pool, families []Family) bool {
 	for _, f := range families {
 		addr, no := s.free(p, f)
@@ -362,8 +368,8 @@ func (s *search) fromFirst(pools []*pool, f Family) {
 	s.refused[f.index()] = no
 }
 
-// lacksFamily refuses for a pool that has nothing of a family to give, and says so if its
-// addresses are all set aside. The plugin of v0.5.0 looks for the words up to "addresses".
+// lacksFamily returns the refusal for a pool without allocatable addresses of family f, and names
+// the cause if they are all excluded. The v0.5.0 plugin matches the text up to "addresses".
 func (s *search) lacksFamily(p *pool, f Family) *refusal {
 	for _, r := range p.Ranges {
 		if why, excluded := s.exclusions.why(r.From()); excluded && familyOf(r.From()) == f {
@@ -373,7 +379,8 @@ func (s *search) lacksFamily(p *pool, f Family) *refusal {
 	return refuse(FamilyUnavailable, "pool %q has no %s addresses", p.Name, f)
 }
 
-// free returns the next free address of a pool.
+// free returns the next free, unreserved address of family f in p. It returns a refusal if there is
+// none or the namespace's quota is used up.
 func (s *search) free(p *pool, f Family) (netip.Addr, *refusal) {
 	if p.size[f.index()] == 0 {
 		return netip.Addr{}, cmp.Or(p.awaitsSubnet(f), s.lacksFamily(p, f))

@@ -11,65 +11,64 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// service is what an Allocator knows of a Service: what it asked for last and
-// what it holds.
+// service is the Allocator's record of a Service: its latest request and its addresses.
 type service struct {
 	precedence
 	spec // replaced as a whole by each request
 
-	held    []netip.Addr // in the order of families; if not ours, in that of the status
-	dropped []netip.Addr // given up, but its status may still show them
+	held    []netip.Addr // current addresses, in family order; in status order if not ours
+	dropped []netip.Addr // old addresses that the status may still list
 
-	reassigned  bool // what it has dropped was replaced by the rule of a pool
-	leftSharing bool // it has dropped an address that it shared, because it no longer fits the others
+	reassigned  bool // the dropped addresses were replaced because of onMismatch: reassign
+	leftSharing bool // it dropped a shared address because it no longer matches the other Services
 
-	inUseReplaced uint8 // how many addresses in use were replaced since all that it holds were served
+	inUseReplaced uint8 // automatic replacements since all its addresses were last served
 
-	graceEnds micros           // when its sharing grace period ends, or justEdited; 0: none runs
-	histories []addressHistory // for the held addresses that have been served, or are reported as next hops
+	graceEnds micros           // the end of its sharing grace period, justEdited, or 0 for none
+	histories []addressHistory // for the current addresses that announcers have reported on
 }
 
-// precedence is what decides between Services that want the same.
+// precedence contains the fields that rank Services competing for an address.
 type precedence struct {
 	key     Key
 	created micros
-	ours    bool   // what it holds was given or adopted by us, not just found in its status
+	ours    bool   // we allocated or adopted its addresses, and did not just find them in its status
 	since   micros // the transition time of its condition, if ours; see heldSince
 }
 
-// micros is a time.Time in a third of the space.
+// micros is a Unix time in microseconds. It takes a third of the memory of a time.Time.
 type micros int64
 
 func microsOf(t time.Time) micros { return micros(t.UnixMicro()) }
 
 func (m micros) time() time.Time { return time.UnixMicro(int64(m)).UTC() }
 
-// spec is what a Service asks for, and the labels that pools select it by.
+// spec contains a Service's requirements and the labels by which pools select it.
 type spec struct {
 	labels          map[string]string
 	namespaceLabels map[string]string
-	families        []Family         // those that it wants
-	require         bool             // all of them or nothing
-	asked           *explicitRequest // nil: for nothing in particular
-	sharing         *sharing         // nil: none shares with it
+	families        []Family         // the wanted families
+	require         bool             // all families or none
+	asked           *explicitRequest // nil if any address will do
+	sharing         *sharing         // nil without a sharing key
 	ports           []Port
 }
 
-// explicitRequest is what a Service asks for by name.
+// explicitRequest contains the addresses, pools and count that a Service requests.
 type explicitRequest struct {
-	written   []netip.Addr // addresses and host parts
-	addresses []netip.Addr // written, with the host parts in their subnets
+	written   []netip.Addr // addresses and host parts, as the user wrote them
+	addresses []netip.Addr // written, with host parts resolved to full addresses
 	pools     []string
 	count     int
 	perPool   bool
 	invalid   string
 }
 
-// sharing is what Services must have in common to share an address.
+// sharing contains the settings that must be equal for Services to share an address.
 type sharing struct {
-	key      string // empty: the Service has a key, which is invalid
+	key      string // empty if the Service's key is invalid
 	local    bool
-	selector string // for local only: elsewhere any node serves any Service
+	selector string // only if local: otherwise any node can serve any Service
 }
 
 func specOf(r Request) spec {
@@ -93,7 +92,8 @@ func specOf(r Request) spec {
 	return t
 }
 
-// wanted returns the families that a Service is to have addresses of.
+// wanted returns the families to allocate: all for a dual-stack policy, and otherwise the first.
+// The default is IPv4.
 func wanted(families []Family, policy FamilyPolicy) []Family {
 	if len(families) == 0 {
 		return []Family{IPv4}
@@ -104,7 +104,6 @@ func wanted(families []Family, policy FamilyPolicy) []Family {
 	return families
 }
 
-// familyOf returns the family of an address.
 func familyOf(addr netip.Addr) Family {
 	if addr.Is4() {
 		return IPv4
@@ -112,7 +111,7 @@ func familyOf(addr netip.Addr) Family {
 	return IPv6
 }
 
-// inFamily returns the addresses of one family, in their order.
+// inFamily returns the addresses of family f, in their original order.
 func inFamily(f Family, addresses []netip.Addr) []netip.Addr {
 	var out []netip.Addr
 	for _, addr := range addresses {
@@ -123,7 +122,7 @@ func inFamily(f Family, addresses []netip.Addr) []netip.Addr {
 	return out
 }
 
-// index is the place of a family in arrays that have one for each.
+// index returns f's index in per-family arrays: 0 for IPv4 and 1 for IPv6.
 func (f Family) index() int {
 	if f == IPv4 {
 		return 0
@@ -131,25 +130,24 @@ func (f Family) index() int {
 	return 1
 }
 
-// namespace is the first part of the name of the Service.
 func (s *service) namespace() string {
 	namespace, _, _ := strings.Cut(string(s.key), "/")
 	return namespace
 }
 
-// sameSharing tells whether two Services share by the same key and on the same
-// conditions.
+// sameSharing reports whether two Services have equal sharing settings (key, traffic policy and
+// selector), or both have no sharing key.
 func (s *spec) sameSharing(other *spec) bool {
 	return s.sharing == other.sharing || s.sharing != nil && other.sharing != nil && *s.sharing == *other.sharing
 }
 
-// byAge orders waiting Services: the oldest first.
+// byAge orders Services by creation time, oldest first, and then by key.
 func byAge(a, b *service) int {
 	return cmp.Or(cmp.Compare(a.created, b.created), cmp.Compare(a.key, b.key))
 }
 
-// precedenceOf takes the condition of a Service at its word: what it holds is
-// ours if the condition says so.
+// precedenceOf extracts the fields of r that rank competing Services. The addresses count as ours
+// if the Allocated condition confirms any.
 func precedenceOf(r Request) precedence {
 	s := precedence{key: r.Key, created: microsOf(r.Created), ours: len(r.Given) > 0}
 	if s.ours {
@@ -158,8 +156,8 @@ func precedenceOf(r Request) precedence {
 	return s
 }
 
-// seniority orders Services that claim the same address: who has it from us
-// comes before who has not, and then who has held it longest.
+// seniority compares two Services that claim the same address, sorting the winner first. An
+// allocation of ours beats an address that is only in a status, and then the older allocation wins.
 func seniority(a, b precedence) int {
 	switch {
 	case a.ours && !b.ours:
@@ -170,7 +168,7 @@ func seniority(a, b precedence) int {
 	return cmp.Or(cmp.Compare(a.heldSince(), b.heldSince()), restoredLast(a, b), cmp.Compare(a.created, b.created), cmp.Compare(a.key, b.key))
 }
 
-// request returns what the Service asks for by name, which may be nothing.
+// request returns the addresses, pools and count that s explicitly requests, or the zero value.
 func (s *service) request() explicitRequest {
 	if s.asked == nil {
 		return explicitRequest{}
@@ -178,23 +176,24 @@ func (s *service) request() explicitRequest {
 	return *s.asked
 }
 
-// has tells whether the Service holds an address of a family.
+// has reports whether s has an address of family f.
 func (s *service) has(f Family) bool {
 	return slices.ContainsFunc(s.held, func(addr netip.Addr) bool { return familyOf(addr) == f })
 }
 
-// lacksFamily tells whether the Service holds no address of a family that it wants.
+// lacksFamily reports whether s has no address in one of the families that it wants.
 func (s *service) lacksFamily() bool {
 	return slices.ContainsFunc(s.families, func(f Family) bool { return !s.has(f) })
 }
 
-// needsBothFamilies tells whether the Service gets addresses of both families or none.
+// needsBothFamilies reports whether s must get both families or neither: it is RequireDualStack,
+// and none of its slots has an address yet.
 func (s *service) needsBothFamilies(slots []slot) bool {
 	return s.require && len(s.families) == 2 && !slices.ContainsFunc(slots, slot.keeps)
 }
 
-// contradiction returns why what the Service asks for cannot be met in any
-// state of the pools, nil if it can.
+// contradiction returns a refusal if the request of s is invalid or self-contradictory, so that no
+// pools could ever satisfy it, and nil otherwise.
 func (s *service) contradiction() *refusal {
 	switch {
 	case s.require && len(s.families) < 2:
@@ -212,7 +211,8 @@ func (s *service) contradiction() *refusal {
 	return s.asked.checkCount()
 }
 
-// checkCount says what is wrong with the number of addresses, nil if nothing.
+// checkCount returns a refusal if the address count is out of range or contradicts the requested
+// addresses or pools, and nil otherwise.
 func (r *explicitRequest) checkCount() *refusal {
 	named := max(len(inFamily(IPv4, r.addresses)), len(inFamily(IPv6, r.addresses)))
 	count := cmp.Or(r.count, named)
@@ -230,7 +230,8 @@ func (r *explicitRequest) checkCount() *refusal {
 	return nil
 }
 
-// mayShareWith tells whether two Services may have one address.
+// mayShareWith reports whether s and other may share an address: they have a sharing key, equal
+// sharing settings and no port in common.
 func (s *service) mayShareWith(other *service) bool {
 	if s.sharing == nil || !s.sameSharing(&other.spec) {
 		return false
@@ -241,8 +242,9 @@ func (s *service) mayShareWith(other *service) bool {
 
 func (s *service) hasInvalidKey() bool { return s.sharing != nil && s.sharing.key == "" }
 
-// mayStayWith is mayShareWith for Services that have the address already. An invalid key then
-// matches any key, because an error in an annotation must not cost an address.
+// mayStayWith reports whether s and other may keep sharing an address that they already have.
+// Unlike in mayShareWith, an invalid sharing key matches any key, because an error in an annotation
+// must not cost an address.
 func (s *service) mayStayWith(other *service) bool {
 	keyUnknown := s.hasInvalidKey() || other.hasInvalidKey()
 	bothShare := s.ours && other.ours && s.sharing != nil && other.sharing != nil
@@ -253,8 +255,8 @@ func (s *service) mayStayWith(other *service) bool {
 	return !clash && s.sharing.local == other.sharing.local && s.sharing.selector == other.sharing.selector
 }
 
-// explainConflict says, from the side of s, why two Services may not have addr
-// together.
+// explainConflict returns the refusal that explains why s cannot share addr with other, which has
+// it.
 func (s *service) explainConflict(addr netip.Addr, other *service) *refusal {
 	inUse := fmt.Sprintf("%s is in use by %s", addr, other.nameWithPorts())
 	port, taken := s.commonPort(other)
@@ -294,12 +296,12 @@ func (s *service) commonPort(other *service) (Port, bool) {
 	return Port{}, false
 }
 
-// String returns for example "TCP 80".
+// String formats p, as in "TCP 80".
 func (p Port) String() string {
 	return fmt.Sprintf("%s %d", p.Protocol, p.Number)
 }
 
-// nameWithPorts is the Service with its first ports, as messages name it.
+// nameWithPorts formats the Service's key and its first four ports for a message.
 func (s *service) nameWithPorts() string {
 	const maxPorts = 4
 	var ports []string

@@ -5,25 +5,27 @@ import (
 	"slices"
 )
 
-// sharingGroup names the Services with a sharing key that may share addresses,
-// ports permitting, and their addresses of one family.
+// sharingGroup identifies the Services with equal sharing settings, for one family. They may share
+// addresses if their ports do not clash.
 type sharingGroup struct {
 	sharing
 	family Family
 }
 
-// sharedAddresses are the addresses that a sharing group holds.
+// sharedAddresses contains the addresses allocated to a sharing group.
 type sharedAddresses struct {
 	addresses []netip.Addr // ascending
-	ports     map[Port]int // on how many of the addresses it is in use
+	ports     map[Port]int // the number of addresses on which each port is in use
 }
 
-// sharingGroup must not be called for a Service without a sharing key.
+// sharingGroup returns the key of the group that s can share addresses of family f with. s must
+// have a sharing key.
 func (s *service) sharingGroup(f Family) sharingGroup {
 	return sharingGroup{*s.sharing, f}
 }
 
-// share adds an address that a Service holds to its sharing group.
+// share adds addr and the ports of s to the index of shareable addresses. It does nothing if s has
+// no sharing key.
 func (a *Allocator) share(s *service, addr netip.Addr) {
 	if s.sharing == nil {
 		return
@@ -47,8 +49,9 @@ func (a *Allocator) share(s *service, addr netip.Addr) {
 	}
 }
 
-// unshare undoes share, with the same spec. The address must not count the
-// Service as a user any more, unless it is about to be entered again.
+// unshare removes the entry for s on addr from the index of shareable addresses. s must have the
+// same spec as when share was called, and must have dropped addr unless share is about to be called
+// again.
 func (a *Allocator) unshare(s *service, addr netip.Addr) {
 	if s.sharing == nil {
 		return
@@ -78,8 +81,8 @@ func (a *Allocator) unshare(s *service, addr netip.Addr) {
 	}
 }
 
-// shareable returns the lowest address that others hold and the Service may
-// share, and that suits it.
+// shareable returns the lowest address of family f that s could newly share with other Services and
+// that satisfies suits.
 func (a *Allocator) shareable(s *service, f Family, suits func(netip.Addr) bool) (netip.Addr, bool) {
 	if s.sharing == nil {
 		return netip.Addr{}, false
@@ -96,8 +99,9 @@ func (a *Allocator) shareable(s *service, f Family, suits func(netip.Addr) bool)
 	return netip.Addr{}, false
 }
 
-// unsharable returns the lowest address that is held under the sharing key of
-// a Service and that it cannot share all the same, and who is in its way.
+// unsharable returns the lowest address of family f that s cannot share even though it is allocated
+// under the same sharing key, and the Service that conflicts with s. holder is nil if there is no
+// such address.
 func (a *Allocator) unsharable(s *service, f Family) (lowest netip.Addr, holder *service) {
 	for id, c := range a.sharingGroups[s.sharing.key] {
 		if id.family != f {
@@ -116,14 +120,14 @@ func (a *Allocator) unsharable(s *service, f Family) (lowest netip.Addr, holder 
 	return lowest, holder
 }
 
-// portTakenEverywhere tells whether one of the ports is in use on every address: then
-// there is no need to look at each.
+// portTakenEverywhere reports whether one of ports is in use on every address of the group, in
+// which case no address needs to be checked.
 func (a *sharedAddresses) portTakenEverywhere(ports []Port) bool {
 	return slices.ContainsFunc(ports, func(p Port) bool { return a.ports[p] >= len(a.addresses) })
 }
 
-// firstConflict returns the first Service, by name, that does not let another one
-// have an address with it, nil if there is none. Who is about to leave counts.
+// firstConflict returns the first Service by key that prevents s from sharing addr, or nil. It
+// includes Services that have dropped addr but not released it yet.
 func (a *Allocator) firstConflict(s *service, addr netip.Addr) *service {
 	h := a.allocations[addr]
 	if h == nil {
@@ -138,7 +142,7 @@ func (a *Allocator) firstConflict(s *service, addr netip.Addr) *service {
 	return first
 }
 
-// conflictingUsers returns the Services that hold an address and cannot keep it together with s.
+// conflictingUsers returns the other Services that have addr and cannot keep sharing it with s.
 func (a *Allocator) conflictingUsers(s *service, addr netip.Addr) []*service {
 	var out []*service
 	for u := range a.users(addr) {

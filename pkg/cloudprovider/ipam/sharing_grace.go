@@ -9,31 +9,32 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/internal/condition"
 )
 
-// Services that share an address cannot be edited at once. So a Service whose sharing key,
-// policy or selector no longer matches the others keeps the address for a grace period. Each
-// such edit of a Service on the address restarts the period. If the Services still differ when
-// it ends, the edited ones leave.
+// Services that share an address cannot be edited atomically. So a Service whose sharing key,
+// traffic policy or selector no longer matches the others keeps the address for a grace period.
+// Each such edit of a Service on the address restarts the period. If the Services still differ when
+// it ends, the edited Services leave.
 //
-// The deadline is in the Service's condition, where a new leader reads it. Announcers read it
-// too, and let the other Services decide the owner. Until the deadline is written, the Services
-// that the home serves decide.
+// The deadline is stored in the Service's condition, where a new leader reads it. Announcers read
+// it too, and elect the owner for the other Services. Until the deadline is written, they elect the
+// owner for the Services that the address's home (assigned node) can serve.
 
-// sharingGrace is how far apart such edits may be.
+// sharingGrace is the length of the grace period.
 const sharingGrace = 30 * time.Second
 
-// justEdited is service.graceEnds until the next decision knows the time.
+// justEdited is a placeholder for service.graceEnds until the next decision sets the deadline.
 const justEdited micros = math.MaxInt64
 
-// mayShareDuringGrace tells whether two Services may stay on an address for now, although they may
-// not share it. kube-proxy could not serve both if their ports clash.
+// mayShareDuringGrace reports whether two Services whose sharing settings no longer match may stay
+// on one address during the grace period. They may not if their ports clash, because kube-proxy
+// could not serve both.
 func (s *service) mayShareDuringGrace(other *service) bool {
 	_, clash := s.commonPort(other)
 	couldHaveShared := s.sharing != nil || other.sharing != nil || s.graceEnds != 0 || other.graceEnds != 0
 	return s.ours && other.ours && !clash && couldHaveShared
 }
 
-// firstMismatchedUser returns the first Service by name that an address is still shared with and
-// that s no longer matches, or nil.
+// firstMismatchedUser returns the first Service by key that still shares addr with s but no longer
+// matches it, or nil.
 func (a *Allocator) firstMismatchedUser(s *service, addr netip.Addr) *service {
 	var first *service
 	for _, u := range a.conflictingUsers(s, addr) {
@@ -44,14 +45,15 @@ func (a *Allocator) firstMismatchedUser(s *service, addr netip.Addr) *service {
 	return first
 }
 
-// updateSharingGrace sets when an edited Service leaves. That is sharingGrace after the last
-// edit on its addresses, or never if all Services on them match.
+// updateSharingGrace sets the deadline for an edited Service to leave its shared addresses, to
+// sharingGrace after the last edit of any Service on them. It clears the deadline if all these
+// Services match again.
 func (a *Allocator) updateSharingGrace(s *service) {
 	if s.graceEnds == 0 {
 		return
 	}
-	// The condition stores whole seconds. The limit also cuts the time of a leader
-	// whose clock was ahead.
+	// The condition stores whole seconds. The limit also caps a deadline from a leader whose clock
+	// was ahead.
 	limit := microsOf(a.now.Add(sharingGrace + time.Second).Truncate(time.Second))
 	var at micros
 	for _, addr := range s.held {
@@ -67,14 +69,14 @@ func (a *Allocator) updateSharingGrace(s *service) {
 	s.graceEnds = at
 }
 
-// graceIsOver tells whether a Service was edited, and its grace period has ended.
+// graceIsOver reports whether s has a sharing grace period that has expired.
 func (a *Allocator) graceIsOver(s *service) bool {
 	return s.graceEnds != 0 && microsOf(a.now) >= s.graceEnds
 }
 
-// mustStopSharing tells whether the time of an edited Service is up, and the address stays with
-// Services that it does not match. It stays with those that were not edited, or else
-// with the longest holder.
+// mustStopSharing reports whether s must leave the shared addr, because its grace period has
+// expired and it does not match the Service that keeps addr. An unedited Service keeps addr or, if
+// all were edited, the Service that has had it longest.
 func (a *Allocator) mustStopSharing(s *service, addr netip.Addr) bool {
 	if !a.graceIsOver(s) {
 		return false
@@ -94,7 +96,8 @@ func (a *Allocator) mustStopSharing(s *service, addr netip.Addr) bool {
 	return winner != s && !s.mayStayWith(winner)
 }
 
-// sharingGraceRemark says when and why an edited Service stops sharing. It is empty for others.
+// sharingGraceRemark returns the condition note on when and why s will stop sharing its address, or
+// "" if s is not in a grace period.
 func (a *Allocator) sharingGraceRemark(s *service) string {
 	if s.graceEnds == 0 {
 		return ""
@@ -102,7 +105,8 @@ func (a *Allocator) sharingGraceRemark(s *service) string {
 	return condition.SharingEnds(s.graceEnds.time(), a.explainSharingMismatch(s, s.held))
 }
 
-// explainSharingMismatch says why a Service may not share one of some addresses, or returns "".
+// explainSharingMismatch returns the reason why s can no longer share the first conflicting address
+// in addresses, or "" if there is no conflict.
 func (a *Allocator) explainSharingMismatch(s *service, addresses []netip.Addr) string {
 	i := slices.IndexFunc(addresses, func(addr netip.Addr) bool { return a.firstMismatchedUser(s, addr) != nil })
 	if i < 0 {

@@ -5,27 +5,28 @@ import (
 	"slices"
 )
 
-// constraint says which addresses can fill a slot.
+// constraint restricts which addresses can fill a slot.
 type constraint struct {
 	family  Family
-	address netip.Addr // if valid: only this one
-	pools   []string   // if any: only those of these pools
+	address netip.Addr // if valid, only this address
+	pools   []string   // if not empty, only addresses from these pools
 }
 
 func (c *constraint) allowsPool(p *pool) bool {
 	return len(c.pools) == 0 || p != nil && slices.Contains(c.pools, p.Name)
 }
 
-// slot is one address that a Service wants, and what a decision works out for it.
+// A slot stands for one address that a Service wants, and contains its working state during a
+// decision.
 type slot struct {
 	constraint
-	kept          []netip.Addr // what it holds in this place; several only if requestsOther
-	requestsOther bool         // whether it asks for another address than it holds
-	needsSearch   bool         // whether it has to look for an address, whatever the cause
-	replacesInUse bool         // whether the only cause is that another machine uses kept
+	kept          []netip.Addr // the slot's current address; several only if requestsOther
+	requestsOther bool         // kept does not satisfy the request
+	needsSearch   bool         // the slot needs a new address, for any reason
+	replacesInUse bool         // the only reason is that another host uses kept
 	sourcePool    string       // if replacesInUse: the pool of kept, which must supply the replacement
-	got           netip.Addr   // what it found, if it is valid; replaces kept
-	refused       *refusal     // why it found nothing
+	got           netip.Addr   // if valid, the new address, which replaces kept
+	refused       *refusal     // why no address was found
 }
 
 func (sl slot) keeps() bool { return len(sl.kept) > 0 }
@@ -40,14 +41,14 @@ func (sl slot) acceptsPool(p *pool) bool {
 	return sl.allowsPool(p)
 }
 
-// slots returns the slots of a Service, family by family, with what it holds in
-// them. It gives up an address that is in none.
+// slots returns one slot for each address that s wants, grouped by family and filled with its
+// current addresses. An address that ends up in no slot will be given up.
 func (a *Allocator) slots(s *service) []slot {
 	out := make([]slot, 0, len(s.families))
 	contradiction := s.contradiction() != nil
 	for _, f := range s.families {
 		held := a.keepable(s, f)
-		if contradiction { // a typing error must not cost an address
+		if contradiction { // a typo must not cost an address
 			out = append(out, slot{constraint: constraint{family: f}, kept: held, requestsOther: true, needsSearch: true})
 			continue
 		}
@@ -62,9 +63,8 @@ func (a *Allocator) slots(s *service) []slot {
 	return out
 }
 
-// keepable returns the addresses of a family that a Service may go on holding.
-// Those that break a rule come last, the worst at the end, so they go first when
-// the Service shrinks.
+// keepable returns the addresses of family f that s has and may keep. Addresses that violate a rule
+// come last, the worst at the end, so they are dropped first when the address count shrinks.
 func (a *Allocator) keepable(s *service, f Family) []netip.Addr {
 	held := slices.DeleteFunc(inFamily(f, s.held), func(addr netip.Addr) bool { return a.lost(s, addr) })
 	rank := func(addr netip.Addr) int {
@@ -82,9 +82,9 @@ func (a *Allocator) keepable(s *service, f Family) []netip.Addr {
 	return held
 }
 
-// appendCounted adds a slot for each requested address of a family, and more up
-// to the count. A Service that gives neither wants as many as it holds: it may
-// have been adopted with several.
+// appendCounted appends a slot for each address of family f that s requests, plus further slots up
+// to its address count. If s specifies neither, it gets as many slots as it has addresses (the last
+// parameter) and at least one, because it may have been adopted with several.
 func appendCounted(out []slot, s *service, f Family, held int) []slot {
 	r := s.request()
 	named := inFamily(f, r.addresses)
@@ -100,9 +100,10 @@ func appendCounted(out []slot, s *service, f Family, held int) []slot {
 	return out
 }
 
-// appendPerPool adds a slot for each requested pool. Pools without the family
-// get one only to explain why the Service has nothing, or to hold an address: a
-// pool that loses its ranges must not shrink the Service.
+// appendPerPool appends a slot of family f for each pool that s requests. The last parameter is the
+// number of such addresses that s has. A pool without that family gets a slot only to explain why s
+// has no address, or to keep a current address: a pool that loses its ranges must not shrink the
+// Service.
 func (a *Allocator) appendPerPool(out []slot, s *service, f Family, held int) []slot {
 	names := s.request().pools
 	var lacking []slot
@@ -118,9 +119,9 @@ func (a *Allocator) appendPerPool(out []slot, s *service, f Family, held int) []
 	return append(out, lacking[:max(0, min(missing, len(lacking)))]...)
 }
 
-// distribute puts what a Service holds of one family into its slots, and marks
-// those that need a search. An address that fits no slot stands in for one that
-// is still to be found, if there is any. It consumes held.
+// distribute places the current addresses of s, all of one family, in slots, and marks the slots
+// that need a search. An address that satisfies no slot occupies any empty slot until a replacement
+// is found. It modifies the slice of addresses.
 func (a *Allocator) distribute(s *service, slots []slot, held []netip.Addr) {
 	held = place(slots, held, func(c constraint, addr netip.Addr) bool { return c.address == addr || a.fits(c, addr) })
 	// A move within a pool needs no room in its quota.
@@ -159,12 +160,13 @@ func place(slots []slot, held []netip.Addr, suits func(constraint, netip.Addr) b
 	return held
 }
 
-// fits tells whether an address of the right family meets a constraint.
+// fits reports whether addr satisfies the address and pool restrictions of c. It does not check the
+// family.
 func (a *Allocator) fits(c constraint, addr netip.Addr) bool {
 	return (!c.address.IsValid() || c.address == addr) && c.allowsPool(a.poolOf(addr))
 }
 
-// slotOf returns the slot that keeps an address, nil if none does.
+// slotOf returns the slot that currently contains addr, or nil.
 func slotOf(slots []slot, addr netip.Addr) *slot {
 	for i := range slots {
 		if slices.Contains(slots[i].kept, addr) {
@@ -174,8 +176,8 @@ func slotOf(slots []slot, addr netip.Addr) *slot {
 	return nil
 }
 
-// openSlots appends the slots of a family that need a search. Of empty ones with
-// the same constraint, the first stands for all.
+// openSlots appends to out the slots of family f that need a new address. Of several empty slots
+// with the same constraint, it appends only the first.
 func openSlots(out []*slot, slots []slot, f Family) []*slot {
 	for i := range slots {
 		t := &slots[i]
@@ -187,9 +189,9 @@ func openSlots(out []*slot, slots []slot, f Family) []*slot {
 	return out
 }
 
-// outcome returns what a Service has in the end, family by family. Addresses
-// stay in their order, a replacement takes the place of what it replaces, and
-// new ones come last.
+// outcome returns the final addresses of s after its slots have been searched, grouped by family.
+// Kept addresses stay in order, a replacement takes the position of the old address, and additional
+// addresses come last.
 func outcome(s *service, slots []slot) []netip.Addr {
 	var out []netip.Addr
 	for _, f := range s.families {

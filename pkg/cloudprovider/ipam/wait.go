@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Waiter is a Service that does not have all that it asks for.
+// Waiter is a Service whose request is not fully met.
 type Waiter struct {
 	Key      Key
 	Decision Decision
-	Pools    []string // that would serve it if they had room for it, sorted
+	Pools    []string // the pools that would serve it if they had room, sorted
 }
 
-// setWaiting records a Service as waiting, unless the decision gives it all
-// that it asks for. full names the pools that had no room for it.
+// setWaiting adds s to the waiting Services, or removes it if d fully meets its request. full names
+// the pools that had no room for s.
 func (a *Allocator) setWaiting(s *service, d Decision, full []string) {
 	if d.Reason.OK() && d.Unmet == "" {
 		delete(a.waiting, s)
@@ -29,9 +29,8 @@ func (a *Allocator) waitingByAge() []*service {
 	return slices.SortedFunc(maps.Keys(a.waiting), byAge)
 }
 
-// retryWaiting decides anew about all waiting Services, oldest first, until a
-// pass changes nothing. It ends because each change brings a Service closer to
-// what it asks for.
+// retryWaiting retries allocation for all waiting Services, oldest first, until a pass changes
+// nothing. It terminates because each change brings a Service closer to its request.
 func (a *Allocator) retryWaiting() {
 	for a.changed {
 		a.changed, a.moreRoom = false, false
@@ -49,12 +48,12 @@ func (d Decision) equal(other Decision) bool {
 		slices.Equal(d.Addresses, other.Addresses)
 }
 
-// Wake returns the waiting Services whose answer has changed since the last
-// call, and those that lost an address to a longer holder, oldest first. What
-// they get is kept for them until their next Decide.
+// Wake returns the Services that need a new Decide, oldest first: waiting Services whose decision
+// has changed since the last call, and Services that lost an address to a Service with a better
+// claim. Their new addresses stay reserved for them.
 //
-// After any change Wake decides anew about all waiting Services, so call it once
-// per batch of changes. Without a change it costs nothing.
+// After any change Wake retries all waiting Services, so call it once per batch of changes. Without
+// a change it costs nothing.
 func (a *Allocator) Wake() []Key {
 	a.retryWaiting()
 	keys := make([]Key, 0, len(a.woken))
@@ -65,8 +64,8 @@ func (a *Allocator) Wake() []Key {
 	return keys
 }
 
-// Waiters returns the Services that wait, oldest first, each with the last
-// decision about it. Wake brings those up to date.
+// Waiters returns the Services whose requests are not fully met, oldest first, each with its last
+// decision. Call Wake first to bring the decisions up to date.
 func (a *Allocator) Waiters() []Waiter {
 	var out []Waiter
 	for _, s := range a.waitingByAge() {
@@ -77,8 +76,8 @@ func (a *Allocator) Waiters() []Waiter {
 	return out
 }
 
-// WaitingForRoom counts the Services that have no address because their pools are full, by the
-// name of each such pool.
+// WaitingForRoom returns, for each full pool, the number of Services that have no address and are
+// waiting for it.
 func (a *Allocator) WaitingForRoom() map[string]int {
 	out := map[string]int{}
 	for _, w := range a.waiting {
@@ -92,8 +91,8 @@ func (a *Allocator) WaitingForRoom() map[string]int {
 	return out
 }
 
-// Waiting returns how many Services wait, by reason: that of the answer, or,
-// if a newer request or a move waits beside a valid address, what is unmet.
+// Waiting counts the Services whose requests are not fully met, by Decision.Reason. A Service that
+// has a valid address in each family is counted under Decision.Unmet instead.
 func (a *Allocator) Waiting() map[Reason]int {
 	out := map[Reason]int{}
 	for _, w := range a.waiting {
